@@ -2,13 +2,14 @@
 
 #include "base/assert.h"
 #include "base/bytes.h"
+#include "storage/tree/ahead.h"
 #include "storage/tree/row.h"
 
 enum { ROW_AT_SUB = 8, ROW_AT_CHUNK = 12, ROW_KEY_BYTES = 16 };
 enum { PIECE_SIZE_BYTES = 4 }; /* in front of an encrypted piece */
 
 /* How much of a row is prefetched. The processor itself prefetches the rest of a longer one. */
-enum { AHEAD_BYTES_MAX = 512, CACHE_LINE_BYTES = 64 };
+enum { PREFETCH_BYTES_MAX = 512, CACHE_LINE_BYTES = 64 };
 
 /* Not inlined, so that comparing keys of our own needs no stack. */
 __attribute__((noinline)) static int foreign_key_compare(const MDB_val *a, const MDB_val *b)
@@ -189,6 +190,7 @@ static enum store_err chunks_join(MDB_cursor *cursor, struct kv_revision mod, st
             return err;
         if (chunk.size != (i == last ? last_bytes : REV_TREE_CHUNK_BYTES))
             return STORE_E_CORRUPT;
+        ahead_on_row(chunk.data);
         memcpy(to, chunk.data, chunk.size);
         to += chunk.size;
     }
@@ -274,7 +276,7 @@ enum store_err rev_tree_find(MDB_cursor *cursor, struct kv_revision mod, struct 
     enum store_err err = row_get(cursor, mod, 0, ret_row);
     if (err != STORE_OK)
         return err;
-    size_t ahead = ret_row->size < AHEAD_BYTES_MAX ? ret_row->size : AHEAD_BYTES_MAX;
+    size_t ahead = ret_row->size < PREFETCH_BYTES_MAX ? ret_row->size : PREFETCH_BYTES_MAX;
     for (size_t at = 0; at < ahead; at += CACHE_LINE_BYTES)
         __builtin_prefetch(ret_row->data + at);
     return STORE_OK;
@@ -316,6 +318,7 @@ enum store_err rev_tree_seek(MDB_cursor *cursor, struct kv_revision mod, struct 
     /* A damaged branch page may lead elsewhere: a walk must not go in circles. */
     if (at.main < mod.main || (at.main == mod.main && at.sub < mod.sub))
         return STORE_E_CORRUPT;
+    ahead_on_row(v.mv_data);
     return rev_tree_load(cursor, at, slice_of(v.mv_data, v.mv_size), arena, ret_record);
 }
 

@@ -1,0 +1,36 @@
+#include "storage/tree/ahead.h"
+
+#include <criterion/criterion.h>
+
+enum { FIRST = 1000, STEPS = 10000 };
+
+Test(ahead, a_straight_walk_finds_its_pages_asked_for_once)
+{
+    for (uintptr_t stride = 1; stride <= AHEAD_STEP_PAGES; stride++) {
+        struct ahead a = { 0 };
+        uintptr_t end = 0, calls = 0;
+        for (uintptr_t i = 0; i < STEPS; i++) {
+            uintptr_t page = FIRST + i * stride;
+            cr_assert(i <= AHEAD_STEPS || page < end, "stride %zu, step %zu", stride, i);
+            struct ahead_pages asked = ahead_step(&a, page);
+            cr_assert_eq(ahead_step(&a, page).count, 0, "another row of the same page");
+            if (asked.count == 0)
+                continue;
+            cr_assert(end == 0 || asked.first == end);
+            end = asked.first + asked.count;
+            cr_assert_leq(end, page + AHEAD_PAGES_MAX);
+            calls++;
+        }
+        cr_assert_lt(calls, STEPS * stride / (AHEAD_PAGES_MAX / 4));
+    }
+}
+
+Test(ahead, a_walk_that_jumps_asks_for_nothing)
+{
+    struct ahead far = { 0 }, back = { 0 }, short_runs = { 0 };
+    for (uintptr_t i = 0; i < STEPS; i++) {
+        cr_assert_eq(ahead_step(&far, FIRST + i * (AHEAD_STEP_PAGES + 1)).count, 0);
+        cr_assert_eq(ahead_step(&back, FIRST + STEPS - i).count, 0);
+        cr_assert_eq(ahead_step(&short_runs, FIRST * (1 + i / AHEAD_STEPS) + i).count, 0);
+    }
+}
