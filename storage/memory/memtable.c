@@ -185,9 +185,10 @@ static struct memtable_node *node_new(struct memtable *m, const struct kv_record
 {
     struct memtable_node *node = node_alloc(m, record->key.size, height);
     uint8_t *value = NULL;
-    if (record->value.size > 0)
+    bool has_value = record->value.size > 0 && record->value.data;
+    if (has_value)
         value = chunks_alloc(&m->values, record->value.size);
-    if (!node || (record->value.size > 0 && !value))
+    if (!node || (has_value && !value))
         return NULL;
     node->prefix = prefix;
     node->main = record->mod.main;

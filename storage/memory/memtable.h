@@ -27,8 +27,9 @@ struct memtable *memtable_new_pooled(struct chunk_pool *pool);
 struct memtable *memtable_ref(struct memtable *m);
 void memtable_unref(struct memtable *m); /* NULL is fine */
 
-/* Copies the record. Revisions ascend from call to call, and one revision changes a key once. False
- * when memory is exhausted. */
+/* Copies the record. Revisions ascend from call to call, and one revision changes a key once. Of a
+ * value without data only the size is kept, and it comes back so. False when memory is exhausted.
+ */
 bool memtable_insert(struct memtable *m, const struct kv_record *record)
     __attribute__((warn_unused_result));
 

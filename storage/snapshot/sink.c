@@ -23,6 +23,17 @@ struct partial {
     size_t capacity;
 };
 
+/* Records that wait for the rev tree. They come in its order. */
+struct pending {
+    struct arena arena;
+    struct list records;
+};
+
+struct pending_record {
+    struct list link;
+    struct kv_record record;
+};
+
 struct snapshot_sink {
     struct snapshot_sink_options options;
     char *data_dir;
@@ -40,7 +51,8 @@ struct snapshot_sink {
     struct store *store; /* the new store; NULL: not made yet, or complete and closed */
     struct arena meta_arena;
     struct snapshot_meta meta;
-    struct memtable *memtable;
+    struct memtable *memtable; /* records without their values, and rows beside the keys */
+    struct pending pending;
     struct partial partial;
     struct kv_revision last;                        /* revision of the last record so far */
     uint8_t last_part_key[PART_TREE_KEY_BYTES_MAX]; /* of the last row beside the keys */
@@ -54,23 +66,80 @@ struct snapshot_sink {
 
 /* ---- rows to LMDB ---- */
 
+static bool pending_add(struct pending *p, const struct kv_record *record)
+{
+    struct pending_record *copy = arena_alloc(&p->arena, sizeof *copy);
+    if (copy == NULL)
+        return false;
+    copy->record = *record;
+    list_init(&copy->link);
+    list_push_back(&p->records, &copy->link);
+    return arena_copy(&p->arena, record->key, &copy->record.key) &&
+           arena_copy(&p->arena, record->value, &copy->record.value);
+}
+
+/* Keys in random order cost a cache miss at each step of their search, so some search together. */
+static void pending_prefetch(const struct pending *p, const struct memtable *memtable)
+{
+    struct slice keys[MEMTABLE_PREFETCH_MAX];
+    size_t count = 0;
+    for (struct list *at = p->records.next; at != &p->records && count < MEMTABLE_PREFETCH_MAX;
+         at = at->next)
+        keys[count++] = LIST_ENTRY(at, struct pending_record, link)->record.key;
+    memtable_prefetch(memtable, keys, count);
+}
+
+/* Records go to the rev tree, and without their values to the memtable. */
+static enum store_err pending_write(struct pending *p, struct store_writer *w,
+                                    struct memtable *memtable)
+{
+    for (size_t i = 0; !list_is_empty(&p->records); i++) {
+        if (i % MEMTABLE_PREFETCH_MAX == 0)
+            pending_prefetch(p, memtable);
+        struct list *first = list_pop_front(&p->records);
+        struct kv_record *record = &LIST_ENTRY(first, struct pending_record, link)->record;
+        enum store_err err = store_rev_write(w, record);
+        if (err != STORE_OK)
+            return err;
+        record->value.data = NULL;
+        if (!memtable_insert(memtable, record))
+            return STORE_E_NOMEM;
+    }
+    arena_reset(&p->arena);
+    return STORE_OK;
+}
+
+static enum store_err memtable_write(struct snapshot_sink *sink, struct store_writer *w)
+{
+    enum store_err err = store_counts_batch(w, sink->memtable);
+    if (err == STORE_OK)
+        err = store_keys_write(w, sink->memtable, INT64_MAX, NULL);
+    if (err == STORE_OK)
+        err = store_parts_write(w, sink->memtable, INT64_MAX);
+    memtable_unref(sink->memtable);
+    sink->memtable = NULL;
+    return err;
+}
+
+static bool memtable_is_full(const struct snapshot_sink *sink)
+{
+    return memtable_bytes(sink->memtable) >= sink->options.batch_bytes;
+}
+
 /* Until the last batch, the meta row stays that of a blank store. */
 static enum store_err batch_write(struct snapshot_sink *sink, bool is_last)
 {
-    const struct store_visible all = { INT64_MAX, INT64_MAX };
     struct store_writer w;
     enum store_err err = store_writer_begin(&w, sink->store);
     if (err == STORE_OK)
-        err = store_counts_batch(&w, sink->memtable);
-    if (err == STORE_OK)
-        err = store_rows_write(&w, sink->memtable, all, NULL);
+        err = pending_write(&sink->pending, &w, sink->memtable);
+    if (err == STORE_OK && (is_last || memtable_is_full(sink)))
+        err = memtable_write(sink, &w);
     if (err == STORE_OK && is_last)
         w.publish = sink->meta.state;
     if (err == STORE_OK)
         err = store_writer_commit(&w);
     store_writer_abort(&w);
-    memtable_unref(sink->memtable);
-    sink->memtable = NULL;
     return err;
 }
 
@@ -100,7 +169,7 @@ static enum snapshot_err record_take(struct snapshot_sink *sink, const struct kv
         (record->tombstone && record->value.size > 0) || kv_record_sum(record) != record->sum)
         return SNAPSHOT_E_BAD;
     sink->last = record->mod;
-    return memtable_insert(sink->memtable, record) ? SNAPSHOT_OK : SNAPSHOT_E_NOMEM;
+    return pending_add(&sink->pending, record) ? SNAPSHOT_OK : SNAPSHOT_E_NOMEM;
 }
 
 static enum snapshot_err row_take(struct snapshot_sink *sink, const struct kv_record *record)
@@ -114,7 +183,7 @@ static enum snapshot_err row_take(struct snapshot_sink *sink, const struct kv_re
     if (err != SNAPSHOT_OK)
         return err;
     sink->rows_total++;
-    if (memtable_bytes(sink->memtable) < sink->options.batch_bytes)
+    if (!memtable_is_full(sink) && sink->pending.arena.total_bytes < sink->options.batch_bytes / 2)
         return SNAPSHOT_OK;
     return snapshot_err_of_store(batch_write(sink, false));
 }
@@ -306,6 +375,8 @@ enum snapshot_err snapshot_sink_open(struct snapshot_sink **ret_sink,
     sink->options = *options;
     sink->chain = snapshot_chain_start(options->id);
     arena_init(&sink->meta_arena, META_ARENA_BYTES_MAX);
+    arena_init(&sink->pending.arena, SIZE_MAX); /* row_take bounds it */
+    list_init(&sink->pending.records);
     sink->data_dir = strdup(options->data_dir);
     int size = snprintf(sink->path, sizeof sink->path, "%s/" STORE_DIR_NEW, options->data_dir);
     if (sink->data_dir == NULL || size < 0 || (size_t)size >= sizeof sink->path) {
@@ -369,6 +440,7 @@ static void end_run(struct io_job *job)
     struct snapshot_sink *sink = LIST_ENTRY(job, struct snapshot_sink, end_job);
     store_close(sink->store);
     memtable_unref(sink->memtable);
+    arena_done(&sink->pending.arena);
     if (!sink->is_complete || !sink->keep)
         IGNORE(store_dir_remove(sink->data_dir, STORE_DIR_NEW),
                "the next sink, or the next start, removes it");

@@ -1,7 +1,8 @@
 /* sink.h: builds a new environment from the chunks of a snapshot.
  *
- * The environment is made in `store.new` beside the store, which is not touched. Rows are collected
- * in a memtable and written to LMDB in sorted batches, as in a flush. Until the last chunk the new
+ * The environment is made in `store.new` beside the store, which is not touched. Keys are collected
+ * in a memtable and written to LMDB in sorted batches. Each batch may change every page of the key
+ * tree. So values, which need no sorting, take no room in it. Until the last chunk the new
  * environment publishes nothing. The last chunk publishes everything at the snapshot's position in
  * one transaction, which is synced, and the environment is closed. `store.new` is then complete,
  * and switch.h puts it in the store's place. An incomplete one is worthless, and is removed
@@ -14,9 +15,9 @@
  * Owner:    the caller. One sink per data directory.
  * Lifetime: open .. end, with no add running.
  * Thread:   the loop's. Nothing blocks: adding and ending are jobs (struct io).
- * Bounds:   memory: batch_bytes of rows, one incomplete row, and dirty_bytes_max of LMDB.
- * Errors:   all but SNAPSHOT_E_SEQ are final for the sink. None harms the store; _NOSPACE and _IO
- *           concern only the new environment. */
+ * Bounds:   memory: twice batch_bytes of rows, one incomplete row, and dirty_bytes_max of LMDB.
+ * Errors:   all but SNAPSHOT_E_SEQ are final for the sink. None harms the
+ * store; _NOSPACE and _IO concern only the new environment. */
 #ifndef STORAGE_SNAPSHOT_SINK_H
 #define STORAGE_SNAPSHOT_SINK_H
 

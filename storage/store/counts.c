@@ -192,12 +192,22 @@ static enum store_err key_change_read(const struct store_writer *w,
     return err;
 }
 
+/* A transaction has room for all of its pages. */
+static bool count_tree_is_small(const struct store_writer *w)
+{
+    MDB_stat stat;
+    return mdb_stat(w->txn, w->store->trees.count, &stat) == MDB_SUCCESS &&
+           (stat.ms_branch_pages + stat.ms_leaf_pages) * stat.ms_psize <=
+               w->store->dirty_bytes_max / 4;
+}
+
 /* Writes as many changes as one transaction has room for, and moves *node to where the next one
  * continues. */
 static enum store_err piece_write(struct store_writer *w, struct count_tree_writer *counts,
                                   const struct memtable_node **node)
 {
     uint64_t left = w->store->dirty_bytes_max / 2 / CHANGE_DIRTY_BYTES;
+    bool is_small = count_tree_is_small(w); /* then only new rows can make it too much */
     enum store_err err = STORE_OK;
     while (*node != NULL && left > 0 && err == STORE_OK) {
         int change = 0;
@@ -205,7 +215,7 @@ static enum store_err piece_write(struct store_writer *w, struct count_tree_writ
         err = key_change_read(w, *node, &change);
         if (err == STORE_OK && change != 0) {
             err = count_tree_change(counts, key, change);
-            left--;
+            left -= !is_small || count_tree_level_of(key) != COUNT_TREE_NONE;
         }
         do
             *node = memtable_next(*node);

@@ -36,9 +36,8 @@ static const struct memtable_node *run_gather(const struct memtable_node *node, 
     return node;
 }
 
-/* Writes the keys in sorted order, so that neighbours share a page. */
-static enum store_err keys_write(struct store_writer *w, const struct memtable *memtable,
-                                 int64_t revision, struct store_count_changes *changes)
+enum store_err store_keys_write(struct store_writer *w, const struct memtable *memtable,
+                                int64_t revision, struct store_count_changes *changes)
 {
     const struct memtable_node *node = memtable_seek(memtable, slice_of(NULL, 0), INT64_MAX);
     while (node != NULL) {
@@ -62,6 +61,12 @@ static uint64_t rev_dirty_bytes(const struct store *s, const struct kv_record *r
            store_row_dirty_bytes(run_bytes % REV_TREE_CHUNK_BYTES);
 }
 
+enum store_err store_rev_write(struct store_writer *w, const struct kv_record *record)
+{
+    enum store_err err = store_writer_reserve(w, rev_dirty_bytes(w->store, record));
+    return err == STORE_OK ? rev_tree_put(w->txn, w->store->trees.rev, record) : err;
+}
+
 /* Writes the records in the order of insertion, which is that of the revisions, so rows are
  * appended. */
 static enum store_err revs_write(struct store_writer *w, const struct memtable *memtable)
@@ -69,9 +74,7 @@ static enum store_err revs_write(struct store_writer *w, const struct memtable *
     const struct memtable_node *node = NULL;
     while ((node = memtable_next_inserted(memtable, node)) != NULL) {
         struct kv_record record = memtable_record(node);
-        enum store_err err = store_writer_reserve(w, rev_dirty_bytes(w->store, &record));
-        if (err == STORE_OK)
-            err = rev_tree_put(w->txn, w->store->trees.rev, &record);
+        enum store_err err = store_rev_write(w, &record);
         if (err != STORE_OK)
             return err;
         store_pace_work(&w->store->pace, w->store->io, STORE_PACE_REV);
@@ -79,10 +82,11 @@ static enum store_err revs_write(struct store_writer *w, const struct memtable *
     return STORE_OK;
 }
 
-enum store_err store_rows_write(struct store_writer *w, const struct memtable *memtable,
-                                struct store_visible next, struct store_count_changes *changes)
+/* `next` is about to be published. */
+static enum store_err memtable_write(struct store_writer *w, const struct memtable *memtable,
+                                     struct store_visible next, struct store_count_changes *changes)
 {
-    enum store_err err = keys_write(w, memtable, next.revision, changes);
+    enum store_err err = store_keys_write(w, memtable, next.revision, changes);
     if (err == STORE_OK)
         err = revs_write(w, memtable);
     return err == STORE_OK ? store_parts_write(w, memtable, next.index) : err;
@@ -96,7 +100,7 @@ static enum store_err rows_write(struct store_writer *w, const struct store_flus
                                            (int64_t)flush->state.applied.index };
     enum store_err err = STORE_OK;
     if (flush->memtable != NULL)
-        err = store_rows_write(w, flush->memtable, visible, changes);
+        err = memtable_write(w, flush->memtable, visible, changes);
     struct store_state next = w->publish; /* applied, log_start and terms grow with the log */
     store_log_begin(flush->log_begin, &next);
     for (size_t i = 0; i < flush->entry_count && err == STORE_OK; i++)

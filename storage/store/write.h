@@ -121,10 +121,15 @@ struct store_count_changes {
     size_t capacity;
 };
 
-/* Writes the rows of a memtable: keys in key order, then revisions. `next` is about to be
- * published. If `changes` is not NULL, also notes there how these rows change the counts. */
-enum store_err store_rows_write(struct store_writer *w, const struct memtable *memtable,
-                                struct store_visible next, struct store_count_changes *changes)
+/* Writes a memtable to the key tree in sorted order, so that neighbours share a page. It needs no
+ * values. `revision` is about to be published. If `changes` is not NULL, also notes there how these
+ * rows change the counts. */
+enum store_err store_keys_write(struct store_writer *w, const struct memtable *memtable,
+                                int64_t revision, struct store_count_changes *changes)
+    __attribute__((warn_unused_result));
+
+/* Writes a record to the rev tree. Cheapest in the order of revisions. */
+enum store_err store_rev_write(struct store_writer *w, const struct kv_record *record)
     __attribute__((warn_unused_result));
 
 /* ---- the rows beside the keys (storage/tree/part.h) ---- */
