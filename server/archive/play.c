@@ -178,27 +178,40 @@ static bool state_check(struct play *p)
     return replay_check(p->replay, c->bases[p->state].state_hash);
 }
 
+static bool entry_play(struct play *p, const struct entry_header *header, struct slice payload)
+{
+    if (header->pos.index <= replay_state(p->replay)->applied.index)
+        return true; /* the base has it */
+    p->is_over = is_behind_moment(p, header);
+    if (p->is_over)
+        return true;
+    int64_t before = replay_state(p->replay)->revision;
+    if (!replay_apply(p->replay, header, payload) || !state_check(p))
+        return false;
+    p->result.entries++;
+    p->result.wall_ms = header->wall_ms;
+    if (p->makers != NULL && replay_state(p->replay)->revision > before)
+        p->makers[p->maker_count++] = (struct maker){ before + 1, *header };
+    return true;
+}
+
+/* A few at a time, whose keys are looked up together. */
 static bool entries_play(struct play *p, struct slice entries)
 {
-    while (entries.size > 0) {
-        struct entry_header header;
-        struct slice payload;
-        size_t size;
-        enum entry_err err = entry_decode(entries, &header, &payload, &size);
-        ASSERT(err == ENTRY_OK); /* stored_segment has checked it */
-        entries = slice_of(entries.data + size, entries.size - size);
-        if (header.pos.index <= replay_state(p->replay)->applied.index)
-            continue; /* the base has it */
-        p->is_over = is_behind_moment(p, &header);
-        if (p->is_over)
-            return true;
-        int64_t before = replay_state(p->replay)->revision;
-        if (!replay_apply(p->replay, &header, payload) || !state_check(p))
-            return false;
-        p->result.entries++;
-        p->result.wall_ms = header.wall_ms;
-        if (p->makers != NULL && replay_state(p->replay)->revision > before)
-            p->makers[p->maker_count++] = (struct maker){ before + 1, header };
+    while (entries.size > 0 && !p->is_over) {
+        struct entry_header headers[KV_PREFETCH_MAX];
+        struct slice payloads[KV_PREFETCH_MAX];
+        size_t count = 0;
+        for (; count < KV_PREFETCH_MAX && entries.size > 0; count++) {
+            size_t size;
+            enum entry_err err = entry_decode(entries, &headers[count], &payloads[count], &size);
+            ASSERT(err == ENTRY_OK); /* stored_segment has checked it */
+            entries = slice_of(entries.data + size, entries.size - size);
+        }
+        replay_prefetch(p->replay, payloads, count);
+        for (size_t i = 0; i < count && !p->is_over; i++)
+            if (!entry_play(p, &headers[i], payloads[i]))
+                return false;
     }
     return true;
 }

@@ -12,8 +12,8 @@
 #include "storage/snapshot/switch.h"
 
 enum {
-    DIRTY_BYTES = 64 << 20, /* no other work waits for the disk meanwhile */
-    MEMTABLE_BYTES = 32 << 20,
+    DIRTY_BYTES = 64 << 20,    /* no other work waits for the disk meanwhile */
+    MEMTABLE_BYTES = 96 << 20, /* each flush may write all of the key tree again */
     VIEWS = 4,
     BATCH_ENTRIES = 1024, /* the view of a batch pins memory */
     MEMBERSHIP_BYTES_MAX = 1 << 20,
@@ -241,6 +241,11 @@ static bool batch_begin(struct replay *r)
         return backup_fail(r->detail, "cannot read %.200s", r->options.dir);
     r->batch_entries++;
     return true;
+}
+
+void replay_prefetch(const struct replay *r, const struct slice *payloads, size_t count)
+{
+    machine_prefetch(r->machine, payloads, count);
 }
 
 bool replay_apply(struct replay *r, const struct entry_header *header, struct slice payload)

@@ -36,6 +36,9 @@ bool replay_open(struct replay **ret_replay, const struct replay_options *option
                  char detail[BACKUP_DETAIL_BYTES]) __attribute__((warn_unused_result));
 void replay_close(struct replay *replay); /* NULL is fine */
 
+/* As machine_prefetch. */
+void replay_prefetch(const struct replay *replay, const struct slice *payloads, size_t count);
+
 /* Applies an entry, which has to be the next one. */
 bool replay_apply(struct replay *replay, const struct entry_header *header, struct slice payload)
     __attribute__((warn_unused_result));
