@@ -40,7 +40,8 @@ static void read_begin(struct node *node, struct node_log_read *read)
     read->node = node;
     read->count = 0;
     read->block = NULL;
-    read->job = (struct io_job){ .run = read_run, .done = read_done };
+    /* Whoever is behind has to be faster than the writers, also on a busy machine. */
+    read->job = (struct io_job){ .run = read_run, .done = read_done, .lane = IO_LANE_COLD };
     list_init(&read->job.link);
     io_offload(node->io, &read->job);
 }
