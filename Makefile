@@ -105,6 +105,7 @@ help:
 	@echo 'make small     end-to-end tests on one core, with 1 GB of memory and a full disk; TESTS=test_watch.py'
 	@echo 'make measure   an idle cluster, and starts with a million keys on disk'
 	@echo 'make crowds    a million watches, 100,000 leases that end at once, 500 log-ins a second'
+	@echo 'make full-size   replacement, snapshot, restore and move of 1 GB; archive and standby under load'
 	@echo 'make perf-check   instructions of each operation beside the baseline (needs valgrind)'
 	@echo 'make mutants   break the code on purpose, see which checker catches it'
 	@echo 'make coverage  what the unit tests of raft/ run of it (MISSED=1: and what they do not)'
@@ -481,7 +482,8 @@ $(OWN_SUITES:%=conformance-%): conformance-%: all
 # Holdfast beside etcd, everything on the same two cores, in turn A B A B (docs/performance.md).
 # PAIRS=, SECONDS= of each run, WORKLOADS='put-64 get-1000' or short or long, SCALE=0.1 of the long
 # phase's data, ONLY=holdfast, TARGET=leader or all, ETCD= another reference, DIR= on a real disk,
-# CORES=0,1, BASE_PORT=; WRITE=docs/performance.md puts the table there. build/perf/results.json has all results.
+# CORES=0,1, BASE_PORT=, TLS=1; WRITE=docs/performance.md puts the table there.
+# build/perf/results.json has all results.
 .PHONY: bench-compare
 bench-compare: PAIRS   := 5
 bench-compare: SECONDS := 10
@@ -494,7 +496,7 @@ bench-compare: all
 		--target $(TARGET) --dir $(DIR) $(if $(ETCD),--etcd $(ETCD)) \
 		$(if $(WORKLOADS),--workloads '$(WORKLOADS)') $(if $(ONLY),--only $(ONLY)) \
 		$(if $(CORES),--cores $(CORES)) $(if $(BASE_PORT),--base-port $(BASE_PORT)) \
-		$(if $(WRITE),--write $(WRITE))
+		$(if $(WRITE),--write $(WRITE)) $(if $(TLS),--tls)
 
 # Three nodes alone on this machine: the main workloads, about two minutes.
 .PHONY: bench
@@ -528,6 +530,12 @@ measure: deps
 crowds: deps
 	@$(MAKE) --no-print-directory e2e-bin
 	@HOLDFAST_BUILD=$(B) $(PYTHON) tests/e2e/crowds.py $(SCENES)
+
+# Operations and recoveries with much data or load, and what writers notice: SCENES= names some.
+.PHONY: full-size
+full-size: deps
+	@$(MAKE) --no-print-directory e2e-bin
+	@HOLDFAST_BUILD=$(B) $(PYTHON) tests/e2e/full_size.py $(SCENES)
 
 # Deliberate defects, one at a time, each to be caught by a checker (docs/mutants.md).
 .PHONY: mutants

@@ -5,17 +5,15 @@
 """
 
 import json
-import os
-import subprocess
 import sys
 import time
 
 from etcd3 import etcdrpc
 
-from cluster import BUILD, Cluster, holdfastctl, leader_of, wait_until
-from faults import Rpc
+from bench import Bench, p99_ms
+from cluster import Cluster, holdfastctl, leader_of, wait_until
+from faults import Rpc, status_bytes
 
-BENCH = os.path.join(BUILD, "holdfast-bench")
 WATCHES = 1_000_000
 LEASES = 100_000
 LEASE_S = 60
@@ -25,44 +23,21 @@ SECONDS = 10
 WARM_UP_S = 30  # the watches are created meanwhile
 
 
-class Bench:
-    """holdfast-bench, which runs until its result is asked for."""
-
-    def __init__(self, endpoint, workload, *flags):
-        self.process = subprocess.Popen(
-            [BENCH, "--endpoints", endpoint, "--quiet", "--json=-", *map(str, flags), workload],
-            stdout=subprocess.PIPE)
-
-    def result(self):
-        found = json.loads(self.process.communicate()[0])
-        assert found["operations"] > 0, found["errors"]
-        return found
-
-
 def others(endpoint, *flags):
     """Clients who have nothing to do with the crowd."""
     return Bench(endpoint, "put-random", "--rate", RATE, "--in-flight", 400, "--seconds", SECONDS,
                  *flags)
 
 
-def p99_ms(found):
-    return f"p99 {found['latency_us']['p99'] / 1000:.1f} ms"
-
-
-def peak_bytes(node):
-    with open(f"/proc/{node.process.pid}/status", encoding="ascii") as status:
-        return next(int(line.split()[1]) * 1024 for line in status if line.startswith("VmHWM"))
-
-
 def watches():
     """Each of another key, on 100 connections."""
     with Cluster(1) as cluster:
         node = cluster.start().nodes[0]
-        before = peak_bytes(node)
+        before = status_bytes(node, "VmHWM")
         seen = Bench(node.endpoint, "echo", "--watches", WATCHES, "--watch-keys", "--keys", WATCHES,
                      "--connections", 100, "--in-flight", 1, "--rate", 10, "--warm-up", WARM_UP_S)
         assert seen.result()["watches"] == WATCHES, "they take longer than the warm-up"
-        print(f"{WATCHES} watches: {(peak_bytes(node) - before) / 1e6:.0f} MB")
+        print(f"{WATCHES} watches: {(status_bytes(node, 'VmHWM') - before) / 1e6:.0f} MB")
 
 
 def attach_keys(node):

@@ -206,6 +206,12 @@ def resident_bytes(node):
         return int(statm.read().split()[1]) * os.sysconf("SC_PAGE_SIZE")
 
 
+def status_bytes(node, name):
+    """A size that the kernel tells of the process, such as VmHWM or RssAnon."""
+    with open(f"/proc/{node.process.pid}/status", encoding="ascii") as status:
+        return next(int(line.split()[1]) * 1024 for line in status if line.startswith(name))
+
+
 def cpu_seconds(node):
     with open(f"/proc/{node.process.pid}/stat", encoding="ascii") as stat:
         fields = stat.read().rsplit(")", 1)[1].split()

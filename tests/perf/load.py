@@ -15,12 +15,13 @@ SAMPLE_S = 0.5
 class Bench:
     """Calls the load generator; each pair has one `--seed`, the same for both systems."""
 
-    def __init__(self, program, seed):
+    def __init__(self, program, seed, flags):
         self.program = program
         self.seed = seed
+        self.flags = flags
 
     def command(self, endpoints, pids, workload, arguments):
-        return [self.program, "--endpoints", endpoints, "--seed", str(self.seed),
+        return [self.program, "--endpoints", endpoints, "--seed", str(self.seed), *self.flags,
                 *(("--server-pids", ",".join(map(str, pids))) if pids else ()),
                 "--json", "-", "--quiet", *map(str, arguments), workload]
 

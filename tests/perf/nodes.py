@@ -20,19 +20,40 @@ START_S = 60  # until a cluster has a leader, and until a node ends by itself
 FLAGS = ["--quota-backend-bytes", str(8 << 30)]
 
 
+class Transport:
+    """How clients and members talk: plainly, or with TLS and certificates on both sides."""
+
+    def __init__(self):
+        self.scheme = "http"
+        self.node_flags = []
+        self.client_flags = []
+
+    def use_tls(self, ctl, directory):
+        shutil.rmtree(directory, ignore_errors=True)
+        subprocess.run([ctl, "certs", directory, "all=127.0.0.1"], check=True, capture_output=True)
+        ca, cert, key = (os.path.join(directory, name) for name in ("ca.crt", "all.crt", "all.key"))
+        self.scheme = "https"
+        self.client_flags = ["--cacert", ca, "--cert", cert, "--key", key]
+        for side in ("--", "--peer-"):
+            self.node_flags += [f"{side}trusted-ca-file={ca}", f"{side}cert-file={cert}",
+                                f"{side}key-file={key}", f"{side}client-cert-auth"]
+
+
 class System:
     """A program that can run as three nodes."""
 
-    def __init__(self, name, program, first_port):
+    def __init__(self, name, program, first_port, transport):
         self.name = name
         self.program = program
         self.first_port = first_port
+        self.transport = transport
 
 
 class Node:
     def __init__(self, system, directory, slot):
         self.name = f"n{slot + 1}"
         self.program = system.program
+        self.scheme = system.transport.scheme
         self.directory = directory
         self.client_port = system.first_port + 2 * slot
         self.peer_port = self.client_port + 1
@@ -45,7 +66,7 @@ class Node:
 
     @property
     def peer_url(self):
-        return f"http://127.0.0.1:{self.peer_port}"
+        return f"{self.scheme}://127.0.0.1:{self.peer_port}"
 
     @property
     def log_path(self):
@@ -56,7 +77,7 @@ class Node:
         return self.process.pid
 
     def start(self):
-        client_url = f"http://{self.endpoint}"
+        client_url = f"{self.scheme}://{self.endpoint}"
         command = [
             self.program, "--name", self.name,
             "--data-dir", os.path.join(self.directory, self.name),
@@ -95,7 +116,7 @@ class Cluster:
         self.nodes = [Node(system, directory, slot) for slot in range(NODES)]
         members = ",".join(f"{n.name}={n.peer_url}" for n in self.nodes)
         for node in self.nodes:
-            node.flags = ["--initial-cluster", members, *FLAGS]
+            node.flags = ["--initial-cluster", members, *FLAGS, *system.transport.node_flags]
 
     def __enter__(self):
         shutil.rmtree(self.directory, ignore_errors=True)
@@ -133,8 +154,8 @@ class Cluster:
         """Returns [(node, its Status)] for the nodes that answer."""
         asked = subprocess.run(
             [self.ctl, "--endpoints", self.endpoints(), "--command-timeout", "2s",
-             "endpoint", "status", "-w", "json"], capture_output=True, text=True, check=False,
-            env={**os.environ, "ETCDCTL_API": "3"})
+             *self.system.transport.client_flags, "endpoint", "status", "-w", "json"],
+            capture_output=True, text=True, check=False, env={**os.environ, "ETCDCTL_API": "3"})
         by_endpoint = {n.endpoint: n for n in self.nodes}
         try:
             answers = json.loads(asked.stdout)

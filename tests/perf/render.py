@@ -136,7 +136,8 @@ def about_lines(about):
         "for the three nodes and the load generator together; "
         f"kernel {about['machine']['kernel']}, {about['machine']['file_system']}.",
         f"Pairs: {settings['pairs']}; {settings['seconds']} s a run; load to "
-        f"{'the leader' if settings['target'] == 'leader' else 'all members'}; "
+        f"{'the leader' if settings['target'] == 'leader' else 'all members'}"
+        f"{', all with TLS' if settings.get('tls') else ''}; "
         f"long rows × {settings['scale']:g}; load average {settings['load_average']:.1f} when "
         "it began.",
     ]

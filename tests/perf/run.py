@@ -20,7 +20,7 @@ class Session:
         self.pair = 0
 
     def bench(self):
-        return load.Bench(self.options.bench, seed=self.pair + 1)
+        return load.Bench(self.options.bench, self.pair + 1, self.options.transport.client_flags)
 
     def cluster(self, system):
         return Cluster(system, os.path.join(self.options.dir, "data"), self.options.ctl)
