@@ -87,6 +87,12 @@ static void propose(struct api_call *call, uint32_t field, void (*answer)(struct
         api_call_finish(call, ETCD_E_REQUEST_TOO_LARGE);
         return;
     }
+    /* Apply would refuse it, too. But clients that try again would fill log and archive. */
+    if (field != HOLDFASTPB__COMMAND__COMMAND_COMPACTION &&
+        machine_alarm_is_on(node_alarms(s->options.node), 0, MACHINE_ALARM_MOVED)) {
+        api_call_finish(call, ETCD_E_MOVED);
+        return;
+    }
     w->call = call;
     w->answer = answer;
     w->request.user = call->user;

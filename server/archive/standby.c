@@ -36,7 +36,8 @@ struct standby {
     uint64_t not_before_ms;
     uint64_t at_end_ms; /* when the archive was last read to its end; 0: not yet */
     uint64_t wall_ms;
-    uint32_t polls_in_vain;
+    uint32_t polls_in_vain; /* in a row */
+    uint32_t ends_seen;     /* polls in vain since the promotion */
     bool is_promoted;
     uint64_t promoted_index; /* what was applied then */
     char instead_of[CLAIM_NAME_BYTES];
@@ -240,6 +241,7 @@ static void segment_done(struct io_job *job)
         segment_drop(s);
     } else if (s->err == STORED_ABSENT) { /* the end of the archive */
         s->polls_in_vain++;
+        s->ends_seen++;
         s->looks_around = s->is_promoted || s->polls_in_vain % LOOK_AROUND_POLLS == 0;
         s->not_before_ms = now_ms + POLL_MS;
         s->at_end_ms = now_ms;
@@ -378,10 +380,11 @@ static void call_take(struct standby *s)
         s->patience_ms = patience_of(s);
 }
 
-/* The second poll in vain has looked around. */
+/* The poll after the first one in vain has looked around. New segments may come between the two:
+ * the old cluster may still write, and never pause. */
 static bool promotion_is_due(const struct standby *s, uint64_t now_ms)
 {
-    return s->is_promoted && (s->polls_in_vain > 1 ||
+    return s->is_promoted && ((s->ends_seen > 1 && s->polls_in_vain > 0) ||
                               (s->trouble[0] != '\0' && now_ms - s->answered_ms >= s->patience_ms));
 }
 
@@ -673,7 +676,7 @@ struct standby_status standby_status(const struct standby *s)
 void standby_promote(struct standby *s, const struct standby_promotion *promotion)
 {
     if (!s->is_promoted) {
-        s->polls_in_vain = 0; /* from now on, the end has to be seen again */
+        s->polls_in_vain = s->ends_seen = 0; /* from now on, the end has to be seen again */
         s->promoted_index = node_machine_state(s->options.node)->applied.index;
     }
     s->is_promoted = true;

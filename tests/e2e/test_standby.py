@@ -5,11 +5,13 @@ import shutil
 import signal
 import subprocess
 import tarfile
+import urllib.request
 
 import pytest
 
+from bench import Bench
 from cluster import HOLDFASTCTL, Cluster, Node, free_ports, holdfastctl, status, wait_until
-from faults import Writers
+from faults import Rpc, Writers, error_of
 from test_recovery import (BUMP, archived, ctl, fill, metric, repository, revision_of,  # noqa: F401
                            wait_archived)
 
@@ -152,9 +154,25 @@ def test_a_planned_switch_loses_nothing(archived, standby):  # noqa: F811
     for late in [["put", "key001", "late"], ["del", "key001"], ["lease", "grant", "60"]]:
         refused = holdfastctl(archived.endpoints, *late, check=False)
         assert b"another cluster has taken over" in refused.stderr
+    with Rpc(archived.nodes[0]) as old:
+        old.get(b"key001")  # it has the alarm then
+        index = old.status().raftIndex
+        for _ in range(100):
+            error_of(old.put, b"key001", b"late")
+        assert old.status().raftIndex < index + 100, "refused writes are in the log"
     before = revision_of(standby.endpoint)
     holdfastctl(standby.endpoint, "put", "key001", "here")
     assert revision_of(standby.endpoint) == before + 1
+
+
+def test_a_promotion_does_not_wait_until_the_old_cluster_pauses(archived, standby):  # noqa: F811
+    """Nobody reaches the old cluster to stop it, and each poll finds a new segment."""
+    standby.start().wait_ready()
+    with Bench(archived.endpoints, "put-one", "--rate", 30, "--value-bytes", 256 << 10, "--seconds", 3600,
+               "--connections", 1):
+        wait_until(lambda: status(standby)["header"]["revision"] > 40, "it does not follow")
+        urllib.request.urlopen(f"{standby.client_url}/v3/holdfast/standby", b'{"promotes": true}').close()
+        standby.wait_for("this standby becomes a cluster")
 
 
 def test_another_standby_goes_on(archived, standby, other):  # noqa: F811
