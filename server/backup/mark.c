@@ -111,3 +111,21 @@ enum stored_err marks_read(struct repository *r, const struct place_line *line,
     *ret_count = names.count;
     return STORED_OK;
 }
+
+bool mark_is_known(struct repository *r, const struct place_line *line, const char *name)
+{
+    enum { LINES_MAX = 1024 }; /* damaged lines may name each other */
+    struct place_line place = *line;
+    for (int i = 0; i < LINES_MAX && strlen(name) < MARK_NAME_BYTES; i++) {
+        uint8_t byte;
+        struct repository_got got;
+        struct line read;
+        char why[STORED_DETAIL_BYTES];
+        if (repository_get(r, place_mark(&place, name).text, 0, &byte, 1, &got) == REPOSITORY_OK)
+            return true;
+        if (stored_line(r, &place, &read, why) != STORED_OK ||
+            !place_parse_line(read.parent.text, &place))
+            break;
+    }
+    return false;
+}

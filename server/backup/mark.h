@@ -30,4 +30,7 @@ enum stored_err marks_read(struct repository *r, const struct place_line *line,
                            struct mark **ret_marks, size_t *ret_count,
                            char detail[STORED_DETAIL_BYTES]) __attribute__((warn_unused_result));
 
+/* Whether this line, or one that it continues, has such a mark. False also after an error. */
+bool mark_is_known(struct repository *r, const struct place_line *line, const char *name);
+
 #endif

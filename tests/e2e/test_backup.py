@@ -272,3 +272,15 @@ def test_services_come_back_together(saved, backup, tmp_path):
     mark[2] = "alone"
     assert "app failed, status 3: no room" in backup.ctl(*mark, check=False)
     assert "alone" not in backup.ctl("backup", "status")
+
+
+def test_a_restore_does_only_what_was_asked(saved, backup, tmp_path):
+    target = ["restore", "--data-dir", tmp_path / "new"]
+    said = backup.ctl(*target, "--dry-run")
+    assert "Would make " in said and not list(tmp_path.glob("new*"))
+    backup.ctl("backup", "mark", "default", "--revision", "1")
+    assert "add --mark default" in backup.ctl(*target, "--name", "default", check=False)
+    assert "Restored  revision 2" in backup.ctl(*target, "--name", "default", "--time", "latest")
+    into = ["restore", "--prefix", "app/", "--into", saved.endpoints, "--name"]
+    assert "Until     revision 1\n" in backup.ctl(*into, "default")
+    assert "there is no mark other" in backup.ctl(*into, "other", check=False)

@@ -5,6 +5,7 @@
 
 #include "server/archive/lines.h"
 #include "server/archive/recovery.h"
+#include "server/backup/mark.h"
 #include "server/backup/restore.h"
 #include "tools/recover/commands.h"
 #include "tools/recover/prefix.h"
@@ -32,6 +33,19 @@ static void result_print(const struct source *s, const char *data_dir,
             data_dir, result->member_id, result->cluster_id, result->revision);
 }
 
+/* For --dry-run: checks the flags of the new member. */
+static bool directory_tell(struct source *s, const struct directory_options *options,
+                           struct ctl_error *ret_error)
+{
+    struct directory d;
+    bool ok = directory_open(&d, options, s->detail);
+    if (ok)
+        fprintf(s->ctl->out, "Would make %s, as member %" PRIx64 " of cluster %016" PRIx64 "\n",
+                options->data_dir, d.member_id, d.cluster_id);
+    directory_done(&d);
+    return ok || ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", s->detail);
+}
+
 static bool directory_restore(struct source *s, const struct plan *plan,
                               struct ctl_error *ret_error)
 {
@@ -47,6 +61,8 @@ static bool directory_restore(struct source *s, const struct plan *plan,
         .progress = on_progress,
         .owner = &s->progress,
     };
+    if (ctl->args.values[CTL_FLAG_ARCHIVE_DRY_RUN].is_true)
+        return directory_tell(s, &options.directory, ret_error);
     struct recovery_result result;
     bool ok = recovery_run(&options, &result, s->detail);
     ctl_progress_end(&s->progress);
@@ -68,6 +84,32 @@ static bool flags_check(const struct ctl *ctl, struct ctl_error *ret_error)
     if (has_into != ctl->args.values[CTL_FLAG_ARCHIVE_PREFIX].given)
         return ctl_fail(ret_error, CTL_EXIT_BAD_ARGS, "--prefix and --into belong together");
     return true;
+}
+
+/* With --into no member is made, so --name can only mean a mark. */
+static bool name_as_mark(struct ctl *ctl, struct ctl_error *ret_error)
+{
+    struct ctl_value *values = ctl->args.values;
+    if (!values[CTL_FLAG_RESTORE_NAME].given || values[CTL_FLAG_ARCHIVE_INTO].text.size == 0)
+        return true;
+    if (wanted_is_named(ctl))
+        return ctl_fail(ret_error, CTL_EXIT_BAD_ARGS,
+                        "with --into, --name is the name of a mark: choose one moment");
+    values[CTL_FLAG_ARCHIVE_MARK] = values[CTL_FLAG_RESTORE_NAME];
+    return true;
+}
+
+/* Whoever means a mark with --name must not get the newest moment. */
+static bool name_check(const struct source *s, struct ctl_error *ret_error)
+{
+    const char *name = source_text(s->ctl, CTL_FLAG_RESTORE_NAME);
+    if (!s->ctl->args.values[CTL_FLAG_RESTORE_NAME].given || wanted_is_named(s->ctl) ||
+        !mark_is_known(s->repository, &s->catalog.line.place, name))
+        return true;
+    return ctl_fail(ret_error, CTL_EXIT_BAD_ARGS,
+                    "--name names the new member, but %s is also a mark: add --mark %s for that "
+                    "moment, or --time latest",
+                    name, name);
 }
 
 /* A line that the cluster goes on in, but that has no complete state yet. */
@@ -126,8 +168,9 @@ enum ctl_exit ctl_restore_run(struct ctl *ctl)
     static struct services services; /* large */
     struct ctl_error error;
     struct source s = { 0 };
-    bool ok = flags_check(ctl, &error) && services_find(ctl, &services, &error) &&
-              source_open(&s, ctl, &error) && restore(&s, &error);
+    bool ok = flags_check(ctl, &error) && name_as_mark(ctl, &error) &&
+              services_find(ctl, &services, &error) && source_open(&s, ctl, &error) &&
+              name_check(&s, &error) && restore(&s, &error);
     source_close(&s);
     if (ok && !ctl->args.values[CTL_FLAG_ARCHIVE_DRY_RUN].is_true)
         ok = services_run(&services, ctl->out, "restore", source_text(ctl, CTL_FLAG_ARCHIVE_MARK),

@@ -9,6 +9,20 @@
 
 /* ---- the moment ---- */
 
+static int moments_count(const struct ctl *ctl)
+{
+    const struct ctl_value *values = ctl->args.values;
+    return (values[CTL_FLAG_ARCHIVE_TIME].text.size > 0) +
+           (values[CTL_FLAG_ARCHIVE_BEFORE_DELETE].text.size > 0) +
+           (values[CTL_FLAG_ARCHIVE_REVISION].number != 0) +
+           (values[CTL_FLAG_ARCHIVE_MARK].text.size > 0);
+}
+
+bool wanted_is_named(const struct ctl *ctl)
+{
+    return moments_count(ctl) > 0;
+}
+
 static bool moment_choose(struct source *s, struct moment *ret_moment, struct ctl_error *ret_error)
 {
     const struct ctl *ctl = s->ctl;
@@ -16,9 +30,8 @@ static bool moment_choose(struct source *s, struct moment *ret_moment, struct ct
     struct slice key = ctl->args.values[CTL_FLAG_ARCHIVE_BEFORE_DELETE].text;
     int64_t revision = ctl->args.values[CTL_FLAG_ARCHIVE_REVISION].number;
     const char *mark = source_text(ctl, CTL_FLAG_ARCHIVE_MARK);
-    int given = (time[0] != '\0') + (key.size > 0) + (revision != 0) + (mark[0] != '\0');
     *ret_moment = (struct moment){ .kind = MOMENT_LATEST };
-    if (given > 1)
+    if (moments_count(ctl) > 1)
         return ctl_fail(ret_error, CTL_EXIT_BAD_ARGS,
                         "--time, --revision, --mark and --before-delete-of each name a moment: "
                         "choose one");

@@ -10,4 +10,7 @@
 bool wanted_plan(struct source *s, struct plan *ret_plan, struct ctl_error *ret_error)
     __attribute__((warn_unused_result));
 
+/* Whether a flag names a moment. */
+bool wanted_is_named(const struct ctl *ctl);
+
 #endif
