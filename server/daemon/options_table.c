@@ -189,6 +189,7 @@ const struct options_flag options_flags[] = {
     { "fork-at", OPTIONS_TEXT, AT(fork_at), "latest",
       "which moment --fork-of shows: 2026-12-21T04:01:02Z, \"10m ago\", a revision or a mark", 0,
       0 },
+    { "time", OPTIONS_TEXT, AT(fork_at), "latest", "another name of --fork-at", 0, 0 },
     { "archive-cluster", OPTIONS_TEXT, AT(archive_cluster), "",
       "the id of the cluster that --standby-of or --fork-of means, if there are several", 0, 0 },
     { "backup-repository", OPTIONS_REPEATED, AT(backup_repositories), "",

@@ -55,6 +55,12 @@ Test(options, defaults_follow_the_name)
     cr_assert_str_eq(o.initial_cluster, "n1=http://h:1");
 }
 
+Test(options, time_is_the_moment_of_a_fork)
+{
+    cr_assert(parse("--fork-of=file:///b", "--time=10m ago"), "%s", detail);
+    cr_assert_str_eq(o.fork_at, "10m ago");
+}
+
 Test(options, forms_of_a_flag)
 {
     cr_assert(parse("--name=a", NULL));
