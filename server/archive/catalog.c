@@ -416,3 +416,73 @@ size_t catalog_find(const struct catalog *c, uint64_t index)
     }
     return i > 0 ? i - 1 : c->segment_count;
 }
+
+/* ---- revisions that were given out ---- */
+
+/* Raises *revision to the newest one of the catalog's line, which may lack a complete state. */
+static void revision_note(const struct catalog *c, uint64_t *revision)
+{
+    uint64_t newest = (uint64_t)c->last.revision;
+    if (c->base_count > 0) {
+        const struct base *base = &c->bases[c->base_count - 1];
+        if (c->last.last.index <= base->pos.index)
+            newest = (uint64_t)base->revision;
+        else if (newest == 0) /* the segment does not say: each entry may have made one */
+            newest = (uint64_t)base->revision + c->last.last.index - base->pos.index;
+    }
+    if (newest > *revision)
+        *revision = newest;
+}
+
+static uint64_t family_of(const struct lines *lines, const uint64_t *families, uint64_t cluster_id)
+{
+    for (size_t i = 0; i < lines->count; i++)
+        if (lines->items[i].cluster_id == cluster_id)
+            return families[i];
+    return cluster_id;
+}
+
+/* A restore may give the cluster another id. Gives all lines that are linked like this the same
+ * number in `families`. */
+static bool families_find(const struct catalog *c, const struct lines *lines, uint64_t *families)
+{
+    for (size_t i = 0; i < lines->count; i++)
+        families[i] = lines->items[i].cluster_id;
+    for (size_t i = 0; i < lines->count; i++) {
+        struct line line;
+        struct place_line parent;
+        enum stored_err err = stored_line(c->repository, &lines->items[i], &line, c->detail);
+        if (err == STORED_FAILED)
+            return false;
+        if (err != STORED_OK || !place_parse_line(line.parent.text, &parent))
+            continue;
+        uint64_t from = families[i], to = family_of(lines, families, parent.cluster_id);
+        for (size_t k = 0; k < lines->count; k++)
+            families[k] = families[k] == from ? to : families[k];
+    }
+    return true;
+}
+
+bool catalog_bump_find(const struct catalog *c, const struct base *base, uint64_t step,
+                       uint64_t *ret_bump)
+{
+    uint64_t families[LINES_MAX];
+    uint64_t newest = (uint64_t)base->revision;
+    struct lines *lines = calloc(1, sizeof *lines);
+    if (lines == NULL)
+        return backup_fail(c->detail, "out of memory");
+    bool ok = lines_list(c, lines) && families_find(c, lines, families);
+    revision_note(c, &newest);
+    for (size_t i = 0; i < lines->count && ok; i++) {
+        struct catalog other = { .repository = c->repository, .detail = c->detail };
+        if (families[i] != family_of(lines, families, c->line.place.cluster_id) ||
+            strcmp(lines->items[i].name, c->line.place.name) == 0)
+            continue;
+        ok = line_read(&other, &lines->items[i]) && catalog_log_list(&other);
+        revision_note(&other, &newest);
+        catalog_done(&other);
+    }
+    free(lines);
+    *ret_bump = ((newest - (uint64_t)base->revision + step / 2) / step + 1) * step;
+    return ok;
+}

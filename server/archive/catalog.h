@@ -78,4 +78,11 @@ struct catalog_end catalog_end(const struct catalog *c);
 /* The position of the segment in which an entry is, if nothing is missing. segment_count: none. */
 size_t catalog_find(const struct catalog *c, uint64_t index);
 
+/* By how much a restore that begins with this state raises the revision: a multiple of `step`. The
+ * result is at least half a step above all that any line of the cluster has, also under the ids
+ * that restores gave it. Whole steps make it the same for each new member, although the old cluster
+ * may still write. */
+bool catalog_bump_find(const struct catalog *c, const struct base *base, uint64_t step,
+                       uint64_t *ret_bump) __attribute__((warn_unused_result));
+
 #endif

@@ -92,6 +92,12 @@ def test_a_cluster_that_lost_all_members(archived, repository):
                "key007", "--into", archived.endpoints)
     assert "Restored  1 of 1 keys\n" in said
 
+    # A second restore does not give out the revisions of the first one again.
+    for name, flags, bump in [("again", [], 2 * BUMP), ("late", [f"--bump-revision={BUMP}"], BUMP)]:
+        said = ctl("restore", "--repository", repository, "--revision", "9", *flags, "--data-dir",
+                   f"{archived.directory}/{name}")
+        assert f"The cluster begins at revision {9 + bump}\n" in said
+
     # A damaged file costs only what it holds.
     first = min(pathlib.Path(repository[7:]).glob("*/*/log/*.seg"))
     first.write_bytes(first.read_bytes()[:-1])

@@ -33,6 +33,19 @@ static void result_print(const struct source *s, const char *data_dir,
             data_dir, result->member_id, result->cluster_id, result->revision);
 }
 
+static bool bump_choose(struct source *s, const struct plan *plan, uint64_t *ret_bump,
+                        struct ctl_error *ret_error)
+{
+    const struct ctl_value *flag = &s->ctl->args.values[CTL_FLAG_RESTORE_BUMP];
+    *ret_bump = (uint64_t)flag->number;
+    if (flag->given)
+        return flag->number > 0 ||
+               ctl_fail(ret_error, CTL_EXIT_BAD_ARGS, "--bump-revision is a number above 0");
+    return catalog_bump_find(&s->catalog, plan->base, RESTORE_BUMP_REVISIONS, ret_bump) ||
+           ctl_fail(ret_error, CTL_EXIT_ERROR, "%s; with --bump-revision, other lines are not read",
+                    s->detail);
+}
+
 /* For --dry-run: checks the flags of the new member. */
 static bool directory_tell(struct source *s, const struct directory_options *options,
                            struct ctl_error *ret_error)
@@ -51,13 +64,16 @@ static bool directory_restore(struct source *s, const struct plan *plan,
 {
     const struct ctl *ctl = s->ctl;
     const char *data_dir = source_text(ctl, CTL_FLAG_RESTORE_DATA_DIR);
+    uint64_t bump;
+    if (!bump_choose(s, plan, &bump, ret_error))
+        return false;
     const struct recovery_options options = {
         .directory = source_directory(ctl, s->loop, data_dir),
         .catalog = &s->catalog,
         .handles = s->handles,
         .handle_count = PLAY_HANDLES_MAX,
         .plan = plan,
-        .bump_revisions = RESTORE_BUMP_REVISIONS,
+        .bump_revisions = bump,
         .progress = on_progress,
         .owner = &s->progress,
     };
