@@ -5,7 +5,6 @@
 #include <stdlib.h>
 
 #include "base/assert.h"
-#include "server/backup/mark.h"
 #include "storage/snapshot/format.h"
 #include "storage/tree/rev.h"
 
@@ -40,7 +39,8 @@ static size_t row_read(struct guard *g, struct slice rows)
     const struct profile_change change = { .key = slice_of(key, record.key.size),
                                            .value =
                                                slice_of(key + record.key.size, record.value.size),
-                                           .is_deletion = record.tombstone };
+                                           .is_deletion = record.tombstone,
+                                           .is_leased = record.lease != 0 };
     if (record.mod.main > 0) /* others are no keys of clients */
         profile_add(g->profile, &change);
     return size;
@@ -158,15 +158,30 @@ static uint64_t index_before(struct repository *r, const struct base *base)
                                                                                   : 0;
 }
 
+void guard_describe(const struct profile_finding *finding, char ret_text[MARK_REASON_BYTES])
+{
+    static const char *const what[] = {
+        [PROFILE_ORDINARY] = "have changed",
+        [PROFILE_DELETED] = "were deleted",
+        [PROFILE_SCRAMBLED] = "look encrypted",
+        [PROFILE_REWRITTEN] = "were rewritten",
+    };
+    if (finding->verdict == PROFILE_RUNAWAY)
+        snprintf(ret_text, MARK_REASON_BYTES,
+                 "the prefix \"%s\" has grown tenfold or more, to about %u%% of the cluster",
+                 finding->prefix, finding->percent);
+    else
+        snprintf(ret_text, MARK_REASON_BYTES, "%u%% of the keys with the prefix \"%s\" %s",
+                 finding->percent, finding->prefix, what[finding->verdict]);
+}
+
 static void mark_before(struct guard *g, struct repository *r, const struct base *base,
                         int64_t revision)
 {
     char why[STORED_DETAIL_BYTES];
     struct mark mark = { .revision = revision, .made_ms = base->wall_ms };
     snprintf(mark.name, sizeof mark.name, "before-%" PRId64, base->revision);
-    snprintf(mark.reason, sizeof mark.reason, "%u%% of the keys with the prefix \"%s\" %s",
-             g->finding.percent, g->finding.prefix,
-             g->finding.verdict == PROFILE_DELETED ? "were deleted" : "look encrypted since then");
+    guard_describe(&g->finding, mark.reason);
     IGNORE(mark_put(r, &base->line, &mark, why), "the log keeps the moment for the window");
     g->marked_revision = revision;
 }
@@ -186,6 +201,7 @@ void guard_end(struct guard *g, struct repository *r, const struct base *base)
     if (before != NULL && index > 0 &&
         profile_get(r, &keys, &base->line, index, before, &revision)) {
         g->finding = profile_compare(before, g->profile);
+        profile_learn(before, g->profile);
         if (g->finding.verdict != PROFILE_ORDINARY)
             mark_before(g, r, base, revision);
     }

@@ -1,6 +1,6 @@
 /* guard.h: compares each complete state in the archive with the one before, and finds disasters
  * that no error announces: a prefix that was deleted by mistake, values that an intruder has
- * encrypted.
+ * encrypted, a writer that does not stop.
  *
  * It then marks the state before, so that pruning keeps it, and the metrics and the log tell. What
  * is compared is a sample (server/backup/profile.h) that is put beside the state.
@@ -13,6 +13,7 @@
 #define SERVER_ARCHIVE_GUARD_H
 
 #include "server/backup/growing.h"
+#include "server/backup/mark.h"
 #include "server/backup/profile.h"
 #include "server/backup/stored.h"
 
@@ -32,5 +33,8 @@ void guard_read(struct guard *guard, struct slice chunks);
 
 /* Call it when all chunks were read, before the state becomes valid. It may be repeated. */
 void guard_end(struct guard *guard, struct repository *repository, const struct base *base);
+
+/* One line for the operator, which names the prefix. */
+void guard_describe(const struct profile_finding *finding, char ret_text[MARK_REASON_BYTES]);
 
 #endif

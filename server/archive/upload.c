@@ -315,14 +315,11 @@ static void finding_tell(struct archive *a, const struct guard *guard)
     if (guard->finding.verdict == PROFILE_ORDINARY)
         return;
     a->counters.suspicions++;
-    LOG_WARNF(
-        guard->finding.verdict == PROFILE_DELETED
-            ? "most keys with a prefix were deleted since the complete state before, which is "
-              "marked"
-            : "most values under a prefix look encrypted since the complete state before, "
-              "which is marked",
-        log_text("prefix", guard->finding.prefix), log_number("percent", guard->finding.percent),
-        log_number("marked-revision", (uint64_t)guard->marked_revision));
+    char what[MARK_REASON_BYTES];
+    guard_describe(&guard->finding, what);
+    LOG_WARNF("the keys have changed suspiciously since the complete state before, which is marked",
+              log_text("prefix", guard->finding.prefix), log_text("what", what),
+              log_number("marked-revision", (uint64_t)guard->marked_revision));
 }
 
 static void on_end(struct errand *e, bool ok)

@@ -395,7 +395,7 @@ static const struct metric metrics[] = {
     { "holdfast_archive_base_bytes_total", COUNTER, AT(archive.counters.base_bytes),
       "Their bytes." },
     { "holdfast_archive_suspicions_total", COUNTER, AT(archive.counters.suspicions),
-      "Complete states in which most keys with a prefix are gone, or look encrypted." },
+      "Complete states of this member that showed a mass deletion, rewrite or growth." },
     { "holdfast_archive_failures_total", COUNTER, AT(archive.counters.failures),
       "Calls of the backup repository that failed, and were repeated." },
     { "holdfast_archive_conflicts_total", COUNTER, AT(archive.counters.conflicts),

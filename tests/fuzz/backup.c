@@ -29,12 +29,17 @@ static void s3_seeds(fuzz_seed_fn *add, void *owner)
 /* What is read can be compared, and written again. */
 static void profile_run(struct slice input)
 {
-    static struct profile profile;
+    static struct profile profile, other;
     static uint8_t bytes[PROFILE_BYTES_MAX];
     if (!profile_decode(input, &profile))
         return;
-    IGNORE(profile_compare(&profile, &profile).verdict != PROFILE_ORDINARY, "any");
-    ASSERT(profile_encode(&profile, bytes) <= input.size);
+    size_t size = profile_encode(&profile, bytes);
+    ASSERT(size <= input.size + (input.data[0] == 1 ? 2 + 5 * profile.count : 0));
+    ASSERT(profile_decode(slice_of(bytes, size), &other));
+    ASSERT(profile_compare(&profile, &other).verdict == PROFILE_ORDINARY);
+    profile_learn(&profile, &other);
+    profile_init(&other);
+    ASSERT(profile_compare(&profile, &other).percent <= 100);
 }
 
 static void profile_seeds(fuzz_seed_fn *add, void *owner)
@@ -50,6 +55,8 @@ static void profile_seeds(fuzz_seed_fn *add, void *owner)
     }
     profile_end(&profile);
     add(owner, "ten", slice_of(bytes, profile_encode(&profile, bytes)));
+    static const char first[] = "\1\0\0\0\1\0\0\0zzzzzzzzkey hashval hash\100\2a/";
+    add(owner, "format-1", slice_of(first, sizeof first - 1));
 }
 
 const struct fuzz_target fuzz_s3 = { "s3", 20000, s3_run, s3_seeds };

@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "base/bytes.h"
 #include "base/prng.h"
 
 /* What a day does to the keys of a cluster. */
@@ -11,7 +12,7 @@ enum day { QUIET, BUSY, PREFIX_DELETED, ALL_DELETED, ENCRYPTED, ENCRYPTED_AS_TEX
 
 static void add(struct profile *profile, const char *key, struct slice value, bool is_deletion)
 {
-    const struct profile_change change = { slice_of_text(key), value, is_deletion };
+    const struct profile_change change = { slice_of_text(key), value, is_deletion, false };
     profile_add(profile, &change);
 }
 
@@ -94,7 +95,7 @@ Test(profile, tells_a_disaster_from_a_busy_day)
 
 Test(profile, does_not_depend_on_the_order_of_the_keys)
 {
-    struct profile *up = malloc(sizeof *up), *down = malloc(sizeof *down);
+    struct profile *up = calloc(1, sizeof *up), *down = calloc(1, sizeof *down);
     profile_init(up);
     profile_init(down);
     for (int i = 0; i < 5000; i++) {
@@ -108,7 +109,10 @@ Test(profile, does_not_depend_on_the_order_of_the_keys)
     profile_end(down);
     cr_assert_eq(up->count, down->count);
     cr_assert_eq(up->hash_end, down->hash_end);
-    cr_assert_eq(memcmp(up->samples, down->samples, up->count * sizeof up->samples[0]), 0);
+    static uint8_t up_bytes[PROFILE_BYTES_MAX], down_bytes[PROFILE_BYTES_MAX];
+    size_t size = profile_encode(up, up_bytes);
+    cr_assert_eq(profile_encode(down, down_bytes), size);
+    cr_assert_arr_eq(up_bytes, down_bytes, size);
     free(up);
     free(down);
 }
@@ -116,7 +120,7 @@ Test(profile, does_not_depend_on_the_order_of_the_keys)
 Test(profile, comes_back_from_its_bytes)
 {
     static const uint8_t golden[] = {
-        1, 0, 0, 0, 1, 0, 0, 0, 255, 255, 255, 255, 255, 255, 255, 255, /* one of all keys */
+        2, 0, 0, 0, 1, 0, 0, 0, 255, 255, 255, 255, 255, 255, 255, 255, /* one of all keys */
     };
     struct profile *made = malloc(sizeof *made), *read = malloc(sizeof *read);
     uint8_t *bytes = malloc(PROFILE_BYTES_MAX), *again = malloc(PROFILE_BYTES_MAX);
@@ -130,11 +134,110 @@ Test(profile, comes_back_from_its_bytes)
         cr_assert_not(profile_decode(slice_of(bytes, cut), read));
     profile_init(made);
     add(made, "a/b/c", slice_of_text("x"), false);
-    cr_assert_eq(profile_encode(made, bytes), sizeof golden + 18 + 4);
+    cr_assert_eq(profile_encode(made, bytes), sizeof golden + 27 + 2 + 39 + 41 + 43);
     cr_assert_arr_eq(bytes, golden, sizeof golden);
-    cr_assert_arr_eq(bytes + sizeof golden + 16, "\0\4a/b/", 6);
+    cr_assert_arr_eq(bytes + sizeof golden + 16, "\0\0\6\0\0\0\4a/b/\3\0", 13);
+    cr_assert_arr_eq(bytes + sizeof golden + 68,
+                     "\2a/\0\0\0\0\0\0\0\377\377\377\377\377\377\377\377\1", 19);
     free(again);
     free(bytes);
     free(read);
     free(made);
+}
+
+static struct profile days[3];
+
+Test(profile, compares_with_format_1)
+{
+    static uint8_t bytes[PROFILE_BYTES_MAX] = { 1 };
+    size_t size = 16;
+    fill(&days[0], 3000, QUIET);
+    put_le32(bytes + 4, (uint32_t)days[0].count);
+    put_le64(bytes + 8, days[0].hash_end);
+    for (size_t i = 0; i < days[0].count; i++) {
+        const struct profile_sample *sample = &days[0].samples[i];
+        put_le64(bytes + size, sample->record.key_hash);
+        put_le64(bytes + size + 8, sample->record.value_hash);
+        bytes[size + 16] = sample->record.noise;
+        bytes[size + 17] = (uint8_t)strlen(sample->prefix);
+        memcpy(bytes + size + 18, sample->prefix, bytes[size + 17]);
+        size += 18 + strlen(sample->prefix);
+    }
+    cr_assert(profile_decode(slice_of(bytes, size), &days[0]));
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+        fill(&days[1], 3000, rows[i].day);
+        cr_assert_eq(profile_compare(&days[0], &days[1]).verdict, rows[i].verdict, "%zu", i);
+    }
+}
+
+/* ---- three days of one prefix, in a large cluster ---- */
+
+enum { NEW_KEYS = 1, NEW_VALUES = 2, LEASED = 4, LARGE = 8, OWN_PREFIX = 16, DAY_PREFIX = 32 };
+
+static void keys_put(int day, const char *prefix, int count, int how)
+{
+    static char value[64 << 10];
+    for (int i = 0; i < count; i++) {
+        char key[64];
+        snprintf(key, sizeof key, "%s%d%s%d%s", prefix, how & (NEW_KEYS | DAY_PREFIX) ? day : 0,
+                 how & DAY_PREFIX ? "/" : ".", i, how & OWN_PREFIX ? "/x" : "");
+        snprintf(value, sizeof value, "the value of day %d", how & NEW_VALUES ? day : 0);
+        const struct profile_change change = { .key = slice_of_text(key),
+                                               .value =
+                                                   slice_of(value, how & LARGE ? sizeof value : 18),
+                                               .is_leased = how & LEASED };
+        profile_add(&days[day], &change);
+    }
+}
+
+static const struct {
+    const char *prefix;
+    int counts[3];
+    int how, last_how;
+    enum profile_verdict verdict;
+} stories[] = {
+    { "/registry/secrets/", { 12, 12, 0 }, 0, 0, PROFILE_DELETED },
+    { "/registry/secrets/", { 0, 12, 0 }, 0, 0, PROFILE_DELETED },
+    { "/registry/secrets/", { 12, 12, 6 }, 0, 0, PROFILE_ORDINARY },
+    { "/registry/secrets/", { 500, 500, 500 }, 0, NEW_VALUES, PROFILE_REWRITTEN },
+    { "/registry/leases/", { 500, 500, 500 }, NEW_VALUES, 0, PROFILE_ORDINARY },
+    { "/registry/leases/", { 0, 500, 500 }, NEW_VALUES, 0, PROFILE_ORDINARY },
+    { "/registry/events/", { 0, 5000, 3 }, NEW_KEYS | LEASED, 0, PROFILE_ORDINARY },
+    { "/registry/events/", { 500, 500, 50000 }, NEW_KEYS | LEASED, 0, PROFILE_RUNAWAY },
+    { "/registry/blobs/", { 0, 0, 2000 }, LARGE, 0, PROFILE_RUNAWAY },
+    { "/registry/config/", { 0, 30000, 60000 }, 0, 0, PROFILE_ORDINARY },
+    { "/registry/config/", { 0, 0, 400000 }, 0, 0, PROFILE_RUNAWAY },
+    { "queue/", { 50, 70, 0 }, NEW_KEYS, 0, PROFILE_ORDINARY },
+    { "jobs/", { 30000, 30000, 30000 }, DAY_PREFIX, 0, PROFILE_ORDINARY },
+    { "hosts/", { 900, 900, 0 }, OWN_PREFIX, 0, PROFILE_DELETED },
+};
+
+Test(profile, judges_each_prefix_by_its_habits)
+{
+    static uint8_t bytes[PROFILE_BYTES_MAX];
+    for (size_t i = 0; i < sizeof stories / sizeof stories[0]; i++) {
+        for (int day = 0; day < 3; day++) {
+            profile_init(&days[day]);
+            keys_put(day, "users/", 1000, OWN_PREFIX); /* more than the table holds */
+            keys_put(day, "/registry/config/", 20000, 0);
+            keys_put(day, stories[i].prefix, stories[i].counts[day],
+                     stories[i].how | (day == 2 ? stories[i].last_how : 0));
+            profile_end(&days[day]);
+        }
+        cr_expect_eq(profile_compare(&days[0], &days[1]).verdict, PROFILE_ORDINARY, "%zu", i);
+        profile_learn(&days[0], &days[1]);
+        cr_assert(profile_decode(slice_of(bytes, profile_encode(&days[1], bytes)), &days[0]));
+        struct profile_finding finding = profile_compare(&days[0], &days[2]);
+        cr_expect_eq(finding.verdict, stories[i].verdict, "%zu: %d", i, finding.verdict);
+        if (finding.verdict != PROFILE_ORDINARY)
+            cr_expect_str_eq(finding.prefix, stories[i].prefix, "%zu: %s", i, finding.prefix);
+    }
+}
+
+Test(profile, the_first_keys_of_a_cluster_are_no_runaway)
+{
+    profile_init(&days[0]);
+    profile_init(&days[1]);
+    keys_put(1, "app/", 50000, 0);
+    cr_assert_eq(profile_compare(&days[0], &days[1]).verdict, PROFILE_ORDINARY);
 }
