@@ -200,10 +200,10 @@ groups:
           runbook: docs/runbook.md#holdfastarchivegap
 
       - alert: HoldfastArchiveSuspicion
-        expr: increase(holdfast_archive_suspicions_total{job="holdfast"}[1d]) > 0
+        expr: holdfast_archive_alarm{job="holdfast"} > 0 or increase(holdfast_archive_suspicions_total{job="holdfast"}[1h]) > 0
         labels: {severity: critical}
         annotations:
-          summary: "most keys with a prefix were deleted, or their values look encrypted"
+          summary: "most keys with a prefix were deleted or rewritten, or a prefix has grown tenfold"
           runbook: docs/runbook.md#holdfastarchivesuspicion
 
       - alert: HoldfastArchiveUnproven

@@ -169,6 +169,7 @@ struct archive_status archive_status(const struct archive *a)
     status.behind_ms = now_ms > since_ms ? now_ms - since_ms : 0;
     if (a->ship.step == SHIP_GO && a->proved_ms > 0 && now_ms > a->proved_ms)
         status.proof_age_ms = now_ms - a->proved_ms;
+    status.suspicion = a->ship.step != SHIP_REST ? a->ship.sight.suspicion : "";
     if (a->ship.log)
         status.waiting_bytes = feed_log_waiting(a->ship.log).bytes;
     if (a->ship.errand.trouble[0] != '\0')

@@ -94,13 +94,17 @@ struct archive_status archives_status(const struct archives *all)
 {
     struct archive_status worst = archive_status(all->items[0]);
     struct archive_counters counters = worst.counters;
+    const char *suspicion = worst.suspicion;
     for (size_t i = 1; i < all->count; i++) {
         struct archive_status status = archive_status(all->items[i]);
         counters_add(&counters, &status.counters);
+        if (suspicion[0] == '\0')
+            suspicion = status.suspicion;
         if (status.behind_ms > worst.behind_ms ||
             (status.behind_ms == worst.behind_ms && worst.trouble[0] == '\0'))
             worst = status;
     }
     worst.counters = counters;
+    worst.suspicion = suspicion;
     return worst;
 }

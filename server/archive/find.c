@@ -97,6 +97,8 @@ bool find_line(struct errand *e, const struct place_line *place, const struct so
             !segment_find(e, place, sought, &last) ||
             !base_find(e, place, sought->slot.base_index, ret_found))
             return false;
+        char why[STORED_DETAIL_BYTES]; /* a mark that cannot be read must not stop the log */
+        ret_found->knows_alarm = guard_alarm_find(e->repository, place, &ret_found->alarm, why);
         ret_found->has_all =
             (sought->since.first_index == 0 || last.has_since) && last.later >= sought->later;
         ret_found->last.last.index = line.begin_index;
@@ -108,4 +110,10 @@ bool find_line(struct errand *e, const struct place_line *place, const struct so
     if (err == STORED_FAILED)
         memcpy(e->detail, ret_found->why, sizeof e->detail);
     return err != STORED_FAILED;
+}
+
+void sight_take(struct sight *sight, const struct found *found)
+{
+    if (found->knows_alarm)
+        memcpy(sight->suspicion, found->alarm.mark.reason, sizeof sight->suspicion);
 }

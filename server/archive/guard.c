@@ -5,8 +5,11 @@
 #include <stdlib.h>
 
 #include "base/assert.h"
+#include "server/backup/note.h"
 #include "storage/snapshot/format.h"
 #include "storage/tree/rev.h"
+
+#define MARK_PREFIX "before-" /* and the revision of the suspicious state */
 
 void guard_begin(struct guard *g)
 {
@@ -180,7 +183,7 @@ static void mark_before(struct guard *g, struct repository *r, const struct base
 {
     char why[STORED_DETAIL_BYTES];
     struct mark mark = { .revision = revision, .made_ms = base->wall_ms };
-    snprintf(mark.name, sizeof mark.name, "before-%" PRId64, base->revision);
+    snprintf(mark.name, sizeof mark.name, MARK_PREFIX "%" PRId64, base->revision);
     guard_describe(&g->finding, mark.reason);
     IGNORE(mark_put(r, &base->line, &mark, why), "the log keeps the moment for the window");
     g->marked_revision = revision;
@@ -208,4 +211,52 @@ void guard_end(struct guard *g, struct repository *r, const struct base *base)
     free(before);
     profile_put(g->profile, r, &keys, base);
     explicit_bzero(&keys, sizeof keys);
+}
+
+/* ---- the alarm ---- */
+
+uint64_t guard_mark_revision(const char *name)
+{
+    char *end;
+    if (strncmp(name, MARK_PREFIX, strlen(MARK_PREFIX)) != 0)
+        return 0;
+    const char *digits = name + strlen(MARK_PREFIX);
+    uint64_t revision = strtoull(digits, &end, 10);
+    return *digits >= '1' && *digits <= '9' && *end == '\0' ? revision : 0;
+}
+
+static bool on_mark_name(void *owner, const struct repository_entry *entry)
+{
+    struct search *search = owner;
+    uint64_t revision = guard_mark_revision(strrchr(entry->name, '/') + 1);
+    if (revision < search->below && revision > search->found)
+        search->found = revision;
+    return true;
+}
+
+/* An operator's mark may have such a name, too, but it has no reason. `backup mark` refuses these
+ * names, since each one costs calls here. */
+bool guard_alarm_find(struct repository *r, const struct place_line *line,
+                      struct guard_alarm *ret_alarm, char detail[STORED_DETAIL_BYTES])
+{
+    struct search search = { .found = UINT64_MAX };
+    struct mark mark = { .revision = 0 };
+    uint64_t accepted = 0;
+    *ret_alarm = (struct guard_alarm){ .revision = 0 };
+    while (mark.reason[0] == '\0') {
+        search = (struct search){ .below = search.found };
+        if (repository_list(r, place_mark(line, MARK_PREFIX).text, "", on_mark_name, &search) !=
+                REPOSITORY_OK ||
+            (search.found > 0 && note_read(r, line, NOTE_ACCEPTED, &accepted) != REPOSITORY_OK)) {
+            snprintf(detail, STORED_DETAIL_BYTES, "%s", repository_detail(r));
+            return false;
+        }
+        if (search.found <= accepted)
+            return true;
+        snprintf(mark.name, sizeof mark.name, MARK_PREFIX "%" PRIu64, search.found);
+        if (mark_read(r, line, &mark, detail) != STORED_OK)
+            return false;
+    }
+    *ret_alarm = (struct guard_alarm){ search.found, mark };
+    return true;
 }

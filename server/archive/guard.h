@@ -2,8 +2,8 @@
  * that no error announces: a prefix that was deleted by mistake, values that an intruder has
  * encrypted, a writer that does not stop.
  *
- * It then marks the state before, so that pruning keeps it, and the metrics and the log tell. What
- * is compared is a sample (server/backup/profile.h) that is put beside the state.
+ * It then marks the state before, which raises an alarm: nothing is pruned until somebody accepts
+ * the change. What is compared is a sample (server/backup/profile.h) that is put beside the state.
  *
  * Owner:    the upload, in place.
  * Thread:   one at a time; guard_read and guard_end are for jobs.
@@ -36,5 +36,18 @@ void guard_end(struct guard *guard, struct repository *repository, const struct 
 
 /* One line for the operator, which names the prefix. */
 void guard_describe(const struct profile_finding *finding, char ret_text[MARK_REASON_BYTES]);
+
+struct guard_alarm {
+    uint64_t revision; /* of the state in which it was found; 0: there is no alarm */
+    struct mark mark;  /* of the state before */
+};
+
+/* Finds the newest mark of the guard that nobody has accepted (server/backup/note.h). Blocks. */
+bool guard_alarm_find(struct repository *repository, const struct place_line *line,
+                      struct guard_alarm *ret_alarm, char detail[STORED_DETAIL_BYTES])
+    __attribute__((warn_unused_result));
+
+/* The revision in the name of a mark of the guard; 0: it is no such name. */
+uint64_t guard_mark_revision(const char *name);
 
 #endif

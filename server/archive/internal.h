@@ -76,7 +76,16 @@ struct found {
     struct base base;    /* the newest one, if so */
     uint64_t proved_ms;  /* when somebody last opened the backup, or the line began */
     bool has_successor;  /* another cluster has taken over */
+    bool knows_alarm;    /* the guard's marks could be read */
+    struct guard_alarm alarm;
 };
+
+/* What this leader has seen in the repository. Unlike `found`, no job writes it. */
+struct sight {
+    char suspicion[MARK_REASON_BYTES]; /* of the guard's alarm; "": there is none */
+};
+
+void sight_take(struct sight *sight, const struct found *found);
 
 /* In a job. */
 bool find_line(struct errand *e, const struct place_line *place, const struct sought *sought,
@@ -91,6 +100,7 @@ struct ship {
     struct place_line line;
     struct sought sought;
     struct found found;
+    struct sight sight;
     uint64_t look_ms;        /* when the repository is looked at again */
     struct segment before;   /* the last one that is known to be ours; last.index 0: none */
     struct segment segment;  /* being put */

@@ -3,6 +3,9 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "server/archive/guard.h"
+#include "server/backup/note.h"
+
 struct prune {
     const struct prune_options *options;
     const struct catalog *catalog;
@@ -12,6 +15,32 @@ struct prune {
     size_t mark_count;
     char *detail;
 };
+
+/* ---- whether anything may go ---- */
+
+static bool remember(struct prune *p, const char *note, uint64_t value)
+{
+    struct repository *r = p->catalog->repository;
+    return p->options->is_dry ||
+           note_put(r, &p->catalog->line.place, note, value) == REPOSITORY_OK ||
+           backup_fail(p->detail, "%s", repository_detail(r));
+}
+
+static bool alarm_check(struct prune *p)
+{
+    struct guard_alarm alarm;
+    if (!guard_alarm_find(p->catalog->repository, &p->catalog->line.place, &alarm, p->detail))
+        return false;
+    if (alarm.revision == 0)
+        return true;
+    if (p->options->is_forced)
+        return remember(p, NOTE_ACCEPTED, alarm.revision);
+    p->result.is_held = true;
+    return backup_fail(p->detail,
+                       "nothing is removed: since the mark %s, %s; if that was planned or is "
+                       "repaired, add --force once",
+                       alarm.mark.name, alarm.mark.reason);
+}
 
 /* ---- what is kept ---- */
 
@@ -255,8 +284,8 @@ bool prune_run(const struct prune_options *options, struct prune_result *ret_res
                char detail[BACKUP_DETAIL_BYTES])
 {
     struct prune p = { .options = options, .catalog = options->catalog, .detail = detail };
-    bool ok =
-        marks_find(&p) && judge(&p) && bases_remove(&p) && log_remove(&p) && proofs_remove(&p);
+    bool ok = alarm_check(&p) && marks_find(&p) && judge(&p) && bases_remove(&p) &&
+              log_remove(&p) && proofs_remove(&p);
     free(p.bases);
     free(p.marks);
     *ret_result = p.result;

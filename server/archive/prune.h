@@ -19,6 +19,7 @@ struct prune_options {
     struct retention_rules rules;
     uint64_t now_ms; /* of this machine: a change from the future cannot make everything old */
     bool is_dry;     /* only counts */
+    bool is_forced;  /* accepts what the guard has found */
 };
 
 struct prune_result {
@@ -28,6 +29,7 @@ struct prune_result {
     uint64_t bytes_removed;
     size_t objects_locked; /* should go, but the repository still has to keep them */
     uint64_t since_ms;     /* from here on, every moment can be restored */
+    bool is_held;          /* it failed because of the guard's alarm (guard.h) */
 };
 
 bool prune_run(const struct prune_options *options, struct prune_result *ret_result,

@@ -193,6 +193,7 @@ static void on_found(struct errand *e, bool ok)
         ship_tell_moved(a);
     if (!ok || s->step != SHIP_FIND || !slot || strcmp(slot->line, a->wanted.line) != 0)
         return;
+    sight_take(&s->sight, &s->found);
     if (!s->found.has_line) {
         LOG_WARNF("the archive's line cannot be continued: a new one begins",
                   log_text("line", s->line.name), log_text("why", s->found.why));
@@ -495,6 +496,7 @@ static bool leads(struct archive *a)
     log_close(s);
     lead_forget(a);
     s->term = term;
+    s->sight = (struct sight){ 0 };
     s->sought = (struct sought){ .later = 0 };
     s->rest = (struct segment){ 0 };
     s->step = leads ? SHIP_FIND : SHIP_REST;

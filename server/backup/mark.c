@@ -62,8 +62,8 @@ static bool on_name(void *owner, const struct repository_entry *entry)
     return !names->are_too_many;
 }
 
-static enum stored_err mark_read(struct repository *r, const struct place_line *line,
-                                 struct mark *mark, char *detail)
+enum stored_err mark_read(struct repository *r, const struct place_line *line, struct mark *mark,
+                          char detail[STORED_DETAIL_BYTES])
 {
     uint8_t bytes[SEALED_FIRST_BYTES];
     struct repository_got got;
@@ -80,6 +80,8 @@ static enum stored_err mark_read(struct repository *r, const struct place_line *
     mark->revision = head->mark->revision;
     mark->made_ms = head->mark->made_ms;
     snprintf(mark->reason, sizeof mark->reason, "%s", head->mark->reason);
+    for (char *at = mark->reason; *at != '\0'; at++) /* it is printed as one line */
+        *at = (uint8_t)*at < ' ' ? '?' : *at;
     object_head_free(head);
     return STORED_OK;
 }

@@ -16,13 +16,17 @@ struct mark {
     char name[MARK_NAME_BYTES];
     int64_t revision;
     uint64_t made_ms;
-    char reason[MARK_REASON_BYTES];
+    char reason[MARK_REASON_BYTES]; /* only the guard gives one */
 };
 
 /* STORED_DAMAGED: the line has another mark of this name. */
 enum stored_err mark_put(struct repository *r, const struct place_line *line,
                          const struct mark *mark, char detail[STORED_DETAIL_BYTES])
     __attribute__((warn_unused_result));
+
+/* Reads the mark that has mark->name. */
+enum stored_err mark_read(struct repository *r, const struct place_line *line, struct mark *mark,
+                          char detail[STORED_DETAIL_BYTES]) __attribute__((warn_unused_result));
 
 /* All marks of a line, by name. The caller frees *ret_marks. A damaged one, or one more than
  * MARKS_MAX, is an error: without it too much would be removed. */

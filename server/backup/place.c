@@ -85,6 +85,11 @@ struct place_name place_proof(const struct place_line *line, uint64_t wall_ms)
     return name_of(CLUSTER "/%s/proof/" NUMBER, line->cluster_id, line->name, wall_ms);
 }
 
+struct place_name place_note(const struct place_line *line, const char *note, uint64_t number)
+{
+    return name_of(CLUSTER "/%s/%s/" NUMBER, line->cluster_id, line->name, note, number);
+}
+
 struct place_name place_claim(const struct place_line *line, uint32_t number)
 {
     return name_of(CLUSTER "/%s/claim/%0*" PRIu32, line->cluster_id, line->name, CLAIM_DIGITS,

@@ -8,6 +8,7 @@
  *   <cluster>/<line>/mark/<name>                  a moment that is kept (mark.h)
  *   <cluster>/<line>/proof/<ms since 1970>        somebody has opened the backup (proof.h)
  *   <cluster>/<line>/claim/<number>               who may take over (server/archive/claim.h)
+ *   <cluster>/<line>/<note>/<number>              what `backup prune` remembers (note.h)
  * A state is named after its last entry, not after its revision: leases and users change without
  * one. The cluster's id has 16 hexadecimal digits, an index 20 decimal ones. So names sort like
  * what they stand for.
@@ -54,6 +55,7 @@ struct place_name place_base_file(const struct place_line *line, uint64_t index,
 struct place_name place_base_manifest(const struct place_line *line, uint64_t index);
 struct place_name place_mark(const struct place_line *line, const char *name);
 struct place_name place_proof(const struct place_line *line, uint64_t wall_ms);
+struct place_name place_note(const struct place_line *line, const char *note, uint64_t number);
 struct place_name place_claim(const struct place_line *line, uint32_t number);
 
 /* The name's line. False: it is in no line. */

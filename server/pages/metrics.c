@@ -62,6 +62,7 @@ struct values {
     uint64_t standby_quiet_us;
     uint64_t archive_base_age_us;
     uint64_t archive_proof_age_us;
+    uint64_t archive_alarm;
     struct process_usage process;
     uint64_t started_s;
 };
@@ -90,6 +91,7 @@ static void read_archive(struct values *v, const struct archives *archive)
     if (!archive)
         return;
     v->archive = archives_status(archive);
+    v->archive_alarm = v->archive.suspicion[0] != '\0';
     v->archive_behind_us = v->archive.behind_ms * 1000;
     v->archive_base_age_us = v->archive.base_age_ms * 1000;
     v->archive_proof_age_us = v->archive.proof_age_ms * 1000;
@@ -396,6 +398,8 @@ static const struct metric metrics[] = {
       "Their bytes." },
     { "holdfast_archive_suspicions_total", COUNTER, AT(archive.counters.suspicions),
       "Complete states of this member that showed a mass deletion, rewrite or growth." },
+    { "holdfast_archive_alarm", GAUGE, AT(archive_alarm),
+      "1 on the leader while the backup shows a suspicious change that nobody has accepted." },
     { "holdfast_archive_failures_total", COUNTER, AT(archive.counters.failures),
       "Calls of the backup repository that failed, and were repeated." },
     { "holdfast_archive_conflicts_total", COUNTER, AT(archive.counters.conflicts),

@@ -7,7 +7,7 @@
 #include "base/log.h"
 #include "server/archive/archives.h"
 
-enum { REPORT_BYTES_MAX = 1024 };
+enum { REPORT_BYTES_MAX = 2048 };
 
 static const char text_type[] = "text/plain; charset=utf-8";
 static const char no_sniffing[] = "X-Content-Type-Options: nosniff\r\n";
@@ -133,6 +133,10 @@ static size_t write_backup(const struct archives *archive, char *text, size_t ro
                    ? snprintf(text, room, "[+]backup restorable until %s\n", time)
                    : snprintf(text, room, "[!]backup has no complete state yet\n");
     ASSERT(made > 0 && (size_t)made < room);
+    if (status.suspicion[0] != '\0')
+        made +=
+            snprintf(text + made, room - (size_t)made, "[!]backup alarm: %s\n", status.suspicion);
+    ASSERT((size_t)made < room);
     return (size_t)made;
 }
 

@@ -6,11 +6,12 @@ import re
 import shutil
 import subprocess
 import tarfile
+import urllib.request
 
 import pytest
 
 from cluster import Cluster, HOLDFASTCTL, Node, free_ports, holdfastctl, run, wait_until
-from test_recovery import metric, wait_archived
+from test_recovery import fill, metric, wait_archived
 
 
 class Backup:
@@ -42,6 +43,12 @@ class Backup:
         out = run([HOLDFASTCTL, *words, "--repository", self.url, "--keys", keys or self.recovery],
                   check=check)
         return out.stdout.decode() + out.stderr.decode()
+
+    def all_keys(self):
+        both = self.root.parent / "all.keys"
+        both.touch(0o600)
+        both.write_text(self.recovery.read_text() + self.members.read_text())
+        return both
 
     def segments(self):
         return sorted(self.root.glob("*/*/log/*.seg"))
@@ -284,3 +291,24 @@ def test_a_restore_does_only_what_was_asked(saved, backup, tmp_path):
     into = ["restore", "--prefix", "app/", "--into", saved.endpoints, "--name"]
     assert "Until     revision 1\n" in backup.ctl(*into, "default")
     assert "there is no mark other" in backup.ctl(*into, "other", check=False)
+
+
+def test_a_mass_deletion_raises_an_alarm(saved, backup):
+    node = saved.nodes[0]
+    fill(node, "board/", 12)
+    wait_archived(saved)
+    backup.ctl("backup", "roll", keys=backup.all_keys())
+    holdfastctl(saved.endpoints, "del", "board/", "--prefix")
+    wait_archived(saved)
+    what = '100% of the keys with the prefix "board/" were deleted'
+    for verb in ("roll", "prune"):
+        said = backup.ctl("backup", verb, keys=backup.all_keys(), check=False)
+        assert re.search(f"Error: .*{what}", said)
+    assert re.search(f"Alarm .*{what}", backup.ctl("backup", "status"))
+    node.stop()  # a new leader looks at once
+    node.start().wait_ready()
+    wait_until(lambda: metric(node, "holdfast_archive_alarm") == 1)
+    with urllib.request.urlopen(node.client_url + "/readyz?verbose") as page:
+        assert f"[!]backup alarm: {what}\n" in page.read().decode()
+    backup.ctl("backup", "prune", "--force")
+    assert "Alarm" not in backup.ctl("backup", "status")

@@ -4,6 +4,7 @@
 #include <inttypes.h>
 #include <sys/time.h>
 
+#include "server/archive/guard.h"
 #include "tools/backup/commands.h"
 #include "tools/recover/services.h"
 #include "tools/recover/source.h"
@@ -30,6 +31,9 @@ static bool name_take(const struct ctl *ctl, struct mark *ret_mark, struct ctl_e
         return ctl_fail(ret_error, CTL_EXIT_BAD_ARGS,
                         "backup mark needs a name, of up to %zu letters, digits and -_.",
                         sizeof ret_mark->name - 1);
+    if (guard_mark_revision(name) > 0)
+        return ctl_fail(ret_error, CTL_EXIT_BAD_ARGS,
+                        "Holdfast gives names like %s to its own marks; choose another name", name);
     memcpy(ret_mark->name, name, strlen(name) + 1);
     return true;
 }

@@ -46,6 +46,7 @@ static bool prune(struct source *s, const struct retention_rules *rules,
         .rules = *rules,
         .now_ms = (uint64_t)now.tv_sec * 1000,
         .is_dry = s->ctl->args.values[CTL_FLAG_ARCHIVE_DRY_RUN].is_true,
+        .is_forced = s->ctl->args.values[CTL_FLAG_BACKUP_FORCE].is_true,
     };
     return prune_run(&options, ret_result, s->detail) ||
            ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", s->detail);
@@ -82,15 +83,15 @@ enum ctl_exit ctl_backup_prune_run(struct ctl *ctl)
     struct ctl_error error;
     struct source s = { 0 };
     struct retention_rules rules;
-    struct prune_result result;
-    struct merge_result merged;
+    struct prune_result result = { .is_held = false };
+    struct merge_result merged = { .files = 0 };
     bool ok = rules_read(ctl, &rules, &error) && source_open(&s, ctl, &error) &&
               prune(&s, &rules, &result, &error);
-    if (ok) {
+    if (ok)
         result_print(ctl, &result);
-        ok = merge(&s, &merged, &error);
-    }
-    if (ok && merged.files > 0)
+    if (ok || result.is_held) /* merging loses nothing */
+        ok = merge(&s, &merged, &error) && ok;
+    if (merged.files > 0)
         fprintf(ctl->out, "Merged    %zu files of the log into %zu\n", merged.segments,
                 merged.files);
     source_close(&s);

@@ -4,6 +4,7 @@
 #include <inttypes.h>
 
 #include "rpc/loop/loop.h"
+#include "server/archive/guard.h"
 #include "tools/backup/commands.h"
 #include "tools/cli/text.h"
 #include "tools/recover/source.h"
@@ -34,12 +35,18 @@ static void result_print(FILE *out, const struct roll_result *result)
     text_format_bytes(size, base->file_bytes);
     fprintf(out, "Made      a complete state of %s, revision %" PRId64 ": %" PRIu64 " rows, %s\n",
             moment_time_text(base->wall_ms, time), base->revision, base->row_count, size);
-    if (result->finding.verdict != PROFILE_ORDINARY)
-        fprintf(
-            out,
-            "Warning   %u percent of the keys with the prefix %s were deleted or look encrypted "
-            "since the state before, which is marked\n",
-            (unsigned)result->finding.percent, result->finding.prefix);
+}
+
+static bool finding_check(const struct profile_finding *finding, struct ctl_error *ret_error)
+{
+    char what[MARK_REASON_BYTES];
+    if (finding->verdict == PROFILE_ORDINARY)
+        return true;
+    guard_describe(finding, what);
+    return ctl_fail(
+        ret_error, CTL_EXIT_ERROR,
+        "since the state before, which is marked, %s; `holdfastctl blame PREFIX` prints who wrote",
+        what);
 }
 
 static bool roll(struct source *s, struct ctl_error *ret_error)
@@ -62,9 +69,10 @@ static bool roll(struct source *s, struct ctl_error *ret_error)
                                           .owner = &s->progress };
     bool ok = roll_run(&options, &result, s->detail);
     ctl_progress_end(&s->progress);
-    if (ok)
-        result_print(s->ctl->out, &result);
-    return ok || ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", s->detail);
+    if (!ok)
+        return ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", s->detail);
+    result_print(s->ctl->out, &result);
+    return finding_check(&result.finding, ret_error);
 }
 
 enum ctl_exit ctl_backup_roll_run(struct ctl *ctl)

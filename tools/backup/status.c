@@ -2,6 +2,7 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
+#include "server/archive/guard.h"
 #include "server/backup/mark.h"
 #include "server/backup/proof.h"
 #include "tools/backup/commands.h"
@@ -64,6 +65,19 @@ static bool marks_print(struct source *s, struct ctl_error *ret_error)
     return true;
 }
 
+static bool alarm_print(struct source *s, struct ctl_error *ret_error)
+{
+    struct guard_alarm alarm;
+    if (!guard_alarm_find(s->repository, &s->catalog.line.place, &alarm, s->detail))
+        return ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", s->detail);
+    if (alarm.revision > 0)
+        fprintf(s->ctl->out,
+                "Alarm     since the mark %s, %s\n"
+                "          Nothing is pruned until `backup prune --force` accepts this\n",
+                alarm.mark.name, alarm.mark.reason);
+    return true;
+}
+
 enum ctl_exit ctl_backup_status_run(struct ctl *ctl)
 {
     struct ctl_error error;
@@ -72,7 +86,7 @@ enum ctl_exit ctl_backup_status_run(struct ctl *ctl)
     if (ok) {
         totals_print(&s);
         lock_print(s.repository, ctl->out);
-        ok = proof_print(&s, &error) && marks_print(&s, &error);
+        ok = proof_print(&s, &error) && marks_print(&s, &error) && alarm_print(&s, &error);
     }
     source_close(&s);
     return ok ? CTL_EXIT_SUCCESS : ctl_report(ctl, &error);

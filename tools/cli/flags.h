@@ -189,7 +189,7 @@ enum ctl_flag_type {
     X(VERIFY_DAYS, "days", 0, INT, "1", "read a share each day, and everything within these days") \
     X(VERIFY_REPLAY, "replay", 0, BOOL, "false",                                                   \
       "also load the complete states, and play the log from each to the next one")                 \
-    X(BACKUP_FORCE, "force", 0, BOOL, "false", "accept a --window below 14 days")                  \
+    X(BACKUP_FORCE, "force", 0, BOOL, "false", "accept a shorter --window, and end an alarm")      \
     X(ENCRYPTION_KEY, "encryption-key", 0, TEXT, "", "of the data directory, as for holdfastd")    \
     X(STANDBY_KEEP, "keep-revisions", 0, BOOL, "false",                                            \
       "go on with the same revisions: only if nobody has written since")                           \

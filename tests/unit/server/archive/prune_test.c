@@ -156,6 +156,41 @@ Test(prune, a_damaged_mark_stops_it)
     catalog_done(&catalog);
 }
 
+/* ---- refusals ---- */
+
+/* Returns the error; "": none. */
+static const char *attempt(struct prune_options options)
+{
+    static char detail[BACKUP_DETAIL_BYTES];
+    struct catalog catalog;
+    struct prune_result result;
+    archive_rig_catalog(&rig, &catalog);
+    options.catalog = &catalog;
+    options.crew = rig.crew;
+    options.now_ms = 99 * DAY_MS;
+    bool ok = prune_run(&options, &result, detail);
+    catalog_done(&catalog);
+    return ok ? "" : detail;
+}
+
+Test(prune, an_alarm_stops_it_until_somebody_accepts_it)
+{
+    static const struct mark found[] = { { "before-41", 21, 0, "app/ is gone" },
+                                         { "before-101", 81, 0, "web/ is gone" } };
+    const struct prune_options usual = { .is_forced = false };
+    char why[STORED_DETAIL_BYTES];
+    mark("before-2027", 81); /* an operator's */
+    cr_assert_eq(mark_put(rig.repository, &rig.line, &found[0], why), STORED_OK);
+    cr_assert_str_eq(attempt((struct prune_options){ .is_forced = true, .is_dry = true }), "");
+    cr_assert_not_null(strstr(attempt(usual), "app/ is gone"));
+    expect("base", BASES);
+    cr_assert_str_eq(attempt((struct prune_options){ .is_forced = true }), "");
+    cr_assert_str_eq(attempt(usual), "");
+    expect("base", BASE("21", "00000000000003fd") BASE("81", "0000000000000439"));
+    cr_assert_eq(mark_put(rig.repository, &rig.line, &found[1], why), STORED_OK);
+    cr_assert_not_null(strstr(attempt(usual), "web/ is gone"));
+}
+
 /* ---- a repository that still has to keep some objects ---- */
 
 static struct repository_kind locked;

@@ -1,0 +1,21 @@
+/* note.h: a number that `backup prune` keeps in a line's folder for later runs.
+ *
+ * Files of a repository are never replaced. So each new value is a file of its own, and the last
+ * one counts. It holds the number as a line of text, without a signature.
+ *
+ * Thread:   that of the repository's handle; blocks.
+ * Errors:   as the repository's. */
+#ifndef SERVER_BACKUP_NOTE_H
+#define SERVER_BACKUP_NOTE_H
+
+#include "server/backup/place.h"
+
+#define NOTE_ACCEPTED "accepted" /* the guard's marks up to this revision raise no alarm */
+
+/* Leaves *value as it is if there is no such note, or if it holds no number. */
+enum repository_err note_read(struct repository *r, const struct place_line *line, const char *note,
+                              uint64_t *value) __attribute__((warn_unused_result));
+enum repository_err note_put(struct repository *r, const struct place_line *line, const char *note,
+                             uint64_t value) __attribute__((warn_unused_result));
+
+#endif
