@@ -17,4 +17,11 @@ enum range_outcome hash_execute(struct range_context *context, const ProtobufCMe
 /* The revision that the request asks for; 0: the newest. */
 int64_t hash_revision(const ProtobufCMessage *request);
 
+/* What the answers make of kv_view_hash. */
+static inline uint32_t hash_shown(uint64_t hash)
+{
+    uint32_t half = (uint32_t)(hash ^ (hash >> 32));
+    return half == 0 ? 1 : half; /* JSON omits a 0, but clients look for the field */
+}
+
 #endif

@@ -1,8 +1,12 @@
 #include "server/archive/roll.h"
 
+#include <errno.h>
+#include <stdio.h>
 #include <stdlib.h>
+#include <sys/stat.h>
 
 #include "server/archive/guard.h"
+#include "server/backup/directory.h"
 #include "server/backup/growing.h"
 
 enum { FILE_BYTES = 8 << 20 };
@@ -13,6 +17,8 @@ struct roll {
     struct base base;
     struct guard guard;
     struct growing file; /* chunks that are not put yet */
+    uint64_t keys_hash;  /* of the new state */
+    char dir[DIRECTORY_PATH_BYTES_MAX];
     char *detail;
 };
 
@@ -77,7 +83,60 @@ static bool state_put(struct roll *r, struct replay *replay)
     bool ok = replay_export(replay, r->options->id, on_chunk, r, &progress);
     r->base.row_count = progress.rows;
     r->base.row_bytes = progress.bytes;
-    return ok && manifest_put(r);
+    return ok;
+}
+
+/* Builds a store from the files of a state. It takes the place of the store before. */
+static bool state_open(struct roll *r, const struct base *base, struct replay **ret_replay)
+{
+    const struct replay_options options = {
+        .loop = r->options->play->loop,
+        .repository = r->catalog->repository,
+        .dir = r->dir,
+        .base = base,
+        .progress = r->options->progress,
+        .owner = r->options->owner,
+    };
+    *ret_replay = NULL;
+    int size = snprintf(r->dir, sizeof r->dir, "%s/state", r->options->dir);
+    if (size < 0 || (size_t)size >= sizeof r->dir)
+        return backup_fail(r->detail, "the path %.200s is too long", r->options->dir);
+    directory_remove(r->dir);
+    if (mkdir(r->dir, 0700) != 0)
+        return backup_fail(r->detail, "cannot make %.200s: %s", r->dir, strerror(errno));
+    return replay_open(ret_replay, &options, r->detail);
+}
+
+static bool keys_hash(struct roll *r, struct replay *replay, uint64_t *ret_hash)
+{
+    int64_t revision = replay_state(replay)->revision;
+    struct kv_view *view = replay_view(replay);
+    if (view == NULL)
+        return false;
+    enum kv_err err = kv_view_hash(view, revision, revision, NULL, ret_hash);
+    kv_view_close(view);
+    return err == KV_OK || backup_fail(r->detail, "the state cannot be read: %s", kv_strerror(err));
+}
+
+static bool state_confirm(struct roll *r, struct replay *replay)
+{
+    const struct roll_options *o = r->options;
+    return keys_hash(r, replay, &r->keys_hash) &&
+           (o->confirm == NULL ||
+            o->confirm(o->owner, replay_state(replay)->revision, r->keys_hash));
+}
+
+static bool state_read_back(struct roll *r)
+{
+    struct replay *replay;
+    uint64_t hash = 0;
+    bool ok = state_open(r, &r->base, &replay) && keys_hash(r, replay, &hash);
+    replay_close(replay);
+    return ok &&
+           (hash == r->keys_hash ||
+            backup_fail(
+                r->detail,
+                "the new state has other keys when it is read back: it is not used; report this"));
 }
 
 bool roll_run(const struct roll_options *options, struct roll_result *ret_result,
@@ -86,23 +145,17 @@ bool roll_run(const struct roll_options *options, struct roll_result *ret_result
     struct catalog *c = options->play->catalog;
     struct roll r = { .options = options, .catalog = c, .detail = detail };
     const struct base *before = &c->bases[c->base_count - 1];
-    const struct replay_options replay_options = {
-        .loop = options->play->loop,
-        .repository = c->repository,
-        .dir = options->dir,
-        .base = before,
-        .progress = options->progress,
-        .owner = options->owner,
-    };
     struct replay *replay;
     struct play_result played;
     *ret_result = (struct roll_result){ .base.file_count = 0 };
-    if (!replay_open(&replay, &replay_options, detail))
+    if (!state_open(&r, before, &replay))
         return false;
     bool ok = play_log(replay, options->play, &played, detail);
     if (ok && replay_state(replay)->applied.index > before->pos.index)
-        ok = state_put(&r, replay);
+        ok = state_confirm(&r, replay) && state_put(&r, replay);
     replay_close(replay);
+    if (ok && r.base.file_count > 0)
+        ok = state_read_back(&r) && manifest_put(&r);
     *ret_result = (struct roll_result){ .base = r.base, .finding = r.guard.finding };
     guard_done(&r.guard);
     free(r.file.bytes);

@@ -1,7 +1,8 @@
 /* roll.h: makes the next complete state of the archive from the newest one and the log behind it.
  *
  * So members need not upload theirs, and each such state is a restore that has worked: its hash was
- * compared with the one that the cluster had. It takes a machine that can read the archive.
+ * compared with the one that the cluster had, and its files were read back before it became valid.
+ * It takes a machine that can read the archive.
  *
  * Thread:   one at a time; blocking. Runs the loop, which must have no other work.
  * Bounds:   those of replay.h, and a file of the state twice.
@@ -19,6 +20,9 @@ struct roll_options {
     uint64_t id;                     /* of the snapshot; chosen at random by the caller */
     /* As in recovery.h. */
     void (*progress)(void *owner, uint64_t bytes, uint64_t total);
+    /* Gets kv_view_hash of the keys at the new state's revision, before anything is put. A false
+     * ends the run: it has written the detail. May be NULL. */
+    bool (*confirm)(void *owner, int64_t revision, uint64_t hash);
     void *owner;
 };
 

@@ -312,3 +312,20 @@ def test_a_mass_deletion_raises_an_alarm(saved, backup):
         assert f"[!]backup alarm: {what}\n" in page.read().decode()
     backup.ctl("backup", "prune", "--force")
     assert "Alarm" not in backup.ctl("backup", "status")
+
+
+def test_a_rolled_state_counts_only_if_it_is_right(saved, backup):
+    roll = ["backup", "roll", "--endpoints", saved.endpoints]
+    forgetful = f'exec:f() {{ case "$1 $2" in create*/rows-*) cat >/dev/null;; *) examples/backup/store {backup.root} "$@";; esac; }}; f'
+    lost = run([HOLDFASTCTL, *roll, "--repository", forgetful, "--keys", backup.all_keys()], check=False)
+    assert b"a member has the same keys at revision 2" in lost.stdout
+    assert lost.returncode == 1 and b"/rows-" in lost.stderr
+    node = saved.nodes[0]
+    node.kill()  # the same cluster, with another history
+    shutil.rmtree(node.data_dir)
+    at = node.flags.index("--backup-repository")
+    del node.flags[at:at + 4]
+    node.start().wait_ready()
+    holdfastctl(saved.endpoints, "put", "app/name", "another")
+    assert "different keys at revision 2" in backup.ctl(*roll, keys=backup.all_keys(), check=False)
+    assert len(list(backup.root.glob("*/*/base/*/manifest"))) == 1

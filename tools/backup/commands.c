@@ -72,7 +72,8 @@ const struct ctl_command ctl_backup_commands[] = {
         .summary = "Makes a new complete state of a backup from the one before and the log",
         .details =
             "Then members need not upload one, and a restore has less log to read. The file of\n"
-            "--keys has both the recovery key and the members' keys.",
+            "--keys has both the recovery key and the members' keys. With --endpoints it\n"
+            "compares the keys with a member's. Exits with 1 after a suspicious change.",
         .run = ctl_backup_roll_run,
         .flags = CTL_COMMAND_FLAGS(ARCHIVE),
     },

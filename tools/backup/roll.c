@@ -3,7 +3,9 @@
 
 #include <inttypes.h>
 
+#include "proto/etcd_error.h"
 #include "rpc/loop/loop.h"
+#include "server/api/hash.h"
 #include "server/archive/guard.h"
 #include "tools/backup/commands.h"
 #include "tools/cli/text.h"
@@ -21,7 +23,44 @@ static bool keys_check(const struct backup_keys *keys, struct ctl_error *ret_err
 
 static void on_progress(void *owner, uint64_t bytes, uint64_t total)
 {
-    ctl_progress_show(owner, "state", bytes, total);
+    struct source *s = owner;
+    ctl_progress_show(&s->progress, "state", bytes, total);
+}
+
+/* Compares the keys with those that a member has at this revision. */
+static bool on_confirm(void *owner, int64_t revision, uint64_t hash)
+{
+    struct source *s = owner;
+    struct ctl_error error;
+    ProtobufCMessage *message;
+    Etcdserverpb__HashKVRequest request = ETCDSERVERPB__HASH_KVREQUEST__INIT;
+    request.revision = revision;
+    ctl_progress_end(&s->progress);
+    if (!ctl_call(s->ctl, &client_maintenance_hash_kv, &request.base, &message, &error)) {
+        if (strstr(error.text, etcd_error_text(ETCD_E_COMPACTED)) == NULL)
+            return backup_fail(s->detail, "the state cannot be compared with a member's: %s",
+                               error.text);
+        fprintf(s->ctl->errors,
+                "Warning: the keys were not compared: the member has compacted revision %" PRId64
+                "\n",
+                revision);
+        return true;
+    }
+    const Etcdserverpb__HashKVResponse *response = (const Etcdserverpb__HashKVResponse *)message;
+    bool is_ours = source_cluster_check(s, response->header, &error);
+    bool is_equal = response->hash == hash_shown(hash);
+    protobuf_c_message_free_unpacked(message, NULL);
+    if (!is_ours)
+        return backup_fail(s->detail, "%s", error.text);
+    if (!is_equal)
+        return backup_fail(
+            s->detail,
+            "the archive and the member have different keys at revision %" PRId64
+            ": no state was made; compare the members with `holdfastctl endpoint hashkv --cluster`",
+            revision);
+    fprintf(s->ctl->out, "Compared  a member has the same keys at revision %" PRId64 "\n",
+            revision);
+    return true;
 }
 
 static void result_print(FILE *out, const struct roll_result *result)
@@ -62,11 +101,13 @@ static bool roll(struct source *s, struct ctl_error *ret_error)
     };
     if (!keys_check(&s->keys, ret_error) || !source_scratch_make(s, ret_error))
         return false;
+    bool compares = s->ctl->args.values[CTL_FLAG_ENDPOINTS].given;
     const struct roll_options options = { .play = &play,
                                           .dir = s->scratch,
                                           .id = io->ops->random(io),
                                           .progress = on_progress,
-                                          .owner = &s->progress };
+                                          .confirm = compares ? on_confirm : NULL,
+                                          .owner = s };
     bool ok = roll_run(&options, &result, s->detail);
     ctl_progress_end(&s->progress);
     if (!ok)

@@ -79,6 +79,17 @@ bool source_go_back(struct source *s, uint64_t *ret_index, bool *ret_found,
     return catalog_go_back(&s->catalog, ret_index, ret_found) || fail(s, ret_error);
 }
 
+bool source_cluster_check(const struct source *s, const Etcdserverpb__ResponseHeader *header,
+                          struct ctl_error *ret_error)
+{
+    uint64_t id = header != NULL ? header->cluster_id : 0;
+    return (header != NULL && id == s->catalog.line.place.cluster_id) ||
+           ctl_fail(ret_error, CTL_EXIT_ERROR,
+                    "the archive is of cluster %016" PRIx64 ", but cluster %016" PRIx64
+                    " has answered: name a member of the first with --endpoints",
+                    s->catalog.line.place.cluster_id, id);
+}
+
 struct crew source_crew(const struct source *s)
 {
     return (

@@ -55,6 +55,10 @@ void source_close(struct source *s);
 bool source_go_back(struct source *s, uint64_t *ret_index, bool *ret_found,
                     struct ctl_error *ret_error) __attribute__((warn_unused_result));
 
+/* Checks that an answer of --endpoints comes from the cluster of this archive. */
+bool source_cluster_check(const struct source *s, const Etcdserverpb__ResponseHeader *header,
+                          struct ctl_error *ret_error) __attribute__((warn_unused_result));
+
 /* As in server/archive/moment.h. */
 bool source_moment(const char *text, struct moment *ret_moment, struct ctl_error *ret_error)
     __attribute__((warn_unused_result));
