@@ -148,6 +148,8 @@ static uint64_t restorable_until_ms(const struct archive *a, const struct machin
 {
     if (!slot || slot->has_ended || slot->base_index == 0)
         return 0;
+    if (sight_lacks(&a->ship.sight, a->ship.before.last.index))
+        return a->ship.sight.until_ms;
     if (slot->index >= node_log_news(a->options.node).index)
         return now_ms;
     uint64_t waiting_ms = oldest_waiting_ms(a, slot);
@@ -169,6 +171,7 @@ struct archive_status archive_status(const struct archive *a)
     status.behind_ms = now_ms > since_ms ? now_ms - since_ms : 0;
     if (a->ship.step == SHIP_GO && a->proved_ms > 0 && now_ms > a->proved_ms)
         status.proof_age_ms = now_ms - a->proved_ms;
+    status.seen_ms = a->ship.sight.until_ms;
     status.suspicion = a->ship.step != SHIP_REST ? a->ship.sight.suspicion : "";
     if (a->ship.log)
         status.waiting_bytes = feed_log_waiting(a->ship.log).bytes;

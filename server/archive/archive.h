@@ -49,6 +49,7 @@ struct archive_status {
     uint64_t waiting_bytes;           /* on the leader: committed, and not in the repository */
     uint64_t restorable_ms; /* everything up to this time can be restored; 0: nothing yet */
     uint64_t behind_ms;     /* since then, or since the start if there is nothing yet */
+    uint64_t seen_ms;       /* on the leader: restorable_ms by its last look at the repository */
     uint64_t base_age_ms;   /* of the newest complete state; 0: there is none */
     uint64_t proof_age_ms;  /* on the leader: since somebody last opened the backup */
     const char *trouble;    /* why the last call failed; "": it did not, or another member leads */

@@ -112,8 +112,25 @@ bool find_line(struct errand *e, const struct place_line *place, const struct so
     return err != STORED_FAILED;
 }
 
-void sight_take(struct sight *sight, const struct found *found)
+void sight_take(struct sight *sight, const struct sought *sought, const struct found *found)
 {
+    bool has_base = found->has_line && found->has_base;
+    uint64_t base_index = has_base ? found->base.pos.index : 0;
+    uint64_t index = found->last.last.index;
+    if (base_index > sight->base_index)
+        sight->has_loss = false;
+    sight->has_loss |= sought->slot.base_index > 0 && !(has_base && found->has_all);
+    sight->base_index = base_index;
+    sight->due_index =
+        index < sought->slot.index && base_index < sought->slot.index ? sought->slot.index : 0;
+    sight->until_ms = has_base ? found->base.wall_ms : 0;
+    if (has_base && !sight->has_loss && index > base_index)
+        sight->until_ms = found->last.wall_max_ms;
     if (found->knows_alarm)
         memcpy(sight->suspicion, found->alarm.mark.reason, sizeof sight->suspicion);
+}
+
+bool sight_lacks(const struct sight *sight, uint64_t put_index)
+{
+    return sight->has_loss || put_index < sight->due_index;
 }

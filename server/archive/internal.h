@@ -82,10 +82,16 @@ struct found {
 
 /* What this leader has seen in the repository. Unlike `found`, no job writes it. */
 struct sight {
+    uint64_t until_ms;   /* it could be restored up to this time; 0: not at all, or no look yet */
+    uint64_t base_index; /* of its newest complete state */
+    uint64_t due_index;  /* its log ended before this entry, which it once had; 0: it did not */
+    bool has_loss;       /* that only a new complete state makes up for */
     char suspicion[MARK_REASON_BYTES]; /* of the guard's alarm; "": there is none */
 };
 
-void sight_take(struct sight *sight, const struct found *found);
+void sight_take(struct sight *sight, const struct sought *sought, const struct found *found);
+/* Whether the repository still has less than the slot says. The log was put up to this entry. */
+bool sight_lacks(const struct sight *sight, uint64_t put_index);
 
 /* In a job. */
 bool find_line(struct errand *e, const struct place_line *place, const struct sought *sought,

@@ -193,7 +193,7 @@ static void on_found(struct errand *e, bool ok)
         ship_tell_moved(a);
     if (!ok || s->step != SHIP_FIND || !slot || strcmp(slot->line, a->wanted.line) != 0)
         return;
-    sight_take(&s->sight, &s->found);
+    sight_take(&s->sight, &s->sought, &s->found);
     if (!s->found.has_line) {
         LOG_WARNF("the archive's line cannot be continued: a new one begins",
                   log_text("line", s->line.name), log_text("why", s->found.why));

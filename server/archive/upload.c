@@ -342,6 +342,7 @@ static void on_end(struct errand *e, bool ok)
     if (strcmp(a->wanted.line, place_line_text(&u->base.line).text) == 0) {
         a->wanted.base_index = u->base.pos.index;
         a->wanted.base_ms = u->base.wall_ms;
+        a->ship.sight.has_loss = false;
     }
 }
 

@@ -19,12 +19,14 @@ struct verify {
     const struct verify_options *options;
     const struct catalog *catalog;
     struct verify_result result;
-    uint64_t total;        /* bytes of all objects */
-    bool *is_whole;        /* of each complete state */
-    struct segment last;   /* that was whole; last.last.index 0: none was yet */
-    bool last_has_sum;     /* more than its name was read */
-    uint64_t from_index;   /* the log has no gap behind this entry */
-    size_t first;          /* file of the log in the catalog that is read */
+    uint64_t total;       /* bytes of all objects */
+    bool *is_whole;       /* of each complete state */
+    struct segment last;  /* that was whole; last.last.index 0: none was yet */
+    bool last_has_sum;    /* more than its name was read */
+    uint64_t from_index;  /* the log has no gap behind this entry */
+    uint64_t until_index; /* the log leads from the newest whole state to this entry; 0: no state */
+    uint64_t state_index; /* of that state */
+    size_t first;         /* file of the log in the catalog that is read */
     uint64_t looked_index; /* the catalog was last read again behind this entry */
     bool is_stale;         /* it has to be read again */
     char *detail;
@@ -224,6 +226,18 @@ static void order_check(struct verify *v, const struct item *item)
                 segment->first_index - 1);
 }
 
+/* Follows the log behind the newest whole state up to its first gap. Call it after order_check. */
+static void until_move(struct verify *v, const struct segment *segment)
+{
+    if (v->until_index == 0 || v->from_index > v->state_index ||
+        segment->last.index <= v->until_index)
+        return;
+    v->until_index = segment->last.index;
+    v->result.until_ms = segment->last.index == v->catalog->last.last.index
+                             ? v->catalog->last.wall_max_ms
+                             : segment->wall_max_ms;
+}
+
 /* What the names say. A single segment reaches to the next file, as far as they tell. */
 static struct segment segment_of_name(const struct catalog *c, size_t number)
 {
@@ -279,6 +293,7 @@ static bool segment_take(void *owner, size_t number, void *item)
     if (segment->err != STORED_OK)
         return judge(v, segment->err, segment->why) && !v->is_stale;
     order_check(v, segment);
+    until_move(v, &segment->segment);
     free(segment->content);
     v->last = segment->segment;
     v->last_has_sum = segment->depth != SHARE_NAME;
@@ -339,8 +354,13 @@ bool verify_run(const struct verify_options *options, struct verify_result *ret_
     v.total = total_bytes(&options->share, c);
     if (c->damaged[0] != '\0')
         problem(&v, "%s", c->damaged);
-    for (size_t i = 0; i < c->base_count && ok; i++)
+    for (size_t i = 0; i < c->base_count && ok; i++) {
         ok = base_verify(&v, i);
+        if (v.is_whole[i]) {
+            v.until_index = v.state_index = c->bases[i].pos.index;
+            v.result.until_ms = c->bases[i].wall_ms;
+        }
+    }
     ok = ok && log_verify(&v);
     if (ok)
         v.result.since_ms = since_ms(&v);

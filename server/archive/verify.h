@@ -29,6 +29,7 @@ struct verify_result {
     size_t problems;
     uint64_t since_ms; /* from here on, every moment can be restored, if what was not read is whole;
                           0: none can */
+    uint64_t until_ms; /* the newest moment that can be restored; 0: none can */
 };
 
 bool verify_run(const struct verify_options *options, struct verify_result *ret_result,

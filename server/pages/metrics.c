@@ -63,6 +63,7 @@ struct values {
     uint64_t archive_base_age_us;
     uint64_t archive_proof_age_us;
     uint64_t archive_alarm;
+    uint64_t archive_seen_s;
     struct process_usage process;
     uint64_t started_s;
 };
@@ -92,6 +93,7 @@ static void read_archive(struct values *v, const struct archives *archive)
         return;
     v->archive = archives_status(archive);
     v->archive_alarm = v->archive.suspicion[0] != '\0';
+    v->archive_seen_s = v->archive.seen_ms / 1000;
     v->archive_behind_us = v->archive.behind_ms * 1000;
     v->archive_base_age_us = v->archive.base_age_ms * 1000;
     v->archive_proof_age_us = v->archive.proof_age_ms * 1000;
@@ -386,6 +388,8 @@ static const struct metric metrics[] = {
       "Age of the newest complete state in the backup repository; 0: there is none." },
     { "holdfast_archive_proof_age_seconds", AGE, AT(archive_proof_age_us),
       "On the leader: time since somebody last opened the backup and found it good." },
+    { "holdfast_archive_seen_timestamp_seconds", GAUGE, AT(archive_seen_s),
+      "On the leader: the newest restorable moment that its last look at the repository saw." },
     { "holdfast_archive_waiting_bytes", GAUGE, AT(archive.waiting_bytes),
       "Log that this member, as leader, has to put into the backup repository." },
     { "holdfast_archive_segments_total", COUNTER, AT(archive.counters.segments),

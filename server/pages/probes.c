@@ -133,6 +133,11 @@ static size_t write_backup(const struct archives *archive, char *text, size_t ro
                    ? snprintf(text, room, "[+]backup restorable until %s\n", time)
                    : snprintf(text, room, "[!]backup has no complete state yet\n");
     ASSERT(made > 0 && (size_t)made < room);
+    log_time_format(status.seen_ms, time);
+    if (status.seen_ms > 0)
+        made += snprintf(text + made, room - (size_t)made,
+                         "[+]backup seen in the repository until %s\n", time);
+    ASSERT((size_t)made < room);
     if (status.suspicion[0] != '\0')
         made +=
             snprintf(text + made, room - (size_t)made, "[!]backup alarm: %s\n", status.suspicion);

@@ -124,7 +124,9 @@ def test_a_check_finds_what_is_missing(saved, backup):
     assert "Nothing is missing from " in backup.ctl("backup", "check")
     assert "Read      0 files" in backup.ctl("backup", "verify", "--days", "7")  # tomorrow
     assert "a number from 1 to 365" in backup.ctl("backup", "verify", "--days", "0", check=False)
+    assert "Restorable until " in backup.ctl("backup", "status")
     next(backup.root.glob("*/*/base/*/rows-*")).unlink()
+    assert "Nothing can be restored" in backup.ctl("backup", "status")
     assert "-000000: it is missing" in backup.ctl("backup", "check", check=False)
 
 
@@ -308,6 +310,7 @@ def test_a_mass_deletion_raises_an_alarm(saved, backup):
     node.stop()  # a new leader looks at once
     node.start().wait_ready()
     wait_until(lambda: metric(node, "holdfast_archive_alarm") == 1)
+    assert metric(node, "holdfast_archive_seen_timestamp_seconds") > 0
     with urllib.request.urlopen(node.client_url + "/readyz?verbose") as page:
         assert f"[!]backup alarm: {what}\n" in page.read().decode()
     backup.ctl("backup", "prune", "--force")

@@ -3,6 +3,7 @@
 #include <stdlib.h>
 
 #include "server/archive/guard.h"
+#include "server/archive/verify.h"
 #include "server/backup/mark.h"
 #include "server/backup/proof.h"
 #include "tools/backup/commands.h"
@@ -27,7 +28,41 @@ static void totals_print(const struct source *s)
             moment_time_text(c->bases[0].wall_ms, time));
     text_format_bytes(size, log_bytes);
     fprintf(out, "Log       %zu files, %s\n", c->segment_count, size);
-    fprintf(out, "Newest    %s\n", moment_time_text(catalog_end(c).wall_ms, time));
+}
+
+static void on_problem(void *owner, const char *text)
+{
+    fprintf(owner, "Problem   %s\n", text);
+}
+
+static void on_progress(void *owner, uint64_t bytes, uint64_t total)
+{
+    (void)owner, (void)bytes, (void)total;
+}
+
+/* Looks for gaps as `backup check` does. */
+static bool restorable_print(struct source *s, struct ctl_error *ret_error)
+{
+    char time[MOMENT_TEXT_BYTES];
+    FILE *out = s->ctl->out;
+    struct verify_result result;
+    const struct verify_options options = { .catalog = &s->catalog,
+                                            .crew = source_crew(s),
+                                            .problem = on_problem,
+                                            .progress = on_progress,
+                                            .owner = out };
+    if (!verify_run(&options, &result, s->detail))
+        return ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", s->detail);
+    if (result.until_ms == 0) {
+        fputs("Nothing can be restored: no complete state has all its files\n", out);
+        return true;
+    }
+    fprintf(out, "Restorable until %s", moment_time_text(result.until_ms, time));
+    if (result.since_ms > 0)
+        fprintf(out, ", every moment since %s\n", moment_time_text(result.since_ms, time));
+    else
+        fputs(": the log has a gap behind that, which `backup check` names\n", out);
+    return true;
 }
 
 static bool proof_print(const struct source *s, struct ctl_error *ret_error)
@@ -86,7 +121,8 @@ enum ctl_exit ctl_backup_status_run(struct ctl *ctl)
     if (ok) {
         totals_print(&s);
         lock_print(s.repository, ctl->out);
-        ok = proof_print(&s, &error) && marks_print(&s, &error) && alarm_print(&s, &error);
+        ok = restorable_print(&s, &error) && proof_print(&s, &error) && marks_print(&s, &error) &&
+             alarm_print(&s, &error);
     }
     source_close(&s);
     return ok ? CTL_EXIT_SUCCESS : ctl_report(ctl, &error);

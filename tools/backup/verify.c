@@ -85,8 +85,7 @@ static void result_print(const struct source *s, uint32_t days, const struct ver
     if (result->since_ms > 0)
         fprintf(out, "%s from %s to %s\n",
                 days == 1 ? "Can be restored: every moment" : "Nothing is missing",
-                moment_time_text(result->since_ms, since),
-                moment_time_text(catalog_end(&s->catalog).wall_ms, end));
+                moment_time_text(result->since_ms, since), moment_time_text(result->until_ms, end));
 }
 
 /* days: as in struct share. */

@@ -206,3 +206,17 @@ Test(verify, a_check_compares_the_sums_of_neighbours)
     cr_assert_eq(check().problems, 1, "%s", problems);
     cr_assert_not_null(strstr(problems, "does not continue"), "%s", problems);
 }
+
+Test(verify, what_can_be_restored_ends_at_the_first_gap_behind_a_whole_state)
+{
+    for (uint64_t day = 4; day <= 6; day++)
+        archive_rig_log(&rig, 5, day * DAY_MS);
+    lose(place_segment(&rig.line, 11));
+    cr_assert_eq(check().until_ms, 6 * DAY_MS);
+    lose(place_segment(&rig.line, 26));
+    cr_assert_eq(check().until_ms, 4 * DAY_MS);
+    lose(base_file_name(&bases[1], 0));
+    cr_assert_eq(check().until_ms, 2 * DAY_MS);
+    lose(base_file_name(&bases[0], 0));
+    cr_assert_eq(check().until_ms, 0);
+}
