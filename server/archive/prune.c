@@ -263,7 +263,7 @@ static bool log_remove(struct prune *p)
     return ok;
 }
 
-/* Of the proofs only the last one says something. */
+/* Of the proofs only the last one says something, and the last of a drill, which is not empty. */
 static bool proofs_remove(struct prune *p)
 {
     struct repository *r = p->catalog->repository;
@@ -274,8 +274,12 @@ static bool proofs_remove(struct prune *p)
     files->count = 0;
     bool ok = repository_list(r, folder.text, "", on_file, files) == REPOSITORY_OK ||
               backup_fail(p->detail, "%s", repository_detail(r));
+    size_t drill = files->count;
+    for (size_t i = 0; i < files->count; i++)
+        drill = files->bytes[i] > 0 ? i : drill;
     for (size_t i = 0; i + 1 < files->count && ok; i++)
-        ok = object_remove(p, files->names[i].text, files->bytes[i]);
+        if (i != drill)
+            ok = object_remove(p, files->names[i].text, files->bytes[i]);
     free(files);
     return ok;
 }

@@ -41,3 +41,15 @@ enum repository_err proof_find(struct repository *r, const struct place_line *li
     *ret_wall_ms = 0;
     return repository_list(r, place_folder(line, "proof").text, "", on_name, ret_wall_ms);
 }
+
+static bool on_drill_name(void *owner, const struct repository_entry *entry)
+{
+    return entry->bytes == 0 || on_name(owner, entry);
+}
+
+enum repository_err proof_find_drill(struct repository *r, const struct place_line *line,
+                                     uint64_t *ret_wall_ms)
+{
+    *ret_wall_ms = 0;
+    return repository_list(r, place_folder(line, "proof").text, "", on_drill_name, ret_wall_ms);
+}

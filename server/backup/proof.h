@@ -2,8 +2,8 @@
  *
  * Members cannot open what they encrypt. The notes show them that somebody still has the recovery
  * key, and an alarm follows when the last one gets old. A note is an object that is named
- * after its time; prune.h removes all but the last. If a server was started from the backup, the
- * note says how long that took.
+ * after its time; prune.h removes all but the last, and the last of a drill. If a server was
+ * started from the backup, the note says how long that took.
  *
  * Thread:   that of the repository's handle; blocks.
  * Errors:   as the repository's. */
@@ -19,6 +19,9 @@ enum repository_err proof_put(struct repository *r, const struct place_line *lin
 /* Finds the newest one. *ret_wall_ms is 0 when there is none. */
 enum repository_err proof_find(struct repository *r, const struct place_line *line,
                                uint64_t *ret_wall_ms) __attribute__((warn_unused_result));
+/* The same among those for which a server was started. */
+enum repository_err proof_find_drill(struct repository *r, const struct place_line *line,
+                                     uint64_t *ret_wall_ms) __attribute__((warn_unused_result));
 enum repository_err proof_read(struct repository *r, const struct place_line *line,
                                uint64_t wall_ms, uint64_t *ret_restore_ms)
     __attribute__((warn_unused_result));

@@ -218,6 +218,7 @@ def test_a_machine_with_all_keys_makes_the_next_state(saved, backup, tmp_path):
     assert "Replayed  2 complete states; 1 followed from the one before" in backup.ctl(
         "backup", "verify", "--replay")
     assert "with 0 entries of the log; a server answered after" in backup.ctl("backup", "drill")
+    backup.ctl("backup", "verify")
     assert "a server answered after" in backup.ctl("backup", "status")
 
 
@@ -286,6 +287,7 @@ def test_services_come_back_together(saved, backup, tmp_path):
 def test_a_restore_does_only_what_was_asked(saved, backup, tmp_path):
     target = ["restore", "--data-dir", tmp_path / "new"]
     said = backup.ctl(*target, "--dry-run")
+    assert "Takes     about 1 s" in said
     assert "Would make " in said and not list(tmp_path.glob("new*"))
     backup.ctl("backup", "mark", "default", "--revision", "1")
     assert "add --mark default" in backup.ctl(*target, "--name", "default", check=False)

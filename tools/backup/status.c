@@ -67,21 +67,22 @@ static bool restorable_print(struct source *s, struct ctl_error *ret_error)
 
 static bool proof_print(const struct source *s, struct ctl_error *ret_error)
 {
-    uint64_t proved_ms, restore_ms;
+    uint64_t proved_ms, drilled_ms, restore_ms = 0;
     char time[MOMENT_TEXT_BYTES];
     const struct place_line *line = &s->catalog.line.place;
     if (proof_find(s->repository, line, &proved_ms) != REPOSITORY_OK ||
-        (proved_ms > 0 && proof_read(s->repository, line, proved_ms, &restore_ms) != REPOSITORY_OK))
+        proof_find_drill(s->repository, line, &drilled_ms) != REPOSITORY_OK ||
+        (drilled_ms > 0 &&
+         proof_read(s->repository, line, drilled_ms, &restore_ms) != REPOSITORY_OK))
         return ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", repository_detail(s->repository));
     if (proved_ms == 0) {
         fputs("Checked   never: run `holdfastctl backup drill`\n", s->ctl->out);
         return true;
     }
-    fprintf(s->ctl->out, "Checked   %s", moment_time_text(proved_ms, time));
+    fprintf(s->ctl->out, "Checked   %s\n", moment_time_text(proved_ms, time));
     if (restore_ms > 0)
-        fprintf(s->ctl->out, ": a server answered after %" PRIu64 ".%" PRIu64 " s",
-                restore_ms / 1000, restore_ms % 1000 / 100);
-    fputc('\n', s->ctl->out);
+        fprintf(s->ctl->out, "Drill     %s: a server answered after %" PRIu64 ".%" PRIu64 " s\n",
+                moment_time_text(drilled_ms, time), restore_ms / 1000, restore_ms % 1000 / 100);
     return true;
 }
 

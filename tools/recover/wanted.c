@@ -62,6 +62,18 @@ static void moment_print(FILE *out, const struct plan *plan)
                 moment_time_text(plan->end.wall_ms, time));
 }
 
+/* A rough guess, for a small machine near the repository. */
+static uint64_t seconds_guess(const struct catalog *c, const struct plan *plan)
+{
+    enum { BYTES_PER_MS = 50000, ENTRIES_PER_MS = 100 };
+    const struct base *base = plan->base;
+    uint64_t all = plan->end.index - base->pos.index;
+    uint64_t entries =
+        base + 1 < c->bases + c->base_count ? base[1].pos.index - base->pos.index : all;
+    uint64_t bytes = base->row_bytes + (all > 0 ? plan->log_bytes / all * entries : 0);
+    return 1 + (bytes / BYTES_PER_MS + entries / ENTRIES_PER_MS) / 1000;
+}
+
 static void plan_print(const struct source *s, const struct plan *plan)
 {
     char time[MOMENT_TEXT_BYTES];
@@ -77,6 +89,8 @@ static void plan_print(const struct source *s, const struct plan *plan)
             moment_time_text(plan->base->wall_ms, time), plan->base->revision,
             plan->base->row_count, base_bytes);
     fprintf(out, "Then      up to %s of log\n", log_bytes);
+    fprintf(out, "Takes     about %" PRIu64 " s, by these sizes\n",
+            seconds_guess(&s->catalog, plan));
     fflush(out);
 }
 

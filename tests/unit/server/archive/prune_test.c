@@ -132,6 +132,17 @@ Test(prune, keeps_the_last_proof)
     expect("proof", "259200000 ");
 }
 
+Test(prune, keeps_the_last_drill)
+{
+    uint64_t drilled_ms;
+    for (uint64_t i = 1; i <= 4; i++)
+        cr_assert_eq(proof_put(rig.repository, &rig.line, i, i <= 2 ? 700 : 0), REPOSITORY_OK);
+    prune(99 * DAY_MS, 99 * DAY_MS, false);
+    expect("proof", "2 4 ");
+    cr_assert_eq(proof_find_drill(rig.repository, &rig.line, &drilled_ms), REPOSITORY_OK);
+    cr_assert_eq(drilled_ms, 2);
+}
+
 Test(prune, a_change_from_the_future_makes_nothing_old)
 {
     archive_rig_log(&rig, 1, 9000 * DAY_MS); /* a leader whose clock was wrong */
