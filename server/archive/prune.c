@@ -13,6 +13,8 @@ struct prune {
     struct retention_base *bases; /* as in the catalog */
     struct retention_mark *marks;
     size_t mark_count;
+    uint64_t accepted; /* the revision of the alarm that this run ends; 0: none */
+    bool has_new_window;
     char *detail;
 };
 
@@ -31,15 +33,37 @@ static bool alarm_check(struct prune *p)
     struct guard_alarm alarm;
     if (!guard_alarm_find(p->catalog->repository, &p->catalog->line.place, &alarm, p->detail))
         return false;
-    if (alarm.revision == 0)
+    p->accepted = alarm.revision;
+    if (alarm.revision == 0 || p->options->is_forced)
         return true;
-    if (p->options->is_forced)
-        return remember(p, NOTE_ACCEPTED, alarm.revision);
     p->result.is_held = true;
     return backup_fail(p->detail,
                        "nothing is removed: since the mark %s, %s; if that was planned or is "
                        "repaired, add --force once",
                        alarm.mark.name, alarm.mark.reason);
+}
+
+/* A shorter window is mostly a typing error or a forgotten flag, and what is gone is gone. */
+static bool window_check(struct prune *p)
+{
+    struct repository *r = p->catalog->repository;
+    uint64_t before_ms = p->options->first_window_ms, window_ms = p->options->rules.window_ms;
+    if (note_read(r, &p->catalog->line.place, NOTE_WINDOW, &before_ms) != REPOSITORY_OK)
+        return backup_fail(p->detail, "%s", repository_detail(r));
+    if (window_ms < before_ms && !p->options->is_forced)
+        return backup_fail(
+            p->detail,
+            "the window has been %gh, and this --window is shorter; add --force if you mean it",
+            (double)before_ms / 3600000);
+    p->has_new_window = window_ms != before_ms;
+    return true;
+}
+
+/* Notes are put last: a full repository has room for them only then. */
+static bool notes_put(struct prune *p)
+{
+    return (p->accepted == 0 || remember(p, NOTE_ACCEPTED, p->accepted)) &&
+           (!p->has_new_window || remember(p, NOTE_WINDOW, p->options->rules.window_ms));
 }
 
 /* ---- what is kept ---- */
@@ -288,8 +312,8 @@ bool prune_run(const struct prune_options *options, struct prune_result *ret_res
                char detail[BACKUP_DETAIL_BYTES])
 {
     struct prune p = { .options = options, .catalog = options->catalog, .detail = detail };
-    bool ok = alarm_check(&p) && marks_find(&p) && judge(&p) && bases_remove(&p) &&
-              log_remove(&p) && proofs_remove(&p);
+    bool ok = alarm_check(&p) && window_check(&p) && marks_find(&p) && judge(&p) &&
+              bases_remove(&p) && log_remove(&p) && proofs_remove(&p) && notes_put(&p);
     free(p.bases);
     free(p.marks);
     *ret_result = p.result;

@@ -19,7 +19,8 @@ struct prune_options {
     struct retention_rules rules;
     uint64_t now_ms; /* of this machine: a change from the future cannot make everything old */
     bool is_dry;     /* only counts */
-    bool is_forced;  /* accepts what the guard has found */
+    bool is_forced;  /* accepts a shorter window, and what the guard has found */
+    uint64_t first_window_ms; /* counts as the window before, if the line has no note of one */
 };
 
 struct prune_result {

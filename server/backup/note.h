@@ -10,6 +10,7 @@
 
 #include "server/backup/place.h"
 
+#define NOTE_WINDOW   "window"   /* of the last run, in milliseconds */
 #define NOTE_ACCEPTED "accepted" /* the guard's marks up to this revision raise no alarm */
 
 /* Leaves *value as it is if there is no such note, or if it holds no number. */

@@ -204,7 +204,9 @@ def test_marks_and_pruning(saved, backup):
     said = backup.ctl("backup", "prune", "--window", "1s", "--days", "0", "--weeks", "0", "--months",
                       "0", "--force")
     assert "Removed    0 files, 0 B; 0 complete states, 1 stay" in said  # the newest always stays
-    assert sorted(backup.root.rglob("*")) == before
+    note, = backup.root.glob("*/*/window/*")
+    assert note.read_text() == "1000\n"
+    assert sorted(backup.root.rglob("*")) == sorted([*before, note.parent, note])
 
 
 def test_a_machine_with_all_keys_makes_the_next_state(saved, backup, tmp_path):

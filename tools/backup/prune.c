@@ -9,8 +9,7 @@
 #include "tools/cli/text.h"
 #include "tools/recover/source.h"
 
-/* A shorter window is mostly a typing error, and what is gone is gone. */
-#define WINDOW_MS_MIN ((uint64_t)14 * 24 * 60 * 60 * 1000)
+#define FIRST_WINDOW_MS ((uint64_t)14 * 24 * 60 * 60 * 1000)
 
 static bool rules_read(const struct ctl *ctl, struct retention_rules *ret_rules,
                        struct ctl_error *ret_error)
@@ -28,10 +27,7 @@ static bool rules_read(const struct ctl *ctl, struct retention_rules *ret_rules,
         .weeks = (uint32_t)values[CTL_FLAG_BACKUP_WEEKS].number,
         .months = (uint32_t)values[CTL_FLAG_BACKUP_MONTHS].number,
     };
-    return ret_rules->window_ms >= WINDOW_MS_MIN || values[CTL_FLAG_BACKUP_FORCE].is_true ||
-           ctl_fail(ret_error, CTL_EXIT_BAD_ARGS,
-                    "with this --window, fewer than 14 days could be restored; add --force if you "
-                    "mean it");
+    return true;
 }
 
 static bool prune(struct source *s, const struct retention_rules *rules,
@@ -46,6 +42,7 @@ static bool prune(struct source *s, const struct retention_rules *rules,
         .rules = *rules,
         .now_ms = (uint64_t)now.tv_sec * 1000,
         .is_dry = s->ctl->args.values[CTL_FLAG_ARCHIVE_DRY_RUN].is_true,
+        .first_window_ms = FIRST_WINDOW_MS,
         .is_forced = s->ctl->args.values[CTL_FLAG_BACKUP_FORCE].is_true,
     };
     return prune_run(&options, ret_result, s->detail) ||
