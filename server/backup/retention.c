@@ -48,6 +48,16 @@ static void moment_keep(struct retention_base *bases, size_t base_count, uint64_
         bases[i - 1].log_kept_until = index;
 }
 
+/* Whether a base has an earlier time than one before it: then it may be newer than it says. Times
+ * behind the newest change are wrong themselves, and prove nothing. */
+static bool is_backdated(const struct retention_base *bases, size_t number, uint64_t end_ms)
+{
+    for (size_t i = 0; i < number; i++)
+        if (bases[i].wall_ms > bases[number].wall_ms && bases[i].wall_ms <= end_ms)
+            return true;
+    return false;
+}
+
 void retention_judge(const struct retention_rules *rules, uint64_t end_ms,
                      struct retention_base *bases, size_t base_count,
                      const struct retention_mark *marks, size_t mark_count)
@@ -57,7 +67,7 @@ void retention_judge(const struct retention_rules *rules, uint64_t end_ms,
     uint64_t begin_ms = end_ms > rules->window_ms ? end_ms - rules->window_ms : 0;
     size_t first =
         base_count - 1; /* the newest base from which all of the window can be restored */
-    while (first > 0 && bases[first].wall_ms > begin_ms)
+    while (first > 0 && (bases[first].wall_ms > begin_ms || is_backdated(bases, first, end_ms)))
         first--;
     for (size_t i = 0; i < base_count; i++) {
         bases[i].is_kept = i >= first;

@@ -85,3 +85,19 @@ Test(retention, a_wrong_clock_deletes_nothing_of_the_window)
     retention_judge(&rules, 502 * DAY_MS, bases, 3, NULL, 0);
     cr_assert(bases[0].is_kept && bases[1].is_kept && bases[2].is_kept);
 }
+
+Test(retention, a_clock_in_the_past_deletes_nothing_of_the_window)
+{
+    const struct retention_rules rules = { .window_ms = 14 * DAY_MS };
+    for (size_t wrong = 86; wrong < DAYS - 1; wrong++) {
+        struct retention_base bases[DAYS];
+        size_t count = bases_make(bases);
+        uint64_t end_ms = bases[DAYS - 1].wall_ms;
+        bases[3].wall_ms += 9000 * DAY_MS; /* this one must not keep everything for ever */
+        bases[wrong].wall_ms -= 365 * DAY_MS;
+        bases[wrong + 1].wall_ms -= 365 * DAY_MS;
+        retention_judge(&rules, end_ms, bases, count, NULL, 0);
+        for (size_t i = 0; i < count; i++)
+            cr_assert_eq(bases[i].log_kept_until, i >= 85 ? UINT64_MAX : 0, "%zu, %zu", wrong, i);
+    }
+}
