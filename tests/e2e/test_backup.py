@@ -11,6 +11,7 @@ import urllib.request
 import pytest
 
 from cluster import Cluster, HOLDFASTCTL, Node, free_ports, holdfastctl, run, wait_until
+from faults import Rpc
 from test_recovery import fill, metric, wait_archived
 
 
@@ -336,3 +337,16 @@ def test_a_rolled_state_counts_only_if_it_is_right(saved, backup):
     holdfastctl(saved.endpoints, "put", "app/name", "another")
     assert "different keys at revision 2" in backup.ctl(*roll, keys=backup.all_keys(), check=False)
     assert len(list(backup.root.glob("*/*/base/*/manifest"))) == 1
+
+
+def test_large_values_come_back_from_before_a_gap(saved, backup):
+    with Rpc(saved.nodes[0]) as rpc:
+        rpc.put(b"large/a", b"a" * (500 << 10))
+        rpc.put(b"large/b", b"b" * (1400 << 10))
+    for words in (["del", "large/", "--prefix"], ["put", "lost", "1"], ["put", "last", "1"]):
+        holdfastctl(saved.endpoints, *words)
+        wait_archived(saved)
+    backup.segments()[-2].unlink()
+    said = backup.ctl("restore", "--before-delete-of", "large/a", "--prefix", "large/", "--into",
+                      saved.endpoints)
+    assert "Restored  2 of 2 keys" in said and "a later deletion may be missing" in said

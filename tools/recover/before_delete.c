@@ -26,10 +26,17 @@ static bool line_search(struct source *s, struct search *search, struct ctl_erro
     for (size_t i = c->base_count; i > 0 && search->revision == 0; i--) {
         const struct plan plan = { .moment = until, .base = &c->bases[i - 1] };
         struct replay *replay;
-        if (!source_replay(s, &plan, on_change, search, &replay, ret_error))
+        s->played.is_broken = false;
+        if (source_replay(s, &plan, on_change, search, &replay, ret_error))
+            replay_close(replay);
+        else if (s->played.is_broken)
+            fprintf(s->ctl->errors, "Warning: a later deletion may be missing: %s\n", s->detail);
+        else
             return false;
-        replay_close(replay);
-        until = (struct moment){ .kind = MOMENT_REVISION, .revision = c->bases[i - 1].revision };
+        if (!s->played.is_broken && s->played_index < until.index)
+            fprintf(s->ctl->errors, "Warning: a later deletion may be missing: the log ends before "
+                                    "the next complete state\n");
+        until = (struct moment){ .kind = MOMENT_ENTRY, .index = c->bases[i - 1].pos.index };
     }
     return true;
 }

@@ -211,18 +211,35 @@ static bool items_put(struct prefix *p, size_t from, size_t to, bool *ret_done,
 }
 
 /* If a client has changed one of the keys in this moment, the others are put one by one. */
-static bool batch_put(struct prefix *p, struct ctl_error *ret_error)
+static bool part_put(struct prefix *p, size_t from, size_t to, struct ctl_error *ret_error)
 {
     bool is_done;
-    if (!items_put(p, 0, p->count, &is_done, ret_error))
+    if (!items_put(p, from, to, &is_done, ret_error))
         return false;
-    for (size_t i = 0; i < p->count && !is_done; i++) {
+    for (size_t i = from; i < to && !is_done; i++) {
         bool is_put;
         if (!items_put(p, i, i + 1, &is_put, ret_error))
             return false;
         p->tally.beaten += !is_put;
     }
     return true;
+}
+
+/* A transaction has BATCH_BYTES at most, or one key. It names each key twice. */
+static bool batch_put(struct prefix *p, struct ctl_error *ret_error)
+{
+    size_t from = 0, bytes = 0;
+    for (size_t i = 0; i < p->count; i++) {
+        size_t size = 2 * p->items[i].record.key.size + p->items[i].record.value.size;
+        if (bytes + size > BATCH_BYTES) {
+            if (!part_put(p, from, i, ret_error))
+                return false;
+            from = i;
+            bytes = 0;
+        }
+        bytes += size;
+    }
+    return part_put(p, from, p->count, ret_error);
 }
 
 /* ---- all of it ---- */
