@@ -90,7 +90,7 @@ def test_only_the_recovery_key_opens_the_backup(saved, backup):
             break
     else:
         pytest.fail("no file has the change")
-    assert "8 bytes" in backup.ctl("history", "app/name")
+    assert "8 bytes  request " in backup.ctl("history", "app/name")
     assert "none of the given keys opens it" in backup.ctl("history", "app/name", check=False,
                                                            keys=backup.members)
 

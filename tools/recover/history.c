@@ -186,7 +186,8 @@ static void change_print_json(FILE *out, const struct change *c)
     fputc('}', out);
 }
 
-/* "4711  2026-12-21T04:01:02.345Z  put     version 3, 12 bytes  by alice" */
+/* "4711  2026-12-21T04:01:02.345Z  put     version 3, 12 bytes  request 00c4e1f07a2b0019  by alice"
+ */
 static void change_print(FILE *out, const struct change *c, bool has_key)
 {
     char time[MOMENT_TEXT_BYTES];
@@ -198,6 +199,8 @@ static void change_print(FILE *out, const struct change *c, bool has_key)
                 c->record.value.size);
     if (c->record.lease != 0)
         fprintf(out, ", lease %016" PRIx64, (uint64_t)c->record.lease);
+    if (c->request_id != 0)
+        fprintf(out, "  request %016" PRIx64, c->request_id);
     if (c->user.size > 0) {
         fputs("  by ", out);
         text_print(out, c->user);
