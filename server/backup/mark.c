@@ -71,12 +71,17 @@ enum stored_err mark_read(struct repository *r, const struct place_line *line, s
     struct place_name name = place_mark(line, mark->name);
     if (repository_get(r, name.text, 0, bytes, sizeof bytes, &got) != REPOSITORY_OK)
         return failed(r, detail);
-    enum sealed_err err = object_head(NULL, slice_of(bytes, got.size),
-                                      HOLDFASTPB__ARCHIVE_OBJECT__OBJECT_MARK, &head);
+    const object_kind kind = HOLDFASTPB__ARCHIVE_OBJECT__OBJECT_MARK;
+    enum sealed_err err = object_head(repository_keys(r), slice_of(bytes, got.size), kind, &head);
+    bool is_signed = err == SEALED_OK;
+    if (!is_signed)
+        err = object_head(NULL, slice_of(bytes, got.size), kind, &head);
     if (err != SEALED_OK) {
         snprintf(detail, STORED_DETAIL_BYTES, "%s: %s", name.text, sealed_strerror(err));
         return STORED_DAMAGED;
     }
+    mark->is_genuine = is_signed && strcmp(head->mark->name, mark->name) == 0 &&
+                       strcmp(head->mark->line, line->name) == 0;
     mark->revision = head->mark->revision;
     mark->made_ms = head->mark->made_ms;
     snprintf(mark->reason, sizeof mark->reason, "%s", head->mark->reason);

@@ -1,7 +1,7 @@
 /* mark.h: a moment with a name, which stays restorable after the log around it has been removed.
  *
  * Anybody who may write to the repository may set one: a mark only makes more stay. So marks count
- * without a signature, too.
+ * without a signature, too. A restore to such a mark warns.
  *
  * Thread:   that of the repository's handle; blocks.
  * Errors:   as in stored.h, and one line in `detail`. */
@@ -17,6 +17,7 @@ struct mark {
     int64_t revision;
     uint64_t made_ms;
     char reason[MARK_REASON_BYTES]; /* only the guard gives one */
+    bool is_genuine; /* when read: made for this place, and signed if the keys know a signer */
 };
 
 /* STORED_DAMAGED: the line has another mark of this name. */

@@ -350,3 +350,16 @@ def test_large_values_come_back_from_before_a_gap(saved, backup):
     said = backup.ctl("restore", "--before-delete-of", "large/a", "--prefix", "large/", "--into",
                       saved.endpoints)
     assert "Restored  2 of 2 keys" in said and "a later deletion may be missing" in said
+
+
+def test_marks_of_strangers(saved, backup):
+    with Cluster(1) as other:
+        said = backup.ctl("backup", "mark", "wrong", "--endpoints", other.start().endpoints, check=False)
+    assert "Error: the archive is of cluster " in said
+    backup.ctl("backup", "mark", "signed", "--revision", "2", keys=backup.members)
+    backup.ctl("backup", "mark", "unsigned", "--revision", "2")
+    signed, = backup.root.glob("*/*/mark/signed")
+    shutil.copy(signed, signed.with_name("copied"))
+    for name in ("signed", "unsigned", "copied"):
+        said = backup.ctl("restore", "--mark", name, "--prefix", "app/", "--into", saved.endpoints)
+        assert ("is not signed by this cluster" in said) == (name != "signed")

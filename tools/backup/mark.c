@@ -10,17 +10,20 @@
 #include "tools/recover/source.h"
 
 /* The revision that the cluster has now. */
-static bool revision_ask(const struct ctl *ctl, int64_t *ret_revision, struct ctl_error *ret_error)
+static bool revision_ask(const struct source *s, int64_t *ret_revision, struct ctl_error *ret_error)
 {
     Etcdserverpb__RangeRequest request = ETCDSERVERPB__RANGE_REQUEST__INIT;
     ProtobufCMessage *message;
     request.key = ctl_pb_of_slice(slice_of("\0", 1));
     request.count_only = true;
-    if (!ctl_call(ctl, &client_kv_range, &request.base, &message, ret_error))
+    if (!ctl_call(s->ctl, &client_kv_range, &request.base, &message, ret_error))
         return false;
-    *ret_revision = ((const Etcdserverpb__RangeResponse *)message)->header->revision;
+    const Etcdserverpb__RangeResponse *response = (const Etcdserverpb__RangeResponse *)message;
+    bool ok = source_cluster_check(s, response->header, ret_error);
+    if (ok)
+        *ret_revision = response->header->revision;
     protobuf_c_message_free_unpacked(message, NULL);
-    return true;
+    return ok;
 }
 
 static bool name_take(const struct ctl *ctl, struct mark *ret_mark, struct ctl_error *ret_error)
@@ -64,13 +67,13 @@ static bool services_mark(const struct source *s, const struct mark *mark,
     return services_run(&services, s->ctl->out, "mark", mark->name, ret_error);
 }
 
-static bool moment_take(const struct ctl *ctl, struct mark *mark, struct ctl_error *ret_error)
+static bool moment_take(const struct source *s, struct mark *mark, struct ctl_error *ret_error)
 {
     struct timeval now;
     if (gettimeofday(&now, NULL) != 0)
         return ctl_fail(ret_error, CTL_EXIT_ERROR, "this machine has no clock");
     mark->made_ms = (uint64_t)now.tv_sec * 1000;
-    return mark->revision > 0 || revision_ask(ctl, &mark->revision, ret_error);
+    return mark->revision > 0 || revision_ask(s, &mark->revision, ret_error);
 }
 
 static bool mark(struct source *s, const struct mark *mark, struct ctl_error *ret_error)
@@ -88,7 +91,7 @@ enum ctl_exit ctl_backup_mark_run(struct ctl *ctl)
     struct source s = { 0 };
     struct mark made;
     bool ok = name_take(ctl, &made, &error) && source_open(&s, ctl, &error) &&
-              services_mark(&s, &made, &error) && moment_take(ctl, &made, &error) &&
+              services_mark(&s, &made, &error) && moment_take(&s, &made, &error) &&
               mark(&s, &made, &error);
     source_close(&s);
     if (ok)

@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "server/backup/mark.h"
 #include "tools/cli/text.h"
 #include "tools/recover/before_delete.h"
 
@@ -23,6 +24,23 @@ bool wanted_is_named(const struct ctl *ctl)
     return moments_count(ctl) > 0;
 }
 
+static bool mark_find(struct source *s, const char *name, struct moment *ret_moment,
+                      struct ctl_error *ret_error)
+{
+    struct mark mark;
+    snprintf(mark.name, sizeof mark.name, "%s", name);
+    if (!moment_mark_find(name, &s->catalog, ret_moment) ||
+        mark_read(s->repository, &s->catalog.line.place, &mark, s->detail) != STORED_OK)
+        return ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", s->detail);
+    ret_moment->revision = mark.revision;
+    if (!mark.is_genuine)
+        fprintf(s->ctl->errors,
+                "Warning: the mark %s is not signed by this cluster: check that you mean revision "
+                "%" PRId64 "\n",
+                name, mark.revision);
+    return true;
+}
+
 static bool moment_choose(struct source *s, struct moment *ret_moment, struct ctl_error *ret_error)
 {
     const struct ctl *ctl = s->ctl;
@@ -40,8 +58,7 @@ static bool moment_choose(struct source *s, struct moment *ret_moment, struct ct
     if (revision > 0)
         *ret_moment = (struct moment){ .kind = MOMENT_REVISION, .revision = revision };
     if (mark[0] != '\0')
-        return moment_mark_find(mark, &s->catalog, ret_moment) ||
-               ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", s->detail);
+        return mark_find(s, mark, ret_moment, ret_error);
     if (time[0] != '\0')
         return source_moment(time, ret_moment, ret_error);
     return key.size == 0 || before_delete(s, key, ret_moment, ret_error);

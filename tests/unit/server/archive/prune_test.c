@@ -186,8 +186,8 @@ static const char *attempt(struct prune_options options)
 
 Test(prune, an_alarm_stops_it_until_somebody_accepts_it)
 {
-    static const struct mark found[] = { { "before-41", 21, 0, "app/ is gone" },
-                                         { "before-101", 81, 0, "web/ is gone" } };
+    static const struct mark found[] = { { "before-41", 21, 0, "app/ is gone", false },
+                                         { "before-101", 81, 0, "web/ is gone", false } };
     const struct prune_options usual = { .is_forced = false };
     char why[STORED_DETAIL_BYTES];
     mark("before-2027", 81); /* an operator's */
