@@ -2,6 +2,7 @@
 
 #include <stdlib.h>
 
+#include "rpc/loop/loop.h"
 #include "server/pages/process.h"
 
 /* The counters as of the last sample. */
@@ -14,9 +15,11 @@ struct totals {
     struct histogram calls;
     struct histogram syncs;
     struct histogram trips;
+    struct histogram turns;
 };
 
 struct history {
+    const struct loop_counters *loop;
     struct totals last;
     uint64_t sample_count; /* of all times; the ring holds the last of them */
     uint64_t reign_count;
@@ -24,9 +27,12 @@ struct history {
     Holdfastpb__Reign reigns[HISTORY_REIGNS];
 };
 
-struct history *history_new(void)
+struct history *history_new(const struct loop_counters *loop)
 {
-    return calloc(1, sizeof(struct history));
+    struct history *h = calloc(1, sizeof *h);
+    if (h)
+        h->loop = loop;
+    return h;
 }
 
 void history_free(struct history *h)
@@ -71,6 +77,8 @@ static void add_sample(struct history *h, const struct services *s, const struct
     };
     const struct totals *last = &h->last;
     read_calls(&now, grpc);
+    if (h->loop)
+        now.turns = h->loop->turn_times;
     Holdfastpb__Sample *sample = &h->samples[h->sample_count++ % HISTORY_SAMPLES];
     holdfastpb__sample__init(sample);
     sample->unix_ms = io->ops->wall_ms(io);
@@ -82,6 +90,7 @@ static void add_sample(struct history *h, const struct services *s, const struct
     sample->call_p99_us = (uint32_t)histogram_quantile_us(&now.calls, &last->calls, 0.99);
     sample->sync_p99_us = (uint32_t)histogram_quantile_us(&now.syncs, &last->syncs, 0.99);
     sample->trip_p99_us = (uint32_t)histogram_quantile_us(&now.trips, &last->trips, 0.99);
+    sample->pause_us = (uint32_t)histogram_quantile_us(&now.turns, &last->turns, 1);
     sample->cpu_us = (uint32_t)(now.cpu_us - last->cpu_us);
     sample->store_bytes = node_status(s->options.node).db_in_use_bytes;
     h->last = now;

@@ -19,8 +19,10 @@ enum {
 };
 
 struct history;
+struct loop_counters;
 
-struct history *history_new(void); /* NULL: no memory */
+/* `loop` is borrowed, and may be NULL. Returns NULL if there is no memory. */
+struct history *history_new(const struct loop_counters *loop);
 void history_free(struct history *h);
 
 /* Notes a new leader at once, and all else once in HISTORY_STEP_MS. */

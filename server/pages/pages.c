@@ -243,7 +243,7 @@ bool pages_init(struct pages *p, struct services *services, const struct loop_co
         .origins = "*",
         .hosts = "*",
         .started_s = services->options.io->ops->wall_ms(services->options.io) / 1000,
-        .history = history_new(),
+        .history = history_new(loop),
     };
     return p->history;
 }

@@ -95,42 +95,53 @@ static void print_amiss(const struct cluster *c)
 
 /* ---- what the zones do not say ---- */
 
-enum { STEP_MS = 10000, TOGETHER_PERCENT = 80 };
+enum { TOGETHER_PERCENT = 80 };
 
-/* Reads how long the member's disk took in the last hour. */
-static void times_read(const struct ctl *ctl, uint64_t id, uint32_t *ret_us)
+/* Reads what the member went through in the last hour. */
+static bool signs_read(const struct ctl *ctl, uint64_t id, struct together signs[TOGETHER_SIGNS])
 {
     struct ctl_error error;
     ProtobufCMessage *response = NULL;
     Holdfastpb__MemberFiguresRequest request = HOLDFASTPB__MEMBER_FIGURES_REQUEST__INIT;
     request.id = id;
     if (!ctl_call(ctl, &ctl_member_figures, &request.base, &response, &error))
-        return; /* a member that is down is told of above */
-    const Holdfastpb__MemberFiguresResponse *r =
-        (const Holdfastpb__MemberFiguresResponse *)response;
-    for (size_t i = 0; i < r->n_samples; i++)
-        ret_us[r->samples[i]->unix_ms / STEP_MS % TOGETHER_STEPS] = r->samples[i]->sync_p99_us;
+        return false; /* a member that is down is told of above */
+    for (enum together_sign sign = 0; sign < TOGETHER_SIGNS; sign++) {
+        signs[sign].sign = sign;
+        together_add(&signs[sign], (const Holdfastpb__MemberFiguresResponse *)response);
+    }
     protobuf_c_message_free_unpacked(response, NULL);
+    return true;
+}
+
+static void print_sign(const struct cluster *c, const struct together *t)
+{
+    static const char *const what[TOGETHER_SIGNS] = {
+        [TOGETHER_DISK] = "had slow disks",
+        [TOGETHER_TRIP] = "had slow links",
+        [TOGETHER_PAUSE] = "paused",
+        [TOGETHER_LOSS] = "lost the leader",
+    };
+    for (size_t i = 0; i < c->count; i++)
+        for (size_t k = i + 1; k < c->count; k++) {
+            int percent = (int)(100 * together_of(t, i, k));
+            if (percent >= TOGETHER_PERCENT &&
+                !(survival_zone_of(c->members, c->count, i) >> k & 1))
+                printf("\n%s and %s %s at the same times in the last hour "
+                       "(correlation 0.%02d).\nThey may share hardware, and fail together.\n",
+                       ctl_state_name(c->state->members[i]), ctl_state_name(c->state->members[k]),
+                       what[t->sign], percent < 100 ? percent : 99);
+        }
 }
 
 static void print_together(const struct ctl *ctl, const struct cluster *c)
 {
-    static struct together t; /* large */
+    static struct together signs[TOGETHER_SIGNS]; /* large */
     for (size_t i = 0; i < c->count; i++)
-        if (c->state->members[i]->is_up)
-            times_read(ctl, c->state->members[i]->id, t.us[t.member_count++]);
-    if (t.member_count < c->count)
-        return; /* the others do not tell two that belong together from two under load */
-    for (size_t i = 0; i < c->count; i++)
-        for (size_t k = i + 1; k < c->count; k++) {
-            int percent = (int)(100 * together_of(&t, i, k));
-            if (percent >= TOGETHER_PERCENT &&
-                !(survival_zone_of(c->members, c->count, i) >> k & 1))
-                printf("\nThe disks of %s and %s were slow at the same times in the last hour "
-                       "(correlation 0.%02d).\nThey may share hardware, and fail together.\n",
-                       ctl_state_name(c->state->members[i]), ctl_state_name(c->state->members[k]),
-                       percent < 100 ? percent : 99);
-        }
+        if (!c->state->members[i]->is_up || !signs_read(ctl, c->state->members[i]->id, signs))
+            return; /* the others do not tell two that belong together from two under load */
+    for (size_t sign = 0; sign < TOGETHER_SIGNS; sign++)
+        print_sign(c, &signs[sign]);
 }
 
 enum ctl_exit ctl_survive_run(struct ctl *ctl)

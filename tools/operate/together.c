@@ -2,6 +2,50 @@
 
 #include <math.h>
 
+enum {
+    STEP_MS = 10000,
+    CALM_US = 50000, /* a step without a pause or a loss */
+    LOSS_US = 1000000,
+};
+
+/* Each change counts. All members see an election, so that is nothing that two have in common. */
+static bool has_lost_leader(const Holdfastpb__MemberFiguresResponse *figures, uint64_t step)
+{
+    for (size_t i = 0; i < figures->n_reigns; i++)
+        if (figures->reigns[i]->unix_ms / STEP_MS == step)
+            return true;
+    return false;
+}
+
+void together_add(struct together *t, const Holdfastpb__MemberFiguresResponse *figures)
+{
+    for (size_t i = 0; i < figures->n_samples; i++) {
+        const Holdfastpb__Sample *s = figures->samples[i];
+        uint64_t step = s->unix_ms / STEP_MS;
+        const uint32_t us[TOGETHER_SIGNS] = {
+            [TOGETHER_DISK] = s->sync_p99_us,
+            [TOGETHER_TRIP] = s->trip_p99_us,
+            [TOGETHER_PAUSE] = s->pause_us == 0 || s->pause_us > CALM_US ? s->pause_us : CALM_US,
+            [TOGETHER_LOSS] = has_lost_leader(figures, step) ? LOSS_US : CALM_US,
+        };
+        t->us[t->member_count][step % TOGETHER_STEPS] = us[t->sign];
+    }
+    t->member_count++;
+}
+
+/* The steps in which both had a pause or a loss, and some other member had none. */
+static size_t events_count(const struct together *t, size_t a, size_t b)
+{
+    size_t count = 0;
+    for (size_t step = 0; step < TOGETHER_STEPS; step++) {
+        bool has_calm = false;
+        for (size_t i = 0; i < t->member_count; i++)
+            has_calm |= t->us[i][step] == CALM_US;
+        count += has_calm && t->us[a][step] > CALM_US && t->us[b][step] > CALM_US;
+    }
+    return count;
+}
+
 /* Times differ by factors, so their logarithms are compared. */
 static double level_of(uint32_t us)
 {
@@ -56,7 +100,8 @@ double together_of(const struct together *t, size_t a, size_t b)
         sums_add(&a_rest, x, rest);
         sums_add(&b_rest, y, rest);
     }
-    if (ab.n < TOGETHER_STEPS_MIN)
+    bool is_rare = t->sign == TOGETHER_PAUSE || t->sign == TOGETHER_LOSS;
+    if (ab.n < TOGETHER_STEPS_MIN || (is_rare && events_count(t, a, b) < TOGETHER_EVENTS_MIN))
         return 0;
     double with_a = pearson(&a_rest), with_b = pearson(&b_rest);
     double left = (1 - with_a * with_a) * (1 - with_b * with_b);

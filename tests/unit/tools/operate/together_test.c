@@ -46,3 +46,46 @@ Test(together, little_says_nothing)
     t = (struct together){ .member_count = 2 };
     cr_assert_eq(together_of(&t, 0, 1), 0);
 }
+
+/* Adds a member that had so many troubles of one kind, in every tenth step. */
+static void member_add(enum together_sign kind, size_t troubles)
+{
+    static Holdfastpb__Sample samples[TOGETHER_STEPS], *sample_list[TOGETHER_STEPS];
+    static Holdfastpb__Reign reigns[TOGETHER_STEPS], *reign_list[TOGETHER_STEPS];
+    Holdfastpb__MemberFiguresResponse figures = { .samples = sample_list, .reigns = reign_list };
+    for (size_t i = 0; i < TOGETHER_STEPS; i++) {
+        uint32_t us[TOGETHER_SIGNS];
+        bool is_bad = i % 10 == 0 && i / 10 < troubles;
+        for (size_t k = 0; k < TOGETHER_SIGNS; k++)
+            us[k] = is_bad && k == kind ? 400000 : 500 + (uint32_t)prng_below(&chance, 100);
+        samples[i] = (Holdfastpb__Sample){ .unix_ms = i * 10000,
+                                           .sync_p99_us = us[TOGETHER_DISK],
+                                           .trip_p99_us = us[TOGETHER_TRIP],
+                                           .pause_us = us[TOGETHER_PAUSE] };
+        sample_list[figures.n_samples++] = &samples[i];
+        reigns[i].unix_ms = i * 10000 + 5;
+        if (is_bad && kind == TOGETHER_LOSS)
+            reign_list[figures.n_reigns++] = &reigns[i];
+    }
+    together_add(&t, &figures);
+}
+
+static bool shows(enum together_sign sign, enum together_sign kind, size_t of_two, size_t of_third)
+{
+    t = (struct together){ .sign = sign };
+    chance = prng_seeded(7);
+    for (size_t i = 0; i < 3; i++)
+        member_add(kind, i < 2 ? of_two : of_third);
+    return together_of(&t, 0, 1) > 0.8;
+}
+
+Test(together, each_sign_shows_its_own_trouble)
+{
+    for (enum together_sign sign = 0; sign < TOGETHER_SIGNS; sign++) {
+        for (enum together_sign kind = 0; kind < TOGETHER_SIGNS; kind++)
+            cr_assert_eq(shows(sign, kind, 5, 0), sign == kind, "%d, %d", sign, kind);
+        cr_assert_not(shows(sign, sign, 5, 5), "all had it: %d", sign);
+    }
+    cr_assert_not(shows(TOGETHER_PAUSE, TOGETHER_PAUSE, 1, 0));
+    cr_assert_not(shows(TOGETHER_LOSS, TOGETHER_LOSS, 5, 4));
+}
