@@ -28,7 +28,8 @@ static void pack_run(struct io_job *job)
 static void pack_done(struct io_job *job)
 {
     struct packing *p = LIST_ENTRY(job, struct packing, job);
-    p->services->packing_bytes -= p->arena_bytes;
+    struct services *s = p->services;
+    s->packing_bytes -= p->arena_bytes;
     if (!p->call)
         free(p->block);
     else if (p->block)
@@ -36,6 +37,7 @@ static void pack_done(struct io_job *job)
     else
         api_call_finish(p->call, ETCD_E_RESPONSE_TOO_LARGE);
     free(p);
+    services_on_job_done(s);
 }
 
 static void on_gone(void *owner, struct api_call *call)

@@ -94,6 +94,19 @@ bool services_open(struct services *s, const struct services_options *options)
                                      });
 }
 
+void services_await_jobs(struct services *s, void (*fn)(void *owner), void *owner)
+{
+    s->jobs_ended = fn;
+    s->jobs_ended_owner = owner;
+    services_on_job_done(s);
+}
+
+void services_on_job_done(struct services *s)
+{
+    if (s->jobs_ended && s->passwords_running == 0 && s->packing_bytes == 0)
+        s->jobs_ended(s->jobs_ended_owner);
+}
+
 void services_close(struct services *s)
 {
     if (!s->options.io)
@@ -104,6 +117,7 @@ void services_close(struct services *s)
     ASSERT(list_is_empty(&s->streams));
     ASSERT(s->jobs_running + s->cold_running + s->passwords_running == 0);
     ASSERT(s->lease_checks_running == 0);
+    ASSERT(s->packing_bytes == 0);
     ASSERT(s->read_wait_count + s->lease_check_wait_count == 0);
     ASSERT(s->snapshot_count == 0);
     arena_done(&s->scratch);

@@ -100,6 +100,8 @@ struct services {
     struct log_limit slow_lines;
     const struct pages *pages; /* for MemberFigures; NULL: the gRPC server does not run */
     bool is_ending;
+    void (*jobs_ended)(void *owner); /* of services_await_jobs; NULL: nobody waits */
+    void *jobs_ended_owner;
 };
 
 enum {
@@ -111,6 +113,13 @@ enum {
 /* False: no memory; services_close may be called then, too. */
 bool services_open(struct services *s, const struct services_options *options);
 void services_close(struct services *s); /* call when no call and no job is left */
+
+/* Runs fn, at once or later, when no password is hashed and no large answer is packed any more.
+ * These jobs outlive their calls. They have no view, so the node does not wait for them. */
+void services_await_jobs(struct services *s, void (*fn)(void *owner), void *owner);
+
+/* Call as the last step of such a job's `done`. The services may be freed when it returns. */
+void services_on_job_done(struct services *s);
 
 /* Call when the server ends: it ends the streams, which would otherwise never end. Other calls are
  * completed. */

@@ -603,12 +603,18 @@ static void on_all_closed(void *owner)
     fn(fn_owner);
 }
 
+static void on_audit_closed(void *owner)
+{
+    struct daemon *d = owner;
+    services_await_jobs(&d->services, on_all_closed, d);
+}
+
 static void on_disk_closed(void *owner)
 {
     struct daemon *d = owner;
     struct audit *audit = d->audit;
     d->audit = NULL;
-    audit_close(audit, on_all_closed, d);
+    audit_close(audit, on_audit_closed, d);
 }
 
 static void on_standby_closed(void *owner)

@@ -100,7 +100,8 @@ static void hash_done(struct io_job *io_job)
 {
     struct hash_job *job = LIST_ENTRY(io_job, struct hash_job, job);
     struct hash_call *h = job->hashing;
-    job->services->passwords_running--;
+    struct services *s = job->services;
+    s->passwords_running--;
     if (h)
         h->job = NULL;
     if (h && job->ok)
@@ -109,6 +110,7 @@ static void hash_done(struct io_job *io_job)
         api_call_finish(h->call, ETCD_E_TOO_MANY_REQUESTS);
     OPENSSL_cleanse(job->password, job->password_bytes);
     free(job);
+    services_on_job_done(s);
 }
 
 static void hash_gone(void *owner, struct api_call *call)

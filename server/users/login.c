@@ -202,9 +202,10 @@ static void job_answer(const struct login_job *job, struct login *l)
 static void job_done(struct io_job *io_job)
 {
     struct login_job *job = LIST_ENTRY(io_job, struct login_job, job);
-    job->services->passwords_running--;
+    struct services *s = job->services;
+    s->passwords_running--;
     if (job->matches)
-        known_passwords_add(&job->services->known_passwords, job->password, job->hash);
+        known_passwords_add(&s->known_passwords, job->password, job->hash);
     if (job->login) {
         job->login->job = NULL;
         job_answer(job, job->login);
@@ -212,6 +213,7 @@ static void job_done(struct io_job *io_job)
     OPENSSL_cleanse(job->password, job->password_bytes);
     free(job->token);
     free(job);
+    services_on_job_done(s);
 }
 
 /* The user's hash, or nobody's: so it takes as long to find out that a name is wrong as that a
