@@ -119,9 +119,15 @@ void grpc_call_count_end(struct grpc_call *call, enum grpc_status status)
 
 /* ---- what a handler sends ---- */
 
-uint64_t *grpc_call_long_reads(struct grpc_call *call)
+struct conn_reads *grpc_call_reads(struct grpc_call *call)
 {
-    return &call->stream.session->conn->long_reads;
+    return &call->stream.session->conn->reads;
+}
+
+bool grpc_call_is_blocked(const struct grpc_call *call)
+{
+    return http2_copied_bytes(call->stream.session) >
+           call->server->options.connection_out_bytes_max;
 }
 
 bool grpc_call_is_congested(const struct grpc_call *call)

@@ -35,6 +35,7 @@ enum {
     GRPC_BLOCK_BYTES_BEFORE = 5, /* the prefix of each message on the wire */
 };
 
+struct conn_reads;
 struct grpc_server;
 struct grpc_call;
 struct http1_env;
@@ -209,9 +210,12 @@ uint8_t *grpc_call_send(struct grpc_call *call, size_t size);
  * grpc_server_drains changes. */
 bool grpc_call_is_congested(const struct grpc_call *call);
 
-/* The number of long reads that run for the call's connection. The services keep the count
- * (base/share.h). Valid as long as the call. */
-uint64_t *grpc_call_long_reads(struct grpc_call *call);
+/* So many bytes of grpc_call_send wait for this client that its new calls are refused. Small
+ * responses should be delayed, too. A turn of the loop follows when that ends. */
+bool grpc_call_is_blocked(const struct grpc_call *call);
+
+/* Of the call's connection. Valid as long as the call. */
+struct conn_reads *grpc_call_reads(struct grpc_call *call);
 
 /* Like grpc_call_send, but without a copy, for a message that was packed elsewhere. The block comes
  * from malloc, has GRPC_BLOCK_BYTES_BEFORE spare bytes in front of the message, and belongs to the

@@ -19,6 +19,7 @@
 #define RPC_WIRE_CONN_H
 
 #include "base/io.h"
+#include "rpc/wire/conn_reads.h"
 #include "rpc/wire/counters.h"
 #include "rpc/wire/stream.h"
 
@@ -135,7 +136,7 @@ struct conn {
     uint64_t calls;
     uint64_t header_bytes;
     uint64_t request_bytes;
-    uint64_t long_reads;
+    struct conn_reads reads;
 };
 
 void conn_set_init(struct conn_set *set, const struct conn_options *options);

@@ -196,6 +196,16 @@ void api_call_reply(struct api_call *call, const ProtobufCMessage *response)
     api_call_finish(call, api_call_send(call, response) ? ETCD_OK : ETCD_E_RESPONSE_TOO_LARGE);
 }
 
+void api_call_reply_packed(struct api_call *call, struct slice response)
+{
+    uint8_t *to = api_call_room(call, response.size);
+    if (to) {
+        memcpy(to, response.data, response.size);
+        api_audit_answer(call, response);
+    }
+    api_call_finish(call, to ? ETCD_OK : ETCD_E_RESPONSE_TOO_LARGE);
+}
+
 bool api_call_send_block(struct api_call *call, uint8_t *block, size_t size)
 {
     call->response_bytes = size;
@@ -251,9 +261,14 @@ void api_call_on_drained(struct api_call *call, void (*fn)(void *owner, struct a
     grpc_call_on_drained(call->grpc, on_drained, call);
 }
 
-uint64_t *api_call_long_reads(struct api_call *call)
+struct conn_reads *api_call_reads(struct api_call *call)
 {
-    return grpc_call_long_reads(call->grpc);
+    return grpc_call_reads(call->grpc);
+}
+
+bool api_call_is_blocked(const struct api_call *call)
+{
+    return grpc_call_is_blocked(call->grpc);
 }
 
 bool api_call_is_congested(const struct api_call *call)

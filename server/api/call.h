@@ -67,6 +67,9 @@ void api_call_on_gone(struct api_call *call, void (*fn)(void *owner, struct api_
 /* Sends the one response, and ends the call. */
 void api_call_reply(struct api_call *call, const ProtobufCMessage *response);
 
+/* Does the same with a copy of a response that is packed. */
+void api_call_reply_packed(struct api_call *call, struct slice response);
+
 /* Does the same with a response that is packed in a block from malloc, behind
  * GRPC_BLOCK_BYTES_BEFORE spare bytes. The call takes ownership of the block. */
 void api_call_reply_block(struct api_call *call, uint8_t *block, size_t size);
@@ -103,8 +106,9 @@ size_t api_call_waiting_bytes(const struct api_call *call);
  * taken that. */
 void api_call_on_drained(struct api_call *call, void (*fn)(void *owner, struct api_call *call));
 
-/* See grpc_call_long_reads. */
-uint64_t *api_call_long_reads(struct api_call *call);
+/* See grpc_call_reads and grpc_call_is_blocked. */
+struct conn_reads *api_call_reads(struct api_call *call);
+bool api_call_is_blocked(const struct api_call *call);
 
 /* Whether so much data waits for this client that a large response should wait, too. */
 bool api_call_is_congested(const struct api_call *call);

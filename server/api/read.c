@@ -17,7 +17,7 @@
 enum {
     LOOP_STEPS_MAX = 256, /* keys visited on the loop, about a quarter of a millisecond */
     LOOP_RESPONSE_BYTES_MAX = 512 << 10,
-    COLD_JOBS_MAX = 64, /* at a time; more would use up the views of other reads */
+    COLD_ARENA_BYTES = 1 << 20, /* beside the request; a read that needs more is a long one */
 };
 
 enum read_kind {
@@ -35,8 +35,8 @@ struct read_call {
     const ProtobufCMessage *request;
     const Etcdserverpb__TxnResponse *begun; /* READ_REST: its response so far */
     struct read_job *job;                   /* NULL: none runs */
-    struct list wait_link; /* in services->read_waits or cold_waits, until a job may begin */
-    bool is_long;          /* in read_waits */
+    struct short_read short_read;
+    struct list wait_link; /* in services->read_waits, until a job may begin */
 };
 
 struct read_job {
@@ -143,7 +143,8 @@ static void read_later(struct read_call *r)
 static bool job_pack(struct read_job *job, const ProtobufCMessage *response)
 {
     size_t size = api_message_size(response);
-    if (size > job->services->options.response_bytes_max)
+    if (size > job->services->options.response_bytes_max ||
+        (job->is_cold && size > LOOP_RESPONSE_BYTES_MAX))
         return false;
     job->response = malloc(GRPC_BLOCK_BYTES_BEFORE + size);
     if (!job->response)
@@ -213,6 +214,11 @@ static void job_answer(struct read_job *job, struct api_call *call)
     switch (job->outcome) {
     case RANGE_DONE:
         call->keys = job->keys;
+        if (job->is_cold) { /* a block would not count for api_call_is_blocked */
+            api_call_reply_packed(
+                call, slice_of(job->response + GRPC_BLOCK_BYTES_BEFORE, job->response_bytes));
+            return;
+        }
         api_call_reply_block(call, job->response, job->response_bytes);
         job->response = NULL;
         return;
@@ -240,15 +246,14 @@ static void job_free(struct read_job *job)
  * others. */
 static bool slot_take(struct read_call *r)
 {
-    return share_take(&r->call->services->long_reads, api_call_long_reads(r->call), 1);
+    return share_take(&r->call->services->long_reads, &api_call_reads(r->call)->long_running, 1);
 }
 
 static void slot_give_back(struct read_call *r)
 {
-    share_give_back(&r->call->services->long_reads, api_call_long_reads(r->call), 1);
+    share_give_back(&r->call->services->long_reads, &api_call_reads(r->call)->long_running, 1);
 }
 
-static void cold_waits_advance(struct services *s);
 static void read_long(struct read_call *r);
 
 static void job_done(struct io_job *io_job)
@@ -259,7 +264,7 @@ static void job_done(struct io_job *io_job)
     const struct kv *kv = kv_view_kv(job->view);
     bool was_cold = job->is_cold;
     if (was_cold) {
-        s->cold_running--;
+        s->short_reads.cold_running--;
         cold_on_reads(&s->cold, 1, job->has_waited);
     } else {
         service_job_end(s);
@@ -271,22 +276,21 @@ static void job_done(struct io_job *io_job)
     kv_view_close(job->view);
     if (job->outcome == RANGE_FAILED)
         node_fail_store(s->options.node, kv, job->kv_err);
-    if (r && was_cold && job->outcome == RANGE_TOO_LONG)
+    if (r && was_cold && (job->outcome == RANGE_TOO_LONG || job->outcome == RANGE_TOO_LARGE))
         read_long(r);
     else if (r)
         job_answer(job, r->call);
     job_free(job);
-    if (was_cold)
-        cold_waits_advance(s);
 }
 
-static struct read_job *job_new(struct read_call *r)
+static struct read_job *job_new(struct read_call *r, bool is_cold)
 {
     struct services *s = r->call->services;
     struct read_job *job = calloc(1, sizeof *job);
     if (!job)
         return NULL;
-    arena_init(&job->arena, s->options.response_bytes_max);
+    arena_init(&job->arena, is_cold ? 2 * r->call->request_bytes + COLD_ARENA_BYTES
+                                    : s->options.response_bytes_max);
     if (!pb_arena_pack(&job->arena, r->request, &job->request) ||
         (r->begun && !pb_arena_pack(&job->arena, &r->begun->base, &job->begun))) {
         job_free(job);
@@ -331,7 +335,7 @@ static void refuse_busy(struct read_call *r)
 static void job_begin(struct read_call *r, struct kv_view *view, bool is_cold)
 {
     struct services *s = r->call->services;
-    struct read_job *job = job_new(r);
+    struct read_job *job = job_new(r, is_cold);
     if (!job) {
         if (!is_cold)
             slot_give_back(r);
@@ -344,7 +348,7 @@ static void job_begin(struct read_call *r, struct kv_view *view, bool is_cold)
     job->job.lane = is_cold ? IO_LANE_COLD : IO_LANE_READ;
     job->count_ahead = s->cold.is_cold ? -1 : count_ahead(job, r);
     r->job = job;
-    (*(is_cold ? &s->cold_running : &s->jobs_running))++;
+    (*(is_cold ? &s->short_reads.cold_running : &s->jobs_running))++;
     io_offload(s->options.io, &job->job);
 }
 
@@ -366,14 +370,12 @@ static void job_begin_or_wait(struct read_call *r, struct kv_view *view)
         return;
     }
     kv_view_close(view);
-    if (s->read_wait_count == s->options.read_waits_max) {
+    if (!share_take(&s->long_waits, &api_call_reads(r->call)->long_waiting, 1)) {
         refuse_busy(r);
         return;
     }
     list_push_back(&s->read_waits, &r->wait_link);
     slow_queue_begin(r->call);
-    r->is_long = true;
-    s->read_wait_count++;
 }
 
 /* It needs a new view, which shows the newest state. */
@@ -394,29 +396,25 @@ static void wait_end(struct services *s, struct read_call *r)
 {
     list_remove(&r->wait_link);
     slow_queue_end(r->call);
-    s->read_wait_count -= r->is_long;
-    r->is_long = false;
+    share_give_back(&s->long_waits, &api_call_reads(r->call)->long_waiting, 1);
 }
 
 static void wait_begin_job(struct services *s, struct read_call *r)
 {
     struct kv_view *view;
-    bool is_cold = !r->is_long;
     wait_end(s, r);
     if (is_hidden(r)) {
-        if (!is_cold)
-            slot_give_back(r);
+        slot_give_back(r);
         read_later(r);
         return;
     }
     /* A transaction was allowed when it was applied. */
     enum etcd_error error = r->begun ? ETCD_OK : caller_check_again(r->call, r->request);
     if (error == ETCD_OK && kv_view_open(node_kv(s->options.node), &view) == KV_OK) {
-        job_begin(r, view, is_cold);
+        job_begin(r, view, false);
         return;
     }
-    if (!is_cold)
-        slot_give_back(r);
+    slot_give_back(r);
     if (error != ETCD_OK)
         api_call_finish(r->call, error);
     else
@@ -443,45 +441,15 @@ void service_reads_advance(struct services *s, uint64_t drains)
     s->drains = drains;
     s->has_job_ended = false;
     cold_on_turn(&s->cold, node_page_waits(s->options.node));
-}
-
-/* Cold reads wait only while the maximum number of them runs, so the end of one begins the next. */
-static void cold_waits_advance(struct services *s)
-{
-    while (s->cold_running < COLD_JOBS_MAX && !list_is_empty(&s->cold_waits))
-        wait_begin_job(s, LIST_ENTRY(s->cold_waits.next, struct read_call, wait_link));
-}
-
-/* The pages may have to be read from disk. So the read runs in parallel with others, and not on the
- * loop (I10). */
-static void read_cold(struct read_call *r)
-{
-    struct services *s = r->call->services;
-    s->cold_reads++;
-    list_push_back(&s->cold_waits, &r->wait_link);
-    slow_queue_begin(r->call);
-    cold_waits_advance(s);
+    short_reads_turn_end(&s->short_reads);
 }
 
 /* ---- on the loop ---- */
 
-static void read_now(struct read_call *r)
+/* Takes over the view. Returns the steps that it took (short_reads.h). */
+static uint64_t read_on_loop(struct read_call *r, struct kv_view *view)
 {
     struct services *s = r->call->services;
-    struct kv_view *view;
-    if (is_hidden(r)) {
-        read_later(r);
-        return;
-    }
-    if (s->cold.is_cold) {
-        read_cold(r);
-        return;
-    }
-    if (kv_view_open(node_kv(s->options.node), &view) != KV_OK) {
-        s->views_refused++;
-        api_call_finish(r->call, ETCD_E_TOO_MANY_REQUESTS);
-        return;
-    }
     const struct machine_state *state = machine_newest(node_machine(s->options.node));
     arena_reset(&s->scratch);
     struct range_context context = {
@@ -503,9 +471,11 @@ static void read_now(struct read_call *r)
         service_fill_header(s, header);
         size = api_message_size(response);
     }
+    size_t bytes = outcome == RANGE_DONE ? size : s->scratch.total_bytes;
+    uint64_t steps = LOOP_STEPS_MAX - context.steps_max + bytes / SHORT_READ_STEP_BYTES;
     if (outcome == RANGE_TOO_LONG || outcome == RANGE_TOO_LARGE || size > LOOP_RESPONSE_BYTES_MAX) {
         job_begin_or_wait(r, view);
-        return;
+        return steps;
     }
     if (outcome == RANGE_DONE) {
         r->call->keys = keys_of(r->kind, response);
@@ -518,20 +488,61 @@ static void read_now(struct read_call *r)
         api_call_finish(r->call, ETCD_E_STOPPED);
         node_fail_store(s->options.node, node_kv(s->options.node), kv_err);
     }
+    return steps;
+}
+
+static uint64_t short_run(struct short_read *read)
+{
+    struct read_call *r = LIST_ENTRY(read, struct read_call, short_read);
+    struct services *s = r->call->services;
+    struct kv_view *view;
+    slow_queue_end(r->call);
+    enum etcd_error refusal = caller_check_again(r->call, r->request);
+    if (refusal != ETCD_OK) {
+        api_call_finish(r->call, refusal);
+    } else if (is_hidden(r)) {
+        read_later(r);
+    } else if (kv_view_open(node_kv(s->options.node), &view) != KV_OK) {
+        s->views_refused++;
+        api_call_finish(r->call, ETCD_E_TOO_MANY_REQUESTS);
+    } else if (s->cold.is_cold) {
+        /* The pages may have to be read from disk: beside other reads, not on the loop (I10). */
+        s->cold_reads++;
+        job_begin(r, view, true);
+    } else {
+        return read_on_loop(r, view);
+    }
+    return 0;
+}
+
+static bool short_is_blocked(const struct short_read *read)
+{
+    return api_call_is_blocked(LIST_ENTRY(read, struct read_call, short_read)->call);
+}
+
+static void read_short(struct read_call *r)
+{
+    r->short_read = (struct short_read){
+        .conn = api_call_reads(r->call),
+        .run = short_run,
+        .is_blocked = short_is_blocked,
+    };
+    if (!short_reads_add(&r->call->services->short_reads, &r->short_read))
+        slow_queue_begin(r->call);
 }
 
 static void on_confirmed(struct read *read, enum etcd_error error)
 {
     struct read_call *r = LIST_ENTRY(read, struct read_call, read);
     slow_wait_end(r->call);
-    if (error == ETCD_OK)
+    if (error == ETCD_OK && r->kind == READ_HASH)
         error = caller_check_again(r->call, r->request);
     if (error != ETCD_OK)
         api_call_finish(r->call, error);
     else if (r->kind == READ_HASH)
         read_long(r); /* a long delete has held it */
     else
-        read_now(r);
+        read_short(r);
 }
 
 static void on_gone(void *owner, struct api_call *call)
@@ -539,6 +550,7 @@ static void on_gone(void *owner, struct api_call *call)
     struct read_call *r = owner;
     ASSERT(r->call == call);
     node_cancel_read(r->call->services->options.node, &r->read);
+    short_reads_cancel(&r->short_read);
     if (r->job) {
         if (!r->job->is_cold)
             slot_give_back(r);
@@ -576,7 +588,7 @@ static void read_begin(struct api_call *call, enum read_kind kind, const Protobu
     if (!r)
         return;
     if (is_serializable) {
-        read_now(r);
+        read_short(r);
         return;
     }
     service_crowds(call);

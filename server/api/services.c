@@ -74,7 +74,8 @@ bool services_open(struct services *s, const struct services_options *options)
                                        STREAM_REQUEST_BYTES_MIN);
     s->long_reads.max = options->jobs_max;
     list_init(&s->read_waits);
-    list_init(&s->cold_waits);
+    s->long_waits.max = options->read_waits_max;
+    short_reads_init(&s->short_reads, options->io, &s->cold);
     list_init(&s->lease_check_waits);
     list_init(&s->range_streams);
     list_init(&s->snapshots);
@@ -113,12 +114,13 @@ void services_close(struct services *s)
         return; /* the node did not start */
     io_timer_cancel(s->options.io, &s->leader_check);
     watches_close(&s->watches);
+    short_reads_done(&s->short_reads);
     sessions_done(&s->sessions);
     ASSERT(list_is_empty(&s->streams));
-    ASSERT(s->jobs_running + s->cold_running + s->passwords_running == 0);
+    ASSERT(s->jobs_running + s->short_reads.cold_running + s->passwords_running == 0);
     ASSERT(s->lease_checks_running == 0);
     ASSERT(s->packing_bytes == 0);
-    ASSERT(s->read_wait_count + s->lease_check_wait_count == 0);
+    ASSERT(s->long_waits.used + s->lease_check_wait_count == 0);
     ASSERT(s->snapshot_count == 0);
     arena_done(&s->scratch);
     arena_done(&s->stream_request);

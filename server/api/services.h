@@ -22,7 +22,7 @@
 #include "server/auth/known_passwords.h"
 #include "server/auth/login_limit.h"
 #include "server/auth/sessions.h"
-#include "server/flow/cold.h"
+#include "server/flow/short_reads.h"
 
 /* The API and storage version that clients are told. Clients test it before they use a feature. */
 #define SERVICE_STORAGE_VERSION        "3.7.0"
@@ -78,10 +78,9 @@ struct services {
     bool has_job_ended;      /* since the last turn */
     struct share long_reads; /* limited by jobs_max */
     struct list read_waits;  /* struct read_call; the first has waited longest */
-    uint32_t read_wait_count;
+    struct share long_waits; /* their number, limited by read_waits_max */
+    struct short_reads short_reads;
     struct cold cold;
-    uint32_t cold_running;
-    struct list cold_waits; /* struct read_call: short reads that wait until fewer use the disk */
     uint64_t cold_reads;
     uint32_t lease_checks_running; /* jobs of keep_alive.c */
     uint32_t lease_check_wait_count;
@@ -219,8 +218,8 @@ void service_reflection_end(struct api_call *call);
 void service_health_check(struct api_call *call, const ProtobufCMessage *request);
 void service_health_watch(struct api_call *call, const ProtobufCMessage *request);
 
-/* read.c: called with grpc_server_drains; begins long reads that have waited for another job to
- * end, or for their clients to take earlier answers. */
+/* read.c: called with grpc_server_drains; begins reads that have waited for their turn, for another
+ * job to end, or for their clients to take earlier answers. */
 void service_reads_advance(struct services *s, uint64_t drains);
 
 /* health.c: tells clients that watch the health about changes. */

@@ -21,13 +21,14 @@ struct cold {
     uint64_t loop_waits; /* the loop's count as of its last turn */
 };
 
-/* Call at the end of a turn, with the count of the loop's thread. */
+/* Call at the end of a turn, or within one, with the count of the loop's thread. A count that is
+ * older than the last one says nothing. */
 static inline void cold_on_turn(struct cold *c, uint64_t loop_waits)
 {
-    if (loop_waits != c->loop_waits) {
-        c->is_cold = true;
-        c->warm_reads = 0;
-    }
+    if (loop_waits <= c->loop_waits)
+        return;
+    c->is_cold = true;
+    c->warm_reads = 0;
     c->loop_waits = loop_waits;
 }
 

@@ -119,7 +119,7 @@ static void read_values(const struct pages *p, struct values *v)
         .jobs_running = p->services->jobs_running,
         .jobs_refused = p->services->jobs_refused,
         .slow_calls = p->services->slow_calls,
-        .read_waits = p->services->read_wait_count,
+        .read_waits = p->services->long_waits.used,
         .views_open = kv_views_open(node_kv(node)),
         .views_refused = p->services->views_refused,
         .snapshots_refused = p->services->snapshots_refused,

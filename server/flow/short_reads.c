@@ -1,0 +1,132 @@
+#include "server/flow/short_reads.h"
+
+#include "base/assert.h"
+
+static void on_again(void *owner)
+{
+    (void)owner;
+}
+
+void short_reads_init(struct short_reads *set, struct io *io, struct cold *cold)
+{
+    *set = (struct short_reads){ .io = io, .cold = cold };
+    list_init(&set->conns);
+    timer_init(&set->again, on_again, set);
+}
+
+void short_reads_done(struct short_reads *set)
+{
+    ASSERT(list_is_empty(&set->conns));
+    io_timer_cancel(set->io, &set->again);
+}
+
+static void want_turn(struct short_reads *set)
+{
+    if (set->again.heap_i == 0)
+        IGNORE(io_timer_set(set->io, &set->again, io_now_ms(set->io)), "the next tick is a turn");
+}
+
+static uint64_t steps_of(const struct short_reads *set, const struct conn_reads *conn)
+{
+    return conn->round == set->round ? conn->steps : 0;
+}
+
+static bool may_run(const struct short_reads *set, const struct short_read *read)
+{
+    return steps_of(set, read->conn) < SHORT_READS_CONN_STEPS && !read->is_blocked(read);
+}
+
+static bool round_has_room(const struct short_reads *set)
+{
+    bool lacks_job = set->cold->is_cold && set->cold_running >= COLD_JOBS_MAX;
+    return set->steps < SHORT_READS_ROUND_STEPS && !lacks_job;
+}
+
+/* Without this all reads of a turn would wait for the disk, one after the other. */
+static void look_for_cold(struct short_reads *set, uint64_t steps)
+{
+    set->steps_since_look += steps;
+    if (set->steps_since_look < SHORT_READS_LOOK_STEPS)
+        return;
+    set->steps_since_look = 0;
+    cold_on_turn(set->cold, set->io->ops->page_waits(set->io));
+}
+
+static void run(struct short_reads *set, struct short_read *read)
+{
+    struct conn_reads *conn = read->conn;
+    uint64_t steps = read->run(read);
+    look_for_cold(set, steps);
+    if (steps <= SHORT_READ_FREE_STEPS)
+        return;
+    steps -= SHORT_READ_FREE_STEPS;
+    set->steps += steps;
+    conn->steps = steps_of(set, conn) + steps;
+    conn->round = set->round;
+}
+
+bool short_reads_add(struct short_reads *set, struct short_read *read)
+{
+    struct conn_reads *conn = read->conn;
+    /* A job that has become free in this turn belongs to those who wait. */
+    bool is_next = set->cold->is_cold ? list_is_empty(&set->conns) : conn->waiting_count == 0;
+    if (is_next && round_has_room(set) && may_run(set, read)) {
+        run(set, read);
+        return true;
+    }
+    if (conn->waiting_count++ == 0) {
+        list_init(&conn->waiting);
+        list_init(&conn->link);
+        list_push_back(&set->conns, &conn->link);
+    }
+    read->is_waiting = true;
+    list_init(&read->link);
+    list_push_back(&conn->waiting, &read->link);
+    want_turn(set);
+    return false;
+}
+
+void short_reads_cancel(struct short_read *read)
+{
+    if (!read->is_waiting)
+        return;
+    read->is_waiting = false;
+    list_remove(&read->link);
+    if (--read->conn->waiting_count == 0)
+        list_remove(&read->conn->link);
+}
+
+static void run_waiting(struct short_reads *set)
+{
+    struct list skipped;
+    struct list *node;
+    list_init(&skipped);
+    while (round_has_room(set) && (node = list_pop_front(&set->conns))) {
+        struct conn_reads *conn = LIST_ENTRY(node, struct conn_reads, link);
+        struct short_read *read = LIST_ENTRY(conn->waiting.next, struct short_read, link);
+        if (!may_run(set, read)) {
+            list_push_back(&skipped, node);
+            continue;
+        }
+        list_push_back(&set->conns, node);
+        short_reads_cancel(read);
+        run(set, read);
+    }
+    while ((node = list_pop_front(&skipped)))
+        list_push_back(&set->conns, node);
+}
+
+void short_reads_turn_end(struct short_reads *set)
+{
+    set->round++;
+    set->steps = 0;
+    set->steps_since_look = 0;
+    if (list_is_empty(&set->conns))
+        return;
+    run_waiting(set);
+    /* Reads that wait for a job or for their client get a turn from that event. */
+    if (set->steps > 0 && !list_is_empty(&set->conns))
+        want_turn(set);
+    else
+        io_timer_cancel(set->io, &set->again);
+}
