@@ -1,9 +1,9 @@
 /* etcdserverpb.KV/RangeStream: a range in chunks, all as of one revision.
  *
  * A chunk is made when the client has taken the previous one, so a range of any size needs the
- * memory of one chunk. The first chunk is small and made on the loop; the others are made by jobs.
- * Nothing is pinned between two chunks: when the revision is compacted meanwhile, the stream ends
- * with that error, as in etcd. */
+ * memory of one chunk. The first chunk is small and made on the loop, unless the store is cold; the
+ * others are made by jobs. Nothing is pinned between two chunks: when the revision is compacted
+ * meanwhile, the stream ends with that error, as in etcd. */
 #include <stdlib.h>
 
 #include "base/assert.h"
@@ -29,6 +29,7 @@ struct chunk;
 /* In its call's arena. */
 struct range_stream {
     struct read read;
+    struct short_read first; /* the first chunk */
     struct api_call *call;
     Etcdserverpb__RangeRequest request; /* of the next chunk */
     uint8_t *key;                       /* start of the next chunk; NULL: the client's start */
@@ -243,27 +244,20 @@ static void revision_pin(struct range_stream *s)
         s->request.revision = s->revision;
 }
 
-static void chunk_begin(struct range_stream *s)
+/* NULL: the stream has ended. */
+static struct chunk *chunk_next(struct range_stream *s)
 {
-    struct services *services = s->call->services;
-    bool is_first = s->revision == 0;
-    if (!is_first && services->jobs_running >= services->options.jobs_max) {
-        list_push_back(&services->range_streams, &s->link);
-        return;
-    }
     enum etcd_error error = caller_check_again(s->call, &s->request.base);
     if (error != ETCD_OK) {
         stream_end(s, error);
-        return;
+        return NULL;
     }
-    if (is_first)
-        revision_pin(s);
     if (s->request.limit >= s->left)
         s->request.limit = s->left;
     struct chunk *c = chunk_new(s);
     if (!c) {
         stream_end(s, ETCD_E_TOO_MANY_REQUESTS);
-        return;
+        return NULL;
     }
     c->stream = s;
     s->chunk = c;
@@ -271,17 +265,40 @@ static void chunk_begin(struct range_stream *s)
     c->may_be_last = s->request.limit == s->left || s->request.count_only;
     etcdserverpb__response_header__init(&c->header);
     c->header.revision = s->revision;
-    service_fill_header(services, &c->header);
-    if (is_first) {
-        c->context.on_loop = true;
-        c->context.steps_max = LOOP_STEPS_MAX;
-        c->outcome = chunk_make(c);
-        if (c->outcome != RANGE_TOO_LONG) {
-            chunk_end(c);
-            return;
-        }
+    service_fill_header(s->call->services, &c->header);
+    return c;
+}
+
+/* Returns the steps that it took (short_reads.h). */
+static uint64_t chunk_try_on_loop(struct range_stream *s)
+{
+    struct chunk *c = chunk_next(s);
+    if (!c)
+        return 0;
+    c->context.on_loop = true;
+    c->context.steps_max = LOOP_STEPS_MAX;
+    c->outcome = chunk_make(c);
+    uint64_t steps = LOOP_STEPS_MAX - c->context.steps_max + c->block_bytes / SHORT_READ_STEP_BYTES;
+    if (c->outcome != RANGE_TOO_LONG) {
+        chunk_end(c);
+        return steps;
     }
-    c->context.on_loop = false;
+    s->chunk = NULL;
+    chunk_free(c); /* it may have to wait for a job, and must not keep a view meanwhile */
+    chunk_begin(s);
+    return steps;
+}
+
+static void chunk_begin(struct range_stream *s)
+{
+    struct services *services = s->call->services;
+    if (services->jobs_running >= services->options.jobs_max) {
+        list_push_back(&services->range_streams, &s->link);
+        return;
+    }
+    struct chunk *c = chunk_next(s);
+    if (!c)
+        return;
     c->context.steps_max = UINT64_MAX;
     services->jobs_running++;
     io_offload(services->options.io, &c->job);
@@ -303,12 +320,33 @@ static bool passes(const struct read *read)
     return !machine_hides_range(node_machine(s->call->services->options.node), &s->request);
 }
 
+static uint64_t first_run(struct short_read *read)
+{
+    struct range_stream *s = LIST_ENTRY(read, struct range_stream, first);
+    if (!passes(&s->read)) {
+        node_read_later(s->call->services->options.node, &s->read);
+        return 0;
+    }
+    revision_pin(s);
+    if (!s->call->services->cold.is_cold)
+        return chunk_try_on_loop(s);
+    chunk_begin(s);
+    return 0;
+}
+
+static bool first_is_blocked(const struct short_read *read)
+{
+    return api_call_is_blocked(LIST_ENTRY(read, struct range_stream, first)->call);
+}
+
 static void stream_begin(struct range_stream *s)
 {
-    if (passes(&s->read))
-        chunk_begin(s);
-    else
-        node_read_later(s->call->services->options.node, &s->read);
+    s->first = (struct short_read){
+        .conn = api_call_reads(s->call),
+        .run = first_run,
+        .is_blocked = first_is_blocked,
+    };
+    short_reads_add(&s->call->services->short_reads, &s->first);
 }
 
 static void on_confirmed(struct read *read, enum etcd_error error)
@@ -324,6 +362,7 @@ static void on_gone(void *owner, struct api_call *call)
 {
     struct range_stream *s = owner;
     node_cancel_read(call->services->options.node, &s->read);
+    short_reads_cancel(&s->first);
     list_remove(&s->link);
     if (s->chunk)
         s->chunk->stream = NULL;
