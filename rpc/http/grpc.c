@@ -74,15 +74,18 @@ size_t grpc_call_waiting_bytes(const struct grpc_call *call)
 enum { SMALL_RESPONSE_BYTES = 64 << 10 };
 
 /* A client that does not read its answers must neither fill the memory nor block small answers to
- * others. */
+ * others. So the last quarter of the room is for connections on which little waits. */
 static bool admits_response(const struct grpc_call *call, size_t size)
 {
     struct grpc_server *server = call->server;
-    uint64_t copied_bytes = http2_copied_bytes(call->stream.session);
+    uint64_t bytes_max = server->options.response_bytes_max;
     if (size > UINT32_MAX)
         return false;
-    if (server->http2.waiting_bytes + size <= server->options.response_bytes_max ||
-        (size <= SMALL_RESPONSE_BYTES && copied_bytes <= server->options.connection_out_bytes_max))
+    if (size <= SMALL_RESPONSE_BYTES && !grpc_call_is_blocked(call))
+        return true;
+    if (grpc_call_is_congested(call))
+        bytes_max -= bytes_max / 4;
+    if (server->http2.waiting_bytes + size <= bytes_max)
         return true;
     server->counters.responses_refused++;
     return false;

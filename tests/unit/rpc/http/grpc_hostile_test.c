@@ -1,0 +1,141 @@
+/* Clients that try to cost the server much with little, in frames that are written by hand. */
+#include <criterion/criterion.h>
+#include <stdlib.h>
+
+#include "base/bytes.h"
+#include "rpc/http/grpc_internal.h"
+#include "tests/support/fake_net.h"
+
+enum { MESSAGE_BYTES = 1 << 18, FRAME_BYTES = 16384, CALLS_MAX = 200 };
+
+/* POST, http, the path and the content type. */
+#define FIELDS(method) "\x83\x86\x04\x04/t/" method "\x0f\x10\020application/grpc"
+#define BYTES(text)    slice_of(text, sizeof(text) - 1)
+#define EMPTY          BYTES("\0\0\0\0\0")
+
+struct client {
+    int fd;
+    uint32_t stream; /* the newest */
+};
+
+static struct fake_net net;
+static struct grpc_server *server;
+static const struct grpc_counters *counters;
+static int served;
+
+static void on_big(void *owner, struct grpc_call *call, struct slice message)
+{
+    (void)owner, (void)message;
+    uint8_t *block = calloc(1, GRPC_BLOCK_BYTES_BEFORE + MESSAGE_BYTES);
+    bool is_sent = grpc_call_send_block(call, block, MESSAGE_BYTES);
+    served += is_sent;
+    grpc_call_finish(call, is_sent ? GRPC_OK : GRPC_RESOURCE_EXHAUSTED, NULL);
+}
+
+static void on_piece(void *owner, struct grpc_call *call, struct slice message)
+{
+    (void)owner, (void)call, (void)message;
+    served++;
+}
+
+static void on_unary(void *owner, struct grpc_call *call, struct slice message)
+{
+    on_piece(owner, call, message);
+    grpc_call_finish(call, GRPC_OK, NULL);
+}
+
+static const struct grpc_method methods[] = {
+    { "/t/B", false, on_big, NULL },
+    { "/t/P", true, on_piece, NULL },
+    { "/t/U", false, on_unary, NULL },
+};
+
+static void advance(uint64_t ms)
+{
+    fake_net_advance(&net, ms);
+    for (int i = 0; i < 4 && server; i++) {
+        grpc_server_flush(server);
+        fake_net_turn(&net);
+    }
+}
+
+static void setup(void)
+{
+    fake_net_init(&net);
+    struct grpc_options o = {
+        .io = &net.io,
+        .methods = methods,
+        .method_count = sizeof methods / sizeof methods[0],
+        .connection_count_max = 4,
+        .stream_count_max = CALLS_MAX,
+        .call_count_max = CALLS_MAX,
+        .message_bytes_max = MESSAGE_BYTES,
+        .header_bytes_max = 64 << 20,
+        .request_bytes_max = 4 * MESSAGE_BYTES,
+        .response_bytes_max = 16 * MESSAGE_BYTES,
+        .connection_out_bytes_max = MESSAGE_BYTES,
+        .write_stall_ms = 5000,
+    };
+    struct io_addr bound;
+    cr_assert_eq(grpc_server_open(&server, &o), GRPC_SERVER_OK);
+    cr_assert_eq(grpc_server_listen(server, &(struct io_addr){ 0 }, &bound), 0);
+    counters = grpc_server_counters(server);
+}
+
+static void on_closed(void *owner)
+{
+    (void)owner;
+    server = NULL;
+}
+
+static void teardown(void)
+{
+    grpc_server_close(server, 0, on_closed, NULL);
+    advance(0);
+    fake_net_done(&net);
+}
+
+TestSuite(grpc_hostile, .init = setup, .fini = teardown);
+
+static struct client client_open(void)
+{
+    struct client c = { .fd = fake_net_connect(&net) };
+    fake_net_bytes(&net, c.fd, BYTES(NGHTTP2_CLIENT_MAGIC "\0\0\0\4\0\0\0\0\0"));
+    advance(0);
+    return c;
+}
+
+static void send_frame(const struct client *c, uint8_t type, uint8_t flags, struct slice payload)
+{
+    uint8_t frame[9 + FRAME_BYTES];
+    put_be32(frame, (uint32_t)payload.size << 8 | type);
+    frame[4] = flags;
+    put_be32(frame + 5, c->stream);
+    memcpy(frame + 9, payload.data, payload.size);
+    fake_net_bytes(&net, c->fd, slice_of(frame, 9 + payload.size));
+    advance(0);
+}
+
+static void begin(struct client *c, struct slice fields)
+{
+    c->stream += c->stream == 0 ? 1 : 2;
+    send_frame(c, NGHTTP2_HEADERS, NGHTTP2_FLAG_END_HEADERS, fields);
+}
+
+static void ask(struct client *c, struct slice fields, struct slice body)
+{
+    begin(c, fields);
+    send_frame(c, NGHTTP2_DATA, NGHTTP2_FLAG_END_STREAM, body);
+}
+
+Test(grpc_hostile, answers_that_nobody_takes_leave_room_for_other_connections)
+{
+    struct client greedy = client_open();
+    struct client other = client_open();
+    for (int i = 0; i < 20; i++)
+        ask(&greedy, BYTES(FIELDS("B")), EMPTY);
+    cr_assert_gt(counters->responses_refused, 0);
+    served = 0;
+    ask(&other, BYTES(FIELDS("B")), EMPTY);
+    cr_assert_eq(served, 1);
+}
