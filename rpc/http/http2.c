@@ -84,6 +84,19 @@ static int on_field(struct http2 *h, struct http2_stream *s, bool is_request, st
     return taken ? 0 : stream_drop(h, s, NGHTTP2_INTERNAL_ERROR);
 }
 
+/* The fields of a refused stream count, too, since they are decoded. False: the connection ends. */
+static bool field_count(struct http2 *h, size_t size)
+{
+    bool has_fitted = h->header_bytes <= HTTP2_HEADER_BYTES_MAX;
+    /* nghttp2 limits one field to 64 KiB, so the sum is refused before it can overflow. */
+    h->header_bytes += (uint32_t)(size + HEADER_OVERHEAD_BYTES);
+    if (h->header_bytes > HTTP2_HEADER_BYTES_HOSTILE)
+        return false;
+    if (has_fitted && h->header_bytes > HTTP2_HEADER_BYTES_MAX)
+        h->long_lists++;
+    return h->long_lists <= HTTP2_LONG_LISTS_MAX;
+}
+
 static int on_header(nghttp2_session *ng, const nghttp2_frame *frame, const uint8_t *name,
                      size_t name_size, const uint8_t *value, size_t value_size, uint8_t flags,
                      void *owner)
@@ -91,14 +104,10 @@ static int on_header(nghttp2_session *ng, const nghttp2_frame *frame, const uint
     (void)ng;
     (void)flags;
     struct http2 *h = owner;
-    struct http2_stream *s = stream_of(h, frame->hd.stream_id);
-    if (!s)
-        return 0;
-    /* nghttp2 limits one field to 64 KiB, so the sum is refused before it can overflow. */
-    h->header_bytes += (uint32_t)(name_size + value_size + HEADER_OVERHEAD_BYTES);
-    if (h->header_bytes > HTTP2_HEADER_BYTES_HOSTILE)
+    if (!field_count(h, name_size + value_size))
         return NGHTTP2_ERR_CALLBACK_FAILURE;
-    if (s->is_dropped)
+    struct http2_stream *s = stream_of(h, frame->hd.stream_id);
+    if (!s || s->is_dropped)
         return 0;
     if (h->header_bytes > HTTP2_HEADER_BYTES_MAX)
         return stream_drop(h, s, NGHTTP2_ENHANCE_YOUR_CALM);

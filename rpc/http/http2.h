@@ -33,6 +33,8 @@ enum {
     /* A header list this long is no accident: a few bytes that refer to the header table can stand
      * for megabytes. So the connection ends. */
     HTTP2_HEADER_BYTES_HOSTILE = 4 * HTTP2_HEADER_BYTES_MAX,
+    /* It also ends after this many lists above HTTP2_HEADER_BYTES_MAX, which SETTINGS announce. */
+    HTTP2_LONG_LISTS_MAX = 32,
     HTTP2_SETTINGS_COUNT = 4,
     /* A client whose calls all time out resets all its streams at once, as many as it may have, and
      * soon the next ones. More resets than this are a flood (CVE-2023-44487). */
@@ -135,6 +137,7 @@ struct http2 {
     uint64_t client_ping_ms;      /* when the client's last one came */
     uint64_t reset_ms;            /* when we last reset a stream; 0: never */
     uint32_t header_bytes;        /* size of the header list being received */
+    uint8_t long_lists;           /* header lists that were too long */
     uint8_t ping_strikes;
     bool strikes_reset;    /* something was sent since the client's last ping */
     bool settings_seen;    /* the client's first SETTINGS have come */

@@ -139,3 +139,46 @@ Test(grpc_hostile, answers_that_nobody_takes_leave_room_for_other_connections)
     ask(&other, BYTES(FIELDS("B")), EMPTY);
     cr_assert_eq(served, 1);
 }
+
+/* ---- headers ---- */
+
+#define TOKEN      "\xbe" /* the newest field of the header table */
+#define TEN_TOKENS TOKEN TOKEN TOKEN TOKEN TOKEN TOKEN TOKEN TOKEN TOKEN TOKEN
+#define NEW_TOKEN  FIELDS("U") "\x40\x05token\x7f\xa1\x1e" /* 4,000 bytes follow */
+
+static struct client client_with_token(void)
+{
+    struct client c = client_open();
+    uint8_t fields[sizeof NEW_TOKEN - 1 + 4000] = NEW_TOKEN;
+    memset(fields + sizeof NEW_TOKEN - 1, 't', 4000);
+    ask(&c, slice_of(fields, sizeof fields), EMPTY);
+    cr_assert_eq(served, 1);
+    return c;
+}
+
+Test(grpc_hostile, a_large_token_may_be_used_at_any_rate)
+{
+    struct client c = client_with_token();
+    for (int i = 1; i < 5000; i++)
+        ask(&c, BYTES(FIELDS("U") TOKEN), EMPTY);
+    cr_assert_eq(served, 5000);
+}
+
+Test(grpc_hostile, many_lists_that_are_too_long_end_the_connection)
+{
+    struct client c = client_with_token();
+    for (int i = 0; i <= HTTP2_LONG_LISTS_MAX; i++) {
+        cr_assert_eq(counters->connections.broken, 0);
+        begin(&c, BYTES(FIELDS("U") TEN_TOKENS));
+    }
+    cr_assert_eq(counters->connections.broken, 1);
+}
+
+Test(grpc_hostile, the_headers_of_a_refused_stream_count)
+{
+    struct client c = client_with_token();
+    while (counters->calls_refused == 0)
+        begin(&c, BYTES(FIELDS("U")));
+    begin(&c, BYTES(FIELDS("U") TEN_TOKENS TEN_TOKENS));
+    cr_assert_eq(counters->connections.broken, 1);
+}
