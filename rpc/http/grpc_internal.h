@@ -6,6 +6,7 @@
 #include "base/share.h"
 #include "rpc/http/grpc.h"
 #include "rpc/http/grpc_codec.h"
+#include "rpc/http/gunzip.h"
 #include "rpc/http/http1.h"
 #include "rpc/http/http2.h"
 
@@ -94,6 +95,7 @@ struct grpc_server {
     struct share calls;
     struct share header_bytes;
     struct share request_bytes;
+    struct gunzip_budget gunzip;
 
     bool closing;
     struct timer grace;

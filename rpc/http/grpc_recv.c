@@ -402,7 +402,8 @@ static bool message_gunzip(struct grpc_call *call, struct slice *message)
     uint32_t bytes_max = call->server->options.message_bytes_max;
     uint8_t *bytes;
     size_t size;
-    switch (gunzip(*message, bytes_max, &bytes, &size)) {
+    uint64_t now_ms = io_now_ms(call->server->options.io);
+    switch (gunzip_within(&call->server->gunzip, now_ms, *message, bytes_max, &bytes, &size)) {
     case GUNZIP_OK:
         if (size > call->in.counted_bytes && !in_count(call, size)) {
             free(bytes);
@@ -419,6 +420,9 @@ static bool message_gunzip(struct grpc_call *call, struct slice *message)
         call_refuse(call, "200", GRPC_RESOURCE_EXHAUSTED,
                     "grpc: message after decompression larger than max (%zu vs. %u)", size,
                     bytes_max);
+        return false;
+    case GUNZIP_E_BUSY:
+        refuse_for_room(call);
         return false;
     case GUNZIP_E_CORRUPT:
         call_refuse(call, "200", GRPC_INTERNAL, "grpc: failed to decompress the received message");

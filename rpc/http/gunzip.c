@@ -64,3 +64,22 @@ enum gunzip_err gunzip(struct slice compressed, size_t bytes_max, uint8_t **ret_
     *ret_bytes = fitting ? fitting : bytes;
     return err;
 }
+
+enum gunzip_err gunzip_within(struct gunzip_budget *budget, uint64_t now_ms,
+                              struct slice compressed, size_t bytes_max, uint8_t **ret_bytes,
+                              size_t *ret_size)
+{
+    uint64_t paid_bytes = (now_ms - budget->paid_ms) * GUNZIP_PAID_BYTES_PER_MS;
+    budget->debt_bytes -= paid_bytes < budget->debt_bytes ? paid_bytes : budget->debt_bytes;
+    budget->paid_ms = now_ms;
+    size_t free_bytes = compressed.size * GUNZIP_FREE_FACTOR;
+    if (budget->debt_bytes >= GUNZIP_DEBT_BYTES_MAX && free_bytes < bytes_max) {
+        enum gunzip_err err = gunzip(compressed, free_bytes, ret_bytes, ret_size);
+        return err == GUNZIP_E_TOO_LARGE ? GUNZIP_E_BUSY : err;
+    }
+    *ret_size = 0;
+    enum gunzip_err err = gunzip(compressed, bytes_max, ret_bytes, ret_size);
+    if (*ret_size > free_bytes) /* a message that fails has taken the time, too */
+        budget->debt_bytes += *ret_size - free_bytes;
+    return err;
+}

@@ -1,6 +1,7 @@
 /* Clients that try to cost the server much with little, in frames that are written by hand. */
 #include <criterion/criterion.h>
 #include <stdlib.h>
+#include <zlib.h>
 
 #include "base/bytes.h"
 #include "rpc/http/grpc_internal.h"
@@ -181,4 +182,40 @@ Test(grpc_hostile, the_headers_of_a_refused_stream_count)
         begin(&c, BYTES(FIELDS("U")));
     begin(&c, BYTES(FIELDS("U") TEN_TOKENS TEN_TOKENS));
     cr_assert_eq(counters->connections.broken, 1);
+}
+
+/* ---- messages ---- */
+
+static uint8_t zeros[MESSAGE_BYTES];
+
+static struct slice zeros_compressed(uint8_t body[FRAME_BYTES], uInt size)
+{
+    z_stream z = { .next_in = zeros,
+                   .avail_in = size,
+                   .next_out = body + GRPC_PREFIX_BYTES,
+                   .avail_out = FRAME_BYTES - GRPC_PREFIX_BYTES };
+    cr_assert_eq(deflateInit2(&z, 6, Z_DEFLATED, 16 + MAX_WBITS, 8, Z_DEFAULT_STRATEGY), Z_OK);
+    cr_assert_eq(deflate(&z, Z_FINISH), Z_STREAM_END);
+    deflateEnd(&z);
+    body[0] = 1;
+    put_be32(body + 1, (uint32_t)z.total_out);
+    return slice_of(body, GRPC_PREFIX_BYTES + z.total_out);
+}
+
+Test(grpc_hostile, messages_that_grow_a_thousand_times_have_a_budget)
+{
+    static uint8_t bodies[2][FRAME_BYTES];
+    struct slice fields = BYTES(FIELDS("U") "\0\015grpc-encoding\4gzip");
+    struct slice bomb = zeros_compressed(bodies[0], MESSAGE_BYTES);
+    struct client c = client_open();
+    for (int i = 0; i < 2 * GUNZIP_DEBT_BYTES_MAX / MESSAGE_BYTES; i++)
+        ask(&c, fields, bomb);
+    cr_assert_geq(served, GUNZIP_DEBT_BYTES_MAX / MESSAGE_BYTES);
+    cr_assert_gt(counters->calls_refused, 0);
+    served = 0;
+    ask(&c, fields, zeros_compressed(bodies[1], 200));
+    cr_assert_eq(served, 1, "a usual message passes");
+    advance(10);
+    ask(&c, fields, bomb);
+    cr_assert_eq(served, 2, "the budget comes back");
 }
