@@ -17,6 +17,7 @@ enum {
     GRPC_ARENA_MESSAGES = 4, /* a call's arena has room for this many messages */
     GRPC_ACCEPT_RETRY_MS = 100,
     GRPC_UPLOAD_STALL_MS = 10 * 1000,
+    GRPC_UPLOAD_STEP_BYTES = 8 * 1024, /* less is no progress, unless it completes a message */
 };
 
 /* A request message that did not come in one piece. */
@@ -56,7 +57,8 @@ struct grpc_call {
 
     uint64_t header_bytes;   /* counted in server->header_bytes */
     struct list upload_link; /* server->uploads, while the client has more to send */
-    uint64_t upload_ms;      /* when a part of the request last came */
+    uint64_t upload_ms;      /* when the request last made progress */
+    uint64_t upload_bytes;   /* that came since */
 
     struct grpc_prefix prefix;
     struct grpc_in in;

@@ -442,6 +442,7 @@ static void on_whole_message(struct grpc_call *call, struct slice message, bool 
         borrowed = false;
     }
     call->prefix.count = 0;
+    call->upload_bytes = GRPC_UPLOAD_STEP_BYTES;
     if (call->method->client_streams) {
         call_dispatch(call, message);
         in_release(call);
@@ -491,6 +492,7 @@ static bool on_prefix_bytes(struct grpc_call *call, struct slice *bytes)
 static void on_data(struct http2_stream *s, struct slice bytes)
 {
     struct grpc_call *call = call_of(s);
+    call->upload_bytes += bytes.size;
     while (bytes.size > 0 && !s->finished && call->type_is_ours) {
         bool begun = call->prefix.count == GRPC_PREFIX_BYTES;
         if (!begun && !on_prefix_bytes(call, &bytes))
@@ -567,9 +569,12 @@ static void upload_watch(struct grpc_call *call)
 {
     struct grpc_server *server = call->server;
     struct io *io = server->options.io;
+    if (!list_is_empty(&call->upload_link) && call->upload_bytes < GRPC_UPLOAD_STEP_BYTES)
+        return;
     list_remove(&call->upload_link);
     if (!is_uploading(call))
         return;
+    call->upload_bytes = 0;
     call->upload_ms = io_now_ms(io);
     list_push_back(&server->uploads, &call->upload_link);
     if (server->upload_timer.heap_i == 0)

@@ -294,6 +294,11 @@ static void ahead_keep(struct http1 *h, struct slice bytes)
 
 bool http1_recv(struct http1 *h, struct slice bytes)
 {
+    h->step_bytes = h->is_open ? h->step_bytes + bytes.size : 0;
+    if (h->step_bytes >= HTTP1_STEP_BYTES) {
+        h->step_bytes = 0;
+        h->since_ms = conn_now_ms(h->conn);
+    }
     while (bytes.size > 0 && !h->request_ended && !h->ends && !h->conn->ending)
         parse(h, &bytes);
     ahead_keep(h, bytes);
@@ -378,8 +383,7 @@ uint64_t http1_time(struct http1 *h, uint64_t now_ms)
     bool receives = h->head.size > 0 && !h->request_ended;
     if (h->status != 0 || h->request_ended || h->websocket)
         return UINT64_MAX;
-    uint64_t heard_ms = receives && h->is_open ? h->conn->received_ms : h->since_ms;
-    uint64_t end_ms = heard_ms + (receives ? HTTP1_SILENCE_MS : HTTP1_IDLE_MS);
+    uint64_t end_ms = h->since_ms + (receives ? HTTP1_SILENCE_MS : HTTP1_IDLE_MS);
     if (now_ms < end_ms)
         return end_ms;
     conn_fail(h->conn, receives ? CONN_END_SILENT : CONN_END_CLOSED);

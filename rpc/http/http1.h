@@ -15,7 +15,7 @@
  * Thread:   the loop's.
  * Bounds:   a head of HTTP1_HEAD_BYTES_MAX, else 431. After HTTP1_AHEAD_BYTES_MAX of requests that
  *           came before their turn the connection is not read. It is closed after HTTP1_SILENCE_MS
- *           without a byte in the middle of a request, and after HTTP1_IDLE_MS between two. The
+ *           without progress in the middle of a request, and after HTTP1_IDLE_MS between two. The
  *           connection (conn.h) handles a client that does not read its answer.
  * Errors:   bytes that are not HTTP are answered with 400, and the connection ends. */
 #ifndef RPC_HTTP_HTTP1_H
@@ -30,6 +30,7 @@ enum {
     HTTP1_AHEAD_BYTES_MAX = 16 * 1024,
     HTTP1_FILL_BYTES = 16 * 1024, /* the room that http1_handler.fill gets */
     HTTP1_SILENCE_MS = 30 * 1000,
+    HTTP1_STEP_BYTES = 8 * 1024, /* of a body; less is no progress */
     HTTP1_IDLE_MS = 5 * 60 * 1000,
 };
 
@@ -77,7 +78,8 @@ struct http1 {
     struct http1_buffer ahead; /* bytes that came after the current request */
     struct http1_buffer block; /* the answer's body */
     size_t block_sent;
-    uint64_t since_ms; /* when the request began, or the last answer ended */
+    uint64_t since_ms; /* when the request began or made progress, or the last answer ended */
+    size_t step_bytes; /* of the body, since then */
 
     /* State of the request. */
     bool in_value; /* the head's last part is a header's value */

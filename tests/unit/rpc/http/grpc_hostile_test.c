@@ -219,3 +219,32 @@ Test(grpc_hostile, messages_that_grow_a_thousand_times_have_a_budget)
     ask(&c, fields, bomb);
     cr_assert_eq(served, 2, "the budget comes back");
 }
+
+static void send_slowly(const struct client *c, struct slice piece)
+{
+    for (int i = 0; i < 3; i++) {
+        advance(GRPC_UPLOAD_STALL_MS - 1000);
+        send_frame(c, NGHTTP2_DATA, 0, piece);
+    }
+}
+
+Test(grpc_hostile, a_byte_now_and_then_is_no_progress)
+{
+    struct client c = client_open();
+    begin(&c, BYTES(FIELDS("U")));
+    send_frame(&c, NGHTTP2_DATA, 0, BYTES("\0\0\1\0\0"));
+    send_slowly(&c, slice_of(zeros, GRPC_UPLOAD_STEP_BYTES));
+    cr_assert_eq(counters->calls_stalled, 0);
+    send_slowly(&c, slice_of(zeros, 1));
+    cr_assert_eq(counters->calls_stalled, 1);
+}
+
+Test(grpc_hostile, a_small_message_of_a_stream_is_progress)
+{
+    struct client c = client_open();
+    begin(&c, BYTES(FIELDS("P")));
+    send_frame(&c, NGHTTP2_DATA, 0, slice_of(zeros, 1));
+    send_slowly(&c, EMPTY); /* each ends one message, and begins the next */
+    cr_assert_eq(served, 3);
+    cr_assert_eq(counters->calls_stalled, 0);
+}

@@ -16,7 +16,7 @@
  */
 
 struct exchange {
-    char body[4096];
+    char body[2 * HTTP1_STEP_BYTES];
     size_t size;
     size_t left;
     bool ended;
@@ -424,6 +424,23 @@ Test(http1, silence_ends_a_connection)
         cr_assert_not(net.streams[fd].open, "%s", rows[i].text);
         client_close(fd);
     }
+}
+
+Test(http1, a_byte_now_and_then_is_no_progress)
+{
+    static char step[HTTP1_STEP_BYTES + 1];
+    memset(step, 'x', HTTP1_STEP_BYTES);
+    int fd = client_open();
+    say(fd, "POST /echo HTTP/1.1\r\nContent-Length: 10000\r\n\r\n");
+    fake_net_advance(&net, HTTP1_SILENCE_MS - 1);
+    say(fd, step);
+    fake_net_advance(&net, HTTP1_SILENCE_MS - 1);
+    say(fd, "x");
+    cr_assert(net.streams[fd].open);
+    fake_net_advance(&net, 1);
+    turns();
+    cr_assert_not(net.streams[fd].open);
+    client_close(fd);
 }
 
 /* ---- WebSockets ---- */
