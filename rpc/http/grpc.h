@@ -170,6 +170,10 @@ void grpc_server_close(struct grpc_server *s, uint32_t grace_ms, void (*fn)(void
  * message_bytes_max. */
 struct arena *grpc_call_arena(struct grpc_call *call);
 
+/* Call when the request of a unary call is decoded into the arena. If it takes far more memory than
+ * its message, that counts for request_bytes_max. False: the call was refused, and on_gone ran. */
+bool grpc_call_count_decoded(struct grpc_call *call) __attribute__((warn_unused_result));
+
 const struct grpc_metadata *grpc_call_metadata(const struct grpc_call *call);
 
 /* The common name in the client's certificate, which was verified; NULL: it showed none. Valid as

@@ -14,6 +14,7 @@ enum {
     TEXT_BYTES_MAX = 1024,
     IN_BYTES_MIN = 1024,
     SMALL_BYTES = 1024, /* not counted: as many requests as may wait take a few MiB */
+    DECODED_SMALL_BYTES = 4 * SMALL_BYTES,
 };
 
 static struct grpc_call *call_of(struct http2_stream *s)
@@ -325,6 +326,13 @@ static bool in_count(struct grpc_call *call, uint64_t bytes)
     }
     call->in.counted_bytes = bytes;
     return true;
+}
+
+/* An arena grows by doubling, so only half of it is sure to be in use. */
+bool grpc_call_count_decoded(struct grpc_call *call)
+{
+    uint64_t bytes = (call->arena.total_bytes - call->header_bytes) / 2;
+    return bytes <= DECODED_SMALL_BYTES || bytes <= call->in.counted_bytes || in_count(call, bytes);
 }
 
 /* The buffer grows with the bytes that came, never with the announced size alone (I9). */

@@ -86,6 +86,8 @@ static void on_message(void *owner, struct grpc_call *grpc, struct slice message
         call->request = request;
         call->request_bytes = message.size;
     }
+    if (!(call->method->traits & API_CLIENT_STREAMS) && !grpc_call_count_decoded(grpc))
+        return;
     if (grpc_call_metadata(grpc)->has_leader && !services_have_leader(call->services)) {
         api_call_abort(call, ETCD_E_NO_LEADER);
         return;

@@ -33,6 +33,13 @@ static void on_big(void *owner, struct grpc_call *call, struct slice message)
     grpc_call_finish(call, is_sent ? GRPC_OK : GRPC_RESOURCE_EXHAUSTED, NULL);
 }
 
+static void on_decoded(void *owner, struct grpc_call *call, struct slice message)
+{
+    (void)owner, (void)message;
+    cr_assert(arena_alloc(grpc_call_arena(call), 2 * MESSAGE_BYTES));
+    served += grpc_call_count_decoded(call);
+}
+
 static void on_piece(void *owner, struct grpc_call *call, struct slice message)
 {
     (void)owner, (void)call, (void)message;
@@ -47,6 +54,7 @@ static void on_unary(void *owner, struct grpc_call *call, struct slice message)
 
 static const struct grpc_method methods[] = {
     { "/t/B", false, on_big, NULL },
+    { "/t/D", false, on_decoded, NULL },
     { "/t/P", true, on_piece, NULL },
     { "/t/U", false, on_unary, NULL },
 };
@@ -247,4 +255,16 @@ Test(grpc_hostile, a_small_message_of_a_stream_is_progress)
     send_slowly(&c, EMPTY); /* each ends one message, and begins the next */
     cr_assert_eq(served, 3);
     cr_assert_eq(counters->calls_stalled, 0);
+}
+
+Test(grpc_hostile, a_small_request_that_is_large_when_decoded_counts)
+{
+    struct client c = client_open();
+    for (int i = 0; i < 3; i++)
+        ask(&c, BYTES(FIELDS("D")), EMPTY);
+    cr_assert_eq(served, 2);
+    cr_assert_eq(counters->calls_refused, 1);
+    fake_net_end(&net, c.fd);
+    advance(0);
+    cr_assert_eq(grpc_server_usage(server).request_bytes, 0);
 }
