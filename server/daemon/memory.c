@@ -11,6 +11,8 @@ enum {
     LOOK_MS = 5000,
     REST_US = LOOK_MS * 1000 / 20, /* a loop that worked for less was at rest */
     KEPT_BYTES_MAX = 16 << 20,
+    BUSY_LOOKS = 4, /* a busy loop measures only at each fourth look */
+    BUSY_KEPT_BYTES_MAX = 32 << 20,
     ARENAS_MAX = 4,
     /* Larger blocks go back to the system when they are freed. A list of 500 objects is smaller:
      * its memory is used again, since new pages cost more than what is written into them. */
@@ -54,12 +56,24 @@ static void trim_done(struct io_job *job)
     m->unused_after = unused_bytes();
 }
 
+bool memory_is_due(struct memory *m, bool is_at_rest, int64_t (*unused)(void))
+{
+    if (!is_at_rest && ++m->busy_looks < BUSY_LOOKS)
+        return false;
+    m->busy_looks = 0;
+    int64_t kept = unused() - m->unused_after;
+    bool is_much = kept > (is_at_rest ? KEPT_BYTES_MAX : BUSY_KEPT_BYTES_MAX);
+    bool is_due = is_much && (is_at_rest || m->was_much);
+    m->was_much = is_much && !is_due;
+    return is_due;
+}
+
 static void on_timer(void *owner)
 {
     struct memory *m = owner;
     uint64_t now_us = loop_us();
     bool is_at_rest = now_us - m->loop_us < REST_US;
-    if (is_at_rest && !m->is_running && unused_bytes() > m->unused_after + KEPT_BYTES_MAX) {
+    if (!m->is_running && memory_is_due(m, is_at_rest, unused_bytes)) {
         m->is_running = true;
         io_offload(m->io, &m->job);
     }
@@ -80,7 +94,8 @@ void memory_init(void)
 void memory_begin(struct memory *m, struct io *io)
 {
     *m = (struct memory){ .io = io, .loop_us = loop_us() };
-    m->job = (struct io_job){ .run = trim_run, .done = trim_done, .lane = IO_LANE_WORK };
+    /* The job holds the allocator's locks, so its thread must have the loop's priority. */
+    m->job = (struct io_job){ .run = trim_run, .done = trim_done, .lane = IO_LANE_COLD };
     list_init(&m->job.link);
     timer_init(&m->timer, on_timer, m);
     on_timer(m);

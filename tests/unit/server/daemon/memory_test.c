@@ -1,0 +1,41 @@
+#include "server/daemon/memory.h"
+
+#include <criterion/criterion.h>
+
+static int64_t much(void)
+{
+    return 50 << 20;
+}
+
+static int64_t little(void)
+{
+    return 1 << 20;
+}
+
+static int trims_under_load(struct memory *m, int seconds, int64_t (*unused)(void))
+{
+    int trims = 0;
+    for (int i = 0; i < seconds / 5; i++)
+        trims += memory_is_due(m, false, unused);
+    return trims;
+}
+
+Test(memory, goes_back_at_once_at_rest)
+{
+    struct memory m = { 0 };
+    cr_assert_not(memory_is_due(&m, true, little));
+    cr_assert(memory_is_due(&m, true, much));
+}
+
+Test(memory, goes_back_once_in_a_minute_under_load)
+{
+    struct memory m = { 0 };
+    cr_assert_eq(trims_under_load(&m, 60, much), 1);
+}
+
+Test(memory, stays_if_the_load_uses_it_again)
+{
+    struct memory m = { 0 };
+    for (int i = 0; i < 6; i++)
+        cr_assert_eq(trims_under_load(&m, 20, i % 2 ? little : much), 0);
+}
