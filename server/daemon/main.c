@@ -27,6 +27,7 @@
 #include "server/daemon/old_data.h"
 #include "server/daemon/sandbox.h"
 #include "server/daemon/start_anew.h"
+#include "server/daemon/timers.h"
 #include "server/pages/metrics.h"
 #include "storage/disk/keyring_owner.h"
 #include "storage/store/guard.h"
@@ -43,7 +44,6 @@ enum {
     RECV_BUFFER_BYTES = 2048,
     FILES_BESIDE_CONNECTIONS = 256,
     OPERATIONS_OF_NODE = 4096,
-    TIMERS_OF_NODE = 8192,
     CLOSE_GRACE_MS = 1000,
     SEED_AGAIN_MS = 1000,
     PATH_BYTES_MAX = 4096,
@@ -295,10 +295,7 @@ static enum exit_code open_loop(struct main *m)
     struct loop_options options = {
         .engine = engine_of(m->options.io_engine),
         .op_count_max = 4 * sizes->connections_max + OPERATIONS_OF_NODE,
-        /* The timers that clients can make the server set, plus those that the node and its peers
-         * need. So no client can take theirs. */
-        .timer_count_max =
-            sizes->connections_max + sizes->calls_max + 2 * sizes->requests_max + TIMERS_OF_NODE,
+        .timer_count_max = timers_needed(sizes),
         .recv_buffer_count = RECV_BUFFERS,
         .recv_buffer_bytes = RECV_BUFFER_BYTES,
         .thread_counts = { [IO_LANE_WORK] = WORK_THREADS,

@@ -1,0 +1,16 @@
+/* timers.h: how many timers the loop of a member needs. Pure. */
+#ifndef SERVER_DAEMON_TIMERS_H
+#define SERVER_DAEMON_TIMERS_H
+
+#include "server/daemon/daemon.h"
+
+enum { TIMERS_OF_NODE = 8192 };
+
+/* The timers that clients can make the server set, plus those that the node and its peers need. So
+ * no client can take theirs. */
+static inline uint32_t timers_needed(const struct daemon_sizes *sizes)
+{
+    return sizes->connections_max + sizes->calls_max + 2 * sizes->requests_max + TIMERS_OF_NODE;
+}
+
+#endif
