@@ -1,0 +1,336 @@
+"""Clients that go for the caps of docs/limits.md, or for the time of the loop. A witness is served
+while each attack lasts, and the memory comes back afterwards."""
+
+import contextlib
+import gzip
+import os
+import re
+import struct
+import urllib.request
+
+import pytest
+from etcd3 import etcdrpc as pb
+
+from cluster import WAIT_S, Cluster, leader_of, wait_until
+from faults import Rpc, flush
+from test_limits import PREFACE, SETTINGS, frame, raw, read_all, read_exactly
+from test_memory import MB, own_bytes
+
+DATA, HEADERS, RESET = 0, 1, 3
+END_STREAM, ACK, END_HEADERS = 1, 1, 4
+POST, HTTP = b"\x83", b"\x86"
+NEWEST_FIELD = b"\xbe"  # of the header table
+KEYS = 5000  # of 1,000 bytes
+EVERYTHING = dict(key=b"k/", range_end=b"k0")
+
+
+def field(name, value):
+    return bytes([0, len(name)]) + name + bytes([len(value)]) + value
+
+
+def path(method):
+    return field(b":path", b"/etcdserverpb." + method.encode())
+
+
+GRPC = field(b"content-type", b"application/grpc")
+
+
+def fields(method):
+    return POST + HTTP + path(method) + GRPC
+
+
+def message(request):
+    return struct.pack(">BI", 0, request.ByteSize()) + request.SerializeToString()
+
+
+class Attacker:
+    """One connection. It never opens its windows, so it takes 64 KiB of answers and no more."""
+
+    def __init__(self, socket):
+        self.socket = socket
+        self.stream = -1  # the newest
+        self.resets = {}
+        self.send(PREFACE)
+
+    def send(self, frames):
+        """Returns when the node has handled them."""
+        self.socket.sendall(frames + frame(SETTINGS))
+        while True:
+            head = read_exactly(self.socket, 9)
+            payload = read_exactly(self.socket, int.from_bytes(head[:3], "big"))
+            if head[3] == RESET:
+                self.resets[int.from_bytes(head[5:], "big")] = int.from_bytes(payload, "big")
+            if (head[3], head[4]) == (SETTINGS, ACK):
+                return
+
+    def frames(self, headers, body=None):
+        """Of one more call. Without a body its request does not end."""
+        self.stream += 2
+        end = b"" if body is None else frame(DATA, body, END_STREAM, self.stream)
+        return frame(HEADERS, headers, END_HEADERS, self.stream) + end
+
+    def call(self, count, headers, body=None):
+        self.send(b"".join(self.frames(headers, body) for _ in range(count)))
+
+    def ask(self, count, method, request):
+        self.call(count, fields(method), message(request))
+
+    def reset_all(self):
+        self.send(b"".join(frame(RESET, struct.pack(">I", 8), 0, stream)
+                           for stream in range(1, self.stream + 1, 2)))
+
+
+class Scene(contextlib.ExitStack):
+    """The attackers' connections stay open until it ends."""
+
+    def __init__(self, node):
+        super().__init__()
+        self.node = node
+
+    def socket(self):
+        return self.enter_context(raw(self.node))
+
+    def attacker(self):
+        return Attacker(self.socket())
+
+
+def metric(node, name):
+    with urllib.request.urlopen(node.client_url + "/metrics", timeout=WAIT_S) as page:
+        return float(re.search(rf"^holdfast_{name} (\S+)$", page.read().decode(), re.M).group(1))
+
+
+def put_hundred(rpc, prefix, first):
+    puts = [pb.PutRequest(key=prefix + b"%04d" % i, value=bytes(1000)) for i in range(first, first + 100)]
+    rpc.kv.Txn(pb.TxnRequest(success=[pb.RequestOp(request_put=p) for p in puts]), timeout=WAIT_S)
+
+
+def fill(node):
+    with Rpc(node) as rpc:
+        for first in range(0, KEYS, 100):
+            put_hundred(rpc, b"k/", first)
+
+
+def witness_is_served(node):
+    """On a new connection: a write, a short read and a long one."""
+    with Rpc(node) as rpc:
+        revision = rpc.put(b"witness", bytes(100000)).header.revision
+        assert rpc.get(b"witness").kvs[0].mod_revision == revision
+        assert len(rpc.kv.Range(pb.RangeRequest(**EVERYTHING), timeout=WAIT_S).kvs) == KEYS
+
+
+@pytest.fixture(scope="module")
+def node():
+    with Cluster(1, ["--bcrypt-cost", "7"]) as cluster:
+        node = cluster.start().nodes[0]
+        fill(node)
+        node.idle_bytes = own_bytes(node)
+        yield node
+
+
+@pytest.fixture
+def scene(node):
+    with Scene(node) as made:
+        yield made
+    wait_until(lambda: metric(node, "calls_open") == 0, "calls outlive their connections")
+    assert metric(node, "loop_timers_refused_total") == 0
+
+
+# ---- caps ----
+
+def calls_with_deadlines(scene):
+    for _ in range(9):
+        scene.attacker().call(10000, fields("KV/Put") + field(b"grpc-timeout", b"1H"))
+
+
+def streams(scene):
+    scene.attacker().call(10100, fields("Watch/Watch"))
+
+
+def uploads(scene, count=80):
+    """Each announces 2 MB, and sends a little more than half of that."""
+    attacker = scene.attacker()
+    attacker.send(frame(SETTINGS, flags=ACK))  # the node's larger window counts from here
+    for _ in range(count):
+        attacker.call(1, fields("KV/Put"))
+        attacker.send(frame(DATA, struct.pack(">BI", 0, 2 * MB), 0, attacker.stream))
+        for _ in range(4):  # within the node's window
+            attacker.send(frame(DATA, bytes(16384), 0, attacker.stream) * 17)
+
+
+def gzip_bombs(scene):
+    bomb = gzip.compress(bytes(2 * MB))
+    scene.attacker().call(200, fields("KV/Range") + field(b"grpc-encoding", b"gzip"),
+                          struct.pack(">BI", 1, len(bomb)) + bomb)
+
+
+def long_reads(scene):
+    """Fewer than may wait, but more than the share of one connection."""
+    scene.attacker().ask(3000, "KV/Range", pb.RangeRequest(**EVERYTHING))
+
+
+def passwords(scene):
+    scene.attacker().ask(1000, "Auth/UserChangePassword",
+                         pb.AuthUserChangePasswordRequest(name="nobody", password="secret"))
+
+
+def snapshots(scene):
+    scene.attacker().ask(5, "Maintenance/Snapshot", pb.SnapshotRequest())
+
+
+def websocket_pings(scene):
+    s = scene.socket()
+    s.sendall(b"GET /v3/watch HTTP/1.1\r\nHost: localhost\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n"
+              b"Sec-WebSocket-Version: 13\r\nSec-WebSocket-Key: dGhlIHNhbXBsZSBub25jZQ==\r\n\r\n")
+    assert read_exactly(s, 12) == b"HTTP/1.1 101"
+    s.sendall(b"\x89\x80\0\0\0\0" * 200)
+
+
+CAPS = {
+    calls_with_deadlines: "calls_refused_total",
+    streams: "calls_refused_total",
+    uploads: "calls_refused_total",
+    gzip_bombs: "calls_refused_total",
+    long_reads: "read_jobs_refused_total",
+    passwords: "passwords_refused_total",
+    snapshots: "snapshots_refused_total",
+    websocket_pings: "connections_broken_total",
+}
+
+
+@pytest.mark.parametrize("attack", CAPS)
+def test_cap(node, scene, attack):
+    before = metric(node, CAPS[attack])
+    attack(scene)
+    wait_until(lambda: metric(node, CAPS[attack]) > before, "the cap is not reached")
+    witness_is_served(node)
+
+
+def test_uploads_that_never_end(node, scene):
+    before = metric(node, "calls_stalled_total")
+    uploads(scene, 40)
+    with Rpc(node) as rpc:
+        rpc.put(b"witness", bytes(MB))
+    wait_until(lambda: metric(node, "request_bytes") == 0, "they keep their room")
+    assert metric(node, "calls_stalled_total") > before
+
+
+# ---- reads ----
+
+def test_range_streams_leave_views_for_others(node, scene):
+    """A count in the store at an old revision needs a job, and a view with it. Jobs have the lower cap."""
+    flush(node)
+    attacker = scene.attacker()
+    before = metric(node, "calls_busy_total")
+    attacker.ask(500, "KV/RangeStream", pb.RangeRequest(**EVERYTHING, count_only=True, revision=40))
+    witness_is_served(node)
+    wait_until(lambda: metric(node, "calls_open") == 0)
+    assert metric(node, "calls_busy_total") == before
+    assert metric(node, "views_refused_total") == 0
+
+
+def test_short_reads_whose_answers_nobody_takes(node, scene):
+    """Together they are 200 MB."""
+    scene.attacker().ask(1000, "KV/Range", pb.RangeRequest(key=b"k/", range_end=b"k/0200"))
+    wait_until(lambda: metric(node, "response_bytes") > 4 * MB)
+    witness_is_served(node)
+    assert metric(node, "response_bytes") < 20 * MB
+
+
+@pytest.mark.parametrize("serializable", [False, True])
+def test_short_reads_are_spread_over_turns(node, scene, serializable):
+    """Each looks at 250 keys, and answers with none."""
+    def chances_of_others():
+        return metric(node, "loop_turns_total") + metric(node, "cold_reads_total")
+    before = chances_of_others()
+    scene.attacker().ask(1500, "KV/Range", pb.RangeRequest(
+        key=b"k/", range_end=b"k/0250", min_mod_revision=1 << 40, serializable=serializable))
+    wait_until(lambda: metric(node, "calls_open") == 0)
+    assert chances_of_others() - before > 1500 / 6
+
+
+def test_cold_reads_of_large_values_that_nobody_takes():
+    """Together they are 200 MB."""
+    with Cluster(1) as cluster:
+        node = cluster.start().nodes[0]
+        with Rpc(node) as rpc:
+            for i in range(8):
+                rpc.put(b"k/%d" % i, bytes(MB // 4))
+        flush(node)
+        node.stop()
+        with open(os.path.join(node.data_dir, "store", "data.mdb"), "rb") as store:
+            os.posix_fadvise(store.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
+        with Scene(node.start().wait_ready()) as scene, Rpc(node) as rpc:
+            for i in range(8):
+                assert rpc.get(b"k/%d" % i).kvs[0].value == bytes(MB // 4)
+            if metric(node, "cold_reads_total") == 0:
+                pytest.skip("this file system keeps its files in memory")
+            scene.attacker().ask(100, "KV/Range", pb.RangeRequest(**EVERYTHING))
+            assert len(rpc.kv.Range(pb.RangeRequest(**EVERYTHING), timeout=WAIT_S).kvs) == 8
+            assert metric(node, "response_bytes") < 40 * MB
+
+
+def test_large_reads_do_not_cost_the_leader():
+    with Cluster(3) as cluster:
+        fill(cluster.start().nodes[0])
+        leader = leader_of(cluster)
+        with Scene(leader) as scene, Rpc(leader) as rpc:
+            term = rpc.status().raftTerm
+            attackers = [scene.attacker(), scene.attacker()]
+            for attacker in attackers:
+                attacker.ask(10000, "KV/Range", pb.RangeRequest(**EVERYTHING))
+            witness_is_served(leader)
+            for attacker in attackers:
+                attacker.reset_all()
+            witness_is_served(leader)
+            assert rpc.status().raftTerm == term
+
+
+# ---- headers ----
+
+DELETE = path("KV/DeleteRange")
+MALFORMED = {
+    "two paths": POST + HTTP + path("KV/Range") + DELETE + GRPC,
+    "two methods": POST + POST + HTTP + DELETE + GRPC,
+    "no method": HTTP + DELETE + GRPC,
+    "unknown pseudo-header": POST + HTTP + DELETE + field(b":other", b"x") + GRPC,
+    "connection header": POST + HTTP + DELETE + GRPC + field(b"connection", b"close"),
+}
+
+
+@pytest.mark.parametrize("name", MALFORMED)
+def test_a_malformed_call_is_reset_and_not_executed(node, scene, name):
+    with Rpc(node) as rpc:
+        revision = rpc.put(b"victim", b"v").header.revision
+        attacker = scene.attacker()
+        attacker.call(1, MALFORMED[name], message(pb.DeleteRangeRequest(key=b"victim")))
+        assert rpc.put(b"witness", b"v").header.revision == revision + 1
+        attacker.send(b"")  # the answer to SETTINGS may have passed the reset
+        assert attacker.resets == {1: 1}, "PROTOCOL_ERROR"
+
+
+LARGE_FIELD = b"\x40\x04bomb\x7f\xa1\x1e" + b"b" * 4000  # goes into the header table
+
+
+@pytest.mark.parametrize("blocks, references", [(1, 16000), (100, 15)], ids=["64 MB", "60 KB each"])
+def test_a_header_bomb_ends_its_connection(node, scene, blocks, references):
+    attacker = scene.attacker()
+    attacker.call(1, fields("KV/Range") + LARGE_FIELD)
+    bomb = fields("KV/Range") + NEWEST_FIELD * references
+    attacker.socket.sendall(b"".join(attacker.frames(bomb) for _ in range(blocks)))
+    witness_is_served(node)
+    read_all(attacker.socket)
+
+
+# ---- afterwards ----
+
+def test_memory_comes_back(node):
+    """From all attacks above, which the same process has had."""
+    wait_until(lambda: own_bytes(node) < node.idle_bytes + 50 * MB, "the node keeps it")
+
+
+def test_a_stop_waits_for_passwords_whose_clients_are_gone():
+    with Cluster(1, ["--bcrypt-cost", "13"]) as cluster:
+        node = cluster.start().nodes[0]
+        with Scene(node) as scene:
+            scene.attacker().ask(1, "Auth/UserAdd", pb.AuthUserAddRequest(name="u", password="secret"))
+        node.stop()
