@@ -295,13 +295,22 @@ static bool headers_count(struct grpc_call *call)
     return true;
 }
 
+/* The call stays until its refusal is sent. Its metadata is not counted, so that goes now. */
+static void headers_refuse(struct grpc_call *call)
+{
+    refuse_for_room(call);
+    call->metadata = (struct grpc_metadata){ 0 };
+    call->path = call->content_type = call->encoding = call->http_method = slice_of(NULL, 0);
+    arena_done(&call->arena);
+}
+
 static void on_headers_end(struct http2_stream *s)
 {
     struct grpc_call *call = call_of(s);
     if (call->method)
         grpc_call_count_begin(call);
     if (!headers_count(call))
-        refuse_for_room(call);
+        headers_refuse(call);
     else if (!call->type_is_ours)
         return; /* not gRPC: gets an HTTP answer when the request has ended */
     else if (call->timeout_is_bad)

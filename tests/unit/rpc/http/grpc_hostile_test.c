@@ -192,6 +192,19 @@ Test(grpc_hostile, the_headers_of_a_refused_stream_count)
     cr_assert_eq(counters->connections.broken, 1);
 }
 
+Test(grpc_hostile, a_call_that_is_refused_for_its_metadata_does_not_keep_it)
+{
+    struct client c = client_with_token();
+    net.holds_sends = true;
+    server->header_bytes.max = 1;
+    for (int i = 0; i < 2; i++)
+        begin(&c, BYTES(FIELDS("U") TOKEN));
+    cr_assert_eq(counters->calls_refused, 2);
+    cr_assert_eq(counters->calls_open, 1, "the second refusal waits for the socket");
+    const struct http2 *session = LIST_ENTRY(server->conns.all.next, struct conn, link)->session;
+    cr_assert_eq(grpc_call_arena((struct grpc_call *)session->current)->total_bytes, 0);
+}
+
 /* ---- messages ---- */
 
 static uint8_t zeros[MESSAGE_BYTES];
