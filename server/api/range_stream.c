@@ -390,6 +390,5 @@ void service_kv_range_stream(struct api_call *call, const ProtobufCMessage *requ
         stream_begin(s);
         return;
     }
-    service_crowds(call);
-    node_read(call->services->options.node, &s->read);
+    service_read(call, &s->read);
 }

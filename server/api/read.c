@@ -591,8 +591,7 @@ static void read_begin(struct api_call *call, enum read_kind kind, const Protobu
         read_short(r);
         return;
     }
-    service_crowds(call);
-    node_read(call->services->options.node, &r->read);
+    service_read(call, &r->read);
 }
 
 void service_kv_range(struct api_call *call, const ProtobufCMessage *request)

@@ -161,6 +161,19 @@ void service_crowds(struct api_call *call)
     slow_wait_begin(call);
 }
 
+void service_read(struct api_call *call, struct read *read)
+{
+    enum { FEW_CALLS = 128 };
+    struct node *node = call->services->options.node;
+    service_crowds(call);
+    struct node_waiting waiting = node_waiting(node);
+    if (waiting.reads >= waiting.max - waiting.max / 16 &&
+        grpc_call_conn_calls(call->grpc) > FEW_CALLS)
+        read->done(read, ETCD_E_TOO_MANY_REQUESTS);
+    else
+        node_read(node, read);
+}
+
 void service_job_end(struct services *s)
 {
     s->jobs_running--;

@@ -269,6 +269,18 @@ def test_cold_reads_of_large_values_that_nobody_takes():
             assert metric(node, "response_bytes") < 40 * MB
 
 
+def test_reads_that_wait_for_a_leader_leave_places_for_others():
+    with Cluster(2) as cluster:
+        node, other = cluster.start().nodes
+        other.kill()
+        with Scene(node) as scene:
+            for _ in range(3):
+                scene.attacker().ask(2800, "KV/Range", pb.RangeRequest(key=b"k"))
+            refused = metric(node, "calls_busy_total")
+            scene.attacker().ask(1, "KV/Range", pb.RangeRequest(key=b"k"))
+            assert metric(node, "calls_busy_total") == refused
+
+
 def test_large_reads_do_not_cost_the_leader():
     with Cluster(3) as cluster:
         fill(cluster.start().nodes[0])
