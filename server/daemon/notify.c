@@ -1,6 +1,8 @@
 #include "server/daemon/notify.h"
 
+#include <inttypes.h>
 #include <stddef.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
@@ -32,12 +34,16 @@ static uint64_t watchdog_limit_us(void)
     return strtoull(limit, NULL, 10);
 }
 
+/* Each answer turns the watchdog on, because the first one may be lost. */
 static void on_watchdog(void *owner)
 {
     struct notify *n = owner;
-    notify_send(n, "WATCHDOG=1");
-    if (!io_timer_set(n->io, &n->watchdog, io_now_ms(n->io) + n->watchdog_ms))
-        n->watchdog_ms = 0; /* no timer is free: the watchdog will restart the process */
+    char state[64];
+    snprintf(state, sizeof state, "WATCHDOG_USEC=%" PRIu64 "\nWATCHDOG=1", n->limit_us);
+    notify_send(n, state);
+    /* A third of the limit, so that one answer may be lost and one may be late. */
+    IGNORE(!io_timer_set(n->io, &n->watchdog, io_now_ms(n->io) + n->limit_us / 3000 + 1),
+           "the watchdog will restart the process");
 }
 
 void notify_open(struct notify *n, struct io *io)
@@ -47,12 +53,10 @@ void notify_open(struct notify *n, struct io *io)
     if (!read_address(n))
         return;
     n->fd = socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
-    uint64_t limit_us = watchdog_limit_us();
-    if (n->fd < 0 || limit_us == 0)
-        return;
-    /* A third of the limit, so that one answer may be lost and one may be late. */
-    n->watchdog_ms = limit_us / 3000 + 1;
-    on_watchdog(n);
+    n->limit_us = watchdog_limit_us();
+    /* The watchdog is on already if this process has restarted itself. */
+    if (n->fd >= 0 && n->limit_us > 0 && io_timer_set(io, &n->watchdog, io_now_ms(io)))
+        notify_send(n, "WATCHDOG_USEC=0");
 }
 
 void notify_send(struct notify *n, const char *state)

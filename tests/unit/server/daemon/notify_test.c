@@ -98,12 +98,15 @@ Test(notify, answers_the_watchdog_three_times_within_its_limit)
     listen_at(false);
     setenv("WATCHDOG_USEC", "3000000", 1);
     notify_open(&n, fake_io_io(io));
-    cr_assert_told("WATCHDOG=1");
+    cr_assert_told("WATCHDOG_USEC=0"); /* until the loop runs */
+    cr_assert_not(is_told());
+    fake_io_advance(io, 0);
+    cr_assert_told("WATCHDOG_USEC=3000000\nWATCHDOG=1");
     for (int i = 0; i < 5; i++) {
         fake_io_advance(io, 900);
         cr_assert_not(is_told());
         fake_io_advance(io, 101);
-        cr_assert_told("WATCHDOG=1");
+        cr_assert_told("WATCHDOG_USEC=3000000\nWATCHDOG=1");
     }
 }
 
