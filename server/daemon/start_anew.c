@@ -1,7 +1,9 @@
 #include "server/daemon/start_anew.h"
 
+#include <errno.h>
 #include <signal.h>
 #include <stddef.h>
+#include <sys/prctl.h>
 #include <sys/resource.h>
 #include <unistd.h>
 
@@ -23,6 +25,8 @@ void start_anew_note(const char *program, char **arguments)
 {
     fresh.program = program;
     fresh.arguments = arguments;
+    /* After a restart by /proc/self/exe, ps, pgrep and the journal would call the process "exe". */
+    IGNORE(prctl(PR_SET_NAME, program_invocation_short_name, 0, 0, 0), "it takes any name");
     sigset_t to_main;
     sigemptyset(&to_main);
     sigaddset(&to_main, SIGNAL_TO_MAIN);
