@@ -10,6 +10,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/file.h>
+#include <sys/fsuid.h>
 #include <sys/random.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -134,6 +135,23 @@ static DIR *folder_read(int fd)
     return folder;
 }
 
+/* root first tries it as the owner of the repository. Otherwise, after one `sudo holdfastctl
+ * backup`, there would be folders in which the members cannot write. A chown afterwards would
+ * follow links that this owner has made. setfsuid changes this thread alone. False: errno says why.
+ */
+static bool folder_make(struct file_repository *r, const char *name)
+{
+    struct stat st;
+    if (geteuid() == 0 && fstat(r->root_fd, &st) == 0 && st.st_uid != 0) {
+        setfsuid(st.st_uid);
+        bool is_made = mkdirat(r->root_fd, name, 0777) == 0;
+        setfsuid(0);
+        if (is_made)
+            return true;
+    }
+    return mkdirat(r->root_fd, name, 0777) == 0 || errno == EEXIST;
+}
+
 /* Removes what writers left that died. One that lives has its file locked. */
 static void unfinished_sweep(struct file_repository *r)
 {
@@ -155,7 +173,7 @@ static enum repository_err unfinished_open(struct file_repository *r)
 {
     if (r->unfinished_fd >= 0)
         return REPOSITORY_OK;
-    if (mkdirat(r->root_fd, UNFINISHED, 0777) != 0 && errno != EEXIST)
+    if (!folder_make(r, UNFINISHED))
         return fail(r, "make", UNFINISHED);
     r->unfinished_fd = openat(r->root_fd, UNFINISHED, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (r->unfinished_fd < 0)
@@ -172,7 +190,7 @@ static enum repository_err folders_make(struct file_repository *r, const char *n
         size_t size = (size_t)(end - name);
         memcpy(folder, name, size);
         folder[size] = '\0';
-        if (mkdirat(r->root_fd, folder, 0777) != 0 && errno != EEXIST)
+        if (!folder_make(r, folder))
             return fail(r, "make", folder);
     }
     return REPOSITORY_OK;

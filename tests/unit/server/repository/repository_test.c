@@ -285,6 +285,26 @@ Test(repository, refuses_names_that_lead_elsewhere)
     }
 }
 
+Test(repository, folders_that_root_makes_belong_to_the_owner_of_the_repository)
+{
+    enum { OWNER = 65534 };
+    static const char *const folders[] = { ".unfinished", "a", "a/b" };
+    if (geteuid() != 0 || chown(root, OWNER, OWNER) != 0)
+        cr_skip_test("needs root");
+    snprintf(url, sizeof url, "file://%s", root);
+    repository = repository_again();
+    cr_assert_eq(put("a/b/c", REPOSITORY_IF_ABSENT, "x"), REPOSITORY_OK);
+    for (size_t i = 0; i < sizeof folders / sizeof folders[0]; i++) {
+        char path[64];
+        struct stat st;
+        snprintf(path, sizeof path, "%s/%s", root, folders[i]);
+        cr_assert_eq(stat(path, &st), 0);
+        cr_assert_eq(st.st_uid, OWNER, "%s", path);
+    }
+    /* Below a folder of its own, root still can. */
+    cr_assert_eq(put("exec/b/c", REPOSITORY_IF_ABSENT, "x"), REPOSITORY_OK);
+}
+
 Test(repository, says_what_is_wrong_with_a_url)
 {
     static const struct {
