@@ -138,6 +138,11 @@ def test_unit(tmp_path, unit):
              f"{tmp_path}/{UNITS}/{unit}"])
 
 
+def test_authorities_for_s3_come_with_it():
+    """Also where nothing is installed that is only recommended, as in the container's image."""
+    assert b"ca-certificates" in run(["dpkg-deb", "--field", package(), "Depends"]).stdout
+
+
 def test_manual_pages_are_well_formed():
     pages = glob.glob(f"{BUILD}/deb/man/*.1")
     assert len(pages) == 4
