@@ -45,6 +45,9 @@ initial-advertise-peer-urls: http://localhost:2380
 auto-compaction-retention: 24h
 
 # Puts are refused when the keys fill this much of the disk. A full disk would stop the member.
+# A member that was away for long, or repairs itself, needs room for the keys twice. Above half of the
+# disk, you then have to enlarge the disk or replace the member: runbook.md, HoldfastSnapshotsFail.
+# With 40%, members get by without your help.
 quota-backend-bytes: 80%
 
 # Keeps every change outside the cluster: recovery.md. Without it, what is deleted by mistake is

@@ -146,6 +146,14 @@ static void on_complete(struct node *node)
     node_want_turn(node);
 }
 
+static const char *why_of(enum snapshot_err err)
+{
+    if (err != SNAPSHOT_E_NOSPACE)
+        return snapshot_strerror(err);
+    return "no room on the disk for it beside the old data: enlarge the disk, or replace this "
+           "member (runbook.md, HoldfastSnapshotsFail)";
+}
+
 static void on_added(struct snapshot_add *add)
 {
     struct node *node = add->owner;
@@ -160,7 +168,7 @@ static void on_added(struct snapshot_add *add)
         return;
     }
     if (add->err != SNAPSHOT_OK) {
-        receive_fail(node, snapshot_strerror(add->err));
+        receive_fail(node, why_of(add->err));
         return;
     }
     r->heard_ms = io_now_ms(node->io);

@@ -6,17 +6,17 @@ import subprocess
 
 import pytest
 
-from cluster import Cluster, etcdctl, wait_until
-from faults import FAST, Writers, fill, small_disk
+from cluster import BUILD, Cluster, etcdctl, run, wait_until
+from faults import FAST, Writers, fill, flush, small_disk
 
 NO_SPACE = 6
 
 
 @contextlib.contextmanager
-def on_small_disks(sizes_mib):
+def on_small_disks(sizes_mib, flags=()):
     """A cluster with each member on a disk of its own; 0: on the machine's."""
     with contextlib.ExitStack() as stack:
-        cluster = stack.enter_context(Cluster(len(sizes_mib), FAST))
+        cluster = stack.enter_context(Cluster(len(sizes_mib), [*FAST, *flags]))
         disks = [stack.enter_context(small_disk(size)) if size else None for size in sizes_mib]
         for node, disk in zip(cluster.nodes, disks):
             if disk:
@@ -79,3 +79,32 @@ def test_disk_fills_up_under_load(room_mib):
         subprocess.run(["mount", "-o", f"remount,size={4 * room_mib}m", disks[0]], check=True)
         node.start().wait_ready()
         writers.verify(node)
+
+
+def test_no_room_for_a_snapshot_beside_the_old_data():
+    """The member says what to do, and tries again until there is room. The others serve."""
+    with on_small_disks([0, 0, 400], ["--snapshot-count=100", "--snapshot-catchup-entries=100"]) as (cluster, disks):
+        first, second, behind = cluster.nodes
+
+        def load(keys, value_bytes):
+            run([f"{BUILD}/holdfast-bench", f"--endpoints={first.endpoint}", f"--key-prefix={keys}/",
+                 f"--keys={keys}", f"--value-bytes={value_bytes}", "load"])
+            for node in cluster.nodes:
+                if node.process:
+                    flush(node)
+
+        load(1000, 65536)
+        behind.stop()
+        load(2000, 1)
+        for node in (first, second):  # the log in their memory would do instead of a snapshot
+            node.stop()
+            node.start().wait_ready()
+        fill(disks[2])
+        filler = os.path.join(disks[2], "filler")
+        os.truncate(filler, os.path.getsize(filler) - (8 << 20))
+        behind.start().wait_for("a snapshot was not taken", count=2)
+        assert "enlarge the disk, or replace this member" in behind.log
+        etcdctl(first.endpoint, "put", "k", "v")
+        os.unlink(filler)
+        behind.wait_ready()
+        assert etcdctl(behind.endpoint, "get", "k").stdout == b"k\nv\n"
