@@ -116,6 +116,7 @@ help:
 	@echo 'make install   PREFIX=/usr/local DESTDIR=   programs, manual pages, completions, service'
 	@echo 'make deb       Debian packages: build/holdfast_*.deb (docs/install.md)'
 	@echo 'make test-package   installs, upgrades and purges them in a scratch root; as root'
+	@echo 'make test-systemd   docs/install.md on three machines with a real systemd; as root'
 	@echo 'make test-upgrade FROM=d20b3aa   members of two versions in one cluster, up, back and up'
 	@echo 'make docs      the documents as a site: build/site/html/index.html'
 	@echo 'make release   sources, packages, documents, list of libraries: build/release'
@@ -576,7 +577,7 @@ $(B)/completion/%: $(B)/holdfastctl
 	@mkdir -p $(@D)
 	$(Q)$< completion $* >$@
 
-.PHONY: pages install deb test-package
+.PHONY: pages install deb test-package test-systemd
 pages: $(PAGES)
 	@:
 
@@ -599,7 +600,13 @@ deb:
 # Installs, starts, upgrades and purges that package in a scratch root. Needs to be root.
 test-package: deb
 	@HOLDFAST_BUILD=build $(PYTHON) -m pytest -q -p no:cacheprovider -c tests/e2e/pytest.ini \
-		tests/package
+		tests/package/test_package.py
+
+# That package on three booted Debian systems. Needs to be root, and Debian's archive.
+test-systemd: deb
+	@tools/make/deps systemd
+	@HOLDFAST_BUILD=build $(PYTHON) -m pytest -q -p no:cacheprovider -c tests/e2e/pytest.ini \
+		tests/package/test_systemd.py
 
 # A rolling upgrade from an older commit, back, and up again, under load. FROM= is the last one that
 # people run.

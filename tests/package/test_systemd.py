@@ -1,0 +1,230 @@
+"""The package on three machines with a real systemd: the commands of docs/install.md, and what members and timers
+must be able to do within the restrictions of their units. `make test-systemd` builds the package first."""
+
+import pathlib
+import re
+import shutil
+
+import pytest
+
+from cluster import wait_until
+from machines import booted
+from test_bad_start import damage_store
+from test_package import older, package
+
+DOCS = pathlib.Path(__file__).resolve().parents[2] / "docs"
+CONFIGURATION = "/etc/holdfast/holdfast.yaml"
+DROP_IN = "/etc/systemd/system/holdfast.service.d"
+WATCHDOG_S = 3
+
+
+def commands_after(text, page="install.md"):
+    """The first block of commands that follows this text of the page."""
+    whole = (DOCS / page).read_text(encoding="utf-8")
+    return re.search(r"\n\n((?:    .*\n)+)", whole[whole.index(text):])[1]
+
+
+def show(machine, name):
+    return machine.sh(f"systemctl show -P {name} holdfast")
+
+
+def log(machine):
+    """Since the last start of the service."""
+    return machine.sh(f"journalctl --sync; journalctl -o cat _SYSTEMD_INVOCATION_ID={show(machine, 'InvocationID')}")
+
+
+def wait_serving(machine, restarts=0):
+    wait_until(lambda: int(show(machine, "NRestarts")) >= restarts and show(machine, "SubState") == "running",
+               f"{machine.name} does not serve")
+    assert int(show(machine, "NRestarts")) == restarts
+
+
+def add_setting(machine, line):
+    machine.sh(f"echo '{line}' >>{CONFIGURATION}")
+
+
+def edit_unit(machine, line):
+    machine.sh(f"mkdir -p {DROP_IN}; printf '[Service]\n{line}\n' >>{DROP_IN}/override.conf; systemctl daemon-reload")
+
+
+def start(machines):
+    for machine in machines:
+        machine.sh(commands_after("**4. Start it**"))
+    for machine in machines:
+        wait_serving(machine)
+
+
+@pytest.fixture(scope="module")
+def debian(tmp_path_factory):
+    with booted(tmp_path_factory.mktemp("machines")) as machines:
+        for machine in machines:
+            shutil.copy(package(), machine.path("/root"))
+            machine.sh(commands_after("**2. Install it**"), online=True)
+            machine.sh("cp -a /etc/holdfast as-installed")
+            assert show(machine, "ActiveState") == "inactive"
+        yield machines
+
+
+@pytest.fixture
+def machines(debian):
+    """Configured, and not yet started."""
+    for machine in debian:
+        machine.sh(commands_after("**3. Configure it**").replace(
+            "NAME=n1 IP=10.0.0.1", f"NAME={machine.name} IP={machine.address}"))
+    yield debian
+    for machine in debian:
+        print(machine.sh("journalctl -n 40 -o cat -u 'holdfast*'"))  # shown if the test has failed
+        machine.sh(f"""systemctl stop 'holdfast*'
+            rm -rf /etc/holdfast /var/lib/holdfast {DROP_IN}
+            cp -a as-installed /etc/holdfast
+            systemctl daemon-reload
+            systemctl reset-failed""")
+
+
+def test_a_cluster_by_the_page(machines):
+    first = machines[0]
+    first.sh(commands_after("**4. Start it**"))
+    wait_until(lambda: show(first, "StatusText") == "Waiting for a leader and a majority")
+    assert show(first, "ActiveState") == "activating"
+    start(machines)
+    assert show(first, "StatusText") == "Serving clients"
+    assert first.sh(commands_after("**5. Use it**")).endswith("greeting\nhello")
+    assert "control.sock" in first.sh("sudo holdfastctl endpoint status")
+    first.reboot()
+    wait_serving(first)
+    assert first.sh("holdfastctl get greeting") == "greeting\nhello"
+
+
+def test_the_unit_allows_io_uring_and_the_sandbox(machines):
+    start(machines)
+    assert "io_uring" in machines[0].sh(f"ls -l /proc/{show(machines[0], 'MainPID')}/fd")
+    assert "--no-sandbox" not in log(machines[0])
+
+
+@pytest.mark.parametrize("signal", ["KILL", "STOP"])
+def test_a_member_that_dies_or_hangs_is_started_again(machines, signal):
+    edit_unit(machines[0], f"WatchdogSec={WATCHDOG_S}")
+    start(machines)
+    machines[0].sh(f"systemctl kill --signal={signal} holdfast")
+    wait_serving(machines[0], restarts=1)
+
+
+def test_the_watchdog_leaves_a_spare_alone(machines):
+    """It waits before its loop runs, as does a standby that fetches its copy. First in the process that was a
+    member, then in a new one."""
+    first, _, spare = machines
+    edit_unit(spare, f"WatchdogSec={WATCHDOG_S}")
+    start(machines)
+    add_setting(spare, f"spare: http://{first.address}:2380")
+    spare.sh("systemctl restart holdfast")
+    wait_until(lambda: first.succeeds("holdfastctl member remove n3"))
+    for _ in range(2):
+        wait_until(lambda: "waiting as a spare" in log(spare))
+        pid = show(spare, "MainPID")
+        spare.sh(f"sleep {2 * WATCHDOG_S}")
+        assert show(spare, "MainPID") == pid
+        spare.sh("systemctl stop holdfast; systemctl start --no-block holdfast")
+
+
+def test_no_new_start_where_it_cannot_help(machines):
+    lost = machines[2]
+    start(machines)
+
+    def assert_stays_down(code):
+        assert not lost.succeeds("systemctl restart holdfast")
+        assert (show(lost, "SubState"), show(lost, "ExecMainStatus")) == ("failed", code)
+
+    add_setting(lost, "election-timeout: soon")
+    assert_stays_down("2")
+    lost.sh(f"sed -i /soon/d {CONFIGURATION}; rm -r /var/lib/holdfast/data")
+    assert_stays_down("9")
+
+
+def test_a_member_is_replaced_by_the_runbook(machines):
+    first, _, last = machines
+    start(machines)
+    before = first.sh("holdfastctl put a b >/dev/null; holdfastctl member list | grep n3")
+    last.sh(commands_after("For n3 with the package", "runbook.md"))
+    wait_until(lambda: first.succeeds("holdfastctl member list | grep 'n3.*false'"), "it stays a learner")
+    assert before not in first.sh("holdfastctl member list")
+    assert last.sh("systemctl restart holdfast; holdfastctl get a") == "a\nb"
+
+
+def test_a_member_restarts_itself_for_a_repair(machines):
+    first = machines[0]
+    start(machines)
+    first.sh(f"""holdfast-bench --endpoints {first.address}:2379 --keys 1000 --value-bytes 16384 load
+        holdfastctl defrag
+        holdfastctl put last 1
+        systemctl stop holdfast""")
+    damage_store(first.path("/var/lib/holdfast/data/store/data.mdb"), "first half")
+    first.sh("systemctl start holdfast")
+    wait_until(lambda: first.succeeds("holdfastctl get --prefix '' >/dev/null"))
+    assert log(first).count("listening for peers") == 2
+    wait_serving(first)
+    assert first.sh(f"cat /proc/{show(first, 'MainPID')}/comm") == "holdfastd"
+
+
+def test_tls_audit_logs_and_a_key_as_credential(machines):
+    first = machines[0]
+    first.sh(commands_after("## With TLS"))
+    for machine, audit in zip(machines, ("/var/log/holdfast/audit.log", "journald", "syslog")):
+        first.sh(f"scp certs/ca.crt certs/{machine.name}.* {machine.address}:")
+        machine.sh(f"NAME={machine.name}\n" + commands_after("Copy `ca.crt`"))
+        machine.sh("openssl rand -hex 32 | systemd-creds encrypt --name=holdfast-key - /etc/holdfast/key.cred")
+        edit_unit(machine, "LoadCredentialEncrypted=holdfast-key:/etc/holdfast/key.cred")
+        add_setting(machine, "encryption-key: credential:holdfast-key")
+        add_setting(machine, f"audit-log: {audit}")
+    start(machines)
+    client = commands_after("In step 5")
+    first.sh(client + "holdfastctl rolling-restart --unit holdfast")
+    for machine in machines:
+        first.sh(client + f"holdfastctl --endpoints https://{machine.address}:2379 put audited a-secret-value")
+        audit = "cat /var/log/holdfast/audit.log" if machine is first else "journalctl -t holdfast-audit"
+        wait_until(lambda: machine.succeeds(f"{audit} | grep audited"))
+        assert not machine.succeeds("grep -r a-secret-value /var/lib/holdfast")
+        assert "without TLS" not in log(machine)
+
+
+def test_a_backup_and_its_timers(machines):
+    """root sets it up, and works on it in between."""
+    first = machines[0]
+    backup = "holdfastctl backup --repository file:///srv/backup"
+    first.sh(f"""chown holdfast: /srv/backup
+        mkfifo typed
+        {backup} init --keys members.keys <>typed | tee printed | grep --line-buffered ^AGE >typed
+        grep '^#\\|^AGE' printed >recovery.key
+        chmod 600 recovery.key""")
+    for machine in machines:
+        first.sh(f"scp members.keys {machine.address}:/etc/holdfast")
+        machine.sh(f"chown holdfast /etc/holdfast/members.keys; sed -i 's/^#backup-keys/backup-keys/' {CONFIGURATION}")
+        add_setting(machine, "backup-repository: file:///srv/backup")
+    start(machines)
+    first.sh("holdfastctl put a b")
+    wait_until(lambda: first.succeeds(f"{backup} verify --keys recovery.key"), "nothing is archived")
+    first.sh(commands_after("If the backup is encrypted"))
+    timers = commands_after("turn on the timers")
+    first.sh(timers)
+    for unit in re.findall(r"holdfast-backup@\w+", timers):
+        first.sh(f"systemctl start $(systemctl show -P Triggers {unit}.timer)")
+
+
+def test_upgrade_and_removal(machines, tmp_path):
+    first = machines[0]
+    install = "apt-get install -y --allow-downgrades -o Dpkg::Options::=--force-confold"
+    shutil.copy(older(tmp_path), first.path("/root"))
+    first.sh(f"{install} ./older.deb")
+    start(machines)
+    before = [show(machine, "MainPID") for machine in machines]
+    first.sh(f"{install} ./holdfast_*.deb")
+    assert show(first, "MainPID") == before[0]
+    first.sh("holdfastctl rolling-restart --unit holdfast")
+    assert all(show(machine, "MainPID") != pid for machine, pid in zip(machines, before))
+
+    first.sh(commands_after("turn on the timers"))
+    first.sh("apt-get remove -y holdfast")
+    assert first.sh("systemctl list-units --no-legend 'holdfast*'") == ""
+    first.sh("apt-get purge -y holdfast")
+    assert first.sh("find /etc -name 'holdfast*'") == ""
+    assert first.path("/var/lib/holdfast/data/store").is_dir()
+    first.sh(f"{install} ./holdfast_*.deb")
