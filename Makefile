@@ -102,7 +102,7 @@ help:
 	@echo 'make compatibility   the documents that list flags, methods, metrics and verbs anew, after a change'
 	@echo 'make peers     the etcd of bench-compare; needs Go 1.26, else it is what Debian has'
 	@echo 'make bench     what three nodes on this machine do: the main workloads, about two minutes'
-	@echo 'make small     end-to-end tests on one core, with 1 GB of memory and a full disk; TESTS=test_watch.py'
+	@echo 'make small     end-to-end tests on one core, with 256 MiB a member and a full disk; TESTS=test_watch.py'
 	@echo 'make measure   an idle cluster, and starts with a million keys on disk'
 	@echo 'make crowds    a million watches, 100,000 leases that end at once, 500 log-ins a second'
 	@echo 'make full-size   replacement, snapshot, restore and move of 1 GB; archive and standby under load'

@@ -17,6 +17,8 @@ import threading
 import time
 import urllib.request
 
+from small_machine import confined
+
 BUILD = os.path.abspath(os.environ.get("HOLDFAST_BUILD", "build"))
 HOLDFASTD = os.path.join(BUILD, "holdfastd")
 HOLDFASTCTL = os.path.join(BUILD, "holdfastctl")
@@ -97,7 +99,7 @@ class Node:
     def start(self):
         assert self.process is None
         self.process = subprocess.Popen(
-            self.command(), stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL,
+            confined(self.command(), self), stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL,
             stderr=subprocess.PIPE)
         self.log = ""
         self.log_ended = False
