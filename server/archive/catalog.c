@@ -340,12 +340,15 @@ static bool line_choose(struct catalog *c, const struct lines *lines, const char
         return backup_fail(c->detail, "the cluster has no line %.64s; the newest is %s", line,
                            lines->items[lines->count - 1].name);
     if (c->base_count == 0 && c->damaged[0] != '\0')
-        return backup_fail(c->detail, "%s", c->damaged);
+        return backup_fail(c->detail,
+                           "%s; no other complete state can be read: nothing can be restored",
+                           c->damaged);
     return c->base_count > 0 ||
-           backup_fail(c->detail,
-                       "the archive of cluster %016" PRIx64
-                       " has no complete state yet: nothing can be restored from it",
-                       c->line.place.cluster_id);
+           backup_fail(
+               c->detail,
+               "the archive of cluster %016" PRIx64
+               " has no complete state yet: nothing can be restored from it (%s has no manifest)",
+               c->line.place.cluster_id, place_folder(&c->line.place, "base").text);
 }
 
 /* ---- life ---- */

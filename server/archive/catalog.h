@@ -27,7 +27,8 @@ struct catalog {
     size_t base_count;
     char
         damaged[STORED_DETAIL_BYTES]; /* what is wrong with a state that is left out; "": nothing */
-    struct catalog_segment *segments; /* by index, ascending */
+    char fallback[BACKUP_DETAIL_BYTES]; /* why an older state was used (fallback.h); "": none was */
+    struct catalog_segment *segments;   /* by index, ascending */
     size_t segment_count;
     size_t spare_count;            /* behind them: single ones that are also in a file of many */
     bool is_short;                 /* of memory, while it lists */

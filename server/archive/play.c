@@ -13,34 +13,102 @@ enum { CHANGES_ARENA_BYTES_MAX = 64 << 20 };
 
 /* ---- the plan ---- */
 
-static bool refuse(const struct catalog *c, struct catalog_end end, char *detail)
+enum { WINDOW_TEXT_BYTES = 320 };
+
+static bool log_has(const struct catalog *c, uint64_t index)
 {
+    struct segment head;
+    char why[STORED_DETAIL_BYTES];
+    size_t i = catalog_find(c, index);
+    if (i == c->segment_count)
+        return false;
+    struct place_log file = c->segments[i].file;
+    if (file.last_index > 0)
+        return file.last_index >= index;
+    return stored_log_head(c->repository, &c->line.place, file, &head, why) == STORED_OK &&
+           head.last.index >= index;
+}
+
+/* Pruning and a long outage leave a gap that ends at a complete state, or at the file that has its
+ * last entry. Only that place is looked at: `backup check` finds other gaps. */
+static bool log_leads_to(const struct catalog *c, const struct base *base)
+{
+    uint64_t from = base[-1].pos.index;
+    uint64_t to = base->pos.index < c->last.last.index ? base->pos.index : c->last.last.index;
+    if (to <= from || !log_has(c, to))
+        return false;
+    uint64_t before = c->segments[catalog_find(c, to)].file.first_index - 1;
+    return before <= from || log_has(c, before);
+}
+
+/* The oldest complete state since which the log is kept. */
+static const struct base *window_begin(const struct catalog *c)
+{
+    const struct base *base = &c->bases[c->base_count - 1];
+    while (base > c->bases && log_leads_to(c, base))
+        base--;
+    return base;
+}
+
+static const char *window_text(const struct catalog *c, char text[WINDOW_TEXT_BYTES])
+{
+    const struct base *begin = window_begin(c);
+    const struct catalog_end end = catalog_end(c);
     char from[MOMENT_TEXT_BYTES];
     char to[MOMENT_TEXT_BYTES];
     char revision[32] = "";
+    char older[96] = "";
     if (end.revision > 0)
         snprintf(revision, sizeof revision, " to %" PRId64, end.revision);
-    return backup_fail(detail,
-                       "the archive does not reach there: it can restore any moment from %s to %s, "
-                       "revisions from %" PRId64 "%s",
-                       moment_time_text(c->bases[0].wall_ms, from),
-                       moment_time_text(end.wall_ms, to), c->bases[0].revision, revision);
+    if (begin > c->bases)
+        snprintf(older, sizeof older,
+                 ", and only some moments before that, back to revision %" PRId64,
+                 c->bases[0].revision);
+    snprintf(text, WINDOW_TEXT_BYTES,
+             "it can restore any moment from %s to %s, revisions from %" PRId64 "%s%s",
+             moment_time_text(begin->wall_ms, from), moment_time_text(end.wall_ms, to),
+             begin->revision, revision, older);
+    return text;
 }
 
 bool plan_make(const struct catalog *c, const struct moment *moment, struct plan *ret_plan,
                char detail[BACKUP_DETAIL_BYTES])
 {
+    char window[WINDOW_TEXT_BYTES];
     struct plan plan = { .moment = *moment, .end = catalog_end(c) };
     for (size_t i = 0; i < c->base_count && moment_follows(moment, &c->bases[i]); i++)
         plan.base = &c->bases[i];
     if (plan.base == NULL || (moment->kind == MOMENT_REVISION && plan.end.revision > 0 &&
                               moment->revision > plan.end.revision))
-        return refuse(c, plan.end, detail);
+        return backup_fail(detail, "the archive does not reach there: %s", window_text(c, window));
     size_t i = catalog_find(c, plan.base->pos.index + 1);
     for (i = i < c->segment_count ? i : 0; i < c->segment_count; i++)
         plan.log_bytes += c->segments[i].bytes;
     *ret_plan = plan;
     return true;
+}
+
+void plan_warn(const struct catalog *c, const struct plan *plan,
+               void (*warn)(void *owner, const char *text), void *owner)
+{
+    char window[WINDOW_TEXT_BYTES];
+    char text[BACKUP_DETAIL_BYTES];
+    if (c->damaged[0] != '\0') {
+        snprintf(text, sizeof text, "%.600s; this complete state is not used", c->damaged);
+        warn(owner, text);
+    }
+    if (plan->moment.kind != MOMENT_TIME)
+        return;
+    if (plan->moment.wall_ms > plan->end.wall_ms)
+        snprintf(text, sizeof text,
+                 "the archive ends before this time: %s. Either nothing was written later, or the "
+                 "archive lacks it",
+                 window_text(c, window));
+    else if (plan->base < &c->bases[c->base_count - 1] && plan->base < window_begin(c))
+        snprintf(text, sizeof text, "the archive may lack this time: %s", window_text(c, window));
+    else
+        return;
+    warn(owner, text);
 }
 
 /* ---- reading ahead ---- */

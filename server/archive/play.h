@@ -27,6 +27,10 @@ struct plan {
 bool plan_make(const struct catalog *catalog, const struct moment *moment, struct plan *ret_plan,
                char detail[BACKUP_DETAIL_BYTES]) __attribute__((warn_unused_result));
 
+/* Calls `warn` for each reason why the result may be less than the operator expects. */
+void plan_warn(const struct catalog *catalog, const struct plan *plan,
+               void (*warn)(void *owner, const char *text), void *owner);
+
 /* One change of a key, and the entry that made it. All slices are valid during the call. */
 typedef bool play_change_fn(void *owner, const struct kv_record *change,
                             const struct entry_header *entry);

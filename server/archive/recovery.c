@@ -1,5 +1,7 @@
 #include "server/archive/recovery.h"
 
+#include "server/archive/fallback.h"
+
 static void on_base_progress(void *owner, uint64_t bytes, uint64_t total)
 {
     const struct recovery_options *o = owner;
@@ -38,7 +40,7 @@ static bool store_make(const struct recovery_options *o, const struct directory 
     };
     struct replay *replay;
     struct play_result played;
-    if (!replay_open(&replay, &replay_options, d->detail))
+    if (!fallback_open(&replay, &replay_options, &play_options, d->detail))
         return false;
     bool ok = play_log(replay, &play_options, &played, d->detail);
     if (ok) {

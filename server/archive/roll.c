@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <sys/stat.h>
 
+#include "server/archive/fallback.h"
 #include "server/archive/guard.h"
 #include "server/backup/directory.h"
 #include "server/backup/growing.h"
@@ -104,7 +105,9 @@ static bool state_open(struct roll *r, const struct base *base, struct replay **
     directory_remove(r->dir);
     if (mkdir(r->dir, 0700) != 0)
         return backup_fail(r->detail, "cannot make %.200s: %s", r->dir, strerror(errno));
-    return replay_open(ret_replay, &options, r->detail);
+    if (base == &r->base) /* the new one has to be whole */
+        return replay_open(ret_replay, &options, r->detail);
+    return fallback_open(ret_replay, &options, r->options->play, r->detail);
 }
 
 static bool keys_hash(struct roll *r, struct replay *replay, uint64_t *ret_hash)

@@ -2,7 +2,7 @@
 
 #include "rpc/loop/loop.h"
 #include "server/archive/crew.h"
-#include "server/archive/play.h"
+#include "server/archive/fallback.h"
 #include "server/backup/directory.h"
 
 struct seed {
@@ -29,15 +29,10 @@ static bool catalog_begin(struct seed *s)
     return catalog_open(&s->catalog, s->handles[0], s->options->cluster, "", s->detail);
 }
 
-static bool log_play(struct seed *s, struct replay *replay)
+static void on_warning(void *owner, const char *text)
 {
-    const struct play_options options = { .catalog = &s->catalog,
-                                          .handles = s->handles,
-                                          .handle_count = CREW_HANDLES_MAX,
-                                          .loop = s->loop,
-                                          .moment = s->plan.moment };
-    struct play_result played;
-    return play_log(replay, &options, &played, s->detail) && replay_save(replay);
+    (void)owner;
+    LOG_WARNF("the archive lacks something for this copy", log_text("what", text));
 }
 
 static bool store_make(struct seed *s, const struct directory *d, struct raft_pos *ret_applied)
@@ -50,10 +45,19 @@ static bool store_make(struct seed *s, const struct directory *d, struct raft_po
         .keys = d->keys,
         .keeps_history = s->is_fork,
     };
+    const struct play_options play = { .catalog = &s->catalog,
+                                       .handles = s->handles,
+                                       .handle_count = CREW_HANDLES_MAX,
+                                       .loop = s->loop,
+                                       .moment = s->plan.moment };
+    struct play_result played;
     struct replay *replay;
-    if (!replay_open(&replay, &options, d->detail))
+    plan_warn(&s->catalog, &s->plan, on_warning, NULL);
+    if (!fallback_open(&replay, &options, &play, d->detail))
         return false;
-    bool ok = !s->is_fork || log_play(s, replay);
+    if (s->catalog.fallback[0] != '\0')
+        on_warning(NULL, s->catalog.fallback);
+    bool ok = !s->is_fork || (play_log(replay, &play, &played, s->detail) && replay_save(replay));
     *ret_applied = replay_state(replay)->applied;
     replay_close(replay);
     return ok;

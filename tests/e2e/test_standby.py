@@ -457,6 +457,26 @@ def test_the_log_that_it_needs_is_gone(archived, standby, repository):  # noqa: 
     assert "old data still takes room" in standby.log
 
 
+def test_the_newest_complete_state_is_damaged(archived, standby, repository):  # noqa: F811
+    """Everything that begins with a complete state uses the one before, and names the file."""
+    wait_archived(archived)
+    ctl("backup", "roll", "--repository", repository)
+    rows = max(pathlib.Path(repository[7:]).glob("*/*/base/*/rows-*"))
+    rows.write_bytes(rows.read_bytes()[:-1])
+    holdfastctl(archived.endpoints, "del", "key001")
+    wait_archived(archived)
+    standby.start().wait_ready()
+    assert rows.name in standby.log and has_value(standby, "key019", "text 19")
+    for words, result in [
+            (["backup", "drill"], "Error: a complete state is damaged"),
+            (["backup", "verify"], "Error: "),
+            (["restore", "--data-dir", f"{standby.data_dir}.restored"], "Restored  revision 22"),
+            (["restore", "--revision=21", "--prefix=key001", "--into", archived.endpoints], "1 of 1"),
+            (["backup", "roll"], "Made      a complete state")]:
+        said = ctl(*words, "--repository", repository, check="Error" not in result)
+        assert rows.name in said and result in said
+
+
 def test_other_clusters_in_the_repository(archived, standby, repository):  # noqa: F811
     """As after a restore. A standby that has data follows the cluster that the data is of."""
     standby.start().wait_ready()

@@ -68,6 +68,9 @@ static bool drill(struct source *s, struct ctl_error *ret_error)
         return false;
     took.answered_ms = client_now_ms() - began_ms;
     result_print(s, &result, took);
+    if (s->catalog.fallback[0] != '\0')
+        return ctl_fail(ret_error, CTL_EXIT_ERROR,
+                        "a complete state is damaged: `holdfastctl backup roll` makes a new one");
     source_prove(s, took.answered_ms);
     return true;
 }

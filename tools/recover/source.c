@@ -8,6 +8,7 @@
 #include <sys/time.h>
 
 #include "rpc/loop/loop.h"
+#include "server/archive/fallback.h"
 #include "server/backup/directory.h"
 #include "server/backup/proof.h"
 
@@ -63,8 +64,16 @@ bool source_open(struct source *s, struct ctl *ctl, struct ctl_error *ret_error)
            fail(s, ret_error);
 }
 
+static void fallback_tell(struct source *s)
+{
+    if (s->catalog.fallback[0] != '\0')
+        fprintf(s->ctl->errors, "Warning: %s\n", s->catalog.fallback);
+    s->catalog.fallback[0] = '\0';
+}
+
 void source_close(struct source *s)
 {
+    fallback_tell(s);
     catalog_done(&s->catalog);
     if (s->loop != NULL)
         loop_close(s->loop);
@@ -76,6 +85,7 @@ void source_close(struct source *s)
 bool source_go_back(struct source *s, uint64_t *ret_index, bool *ret_found,
                     struct ctl_error *ret_error)
 {
+    fallback_tell(s);
     return catalog_go_back(&s->catalog, ret_index, ret_found) || fail(s, ret_error);
 }
 
@@ -198,9 +208,14 @@ bool source_replay(struct source *s, const struct plan *plan, play_change_fn *li
         .progress = on_base_progress,
         .owner = s,
     };
+    const struct play_options play = { .catalog = &s->catalog,
+                                       .handles = s->handles,
+                                       .handle_count = PLAY_HANDLES_MAX,
+                                       .loop = s->loop,
+                                       .moment = plan->moment };
     struct replay *replay;
     s->log_bytes = plan->log_bytes;
-    if (!replay_open(&replay, &options, s->detail)) {
+    if (!fallback_open(&replay, &options, &play, s->detail)) {
         ctl_progress_end(&s->progress);
         return fail(s, ret_error);
     }
