@@ -6,6 +6,7 @@
 #include <unistd.h>
 
 #include "base/assert.h"
+#include "tests/sim/drill.h"
 #include "tests/sim/measure.h"
 #include "tests/sim/run.h"
 
@@ -18,6 +19,7 @@ static const struct scenario *const tables[] = {
 };
 
 static const char FAILOVER[] = "fail-over";
+static const char DRILLS[] = "drills";
 
 struct order {
     uint64_t seed_first;
@@ -36,14 +38,18 @@ static bool is_of(const struct scenario *c, const struct scenario *table)
 static bool play_one(const struct scenario *c, const struct order *r, uint64_t seed)
 {
     struct scene s;
+    bool is_drill = c->play == NULL;
     scene_open(
         &s, &(struct scene_options){ .seed = seed,
                                      .node_count = c->node_count ? c->node_count : 3,
                                      .standby_count = is_of(c, scenarios_of_regions) ? STANDBYS : 0,
-                                     .is_archived = is_of(c, scenarios_of_standbys),
+                                     .is_archived = is_drill || is_of(c, scenarios_of_standbys),
                                      .is_traced = r->is_traced,
                                      .is_logged = r->is_logged });
-    c->play(&s);
+    if (is_drill)
+        drill_play(&s, c->name);
+    else
+        c->play(&s);
     return scene_close(&s);
 }
 
@@ -125,6 +131,9 @@ static int list_all(void)
             printf("%-26s %s\n", c->name, c->about);
     }
     printf("%-26s %s\n", FAILOVER, "writes go on in time after each kind of loss of the leader");
+    printf("%-26s %s\n", DRILLS, "the archive is restored after each of these faults:");
+    for (size_t i = 0; drill_name(i); i++)
+        puts(drill_name(i));
     return EXIT_GOOD;
 }
 
@@ -140,6 +149,16 @@ static int play_named(const char *name, const struct order *r)
             good += is_good;
             bad += !is_good;
         }
+    }
+    struct order few = *r;
+    if (is_all && few.seed_first < few.seed_last)
+        few.seed_last = DRILL_SEEDS;
+    for (size_t i = 0; drill_name(i); i++) {
+        if (!is_all && strcmp(name, DRILLS) != 0 && strcmp(name, drill_name(i)) != 0)
+            continue;
+        bool is_good = play(&(struct scenario){ .name = drill_name(i) }, &few);
+        good += is_good;
+        bad += !is_good;
     }
     if (is_all || strcmp(name, FAILOVER) == 0) {
         bool is_good = play_failover();

@@ -11,9 +11,7 @@
 #include "server/archive/internal.h"
 #include "server/archive/merge.h"
 #include "server/archive/play.h"
-#include "server/backup/directory.h"
 #include "server/repository/kind.h"
-#include "tests/sim/check_internal.h"
 #include "tests/sim/host.h"
 
 enum {
@@ -25,17 +23,29 @@ enum {
     REPAIR_MS = 15000,  /* for the archive to put them there again */
     MERGE_US = 5000000, /* between two tries to put segments together */
     MERGED_SEGMENTS = 4,
+    SLOW_US = 12000000, /* for a put, with VAULT_SLOW */
 };
 
 struct object {
     uint64_t number;  /* in the order in which they were put */
     uint64_t gone_at; /* so many had been put when it was removed */
+    const struct sim_host *writer;
     char name[REPOSITORY_NAME_BYTES_MAX];
     uint8_t *bytes;
     size_t size;
 };
 
+struct trap {
+    enum vault_harm harm;
+    const char *part;
+    uint64_t met; /* by so many puts */
+    const struct sim_host *victim;
+};
+
 struct vault {
+    struct trap trap;
+    uint64_t delay_us; /* of the job that runs */
+    uint64_t races;
     struct sim *sim;
     struct prng chance;
     uint64_t spells; /* seed of the spells */
@@ -79,6 +89,9 @@ static bool is_away(const struct vault *v)
 
 static bool fails(struct vault *v, const struct sim_host *host, uint64_t in)
 {
+    if (host && v->trap.met > 0 &&
+        (v->trap.harm == VAULT_AWAY || (host == v->trap.victim && !sim_host_is_up(host))))
+        return true;
     return (host && host->is_cut_off) ||
            (!v->is_healthy && (is_away(v) || prng_below(&v->chance, in) == 0));
 }
@@ -91,6 +104,23 @@ static bool call_fails(struct repository *r, uint64_t in)
 static enum repository_err away(struct repository *r)
 {
     return repository_fail(r, REPOSITORY_E_AWAY, "the vault does not answer");
+}
+
+/* What happens to this put. */
+static enum vault_harm trap_meet(struct vault *v, const struct sim_host *host, const char *name)
+{
+    struct trap *t = &v->trap;
+    if (!host || t->harm == VAULT_WELL || t->victim || (t->met == 0 && !strstr(name, t->part)))
+        return VAULT_WELL;
+    t->met++;
+    if (t->harm == VAULT_SLOW)
+        v->delay_us += SLOW_US;
+    if (t->harm == VAULT_KILL_BEFORE || t->harm == VAULT_KILL_AFTER) {
+        t->victim = host;
+        sim_proc_kill(host->proc);
+        sim_host_on_death(host->proc->host);
+    }
+    return t->harm;
 }
 
 /* ---- objects ---- */
@@ -170,9 +200,19 @@ static enum repository_err kind_put_commit(struct repository_put *put)
 {
     struct handle_put *p = (struct handle_put *)put;
     struct vault *v = vault_of(put->repository);
-    if (object_find(v, put->name))
+    const struct sim_host *host = ((const struct handle *)put->repository)->host;
+    enum vault_harm harm = trap_meet(v, host, put->name);
+    if (harm == VAULT_KILL_BEFORE || harm == VAULT_AWAY)
+        return away(put->repository);
+    if (harm == VAULT_FULL)
+        return repository_fail(put->repository, REPOSITORY_E_FULL, "the vault is full");
+    const struct object *there = object_find(v, put->name);
+    v->races += there && there->writer != host;
+    if (there)
         return repository_fail(put->repository, REPOSITORY_E_EXISTS, "%s exists", put->name);
-    struct object object = { .number = v->put_count++, .bytes = p->bytes, .size = p->size };
+    struct object object = {
+        .number = v->put_count++, .writer = host, .bytes = p->bytes, .size = p->size
+    };
     memcpy(object.name, put->name, strlen(put->name) + 1);
     object_insert(v, &object);
     p->bytes = NULL;
@@ -270,6 +310,11 @@ enum repository_err vault_open(struct repository **ret_repository, const char *u
     return REPOSITORY_OK;
 }
 
+struct repository *vault_reader_open(struct vault *v)
+{
+    return handle_new(v, NULL);
+}
+
 /* ---- life ---- */
 
 struct vault *vault_new(struct sim *sim)
@@ -351,7 +396,60 @@ void vault_forge_forks(struct vault *v)
     }
 }
 
-/* ---- the check ---- */
+/* ---- faults that a story chooses ---- */
+
+void vault_trap(struct vault *v, enum vault_harm harm, const char *part)
+{
+    v->trap = (struct trap){ .harm = harm, .part = part };
+}
+
+uint64_t vault_trapped(const struct vault *v)
+{
+    return v->trap.met;
+}
+
+uint64_t vault_races(const struct vault *v)
+{
+    return v->races;
+}
+
+uint64_t vault_delay_take(struct vault *v)
+{
+    if (!v)
+        return 0;
+    uint64_t us = v->delay_us;
+    v->delay_us = 0;
+    return us;
+}
+
+struct place_name vault_name(const struct vault *v, const char *part, size_t skipped)
+{
+    struct place_name name = { "" };
+    for (size_t i = v->count; i > 0 && name.text[0] == '\0'; i--)
+        if (strstr(v->objects[i - 1].name, part) && skipped-- == 0)
+            memcpy(name.text, v->objects[i - 1].name, sizeof name.text);
+    return name;
+}
+
+size_t vault_objects(const struct vault *v)
+{
+    return v->count;
+}
+
+void vault_remove(struct vault *v, const char *name)
+{
+    ASSERT(object_find(v, name));
+    free(object_take(v, object_seek(v, name)).bytes);
+}
+
+void vault_flip(struct vault *v, const char *name, uint64_t offset)
+{
+    struct object *object = object_find(v, name);
+    ASSERT(object);
+    object->bytes[offset % object->size] ^= 1;
+}
+
+/* ---- what it has ---- */
 
 static const struct node *leader_find(const struct sim *sim)
 {
@@ -413,7 +511,7 @@ bool vault_is_level(const struct sim *sim)
     return slot && slot->base_index > 0 && slot->index >= node_log_news(leader).index;
 }
 
-static struct loop *loop_begin(void)
+struct loop *vault_loop_open(void)
 {
     const struct loop_options options = loop_options_offline(1);
     struct loop *loop;
@@ -432,7 +530,7 @@ void vault_merge(struct vault *v)
     if (!v || v->sim->now_us < v->merge_us)
         return;
     v->merge_us = v->sim->now_us + MERGE_US;
-    struct loop *loop = loop_begin();
+    struct loop *loop = vault_loop_open();
     struct repository *repository = handle_new(v, NULL);
     ((struct handle *)repository)->may_remove = true;
     const struct merge_options options = { .catalog = &catalog,
@@ -445,49 +543,6 @@ void vault_merge(struct vault *v)
     catalog_done(&catalog);
     loop_close(loop);
     repository_close(repository);
-}
-
-static void state_compare(struct sim *sim, const struct machine_state *state)
-{
-    struct check_line *line = check_line_of(sim->check, state->applied.term);
-    uint64_t index = state->applied.index;
-    if (index > line->log_count)
-        sim_fail(sim, "archive: it holds entry %llu, which no member has applied",
-                 (unsigned long long)index);
-    else if (line->log[index - 1].hash != 0 &&
-             line->log[index - 1].hash != machine_state_hash(state))
-        sim_fail(sim, "archive: the restored state differs from the members' at entry %llu",
-                 (unsigned long long)index);
-}
-
-/* Restores a moment. */
-static bool restore(struct sim *sim, struct moment moment, uint64_t *ret_index, char *detail)
-{
-    struct loop *loop = loop_begin();
-    struct repository *repository = handle_new(sim->vault, NULL);
-    struct catalog catalog;
-    struct plan plan;
-    struct replay *replay;
-    struct play_result result;
-    ASSERT(mkdir("restored", 0700) == 0);
-    bool ok = catalog_open(&catalog, repository, "", "", detail) &&
-              plan_make(&catalog, &moment, &plan, detail);
-    const struct replay_options options = {
-        .loop = loop, .repository = repository, .dir = "restored", .base = plan.base
-    };
-    const struct play_options play = { .catalog = &catalog, .loop = loop, .moment = moment };
-    if (ok && (ok = replay_open(&replay, &options, detail))) {
-        ok = play_log(replay, &play, &result, detail);
-        if (ok)
-            state_compare(sim, replay_state(replay));
-        *ret_index = replay_state(replay)->applied.index;
-        replay_close(replay);
-    }
-    catalog_done(&catalog);
-    directory_remove("restored");
-    loop_close(loop);
-    repository_close(repository);
-    return ok;
 }
 
 static uint64_t line_end(const struct sim *sim, const char *line)
@@ -521,7 +576,7 @@ bool vault_store_make(struct vault *v, const char *dir, const struct cipher_keys
                       struct base *ret_base)
 {
     char detail[BACKUP_DETAIL_BYTES] = "";
-    struct loop *loop = loop_begin();
+    struct loop *loop = vault_loop_open();
     struct repository *repository = handle_new(v, NULL);
     struct catalog catalog;
     struct replay *replay = NULL;
@@ -538,45 +593,4 @@ bool vault_store_make(struct vault *v, const char *dir, const struct cipher_keys
     loop_close(loop);
     repository_close(repository);
     return ok;
-}
-
-/* One object is damaged, or missing. Then a restore succeeds without it, or says what can still be
- * restored; it never makes anything else of it. */
-static void drill(struct sim *sim)
-{
-    static const char promise[] = "--revision ";
-    struct vault *v = sim->vault;
-    char detail[BACKUP_DETAIL_BYTES] = "";
-    uint64_t index;
-    size_t i = (size_t)prng_below(&v->chance, v->count);
-    struct object *object = &v->objects[i];
-    if (prng_below(&v->chance, 2) == 0)
-        free(object_take(v, i).bytes);
-    else
-        object->bytes[prng_below(&v->chance, object->size)] ^= 1;
-    if (restore(sim, (struct moment){ .kind = MOMENT_LATEST }, &index, detail))
-        return;
-    const char *promised = strstr(detail, promise);
-    if (!promised)
-        return;
-    int64_t revision = strtoll(promised + sizeof promise - 1, NULL, 10);
-    char why[BACKUP_DETAIL_BYTES] = "";
-    if (!restore(sim, (struct moment){ .kind = MOMENT_REVISION, .revision = revision }, &index,
-                 why))
-        sim_fail(sim, "archive: a promise is not kept: %s; but: %s", detail, why);
-}
-
-void vault_check(struct sim *sim)
-{
-    char detail[BACKUP_DETAIL_BYTES] = "";
-    uint64_t index = 0;
-    if (!sim->vault)
-        return;
-    if (!restore(sim, (struct moment){ .kind = MOMENT_LATEST }, &index, detail))
-        sim_fail(sim, "archive: it cannot be restored: %s", detail);
-    else if (index < vault_index(sim))
-        sim_fail(sim, "archive: it ends at entry %llu, but should have %llu",
-                 (unsigned long long)index, (unsigned long long)vault_index(sim));
-    else
-        drill(sim);
 }
