@@ -213,6 +213,15 @@ groups:
           summary: "nobody has opened the backup for a week: does anybody still have the recovery key?"
           runbook: docs/runbook.md#holdfastarchiveunproven
 
+      # Of any job: scrape standbys apart from the members, or they count for the quorum above.
+      - alert: HoldfastStandbyBehind
+        expr: holdfast_standby_behind_seconds > 60
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "the standby {{ $labels.instance }} has not caught up for {{ $value }} seconds"
+          runbook: docs/runbook.md#holdfaststandbybehind
+
       - alert: HoldfastAuditFails
         expr: holdfast_audit_failing{job="holdfast"} == 1
         for: 1m

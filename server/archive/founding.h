@@ -25,6 +25,7 @@ struct founding_options {
     const struct membership *founders;
     uint64_t first_term;
     bool raises;
+    uint64_t election_timeout_ms;
     struct wire_filter *filter;
     founding_ask_fn *ask;
 };
@@ -42,5 +43,11 @@ struct founding {
 
 /* Returns when the next turn is needed; UINT64_MAX: the cluster is founded, or a job runs. */
 uint64_t founding_turn(struct founding *f, uint64_t now_ms);
+
+/* How long this standby waits for a silent archive after another one has called it. */
+uint64_t founding_patience_ms(const struct founding *f);
+
+/* The id of the member that has this standby's URL, and has never started; 0: there is none. */
+uint64_t founding_place(const struct founding *f, const struct membership *m);
 
 #endif

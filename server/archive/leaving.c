@@ -10,8 +10,8 @@
 enum {
     LOOK_MS = 1000,
     AGAIN_MS = 2000,
-    LEADERLESS_MS = 3000, /* longer than an election */
-    EARLY_MS = 60000,     /* a region that comes back may have been superseded meanwhile */
+    LEADERLESS_TIMEOUTS = 3, /* longer than an election */
+    EARLY_MS = 60000,        /* a region that comes back may have been superseded meanwhile */
     EARLY_LOOK_MS = 5000,
     ENTRIES_MAX = 16384,
     BYTES_MAX = 4 << 20,
@@ -30,7 +30,8 @@ static bool has_cause(struct leaving *l, uint64_t now_ms)
     if (now_ms < l->opened_ms + EARLY_MS && now_ms >= l->looked_ms + EARLY_LOOK_MS)
         return true;
     return machine_alarm_is_on(node_alarms(l->options.node), 0, MACHINE_ALARM_MOVED) ||
-           (l->leaderless_ms > 0 && now_ms >= l->leaderless_ms + LEADERLESS_MS);
+           (l->leaderless_ms > 0 &&
+            now_ms >= l->leaderless_ms + LEADERLESS_TIMEOUTS * l->options.election_timeout_ms);
 }
 
 /* Entries that are not committed are among them. Nobody knows that they are not, so they count as
@@ -134,6 +135,8 @@ bool leaving_look(struct leaving *l, struct repository *r, char detail[BACKUP_DE
     l->is_superseded = l->is_saved = false;
     if (lines_find_successor(r, &l->line, &successor, &has_one) != REPOSITORY_OK)
         return backup_fail(detail, "%s", repository_detail(r));
-    l->is_superseded = has_one && l->last_term < successor.first_term;
-    return !l->is_superseded || rest_save(l, r, detail);
+    if (!has_one || l->last_term >= successor.first_term)
+        return true;
+    l->is_superseded = rest_save(l, r, detail);
+    return l->is_superseded;
 }

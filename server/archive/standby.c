@@ -19,8 +19,6 @@
 enum {
     POLL_MS = 200,
     RETRY_MS = 2000,
-    PATIENCE_MS = 5000,     /* with an archive that is silent, when others wait */
-    APART_MS = 10000,       /* longer than an election */
     ROOM_MS = 10,           /* while the log has no room for the rest of a segment */
     LOOK_AROUND_POLLS = 25, /* polls in vain, before the log is looked for under other names */
     LOOK_AROUND_MS = 10000, /* and never less often: another cluster may have taken over */
@@ -34,6 +32,7 @@ struct standby {
     struct standby_options options;
     struct timer timer;
     uint64_t not_before_ms;
+    uint64_t opened_ms;
     uint64_t at_end_ms; /* when the archive was last read to its end; 0: not yet */
     uint64_t wall_ms;
     uint32_t polls_in_vain; /* in a row */
@@ -333,12 +332,23 @@ static const char *text_of_role(enum role_kind kind)
     return "";
 }
 
+static void role_fail(struct standby *s)
+{
+    char why[BACKUP_DETAIL_BYTES];
+    snprintf(why, sizeof why, "cannot write %.300s/role: %s", s->options.data_dir,
+             strerror(-s->role_err));
+    if (strcmp(s->trouble, why) != 0)
+        LOG_WARNF("this node cannot change its role; it tries again", log_text("why", why));
+    memcpy(s->trouble, why, sizeof s->trouble);
+    s->not_before_ms = io_now_ms(s->options.io) + RETRY_MS;
+}
+
 static void role_done(struct io_job *job)
 {
     struct standby *s = LIST_ENTRY(job, struct standby, job);
     s->is_running = false;
     if (s->role_err < 0)
-        fail(s, strerror(-s->role_err));
+        role_fail(s);
     else if (!s->is_stopped)
         s->options.restart(s->options.owner, EXIT_CODE_REPAIR, text_of_role(s->new_role.kind));
     close_if_quiet(s);
@@ -348,21 +358,6 @@ static void role_begin(struct standby *s)
 {
     s->new_role = s->next_role;
     job_begin(s, role_run, role_done);
-}
-
-/* Another one of the group has been promoted. It need not have reached the archive's end, and the
- * archive may be lost, so this does not wait for it for long. But each of the group waits for
- * another time:
- *   1. s1 has everything and calls s2 and s3, which have not reached the archive for an hour
- *   2. both go on with what they have at the same moment, and elect one of them before s1
- *   3. the writes of that hour are lost.
- * If s2 comes alone, only s1 can be elected. */
-static uint64_t patience_of(const struct standby *s)
-{
-    const struct membership *group = s->options.group;
-    const struct membership_member *self = membership_by_name(group, s->options.name);
-    uint64_t place = self ? (uint64_t)(self - group->members) : 0;
-    return PATIENCE_MS + place * APART_MS;
 }
 
 static void call_take(struct standby *s)
@@ -376,8 +371,8 @@ static void call_take(struct standby *s)
             s, &(struct standby_promotion){ .keeps_revisions = !call.raises, .instead_of = "" });
     s->next_role.first_term = call.first_term;
     s->answered_ms = io_now_ms(s->options.io);
-    if (s->patience_ms > patience_of(s))
-        s->patience_ms = patience_of(s);
+    if (s->patience_ms > founding_patience_ms(&s->founding))
+        s->patience_ms = founding_patience_ms(&s->founding);
 }
 
 /* The poll after the first one in vain has looked around. New segments may come between the two:
@@ -388,15 +383,6 @@ static bool promotion_is_due(const struct standby *s, uint64_t now_ms)
                               (s->trouble[0] != '\0' && now_ms - s->answered_ms >= s->patience_ms));
 }
 
-static bool has_url_of(const struct membership_member *member, const struct membership_member *self)
-{
-    for (uint32_t i = 0; i < member->peer.count; i++)
-        for (uint32_t k = 0; k < self->peer.count; k++)
-            if (strcmp(member->peer.urls[i], self->peer.urls[k]) == 0)
-                return true;
-    return false;
-}
-
 /* The group became a cluster while this standby was away: the log has its place, which nobody has
  * taken. Before the fork, the log has the members of the old cluster. A standby that is called to
  * found another one does not go there; one that is only promoted does, or it would wait for the
@@ -404,17 +390,13 @@ static bool has_url_of(const struct membership_member *member, const struct memb
 static bool place_find(struct standby *s)
 {
     const struct membership *m = node_membership(s->options.node);
-    const struct membership_member *self = membership_by_name(s->options.group, s->options.name);
     if (s->next_role.first_term != 0 || s->course.fork_index == 0 ||
         m->config_index <= s->course.fork_index)
         return false;
-    for (uint32_t i = 0; self && i < m->member_count; i++) {
-        if (m->members[i].has_incarnation || !has_url_of(&m->members[i], self))
-            continue;
-        s->next_role = (struct role){ .kind = ROLE_JOINER, .member_id = m->members[i].id };
-        return true;
-    }
-    return false;
+    uint64_t id = founding_place(&s->founding, m);
+    if (id != 0)
+        s->next_role = (struct role){ .kind = ROLE_JOINER, .member_id = id };
+    return id != 0;
 }
 
 /* Otherwise the next entries would be asked for that are already here. */
@@ -578,6 +560,10 @@ void standby_turn_end(struct standby *s)
     uint64_t now_ms = io_now_ms(s->options.io);
     if (s->is_stopped || s->is_running || s->is_wrong)
         return;
+    if (s->role_err < 0 && now_ms < s->not_before_ms) {
+        IGNORE(!io_timer_set(s->options.io, &s->timer, s->not_before_ms), "any other turn will do");
+        return;
+    }
     if (s->options.is_member) { /* one that is told to go on alone does that first */
         if (s->options.url[0] != '\0' && !node_status(s->options.node).is_forced)
             member_turn_end(s, now_ms);
@@ -616,18 +602,21 @@ struct standby *standby_open(const struct standby_options *options)
         return NULL;
     s->options = *options;
     s->looks_around = true;
-    s->answered_ms = io_now_ms(options->io);
-    s->founding = (struct founding){ .options = { .io = options->io,
-                                                  .node = options->node,
-                                                  .name = options->name,
-                                                  .founders = options->group,
-                                                  .first_term = options->role.first_term,
-                                                  .raises = options->role.raises,
-                                                  .filter = options->filter,
-                                                  .ask = options->ask },
-                                     .done = on_called,
-                                     .owner = s };
-    s->leaving.options = (struct leaving_options){ options->io, options->node };
+    s->opened_ms = s->answered_ms = io_now_ms(options->io);
+    s->founding =
+        (struct founding){ .options = { .io = options->io,
+                                        .node = options->node,
+                                        .name = options->name,
+                                        .founders = options->group,
+                                        .first_term = options->role.first_term,
+                                        .raises = options->role.raises,
+                                        .election_timeout_ms = options->election_timeout_ms,
+                                        .filter = options->filter,
+                                        .ask = options->ask },
+                           .done = on_called,
+                           .owner = s };
+    s->leaving.options =
+        (struct leaving_options){ options->io, options->node, options->election_timeout_ms };
     timer_init(&s->timer, on_timer, s);
     if (io_timer_set(options->io, &s->timer, io_now_ms(options->io)))
         return s;
@@ -667,9 +656,10 @@ struct standby_status standby_status(const struct standby *s)
         .index = node_machine_state(s->options.node)->applied.index,
         .wall_ms = s->wall_ms,
         .quiet_ms = s->at_end_ms == 0 ? UINT64_MAX : now_ms - s->at_end_ms,
-        .is_promoted = s->is_promoted,
+        .behind_ms = now_ms - (s->at_end_ms == 0 ? s->opened_ms : s->at_end_ms),
+        .is_promoted = s->is_promoted && !s->is_wrong,
         .trouble = s->trouble,
-        .refusal = s->refusal,
+        .refusal = s->is_promoted && s->is_wrong ? text_of_difference : s->refusal,
     };
 }
 

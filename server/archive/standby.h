@@ -29,6 +29,7 @@ struct standby_options {
     const struct membership *group; /* the standbys that become a cluster together; borrowed */
     struct wire_filter *filter;     /* for their URLs */
     founding_ask_fn *ask;
+    uint64_t election_timeout_ms;
     const struct backup_keys *keys; /* borrowed; NULL: the archive is not encrypted */
     archive_open_fn *open;
     void (*restart)(void *owner, enum exit_code code, const char *text); /* after a promotion */
@@ -48,6 +49,7 @@ struct standby_status {
     uint64_t index;      /* of the newest entry that is applied */
     uint64_t wall_ms;    /* when that was proposed; 0: nothing was read since the start */
     uint64_t quiet_ms;   /* since the archive was last read to its end; UINT64_MAX: not yet */
+    uint64_t behind_ms;  /* the same; since the start if it has not been yet */
     bool is_promoted;    /* it takes what the archive still has, and becomes a cluster then */
     const char *trouble; /* "": none */
     const char *refusal; /* why its last promotion was given up; "": it was not */
@@ -63,7 +65,8 @@ struct standby_promotion {
 };
 
 /* Reads the rest of the archive, and restarts the process as a member of a cluster with the others
- * of the group. If another standby was promoted before (claim.h), this one goes on following. */
+ * of the group. If another standby was promoted before (claim.h), this one goes on following.
+ * One whose state differs from the cluster's refuses. */
 void standby_promote(struct standby *s, const struct standby_promotion *promotion);
 
 #endif

@@ -460,6 +460,7 @@ static bool open_standby(struct daemon *d)
         .group = &d->initial,
         .filter = tls_filter(d->secure.members),
         .ask = d->options.ask,
+        .election_timeout_ms = flags->election_timeout_ms,
         .keys = flags->backup_keys[0] != '\0' ? &d->backup_keys : NULL,
         .open = d->options.open_repository,
         .restart = d->options.on_fatal,

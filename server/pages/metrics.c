@@ -84,7 +84,7 @@ static void read_standby(struct values *v, const struct standby *standby)
         return;
     struct standby_status status = standby_status(standby);
     v->is_standby = true;
-    v->standby_quiet_us = status.quiet_ms == UINT64_MAX ? 0 : status.quiet_ms * 1000;
+    v->standby_quiet_us = status.behind_ms * 1000;
 }
 
 static void read_archive(struct values *v, const struct archives *archive)
@@ -381,7 +381,8 @@ static const struct metric metrics[] = {
 
     { "holdfast_standby", GAUGE, AT(is_standby), "1 on a standby, which follows another cluster." },
     { "holdfast_standby_behind_seconds", AGE, AT(standby_quiet_us),
-      "Since this standby last had everything that the archive had; 0 on members." },
+      "Since this standby last had everything that the archive had, or since its start; 0 on "
+      "members." },
     { "holdfast_archive_behind_seconds", AGE, AT(archive_behind_us),
       "Age of the oldest change that the backup repository lacks; 0 without --backup-repository." },
     { "holdfast_archive_base_age_seconds", AGE, AT(archive_base_age_us),

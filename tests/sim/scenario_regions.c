@@ -17,6 +17,7 @@ enum {
     VALUES = 30,      /* more than a quarter of the memory */
     VALUE_BYTES = 10000,
     REST_MS = 40000,
+    TRIES_MAX = 20, /* within LAG_MS */
     LAG_MS = 10000, /* whoever follows may be that far behind */
 };
 
@@ -175,6 +176,47 @@ static void play_return(struct scene *s)
     region_free(t.region);
 }
 
+/* In how many steps the node tries to write to its full disk. */
+static uint32_t tries_count(struct story *t, struct sim_host *h)
+{
+    uint32_t tries = 0;
+    h->disk_faults.is_full = true;
+    for (uint32_t ms = 0; ms < LAG_MS; ms += STEP_MS) {
+        h->disk_faults.was_full = false;
+        step(t);
+        tries += h->disk_faults.was_full;
+    }
+    h->disk_faults.is_full = false;
+    return tries;
+}
+
+/* First the archive has no room for the last writes. Then a disk has none for the new role. */
+static void play_return_without_room(struct scene *s)
+{
+    struct story t = { .scene = s };
+    for (uint32_t i = 0; i < NODES; i++) /* a complete state would flush the lost write */
+        scene_host(s, i)->flags.backup_base_interval_ms *= 24;
+    regions_begin(&t);
+    archive_cut(s, true);
+    write_in_vain(&t);
+    take_over(&t);
+    wait_until(&t, is_archived, "the new cluster is not archived");
+    uint32_t leader = scene_leader(s);
+    struct sim_host *follower = scene_host(s, scene_other(s, leader, leader));
+    vault_trap(s->sim->vault, VAULT_FULL, ".seg");
+    follower->is_cut_off = false;
+    scene_isolate(s, follower->index); /* without a leader it looks all the time */
+    scene_run(s, LAG_MS);
+    uint64_t tries = vault_trapped(s->sim->vault);
+    scene_expect(s, tries > 0 && tries <= TRIES_MAX, "%u puts are tried", (unsigned)tries);
+    vault_trap(s->sim->vault, VAULT_WELL, "");
+    tries = tries_count(&t, follower);
+    scene_expect(s, tries > 0 && tries <= TRIES_MAX, "the role is tried %u times", (unsigned)tries);
+    scene_join(s);
+    come_back(&t);
+    region_free(t.region);
+}
+
 static void play_return_with_crashes(struct scene *s)
 {
     struct story t = { .scene = s };
@@ -204,6 +246,20 @@ static void play_return_after_a_rest(struct scene *s)
     region_free(t.region);
 }
 
+static void expect_no_promotion(struct scene *s, uint32_t node)
+{
+    Holdfastpb__StandbyRequest request = HOLDFASTPB__STANDBY_REQUEST__INIT;
+    request.promotes = true;
+    struct scene_op *op = scene_begin(s, node, "/holdfastpb.Operations/Standby", &request.base);
+    if (!scene_expect(s, scene_end(s, op)->is_ok, "the standby does not answer"))
+        return;
+    Holdfastpb__StandbyResponse *r =
+        holdfastpb__standby_response__unpack(NULL, op->call.response.size, op->call.response.data);
+    scene_expect(s, r && !r->is_promoted && strstr(r->refusal, "differs"),
+                 "a standby with another state accepts a promotion");
+    holdfastpb__standby_response__free_unpacked(r, NULL);
+}
+
 /* Members of the first region had another state at the fork than the new cluster, which nothing but
  * a defect of this program explains. They must not go on from it. */
 static void play_another_state(struct scene *s)
@@ -225,6 +281,7 @@ static void play_another_state(struct scene *s)
         scene_expect(s, strcmp(answer.value, "before") == 0, "%s goes on, and has: %s",
                      scene_host(s, i)->name, answer.value);
     }
+    expect_no_promotion(s, 0);
     region_free(t.region);
 }
 
@@ -274,6 +331,8 @@ const struct scenario scenarios_of_regions[] = {
       play_return_with_crashes, 0 },
     { "old-region-returns-rested", "the same, if it was quiet before it was lost",
       play_return_after_a_rest, 0 },
+    { "old-region-returns-full", "it pauses between tries while the archive or its disk is full",
+      play_return_without_room, 0 },
     { "fork-of-another-state", "nobody goes on from another state than the cluster had",
       play_another_state, 0 },
     { "two-of-the-group-behind", "they do not decide without the one that has everything",

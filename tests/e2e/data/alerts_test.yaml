@@ -77,3 +77,17 @@ tests:
             exp_annotations:
               summary: n1 uses 90% of its quota
               runbook: docs/runbook.md#holdfaststorefillsup
+
+  - name: one of two standbys stays behind
+    interval: 1m
+    input_series:
+      - {series: 'holdfast_standby_behind_seconds{job="standby",instance="s1"}', values: '0+60x10'}
+      - {series: 'holdfast_standby_behind_seconds{job="standby",instance="s2"}', values: '0.2x10'}
+    alert_rule_test:
+      - eval_time: 5m
+        alertname: HoldfastStandbyBehind
+        exp_alerts:
+          - exp_labels: {severity: warning, job: standby, instance: s1}
+            exp_annotations:
+              summary: the standby s1 has not caught up for 300 seconds
+              runbook: docs/runbook.md#holdfaststandbybehind
