@@ -181,7 +181,9 @@ def test_another_standby_goes_on(archived, standby, other):  # noqa: F811
     standby.start().wait_ready()
     other.start().wait_ready()
     wait_until(lambda: has_value(standby, "key019", "text 19"), "it does not follow")
-    holdfastctl(standby.endpoint, "standby", "promote", "--force")
+    said = holdfastctl(standby.endpoint, "standby", "promote", "--force").stdout
+    assert b"The old cluster refuses writes now" in said
+    assert not takes_writes(archived.endpoints)
     standby.wait_for("this member is now the only member")
     wait_until(lambda: holdfastctl(standby.endpoint, "put", "key001", "new", check=False)
                .returncode == 0, "it takes no writes")
@@ -302,6 +304,32 @@ def test_a_restart_before_it_takes_over(archived, standby, repository):  # noqa:
         standby.start()
         assert b"promote it again" in asked.communicate()[1]
     away.rename(root)
+
+
+def test_a_standby_that_cannot_follow(archived, standby, tmp_path_factory, tmp_path):  # noqa: F811
+    """No writes are stopped for it. A promotion names what it has got in the end."""
+    link = tmp_path_factory.mktemp("standby") / "repository"
+    link.symlink_to(tmp_path)
+    standby.flags[1] = f"file://{link}"
+    standby.start().wait_ready()
+    standby.stop()
+    link.unlink()
+    standby.start().wait_for("this standby cannot follow")
+    wait_until(lambda: metric(standby, "holdfast_standby_behind_seconds") > 0, "it shows no lag")
+    said = holdfastctl(standby.endpoint, "standby", "switch", "--from", archived.endpoints, check=False)
+    assert b"nothing was stopped" in said.stderr and takes_writes(archived.endpoints)
+
+    revision = revision_of(archived.endpoints)
+    wait_archived(archived)
+    for node in archived.nodes:
+        node.kill()
+    command = [HOLDFASTCTL, "--endpoints", standby.endpoint, "standby", "promote"]
+    with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as asked:
+        while "It takes the rest" not in asked.stdout.readline():
+            assert asked.poll() is None
+        link.symlink_to(tmp_path)
+        said = asked.stdout.read()
+    assert f"up to revision {revision}, of " in said or "up to at least revision" in said
 
 
 def test_both_took_over_without_the_archive(archived, standby, other, repository):  # noqa: F811

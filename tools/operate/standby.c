@@ -6,6 +6,7 @@
 
 #include "cluster.pb-c.h"
 #include "maintenance.pb-c.h"
+#include "server/backup/restore.h"
 #include "tools/cli/probe.h"
 #include "tools/operate/commands.h"
 #include "tools/operate/source.h"
@@ -49,17 +50,33 @@ static bool ask(const struct ctl *ctl, enum standby_wish wish,
     return false;
 }
 
-static void print_state(const Holdfastpb__StandbyResponse *r)
+/* The newest change that a standby has. */
+struct received {
+    int64_t revision;
+    uint64_t wall_ms; /* 0: not known */
+};
+
+static struct received received_of(const Holdfastpb__StandbyResponse *r)
 {
-    printf("revision %" PRId64, r->header->revision);
-    if (r->wall_ms > 0) {
+    return (struct received){ r->header->revision, r->wall_ms };
+}
+
+static void print_received(struct received received)
+{
+    printf("revision %" PRId64, received.revision);
+    if (received.wall_ms > 0) {
         char text[32];
-        time_t seconds = (time_t)(r->wall_ms / 1000);
+        time_t seconds = (time_t)(received.wall_ms / 1000);
         struct tm utc;
         strftime(text, sizeof text, "%Y-%m-%dT%H:%M:%SZ", gmtime_r(&seconds, &utc));
         printf(", of %s", text);
     }
     puts("");
+}
+
+static void print_state(const Holdfastpb__StandbyResponse *r)
+{
+    print_received(received_of(r));
     if (r->trouble[0] != '\0')
         printf("it cannot follow: %s\n", r->trouble);
     else if (!r->has_read_all)
@@ -72,16 +89,29 @@ static void print_state(const Holdfastpb__StandbyResponse *r)
         printf("it was not promoted: %s\n", r->refusal);
 }
 
-/* Whether a member of the cluster that is followed still answers. Most likely none does, so a long
- * --command-timeout is not for them. */
-static bool source_is_alive(const struct ctl *ctl, const Etcdserverpb__MemberListResponse *list,
-                            struct ctl_error *ret_error)
+/* ---- the cluster that is followed ---- */
+
+/* Not linearizable: only a member could confirm that. NULL: the call has failed. */
+static Etcdserverpb__MemberListResponse *members_get(const struct ctl *ctl,
+                                                     struct ctl_error *ret_error)
+{
+    Etcdserverpb__MemberListRequest request = ETCDSERVERPB__MEMBER_LIST_REQUEST__INIT;
+    ProtobufCMessage *response = NULL;
+    return ctl_call(ctl, &client_cluster_member_list, &request.base, &response, ret_error)
+               ? (Etcdserverpb__MemberListResponse *)response
+               : NULL;
+}
+
+/* Asks each member for its status. Most likely none answers, so a long --command-timeout is not for
+ * them. */
+static struct ctl_probes source_probe(const struct ctl *ctl,
+                                      const Etcdserverpb__MemberListResponse *list)
 {
     static struct ctl hasty; /* large */
+    static const Etcdserverpb__StatusRequest status = ETCDSERVERPB__STATUS_REQUEST__INIT;
     hasty = *ctl;
     struct ctl_value *timeout = &hasty.args.values[CTL_FLAG_COMMAND_TIMEOUT];
     timeout->ms = timeout->ms > SOURCE_MS_MAX ? SOURCE_MS_MAX : timeout->ms;
-    Etcdserverpb__StatusRequest status = ETCDSERVERPB__STATUS_REQUEST__INIT;
     const struct ctl_probe shape = { .method = &client_maintenance_status,
                                      .request = &status.base };
     struct slice urls[CTL_ENDPOINT_COUNT_MAX];
@@ -90,31 +120,73 @@ static bool source_is_alive(const struct ctl *ctl, const Etcdserverpb__MemberLis
         for (size_t k = 0; k < list->members[i]->n_clienturls && count < CTL_ENDPOINT_COUNT_MAX;
              k++)
             urls[count++] = slice_of_text(list->members[i]->clienturls[k]);
-    struct ctl_probes probes = ctl_probes_run(&hasty, urls, count, &shape);
-    bool is_alive = false;
-    for (size_t i = 0; i < probes.count && probes.items && !is_alive; i++) {
-        is_alive = probes.items[i].response != NULL;
-        if (is_alive)
+    return ctl_probes_run(&hasty, urls, count, &shape);
+}
+
+static bool source_is_gone(const struct ctl *ctl, const Etcdserverpb__MemberListResponse *list,
+                           struct ctl_error *ret_error)
+{
+    struct ctl_probes probes = source_probe(ctl, list);
+    bool is_gone = true;
+    for (size_t i = 0; i < probes.count && probes.items && is_gone; i++)
+        is_gone =
+            probes.items[i].response == NULL ||
             ctl_fail(ret_error, CTL_EXIT_ERROR,
                      "the cluster still answers at %s: two clusters would take writes. Stop it "
                      "first, or add --force",
                      probes.items[i].name);
-    }
     ctl_probes_done(&probes);
-    return is_alive;
+    return is_gone;
 }
 
-static bool source_is_gone(const struct ctl *ctl, struct ctl_error *ret_error)
+static bool answers_for(const struct ctl_probe *probe, const Etcdserverpb__MemberListResponse *list)
 {
-    Etcdserverpb__MemberListRequest request = ETCDSERVERPB__MEMBER_LIST_REQUEST__INIT;
-    ProtobufCMessage *response = NULL; /* not linearizable: only a member could confirm that */
-    if (!ctl_call(ctl, &client_cluster_member_list, &request.base, &response, ret_error))
-        return false;
-    bool is_alive =
-        source_is_alive(ctl, (const Etcdserverpb__MemberListResponse *)response, ret_error);
-    protobuf_c_message_free_unpacked(response, NULL);
-    return !is_alive;
+    const Etcdserverpb__StatusResponse *r = (const Etcdserverpb__StatusResponse *)probe->response;
+    for (size_t i = 0; r != NULL && i < list->n_members; i++)
+        if (list->members[i]->id == r->header->member_id)
+            return list->header->cluster_id == r->header->cluster_id;
+    return false;
 }
+
+static bool writes_stop_at(const struct ctl_probe *probe)
+{
+    int64_t revision;
+    struct client *client = NULL;
+    struct client_error why;
+    struct ctl_error error;
+    bool ok = ctl_client_open(probe->ctl, &probe->endpoint, 1, &client, &error) &&
+              ctl_writes_stop(client, ETCDSERVERPB__ALARM_TYPE__MOVED, &revision, &why);
+    client_close(client);
+    if (ok)
+        printf("The old cluster refuses writes now. It ends at revision %" PRId64 ".\n", revision);
+    else
+        fprintf(probe->ctl->errors,
+                "Warning: the old member at %s does not confirm that it refuses writes: stop it\n",
+                probe->name);
+    return ok;
+}
+
+/* The old members would hear of the new cluster from the repository only after up to a minute. Who
+ * answers is checked: an address may have moved to the new cluster, and a standby that comes late
+ * joins the very cluster that it has followed. */
+static void source_stop(const struct ctl *ctl, const Etcdserverpb__MemberListResponse *old)
+{
+    struct ctl_error error;
+    Etcdserverpb__MemberListResponse *now = old ? members_get(ctl, &error) : NULL;
+    if (now == NULL) {
+        fputs("Warning: the old members were not told: stop them\n", ctl->errors);
+        return;
+    }
+    struct ctl_probes probes = source_probe(ctl, old);
+    bool is_stopped = false;
+    for (size_t i = 0; i < probes.count && probes.items && !is_stopped; i++)
+        is_stopped = answers_for(&probes.items[i], old) && !answers_for(&probes.items[i], now) &&
+                     writes_stop_at(&probes.items[i]);
+    ctl_probes_done(&probes);
+    protobuf_c_message_free_unpacked(&now->base, NULL);
+}
+
+/* ---- the status ---- */
 
 /* Each standby of a group follows by itself. */
 static enum ctl_exit probe_print(struct ctl *ctl, const struct ctl_probe *probe,
@@ -168,12 +240,24 @@ static bool revision_get(const struct ctl *ctl, int64_t *ret_revision, struct ct
     return ok;
 }
 
+/* A new leader answers reads before it has raised the revision and replaced the old members. */
+static bool is_founded(const struct ctl *ctl, struct ctl_error *ret_error)
+{
+    Holdfastpb__StandbyRequest request = HOLDFASTPB__STANDBY_REQUEST__INIT;
+    ProtobufCMessage *response = NULL;
+    if (!ctl_call(ctl, &standby, &request.base, &response, ret_error))
+        return false;
+    bool waits = ((const Holdfastpb__StandbyResponse *)response)->awaits_group;
+    protobuf_c_message_free_unpacked(response, NULL);
+    return !waits || ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", text_of_waiting);
+}
+
 /* Until the standby is a cluster, which confirms its revision. */
 static bool wait_for_cluster(const struct ctl *ctl, int64_t *ret_revision,
                              struct ctl_error *ret_error)
 {
     uint64_t end_ms = client_now_ms() + PATIENCE_MS;
-    while (!revision_get(ctl, ret_revision, ret_error)) {
+    while (!is_founded(ctl, ret_error) || !revision_get(ctl, ret_revision, ret_error)) {
         if (client_now_ms() > end_ms)
             return false;
         rest();
@@ -182,14 +266,17 @@ static bool wait_for_cluster(const struct ctl *ctl, int64_t *ret_revision,
 }
 
 /* Until it restarts as a member, or is refused. After any other restart it has forgotten that it
- * was promoted. */
-static bool wait_for_claim(const struct ctl *ctl, struct ctl_error *ret_error)
+ * was promoted. `last` follows what it reads meanwhile. */
+static bool wait_for_claim(const struct ctl *ctl, struct received *last,
+                           struct ctl_error *ret_error)
 {
     struct ctl_error over;
     Holdfastpb__StandbyResponse *response;
     uint64_t end_ms = client_now_ms() + PATIENCE_MS;
     bool ok = true;
     while (ok && ask(ctl, STANDBY_LOOK, &response, &over)) {
+        if (response->header->revision >= last->revision)
+            *last = received_of(response);
         if (response->refusal[0] != '\0')
             ok = ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", response->refusal);
         else if (!response->is_promoted && ctl->args.endpoint_count == 1) /* not another one */
@@ -197,11 +284,10 @@ static bool wait_for_claim(const struct ctl *ctl, struct ctl_error *ret_error)
                           "it has restarted before it took over, and is a standby as before. If no "
                           "other cluster has taken over, promote it again");
         else if (client_now_ms() > end_ms)
-            ok =
-                ctl_fail(ret_error, CTL_EXIT_ERROR,
-                         "it still waits for the archive, and takes over when that answers: %s. To "
-                         "go on without what only that has, add --without-archive",
-                         response->trouble);
+            ok = ctl_fail(ret_error, CTL_EXIT_ERROR,
+                          "it has not taken over yet, and goes on trying: %s. If the archive is "
+                          "lost, add --without-archive",
+                          response->trouble);
         protobuf_c_message_free_unpacked(&response->base, NULL);
         rest();
     }
@@ -213,30 +299,67 @@ static bool promote(const struct ctl *ctl, struct ctl_error *ret_error)
     int64_t revision;
     Holdfastpb__StandbyResponse *response;
     bool keeps = ctl->args.values[CTL_FLAG_STANDBY_KEEP].is_true;
-    if (!ctl->args.values[CTL_FLAG_STANDBY_FORCE].is_true && !source_is_gone(ctl, ret_error))
-        return false;
     if (!ask(ctl, keeps ? STANDBY_PROMOTE_AS_IS : STANDBY_PROMOTE, &response, ret_error))
         return false;
-    print_state(response);
+    struct received last = received_of(response);
+    if (response->trouble[0] != '\0')
+        printf("It cannot follow: %s\n", response->trouble);
     protobuf_c_message_free_unpacked(&response->base, NULL);
     puts("It takes the rest of the archive, and calls the other standbys of its group.");
     fflush(stdout);
-    if (!wait_for_claim(ctl, ret_error))
+    if (!wait_for_claim(ctl, &last, ret_error))
         return false;
     if (!wait_for_cluster(ctl, &revision, ret_error))
-        return wait_for_claim(ctl, ret_error) &&
+        return wait_for_claim(ctl, &last, ret_error) &&
                ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", text_of_waiting);
+    /* It may have read more after the last look, or another one of its group may have. */
+    bool is_exact = revision == last.revision + (keeps ? 0 : (int64_t)RESTORE_BUMP_REVISIONS);
+    printf("It has received everything up to %s", is_exact ? "" : "at least ");
+    print_received(last);
     puts("It is the cluster now. Give clients the new addresses.");
+    fflush(stdout);
     return true;
 }
 
 enum ctl_exit ctl_standby_promote_run(struct ctl *ctl)
 {
     struct ctl_error error;
-    return promote(ctl, &error) ? CTL_EXIT_SUCCESS : ctl_report(ctl, &error);
+    bool is_forced = ctl->args.values[CTL_FLAG_STANDBY_FORCE].is_true;
+    Etcdserverpb__MemberListResponse *old = members_get(ctl, &error);
+    bool ok = (is_forced || (old && source_is_gone(ctl, old, &error))) && promote(ctl, &error);
+    if (ok && is_forced)
+        source_stop(ctl, old);
+    etcdserverpb__member_list_response__free_unpacked(old, NULL);
+    return ok ? CTL_EXIT_SUCCESS : ctl_report(ctl, &error);
 }
 
 /* ---- the planned switch ---- */
+
+/* Writers must not stand still for a standby that cannot follow, or that is far behind. */
+static bool wait_for_level(const struct ctl *ctl, struct ctl_error *ret_error)
+{
+    uint64_t end_ms = client_now_ms() + PATIENCE_MS;
+    bool ok = true;
+    bool is_level = false;
+    while (ok && !is_level) {
+        Holdfastpb__StandbyResponse *response;
+        if (!ask(ctl, STANDBY_LOOK, &response, ret_error))
+            return false;
+        is_level = response->has_read_all && response->quiet_ms <= QUIET_MS_MAX;
+        if (response->trouble[0] != '\0')
+            ok = ctl_fail(ret_error, CTL_EXIT_ERROR,
+                          "nothing was stopped, since the standby cannot follow: %s",
+                          response->trouble);
+        else if (!is_level && client_now_ms() > end_ms)
+            ok =
+                ctl_fail(ret_error, CTL_EXIT_ERROR,
+                         "nothing was stopped, since the standby is still behind: try again later");
+        else if (!is_level)
+            rest();
+        protobuf_c_message_free_unpacked(&response->base, NULL);
+    }
+    return ok;
+}
 
 /* Until the standby has everything that was written to the other cluster. A lease or a user makes
  * no revision, so the end of the writes has to be there, too. */
@@ -267,9 +390,9 @@ static bool switch_over(struct ctl *ctl, struct client *source, struct ctl_error
     int64_t revision;
     struct client_error why;
     Holdfastpb__StandbyResponse *response;
-    if (!ask(ctl, STANDBY_LOOK, &response, ret_error)) /* before anything is stopped */
+    struct received last = { 0 };
+    if (!wait_for_level(ctl, ret_error))
         return false;
-    protobuf_c_message_free_unpacked(&response->base, NULL);
     uint64_t began_ms = client_now_ms();
     ctl_writes_stop_announce(ctl);
     if (!ctl_writes_stop(source, ETCDSERVERPB__ALARM_TYPE__MOVED, &revision, &why)) {
@@ -283,7 +406,7 @@ static bool switch_over(struct ctl *ctl, struct client *source, struct ctl_error
     if (!ask(ctl, STANDBY_PROMOTE_AS_IS, &response, ret_error))
         return false;
     protobuf_c_message_free_unpacked(&response->base, NULL);
-    if (!wait_for_claim(ctl, ret_error) || !wait_for_cluster(ctl, &revision, ret_error))
+    if (!wait_for_claim(ctl, &last, ret_error) || !wait_for_cluster(ctl, &revision, ret_error))
         return false;
     printf(
         "Switched at revision %" PRId64 ". Writers stood still for %" PRIu64 " ms.\n"
