@@ -21,15 +21,15 @@ bool backup_keys_load(struct backup_keys *keys, const struct options *flags,
                  "`holdfastctl backup init` makes for them",
                  path);
     else if (reads && keys->recipient_count > 0 && keys->identity_count == 0)
-        snprintf(
-            detail, BACKUP_KEYS_DETAIL_BYTES,
-            "%.200s lacks the recovery key, which opens the backup; name a file with all keys: "
-            "cat recovery.key members.keys",
-            path);
+        snprintf(detail, BACKUP_KEYS_DETAIL_BYTES,
+                 "%.200s lacks the recovery key, or another one that opens the backup; a standby "
+                 "takes the file of `holdfastctl backup init --standby-keys`",
+                 path);
     else if (reads && writes && (!keys->can_sign || keys->recipient_count == 0))
         snprintf(detail, BACKUP_KEYS_DETAIL_BYTES,
                  "%.200s lacks the keys that encrypt and sign the backup, which a standby writes "
-                 "once it is promoted; name a file with all: cat recovery.key members.keys",
+                 "once it is promoted; name the file of `holdfastctl backup init --standby-keys`, "
+                 "or one with all keys: cat recovery.key members.keys",
                  path);
     else
         return true;

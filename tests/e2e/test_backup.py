@@ -26,10 +26,11 @@ class Backup:
         self.recovery = folder / "recovery.key"
         self.recovery.touch(0o600)
 
-    def init(self, answer=lambda key: key):
+    def init(self, answer=lambda key: key, flags=()):
         """Types in what `answer` makes of the recovery key."""
         with subprocess.Popen(
-                [HOLDFASTCTL, "backup", "init", "--repository", self.url, "--keys", self.members],
+                [HOLDFASTCTL, "backup", "init", "--repository", self.url, "--keys", self.members,
+                 *flags],
                 stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
                 text=True) as asked:
             lines = [asked.stdout.readline()]
@@ -119,6 +120,22 @@ def test_verify_finds_what_was_changed(saved, backup, tmp_path):
     segment.write_bytes(content)
     said = backup.ctl("backup", "verify", check=False)
     assert f"{segment.name}: the file is damaged" in said and "Error: the backup has" in said
+
+
+def test_a_standby_has_a_key_of_its_own(backup, tmp_path):
+    keys = tmp_path / "standby.keys"
+    assert backup.init(flags=["--standby-keys", keys])[0] == 0
+    assert backup.recovery.read_text().split()[-1] not in keys.read_text()
+    assert "AGE-SECRET-KEY" not in backup.members.read_text()
+    flags = ["--backup-repository", backup.url, "--backup-keys"]
+    with Cluster(1, flags=[*flags, str(backup.members)]) as first:
+        holdfastctl(first.start().endpoints, "put", "app/name", "a secret")
+        with Cluster(1, token="standby", flags=[*flags, str(keys), "--standby-of", backup.url]) as second:
+            holdfastctl(second.start().endpoints, "standby", "switch", "--from", first.endpoints)
+            assert b"a secret" in holdfastctl(second.endpoints, "get", "app/name").stdout
+            holdfastctl(second.endpoints, "put", "app/name", "another one")
+            wait_archived(second)
+    assert "Works     revision 3" in backup.ctl("backup", "drill")  # with the recovery key
 
 
 def test_a_check_finds_what_is_missing(saved, backup):

@@ -9,13 +9,14 @@ const struct ctl_command ctl_backup_commands[] = {
         .name = "backup init",
         .arguments = "--repository <URL> --keys <file>",
         .summary = "Tries out a repository for backups, and makes the keys",
-        .details =
-            "It prints the recovery key, which alone opens the backup, and asks for it back.\n"
-            "The file of --keys is for the members. If you have keys of your own from\n"
-            "age-keygen, name their public halves: --recipient age1…,age1…",
+        .details = "It prints the recovery key, which opens the backup, and asks for it back.\n"
+                   "The file of --keys is for the members. If you have keys of your own from\n"
+                   "age-keygen, name their public halves: --recipient age1…,age1…\n"
+                   "Standbys have to read the backup: --standby-keys makes a file with a key of "
+                   "their own.",
         .run = ctl_backup_init_run,
         .flags = CTL_COMMAND_FLAGS(CTL_FLAG_ARCHIVE_REPOSITORY, CTL_FLAG_BACKUP_KEYS,
-                                   CTL_FLAG_BACKUP_RECIPIENT),
+                                   CTL_FLAG_BACKUP_RECIPIENT, CTL_FLAG_BACKUP_STANDBY_KEYS),
     },
     {
         .name = "backup status",

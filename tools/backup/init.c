@@ -98,8 +98,9 @@ static bool recipients_take(const struct ctl *ctl, const char *signer_text,
 
 /* ---- the members' keys ---- */
 
-static bool file_write(const struct backup_keys *keys, const char *path,
-                       struct ctl_error *ret_error)
+/* `own` is the key with which standbys read; NULL: the file is for members. */
+static bool file_write(const struct backup_keys *keys, const struct age_identity *own,
+                       const char *path, struct ctl_error *ret_error)
 {
     char text[KEYS_TEXT_BYTES];
     int fd = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
@@ -117,11 +118,36 @@ static bool file_write(const struct backup_keys *keys, const char *path,
         age_recipient_format(&keys->recipients[i], text);
         fprintf(file, "%s\n", text);
     }
+    if (own != NULL) {
+        age_identity_format(own, text);
+        fprintf(file, "# This one opens the backup, for standbys.\n%s\n", text);
+        explicit_bzero(text, sizeof text);
+    }
     bool ok = fflush(file) == 0 && fsync(fd) == 0;
     ok = fclose(file) == 0 && ok;
     if (!ok)
         unlink(path);
     return ok || ctl_fail(ret_error, CTL_EXIT_IO, "cannot write %.300s: %s", path, strerror(errno));
+}
+
+/* Makes both files, or none. standby_path "": there are no standbys. */
+static bool files_write(struct backup_keys *keys, const char *path, const char *standby_path,
+                        struct ctl_error *ret_error)
+{
+    struct age_identity *own = &keys->identities[0];
+    if (standby_path[0] == '\0')
+        return file_write(keys, NULL, path, ret_error);
+    if (keys->recipient_count == SEALED_RECIPIENTS_MAX)
+        return ctl_fail(ret_error, CTL_EXIT_BAD_ARGS, "--recipient names too many keys");
+    if (!age_identity_make(own) ||
+        !age_identity_recipient(own, &keys->recipients[keys->recipient_count++]))
+        return ctl_fail(ret_error, CTL_EXIT_ERROR, "this machine has no random numbers");
+    if (!file_write(keys, own, standby_path, ret_error))
+        return false;
+    bool ok = file_write(keys, NULL, path, ret_error);
+    if (!ok)
+        unlink(standby_path);
+    return ok;
 }
 
 static bool path_check(const char *path, struct ctl_error *ret_error)
@@ -140,19 +166,25 @@ static bool init(const struct ctl *ctl, struct backup_keys *keys, struct ctl_err
     struct signer signer;
     char signer_text[KEYS_TEXT_BYTES];
     const char *path = text_of(ctl, CTL_FLAG_BACKUP_KEYS);
-    if (!path_check(path, ret_error) || !repository_try(ctl, ret_error))
+    const char *standby_path = text_of(ctl, CTL_FLAG_BACKUP_STANDBY_KEYS);
+    if (!path_check(path, ret_error) ||
+        (standby_path[0] != '\0' && !path_check(standby_path, ret_error)) ||
+        !repository_try(ctl, ret_error))
         return false;
     if (!signing_key_make(&keys->signing_key) || !signing_key_signer(&keys->signing_key, &signer))
         return ctl_fail(ret_error, CTL_EXIT_ERROR, "this machine has no random numbers");
     signer_format(&signer, signer_text);
     bool has_own = text_of(ctl, CTL_FLAG_BACKUP_RECIPIENT)[0] != '\0';
     if (!(has_own ? recipients_take : recovery_key_make)(ctl, signer_text, keys, ret_error) ||
-        !file_write(keys, path, ret_error))
+        !files_write(keys, path, standby_path, ret_error))
         return false;
     fprintf(ctl->out,
             "\nCopy %s to each member, and start all with\n"
             "    --backup-repository='%s' --backup-keys=%s\n",
             path, text_of(ctl, CTL_FLAG_ARCHIVE_REPOSITORY), path);
+    if (standby_path[0] != '\0')
+        fprintf(ctl->out, "Standbys get %s instead. It opens the backup: keep it secret.\n",
+                standby_path);
     return true;
 }
 

@@ -181,6 +181,7 @@ enum ctl_flag_type {
     X(ARCHIVE_VALUES, "values", 0, BOOL, "false", "print the values, too")                         \
     X(BACKUP_KEYS, "keys", 0, TEXT, "", "file with the keys of the backup")                        \
     X(BACKUP_RECIPIENT, "recipient", 0, TEXT, "", "public keys of your own, separated by commas")  \
+    X(BACKUP_STANDBY_KEYS, "standby-keys", 0, TEXT, "", "file to make with the keys of standbys")  \
     X(BACKUP_SERVICES, "services", 0, TEXT, "", "file with the commands of other services")        \
     X(BACKUP_WINDOW, "window", 0, DURATION, "336h", "of which every moment can be restored")       \
     X(BACKUP_DAYS, "days", 0, INT, "30", "of which the last complete state is kept")               \
