@@ -300,6 +300,16 @@ static bool read_audit(struct options *o, char *detail)
     return complain(detail, "--audit-level must be off, admin, writes or all");
 }
 
+/* "http://…", "https://…", or a text that ends with a port and is no repository. */
+static bool is_endpoint(const char *text)
+{
+    const char *port = strrchr(text, ':');
+    if (strncmp(text, "http://", 7) == 0 || strncmp(text, "https://", 8) == 0)
+        return true;
+    return port && port[1] >= '0' && port[1] <= '9' && !strstr(text, "://") &&
+           strncmp(text, "exec:", 5) != 0;
+}
+
 static bool check(struct options *o, char *detail)
 {
     static const char *const states[] = { "new", "existing", NULL };
@@ -321,6 +331,11 @@ static bool check(struct options *o, char *detail)
         return complain(detail, "--tls-min-version is greater than --tls-max-version");
     if (strcmp(o->tls_min_version, "TLS1.3") == 0 && o->cipher_suites[0] != '\0')
         return complain(detail, "--cipher-suites has no meaning when only TLS1.3 is enabled");
+    if (is_endpoint(o->standby_of))
+        return complain(
+            detail,
+            "--standby-of takes no endpoints: a standby reads the cluster's archive. Name the URL "
+            "that the members have as --backup-repository, such as s3://bucket/prefix");
     if (o->standby_of[0] != '\0' && o->force_new_cluster)
         return complain(detail, "--force-new-cluster makes a standby a cluster at once, but only "
                                 "without --standby-of");

@@ -138,6 +138,9 @@ Test(options, what_is_refused_says_why)
         { "--tls-min-version=TLS1.1", NULL, "TLS1.2 or TLS1.3" },
         { "--discovery=x", NULL, "do not exist here" },
         { "--standby-of=file:///x", "--force-new-cluster", "without --standby-of" },
+        { "--standby-of=n1:2379,n2:2379", NULL, "as --backup-repository" },
+        { "--standby-of=https://n1:2379", NULL, "as --backup-repository" },
+        { "--standby-of=exec:store n1:22", "--force-new-cluster", "without --standby-of" },
         { "--unsafe-no-fsync", NULL, "does not acknowledge" },
         { "--config-file=/nonexistent/x", NULL, "/nonexistent/x" },
     };
