@@ -11,11 +11,30 @@ void retention_init(struct retention *r, uint64_t entries_max, uint64_t bytes_ma
     *r = (struct retention){ .entries_max = entries_max, .bytes_max = bytes_max };
 }
 
+/* The oldest mark stays until the next one is past the limit, or many small flushes would never
+ * reach it. Until then the two flushes count as one that are the smallest together. */
+static uint32_t mark_to_forget(const struct retention *r)
+{
+    uint32_t best = 0;
+    uint64_t best_bytes = UINT64_MAX;
+    if (r->bytes - r->marks[1].bytes_before > r->bytes_max)
+        return 0;
+    for (uint32_t i = 1; i + 1 < r->mark_count; i++) {
+        uint64_t bytes = r->marks[i + 1].bytes_before - r->marks[i - 1].bytes_before;
+        if (bytes < best_bytes) {
+            best = i;
+            best_bytes = bytes;
+        }
+    }
+    return best;
+}
+
 void retention_on_flush(struct retention *r, uint64_t index, uint64_t bytes)
 {
     if (r->mark_count == RETENTION_MARKS_MAX) {
+        uint32_t i = mark_to_forget(r);
         r->mark_count--;
-        memmove(&r->marks[0], &r->marks[1], r->mark_count * sizeof r->marks[0]);
+        memmove(&r->marks[i], &r->marks[i + 1], (r->mark_count - i) * sizeof r->marks[0]);
     }
     r->bytes += bytes;
     r->marks[r->mark_count].index = index;

@@ -3,7 +3,7 @@
  * gets a snapshot.
  *
  * Pure. Owner: the node, in place; nothing to free. Thread: the loop's.
- * Bounds: RETENTION_MARKS_MAX flushes are remembered; older ones count as one. */
+ * Bounds: RETENTION_MARKS_MAX flushes are remembered; beyond that, neighbours count as one. */
 #ifndef SERVER_FLOW_RETENTION_H
 #define SERVER_FLOW_RETENTION_H
 

@@ -42,3 +42,13 @@ Test(retention, the_oldest_flushes_are_forgotten)
     cr_assert_eq(r.mark_count, RETENTION_MARKS_MAX);
     cr_assert_eq(floor, 2 * RETENTION_MARKS_MAX - RETENTION_MARKS_MAX / 10);
 }
+
+Test(retention, many_small_flushes_reach_the_limit)
+{
+    struct retention r;
+    retention_init(&r, UINT64_MAX, 1000);
+    for (uint64_t i = 1; i <= 5000; i++)
+        retention_on_flush(&r, i, 1);
+    cr_assert_leq(retention_floor(&r, 5000), 4001);
+    cr_assert_geq(retention_floor(&r, 5000), 3980);
+}
