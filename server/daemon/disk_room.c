@@ -4,6 +4,7 @@
 
 #include "base/assert.h"
 #include "base/log.h"
+#include "server/replica/flush.h"
 #include "storage/disk/reserve.h"
 
 enum {
@@ -95,6 +96,9 @@ static void measure_done(struct io_job *job)
         return; /* stopped */
     r->free_bytes = r->room_bytes;
     r->is_low = r->room_bytes < (r->is_low ? WELL_BYTES : LOW_BYTES);
+    if (r->room_bytes >= 0)
+        node_flush_on_disk_room(
+            r->node, r->room_bytes > WELL_BYTES ? (uint64_t)(r->room_bytes - WELL_BYTES) : 0);
     tell(r);
     old_data_tell(r);
     look_later(r);

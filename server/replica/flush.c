@@ -22,6 +22,8 @@ enum {
     HOLD_MS = 5000,  /* a flush waits for the archive; usually a second or two */
     HOLD_FILL = 500, /* permille of the memory at which the next flush is due */
     REST_SHARE = 4,  /* of a memtable */
+    SLOT_SHARE_MIN =
+        64, /* of log_slot_bytes_max: an archive that works gets no gap on a full disk */
 };
 
 /* The flush under way, while GATE_FLUSH is busy. There is one at a time. */
@@ -339,6 +341,15 @@ static void on_flushed(struct store_flush *flush)
     answer_give_backs(node, &flushed);
     if (!node->is_closing && !node->has_failed)
         node_parts_on_flushed(node);
+}
+
+void node_flush_on_disk_room(struct node *node, uint64_t room_bytes)
+{
+    uint64_t most = node->options.log_slot_bytes_max;
+    uint64_t least = most / SLOT_SHARE_MIN;
+    node->flush->slot_retention.bytes_max = room_bytes > most    ? most
+                                            : room_bytes < least ? least
+                                                                 : room_bytes;
 }
 
 /* The first index that a consumer of the log has not taken, unless that is too far back. */

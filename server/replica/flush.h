@@ -23,6 +23,10 @@ uint64_t node_flush_room(struct node *node);
  */
 void node_flush_last(struct node *node);
 
+/* The disk has so much room left. The log that is kept for consumers may be as large as that, so it
+ * takes half of what was free without it. */
+void node_flush_on_disk_room(struct node *node, uint64_t room_bytes);
+
 extern const struct node_part node_flush_part;
 
 #endif

@@ -8,10 +8,12 @@ enum {
     NODES = 3,
     STEP_MS = 20,
     PATIENCE_MS = 180000,
+    ROOM_BYTES = 100 << 20, /* just too much for an alarm */
     HARM_MS = 10000,
     PUTS_MAX = 30,      /* tries in that time */
     BASE_MS = 3600000,  /* --backup-base-interval */
     SEGMENTS = 8,       /* enough for a file of many */
+    HEAD_BYTES = 100,   /* a manifest has no content, so only its header is read */
     IN_TAR_BYTES = 600, /* in its first segment: a bit of the padding would do no harm */
 };
 
@@ -160,6 +162,27 @@ static void play_trap(struct story *t)
     recover(t);
 }
 
+/* The members let go of the log, and a complete state closes the gap. */
+static void play_small_disks(struct story *t)
+{
+    for (uint32_t i = 0; i < NODES; i++)
+        scene_host(t->scene, i)->disk_room_bytes = ROOM_BYTES;
+    begin(t);
+    vault_trap(t->vault, VAULT_AWAY, ".seg");
+    write_one(t);
+    wait_until(t, is_trapped, "the fault is not met");
+    uint64_t archived = vault_index(t->scene->sim);
+    scene_write_much(t->scene, scene_leader(t->scene));
+    for (uint32_t i = 0; i < NODES && !scene_has_failed(t->scene); i++) {
+        const struct sim_host *h = scene_host(t->scene, i);
+        scene_expect(t->scene,
+                     store_published(sim_host_window(h)->store)->log_start.index > archived,
+                     "%s keeps more log than its disk has room for", h->name);
+    }
+    t->states++;
+    recover(t);
+}
+
 static void play_rolled_back(struct story *t)
 {
     enum stage stage = t->drill->stage;
@@ -278,8 +301,12 @@ static void play_flipped(struct story *t)
     struct place_name name;
     if (!archive_fill(t, &name))
         return;
-    vault_flip(t->vault, name.text,
-               strstr(name.text, ".tar") ? IN_TAR_BYTES : prng_next(&t->scene->chance));
+    uint64_t offset = prng_next(&t->scene->chance);
+    if (strstr(name.text, ".tar"))
+        offset = IN_TAR_BYTES;
+    if (strstr(name.text, "/manifest"))
+        offset %= HEAD_BYTES;
+    vault_flip(t->vault, name.text, offset);
     expect_end(t, name.text);
 }
 
@@ -313,6 +340,7 @@ static const struct drill drills[] = {
     { "killed-after-segment", play_trap, ".seg", LOG, .harm = VAULT_KILL_AFTER },
     { "away-during-log", play_trap, ".seg", LOG, .harm = VAULT_AWAY },
     { "away-during-base", play_trap, "/rows-", BASE, .harm = VAULT_AWAY },
+    { "away-with-small-disks", play_small_disks, .stage = LOG },
     { "slow-during-log", play_trap, ".seg", LOG, .harm = VAULT_SLOW },
     { "slow-during-base", play_trap, "/rows-", BASE, .harm = VAULT_SLOW },
     { "full-during-log", play_trap, ".seg", LOG, .harm = VAULT_FULL },
