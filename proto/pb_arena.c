@@ -134,6 +134,42 @@ ProtobufCMessage *pb_arena_unpack_within(struct arena *a,
     return protobuf_c_message_unpack(descriptor, &allocator, bytes.size, bytes.data);
 }
 
+/* The messages in a field. One that is absent may be NULL. */
+static ProtobufCMessage *const *submessages_of(const ProtobufCMessage *message,
+                                               const ProtobufCFieldDescriptor *field,
+                                               size_t *ret_count)
+{
+    const void *member = (const char *)message + field->offset;
+    const void *quantifier = (const char *)message + field->quantifier_offset;
+    if (field->label == PROTOBUF_C_LABEL_REPEATED) {
+        *ret_count = *(const size_t *)quantifier;
+        return *(ProtobufCMessage * *const *)member;
+    }
+    bool is_oneof = field->flags & PROTOBUF_C_FIELD_FLAG_ONEOF;
+    *ret_count = !is_oneof || *(const uint32_t *)quantifier == field->id;
+    return member;
+}
+
+bool pb_can_be_repacked(const ProtobufCMessage *message)
+{
+    for (unsigned i = 0; i < message->n_unknown_fields; i++) {
+        if (message->unknown_fields[i].tag == 0)
+            return false;
+    }
+    for (unsigned i = 0; i < message->descriptor->n_fields; i++) {
+        const ProtobufCFieldDescriptor *field = &message->descriptor->fields[i];
+        if (field->type != PROTOBUF_C_TYPE_MESSAGE)
+            continue;
+        size_t count;
+        ProtobufCMessage *const *inner = submessages_of(message, field, &count);
+        for (size_t k = 0; k < count; k++) {
+            if (inner[k] && !pb_can_be_repacked(inner[k]))
+                return false;
+        }
+    }
+    return true;
+}
+
 bool pb_arena_pack(struct arena *a, const ProtobufCMessage *message, struct slice *ret_bytes)
 {
     size_t size = protobuf_c_message_get_packed_size(message);

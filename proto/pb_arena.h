@@ -40,6 +40,11 @@ ProtobufCMessage *pb_arena_unpack_within(struct arena *a,
                                          const ProtobufCMessageDescriptor *descriptor,
                                          struct slice bytes, uint32_t depth_max);
 
+/* Whether an unpacked message can be packed and then unpacked again. No field has the number 0, and
+ * protobuf-c refuses one; but if its tag has more bytes than it needs, protobuf-c keeps it as an
+ * unknown field, and packs it in the short form. */
+bool pb_can_be_repacked(const ProtobufCMessage *message);
+
 /* Packs into the arena. False when it is full, and then *ret_bytes is untouched. */
 bool pb_arena_pack(struct arena *a, const ProtobufCMessage *message, struct slice *ret_bytes);
 

@@ -2,6 +2,7 @@
 
 #include <stdlib.h>
 
+#include "proto/pb_arena.h"
 #include "server/machine/auth.h"
 #include "server/machine/key_range.h"
 #include "server/machine/lease.h"
@@ -310,7 +311,7 @@ enum etcd_error check_lease_grant(int64_t id, int64_t ttl_s)
 
 enum etcd_error check_replay(const Holdfastpb__Replay *r, struct arena *arena)
 {
-    if (!r->txn || r->txn->n_compare > 0)
+    if (!r->txn || r->txn->n_compare > 0 || !pb_can_be_repacked(&r->base))
         return ETCD_E_BAD_MESSAGE;
     return check_txn(r->txn, CHECK_TXN_OPS_MAX, arena);
 }
@@ -335,6 +336,8 @@ static enum etcd_error check_permission(const Authpb__Permission *permission)
 
 enum etcd_error check_auth(const Holdfastpb__AuthChange *change)
 {
+    if (!pb_can_be_repacked(&change->base)) /* for the log, and parts of it for rows */
+        return ETCD_E_BAD_MESSAGE;
     switch (change->change_case) {
     case HOLDFASTPB__AUTH_CHANGE__CHANGE_USER_ADD:
         if (change->user_add->password[0] != '\0')

@@ -62,6 +62,20 @@ def test_message_larger_than_any(client):
     assert client.refused(Put(key=b"k", value=b"v" * (2 << 20)))[0] == "RESOURCE_EXHAUSTED"
 
 
+@pytest.mark.parametrize("path, payload", [
+    ("/etcdserverpb.Auth/RoleAdd", b"\x0a\x01r"),
+    ("/etcdserverpb.Auth/UserAdd", b"\x0a\x01u\x1a\x03"),  # in its options
+    ("/holdfastpb.Operations/Replay", b"\x0a\x0c\x12\x0a\x12\x08\x12\x06\x0a\x01k"),  # in a put
+], ids=["role", "user", "replay"])
+def test_field_number_zero_stays_out_of_the_log(path, payload):
+    """With a tag of two bytes it can be decoded once, but not from the entry that is made of it."""
+    with Cluster(size=1) as cluster, Client(cluster.start().nodes[0].endpoint) as client:
+        assert raw(client, path, payload + b"\x80\x00\x00") == (
+            "INTERNAL", "grpc: error unmarshalling request")
+        assert raw(client, path, payload + b"\x80\x01\x00")[0] != "INTERNAL"  # number 16 is unknown
+        client.put(b"k", b"v")
+
+
 def test_endpoint_as_authority(cluster):
     """etcd's clients up to 3.4 send the endpoint's whole URL as :authority."""
     node = cluster.nodes[0]

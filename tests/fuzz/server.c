@@ -247,6 +247,17 @@ static void request_check(uint8_t kind, const ProtobufCMessage *message, struct 
     }
 }
 
+static void repack_check(const ProtobufCMessage *message)
+{
+    struct arena arena;
+    struct slice bytes;
+    arena_init(&arena, 16 * ARENA_BYTES);
+    ASSERT(pb_arena_pack(&arena, message, &bytes));
+    bool unpacks = pb_arena_unpack(&arena, message->descriptor, bytes) != NULL;
+    ASSERT(unpacks || !pb_can_be_repacked(message));
+    arena_done(&arena);
+}
+
 /* The first byte says which request; then come its bytes. */
 static void request_run(struct slice input)
 {
@@ -257,8 +268,10 @@ static void request_run(struct slice input)
     arena_init(&arena, ARENA_BYTES);
     arena_init(&scratch, ARENA_BYTES);
     const ProtobufCMessage *message = pb_arena_unpack(&arena, kinds[kind], r.left);
-    if (message)
+    if (message) {
         request_check(kind, message, &scratch);
+        repack_check(message);
+    }
     arena_done(&scratch);
     arena_done(&arena);
 }
