@@ -28,10 +28,10 @@ enum {
 static bool payload_find(const uint8_t *bytes, size_t header_bytes, uint64_t *ret_bytes,
                          size_t *ret_sum_at)
 {
-    if (bytes[ENTRY_AT_FORMAT] == 1) {
+    if (bytes[ENTRY_AT_FORMAT] == 1 && header_bytes >= OLD_ENTRY_HEADER_BYTES) {
         *ret_bytes = get_le32(bytes + OLD_ENTRY_AT_PAYLOAD_BYTES);
         *ret_sum_at = OLD_ENTRY_AT_PAYLOAD_SUM;
-        return header_bytes >= OLD_ENTRY_HEADER_BYTES;
+        return true;
     }
     *ret_sum_at = ENTRY_AT_PAYLOAD_SUM;
     return bytes[ENTRY_AT_FORMAT] == ENTRY_FORMAT && header_bytes >= ENTRY_HEADER_BYTES_MIN &&
