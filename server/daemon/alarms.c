@@ -117,6 +117,8 @@ void alarms_open(struct alarms *a, struct io *io, struct node *node, uint64_t qu
 
 void alarms_turn_end(struct alarms *a)
 {
+    if (a->is_stopped) /* turns go on while clients finish */
+        return;
     no_space_turn(a);
     disks_turn(a);
     corrupt_turn(a);
@@ -124,6 +126,7 @@ void alarms_turn_end(struct alarms *a)
 
 void alarms_stop(struct alarms *a)
 {
+    a->is_stopped = true;
     if (a->io)
         io_timer_cancel(a->io, &a->timer);
 }

@@ -22,6 +22,7 @@ struct alarms {
     struct io *io;
     struct node *node;
     uint64_t quota_bytes; /* 0: none */
+    bool is_stopped;
     struct timer timer;
     uint64_t room_since_ms; /* 0: there is none */
     struct alarm_request no_space;
