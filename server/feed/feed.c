@@ -140,7 +140,9 @@ bool feed_deliver(struct feed *feed, struct feed_follower *f, const struct feed_
     size_t skipped = 0;
     while (skipped < range->event_count && range->events[skipped]->revision < f->next_revision)
         skipped++;
-    struct feed_events events = { range->events + skipped, range->event_count - skipped, revision };
+    struct feed_events events = { NULL, range->event_count - skipped, revision };
+    if (events.count > 0) /* else the range may have no array */
+        events.events = range->events + skipped;
     feed->counters.events += events.count;
     int64_t next = events.count > 0 ? feed->options.on_events(f, &events) : revision + 1;
     if (next > f->next_revision)
