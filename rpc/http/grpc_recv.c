@@ -277,6 +277,21 @@ static void refuse_path(struct grpc_call *call)
                     (const char *)service.data);
 }
 
+/* Such a client shows its user the body, not the status of gRPC. */
+static void refuse_type(struct grpc_call *call)
+{
+    static const char body[] = "HTTP/2 is only for gRPC here; use HTTP/1.1 for pages and JSON\n";
+    char text[TEXT_BYTES_MAX];
+    snprintf(text, sizeof text, "invalid gRPC request content-type \"%.*s\"",
+             text_size(call->content_type), (const char *)call->content_type.data);
+    grpc_call_reject(call, &(struct http2_refusal){
+                               .http_status = "415",
+                               .status = GRPC_INVALID_ARGUMENT,
+                               .text = slice_of_text(text),
+                               .body = IS(call->http_method, "HEAD") ? NULL : body,
+                           });
+}
+
 static void refuse_for_room(struct grpc_call *call)
 {
     struct grpc_server *server = call->server;
@@ -529,9 +544,7 @@ static void on_request_end(struct http2_stream *s)
     if (s->finished)
         return;
     if (!call->type_is_ours) {
-        call_refuse(call, "415", GRPC_INVALID_ARGUMENT,
-                    "invalid gRPC request content-type \"%.*s\"", text_size(call->content_type),
-                    (const char *)call->content_type.data);
+        refuse_type(call);
     } else if (call->prefix.count > 0) {
         call_refuse(call, "200", GRPC_INTERNAL, "unexpected EOF");
     } else if (call->method->client_streams) {

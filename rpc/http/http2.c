@@ -226,13 +226,12 @@ static int on_frame(nghttp2_session *ng, const nghttp2_frame *frame, void *owner
     return 0;
 }
 
-/* Whether the frame is for a stream that the client itself has ended (RFC 9113 §5.1). nghttp2
+/* Whether the client itself has ended the stream (RFC 9113 §5.1). nghttp2
  * forgets closed streams. After we reset a stream, frames for it may still be on their way. */
-static bool is_after_end(const struct http2 *h, const nghttp2_frame_hd *hd)
+static bool is_after_end(const struct http2 *h, int32_t id)
 {
-    bool is_of_request = hd->type == NGHTTP2_DATA || hd->type == NGHTTP2_HEADERS;
-    if (!is_of_request || hd->stream_id > nghttp2_session_get_last_proc_stream_id(h->ng) ||
-        nghttp2_session_get_stream_user_data(h->ng, hd->stream_id))
+    if (id > nghttp2_session_get_last_proc_stream_id(h->ng) ||
+        nghttp2_session_find_stream(h->ng, id))
         return false;
     return h->reset_ms == 0 || conn_now_ms(h->conn) - h->reset_ms > RESET_LINGER_MS;
 }
@@ -242,11 +241,24 @@ static int on_begin_frame(nghttp2_session *ng, const nghttp2_frame_hd *hd, void 
     struct http2 *h = owner;
     if (h->current && h->current->id == hd->stream_id)
         return 0;
-    if (is_after_end(h, hd))
+    if (hd->type == NGHTTP2_HEADERS && is_after_end(h, hd->stream_id))
         return nghttp2_session_terminate_session(ng, NGHTTP2_STREAM_CLOSED);
     if (hd->type == NGHTTP2_PRIORITY && hd->stream_id == 0)
         return nghttp2_session_terminate_session(ng, NGHTTP2_PROTOCOL_ERROR);
     return 0;
+}
+
+/* What nghttp2 has passed over in the last bytes (http2_resets.h). Late DATA need not be answered
+ * (RFC 9113 §5.1), so a look at the last frame is enough, and the other calls go on. */
+static int on_passed_over(struct http2 *h)
+{
+    int32_t id = h->resets.data_id;
+    if (h->resets.depends_on_itself) /* RFC 7540 §5.3.1; an idle stream cannot be reset */
+        return nghttp2_session_terminate_session(h->ng, NGHTTP2_PROTOCOL_ERROR);
+    if (id == 0 || (h->current && h->current->id == id) || !is_after_end(h, id))
+        return 0;
+    h->reset_ms = conn_now_ms(h->conn);
+    return nghttp2_submit_rst_stream(h->ng, NGHTTP2_FLAG_NONE, id, NGHTTP2_STREAM_CLOSED);
 }
 
 static int on_invalid_frame(nghttp2_session *ng, const nghttp2_frame *frame, int error, void *owner)
@@ -341,6 +353,8 @@ bool http2_recv(struct http2 *h, struct slice bytes)
         if (part.size == 0)
             break;
         taken = nghttp2_session_mem_recv(h->ng, part.data, part.size);
+        if (taken >= 0)
+            taken = on_passed_over(h);
     }
     h->env->options.events->settle(h->env->options.owner);
     if (taken < 0)

@@ -78,6 +78,7 @@ struct http2_refusal {
     uint32_t status;
     struct slice text;
     bool tells_encodings; /* send grpc-accept-encoding: identity */
+    const char *body;     /* plain text, for a client that is not gRPC; NULL: none */
 };
 
 struct http2_events {

@@ -6,19 +6,25 @@
  * Go's server, and so etcd, ignores such a reset. nghttp2 has no callback that can do the same, so
  * the session does not get to see it.
  *
- * Errors: none. Whatever is wrong with the frames, nghttp2 finds. */
+ * On its way it notes two kinds of frames that nghttp2 passes over without a callback: DATA, if its
+ * stream is closed, and PRIORITY.
+ *
+ * Errors: none. Whatever else is wrong with the frames, nghttp2 finds. */
 #ifndef RPC_HTTP_HTTP2_RESETS_H
 #define RPC_HTTP_HTTP2_RESETS_H
 
 #include "base/slice.h"
 
-enum { HTTP2_PREFACE_BYTES = 24, HTTP2_FRAME_HEAD_BYTES = 9 };
+enum { HTTP2_PREFACE_BYTES = 24, HTTP2_FRAME_HEAD_BYTES = 9, HTTP2_PRIORITY_BYTES = 5 };
 
 struct http2_resets {
     uint32_t left;  /* bytes until the next frame */
     uint8_t skip;   /* bytes still to come of a reset that is left out */
     uint8_t filled; /* bytes in head: receiving ended in the middle of it */
-    uint8_t head[HTTP2_FRAME_HEAD_BYTES];
+    uint8_t head[HTTP2_FRAME_HEAD_BYTES + HTTP2_PRIORITY_BYTES]; /* PRIORITY: all of it */
+    /* About the bytes that were returned last. No reset follows DATA in them. */
+    bool depends_on_itself; /* they are a PRIORITY frame that says so of a stream */
+    int32_t data_id;        /* the stream of the last DATA frame that begins in them; 0: none */
 };
 
 /* At the beginning of a connection. */

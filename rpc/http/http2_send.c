@@ -32,6 +32,7 @@ enum {
 
 static const nghttp2_nv field_status_200 = FIELD(":status", "200");
 static const nghttp2_nv field_content_type = FIELD("content-type", "application/grpc");
+static const nghttp2_nv field_plain_text = FIELD("content-type", "text/plain; charset=utf-8");
 static const nghttp2_nv field_encodings = FIELD("grpc-accept-encoding", "identity,gzip");
 static const nghttp2_nv field_grpc_status = FIELD("grpc-status", "");
 static const nghttp2_nv field_grpc_message = FIELD("grpc-message", "");
@@ -182,6 +183,23 @@ static ssize_t on_read(nghttp2_session *ng, int32_t id, uint8_t *buf, size_t siz
         }
     }
     return (ssize_t)left;
+}
+
+/* The body of a refusal, which has no trailers. */
+static ssize_t on_read_body(nghttp2_session *ng, int32_t id, uint8_t *buf, size_t size,
+                            uint32_t *flags, nghttp2_data_source *source, void *owner)
+{
+    (void)ng;
+    (void)id;
+    (void)owner;
+    struct http2_stream *s = source->ptr;
+    if (size >= http2_stream_waiting_bytes(s)) {
+        size = http2_stream_waiting_bytes(s);
+        *flags |= NGHTTP2_DATA_FLAG_EOF;
+    }
+    memcpy(buf, s->out.data + s->out.sent, size);
+    out_sent(s, size);
+    return (ssize_t)size;
 }
 
 static void frame_head_put(uint8_t to[FRAME_HEAD_BYTES], size_t size, uint8_t type, uint8_t flags,
@@ -400,10 +418,14 @@ void http2_stream_refuse(struct http2_stream *s, const struct http2_refusal *ref
     size_t text_size = grpc_percent_encode(refusal->text, text, sizeof text);
     char digits[4];
     int digit_count = snprintf(digits, sizeof digits, "%u", (unsigned)refusal->status);
+    nghttp2_data_provider provider = { { .ptr = s }, on_read_body };
+    uint8_t *body = refusal->body ? out_room(s, strlen(refusal->body)) : NULL;
+    if (body)
+        memcpy(body, refusal->body, strlen(refusal->body));
     nghttp2_nv fields[5];
     size_t count = 0;
     fields[count++] = field_with(field_status_200, slice_of_text(refusal->http_status), 0);
-    fields[count++] = field_content_type;
+    fields[count++] = body ? field_plain_text : field_content_type;
     fields[count++] = field_with(field_grpc_status, slice_of(digits, (size_t)digit_count), 0);
     if (text_size > 0)
         fields[count++] =
@@ -413,7 +435,7 @@ void http2_stream_refuse(struct http2_stream *s, const struct http2_refusal *ref
     s->answered = true;
     s->finished = true;
     conn_mark(s->session->conn);
-    if (nghttp2_submit_response(s->session->ng, s->id, fields, count, NULL) != 0)
+    if (nghttp2_submit_response(s->session->ng, s->id, fields, count, body ? &provider : NULL) != 0)
         conn_fail(s->session->conn, CONN_END_NOMEM);
 }
 
