@@ -428,9 +428,9 @@ peers: deps
 # random requests beside etcd, SEQUENCES= of them from SEED= on; patroni: PostgreSQL with fail-over;
 # vitess: the test of its topology; kubernetes: its API server; age: the test vectors of the format of
 # encrypted files; programs: others that keep their state in etcd; s3: repositories of backups in a bucket;
-# tls: what nmap thinks of versions and ciphers.
+# tls: what nmap thinks of versions and ciphers; h2spec: the rules of HTTP/2.
 SUITES := common cli clients gateway compatibility fuzz patroni vitess kubernetes programs age s3 \
-	tls
+	tls h2spec
 SEQUENCES := 2000
 .PHONY: conformance $(SUITES:%=conformance-%)
 conformance: $(addprefix conformance-,$(or $(SUITE),$(SUITES)))
@@ -476,7 +476,7 @@ $(B)/tests/peers/age/open: $(B)/obj/tests/peers/age/open.o $(LIB)
 	@mkdir -p $(@D)
 	$(Q)$(CC) $(LDFLAGS) -o $@ $^ $(LDLIBS)
 
-OWN_SUITES := patroni vitess kubernetes programs tls
+OWN_SUITES := patroni vitess kubernetes programs tls h2spec
 $(OWN_SUITES:%=conformance-%): conformance-%: all
 	@tests/peers/$*/run $(B)/holdfastd
 
