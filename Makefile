@@ -7,7 +7,14 @@ endif
 PYTHON  := /usr/bin/python3
 VERSION := 0.1.0
 
-ifdef SAN
+ifdef LIBFUZZER
+# For `make fuzz`. It also counts the lines that run. Warnings are gcc's business.
+override CC := clang
+B       := build/fuzz
+OPT     := -O1 -g1 -fsanitize=fuzzer-no-link,address,undefined -fno-sanitize-recover=all \
+           -fno-omit-frame-pointer -fprofile-instr-generate -fcoverage-mapping
+NOWARN  := -w
+else ifdef SAN
 B       := build/san
 # -g1 has the lines that a report names, and makes objects of half the size.
 # With sanitizers gcc sees less of the values that bound a text, and warns where there is nothing.
@@ -97,6 +104,7 @@ help:
 	@echo 'make sim SEED=1         a seed in the simulator; TRACE=1 shows it, MINIMISE=1 shortens it'
 	@echo 'make soak MINUTES=30    new seeds on all cores, report in build/soak-report.txt'
 	@echo 'make fuzz TARGET=peer MINUTES=10   bytes that nobody should send (clang: with libFuzzer)'
+	@echo 'make fuzz-coverage, make fuzz-keep   what the inputs of libFuzzer reach; the best into the tree'
 	@echo 'make bench-compare   throughput, latency, CPU and more beside etcd (docs/performance.md)'
 	@echo 'make conformance   programs that nobody here wrote judge it; SUITE=common, cli, clients, …'
 	@echo 'make compatibility   the documents that list flags, methods, metrics and verbs anew, after a change'
@@ -204,9 +212,14 @@ $(B)/tests/crash/crash_images: $(CRASH_C:%.c=$(B)/obj/%.o) \
 FUZZ_C := $(filter-out tests/fuzz/libfuzzer.c,$(wildcard tests/fuzz/*.c))
 FUZZ_SUPPORT := $(addprefix tests/support/,fake_disk.c fake_io.c fake_net.c old_entry.c peer_entries.c \
 		raft_rig.c request_maker.c store_rig.c snapshot_rig.c machine_rig.c inline_io.c tree_env.c)
-$(B)/tests/fuzz/fuzz: $(FUZZ_C:%.c=$(B)/obj/%.o) $(FUZZ_SUPPORT:%.c=$(B)/obj/%.o) $(LIB)
+FUZZ_O := $(FUZZ_C:%.c=$(B)/obj/%.o) $(FUZZ_SUPPORT:%.c=$(B)/obj/%.o)
+FUZZ_WRAP := -Wl,--wrap=getaddrinfo -Wl,--wrap=crypt_rn
+$(B)/tests/fuzz/fuzz: $(FUZZ_O) $(LIB)
 	@mkdir -p $(@D)
-	$(Q)$(CC) $(LDFLAGS) -o $@ $^ $(LDLIBS) -lcriterion
+	$(Q)$(CC) $(LDFLAGS) $(FUZZ_WRAP) -o $@ $^ $(LDLIBS) -lcriterion
+
+$(B)/libfuzzer: $(B)/obj/tests/fuzz/libfuzzer.o $(filter-out %/main.o %/mutate.o,$(FUZZ_O)) $(LIB)
+	$(Q)$(CC) $(LDFLAGS) -fsanitize=fuzzer $(FUZZ_WRAP) -o $@ $^ $(LDLIBS) -lcriterion
 
 # A directory whose disk can fail, for tests of real processes.
 $(B)/tests/faultfs/faultfs: $(patsubst %.c,$(B)/obj/%.o,$(wildcard tests/faultfs/*.c))
@@ -387,8 +400,6 @@ crash-images: deps
 # is no part of `make deps`); without it seeded mutations of the corpus alone.
 TARGET  := peer
 MINUTES := 10
-LIBFUZZER_C := $(LIB_C) $(FUZZ_SUPPORT) tests/fuzz/libfuzzer.c $(filter-out tests/fuzz/main.c \
-		tests/fuzz/mutate.c,$(FUZZ_C))
 .PHONY: fuzz fuzz-bin fuzz-corpus
 fuzz-bin: $(B)/tests/fuzz/fuzz
 fuzz: deps
@@ -400,18 +411,19 @@ fuzz: deps
 	    build/san/tests/fuzz/fuzz tests/fuzz/corpus $(TARGET) $(MINUTES) $$(date +%s); \
 	fi
 
-.PHONY: fuzz-libfuzzer
-fuzz-libfuzzer: build/fuzz/libfuzzer
-	@mkdir -p build/fuzz/corpus/$(TARGET)
-	@FUZZ_TARGET=$(TARGET) $< -max_total_time=$$((60 * $(MINUTES))) -max_len=65536 \
-	    -artifact_prefix=build/fuzz-$(TARGET)- build/fuzz/corpus/$(TARGET) tests/fuzz/corpus/$(TARGET)
+.PHONY: libfuzzer-bin fuzz-libfuzzer fuzz-coverage fuzz-keep
+libfuzzer-bin:
+	@$(MAKE) -s --no-print-directory -j$$(nproc) LIBFUZZER=1 build/fuzz/libfuzzer
 
-build/fuzz/libfuzzer: $(LIBFUZZER_C) $(wildcard */*.h */*/*.h) $(GEN_C)
-	@mkdir -p $(@D)
-	$(Q)clang -fsanitize=fuzzer,address,undefined -fno-sanitize-recover=all -g -O1 -std=gnu17 -w \
-	    $(CPPFLAGS) -o $@ $(LIBFUZZER_C) $(GEN_C) $(LDLIBS) -lcriterion -pthread
+fuzz-libfuzzer: libfuzzer-bin
+	@tests/fuzz/run fuzz $(TARGET) $(MINUTES)
 
-# The seeds anew, by the encoders: after a message or a format has changed.
+# What the inputs that were found reach, and the best of them into the tree: of TARGETS=, or of all that
+# outsiders reach.
+fuzz-coverage fuzz-keep: fuzz-%: libfuzzer-bin
+	@tests/fuzz/run $* $(TARGETS)
+
+# The seeds anew, by the encoders: after a message or a format has changed. Other inputs stay.
 fuzz-corpus:
 	@$(MAKE) --no-print-directory SAN=1 fuzz-bin
 	@build/san/tests/fuzz/fuzz tests/fuzz/corpus --make
@@ -633,4 +645,4 @@ clean:
 	$(COV_TEST:$(COV)/%=$(COV)/obj/tests/unit/raft/%.d) \
 	$(B)/obj/tests/e2e/writers.d $(patsubst %.c,$(B)/obj/%.d,$(wildcard tests/faultfs/*.c)) $(SIM_O:.o=.d) $(CRASH_C:%.c=$(B)/obj/%.d) \
 	$(B)/obj/jepsen/wire.d $(JEPSEN_LOAD_C:%.c=$(B)/obj/%.d) $(B)/obj/tests/peers/age/open.d \
-	$(FUZZ_C:%.c=$(B)/obj/%.d) $(PERF_OPS_C:%.c=$(B)/obj/%.d)
+	$(FUZZ_C:%.c=$(B)/obj/%.d) $(B)/obj/tests/fuzz/libfuzzer.d $(PERF_OPS_C:%.c=$(B)/obj/%.d)

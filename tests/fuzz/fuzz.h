@@ -5,8 +5,9 @@
  * them again to reach the code behind it (reseal.h); the first byte of an input says whether it
  * does.
  * There are two drivers: main.c (gcc with the sanitizers, corpus and seeded mutations, in make
- * test) and libfuzzer.c (make fuzz with clang). The corpus is small and made by the encoders
- * themselves (make fuzz-corpus): a new message is covered once it has a seed.
+ * test) and libfuzzer.c (make fuzz with clang). The seeds of the corpus are made by the encoders
+ * themselves (make fuzz-corpus): a new message is covered once it has a seed. What libFuzzer
+ * has found is in one file for each target (make fuzz-keep).
  * Owner: none; a target keeps nothing between runs. Thread: one. */
 #ifndef TESTS_FUZZ_FUZZ_H
 #define TESTS_FUZZ_FUZZ_H
@@ -55,6 +56,11 @@ extern const struct fuzz_target fuzz_json;
 extern const struct fuzz_target fuzz_sealed;
 extern const struct fuzz_target fuzz_s3;
 extern const struct fuzz_target fuzz_profile;
+extern const struct fuzz_target fuzz_services;
+extern const struct fuzz_target fuzz_pages;
+extern const struct fuzz_target fuzz_questions;
+extern const struct fuzz_target fuzz_tokens;
+extern const struct fuzz_target fuzz_gunzip;
 
 /* ---- reading an input: past its end there are zeros ---- */
 

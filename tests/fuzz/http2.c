@@ -179,10 +179,11 @@ static nghttp2_nv field(const char *name, const char *value)
 static void record_call(nghttp2_session *ng, const char *path, struct slice message)
 {
     nghttp2_nv fields[] = {
-        field(":method", "POST"),     field(":scheme", "http"),
-        field(":authority", "t"),     field(":path", path),
-        field("te", "trailers"),      field("content-type", "application/grpc"),
-        field("grpc-timeout", "30S"), field("token", "abc.123"),
+        field(":method", "POST"),       field(":scheme", "http"),
+        field(":authority", "t"),       field(":path", path),
+        field("te", "trailers"),        field("content-type", "application/grpc"),
+        field("grpc-timeout", "30S"),   field("token", "abc.123"),
+        field("grpc-encoding", "gzip"),
     };
     nghttp2_data_provider provider = { { .ptr = &message }, on_message };
     ASSERT(nghttp2_submit_request(ng, NULL, fields, sizeof fields / sizeof fields[0], &provider,
@@ -193,6 +194,7 @@ static void record_call(nghttp2_session *ng, const char *path, struct slice mess
 static void seeds(fuzz_seed_fn *add, void *owner)
 {
     static const uint8_t put[] = { 0, 0, 0, 0, 6, 0x0a, 1, 'k', 0x12, 1, 'v' };
+    static const char zipped[] = "\1\0\0\0\x14\x1f\x8b\x08\0\0\0\0\0\0\3\3\0\0\0\0\0\0\0\0\0";
     static const char one[] = "..GET /v3/range?a=b HTTP/1.1\r\nHost: localhost\r\n\r\n"
                               "POST /v3/put HTTP/1.1\r\nContent-Length: 25\r\n\r\n"
                               "{\"key\":\"aw==\",\"lease\":1}"
@@ -220,6 +222,7 @@ static void seeds(fuzz_seed_fn *add, void *owner)
     ASSERT(nghttp2_submit_ping(ng, NGHTTP2_FLAG_NONE, NULL) == 0);
     ASSERT(nghttp2_submit_rst_stream(ng, NGHTTP2_FLAG_NONE, 5, NGHTTP2_CANCEL) == 0);
     record_call(ng, "/none/None", slice_of(put, sizeof put));
+    record_call(ng, "/etcdserverpb.KV/Put", slice_of(zipped, sizeof zipped - 1));
     nghttp2_session_del(ng);
     add(owner, "session", slice_of(writer.bytes, writer.size));
     add(owner, "http1", slice_of(one, sizeof one - 1));

@@ -7,6 +7,7 @@
 #include "proto/pb_arena.h"
 #include "rpc/http/json_read.h"
 #include "rpc/http/json_write.h"
+#include "server/api/methods.h"
 #include "tests/fuzz/fuzz.h"
 
 enum { PIECE_BYTES = 2 * JSON_STEP_BYTES };
@@ -16,6 +17,16 @@ static const ProtobufCMessageDescriptor *const types[] = {
     &etcdserverpb__range_request__descriptor,
     &etcdserverpb__member__descriptor,
 };
+
+/* The upper half of the numbers are the requests of all methods that the gateway has. */
+static const ProtobufCMessageDescriptor *type_of(uint8_t number)
+{
+    size_t count;
+    const struct api_method *methods = api_methods(&count);
+    if (number >= 128 && methods[(number - 128u) % count].json_path)
+        return methods[(number - 128u) % count].request;
+    return types[number % (sizeof types / sizeof types[0])];
+}
 
 static void write_all(const ProtobufCMessageDescriptor *type, struct slice wire, bool must_be_good)
 {
@@ -35,7 +46,7 @@ static void write_all(const ProtobufCMessageDescriptor *type, struct slice wire,
 static void run(struct slice input)
 {
     struct fuzz_reader r = { input };
-    const ProtobufCMessageDescriptor *type = types[fuzz_u8(&r) % (sizeof types / sizeof types[0])];
+    const ProtobufCMessageDescriptor *type = type_of(fuzz_u8(&r));
     size_t capacity = JSON_WIRE_BYTES_MAX(r.left.size);
     uint8_t *wire = malloc(capacity);
     size_t size;

@@ -18,8 +18,10 @@
 #include <sys/wait.h>
 #include <time.h>
 #include <unistd.h>
+#include <zlib.h>
 
 #include "base/assert.h"
+#include "base/bytes.h"
 #include "tests/fuzz/fuzz.h"
 #include "tests/fuzz/mutate.h"
 
@@ -137,6 +139,26 @@ static void input_set(struct current *current, struct slice bytes)
         memcpy(current->bytes, bytes.data, bytes.size);
 }
 
+/* Runs what libFuzzer has found (tests/fuzz/run has the format). */
+static void kept_run(const struct fuzz_target *target, const char *dir, struct current *current)
+{
+    char path[PATH_MAX];
+    uint8_t size[4];
+    size_t count = 0;
+    ASSERT(snprintf(path, sizeof path, "%s/%s.gz", dir, target->name) < (int)sizeof path);
+    gzFile file = gzopen(path, "rbe");
+    if (!file)
+        return;
+    for (int got; (got = gzread(file, size, sizeof size)) != 0; count++) {
+        ASSERT(got == sizeof size && get_le32(size) <= sizeof current->bytes);
+        current->size = get_le32(size);
+        ASSERT(gzread(file, current->bytes, (unsigned)current->size) == (int)current->size);
+        input_run(target, current);
+    }
+    ASSERT(gzclose(file) == Z_OK);
+    printf("%s: %zu kept inputs, %ld ms\n", target->name, count, cpu_ms());
+}
+
 /* Runs `runs` mutations, or as many as fit before until_s. */
 static void target_run(const struct fuzz_target *target, const struct corpus *corpus,
                        struct current *current, uint64_t seed, int64_t until_s)
@@ -182,6 +204,7 @@ static bool target_passes(const struct fuzz_target *target, const char *dir, uin
         struct corpus corpus = { 0 };
         corpus_load(&corpus, dir, target->name);
         ASSERT(corpus.count > 0);
+        kept_run(target, dir, current);
         target_run(target, &corpus, current, seed, until_s);
         corpus_done(&corpus);
         exit(0);

@@ -288,8 +288,22 @@ static void feed(int fd, struct slice bytes)
     turn();
 }
 
+/* A process that joins reads this message outside of the links (rpc/peer/join.c). */
+static void join_answer_read(struct slice head)
+{
+    struct arena arena;
+    struct peer_join_answer answer;
+    arena_init(&arena, CHECK_BYTES);
+    const Holdfastpb__PeerMessage *m = peer_decode(head, &arena);
+    if (m && m->message_case == HOLDFASTPB__PEER_MESSAGE__MESSAGE_JOIN_ANSWER &&
+        peer_decode_join_answer(m->join_answer, &answer))
+        ASSERT(strlen(answer.refusal) < sizeof answer.refusal);
+    arena_done(&arena);
+}
+
 static void feed_frame(int fd, struct slice head, struct slice attachment)
 {
+    join_answer_read(head);
     size_t size = PEER_FRAME_HEADER_BYTES + head.size + attachment.size;
     uint8_t *frame = malloc(size);
     ASSERT(frame);
@@ -507,6 +521,24 @@ static void seed_snapshot(fuzz_seed_fn *add, void *owner)
     seed_end(add, owner, "snapshot");
 }
 
+static void seed_questions(fuzz_seed_fn *add, void *owner)
+{
+    struct slice bytes = slice_of_text("a");
+    struct peer_join_query query = { "n", "z", 1, { "http://a:1" }, PEER_WISH_SPARE, 0 };
+    fuzz_put_u8(&writer, CORE_START_VOTERS);
+    put_frame(peer_encode_ask(&(struct peer_ask){ 1, bytes }, FRAME_BYTES_MAX));
+    put_frame(peer_encode_answer(&(struct peer_answer){ 1, bytes, 1, bytes }, FRAME_BYTES_MAX));
+    put_frame(peer_encode_lease_ask(&(struct peer_lease_ask){ 1, 1, true }));
+    put_frame(peer_encode_lease_answer(&(struct peer_lease_answer){ 1, false, true, 2, 1 }));
+    put_frame(peer_encode_forward_query(&(struct peer_forward_query){ 1, 1 }));
+    put_frame(peer_encode_forward_reach(&(struct peer_forward_reach){ 1, 1, 1 }));
+    put_frame(peer_encode_join_answer(&(struct peer_join_answer){ CLUSTER, 4, "no" }));
+    fuzz_put_u8(&writer, PIECE_RECONNECT);
+    fuzz_put_u8(&writer, 0);
+    put_frame(peer_encode_join_query(&query));
+    seed_end(add, owner, "questions");
+}
+
 static void seeds(fuzz_seed_fn *add, void *owner)
 {
     static const uint8_t formation_bytes[] = { 0x08, 0x01 };
@@ -516,6 +548,7 @@ static void seeds(fuzz_seed_fn *add, void *owner)
     seed_configs(add, owner);
     seed_repair(add, owner);
     seed_snapshot(add, owner);
+    seed_questions(add, owner);
     fuzz_put_u8(&writer, CORE_START_VOTERS);
     put_frame(peer_encode_ping());
     put_frame(peer_encode_formation(slice_of(formation_bytes, sizeof formation_bytes)));

@@ -163,7 +163,8 @@ static void fake_timer_cancel(struct io *io, struct timer *t)
 void fake_io_advance(struct fake_io *f, uint64_t ms)
 {
     f->now_ms += ms;
-    f->now_us_extra = 0;
+    if (ms > 0) /* else now_us would go back */
+        f->now_us_extra = 0;
     timer_heap_run(&f->timers, f->now_ms);
 }
 
