@@ -51,6 +51,7 @@ struct grpc_call {
     struct slice content_type; /* if it is not gRPC's */
     struct slice encoding;     /* if it is not identity */
     struct slice http_method;  /* if it is not POST */
+    bool headers_ended;
     bool type_is_ours;
     bool timeout_is_bad;
     bool token_is_exact; /* from "token", which wins over "authorization" */

@@ -310,18 +310,31 @@ static bool headers_count(struct grpc_call *call)
     return true;
 }
 
-/* The call stays until its refusal is sent. Its metadata is not counted, so that goes now. */
-static void headers_refuse(struct grpc_call *call)
+/* A call that has ended stays until its client takes the answer or the reset. Memory that is not
+ * counted must not stay that long. */
+static void call_drop_arena(struct grpc_call *call)
 {
-    refuse_for_room(call);
     call->metadata = (struct grpc_metadata){ 0 };
     call->path = call->content_type = call->encoding = call->http_method = slice_of(NULL, 0);
     arena_done(&call->arena);
 }
 
+static void headers_refuse(struct grpc_call *call)
+{
+    refuse_for_room(call);
+    call_drop_arena(call);
+}
+
+static void on_dropped(struct http2_stream *s)
+{
+    if (!call_of(s)->headers_ended)
+        call_drop_arena(call_of(s));
+}
+
 static void on_headers_end(struct http2_stream *s)
 {
     struct grpc_call *call = call_of(s);
+    call->headers_ended = true;
     if (call->method)
         grpc_call_count_begin(call);
     if (!headers_count(call))
@@ -353,9 +366,14 @@ static bool in_count(struct grpc_call *call, uint64_t bytes)
 }
 
 /* An arena grows by doubling, so only half of it is sure to be in use. */
+static uint64_t decoded_bytes(const struct grpc_call *call)
+{
+    return (call->arena.total_bytes - call->header_bytes) / 2;
+}
+
 bool grpc_call_count_decoded(struct grpc_call *call)
 {
-    uint64_t bytes = (call->arena.total_bytes - call->header_bytes) / 2;
+    uint64_t bytes = decoded_bytes(call);
     return bytes <= DECODED_SMALL_BYTES || bytes <= call->in.counted_bytes || in_count(call, bytes);
 }
 
@@ -565,8 +583,10 @@ static void on_request_end(struct http2_stream *s)
             !in_count(call, message.size))
             return;
         call_dispatch(call, message);
-        /* A request that waits has its own copy, decoded: so it stays counted until it is answered.
-         * Otherwise thousands of large writes could wait at once (I8). */
+        if (s->finished && decoded_bytes(call) > DECODED_SMALL_BYTES)
+            call_drop_arena(call);
+        /* A request that waits has its own copy, decoded: so it stays counted until its stream
+         * closes. Otherwise thousands of large writes could wait at once (I8). */
         if (s->finished)
             in_release(call);
         else
@@ -658,6 +678,7 @@ const struct http2_events grpc_stream_events = {
     .headers_end = on_headers_end,
     .data = on_data,
     .request_end = on_request_end,
+    .dropped = on_dropped,
     .settle = on_settle,
     .drained = on_drained,
     .closed = on_closed,

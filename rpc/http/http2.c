@@ -34,6 +34,7 @@ static int stream_drop(struct http2 *h, struct http2_stream *s, uint32_t error_c
     if (s->is_dropped)
         return 0;
     s->is_dropped = true;
+    h->env->options.events->dropped(s);
     ++*h->env->options.malformed;
     return nghttp2_submit_rst_stream(h->ng, NGHTTP2_FLAG_NONE, s->id, error_code);
 }

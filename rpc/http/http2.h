@@ -89,6 +89,8 @@ struct http2_events {
     void (*headers_end)(struct http2_stream *s);
     void (*data)(struct http2_stream *s, struct slice bytes);
     void (*request_end)(struct http2_stream *s);
+    /* The stream is malformed. No more of its request follows. */
+    void (*dropped)(struct http2_stream *s);
     /* All bytes that came in at once are handled; slices of data become invalid now. */
     void (*settle)(void *owner);
     /* Nothing waits in s any more, and tells_drained was set. Runs while frames are made, so the

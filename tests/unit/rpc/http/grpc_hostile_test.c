@@ -33,6 +33,13 @@ static void on_big(void *owner, struct grpc_call *call, struct slice message)
     grpc_call_finish(call, is_sent ? GRPC_OK : GRPC_RESOURCE_EXHAUSTED, NULL);
 }
 
+static void on_at_once(void *owner, struct grpc_call *call, struct slice message)
+{
+    cr_assert(arena_alloc(grpc_call_arena(call), MESSAGE_BYTES));
+    if (grpc_call_count_decoded(call))
+        on_big(owner, call, message);
+}
+
 static void on_decoded(void *owner, struct grpc_call *call, struct slice message)
 {
     (void)owner, (void)message;
@@ -53,6 +60,7 @@ static void on_unary(void *owner, struct grpc_call *call, struct slice message)
 }
 
 static const struct grpc_method methods[] = {
+    { "/t/A", false, on_at_once, NULL },
     { "/t/B", false, on_big, NULL },
     { "/t/D", false, on_decoded, NULL },
     { "/t/P", true, on_piece, NULL },
@@ -149,6 +157,26 @@ Test(grpc_hostile, answers_that_nobody_takes_leave_room_for_other_connections)
     cr_assert_eq(served, 1);
 }
 
+/* Of the newest call of the first connection. */
+static size_t newest_arena_bytes(void)
+{
+    const struct http2 *session = LIST_ENTRY(server->conns.all.next, struct conn, link)->session;
+    return grpc_call_arena((struct grpc_call *)session->current)->total_bytes;
+}
+
+Test(grpc_hostile, an_answer_that_nobody_takes_does_not_keep_its_request)
+{
+    struct client c = client_open();
+    net.holds_sends = true;
+    ask(&c, BYTES(FIELDS("A")), EMPTY);
+    cr_assert_eq(served, 1);
+    cr_assert_eq(newest_arena_bytes(), 0);
+    server->request_bytes.max = 1;
+    ask(&c, BYTES(FIELDS("A")), EMPTY);
+    cr_assert_eq(counters->calls_refused, 1);
+    cr_assert_eq(newest_arena_bytes(), 0);
+}
+
 /* ---- headers ---- */
 
 #define TOKEN      "\xbe" /* the newest field of the header table */
@@ -201,8 +229,17 @@ Test(grpc_hostile, a_call_that_is_refused_for_its_metadata_does_not_keep_it)
         begin(&c, BYTES(FIELDS("U") TOKEN));
     cr_assert_eq(counters->calls_refused, 2);
     cr_assert_eq(counters->calls_open, 1, "the second refusal waits for the socket");
-    const struct http2 *session = LIST_ENTRY(server->conns.all.next, struct conn, link)->session;
-    cr_assert_eq(grpc_call_arena((struct grpc_call *)session->current)->total_bytes, 0);
+    cr_assert_eq(newest_arena_bytes(), 0);
+}
+
+Test(grpc_hostile, a_malformed_call_does_not_keep_its_metadata)
+{
+    struct client c = client_with_token();
+    net.holds_sends = true;
+    for (int i = 0; i < 2; i++)
+        begin(&c, BYTES(FIELDS("U") TOKEN "\x83"));
+    cr_assert_eq(counters->calls_open, 1, "the second reset waits for the socket");
+    cr_assert_eq(newest_arena_bytes(), 0);
 }
 
 /* ---- messages ---- */
