@@ -254,7 +254,7 @@ static void slot_give_back(struct read_call *r)
     share_give_back(&r->call->services->long_reads, &api_call_reads(r->call)->long_running, 1);
 }
 
-static void read_long(struct read_call *r);
+static void read_long_again(struct read_call *r);
 
 static void job_done(struct io_job *io_job)
 {
@@ -277,7 +277,7 @@ static void job_done(struct io_job *io_job)
     if (job->outcome == RANGE_FAILED)
         node_fail_store(s->options.node, kv, job->kv_err);
     if (r && was_cold && (job->outcome == RANGE_TOO_LONG || job->outcome == RANGE_TOO_LARGE))
-        read_long(r);
+        read_long_again(r);
     else if (r)
         job_answer(job, r->call);
     job_free(job);
@@ -390,6 +390,16 @@ static void read_long(struct read_call *r)
         job_begin_or_wait(r, view);
     else
         refuse_busy(r);
+}
+
+/* The user may have lost the permission since the last check. */
+static void read_long_again(struct read_call *r)
+{
+    enum etcd_error refusal = caller_check_again(r->call, r->request);
+    if (refusal == ETCD_OK)
+        read_long(r);
+    else
+        api_call_finish(r->call, refusal);
 }
 
 static void wait_end(struct services *s, struct read_call *r)
@@ -535,12 +545,10 @@ static void on_confirmed(struct read *read, enum etcd_error error)
 {
     struct read_call *r = LIST_ENTRY(read, struct read_call, read);
     slow_wait_end(r->call);
-    if (error == ETCD_OK && r->kind == READ_HASH)
-        error = caller_check_again(r->call, r->request);
     if (error != ETCD_OK)
         api_call_finish(r->call, error);
     else if (r->kind == READ_HASH)
-        read_long(r); /* a long delete has held it */
+        read_long_again(r); /* a long delete has held it */
     else
         read_short(r);
 }
