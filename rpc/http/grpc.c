@@ -74,14 +74,15 @@ size_t grpc_call_waiting_bytes(const struct grpc_call *call)
 enum { SMALL_RESPONSE_BYTES = 64 << 10 };
 
 /* A client that does not read its answers must neither fill the memory nor block small answers to
- * others. So the last quarter of the room is for connections on which little waits. */
-static bool admits_response(const struct grpc_call *call, size_t size)
+ * others. So the last quarter of the room is for connections on which little waits.
+ * is_behind: too many answers of this kind, blocks or copies, wait on the connection. */
+static bool admits_response(const struct grpc_call *call, size_t size, bool is_behind)
 {
     struct grpc_server *server = call->server;
     uint64_t bytes_max = server->options.response_bytes_max;
     if (size > UINT32_MAX)
         return false;
-    if (size <= SMALL_RESPONSE_BYTES && !grpc_call_is_blocked(call))
+    if (size <= SMALL_RESPONSE_BYTES && !is_behind)
         return true;
     if (grpc_call_is_congested(call))
         bytes_max -= bytes_max / 4;
@@ -147,7 +148,7 @@ _Static_assert((int)GRPC_BLOCK_BYTES_BEFORE == (int)GRPC_PREFIX_BYTES, "room for
 
 bool grpc_call_send_block(struct grpc_call *call, uint8_t *block, size_t size)
 {
-    if (!admits_response(call, size)) {
+    if (!admits_response(call, size, grpc_call_is_congested(call))) {
         free(block);
         return false;
     }
@@ -158,7 +159,7 @@ bool grpc_call_send_block(struct grpc_call *call, uint8_t *block, size_t size)
 
 uint8_t *grpc_call_send(struct grpc_call *call, size_t size)
 {
-    if (!admits_response(call, size))
+    if (!admits_response(call, size, grpc_call_is_blocked(call)))
         return NULL;
     uint8_t *room = http2_stream_room(&call->stream, GRPC_PREFIX_BYTES + size);
     if (!room)

@@ -1,9 +1,9 @@
 /* etcdserverpb.KV/RangeStream: a range in chunks, all as of one revision.
  *
  * A chunk is made when the client has taken the previous one, so a range of any size needs the
- * memory of one chunk. The first chunk is small and made on the loop, unless the store is cold; the
- * others are made by jobs. Nothing is pinned between two chunks: when the revision is compacted
- * meanwhile, the stream ends with that error, as in etcd. */
+ * memory of one chunk. The first chunk is small and made on the loop, unless the store is cold or
+ * the connection is congested; the others are made by jobs. Nothing is pinned between two chunks:
+ * when the revision is compacted meanwhile, the stream ends with that error, as in etcd. */
 #include <stdlib.h>
 
 #include "base/assert.h"
@@ -37,7 +37,7 @@ struct range_stream {
     int64_t sent;                       /* keys sent so far */
     int64_t revision;                   /* newest when the first chunk was made; 0: no chunk yet */
     struct chunk *chunk;                /* being made; NULL: none */
-    struct list link;                   /* in services->range_streams while it waits for a job */
+    struct long_read long_read;
 };
 
 /* In the heap, since the call may be gone before the chunk is made. */
@@ -202,6 +202,8 @@ static void chunk_done(struct io_job *job)
 {
     struct chunk *c = LIST_ENTRY(job, struct chunk, job);
     service_job_end(c->services);
+    if (c->stream)
+        service_slot_give_back(c->stream->call);
     chunk_end(c);
 }
 
@@ -289,27 +291,29 @@ static uint64_t chunk_try_on_loop(struct range_stream *s)
     return steps;
 }
 
-static void chunk_begin(struct range_stream *s)
+static void on_slot(struct long_read *read)
 {
+    struct range_stream *s = LIST_ENTRY(read, struct range_stream, long_read);
     struct services *services = s->call->services;
-    if (services->jobs_running >= services->options.jobs_max) {
-        list_push_back(&services->range_streams, &s->link);
+    struct conn_reads *conn = api_call_reads(s->call); /* it outlives the call */
+    struct chunk *c = chunk_next(s);
+    if (!c) {
+        share_give_back(&services->long_reads, &conn->long_running, 1);
         return;
     }
-    struct chunk *c = chunk_next(s);
-    if (!c)
-        return;
     c->context.steps_max = UINT64_MAX;
     services->jobs_running++;
     io_offload(services->options.io, &c->job);
 }
 
-void service_range_streams_advance(struct services *services)
+static void chunk_begin(struct range_stream *s)
 {
-    struct list *node;
-    while (services->jobs_running < services->options.jobs_max &&
-           (node = list_pop_front(&services->range_streams)))
-        chunk_begin(LIST_ENTRY(node, struct range_stream, link));
+    if (service_slot_take(s->call)) {
+        on_slot(&s->long_read);
+    } else if (!service_slot_wait(&s->long_read)) {
+        s->call->services->jobs_refused++;
+        stream_end(s, ETCD_E_TOO_MANY_REQUESTS);
+    }
 }
 
 /* ---- the call ---- */
@@ -328,7 +332,7 @@ static uint64_t first_run(struct short_read *read)
         return 0;
     }
     revision_pin(s);
-    if (!s->call->services->cold.is_cold)
+    if (!s->call->services->cold.is_cold && !api_call_is_congested(s->call))
         return chunk_try_on_loop(s);
     chunk_begin(s);
     return 0;
@@ -363,9 +367,11 @@ static void on_gone(void *owner, struct api_call *call)
     struct range_stream *s = owner;
     node_cancel_read(call->services->options.node, &s->read);
     short_reads_cancel(&s->first);
-    list_remove(&s->link);
-    if (s->chunk)
+    service_slot_wait_end(&s->long_read);
+    if (s->chunk) {
+        service_slot_give_back(call);
         s->chunk->stream = NULL;
+    }
     free(s->key);
 }
 
@@ -384,7 +390,8 @@ void service_kv_range_stream(struct api_call *call, const ProtobufCMessage *requ
     s->request.limit = KEYS_FIRST;
     s->read.done = on_confirmed;
     s->read.passes = passes;
-    list_init(&s->link);
+    s->long_read = (struct long_read){ .call = call, .begin = on_slot };
+    list_init(&s->long_read.link);
     api_call_on_gone(call, on_gone, s);
     if (r->serializable) {
         stream_begin(s);

@@ -36,7 +36,7 @@ struct read_call {
     const Etcdserverpb__TxnResponse *begun; /* READ_REST: its response so far */
     struct read_job *job;                   /* NULL: none runs */
     struct short_read short_read;
-    struct list wait_link; /* in services->read_waits, until a job may begin */
+    struct long_read long_read;
 };
 
 struct read_job {
@@ -242,18 +242,6 @@ static void job_free(struct read_job *job)
     free(job);
 }
 
-/* Long reads share a few slots. A connection that keeps asking leaves some of them to the
- * others. */
-static bool slot_take(struct read_call *r)
-{
-    return share_take(&r->call->services->long_reads, &api_call_reads(r->call)->long_running, 1);
-}
-
-static void slot_give_back(struct read_call *r)
-{
-    share_give_back(&r->call->services->long_reads, &api_call_reads(r->call)->long_running, 1);
-}
-
 static void read_long_again(struct read_call *r);
 
 static void job_done(struct io_job *io_job)
@@ -270,7 +258,7 @@ static void job_done(struct io_job *io_job)
         service_job_end(s);
     }
     if (r && !was_cold)
-        slot_give_back(r);
+        service_slot_give_back(r->call);
     if (r)
         r->job = NULL;
     kv_view_close(job->view);
@@ -338,7 +326,7 @@ static void job_begin(struct read_call *r, struct kv_view *view, bool is_cold)
     struct read_job *job = job_new(r, is_cold);
     if (!job) {
         if (!is_cold)
-            slot_give_back(r);
+            service_slot_give_back(r->call);
         kv_view_close(view);
         refuse_busy(r);
         return;
@@ -352,30 +340,17 @@ static void job_begin(struct read_call *r, struct kv_view *view, bool is_cold)
     io_offload(s->options.io, &job->job);
 }
 
-/* Answers that a client has not taken yet fill memory, so until then no further read begins for it.
- * When this returns true, the read has taken a slot. */
-static bool may_begin(struct read_call *r)
-{
-    const struct services *s = r->call->services;
-    return s->jobs_running < s->options.jobs_max && !api_call_is_congested(r->call) && slot_take(r);
-}
-
 /* A long read that may not begin yet waits without a view, so it pins nothing. It sees the state at
  * the time when it begins, which is no older than was asked for. */
 static void job_begin_or_wait(struct read_call *r, struct kv_view *view)
 {
-    struct services *s = r->call->services;
-    if (may_begin(r)) {
+    if (service_slot_take(r->call)) {
         job_begin(r, view, false);
         return;
     }
     kv_view_close(view);
-    if (!share_take(&s->long_waits, &api_call_reads(r->call)->long_waiting, 1)) {
+    if (!service_slot_wait(&r->long_read))
         refuse_busy(r);
-        return;
-    }
-    list_push_back(&s->read_waits, &r->wait_link);
-    slow_queue_begin(r->call);
 }
 
 /* It needs a new view, which shows the newest state. */
@@ -402,19 +377,13 @@ static void read_long_again(struct read_call *r)
         api_call_finish(r->call, refusal);
 }
 
-static void wait_end(struct services *s, struct read_call *r)
+static void on_slot(struct long_read *read)
 {
-    list_remove(&r->wait_link);
-    slow_queue_end(r->call);
-    share_give_back(&s->long_waits, &api_call_reads(r->call)->long_waiting, 1);
-}
-
-static void wait_begin_job(struct services *s, struct read_call *r)
-{
+    struct read_call *r = LIST_ENTRY(read, struct read_call, long_read);
+    struct services *s = r->call->services;
     struct kv_view *view;
-    wait_end(s, r);
     if (is_hidden(r)) {
-        slot_give_back(r);
+        service_slot_give_back(r->call);
         read_later(r);
         return;
     }
@@ -424,23 +393,59 @@ static void wait_begin_job(struct services *s, struct read_call *r)
         job_begin(r, view, false);
         return;
     }
-    slot_give_back(r);
+    service_slot_give_back(r->call);
     if (error != ETCD_OK)
         api_call_finish(r->call, error);
     else
         refuse_busy(r);
 }
 
+/* ---- slots for long reads ---- */
+
+bool service_slot_take(struct api_call *call)
+{
+    struct services *s = call->services;
+    return s->jobs_running < s->options.jobs_max && !api_call_is_congested(call) &&
+           share_take(&s->long_reads, &api_call_reads(call)->long_running, 1);
+}
+
+void service_slot_give_back(struct api_call *call)
+{
+    share_give_back(&call->services->long_reads, &api_call_reads(call)->long_running, 1);
+}
+
+bool service_slot_wait(struct long_read *read)
+{
+    struct services *s = read->call->services;
+    if (!share_take(&s->long_waits, &api_call_reads(read->call)->long_waiting, 1))
+        return false;
+    list_push_back(&s->read_waits, &read->link);
+    slow_queue_begin(read->call);
+    return true;
+}
+
+void service_slot_wait_end(struct long_read *read)
+{
+    struct api_call *call = read->call;
+    if (list_is_empty(&read->link))
+        return;
+    list_remove(&read->link);
+    slow_queue_end(call);
+    share_give_back(&call->services->long_waits, &api_call_reads(call)->long_waiting, 1);
+}
+
 /* Begins waiting reads in the order in which they came, but skips those whose clients are slow. */
 static void waits_advance(struct services *s)
 {
     for (struct list *at = s->read_waits.next; at != &s->read_waits;) {
-        struct read_call *r = LIST_ENTRY(at, struct read_call, wait_link);
+        struct long_read *read = LIST_ENTRY(at, struct long_read, link);
         at = at->next;
         if (s->jobs_running >= s->options.jobs_max)
             return;
-        if (may_begin(r))
-            wait_begin_job(s, r);
+        if (!service_slot_take(read->call))
+            continue;
+        service_slot_wait_end(read);
+        read->begin(read);
     }
 }
 
@@ -561,12 +566,11 @@ static void on_gone(void *owner, struct api_call *call)
     short_reads_cancel(&r->short_read);
     if (r->job) {
         if (!r->job->is_cold)
-            slot_give_back(r);
+            service_slot_give_back(r->call);
         atomic_store_explicit(&r->job->is_given_up, true, memory_order_relaxed);
         r->job->read_call = NULL;
     }
-    if (!list_is_empty(&r->wait_link))
-        wait_end(r->call->services, r);
+    service_slot_wait_end(&r->long_read);
 }
 
 /* NULL: the call is finished, since its arena is full. */
@@ -584,7 +588,8 @@ static struct read_call *read_new(struct api_call *call, enum read_kind kind,
     r->request = request;
     r->read.done = on_confirmed;
     r->read.passes = passes;
-    list_init(&r->wait_link);
+    r->long_read = (struct long_read){ .call = call, .begin = on_slot };
+    list_init(&r->long_read.link);
     api_call_on_gone(call, on_gone, r);
     return r;
 }

@@ -77,7 +77,6 @@ bool services_open(struct services *s, const struct services_options *options)
     s->long_waits.max = options->read_waits_max;
     short_reads_init(&s->short_reads, options->io, &s->cold);
     list_init(&s->lease_check_waits);
-    list_init(&s->range_streams);
     list_init(&s->snapshots);
     list_init(&s->health_watches);
     list_init(&s->streams);
@@ -149,7 +148,6 @@ void services_turn_end(struct services *s, struct grpc_server *grpc)
         sessions_see_keys(&s->sessions, services_auth(s));
     take_more(s, grpc);
     service_reads_advance(s, grpc_server_drains(grpc));
-    service_range_streams_advance(s);
     watches_turn_end(&s->watches, s);
     service_health_turn_end(s);
 }

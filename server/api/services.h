@@ -77,7 +77,7 @@ struct services {
     uint32_t jobs_running;   /* service_job_end takes one away */
     bool has_job_ended;      /* since the last turn */
     struct share long_reads; /* limited by jobs_max */
-    struct list read_waits;  /* struct read_call; the first has waited longest */
+    struct list read_waits;  /* struct long_read; the first has waited longest */
     struct share long_waits; /* their number, limited by read_waits_max */
     struct short_reads short_reads;
     struct cold cold;
@@ -86,7 +86,6 @@ struct services {
     uint32_t lease_check_wait_count;
     struct list lease_check_waits; /* struct renewal */
     struct list health_watches;
-    struct list range_streams; /* struct range_stream: those that wait for a job */
     uint64_t drains;           /* as of the last turn */
     uint64_t packing_bytes;    /* of large_answer.h */
     uint64_t jobs_refused;     /* by read_waits_max, or by jobs_max for reads that do not wait */
@@ -229,8 +228,23 @@ void service_reads_advance(struct services *s, uint64_t drains);
 /* health.c: tells clients that watch the health about changes. */
 void service_health_turn_end(struct services *s);
 
-/* range_stream.c: resumes streams that wait for a job. */
-void service_range_streams_advance(struct services *services);
+/* read.c: a read, or a chunk of a RangeStream, that needs a job. Long reads share a few slots. A
+ * connection that keeps asking leaves some of them to the others. */
+struct long_read {
+    struct api_call *call;
+    void (*begin)(struct long_read *read); /* it has waited, and has a slot now */
+    struct list link;                      /* in services->read_waits */
+};
+
+/* False: no slot is free for this connection, or its client has to take earlier answers first. */
+bool service_slot_take(struct api_call *call);
+void service_slot_give_back(struct api_call *call);
+
+/* False: too many reads wait. */
+bool service_slot_wait(struct long_read *read);
+
+/* Does nothing unless the read waits. */
+void service_slot_wait_end(struct long_read *read);
 
 /* snapshot.c: drops the snapshots, since no client will return for the rest of a file. */
 void service_snapshots_end(struct services *s);

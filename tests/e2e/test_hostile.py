@@ -168,6 +168,11 @@ def long_reads(scene):
     scene.attacker().ask(3000, "KV/Range", pb.RangeRequest(**EVERYTHING))
 
 
+def range_streams(scene):
+    """Each has a first chunk of 10 KB. They wait with the long reads, and have the same share."""
+    scene.attacker().ask(3000, "KV/RangeStream", pb.RangeRequest(**EVERYTHING))
+
+
 def passwords(scene):
     scene.attacker().ask(1000, "Auth/UserChangePassword",
                          pb.AuthUserChangePasswordRequest(name="nobody", password="secret"))
@@ -191,6 +196,7 @@ CAPS = {
     uploads: "calls_refused_total",
     gzip_bombs: "calls_refused_total",
     long_reads: "read_jobs_refused_total",
+    range_streams: "read_jobs_refused_total",
     passwords: "passwords_refused_total",
     snapshots: "snapshots_refused_total",
     websocket_pings: "connections_broken_total",

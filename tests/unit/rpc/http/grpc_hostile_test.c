@@ -23,12 +23,13 @@ static struct fake_net net;
 static struct grpc_server *server;
 static const struct grpc_counters *counters;
 static int served;
+static size_t block_bytes = MESSAGE_BYTES;
 
 static void on_big(void *owner, struct grpc_call *call, struct slice message)
 {
     (void)owner, (void)message;
-    uint8_t *block = calloc(1, GRPC_BLOCK_BYTES_BEFORE + MESSAGE_BYTES);
-    bool is_sent = grpc_call_send_block(call, block, MESSAGE_BYTES);
+    uint8_t *block = calloc(1, GRPC_BLOCK_BYTES_BEFORE + block_bytes);
+    bool is_sent = grpc_call_send_block(call, block, block_bytes);
     served += is_sent;
     grpc_call_finish(call, is_sent ? GRPC_OK : GRPC_RESOURCE_EXHAUSTED, NULL);
 }
@@ -155,6 +156,16 @@ Test(grpc_hostile, answers_that_nobody_takes_leave_room_for_other_connections)
     served = 0;
     ask(&other, BYTES(FIELDS("B")), EMPTY);
     cr_assert_eq(served, 1);
+}
+
+Test(grpc_hostile, small_blocks_that_nobody_takes_have_the_same_cap)
+{
+    struct client c = client_open();
+    block_bytes = 60000;
+    for (int i = 0; i < 100; i++)
+        ask(&c, BYTES(FIELDS("B")), EMPTY);
+    struct grpc_usage usage = grpc_server_usage(server);
+    cr_assert_lt(usage.response_bytes, usage.response_bytes_max - MESSAGE_BYTES);
 }
 
 /* Of the newest call of the first connection. */
