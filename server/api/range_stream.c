@@ -218,6 +218,8 @@ static struct chunk *chunk_new(struct range_stream *s)
     arena_init(&c->arena, CHUNK_BYTES_MAX + 2 * (size_t)services->options.request_bytes_max);
     c->services = services;
     c->request = s->request;
+    if (c->request.revision <= 0)
+        c->request.revision = s->revision;
     struct slice key;
     struct slice end;
     if (!arena_copy(&c->arena, slice_of_pb(s->request.key), &key) ||
@@ -237,18 +239,30 @@ static struct chunk *chunk_new(struct range_stream *s)
     return c;
 }
 
-/* All chunks are read at the revision that is the newest now, unless the client asked for another
- * one. */
-static void revision_pin(struct range_stream *s)
+static bool passes(const struct read *read)
 {
-    s->revision = node_revision(s->call->services->options.node);
-    if (s->request.revision <= 0)
-        s->request.revision = s->revision;
+    const struct range_stream *s = LIST_ENTRY(read, struct range_stream, read);
+    return !machine_hides_range(node_machine(s->call->services->options.node), &s->request);
 }
 
-/* NULL: the stream has ended. */
+/* All chunks are read at the revision that is the newest when the view of the first one opens,
+ * unless the client asked for another one. False: the stream begins again after a long delete. */
+static bool revision_pin(struct range_stream *s)
+{
+    struct node *node = s->call->services->options.node;
+    if (!passes(&s->read)) {
+        node_read_later(node, &s->read);
+        return false;
+    }
+    s->revision = node_revision(node);
+    return true;
+}
+
+/* NULL: the stream has ended, or waits for a long delete. */
 static struct chunk *chunk_next(struct range_stream *s)
 {
+    if (!s->key && !revision_pin(s))
+        return NULL;
     enum etcd_error error = caller_check_again(s->call, &s->request.base);
     if (error != ETCD_OK) {
         stream_end(s, error);
@@ -318,20 +332,9 @@ static void chunk_begin(struct range_stream *s)
 
 /* ---- the call ---- */
 
-static bool passes(const struct read *read)
-{
-    const struct range_stream *s = LIST_ENTRY(read, struct range_stream, read);
-    return !machine_hides_range(node_machine(s->call->services->options.node), &s->request);
-}
-
 static uint64_t first_run(struct short_read *read)
 {
     struct range_stream *s = LIST_ENTRY(read, struct range_stream, first);
-    if (!passes(&s->read)) {
-        node_read_later(s->call->services->options.node, &s->read);
-        return 0;
-    }
-    revision_pin(s);
     if (!s->call->services->cold.is_cold && !api_call_is_congested(s->call))
         return chunk_try_on_loop(s);
     chunk_begin(s);

@@ -15,8 +15,9 @@ from cluster import WAIT_S, Cluster, leader_of, wait_until
 from faults import Rpc, flush
 from test_limits import PREFACE, SETTINGS, frame, raw, read_all, read_exactly
 from test_memory import MB, own_bytes
+from test_range_stream import chunk_of
 
-DATA, HEADERS, RESET = 0, 1, 3
+DATA, HEADERS, RESET, WINDOW_UPDATE = 0, 1, 3, 8
 END_STREAM, ACK, END_HEADERS = 1, 1, 4
 POST, HTTP = b"\x83", b"\x86"
 NEWEST_FIELD = b"\xbe"  # of the header table
@@ -232,6 +233,24 @@ def test_range_streams_leave_views_for_others(node, scene):
     wait_until(lambda: metric(node, "calls_open") == 0)
     assert metric(node, "calls_busy_total") == before
     assert metric(node, "views_refused_total") == 0
+
+
+def test_a_range_stream_that_has_waited_names_the_revision_that_it_saw(node, scene):
+    client = scene.attacker()
+    client.ask(1, "KV/Range", pb.RangeRequest(**EVERYTHING))
+    wait_until(lambda: metric(node, "response_bytes") > 4 * MB)
+    with Rpc(node) as rpc:
+        revision = rpc.put(b"late", b"old").header.revision + 1
+        client.ask(1, "KV/RangeStream", pb.RangeRequest(key=b"late", revision=revision, serializable=True))
+        rpc.put(b"late", b"new")
+    client.socket.sendall(frame(RESET, struct.pack(">I", 8), 0, 1) + frame(WINDOW_UPDATE, struct.pack(">I", MB)))
+    while True:
+        head = read_exactly(client.socket, 9)
+        payload = read_exactly(client.socket, int.from_bytes(head[:3], "big"))
+        if (head[3], head[8]) == (DATA, client.stream):
+            break
+    answer = pb.RangeResponse.FromString(chunk_of(payload[5:]))
+    assert (answer.kvs[0].value, answer.header.revision) == (b"new", revision)
 
 
 def test_short_reads_whose_answers_nobody_takes(node, scene):
