@@ -52,17 +52,19 @@ static void look_for_cold(struct short_reads *set, uint64_t steps)
     cold_on_turn(set->cold, set->io->ops->page_waits(set->io));
 }
 
-static void run(struct short_reads *set, struct short_read *read)
+/* Returns the steps that count, but at least one. */
+static uint64_t run(struct short_reads *set, struct short_read *read)
 {
     struct conn_reads *conn = read->conn;
     uint64_t steps = read->run(read);
     look_for_cold(set, steps);
     if (steps <= SHORT_READ_FREE_STEPS)
-        return;
+        return 1;
     steps -= SHORT_READ_FREE_STEPS;
     set->steps += steps;
     conn->steps = steps_of(set, conn) + steps;
     conn->round = set->round;
+    return steps;
 }
 
 bool short_reads_add(struct short_reads *set, struct short_read *read)
@@ -96,6 +98,23 @@ void short_reads_cancel(struct short_read *read)
         list_remove(&read->conn->link);
 }
 
+static struct short_read *first_of(const struct conn_reads *conn)
+{
+    return LIST_ENTRY(conn->waiting.next, struct short_read, link);
+}
+
+/* Many small reads of one connection get as much time as one large read of another. */
+static void run_pass(struct short_reads *set, struct conn_reads *conn)
+{
+    uint64_t steps = 0;
+    do {
+        struct short_read *read = first_of(conn);
+        short_reads_cancel(read);
+        steps += run(set, read);
+    } while (steps < SHORT_READS_PASS_STEPS && !set->cold->is_cold && conn->waiting_count > 0 &&
+             round_has_room(set) && may_run(set, first_of(conn)));
+}
+
 static void run_waiting(struct short_reads *set)
 {
     struct list skipped;
@@ -103,14 +122,12 @@ static void run_waiting(struct short_reads *set)
     list_init(&skipped);
     while (round_has_room(set) && (node = list_pop_front(&set->conns))) {
         struct conn_reads *conn = LIST_ENTRY(node, struct conn_reads, link);
-        struct short_read *read = LIST_ENTRY(conn->waiting.next, struct short_read, link);
-        if (!may_run(set, read)) {
+        if (!may_run(set, first_of(conn))) {
             list_push_back(&skipped, node);
             continue;
         }
         list_push_back(&set->conns, node);
-        short_reads_cancel(read);
-        run(set, read);
+        run_pass(set, conn);
     }
     while ((node = list_pop_front(&skipped)))
         list_push_back(&set->conns, node);

@@ -4,7 +4,8 @@
  * Work is counted in steps of about a microsecond: a visited key, or SHORT_READ_STEP_BYTES of an
  * answer. A round lasts from the end of one turn of the loop to the end of the next. A read runs at
  * once while its connection and the round have steps left. Otherwise it waits, and the connections
- * take turns in the next rounds, one read each. They do the same for the jobs of a cold store.
+ * take turns in the next rounds, SHORT_READS_PASS_STEPS each. For the jobs of a cold store they
+ * take turns with one read each.
  *
  * Owner:    the caller embeds the read, and keeps it until it runs or is cancelled.
  * Thread:   the loop's.
@@ -19,6 +20,7 @@
 enum {
     SHORT_READS_ROUND_STEPS = 4096,
     SHORT_READS_CONN_STEPS = 1024,
+    SHORT_READS_PASS_STEPS = 256,
     SHORT_READS_LOOK_STEPS = 16, /* between two looks at the loop's page waits, a system call */
     SHORT_READ_STEP_BYTES = 2048,
     /* Of each read. They take no longer than receiving it did, which the loop limits itself. */

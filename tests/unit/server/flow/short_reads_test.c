@@ -114,6 +114,15 @@ Test(short_reads, many_connections_take_turns)
     cr_assert_eq(clients[CLIENTS - 1].served, 1);
 }
 
+Test(short_reads, single_keys_get_as_much_time_as_the_ranges_of_others)
+{
+    for (int i = 1; i <= 4; i++)
+        ask(&clients[i], 100, RANGE_STEPS);
+    ask(&clients[0], 2000, 1);
+    cr_assert(turn());
+    cr_assert_eq(clients[0].served, (RANGES_OF_CONN - 1) * SHORT_READS_PASS_STEPS);
+}
+
 Test(short_reads, single_keys_use_up_no_share)
 {
     ask(&clients[0], READS_MAX, 2);
