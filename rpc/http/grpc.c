@@ -123,11 +123,6 @@ void grpc_call_count_end(struct grpc_call *call, enum grpc_status status)
 
 /* ---- what a handler sends ---- */
 
-uint64_t grpc_call_conn_calls(const struct grpc_call *call)
-{
-    return call->stream.session->conn->calls;
-}
-
 struct conn_reads *grpc_call_reads(struct grpc_call *call)
 {
     return &call->stream.session->conn->reads;

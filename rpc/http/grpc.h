@@ -218,9 +218,6 @@ bool grpc_call_is_congested(const struct grpc_call *call);
  * responses should be delayed, too. A turn of the loop follows when that ends. */
 bool grpc_call_is_blocked(const struct grpc_call *call);
 
-/* The number of open calls of the call's connection. */
-uint64_t grpc_call_conn_calls(const struct grpc_call *call);
-
 /* Of the call's connection. Valid as long as the call. */
 struct conn_reads *grpc_call_reads(struct grpc_call *call);
 

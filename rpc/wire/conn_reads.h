@@ -12,6 +12,8 @@ struct conn_reads {
     /* Long reads (base/share.h). */
     uint64_t long_running;
     uint64_t long_waiting;
+    /* Linearizable reads that wait in the node (server/flow/reads.h). */
+    uint32_t confirming_count;
     /* Short reads (server/flow/short_reads.h). The lists are valid while some wait. */
     uint32_t waiting_count;
     struct list waiting;

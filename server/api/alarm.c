@@ -49,6 +49,7 @@ static void answer_of_type(struct api_call *call, enum machine_alarm_type type)
 static void on_confirmed(struct read *read, enum etcd_error error)
 {
     struct alarm_call *a = LIST_ENTRY(read, struct alarm_call, read);
+    slow_wait_end(a->call);
     if (error != ETCD_OK)
         api_call_finish(a->call, error);
     else
@@ -77,7 +78,7 @@ static void get(struct api_call *call, const Etcdserverpb__AlarmRequest *r)
     a->type = (enum machine_alarm_type)r->alarm;
     a->read.done = on_confirmed;
     api_call_on_gone(call, on_gone, a);
-    node_read(call->services->options.node, &a->read);
+    service_read(call, &a->read);
 }
 
 /* ---- changing ---- */

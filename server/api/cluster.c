@@ -103,6 +103,5 @@ void service_cluster_member_list(struct api_call *call, const ProtobufCMessage *
     l->read.done = on_confirmed;
     l->read.passes = read_needs_no_keys;
     api_call_on_gone(call, on_gone, l);
-    service_crowds(call);
-    node_read(call->services->options.node, &l->read);
+    service_read(call, &l->read);
 }

@@ -67,6 +67,7 @@ static enum etcd_error target_check(const struct node *node, const struct versio
 static void on_confirmed(struct read *read, enum etcd_error error)
 {
     struct downgrade_call *d = LIST_ENTRY(read, struct downgrade_call, read);
+    slow_wait_end(d->call);
     struct services *s = d->call->services;
     if (error == ETCD_OK && d->has_target)
         error = target_check(s->options.node, &d->target);
@@ -110,5 +111,5 @@ void service_maintenance_downgrade(struct api_call *call, const ProtobufCMessage
     }
     d->read.done = on_confirmed;
     api_call_on_gone(call, on_gone, d);
-    node_read(call->services->options.node, &d->read);
+    service_read(call, &d->read);
 }

@@ -146,6 +146,5 @@ void api_lookup(struct api_call *call, lookup_fn *answer, const void *question,
     l->answer = answer;
     l->read.done = on_confirmed;
     api_call_on_gone(call, on_gone, l);
-    service_crowds(call);
-    node_read(call->services->options.node, &l->read);
+    service_read(call, &l->read);
 }

@@ -58,6 +58,5 @@ void refusal_check(struct api_call *call, const ProtobufCMessage *request,
         .read = { .done = on_confirmed, .passes = read_needs_no_keys },
     };
     api_call_on_gone(call, on_gone, r);
-    service_crowds(call);
-    node_read(call->services->options.node, &r->read);
+    service_read(call, &r->read);
 }

@@ -161,12 +161,12 @@ void service_crowds(struct api_call *call)
 
 void service_read(struct api_call *call, struct read *read)
 {
-    enum { FEW_CALLS = 128 };
+    enum { FEW_READS = 128 };
     struct node *node = call->services->options.node;
     service_crowds(call);
     struct node_waiting waiting = node_waiting(node);
-    if (waiting.reads >= waiting.max - waiting.max / 16 &&
-        grpc_call_conn_calls(call->grpc) > FEW_CALLS)
+    read->client_count = &api_call_reads(call)->confirming_count;
+    if (waiting.reads >= waiting.max - waiting.max / 16 && *read->client_count >= FEW_READS)
         read->done(read, ETCD_E_TOO_MANY_REQUESTS);
     else
         node_read(node, read);

@@ -135,7 +135,7 @@ void services_turn_end(struct services *s, struct grpc_server *grpc);
 void service_crowds(struct api_call *call);
 
 /* service_crowds, then node_read. The last sixteenth of the room for reads is kept for connections
- * with few calls, since a flood may have been received before its connection is held. */
+ * with few reads, since a flood may have been received before its connection is held. */
 void service_read(struct api_call *call, struct read *read);
 
 /* Call when one of jobs_running has ended. Reads and streams that wait for that begin at the end of

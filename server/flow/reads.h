@@ -19,6 +19,7 @@ struct read {
     void (*done)(struct read *read, enum etcd_error error);
     /* Whether the read may be served although a long delete before it is not complete. NULL: no. */
     bool (*passes)(const struct read *read);
+    uint32_t *client_count; /* counts the waiting reads of its client; may be NULL */
     /* Internal. */
     bool is_waiting;
     uint64_t context; /* the context that Raft was asked with */

@@ -334,6 +334,5 @@ void service_auth_authenticate(struct api_call *call, const ProtobufCMessage *re
     l->read.done = on_confirmed;
     l->read.passes = read_needs_no_keys;
     api_call_on_gone(call, on_gone, l);
-    service_crowds(call);
-    node_read(call->services->options.node, &l->read);
+    service_read(call, &l->read);
 }

@@ -206,6 +206,5 @@ void service_auth_status(struct api_call *call, const ProtobufCMessage *request)
     c->read.done = status_on_confirmed;
     c->read.passes = read_needs_no_keys;
     api_call_on_gone(call, status_gone, c);
-    service_crowds(call);
-    node_read(call->services->options.node, &c->read);
+    service_read(call, &c->read);
 }

@@ -294,15 +294,20 @@ def test_cold_reads_of_large_values_that_nobody_takes():
             assert metric(node, "response_bytes") < 40 * MB
 
 
-def test_reads_that_wait_for_a_leader_leave_places_for_others():
+@pytest.mark.parametrize("method, question", [("KV/Range", pb.RangeRequest(key=b"k")),
+                                              ("Maintenance/Alarm", pb.AlarmRequest())])
+def test_reads_that_wait_for_a_leader_leave_places_for_others(method, question):
     with Cluster(2) as cluster:
         node, other = cluster.start().nodes
         other.kill()
         with Scene(node) as scene:
+            watcher = scene.attacker()
+            watcher.call(200, fields("Watch/Watch"))
             for _ in range(3):
-                scene.attacker().ask(2800, "KV/Range", pb.RangeRequest(key=b"k"))
+                scene.attacker().ask(2800, method, question)
             refused = metric(node, "calls_busy_total")
-            scene.attacker().ask(1, "KV/Range", pb.RangeRequest(key=b"k"))
+            for client in scene.attacker(), watcher:
+                client.ask(1, "KV/Range", pb.RangeRequest(key=b"k"))
             assert metric(node, "calls_busy_total") == refused
 
 
