@@ -453,7 +453,8 @@ static bool message_gunzip(struct grpc_call *call, struct slice *message)
     uint8_t *bytes;
     size_t size;
     uint64_t now_ms = io_now_ms(call->server->options.io);
-    switch (gunzip_within(&call->server->gunzip, now_ms, *message, bytes_max, &bytes, &size)) {
+    switch (gunzip_within(&call->server->gunzip, &call->stream.session->gunzip, now_ms, *message,
+                          bytes_max, &bytes, &size)) {
     case GUNZIP_OK:
         if (size > call->in.counted_bytes && !in_count(call, size)) {
             free(bytes);

@@ -19,7 +19,7 @@ enum gunzip_err {
 enum gunzip_err gunzip(struct slice compressed, size_t bytes_max, uint8_t **ret_bytes,
                        size_t *ret_size) __attribute__((warn_unused_result));
 
-/* Limits the time that all clients together can cause with few bytes. A message may always grow
+/* Limits the time that clients can cause with few bytes. A message may always grow
  * GUNZIP_FREE_FACTOR times. Growth beyond that is a debt, which time pays off. Zero at first. */
 struct gunzip_budget {
     uint64_t debt_bytes;
@@ -30,11 +30,12 @@ enum {
     GUNZIP_FREE_FACTOR = 16,
     GUNZIP_DEBT_BYTES_MAX = 16 << 20,
     GUNZIP_PAID_BYTES_PER_MS = 64 << 10,
+    GUNZIP_CONN_FACTOR = 4, /* the budget of one connection is this many times smaller */
 };
 
 /* Like gunzip. GUNZIP_E_BUSY: the message grows too much for now. */
-enum gunzip_err gunzip_within(struct gunzip_budget *budget, uint64_t now_ms,
-                              struct slice compressed, size_t bytes_max, uint8_t **ret_bytes,
-                              size_t *ret_size);
+enum gunzip_err gunzip_within(struct gunzip_budget *all, struct gunzip_budget *conn,
+                              uint64_t now_ms, struct slice compressed, size_t bytes_max,
+                              uint8_t **ret_bytes, size_t *ret_size);
 
 #endif

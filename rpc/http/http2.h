@@ -23,6 +23,7 @@
 
 #include <nghttp2/nghttp2.h>
 
+#include "rpc/http/gunzip.h"
 #include "rpc/http/http2_fields.h"
 #include "rpc/http/http2_resets.h"
 #include "rpc/wire/conn.h"
@@ -131,6 +132,7 @@ struct http2 {
     void (*woken)(struct http2 *h); /* for grpc_local.h: there is an answer; or NULL */
     nghttp2_session *ng;
     struct http2_resets resets;
+    struct gunzip_budget gunzip;
     struct list streams;
     struct http2_stream *current; /* the stream of the last frame: the next is often its, too */
     uint64_t waiting_bytes;       /* waiting in the streams */

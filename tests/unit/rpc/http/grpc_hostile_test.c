@@ -277,8 +277,14 @@ Test(grpc_hostile, messages_that_grow_a_thousand_times_have_a_budget)
     struct slice fields = BYTES(FIELDS("U") "\0\015grpc-encoding\4gzip");
     struct slice bomb = zeros_compressed(bodies[0], MESSAGE_BYTES);
     struct client c = client_open();
-    for (int i = 0; i < 2 * GUNZIP_DEBT_BYTES_MAX / MESSAGE_BYTES; i++)
+    for (int i = 0; i < 2 * GUNZIP_DEBT_BYTES_MAX / MESSAGE_BYTES; i++) {
         ask(&c, fields, bomb);
+        if (i % 16 != 15) /* each connection stays within its own budget */
+            continue;
+        fake_net_end(&net, c.fd);
+        advance(0);
+        c = client_open();
+    }
     cr_assert_geq(served, GUNZIP_DEBT_BYTES_MAX / MESSAGE_BYTES);
     cr_assert_gt(counters->calls_refused, 0);
     served = 0;
@@ -287,6 +293,23 @@ Test(grpc_hostile, messages_that_grow_a_thousand_times_have_a_budget)
     advance(10);
     ask(&c, fields, bomb);
     cr_assert_eq(served, 2, "the budget comes back");
+}
+
+Test(grpc_hostile, one_connection_cannot_use_the_whole_budget)
+{
+    static uint8_t body[FRAME_BYTES];
+    struct slice fields = BYTES(FIELDS("U") "\0\015grpc-encoding\4gzip");
+    struct slice bomb = zeros_compressed(body, MESSAGE_BYTES);
+    struct client greedy = client_open();
+    struct client other = client_open();
+    while (counters->calls_refused == 0)
+        ask(&greedy, fields, bomb);
+    served = 0;
+    ask(&other, fields, bomb);
+    cr_assert_eq(served, 1);
+    advance(20);
+    ask(&greedy, fields, bomb);
+    cr_assert_eq(served, 2, "its budget comes back");
 }
 
 static void send_slowly(const struct client *c, struct slice piece)
