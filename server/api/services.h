@@ -86,11 +86,11 @@ struct services {
     uint32_t lease_check_wait_count;
     struct list lease_check_waits; /* struct renewal */
     struct list health_watches;
-    uint64_t drains;           /* as of the last turn */
-    uint64_t packing_bytes;    /* of large_answer.h */
-    uint64_t jobs_refused;     /* by read_waits_max, or by jobs_max for reads that do not wait */
-    uint64_t views_refused;    /* because all views were in use */
-    struct list snapshots;     /* struct snapshot_call, oldest first */
+    uint64_t drains;        /* as of the last turn */
+    uint64_t packing_bytes; /* of large_answer.h */
+    uint64_t jobs_refused;  /* by read_waits_max, or by jobs_max for reads that do not wait */
+    uint64_t views_refused; /* because all views were in use */
+    struct list snapshots;  /* struct snapshot_call, oldest first */
     uint32_t snapshot_count;
     uint64_t snapshots_refused; /* by SERVICE_SNAPSHOTS_MAX */
     struct slow_call slowest[SLOW_CALLS_MAX];

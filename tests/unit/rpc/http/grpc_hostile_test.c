@@ -61,10 +61,8 @@ static void on_unary(void *owner, struct grpc_call *call, struct slice message)
 }
 
 static const struct grpc_method methods[] = {
-    { "/t/A", false, on_at_once, NULL },
-    { "/t/B", false, on_big, NULL },
-    { "/t/D", false, on_decoded, NULL },
-    { "/t/P", true, on_piece, NULL },
+    { "/t/A", false, on_at_once, NULL }, { "/t/B", false, on_big, NULL },
+    { "/t/D", false, on_decoded, NULL }, { "/t/P", true, on_piece, NULL },
     { "/t/U", false, on_unary, NULL },
 };
 
