@@ -214,6 +214,16 @@ static void play_new_permission(struct scene *s)
     }
 }
 
+static void put_long_range(struct scene *s, uint32_t node)
+{
+    enum { KEYS = 300 };
+    for (int i = 0; i < KEYS && !scene_has_failed(s); i++) {
+        char key[32];
+        snprintf(key, sizeof key, GUESTS_PREFIX "%03d", i);
+        scene_put(s, node, key, "value");
+    }
+}
+
 /* Puts a key, and then reads all keys of the guests twice. */
 static struct scene_op *begin_long_txn(struct scene *s, uint32_t node)
 {
@@ -238,7 +248,7 @@ static struct scene_op *begin_long_txn(struct scene *s, uint32_t node)
  * permission. The client must not hear that the transaction was refused. */
 static void play_late_answer(struct scene *s)
 {
-    enum { KEYS = 300, JOBS = 8 }; /* read_jobs_max */
+    enum { JOBS = 8 }; /* read_jobs_max */
     static char guest_token[TOKEN_BYTES];
     const Etcdserverpb__LeaseLeasesRequest question = ETCDSERVERPB__LEASE_LEASES_REQUEST__INIT;
     const Etcdserverpb__AuthRoleRevokePermissionRequest end = forbid_request();
@@ -247,11 +257,7 @@ static void play_late_answer(struct scene *s)
     allow(s);
     const char *root_token = s->token;
     uint32_t node = scene_leader(s);
-    for (int i = 0; i < KEYS && !scene_has_failed(s); i++) {
-        char key[32];
-        snprintf(key, sizeof key, GUESTS_PREFIX "%03d", i);
-        scene_put(s, node, key, "value");
-    }
+    put_long_range(s, node);
     if (scene_has_failed(s) || !login(s, node, guest_name, guest_token))
         return;
     for (int i = 0; i < JOBS; i++)
@@ -262,6 +268,55 @@ static void play_late_answer(struct scene *s)
     const struct scene_answer *a = scene_end(s, op);
     bool is_done = scene_get(s, node, GUESTS_PREFIX).count == 1;
     scene_expect(s, is_done && a->is_ok, "what was done counts as refused: %s", a->text);
+}
+
+/* False: no such job was seen. */
+static bool cold_job_delay(struct scene *s, struct sim_proc *p)
+{
+    enum { STEP_US = 10, LOOK_US = 100 * 1000, DELAY_US = 2 * 1000 * 1000 };
+    for (int us = 0; us < LOOK_US && !scene_has_failed(s); us += STEP_US) {
+        for (struct sim_job *j = p->jobs; j < p->jobs + PROC_JOBS; j++) {
+            if (j->job && j->job->lane == IO_LANE_COLD && !j->has_run) {
+                event_set(&s->sim->events, &j->due, s->sim->now_us + DELAY_US);
+                return true;
+            }
+        }
+        scene_run_us(s, STEP_US);
+    }
+    return false;
+}
+
+/* A read waits for the disk, and turns out to be long. Meanwhile its user loses the permission. It
+ * must not begin again with the newer state. */
+static void play_cold_read(struct scene *s)
+{
+    static char guest_token[TOKEN_BYTES];
+    const Etcdserverpb__AuthRoleRevokePermissionRequest end = forbid_request();
+    Etcdserverpb__RangeRequest all = ETCDSERVERPB__RANGE_REQUEST__INIT;
+    all.key = end.key;
+    all.range_end = end.range_end;
+    scene_start(s);
+    users_make(s);
+    allow(s);
+    const char *root_token = s->token;
+    uint32_t node = scene_leader(s);
+    put_long_range(s, node);
+    if (scene_has_failed(s) || !login(s, node, guest_name, guest_token))
+        return;
+    struct sim_proc *p = scene_host(s, node)->proc;
+    for (int i = 0; i < TRIES_MAX && !scene_has_failed(s); i++) {
+        p->page_waits++;
+        struct scene_op *op = scene_begin(s, node, "/etcdserverpb.KV/Range", &all.base);
+        if (cold_job_delay(s, p)) {
+            s->token = root_token;
+            scene_end(s, scene_begin(s, node, forbid_path, &end.base));
+            scene_expect(s, scene_end(s, op)->status == GRPC_PERMISSION_DENIED,
+                         "a read begins again after the permission is gone");
+            return;
+        }
+        scene_end(s, op);
+    }
+    scene_expect(s, false, "no read waits for the disk");
 }
 
 /* etcd 14571, 11651: a member that got a snapshot went on with the users that it had before. */
@@ -293,6 +348,7 @@ const struct scenario scenarios_of_users[] = {
       play_permission, 0 },
     { "etcd-14571", "a member that gets a snapshot gets the users, too", play_14571, 0 },
     { "late-read", "a read that has waited is checked again", play_late_read, 0 },
+    { "cold-read", "so is a cold read that becomes a long one", play_cold_read, 0 },
     { "late-answer", "a transaction that was applied is not refused afterwards", play_late_answer,
       0 },
     { "new-permission", "a permission counts at members that have not heard of it yet",
