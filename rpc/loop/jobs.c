@@ -58,6 +58,21 @@ static void *thread_main(void *arg)
     return NULL;
 }
 
+/* A stack counts as a whole against `ulimit -d`, and the default of 8 MiB would take 400 MiB. */
+static int thread_start(struct loop_lane *lane)
+{
+    enum { STACK_BYTES = 1 << 20 };
+    pthread_attr_t attributes;
+    int err = pthread_attr_init(&attributes);
+    if (err != 0)
+        return err;
+    err = pthread_attr_setstacksize(&attributes, STACK_BYTES);
+    if (err == 0)
+        err = pthread_create(&lane->threads[lane->thread_count], &attributes, thread_main, lane);
+    pthread_attr_destroy(&attributes);
+    return err;
+}
+
 /* Job threads block all signals, which are for the loop's signalfd, except faults. A fault belongs
  * to the thread that caused it. If it were blocked, it would end the process at once, without the
  * handler that tells damage of the store from an error of the disk (storage/store/guard.h). */
@@ -70,7 +85,7 @@ static int threads_start(struct loop_lane *lane, uint32_t count)
         sigdelset(&all, faults[i]);
     int err = pthread_sigmask(SIG_SETMASK, &all, &before);
     while (err == 0 && lane->thread_count < count) {
-        err = pthread_create(&lane->threads[lane->thread_count], NULL, thread_main, lane);
+        err = thread_start(lane);
         if (err == 0)
             lane->thread_count++;
     }
