@@ -50,6 +50,11 @@ static int text_size(struct slice text)
 
 /* ---- a call's life ---- */
 
+static size_t arena_bytes_max(const struct grpc_server *server)
+{
+    return (size_t)server->options.message_bytes_max * GRPC_ARENA_MESSAGES + GRPC_ARENA_BYTES_MIN;
+}
+
 static struct grpc_call *call_new(struct grpc_server *server)
 {
     struct list *node = list_pop_front(&server->spare);
@@ -61,8 +66,7 @@ static struct grpc_call *call_new(struct grpc_server *server)
     if (!call)
         return NULL;
     call->server = server;
-    uint64_t bytes = (uint64_t)server->options.message_bytes_max * GRPC_ARENA_MESSAGES;
-    arena_init(&call->arena, (size_t)bytes + GRPC_ARENA_BYTES_MIN);
+    arena_init(&call->arena, arena_bytes_max(server));
     timer_init(&call->timer, grpc_call_on_deadline, call);
     list_init(&call->link);
     list_init(&call->drained_link);
@@ -126,6 +130,7 @@ static void call_clear(struct grpc_call *call)
     call->in = in;
     call->arena = arena;
     arena_reset(&call->arena);
+    call->arena.bytes_max = arena_bytes_max(server); /* a handler may have raised it */
     list_init(&call->link);
     list_init(&call->drained_link);
     list_init(&call->upload_link);

@@ -2,13 +2,18 @@
  * answered from the result of applying it (I1). */
 #include "base/assert.h"
 #include "command.pb-c.h"
+#include "proto/pb_arena.h"
 #include "server/api/large_answer.h"
 #include "server/api/services.h"
 #include "server/api/slow.h"
 #include "server/machine/check.h"
 
 /* What a DeleteRange deletes may be far larger than its request. */
-enum { DELETED_BYTES_MAX = 64 << 20, PACKED_ON_LOOP_MAX = 1 << 20 };
+enum { DELETED_BYTES_MAX = 32 << 20, PACKED_ON_LOOP_MAX = 1 << 20 };
+
+/* A request may fill its call's arena, so the arena's cap grows for the answer. Keys and values end
+ * at half of it (server/machine/later.h). The rest of a response is at most twice its request. */
+enum { ARENA_GROWTH = 4 };
 
 /* One write in flight, in its call's arena. */
 struct write_call {
@@ -54,26 +59,44 @@ static void on_gone(void *owner, struct api_call *call)
 static void on_done(struct request *request)
 {
     struct write_call *w = LIST_ENTRY(request, struct write_call, request);
-    struct arena deleted = w->deleted;
-    w->deleted = (struct arena){ 0 };
     slow_wait_end(w->call);
-    if (request->reply.error == ETCD_OK && deleted.total_bytes > PACKED_ON_LOOP_MAX) {
-        service_fill_header(w->call->services, request->reply.delete_range->header);
-        if (api_reply_large(w->call, &request->reply.delete_range->base, &deleted))
-            return;
-    }
-    if (request->reply.error != ETCD_OK)
-        api_call_finish(w->call, request->reply.error);
-    else
+    if (request->reply.error == ETCD_OK) {
         w->answer(w);
-    arena_done(&deleted);
+        return;
+    }
+    arena_done(&w->deleted);
+    api_call_finish(w->call, request->reply.error);
+}
+
+/* The deleted keys are read from history. */
+static void delete_range_complete(struct api_call *call, const ProtobufCMessage *response)
+{
+    struct slice packed;
+    const ProtobufCMessage *copy = NULL;
+    if (pb_arena_pack(call->arena, response, &packed))
+        copy = pb_arena_unpack(call->arena, response->descriptor, packed);
+    if (copy)
+        service_complete_write(call, copy);
+    else
+        api_call_finish(call, ETCD_E_RESPONSE_TOO_LARGE);
 }
 
 static void delete_range_answer(struct write_call *w)
 {
-    w->call->keys = (uint64_t)w->request.reply.delete_range->deleted;
-    service_fill_header(w->call->services, w->request.reply.delete_range->header);
-    api_call_reply(w->call, &w->request.reply.delete_range->base);
+    Etcdserverpb__DeleteRangeResponse *response = w->request.reply.delete_range;
+    struct arena deleted = w->deleted; /* `w` ends with its call */
+    w->deleted = (struct arena){ 0 };
+    w->call->keys = (uint64_t)response->deleted;
+    if (w->request.reply.has_later) {
+        delete_range_complete(w->call, &response->base);
+    } else {
+        service_fill_header(w->call->services, response->header);
+        if (deleted.total_bytes > PACKED_ON_LOOP_MAX &&
+            api_reply_large(w->call, &response->base, &deleted))
+            return;
+        api_call_reply(w->call, &response->base);
+    }
+    arena_done(&deleted);
 }
 
 /* `field` is the request's field number in holdfastpb.Command. */
@@ -97,6 +120,7 @@ static void propose(struct api_call *call, uint32_t field, void (*answer)(struct
     w->answer = answer;
     w->request.user = call->user;
     w->request.auth_epoch = call->auth_epoch;
+    arena->bytes_max *= ARENA_GROWTH;
     w->request.reply.arena = arena;
     if (answer == delete_range_answer) {
         arena_init(&w->deleted, DELETED_BYTES_MAX);
@@ -146,7 +170,7 @@ static void txn_answer(struct write_call *w)
     const struct machine_reply *reply = &w->request.reply;
     service_fill_header(w->call->services, reply->txn->header);
     if (reply->has_later)
-        service_complete_txn(w->call, reply->txn);
+        service_complete_write(w->call, &reply->txn->base);
     else
         api_call_reply(w->call, &reply->txn->base);
 }

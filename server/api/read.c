@@ -11,6 +11,7 @@
 #include "server/api/services.h"
 #include "server/api/slow.h"
 #include "server/machine/check.h"
+#include "server/machine/later.h"
 #include "server/machine/machine.h"
 #include "server/machine/range.h"
 
@@ -24,7 +25,7 @@ enum read_kind {
     READ_RANGE,
     READ_TXN,
     READ_HASH,
-    READ_REST, /* the long ranges of a transaction that was applied */
+    READ_REST, /* what the response to a write lacks (server/machine/later.h) */
 };
 
 /* One read in its call's arena. */
@@ -33,8 +34,8 @@ struct read_call {
     struct api_call *call;
     enum read_kind kind;
     const ProtobufCMessage *request;
-    const Etcdserverpb__TxnResponse *begun; /* READ_REST: its response so far */
-    struct read_job *job;                   /* NULL: none runs */
+    const ProtobufCMessage *begun; /* READ_REST: its response so far */
+    struct read_job *job;          /* NULL: none runs */
     struct short_read short_read;
     struct long_read long_read;
 };
@@ -50,6 +51,7 @@ struct read_job {
     struct kv_view *view;
     struct arena arena;
     const ProtobufCMessageDescriptor *request_type;
+    const ProtobufCMessageDescriptor *begun_type;
     struct slice request; /* packed */
     struct slice begun;   /* packed, too */
     int64_t revision;
@@ -153,20 +155,17 @@ static bool job_pack(struct read_job *job, const ProtobufCMessage *response)
     return true;
 }
 
-/* The transaction has taken effect. If its revision was compacted since, the client has to look. */
+/* The write has taken effect. If its revision was compacted since, the client has to look. */
 static enum range_outcome execute_rest(struct read_job *job, struct range_context *context,
                                        const ProtobufCMessage *request,
                                        ProtobufCMessage **ret_response,
                                        Etcdserverpb__ResponseHeader **ret_header)
 {
-    Etcdserverpb__TxnResponse *response = (Etcdserverpb__TxnResponse *)pb_arena_unpack(
-        &job->arena, &etcdserverpb__txn_response__descriptor, job->begun);
-    if (!response)
+    *ret_response = pb_arena_unpack(&job->arena, job->begun_type, job->begun);
+    if (!*ret_response)
         return RANGE_TOO_LARGE;
-    *ret_response = &response->base;
-    *ret_header = response->header;
-    enum range_outcome outcome = machine_txn_complete(
-        context, (const Etcdserverpb__TxnRequest *)request, response, &job->error, &job->kv_err);
+    enum range_outcome outcome =
+        later_complete(context, request, *ret_response, ret_header, &job->kv_err);
     if (outcome == RANGE_REFUSED)
         job->error = ETCD_E_TIMEOUT;
     return outcome;
@@ -213,7 +212,7 @@ static void job_answer(struct read_job *job, struct api_call *call)
 {
     switch (job->outcome) {
     case RANGE_DONE:
-        call->keys = job->keys;
+        call->keys += job->keys;
         if (job->is_cold) { /* a block would not count for api_call_is_blocked */
             api_call_reply_packed(
                 call, slice_of(job->response + GRPC_BLOCK_BYTES_BEFORE, job->response_bytes));
@@ -280,7 +279,7 @@ static struct read_job *job_new(struct read_call *r, bool is_cold)
     arena_init(&job->arena, is_cold ? 2 * r->call->request_bytes + COLD_ARENA_BYTES
                                     : s->options.response_bytes_max);
     if (!pb_arena_pack(&job->arena, r->request, &job->request) ||
-        (r->begun && !pb_arena_pack(&job->arena, &r->begun->base, &job->begun))) {
+        (r->begun && !pb_arena_pack(&job->arena, r->begun, &job->begun))) {
         job_free(job);
         return NULL;
     }
@@ -289,6 +288,7 @@ static struct read_job *job_new(struct read_call *r, bool is_cold)
     job->read_call = r;
     job->kind = r->kind;
     job->request_type = r->request->descriptor;
+    job->begun_type = r->begun ? r->begun->descriptor : NULL;
     job->revision = state->revision;
     job->compact_revision = state->compact_revision;
     etcdserverpb__response_header__init(&job->header);
@@ -622,7 +622,7 @@ void service_read_txn(struct api_call *call, const Etcdserverpb__TxnRequest *req
     read_begin(call, READ_TXN, &request->base, txn_is_serializable(request));
 }
 
-void service_complete_txn(struct api_call *call, const Etcdserverpb__TxnResponse *response)
+void service_complete_write(struct api_call *call, const ProtobufCMessage *response)
 {
     struct read_call *r = read_new(call, READ_REST, call->request);
     if (!r)

@@ -251,8 +251,8 @@ void service_snapshots_end(struct services *s);
 
 /* read.c: runs a transaction that was checked and has only ranges. */
 void service_read_txn(struct api_call *call, const Etcdserverpb__TxnRequest *request);
-/* read.c: answers with the response of a transaction that was applied, when it has read the long
- * ranges that the response lacks. The response is in the call's arena. */
-void service_complete_txn(struct api_call *call, const Etcdserverpb__TxnResponse *response);
+/* read.c: answers with the response of a write that was applied, when it has read the keys and
+ * values that the response lacks. The response is in the call's arena. */
+void service_complete_write(struct api_call *call, const ProtobufCMessage *response);
 
 #endif

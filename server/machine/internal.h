@@ -87,6 +87,7 @@ struct machine_write {
     bool is_copy;         /* another cluster's change */
     bool is_long;         /* of the long delete: the changes go to the lower memtable */
     bool is_counted;      /* the hash has the number of these changes, not each of them */
+    bool has_later;       /* this slice has left something out of the response (later.h) */
 };
 
 /* The revision that reads inside the entry see as the newest. */

@@ -3,6 +3,7 @@
 #include "base/checksum.h"
 #include "base/varint.h"
 #include "server/machine/internal.h"
+#include "server/machine/later.h"
 
 int64_t machine_write_revision(const struct machine_write *w)
 {
@@ -111,7 +112,7 @@ enum machine_err machine_put(struct machine_write *w, const Etcdserverpb__PutReq
 
 /* ---- deleting a range ---- */
 
-/* False when the reply's arena is full: the delete continues, but its answer is dropped. */
+/* False when the reply's arena is full. */
 static bool keep_prev(struct machine_delete *slice, struct arena *arena,
                       const struct kv_record *record)
 {
@@ -135,8 +136,14 @@ static enum machine_err delete_one(struct machine_write *w, struct kv_cursor *cu
                                    struct kv_record *found, struct machine_delete *slice,
                                    struct arena *keep)
 {
+    if (keep && later_is_better(keep, found->key.size + found->value_bytes))
+        slice->prev_is_lost = true;
     if (keep && !slice->prev_is_lost) {
-        enum kv_err err = cursor ? kv_cursor_value(cursor, &w->m->scratch, found) : KV_OK;
+        bool is_there;
+        struct arena *scratch = &w->m->scratch;
+        enum kv_err err = cursor ? kv_cursor_value(cursor, scratch, found)
+                                 : kv_view_get(w->m->view, found->key, w->revision, true, scratch,
+                                               found, &is_there);
         if (err != KV_OK)
             return machine_err_of_kv(err);
         slice->prev_is_lost = !keep_prev(slice, keep, found);
@@ -154,7 +161,7 @@ static enum machine_err delete_point(struct machine_write *w, struct slice key,
 {
     struct kv_record record;
     bool found;
-    enum machine_err err = machine_get(w, key, keep != NULL, &w->m->scratch, &record, &found);
+    enum machine_err err = machine_get(w, key, false, &w->m->scratch, &record, &found);
     if (err != MACHINE_OK || !found)
         return err;
     record.key = key;
@@ -215,7 +222,7 @@ static Etcdserverpb__DeleteRangeResponse *delete_response(const struct machine_w
     etcdserverpb__delete_range_response__init(response);
     response->header = range_header(arena, machine_write_revision(w));
     response->deleted = slice->deleted;
-    if (slice->prev_kvs) {
+    if (slice->prev_kvs && !slice->prev_is_lost) {
         response->prev_kvs = slice->prev_kvs;
         response->n_prev_kvs = (size_t)slice->deleted;
     }
@@ -242,8 +249,9 @@ enum machine_err machine_delete_range(struct machine_write *w,
     }
     w->m->counts.deletes += err == MACHINE_OK;
     if (err == MACHINE_OK && ret_response) {
-        bool is_whole = !keep || !slice->prev_is_lost;
-        *ret_response = is_whole ? delete_response(w, arena, slice) : NULL;
+        *ret_response = delete_response(w, arena, slice);
+        if (*ret_response && keep && slice->prev_is_lost && slice->deleted > 0)
+            later_mark(w, (*ret_response)->header, w->sub - (uint32_t)slice->deleted);
     }
     return err;
 }
@@ -290,8 +298,10 @@ enum machine_err machine_apply_delete_range(struct machine_write *w,
     if (m->long_delete.phase == LONG_DELETE_FOUND)
         m->long_delete.phase = LONG_DELETE_NONE; /* nobody has let others pass */
     m->slice = (struct machine_delete){ 0 };
-    if (reply)
+    if (reply) {
         reply->error = reply->delete_range ? ETCD_OK : ETCD_E_RESPONSE_TOO_LARGE;
+        reply->has_later = w->has_later;
+    }
     return err;
 }
 

@@ -124,8 +124,10 @@ enum machine_err machine_delete_on(struct machine *m, struct machine_reply *repl
     arena_reset(&m->scratch);
     if (err != MACHINE_OK)
         return err;
-    if (reply)
+    if (reply) {
         reply->error = reply->delete_range ? ETCD_OK : ETCD_E_RESPONSE_TOO_LARGE;
+        reply->has_later = w.has_later;
+    }
     kv_end_lower(m->kv);
     d->phase = d->is_in_parts ? LONG_DELETE_AWAITS_FLUSH : LONG_DELETE_UNFLUSHED;
     if (d->phase == LONG_DELETE_AWAITS_FLUSH)

@@ -25,7 +25,7 @@ struct machine_delete {
     int64_t deleted;
     Mvccpb__KeyValue **prev_kvs; /* in the reply's arena */
     size_t prev_capacity;
-    bool prev_is_lost; /* some are missing, so there is no answer any more */
+    bool prev_is_lost; /* some are missing, so all are read later (later.h) */
 };
 
 enum long_delete_phase {

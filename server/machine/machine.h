@@ -70,7 +70,7 @@ struct machine_lease {
 struct machine_reply {
     struct arena *arena;
     enum etcd_error error;
-    bool has_later; /* `txn` lacks the answers of long ranges: see machine_txn_complete */
+    bool has_later; /* `txn` or `delete_range` lacks keys and values: see later.h */
     union {
         Etcdserverpb__PutResponse *put;
         Etcdserverpb__DeleteRangeResponse *delete_range;
@@ -254,14 +254,6 @@ enum machine_err machine_delete_on(struct machine *m, struct machine_reply *repl
 void machine_prefetch(const struct machine *m, const struct slice *payloads, size_t count);
 
 struct range_context;
-
-/* Reads the long ranges that the response of a transaction lacks, each at its revision. Runs in a
- * job. Changes context->revision. */
-enum range_outcome machine_txn_complete(struct range_context *context,
-                                        const Etcdserverpb__TxnRequest *request,
-                                        Etcdserverpb__TxnResponse *response,
-                                        enum etcd_error *ret_error, enum kv_err *ret_kv_err)
-    __attribute__((warn_unused_result));
 
 /* Runs a read-only transaction over a view (etcd: Txn of IsTxnReadonly). */
 enum range_outcome machine_read_txn(struct range_context *context,

@@ -53,6 +53,14 @@ static Mvccpb__KeyValue *key_value_copy(struct arena *arena, const Mvccpb__KeyVa
     return kv;
 }
 
+size_t range_bytes(const Etcdserverpb__RangeResponse *response)
+{
+    size_t bytes = 0;
+    for (size_t i = 0; i < response->n_kvs; i++)
+        bytes += response->kvs[i]->key.len + response->kvs[i]->value.len;
+    return bytes;
+}
+
 Etcdserverpb__RangeResponse *range_copy(struct arena *arena,
                                         const Etcdserverpb__RangeResponse *response)
 {
@@ -259,9 +267,9 @@ static enum range_outcome batch_take(struct range_context *c, struct gathering *
     return RANGE_DONE;
 }
 
-static enum range_outcome gather_record(struct range_context *c, struct gathering *g,
-                                        struct kv_cursor *cursor, struct kv_record *record,
-                                        enum kv_err *ret_kv_err)
+static inline enum range_outcome gather_record(struct range_context *c, struct gathering *g,
+                                               struct kv_cursor *cursor, struct kv_record *record,
+                                               enum kv_err *ret_kv_err)
 {
     if (!request_needs_values(g->request)) {
         bool added = arena_copy(c->arena, record->key, &record->key) && record_add(c, g, record);
@@ -357,6 +365,85 @@ static enum range_outcome gather_range(struct range_context *c, struct gathering
     return outcome == RANGE_DONE && g->has_more ? count_range(c, g, &range, ret_kv_err) : outcome;
 }
 
+/* ---- in the middle of a transaction ----
+ *
+ * A transaction changes a key only once. So a key is as in the transaction's revision if one of the
+ * first changes was its own, and otherwise as in the revision before. */
+
+static enum kv_err revision_of_key(struct range_context *c, struct slice key, int64_t *ret_revision)
+{
+    struct kv_record record = { 0 };
+    bool found;
+    enum kv_err err = kv_view_get(c->view, key, c->revision, false, c->arena, &record, &found);
+    bool is_changed = record.mod.main == c->revision && record.mod.sub < c->first_changes;
+    *ret_revision = is_changed ? c->revision : c->revision - 1;
+    return err;
+}
+
+/* Counts the keys that are as in the cursor's revision, and gathers the first of them. */
+static enum range_outcome walk_midway(struct range_context *c, struct gathering *g,
+                                      struct kv_cursor *cursor, int64_t revision,
+                                      enum kv_err *ret_kv_err)
+{
+    size_t taken = 0;
+    while (range_step_take(c)) {
+        struct kv_record record;
+        bool found;
+        int64_t visible = -1;
+        enum kv_err err = kv_cursor_next(cursor, &record, &found);
+        if (err == KV_OK && found && !record.tombstone)
+            err = revision_of_key(c, record.key, &visible);
+        if (err != KV_OK)
+            return fail(err, ret_kv_err);
+        if (!found)
+            return batch_take(c, g, ret_kv_err);
+        if (visible != revision)
+            continue;
+        g->total++;
+        if (g->request->count_only || !request_takes(g->request, &record) || taken++ > g->wanted)
+            continue;
+        enum range_outcome outcome = gather_record(c, g, cursor, &record, ret_kv_err);
+        if (outcome != RANGE_DONE)
+            return outcome;
+    }
+    return RANGE_TOO_LONG;
+}
+
+static enum range_outcome gather_midway(struct range_context *c, struct gathering *g,
+                                        enum kv_err *ret_kv_err)
+{
+    struct key_range keys = key_range_of(g->request->key, g->request->range_end);
+    int64_t revision = c->revision - 1;
+    if (keys.is_point) {
+        enum kv_err err = revision_of_key(c, keys.start, &revision);
+        return err == KV_OK ? gather_point(c, g, revision, ret_kv_err) : fail(err, ret_kv_err);
+    }
+    struct kv_batch batch;
+    batch.count = 0;
+    for (; revision <= c->revision && !key_range_is_empty(&keys); revision++) {
+        struct kv_range range = range_of_keys(&keys, revision);
+        struct kv_cursor *cursor;
+        enum kv_err err = kv_cursor_open(c->view, &range, c->arena, &cursor);
+        if (err != KV_OK)
+            return fail(err, ret_kv_err);
+        g->batch = &batch;
+        enum range_outcome outcome = walk_midway(c, g, cursor, revision, ret_kv_err);
+        g->batch = NULL;
+        kv_cursor_close(cursor);
+        if (outcome != RANGE_DONE)
+            return outcome;
+    }
+    struct sorting by_key = { .target = ETCDSERVERPB__RANGE_REQUEST__SORT_TARGET__KEY };
+    if (g->count > 1)
+        qsort_r(g->kvs, g->count, sizeof(Mvccpb__KeyValue *), compare_sorted, &by_key);
+    g->has_more = g->count > g->wanted;
+    if (g->has_more)
+        g->count = g->wanted;
+    return RANGE_DONE;
+}
+
+/* ---- the whole request ---- */
+
 /* The order of the checks is etcd's (mvcc/kvstore_txn.go). */
 static enum etcd_error revision_check(const struct range_context *c, int64_t *revision)
 {
@@ -407,7 +494,8 @@ enum range_outcome range_execute(struct range_context *context,
                                  Etcdserverpb__RangeResponse **ret_response,
                                  enum etcd_error *ret_error, enum kv_err *ret_kv_err)
 {
-    int64_t revision = request->revision;
+    bool is_midway = context->first_changes > 0 && request->revision <= 0;
+    int64_t revision = is_midway ? context->revision - 1 : request->revision;
     *ret_error = revision_check(context, &revision);
     if (*ret_error != ETCD_OK)
         return RANGE_REFUSED;
@@ -415,7 +503,8 @@ enum range_outcome range_execute(struct range_context *context,
     if (request->limit > 0 && request_limits_walk(request))
         g.wanted =
             (size_t)request->limit + !request_is_in_walk_order(request); /* sorted, then cut */
-    enum range_outcome outcome = request->range_end.len == 0
+    enum range_outcome outcome = is_midway ? gather_midway(context, &g, ret_kv_err)
+                                 : request->range_end.len == 0
                                      ? gather_point(context, &g, revision, ret_kv_err)
                                      : gather_range(context, &g, revision, ret_kv_err);
     if (outcome != RANGE_DONE)

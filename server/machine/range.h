@@ -33,6 +33,7 @@ struct range_context {
     uint64_t steps_max;             /* steps left; UINT64_MAX in a job */
     const atomic_bool *is_given_up; /* in a job: set when nobody waits for the answer; or NULL */
     bool on_loop; /* runs on the loop's thread, where counting is faster (storage/kv/kv.h) */
+    uint32_t first_changes; /* only so many changes of `revision` are visible; 0: all */
     const int64_t
         *count_ahead; /* count for the one range executed, by range_count_ahead; or NULL */
 };
@@ -55,6 +56,9 @@ enum range_outcome range_execute(struct range_context *context,
                                  Etcdserverpb__RangeResponse **ret_response,
                                  enum etcd_error *ret_error, enum kv_err *ret_kv_err)
     __attribute__((warn_unused_result));
+
+/* The size of its keys and values. */
+size_t range_bytes(const Etcdserverpb__RangeResponse *response);
 
 /* Copies the response into the arena, so that it outlives the view. NULL: the arena is full. */
 Etcdserverpb__RangeResponse *range_copy(struct arena *arena,

@@ -9,6 +9,7 @@
 #include "server/machine/check.h"
 #include "server/machine/compare.h"
 #include "server/machine/internal.h"
+#include "server/machine/later.h"
 
 /* The branch that each transaction takes, in the order in which the transactions are visited. */
 struct txn_path {
@@ -21,16 +22,13 @@ enum {
     /* Keys that one slice compares, and keys that it changes; each takes well under a millisecond.
      * As many keys are read for all ranges of a transaction in the log. */
     TXN_SLICE_KEYS = 500,
-    TXN_MORE_KEYS = 10000, /* for those that cannot be read later; some milliseconds */
-    RANGE_IS_LATER = -1,   /* a count in the response that has no keys yet */
 };
 
 /* Where a transaction runs: in the log (`write` is set), or read-only over a reader's view. */
 struct txn_run {
     struct range_context range;
     struct machine_write *write; /* NULL: read-only */
-    const Etcdserverpb__TxnRequest *request;
-    struct arena *keep; /* for the path */
+    struct arena *keep;          /* for the path */
     struct txn_path path;
     size_t path_next;
     bool wants_reply;
@@ -48,9 +46,8 @@ struct txn_run {
     struct machine_delete deletion; /* the next operation, if it has begun */
     uint32_t sub;
     Etcdserverpb__TxnResponse *response;
-    bool has_later;           /* a range is left out of it */
-    uint64_t steps_left;      /* for ranges */
-    uint64_t more_steps_left; /* for those that cannot be read later */
+    bool has_later;      /* something is left out of it */
+    uint64_t steps_left; /* for ranges */
     /* In this slice. */
     size_t op_next;
     uint64_t keys_left;
@@ -302,106 +299,38 @@ static enum machine_err read_range(struct txn_run *run, const Etcdserverpb__Rang
     return MACHINE_OK;
 }
 
-/* ---- ranges that are read later ----
- *
- * A range in a transaction that writes could read all keys, and everybody else would wait. So only
- * a short one is read while the entry is applied. A long one is left out of the response, and who
- * answers the client reads it at the same revision (machine_txn_complete). The other members read
- * none. */
-
-struct txn_look {
-    const struct txn_run *run;
-    const struct key_range *keys;
-    size_t path_next;
-    size_t op_next;
-};
-
-static bool op_changes(const Etcdserverpb__RequestOp *op, const struct key_range *keys)
-{
-    struct key_range changed;
-    if (op->request_case == ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_PUT)
-        changed = key_range_point(slice_of_pb(op->request_put->key));
-    else if (op->request_case == ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_DELETE_RANGE)
-        changed = key_range_of(op->request_delete_range->key, op->request_delete_range->range_end);
-    else
-        return false;
-    return key_ranges_meet(&changed, keys);
-}
-
-/* Whether an operation behind the one that runs now changes some of the keys. */
-static bool changes_later(struct txn_look *look, const Etcdserverpb__TxnRequest *r)
-{
-    size_t count;
-    Etcdserverpb__RequestOp **ops = branch_ops(r, look->run->path.taken[look->path_next++], &count);
-    for (size_t i = 0; i < count; i++) {
-        if (ops[i]->request_case == ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_TXN) {
-            if (changes_later(look, ops[i]->request_txn))
-                return true;
-        } else if (look->op_next++ >= look->run->op_next && op_changes(ops[i], look->keys)) {
-            return true;
-        }
-    }
-    return false;
-}
-
-/* A revision has all of the transaction's changes, or none. */
-static bool may_read_later(const struct txn_run *run, const Etcdserverpb__RangeRequest *r)
-{
-    struct key_range keys = key_range_of(r->key, r->range_end);
-    struct txn_look look = { .run = run, .keys = &keys };
-    return run->write->sub == 0 || !changes_later(&look, run->request);
-}
-
-static void read_later(struct txn_run *run, Etcdserverpb__ResponseOp *op)
-{
-    struct arena *arena = run->range.arena;
-    op->response_range = arena_alloc(arena, sizeof *op->response_range);
-    struct Etcdserverpb__ResponseHeader *header = range_header(arena, run->range.revision);
-    if (!op->response_range || !header) {
-        reply_give_up(run);
-        return;
-    }
-    etcdserverpb__range_response__init(op->response_range);
-    op->response_range->header = header;
-    op->response_range->count = RANGE_IS_LATER;
-    run->has_later = true;
-}
-
-/* Reads at most *steps keys. On RANGE_DONE the answer is in the reply's arena, or NULL: it is full.
- */
+/* Reads at most steps_left keys. On RANGE_DONE the answer is in the reply's arena, or NULL. */
 static enum range_outcome range_try(struct txn_run *run, const Etcdserverpb__RangeRequest *r,
-                                    uint64_t *steps, Etcdserverpb__RangeResponse **ret_response)
+                                    Etcdserverpb__RangeResponse **ret_response)
 {
     struct arena *scratch = &run->write->m->range_arena;
     struct range_context context = run->range;
     Etcdserverpb__RangeResponse *response;
     enum etcd_error error;
     context.arena = scratch;
-    context.steps_max = *steps;
+    context.revision = machine_write_revision(run->write);
+    context.steps_max = run->steps_left;
     enum range_outcome outcome = range_execute(&context, r, &response, &error, &run->kv_err);
-    *steps = context.steps_max;
-    if (outcome == RANGE_DONE)
+    run->steps_left = context.steps_max;
+    if (outcome == RANGE_DONE && !later_is_better(run->range.arena, range_bytes(response)))
         *ret_response = range_copy(run->range.arena, response);
     arena_reset(scratch);
     return outcome;
 }
 
+/* A range could read all keys, and everybody else would wait. So only a short one is read while the
+ * entry is applied (later.h). */
 static enum machine_err read_range_in_entry(struct txn_run *run,
                                             const Etcdserverpb__RangeRequest *r,
                                             Etcdserverpb__ResponseOp *op)
 {
-    run->range.revision = machine_write_revision(run->write);
-    enum range_outcome outcome = range_try(run, r, &run->steps_left, &op->response_range);
-    if (outcome == RANGE_TOO_LONG || outcome == RANGE_TOO_LARGE) {
-        if (may_read_later(run, r)) {
-            read_later(run, op);
-            return MACHINE_OK;
-        }
-        outcome = range_try(run, r, &run->more_steps_left, &op->response_range);
-    }
-    if (outcome == RANGE_FAILED)
+    if (range_try(run, r, &op->response_range) == RANGE_FAILED)
         return machine_err_of_kv(run->kv_err);
-    if (outcome != RANGE_DONE || !op->response_range)
+    if (op->response_range)
+        return MACHINE_OK;
+    run->steps_left = 0;
+    op->response_range = later_range(run->write, run->range.arena);
+    if (!op->response_range)
         reply_give_up(run);
     return MACHINE_OK;
 }
@@ -421,10 +350,19 @@ static enum machine_err run_put(struct txn_run *run, const Etcdserverpb__PutRequ
     bool replies = run->wants_reply;
     if (replies)
         op->response_case = ETCDSERVERPB__RESPONSE_OP__RESPONSE_RESPONSE_PUT;
+    Etcdserverpb__PutRequest without_prev;
+    bool is_later = replies && r->prev_kv && later_is_better(run->range.arena, 0);
+    if (is_later) {
+        without_prev = *r;
+        without_prev.prev_kv = false;
+        r = &without_prev;
+    }
     enum machine_err err =
         machine_put(run->write, r, run->range.arena, replies ? &op->response_put : NULL);
     if (replies && err == MACHINE_OK && !op->response_put)
         reply_give_up(run);
+    else if (is_later && err == MACHINE_OK)
+        later_mark(run->write, op->response_put->header, run->write->sub - 1);
     return err;
 }
 
@@ -568,7 +506,6 @@ static struct txn_run *run_of(struct machine_write *w, bool wants_reply)
     run->range.compact_revision = m->state.compact_revision;
     run->range.on_loop = true;
     run->steps_left = TXN_SLICE_KEYS;
-    run->more_steps_left = TXN_MORE_KEYS;
     m->txn = run;
     return run;
 }
@@ -587,9 +524,9 @@ enum machine_err machine_txn(struct machine_write *w, const Etcdserverpb__TxnReq
     run->range.steps_max = TXN_SLICE_KEYS;
     run->keys_left = TXN_SLICE_KEYS;
     run->is_too_long = false;
-    run->request = r;
     enum machine_err err = run_slice(run, r, reply ? reply->arena : NULL);
     run->sub = w->sub;
+    run->has_later |= w->has_later;
     if (err == MACHINE_MORE)
         return err;
     *ret_error = run->error;
@@ -632,29 +569,6 @@ enum range_outcome machine_read_txn(struct range_context *context,
         return run.is_too_long ? RANGE_TOO_LONG : RANGE_TOO_LARGE;
     (*ret_response)->header->revision = context->revision;
     return RANGE_DONE;
-}
-
-enum range_outcome machine_txn_complete(struct range_context *context,
-                                        const Etcdserverpb__TxnRequest *request,
-                                        Etcdserverpb__TxnResponse *response,
-                                        enum etcd_error *ret_error, enum kv_err *ret_kv_err)
-{
-    enum range_outcome outcome = RANGE_DONE;
-    size_t count;
-    Etcdserverpb__RequestOp **ops = branch_ops(request, response->succeeded, &count);
-    for (size_t i = 0; i < count && outcome == RANGE_DONE; i++) {
-        Etcdserverpb__ResponseOp *op = response->responses[i];
-        if (ops[i]->request_case == ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_TXN) {
-            outcome = machine_txn_complete(context, ops[i]->request_txn, op->response_txn,
-                                           ret_error, ret_kv_err);
-        } else if (ops[i]->request_case == ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_RANGE &&
-                   op->response_range->count == RANGE_IS_LATER) {
-            context->revision = op->response_range->header->revision;
-            outcome = range_execute(context, ops[i]->request_range, &op->response_range, ret_error,
-                                    ret_kv_err);
-        }
-    }
-    return outcome;
 }
 
 static enum machine_err apply_request(struct machine_write *w, const Etcdserverpb__TxnRequest *r,

@@ -90,6 +90,19 @@ def test_a_reply_larger_than_a_request(client, prefix):
     assert [kv.value for kv in deleted.prev_kvs] == [value] * 12
 
 
+def test_previous_values_that_outgrow_the_memory_of_a_call(client, prefix):
+    keys = [prefix + b"%02d" % i for i in range(20)]
+    values = [key.ljust(MIB) for key in keys]
+    for key, value in zip(keys, values):
+        client.put(key, value)
+    reply = client.send(txn(success=[Put(key=key, ignore_value=True, prev_kv=True) for key in keys]))
+    assert [r.response_put.prev_kv.value for r in reply.responses] == values
+    deleted = client.delete(prefix, range_end=prefix_end(prefix), prev_kv=True)
+    assert [kv.value for kv in deleted.prev_kvs] == values
+    assert deleted.header.revision == reply.header.revision + 1
+    assert deleted.header.member_id == reply.header.member_id
+
+
 def test_a_large_answer_refuses_no_call_beside_it(client, prefix):
     for i in range(16):
         client.put(prefix + b"%02d" % i, b"v" * MIB)

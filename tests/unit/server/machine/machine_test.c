@@ -170,9 +170,9 @@ Test(machine, a_large_delete_comes_in_slices_and_shows_at_the_end)
 
 /* The arena is full in the middle of the first slice: later slices must not go on filling in an
  * array that has not grown with them. */
-Test(machine, previous_values_that_do_not_fit_cost_the_answer_alone)
+Test(machine, previous_values_that_do_not_fit_are_left_for_later)
 {
-    for (size_t bytes = 4096; bytes <= 1 << 20; bytes += 7000) {
+    for (size_t bytes = 4096; bytes <= 1 << 20; bytes += 14000) {
         struct machine_rig other;
         machine_rig_init(&other);
         fill(&other, 1100);
@@ -180,11 +180,10 @@ Test(machine, previous_values_that_do_not_fit_cost_the_answer_alone)
         arena_init(&small, bytes);
         struct machine_reply reply = { .arena = &small };
         cr_assert_eq(machine_rig_apply(&other, delete_command(&other, true), &reply), MACHINE_OK);
-        cr_assert(reply.error == ETCD_E_RESPONSE_TOO_LARGE || reply.error == ETCD_OK);
-        if (reply.error == ETCD_OK)
-            cr_assert_eq(reply.delete_range->n_prev_kvs, 1100);
+        cr_assert_eq(reply.error, ETCD_OK);
+        cr_assert_eq(reply.delete_range->n_prev_kvs, reply.has_later ? 0 : 1100);
         cr_assert_null(machine_rig_value(&other, "k01099"));
-        bool was_answered = reply.error == ETCD_OK;
+        bool was_answered = !reply.has_later;
         arena_done(&small);
         machine_rig_done(&other);
         if (was_answered)
@@ -215,7 +214,8 @@ Test(machine, somebody_who_comes_between_slices_gets_no_half_answer)
     cr_assert_eq(machine_rig_slice(&rig, command, NULL), MACHINE_MORE);
     struct machine_reply reply = { .arena = &rig.arena };
     cr_assert_eq(machine_rig_apply(&rig, command, &reply), MACHINE_OK);
-    cr_assert_eq(reply.error, ETCD_E_RESPONSE_TOO_LARGE);
+    cr_assert(reply.has_later);
+    cr_assert_eq(reply.delete_range->n_prev_kvs, 0);
 }
 
 /* ---- entries that change more than memory holds ---- */

@@ -1,6 +1,7 @@
 #include <criterion/criterion.h>
 #include <stdio.h>
 
+#include "server/machine/later.h"
 #include "tests/support/machine_rig.h"
 
 static struct machine_rig rig;
@@ -407,11 +408,12 @@ Test(machine_txn, long_ranges_are_read_later_at_their_revision)
     cr_assert_eq(machine_rig_put(&rig, make_put(a, "m0000", "newer")), ETCD_OK);
 
     struct kv_view *view;
-    enum etcd_error error;
+    Etcdserverpb__ResponseHeader *header;
     enum kv_err kv_err;
     cr_assert_eq(kv_view_open(rig.kv, &view), KV_OK);
     struct range_context context = { .view = view, .arena = a, .steps_max = UINT64_MAX };
-    cr_assert_eq(machine_txn_complete(&context, txn, reply.txn, &error, &kv_err), RANGE_DONE);
+    cr_assert_eq(later_complete(&context, &txn->base, &reply.txn->base, &header, &kv_err),
+                 RANGE_DONE);
     const Mvccpb__KeyValue *kv = first_of(reply.txn->responses[0]);
     cr_assert(slice_equal(slice_of_pb(kv->value), slice_of_text("v")));
     cr_assert_eq(reply.txn->responses[0]->response_range->header->revision, before);
@@ -419,30 +421,6 @@ Test(machine_txn, long_ranges_are_read_later_at_their_revision)
     cr_assert(slice_equal(slice_of_pb(kv->value), slice_of_text("new")));
     cr_assert_eq(reply.txn->responses[2]->response_range->count, 1);
     kv_view_close(view);
-}
-
-/* No revision has what such a range sees, so it is read at once. Some of them may be long. */
-Test(machine_txn, a_range_between_changes_of_its_keys_sees_the_earlier_ones)
-{
-    fill_many(&rig);
-    for (int ranges = 1; ranges <= 8; ranges += 7) {
-        make_txn *txn = make_txn_empty(a);
-        make_then(a, txn, make_op_put(a, "m0000", "new"));
-        for (int i = 0; i < ranges; i++)
-            make_then(a, txn, make_op_range(a, "m", "n"));
-        make_then(a, txn, make_op_delete(a, "m0001", NULL));
-        Holdfastpb__Command command = HOLDFASTPB__COMMAND__INIT;
-        command.command_case = HOLDFASTPB__COMMAND__COMMAND_TXN;
-        command.txn = txn;
-        struct machine_reply reply = { .arena = a };
-        cr_assert_eq(machine_rig_apply(&rig, &command, &reply), MACHINE_OK);
-        cr_assert_null(machine_rig_value(&rig, "m0001"));
-        cr_assert_eq(reply.error, ranges == 1 ? ETCD_OK : ETCD_E_RESPONSE_TOO_LARGE);
-        if (reply.error == ETCD_OK) {
-            const Mvccpb__KeyValue *kv = first_of(reply.txn->responses[1]);
-            cr_assert(slice_equal(slice_of_pb(kv->value), slice_of_text("new")));
-        }
-    }
 }
 
 Test(machine_txn, one_that_deletes_too_many_keys_is_refused)
