@@ -103,6 +103,8 @@ enum machine_err machine_put(struct machine_write *w, const Etcdserverpb__PutReq
     err = machine_write_record(w, &record);
     w->m->counts.puts++;
     w->m->counts.put_bytes += record.key.size + record.value.size;
+    if (r->ignore_value)
+        w->m->counts.copied_bytes += record.value.size;
     if (err == MACHINE_OK)
         err = machine_lease_move(w, record.key, found ? prev.lease : 0, record.lease);
     if (err == MACHINE_OK && ret_response)
@@ -172,7 +174,7 @@ static enum machine_err delete_walk(struct machine_write *w, struct kv_cursor *c
                                     uint64_t keys_max, struct machine_delete *slice,
                                     struct arena *keep)
 {
-    for (uint64_t keys = 0;; keys++) {
+    for (uint64_t keys = 0;; keys++, slice->steps++) {
         struct kv_record record;
         bool found;
         enum kv_err err = kv_cursor_next(cursor, &record, &found);

@@ -22,6 +22,7 @@ struct machine_delete {
     bool is_over;        /* no live key is left, whatever follows */
     uint32_t slices;     /* so far, without those beside another long delete */
     struct slice resume; /* the first key not yet looked at */
+    uint64_t steps;      /* of its cursors, also among keys that were deleted before */
     int64_t deleted;
     Mvccpb__KeyValue **prev_kvs; /* in the reply's arena */
     size_t prev_capacity;

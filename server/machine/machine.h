@@ -31,6 +31,7 @@ enum {
     MACHINE_LEVEL_COMPACTED_AT_0 = 3, /* a compaction at revision 0 is remembered */
     MACHINE_LEVEL_MOVED = 3,          /* the alarm MOVED */
     MACHINE_LEVEL_DELETE_COUNTS = 3,  /* the hash has how many keys of a range were deleted */
+    MACHINE_LEVEL_TXN_BYTES = 3,      /* MACHINE_TXN_COMPARED_ and _COPIED_BYTES_MAX hold */
     MACHINE_FEATURE_LEVEL_MAX = MACHINE_LEVEL_USERS,
 };
 
@@ -55,6 +56,10 @@ enum { MACHINE_TXN_DELETES_MAX = 250000 };
 
 /* Keys that the compares of one transaction may look at. All writes behind it wait meanwhile. */
 enum { MACHINE_TXN_COMPARES_MAX = 100000 };
+
+/* Bytes of stored values that one transaction may compare, and that its puts with ignore_value may
+ * copy. The copies stay in memory until its end. A single value may be larger. */
+enum { MACHINE_TXN_COMPARED_BYTES_MAX = 256 << 20, MACHINE_TXN_COPIED_BYTES_MAX = 32 << 20 };
 
 const char *machine_strerror(enum machine_err err);
 
@@ -86,7 +91,8 @@ struct machine_reply {
 struct machine_counts {
     uint64_t puts; /* also those in transactions; so are the deletes */
     uint64_t put_bytes;
-    uint64_t deletes; /* requests, whatever number of keys each has found */
+    uint64_t copied_bytes; /* the part of them that was not in the log: ignore_value */
+    uint64_t deletes;      /* requests, whatever number of keys each has found */
     uint64_t txns;
     uint64_t leases_granted;
     uint64_t leases_ended;

@@ -22,6 +22,8 @@ enum {
     /* Keys that one slice compares, and keys that it changes; each takes well under a millisecond.
      * As many keys are read for all ranges of a transaction in the log. */
     TXN_SLICE_KEYS = 500,
+    BYTES_A_KEY = 4096,     /* so much of a value takes as long as a key */
+    COUNT_STEPS_A_KEY = 16, /* and so many steps of a count */
 };
 
 /* Where a transaction runs: in the log (`write` is set), or read-only over a reader's view. */
@@ -36,12 +38,15 @@ struct txn_run {
     enum kv_err kv_err;
     uint64_t deletes;  /* keys that its ranges to delete have now */
     uint64_t compares; /* keys that its ranges to compare had so far */
-    bool is_too_long;  /* range.steps_max is used up */
+    uint64_t compared_bytes;
+    uint64_t copied_bytes; /* by its puts with ignore_value */
+    bool is_too_long;      /* range.steps_max is used up */
     /* How far it is; for the next slice. */
     size_t compare;            /* of the transaction behind the path's end */
     struct slice compare_from; /* the first key of its range that is not compared yet */
     bool compare_found;        /* keys before that */
     bool is_checked;
+    size_t ops_checked;
     size_t ops_done;
     struct machine_delete deletion; /* the next operation, if it has begun */
     uint32_t sub;
@@ -69,6 +74,33 @@ static bool step_take(struct txn_run *run)
     return !run->is_too_long;
 }
 
+static void steps_use(struct txn_run *run, uint64_t steps)
+{
+    uint64_t *left = &run->range.steps_max;
+    if (*left != UINT64_MAX)
+        *left -= steps < *left ? steps : *left;
+}
+
+/* Adds the size of a value to a sum. False: the sum is above its cap. */
+static bool bytes_fit(const struct txn_run *run, uint64_t *sum, uint32_t bytes, uint64_t max)
+{
+    *sum += bytes;
+    return *sum <= max || *sum == bytes || !run->write ||
+           run->write->m->state.feature_level < MACHINE_LEVEL_TXN_BYTES;
+}
+
+static bool record_holds(struct txn_run *run, const Etcdserverpb__Compare *c,
+                         const struct kv_record *record)
+{
+    if (!compare_is_on_value(c))
+        return compare_holds(c, record);
+    steps_use(run, record->value_bytes / BYTES_A_KEY);
+    if (bytes_fit(run, &run->compared_bytes, record->value_bytes, MACHINE_TXN_COMPARED_BYTES_MAX))
+        return compare_holds(c, record);
+    run->error = ETCD_E_TXN_COMPARES;
+    return false;
+}
+
 static enum kv_err compare_point(struct txn_run *run, const Etcdserverpb__Compare *c,
                                  bool *ret_holds)
 {
@@ -76,10 +108,12 @@ static enum kv_err compare_point(struct txn_run *run, const Etcdserverpb__Compar
     bool found;
     if (!step_take(run))
         return KV_OK;
+    struct arena value = { .bytes_max = run->range.arena->bytes_max };
     enum kv_err err = kv_view_get(run->range.view, slice_of_pb(c->key), run->range.revision,
-                                  compare_is_on_value(c), run->range.arena, &record, &found);
+                                  compare_is_on_value(c), &value, &record, &found);
     if (err == KV_OK)
-        *ret_holds = found ? compare_holds(c, &record) : compare_absent(c);
+        *ret_holds = found ? record_holds(run, c, &record) : compare_absent(c);
+    arena_done(&value);
     return err;
 }
 
@@ -131,7 +165,7 @@ static enum kv_err compare_walk(struct txn_run *run, const Etcdserverpb__Compare
             err = kv_cursor_value(cursor, values, &record);
         if (err != KV_OK)
             return err;
-        if (!compare_holds(c, &record)) {
+        if (!record_holds(run, c, &record)) {
             *ret_holds = false;
             return KV_OK;
         }
@@ -192,7 +226,7 @@ static bool path_step(struct txn_run *run)
 static enum kv_err find_branch(struct txn_run *run, const Etcdserverpb__TxnRequest *r)
 {
     bool taken = true;
-    for (; run->compare < r->n_compare && taken; run->compare++) {
+    for (; run->compare < r->n_compare && taken && run->error == ETCD_OK; run->compare++) {
         const Etcdserverpb__Compare *c = r->compare[run->compare];
         enum kv_err err =
             c->range_end.len == 0 ? compare_point(run, c, &taken) : compare_range(run, c, &taken);
@@ -245,10 +279,42 @@ static enum machine_err check_delete(struct txn_run *run, const Etcdserverpb__De
     uint64_t count = 0;
     bool is_known;
     enum kv_err err = kv_view_count(run->range.view, &range, &counting, &count, &is_known);
+    steps_use(run, (UINT64_MAX - counting.steps_max) / COUNT_STEPS_A_KEY);
     run->deletes += count;
     if (run->deletes > MACHINE_TXN_DELETES_MAX)
         run->error = ETCD_E_TXN_DELETES;
     return machine_err_of_kv(err);
+}
+
+static enum machine_err check_put_op(struct txn_run *run, const Etcdserverpb__PutRequest *r)
+{
+    enum machine_err err = machine_check_put(run->write, r, &run->error);
+    if (err != MACHINE_OK || run->error != ETCD_OK || !r->ignore_value)
+        return err;
+    struct kv_record prev;
+    bool found;
+    err = machine_get(run->write, slice_of_pb(r->key), false, run->range.arena, &prev, &found);
+    if (err == MACHINE_OK &&
+        !bytes_fit(run, &run->copied_bytes, prev.value_bytes, MACHINE_TXN_COPIED_BYTES_MAX))
+        run->error = ETCD_E_REQUEST_TOO_LARGE;
+    return err;
+}
+
+/* Checks the operation if no earlier slice has done so. */
+static enum machine_err check_next(struct txn_run *run, const Etcdserverpb__RequestOp *op)
+{
+    if (run->op_next++ < run->ops_checked)
+        return MACHINE_OK;
+    if (run->write && !step_take(run))
+        return MACHINE_MORE;
+    run->ops_checked++;
+    if (op->request_case == ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_PUT)
+        return check_put_op(run, op->request_put);
+    if (op->request_case == ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_DELETE_RANGE)
+        return check_delete(run, op->request_delete_range);
+    if (op->request_case == ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_RANGE)
+        run->error = check_range_revision(run, op->request_range->revision);
+    return MACHINE_OK;
 }
 
 static enum machine_err check_ops(struct txn_run *run, const Etcdserverpb__TxnRequest *r)
@@ -256,15 +322,9 @@ static enum machine_err check_ops(struct txn_run *run, const Etcdserverpb__TxnRe
     size_t count;
     Etcdserverpb__RequestOp **ops = branch_ops(r, path_step(run), &count);
     for (size_t i = 0; i < count && run->error == ETCD_OK; i++) {
-        enum machine_err err = MACHINE_OK;
-        if (ops[i]->request_case == ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_RANGE)
-            run->error = check_range_revision(run, ops[i]->request_range->revision);
-        else if (ops[i]->request_case == ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_PUT)
-            err = machine_check_put(run->write, ops[i]->request_put, &run->error);
-        else if (ops[i]->request_case == ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_DELETE_RANGE)
-            err = check_delete(run, ops[i]->request_delete_range);
-        else if (ops[i]->request_case == ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_TXN)
-            err = check_ops(run, ops[i]->request_txn);
+        bool is_txn = ops[i]->request_case == ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_TXN;
+        enum machine_err err =
+            is_txn ? check_ops(run, ops[i]->request_txn) : check_next(run, ops[i]);
         if (err != MACHINE_OK)
             return err;
     }
@@ -357,8 +417,11 @@ static enum machine_err run_put(struct txn_run *run, const Etcdserverpb__PutRequ
         without_prev.prev_kv = false;
         r = &without_prev;
     }
+    const struct machine_counts *counts = &run->write->m->counts;
+    uint64_t before = counts->copied_bytes;
     enum machine_err err =
         machine_put(run->write, r, run->range.arena, replies ? &op->response_put : NULL);
+    keys_take(run, 1 + (counts->copied_bytes - before) / BYTES_A_KEY);
     if (replies && err == MACHINE_OK && !op->response_put)
         reply_give_up(run);
     else if (is_later && err == MACHINE_OK)
@@ -372,13 +435,13 @@ static enum machine_err run_delete(struct txn_run *run, const Etcdserverpb__Dele
     bool replies = run->wants_reply;
     if (replies)
         op->response_case = ETCDSERVERPB__RESPONSE_OP__RESPONSE_RESPONSE_DELETE_RANGE;
-    int64_t before = run->deletion.deleted;
+    uint64_t before = run->deletion.steps;
     enum machine_err err =
         machine_delete_range(run->write, r, run->keys_left, &run->deletion, run->range.arena,
                              replies ? &op->response_delete_range : NULL);
     if (err == MACHINE_MORE)
         return err;
-    keys_take(run, (uint64_t)(run->deletion.deleted - before));
+    keys_take(run, 1 + run->deletion.steps - before);
     run->deletion = (struct machine_delete){ 0 };
     if (replies && err == MACHINE_OK && !op->response_delete_range)
         reply_give_up(run);
@@ -415,7 +478,6 @@ static enum machine_err run_op(struct txn_run *run, const Etcdserverpb__RequestO
     case ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_RANGE:
         return run_range(run, request->request_range, op);
     case ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_PUT:
-        keys_take(run, 1);
         return run_put(run, request->request_put, op);
     case ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_DELETE_RANGE:
         return run_delete(run, request->request_delete_range, op);
@@ -477,6 +539,7 @@ static enum machine_err run_slice(struct txn_run *run, const Etcdserverpb__TxnRe
         if (err == MACHINE_OK && run->is_too_long)
             return MACHINE_MORE;
         run->path_next = 0;
+        run->op_next = 0;
         if (err == MACHINE_OK && run->error == ETCD_OK)
             err = check_ops(run, r);
         if (err != MACHINE_OK || run->error != ETCD_OK)
@@ -561,6 +624,7 @@ enum range_outcome machine_read_txn(struct range_context *context,
     if (run.error != ETCD_OK)
         return RANGE_REFUSED;
     run.path_next = 0;
+    run.op_next = 0;
     err = run_txn(&run, request, ret_response);
     *ret_kv_err = run.kv_err;
     if (err != MACHINE_OK)

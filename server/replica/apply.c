@@ -12,12 +12,13 @@
 #include "server/replica/state.h"
 #include "server/replica/touch.h"
 
-enum { ENTRIES_BETWEEN_CLOCKS = 16 };
+enum { ENTRIES_BETWEEN_CLOCKS = 16, SLICE_COPIED_BYTES_MAX = 1 << 20 };
 
 struct node_apply {
     uint64_t to_index; /* committed, and durable here: may be applied */
     uint64_t term;     /* of the last applied entry */
     uint64_t unflushed_bytes;
+    uint64_t copied_bytes;   /* the machine's count when the last flush began */
     uint64_t passed_bytes;   /* of entries that have passed a long delete: not flushed with it */
     uint64_t long_index;     /* of the long delete that is being passed; 0: none */
     struct timer next_slice; /* set while it rests */
@@ -197,6 +198,8 @@ static void apply_slice(struct node *node, uint64_t last)
 {
     uint64_t end_us = node->io->ops->now_us(node->io) + NODE_APPLY_SLICE_US;
     uint64_t index = machine_newest(node->machine)->applied.index + 1;
+    const struct machine_counts *counts = machine_counts(node->machine);
+    uint64_t copied_bytes_max = counts->copied_bytes + SLICE_COPIED_BYTES_MAX;
     for (uint32_t n = 1; index <= last; index++, n++) {
         if ((n - 1) % KV_PREFETCH_MAX == 0)
             prefetch(node, index, last);
@@ -208,7 +211,8 @@ static void apply_slice(struct node *node, uint64_t last)
             fail_machine(node, err);
             return;
         }
-        if (n % ENTRIES_BETWEEN_CLOCKS == 0 && node->io->ops->now_us(node->io) >= end_us) {
+        if (counts->copied_bytes > copied_bytes_max ||
+            (n % ENTRIES_BETWEEN_CLOCKS == 0 && node->io->ops->now_us(node->io) >= end_us)) {
             index++;
             break;
         }
@@ -232,6 +236,13 @@ uint32_t node_apply_part_memtables(const struct node *node)
     return kv_has_lower(node->kv) || gate_is_busy(&node->gate, GATE_FLUSH) ? 1 : 2;
 }
 
+/* A put with ignore_value is small in the log, so the caps of the log do not limit its copies. */
+static bool copies_fill_memtable(const struct node *node)
+{
+    uint64_t copied = machine_counts(node->machine)->copied_bytes - node->apply->copied_bytes;
+    return copied >= node->options.memtable_bytes_max && !machine_is_half(node->machine);
+}
+
 /* An entry that changes more than memory holds goes on after a flush, which is due now. Entries
  * that pass a long delete are flushed after it, so they wait when they have filled their memtable.
  */
@@ -239,7 +250,8 @@ static bool waits_for_flush(const struct node *node)
 {
     size_t bytes = kv_active_bytes(node->kv);
     size_t bytes_max = node->options.memtable_bytes_max;
-    return machine_awaits_flush(node->machine) || (kv_has_lower(node->kv) && bytes >= bytes_max) ||
+    return machine_awaits_flush(node->machine) ||
+           (bytes >= bytes_max && (kv_has_lower(node->kv) || copies_fill_memtable(node))) ||
            (machine_takes_parts(node->machine) &&
             bytes >= bytes_max * node_apply_part_memtables(node));
 }
@@ -387,6 +399,7 @@ void node_apply_on_flush_begun(struct node *node)
 {
     struct node_apply *a = node->apply;
     machine_on_flush_begun(node->machine);
+    a->copied_bytes = machine_counts(node->machine)->copied_bytes;
     a->unflushed_bytes = 0;
     if (!kv_has_lower(node->kv)) {
         a->unflushed_bytes = a->passed_bytes;

@@ -3,9 +3,11 @@
 import os
 import subprocess
 
-from cluster import BUILD, WAIT_S, Cluster, wait_until
+from cluster import BUILD, WAIT_S, Cluster, Node, wait_until
+from rpc import Client, Put
 
 MB = 1 << 20
+DATA_BYTES = 320 * MB
 
 
 def own_bytes(node):
@@ -54,3 +56,17 @@ def test_lists_use_the_memory_of_those_before():
         before = new_pages(node)
         bench(node, "range", total=200, connections=1, keys=1, limit=500)
         assert new_pages(node) - before < 200 * 100
+
+
+class SmallNode(Node):
+    def command(self):
+        return ["prlimit", f"--data={DATA_BYTES}", *super().command()]
+
+
+def test_small_puts_that_copy_a_large_value_wait_for_the_flush():
+    with Cluster(1, ["--election-timeout", "50000"], node_class=SmallNode) as c, \
+            Client(c.start().endpoints) as client:
+        client.put(b"k", bytes(MB))
+        puts = [client.kv.Put.future(Put(key=b"k", ignore_value=True), timeout=WAIT_S)
+                for _ in range(DATA_BYTES // MB)]
+        assert len({put.result().header.revision for put in puts}) == len(puts)

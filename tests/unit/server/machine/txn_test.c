@@ -455,6 +455,83 @@ Test(machine_txn, one_that_compares_too_many_keys_is_refused)
     }
 }
 
+enum { MIB = 1 << 20 };
+
+static void put_large(const char *key)
+{
+    static char value[MIB + 1];
+    memset(value, 'v', MIB);
+    cr_assert_eq(machine_rig_put(&rig, make_put(a, key, value)), ETCD_OK);
+}
+
+/* Applies the transaction with little memory for each slice. */
+static int slices_of(make_txn *txn, enum etcd_error expected)
+{
+    Holdfastpb__Command command = HOLDFASTPB__COMMAND__INIT;
+    command.command_case = HOLDFASTPB__COMMAND__COMMAND_TXN;
+    command.txn = txn;
+    struct machine_reply reply = { .arena = a };
+    int64_t before = revision();
+    int slices = 1;
+    enum machine_err err;
+    rig.machine->scratch.bytes_max = 8 * MIB;
+    while ((err = machine_rig_slice(&rig, &command, &reply)) == MACHINE_MORE)
+        slices++;
+    cr_assert_eq(err, MACHINE_OK);
+    cr_assert_eq(reply.error, expected);
+    cr_assert_eq(revision(), before + (expected == ETCD_OK));
+    return slices;
+}
+
+Test(machine_txn, compared_values_take_slices_and_have_a_cap)
+{
+    put_large("large");
+    machine_rig_flush(&rig);
+    make_txn *txn = make_txn_empty(a);
+    make_then(a, txn, make_op_put(a, "x", "v"));
+    for (int i = 0; i <= MACHINE_TXN_COMPARED_BYTES_MAX / MIB; i++)
+        make_if(a, txn, "large", VALUE, NOT_EQUAL);
+    slices_of(txn, ETCD_E_TXN_COMPARES);
+    txn->n_compare--;
+    cr_assert_geq(slices_of(txn, ETCD_OK), 100);
+}
+
+Test(machine_txn, copied_values_take_slices_and_have_a_cap)
+{
+    make_txn *txn = make_txn_empty(a);
+    for (int i = 0; i <= MACHINE_TXN_COPIED_BYTES_MAX / MIB; i++) {
+        char *key = arena_zalloc(a, 2);
+        key[0] = (char)('0' + i);
+        put_large(key);
+        make_op *op = make_op_put(a, key, NULL);
+        op->request_put->ignore_value = true;
+        make_then(a, txn, op);
+    }
+    slices_of(txn, ETCD_E_REQUEST_TOO_LARGE);
+    machine_rig_flush(&rig);
+    slices_of(txn, ETCD_E_REQUEST_TOO_LARGE);
+    txn->n_success--;
+    cr_assert_geq(slices_of(txn, ETCD_OK), 16);
+}
+
+Test(machine_txn, many_deletes_take_slices_even_if_they_find_nothing)
+{
+    make_txn *txn = make_txn_empty(a);
+    for (int i = 0; i < 50; i++) {
+        make_txn *nested = make_txn_empty(a);
+        for (int j = 0; j < 50; j++)
+            make_then(a, nested, make_op_delete(a, "m", "n"));
+        make_then(a, txn, make_op_txn(a, nested));
+    }
+    make_op *last = make_op_put(a, "x", "v");
+    make_then(a, txn, last);
+    last->request_put->lease = 5;
+    int checks = slices_of(txn, ETCD_E_LEASE_NOT_FOUND);
+    cr_assert_geq(checks, 5);
+    last->request_put->lease = 0;
+    cr_assert_geq(slices_of(txn, ETCD_OK), checks + 4);
+}
+
 /* The memory that a view has shown is used again when the view has ended. */
 Test(machine_txn, an_answer_outlives_its_slice)
 {
