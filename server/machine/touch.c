@@ -2,29 +2,41 @@
 
 #include "base/assert.h"
 #include "proto/pb_arena.h"
+#include "server/machine/compare.h"
 #include "server/machine/internal.h"
 
 struct touch {
     struct kv_view *view;
     struct arena *scratch;
     uint64_t keys_left;
+    struct arena value; /* for one at a time */
+    uint64_t value_bytes;
 };
+
+static bool takes_value(struct touch *t)
+{
+    arena_reset(&t->value);
+    return t->value_bytes < TOUCH_VALUE_BYTES_MAX;
+}
 
 /* Errors are not handled: apply meets them again, where they count. */
 static void touch_key(struct touch *t, ProtobufCBinaryData key, bool want_value)
 {
     struct kv_record record;
     bool found;
-    IGNORE(
-        kv_view_get(t->view, slice_of_pb(key), INT64_MAX, want_value, t->scratch, &record, &found),
-        "see above");
+    want_value = want_value && takes_value(t);
+    enum kv_err err =
+        kv_view_get(t->view, slice_of_pb(key), INT64_MAX, want_value, &t->value, &record, &found);
+    if (err == KV_OK && want_value)
+        t->value_bytes += record.value_bytes;
 }
 
-static void touch_keys(struct touch *t, ProtobufCBinaryData key, ProtobufCBinaryData range_end)
+static void touch_keys(struct touch *t, ProtobufCBinaryData key, ProtobufCBinaryData range_end,
+                       bool want_values)
 {
     struct key_range keys = key_range_of(key, range_end);
     if (keys.is_point) {
-        touch_key(t, key, false);
+        touch_key(t, key, want_values);
         return;
     }
     struct kv_range range = {
@@ -41,6 +53,9 @@ static void touch_keys(struct touch *t, ProtobufCBinaryData key, ProtobufCBinary
     for (; found && t->keys_left > 0; t->keys_left--) {
         struct kv_record record;
         found = kv_cursor_next(cursor, &record, &found) == KV_OK && found;
+        if (found && want_values && !record.tombstone && takes_value(t) &&
+            kv_cursor_value(cursor, &t->value, &record) == KV_OK)
+            t->value_bytes += record.value_bytes;
     }
     kv_cursor_close(cursor);
 }
@@ -66,11 +81,13 @@ static void touch_ops(struct touch *t, Etcdserverpb__RequestOp **ops, size_t cou
     for (size_t i = 0; i < count; i++) {
         const Etcdserverpb__RequestOp *op = ops[i];
         if (op->request_case == ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_RANGE)
-            touch_keys(t, op->request_range->key, op->request_range->range_end);
+            touch_keys(t, op->request_range->key, op->request_range->range_end,
+                       !op->request_range->keys_only && !op->request_range->count_only);
         else if (op->request_case == ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_PUT)
             touch_put(t, op->request_put);
         else if (op->request_case == ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_DELETE_RANGE)
-            touch_keys(t, op->request_delete_range->key, op->request_delete_range->range_end);
+            touch_keys(t, op->request_delete_range->key, op->request_delete_range->range_end,
+                       op->request_delete_range->prev_kv);
         else if (op->request_case == ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_TXN)
             touch_txn(t, op->request_txn);
     }
@@ -80,7 +97,8 @@ static void touch_ops(struct touch *t, Etcdserverpb__RequestOp **ops, size_t cou
 static void touch_txn(struct touch *t, const Etcdserverpb__TxnRequest *r)
 {
     for (size_t i = 0; i < r->n_compare; i++)
-        touch_keys(t, r->compare[i]->key, r->compare[i]->range_end);
+        touch_keys(t, r->compare[i]->key, r->compare[i]->range_end,
+                   compare_is_on_value(r->compare[i]));
     touch_ops(t, r->success, r->n_success);
     touch_ops(t, r->failure, r->n_failure);
 }
@@ -107,7 +125,8 @@ static void touch_command(struct touch *t, const Holdfastpb__Command *command)
         touch_put(t, command->put);
         break;
     case HOLDFASTPB__COMMAND__COMMAND_DELETE_RANGE:
-        touch_keys(t, command->delete_range->key, command->delete_range->range_end);
+        touch_keys(t, command->delete_range->key, command->delete_range->range_end,
+                   command->delete_range->prev_kv);
         break;
     case HOLDFASTPB__COMMAND__COMMAND_TXN:
         touch_txn(t, command->txn);
@@ -145,10 +164,12 @@ static void touch_command(struct touch *t, const Holdfastpb__Command *command)
 
 void machine_touch(struct kv_view *view, struct slice payload, struct arena *scratch)
 {
-    struct touch t = { view, scratch, TOUCH_KEYS_MAX };
+    struct touch t = { .view = view, .scratch = scratch, .keys_left = TOUCH_KEYS_MAX };
+    arena_init(&t.value, scratch->bytes_max);
     arena_reset(scratch);
     const Holdfastpb__Command *command = (const Holdfastpb__Command *)pb_arena_unpack_within(
         scratch, &holdfastpb__command__descriptor, payload, PB_LOG_DEPTH_MAX);
     if (command)
         touch_command(&t, command);
+    arena_done(&t.value);
 }

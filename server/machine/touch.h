@@ -1,15 +1,17 @@
 /* touch.h: reads in advance what applying a command will read, so that its pages are in memory when
  * the loop applies it (I10).
  *
- * Reads too much rather than too little, but stops after TOUCH_KEYS_MAX keys of ranges. Changes
- * nothing, and its result decides nothing: apply reads everything again.
+ * Reads too much rather than too little, but stops after TOUCH_KEYS_MAX keys of ranges, and after
+ * TOUCH_VALUE_BYTES_MAX of values. Changes nothing, and its result decides nothing: apply reads
+ * everything again.
+ *
  * Thread:   the view's. */
 #ifndef SERVER_MACHINE_TOUCH_H
 #define SERVER_MACHINE_TOUCH_H
 
 #include "storage/kv/kv.h"
 
-enum { TOUCH_KEYS_MAX = 1000 };
+enum { TOUCH_KEYS_MAX = 1000, TOUCH_VALUE_BYTES_MAX = 32 << 20 };
 
 /* payload: of an entry with a command. `scratch` is reset. */
 void machine_touch(struct kv_view *view, struct slice payload, struct arena *scratch);

@@ -118,12 +118,42 @@ static Holdfastpb__Command txn_of(int i)
     return command;
 }
 
+static Holdfastpb__Command delete_with_values_of(int i)
+{
+    Holdfastpb__Command command = delete_of(i + 310);
+    command.delete_range->prev_kv = true;
+    return command;
+}
+
+static Holdfastpb__Command value_compare_of(int i)
+{
+    Holdfastpb__Command command = command_of(HOLDFASTPB__COMMAND__COMMAND_TXN);
+    command.txn = make_txn_empty(&rig.arena);
+    make_if(&rig.arena, command.txn, key_of(i + 700), ETCDSERVERPB__COMPARE__COMPARE_TARGET__VALUE,
+            ETCDSERVERPB__COMPARE__COMPARE_RESULT__EQUAL);
+    return command;
+}
+
+static Holdfastpb__Command range_after_failure_of(int i)
+{
+    Holdfastpb__Command command = txn_of(i + KEYS);
+    make_else(&rig.arena, command.txn, make_op_range(&rig.arena, key_of(i + 800), NULL));
+    return command;
+}
+
 Test(touch, what_was_touched_is_applied_without_a_wait)
 {
     const struct {
         const char *what;
         Holdfastpb__Command (*make)(int i);
-    } rows[] = { { "a put", put_of }, { "a delete", delete_of }, { "a transaction", txn_of } };
+    } rows[] = {
+        { "a put", put_of },
+        { "a delete", delete_of },
+        { "a transaction", txn_of },
+        { "previous values", delete_with_values_of },
+        { "a compare of a value", value_compare_of },
+        { "a range", range_after_failure_of },
+    };
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         Holdfastpb__Command first = rows[i].make(100);
         make_cold();
