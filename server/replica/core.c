@@ -27,7 +27,7 @@ struct node_core {
     uint32_t starts;          /* rounds of the first election so far */
 };
 
-static struct raft_options raft_options_of(const struct node *node)
+uint64_t node_uncommitted_bytes_max(const struct node *node)
 {
     uint64_t uncommitted = UNCOMMITTED_BYTES_MAX;
     /* Entries without a quorum can be neither flushed nor freed: they must leave room in the
@@ -38,6 +38,15 @@ static struct raft_options raft_options_of(const struct node *node)
     /* At least a few requests fit, whatever the size limit of one is. */
     if (uncommitted < 4ull * node->options.request_bytes_max)
         uncommitted = 4ull * node->options.request_bytes_max;
+    /* One batch must hold them, so that they can be written again (persist.c). The rest of that
+     * batch is for the first entries of later leaders, and for changes of the membership. */
+    uint64_t batch = journal_batch_bytes_max(node->journal) / 16 * 15;
+    return uncommitted < batch ? uncommitted : batch;
+}
+
+static struct raft_options raft_options_of(const struct node *node)
+{
+    uint64_t uncommitted = node_uncommitted_bytes_max(node);
     return (struct raft_options){
         .id = node->identity.member_id,
         .seed = node->io->ops->random(node->io),

@@ -27,6 +27,9 @@ bool node_step(struct node *node, struct raft_event *event);
 /* Passes on a message from a member. False: the message is impossible. */
 bool node_step_message(struct node *node, const struct raft_msg *msg);
 
+/* Bytes of entries that may wait for a quorum. A single entry may be larger. */
+uint64_t node_uncommitted_bytes_max(const struct node *node);
+
 /* Asks for votes at that time instead of waiting for the election time-out. */
 void node_core_start_at(struct node *node, uint64_t at_ms);
 

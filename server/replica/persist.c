@@ -10,7 +10,9 @@
 #include "server/replica/core.h"
 #include "server/replica/state.h"
 
-enum { REWRITE_ENTRIES_MAX = 1 << 17, SLOWEST_KEPT_US = 5 * 1000 * 1000 };
+/* Half of Raft's window, and the first entries of later leaders. */
+enum { REWRITE_ENTRIES_MAX = (1 << 17) + 4096 };
+enum { SLOWEST_KEPT_US = 5 * 1000 * 1000 };
 
 /* The slowest write of the last seconds. */
 struct slowest_write {
@@ -136,7 +138,8 @@ static struct journal_batch batch_of(struct node *node, struct raft_range range,
  *   1. entries 1 to 5,000 are durable and acknowledged;
  *   2. entries 1 to 4,096 are written again;
  *   3. the node crashes;
- *   4. recovery takes that batch for the continuation of the log, and ends at 4,096. */
+ *   4. recovery takes that batch for the continuation of the log, and ends at 4,096.
+ * node_uncommitted_bytes_max keeps the tail that small. */
 static bool batch_of_tail(struct node *node, struct journal_batch *ret_batch)
 {
     uint64_t first = store_published(node->store)->applied.index + 1;

@@ -48,6 +48,7 @@ struct batch {
     uint32_t count;
     uint32_t count_max;
     size_t bytes;
+    size_t bytes_max;
     struct raft_pos first; /* position that Raft will give the first entry */
     uint64_t wall_ms;
     struct raft_config_at config; /* the batch's only entry, if that is a configuration */
@@ -73,6 +74,9 @@ static struct batch *batch_begin(struct node *node, struct batch *b)
     b->count = 0;
     b->count_max = NODE_BATCH_ENTRIES_MAX;
     b->bytes = 0;
+    b->bytes_max = node_uncommitted_bytes_max(node); /* Raft would never take a larger batch */
+    if (b->bytes_max > NODE_BATCH_BYTES_MAX)
+        b->bytes_max = NODE_BATCH_BYTES_MAX;
     b->first = raft_next_pos(node->raft);
     b->wall_ms = node->io->ops->wall_ms(node->io);
     return b;
@@ -87,7 +91,7 @@ static bool batch_add(struct batch *b, struct entry_header header, struct slice 
     header.wall_ms = b->wall_ms;
     header.payload_bytes = (uint32_t)payload.size;
     size_t bytes = entry_size_bytes(&header);
-    if (b->count > 0 && b->bytes + bytes > NODE_BATCH_BYTES_MAX)
+    if (b->count > 0 && b->bytes + bytes > b->bytes_max)
         return false;
     b->bytes += bytes;
     b->headers[b->count] = header;

@@ -312,6 +312,31 @@ static void play_lost_vote(struct scene *s)
     expect_others_go_on(s, leader, term);
 }
 
+/* A leader without a quorum gets more large puts than a segment holds. Then each small put takes a
+ * page of the journal. Only writing the tail again frees segments, and the member needs one to
+ * follow the next leader. */
+static void play_long_tail(struct scene *s)
+{
+    static char large[50000];
+    memset(large, 'v', sizeof large - 1);
+    uint32_t leader = start_and_write(s);
+    scene_isolate(s, leader);
+    for (int i = 0; i < 800; i++) {
+        scene_begin_put(s, leader, "key", i < 6 ? large : "small");
+        scene_run(s, 1);
+    }
+    if (scene_has_failed(s))
+        return;
+    const struct node_window *n = sim_host_window(scene_host(s, leader));
+    uint64_t bytes = 0;
+    for (uint64_t i = raft_last_pos(n->raft).index; i > n->state->applied.index; i--)
+        bytes += raft_entry_at(n->raft, i)->bytes.size;
+    bool fits = bytes <= journal_batch_bytes_max(n->journal);
+    scene_put(s, scene_leader_but(s, leader), "key", "of the next leader");
+    scene_heal(s);
+    scene_expect(s, fits, "no batch holds a tail of %llu bytes", (unsigned long long)bytes);
+}
+
 const struct scenario scenarios_of_disks[] = {
     { "wiped-disk", "a blank disk under an old name does not vote", play_wiped, 0 },
     { "rot-below", "bit rot in what was durable is repaired from the leader", play_rot_below, 0 },
@@ -320,5 +345,6 @@ const struct scenario scenarios_of_disks[] = {
     { "rot-alone", "or told, where there is none", play_rot_alone, 1 },
     { "torn-tail", "a write that the power cut took in the midst is dropped", play_torn, 0 },
     { "lost-vote", "term and vote survive the loss of both their slots", play_lost_vote, 0 },
+    { "long-tail", "entries without a quorum never fill the journal", play_long_tail, 0 },
     { 0 },
 };
