@@ -6,6 +6,7 @@
 
 #include "base/assert.h"
 #include "base/log.h"
+#include "base/shortage.h"
 #include "rpc/loop/internal.h"
 
 /* Only the node may read its data. */
@@ -15,11 +16,7 @@ enum { OWN_RETRY_US = 5000, OWN_LOG_AFTER_MS = 1000 };
 
 static int open_again(int dir_fd, const char *name, int flags)
 {
-    int fd;
-    do
-        fd = openat(dir_fd, name, flags | O_CLOEXEC, FILE_MODE);
-    while (fd < 0 && errno == EINTR);
-    return fd < 0 ? -errno : fd;
+    return shortage_open(dir_fd, name, flags, FILE_MODE);
 }
 
 /* Takes the lock of a file. A descriptor's lock is free only when nothing refers to the descriptor
@@ -156,8 +153,11 @@ int loop_file_lock(struct io *io, int dir_fd, const char *name)
 int loop_dir_open(struct io *io, int dir_fd, const char *name, enum io_open_flags flags)
 {
     (void)io;
-    if ((flags & IO_OPEN_CREATE) && mkdirat(dir_fd, name, DIR_MODE) < 0 && errno != EEXIST)
-        return -errno;
+    struct shortage shortage = { 0 };
+    while ((flags & IO_OPEN_CREATE) && mkdirat(dir_fd, name, DIR_MODE) < 0 && errno != EEXIST) {
+        if (!shortage_wait(&shortage, errno))
+            return -errno;
+    }
     return open_again(dir_fd, name, O_RDONLY | O_DIRECTORY);
 }
 

@@ -8,6 +8,7 @@
 #include <unistd.h>
 
 #include "base/assert.h"
+#include "base/shortage.h"
 #include "storage/store/access.h"
 
 static enum store_err err_of_errno(int code)
@@ -31,9 +32,9 @@ static bool dir_exists(const char *data_dir, const char *name)
 
 static enum store_err dir_sync(const char *data_dir)
 {
-    int fd = open(data_dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    int fd = shortage_open(AT_FDCWD, data_dir, O_RDONLY | O_DIRECTORY, 0);
     if (fd < 0)
-        return err_of_errno(errno);
+        return err_of_errno(-fd);
     int code = fsync(fd) == 0 ? 0 : errno;
     IGNORE(close(fd) != 0, "nothing was written through it");
     return code == 0 ? STORE_OK : err_of_errno(code);
@@ -43,7 +44,10 @@ static enum store_err dir_sync(const char *data_dir)
  * first: without it, the rest no longer counts as a store (lost_find). */
 static int files_remove(const char *path)
 {
+    struct shortage shortage = { 0 };
     DIR *dir = opendir(path);
+    while (dir == NULL && shortage_wait(&shortage, errno))
+        dir = opendir(path);
     if (dir == NULL)
         return errno;
     int code = unlinkat(dirfd(dir), "data.mdb", 0) == 0 || errno == ENOENT ? 0 : errno;

@@ -14,6 +14,7 @@
 #include <unistd.h>
 
 #include "base/assert.h"
+#include "base/shortage.h"
 #include "storage/disk/repair_mark.h"
 
 enum { LOW_ADDRESSES = 1 << 20 }; /* near NULL: a bug of ours, whatever the disk holds */
@@ -75,7 +76,11 @@ static struct map *map_of(uintptr_t address)
 bool store_guard_find_map(int fd, size_t size_min, const void **ret_address, size_t *ret_size)
 {
     struct stat file;
-    FILE *list = fstat(fd, &file) == 0 ? fopen("/proc/self/maps", "re") : NULL;
+    struct shortage shortage = { 0 };
+    FILE *list;
+    do
+        list = fstat(fd, &file) == 0 ? fopen("/proc/self/maps", "re") : NULL;
+    while (list == NULL && shortage_wait(&shortage, errno));
     bool found = false;
     char line[512];
     while (list != NULL && !found && fgets(line, sizeof line, list) != NULL) {

@@ -11,6 +11,7 @@
 #include <unistd.h>
 
 #include "base/assert.h"
+#include "base/shortage.h"
 #include "storage/disk/cipher.h"
 #include "storage/store/guard.h"
 #include "storage/store/write.h"
@@ -44,9 +45,9 @@ __attribute__((format(printf, 3, 4))) static enum store_err refuse(const struct 
 
 static int dir_sync(const char *path)
 {
-    int fd = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    int fd = shortage_open(AT_FDCWD, path, O_RDONLY | O_DIRECTORY, 0);
     if (fd < 0)
-        return errno;
+        return -fd;
     int code = fsync(fd) == 0 ? 0 : errno;
     close(fd);
     return code;
@@ -109,8 +110,8 @@ static int map_guard(struct store *s)
     return rc;
 }
 
-static int env_open(struct store *s, const struct store_options *options, const char *path,
-                    unsigned flags)
+static int env_try(struct store *s, const struct store_options *options, const char *path,
+                   unsigned flags)
 {
     int rc = mdb_env_create(&s->env);
     if (rc == MDB_SUCCESS)
@@ -128,6 +129,19 @@ static int env_open(struct store *s, const struct store_options *options, const 
         rc = mdb_env_open(s->env, path, MDB_NOTLS | MDB_NORDAHEAD | flags, 0600);
     if (rc == MDB_SUCCESS)
         rc = map_guard(s);
+    return rc;
+}
+
+static int env_open(struct store *s, const struct store_options *options, const char *path,
+                    unsigned flags)
+{
+    struct shortage shortage = { 0 };
+    int rc = env_try(s, options, path, flags);
+    while (shortage_wait(&shortage, rc)) {
+        mdb_env_close(s->env);
+        s->env = NULL;
+        rc = env_try(s, options, path, flags);
+    }
     return rc;
 }
 
@@ -214,8 +228,11 @@ static enum store_err file_make_if_absent(struct store *s, const struct store_op
     int size = snprintf(name, sizeof name, "%s/data.mdb", options->path);
     if (size < 0 || (size_t)size >= sizeof name)
         return refuse(to, STORE_E_IO, "%s", strerror(ENAMETOOLONG));
-    if (mkdir(options->path, 0700) != 0 && errno != EEXIST)
-        return refuse(to, store_err_of_mdb(errno), "%s", strerror(errno));
+    struct shortage shortage = { 0 };
+    while (mkdir(options->path, 0700) != 0 && errno != EEXIST) {
+        if (!shortage_wait(&shortage, errno))
+            return refuse(to, store_err_of_mdb(errno), "%s", strerror(errno));
+    }
     if (stat(name, &file) == 0)
         return STORE_OK;
     if (errno != ENOENT)

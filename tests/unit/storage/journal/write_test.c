@@ -266,6 +266,25 @@ Test(journal_write, a_write_that_waits_for_room_says_so_until_there_is_some)
     lab_free(lab);
 }
 
+Test(journal_write, a_segment_is_made_again_after_a_lack_of_descriptors_or_memory)
+{
+    static const int errors[] = { EMFILE, ENFILE, ENOMEM };
+    for (size_t i = 0; i < sizeof errors / sizeof errors[0]; i++) {
+        struct lab *lab = lab_new(1);
+        cr_assert_eq(lab_open(lab), JOURNAL_OK);
+        fake_io_fail(lab->fake, FAKE_IO_NAME, 2, errors[i]); /* the first call removes */
+        lab_append(lab, 1, 100);
+        fake_io_run(lab->fake);
+        cr_assert_eq(journal_usage(lab->j).size_bytes, LAB_SEGMENT_BYTES);
+        fake_io_advance(lab->fake, JOURNAL_ROOM_RETRY_MS);
+        journal_release(lab->j, 0);
+        fake_io_run(lab->fake);
+        cr_assert_eq(journal_usage(lab->j).size_bytes, 2 * LAB_SEGMENT_BYTES);
+        lab_append(lab, 1, 100);
+        lab_free(lab);
+    }
+}
+
 Test(journal_write, a_disk_too_full_for_the_first_segment_is_told)
 {
     struct lab *lab = lab_new(1);
