@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/resource.h>
 #include <unistd.h>
 
 enum { PATH_BYTES_MAX = 4096 };
@@ -53,6 +54,9 @@ uint64_t memory_limit(const char *groups, const char *root)
 {
     char line[PATH_BYTES_MAX];
     uint64_t limit = (uint64_t)sysconf(_SC_PHYS_PAGES) * (uint64_t)sysconf(_SC_PAGESIZE);
+    struct rlimit data;
+    if (getrlimit(RLIMIT_DATA, &data) == 0)
+        limit = min_of(limit, data.rlim_cur);
     FILE *file = fopen(groups, "re");
     while (file && fgets(line, sizeof line, file))
         limit = min_of(limit, group_limit(line, root));

@@ -1,5 +1,5 @@
 /* memory_limit.h: how much memory this process may use: the machine's, or less in a control group,
- * such as that of a container.
+ * such as that of a container, or with `ulimit -d`.
  *
  * Thread: any; blocks for a moment. */
 #ifndef SERVER_DAEMON_MEMORY_LIMIT_H

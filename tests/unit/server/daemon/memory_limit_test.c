@@ -3,7 +3,20 @@
 #include <criterion/criterion.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/resource.h>
 #include <sys/stat.h>
+
+static rlim_t data_bytes_max = RLIM_INFINITY;
+
+/* Takes the place of the C library's function: sanitizers do not work under a real limit. */
+__attribute__((no_sanitize("address", "undefined"))) int getrlimit(__rlimit_resource_t resource,
+                                                                   struct rlimit *ret_limit)
+{
+    int result = prlimit(0, resource, NULL, ret_limit);
+    if (resource == RLIMIT_DATA)
+        ret_limit->rlim_cur = data_bytes_max;
+    return result;
+}
 
 static char dir[] = "/tmp/memory-limit-XXXXXX";
 
@@ -43,4 +56,6 @@ Test(memory_limit, is_the_machines_or_that_of_the_group)
     cr_assert_eq(limit(), machine);
     file_write("memory/g/memory.limit_in_bytes", "33554432\n");
     cr_assert_eq(limit(), 32 << 20);
+    data_bytes_max = 16 << 20;
+    cr_assert_eq(limit(), 16 << 20);
 }
