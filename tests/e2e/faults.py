@@ -3,10 +3,12 @@
 import contextlib
 import json
 import os
+import queue
 import socket
 import subprocess
 import tempfile
 import threading
+import time
 
 import grpc
 import pytest
@@ -70,14 +72,31 @@ class Writers:
         self.close()
 
 
+class Wire:
+    """One direction of a link. Its pace is part of the fault: nothing here waits for an event."""
+
+    def __init__(self, bytes_per_s, delay_s):
+        self.bytes_per_s = bytes_per_s
+        self.delay_s = delay_s
+        self.free_at = 0
+        self.lock = threading.Lock()
+
+    def take(self, size):
+        """Returns when so many bytes have left, with the time at which they arrive."""
+        with self.lock:
+            left_at = self.free_at = max(self.free_at, time.monotonic()) + size / self.bytes_per_s
+        time.sleep(max(0, left_at - time.monotonic()))
+        return left_at + self.delay_s
+
+
 class SlowLink:
-    """A way to one port that lets so many bytes a second through, on each connection and each way."""
+    """A way to one port. All its connections share one wire in each direction."""
 
     CHUNK_BYTES = 16 << 10
 
-    def __init__(self, port, to_port, bytes_per_s):
+    def __init__(self, port, to_port, bytes_per_s, delay_s):
         self.to_port = to_port
-        self.pause_s = self.CHUNK_BYTES / bytes_per_s
+        self.there, self.back = Wire(bytes_per_s, delay_s), Wire(bytes_per_s, delay_s)
         self.listener = socket.create_server(("127.0.0.1", port))
         threading.Thread(target=self.accept, daemon=True).start()
 
@@ -92,18 +111,23 @@ class SlowLink:
             except OSError:
                 near.close()
                 continue
-            for pair in ((near, far), (far, near)):
-                threading.Thread(target=self.carry, args=pair, daemon=True).start()
+            for source, sink, wire in ((near, far, self.there), (far, near, self.back)):
+                sink.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+                under_way = queue.SimpleQueue()
+                threading.Thread(target=self.carry, args=(source, wire, under_way), daemon=True).start()
+                threading.Thread(target=self.deliver, args=(source, sink, under_way), daemon=True).start()
 
-    def carry(self, source, sink):
-        """The pace is the link's, as a wire's is: nothing here waits for an event."""
-        pace = threading.Event()
-        try:
+    def carry(self, source, wire, under_way):
+        with contextlib.suppress(OSError):
             while piece := source.recv(self.CHUNK_BYTES):
+                under_way.put((wire.take(len(piece)), piece))
+        under_way.put(None)
+
+    def deliver(self, source, sink, under_way):
+        with contextlib.suppress(OSError):
+            for arrives_at, piece in iter(under_way.get, None):
+                time.sleep(max(0, arrives_at - time.monotonic()))
                 sink.sendall(piece)
-                pace.wait(self.pause_s * len(piece) / self.CHUNK_BYTES)
-        except OSError:
-            pass
         for end in (source, sink):
             with contextlib.suppress(OSError):
                 end.shutdown(socket.SHUT_RDWR)

@@ -1,6 +1,7 @@
 """Disks that fail under real processes (tests/faultfs): once the fault has gone the cluster serves
 again, and nothing that was acknowledged is missing."""
 
+import contextlib
 import itertools
 import os
 import threading
@@ -9,9 +10,9 @@ import time
 import grpc
 import pytest
 
-from cluster import WAIT_S, Cluster, leader_of
+from cluster import WAIT_S, Cluster, leader_of, wait_until
 from faultfs import FaultFs
-from faults import FAST, Rpc, Writers, verify_all
+from faults import FAST, Rpc, Writers, flush, verify_all
 from rpc import Client, pb
 from test_bad_start import reads_everything
 
@@ -124,6 +125,7 @@ class Supervisor:
     def __init__(self, nodes):
         self.nodes = nodes
         self.is_over = False
+        self.ends = 0
         self.strange = []
 
     def watch(self, node):
@@ -132,6 +134,7 @@ class Supervisor:
             if self.is_over:
                 return
             code = node.wait_exit()
+            self.ends += 1
             if code not in EXITS:
                 self.strange.append(f"{node.name} ended with {code}:\n{node.log}")
             node.start()
@@ -191,16 +194,52 @@ def test_each_call_of_a_start_fails_once(call):
             settle(cluster, writers)
 
 
-@pytest.mark.parametrize("hurt", [1, 2, 3])
-@pytest.mark.parametrize("call", ["read", "write", "sync", "grow"])
-def test_all_calls_fail_for_a_while(call, hurt):
+def provoke(call, node):
+    """One step towards such a call. A new segment of the journal needs make, rename and remove."""
+    with contextlib.suppress(grpc.RpcError), Rpc(node) as rpc:
+        if call == "read":
+            reads_everything(node)
+        if call in ("make", "rename", "remove", "grow"):
+            rpc.kv.Put(pb.PutRequest(key=b"large", value=bytes(1 << 20)), timeout=2)
+        if call in ("grow", "sync"):
+            flush(node)
+
+
+def faults():
+    if os.environ.get("HOLDFAST_ALL_FAULTS"):
+        return [(call, error, hurt, lasts) for call in ERRORS for error in ERRORS[call]
+                for hurt in (1, 2, 3) for lasts in ("once", "3s")]
+    return [*((call, ERRORS[call][0], hurt, "3s")
+              for call in ("read", "write", "sync", "grow") for hurt in (1, 2, 3)),
+            ("open", "EMFILE", 3, "3s"), ("make", "ENOMEM", 2, "3s"), ("rename", "EIO", 2, "once")]
+
+
+@pytest.mark.parametrize("call, error, hurt, lasts", faults())
+def test_calls_fail_under_load(call, error, hurt, lasts):
     with FaultFs() as disk, Cluster(3, FAST, directory=disk.mount) as cluster, \
             flushed(cluster) as writers:
         writers.run().wait(100)
         victims = cluster.nodes[:hurt]
-        with Supervisor(victims):
-            disk.tell(*(f"fail {call} {node.name}/* {ERRORS[call][0]} 3s" for node in victims))
-            if call == "read":
-                for node in victims:
-                    reads_everything(node)
+        rules = [f"fail {call} {node.name}/* {error}" for node in victims]
+        for node in victims if call == "remove" else ():
+            with open(os.path.join(node.data_dir, "journal", "new.seg"), "ab"):
+                pass
+        disk.tell(*(f"{rule} 1" if lasts == "once" else rule for rule in rules))
+        for node in victims if call == "open" else ():
+            node.kill()
+            node.start()
+
+        def is_met():
+            """When two members are down, the third one may have nothing to do."""
+            for node, count in zip(victims, disk.met()):
+                if count == 0:
+                    provoke(call, node)
+            return sum(count > 0 for count in disk.met()) >= (hurt if lasts == "once" else min(hurt, 2))
+
+        with Supervisor(victims) as supervisor:
+            wait_until(is_met, "no call has failed")
+            if lasts != "once":
+                disk.tell("clear", *(f"{rule} {lasts}" for rule in rules))
             settle(cluster, writers)
+        if call in ("open", "make") and error in ("EMFILE", "ENFILE", "ENOMEM") and lasts == "once":
+            assert supervisor.ends == 0

@@ -66,6 +66,18 @@ def test_one_full_disk_takes_out_its_own_member():
         writers.verify(cluster.nodes[0])
 
 
+def test_a_member_starts_on_a_full_disk_and_serves_reads():
+    with on_small_disks([220]) as (cluster, disks), Writers(cluster.nodes, 4, 16384) as writers:
+        node = cluster.nodes[0]
+        writers.run().wait(100)
+        writers.stop()
+        node.kill()
+        fill(disks[0])
+        node.start().wait_ready()
+        wait_until(lambda: lacks_space(node))
+        writers.verify(node)
+
+
 @pytest.mark.parametrize("room_mib", [180, 220, 260])
 def test_disk_fills_up_under_load(room_mib):
     """Whether the node still says so or stops: with room again all that was acknowledged is there."""

@@ -6,7 +6,7 @@ import re
 
 import pytest
 
-from cluster import WAIT_S, Cluster, leader_of
+from cluster import WAIT_S, Cluster, leader_of, wait_until
 from faults import FAST, Rpc, Writers, flush, verify_all
 from test_bad_start import damage_store, flip, reads_everything
 
@@ -103,6 +103,33 @@ def test_what_shows_when_it_is_read(place):
         writers.run().wait(300)
         writers.stop()
         verify_all(cluster, writers)
+
+
+def inherited(node):
+    """What a process hands on with execve."""
+    pid = node.process.pid
+    with open(f"/proc/{pid}/status", encoding="ascii") as status, \
+            open(f"/proc/{pid}/limits", encoding="ascii") as limits:
+        signals = [line for line in status if line.startswith(("SigBlk", "SigIgn"))]
+        return os.getpriority(os.PRIO_PROCESS, pid), signals, limits.read()
+
+
+def test_a_process_that_a_flush_starts_anew_is_like_a_fresh_one():
+    """The thread of a flush has a low priority, and blocks signals. The only key is in memory,
+    so that thread is the first to meet the missing pages."""
+    with Cluster(3) as cluster:
+        node = victim_of(cluster.start())
+        fresh = inherited(node)
+        with Rpc(leader_of(cluster)) as rpc:
+            rpc.put(b"k", b"in memory")
+            with Rpc(node) as victim:
+                victim.get(b"k")
+            os.truncate(os.path.join(node.data_dir, "store", "data.mdb"), 8192)
+            for _ in range(34):
+                rpc.put(b"k", bytes(1 << 20))
+        node.wait_for(REPAIRED, PATIENCE_S)
+        wait_until(lambda: inherited(node) == fresh, f"{inherited(node)} is not {fresh}")
+        node.stop()
 
 
 def test_a_member_that_was_away_for_long_gets_a_snapshot():

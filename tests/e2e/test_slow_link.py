@@ -1,4 +1,4 @@
-"""Members behind links of 10 Mbit/s: large entries take their time, and nobody calls an election."""
+"""Members behind links of 10 Mbit/s and 100 ms: large entries take their time, and nobody calls an election."""
 
 import contextlib
 
@@ -6,8 +6,8 @@ from cluster import Cluster, Node, free_ports, leader_of, status
 from faults import SlowLink, Writers, verify_all
 
 BYTES_PER_S = 10_000_000 // 8
-WRITERS, VALUE_BYTES = 6, 1_000_000  # what waits for a link takes two election time-outs
-PATIENT = ["--heartbeat-interval", "250", "--election-timeout", "2500"]  # these links need time of the CPU
+DELAY_S = 0.1  # in each direction
+WRITERS, VALUE_BYTES = 6, 1_000_000  # what waits for a link takes several election time-outs
 
 
 class FarNode(Node):
@@ -26,9 +26,9 @@ class FarNode(Node):
 
 def test_large_entries_on_slow_links_cost_no_election():
     with contextlib.ExitStack() as stack:
-        cluster = stack.enter_context(Cluster(3, PATIENT, node_class=FarNode))
+        cluster = stack.enter_context(Cluster(3, node_class=FarNode))
         for n in cluster.nodes:
-            link = SlowLink(n.peer_port, n.listen_port, BYTES_PER_S)
+            link = SlowLink(n.peer_port, n.listen_port, BYTES_PER_S, DELAY_S)
             stack.callback(link.close)
         cluster.start()
         leader = leader_of(cluster)

@@ -86,6 +86,21 @@ static void play_auto_compaction(struct scene *s)
     scene_expect(s, scene_get(s, 1, "k").count == 1, "the newest is gone");
 }
 
+static void play_auto_compaction_by_revision(struct scene *s)
+{
+    enum { KEPT = 5, LOOK_MS = 5 * 60 * 1000 };
+    scene_host(s, 0)->flags.compacts_by_revision = true;
+    scene_host(s, 0)->flags.compaction_retention = KEPT;
+    scene_start(s);
+    int64_t newest = 0;
+    for (int i = 0; i < 2 * KEPT; i++)
+        newest = scene_put(s, 0, "k", "v");
+    scene_run(s, LOOK_MS + 10000);
+    scene_expect(s, scene_get_at(s, 0, "k", newest - KEPT).is_ok, "too few revisions are kept");
+    struct scene_op *op = scene_begin_txn(s, 0, "k", newest - KEPT - 1, "x", "y");
+    scene_expect(s, scene_end(s, op)->status == GRPC_OUT_OF_RANGE, "too many revisions are kept");
+}
+
 /* From now on the node reports a wrong hash to the others. */
 static void pretend(struct scene *s, uint32_t node)
 {
@@ -130,6 +145,7 @@ const struct scenario scenarios_of_alarms[] = {
     { "quota", "puts end at the quota, and go on once there is room", play_quota, 0 },
     { "disks", "writes end when a majority's disks run low, and for that time", play_disks, 0 },
     { "auto-compaction", "history goes by itself, and not too early", play_auto_compaction, 0 },
+    { "kept-revisions", "or all but a number of revisions", play_auto_compaction_by_revision, 1 },
     { "corrupt", "the member whose state differs from the majority's is out, and no other",
       play_corrupt, 0 },
     { NULL, NULL, NULL, 0 },

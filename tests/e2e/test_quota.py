@@ -1,0 +1,44 @@
+"""The flags that limit the store: --quota-backend-bytes and --auto-compaction-*."""
+
+import grpc
+
+from cluster import Cluster, etcdctl, wait_until
+from faults import flush
+from rpc import Client, Put, Range
+
+MIB = 1 << 20
+
+
+def is_refused(client, request, text):
+    try:
+        client.send(request)
+    except grpc.RpcError as error:
+        assert text in error.details()
+        return True
+    return False
+
+
+def test_puts_end_at_the_quota_until_there_is_room():
+    with Cluster(1, ["--quota-backend-bytes", str(4 * MIB)]) as cluster, \
+            Client(cluster.start().endpoints) as client:
+        node = cluster.nodes[0]
+        for _ in range(6):
+            is_refused(client, Put(key=b"large", value=bytes(MIB)), "database space exceeded")
+        flush(node)
+        wait_until(lambda: is_refused(client, Put(key=b"k"), "database space exceeded"))
+        wait_until(lambda: b"NOSPACE" in etcdctl(node.endpoint, "alarm", "list").stdout)
+        assert client.get(b"large") == bytes(MIB)
+        client.compact(client.delete(b"large").header.revision, physical=True)
+        flush(node)
+        etcdctl(node.endpoint, "alarm", "disarm")
+        client.put(b"k", b"v")
+
+
+def test_history_goes_after_its_time():
+    """The mode `revision` looks every five minutes, so its test is a scenario of the simulator."""
+    with Cluster(1, ["--auto-compaction-mode=periodic", "--auto-compaction-retention=1s"]) as cluster, \
+            Client(cluster.start().endpoints) as client:
+        old = client.put(b"k", b"old").header.revision
+        client.put(b"k", b"new")
+        wait_until(lambda: is_refused(client, Range(key=b"k", revision=old), "has been compacted"))
+        assert client.get(b"k") == b"new"
