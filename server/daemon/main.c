@@ -252,16 +252,18 @@ static void limit_connections(struct main *m)
     m->few_files = limit.rlim_cur;
 }
 
-/* On a small machine, or in a small container, requests and answers get less memory. Otherwise a
- * burst of them would end the process. */
+/* On a small machine, or in a small container, requests, answers and memtables get less memory.
+ * Otherwise a burst of them would end the process. */
 static void limit_memory(struct main *m)
 {
-    enum { REQUESTS_SHARE = 32, RESPONSES_SHARE = 4 };
+    enum { REQUESTS_SHARE = 32, RESPONSES_SHARE = 4, MEMTABLE_SHARE = 24 };
     uint64_t limit = memory_limit("/proc/self/cgroup", "/sys/fs/cgroup");
     if (limit / REQUESTS_SHARE < m->sizes.requests_bytes_max)
         m->sizes.requests_bytes_max = limit / REQUESTS_SHARE;
     if (limit / RESPONSES_SHARE < m->sizes.responses_bytes_max)
         m->sizes.responses_bytes_max = limit / RESPONSES_SHARE;
+    if (limit / MEMTABLE_SHARE < m->sizes.memtable_bytes_max)
+        m->sizes.memtable_bytes_max = limit / MEMTABLE_SHARE;
 }
 
 static void tell_of_few_files(const struct main *m)

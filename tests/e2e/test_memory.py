@@ -7,7 +7,7 @@ from cluster import BUILD, WAIT_S, Cluster, Node, wait_until
 from rpc import Client, Put
 
 MB = 1 << 20
-DATA_BYTES = 320 * MB
+DATA_BYTES = 190 * MB
 
 
 def own_bytes(node):
@@ -70,3 +70,14 @@ def test_small_puts_that_copy_a_large_value_wait_for_the_flush():
         puts = [client.kv.Put.future(Put(key=b"k", ignore_value=True), timeout=WAIT_S)
                 for _ in range(DATA_BYTES // MB)]
         assert len({put.result().header.revision for put in puts}) == len(puts)
+
+
+def test_a_long_delete_and_its_replay_stay_under_a_data_limit():
+    with Cluster(1, ["--election-timeout", "50000"], node_class=SmallNode) as c:
+        node = c.start().nodes[0]
+        bench(node, "put", total=700000, keys=700000, warm_up=0, value_bytes=8, connections=4, in_flight=256)
+        with Client(node.endpoint) as client:
+            assert client.delete(b"0", range_end=b":").deleted == 700000
+        node.kill()
+        with Client(node.start().wait_ready().endpoint) as client:
+            assert client.range(b"0", range_end=b":", count_only=True).count == 0
