@@ -98,7 +98,7 @@ help:
 	@echo 'make crash-images SEEDS=20 CUTS=2   what a power cut may leave of store and journal, at length'
 	@echo 'make jepsen HOURS=8 FAULTS= WORKLOADS= SEED=   real clusters broken on purpose, histories judged'
 	@echo 'make jepsen-etcd      the same for etcd, as a control'
-	@echo 'make jepsen-upgrade FROM=d20b3aa   the same, with members of two versions'
+	@echo 'make jepsen-upgrade FROM=d074ce4   the same, with members of two versions'
 	@echo 'make jepsen-mutants   defects that real clusters have to show; half an hour'
 	@echo 'make netns     how long writes stand still when a zone, a machine or a link fails'
 	@echo 'make sim SEED=1         a seed in the simulator; TRACE=1 shows it, MINIMISE=1 shortens it'
@@ -125,7 +125,7 @@ help:
 	@echo 'make deb       Debian packages: build/holdfast_*.deb (docs/install.md)'
 	@echo 'make test-package   installs, upgrades and purges them in a scratch root; as root'
 	@echo 'make test-systemd   docs/install.md on three machines with a real systemd; as root'
-	@echo 'make test-upgrade FROM=d20b3aa   members of two versions in one cluster, up, back and up'
+	@echo 'make test-upgrade FROM=d074ce4   members of two versions in one cluster, up, back and up'
 	@echo 'make docs      the documents as a site: build/site/html/index.html'
 	@echo 'make release   sources, packages, documents, list of libraries: build/release'
 	@echo 'make deps      install the Debian packages that are missing'
@@ -622,7 +622,7 @@ test-systemd: deb
 
 # A rolling upgrade from an older commit, back, and up again, under load. FROM= is the last one that
 # people run.
-FROM := d20b3aa
+FROM := d074ce4
 .PHONY: test-upgrade
 test-upgrade: e2e-bin
 	@tests/upgrade/run $(B) $(FROM)

@@ -31,8 +31,8 @@ enum {
     MACHINE_LEVEL_COMPACTED_AT_0 = 3, /* a compaction at revision 0 is remembered */
     MACHINE_LEVEL_MOVED = 3,          /* the alarm MOVED */
     MACHINE_LEVEL_DELETE_COUNTS = 3,  /* the hash has how many keys of a range were deleted */
-    MACHINE_LEVEL_TXN_BYTES = 3,      /* MACHINE_TXN_COMPARED_ and _COPIED_BYTES_MAX hold */
-    MACHINE_FEATURE_LEVEL_MAX = MACHINE_LEVEL_USERS,
+    MACHINE_LEVEL_TXN_BYTES = 4,      /* MACHINE_TXN_COMPARED_ and _COPIED_BYTES_MAX hold */
+    MACHINE_FEATURE_LEVEL_MAX = MACHINE_LEVEL_TXN_BYTES,
 };
 
 #define MACHINE_ERRORS(X)                                                                        \
