@@ -21,6 +21,7 @@ enum {
     SILENCE_MS = 30000,
     RETURN_MS = 50000, /* a server keeps the file for one minute after the client is lost */
     RETRY_MS = 200,
+    STEP_BYTES = 256 << 10,
 };
 
 struct save {
@@ -41,6 +42,17 @@ static bool save_fail(struct save *save, const char *what)
                     strerror(errno));
 }
 
+/* The file is often on a member's disk, whose journal would wait behind one sync of all of it. So
+ * each step that is complete goes to the disk at once. */
+static void steps_start(int fd, uint64_t bytes_before, size_t added)
+{
+    uint64_t from = bytes_before / STEP_BYTES * STEP_BYTES;
+    uint64_t to = (bytes_before + added) / STEP_BYTES * STEP_BYTES;
+    if (to > from)
+        IGNORE(sync_file_range(fd, (off_t)from, (off_t)(to - from), SYNC_FILE_RANGE_WRITE),
+               "it does not wait, so the sync at the end reports errors");
+}
+
 static bool blob_write(struct save *save, ProtobufCBinaryData blob)
 {
     for (size_t at = 0; at < blob.len;) {
@@ -49,6 +61,7 @@ static bool blob_write(struct save *save, ProtobufCBinaryData blob)
             return save_fail(save, "write");
         at += part < 0 ? 0 : (size_t)part;
     }
+    steps_start(save->fd, save->bytes, blob.len);
     save->bytes += blob.len;
     return true;
 }
