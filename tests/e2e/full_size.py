@@ -152,8 +152,8 @@ def huge_delete():
 
 
 def has_none_left(node):
-    asked = holdfastctl(node.endpoint, "get", "gone/", "--prefix", "--limit=1", "--command-timeout=200ms",
-                        check=False)
+    """The read waits until all of the delete is done."""
+    asked = holdfastctl(node.endpoint, "get", "gone/00000001", "--command-timeout=200ms", check=False)
     return asked.returncode == 0 and not asked.stdout
 
 

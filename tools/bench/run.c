@@ -354,6 +354,13 @@ static bool has_calls(const struct bench_conn *c)
     return false;
 }
 
+/* At once, as gRPC's clients do. Otherwise the wait would count as a pause of the server. */
+static void leave_if_drained(struct bench_conn *c)
+{
+    if (c->state == BENCH_CONN_UP && c->is_leaving && !has_calls(c))
+        bench_conn_fail(c, "connection lost: GOAWAY");
+}
+
 static void tick(struct run *r)
 {
     uint64_t timeout_ns = r->options->call_timeout_ms * ns_per_ms;
@@ -365,11 +372,8 @@ static void tick(struct run *r)
         if (call->in_flight && !call->watch && r->env.now_ns - call->begun_ns > timeout_ns)
             bench_conn_cancel(call->conn, call, "DEADLINE_EXCEEDED");
     }
-    for (size_t i = 0; i < r->conn_count; i++) {
-        struct bench_conn *c = &r->conns[i];
-        if (c->state == BENCH_CONN_UP && c->is_leaving && !has_calls(c))
-            bench_conn_fail(c, "connection lost: GOAWAY");
-    }
+    for (size_t i = 0; i < r->conn_count; i++)
+        leave_if_drained(&r->conns[i]);
     if (r->phase == PHASE_MEASURE && !r->options->quiet)
         bench_progress_show(&r->progress, &r->result->tally, r->env.now_ns);
 }
@@ -412,6 +416,7 @@ static void turn(struct run *r)
     ASSERT(count >= 0 || errno == EINTR);
     for (int i = 0; i < count; i++) {
         bench_conn_on_events(events[i].data.ptr, events[i].events);
+        leave_if_drained(events[i].data.ptr);
         begin_calls(r);
     }
     r->env.now_ns = bench_now_ns();
