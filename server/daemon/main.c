@@ -264,6 +264,9 @@ static void limit_memory(struct main *m)
         m->sizes.responses_bytes_max = limit / RESPONSES_SHARE;
     if (limit / MEMTABLE_SHARE < m->sizes.memtable_bytes_max)
         m->sizes.memtable_bytes_max = limit / MEMTABLE_SHARE;
+    /* A member that catches up fills its window of entries, and applies all of them. */
+    if (limit / MEMTABLE_SHARE < m->sizes.unflushed_bytes_max)
+        m->sizes.unflushed_bytes_max = limit / MEMTABLE_SHARE;
 }
 
 static void tell_of_few_files(const struct main *m)

@@ -70,6 +70,7 @@ struct node_options {
     uint64_t store_dirty_bytes_max; /* limit for one transaction of a flush */
     uint32_t compact_rows_max;      /* rows that one flush looks at */
     uint64_t memtable_bytes_max;    /* size at which it is flushed */
+    uint64_t unflushed_bytes_max;   /* the same for applied entries, which may outweigh it */
     struct machine_slices slices;
     uint64_t log_keep_entries;       /* entries kept beyond what members need */
     uint64_t log_retain_entries_max; /* limit, whatever members need: they get a snapshot */

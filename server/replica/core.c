@@ -16,7 +16,6 @@ enum {
     START_RETRY_MS = 150,
     STARTS_MAX = 16,
 };
-#define WINDOW_BYTES_MAX      ((uint64_t)192 << 20)
 #define UNCOMMITTED_BYTES_MAX ((uint64_t)32 << 20)
 #define INFLIGHT_BYTES_MAX    ((uint64_t)16 << 20)
 
@@ -53,7 +52,7 @@ static struct raft_options raft_options_of(const struct node *node)
         .election_timeout_ms = node->options.election_timeout_ms,
         .heartbeat_ms = node->options.heartbeat_ms,
         .window_entries_max = node->options.window_entries_max,
-        .window_bytes_max = WINDOW_BYTES_MAX + 4 * uncommitted,
+        .window_bytes_max = 3 * node->options.unflushed_bytes_max + 2 * uncommitted,
         .window_bytes_keep = node->options.window_bytes_keep,
         .uncommitted_bytes_max = uncommitted,
         .append_bytes_max = APPEND_BYTES_MAX,

@@ -16,7 +16,6 @@
 #include "server/replica/state.h"
 
 enum {
-    UNFLUSHED_BYTES_MAX = 64 << 20, /* a third of the window; a command may outweigh its effects */
     MEMBERSHIP_ENCODED_BYTES_MAX = 1 << 20,
     REST_MS = 15000,
     HOLD_MS = 5000,  /* a flush waits for the archive; usually a second or two */
@@ -70,7 +69,8 @@ static uint32_t memory_fill(const struct node *node, uint64_t from_index)
     uint64_t entries = machine_flush_state(node->machine)->applied.index - from_index;
     uint32_t fill = permille(kv_next_bytes(node->kv), node->options.memtable_bytes_max);
     fill = max_of(fill, permille(entries, node->options.window_entries_max / 4));
-    return max_of(fill, permille(node_apply_unflushed_bytes(node), UNFLUSHED_BYTES_MAX));
+    return max_of(fill,
+                  permille(node_apply_unflushed_bytes(node), node->options.unflushed_bytes_max));
 }
 
 static bool memory_is_full(const struct node *node)
