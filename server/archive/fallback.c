@@ -75,9 +75,11 @@ bool fallback_open(struct replay **ret_replay, const struct replay_options *opti
             snprintf(why, sizeof why, "%s", detail);
             return backup_fail(detail, "%.400s; an older state cannot replace it: %s", damage, why);
         }
+        bool lacks_entries = replay_state(replay)->applied.index < options->base->pos.index;
         snprintf(c->fallback, sizeof c->fallback,
-                 "%.600s; the older state of revision %" PRId64 " and the log were used instead",
-                 damage, older.base->revision);
+                 "%.600s; the older state of revision %" PRId64 " and the log were used instead%s",
+                 damage, older.base->revision,
+                 lacks_entries ? "; leases and users may be older than the keys" : "");
     }
     *ret_replay = replay;
     return true;

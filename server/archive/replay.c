@@ -139,6 +139,8 @@ bool replay_open(struct replay **ret_replay, const struct replay_options *option
     if (r == NULL)
         return backup_fail(detail, "out of memory");
     r->options = *options;
+    if (options->memtable_bytes == 0)
+        r->options.memtable_bytes = MEMTABLE_BYTES;
     r->detail = detail;
     membership_init(&r->membership);
     arena_init(&r->flush_arena, MEMBERSHIP_BYTES_MAX);
@@ -182,7 +184,7 @@ static void batch_end(struct replay *r)
 /* An entry may be half applied: see machine.h. */
 static bool flush_is_due(const struct replay *r)
 {
-    return kv_active_bytes(r->kv) >= MEMTABLE_BYTES &&
+    return kv_active_bytes(r->kv) >= r->options.memtable_bytes &&
            (!machine_is_half(r->machine) || machine_takes_parts(r->machine));
 }
 
@@ -233,7 +235,7 @@ static bool apply_failed(struct replay *r, uint64_t index, enum machine_err err)
 
 static bool batch_begin(struct replay *r)
 {
-    if (r->batch_entries == BATCH_ENTRIES)
+    if (r->batch_entries == BATCH_ENTRIES || flush_is_due(r))
         batch_end(r);
     if (r->batch_entries == 0 && flush_is_due(r) && !flush_begin(r, &r->membership))
         return false;

@@ -27,6 +27,7 @@ struct replay_options {
     const char *dir;               /* exists; the store is made in it */
     const struct base *base;
     const struct cipher_keys *keys; /* as in store_options */
+    size_t memtable_bytes;          /* at which it is flushed; 0: as is fastest */
     bool keeps_history;             /* nothing is compacted, whatever the log says */
     void (*progress)(void *owner, uint64_t bytes, uint64_t total); /* of the base; may be NULL */
     void *owner;

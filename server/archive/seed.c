@@ -5,6 +5,8 @@
 #include "server/archive/fallback.h"
 #include "server/backup/directory.h"
 
+enum { MEMTABLE_BYTES = 32 << 20 }; /* no more than the process needs later */
+
 struct seed {
     const struct seed_options *options;
     struct loop *loop; /* of its own: nobody is served yet, so its jobs need not yield */
@@ -43,6 +45,7 @@ static bool store_make(struct seed *s, const struct directory *d, struct raft_po
         .dir = d->path,
         .base = s->plan.base,
         .keys = d->keys,
+        .memtable_bytes = MEMTABLE_BYTES,
         .keeps_history = s->is_fork,
     };
     const struct play_options play = { .catalog = &s->catalog,

@@ -54,7 +54,11 @@ static void setup(void)
     snprintf(dir, sizeof dir, "%s/restored", archive.root);
     cr_assert_eq(mkdir(dir, 0700), 0);
     const struct replay_options options = {
-        .loop = archive.crew.loop, .repository = archive.repository, .dir = dir, .base = &base
+        .loop = archive.crew.loop,
+        .repository = archive.repository,
+        .dir = dir,
+        .base = &base,
+        .memtable_bytes = 1, /* each entry fills it, and each slice of one */
     };
     cr_assert(replay_open(&replay, &options, detail), "%s", detail);
 }
@@ -90,19 +94,19 @@ static void put(const char *key, const char *value)
     apply(&command);
 }
 
-/* Makes 900 keys from "k" on, and fills more memory than a replay has. */
+/* Makes 900 keys from "k" on, and one more. */
 static void fill(void)
 {
-    enum { KEYS = 900, LARGE = 36, LARGE_BYTES = 1 << 20 };
-    static char large[LARGE_BYTES];
-    memset(large, 'x', sizeof large - 1);
-    for (int i = 0; i < LARGE; i++)
-        put("large", large);
-    for (int i = 0; i < KEYS; i++) {
-        char key[8];
-        snprintf(key, sizeof key, "k%03d", i);
-        put(key, "v");
+    static char keys[900][8];
+    put("last", "v");
+    Holdfastpb__Command command = HOLDFASTPB__COMMAND__INIT;
+    command.command_case = HOLDFASTPB__COMMAND__COMMAND_TXN;
+    command.txn = make_txn_empty(&member.arena);
+    for (int i = 0; i < 900; i++) {
+        snprintf(keys[i], sizeof keys[i], "k%03d", i);
+        make_then(&member.arena, command.txn, make_op_put(&member.arena, keys[i], "v"));
     }
+    apply(&command);
 }
 
 /* Two keys are left, here and in what was restored. */
@@ -144,4 +148,21 @@ Test(replay, a_large_transaction_still_reads_what_it_has_changed)
     command.txn = txn;
     apply(&command);
     expect_the_same();
+}
+
+/* A second flush waits for the first one, so the file shows that there were some. */
+Test(replay, flushes_when_few_entries_fill_the_memtable)
+{
+    static uint8_t value[1 << 20];
+    char path[sizeof dir + 32];
+    struct stat file;
+    Holdfastpb__Command command = HOLDFASTPB__COMMAND__INIT;
+    command.command_case = HOLDFASTPB__COMMAND__COMMAND_PUT;
+    command.put = make_put(&member.arena, "large", "");
+    command.put->value = (ProtobufCBinaryData){ sizeof value, value };
+    for (int i = 0; i < 4; i++)
+        apply(&command);
+    snprintf(path, sizeof path, "%s/store/data.mdb", dir);
+    cr_assert_eq(stat(path, &file), 0);
+    cr_assert_gt((size_t)file.st_size, sizeof value);
 }
