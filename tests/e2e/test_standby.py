@@ -77,7 +77,8 @@ def test_a_standby_takes_over(archived, standby):  # noqa: F811
     standby.wait_for("a complete state is in the archive")
     standby.stop()  # the flag --standby-of has no effect any more
     standby.start().wait_ready()
-    assert has_value(standby, "key001", "here")
+    # Only a member answers this. A serializable read could come before the log is applied again.
+    assert holdfastctl(standby.endpoint, "get", "key001", "--print-value-only").stdout == b"here\n"
 
     # The archive goes on, so the lost region comes back as the standby of this one.
     old = archived.nodes[0]
