@@ -186,7 +186,10 @@ static bool hold_review(struct node *node, bool is_awaited, uint32_t fill)
     bool is_moved = machine_alarm_is_on(machine_alarms(node->machine), 0, MACHINE_ALARM_MOVED);
     bool waits = is_moved ? has_slot(node) /* what comes now is this cluster's alone */
                           : held_us < (uint64_t)HOLD_MS * 1000 && !is_archived(node, f->news_index);
-    if (is_awaited || fill >= HOLD_FILL || !waits) {
+    /* Without room, not even the entry that says how far the archive is can be proposed. */
+    bool lacks_room = fill >= HOLD_FILL || f->fill + fill >= FLUSH_ROOM_WHOLE ||
+                      (node->status.role == RAFT_LEADER && node_flush_room(node) == 0);
+    if (is_awaited || lacks_room || !waits) {
         hold_end(node);
         return false;
     }
