@@ -67,5 +67,5 @@ def test_without_a_leader():
         for other in others:
             other.kill()
         wait_until(lambda: top(node).startswith("The cluster takes no writes. 1 of 3"))
-        rows = [line.split() for line in top(node).splitlines()]
-        assert ["n2", "-", "voter", "down"] in [row[:4] for row in rows]
+        wait_until(lambda: ["n2", "-", "voter", "down"] in [
+            line.split()[:4] for line in top(node).splitlines()], "n2 is not shown as down")
