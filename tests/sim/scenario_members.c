@@ -23,7 +23,9 @@ static void play_18055(struct scene *s)
     scene_join(s);
     scene_run_us(s, prng_below(&s->chance, 400000)); /* at any time within the first snapshot */
     scene_isolate(s, behind);
-    scene_write_much(s, scene_leader_but(s, behind));
+    /* Twice: appends that are on their way still arrive later, and may bridge one. */
+    for (int i = 0; i < 2; i++)
+        scene_write_much(s, scene_leader_but(s, behind));
     scene_join(s);
     scene_heal(s);
     scene_expect(s, scene_snapshots_received(s, behind) > 0, "no snapshot was needed");
