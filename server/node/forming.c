@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "base/assert.h"
+#include "base/checksum.h"
 #include "base/log.h"
 #include "server/replica/config.h"
 #include "server/replica/core.h"
@@ -160,6 +161,15 @@ bool node_forming_is_over(const struct node *node)
     return node->forming->formation.durable.formed;
 }
 
+/* Two restores may have the same keys, and still end at different entries. 0: not restored. */
+static uint64_t restored_hash(const struct node *node)
+{
+    const struct machine_state *state = machine_state(node->machine);
+    if (node->identity.formed || state->state_hash == 0)
+        return 0;
+    return checksum_u64(state->state_hash, state->applied.index);
+}
+
 /* ---- the part ---- */
 
 enum exit_code node_forming_begin(struct node *node, struct formation_effects *ret_effects,
@@ -172,7 +182,7 @@ enum exit_code node_forming_begin(struct node *node, struct formation_effects *r
         .incarnation = node->identity.incarnation,
         .initial = node->options.joins ? &nobody : node->options.initial,
         .joins = node->options.joins,
-        .restored_hash = node->identity.formed ? 0 : machine_state(node->machine)->state_hash,
+        .restored_hash = restored_hash(node),
         .saved = slice_of(node->identity.formation, node->identity.formation_bytes),
     };
     enum formation_err err = formation_open(&node->forming->formation, &options, ret_effects);

@@ -156,6 +156,18 @@ def test_a_fork_shows_a_past_moment(archived, repository):
         shutil.rmtree(fork.data_dir)
 
 
+def test_members_restored_to_different_entries_form_no_cluster(archived, repository):
+    """The old cluster still runs. Its new entries change no key."""
+    with Cluster(2, token="new") as new:
+        for node in new.nodes:
+            holdfastctl(archived.endpoints, "del", "nothing")
+            wait_archived(archived)
+            restore_member(node, repository)
+            node.start()
+        wait_until(lambda: "has formed" in node.log or "restore the same one" in node.log)
+        assert "has formed" not in node.log
+
+
 def test_a_new_line_without_a_complete_state(archived, repository):
     """As right after a promotion: what the archive has is not what the cluster has."""
     root = pathlib.Path(repository[7:])
@@ -164,6 +176,7 @@ def test_a_new_line_without_a_complete_state(archived, repository):
     for node in archived.nodes:
         node.kill()
         shutil.rmtree(node.data_dir)
+    for node in archived.nodes:
         restore_member(node, repository)
     archived.start()
     wait_until(lambda: len(list(root.glob("*/*/base/*/manifest"))) == 2, "no complete state")
