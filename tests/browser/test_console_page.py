@@ -131,6 +131,7 @@ def test_a_prefix_is_watched(node, page):
 
 def test_leases_and_locks(cluster, node, page):
     lease = holdfastctl(node.endpoint, "lease", "grant", "600").stdout.split()[1].decode()
+    lease = lease.lstrip("0")  # as in the keys of locks
     holdfastctl(node.endpoint, "put", f"--lease={lease}", f"locks/deploy/{lease}", "me")
     page.open(console(node, "leases"))
     page.shows("tbody th.key a", "locks/deploy")
