@@ -127,7 +127,8 @@ static void entry_take(struct sim_host *h, const struct node_window *node, struc
                                                                .at_us = h->sim->now_us };
     check_commit(h, line, entry->pos);
     if (entry->type == RAFT_ENTRY_COMMAND && h->sim->lessees)
-        sim_lessees_on_command(h->sim->lessees, node, entry_payload(entry->bytes));
+        sim_lessees_on_command(h->sim->lessees, node, entry->pos.index,
+                               entry_payload(entry->bytes));
     if (entry->type == RAFT_ENTRY_CONFIG && config_of_entry(entry->bytes, &config))
         check_config_learn(h->sim->check, line, &config);
 }

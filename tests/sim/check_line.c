@@ -5,6 +5,7 @@
 #include "base/assert.h"
 #include "server/replica/era.h"
 #include "tests/sim/check_internal.h"
+#include "tests/sim/lessee.h"
 
 struct check_line *check_line_newest(struct sim_check *check)
 {
@@ -47,6 +48,8 @@ struct check_line *check_line_fork(struct sim_host *h, struct raft_pos first)
                  "take-over: %s is of a cluster that begins behind %" PRIu64 ", but %" PRIu64
                  " was to be kept, of %" PRIu64,
                  h->name, fork, kept, parent->log_count);
+    if (h->sim->lessees)
+        sim_lessees_on_fork(h->sim->lessees, fork);
     ASSERT(check->line_count < CHECK_LINES_MAX);
     struct check_line *line = &check->lines[check->line_count++];
     *line = *parent;

@@ -37,6 +37,7 @@ struct lessee {
     uint64_t promised_us; /* the lease must last at least until then */
     bool is_revoked;      /* by its own client, who has not granted it again yet */
     bool is_grant_seen;   /* in the log: what ends leases before it ends an earlier one */
+    uint64_t grant_index;
     bool is_asking;
     bool is_revoking;
     uint64_t asked_us;
@@ -272,18 +273,21 @@ static void on_revoke_applied(struct sim_lessees *all, const struct node_window 
 }
 
 /* The client hears of it later: the lease may end before. */
-static void on_grant_applied(struct sim_lessees *all, const Holdfastpb__LeaseGrant *r)
+static void on_grant_applied(struct sim_lessees *all, uint64_t index,
+                             const Holdfastpb__LeaseGrant *r)
 {
     struct lessee *l = lessee_find(all, r->id);
-    if (l && r->ttl_s == l->ttl_s)
+    if (l && r->ttl_s == l->ttl_s) {
         l->is_grant_seen = true;
+        l->grant_index = index;
+    }
     if (!l || !l->is_revoked)
         return;
     l->is_revoked = false;
     promised(l);
 }
 
-void sim_lessees_on_command(struct sim_lessees *all, const struct node_window *node,
+void sim_lessees_on_command(struct sim_lessees *all, const struct node_window *node, uint64_t index,
                             struct slice payload)
 {
     Holdfastpb__Command *command = holdfastpb__command__unpack(NULL, payload.size, payload.data);
@@ -291,8 +295,15 @@ void sim_lessees_on_command(struct sim_lessees *all, const struct node_window *n
     if (command->command_case == HOLDFASTPB__COMMAND__COMMAND_LEASE_REVOKE)
         on_revoke_applied(all, node, command->lease_revoke);
     else if (command->command_case == HOLDFASTPB__COMMAND__COMMAND_LEASE_GRANT)
-        on_grant_applied(all, command->lease_grant);
+        on_grant_applied(all, index, command->lease_grant);
     holdfastpb__command__free_unpacked(command, NULL);
+}
+
+void sim_lessees_on_fork(struct sim_lessees *all, uint64_t index)
+{
+    for (size_t i = 0; i < LESSEES; i++)
+        if (all->lessees[i].grant_index > index)
+            all->lessees[i].is_grant_seen = false;
 }
 
 bool sim_lessees_have_keys(const struct sim_lessees *all)

@@ -17,8 +17,12 @@ void sim_lessees_free(struct sim_lessees *all); /* NULL is fine; nothing may be 
 struct node_window;
 
 /* Gets the payload of a command when the first member has just applied it. */
-void sim_lessees_on_command(struct sim_lessees *all, const struct node_window *node,
+void sim_lessees_on_command(struct sim_lessees *all, const struct node_window *node, uint64_t index,
                             struct slice payload);
+
+/* Another cluster goes on behind this index. A grant that is lost so promises nothing there: a
+ * lease with its id is an earlier one. */
+void sim_lessees_on_fork(struct sim_lessees *all, uint64_t index);
 
 /* They attach keys in one run of four. Then some revisions are not explained by any client's
  * history. */
