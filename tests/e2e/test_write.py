@@ -3,9 +3,12 @@
 import random
 
 import pytest
+from etcd3 import etcdrpc as pb
 
 from cluster import Cluster
-from rpc import DEADLINE_S, Client, Compare, Delete, Put, Range, Txn, op, prefix_end, txn
+from rpc import Client, Compare, Delete, Put, Range, Txn, op, prefix_end, txn
+from test_hostile import DATA, Attacker, fields, message
+from test_limits import raw, read_exactly
 
 EQUAL, GREATER, LESS, NOT_EQUAL = range(4)
 NO_KEY = ("INVALID_ARGUMENT", "etcdserver: key not found")
@@ -63,24 +66,36 @@ def fill(client, prefix, count):
         future.result()
 
 
-def test_writes_pass_a_long_delete(client, prefix):
+def answers_to(node, calls):
+    """Pairs of a call's place in `calls` and its answer, in the order in which the node sends them.
+    One packet has all calls, so they enter the log together, however slow client and disk are."""
+    with raw(node) as socket:
+        connection = Attacker(socket)
+        socket.sendall(b"".join(connection.frames(fields(method), message(request))
+                                for method, request in calls))
+        answers = []
+        while len(answers) < len(calls):
+            head = read_exactly(socket, 9)
+            payload = read_exactly(socket, int.from_bytes(head[:3], "big"))
+            if head[3] == DATA:
+                answers.append((int.from_bytes(head[5:], "big") // 2, payload[5:]))
+        return answers
+
+
+def test_writes_pass_a_long_delete(cluster, client, prefix):
     """A put behind a delete of many keys is answered first, if it touches none of them."""
     many, keys = prefix + b"many/", 60000
     fill(client, many, keys)
-    answered = []
-
-    def send(method, name, request):
-        future = method.future(request, timeout=DEADLINE_S)
-        future.add_done_callback(lambda _: answered.append(name))
-        return future
-
-    delete = send(client.kv.DeleteRange, "delete", Delete(key=many, range_end=prefix_end(many)))
-    other = send(client.kv.Put, "other", Put(key=prefix + b"other"))
-    within = send(client.kv.Put, "within", Put(key=many + b"0000001"))
-    assert delete.result().deleted == keys
-    assert within.result().header.revision == other.result().header.revision + 1
-    assert other.result().header.revision == delete.result().header.revision + 1
-    assert answered.index("other") < answered.index("delete")
+    answers = answers_to(cluster.nodes[-1], [
+        ("KV/DeleteRange", Delete(key=many, range_end=prefix_end(many))),
+        ("KV/Put", Put(key=prefix + b"other")),
+        ("KV/Put", Put(key=many + b"0000001"))])
+    assert [place for place, _ in answers] == [1, 0, 2]
+    other, delete, within = (kind.FromString(answer) for kind, (_, answer) in zip(
+        [pb.PutResponse, pb.DeleteRangeResponse, pb.PutResponse], answers))
+    assert delete.deleted == keys
+    assert other.header.revision == delete.header.revision + 1
+    assert within.header.revision == other.header.revision + 1
     assert client.prefix(many).kvs[0].version == 1
 
 
