@@ -1,6 +1,6 @@
-/* holdfastpb.Operations/Standby: how a standby does, and its promotion (server/archive/standby.h).
+/* holdfastpb.Operations/Standby: how a standby does, and its promotion (server/standby/standby.h).
  */
-#include "server/archive/standby.h"
+#include "server/standby/standby.h"
 
 #include "operations.pb-c.h"
 #include "server/api/services.h"

@@ -54,7 +54,7 @@ struct directory {
 bool directory_open(struct directory *d, const struct directory_options *options,
                     char detail[BACKUP_DETAIL_BYTES]) __attribute__((warn_unused_result));
 
-/* For a copy of a cluster (server/archive/standby.h): it is no member, and needs no flag but
+/* For a copy of a cluster (server/standby/standby.h): it is no member, and needs no flag but
  * data_dir. */
 void directory_open_copy(struct directory *d, const struct directory_options *options,
                          uint64_t cluster_id, char detail[BACKUP_DETAIL_BYTES]);

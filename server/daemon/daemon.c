@@ -1,6 +1,5 @@
 #include "server/daemon/daemon.h"
 #include "server/archive/archives.h"
-#include "server/archive/standby.h"
 #include "server/daemon/alarms.h"
 #include "server/daemon/auth_token.h"
 #include "server/daemon/auto_compaction.h"
@@ -11,6 +10,7 @@
 #include "server/daemon/secure.h"
 #include "server/daemon/standing.h"
 #include "server/daemon/unsafe.h"
+#include "server/standby/standby.h"
 
 #include <errno.h>
 #include <netdb.h>

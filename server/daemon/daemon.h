@@ -12,10 +12,10 @@
 
 #include "server/api/services.h"
 #include "server/archive/archive.h"
-#include "server/archive/founding.h"
 #include "server/daemon/options.h"
 #include "server/node/node.h"
 #include "server/pages/pages.h"
+#include "server/standby/founding.h"
 
 /* The version that Status reports to clients: the etcd release whose API this is. */
 #define DAEMON_API_VERSION "3.7.1"

@@ -7,10 +7,10 @@
 #include "rpc/loop/loop.h"
 #include "rpc/wire/tls.h"
 #include "server/archive/archives.h"
-#include "server/archive/standby.h"
 #include "server/machine/auth.h"
 #include "server/pages/metrics_internal.h"
 #include "server/pages/process.h"
+#include "server/standby/standby.h"
 
 /* ---- values, all as of one moment ---- */
 

@@ -7,8 +7,8 @@
  * Owner:    the standby, in place.
  * Thread:   the loop's; the calls are jobs.
  * Errors:   a standby that does not answer is asked again. */
-#ifndef SERVER_ARCHIVE_FOUNDING_H
-#define SERVER_ARCHIVE_FOUNDING_H
+#ifndef SERVER_STANDBY_FOUNDING_H
+#define SERVER_STANDBY_FOUNDING_H
 
 #include "rpc/peer/join.h"
 #include "server/node/node.h"

@@ -1,4 +1,4 @@
-#include "server/archive/standby.h"
+#include "server/standby/standby.h"
 
 #include <inttypes.h>
 #include <stdatomic.h>
@@ -10,11 +10,11 @@
 #include "base/log.h"
 #include "proto/entry.h"
 #include "server/archive/claim.h"
-#include "server/archive/course.h"
-#include "server/archive/leaving.h"
 #include "server/archive/moment.h"
 #include "server/node/follow.h"
 #include "server/replica/era.h"
+#include "server/standby/course.h"
+#include "server/standby/leaving.h"
 
 enum {
     POLL_MS = 200,

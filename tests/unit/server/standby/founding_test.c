@@ -1,4 +1,4 @@
-#include "server/archive/founding.h"
+#include "server/standby/founding.h"
 
 #include <criterion/criterion.h>
 

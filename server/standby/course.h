@@ -9,8 +9,8 @@
  *
  * Thread:   that of the repository's handle; blocking.
  * Bounds:   the newest COURSE_LINES_MAX lines. */
-#ifndef SERVER_ARCHIVE_COURSE_H
-#define SERVER_ARCHIVE_COURSE_H
+#ifndef SERVER_STANDBY_COURSE_H
+#define SERVER_STANDBY_COURSE_H
 
 #include "server/backup/fail.h"
 #include "server/backup/stored.h"

@@ -10,12 +10,12 @@
  * Thread:   the loop's. The repository is used in jobs only.
  * Bounds:   memory: a segment of the log, twice while it is read.
  * Errors:   what fails is tried again; standby_status shows it. */
-#ifndef SERVER_ARCHIVE_STANDBY_H
-#define SERVER_ARCHIVE_STANDBY_H
+#ifndef SERVER_STANDBY_STANDBY_H
+#define SERVER_STANDBY_STANDBY_H
 
 #include "server/archive/archive.h"
-#include "server/archive/founding.h"
 #include "server/backup/fail.h"
+#include "server/standby/founding.h"
 #include "storage/disk/role.h"
 
 struct standby_options {

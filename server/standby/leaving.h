@@ -10,8 +10,8 @@
  * Thread:   the loop's; the repository is used in jobs.
  * Bounds:   memory: a segment.
  * Errors:   what fails is tried again. */
-#ifndef SERVER_ARCHIVE_LEAVING_H
-#define SERVER_ARCHIVE_LEAVING_H
+#ifndef SERVER_STANDBY_LEAVING_H
+#define SERVER_STANDBY_LEAVING_H
 
 #include "server/archive/archive.h"
 #include "server/backup/fail.h"

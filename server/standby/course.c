@@ -1,4 +1,4 @@
-#include "server/archive/course.h"
+#include "server/standby/course.h"
 
 #include <inttypes.h>
 #include <stdio.h>

@@ -1,5 +1,5 @@
 /* Where a follower of the archive goes on, when another cluster has taken over. */
-#include "server/archive/course.h"
+#include "server/standby/course.h"
 
 #include <criterion/criterion.h>
 

@@ -1,4 +1,4 @@
-#include "server/archive/leaving.h"
+#include "server/standby/leaving.h"
 
 #include <stdio.h>
 #include <stdlib.h>
