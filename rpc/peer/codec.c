@@ -371,6 +371,42 @@ bool peer_decode_join_answer(const Holdfastpb__JoinAnswer *pb, struct peer_join_
     return true;
 }
 
+/* ---- the log for a standby ---- */
+
+struct peer_out *peer_encode_log_query(const struct peer_log_query *query)
+{
+    Holdfastpb__Position after = HOLDFASTPB__POSITION__INIT;
+    after.term = query->after.term;
+    after.index = query->after.index;
+    Holdfastpb__LogQuery pb = HOLDFASTPB__LOG_QUERY__INIT;
+    pb.cluster_id = query->cluster_id;
+    pb.after = &after;
+    Holdfastpb__PeerMessage message = HOLDFASTPB__PEER_MESSAGE__INIT;
+    message.message_case = HOLDFASTPB__PEER_MESSAGE__MESSAGE_LOG_QUERY;
+    message.log_query = &pb;
+    return out_of_head(&message);
+}
+
+bool peer_decode_log_query(const Holdfastpb__LogQuery *pb, struct peer_log_query *ret_query)
+{
+    if (!pb->after)
+        return false;
+    *ret_query = (struct peer_log_query){ pb->cluster_id, { pb->after->term, pb->after->index } };
+    return true;
+}
+
+struct peer_out *peer_encode_log_answer(const struct peer_log_answer *answer,
+                                        uint32_t frame_bytes_max)
+{
+    Holdfastpb__LogAnswer pb = HOLDFASTPB__LOG_ANSWER__INIT;
+    pb.refusal = pb_text(answer->refusal);
+    pb.is_level = answer->is_level;
+    Holdfastpb__PeerMessage message = HOLDFASTPB__PEER_MESSAGE__INIT;
+    message.message_case = HOLDFASTPB__PEER_MESSAGE__MESSAGE_LOG_ANSWER;
+    message.log_answer = &pb;
+    return out_with(&message, answer->segment, frame_bytes_max);
+}
+
 /* ---- leases ---- */
 
 struct peer_out *peer_encode_lease_ask(const struct peer_lease_ask *ask)

@@ -11,7 +11,7 @@
 #include "base/arena.h"
 #include "base/list.h"
 #include "peer.pb-c.h"
-#include "rpc/peer/peer.h"
+#include "rpc/peer/log.h"
 
 enum { PEER_VERSION_BYTES_MAX = 64 };
 
@@ -42,6 +42,9 @@ struct peer_out *peer_encode_ask(const struct peer_ask *ask, uint32_t frame_byte
 struct peer_out *peer_encode_answer(const struct peer_answer *answer, uint32_t frame_bytes_max);
 struct peer_out *peer_encode_join_query(const struct peer_join_query *query);
 struct peer_out *peer_encode_join_answer(const struct peer_join_answer *answer);
+struct peer_out *peer_encode_log_query(const struct peer_log_query *query);
+struct peer_out *peer_encode_log_answer(const struct peer_log_answer *answer,
+                                        uint32_t frame_bytes_max);
 struct peer_out *peer_encode_lease_ask(const struct peer_lease_ask *ask);
 struct peer_out *peer_encode_lease_answer(const struct peer_lease_answer *answer);
 struct peer_out *peer_encode_snapshot_chunk(const struct peer_snapshot_chunk *chunk,
@@ -66,6 +69,7 @@ bool peer_decode_forward_refused(const Holdfastpb__ForwardRefused *pb,
                                  struct peer_forward_refused *ret_refused);
 bool peer_decode_join_query(const Holdfastpb__JoinQuery *pb, struct peer_join_query *ret_query);
 bool peer_decode_join_answer(const Holdfastpb__JoinAnswer *pb, struct peer_join_answer *ret_answer);
+bool peer_decode_log_query(const Holdfastpb__LogQuery *pb, struct peer_log_query *ret_query);
 bool peer_decode_snapshot_chunk(const Holdfastpb__SnapshotChunk *pb, struct block *block,
                                 struct slice attachment, struct peer_snapshot_chunk *ret_chunk);
 bool peer_decode_snapshot_ack(const Holdfastpb__SnapshotAck *pb, struct peer_snapshot_ack *ret_ack);

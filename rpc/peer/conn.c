@@ -7,6 +7,9 @@
 
 static void conn_on_recv(void *owner, struct slice bytes, int32_t result);
 
+static const char text_of_hang_up[] = "it has closed the connection: it has stopped, has an older "
+                                      "version, or does not accept the certificate";
+
 /* ---- life ---- */
 
 static bool conn_timer_set(struct peer_conn *c, uint32_t after_ms)
@@ -15,11 +18,21 @@ static bool conn_timer_set(struct peer_conn *c, uint32_t after_ms)
     return io_timer_set(io, &c->timer, io_now_ms(io) + after_ms);
 }
 
+static bool is_to_source(const struct peer_conn *c)
+{
+    return c->member && c->member->is_source;
+}
+
 /* True when the connection has to be given up. */
 static bool conn_tick_is_silent(struct peer_conn *c)
 {
     if (c->sending && ++c->send_ticks > PEER_SEND_TICKS_MAX)
         return true;
+    if (is_to_source(c)) { /* it has no pings: a member answers each query soon */
+        c->quiet_ticks = c->heard || !c->awaits_log ? 0 : c->quiet_ticks + 1;
+        c->bad_why = c->quiet_ticks >= PEER_PING_TICKS_MAX ? "it does not answer" : NULL;
+        return c->bad_why;
+    }
     /* This connection's pings may wait behind a large frame; those of the second connection do
      * not. */
     if (c->is_dialled && !c->is_urgent && c->member->urgent &&
@@ -59,10 +72,11 @@ static void conn_tick(struct peer_conn *c)
         peer_conn_lose(is_link_silent ? c->member->dial.conn : c);
         return;
     }
-    if (c->is_dialled && !c->is_urgent)
+    bool is_link = c->is_dialled && !is_to_source(c);
+    if (is_link && !c->is_urgent)
         peer_urgent_dial(c->member);
     c->heard = false;
-    if (c->is_dialled && !c->ping_waiting)
+    if (is_link && !c->ping_waiting)
         conn_ping(c);
     if (!conn_timer_set(c, PEER_TICK_MS))
         peer_conn_lose(c);
@@ -183,7 +197,9 @@ void peer_conn_lose(struct peer_conn *c)
     bool was_up = c->state == PEER_CONN_UP;
     bool was_link = m && m->dial.conn == c;
     peer_conn_close(c);
-    if (was_link)
+    if (was_link && m->is_source)
+        peer_log_on_lost(m, c->bad_why ? c->bad_why : text_of_hang_up);
+    else if (was_link)
         peer_link_on_lost(m, was_up);
 }
 
@@ -309,6 +325,7 @@ static void out_sent(struct peer_conn *c, size_t size)
 {
     c->net->counters.sent_bytes += size;
     c->send_ticks = 0;
+    c->heard |= c->reader != 0; /* it is silent while it takes an answer */
     if (size < c->out.size) {
         c->out = slice_of(c->out.data + size, c->out.size - size);
         conn_dirty(c);
@@ -395,7 +412,7 @@ void peer_conn_end_with(struct peer_conn *c, struct peer_out *out)
 /* Handles a ping, or the answer to ours. */
 static bool on_ping(struct peer_conn *c)
 {
-    if (c->state != PEER_CONN_UP)
+    if (c->state != PEER_CONN_UP || c->reader != 0)
         return false;
     if (!c->is_dialled) {
         IGNORE(peer_conn_queue(c, peer_encode_ping()), "at the cap the next ping will do");
@@ -417,8 +434,15 @@ static bool on_message(struct peer_conn *c, const Holdfastpb__PeerMessage *messa
     bool is_hello = message->message_case == HOLDFASTPB__PEER_MESSAGE__MESSAGE_HELLO;
     if (is_hello && attachment.size > 0)
         return false;
+    if (is_to_source(c))
+        return message->message_case == HOLDFASTPB__PEER_MESSAGE__MESSAGE_LOG_ANSWER &&
+               peer_log_on_answer(c, message->log_answer, block, attachment);
     if (c->is_dialled)
         return is_hello && c->state == PEER_CONN_HELLO && peer_link_on_hello(c, message->hello);
+    if (!c->member && message->message_case == HOLDFASTPB__PEER_MESSAGE__MESSAGE_LOG_QUERY)
+        return attachment.size == 0 && peer_log_on_query(c, message->log_query);
+    if (c->reader != 0)
+        return false;
     if (c->state == PEER_CONN_HELLO &&
         message->message_case == HOLDFASTPB__PEER_MESSAGE__MESSAGE_JOIN_QUERY)
         return attachment.size == 0 && peer_accept_on_join(c, message->join_query);
@@ -450,7 +474,8 @@ static bool on_frame(struct peer_conn *c, struct block *body)
 /* Before its Hello, the other side may not claim more memory than a Hello takes. */
 static uint32_t frame_cap(const struct peer_conn *c)
 {
-    return c->state == PEER_CONN_HELLO ? PEER_FRAME_BYTES_MIN : c->net->options.frame_bytes_max;
+    bool is_stranger = c->state == PEER_CONN_HELLO || c->reader != 0;
+    return is_stranger ? PEER_FRAME_BYTES_MIN : c->net->options.frame_bytes_max;
 }
 
 /* Takes the header's missing bytes off *bytes. False: a bad frame, or no memory for it. */
@@ -520,7 +545,7 @@ static void conn_spoilt(struct peer_conn *c)
 {
     struct peer_net *net = c->net;
     net->counters.frames_bad++;
-    if (c->state != PEER_CONN_CLOSED && !net->closing)
+    if (c->state != PEER_CONN_CLOSED && !net->closing && !is_to_source(c)) /* its asker is told */
         peer_complain(net, c->member ? c->member->id : 0,
                       c->bad_why ? c->bad_why : "a message that is malformed or out of place");
     /* Whatever the member's process sends is now in doubt, on both of its connections. */

@@ -1,7 +1,7 @@
 /* internal.h: shared by the files of the peer links.
  *
  * peer.c has the set of members, link.c the dialling side of a member, accept.c the accepting side,
- * and conn.c one framed connection of either kind.
+ * conn.c one framed connection of either kind, and log.c those over which a standby reads the log.
  *
  * Freeing:  a connection is freed once it is closed and its operations have completed, a removed
  *           member once no operation of its link is under way. Only peer_net_leave frees them.
@@ -45,7 +45,9 @@ struct peer_conn {
     struct peer_member *member; /* NULL: not introduced yet, or closed */
     struct io_addr from;        /* of an accepted connection: the other host */
     bool is_dialled;
-    bool is_urgent; /* the second connection of the member */
+    bool is_urgent;  /* the second connection of the member */
+    uint64_t reader; /* not 0: an accepted one, over which a standby reads the log */
+    bool awaits_log; /* on either side: a query of the log has no answer yet */
     enum peer_conn_state state;
     struct wire_stream stream;
     uint8_t process[PEER_INCARNATION_BYTES]; /* of the other side; set by its Hello */
@@ -114,6 +116,7 @@ struct peer_member {
     struct list link; /* net->members or net->removed */
     uint64_t id;
     bool is_removed;
+    bool is_source; /* no member of this net: it has no id, and only its log is read (log.h) */
     uint32_t url_count;
     struct addr_url urls[PEER_URLS_MAX];
     bool process_known;
@@ -139,6 +142,15 @@ struct peer_listener {
     struct io_ref ref;
 };
 
+struct peer_log {
+    peer_log_query_fn *on_query;
+    void *owner;
+    uint64_t last_reader;
+    struct peer_member *source; /* NULL: none; without an ask it is connected */
+    char url[PEER_URL_BYTES_MAX + 1];
+    struct peer_log_ask *ask; /* NULL: none is under way */
+};
+
 struct peer_net {
     struct peer_options options; /* its slices and texts point to the buffers below */
     uint8_t cluster_hash[PEER_CLUSTER_HASH_BYTES_MAX];
@@ -155,6 +167,7 @@ struct peer_net {
     struct arena arena; /* for the message that is being handled */
     struct peer_listener listeners[PEER_LISTENERS_MAX];
     uint32_t listener_count;
+    struct peer_log log;
     struct peer_counters counters;
     struct log_limit complaints; /* about strangers */
     uint32_t depth;              /* of nested callbacks */
@@ -168,6 +181,13 @@ struct peer_net {
 void peer_net_enter(struct peer_net *net);
 void peer_net_leave(struct peer_net *net);
 struct peer_member *peer_net_find(const struct peer_net *net, uint64_t member);
+
+/* Sets the URLs of a member. False: one cannot be dialled. */
+bool peer_urls_parse(const struct peer_net *net, struct peer_member *m, const char *const *urls,
+                     size_t url_count);
+/* Takes over a member that has its URLs, and dials it. */
+void peer_member_begin(struct peer_net *net, struct peer_member *m);
+void peer_member_remove(struct peer_member *m);
 
 /* Returns what is wrong with a Hello: first the checks that apply to any sender, then the owner's
  * verdict. NULL: it is fine. from: the member that it must come from; 0: any. */
@@ -249,5 +269,15 @@ bool peer_accept_on_hello(struct peer_conn *c, const Holdfastpb__Hello *pb);
 bool peer_accept_on_join(struct peer_conn *c, const Holdfastpb__JoinQuery *pb);
 void peer_accept_stop(struct peer_net *net);
 bool peer_accept_is_idle(const struct peer_net *net);
+
+/* ---- log.c ---- */
+
+/* False: a bad frame. */
+bool peer_log_on_query(struct peer_conn *c, const Holdfastpb__LogQuery *pb);
+bool peer_log_on_answer(struct peer_conn *c, const Holdfastpb__LogAnswer *pb, struct block *block,
+                        struct slice segment);
+void peer_log_on_connected(struct peer_conn *c);
+/* The source is not dialled again. */
+void peer_log_on_lost(struct peer_member *source, const char *why);
 
 #endif

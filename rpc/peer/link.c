@@ -1,6 +1,7 @@
 /* The dialling side: resolve the URL, connect, send our Hello, and start again when the connection
  * ends. */
 #include <errno.h>
+#include <netdb.h>
 
 #include "base/assert.h"
 #include "rpc/peer/internal.h"
@@ -47,9 +48,13 @@ static void link_wait(struct peer_member *m)
     l->backoff_ms = l->backoff_ms > max_ms / 2 ? max_ms : l->backoff_ms * 2;
 }
 
-static void link_failed(struct peer_member *m)
+static void link_failed(struct peer_member *m, const char *why)
 {
     m->net->counters.dials_failed++;
+    if (m->is_source) {
+        peer_log_on_lost(m, why);
+        return;
+    }
     m->dial.url_i = (m->dial.url_i + 1) % m->url_count;
     link_wait(m);
 }
@@ -121,8 +126,9 @@ static void link_connect(struct peer_member *m, const struct io_addr *addr)
     struct peer_link *l = &m->dial;
     struct io *io = m->net->options.io;
     l->addr = *addr;
-    if (io->ops->connect(io, &l->addr, link_on_connected, m, &l->connect_ref) < 0) {
-        link_failed(m);
+    int rc = io->ops->connect(io, &l->addr, link_on_connected, m, &l->connect_ref);
+    if (rc < 0) {
+        link_failed(m, strerror(-rc));
         return;
     }
     l->state = PEER_LINK_CONNECTING;
@@ -141,7 +147,7 @@ static void link_on_resolved(struct io_job *job)
         if (l->job_rc == 0)
             link_connect(m, &l->job_addr);
         else
-            link_failed(m);
+            link_failed(m, gai_strerror(l->job_rc));
     }
     peer_net_leave(net);
 }
@@ -159,7 +165,7 @@ static void link_not_connected(struct peer_member *m, int32_t result)
 {
     struct peer_link *l = &m->dial;
     bool is_dead = result == -ECONNREFUSED && l->was_up && addr_equal(&l->addr, &l->up_addr);
-    link_failed(m);
+    link_failed(m, strerror(result == -ECANCELED ? ETIMEDOUT : -result));
     if (is_dead)
         peer_member_died(m);
 }
@@ -189,10 +195,12 @@ static void link_on_connected(void *owner, int32_t result)
         struct peer_conn *c = dialled_conn_new(m, result);
         m->dial.conn = c;
         m->dial.state = PEER_LINK_CONNECTED;
-        if (c)
-            peer_conn_say_hello(c, m->id);
+        if (!c)
+            link_failed(m, "out of memory");
+        else if (m->is_source)
+            peer_log_on_connected(c);
         else
-            link_failed(m);
+            peer_conn_say_hello(c, m->id);
     }
     peer_net_leave(net);
 }
@@ -303,7 +311,7 @@ void peer_link_on_lost(struct peer_member *m, bool was_up)
 {
     const struct peer_handlers *h = &m->net->options.handlers;
     if (!was_up)
-        link_failed(m);
+        link_failed(m, "no handshake");
     else if (link_may_hurry(m, io_now_ms(m->net->options.io)))
         link_connect(m, &m->dial.up_addr);
     else

@@ -64,7 +64,9 @@ uint64_t peer_memory_bytes(const struct peer_options *options)
     uint64_t member_bytes = sizeof(struct peer_member) + options->out_bytes_max +
                             PEER_BULK_BYTES_MAX + 2 * (uint64_t)options->frame_bytes_max +
                             2 * PEER_GATHER_BYTES;
-    return sizeof(struct peer_net) + arena_bytes_max(options) + members * member_bytes +
+    /* An answer to each reader of the log, and one from the source. */
+    uint64_t log_bytes = (PEER_STRANGERS_MAX + 1) * (uint64_t)options->frame_bytes_max;
+    return sizeof(struct peer_net) + arena_bytes_max(options) + members * member_bytes + log_bytes +
            conns * (sizeof(struct peer_conn) + PEER_FRAME_BYTES_MIN);
 }
 
@@ -150,10 +152,11 @@ void peer_net_leave(struct peer_net *net)
         net_free(net);
 }
 
-static void member_remove(struct peer_member *m)
+void peer_member_remove(struct peer_member *m)
 {
     struct peer_net *net = m->net;
-    IGNORE(map_remove(&net->by_id, m->id) == NULL, "it is there, and lives on until reaped");
+    if (!m->is_source)
+        IGNORE(map_remove(&net->by_id, m->id) == NULL, "it is there, and lives on until reaped");
     m->is_removed = true;
     list_remove(&m->link);
     list_push_back(&net->removed, &m->link);
@@ -169,8 +172,9 @@ void peer_net_close(struct peer_net *net, void (*fn)(void *owner), void *owner)
     net->closing = true;
     net->on_closed = fn;
     net->on_closed_owner = owner;
+    peer_log_hang_up(net);
     while (!list_is_empty(&net->members))
-        member_remove(LIST_ENTRY(net->members.next, struct peer_member, link));
+        peer_member_remove(LIST_ENTRY(net->members.next, struct peer_member, link));
     for (struct list *at = net->conns.next; at != &net->conns; at = at->next)
         peer_conn_close(LIST_ENTRY(at, struct peer_conn, link));
     peer_accept_stop(net);
@@ -184,8 +188,8 @@ struct peer_member *peer_net_find(const struct peer_net *net, uint64_t member)
     return map_get(&net->by_id, member);
 }
 
-static bool urls_parse(const struct peer_net *net, struct peer_member *m, const char *const *urls,
-                       size_t url_count)
+bool peer_urls_parse(const struct peer_net *net, struct peer_member *m, const char *const *urls,
+                     size_t url_count)
 {
     if (url_count == 0 || url_count > PEER_URLS_MAX)
         return false;
@@ -207,6 +211,15 @@ static void urls_replace(struct peer_member *m, const struct peer_member *from)
     m->dial.url_i = 0;
 }
 
+void peer_member_begin(struct peer_net *net, struct peer_member *m)
+{
+    m->net = net;
+    list_init(&m->link);
+    list_push_back(&net->members, &m->link);
+    peer_link_init(m);
+    peer_link_dial(m);
+}
+
 enum peer_err peer_net_add(struct peer_net *net, uint64_t member, const char *const *urls,
                            size_t url_count)
 {
@@ -217,7 +230,7 @@ enum peer_err peer_net_add(struct peer_net *net, uint64_t member, const char *co
     if (!m)
         goto out;
     err = PEER_E_ADDRESS;
-    if (!urls_parse(net, m, urls, url_count))
+    if (!peer_urls_parse(net, m, urls, url_count))
         goto out;
     err = PEER_OK;
     if (known) {
@@ -227,12 +240,8 @@ enum peer_err peer_net_add(struct peer_net *net, uint64_t member, const char *co
     err = PEER_E_FULL;
     if (!map_put(&net->by_id, member, m))
         goto out;
-    m->net = net;
     m->id = member;
-    list_init(&m->link);
-    list_push_back(&net->members, &m->link);
-    peer_link_init(m);
-    peer_link_dial(m);
+    peer_member_begin(net, m);
     return PEER_OK;
 out:
     free(m);
@@ -245,7 +254,7 @@ void peer_net_remove(struct peer_net *net, uint64_t member)
     if (!m)
         return;
     peer_net_enter(net);
-    member_remove(m);
+    peer_member_remove(m);
     peer_net_leave(net);
 }
 
@@ -497,6 +506,8 @@ bool peer_dispatch(struct peer_conn *c, const Holdfastpb__PeerMessage *message, 
         return dispatch_refusal(c, message->hello);
     case HOLDFASTPB__PEER_MESSAGE__MESSAGE_JOIN_QUERY: /* not valid from a member */
     case HOLDFASTPB__PEER_MESSAGE__MESSAGE_JOIN_ANSWER:
+    case HOLDFASTPB__PEER_MESSAGE__MESSAGE_LOG_QUERY:
+    case HOLDFASTPB__PEER_MESSAGE__MESSAGE_LOG_ANSWER:
     case HOLDFASTPB__PEER_MESSAGE__MESSAGE__NOT_SET:
     case _HOLDFASTPB__PEER_MESSAGE__MESSAGE__CASE_IS_INT_SIZE:
         break;

@@ -168,6 +168,15 @@ static void on_snapshot_ack(void *owner, uint64_t member, const struct peer_snap
     ASSERT(ack->status >= PEER_SNAPSHOT_OK && ack->status <= PEER_SNAPSHOT_INSTALLED);
 }
 
+/* Every other query stays without an answer, so that the next one comes too early. */
+static void on_log_query(void *owner, uint64_t reader, const struct peer_log_query *query)
+{
+    (void)owner;
+    if (query->after.index % 2 == 0)
+        peer_log_answer(peers, reader,
+                        &(struct peer_log_answer){ .refusal = "", .is_level = true });
+}
+
 /* ---- life ---- */
 
 static struct peer_hello hello_of(uint64_t from, uint64_t to)
@@ -245,6 +254,7 @@ static void node_make(uint8_t start)
         .handshake_timeout_ms = 1000,
     };
     ASSERT(peer_net_open(&peers, &options) == PEER_OK);
+    peer_log_serve(peers, on_log_query, NULL);
     const char *url = "http://127.0.0.1:1";
     ASSERT(peer_net_add(peers, 2, &url, 1) == PEER_OK);
     ASSERT(peer_net_add(peers, 3, &url, 1) == PEER_OK);
@@ -539,6 +549,18 @@ static void seed_questions(fuzz_seed_fn *add, void *owner)
     seed_end(add, owner, "questions");
 }
 
+static void seed_reader(fuzz_seed_fn *add, void *owner)
+{
+    fuzz_put_u8(&writer, CORE_START_VOTERS);
+    fuzz_put_u8(&writer, PIECE_RECONNECT);
+    fuzz_put_u8(&writer, 0);
+    for (uint64_t index = 4; index <= 6; index++)
+        put_frame(peer_encode_log_query(&(struct peer_log_query){ CLUSTER, { 2, index } }));
+    put_frame(
+        peer_encode_log_answer(&(struct peer_log_answer){ .refusal = "no" }, FRAME_BYTES_MAX));
+    seed_end(add, owner, "reader");
+}
+
 static void seeds(fuzz_seed_fn *add, void *owner)
 {
     static const uint8_t formation_bytes[] = { 0x08, 0x01 };
@@ -549,6 +571,7 @@ static void seeds(fuzz_seed_fn *add, void *owner)
     seed_repair(add, owner);
     seed_snapshot(add, owner);
     seed_questions(add, owner);
+    seed_reader(add, owner);
     fuzz_put_u8(&writer, CORE_START_VOTERS);
     put_frame(peer_encode_ping());
     put_frame(peer_encode_formation(slice_of(formation_bytes, sizeof formation_bytes)));

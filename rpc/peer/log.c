@@ -1,0 +1,156 @@
+#include "rpc/peer/log.h"
+
+#include <stdlib.h>
+
+#include "base/assert.h"
+#include "rpc/peer/internal.h"
+
+/* ---- the member ---- */
+
+void peer_log_serve(struct peer_net *net, peer_log_query_fn *fn, void *owner)
+{
+    net->log.on_query = fn;
+    net->log.owner = owner;
+}
+
+static struct peer_conn *reader_find(const struct peer_net *net, uint64_t reader)
+{
+    for (const struct list *at = net->conns.next; at != &net->conns; at = at->next) {
+        struct peer_conn *c = LIST_ENTRY(at, struct peer_conn, link);
+        if (c->reader == reader && c->state == PEER_CONN_UP)
+            return c;
+    }
+    return NULL;
+}
+
+void peer_log_answer(struct peer_net *net, uint64_t reader, const struct peer_log_answer *answer)
+{
+    ASSERT(reader != 0);
+    struct peer_conn *c = reader_find(net, reader);
+    if (!c)
+        return;
+    ASSERT(c->awaits_log);
+    peer_net_enter(net);
+    c->awaits_log = false;
+    if (!peer_conn_queue(c, peer_encode_log_answer(answer, net->options.frame_bytes_max)))
+        peer_conn_close(c);
+    peer_net_leave(net);
+}
+
+/* A reader that asks again and again without reading would fill the queue. The answer before may
+ * still count as being sent, although the reader has all of it. */
+static bool has_had_answer(const struct peer_conn *c)
+{
+    return !c->awaits_log && list_is_empty(&c->waiting);
+}
+
+bool peer_log_on_query(struct peer_conn *c, const Holdfastpb__LogQuery *pb)
+{
+    static const struct peer_log_answer unserved = {
+        .refusal = "it is a standby, or has no --backup-repository"
+    };
+    struct peer_net *net = c->net;
+    struct peer_log_query query;
+    if (!peer_decode_log_query(pb, &query) || !has_had_answer(c))
+        return false;
+    if (c->state == PEER_CONN_HELLO) {
+        c->reader = ++net->log.last_reader;
+        peer_conn_up(c);
+    }
+    if (c->state != PEER_CONN_UP)
+        return true;
+    c->awaits_log = true;
+    if (net->log.on_query)
+        net->log.on_query(net->log.owner, c->reader, &query);
+    else
+        peer_log_answer(net, c->reader, &unserved);
+    return true;
+}
+
+/* ---- the reader ---- */
+
+void peer_log_hang_up(struct peer_net *net)
+{
+    struct peer_member *source = net->log.source;
+    net->log.source = NULL;
+    net->log.ask = NULL;
+    if (!source)
+        return;
+    peer_net_enter(net);
+    peer_member_remove(source);
+    peer_net_leave(net);
+}
+
+static void ask_end(struct peer_net *net, const struct peer_log_answer *answer)
+{
+    struct peer_log_ask *ask = net->log.ask;
+    net->log.ask = NULL;
+    if (ask)
+        ask->done(ask, answer);
+}
+
+void peer_log_on_lost(struct peer_member *source, const char *why)
+{
+    struct peer_net *net = source->net;
+    net->log.source = NULL;
+    peer_member_remove(source);
+    ask_end(net, &(struct peer_log_answer){ .refusal = why });
+}
+
+static bool query_send(struct peer_conn *c, const struct peer_log_query *query)
+{
+    c->awaits_log = true;
+    c->quiet_ticks = 0;
+    return peer_conn_queue(c, peer_encode_log_query(query));
+}
+
+void peer_log_on_connected(struct peer_conn *c)
+{
+    peer_conn_up(c);
+    if (c->state == PEER_CONN_UP && !query_send(c, &c->net->log.ask->query))
+        peer_conn_lose(c);
+}
+
+bool peer_log_on_answer(struct peer_conn *c, const Holdfastpb__LogAnswer *pb, struct block *block,
+                        struct slice segment)
+{
+    if (!c->awaits_log)
+        return false;
+    c->awaits_log = false;
+    ask_end(c->net, &(struct peer_log_answer){ pb->refusal, pb->is_level, segment, block });
+    return true;
+}
+
+static enum peer_err source_dial(struct peer_net *net, const char *url)
+{
+    struct peer_member *source = calloc(1, sizeof *source);
+    if (!source)
+        return PEER_E_NOMEM;
+    if (strlen(url) > PEER_URL_BYTES_MAX || !peer_urls_parse(net, source, &url, 1)) {
+        free(source);
+        return PEER_E_ADDRESS;
+    }
+    memcpy(net->log.url, url, strlen(url) + 1);
+    net->log.source = source;
+    source->is_source = true;
+    peer_member_begin(net, source);
+    return PEER_OK;
+}
+
+enum peer_err peer_log_ask(struct peer_net *net, struct peer_log_ask *ask)
+{
+    ASSERT(!net->closing);
+    ASSERT(!net->log.ask);
+    if (strcmp(net->log.url, ask->url) != 0)
+        peer_log_hang_up(net);
+    enum peer_err err = PEER_OK;
+    if (!net->log.source)
+        err = source_dial(net, ask->url);
+    else if (!query_send(net->log.source->dial.conn, &ask->query))
+        err = PEER_E_NOMEM;
+    if (err == PEER_OK)
+        net->log.ask = ask;
+    else
+        peer_log_hang_up(net);
+    return err;
+}
