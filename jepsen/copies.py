@@ -26,8 +26,10 @@ class Copies:
         wait_until(lambda: any(ARCHIVED in n.log for n in lab.nodes), "there is no archive")
         self.standbys = [Host(lab, number, directory=lab.directory) for number in lab.standby_hosts]
         group = ",".join(f"{s.name}={s.peer_url}" for s in self.standbys)
-        for standby in self.standbys:
-            standby.flags += ["--standby-of", self.url, "--initial-cluster", group]
+        members = ",".join(n.peer_url for n in lab.nodes)
+        for standby in self.standbys:  # the first one knows the archive alone
+            source = self.url if standby is self.standbys[0] else members
+            standby.flags += ["--standby-of", source, "--initial-cluster", group]
             standby.start()
 
     @staticmethod

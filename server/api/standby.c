@@ -27,6 +27,8 @@ void service_operations_standby(struct api_call *call, const ProtobufCMessage *r
         response.quiet_ms = response.has_read_all ? status.quiet_ms : 0;
         response.wall_ms = status.wall_ms;
         response.trouble = (char *)(uintptr_t)status.trouble; /* packing only reads the texts */
+        response.member = (char *)(uintptr_t)status.member;
+        response.members_trouble = (char *)(uintptr_t)status.members_trouble;
         response.refusal = (char *)(uintptr_t)status.refusal;
         response.has_stopped =
             machine_alarm_is_on(node_alarms(s->options.node), 0, MACHINE_ALARM_MOVED);

@@ -10,6 +10,7 @@
 #include "server/daemon/secure.h"
 #include "server/daemon/standing.h"
 #include "server/daemon/unsafe.h"
+#include "server/standby/relay.h"
 #include "server/standby/standby.h"
 
 #include <errno.h>
@@ -51,6 +52,7 @@ struct daemon {
     struct auto_compaction auto_compaction;
     struct disk_room disk_room;
     struct archives *archive; /* NULL: none */
+    struct relay *relay;      /* NULL: standbys get no log here */
     struct standby *standby;  /* NULL: this is a member */
     struct backup_keys backup_keys;
     struct audit *audit; /* NULL: there is no audit log */
@@ -58,38 +60,6 @@ struct daemon {
     void (*closed)(void *owner);
     void *closed_owner;
 };
-
-struct daemon_sizes daemon_sizes_default(void)
-{
-    return (struct daemon_sizes){
-        .connections_max = 16384,
-        .calls_max = 50000,
-        .headers_bytes_max = 32 << 20,
-        .requests_max = 8192,          /* a tenth of a second; more would be answered too late */
-        .window_entries_max = 1 << 18, /* half of it is a tail that one batch writes again */
-        .views_max = 160,
-        .window_bytes_keep = 4 << 20,
-        .store_dirty_bytes_max = 8 << 20, /* syncing more at once delays the journal */
-        .compact_rows_max = 50000,        /* takes the writer about half a second */
-        .read_jobs_max = 16,
-        .learners_max = 1,
-        .lease_checkpoint_ms = 5 * 60 * 1000,
-        .journal_segment_count_max = 12,
-        .journal_segment_bytes = 16 << 20,
-        .memtable_bytes_max = 32 << 20,
-        .unflushed_bytes_max = 64 << 20,
-        .slices = MACHINE_SLICES_USUAL,
-        .map_bytes = (uint64_t)4 << 40,
-        .log_retain_factor = 10,
-        .log_retain_bytes_max = (uint64_t)1 << 30,
-        .log_archive_bytes_max = (uint64_t)4 << 30,
-        .snapshot_bytes_per_s = 64 << 20,
-        .snapshot_chunk_bytes = 256 << 10,
-        .requests_bytes_max = 256 << 20,
-        .responses_bytes_max = 512 << 20,
-        .watch_waiting_bytes = 30 << 10, /* a stalled stream costs less than 64 KiB */
-    };
-}
 
 /* ---- addresses ---- */
 
@@ -444,7 +414,11 @@ static bool open_archive(struct daemon *d)
         return true;
     d->archive = archives_open(&options, urls->texts, urls->count);
     d->pages.archive = d->pages.probes.archive = d->archive;
-    return d->archive;
+    if (!d->archive || standing_is_standby(&d->role, d->options.flags))
+        return d->archive;
+    d->relay = relay_open(&(struct relay_options){ options.io, options.node, options.keys });
+    d->pages.relay = d->relay;
+    return d->relay;
 }
 
 static bool open_standby(struct daemon *d)
@@ -454,6 +428,8 @@ static bool open_standby(struct daemon *d)
         .io = d->options.io,
         .node = d->node,
         .url = flags->standby_of,
+        .members = flags->standby_members.texts,
+        .member_count = flags->standby_members.count,
         .data_dir = flags->data_dir,
         .role = d->role,
         .is_member = flags->standby_of[0] != '\0' && !standing_is_standby(&d->role, flags) &&
@@ -574,6 +550,7 @@ void daemon_turn_end(struct daemon *d)
     if (d->node)
         node_turn_end(d->node);
     archives_turn_end(d->archive);
+    relay_turn_end(d->relay);
     if (d->standby)
         standby_turn_end(d->standby);
     if (d->grpc) {
@@ -626,12 +603,20 @@ static void on_standby_closed(void *owner)
     disk_room_close(&d->disk_room, on_disk_closed, d);
 }
 
-static void on_archive_closed(void *owner)
+static void on_relay_closed(void *owner)
 {
     struct daemon *d = owner;
     struct standby *standby = d->standby;
     d->standby = NULL;
     standby_close(standby, on_standby_closed, d);
+}
+
+static void on_archive_closed(void *owner)
+{
+    struct daemon *d = owner;
+    struct relay *relay = d->relay;
+    d->relay = NULL;
+    relay_close(relay, on_relay_closed, d);
 }
 
 static void on_node_closed(void *owner)
@@ -662,6 +647,7 @@ void daemon_close(struct daemon *d, uint32_t grace_ms, void (*fn)(void *owner), 
     alarms_stop(&d->alarms);
     disk_room_stop(&d->disk_room);
     archives_stop(d->archive);
+    relay_stop(d->relay);
     standby_stop(d->standby);
     auto_compaction_stop(&d->auto_compaction);
     if (!d->grpc) {

@@ -8,6 +8,7 @@
 
 #include "base/assert.h"
 #include "base/duration.h"
+#include "rpc/wire/addr.h"
 #include "server/daemon/options_internal.h"
 
 static bool refuse(char *detail, const char *origin, const struct options_flag *flag,
@@ -310,6 +311,30 @@ static bool is_endpoint(const char *text)
            strncmp(text, "exec:", 5) != 0;
 }
 
+/* --standby-of names the archive, or members: then the archive is the first --backup-repository. */
+static bool read_standby(struct options *o, char *detail)
+{
+    static const struct options_flag flag = { .name = "standby-of",
+                                              .offset = offsetof(struct options, standby_members) };
+    if (!is_endpoint(o->standby_of))
+        return true;
+    if (!set_urls(o, &flag, o->standby_of, "--", detail))
+        return false;
+    for (size_t i = 0; i < o->standby_members.count; i++) {
+        const char *text = o->standby_members.texts[i];
+        struct addr_url url;
+        const char *why;
+        if (!addr_parse_url(slice_of_text(text), &url, &why) || url.is_unix)
+            return refuse(detail, "--", &flag, text,
+                          "is no peer URL of a member, such as http://10.0.0.1:2380");
+    }
+    if (o->backup_repositories.count == 0)
+        return complain(detail, "--standby-of needs the cluster's archive, too: add the first "
+                                "--backup-repository that its members have");
+    o->standby_of = o->backup_repositories.texts[0];
+    return true;
+}
+
 static bool check(struct options *o, char *detail)
 {
     static const char *const states[] = { "new", "existing", NULL };
@@ -331,11 +356,6 @@ static bool check(struct options *o, char *detail)
         return complain(detail, "--tls-min-version is greater than --tls-max-version");
     if (strcmp(o->tls_min_version, "TLS1.3") == 0 && o->cipher_suites[0] != '\0')
         return complain(detail, "--cipher-suites has no meaning when only TLS1.3 is enabled");
-    if (is_endpoint(o->standby_of))
-        return complain(
-            detail,
-            "--standby-of takes no endpoints: a standby reads the cluster's archive. Name the URL "
-            "that the members have as --backup-repository, such as s3://bucket/prefix");
     if (o->standby_of[0] != '\0' && o->force_new_cluster)
         return complain(detail, "--force-new-cluster makes a standby a cluster at once, but only "
                                 "without --standby-of");
@@ -398,8 +418,8 @@ bool options_parse(struct options *o, int argc, char *const *argv, char *const *
             warn(o, "the other flags have no effect, because --config-file replaces them: write "
                     "them into the file");
     }
-    return complete(o, detail) && check(o, detail) && read_audit(o, detail) &&
-           options_read_space(o, detail);
+    return complete(o, detail) && check(o, detail) && read_standby(o, detail) &&
+           read_audit(o, detail) && options_read_space(o, detail);
 }
 
 void options_done(struct options *o)

@@ -53,11 +53,29 @@ static bool part_append(struct node *node, const struct raft_entry *entries, uin
     return node_step_message(node, &msg);
 }
 
+/* A standby has two sources, and they may be of two histories:
+ *   1. it reads the archive behind entry 100, where a new cluster has taken over
+ *   2. meanwhile a member of the old cluster gives it its own 101
+ *   3. the archive's 101 is skipped, and its 102 goes behind the other one. */
+static bool agrees_with_log(const struct node *node, const struct raft_entry *entries,
+                            uint32_t count)
+{
+    uint64_t commit = raft_commit_index(node->raft);
+    if (count == 0 || entries[0].pos.index > commit)
+        return true;
+    uint64_t known = commit - entries[0].pos.index + 1;
+    struct raft_pos newest = entries[(known < count ? known : count) - 1].pos;
+    uint64_t term = raft_term_at(node->raft, newest.index);
+    return term == 0 || term == newest.term;
+}
+
 bool node_follow(struct node *node, const struct raft_entry *entries, uint32_t count)
 {
     uint64_t commit = raft_commit_index(node->raft);
     uint64_t before;
     bool ok = true;
+    if (!agrees_with_log(node, entries, count))
+        return false;
     do {
         while (count > 0 && entries->pos.index <= commit)
             entries++, count--;
@@ -79,4 +97,34 @@ bool node_follow_known(struct node *node, struct raft_pos pos)
         return false;
     msg.append = (struct raft_msg_append){ .prev = pos, .commit = pos.index };
     return node_step_message(node, &msg) && raft_commit_index(node->raft) > before;
+}
+
+bool node_follow_is_applied(const struct node *node)
+{
+    struct node_status status = node_status(node);
+    return status.applied_index == status.commit_index;
+}
+
+/* ---- between a member and a standby: frames leave at the end of a turn ---- */
+
+void node_log_serve(struct node *node, peer_log_query_fn *fn, void *owner)
+{
+    peer_log_serve(node->peers, fn, owner);
+}
+
+void node_log_answer(struct node *node, uint64_t reader, const struct peer_log_answer *answer)
+{
+    peer_log_answer(node->peers, reader, answer);
+    node_want_turn(node);
+}
+
+enum peer_err node_log_ask(struct node *node, struct peer_log_ask *ask)
+{
+    node_want_turn(node);
+    return peer_log_ask(node->peers, ask);
+}
+
+void node_log_hang_up(struct node *node)
+{
+    peer_log_hang_up(node->peers);
 }

@@ -1,11 +1,12 @@
-/* follow.h: the log of a standby comes from an archive, not from a leader.
+/* follow.h: the log of a standby comes from an archive or from any member, not from a leader.
  *
  * A standby is a follower that no configuration names: it has no vote and no links to members. What
- * the archive has is committed. So it is appended as if a leader had sent it, and the rest of the
+ * it is given is committed. So it is appended as if a leader had sent it, and the rest of the
  * node works as in any follower. */
 #ifndef SERVER_NODE_FOLLOW_H
 #define SERVER_NODE_FOLLOW_H
 
+#include "rpc/peer/log.h"
 #include "server/node/node.h"
 
 /* Appends the entries that come next; those that the log has already are skipped. Without any, it
@@ -17,5 +18,16 @@ bool node_follow(struct node *node, const struct raft_entry *entries, uint32_t c
 /* The source has this entry, too. If it is in the log, all before it is committed, and this returns
  * true; false: nothing is new. */
 bool node_follow_known(struct node *node, struct raft_pos pos);
+
+/* Whether all that was appended is applied. Until then, entries would be asked for that are here.
+ */
+bool node_follow_is_applied(const struct node *node);
+
+/* The calls of rpc/peer/log.h, on the links of this node. Not after node_close. */
+void node_log_serve(struct node *node, peer_log_query_fn *fn, void *owner);
+void node_log_answer(struct node *node, uint64_t reader, const struct peer_log_answer *answer);
+enum peer_err node_log_ask(struct node *node, struct peer_log_ask *ask)
+    __attribute__((warn_unused_result));
+void node_log_hang_up(struct node *node);
 
 #endif

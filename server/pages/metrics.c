@@ -10,6 +10,7 @@
 #include "server/machine/auth.h"
 #include "server/pages/metrics_internal.h"
 #include "server/pages/process.h"
+#include "server/standby/relay.h"
 #include "server/standby/standby.h"
 
 /* ---- values, all as of one moment ---- */
@@ -60,6 +61,8 @@ struct values {
     uint64_t archive_behind_us;
     uint64_t is_standby;
     uint64_t standby_quiet_us;
+    uint64_t standby_follows_member;
+    struct relay_counters relay;
     uint64_t archive_base_age_us;
     uint64_t archive_proof_age_us;
     uint64_t archive_alarm;
@@ -85,6 +88,7 @@ static void read_standby(struct values *v, const struct standby *standby)
     struct standby_status status = standby_status(standby);
     v->is_standby = true;
     v->standby_quiet_us = status.behind_ms * 1000;
+    v->standby_follows_member = status.member[0] != '\0';
 }
 
 static void read_archive(struct values *v, const struct archives *archive)
@@ -151,6 +155,7 @@ static void read_values(const struct pages *p, struct values *v)
     v->old_data_bytes = p->old_data_bytes ? *p->old_data_bytes : 0;
     read_archive(v, p->archive);
     read_standby(v, p->standby);
+    v->relay = relay_counters(p->relay);
     v->process = process_usage();
 }
 
@@ -381,8 +386,14 @@ static const struct metric metrics[] = {
 
     { "holdfast_standby", GAUGE, AT(is_standby), "1 on a standby, which follows another cluster." },
     { "holdfast_standby_behind_seconds", AGE, AT(standby_quiet_us),
-      "Since this standby last had everything that the archive had, or since its start; 0 on "
-      "members." },
+      "Since this standby last had everything that the archive or a member had, or since its "
+      "start; 0 on members." },
+    { "holdfast_standby_follows_member", GAUGE, AT(standby_follows_member),
+      "1 on a standby that reads the log from a member, and so is ahead of the archive." },
+    { "holdfast_standby_sent_bytes_total", COUNTER, AT(relay.sent_bytes),
+      "Bytes of the log that this member has given to standbys, as they were sent." },
+    { "holdfast_standby_refused_total", COUNTER, AT(relay.refused),
+      "Queries of standbys that this member refused, since too many were under way." },
     { "holdfast_archive_behind_seconds", AGE, AT(archive_behind_us),
       "Age of the oldest change that the backup repository lacks; 0 without --backup-repository." },
     { "holdfast_archive_base_age_seconds", AGE, AT(archive_base_age_us),

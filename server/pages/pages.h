@@ -17,6 +17,7 @@
 enum { PAGES_WRITTEN_MAX = 64 };
 
 struct archives;
+struct relay;
 struct standby;
 struct history;
 struct loop_counters;
@@ -36,6 +37,7 @@ struct pages {
     const struct tls *tls_clients;    /* NULL: none; the same holds for the next field */
     const struct tls *tls_members;
     const struct archives *archive; /* NULL: none */
+    const struct relay *relay;      /* NULL: none */
     const struct standby *standby;  /* NULL: this is a member */
     const int64_t *disk_free_bytes; /* NULL: not measured; below 0: unknown */
     const uint64_t *old_data_bytes; /* set with the one before */

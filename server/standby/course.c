@@ -113,6 +113,7 @@ static const struct line *line_at(const struct lines *lines, struct raft_pos at,
     *ret_strayed = at.index > line->parent_index && at.term < line->first_term;
     course->line = line->place;
     course->fork_index = line->parent_index;
+    course->first_term = line->first_term;
     course->fork_hash = line->parent_hash;
     course->takes_over = line->takes_over;
     course->parent = line->parent;
@@ -144,6 +145,9 @@ static enum course_err file_find(struct repository *r, const struct line *line, 
     if (err == STORED_OK && head.last.index >= next)
         course->file = c.segments[i].file;
     bool is_at_end = c.segment_count > 0 ? c.last.last.index < next : line->begin_index < next;
+    course->end = c.last;
+    if (is_at_end && c.last.last.index > 0) /* a follower may be ahead of the archive (tap.h) */
+        course->file.first_index = c.last.last.index + 1;
     if (c.last.last.index < course->last_index)
         known_add(course, c.last.last);
     bool has_it = err == STORED_OK && head.last.index >= next;

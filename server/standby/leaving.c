@@ -1,11 +1,11 @@
 #include "server/standby/leaving.h"
 
-#include <stdio.h>
 #include <stdlib.h>
 
 #include "base/block.h"
 #include "server/archive/catalog.h"
 #include "server/archive/lines.h"
+#include "server/standby/hand_in.h"
 
 enum {
     LOOK_MS = 1000,
@@ -88,32 +88,13 @@ bool leaving_end(struct leaving *l, uint64_t now_ms)
 
 /* ---- in the job ---- */
 
-static bool segment_put(const struct leaving *l, struct repository *r, const struct segment *last,
-                        size_t skipped, char *detail)
-{
-    uint8_t *bytes;
-    size_t size;
-    struct segment segment = { .line = l->line,
-                               .first_index = last->last.index + 1,
-                               .revision_before = last->revision,
-                               .sum_before = last->sum };
-    if (!segment_pack(repository_keys(r), &segment, l->entries + skipped, l->entry_count - skipped,
-                      &bytes, &size))
-        return backup_fail(detail, "out of memory");
-    struct place_name name = place_segment(&l->line, segment.first_index);
-    enum repository_err err =
-        repository_put(r, name.text, REPOSITORY_IF_ABSENT, slice_of(bytes, size));
-    free(bytes);
-    return err == REPOSITORY_OK || err == REPOSITORY_E_EXISTS ||
-           backup_fail(detail, "%s", repository_detail(r));
-}
-
 /* Others of this cluster may put the same entries at the same time. */
 static bool rest_save(struct leaving *l, struct repository *r, char *detail)
 {
     struct catalog c = { .repository = r, .detail = detail, .line = { .place = l->line } };
     bool ok = catalog_log_list(&c);
-    const struct segment last = c.last;
+    struct segment last = c.last;
+    last.line = l->line;
     catalog_done(&c);
     if (!ok)
         return false;
@@ -124,7 +105,9 @@ static bool rest_save(struct leaving *l, struct repository *r, char *detail)
     bool follows = !l->is_saved && l->entries[skipped].pos.index == last.last.index + 1;
     if (!follows) /* the archive lacks more: the leader puts that first, or nobody has it */
         l->is_saved = true;
-    return !follows || segment_put(l, r, &last, skipped, detail);
+    const struct feed_log_batch rest = { .entries = l->entries + skipped,
+                                         .count = l->entry_count - skipped };
+    return !follows || hand_in_put(r, &last, &rest, detail);
 }
 
 /* The cluster that has taken over may be this member's own: then its log has entries of that. */

@@ -1,14 +1,15 @@
-/* standby.h: a copy of another cluster, about a second behind, which can take its place.
+/* standby.h: a copy of another cluster, which can take its place.
  *
- * A standby follows the archive of that cluster, not its members. So a lost link between the two
- * regions costs nothing but time, and the cluster does not wait for it. It serves serializable
- * reads and watches. standby_promote makes it a cluster of its own, together with the others of its
- * group (founding.h). Each of the group follows by itself, so any of them is enough until then.
+ * A standby follows the archive of that cluster, about a second behind. If it knows the members, it
+ * reads from one of them instead, as long as one answers (tap.h). So it goes on if either of the
+ * two is away, and the cluster never waits for it. It serves serializable reads and watches.
+ * standby_promote makes it a cluster of its own, together with the others of its group
+ * (founding.h). Each of the group follows by itself, so any of them is enough until then.
  *
  * Owner:    the daemon.
  * Lifetime: standby_open, standby_stop before the node closes, standby_close after that.
  * Thread:   the loop's. The repository is used in jobs only.
- * Bounds:   memory: a segment of the log, twice while it is read.
+ * Bounds:   memory: a segment from each source, twice while it is read.
  * Errors:   what fails is tried again; standby_status shows it. */
 #ifndef SERVER_STANDBY_STANDBY_H
 #define SERVER_STANDBY_STANDBY_H
@@ -21,11 +22,13 @@
 struct standby_options {
     struct io *io;
     struct node *node;
-    const char *url;                /* borrowed; "": a fork, which follows nothing */
-    const char *data_dir;           /* borrowed */
-    struct role role;               /* as it was loaded */
-    bool is_member;                 /* it becomes a standby if its cluster is superseded */
-    const char *name;               /* borrowed */
+    const char *url;            /* of the archive; borrowed; "": a fork, which follows nothing */
+    const char *const *members; /* peer URLs of that cluster; borrowed */
+    size_t member_count;        /* 0: it reads the archive alone */
+    const char *data_dir;       /* borrowed */
+    struct role role;           /* as it was loaded */
+    bool is_member;             /* it becomes a standby if its cluster is superseded */
+    const char *name;           /* borrowed */
     const struct membership *group; /* the standbys that become a cluster together; borrowed */
     struct wire_filter *filter;     /* for their URLs */
     founding_ask_fn *ask;
@@ -46,13 +49,15 @@ void standby_stop(struct standby *s);
 void standby_close(struct standby *s, void (*fn)(void *owner), void *owner);
 
 struct standby_status {
-    uint64_t index;      /* of the newest entry that is applied */
-    uint64_t wall_ms;    /* when that was proposed; 0: nothing was read since the start */
-    uint64_t quiet_ms;   /* since the archive was last read to its end; UINT64_MAX: not yet */
-    uint64_t behind_ms;  /* the same; since the start if it has not been yet */
-    bool is_promoted;    /* it takes what the archive still has, and becomes a cluster then */
-    const char *trouble; /* "": none */
-    const char *refusal; /* why its last promotion was given up; "": it was not */
+    uint64_t index;     /* of the newest entry that is applied */
+    uint64_t wall_ms;   /* when that was proposed; 0: nothing was read since the start */
+    uint64_t quiet_ms;  /* since it last had all that a source had; UINT64_MAX: not yet */
+    uint64_t behind_ms; /* the same; since the start if it has not been yet */
+    bool is_promoted;   /* it takes what the archive still has, and becomes a cluster then */
+    const char *member; /* the peer URL of the one that it follows; "": it follows none */
+    const char *members_trouble; /* why it follows none; "": it does, or does not try */
+    const char *trouble;         /* with the archive; "": none */
+    const char *refusal;         /* why its last promotion was given up; "": it was not */
 };
 struct standby_status standby_status(const struct standby *s);
 

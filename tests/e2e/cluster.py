@@ -201,6 +201,10 @@ class Cluster:
     def endpoints(self):
         return ",".join(n.endpoint for n in self.nodes)
 
+    @property
+    def peer_urls(self):
+        return ",".join(n.peer_url for n in self.nodes)
+
     def close(self):
         for n in self.nodes:
             n.kill()

@@ -79,7 +79,7 @@ def takes_writes(cluster):
 
 def the_region_is_lost(cluster, repository):
     """Returns false if anything is lost that the archive had."""
-    standby = ["--standby-of", repository, "--backup-repository", repository]
+    standby = ["--standby-of", cluster.peer_urls, "--backup-repository", repository]
     holdfastctl(cluster.endpoints, "del", "", "--from-key")  # new writers count their own keys alone
     with Cluster(3, token="second region", flags=standby) as second:
         second.start()
@@ -104,7 +104,7 @@ def the_region_is_lost(cluster, repository):
 def the_region_comes_back(cluster, second):
     """Its members become standbys of the cluster that has taken over."""
     for node in cluster.nodes:
-        node.flags += second.nodes[0].flags[4:6]  # --standby-of
+        node.flags += ["--standby-of", second.peer_urls]
         node.start()
     for node in cluster.nodes:
         wait_until(lambda n=node: holdfastctl(

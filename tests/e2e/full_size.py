@@ -243,7 +243,7 @@ def standby():
     with new_repository() as repository:
         flags = [*ROOM, "--backup-repository", repository]
         with Cluster(3, flags=flags) as first, \
-                Cluster(1, token="second", flags=[*flags, "--standby-of", repository]) as second:
+                Cluster(1, token="second", flags=[*flags, "--standby-of", first.peer_urls]) as second:
             leader = leader_of(first.start())
             with Rpc(leader) as there, Rpc(second.start().nodes[0]) as here:
                 busy = puts(leader.endpoint, *at_rate(BUSY_PER_S), "--seconds", 2 * SECONDS)

@@ -59,6 +59,16 @@ static void cluster_fill(char cluster[ARG_BYTES], const struct sim_host *h)
                                  SIM_PEER_PORT);
 }
 
+/* The peer URLs of the first two nodes in the other region. The log names the rest. */
+static const char *others_of(const struct sim_host *h, char text[ARG_BYTES])
+{
+    const struct sim_options *o = &h->sim->options;
+    uint32_t first = h->is_standby ? 0 : o->node_count + o->client_host_count;
+    snprintf(text, ARG_BYTES, "http://10.0.0.%u:%d,http://10.0.0.%u:%d", first + 1, SIM_PEER_PORT,
+             first + 2, SIM_PEER_PORT);
+    return text;
+}
+
 static void args_fill(struct args *a, const struct sim_host *h)
 {
     const struct sim_options *o = &h->sim->options;
@@ -87,7 +97,9 @@ static void args_fill(struct args *a, const struct sim_host *h)
     if (h->sim->vault) {
         arg_add(a, "--backup-repository=vault:");
         arg_add(a, "--backup-base-interval=1h");
-        if (o->must_archive || o->standby_count > 0)
+        if (o->follows_members)
+            arg_add(a, "--standby-of=%s", others_of(h, cluster));
+        else if (o->must_archive || o->standby_count > 0)
             arg_add(a, "--standby-of=vault:");
     }
 }

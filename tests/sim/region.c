@@ -22,6 +22,7 @@ enum fault {
     FAULT_OF_SIGTERM,
     FAULT_OF_PAUSE,
     FAULT_OF_ARCHIVE, /* it cannot be reached */
+    FAULT_OF_LINK,    /* nor can the first region */
     FAULTS_OF_REGION
 };
 
@@ -32,6 +33,7 @@ struct region {
     uint64_t strike_us;                /* when the next fault begins */
     uint64_t copy_us;                  /* when the next copy may be tried */
     uint64_t back_us[SIM_DAEMONS_MAX]; /* when the host's fault ends; 0: it has none */
+    bool is_apart[SIM_DAEMONS_MAX];    /* from the first region */
 };
 
 static uint32_t first_standby(const struct sim *sim)
@@ -40,6 +42,20 @@ static uint32_t first_standby(const struct sim *sim)
 }
 
 /* ---- faults ---- */
+
+static void link_cut(struct region *r, const struct sim_host *h, bool is_cut)
+{
+    if (r->is_apart[h->index] == is_cut)
+        return;
+    r->is_apart[h->index] = is_cut;
+    sim_trace_line(r->sim, "%s %s the first region", h->name, is_cut ? "loses" : "reaches");
+    for (uint32_t i = 0; i < r->sim->options.node_count; i++) {
+        struct sim_link *links[] = { sim_net_link(&r->sim->net, h->index, i),
+                                     sim_net_link(&r->sim->net, i, h->index) };
+        for (size_t k = 0; k < 2; k++)
+            links[k]->blocked = is_cut ? links[k]->blocked + 1 : links[k]->blocked - 1;
+    }
+}
 
 static void strike(struct region *r, struct sim_host *h)
 {
@@ -66,6 +82,9 @@ static void strike(struct region *r, struct sim_host *h)
         sim_trace_line(r->sim, "%s is cut off from the archive", h->name);
         h->is_cut_off = true;
         break;
+    case FAULT_OF_LINK:
+        link_cut(r, h, true);
+        break;
     case FAULTS_OF_REGION:
         break;
     }
@@ -75,6 +94,7 @@ static void host_back(struct region *r, struct sim_host *h)
 {
     r->back_us[h->index] = 0;
     h->is_cut_off = false;
+    link_cut(r, h, false);
     sim_host_spare(h);
     sim_host_resume(h);
     sim_host_give_power(h);

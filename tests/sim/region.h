@@ -1,8 +1,9 @@
-/* region.h: a second region, whose standbys follow the first one through its archive, and the
- * faults that strike it meanwhile.
+/* region.h: a second region, whose standbys follow the first one through its archive or from its
+ * members, and the faults that strike it meanwhile.
  *
- * Standbys are killed, lose power, pause, and are cut off from the archive for a while. None of
- * them loses its disk, but one that cannot go on with its data begins again with a copy.
+ * Standbys are killed, lose power, pause, and are cut off from the archive or the members for a
+ * while. None of them loses its disk, but one that cannot go on with its data begins again with a
+ * copy.
  *
  * Owner:  the caller. Thread: the world's, outside of its events. */
 #ifndef TESTS_SIM_REGION_H

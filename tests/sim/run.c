@@ -446,6 +446,7 @@ static void open_world(struct run *r)
         .is_snapshot_slow = o->profile->is_snapshot_slow,
         .client_host_count = 1,
         .standby_count = standbys_of(o->seed),
+        .follows_members = standbys_of(o->seed) > 0 && o->seed % 2 == 0,
         .is_wide = o->profile->is_wide,
         .clock_drift_ppm = o->profile->drift_ppm,
         .may_archive = true,

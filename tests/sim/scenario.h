@@ -27,6 +27,7 @@ extern const struct scenario scenarios_of_locks[];
 extern const struct scenario scenarios_of_users[];
 extern const struct scenario scenarios_of_standbys[]; /* these have an archive */
 extern const struct scenario scenarios_of_regions[];  /* and these a second region, too */
+extern const struct scenario scenarios_of_taps[];     /* which knows the members */
 
 /* Arguments: "all", "list" or a name, then optionally one seed, --trace, --log. Returns an exit
  *            code. */

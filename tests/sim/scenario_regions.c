@@ -1,6 +1,9 @@
-/* The first region comes back after the second one has taken over. */
+/* A second region follows the first one, and takes over; the first one comes back. */
 #include "operations.pb-c.h"
 #include "rpc.pb-c.h"
+#include "server/node/follow.h"
+#include "server/pages/pages.h"
+#include "server/standby/standby.h"
 #include "tests/sim/check.h"
 #include "tests/sim/region.h"
 #include "tests/sim/scenario.h"
@@ -229,15 +232,20 @@ static void play_return_with_crashes(struct scene *s)
     region_free(t.region);
 }
 
+static void values_write(struct scene *s, uint32_t count)
+{
+    static char value[VALUE_BYTES + 1];
+    memset(value, 'v', VALUE_BYTES);
+    for (uint32_t i = 0; i < count; i++)
+        scene_put(s, scene_leader(s), "much", value);
+}
+
 /* The first region loses its power long after its last write, which was flushed. */
 static void play_return_after_a_rest(struct scene *s)
 {
-    static char value[VALUE_BYTES + 1];
     struct story t = { .scene = s };
-    memset(value, 'v', VALUE_BYTES);
     regions_begin(&t);
-    for (uint32_t i = 0; i < VALUES; i++)
-        scene_put(s, scene_leader(s), "much", value);
+    values_write(s, VALUES);
     scene_run(s, REST_MS);
     for (uint32_t i = 0; i < NODES && !scene_has_failed(s); i++)
         sim_host_cut_power(scene_host(s, i));
@@ -339,5 +347,188 @@ const struct scenario scenarios_of_regions[] = {
       play_two_are_behind, 0 },
     { "promoted-without-archive", "standbys wait for the archive, unless they are told not to",
       play_without_archive, 0 },
+    { NULL, NULL, NULL, 0 },
+};
+
+/* ---- standbys that know the members ---- */
+
+static bool all_follow_members(struct scene *s)
+{
+    for (uint32_t i = NODES; i < NODES + s->sim->options.standby_count; i++) {
+        const struct sim_host *h = scene_host(s, i);
+        if (!sim_host_window(h) ||
+            standby_status(daemon_pages(h->daemon)->standby).member[0] == '\0')
+            return false;
+    }
+    return true;
+}
+
+static void members_are_followed(struct story *t)
+{
+    regions_begin(t);
+    wait_until(t, all_follow_members, "the standbys follow no member");
+    scene_reconnect(t->scene);
+}
+
+static void expect_all_have(struct story *t, const char *value, uint32_t within_ms)
+{
+    struct scene *s = t->scene;
+    for (uint32_t ms = 0; ms < within_ms; ms += STEP_MS)
+        step(t);
+    for (uint32_t i = NODES; i < NODES + s->sim->options.standby_count; i++) {
+        struct scene_answer answer = scene_get_serializable(s, i, "key");
+        scene_expect(s, strcmp(answer.value, value) == 0, "%s has %s instead of %s",
+                     scene_host(s, i)->name, answer.value, value);
+        scene_expect(s, scene_host(s, i)->copies <= 1, "%s has needed another copy",
+                     scene_host(s, i)->name);
+    }
+}
+
+static void play_archive_is_away(struct scene *s)
+{
+    struct story t = { .scene = s };
+    members_are_followed(&t);
+    for (uint32_t i = 0; i < NODES + s->sim->options.standby_count; i++)
+        scene_host(s, i)->is_cut_off = true;
+    scene_put(s, scene_leader(s), "key", "directly");
+    expect_all_have(&t, "directly", 3 * STEP_MS);
+
+    /* Only the third member is left to ask, which the flag does not name. */
+    uint32_t lonely = (uint32_t)prng_below(&s->chance, 2);
+    scene_isolate(s, lonely);
+    for (uint32_t i = NODES; i < NODES + s->sim->options.standby_count; i++)
+        scene_block(s, 1 - lonely, scene_host(s, i)->index);
+    scene_put(s, scene_leader_but(s, lonely), "key", "from another");
+    expect_all_have(&t, "from another", LAG_MS);
+
+    scene_join(s);
+    if (!scene_has_failed(s))
+        sim_host_kill(scene_host(s, NODES));
+    values_write(s, 2 * MEMTABLE_BYTES / VALUE_BYTES);
+    scene_put(s, scene_leader(s), "key", "from the log store");
+    scene_run(s, LAG_MS);
+    wait_until(&t, all_follow_members, "the standby does not catch up");
+    scene_reconnect(s);
+    expect_all_have(&t, "from the log store", LAG_MS);
+    region_free(t.region);
+}
+
+static void regions_part(struct scene *s)
+{
+    for (uint32_t i = 0; i < NODES; i++) {
+        for (uint32_t k = NODES; k < NODES + s->sim->options.standby_count; k++) {
+            scene_block(s, i, scene_host(s, k)->index);
+            scene_block(s, scene_host(s, k)->index, i);
+        }
+    }
+}
+
+static void play_link_is_cut(struct scene *s)
+{
+    struct story t = { .scene = s };
+    members_are_followed(&t);
+    scene_put(s, scene_leader(s), "key", "ahead");
+    expect_all_have(&t, "ahead", 2 * STEP_MS);
+    regions_part(s);
+    scene_put(s, scene_leader(s), "key", "within a segment");
+    expect_all_have(&t, "within a segment", 25 * STEP_MS);
+    scene_write_much(s, scene_leader(s));
+    scene_put(s, scene_leader(s), "key", "through the archive");
+    expect_all_have(&t, "through the archive", LAG_MS);
+    scene_join(s);
+    wait_until(&t, all_follow_members, "the standbys stay with the archive");
+    region_free(t.region);
+}
+
+/* One standby alone has the last write. Another one is promoted. */
+static void play_hand_in(struct scene *s)
+{
+    struct story t = { .scene = s };
+    members_are_followed(&t);
+    archive_cut(s, true);
+    for (uint32_t i = 0; i < NODES; i++)
+        for (uint32_t k = NODES; k < NODES + 2; k++)
+            scene_block(s, i, scene_host(s, k)->index);
+    write_in_vain(&t);
+    scene_run(s, 3 * STEP_MS);
+    for (uint32_t i = 0; i < NODES && !scene_has_failed(s); i++)
+        sim_host_cut_power(scene_host(s, i));
+    expect_all_have(&t, "lost", LAG_MS);
+    scene_join(s);
+    take_over(&t);
+    come_back(&t);
+    region_free(t.region);
+}
+
+/* The promotion comes while the members still answer, and the archive lacks their last write. */
+static void play_promoted_while_ahead(struct scene *s)
+{
+    struct story t = { .scene = s };
+    members_are_followed(&t);
+    archive_cut(s, true);
+    write_in_vain(&t);
+    expect_all_have(&t, "lost", 3 * STEP_MS);
+    take_over(&t);
+    scene_expect(s, scene_has_failed(s) || vault_first_end(s->sim) >= t.lost_index,
+                 "the new line forks off behind a gap");
+    come_back(&t);
+    region_free(t.region);
+}
+
+static bool late_one_is_member(struct scene *s)
+{
+    const struct node_window *w = sim_host_window(scene_host(s, NODES + 2));
+    return w && !w->options->is_standby && w->is_serving;
+}
+
+/* A standby is down while the others take over. When it is back, the old members offer it their
+ * writes since then, and the archive is slow. */
+static void play_old_members_go_on(struct scene *s)
+{
+    struct story t = { .scene = s };
+    members_are_followed(&t);
+    struct sim_host *late = scene_host(s, NODES + 2);
+    archive_cut(s, true);
+    if (!scene_has_failed(s))
+        sim_host_cut_power(late);
+    take_over(&t);
+    write_in_vain(&t);
+    wait_until(&t, is_archived, "the new cluster is not archived");
+    uint32_t lives = late->lives;
+    sim_host_give_power(late);
+    wait_until(&t, late_one_is_member, "the late standby does not join its group");
+    scene_expect(s, late->lives == lives + 2, "it has followed the old members first");
+    region_free(t.region);
+}
+
+static void play_sources_differ(struct scene *s)
+{
+    struct story t = { .scene = s };
+    members_are_followed(&t);
+    if (!scene_has_failed(s)) {
+        struct sim_host *h = scene_host(s, NODES);
+        struct node *node = sim_host_node(h);
+        struct raft_entry other = { .pos = node_machine_state(node)->applied };
+        other.pos.term++;
+        struct sim_proc *before = sim_proc_enter(h->proc);
+        bool is_taken = node_follow(node, &other, 1);
+        sim_proc_enter(before);
+        scene_expect(s, !is_taken, "an entry of another history is skipped as known");
+    }
+    region_free(t.region);
+}
+
+const struct scenario scenarios_of_taps[] = {
+    { "tap-without-archive",
+      "standbys follow any member that has a leader while the archive is away",
+      play_archive_is_away, 0 },
+    { "tap-is-cut", "they follow the archive while no member answers", play_link_is_cut, 0 },
+    { "tap-hands-in", "what one standby alone has goes into the archive", play_hand_in, 0 },
+    { "tap-promoted-ahead", "the archive gets all that a new cluster begins with",
+      play_promoted_while_ahead, 0 },
+    { "tap-of-old-members", "members of a superseded cluster are not followed",
+      play_old_members_go_on, 0 },
+    { "tap-of-another-history", "a standby does not mix what two sources give it",
+      play_sources_differ, 0 },
     { NULL, NULL, NULL, 0 },
 };

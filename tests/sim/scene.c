@@ -30,6 +30,7 @@ void scene_open(struct scene *s, const struct scene_options *options)
         .node_count = options->node_count,
         .client_host_count = 1,
         .standby_count = options->standby_count,
+        .follows_members = options->follows_members,
         .must_archive = options->is_archived,
         .is_traced = options->is_traced,
         .is_logged = options->is_logged,

@@ -36,6 +36,7 @@ struct scene_options {
     uint64_t seed;
     uint32_t node_count;
     uint32_t standby_count;
+    bool follows_members; /* as in sim_options */
     bool is_archived;
     bool is_traced;
     bool is_logged;

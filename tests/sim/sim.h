@@ -47,6 +47,7 @@ struct sim_options {
     uint32_t spare_count; /* the blank ones among them, for members that are added later */
     uint32_t client_host_count;
     uint32_t standby_count; /* a second region, which follows the first through its archive */
+    bool follows_members;   /* and from its members */
     bool is_wide;           /* WAN rather than LAN */
     bool is_traced;
     bool is_logged;           /* the nodes' own log, to stderr */

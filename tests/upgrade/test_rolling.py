@@ -114,6 +114,7 @@ def test_with_an_archive_and_a_standby(tmp_path):
             standby.stop()
             assert "begins again with a new copy" not in standby.log
             standby.program = HOLDFASTD
+            standby.flags[-1] = cluster.peer_urls  # old members give no log: then it reads the archive
             standby.start().wait_ready()
             restart_all(cluster, OLD, writers)
             wait_followed(standby, cluster)

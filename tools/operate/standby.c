@@ -77,8 +77,12 @@ static void print_received(struct received received)
 static void print_state(const Holdfastpb__StandbyResponse *r)
 {
     print_received(received_of(r));
+    if (r->member[0] != '\0')
+        printf("it follows the member at %s\n", r->member);
+    else if (r->members_trouble[0] != '\0')
+        printf("it follows no member: %s\n", r->members_trouble);
     if (r->trouble[0] != '\0')
-        printf("it cannot follow: %s\n", r->trouble);
+        printf("it cannot follow%s: %s\n", r->member[0] != '\0' ? " the archive" : "", r->trouble);
     else if (!r->has_read_all)
         puts("it still reads what the archive has");
     else if (r->quiet_ms > QUIET_MS_MAX)

@@ -138,8 +138,8 @@ Test(options, what_is_refused_says_why)
         { "--tls-min-version=TLS1.1", NULL, "TLS1.2 or TLS1.3" },
         { "--discovery=x", NULL, "do not exist here" },
         { "--standby-of=file:///x", "--force-new-cluster", "without --standby-of" },
-        { "--standby-of=n1:2379,n2:2379", NULL, "as --backup-repository" },
-        { "--standby-of=https://n1:2379", NULL, "as --backup-repository" },
+        { "--standby-of=n1:2379,n2:2379", NULL, "\"n1:2379\" is no peer URL" },
+        { "--standby-of=https://n1:2380", NULL, "add the first --backup-repository" },
         { "--standby-of=exec:store n1:22", "--force-new-cluster", "without --standby-of" },
         { "--unsafe-no-fsync", NULL, "does not acknowledge" },
         { "--config-file=/nonexistent/x", NULL, "/nonexistent/x" },
@@ -148,6 +148,15 @@ Test(options, what_is_refused_says_why)
         cr_assert_not(parse(rows[i].first, rows[i].second), "%s", rows[i].first);
         cr_assert(strstr(detail, rows[i].says), "%s: %s", rows[i].first, detail);
     }
+}
+
+Test(options, a_standby_of_members_follows_their_archive_too)
+{
+    cr_assert(
+        parse("--standby-of=http://n1:2380,https://n2:2380", "--backup-repository=file:///x"));
+    cr_assert_str_eq(o.standby_of, "file:///x");
+    cr_assert_eq(o.standby_members.count, 2);
+    cr_assert_str_eq(o.standby_members.texts[1], "https://n2:2380");
 }
 
 Test(options, long_nonsense_is_refused_within_bounds)

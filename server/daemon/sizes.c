@@ -1,0 +1,34 @@
+/* The usual sizes of queues, buffers and files. memory.c lowers them on a small machine. */
+#include "server/daemon/daemon.h"
+
+struct daemon_sizes daemon_sizes_default(void)
+{
+    return (struct daemon_sizes){
+        .connections_max = 16384,
+        .calls_max = 50000,
+        .headers_bytes_max = 32 << 20,
+        .requests_max = 8192,          /* a tenth of a second; more would be answered too late */
+        .window_entries_max = 1 << 18, /* half of it is a tail that one batch writes again */
+        .views_max = 160,
+        .window_bytes_keep = 4 << 20,
+        .store_dirty_bytes_max = 8 << 20, /* syncing more at once delays the journal */
+        .compact_rows_max = 50000,        /* takes the writer about half a second */
+        .read_jobs_max = 16,
+        .learners_max = 1,
+        .lease_checkpoint_ms = 5 * 60 * 1000,
+        .journal_segment_count_max = 12,
+        .journal_segment_bytes = 16 << 20,
+        .memtable_bytes_max = 32 << 20,
+        .unflushed_bytes_max = 64 << 20,
+        .slices = MACHINE_SLICES_USUAL,
+        .map_bytes = (uint64_t)4 << 40,
+        .log_retain_factor = 10,
+        .log_retain_bytes_max = (uint64_t)1 << 30,
+        .log_archive_bytes_max = (uint64_t)4 << 30,
+        .snapshot_bytes_per_s = 64 << 20,
+        .snapshot_chunk_bytes = 256 << 10,
+        .requests_bytes_max = 256 << 20,
+        .responses_bytes_max = 512 << 20,
+        .watch_waiting_bytes = 30 << 10, /* a stalled stream costs less than 64 KiB */
+    };
+}

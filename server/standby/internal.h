@@ -1,0 +1,97 @@
+/* internal.h: shared by the two halves of a standby: read.c follows the archive, and standby.c
+ * decides what comes next and changes the role. One job runs at a time, beside those of the tap. */
+#ifndef SERVER_STANDBY_INTERNAL_H
+#define SERVER_STANDBY_INTERNAL_H
+
+#include <stdatomic.h>
+
+#include "server/archive/claim.h"
+#include "server/standby/course.h"
+#include "server/standby/hand_in.h"
+#include "server/standby/leaving.h"
+#include "server/standby/standby.h"
+#include "server/standby/tap.h"
+
+enum { STANDBY_POLL_MS = 200, STANDBY_RETRY_MS = 2000 };
+
+#define STANDBY_DIFFERS_TEXT                                                                     \
+    "its state differs from that of the cluster: stop it, delete its data directory, and start " \
+    "it "                                                                                        \
+    "again; please report this"
+
+struct standby {
+    struct standby_options options;
+    struct timer timer;
+    uint64_t not_before_ms;
+    uint64_t opened_ms;
+    uint64_t at_end_ms; /* when the archive was last read to its end; 0: not yet */
+    uint64_t wall_ms;
+    uint32_t polls_in_vain; /* in a row */
+    uint32_t ends_seen;     /* polls in vain since the promotion */
+    bool is_promoted;
+    uint64_t promoted_index; /* what was applied then */
+    char instead_of[CLAIM_NAME_BYTES];
+    char refusal[BACKUP_DETAIL_BYTES];
+    uint64_t answered_ms;  /* when the archive last did, or another one of the group has called */
+    uint64_t patience_ms;  /* if it is silent for longer, a promotion goes on without it */
+    struct role next_role; /* ROLE_MEMBER: none */
+    struct founding founding; /* when it has become a founder */
+    struct leaving leaving;   /* when it is a member */
+    struct tap tap;
+    uint64_t era_min;    /* members of an older era are not the newest cluster */
+    uint64_t hand_in_ms; /* not before, since the last one has failed */
+    bool is_wrong;       /* its state is another one than the cluster's: it reads no more */
+    bool has_followed;   /* since the start */
+    atomic_bool is_stopped;
+    void (*closed)(void *owner);
+    void *closed_owner;
+    /* Of the job while it runs. */
+    struct io_job job;
+    bool is_running;
+    struct repository *_Atomic repository; /* NULL: not open. For the job, except for a cancel */
+    uint64_t cluster_id;                   /* of the node, which the job must not touch */
+    struct raft_pos at;                    /* the entry behind this one is wanted */
+    struct course course;                  /* where that is */
+    bool looks_around;                     /* that has to be found out again */
+    uint64_t looked_ms;
+    enum course_err course_err;
+    enum stored_err err;
+    char detail[BACKUP_DETAIL_BYTES];
+    struct claim ours;               /* the one that is wanted, */
+    char replaced[CLAIM_NAME_BYTES]; /* instead of that of this standby */
+    struct claim claim;              /* the one that counts */
+    bool finds_claim;                /* it only looks who has it */
+    struct role new_role;            /* being saved: next_role may change meanwhile */
+    int role_err;
+    char trouble[BACKUP_DETAIL_BYTES];
+    struct parcel parcel;
+    struct hand_in hand_in;
+};
+
+/* ---- standby.c ---- */
+
+void standby_job_begin(struct standby *s, void (*run)(struct io_job *),
+                       void (*done)(struct io_job *));
+/* In the job. False: `detail` says why not, or the standby is stopped. */
+bool standby_repository_is_open(struct standby *s);
+/* At the end of each job; it may free the standby. */
+void standby_close_if_quiet(struct standby *s);
+/* The archive is tried again later. */
+void standby_fail(struct standby *s, const char *why);
+
+/* ---- read.c ---- */
+
+/* Gets the next segment into `parcel`, from where standby_read_feed appends it in later turns. */
+void standby_read_begin(struct standby *s, uint64_t now_ms);
+void standby_read_feed(struct standby *s);
+/* The archive has nothing that the members have not given already. */
+bool standby_read_rests(const struct standby *s, uint64_t now_ms);
+
+/* It reads no more, and refuses a promotion. */
+void standby_state_differs(struct standby *s);
+
+bool standby_may_tap(const struct standby *s, uint64_t now_ms);
+/* At the end of the archive, when no member answers. Returns whether there is something to do. */
+bool standby_hand_in_turn(struct standby *s, uint64_t now_ms);
+
+#endif

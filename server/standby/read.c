@@ -1,0 +1,213 @@
+/* What a standby reads from the archive, and what it puts there when it is ahead of it. */
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "base/assert.h"
+#include "base/log.h"
+#include "server/node/follow.h"
+#include "server/replica/era.h"
+#include "server/standby/internal.h"
+
+enum {
+    HAND_IN_RETRY_MS = 30000,
+    LOOK_AROUND_POLLS = 25, /* polls in vain, before the log is looked for under other names */
+    LOOK_AROUND_MS = 10000, /* and never less often: another cluster may have taken over */
+};
+
+/* ---- in the job ---- */
+
+static void segment_run(struct io_job *job)
+{
+    struct standby *s = LIST_ENTRY(job, struct standby, job);
+    uint8_t *bytes;
+    size_t size;
+    s->err = STORED_FAILED;
+    s->course_err = COURSE_FAILED;
+    if (!standby_repository_is_open(s))
+        return;
+    s->course_err = COURSE_OK;
+    if (s->looks_around)
+        s->course_err = course_find(s->repository, s->cluster_id, s->at, &s->course, s->detail);
+    if (s->course_err != COURSE_OK)
+        return;
+    s->err = stored_log(s->repository, &s->course.line, s->course.file, &s->parcel.segment, &bytes,
+                        &size, s->detail);
+    if (s->err != STORED_OK)
+        return;
+    if (!parcel_fill(&s->parcel, slice_of(bytes, size), s->course.last_index)) {
+        s->err = STORED_FAILED;
+        snprintf(s->detail, sizeof s->detail, "out of memory");
+    }
+    free(bytes);
+}
+
+/* ---- on the loop ---- */
+
+/* What others have, this standby can have, too. If it has followed the old cluster past the fork,
+ * the entries since its last flush may be all that is wrong: a restart lets go of them. Otherwise
+ * it needs a new copy. */
+static void on_lost_course(struct standby *s)
+{
+    if (s->is_stopped)
+        return;
+    if (s->course_err == COURSE_STRAYED && (s->has_followed || s->tap.wall_ms != 0))
+        s->options.restart(
+            s->options.owner, EXIT_CODE_REPAIR,
+            "another cluster has taken over from the one that this standby followed: "
+            "it restarts, and follows the new one");
+    else
+        s->options.restart(s->options.owner, EXIT_CODE_STRAYED,
+                           s->course_err == COURSE_GONE
+                               ? "the archive no longer has the log that this standby needs: it "
+                                 "begins again with a new copy"
+                               : "this standby has changes that the cluster does not have: it "
+                                 "begins again with a new copy");
+}
+
+/* After a start, the log may have much that the archive has, too. */
+static bool known_take(struct standby *s)
+{
+    for (uint32_t i = 0; i < s->course.known_count; i++)
+        if (node_follow_known(s->options.node, s->course.known[i]))
+            return true;
+    return false;
+}
+
+void standby_state_differs(struct standby *s)
+{
+    s->is_wrong = true;
+    standby_fail(s, STANDBY_DIFFERS_TEXT);
+}
+
+/* Where a line forks off, the follower has to be as the new cluster was. */
+static bool fork_check(struct standby *s)
+{
+    const struct machine_state *state = node_machine_state(s->options.node);
+    const struct course *c = &s->course;
+    if (state->applied.index == c->fork_index && c->fork_hash != 0 &&
+        machine_state_hash(state) != c->fork_hash)
+        standby_state_differs(s);
+    return !s->is_wrong;
+}
+
+static void segment_done(struct io_job *job)
+{
+    struct standby *s = LIST_ENTRY(job, struct standby, job);
+    uint64_t now_ms = io_now_ms(s->options.io);
+    s->is_running = false;
+    if (s->is_stopped) { /* the node may be gone */
+        standby_close_if_quiet(s);
+        return;
+    }
+    if (s->looks_around && s->course_err == COURSE_OK) {
+        s->looked_ms = now_ms;
+        s->era_min = s->course.last_index == UINT64_MAX ? era_of(s->course.first_term) : UINT64_MAX;
+    }
+    if (s->err == STORED_OK || s->err == STORED_ABSENT)
+        s->answered_ms = now_ms;
+    if (s->looks_around && s->course_err != COURSE_FAILED && known_take(s)) {
+        parcel_drop(&s->parcel); /* the next one comes from behind that */
+    } else if (s->course_err == COURSE_STRAYED || s->course_err == COURSE_GONE) {
+        on_lost_course(s);
+    } else if (s->err == STORED_OK && !fork_check(s)) {
+        parcel_drop(&s->parcel);
+    } else if (s->err == STORED_ABSENT) { /* the end of the archive */
+        s->polls_in_vain++;
+        s->ends_seen++;
+        s->looks_around = s->is_promoted || s->polls_in_vain % LOOK_AROUND_POLLS == 0;
+        s->not_before_ms = now_ms + STANDBY_POLL_MS;
+        s->at_end_ms = now_ms;
+        s->trouble[0] = '\0';
+    } else if (s->err != STORED_OK) {
+        parcel_drop(&s->parcel);
+        standby_fail(s, s->detail);
+    } else {
+        s->looks_around = s->course.file.last_index > 0; /* there may be another file of many */
+        s->course.end = s->parcel.segment;               /* until another one is found */
+        s->course.file = (struct place_log){ .first_index = s->course.end.last.index + 1 };
+        s->polls_in_vain = 0;
+        s->trouble[0] = '\0';
+    }
+    standby_close_if_quiet(s);
+}
+
+void standby_read_begin(struct standby *s, uint64_t now_ms)
+{
+    struct raft_pos at = node_machine_state(s->options.node)->applied;
+    /* A member has led it into the middle of some file. */
+    bool has_jumped = at.index != s->at.index && at.index + 1 != s->course.file.first_index;
+    s->cluster_id = node_status(s->options.node).cluster_id;
+    s->at = at;
+    s->looks_around |=
+        has_jumped || at.index >= s->course.last_index || now_ms >= s->looked_ms + LOOK_AROUND_MS;
+    standby_job_begin(s, segment_run, segment_done);
+}
+
+void standby_read_feed(struct standby *s)
+{
+    enum parcel_outcome outcome = parcel_feed(&s->parcel, s->options.node);
+    if (outcome == PARCEL_CONTRADICTS) {
+        s->course_err = COURSE_STRAYED;
+        on_lost_course(s);
+        return;
+    }
+    s->has_followed = true;
+    if (outcome != PARCEL_LATER)
+        s->wall_ms = s->parcel.segment.wall_max_ms;
+    if (outcome == PARCEL_DIFFERS)
+        standby_state_differs(s);
+}
+
+/* ---- ahead of the archive ---- */
+
+/* Members do not know whether another cluster has taken over from theirs, but the archive does. So
+ * they are not followed near a fork, nor before the archive had time to answer. */
+bool standby_may_tap(const struct standby *s, uint64_t now_ms)
+{
+    const struct node *node = s->options.node;
+    if (s->is_promoted || s->is_wrong || s->next_role.kind != ROLE_MEMBER ||
+        machine_alarm_is_on(node_alarms(node), 0, MACHINE_ALARM_MOVED))
+        return false;
+    if (s->looked_ms == 0)
+        return now_ms >= s->opened_ms + STANDBY_RETRY_MS;
+    return era_of(node_machine_state(node)->applied.term) >= s->era_min;
+}
+
+bool standby_read_rests(const struct standby *s, uint64_t now_ms)
+{
+    return tap_is_level(&s->tap) && s->polls_in_vain > 0 && s->trouble[0] == '\0' &&
+           now_ms < s->looked_ms + LOOK_AROUND_MS;
+}
+
+static void hand_in_run(struct io_job *job)
+{
+    struct standby *s = LIST_ENTRY(job, struct standby, job);
+    bool ok = hand_in_put(s->repository, &s->hand_in.end, &s->hand_in.batch, s->detail);
+    s->err = ok ? STORED_OK : STORED_FAILED;
+}
+
+/* A promotion goes on after a failure: the new cluster's first complete state has the entries. */
+static void hand_in_done(struct io_job *job)
+{
+    struct standby *s = LIST_ENTRY(job, struct standby, job);
+    s->is_running = false;
+    hand_in_end(&s->hand_in);
+    s->polls_in_vain = 0; /* the end has to be seen again */
+    if (s->err != STORED_OK && !s->is_stopped) {
+        LOG_WARNF("this standby has changes that the archive lacks, and cannot put them there",
+                  log_text("why", s->detail));
+        s->hand_in_ms = io_now_ms(s->options.io) + HAND_IN_RETRY_MS;
+    }
+    standby_close_if_quiet(s);
+}
+
+bool standby_hand_in_turn(struct standby *s, uint64_t now_ms)
+{
+    if (s->options.member_count == 0 || tap_follows(&s->tap) || s->polls_in_vain == 0 ||
+        s->trouble[0] != '\0' || s->course.last_index != UINT64_MAX || now_ms < s->hand_in_ms)
+        return false;
+    enum hand_in_step step = hand_in_prepare(&s->hand_in, s->options.node, &s->course.end);
+    if (step == HAND_IN_READY)
+        standby_job_begin(s, hand_in_run, hand_in_done);
+    return step != HAND_IN_NOTHING;
+}

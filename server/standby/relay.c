@@ -1,0 +1,254 @@
+#include "server/standby/relay.h"
+
+#include <stdlib.h>
+
+#include "base/assert.h"
+#include "server/archive/archive.h"
+#include "server/backup/segment.h"
+#include "server/feed/log.h"
+#include "server/node/follow.h"
+
+struct query {
+    struct relay *relay;
+    uint64_t reader; /* 0: this place is free */
+    struct raft_pos after;
+    uint64_t deadline_ms;
+    struct feed_log *log; /* NULL: there is no entry for it yet */
+    /* Of the job while it runs. */
+    struct io_job job;
+    bool is_running;
+    bool is_level;
+    struct feed_log_batch batch;
+    struct segment segment;
+    uint8_t *bytes; /* NULL: no memory */
+    size_t size;
+};
+
+struct relay {
+    struct relay_options options;
+    struct timer timer;
+    struct query queries[RELAY_QUERIES_MAX];
+    struct relay_counters counters;
+    bool is_stopped;
+    void (*closed)(void *owner);
+    void *closed_owner;
+};
+
+/* ---- answers ---- */
+
+static void query_drop(struct query *q)
+{
+    feed_log_close(q->log);
+    free(q->bytes);
+    *q = (struct query){ .reader = 0 };
+}
+
+static void query_end(struct query *q, const struct peer_log_answer *answer)
+{
+    node_log_answer(q->relay->options.node, q->reader, answer);
+    query_drop(q);
+}
+
+static void query_refuse(struct query *q, const char *why)
+{
+    query_end(q, &(struct peer_log_answer){ .refusal = why });
+}
+
+/* Without a leader, others may have committed more. */
+static bool is_newest(const struct node *node, uint64_t index)
+{
+    return node_status(node).raft.leader != 0 && index == node_machine_state(node)->applied.index;
+}
+
+/* ---- segments ---- */
+
+static void close_if_quiet(struct relay *r)
+{
+    bool is_quiet = r->closed != NULL;
+    for (size_t i = 0; i < RELAY_QUERIES_MAX; i++)
+        is_quiet &= !r->queries[i].is_running;
+    if (!is_quiet)
+        return;
+    void (*fn)(void *owner) = r->closed;
+    void *owner = r->closed_owner;
+    free(r);
+    fn(owner);
+}
+
+static void pack_run(struct io_job *job)
+{
+    struct query *q = LIST_ENTRY(job, struct query, job);
+    if (!segment_pack(q->relay->options.keys, &q->segment, q->batch.entries, q->batch.count,
+                      &q->bytes, &q->size))
+        q->bytes = NULL;
+}
+
+static void pack_done(struct io_job *job)
+{
+    struct query *q = LIST_ENTRY(job, struct query, job);
+    struct relay *r = q->relay;
+    if (r->is_stopped) { /* the node may be gone */
+        query_drop(q);
+        close_if_quiet(r);
+    } else if (!q->bytes) {
+        query_refuse(q, "it is out of memory");
+    } else {
+        r->counters.sent_bytes += q->size;
+        query_end(q, &(struct peer_log_answer){ .refusal = "",
+                                                .is_level = q->is_level,
+                                                .segment = slice_of(q->bytes, q->size) });
+    }
+}
+
+static void pack_begin(struct query *q)
+{
+    const struct relay_options *o = &q->relay->options;
+    q->segment.revision = q->batch.mark.revision;
+    q->segment.state_hash = q->batch.mark.state_hash;
+    q->is_level = is_newest(o->node, q->after.index + q->batch.count);
+    q->is_running = true;
+    q->job = (struct io_job){ .run = pack_run, .done = pack_done, .lane = IO_LANE_PIECE };
+    list_init(&q->job.link);
+    io_offload(o->io, &q->job);
+}
+
+/* ---- queries ---- */
+
+static const char text_of_gone[] = "its log no longer has what this standby needs";
+
+/* If the entry is the same here, so are all before it (Raft §5.3). NULL: it is. */
+static const char *why_not_behind(const struct node *node, struct raft_pos pos)
+{
+    uint64_t term = node_log_term(node, pos.index);
+    if (term == 0)
+        return text_of_gone;
+    return term == pos.term ? NULL : "it has another history than this standby";
+}
+
+static void query_wait_end(struct query *q)
+{
+    const struct node *node = q->relay->options.node;
+    if (q->after.index > node_machine_state(node)->applied.index)
+        query_refuse(q, "it has less of the log than this standby");
+    else if (!is_newest(node, q->after.index))
+        query_refuse(q, "it has no leader");
+    else
+        query_end(q, &(struct peer_log_answer){ .refusal = "", .is_level = true });
+}
+
+/* NULL: the query's log is open. */
+static const char *log_open(struct query *q)
+{
+    struct node *node = q->relay->options.node;
+    const struct machine_log_slot *slot = machine_log_slot_find(node_log_slots(node), ARCHIVE_SLOT);
+    if (!slot || !place_parse_line(slot->line, &q->segment.line))
+        return "its archive has not begun yet";
+    q->log = feed_log_open(node, q->after.index + 1);
+    return q->log ? NULL : "it is out of memory";
+}
+
+static void query_turn(struct query *q, uint64_t now_ms)
+{
+    const struct node *node = q->relay->options.node;
+    uint64_t applied = node_machine_state(node)->applied.index;
+    const char *why = q->after.index <= applied ? why_not_behind(node, q->after) : NULL;
+    if (!why && !q->log && q->after.index < applied)
+        why = log_open(q);
+    if (why) {
+        query_refuse(q, why);
+        return;
+    }
+    switch (q->log ? feed_log_lend(q->log, RELAY_SEGMENT_BYTES_MAX, &q->batch) : FEED_LOG_LATER) {
+    case FEED_LOG_BATCH:
+        pack_begin(q);
+        break;
+    case FEED_LOG_GONE:
+        query_refuse(q, text_of_gone);
+        break;
+    case FEED_LOG_LATER:
+        if (!q->log && now_ms >= q->deadline_ms)
+            query_wait_end(q);
+        break;
+    }
+}
+
+static void on_query(void *owner, uint64_t reader, const struct peer_log_query *query)
+{
+    struct relay *r = owner;
+    struct query *q = r->queries;
+    while (q < r->queries + RELAY_QUERIES_MAX && q->reader != 0)
+        q++;
+    if (q == r->queries + RELAY_QUERIES_MAX) {
+        r->counters.refused++;
+        node_log_answer(r->options.node, reader,
+                        &(struct peer_log_answer){ .refusal = "too many standbys ask it" });
+        return;
+    }
+    *q = (struct query){ .relay = r,
+                         .reader = reader,
+                         .after = query->after,
+                         .deadline_ms = io_now_ms(r->options.io) + RELAY_WAIT_MS };
+    if (query->cluster_id != node_status(r->options.node).cluster_id)
+        query_refuse(q, "it belongs to another cluster");
+}
+
+void relay_turn_end(struct relay *r)
+{
+    uint64_t wake_ms = UINT64_MAX;
+    for (size_t i = 0; r && i < RELAY_QUERIES_MAX; i++) {
+        struct query *q = &r->queries[i];
+        if (q->reader != 0 && !q->is_running)
+            query_turn(q, io_now_ms(r->options.io));
+        if (q->reader != 0 && !q->log && q->deadline_ms < wake_ms)
+            wake_ms = q->deadline_ms;
+    }
+    if (wake_ms != UINT64_MAX)
+        IGNORE(!io_timer_set(r->options.io, &r->timer, wake_ms), "any other turn will do");
+}
+
+/* ---- life ---- */
+
+static void on_timer(void *owner)
+{
+    (void)owner; /* the end of this turn does the work */
+}
+
+struct relay *relay_open(const struct relay_options *options)
+{
+    struct relay *r = calloc(1, sizeof *r);
+    if (!r)
+        return NULL;
+    r->options = *options;
+    timer_init(&r->timer, on_timer, r);
+    node_log_serve(options->node, on_query, r);
+    return r;
+}
+
+void relay_stop(struct relay *r)
+{
+    if (!r)
+        return;
+    r->is_stopped = true;
+    io_timer_cancel(r->options.io, &r->timer);
+    node_log_serve(r->options.node, NULL, NULL);
+    for (size_t i = 0; i < RELAY_QUERIES_MAX; i++)
+        if (!r->queries[i].is_running)
+            query_drop(&r->queries[i]);
+}
+
+void relay_close(struct relay *r, void (*fn)(void *owner), void *owner)
+{
+    if (!r) {
+        fn(owner);
+        return;
+    }
+    ASSERT(r->is_stopped);
+    r->closed = fn;
+    r->closed_owner = owner;
+    close_if_quiet(r);
+}
+
+struct relay_counters relay_counters(const struct relay *r)
+{
+    return r ? r->counters : (struct relay_counters){ 0 };
+}

@@ -1,0 +1,247 @@
+#include "server/standby/tap.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "base/assert.h"
+#include "base/block.h"
+#include "base/log.h"
+#include "server/node/follow.h"
+#include "server/replica/era.h"
+
+enum {
+    GATHER_MS = 50, /* behind a member's newest entry, so that a segment has many */
+    NEXT_MS = 20,   /* before the next member is asked */
+    RETRY_MS = 1000,
+    ROOM_MS = 10,     /* while the log has no room for the rest of a segment */
+    RECENT_MS = 1500, /* longer than an election */
+};
+
+static uint64_t now_ms(const struct tap *t)
+{
+    return io_now_ms(t->options.io);
+}
+
+/* ---- whom to ask ---- */
+
+static bool is_named(const struct tap *t, const char *url)
+{
+    for (size_t i = 0; i < t->options.url_count; i++)
+        if (strcmp(t->options.urls[i], url) == 0)
+            return true;
+    return false;
+}
+
+/* NULL: behind the last one. */
+static const char *url_at(const struct tap *t, size_t place)
+{
+    const struct membership *m = node_membership(t->options.node);
+    if (place < t->options.url_count)
+        return t->options.urls[place];
+    place -= t->options.url_count;
+    for (uint32_t i = 0; i < m->member_count; i++) {
+        const struct membership_urls *peer = &m->members[i].peer;
+        if (peer->count > 0 && !is_named(t, peer->urls[0]) && place-- == 0)
+            return peer->urls[0];
+    }
+    return NULL;
+}
+
+static void place_take(struct tap *t, uint32_t place)
+{
+    t->place = url_at(t, place) ? place : 0;
+    snprintf(t->url, sizeof t->url, "%s", url_at(t, t->place));
+}
+
+/* One member that is away is no trouble yet. When all are, the first one stands for them: the
+ * operator has named it. */
+static void fail(struct tap *t, const char *why)
+{
+    bool is_round = url_at(t, ++t->failures) == NULL;
+    if (t->place == 0)
+        snprintf(t->why_not_first, sizeof t->why_not_first, "%.200s: %.300s", t->url, why);
+    if (is_round && t->trouble[0] == '\0')
+        LOG_WARNF("no member gives this standby its log: it reads the archive, and asks them again",
+                  log_text("why", t->why_not_first));
+    if (is_round) {
+        memcpy(t->trouble, t->why_not_first, sizeof t->trouble);
+        t->failures = 0;
+        t->answered_ms = 0;
+    }
+    t->not_before_ms = now_ms(t) + (is_round ? RETRY_MS : NEXT_MS);
+    place_take(t, t->place + 1);
+}
+
+static void succeed(struct tap *t)
+{
+    if (t->answered_ms == 0)
+        LOG_INFOF("this standby follows a member", log_text("url", t->url));
+    t->trouble[0] = '\0';
+    t->failures = 0;
+    t->answered_ms = now_ms(t);
+    t->not_before_ms = t->answered_ms + (t->is_level ? GATHER_MS : 0);
+    if (t->is_level)
+        t->level_ms = t->answered_ms;
+}
+
+/* ---- a segment ---- */
+
+static void open_run(struct io_job *job)
+{
+    struct tap *t = LIST_ENTRY(job, struct tap, job);
+    uint8_t *content;
+    size_t size;
+    t->err = segment_unpack(t->options.keys, t->sealed, &t->parcel.segment, &content, &size);
+    if (t->err != SEALED_OK)
+        return;
+    if (!parcel_fill(&t->parcel, slice_of(content, size), UINT64_MAX))
+        t->err = SEALED_E_NOMEM;
+    free(content);
+}
+
+/* NULL: it is what was asked for. */
+static const char *why_unfit(const struct tap *t)
+{
+    const struct segment *segment = &t->parcel.segment;
+    const struct peer_log_query *query = &t->ask.query;
+    if (t->err != SEALED_OK)
+        return sealed_strerror(t->err);
+    if (segment->line.cluster_id != query->cluster_id ||
+        segment->first_index != query->after.index + 1)
+        return "it sends other entries than were asked for";
+    if (era_of(segment->last.term) != era_of(query->after.term))
+        return "it is of a cluster that has taken over, which the archive has to confirm";
+    return NULL;
+}
+
+static void open_done(struct io_job *job)
+{
+    struct tap *t = LIST_ENTRY(job, struct tap, job);
+    const char *why = why_unfit(t);
+    t->is_running = false;
+    block_unref(t->block);
+    t->block = NULL;
+    if (why || t->is_stopped)
+        parcel_drop(&t->parcel);
+    if (why && !t->is_stopped) /* otherwise the node may be gone */
+        fail(t, why);
+    t->options.on_job_end(t->options.owner);
+}
+
+static void feed(struct tap *t)
+{
+    switch (parcel_feed(&t->parcel, t->options.node)) {
+    case PARCEL_LATER:
+        t->wall_ms = t->parcel.segment.wall_min_ms;
+        break;
+    case PARCEL_APPLIED:
+        t->wall_ms = t->parcel.segment.wall_max_ms;
+        succeed(t);
+        break;
+    case PARCEL_CONTRADICTS:
+        fail(t, "it has another history than the archive");
+        break;
+    case PARCEL_DIFFERS:
+        t->differs = true;
+        break;
+    }
+}
+
+/* ---- asking ---- */
+
+static void on_answer(struct peer_log_ask *ask, const struct peer_log_answer *answer)
+{
+    struct tap *t = LIST_ENTRY(ask, struct tap, ask);
+    t->is_asking = false;
+    t->is_level = answer->is_level;
+    if (answer->refusal[0] != '\0') {
+        fail(t, answer->refusal);
+    } else if (answer->segment.size == 0) {
+        succeed(t);
+    } else {
+        t->block = block_ref(answer->block);
+        t->sealed = answer->segment;
+        t->is_running = true;
+        t->job = (struct io_job){ .run = open_run, .done = open_done, .lane = IO_LANE_PIECE };
+        list_init(&t->job.link);
+        io_offload(t->options.io, &t->job);
+    }
+}
+
+static void ask(struct tap *t)
+{
+    struct node *node = t->options.node;
+    if (tap_follows(t)) /* so that readiness depends on the source */
+        IGNORE(!node_follow(node, NULL, 0), "there is nothing to refuse");
+    t->ask = (struct peer_log_ask){
+        .url = t->url,
+        .query = { node_status(node).cluster_id, node_machine_state(node)->applied },
+        .done = on_answer,
+    };
+    enum peer_err err = node_log_ask(node, &t->ask);
+    t->is_asking = err == PEER_OK;
+    if (err != PEER_OK)
+        fail(t, err == PEER_E_ADDRESS ? "it is no peer URL, or needs --peer-cert-file"
+                                      : peer_strerror(err));
+}
+
+static void hang_up(struct tap *t)
+{
+    node_log_hang_up(t->options.node);
+    t->is_asking = false;
+    t->answered_ms = 0;
+    if (!t->is_running)
+        parcel_drop(&t->parcel);
+}
+
+void tap_turn_end(struct tap *t, bool may_follow)
+{
+    if (t->options.url_count == 0 || t->is_stopped)
+        return;
+    if (!may_follow || t->differs) {
+        hang_up(t);
+        return;
+    }
+    if (t->is_running || t->is_asking)
+        return;
+    if (t->parcel.block)
+        feed(t);
+    uint64_t now = now_ms(t);
+    if (!t->parcel.block && now >= t->not_before_ms && node_follow_is_applied(t->options.node))
+        ask(t);
+    uint64_t wake_ms = t->not_before_ms > now ? t->not_before_ms : now + ROOM_MS;
+    if (!t->is_asking)
+        IGNORE(!io_timer_set(t->options.io, &t->timer, wake_ms), "any other turn will do");
+}
+
+/* ---- life ---- */
+
+static void on_timer(void *owner)
+{
+    (void)owner; /* the end of this turn does the work */
+}
+
+void tap_init(struct tap *t, const struct tap_options *options)
+{
+    *t = (struct tap){ .options = *options };
+    timer_init(&t->timer, on_timer, t);
+    if (options->url_count > 0) /* standbys spread over the members */
+        place_take(t, (uint32_t)(options->io->ops->random(options->io) % options->url_count));
+}
+
+void tap_stop(struct tap *t)
+{
+    t->is_stopped = true;
+    io_timer_cancel(t->options.io, &t->timer);
+    hang_up(t);
+}
+
+bool tap_follows(const struct tap *t)
+{
+    return t->answered_ms != 0 && now_ms(t) < t->answered_ms + RECENT_MS;
+}
+
+bool tap_is_level(const struct tap *t)
+{
+    return tap_follows(t) && t->level_ms != 0 && now_ms(t) < t->level_ms + RECENT_MS;
+}

@@ -1,0 +1,68 @@
+/* tap.h: a standby reads the log from a member of the cluster (relay.h), ahead of the archive.
+ *
+ * It asks one member for as long as that answers, and otherwise the next one: first those that the
+ * operator has named, then those that the log names. Entries of another era (server/replica/era.h)
+ * are not taken: only the archive says which cluster has taken over.
+ *
+ * Owner:    the standby, in place.
+ * Lifetime: tap_init; tap_stop before the node closes; it may be freed once is_running is false.
+ * Thread:   the loop's. Segments are opened in jobs.
+ * Bounds:   memory: one segment, twice while it is opened.
+ * Errors:   the next member is asked. `trouble` says why when none of them gives its log. */
+#ifndef SERVER_STANDBY_TAP_H
+#define SERVER_STANDBY_TAP_H
+
+#include "rpc/peer/log.h"
+#include "server/backup/fail.h"
+#include "server/standby/parcel.h"
+
+struct tap_options {
+    struct io *io;
+    struct node *node;
+    const char *const *urls;        /* peer URLs of members; borrowed */
+    size_t url_count;               /* 0: it does nothing */
+    const struct backup_keys *keys; /* borrowed; NULL: the archive is not encrypted */
+    void (*on_job_end)(void *owner);
+    void *owner;
+};
+
+struct tap {
+    struct tap_options options;
+    /* For the owner to read. */
+    char url[PEER_URL_BYTES_MAX + 1];  /* of the member that is asked */
+    char trouble[BACKUP_DETAIL_BYTES]; /* "": none */
+    uint64_t level_ms; /* when the standby last had all that a member had; 0: not yet */
+    uint64_t wall_ms;  /* when the newest entry that it took was proposed; 0: it took none */
+    bool differs;      /* the standby's state is another one than the member's */
+    bool is_running;   /* a job */
+    /* Internal. */
+    struct timer timer;
+    uint64_t not_before_ms;
+    uint64_t answered_ms; /* when a member last did; 0: none does */
+    uint32_t place;       /* of `url` among those that may be asked */
+    uint32_t failures;    /* in a row */
+    char why_not_first[BACKUP_DETAIL_BYTES];
+    bool is_asking;
+    bool is_level; /* says the answer that is being taken */
+    bool is_stopped;
+    struct peer_log_ask ask;
+    /* Of the job while it runs. */
+    struct io_job job;
+    struct block *block;
+    struct slice sealed;
+    enum sealed_err err;
+    struct parcel parcel;
+};
+
+void tap_init(struct tap *t, const struct tap_options *options);
+
+/* After node_turn_end. Without may_follow it appends nothing more, and lets go of what it holds. */
+void tap_turn_end(struct tap *t, bool may_follow);
+
+void tap_stop(struct tap *t);
+
+/* Whether a member has answered a moment ago; and whether it had nothing more then. */
+bool tap_follows(const struct tap *t);
+bool tap_is_level(const struct tap *t);
+
+#endif

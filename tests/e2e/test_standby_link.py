@@ -1,0 +1,117 @@
+"""A standby that knows the members of its cluster reads the log from them, ahead of the archive."""
+import contextlib
+
+from certs import Authority
+from cluster import Cluster, holdfastctl, leader_of, wait_until
+from faults import Writers
+from test_backup import backup  # noqa: F401
+from test_recovery import archived, ctl, metric, repository  # noqa: F401
+from test_standby import has_value, takes_writes
+from test_tls import TlsMember
+
+
+def standbys_of(urls, repository, size=1):  # noqa: F811
+    return Cluster(size, token="standbys", flags=["--standby-of", urls, "--backup-repository", repository])
+
+
+def state(node):
+    return holdfastctl(node.endpoint, "standby", "status", check=False).stdout.decode()
+
+
+def wait_linked(group):
+    for node in group.nodes:
+        wait_until(lambda n=node: "it follows the member at" in state(n), "it follows no member")
+
+
+def wait_value(group, value):
+    for node in group.nodes:
+        wait_until(lambda n=node: has_value(n, "key", value), "it does not follow")
+
+
+@contextlib.contextmanager
+def away(folder):
+    folder.rename(folder.with_suffix(".away"))
+    folder.touch()  # so that nothing can be made there
+    yield
+    folder.unlink()
+    folder.with_suffix(".away").rename(folder)
+
+
+def test_the_last_writes_survive_without_the_archive(archived, repository, tmp_path):  # noqa: F811
+    """The repository is away, then a member, then the whole region."""
+    with standbys_of(archived.nodes[0].peer_url, repository, size=3) as group:
+        wait_linked(group.start())
+        assert metric(group.nodes[0], "holdfast_standby_follows_member") == 1
+        with away(next(tmp_path.iterdir())):
+            holdfastctl(archived.endpoints, "put", "key", "from the first")
+            wait_value(group, "from the first")
+            assert metric(archived.nodes[0], "holdfast_standby_sent_bytes_total") > 0
+            archived.nodes[0].kill()
+            holdfastctl(leader_of(archived).endpoint, "put", "key", "from another")
+            wait_value(group, "from another")
+            for node in archived.nodes:
+                node.kill()
+        holdfastctl(group.nodes[0].endpoint, "standby", "promote")
+        wait_until(lambda: takes_writes(group.endpoints), "the standbys take no writes")
+        wait_value(group, "from another")
+        [first_line, *_] = sorted(line.parent.name for line in tmp_path.glob("*/*/line"))
+        assert "version 2" in ctl("history", "key", "--repository", repository, "--line", first_line)
+
+
+def test_roles_change_and_change_back(archived, repository):  # noqa: F811
+    with standbys_of(archived.peer_urls, repository, size=3) as group:
+        for node in archived.nodes:
+            node.stop()
+            node.flags += ["--standby-of", group.peer_urls]
+            node.start().wait_ready()
+        group.start()
+        for old, new in (archived, group), (group, archived):
+            wait_linked(new)
+            holdfastctl(old.endpoints, "del", "", "--from-key")  # writers count their own keys alone
+            with Writers(old.nodes, count=2) as writers:
+                writers.run()
+                writers.wait(200)
+                holdfastctl(new.nodes[0].endpoint, "standby", "switch", "--from", old.endpoints)
+                writers.stop()
+                writers.verify(new.nodes[0])
+        wait_linked(group)
+        for node in archived.nodes + group.nodes:
+            assert "begins again with a new copy" not in node.log
+
+
+def test_a_wrong_url_is_named(archived, repository):  # noqa: F811
+    """The log names the right ones, so the standby finds its cluster all the same."""
+    with Cluster(1, ["--backup-repository", repository + "-other"], token="other") as other:
+        wrong = [other.start().nodes[0].peer_url, archived.nodes[0].client_url]
+        with standbys_of(",".join(wrong), repository) as group:
+            wait_linked(group.start())
+            assert not any(url in state(group.nodes[0]) for url in wrong)
+            for node in archived.nodes:
+                node.kill()
+            group.nodes[0].wait_for("no member gives this standby its log")
+            assert f"{wrong[0]}: it belongs to another cluster" in state(group.nodes[0])
+
+
+def test_the_log_travels_as_it_is_archived(backup, tmp_path):  # noqa: F811
+    """Only with a certificate of a member, and encrypted to the standby's key."""
+    keys = tmp_path / "standby.keys"
+    assert backup.init(flags=["--standby-keys", keys])[0] == 0
+    authority, stranger = (Authority(str(tmp_path), name) for name in ("members", "stranger"))
+
+    def flags(issuer, key_file):
+        cert, key = issuer.sign("peer")
+        return ["--backup-repository", backup.url, "--backup-keys", str(key_file), "--cert-file", cert,
+                "--key-file", key, "--peer-cert-file", cert, "--peer-key-file", key,
+                "--peer-client-cert-auth", "--peer-trusted-ca-file", authority.cert]
+
+    with Cluster(1, flags(authority, backup.members), node_class=TlsMember) as first:
+        of_first = ["--standby-of", first.start().peer_urls]
+        with Cluster(1, flags(stranger, keys) + of_first, token="a", node_class=TlsMember) as refused:
+            refused.start().nodes[0].wait_for("no member gives this standby its log")
+        with Cluster(1, flags(authority, keys) + of_first, token="b", node_class=TlsMember) as second:
+            [standby] = second.start().nodes
+            standby.wait_for("this standby follows a member")
+            holdfastctl(f"unix://{first.nodes[0].data_dir}/control.sock", "put", "key", "a secret")
+            local = f"unix://{standby.data_dir}/control.sock"
+            wait_until(lambda: b"a secret" in holdfastctl(local, "get", "key", "--consistency=s").stdout)
+            assert "no member gives" not in standby.log
