@@ -15,7 +15,8 @@ import time
 from etcd3 import etcdrpc
 
 from bench import Bench, p99_ms
-from cluster import Cluster, Etcd, Node, free_ports, holdfastctl, leader_of, wait_until
+from cluster import (HOLDFASTCTL, Cluster, Etcd, Node, free_ports, holdfastctl, leader_of, run,
+                     wait_until)
 from faults import Rpc, status_bytes
 from test_recovery import ctl, metric, restore_member, wait_archived
 from test_snapshot import NewEtcd
@@ -166,10 +167,12 @@ def migrate():
         ctl("snapshot", "restore", path, "--keep-revisions", "--name", new.name, "--data-dir",
             new.data_dir, "--initial-advertise-peer-urls", new.peer_url, *new.flags[:4])
         cluster.start()
-        said = ctl("--endpoints", new.endpoint, "migrate", "--from", old.endpoint, "--take-over")
+        with Stopwatch() as took:
+            said = run([HOLDFASTCTL, "--endpoints", new.endpoint, "migrate", "--from", old.endpoint,
+                        "--take-over"], timeout_s=3600).stdout.decode()
         with Rpc(old) as there, Rpc(new) as here:
             assert there.status().header.revision == here.status().header.revision
-        print("1 GB moves from etcd beside 2000 puts/s:",
+        print(f"1 GB moves from etcd beside 2000 puts/s, and is compared, in {took}:",
               next(line for line in said.splitlines() if "Taken over" in line))
 
 

@@ -17,7 +17,8 @@
 
 enum {
     TICK_S = 1,
-    COMPARE_MS = 200,   /* of each tick */
+    COMPARE_MS = 200, /* of each tick */
+    EAGER_MS = 50, /* between two looks for changes, while a take-over waits for the comparison */
     BEHIND_MAX = 10000, /* revisions; with more, there is no time to compare */
     CHANGES_BYTES_MAX = 512 << 20,
 };
@@ -137,22 +138,45 @@ static void print_state(const struct migration *m)
     fflush(m->ctl->out);
 }
 
+static bool takes_over(const struct migration *m)
+{
+    return m->ctl->args.values[CTL_FLAG_MIGRATE_TAKE_OVER].is_true;
+}
+
+static bool compare(struct migration *m, uint32_t budget_ms, struct ctl_error *ret_error)
+{
+    if (m->source_revision - m->revision < BEHIND_MAX &&
+        !migrate_compare_step(m, budget_ms, ret_error))
+        return false;
+    if (m->compare.different == 0 || !takes_over(m))
+        return true;
+    print_state(m);
+    return ctl_fail(ret_error, CTL_EXIT_ERROR,
+                    "the clusters differ; make the target anew from a snapshot");
+}
+
 bool migrate_tick(struct migration *m, struct ctl_error *ret_error)
 {
     uint64_t ticks;
     if (read(m->timer, &ticks, sizeof ticks) <= 0)
         return true;
     if (!migrate_revision_get(m, m->source, &m->source_revision, ret_error) ||
-        !migrate_leases_tick(m, false, ret_error))
-        return false;
-    if (m->source_revision - m->revision < BEHIND_MAX &&
-        !migrate_compare_step(m, COMPARE_MS, ret_error))
+        !migrate_leases_tick(m, false, ret_error) || !compare(m, COMPARE_MS, ret_error))
         return false;
     print_state(m);
-    if (m->compare.different > 0 && m->ctl->args.values[CTL_FLAG_MIGRATE_TAKE_OVER].is_true)
-        return ctl_fail(ret_error, CTL_EXIT_ERROR,
-                        "the clusters differ; make the target anew from a snapshot");
     return true;
+}
+
+/* An operator waits for the comparison, so it gets all the time that the changes leave. */
+static bool is_eager(const struct migration *m)
+{
+    return takes_over(m) && m->compare.passes == 0 && m->source_revision - m->revision < BEHIND_MAX;
+}
+
+/* When no change waits at the source. */
+static bool pause_use(struct migration *m, struct ctl_error *ret_error)
+{
+    return migrate_changes_send(m, ret_error) && (!is_eager(m) || compare(m, EAGER_MS, ret_error));
 }
 
 bool migrate_watch_refused(const Etcdserverpb__WatchResponse *r, struct ctl_error *ret_error)
@@ -168,28 +192,28 @@ bool migrate_watch_refused(const Etcdserverpb__WatchResponse *r, struct ctl_erro
 /* Follows until it has taken over, or for ever. */
 static bool follow(struct migration *m, struct ctl_watcher *watcher, struct ctl_error *ret_error)
 {
-    bool takes_over = m->ctl->args.values[CTL_FLAG_MIGRATE_TAKE_OVER].is_true;
     uint64_t stopped_ms = 0;   /* when the source began to refuse writes */
     int64_t last_revision = 0; /* of the source then */
     for (;;) {
         struct client_error why;
         Etcdserverpb__WatchResponse *r = NULL;
-        bool is_read = m->changes.count > 0 ? ctl_watcher_next_now(watcher, &r, &why)
-                                            : ctl_watcher_next(watcher, m->timer, &r, &why);
+        bool is_read = m->changes.count > 0 || is_eager(m)
+                           ? ctl_watcher_next_now(watcher, &r, &why)
+                           : ctl_watcher_next(watcher, m->timer, &r, &why);
         if (!is_read) {
             if (migrate_waits(m, &why))
                 continue; /* it then goes on where it was */
             ctl_error_of_call(&why, ret_error);
             return false;
         }
-        bool ok = r == NULL     ? migrate_changes_send(m, ret_error)
+        bool ok = r == NULL     ? pause_use(m, ret_error)
                   : r->canceled ? migrate_watch_refused(r, ret_error)
                                 : migrate_changes_take(m, r, ret_error);
         if (r != NULL)
             protobuf_c_message_free_unpacked(&r->base, NULL);
         if (!ok || !migrate_tick(m, ret_error))
             return false;
-        if (takes_over && stopped_ms == 0 && m->compare.passes > 0 &&
+        if (takes_over(m) && stopped_ms == 0 && m->compare.passes > 0 &&
             m->revision >= m->source_revision) {
             stopped_ms = client_now_ms();
             if (!writes_stop(m, &last_revision, ret_error))
