@@ -412,7 +412,7 @@ void peer_conn_end_with(struct peer_conn *c, struct peer_out *out)
 /* Handles a ping, or the answer to ours. */
 static bool on_ping(struct peer_conn *c)
 {
-    if (c->state != PEER_CONN_UP || c->reader != 0)
+    if (c->state != PEER_CONN_UP || c->reader != 0 || is_to_source(c))
         return false;
     if (!c->is_dialled) {
         IGNORE(peer_conn_queue(c, peer_encode_ping()), "at the cap the next ping will do");

@@ -44,11 +44,19 @@ static bool has_had_answer(const struct peer_conn *c)
     return !c->awaits_log && list_is_empty(&c->waiting);
 }
 
+/* NULL: the owner gets the query. */
+static const char *why_refused(const struct peer_conn *c, const struct peer_log_query *query)
+{
+    struct addr_url url;
+    const char *why;
+    if (!addr_parse_url(slice_of_text(query->peer_url), &url, &why) ||
+        !wire_proves_host(&c->stream, url.host))
+        return "the certificate of this standby is not for the host of its peer URL";
+    return c->net->log.on_query ? NULL : "it is a standby, has no --backup-repository, or stops";
+}
+
 bool peer_log_on_query(struct peer_conn *c, const Holdfastpb__LogQuery *pb)
 {
-    static const struct peer_log_answer unserved = {
-        .refusal = "it is a standby, or has no --backup-repository"
-    };
     struct peer_net *net = c->net;
     struct peer_log_query query;
     if (!peer_decode_log_query(pb, &query) || !has_had_answer(c))
@@ -60,10 +68,11 @@ bool peer_log_on_query(struct peer_conn *c, const Holdfastpb__LogQuery *pb)
     if (c->state != PEER_CONN_UP)
         return true;
     c->awaits_log = true;
-    if (net->log.on_query)
-        net->log.on_query(net->log.owner, c->reader, &query);
+    const char *refusal = why_refused(c, &query);
+    if (refusal)
+        peer_log_answer(net, c->reader, &(struct peer_log_answer){ .refusal = refusal });
     else
-        peer_log_answer(net, c->reader, &unserved);
+        net->log.on_query(net->log.owner, c->reader, &query);
     return true;
 }
 
@@ -144,6 +153,7 @@ enum peer_err peer_log_ask(struct peer_net *net, struct peer_log_ask *ask)
     if (strcmp(net->log.url, ask->url) != 0)
         peer_log_hang_up(net);
     enum peer_err err = PEER_OK;
+    ask->query.peer_url = net->own_urls[0];
     if (!net->log.source)
         err = source_dial(net, ask->url);
     else if (!query_send(net->log.source->dial.conn, &ask->query))

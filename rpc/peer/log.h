@@ -2,7 +2,8 @@
  *
  * The reader dials the member's peer URL, and sends a query instead of a Hello. One answer follows
  * each query, and the connection stays open for the next one. This layer does not look into the
- * segment that an answer carries.
+ * segment that an answer carries. With TLS, the reader's certificate has to be for the host of its
+ * own peer URL, as that of a member has: a client's certificate of the same authority is not.
  *
  * Owner:    the net. Answers and their texts are valid during the callback.
  * Thread:   the loop's. Frames leave at peer_net_flush.
@@ -18,11 +19,12 @@
 struct peer_log_query {
     uint64_t cluster_id;
     struct raft_pos after; /* the newest entry that the reader has */
+    const char *peer_url;  /* the reader's; peer_log_ask takes that of its net */
 };
 
 struct peer_log_answer {
     const char *refusal;  /* why there are no entries; "": there is no such reason */
-    bool is_level;        /* the member has a leader, and nothing more that is committed */
+    bool is_level;        /* the member has a leader, and has applied nothing more */
     struct slice segment; /* the next entries; empty: none */
     struct block *block;  /* received: holds the segment, may be referenced; sent: unused */
 };

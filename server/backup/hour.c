@@ -94,7 +94,8 @@ static enum sealed_err entries_read(const struct backup_keys *keys, struct slice
 {
     uint8_t *bytes;
     size_t size;
-    enum sealed_err err = segment_unpack(keys, part, ret_segment, &bytes, &size);
+    enum sealed_err err =
+        segment_unpack(keys, part, OBJECT_CONTENT_BYTES_MAX, ret_segment, &bytes, &size);
     if (err != SEALED_OK)
         return err;
     bool ok = growing_add(entries, slice_of(bytes, size));
@@ -127,7 +128,8 @@ bool hour_salvage(const struct backup_keys *keys, struct slice file, struct segm
     size_t count = 0;
     bool ok = true;
     while (ok && tar_next(&file, &part) == TAR_FILE &&
-           segment_unpack(keys, part, &segment, &bytes, &size) == SEALED_OK) {
+           segment_unpack(keys, part, OBJECT_CONTENT_BYTES_MAX, &segment, &bytes, &size) ==
+               SEALED_OK) {
         ok = (count == 0 || segment_continues(&segment, ret_all)) &&
              growing_add(&entries, slice_of(bytes, size));
         free(bytes);

@@ -195,11 +195,12 @@ static enum sealed_err entries_check(const struct segment *segment, struct slice
 }
 
 enum sealed_err segment_unpack(const struct backup_keys *keys, struct slice bytes,
-                               struct segment *ret_segment, uint8_t **ret_entries, size_t *ret_size)
+                               uint64_t size_max, struct segment *ret_segment,
+                               uint8_t **ret_entries, size_t *ret_size)
 {
     Holdfastpb__ArchiveObject *head;
     enum sealed_err err = object_unpack(keys, bytes, HOLDFASTPB__ARCHIVE_OBJECT__OBJECT_SEGMENT,
-                                        OBJECT_CONTENT_BYTES_MAX, &head, ret_entries, ret_size);
+                                        size_max, &head, ret_entries, ret_size);
     if (err != SEALED_OK)
         return err;
     err = head_read(head->segment, ret_segment);

@@ -50,9 +50,11 @@ bool segment_pack(const struct backup_keys *keys, struct segment *segment,
 enum sealed_err segment_head(const struct backup_keys *keys, struct slice first_bytes,
                              struct segment *ret_segment) __attribute__((warn_unused_result));
 
-/* Reads a whole segment, and checks that it has all its entries. The caller frees *ret_entries. */
+/* Reads a whole segment, whose entries have at most size_max bytes, and checks that it has all its
+ * entries. The caller frees *ret_entries. */
 enum sealed_err segment_unpack(const struct backup_keys *keys, struct slice bytes,
-                               struct segment *ret_segment, uint8_t **ret_entries, size_t *ret_size)
+                               uint64_t size_max, struct segment *ret_segment,
+                               uint8_t **ret_entries, size_t *ret_size)
     __attribute__((warn_unused_result));
 
 #endif

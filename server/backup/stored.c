@@ -72,8 +72,9 @@ enum stored_err stored_segment(struct repository *r, const struct place_line *li
     enum stored_err failed = object_get(r, name.text, &bytes, &size, detail);
     if (failed != STORED_OK)
         return failed;
-    enum sealed_err err = segment_unpack(repository_keys(r), slice_of(bytes, size), ret_segment,
-                                         ret_entries, ret_size);
+    enum sealed_err err =
+        segment_unpack(repository_keys(r), slice_of(bytes, size), OBJECT_CONTENT_BYTES_MAX,
+                       ret_segment, ret_entries, ret_size);
     free(bytes);
     if (err == SEALED_OK) {
         err = segment_place_check(ret_segment, line, first_index);

@@ -8,7 +8,7 @@
  * at a time. Ask again at the end of each turn: a finished job makes a turn.
  *
  * Owner:    the caller.
- * Lifetime: feed_log_open .. feed_log_close, which must come before the node is closed.
+ * Lifetime: feed_log_open .. feed_log_close. Only the latter may come after the node is closed.
  * Thread:   the loop's. A job may read the entries of the batch that is lent.
  * Bounds:   one batch: FEED_LOG_ENTRIES_MAX, and bytes_max or a single entry. The node keeps the
  *           entries that are not taken yet (server/machine/log_slot.h), but not for ever. */

@@ -48,7 +48,9 @@ static void read_begin(struct node *node, struct node_log_read *read)
 
 bool node_log_read(struct node *node, struct node_log_read *read)
 {
-    if (node->has_failed || node->is_closing || !gate_admits(&node->gate, GATE_LOG_READ))
+    if (node->has_failed || node->is_closing || !gate_admits(&node->gate, GATE_LOG_READ) ||
+        gate_is_busy(&node->gate,
+                     GATE_INSTALL_WAITS)) /* or reads that overlap would never let it */
         return false;
     read_begin(node, read);
     return true;

@@ -127,6 +127,22 @@ static enum course_err gone(struct raft_pos at, char *detail)
     return COURSE_GONE;
 }
 
+/* A line may end before the next one forks off: its cluster was lost with entries that only those
+ * had who went on. Then a follower needs the complete state of a later line, once there is one. */
+static bool is_behind_gap(struct repository *r, const struct course *course)
+{
+    struct catalog newest;
+    char cluster[17];
+    char ignored[BACKUP_DETAIL_BYTES];
+    if (course->last_index == UINT64_MAX)
+        return false;
+    snprintf(cluster, sizeof cluster, "%016" PRIx64, course->line.cluster_id);
+    bool has_state = catalog_open(&newest, r, cluster, "", ignored) &&
+                     strcmp(newest.line.place.name, course->line.name) > 0;
+    catalog_done(&newest);
+    return has_state;
+}
+
 static enum course_err file_find(struct repository *r, const struct line *line, struct raft_pos at,
                                  struct course *course, char *detail)
 {
@@ -154,7 +170,7 @@ static enum course_err file_find(struct repository *r, const struct line *line, 
     catalog_done(&c);
     if (err == STORED_FAILED)
         return COURSE_FAILED;
-    return has_it || is_at_end ? COURSE_OK : gone(at, detail);
+    return has_it || (is_at_end && !is_behind_gap(r, course)) ? COURSE_OK : gone(at, detail);
 }
 
 enum course_err course_find(struct repository *r, uint64_t cluster_id, struct raft_pos at,

@@ -1,12 +1,12 @@
 /* hand_in.h: puts entries into the archive that the leader of their cluster has not put there.
  *
  * A standby that follows a member (tap.h) is ahead of the archive. When the members are lost, it
- * has the last writes alone. So it hands them in. Then a restore has them, too, all standbys end at
- * the same entry, and a new cluster's line forks off without a gap. If the leader still lives, it
- * finds the segment, compares it with its log, and goes on behind it (server/archive/ship.c).
+ * has the last writes alone. So it hands them in. If that succeeds, a restore has them, too, all
+ * standbys end at the same entry, and a new cluster's line forks off without a gap. If the leader
+ * still lives, it finds the segment, compares it with its log, and goes on behind it
+ * (server/archive/ship.c).
  *
- * Owner:    the standby, in place; zeros at first. hand_in_end comes before the node closes, or
- *           after the job.
+ * Owner:    the standby, in place; zeros at first, hand_in_end at last.
  * Thread:   the loop's, but for the puts, which block.
  * Bounds:   memory: a segment, twice while it is compressed. */
 #ifndef SERVER_STANDBY_HAND_IN_H

@@ -16,8 +16,7 @@ enum { STANDBY_POLL_MS = 200, STANDBY_RETRY_MS = 2000 };
 
 #define STANDBY_DIFFERS_TEXT                                                                     \
     "its state differs from that of the cluster: stop it, delete its data directory, and start " \
-    "it "                                                                                        \
-    "again; please report this"
+    "it again; please report this"
 
 struct standby {
     struct standby_options options;
@@ -90,7 +89,7 @@ bool standby_read_rests(const struct standby *s, uint64_t now_ms);
 /* It reads no more, and refuses a promotion. */
 void standby_state_differs(struct standby *s);
 
-bool standby_may_tap(const struct standby *s, uint64_t now_ms);
+bool standby_may_tap(const struct standby *s);
 /* At the end of the archive, when no member answers. Returns whether there is something to do. */
 bool standby_hand_in_turn(struct standby *s, uint64_t now_ms);
 

@@ -90,6 +90,12 @@ static bool fork_check(struct standby *s)
     return !s->is_wrong;
 }
 
+/* Since the job began. */
+static bool has_moved(const struct standby *s)
+{
+    return node_machine_state(s->options.node)->applied.index != s->at.index;
+}
+
 static void segment_done(struct io_job *job)
 {
     struct standby *s = LIST_ENTRY(job, struct standby, job);
@@ -107,6 +113,8 @@ static void segment_done(struct io_job *job)
         s->answered_ms = now_ms;
     if (s->looks_around && s->course_err != COURSE_FAILED && known_take(s)) {
         parcel_drop(&s->parcel); /* the next one comes from behind that */
+    } else if (s->course_err == COURSE_GONE && has_moved(s)) {
+        s->not_before_ms = now_ms + STANDBY_POLL_MS; /* a member may have led it over the gap */
     } else if (s->course_err == COURSE_STRAYED || s->course_err == COURSE_GONE) {
         on_lost_course(s);
     } else if (s->err == STORED_OK && !fork_check(s)) {
@@ -135,7 +143,7 @@ void standby_read_begin(struct standby *s, uint64_t now_ms)
 {
     struct raft_pos at = node_machine_state(s->options.node)->applied;
     /* A member has led it into the middle of some file. */
-    bool has_jumped = at.index != s->at.index && at.index + 1 != s->course.file.first_index;
+    bool has_jumped = has_moved(s) && at.index + 1 != s->course.file.first_index;
     s->cluster_id = node_status(s->options.node).cluster_id;
     s->at = at;
     s->looks_around |=
@@ -161,15 +169,15 @@ void standby_read_feed(struct standby *s)
 /* ---- ahead of the archive ---- */
 
 /* Members do not know whether another cluster has taken over from theirs, but the archive does. So
- * they are not followed near a fork, nor before the archive had time to answer. */
-bool standby_may_tap(const struct standby *s, uint64_t now_ms)
+ * they are not followed near a fork, nor before the archive has answered or failed. */
+bool standby_may_tap(const struct standby *s)
 {
     const struct node *node = s->options.node;
     if (s->is_promoted || s->is_wrong || s->next_role.kind != ROLE_MEMBER ||
         machine_alarm_is_on(node_alarms(node), 0, MACHINE_ALARM_MOVED))
         return false;
     if (s->looked_ms == 0)
-        return now_ms >= s->opened_ms + STANDBY_RETRY_MS;
+        return s->trouble[0] != '\0';
     return era_of(node_machine_state(node)->applied.term) >= s->era_min;
 }
 

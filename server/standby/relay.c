@@ -16,7 +16,6 @@ struct query {
     struct feed_log *log; /* NULL: there is no entry for it yet */
     /* Of the job while it runs. */
     struct io_job job;
-    bool is_running;
     bool is_level;
     struct feed_log_batch batch;
     struct segment segment;
@@ -28,6 +27,8 @@ struct relay {
     struct relay_options options;
     struct timer timer;
     struct query queries[RELAY_QUERIES_MAX];
+    struct query *packing; /* one job at a time: clients need the threads, too. NULL: none */
+    size_t first;          /* the query whose turn it is */
     struct relay_counters counters;
     bool is_stopped;
     void (*closed)(void *owner);
@@ -64,10 +65,7 @@ static bool is_newest(const struct node *node, uint64_t index)
 
 static void close_if_quiet(struct relay *r)
 {
-    bool is_quiet = r->closed != NULL;
-    for (size_t i = 0; i < RELAY_QUERIES_MAX; i++)
-        is_quiet &= !r->queries[i].is_running;
-    if (!is_quiet)
+    if (!r->closed || r->packing)
         return;
     void (*fn)(void *owner) = r->closed;
     void *owner = r->closed_owner;
@@ -87,6 +85,8 @@ static void pack_done(struct io_job *job)
 {
     struct query *q = LIST_ENTRY(job, struct query, job);
     struct relay *r = q->relay;
+    r->packing = NULL;
+    r->first = (size_t)(q - r->queries) + 1;
     if (r->is_stopped) { /* the node may be gone */
         query_drop(q);
         close_if_quiet(r);
@@ -106,7 +106,7 @@ static void pack_begin(struct query *q)
     q->segment.revision = q->batch.mark.revision;
     q->segment.state_hash = q->batch.mark.state_hash;
     q->is_level = is_newest(o->node, q->after.index + q->batch.count);
-    q->is_running = true;
+    q->relay->packing = q;
     q->job = (struct io_job){ .run = pack_run, .done = pack_done, .lane = IO_LANE_PIECE };
     list_init(&q->job.link);
     io_offload(o->io, &q->job);
@@ -132,6 +132,8 @@ static void query_wait_end(struct query *q)
         query_refuse(q, "it has less of the log than this standby");
     else if (!is_newest(node, q->after.index))
         query_refuse(q, "it has no leader");
+    else if (!node_follow_is_applied(node))
+        query_refuse(q, "it is behind its leader");
     else
         query_end(q, &(struct peer_log_answer){ .refusal = "", .is_level = true });
 }
@@ -158,6 +160,8 @@ static void query_turn(struct query *q, uint64_t now_ms)
         query_refuse(q, why);
         return;
     }
+    if (q->log && q->relay->packing)
+        return;
     switch (q->log ? feed_log_lend(q->log, RELAY_SEGMENT_BYTES_MAX, &q->batch) : FEED_LOG_LATER) {
     case FEED_LOG_BATCH:
         pack_begin(q);
@@ -196,8 +200,8 @@ void relay_turn_end(struct relay *r)
 {
     uint64_t wake_ms = UINT64_MAX;
     for (size_t i = 0; r && i < RELAY_QUERIES_MAX; i++) {
-        struct query *q = &r->queries[i];
-        if (q->reader != 0 && !q->is_running)
+        struct query *q = &r->queries[(r->first + i) % RELAY_QUERIES_MAX];
+        if (q->reader != 0 && q != r->packing)
             query_turn(q, io_now_ms(r->options.io));
         if (q->reader != 0 && !q->log && q->deadline_ms < wake_ms)
             wake_ms = q->deadline_ms;
@@ -232,7 +236,7 @@ void relay_stop(struct relay *r)
     io_timer_cancel(r->options.io, &r->timer);
     node_log_serve(r->options.node, NULL, NULL);
     for (size_t i = 0; i < RELAY_QUERIES_MAX; i++)
-        if (!r->queries[i].is_running)
+        if (&r->queries[i] != r->packing)
             query_drop(&r->queries[i]);
 }
 

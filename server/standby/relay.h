@@ -1,8 +1,8 @@
 /* relay.h: a member gives its committed log to standbys that ask for it (tap.h).
  *
  * It answers with a segment as the archive would have it: compressed, and encrypted and signed with
- * the keys of the backup. So whoever asks reads no more than he could read in the repository. Any
- * member answers, from memory or from its log store. It keeps no log for standbys: what it has let
+ * the keys of the backup. Any member
+ * answers, from memory or from its log store. It keeps no log for standbys: what it has let
  * go of is in the archive.
  *
  * Owner:    the daemon.

@@ -337,8 +337,8 @@ void standby_turn_end(struct standby *s)
     uint64_t now_ms = io_now_ms(s->options.io);
     if (s->is_stopped)
         return;
-    tap_turn_end(&s->tap, standby_may_tap(s, now_ms));
-    if (s->tap.differs && !s->is_wrong)
+    tap_turn_end(&s->tap, standby_may_tap(s));
+    if (s->tap.differs && !s->is_wrong && !s->is_running)
         standby_state_differs(s);
     if (s->is_running || s->is_wrong)
         return;
@@ -435,7 +435,7 @@ struct standby_status standby_status(const struct standby *s)
         .wall_ms = s->wall_ms > s->tap.wall_ms ? s->wall_ms : s->tap.wall_ms,
         .quiet_ms = level_ms == 0 ? UINT64_MAX : now_ms - level_ms,
         .behind_ms = now_ms - (level_ms == 0 ? s->opened_ms : level_ms),
-        .member = tap_follows(&s->tap) ? s->tap.url : "",
+        .member = tap_follows(&s->tap) && s->tap.failures == 0 ? s->tap.url : "",
         .members_trouble = s->tap.trouble,
         .is_promoted = s->is_promoted && !s->is_wrong,
         .trouble = s->trouble,

@@ -13,8 +13,9 @@ enum {
     GATHER_MS = 50, /* behind a member's newest entry, so that a segment has many */
     NEXT_MS = 20,   /* before the next member is asked */
     RETRY_MS = 1000,
-    ROOM_MS = 10,     /* while the log has no room for the rest of a segment */
-    RECENT_MS = 1500, /* longer than an election */
+    ROOM_MS = 10,                 /* while the log has no room for the rest of a segment */
+    CONTENT_BYTES_MAX = 32 << 20, /* a larger entry comes through the archive */
+    RECENT_MS = 1500,             /* longer than an election */
 };
 
 static uint64_t now_ms(const struct tap *t)
@@ -91,7 +92,8 @@ static void open_run(struct io_job *job)
     struct tap *t = LIST_ENTRY(job, struct tap, job);
     uint8_t *content;
     size_t size;
-    t->err = segment_unpack(t->options.keys, t->sealed, &t->parcel.segment, &content, &size);
+    t->err = segment_unpack(t->options.keys, t->sealed, CONTENT_BYTES_MAX, &t->parcel.segment,
+                            &content, &size);
     if (t->err != SEALED_OK)
         return;
     if (!parcel_fill(&t->parcel, slice_of(content, size), UINT64_MAX))
@@ -156,6 +158,8 @@ static void on_answer(struct peer_log_ask *ask, const struct peer_log_answer *an
     t->is_level = answer->is_level;
     if (answer->refusal[0] != '\0') {
         fail(t, answer->refusal);
+    } else if (answer->segment.size == 0 && !answer->is_level) {
+        fail(t, "its answer is empty");
     } else if (answer->segment.size == 0) {
         succeed(t);
     } else {
@@ -175,7 +179,8 @@ static void ask(struct tap *t)
         IGNORE(!node_follow(node, NULL, 0), "there is nothing to refuse");
     t->ask = (struct peer_log_ask){
         .url = t->url,
-        .query = { node_status(node).cluster_id, node_machine_state(node)->applied },
+        .query = { .cluster_id = node_status(node).cluster_id,
+                   .after = node_machine_state(node)->applied },
         .done = on_answer,
     };
     enum peer_err err = node_log_ask(node, &t->ask);

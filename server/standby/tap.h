@@ -33,6 +33,7 @@ struct tap {
     char trouble[BACKUP_DETAIL_BYTES]; /* "": none */
     uint64_t level_ms; /* when the standby last had all that a member had; 0: not yet */
     uint64_t wall_ms;  /* when the newest entry that it took was proposed; 0: it took none */
+    uint32_t failures; /* in a row */
     bool differs;      /* the standby's state is another one than the member's */
     bool is_running;   /* a job */
     /* Internal. */
@@ -40,7 +41,6 @@ struct tap {
     uint64_t not_before_ms;
     uint64_t answered_ms; /* when a member last did; 0: none does */
     uint32_t place;       /* of `url` among those that may be asked */
-    uint32_t failures;    /* in a row */
     char why_not_first[BACKUP_DETAIL_BYTES];
     bool is_asking;
     bool is_level; /* says the answer that is being taken */

@@ -98,17 +98,20 @@ def test_the_log_travels_as_it_is_archived(backup, tmp_path):  # noqa: F811
     assert backup.init(flags=["--standby-keys", keys])[0] == 0
     authority, stranger = (Authority(str(tmp_path), name) for name in ("members", "stranger"))
 
-    def flags(issuer, key_file):
-        cert, key = issuer.sign("peer")
+    def flags(issuer, key_file, name="member", hosts="IP:127.0.0.1"):
+        cert, key = issuer.sign(name, hosts=hosts)
         return ["--backup-repository", backup.url, "--backup-keys", str(key_file), "--cert-file", cert,
                 "--key-file", key, "--peer-cert-file", cert, "--peer-key-file", key,
                 "--peer-client-cert-auth", "--peer-trusted-ca-file", authority.cert]
 
     with Cluster(1, flags(authority, backup.members), node_class=TlsMember) as first:
         of_first = ["--standby-of", first.start().peer_urls]
-        with Cluster(1, flags(stranger, keys) + of_first, token="a", node_class=TlsMember) as refused:
+        with Cluster(1, flags(stranger, keys, "unknown") + of_first, token="a", node_class=TlsMember) as refused:
             refused.start().nodes[0].wait_for("no member gives this standby its log")
-        with Cluster(1, flags(authority, keys) + of_first, token="b", node_class=TlsMember) as second:
+        of_a_client = flags(authority, keys, "client", "DNS:elsewhere")
+        with Cluster(1, of_a_client + of_first, token="c", node_class=TlsMember) as client:
+            client.start().nodes[0].wait_for("is not for the host of its peer URL")
+        with Cluster(1, flags(authority, keys, "standby") + of_first, token="b", node_class=TlsMember) as second:
             [standby] = second.start().nodes
             standby.wait_for("this standby follows a member")
             holdfastctl(f"unix://{first.nodes[0].data_dir}/control.sock", "put", "key", "a secret")

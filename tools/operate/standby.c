@@ -84,11 +84,12 @@ static void print_state(const Holdfastpb__StandbyResponse *r)
     if (r->trouble[0] != '\0')
         printf("it cannot follow%s: %s\n", r->member[0] != '\0' ? " the archive" : "", r->trouble);
     else if (!r->has_read_all)
-        puts("it still reads what the archive has");
+        puts("it is still catching up");
     else if (r->quiet_ms > QUIET_MS_MAX)
-        printf("it had everything that the archive has %" PRIu64 " s ago\n", r->quiet_ms / 1000);
+        printf("it had everything %" PRIu64 " s ago\n", r->quiet_ms / 1000);
     else
-        puts("it has everything that the archive has");
+        printf("it has everything that %s has\n",
+               r->member[0] != '\0' ? "this member" : "the archive");
     if (r->refusal[0] != '\0')
         printf("it was not promoted: %s\n", r->refusal);
 }

@@ -7,6 +7,7 @@
 #include "rpc/wire/addr.h"
 #include "tests/support/peer_rig.h"
 
+static const char *const own_url = "http://127.0.0.1:1";
 static struct peer_rig rig;
 static struct peer_rig_node *member;
 static struct peer_rig_node *standby;
@@ -55,7 +56,9 @@ static void ask_behind(uint64_t index)
 {
     queries = 0;
     is_done = false;
-    ask = (struct peer_log_ask){ .url = url, .query = { 7, { 3, index } }, .done = on_done };
+    ask = (struct peer_log_ask){ .url = url,
+                                 .query = { .cluster_id = 7, .after = { 3, index } },
+                                 .done = on_done };
     cr_assert_eq(peer_log_ask(standby->net, &ask), PEER_OK);
     cr_assert_not(is_done);
 }
@@ -68,6 +71,7 @@ static void begin(void)
     standby = &rig.nodes[1];
     peer_rig_node_open(member, 1);
     peer_rig_node_open(standby, 2);
+    peer_net_set_own_urls(standby->net, &own_url, 1);
     peer_log_serve(member->net, on_query, NULL);
     snprintf(url, sizeof url, "http://%s", addr_format(&member->addr, text));
 }
@@ -147,7 +151,7 @@ Test(peer_log, needs_a_url_that_can_be_dialled)
 Test(peer_log, a_reader_may_only_wait_for_its_answer)
 {
     struct peer_hello hello = standby->options.self;
-    const struct peer_log_query first = { 7, { 3, 1 } };
+    const struct peer_log_query first = { 7, { 3, 1 }, own_url };
     hello.to_member_id = member->id;
     peer_rig_add(member, standby);
     struct peer_out *seconds[] = { peer_encode_log_query(&first), peer_encode_ping(),

@@ -51,7 +51,8 @@ Test(segment, gives_back_the_entries_and_says_which_they_are)
     size_t content_bytes;
     struct segment read;
     struct segment made = packed(0, 0, ENTRIES, &object, &size);
-    cr_assert_eq(segment_unpack(NULL, slice_of(object, size), &read, &content, &content_bytes),
+    cr_assert_eq(segment_unpack(NULL, slice_of(object, size), OBJECT_CONTENT_BYTES_MAX, &read,
+                                &content, &content_bytes),
                  SEALED_OK);
     cr_assert_eq(read.first_index, FIRST_INDEX);
     cr_assert_eq(read.last.index, FIRST_INDEX + ENTRIES - 1);
@@ -94,11 +95,13 @@ Test(segment, damage_is_found)
     for (size_t i = 0; i < size; i++) {
         uint8_t *cut = malloc(i + 1); /* exactly so much, for the sanitizer */
         memcpy(cut, object, i);
-        cr_assert_neq(segment_unpack(NULL, slice_of(cut, i), &read, &content, &content_bytes),
+        cr_assert_neq(segment_unpack(NULL, slice_of(cut, i), OBJECT_CONTENT_BYTES_MAX, &read,
+                                     &content, &content_bytes),
                       SEALED_OK, "%zu of %zu bytes", i, size);
         free(cut);
         object[i] ^= 4;
-        cr_assert_neq(segment_unpack(NULL, slice_of(object, size), &read, &content, &content_bytes),
+        cr_assert_neq(segment_unpack(NULL, slice_of(object, size), OBJECT_CONTENT_BYTES_MAX, &read,
+                                     &content, &content_bytes),
                       SEALED_OK, "byte %zu", i);
         object[i] ^= 4;
     }

@@ -91,6 +91,20 @@ Test(course, says_when_the_log_is_gone)
     cr_assert_eq(find((struct raft_pos){ 1, 10 }, &course), COURSE_OK);
 }
 
+Test(course, says_when_a_line_ends_before_the_fork)
+{
+    struct course course;
+    for (uint64_t first = 11; first <= 21; first += 10)
+        cr_assert_eq(repository_remove(rig.repository, place_segment(&old, first).text),
+                     REPOSITORY_OK);
+    cr_assert_eq(find((struct raft_pos){ 1, 10 }, &course), COURSE_OK,
+                 "there is nothing to copy yet");
+    rig.line = new;
+    archive_rig_base(&rig, 2000000);
+    cr_assert_eq(find((struct raft_pos){ 1, 10 }, &course), COURSE_GONE);
+    cr_assert_eq(find((struct raft_pos){ 1, 5 }, &course), COURSE_OK);
+}
+
 /* Its clock was ahead of the next leader's. */
 Test(course, passes_a_line_that_its_leader_has_left)
 {
