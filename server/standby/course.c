@@ -160,10 +160,13 @@ static enum course_err file_find(struct repository *r, const struct line *line, 
         err = stored_log_head(r, &line->place, c.segments[i].file, &head, detail);
     if (err == STORED_OK && head.last.index >= next)
         course->file = c.segments[i].file;
-    bool is_at_end = c.segment_count > 0 ? c.last.last.index < next : line->begin_index < next;
-    course->end = c.last;
-    if (is_at_end && c.last.last.index > 0) /* a follower may be ahead of the archive (tap.h) */
-        course->file.first_index = c.last.last.index + 1;
+    course->end = c.segment_count > 0
+                      ? c.last
+                      : (struct segment){ .line = line->place, .last.index = line->begin_index };
+    bool is_at_end = course->end.last.index < next;
+    if (is_at_end &&
+        course->end.last.index > 0) /* a follower may be ahead of the archive (tap.h) */
+        course->file.first_index = course->end.last.index + 1;
     if (c.last.last.index < course->last_index)
         known_add(course, c.last.last);
     bool has_it = err == STORED_OK && head.last.index >= next;

@@ -30,7 +30,7 @@ struct course {
     uint64_t last_index;      /* behind it another line goes on; UINT64_MAX: none does */
     uint64_t fork_index;      /* where this line forks off another one */
     uint64_t first_term;      /* of the entry behind that; 0: not known */
-    struct segment end;       /* the last one of this line; last.index 0: there is none */
+    struct segment end;       /* the last one of this line; without one, only where that begins */
     uint64_t fork_hash;       /* of the state there; 0: not known */
     bool takes_over;          /* there another cluster has taken over, */
     struct place_text parent; /* from the one that writes this line */

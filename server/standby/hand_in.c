@@ -11,8 +11,9 @@ enum { SEGMENT_BYTES_MAX = 4 << 20 };
 static bool is_lacking(const struct node *node, const struct segment *end)
 {
     const struct machine_log_slot *slot = machine_log_slot_find(node_log_slots(node), ARCHIVE_SLOT);
-    return end->last.index > 0 && end->last.index < node_machine_state(node)->applied.index &&
-           node_log_term(node, end->last.index) == end->last.term && slot &&
+    uint64_t term = node_log_term(node, end->last.index);
+    return term != 0 && (end->last.term == 0 || end->last.term == term) &&
+           end->last.index < node_machine_state(node)->applied.index && slot &&
            slot->index <= end->last.index &&
            strcmp(slot->line, place_line_text(&end->line).text) == 0;
 }

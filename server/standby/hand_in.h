@@ -29,7 +29,7 @@ enum hand_in_step {
     HAND_IN_READY,   /* for hand_in_put, and hand_in_end after that */
 };
 
-/* `end` is the last segment of the archive. */
+/* `end` is that of the archive, as in struct course. */
 enum hand_in_step hand_in_prepare(struct hand_in *h, struct node *node, const struct segment *end);
 void hand_in_end(struct hand_in *h);
 
