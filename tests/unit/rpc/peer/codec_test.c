@@ -557,6 +557,7 @@ static bool decode_all(struct slice head, struct slice attachment, struct arena 
     struct peer_snapshot_ack ack;
     struct peer_join_query query;
     struct peer_join_answer answer;
+    struct peer_log_query log_query;
     switch (m->message_case) {
     case HOLDFASTPB__PEER_MESSAGE__MESSAGE_RAFT:
         return peer_decode_raft(m->raft, NULL, attachment, a, &msg);
@@ -574,6 +575,9 @@ static bool decode_all(struct slice head, struct slice attachment, struct arena 
         return peer_decode_join_query(m->join_query, &query);
     case HOLDFASTPB__PEER_MESSAGE__MESSAGE_JOIN_ANSWER:
         return peer_decode_join_answer(m->join_answer, &answer);
+    case HOLDFASTPB__PEER_MESSAGE__MESSAGE_LOG_QUERY:
+        return peer_decode_log_query(m->log_query, &log_query);
+    case HOLDFASTPB__PEER_MESSAGE__MESSAGE_LOG_ANSWER:
     case HOLDFASTPB__PEER_MESSAGE__MESSAGE_FORWARD_QUERY:
     case HOLDFASTPB__PEER_MESSAGE__MESSAGE_FORWARD_REACH:
     case HOLDFASTPB__PEER_MESSAGE__MESSAGE_ASK:
@@ -638,6 +642,7 @@ Test(peer_codec, no_bytes_can_hurt_the_decoders)
     struct peer_entries entries = peer_entries_new((struct raft_pos){ 3, 11 }, 5, 30);
     struct raft_msg msg = append_of(&entries, (struct raft_pos){ 2, 10 });
     torture(peer_encode_raft(&msg, FRAME_MAX), &prng);
+    torture(peer_encode_log_query(&(struct peer_log_query){ 7, { 2, 10 }, "http://a:1" }), &prng);
     struct peer_hello hello = hello_sample();
     torture(peer_encode_hello(&hello, "go away", PEER_UNWELCOME_NOW), &prng);
     struct peer_forward forward = { 1, 3, 2, slice_of_text("root"), slice_of_text("put a b") };
