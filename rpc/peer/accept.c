@@ -208,6 +208,25 @@ bool peer_accept_on_hello(struct peer_conn *c, const Holdfastpb__Hello *pb)
     return true;
 }
 
+bool peer_proves_url(const struct peer_conn *c, const char *text)
+{
+    struct addr_url url;
+    const char *why;
+    return addr_parse_url(slice_of_text(text), &url, &why) &&
+           wire_proves_host(&c->stream, url.host);
+}
+
+/* Otherwise a client with a certificate of the same authority could have members added. Without
+ * TLS, URLs that are wrong are the owner's to refuse. */
+static bool proves_joiner(const struct peer_conn *c, const struct peer_join_query *query)
+{
+    for (uint32_t i = 0; i < query->peer_url_count; i++) {
+        if (peer_proves_url(c, query->peer_urls[i]))
+            return true;
+    }
+    return !c->stream.filtered;
+}
+
 bool peer_accept_on_join(struct peer_conn *c, const Holdfastpb__JoinQuery *pb)
 {
     const struct peer_handlers *h = &c->net->options.handlers;
@@ -215,7 +234,11 @@ bool peer_accept_on_join(struct peer_conn *c, const Holdfastpb__JoinQuery *pb)
     struct peer_join_answer answer = { .member_id = 0 };
     if (!peer_decode_join_query(pb, &query))
         return false;
-    h->on_join(h->owner, &query, &answer);
+    if (proves_joiner(c, &query))
+        h->on_join(h->owner, &query, &answer);
+    else
+        answer = (struct peer_join_answer){ .cluster_id = c->net->options.self.cluster_id,
+                                            .refusal = PEER_NOT_FOR_HOST_TEXT };
     if (c->state == PEER_CONN_HELLO)
         peer_conn_end_with(c, peer_encode_join_answer(&answer));
     return true;

@@ -267,6 +267,9 @@ void peer_link_on_lost(struct peer_member *m, bool was_up);
 bool peer_accept_on_hello(struct peer_conn *c, const Holdfastpb__Hello *pb);
 /* Handles the question of a process that is not a member yet. False: a bad frame. */
 bool peer_accept_on_join(struct peer_conn *c, const Holdfastpb__JoinQuery *pb);
+/* Whether the other side's certificate, if there is TLS, is for the host of this URL. */
+bool peer_proves_url(const struct peer_conn *c, const char *url);
+#define PEER_NOT_FOR_HOST_TEXT "the certificate of this node is not for the host of its peer URL"
 void peer_accept_stop(struct peer_net *net);
 bool peer_accept_is_idle(const struct peer_net *net);
 

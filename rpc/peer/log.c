@@ -47,11 +47,8 @@ static bool has_had_answer(const struct peer_conn *c)
 /* NULL: the owner gets the query. */
 static const char *why_refused(const struct peer_conn *c, const struct peer_log_query *query)
 {
-    struct addr_url url;
-    const char *why;
-    if (!addr_parse_url(slice_of_text(query->peer_url), &url, &why) ||
-        !wire_proves_host(&c->stream, url.host))
-        return "the certificate of this standby is not for the host of its peer URL";
+    if (!peer_proves_url(c, query->peer_url))
+        return PEER_NOT_FOR_HOST_TEXT;
     return c->net->log.on_query ? NULL : "it is a standby, has no --backup-repository, or stops";
 }
 

@@ -45,10 +45,12 @@ static bool matches_cn(X509 *cert, const char *name)
     return size >= 0 && strlen(cn) == (size_t)size && strcmp(cn, name) == 0;
 }
 
+/* The common name does not count, as in Go: in a client's certificate it is the name of a user. */
 bool tls_cert_is_for_host(X509 *cert, const char *host)
 {
     return X509_check_ip_asc(cert, host, 0) == 1 ||
-           X509_check_host(cert, host, strlen(host), 0, NULL) == 1;
+           X509_check_host(cert, host, strlen(host), X509_CHECK_FLAG_NEVER_CHECK_SUBJECT, NULL) ==
+               1;
 }
 
 /* True if any name of a comma-separated list matches. */

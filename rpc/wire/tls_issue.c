@@ -63,6 +63,7 @@ static bool name_add(X509_NAME *name, const char *field, const char *text)
 static bool fill(const struct pair *p, const struct tls_issue *wanted)
 {
     uint64_t serial;
+    bool is_client = wanted->host_count == 0 && !wanted->is_authority;
     X509_NAME *name = X509_get_subject_name(p->cert);
     return RAND_bytes((unsigned char *)&serial, sizeof serial) == 1 &&
            ASN1_INTEGER_set_uint64(X509_get_serialNumber(p->cert), serial >> 1) == 1 &&
@@ -74,8 +75,9 @@ static bool fill(const struct pair *p, const struct tls_issue *wanted)
            X509_set_pubkey(p->cert, p->key) == 1 &&
            extension_add(p->cert, NID_basic_constraints,
                          wanted->is_authority ? "critical,CA:TRUE" : "critical,CA:FALSE") &&
-           extension_add(p->cert, NID_ext_key_usage, "serverAuth,clientAuth") &&
-           hosts_add(p->cert, wanted);
+           extension_add(p->cert, NID_ext_key_usage,
+                         is_client ? "clientAuth" : "serverAuth,clientAuth") &&
+           (is_client || hosts_add(p->cert, wanted));
 }
 
 static bool sign(const struct pair *p, const struct pair *authority)

@@ -11,7 +11,7 @@ struct tls_issue {
     const char *key_file;
     const char *common_name;  /* NULL: none */
     const char *const *hosts; /* names and addresses that it is for, besides "localhost" */
-    size_t host_count;
+    size_t host_count;        /* 0: a client's, which is for no host: it would pass as a member's */
     uint32_t days;
     bool is_authority;
     const char *authority_cert_file; /* NULL: it signs itself */

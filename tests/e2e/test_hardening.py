@@ -103,6 +103,16 @@ def test_a_first_cluster_with_certificates(tmp_path):
                  f"{certs}/ca.crt", "--cert", f"{certs}/{user}.crt", "--key",
                  f"{certs}/{user}.key", "put", "a", user])
 
+        # The same authority has signed it, and its name is that of a host.
+        run([HOLDFASTCTL, "certs", certs, "localhost"])
+        intruder = SafeNode("intruder", cluster.directory, *free_ports(2), [
+            "--join", cluster.nodes[0].peer_url, "--peer-trusted-ca-file", f"{certs}/ca.crt",
+            "--peer-cert-file", f"{certs}/localhost.crt", "--peer-key-file", f"{certs}/localhost.key"])
+        intruder.address = "localhost"
+        cluster.nodes.append(intruder)
+        assert not intruder.start().serves_or_ends()
+        assert "is not for the host of its peer URL" in intruder.log
+
 
 @pytest.mark.parametrize("command", [
     [HOLDFASTCTL, "--user", "root:secret", "get", "a"],
