@@ -1,14 +1,19 @@
 #include "server/daemon/join.h"
 
 #include <fcntl.h>
+#include <limits.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
 
 #include "base/log.h"
 #include "server/daemon/secure.h"
 #include "storage/disk/identity.h"
 
 enum { TIMEOUT_MS = 5000, AGAIN_MS = 200, SPARE_MS = 1000, SAY_EVERY = 50 };
+
+static const char name_of_spare_mark[] = "spare";
 
 bool join_has_data(struct io *io, const char *data_dir)
 {
@@ -21,9 +26,34 @@ bool join_has_data(struct io *io, const char *data_dir)
     return err != IDENTITY_E_ABSENT;
 }
 
-static const char *endpoint_of(const struct options *flags)
+static bool path_in(const char *data_dir, const char *name, char path[PATH_MAX])
 {
-    return flags->join[0] != '\0' ? flags->join : flags->spare;
+    int size = snprintf(path, PATH_MAX, "%s/%s", data_dir, name);
+    return size > 0 && size < PATH_MAX;
+}
+
+static bool has_file(const char *data_dir, const char *name)
+{
+    char path[PATH_MAX];
+    return path_in(data_dir, name, path) && access(path, F_OK) == 0;
+}
+
+bool join_mark_spare(const char *data_dir)
+{
+    char path[PATH_MAX];
+    return mkdir(data_dir, 0700) == 0 && path_in(data_dir, name_of_spare_mark, path) &&
+           mknod(path, S_IFREG | 0600, 0) == 0;
+}
+
+static bool is_spare(const struct options *flags)
+{
+    return flags->spare.count > 0 &&
+           (flags->join.count == 0 || has_file(flags->data_dir, name_of_spare_mark));
+}
+
+static const struct options_urls *endpoints_of(const struct options *flags)
+{
+    return is_spare(flags) ? &flags->spare : &flags->join;
 }
 
 /* Reads our own URLs from --initial-advertise-peer-urls; the texts live in `cluster`. */
@@ -32,7 +62,7 @@ static enum exit_code read_flags(struct join *join, const struct options *flags,
     char own[OPTIONS_DETAIL_BYTES * 8];
     char why[MEMBERSHIP_WHY_BYTES] = "";
     const char *text = flags->initial_cluster;
-    if (endpoint_of(flags)[0] != '\0') { /* no list is given: we know only ourselves */
+    if (endpoints_of(flags)->count > 0) { /* no list is given: we know only ourselves */
         size_t used = 0;
         const char *url = flags->initial_advertise_peer_urls;
         while (*url != '\0' && used < sizeof own) {
@@ -54,9 +84,9 @@ static enum exit_code read_flags(struct join *join, const struct options *flags,
     join->query = (struct peer_join_query){
         .name = self->name,
         .zone = flags->zone,
-        .wish = flags->join[0] != '\0'    ? PEER_WISH_ADD
-                : flags->spare[0] != '\0' ? PEER_WISH_SPARE
-                                          : PEER_WISH_KNOWN,
+        .wish = is_spare(flags)         ? PEER_WISH_SPARE
+                : flags->join.count > 0 ? PEER_WISH_ADD
+                                        : PEER_WISH_KNOWN,
     };
     for (; join->query.peer_url_count < self->peer.count; join->query.peer_url_count++)
         join->query.peer_urls[join->query.peer_url_count] =
@@ -68,8 +98,9 @@ static enum exit_code read_flags(struct join *join, const struct options *flags,
 static const char *url_to_ask(const struct join *join, const struct options *flags, uint32_t round)
 {
     const struct membership *m = &join->cluster;
-    if (endpoint_of(flags)[0] != '\0')
-        return endpoint_of(flags);
+    const struct options_urls *given = endpoints_of(flags);
+    if (given->count > 0)
+        return given->texts[round % given->count];
     for (uint32_t i = 0; i < m->member_count; i++) {
         const struct membership_member *member = &m->members[(round + i) % m->member_count];
         if (strcmp(member->name, flags->name) != 0)
@@ -82,7 +113,7 @@ static enum exit_code ask_around(struct join *join, const struct options *flags,
                                  struct wire_filter *filter, bool (*rest)(void *owner, uint32_t ms),
                                  void *owner, bool *ret_gave_up, char *detail)
 {
-    bool is_spare = join->query.wish == PEER_WISH_SPARE;
+    bool waits = join->query.wish == PEER_WISH_SPARE;
     for (uint32_t round = 0;; round++) {
         const char *url = url_to_ask(join, flags, round);
         struct peer_join_answer answer = { .member_id = 0 };
@@ -103,9 +134,9 @@ static enum exit_code ask_around(struct join *join, const struct options *flags,
             return EXIT_CODE_OK;
         }
         if (round % SAY_EVERY == 0)
-            LOG_INFOF(is_spare ? "waiting as a spare member" : "asking to join the cluster",
+            LOG_INFOF(waits ? "waiting as a spare member" : "asking to join the cluster",
                       log_text("url", url), log_text("answer", why));
-        if (!rest(owner, is_spare ? SPARE_MS : AGAIN_MS)) {
+        if (!rest(owner, waits ? SPARE_MS : AGAIN_MS)) {
             *ret_gave_up = true;
             return EXIT_CODE_OK;
         }
@@ -119,7 +150,7 @@ enum exit_code join_ask(struct join *join, struct io *io, const struct options *
     *join = (struct join){ 0 };
     membership_init(&join->cluster);
     bool is_asked =
-        endpoint_of(flags)[0] != '\0' || strcmp(flags->initial_cluster_state, "existing") == 0;
+        endpoints_of(flags)->count > 0 || strcmp(flags->initial_cluster_state, "existing") == 0;
     if (!is_asked || join_has_data(io, flags->data_dir))
         return EXIT_CODE_OK;
     struct secure secure = { 0 };

@@ -1,9 +1,9 @@
 /* join.h: how a blank member of an existing cluster learns its identity.
  *
  * With --initial-cluster-state=existing, the operator has already added the member, and it asks the
- * members of --initial-cluster. With --join it asks that one member, which has it added. With
- * --spare it waits until a member is lost.
- * Thread:   before the loop runs; blocking, but a signal ends it. */
+ * members of --initial-cluster. With --join it asks those members, which have it added. With
+ * --spare it waits until a member is lost. With both, it joins first, and is a spare once it was
+ * removed. Thread:   before the loop runs; blocking, but a signal ends it. */
 #ifndef SERVER_DAEMON_JOIN_H
 #define SERVER_DAEMON_JOIN_H
 
@@ -19,6 +19,9 @@ struct join {
 /* Whether the directory has data. A member with data knows its identity. If something is wrong with
  * the data, the node reports it. */
 bool join_has_data(struct io *io, const char *data_dir);
+
+/* Makes a blank data directory with a mark: its member was removed, so --join counts no more. */
+bool join_mark_spare(const char *data_dir) __attribute__((warn_unused_result));
 
 /* Also returns EXIT_CODE_OK when the data directory, or --initial-cluster, already has the answer.
  * Asks again until the cluster has accepted the member. `rest` waits between two attempts; it

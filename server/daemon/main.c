@@ -72,9 +72,8 @@ static void fail(const char *text)
 
 /* ---- the end ---- */
 
-/* The old data is kept next to the new, in case somebody still needs something from it. Returns
- * only if that fails. */
-static void begin_with_blank_data(const struct options *flags, const char *why, const char *text)
+/* The old data is kept next to the new, in case somebody still needs something from it. */
+static bool data_set_aside(const struct options *flags, const char *why, const char *text)
 {
     char aside[PATH_BYTES_MAX];
     struct timespec now = { 0 };
@@ -82,17 +81,19 @@ static void begin_with_blank_data(const struct options *flags, const char *why, 
     int n =
         snprintf(aside, sizeof aside, "%s.%s-%lld", flags->data_dir, why, (long long)now.tv_sec);
     if (n < 0 || (size_t)n >= sizeof aside || rename(flags->data_dir, aside) != 0)
-        return;
+        return false;
     LOG_WARNF(text, log_text("old-data", aside));
-    start_anew();
+    return true;
 }
 
 /* The member that this process was is gone for good. With --spare the process starts again as a
- * spare. */
+ * spare. Returns only if that fails. */
 static void begin_as_spare(const struct options *flags)
 {
-    begin_with_blank_data(flags, "removed",
-                          "this member was removed from the cluster: restarting as a spare");
+    if (data_set_aside(flags, "removed",
+                       "this member was removed from the cluster: restarting as a spare") &&
+        join_mark_spare(flags->data_dir))
+        start_anew();
 }
 
 /* Fail-stop: nothing may be sent any more, so the process ends at once, without any cleaning up
@@ -100,7 +101,7 @@ static void begin_as_spare(const struct options *flags)
 static void on_fatal(void *owner, enum exit_code code, const char *text)
 {
     struct main *m = owner;
-    if (code == EXIT_CODE_REMOVED && m->options.spare[0] != '\0')
+    if (code == EXIT_CODE_REMOVED && m->options.spare.count > 0)
         begin_as_spare(&m->options);
     if (code == EXIT_CODE_REPAIR) {
         LOG_ERRORF(text);
@@ -108,8 +109,9 @@ static void on_fatal(void *owner, enum exit_code code, const char *text)
     }
     if (code == EXIT_CODE_STRAYED) {
         LOG_WARNF(text);
-        begin_with_blank_data(&m->options, "strayed",
-                              "the old data may be deleted when this standby has everything again");
+        if (data_set_aside(&m->options, "strayed",
+                           "the old data may be deleted when this standby has everything again"))
+            start_anew();
     }
     LOG_AT(LOG_FATAL, text);
     fail(text);
@@ -441,7 +443,7 @@ static enum exit_code open_daemon(struct main *m)
     guard_store(m);
     code = daemon_open(&m->daemon, &options, detail);
     OPENSSL_cleanse(&m->encryption, sizeof m->encryption);
-    if (code == EXIT_CODE_REMOVED && m->options.spare[0] != '\0')
+    if (code == EXIT_CODE_REMOVED && m->options.spare.count > 0)
         begin_as_spare(&m->options);
     if (code != EXIT_CODE_OK)
         fail(detail);

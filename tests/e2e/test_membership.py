@@ -287,7 +287,7 @@ def test_a_spare_takes_a_lost_members_place():
         wait_until(lambda: sorted(members(c)) == ["n2", "n3", "s1"], "n1 is still a member")
         assert get(spare, "k") == "v"
         # Who comes back waits, and is called in when the next one is lost.
-        lost.flags += ["--spare", c.nodes[0].peer_url]
+        lost.flags += ["--join", c.nodes[0].peer_url, "--spare", f"{lost.peer_url},{c.nodes[0].peer_url}"]
         lost.start().wait_for("waiting as a spare member")
         c.nodes.append(lost)
         c.nodes.remove(spare)
