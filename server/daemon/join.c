@@ -149,9 +149,19 @@ enum exit_code join_ask(struct join *join, struct io *io, const struct options *
 {
     *join = (struct join){ 0 };
     membership_init(&join->cluster);
+    if (join_has_data(io, flags->data_dir))
+        return EXIT_CODE_OK;
+    if (has_file(flags->data_dir, "member/snap/db")) {
+        snprintf(
+            detail, DAEMON_DETAIL_BYTES,
+            "the data directory %.200s has the data of etcd; make a new one from it with "
+            "`holdfastctl snapshot restore DIRECTORY --data-dir NEW`, or choose another --data-dir",
+            flags->data_dir);
+        return EXIT_CODE_FOREIGN_DATA;
+    }
     bool is_asked =
         endpoints_of(flags)->count > 0 || strcmp(flags->initial_cluster_state, "existing") == 0;
-    if (!is_asked || join_has_data(io, flags->data_dir))
+    if (!is_asked)
         return EXIT_CODE_OK;
     struct secure secure = { 0 };
     enum exit_code code = read_flags(join, flags, detail);

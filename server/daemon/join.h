@@ -24,6 +24,7 @@ bool join_has_data(struct io *io, const char *data_dir);
 bool join_mark_spare(const char *data_dir) __attribute__((warn_unused_result));
 
 /* Also returns EXIT_CODE_OK when the data directory, or --initial-cluster, already has the answer.
+ * A directory of etcd is not blank: an empty cluster must not take the place of its keys.
  * Asks again until the cluster has accepted the member. `rest` waits between two attempts; it
  * returns false to give up, and then *ret_gave_up is true. Call join_done in any case. */
 enum exit_code join_ask(struct join *join, struct io *io, const struct options *flags,

@@ -40,6 +40,14 @@ def start_with(arguments, directory, env=None):
     return result.returncode, lines[0]
 
 
+def test_a_directory_of_etcd_is_not_taken_for_blank(tmp_path):
+    (tmp_path / "old/member/snap").mkdir(parents=True)
+    (tmp_path / "old/member/snap/db").touch()
+    code, line = start_with(["--data-dir", "old"], tmp_path)
+    assert code == FOREIGN_DATA and "holdfastctl snapshot restore" in line
+    assert os.listdir(tmp_path / "old") == ["member"]
+
+
 PEER = "http://127.0.0.1:1"
 
 BAD_FLAGS = {
