@@ -126,8 +126,9 @@ static bool read_keys(struct survey *s, struct io *io, int fd, const struct keyr
     err = keyring_check(err, ret_keys, keys_id);
     if (err == KEYRING_OK || err == KEYRING_E_ABSENT)
         return true;
-    refuse(s, keyring_strerror(err),
-           err == KEYRING_E_WRONG_KEY ? "name its key with --encryption-key" : "");
+    s->is_closed = err == KEYRING_E_WRONG_KEY;
+    refuse(s, s->is_closed ? "it is encrypted" : keyring_strerror(err),
+           s->is_closed ? "name its key with --encryption-key" : "");
     return false;
 }
 
@@ -172,7 +173,8 @@ void survey_take(struct survey *s, struct io *io, const char *dir,
         read_directory(s, io, fd, &identity, owner);
         io->ops->file_close(io, lock_fd);
     } else {
-        refuse(s, identity_strerror(err), err == IDENTITY_E_LOCKED ? "stop it first" : "");
+        s->is_closed = err == IDENTITY_E_LOCKED;
+        refuse(s, identity_strerror(err), s->is_closed ? "stop it first" : "");
     }
     io->ops->file_close(io, fd);
 }

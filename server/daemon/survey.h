@@ -15,6 +15,7 @@ enum { SURVEY_WHY_BYTES = 300, SURVEY_KEYS_MAX = 5 };
 struct survey {
     const char *dir;
     char why[SURVEY_WHY_BYTES]; /* why it cannot be used; "": it can */
+    bool is_closed;             /* in use, or its key is missing: it may well be the best one */
     uint64_t cluster_id;
     uint64_t member_id;
     struct raft_pos last; /* of the log */

@@ -204,7 +204,8 @@ def test_recover_plan_and_what_it_says(trio):
     trio.nodes[1].stop()
     put(trio, "last", "2")
     survivor = trio.nodes[0]
-    assert "stop it first" in ctl(trio, "recover", "plan", survivor.data_dir, check=False)
+    early = ctl(trio, "recover", "plan", trio.nodes[1].data_dir, survivor.data_dir, check=False)
+    assert "stop it first" in early and "Go on from" not in early
     survivor.kill()
     trio.nodes[2].kill()
     dirs = [trio.nodes[1].data_dir, survivor.data_dir]

@@ -62,8 +62,8 @@ static void print_plan(const struct survey *best, size_t usable)
                usable, voters);
         return;
     }
-    printf("Nothing up to index %" PRIu64 " is lost. What members that are gone acknowledged after "
-           "that is.\n",
+    printf("Nothing up to index %" PRIu64 " is lost. If the members that are gone had later "
+           "writes, those are lost.\n",
            best->last.index);
     print_time("The last write here is of ", best->last_ms);
     for (size_t i = 0; i < best->key_count; i++) {
@@ -79,6 +79,26 @@ static void print_plan(const struct survey *best, size_t usable)
         "   force-new-cluster: true\n"
         "4. Add members on blank disks: holdfastd --join PEER_URL_OF_THIS_MEMBER\n",
         best->dir, best->dir);
+}
+
+static bool plan_choose(const struct survey *all, size_t count, struct ctl_error *ret_error)
+{
+    size_t usable = 0;
+    bool is_mixed;
+    for (size_t i = 0; i < count; i++) {
+        if (all[i].is_closed)
+            return ctl_fail(ret_error, CTL_EXIT_ERROR,
+                            "there is no plan until %s can be read: it may have the newest writes",
+                            all[i].dir);
+        usable += all[i].why[0] == '\0';
+    }
+    const struct survey *best = survey_best(all, count, &is_mixed);
+    if (!best)
+        return ctl_fail(ret_error, CTL_EXIT_ERROR,
+                        is_mixed ? "these directories are of different clusters"
+                                 : "none of these directories can be used; restore a snapshot");
+    print_plan(best, usable);
+    return true;
 }
 
 enum ctl_exit ctl_recover_plan_run(struct ctl *ctl)
@@ -103,23 +123,14 @@ enum ctl_exit ctl_recover_plan_run(struct ctl *ctl)
         free(all);
         return ctl_report(ctl, &error);
     }
-    size_t usable = 0;
-    bool is_mixed;
     for (size_t i = 0; i < count; i++) {
         survey_take(&all[i], loop_io(loop), ctl_argument(ctl, i), &owner);
         print_survey(&all[i]);
-        usable += all[i].why[0] == '\0';
     }
-    const struct survey *best = survey_best(all, count, &is_mixed);
-    if (best)
-        print_plan(best, usable);
-    else
-        ctl_fail(&error, CTL_EXIT_ERROR,
-                 is_mixed ? "these directories are of different clusters"
-                          : "none of these directories can be used; restore a snapshot");
+    bool ok = plan_choose(all, count, &error);
     for (size_t i = 0; i < count; i++)
         survey_done(&all[i]);
     free(all);
     loop_close(loop);
-    return best ? CTL_EXIT_SUCCESS : ctl_report(ctl, &error);
+    return ok ? CTL_EXIT_SUCCESS : ctl_report(ctl, &error);
 }
