@@ -67,6 +67,15 @@ static void on_transferred(struct node_transfer *transfer, enum etcd_error error
         look_again(p->node);
 }
 
+/* An operator is about to stop a member in maintenance, so any other one is better at once. */
+static uint64_t stable_ms(const struct node *node)
+{
+    const struct membership_member *own =
+        membership_by_id(&node->membership, node->identity.member_id);
+    return own->is_in_maintenance ? 0
+                                  : STABLE_TIMEOUTS * (uint64_t)node->options.election_timeout_ms;
+}
+
 static void on_timer(void *owner)
 {
     struct node *node = owner;
@@ -77,9 +86,7 @@ static void on_timer(void *owner)
     if (!best || best->id != p->chosen) {
         p->chosen = best ? best->id : 0;
         p->since_ms = now_ms;
-    } else if (now_ms - p->since_ms >=
-                   STABLE_TIMEOUTS * (uint64_t)node->options.election_timeout_ms &&
-               !p->transfer.node) {
+    } else if (now_ms - p->since_ms >= stable_ms(node) && !p->transfer.node) {
         LOG_INFOF("transferring leadership to the member with the highest priority",
                   log_id("member", best->id), log_number("priority", best->leader_priority));
         p->transfer = (struct node_transfer){ .to = best->id, .done = on_transferred };

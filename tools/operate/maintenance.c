@@ -20,7 +20,7 @@ enum ctl_exit ctl_maintenance_run(struct ctl *ctl)
     bool is_on = strcmp(wanted, "on") == 0;
     bool ok = member && ctl_maintenance_set(ctl, member->id, is_on, &error);
     if (ok && is_on)
-        printf("%s is in maintenance: it does not lead, and no spare takes its place\n",
+        printf("%s is in maintenance: it gives leadership away, and no spare takes its place\n",
                ctl_state_name(member));
     else if (ok)
         printf("%s is a member like the others again\n", ctl_state_name(member));
