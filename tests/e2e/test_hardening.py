@@ -8,7 +8,7 @@ import subprocess
 
 import pytest
 
-from cluster import BUILD, HOLDFASTCTL, Cluster, Node, run
+from cluster import BUILD, HOLDFASTCTL, Cluster, Node, free_ports, run
 
 NOBODY = 65534
 SERVICE = pathlib.Path(__file__).resolve().parent.parent.parent / "deploy/systemd/holdfast.service"
@@ -80,7 +80,7 @@ class SafeNode(Node):
 
     @property
     def peer_url(self):
-        return f"https://127.0.0.1:{self.peer_port}"
+        return f"https://{self.address}:{self.peer_port}"
 
 
 def test_a_first_cluster_with_certificates(tmp_path):

@@ -100,6 +100,8 @@ static void on_set(struct member_change_request *request, enum etcd_error error)
     request->changes = error == ETCD_OK ? NULL : request->changes;
 }
 
+enum { HAND_OVER_MS = 2000 };
+
 /* Tries again, as a new leader refuses at first. */
 static void maintenance(struct scene *s, uint32_t node, bool is_on)
 {
@@ -112,8 +114,19 @@ static void maintenance(struct scene *s, uint32_t node, bool is_on)
         request =
             (struct member_change_request){ .changes = &change, .change_count = 1, .done = on_set };
         with_leader(s, change_ask, &request);
-        scene_run(s, 10ull * SCENE_ELECTION_MS);
+        scene_run(s, HAND_OVER_MS);
+        if (request.changes)
+            scene_run(s, 10ull * SCENE_ELECTION_MS);
     }
+}
+
+static void play_leader_in_maintenance(struct scene *s)
+{
+    scene_start(s);
+    uint32_t leader = scene_leader(s);
+    scene_put(s, leader, "key", "value");
+    maintenance(s, leader, true);
+    scene_expect(s, scene_leader(s) != leader, "a member in maintenance still leads");
 }
 
 /* An operator who works on a member does not want another one in its place. */
@@ -154,6 +167,7 @@ const struct scenario scenarios_of_spares[] = {
       play_zones, 5 },
     { "spare-maintenance", "no spare replaces a member that somebody works on", play_maintenance,
       0 },
+    { "leader-in-maintenance", "it hands leadership over at once", play_leader_in_maintenance, 0 },
     { "spare-patience", "nor one that is away for a moment", play_short_absence, 0 },
     { 0 },
 };
