@@ -41,8 +41,10 @@ static bool has_file(const char *data_dir, const char *name)
 bool join_mark_spare(const char *data_dir)
 {
     char path[PATH_MAX];
-    return mkdir(data_dir, 0700) == 0 && path_in(data_dir, name_of_spare_mark, path) &&
-           mknod(path, S_IFREG | 0600, 0) == 0;
+    if (mkdir(data_dir, 0700) != 0 || !path_in(data_dir, name_of_spare_mark, path))
+        return false;
+    int fd = open(path, O_WRONLY | O_CREAT | O_CLOEXEC, 0600);
+    return fd >= 0 && close(fd) == 0;
 }
 
 static bool is_spare(const struct options *flags)
