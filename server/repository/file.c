@@ -7,6 +7,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
+#include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/file.h>
@@ -27,7 +28,9 @@ enum {
 struct file_repository {
     struct repository base;
     char place[PLACE_BYTES_MAX];
+    char path[PATH_MAX];
     int root_fd;
+    uint32_t put_count;                      /* open ones */
     int unfinished_fd;                       /* -1 until the first put */
     char durable[REPOSITORY_NAME_BYTES_MAX]; /* a folder whose own name is known to be durable */
 };
@@ -109,6 +112,7 @@ static enum repository_err file_open(struct repository **ret_repository, const c
         return REPOSITORY_E_NOMEM;
     }
     snprintf(r->place, sizeof r->place, "%s", place);
+    snprintf(r->path, sizeof r->path, "%s", place);
     r->root_fd = root_fd;
     r->unfinished_fd = -1;
     *ret_repository = &r->base;
@@ -122,6 +126,28 @@ static void file_close(struct repository *repository)
     if (r->unfinished_fd >= 0)
         close(r->unfinished_fd);
     free(r);
+}
+
+/* The repository is the folder that has the path now: a restore looks there. It may be another one
+ * than was opened, after it was restored from a backup of its own, or mounted anew. */
+static enum repository_err root_renew(struct file_repository *r)
+{
+    struct stat named;
+    struct stat held;
+    if (r->put_count > 0 || (stat(r->path, &named) == 0 && fstat(r->root_fd, &held) == 0 &&
+                             named.st_dev == held.st_dev && named.st_ino == held.st_ino))
+        return REPOSITORY_OK;
+    int root_fd = open(r->path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    if (root_fd < 0)
+        return repository_fail(&r->base, REPOSITORY_E_AWAY, "cannot open the repository %s: %s",
+                               r->place, strerror(errno));
+    close(r->root_fd);
+    if (r->unfinished_fd >= 0)
+        close(r->unfinished_fd);
+    r->root_fd = root_fd;
+    r->unfinished_fd = -1;
+    r->durable[0] = '\0';
+    return REPOSITORY_OK;
 }
 
 /* ---- folders ---- */
@@ -255,7 +281,9 @@ static enum repository_err file_put_begin(struct repository *repository, const c
 {
     (void)mode;
     struct file_repository *r = (struct file_repository *)repository;
-    enum repository_err err = unfinished_open(r);
+    enum repository_err err = root_renew(r);
+    if (err == REPOSITORY_OK)
+        err = unfinished_open(r);
     if (err != REPOSITORY_OK)
         return err;
     struct file_put *put = calloc(1, sizeof *put);
@@ -266,6 +294,7 @@ static enum repository_err file_put_begin(struct repository *repository, const c
         free(put);
         return fail(r, "make a file for", name);
     }
+    r->put_count++;
     *ret_put = &put->base;
     return REPOSITORY_OK;
 }
@@ -326,7 +355,8 @@ static enum repository_err file_put_commit(struct repository_put *base)
 static void file_put_free(struct repository_put *base)
 {
     struct file_put *put = (struct file_put *)base;
-    const struct file_repository *r = (const struct file_repository *)base->repository;
+    struct file_repository *r = (struct file_repository *)base->repository;
+    r->put_count--;
     if (put->unfinished[0] != '\0')
         unlinkat(r->unfinished_fd, put->unfinished, 0);
     close(put->fd);
@@ -358,11 +388,13 @@ static enum repository_err file_get(struct repository *repository, const char *n
                                     struct repository_got *ret_got)
 {
     struct file_repository *r = (struct file_repository *)repository;
+    enum repository_err err = root_renew(r);
+    if (err != REPOSITORY_OK)
+        return err;
     int fd = openat(r->root_fd, name, O_RDONLY | O_CLOEXEC);
     if (fd < 0)
         return fail(r, "open", name);
     struct stat st;
-    enum repository_err err = REPOSITORY_OK;
     struct repository_got got = { 0 };
     if (fstat(fd, &st) != 0) {
         err = fail(r, "read", name);
@@ -519,7 +551,8 @@ static enum repository_err file_list(struct repository *repository, const char *
     size_t size = slash == NULL ? 0 : (size_t)(slash - prefix) + 1;
     memcpy(folder, prefix, size);
     folder[size] = '\0';
-    return folder_visit(&listing, folder);
+    enum repository_err err = root_renew(listing.repository);
+    return err == REPOSITORY_OK ? folder_visit(&listing, folder) : err;
 }
 
 /* ---- remove ---- */
@@ -527,6 +560,9 @@ static enum repository_err file_list(struct repository *repository, const char *
 static enum repository_err file_remove(struct repository *repository, const char *name)
 {
     struct file_repository *r = (struct file_repository *)repository;
+    enum repository_err err = root_renew(r);
+    if (err != REPOSITORY_OK)
+        return err;
     if (unlinkat(r->root_fd, name, 0) == 0 || errno == ENOENT || errno == ENOTDIR)
         return REPOSITORY_OK;
     return fail(r, "remove", name);

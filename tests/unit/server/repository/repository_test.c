@@ -305,6 +305,27 @@ Test(repository, folders_that_root_makes_belong_to_the_owner_of_the_repository)
     cr_assert_eq(put("exec/b/c", REPOSITORY_IF_ABSENT, "x"), REPOSITORY_OK);
 }
 
+Test(repository, a_folder_is_the_one_that_has_the_path_now)
+{
+    char path[64];
+    char aside[64];
+    struct repository_got got;
+    uint8_t byte;
+    snprintf(path, sizeof path, "%s/exec", root);
+    snprintf(aside, sizeof aside, "%s/aside", root);
+    snprintf(url, sizeof url, "file://%s", path);
+    repository = repository_again();
+    cr_assert_eq(put("a/old", REPOSITORY_IF_ABSENT, "x"), REPOSITORY_OK);
+    cr_assert_eq(rename(path, aside), 0);
+    cr_assert_eq(put("a/unseen", REPOSITORY_IF_ABSENT, "x"), REPOSITORY_E_AWAY);
+    cr_assert_eq(mkdir(path, 0700), 0);
+    cr_assert_eq(repository_get(repository, "a/old", 0, &byte, 1, &got), REPOSITORY_E_ABSENT);
+    cr_assert_eq(put("a/new", REPOSITORY_IF_ABSENT, "new"), REPOSITORY_OK);
+    repository_close(repository);
+    repository = repository_again();
+    expect("a/new", "new");
+}
+
 Test(repository, says_what_is_wrong_with_a_url)
 {
     static const struct {
