@@ -11,6 +11,7 @@ enum {
     ARCHIVE_SEGMENT_MS = 1000,
     ARCHIVE_REST_MS = 12000, /* longer than many programs pause between two writes */
     ARCHIVE_LOOK_MS = 60000, /* between looks at what the repository has */
+    ARCHIVE_CLAIM_MS = 3000, /* between looks for a claim, while segments are put */
     ARCHIVE_SEGMENT_BYTES = 1 << 20,
     ARCHIVE_SEGMENT_BYTES_MAX = 4 << 20, /* when a lot waits: fewer and larger ones catch up */
 };
@@ -108,6 +109,8 @@ struct ship {
     struct found found;
     struct sight sight;
     uint64_t look_ms;        /* when the repository is looked at again */
+    uint64_t claim_ms;       /* and when for a claim alone */
+    bool asks_for_claim;     /* the job that puts a segment does */
     struct segment before;   /* the last one that is known to be ours; last.index 0: none */
     struct segment segment;  /* being put */
     bool is_rest;            /* it has only entries that move a slot */

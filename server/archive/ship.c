@@ -12,6 +12,7 @@
 #include "base/assert.h"
 #include "base/log.h"
 #include "server/archive/internal.h"
+#include "server/archive/lines.h"
 #include "server/replica/era.h"
 
 static void log_close(struct ship *s)
@@ -246,12 +247,28 @@ static bool gap_find(struct errand *e)
     return err != STORED_FAILED;
 }
 
+/* Each write here is lost once another cluster has taken over, so a cluster that writes does not
+ * wait for its next look. That begins with a claim, and to find none takes one call. The next look
+ * reports what fails. */
+static bool successor_is_there(struct errand *e)
+{
+    const struct ship *s = &e->archive->ship;
+    struct claim claim;
+    struct line line;
+    bool is_there = false;
+    char ignored[BACKUP_DETAIL_BYTES];
+    return claim_find(e->repository, &s->line, &claim, ignored) && claim.number > 0 &&
+           lines_find_successor(e->repository, &s->line, &line, &is_there) == REPOSITORY_OK &&
+           is_there;
+}
+
 static bool put_run(struct errand *e)
 {
     struct ship *s = &e->archive->ship;
     uint8_t *bytes;
     size_t size;
     s->is_taken = false;
+    s->found.has_successor = s->asks_for_claim && successor_is_there(e);
     if (!gap_find(e) || s->is_behind_gap)
         return s->is_behind_gap;
     if (!segment_pack(repository_keys(e->repository), &s->segment, s->batch.entries, s->batch.count,
@@ -292,6 +309,8 @@ static void on_put(struct errand *e, bool ok)
         log_close(s); /* leadership was lost meanwhile, or the archive ends */
         return;
     }
+    if (s->found.has_successor)
+        ship_tell_moved(a);
     bool is_put = ok && !s->is_taken && !s->is_behind_gap;
     feed_log_return(s->log, is_put ? s->segment.last.index + 1 : s->segment.first_index);
     s->waits_since_ms = 0;
@@ -402,6 +421,9 @@ static void go_turn(struct archive *a, uint64_t now_ms)
             .sum_before = s->before.sum,
             .state_hash = s->batch.mark.state_hash,
         };
+        s->asks_for_claim = now_ms >= s->claim_ms;
+        if (s->asks_for_claim)
+            s->claim_ms = now_ms + ARCHIVE_CLAIM_MS;
         errand_begin(&s->errand, put_run, on_put);
         break;
     case FEED_LOG_LATER:

@@ -179,6 +179,21 @@ static void play_return(struct scene *s)
     region_free(t.region);
 }
 
+static void play_both_reach_the_archive(struct scene *s)
+{
+    struct story t = { .scene = s };
+    regions_begin(&t);
+    uint32_t old = scene_leader(s);
+    take_over(&t);
+    for (uint32_t ms = 0;
+         !scene_has_failed(s) && scene_end(s, scene_begin_put(s, old, "key", "lost"))->is_ok;
+         ms += STEP_MS) {
+        scene_expect(s, ms < LAG_MS, "the old cluster still takes writes");
+        step(&t);
+    }
+    region_free(t.region);
+}
+
 /* In how many steps the node tries to write to its full disk. */
 static uint32_t tries_count(struct story *t, struct sim_host *h)
 {
@@ -341,6 +356,8 @@ const struct scenario scenarios_of_regions[] = {
       play_return_after_a_rest, 0 },
     { "old-region-returns-full", "it pauses between tries while the archive or its disk is full",
       play_return_without_room, 0 },
+    { "old-region-writes", "it hears of a take-over within seconds", play_both_reach_the_archive,
+      0 },
     { "fork-of-another-state", "nobody goes on from another state than the cluster had",
       play_another_state, 0 },
     { "two-of-the-group-behind", "they do not decide without the one that has everything",
