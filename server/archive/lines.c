@@ -53,6 +53,30 @@ enum repository_err lines_find_successor(struct repository *r, const struct plac
     return REPOSITORY_OK;
 }
 
+enum repository_err lines_find_restored(struct repository *r, uint64_t cluster_id,
+                                        uint64_t after_ms, uint64_t *ret_id)
+{
+    char after[LOG_SLOT_LINE_BYTES_MAX + 2] = "";
+    char why[STORED_DETAIL_BYTES];
+    for (*ret_id = 0; *ret_id == 0;) {
+        struct next next = { .is_found = false };
+        struct line line;
+        struct place_line parent;
+        enum repository_err err = repository_list(r, "", after, on_name, &next);
+        if (err != REPOSITORY_OK || !next.is_found)
+            return err;
+        if (next.line.cluster_id == cluster_id) {
+            snprintf(after, sizeof after, "%016" PRIx64 "0", cluster_id);
+            continue;
+        }
+        snprintf(after, sizeof after, "%s0", place_line_text(&next.line).text);
+        if (stored_line(r, &next.line, &line, why) == STORED_OK && line.began_ms > after_ms &&
+            place_parse_line(line.parent.text, &parent) && parent.cluster_id == cluster_id)
+            *ret_id = next.line.cluster_id;
+    }
+    return REPOSITORY_OK;
+}
+
 /* ---- lines without anything ---- */
 
 static bool on_content(void *owner, const struct repository_entry *entry)

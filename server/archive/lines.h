@@ -17,6 +17,12 @@ enum repository_err lines_find_successor(struct repository *r, const struct plac
                                          struct line *ret_line, bool *ret_found)
     __attribute__((warn_unused_result));
 
+/* Finds a cluster with another id that was restored from this one after `after_ms`. *ret_id 0:
+ * there is none. */
+enum repository_err lines_find_restored(struct repository *r, uint64_t cluster_id,
+                                        uint64_t after_ms, uint64_t *ret_id)
+    __attribute__((warn_unused_result));
+
 /* A leader that dies right after it has begun a line leaves an empty one, and the next leader
  * begins another. Which of the two has the later name depends on their clocks. *ret_is: this line
  * is the empty one, and `other` is the one that counts. */

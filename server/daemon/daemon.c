@@ -264,7 +264,10 @@ static enum exit_code open_node(struct daemon *d, char *detail)
         return code;
     struct node_options options = node_options_of(d);
     disk_room_prepare(d->options.io, options.data_dir, d->options.disk_room);
-    return node_open(&d->node, &options, detail);
+    code = node_open(&d->node, &options, detail);
+    if (code == EXIT_CODE_OK && standing_is_standby(&d->role, d->options.flags))
+        code = standing_check_cluster(d->options.flags, node_status(d->node).cluster_id, detail);
+    return code;
 }
 
 /* ---- services ---- */

@@ -44,3 +44,18 @@ void standing_apply(const struct role *role, const struct options *flags,
     options->takes_id = options->initial_member_id;
     options->raises_revision = role->raises ? RAISE : 0;
 }
+
+enum exit_code standing_check_cluster(const struct options *flags, uint64_t cluster_id,
+                                      char detail[NODE_DETAIL_BYTES])
+{
+    char id[17];
+    snprintf(id, sizeof id, "%016" PRIx64, cluster_id);
+    if (flags->archive_cluster[0] == '\0' || strcmp(flags->archive_cluster, id) == 0)
+        return EXIT_CODE_OK;
+    snprintf(
+        detail, NODE_DETAIL_BYTES,
+        "the data directory is a copy of cluster %s, but --archive-cluster names %.64s; delete "
+        "it to begin with a copy of that",
+        id, flags->archive_cluster);
+    return EXIT_CODE_FOREIGN_DATA;
+}

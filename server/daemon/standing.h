@@ -26,4 +26,9 @@ bool standing_lacks_source(const struct role *role, const struct options *flags)
 void standing_apply(const struct role *role, const struct options *flags,
                     const struct membership *group, struct node_options *options);
 
+/* A standby follows the cluster that its data is of, so --archive-cluster must not name another. */
+enum exit_code standing_check_cluster(const struct options *flags, uint64_t cluster_id,
+                                      char detail[NODE_DETAIL_BYTES])
+    __attribute__((warn_unused_result));
+
 #endif

@@ -53,6 +53,8 @@ struct standby {
     struct course course;                  /* where that is */
     bool looks_around;                     /* that has to be found out again */
     uint64_t looked_ms;
+    bool seeks_restored;  /* at the end of the archive: */
+    uint64_t restored_id; /* the cluster that was restored from this one; 0: none */
     enum course_err course_err;
     enum stored_err err;
     char detail[BACKUP_DETAIL_BYTES];

@@ -1,9 +1,11 @@
 /* What a standby reads from the archive, and what it puts there when it is ahead of it. */
+#include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 
 #include "base/assert.h"
 #include "base/log.h"
+#include "server/archive/lines.h"
 #include "server/node/follow.h"
 #include "server/replica/era.h"
 #include "server/standby/internal.h"
@@ -11,10 +13,23 @@
 enum {
     HAND_IN_RETRY_MS = 30000,
     LOOK_AROUND_POLLS = 25, /* polls in vain, before the log is looked for under other names */
+    MOVED_POLLS = 3,        /* the same once writes have stopped: a take-over is near */
     LOOK_AROUND_MS = 10000, /* and never less often: another cluster may have taken over */
 };
 
 /* ---- in the job ---- */
+
+/* A restore with other peer URLs makes a cluster with another id. If this one was silent since, its
+ * archive would look complete for ever. After a failure, the next look tries again. */
+static void restored_find(struct standby *s)
+{
+    uint64_t silent_ms = s->course.end.wall_max_ms;
+    s->restored_id = 0;
+    if (silent_ms != 0)
+        IGNORE(lines_find_restored(s->repository, s->cluster_id, silent_ms, &s->restored_id) !=
+                   REPOSITORY_OK,
+               "see above");
+}
 
 static void segment_run(struct io_job *job)
 {
@@ -32,6 +47,8 @@ static void segment_run(struct io_job *job)
         return;
     s->err = stored_log(s->repository, &s->course.line, s->course.file, &s->parcel.segment, &bytes,
                         &size, s->detail);
+    if (s->err == STORED_ABSENT && s->seeks_restored)
+        restored_find(s);
     if (s->err != STORED_OK)
         return;
     if (!parcel_fill(&s->parcel, slice_of(bytes, size), s->course.last_index)) {
@@ -96,6 +113,33 @@ static bool has_moved(const struct standby *s)
     return node_machine_state(s->options.node)->applied.index != s->at.index;
 }
 
+static bool writes_have_stopped(const struct standby *s)
+{
+    return machine_alarm_is_on(node_alarms(s->options.node), 0, MACHINE_ALARM_MOVED);
+}
+
+/* The archive has nothing more. */
+static void on_end(struct standby *s, uint64_t now_ms)
+{
+    if (s->seeks_restored && s->restored_id != 0) {
+        char why[BACKUP_DETAIL_BYTES];
+        snprintf(why, sizeof why,
+                 "its cluster is silent, and was restored as cluster %016" PRIx64
+                 ". To follow that, "
+                 "delete the data directory, and start with --archive-cluster %016" PRIx64,
+                 s->restored_id, s->restored_id);
+        standby_fail(s, why);
+        return;
+    }
+    uint32_t polls = writes_have_stopped(s) ? MOVED_POLLS : LOOK_AROUND_POLLS;
+    s->polls_in_vain++;
+    s->ends_seen++;
+    s->looks_around = s->is_promoted || s->polls_in_vain % polls == 0;
+    s->not_before_ms = now_ms + STANDBY_POLL_MS;
+    s->at_end_ms = now_ms;
+    s->trouble[0] = '\0';
+}
+
 static void segment_done(struct io_job *job)
 {
     struct standby *s = LIST_ENTRY(job, struct standby, job);
@@ -119,13 +163,8 @@ static void segment_done(struct io_job *job)
         on_lost_course(s);
     } else if (s->err == STORED_OK && !fork_check(s)) {
         parcel_drop(&s->parcel);
-    } else if (s->err == STORED_ABSENT) { /* the end of the archive */
-        s->polls_in_vain++;
-        s->ends_seen++;
-        s->looks_around = s->is_promoted || s->polls_in_vain % LOOK_AROUND_POLLS == 0;
-        s->not_before_ms = now_ms + STANDBY_POLL_MS;
-        s->at_end_ms = now_ms;
-        s->trouble[0] = '\0';
+    } else if (s->err == STORED_ABSENT) {
+        on_end(s, now_ms);
     } else if (s->err != STORED_OK) {
         parcel_drop(&s->parcel);
         standby_fail(s, s->detail);
@@ -148,6 +187,7 @@ void standby_read_begin(struct standby *s, uint64_t now_ms)
     s->at = at;
     s->looks_around |=
         has_jumped || at.index >= s->course.last_index || now_ms >= s->looked_ms + LOOK_AROUND_MS;
+    s->seeks_restored = s->looks_around && !s->is_promoted && !tap_follows(&s->tap);
     standby_job_begin(s, segment_run, segment_done);
 }
 
@@ -173,8 +213,7 @@ void standby_read_feed(struct standby *s)
 bool standby_may_tap(const struct standby *s)
 {
     const struct node *node = s->options.node;
-    if (s->is_promoted || s->is_wrong || s->next_role.kind != ROLE_MEMBER ||
-        machine_alarm_is_on(node_alarms(node), 0, MACHINE_ALARM_MOVED))
+    if (s->is_promoted || s->is_wrong || s->next_role.kind != ROLE_MEMBER || writes_have_stopped(s))
         return false;
     if (s->looked_ms == 0)
         return s->trouble[0] != '\0';

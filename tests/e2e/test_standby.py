@@ -12,8 +12,8 @@ import pytest
 from bench import Bench
 from cluster import HOLDFASTCTL, Cluster, Node, free_ports, holdfastctl, status, wait_until
 from faults import Rpc, Writers, error_of
-from test_recovery import (BUMP, archived, ctl, fill, metric, repository, revision_of,  # noqa: F401
-                           wait_archived)
+from test_recovery import (BUMP, archived, ctl, fill, metric, repository, restore_member,  # noqa: F401
+                           revision_of, wait_archived)
 
 
 def standby_of(archived, repository, name):  # noqa: F811
@@ -525,6 +525,29 @@ def test_other_clusters_in_the_repository(archived, standby, repository):  # noq
     standby.flags += ["--archive-cluster", f"{listed['header']['cluster_id']:016x}"]
     standby.start().wait_ready()
     wait_until(lambda: has_value(standby, "key001", "newer"), "it does not follow")
+
+
+def test_its_cluster_is_restored_under_another_id(archived, standby, repository):  # noqa: F811
+    """Its archive looks complete, since nobody writes there any more."""
+    standby.start().wait_ready()
+    wait_archived(archived)
+    for node in archived.nodes:
+        node.kill()
+    with Cluster(1, flags=["--backup-repository", repository], token="restored") as restored:
+        restore_member(restored.nodes[0], repository)
+        restored.start().nodes[0].wait_for("a complete state is in the archive")
+        restored_id = f"{status(restored.nodes[0])['header']['cluster_id']:016x}"
+        said = holdfastctl(standby.endpoint, "standby", "switch", "--from", restored.endpoints, check=False)
+        assert b"nothing was stopped" in said.stderr and takes_writes(restored.endpoints)
+        standby.wait_for(f"start with --archive-cluster {restored_id}")
+        assert holdfastctl(standby.endpoint, "standby", "status", check=False).returncode == 1
+
+        standby.stop()
+        standby.flags += ["--archive-cluster", restored_id]
+        assert standby.start().wait_exit() == 4
+        shutil.rmtree(standby.data_dir)
+        standby.start().wait_ready()
+        wait_until(lambda: has_value(standby, "key001", "here"), "it does not follow")
 
 
 def test_the_repository_is_lost_too(archived, standby):  # noqa: F811

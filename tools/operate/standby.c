@@ -12,7 +12,13 @@
 #include "tools/operate/source.h"
 #include "tools/operate/state.h"
 
-enum { QUIET_MS_MAX = 5000, LOOK_MS = 50, PATIENCE_MS = 60000, SOURCE_MS_MAX = 5000 };
+enum {
+    QUIET_MS_MAX = 5000,
+    LOOK_MS = 50,
+    PATIENCE_MS = 60000,
+    SOURCE_MS_MAX = 5000,
+    EXPLAIN_MS = 5000
+};
 
 static const struct client_method standby = {
     .path = "/holdfastpb.Operations/Standby",
@@ -257,12 +263,25 @@ static bool is_founded(const struct ctl *ctl, struct ctl_error *ret_error)
     return !waits || ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", text_of_waiting);
 }
 
+/* Says once what a wait that ends at end_ms is for, when it has taken some seconds. */
+static void wait_explain(uint64_t end_ms, const char *what, const char *advice, bool *is_said)
+{
+    if (*is_said || what[0] == '\0' || client_now_ms() + PATIENCE_MS < end_ms + EXPLAIN_MS)
+        return;
+    printf("This takes longer: %s. %s\nIf you end this command, the promotion goes on.\n", what,
+           advice);
+    fflush(stdout);
+    *is_said = true;
+}
+
 /* Until the standby is a cluster, which confirms its revision. */
 static bool wait_for_cluster(const struct ctl *ctl, int64_t *ret_revision,
                              struct ctl_error *ret_error)
 {
     uint64_t end_ms = client_now_ms() + PATIENCE_MS;
+    bool is_said = false;
     while (!is_founded(ctl, ret_error) || !revision_get(ctl, ret_revision, ret_error)) {
+        wait_explain(end_ms, text_of_waiting, "The old cluster must stay stopped.", &is_said);
         if (client_now_ms() > end_ms)
             return false;
         rest();
@@ -279,7 +298,10 @@ static bool wait_for_claim(const struct ctl *ctl, struct received *last,
     Holdfastpb__StandbyResponse *response;
     uint64_t end_ms = client_now_ms() + PATIENCE_MS;
     bool ok = true;
+    bool is_said = false;
     while (ok && ask(ctl, STANDBY_LOOK, &response, &over)) {
+        wait_explain(end_ms, response->trouble, "If the archive is lost, add --without-archive.",
+                     &is_said);
         if (response->header->revision >= last->revision)
             *last = received_of(response);
         if (response->refusal[0] != '\0')
@@ -340,6 +362,29 @@ enum ctl_exit ctl_standby_promote_run(struct ctl *ctl)
 
 /* ---- the planned switch ---- */
 
+static bool follows_source(const struct ctl *ctl, struct client *source,
+                           struct ctl_error *ret_error)
+{
+    struct client_error why;
+    Holdfastpb__ClusterStateResponse *state;
+    Holdfastpb__StandbyResponse *response;
+    if (!ctl_state_read(source, &state, &why)) {
+        ctl_error_of_call(&why, ret_error);
+        return false;
+    }
+    uint64_t source_id = state->header->cluster_id;
+    protobuf_c_message_free_unpacked(&state->base, NULL);
+    if (!ask(ctl, STANDBY_LOOK, &response, ret_error))
+        return false;
+    uint64_t id = response->header->cluster_id;
+    protobuf_c_message_free_unpacked(&response->base, NULL);
+    return id == source_id ||
+           ctl_fail(ret_error, CTL_EXIT_ERROR,
+                    "nothing was stopped, since the standby follows cluster %016" PRIx64
+                    ", and --from names cluster %016" PRIx64,
+                    id, source_id);
+}
+
 /* Writers must not stand still for a standby that cannot follow, or that is far behind. */
 static bool wait_for_level(const struct ctl *ctl, struct ctl_error *ret_error)
 {
@@ -383,7 +428,8 @@ static bool wait_for_all(const struct ctl *ctl, int64_t revision, struct ctl_err
         if ((reached < revision || !has_stopped) && client_now_ms() > end_ms)
             return ctl_fail(ret_error, CTL_EXIT_ERROR,
                             "the standby does not get the last changes: it has revision %" PRId64
-                            " of %" PRId64,
+                            " of %" PRId64
+                            ". Writes are still stopped: disarm the alarm, as printed above",
                             reached, revision);
         rest();
     }
@@ -396,7 +442,7 @@ static bool switch_over(struct ctl *ctl, struct client *source, struct ctl_error
     struct client_error why;
     Holdfastpb__StandbyResponse *response;
     struct received last = { 0 };
-    if (!wait_for_level(ctl, ret_error))
+    if (!follows_source(ctl, source, ret_error) || !wait_for_level(ctl, ret_error))
         return false;
     uint64_t began_ms = client_now_ms();
     ctl_writes_stop_announce(ctl);
