@@ -182,6 +182,8 @@ static void play_return(struct scene *s)
 static void play_both_reach_the_archive(struct scene *s)
 {
     struct story t = { .scene = s };
+    for (uint32_t i = 0; i < NODES; i++) /* or they would look in order to become standbys */
+        scene_host(s, i)->flags.standby_of = "";
     regions_begin(&t);
     uint32_t old = scene_leader(s);
     take_over(&t);
