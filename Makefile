@@ -5,7 +5,7 @@ ifeq ($(origin CC),default)
 CC      := gcc
 endif
 PYTHON  := /usr/bin/python3
-VERSION := 0.1.0
+VERSION := 1.0.0
 
 ifdef LIBFUZZER
 # For `make fuzz`. It also counts the lines that run. Warnings are gcc's business.

@@ -69,7 +69,7 @@ def test_store_of_format_2(old):
 
 
 def expect_kept(client):
-    """What keep_data.py of version 0.1 has put there."""
+    """What keep_data.py has put there."""
     assert client.prefix(b"key/").count == 190
     assert client.get(b"key/010") is None
     assert client.get(b"key/100") == b"second 100"
@@ -81,8 +81,8 @@ def expect_kept(client):
     assert client.prefix(b"journal/").count == 20
 
 
-@pytest.mark.parametrize("old", ["0.1", "0.1-encrypted"], indirect=True)
-def test_data_of_version_0_1(old):
+@pytest.mark.parametrize("old", ["0.1", "0.1-encrypted", "1.0", "1.0-encrypted"], indirect=True)
+def test_data_of_a_version(old):
     old.start().wait_ready()
     with Client(old.endpoint) as client:
         expect_kept(client)
