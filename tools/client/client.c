@@ -282,28 +282,31 @@ static bool client_call_packed(struct client *c, const struct client_method *met
     c->backoff_ms = BACKOFF_MS_MIN;
     c->failed_in_round = 0;
     char name[CLIENT_ENDPOINT_BYTES_MAX] = "";
-    struct client_error cause;
-    for (;;) {
+    struct client_error cause = { .message = "" };
+    for (size_t failures = 0;; failures++) {
         client_attempt(c, method, request, deadline_ms, ret_result);
+        /* The deadline cuts the last attempt off: its error does not say what is wrong. */
+        if (ret_result->error.code == GRPC_DEADLINE_EXCEEDED &&
+            failures >= c->options.endpoint_count)
+            break;
         if (!call_may_repeat(method, ret_result))
             return ret_result->error.code == GRPC_OK;
-        /* The deadline cuts the last attempt off: its error does not say what is wrong. */
-        if (name[0] == '\0' || client_now_ms() < deadline_ms) {
+        if (failures == 0 || client_now_ms() < deadline_ms) {
             memcpy(name, client_endpoint(c), sizeof name);
             cause = ret_result->error;
         }
-        if (client_move_on(c, deadline_ms))
-            continue;
-        /* An error from the server itself is returned as it is. Otherwise the error is etcd's text
-         * for a missed deadline, followed by the cause. */
-        if (!ret_result->from_server) {
-            IGNORE(snprintf(ret_result->error.message, sizeof ret_result->error.message,
-                            "context deadline exceeded: %s: %.400s", name, cause.message) < 0,
-                   "a cut text still says enough");
-            ret_result->error.code = GRPC_DEADLINE_EXCEEDED;
-        }
-        return false;
+        if (!client_move_on(c, deadline_ms))
+            break;
     }
+    /* An error from the server itself is returned as it is. Otherwise the error is etcd's text
+     * for a missed deadline, followed by the cause. */
+    if (!ret_result->from_server) {
+        IGNORE(snprintf(ret_result->error.message, sizeof ret_result->error.message,
+                        "context deadline exceeded: %s: %.400s", name, cause.message) < 0,
+               "a cut text still says enough");
+        ret_result->error.code = GRPC_DEADLINE_EXCEEDED;
+    }
+    return false;
 }
 
 /* Packs the request, makes the call, and unpacks the response. */

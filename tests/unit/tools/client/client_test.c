@@ -21,6 +21,7 @@ enum behaviour {
     REFUSES,        /* RST_STREAM with REFUSED_STREAM */
     SAYS_TWICE,     /* two messages of a stream, the second in two pieces */
     SAYS_NOTHING,   /* keeps the call open */
+    CLOSES_ONCE,    /* and says nothing from then on */
 };
 
 struct server {
@@ -92,7 +93,7 @@ static int on_frame(nghttp2_session *session, const nghttp2_frame *frame, void *
                              field("grpc-message", s->text ? s->text : "etcdserver: no%20leader") };
     nghttp2_data_provider body = { .read_callback =
                                        s->behaviour == SAYS_TWICE ? stream_read : body_read };
-    if (s->behaviour == SAYS_NOTHING)
+    if (s->behaviour == SAYS_NOTHING || s->behaviour == CLOSES_ONCE)
         return 0;
     if (s->behaviour == REFUSES)
         return nghttp2_submit_rst_stream(session, 0, frame->hd.stream_id, NGHTTP2_REFUSED_STREAM);
@@ -139,7 +140,8 @@ static void *server_run(void *argument)
         if (fd < 0)
             return NULL;
         s->served++;
-        if (s->behaviour == CLOSES || s->behaviour == TALKS_NONSENSE) {
+        if (s->behaviour == CLOSES || s->behaviour == TALKS_NONSENSE ||
+            (s->behaviour == CLOSES_ONCE && s->served == 1)) {
             ssize_t got = recv(fd, buffer, sizeof buffer, 0);
             if (got > 0 && s->behaviour == TALKS_NONSENSE)
                 got = send(fd, "HTTP/1.1 400 Bad Request\r\n\r\n", 28, MSG_NOSIGNAL);
@@ -346,6 +348,19 @@ Test(client, the_cause_is_not_hidden_by_the_attempt_that_the_deadline_ends)
     cr_assert_not_null(strstr(error.message, "refused"), "%s", error.message);
     client_close(c);
     close(fd);
+}
+
+Test(client, nor_by_a_last_attempt_that_gets_as_far_as_the_call)
+{
+    struct server server;
+    struct client_error error;
+    server_start(&server, CLOSES_ONCE, NULL);
+    struct client *c = open_client(server.endpoint, NULL, LONG_MS / 5);
+    cr_assert_not(get(c, &error));
+    cr_assert_eq(error.code, GRPC_DEADLINE_EXCEEDED);
+    cr_assert_not_null(strstr(error.message, "the connection was lost"), "%s", error.message);
+    client_close(c);
+    server_stop(&server);
 }
 
 Test(client, a_call_without_a_token_logs_in_again)
