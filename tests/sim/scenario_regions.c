@@ -3,6 +3,7 @@
 #include "rpc.pb-c.h"
 #include "server/node/follow.h"
 #include "server/pages/pages.h"
+#include "server/standby/relay.h"
 #include "server/standby/standby.h"
 #include "tests/sim/check.h"
 #include "tests/sim/region.h"
@@ -500,8 +501,16 @@ static bool late_one_is_member(struct scene *s)
     return w && !w->options->is_standby && w->is_serving;
 }
 
+static uint64_t relayed_bytes(struct scene *s)
+{
+    uint64_t bytes = 0;
+    for (uint32_t i = 0; i < NODES && !scene_has_failed(s); i++)
+        bytes += relay_counters(daemon_pages(scene_host(s, i)->daemon)->relay).sent_bytes;
+    return bytes;
+}
+
 /* A standby is down while the others take over. When it is back, the old members offer it their
- * writes since then, and the archive is slow. */
+ * writes since then. */
 static void play_old_members_go_on(struct scene *s)
 {
     struct story t = { .scene = s };
@@ -513,10 +522,10 @@ static void play_old_members_go_on(struct scene *s)
     take_over(&t);
     write_in_vain(&t);
     wait_until(&t, is_archived, "the new cluster is not archived");
-    uint32_t lives = late->lives;
+    uint64_t relayed = relayed_bytes(s);
     sim_host_give_power(late);
     wait_until(&t, late_one_is_member, "the late standby does not join its group");
-    scene_expect(s, late->lives == lives + 2, "it has followed the old members first");
+    scene_expect(s, relayed_bytes(s) == relayed, "it has asked the old members for their log");
     region_free(t.region);
 }
 
