@@ -3,7 +3,9 @@
  * With --initial-cluster-state=existing, the operator has already added the member, and it asks the
  * members of --initial-cluster. With --join it asks those members, which have it added. With
  * --spare it waits until a member is lost. With both, it joins first, and is a spare once it was
- * removed. Thread:   before the loop runs; blocking, but a signal ends it. */
+ * removed.
+ *
+ * Thread:   before the loop runs; blocking, but a signal ends it. */
 #ifndef SERVER_DAEMON_JOIN_H
 #define SERVER_DAEMON_JOIN_H
 

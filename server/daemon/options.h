@@ -59,10 +59,10 @@ struct options {
     const char *initial_cluster_token;
     const char *discovery_srv; /* a domain; "": none */
     const char *discovery_srv_name;
-    struct options_urls join; /* a member's peer URL; "": none */
+    struct options_urls join; /* peer URLs of members */
     bool force_new_cluster;
     const char *zone;
-    struct options_urls spare; /* a member's peer URL; "": none */
+    struct options_urls spare; /* peer URLs of members */
     uint64_t leader_priority;
     uint64_t replace_after_ms;
     uint64_t max_learners;

@@ -160,9 +160,10 @@ static enum course_err file_find(struct repository *r, const struct line *line, 
         err = stored_log_head(r, &line->place, c.segments[i].file, &head, detail);
     if (err == STORED_OK && head.last.index >= next)
         course->file = c.segments[i].file;
-    course->end = c.segment_count > 0
-                      ? c.last
-                      : (struct segment){ .line = line->place, .last.index = line->begin_index };
+    course->end = c.segment_count > 0 ? c.last
+                                      : (struct segment){ .line = line->place,
+                                                          .last.index = line->begin_index,
+                                                          .wall_max_ms = line->began_ms };
     bool is_at_end = course->end.last.index < next;
     if (is_at_end &&
         course->end.last.index > 0) /* a follower may be ahead of the archive (tap.h) */

@@ -26,11 +26,12 @@ enum course_err {
 
 struct course {
     struct place_line line;
-    struct place_log file;    /* the one with the next entry, or the one that the line gets next */
-    uint64_t last_index;      /* behind it another line goes on; UINT64_MAX: none does */
-    uint64_t fork_index;      /* where this line forks off another one */
-    uint64_t first_term;      /* of the entry behind that; 0: not known */
-    struct segment end;       /* the last one of this line; without one, only where that begins */
+    struct place_log file; /* the one with the next entry, or the one that the line gets next */
+    uint64_t last_index;   /* behind it another line goes on; UINT64_MAX: none does */
+    uint64_t fork_index;   /* where this line forks off another one */
+    uint64_t first_term;   /* of the entry behind that; 0: not known */
+    struct segment
+        end; /* the last one of this line; without one, only where and when that begins */
     uint64_t fork_hash;       /* of the state there; 0: not known */
     bool takes_over;          /* there another cluster has taken over, */
     struct place_text parent; /* from the one that writes this line */

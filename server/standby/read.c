@@ -23,12 +23,9 @@ enum {
  * archive would look complete for ever. After a failure, the next look tries again. */
 static void restored_find(struct standby *s)
 {
-    uint64_t silent_ms = s->course.end.wall_max_ms;
-    s->restored_id = 0;
-    if (silent_ms != 0)
-        IGNORE(lines_find_restored(s->repository, s->cluster_id, silent_ms, &s->restored_id) !=
-                   REPOSITORY_OK,
-               "see above");
+    IGNORE(lines_find_restored(s->repository, s->cluster_id, s->course.end.wall_max_ms,
+                               &s->restored_id) != REPOSITORY_OK,
+           "see above");
 }
 
 static void segment_run(struct io_job *job)

@@ -393,7 +393,7 @@ def test_the_old_cluster_does_not_hide_the_new_one(archived, standby):  # noqa: 
     standby.wait_for("a complete state is in the archive")
     wait_until(lambda: metric(standby, "holdfast_archive_behind_seconds") == 0, "it stays behind")
     holdfastctl(archived.endpoints, "alarm", "disarm")
-    holdfastctl(archived.endpoints, "del", "key002")
+    holdfastctl(archived.endpoints, "del", "key002", check=False)  # the alarm is back within seconds
     wait_archived(archived)
     assert "16 bytes" in ctl("history", "key001", "--repository", standby.flags[1])
 

@@ -285,8 +285,9 @@ static bool client_call_packed(struct client *c, const struct client_method *met
     struct client_error cause = { .message = "" };
     for (size_t failures = 0;; failures++) {
         client_attempt(c, method, request, deadline_ms, ret_result);
-        /* The deadline cuts the last attempt off: its error does not say what is wrong. */
-        if (ret_result->error.code == GRPC_DEADLINE_EXCEEDED &&
+        /* The deadline cuts the last attempt off: its error does not say what is wrong. But the
+         * earlier cause would hide that a write may have been made. */
+        if (ret_result->error.code == GRPC_DEADLINE_EXCEEDED && method->reads_only &&
             failures >= c->options.endpoint_count)
             break;
         if (!call_may_repeat(method, ret_result))

@@ -14,7 +14,7 @@ const struct ctl_command ctl_operate_commands[] = {
         .name = "maintenance",
         .arguments = "<member> [on|off]",
         .summary = "Turns maintenance of a member on or off",
-        .details = "During maintenance it does not lead, and no spare member replaces it.",
+        .details = "During maintenance it gives leadership away, and no spare member replaces it.",
         .run = ctl_maintenance_run,
     },
     {
