@@ -303,6 +303,7 @@ forum: all
 	@examples/forum/run --port $(PORT)
 
 test-forum: all
+	@tools/make/deps browser
 	@$(PYTHON) examples/forum/test_forum.py
 
 # The console in headless Chromium.
