@@ -15,6 +15,7 @@ enum {
     PATIENCE_MS = 90000, /* after the last fault */
     WRITES = 5,
     LEASE_S = 3600,
+    RAISE_LEAST = 999000000, /* revisions: a billion, less all that a run can write */
 };
 
 struct takeover_play {
@@ -216,7 +217,8 @@ void takeover_play(struct sim *sim, struct region *region, enum takeover how)
     }
     sim_check_may_lose(sim, t.kept_index);
     promote(&t, how == TAKEOVER_SWITCH);
-    write_there(&t, how == TAKEOVER_SWITCH ? t.revision : t.revision + 999999999);
+    /* The standby that was asked may have had more than those who found the cluster. */
+    write_there(&t, how == TAKEOVER_SWITCH ? t.revision : t.revision + RAISE_LEAST);
     faults_begin(&t);
     others_return(&t);
     scene_leave(&t.scene);

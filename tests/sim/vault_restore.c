@@ -14,6 +14,10 @@ static void state_compare(struct sim *sim, const struct machine_state *state)
 {
     struct check_line *line = check_line_of(sim->check, state->applied.term);
     uint64_t index = state->applied.index;
+    /* Members of a superseded cluster add entries of which nobody knows whether they are committed.
+     */
+    if (index > line->log_count && line != check_line_newest(sim->check))
+        return;
     if (index > line->log_count)
         sim_fail(sim, "archive: it holds entry %llu, which no member has applied",
                  (unsigned long long)index);
