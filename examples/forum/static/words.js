@@ -9,7 +9,7 @@ export const words = {
     "last by": "last reply by {0}", "older": "Older topics",
     "nothing here": "Nothing here yet. Begin the first topic.",
     "no messages": "No messages yet. Choose a name next to a post to write to its author.",
-    "online": "{0} people are here", "sign in to write": "Sign in to write.",
+    "online": "People online: {0}", "sign in to write": "Sign in to write.",
     "have account": "I have a name already", "need account": "I am new here",
     "sign in first": "Please sign in first.", "not found": "This page does not exist (any more).",
     "something is missing": "Please fill in all fields.", "too long": "This text is too long.",
