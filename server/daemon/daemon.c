@@ -265,9 +265,15 @@ static enum exit_code open_node(struct daemon *d, char *detail)
     struct node_options options = node_options_of(d);
     disk_room_prepare(d->options.io, options.data_dir, d->options.disk_room);
     code = node_open(&d->node, &options, detail);
-    if (code == EXIT_CODE_OK && standing_is_standby(&d->role, d->options.flags))
-        code = standing_check_cluster(d->options.flags, node_status(d->node).cluster_id, detail);
-    return code;
+    if (!standing_is_standby(&d->role, d->options.flags))
+        return code;
+    if (code == EXIT_CODE_OK)
+        return standing_check_cluster(d->options.flags, node_status(d->node).cluster_id, detail);
+    if (code != EXIT_CODE_CORRUPT)
+        return code;
+    snprintf(detail, DAEMON_DETAIL_BYTES,
+             "the data of this standby is damaged: it begins again with a new copy");
+    return EXIT_CODE_STRAYED; /* no leader would repair it */
 }
 
 /* ---- services ---- */

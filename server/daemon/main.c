@@ -96,6 +96,15 @@ static void begin_as_spare(const struct options *flags)
         start_anew();
 }
 
+/* Returns only if that fails. */
+static void begin_with_copy(const struct options *flags, const char *why)
+{
+    LOG_WARNF(why);
+    if (data_set_aside(flags, "strayed",
+                       "the old data may be deleted when this standby has everything again"))
+        start_anew();
+}
+
 /* Fail-stop: nothing may be sent any more, so the process ends at once, without any cleaning up
  * (I6). */
 static void on_fatal(void *owner, enum exit_code code, const char *text)
@@ -107,12 +116,8 @@ static void on_fatal(void *owner, enum exit_code code, const char *text)
         LOG_ERRORF(text);
         start_anew();
     }
-    if (code == EXIT_CODE_STRAYED) {
-        LOG_WARNF(text);
-        if (data_set_aside(&m->options, "strayed",
-                           "the old data may be deleted when this standby has everything again"))
-            start_anew();
-    }
+    if (code == EXIT_CODE_STRAYED)
+        begin_with_copy(&m->options, text);
     LOG_AT(LOG_FATAL, text);
     fail(text);
     _exit(code);
@@ -445,6 +450,8 @@ static enum exit_code open_daemon(struct main *m)
     OPENSSL_cleanse(&m->encryption, sizeof m->encryption);
     if (code == EXIT_CODE_REMOVED && m->options.spare.count > 0)
         begin_as_spare(&m->options);
+    if (code == EXIT_CODE_STRAYED)
+        begin_with_copy(&m->options, detail);
     if (code != EXIT_CODE_OK)
         fail(detail);
     guard_store(m);

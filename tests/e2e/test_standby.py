@@ -486,6 +486,15 @@ def test_the_log_that_it_needs_is_gone(archived, standby, repository):  # noqa: 
     assert "old data still takes room" in standby.log
 
 
+def test_its_own_data_is_damaged(archived, standby):  # noqa: F811
+    standby.start().wait_ready()
+    standby.stop()
+    with open(pathlib.Path(standby.data_dir, "store", "data.mdb"), "r+b") as store:
+        store.write(b"x" * 16384)
+    standby.start().wait_for("the data of this standby is damaged").wait_ready()
+    wait_until(lambda: has_value(standby, "key019", "text 19"), "it does not follow")
+
+
 def test_the_newest_complete_state_is_damaged(archived, standby, repository):  # noqa: F811
     """Everything that begins with a complete state uses the one before, and names the file."""
     wait_archived(archived)
