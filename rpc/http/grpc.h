@@ -193,8 +193,14 @@ void grpc_call_remote(const struct grpc_call *call, struct io_remote *ret_remote
 size_t grpc_call_method(const struct grpc_call *call);
 
 /* The client's deadline, on the clock of now_ms; UINT64_MAX: none. The server itself ends calls
- * that pass it. */
+ * that pass it by GRPC_DEADLINE_GRACE_MS. */
 uint64_t grpc_call_deadline_ms(const struct grpc_call *call);
+
+/* The client has to notice its deadline first. Otherwise a write is made twice:
+ *   1. a put is committed, but this member's disk stalls, so it does not answer
+ *   2. it ends the call with DEADLINE_EXCEEDED, a millisecond early by the client's clock
+ *   3. etcd's Go client takes that for the time-out of one attempt, and sends the put again. */
+enum { GRPC_DEADLINE_GRACE_MS = 250 };
 
 /* A handler that keeps the call beyond on_message registers here. */
 void grpc_call_on_gone(struct grpc_call *call, void (*fn)(void *owner, struct grpc_call *call),

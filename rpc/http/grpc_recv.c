@@ -671,7 +671,8 @@ static void on_settle(void *owner)
         upload_watch(call);
         if (call->stream.finished || call->deadline_ms == UINT64_MAX || call->timer.heap_i != 0)
             continue;
-        if (!io_timer_set(server->options.io, &call->timer, call->deadline_ms)) {
+        if (!io_timer_set(server->options.io, &call->timer,
+                          call->deadline_ms + GRPC_DEADLINE_GRACE_MS)) {
             server->counters.calls_refused++;
             call_refuse(call, "200", GRPC_RESOURCE_EXHAUSTED, "too many timers");
         }

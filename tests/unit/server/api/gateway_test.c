@@ -240,6 +240,9 @@ Test(gateway, headers_become_metadata)
     post(fd, "/v3/hold", "Grpc-Timeout: 10m\r\n", "{}");
     fake_net_advance(&net, 10);
     turns();
+    cr_assert(held && !gone, "the client notices its deadline first");
+    fake_net_advance(&net, GRPC_DEADLINE_GRACE_MS);
+    turns();
     expect(fd, 504, "{\"code\":4,\"message\":\"context deadline exceeded\"}");
     client_close(fd);
 }
@@ -265,7 +268,7 @@ Test(gateway, a_request_that_waits_keeps_its_room)
     /* The message counts: three quarters of the text, which is gone by then. */
     uint64_t counted = grpc_server_usage(server).request_bytes;
     cr_assert(counted > strlen(body) * 7 / 10 && counted < strlen(body) * 8 / 10);
-    fake_net_advance(&net, 10);
+    fake_net_advance(&net, 10 + GRPC_DEADLINE_GRACE_MS);
     turns();
     expect(fd, 504, "{\"code\":4,\"message\":\"context deadline exceeded\"}");
     cr_assert_eq(grpc_server_usage(server).request_bytes, 0);
