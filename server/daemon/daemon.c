@@ -271,6 +271,7 @@ static enum exit_code open_node(struct daemon *d, char *detail)
         return standing_check_cluster(d->options.flags, node_status(d->node).cluster_id, detail);
     if (code != EXIT_CODE_CORRUPT)
         return code;
+    LOG_WARNF("this standby cannot use its data", log_text("why", detail));
     snprintf(detail, DAEMON_DETAIL_BYTES,
              "the data of this standby is damaged: it begins again with a new copy");
     return EXIT_CODE_STRAYED; /* no leader would repair it */

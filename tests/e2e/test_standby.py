@@ -492,6 +492,7 @@ def test_its_own_data_is_damaged(archived, standby):  # noqa: F811
     with open(pathlib.Path(standby.data_dir, "store", "data.mdb"), "r+b") as store:
         store.write(b"x" * 16384)
     standby.start().wait_for("the data of this standby is damaged").wait_ready()
+    assert "this standby cannot use its data" in standby.log
     wait_until(lambda: has_value(standby, "key019", "text 19"), "it does not follow")
 
 
