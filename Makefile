@@ -5,7 +5,7 @@ ifeq ($(origin CC),default)
 CC      := gcc
 endif
 PYTHON  := /usr/bin/python3
-VERSION := 1.0.0
+VERSION := 0.9.0
 
 ifdef LIBFUZZER
 # For `make fuzz`. It also counts the lines that run. Warnings are gcc's business.
@@ -23,20 +23,24 @@ NOWARN  := -Wno-format-truncation
 else
 B       := build
 OPT     := -O2 -g
+# Every release build is hardened, not only the package. The sanitizers have checks of their own, which
+# FORTIFY_SOURCE would bypass.
+HARDEN  := -U_FORTIFY_SOURCE -D_FORTIFY_SOURCE=2 -fstack-clash-protection \
+           $(if $(filter x86_64-%,$(shell $(CC) -dumpmachine)),-fcf-protection)
 endif
 
 WARN    := -Wall -Wextra -Wconversion -Wsign-conversion -Wshadow -Wswitch-enum -Wstrict-prototypes \
            -Wmissing-prototypes -Wjump-misses-init -Wvla -Werror $(NOWARN)
 CPPFLAGS := -D_GNU_SOURCE -DHOLDFAST_VERSION='"$(VERSION)"' -I. -I$(B)/gen
-CFLAGS  := -std=gnu17 $(OPT) -fstack-protector-strong -pthread $(WARN)
-LDFLAGS := $(OPT) -pthread
+CFLAGS  := -std=gnu17 $(OPT) $(HARDEN) -fstack-protector-strong -pthread $(WARN)
+LDFLAGS := $(OPT) -pthread -Wl,-z,relro,-z,now
 LDLIBS  := -lresolv -luring -llmdb -lprotobuf-c -lnghttp2 -lhttp_parser -lwslay -lyaml -lxxhash -lz -lzstd -lssl -lcrypto -lcrypt -lm
 
 # V=1 shows the commands.
 Q := $(if $(V),,@)
 
 # Generated code follows its generator's habits, not our warnings.
-GEN_CFLAGS := -std=gnu17 $(OPT) -w
+GEN_CFLAGS := -std=gnu17 $(OPT) $(HARDEN) -fstack-protector-strong -w
 
 PROTOS  := $(wildcard proto/*.proto)
 GEN_C   := $(PROTOS:proto/%.proto=$(B)/gen/%.pb-c.c)
@@ -602,8 +606,7 @@ install: all
 	@deploy/install $(B) $(PREFIX) $(SYSCONFDIR) $(DESTDIR)
 
 # holdfast and holdfast-dbg for this Debian. The same sources make the same bytes, in any directory.
-DEB_OPT := -O2 -g -ffile-prefix-map=$(CURDIR)=. -D_FORTIFY_SOURCE=2 -fstack-clash-protection \
-		-fcf-protection -Wl,-z,relro,-z,now
+DEB_OPT := -O2 -g -ffile-prefix-map=$(CURDIR)=.
 SOURCE_DATE_EPOCH ?= $(shell git log -1 --format=%ct 2>/dev/null || stat -c %Y Makefile)
 deb:
 	@tools/make/deps build
