@@ -177,11 +177,11 @@ static enum store_err find(struct store_writer *w, struct store_sweep *sweep, bo
  * leaf and now and then a neighbour that is merged, unless it shares them with others. */
 static uint64_t removed_bytes(const struct store_writer *w, MDB_dbi tree, size_t count)
 {
-    enum { LEAF_BYTES = STORE_PAGE_BYTES + STORE_PAGE_BYTES / 4 };
+    uint64_t leaf_bytes = w->store->page_bytes + w->store->page_bytes / 4;
     MDB_stat stat;
     if (mdb_stat(w->txn, tree, &stat) != 0 || stat.ms_leaf_pages >= count)
-        return LEAF_BYTES;
-    return LEAF_BYTES * stat.ms_leaf_pages / count;
+        return leaf_bytes;
+    return leaf_bytes * stat.ms_leaf_pages / count;
 }
 
 static enum store_err remove_next(struct store_writer *w, struct store_sweep *sweep,

@@ -27,7 +27,11 @@
 #include "storage/tree/count.h"
 #include "storage/tree/rev.h"
 
-enum { CHANGE_DIRTY_BYTES = 2 * STORE_PAGE_BYTES };
+/* How many changes fit into half of a transaction, if each dirties two pages. */
+static uint64_t piece_changes_max(const struct store *s)
+{
+    return s->dirty_bytes_max / 2 / (2 * s->page_bytes);
+}
 
 static enum store_err keys_before(struct store_writer *w, int64_t revision,
                                   struct key_tree_cursor **ret_cursor)
@@ -206,7 +210,7 @@ static bool count_tree_is_small(const struct store_writer *w)
 static enum store_err piece_write(struct store_writer *w, struct count_tree_writer *counts,
                                   const struct memtable_node **node)
 {
-    uint64_t left = w->store->dirty_bytes_max / 2 / CHANGE_DIRTY_BYTES;
+    uint64_t left = piece_changes_max(w->store);
     bool is_small = count_tree_is_small(w); /* then only new rows can make it too much */
     enum store_err err = STORE_OK;
     while (*node != NULL && left > 0 && err == STORE_OK) {
@@ -262,7 +266,7 @@ static enum store_err build_piece(struct build *b)
 {
     struct store *s = b->store;
     struct count_tree_writer counts = { .rows = NULL };
-    uint64_t left = s->dirty_bytes_max / 2 / CHANGE_DIRTY_BYTES;
+    uint64_t left = piece_changes_max(s);
     enum store_err err = store_err_of_mdb(mdb_txn_begin(s->env, NULL, 0, &b->writing));
     if (err == STORE_OK)
         err = count_tree_writer_begin(&counts, b->writing, s->trees.count, NULL);

@@ -57,8 +57,8 @@ static uint64_t rev_dirty_bytes(const struct store *s, const struct kv_record *r
 {
     size_t run_bytes = REV_TREE_HEADER_BYTES_MAX + record->key.size + record->value.size +
                        (s->cipher != NULL ? REV_TREE_ENCRYPTED_BYTES : 0);
-    return run_bytes / REV_TREE_CHUNK_BYTES * store_row_dirty_bytes(REV_TREE_CHUNK_BYTES) +
-           store_row_dirty_bytes(run_bytes % REV_TREE_CHUNK_BYTES);
+    return run_bytes / REV_TREE_CHUNK_BYTES * store_row_dirty_bytes(s, REV_TREE_CHUNK_BYTES) +
+           store_row_dirty_bytes(s, run_bytes % REV_TREE_CHUNK_BYTES);
 }
 
 enum store_err store_rev_write(struct store_writer *w, const struct kv_record *record)

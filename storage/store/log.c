@@ -96,7 +96,7 @@ static enum store_err entry_write(struct store_writer *w, const struct raft_entr
         size_t left = bytes.size - offset;
         size_t size = left < CHUNK_BYTES ? left : CHUNK_BYTES;
         row_key_put(key, entry->pos.index, chunk++);
-        enum store_err err = store_writer_reserve(w, store_row_dirty_bytes(size));
+        enum store_err err = store_writer_reserve(w, store_row_dirty_bytes(w->store, size));
         uint8_t *room;
         bool is_last; /* not used: an entry has one form, so rows already there are as many */
         if (err == STORE_OK)
@@ -122,7 +122,8 @@ enum store_err store_log_append(struct store_writer *w, const struct raft_entry 
 
 /* Removes the first rows of the log, but only a few, and only those of entries below keep_index.
  * ret_bytes is how much that dirtied; 0 when there were no such rows. */
-static int first_rows_remove(MDB_cursor *cursor, uint64_t keep_index, uint64_t *ret_bytes)
+static int first_rows_remove(const struct store *s, MDB_cursor *cursor, uint64_t keep_index,
+                             uint64_t *ret_bytes)
 {
     MDB_val k;
     MDB_val v;
@@ -137,7 +138,7 @@ static int first_rows_remove(MDB_cursor *cursor, uint64_t keep_index, uint64_t *
             return MDB_CORRUPTED;
         if (get_be64(k.mv_data) >= keep_index)
             break;
-        *ret_bytes += store_row_dirty_bytes(v.mv_size);
+        *ret_bytes += store_row_dirty_bytes(s, v.mv_size);
         rc = mdb_cursor_del(cursor, 0);
         if (rc != MDB_SUCCESS)
             return rc;
@@ -160,7 +161,7 @@ enum store_err store_log_trim(struct store_writer *w, uint64_t keep_index)
         int rc = mdb_cursor_open(w->txn, w->store->trees.log, &cursor);
         if (rc != MDB_SUCCESS)
             return store_err_of_mdb(rc);
-        rc = first_rows_remove(cursor, keep_index, &bytes);
+        rc = first_rows_remove(w->store, cursor, keep_index, &bytes);
         mdb_cursor_close(cursor);
         enum store_err err = store_err_of_mdb(rc);
         if (err == STORE_OK)

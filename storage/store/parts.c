@@ -6,12 +6,7 @@
 
 #include "storage/store/write.h"
 
-enum {
-    /* A single row copies its leaf; now and then it also splits the leaf or copies a branch
-     * page. */
-    LEAF_BYTES = STORE_PAGE_BYTES + STORE_PAGE_BYTES / 8,
-    ROW_BYTES = 32, /* in addition to its key and value */
-};
+enum { ROW_BYTES = 32 }; /* in addition to its key and value */
 
 /* Skips older changes of the same key: the newest comes first. */
 static const struct memtable_node *next_row(const struct memtable_node *node)
@@ -37,13 +32,14 @@ static enum store_err change_write(struct store_writer *w, struct part_tree_writ
 {
     struct kv_record row = memtable_record(node);
     size_t row_bytes = ROW_BYTES + row.key.size + row.value.size;
-    uint64_t overflow_bytes = row_bytes > STORE_PAGE_BYTES / 2 ? row_bytes : 0;
+    uint64_t overflow_bytes = row_bytes > w->store->page_bytes / 2 ? row_bytes : 0;
     bool is_beside = false;
     enum store_err err = store_writer_reserve(w, overflow_bytes);
     if (err == STORE_OK)
         err = part_tree_put(writer, w->txn, w->store->trees.part, &row, &is_beside);
     if (err == STORE_OK)
-        err = store_writer_reserve(w, is_beside ? store_row_dirty_bytes(row_bytes) : LEAF_BYTES);
+        err = store_writer_reserve(w, is_beside ? store_row_dirty_bytes(w->store, row_bytes)
+                                                : store_leaf_dirty_bytes(w->store));
     if (err == STORE_OK)
         store_pace_work(&w->store->pace, w->store->io, STORE_PACE_KEY);
     return err;
@@ -76,7 +72,7 @@ enum store_err store_parts_clean(struct store_writer *w, uint64_t notes_max)
     for (uint64_t i = 0; i < notes_max && removed > 0; i++) {
         enum store_err err = part_tree_clean(w->txn, w->store->trees.part, limit, &removed);
         if (err == STORE_OK)
-            err = store_writer_reserve(w, removed * LEAF_BYTES);
+            err = store_writer_reserve(w, removed * store_leaf_dirty_bytes(w->store));
         if (err != STORE_OK)
             return err;
     }

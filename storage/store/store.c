@@ -240,12 +240,26 @@ static enum store_err file_make_if_absent(struct store *s, const struct store_op
     return file_make(s, options, name, to);
 }
 
+static int page_size_load(struct store *s)
+{
+    MDB_stat stat;
+    int rc = mdb_env_stat(s->env, &stat);
+    if (rc != MDB_SUCCESS)
+        return rc;
+    s->page_bytes = stat.ms_psize;
+    if (s->dirty_bytes_max < STORE_DIRTY_PAGES_MIN * s->page_bytes)
+        s->dirty_bytes_max = STORE_DIRTY_PAGES_MIN * s->page_bytes;
+    return MDB_SUCCESS;
+}
+
 /* Opens the file, which must exist. */
 static enum store_err file_open(struct store *s, const struct store_options *options,
                                 const struct refusal *to)
 {
     int stale = 0;
     int rc = env_open(s, options, options->path, 0);
+    if (rc == MDB_SUCCESS)
+        rc = page_size_load(s);
     if (rc == MDB_SUCCESS)
         rc = file_fill_up(s->env);
     if (rc == MDB_SUCCESS)

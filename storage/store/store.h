@@ -44,7 +44,7 @@ struct store_options {
     struct io *io;            /* borrowed */
     const char *path;         /* a directory, made when missing */
     uint64_t map_bytes;       /* address space, not memory: terabytes are fine */
-    uint64_t dirty_bytes_max; /* of one write transaction, [64 KiB, 256 MiB] */
+    uint64_t dirty_bytes_max; /* of one write transaction, [64 KiB, 256 MiB]; at least 16 pages */
     uint32_t readers_max;
     uint64_t cluster_id;
     /* Encrypt entries, keys with their values; NULL: nothing is. Copied. A store is encrypted from

@@ -8,12 +8,9 @@
 #include "storage/store/lmdb_write.h"
 
 enum {
-    /* A put in random order copies its leaf; now and then it also splits the leaf or copies a
-     * branch page. */
-    KEY_PUT_BYTES = STORE_PAGE_BYTES + STORE_PAGE_BYTES / 8,
     KEY_BESIDE_BYTES = 64, /* for its key, and for its share of the branch page above */
     /* Kept free for the meta row, its branch pages and LMDB's list of free pages. */
-    COMMIT_BYTES = 8 * STORE_PAGE_BYTES,
+    COMMIT_PAGES = 8,
     /* A disk with less free room than this counts as full. A journal segment that did not fit
      * either may have been removed meanwhile, which frees some room. */
     DISK_FULL_BYTES = 64 << 20,
@@ -21,7 +18,7 @@ enum {
 
 enum store_err store_writer_next(struct store_writer *w)
 {
-    w->dirty_bytes = COMMIT_BYTES;
+    w->dirty_bytes = COMMIT_PAGES * w->store->page_bytes;
     w->keys.cursor = NULL;
     return store_err_of_mdb(mdb_txn_begin(w->store->env, NULL, 0, &w->txn));
 }
@@ -98,7 +95,7 @@ void store_writer_abort(struct store_writer *w)
 /* Commits first if `bytes` more do not fit into the open transaction. A single row always fits. */
 enum store_err store_writer_reserve(struct store_writer *w, uint64_t bytes)
 {
-    bool is_empty = w->dirty_bytes == COMMIT_BYTES;
+    bool is_empty = w->dirty_bytes == COMMIT_PAGES * w->store->page_bytes;
     if (!is_empty && w->dirty_bytes + bytes > w->store->dirty_bytes_max) {
         enum store_err err = store_writer_commit(w);
         if (err == STORE_OK)
@@ -110,12 +107,18 @@ enum store_err store_writer_reserve(struct store_writer *w, uint64_t bytes)
     return STORE_OK;
 }
 
-uint64_t store_row_dirty_bytes(size_t row_bytes)
+uint64_t store_row_dirty_bytes(const struct store *s, size_t row_bytes)
 {
-    enum { ROW_COST_BYTES = 64, INLINE_BYTES_MAX = 1900 };
-    if (row_bytes > INLINE_BYTES_MAX)
-        return STORE_PAGE_BYTES + ROW_COST_BYTES;
+    /* LMDB moves a row to an overflow page unless two of them, with headers, fit into a leaf. */
+    enum { ROW_COST_BYTES = 64, HEADERS_BYTES = 148 };
+    if (row_bytes + HEADERS_BYTES > s->page_bytes / 2)
+        return s->page_bytes + ROW_COST_BYTES;
     return row_bytes + row_bytes / 2 + ROW_COST_BYTES; /* pages are never filled completely */
+}
+
+uint64_t store_leaf_dirty_bytes(const struct store *s)
+{
+    return s->page_bytes + s->page_bytes / 8;
 }
 
 /* Adjacent rows fill leaves, which may be halves of split ones. Any other row may be alone in its
@@ -134,6 +137,6 @@ enum store_err store_writer_put_keys(struct store_writer *w, const struct kv_rec
     if (err != STORE_OK)
         return err;
     uint64_t leaves = records[0].key.size / KEY_TREE_SEGMENT_BYTES + !is_beside;
-    uint64_t beside = is_beside ? KEY_BESIDE_BYTES + store_row_dirty_bytes(row_bytes) : 0;
-    return store_writer_reserve(w, leaves * KEY_PUT_BYTES + beside);
+    uint64_t beside = is_beside ? KEY_BESIDE_BYTES + store_row_dirty_bytes(w->store, row_bytes) : 0;
+    return store_writer_reserve(w, leaves * store_leaf_dirty_bytes(w->store) + beside);
 }

@@ -14,9 +14,9 @@
 #include "storage/tree/key.h"
 
 enum {
-    STORE_PAGE_BYTES = 4096,
     STORE_DIRTY_BYTES_MAX = 256 << 20, /* half the number of pages at which LMDB 0.9.24 spills */
     STORE_DIRTY_BYTES_MIN = 64 << 10,
+    STORE_DIRTY_PAGES_MIN = 16, /* raises the limit of a store with large pages */
     STORE_MEMBERSHIP_BYTES_MAX = 64 << 10,
     STORE_OWN_READERS = 2, /* besides the caller's: store_log_read, the count of free pages */
     STORE_TREES = 6,
@@ -38,6 +38,9 @@ struct store {
     const void *map; /* LMDB's map; NULL: not guarded yet */
     struct store_trees trees;
     uint64_t cluster_id;
+    /* LMDB's page size. It belongs to the file, not to the running kernel: LMDB takes the kernel's
+     * page size, up to 32 KiB, when it creates the file. */
+    uint64_t page_bytes;
     uint64_t dirty_bytes_max;
     struct store_pace pace;
     uint32_t format_found; /* the format when the store was opened */
@@ -78,7 +81,11 @@ enum store_err store_writer_begin(struct store_writer *w, struct store *s)
 
 /* How much a row of the log or rev tree dirties. It may share a page with its neighbours or have
  * its own. */
-uint64_t store_row_dirty_bytes(size_t row_bytes);
+uint64_t store_row_dirty_bytes(const struct store *s, size_t row_bytes);
+
+/* How much a put in random order dirties. It copies its leaf; now and then it also splits the leaf
+ * or copies a branch page. */
+uint64_t store_leaf_dirty_bytes(const struct store *s);
 
 /* Makes room for bytes that are about to be dirtied, or for a few that have just been dirtied. */
 enum store_err store_writer_reserve(struct store_writer *w, uint64_t bytes)

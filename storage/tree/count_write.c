@@ -273,22 +273,19 @@ enum store_err count_tree_writer_end(struct count_tree_writer *w, bool discard)
 enum store_err count_tree_dirty_bytes(MDB_txn *txn, MDB_dbi dbi, uint64_t changes,
                                       uint64_t *ret_bytes)
 {
-    enum {
-        PAGE_BYTES = 4096,
-        /* What one change dirties: a leaf of level 0; on the levels above one change in some dozens
-         * reaches a new leaf. Branch pages are included. */
-        CHANGE_BYTES = PAGE_BYTES + PAGE_BYTES / 4,
-        /* What new rows add to the tree per change: about one change in 32 adds a row or a few. */
-        GROWTH_BYTES = 32,
-    };
+    /* What new rows add to the tree per change: about one change in 32 adds a row or a few. */
+    enum { GROWTH_BYTES = 32 };
     MDB_stat stat;
     int code = mdb_stat(txn, dbi, &stat);
     if (code != 0)
         return store_err_of_mdb(code);
+    uint64_t page_bytes = stat.ms_psize;
     uint64_t pages = stat.ms_leaf_pages + stat.ms_branch_pages;
-    uint64_t whole = pages * PAGE_BYTES + changes * GROWTH_BYTES;
-    uint64_t single = changes * CHANGE_BYTES;
+    uint64_t whole = pages * page_bytes + changes * GROWTH_BYTES;
+    /* One change dirties a leaf of level 0; on the levels above, one change in some dozens reaches
+     * a new leaf. Branch pages are included. */
+    uint64_t single = changes * (page_bytes + page_bytes / 4);
     /* One more page for each level that splits, whatever the number of changes. */
-    *ret_bytes = (single < whole ? single : whole) + COUNT_TREE_LEVELS * (uint64_t)PAGE_BYTES;
+    *ret_bytes = (single < whole ? single : whole) + COUNT_TREE_LEVELS * page_bytes;
     return STORE_OK;
 }

@@ -1,6 +1,7 @@
 /* Free pages go back to the filesystem, and everything else stays readable: for the next start, for
  * readers of an older state, and for the state that a crash brings back. */
 #include <criterion/criterion.h>
+#include <dlfcn.h>
 #include <fcntl.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -11,10 +12,21 @@
 #include "storage/store/write.h"
 #include "tests/support/store_model.h"
 
-enum { KEYS = 400, VALUE_BYTES = 6000, PAGE_BYTES = 4096 };
+enum { KEYS = 400, VALUE_BYTES = 6000, LMDB_PAGE_BYTES_MAX = 32 << 10 };
 
 static struct store_rig rig;
 static int64_t revision = 1;
+
+/* LMDB takes the page size of a new file from sysconf. 0: that of the real kernel. */
+static long kernel_page_bytes;
+
+long sysconf(int name)
+{
+    if (name == _SC_PAGESIZE && kernel_page_bytes != 0)
+        return kernel_page_bytes;
+    long (*real)(int) = dlsym(RTLD_NEXT, "sysconf");
+    return real(name);
+}
 
 static void setup(void)
 {
@@ -125,7 +137,7 @@ static void make_free_pages(void)
     flush(NULL, revision, false);
 }
 
-Test(store_give_back, the_file_shrinks_on_the_disk)
+static void expect_reclaim_keeps_live_data(void)
 {
     make_free_pages();
     uint64_t before = disk_bytes();
@@ -138,6 +150,48 @@ Test(store_give_back, the_file_shrinks_on_the_disk)
     fill('d'); /* LMDB writes into the holes */
     flush(NULL, revision, true);
     cr_expect_lt(disk_bytes(), before + before / 10);
+}
+
+/* Replaces the store with one that was created on a kernel with this page size. The test goes on
+ * with the real kernel's, as it would after the data directory has moved to another machine. */
+static void recreate_on_kernel(long page_bytes)
+{
+    teardown();
+    kernel_page_bytes = page_bytes;
+    setup();
+    kernel_page_bytes = 0;
+    MDB_stat stat;
+    cr_assert_eq(mdb_env_stat(rig.store->env, &stat), MDB_SUCCESS);
+    cr_assert_geq(stat.ms_psize,
+                  page_bytes < LMDB_PAGE_BYTES_MAX ? page_bytes : LMDB_PAGE_BYTES_MAX);
+    cr_assert_leq(stat.ms_psize, page_bytes);
+}
+
+Test(store_give_back, the_file_shrinks_with_pages_of_4_kib)
+{
+    recreate_on_kernel(4 << 10);
+    expect_reclaim_keeps_live_data();
+}
+
+Test(store_give_back, the_file_shrinks_with_pages_of_16_kib)
+{
+    recreate_on_kernel(16 << 10);
+    expect_reclaim_keeps_live_data();
+}
+
+Test(store_give_back, the_file_shrinks_with_pages_of_64_kib)
+{
+    recreate_on_kernel(64 << 10);
+    expect_reclaim_keeps_live_data();
+}
+
+Test(store_give_back, the_smallest_transactions_work_with_large_pages)
+{
+    recreate_on_kernel(64 << 10);
+    rig.options.dirty_bytes_max = STORE_DIRTY_BYTES_MIN;
+    store_rig_reopen(&rig);
+    cr_expect_geq(rig.store->dirty_bytes_max, STORE_DIRTY_PAGES_MIN * LMDB_PAGE_BYTES_MAX);
+    fill('a');
 }
 
 Test(store_give_back, a_reader_keeps_its_state)
@@ -155,20 +209,22 @@ Test(store_give_back, a_reader_keeps_its_state)
 }
 
 /* LMDB has two meta pages. Without the newer one, it opens the state before the last commit. */
-static void lose_last_commit(void)
+static void lose_last_commit(size_t page_bytes)
 {
     enum { TXN_OFFSET = 16 + 24 + 2 * 48 + 8 }; /* page header, MDB_meta up to mm_txnid */
     char path[STORE_RIG_PATH_BYTES + 16];
-    uint8_t pages[2][PAGE_BYTES];
+    static uint8_t pages[2][LMDB_PAGE_BYTES_MAX];
     snprintf(path, sizeof path, "%s/data.mdb", rig.path);
     int fd = open(path, O_RDWR);
-    cr_assert_eq(pread(fd, pages, sizeof pages, 0), (ssize_t)sizeof pages);
     uint64_t txns[2];
-    for (int i = 0; i < 2; i++)
+    for (int i = 0; i < 2; i++) {
+        cr_assert_eq(pread(fd, pages[i], page_bytes, i * (off_t)page_bytes), (ssize_t)page_bytes);
         memcpy(&txns[i], pages[i] + TXN_OFFSET, sizeof txns[i]);
+    }
     int newer = txns[1] > txns[0];
     cr_assert_eq(txns[newer], txns[!newer] + 1);
-    cr_assert_eq(pwrite(fd, pages[!newer], PAGE_BYTES, newer * PAGE_BYTES), PAGE_BYTES);
+    cr_assert_eq(pwrite(fd, pages[!newer], page_bytes, newer * (off_t)page_bytes),
+                 (ssize_t)page_bytes);
     close(fd);
 }
 
@@ -178,8 +234,9 @@ Test(store_give_back, a_crash_finds_the_state_before_it)
     uint64_t hash = hash_now();
     struct store_flush f = flush(NULL, revision, true);
     cr_assert_not(f.give_back_pending);
+    size_t page_bytes = rig.store->page_bytes;
     store_rig_close(&rig);
-    lose_last_commit();
+    lose_last_commit(page_bytes);
     cr_assert_eq(store_rig_open(&rig), STORE_OK, "%s", rig.detail);
     cr_expect_eq(hash_now(), hash);
 }
