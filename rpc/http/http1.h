@@ -23,12 +23,13 @@
 
 #include <http_parser.h>
 
+#include "base/buffer.h"
 #include "rpc/wire/conn.h"
 
 enum {
     HTTP1_HEAD_BYTES_MAX = 16 * 1024,
     HTTP1_AHEAD_BYTES_MAX = 16 * 1024,
-    HTTP1_FILL_BYTES = 16 * 1024, /* the room that http1_handler.fill gets */
+    HTTP1_FILL_BYTES = 16 * 1024, /* the capacity of http1_handler.fill's buffer */
     HTTP1_SILENCE_MS = 30 * 1000,
     HTTP1_STEP_BYTES = 8 * 1024, /* of a body; less is no progress */
     HTTP1_IDLE_MS = 5 * 60 * 1000,
@@ -45,9 +46,9 @@ struct http1_handler {
     void (*message_end)(struct http1 *h);
     /* The connection was marked, and the request has no answer yet. */
     void (*look)(struct http1 *h);
-    /* Writes the body after http1_answer_filled: up to `room` bytes, or 0 while there are none.
+    /* Appends to `out` what there is of the body after http1_answer_filled, which may be nothing.
      * With the last bytes it calls http1_finish. */
-    size_t (*fill)(struct http1 *h, uint8_t *to, size_t room);
+    void (*fill)(struct http1 *h, struct buffer *out);
     /* The answer was sent, or never will be. */
     void (*closed)(struct http1 *h);
 };

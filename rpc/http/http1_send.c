@@ -4,6 +4,7 @@
 #include <time.h>
 
 #include "base/assert.h"
+#include "base/buffer.h"
 #include "rpc/http/http1_internal.h"
 #include "rpc/http/websocket.h"
 
@@ -106,9 +107,11 @@ static bool block_put(struct http1 *h)
 /* Writes a piece of the body that the handler fills in. False: nothing more for now. */
 static bool filled_put(struct http1 *h)
 {
-    uint8_t bytes[HTTP1_FILL_BYTES];
-    size_t size = h->handler->fill(h, bytes, sizeof bytes);
-    ASSERT(size <= sizeof bytes);
+    uint8_t storage[HTTP1_FILL_BYTES];
+    struct buffer piece = buffer_fixed(storage, sizeof storage);
+    h->handler->fill(h, &piece);
+    ASSERT(!piece.has_overflowed);
+    size_t size = piece.size;
     if (size == 0 && !h->finished)
         return false;
     bool is_small = h->finished && size <= SMALL_BYTES;
@@ -116,7 +119,7 @@ static bool filled_put(struct http1 *h)
         return false;
     if (!has_body(h))
         return true;
-    if ((size > 0 || h->websocket) && !chunk_put(h, slice_of(bytes, size)))
+    if ((size > 0 || h->websocket) && !chunk_put(h, buffer_slice(&piece)))
         return false;
     return !h->finished || !h->is_chunked || http1_put(h, slice_of_text("0\r\n\r\n"));
 }

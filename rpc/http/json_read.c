@@ -3,10 +3,10 @@
 #include <stdarg.h>
 #include <stdio.h>
 
+#include "base/utf8.h"
 #include "base/varint.h"
 #include "proto/pb_arena.h"
 #include "rpc/http/json_plain.h"
-#include "rpc/http/utf8.h"
 
 enum {
     /* The length of a message is written when its end is known, into room of this size. Protobuf's

@@ -15,7 +15,7 @@
 
 #include <protobuf-c/protobuf-c.h>
 
-#include "base/slice.h"
+#include "base/buffer.h"
 #include "proto/pb_arena.h"
 
 enum {
@@ -47,16 +47,17 @@ struct json_write {
 void json_write_begin(struct json_write *w, const ProtobufCMessageDescriptor *descriptor,
                       struct slice message);
 
-/* Writes up to `room` bytes, which must be more than JSON_STEP_BYTES; returns how many. */
-size_t json_write(struct json_write *w, uint8_t *to, size_t room);
+/* Appends to `out` until the message is complete or less than JSON_STEP_BYTES of space is left. The
+ * step that completes the message leaves space for a few closing characters. */
+void json_write(struct json_write *w, struct buffer *out);
 
 static inline bool json_write_is_done(const struct json_write *w)
 {
     return w->depth == 0 || w->is_bad;
 }
 
-/* Writes the string with its quotes. That takes up to 6 bytes for each byte of the text, and 2
+/* Appends the string with its quotes. That takes up to 6 bytes for each byte of the text, and 2
  * more. */
-size_t json_write_string(uint8_t *to, struct slice text);
+void json_write_string(struct buffer *out, struct slice text);
 
 #endif

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "base/assert.h"
+#include "base/buffer.h"
 #include "rpc/http/grpc_codec.h"
 #include "rpc/http/grpc_local.h"
 #include "rpc/http/json_read.h"
@@ -74,15 +75,13 @@ static uint16_t http_status(enum grpc_status status)
 }
 
 /* {"code":5,"message":"..."} */
-static size_t error_write(uint8_t to[ERROR_BYTES_MAX], enum grpc_status status, struct slice text)
+static void error_write(struct buffer *out, enum grpc_status status, struct slice text)
 {
-    size_t size =
-        (size_t)snprintf((char *)to, ERROR_BYTES_MAX, "{\"code\":%d,\"message\":", status);
     if (text.size > ERROR_TEXT_BYTES_MAX)
         text.size = ERROR_TEXT_BYTES_MAX;
-    size += json_write_string(to + size, text);
-    to[size++] = '}';
-    return size;
+    buffer_add_format(out, "{\"code\":%d,\"message\":", status);
+    json_write_string(out, text);
+    buffer_add_byte(out, '}');
 }
 
 /* An answer that has already begun is left as it is. */
@@ -90,12 +89,13 @@ static void refuse(struct http1 *h, enum grpc_status status, struct slice text)
 {
     /* Some clients treat a 401 without this header as a broken answer. */
     static const char log_in[] = "Www-Authenticate: etcdserver: invalid auth token\r\n";
-    uint8_t body[ERROR_BYTES_MAX];
+    uint8_t storage[ERROR_BYTES_MAX];
+    struct buffer body = buffer_fixed(storage, sizeof storage);
     if (h->status != 0)
         return;
-    size_t size = error_write(body, status, text);
+    error_write(&body, status, text);
     http1_answer_text(h, http_status(status), json_type,
-                      status == GRPC_UNAUTHENTICATED ? log_in : NULL, slice_of(body, size));
+                      status == GRPC_UNAUTHENTICATED ? log_in : NULL, buffer_slice(&body));
 }
 
 /* ---- requests ---- */
@@ -319,60 +319,51 @@ static void on_look(struct http1 *h)
     }
 }
 
-static size_t unary_fill(struct http1 *h, uint8_t *to, size_t room)
+static void unary_fill(struct http1 *h, struct buffer *out)
 {
     struct gateway_call *g = h->request;
-    size_t size = json_write(&g->answer, to, room);
+    json_write(&g->answer, out);
     if (json_write_is_done(&g->answer))
         http1_finish(h);
-    return size;
-}
-
-static size_t put_text(uint8_t *to, const char *text)
-{
-    size_t size = strlen(text);
-    memcpy(to, text, size);
-    return size;
 }
 
 /* An error after the first answer is a line of its own. */
-static size_t stream_end(struct http1 *h, uint8_t *to)
+static void stream_end(struct http1 *h, struct buffer *out)
 {
     struct gateway_call *g = h->request;
     struct slice text;
     enum grpc_status status;
     if (!grpc_local_has_ended(&g->call, &status, &text))
-        return 0;
+        return;
     http1_finish(h);
     if (status == GRPC_OK)
-        return 0;
-    size_t size = put_text(to, "{\"error\":");
-    size += error_write(to + size, status, text);
-    return size + put_text(to + size, "}\n");
+        return;
+    buffer_add_text(out, "{\"error\":");
+    error_write(out, status, text);
+    buffer_add_text(out, "}\n");
 }
 
 /* Writes one answer at a time, so that each is a chunk of its own: python3-etcd3gw treats a chunk
  * as an answer. */
-static size_t stream_fill(struct http1 *h, uint8_t *to, size_t room)
+static void stream_fill(struct http1 *h, struct buffer *out)
 {
-    enum { AROUND_BYTES = 16 }; /* {"result": }\n */
     struct gateway_call *g = h->request;
-    size_t size = 0;
     if (!g->is_writing) {
         struct slice message;
-        if (!grpc_local_next(&g->call, &message))
-            return stream_end(h, to);
+        if (!grpc_local_next(&g->call, &message)) {
+            stream_end(h, out);
+            return;
+        }
         json_write_begin(&g->answer, g->method->response, message);
         g->is_writing = true;
     }
     if (!g->answer.has_begun)
-        size += put_text(to, "{\"result\":");
-    size += json_write(&g->answer, to + size, room - size - AROUND_BYTES);
+        buffer_add_text(out, "{\"result\":");
+    json_write(&g->answer, out);
     if (json_write_is_done(&g->answer)) {
-        size += put_text(to + size, "}\n");
+        buffer_add_text(out, "}\n");
         g->is_writing = false;
     }
-    return size;
 }
 
 static void on_closed(struct http1 *h)

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "base/assert.h"
+#include "base/buffer.h"
 #include "base/log.h"
 
 enum {
@@ -19,9 +20,9 @@ _Static_assert(BLOCK_BYTES / EVENT_BYTES_MIN * AUDIT_CHAIN_BYTES_MAX + BLOCK_BYT
 /* Events, each with a line feed. */
 struct block {
     struct list link;
-    size_t size;
+    struct buffer text; /* in storage */
     uint32_t lines;
-    char text[BLOCK_BYTES];
+    char storage[BLOCK_BYTES];
 };
 
 struct audit {
@@ -53,14 +54,14 @@ struct audit {
 
 static int write_begin(struct audit *a)
 {
-    char event[AUDIT_LINE_BYTES_MAX];
+    struct audit_line line;
     char after[AUDIT_HASH_TEXT_BYTES];
     struct audit_chain chain = a->chain;
+    struct buffer piece = buffer_fixed(a->piece, sizeof a->piece);
     audit_chain_text(&chain, after);
-    size_t size =
-        audit_line_of_begin(a->io->ops->wall_ms(a->io), a->options.member_id, after, event);
-    size = audit_chain_add(&chain, slice_of(event, size), a->piece);
-    int err = audit_file_write(&a->file, slice_of(a->piece, size));
+    audit_line_of_begin(&line, a->io->ops->wall_ms(a->io), a->options.member_id, after);
+    audit_chain_add(&chain, buffer_slice(&line.text), &piece);
+    int err = audit_file_write(&a->file, buffer_slice(&piece));
     if (err != 0)
         return err;
     a->chain = chain;
@@ -80,13 +81,14 @@ static int begin_if_due(struct audit *a)
 static int write_block(struct audit *a, const struct block *b)
 {
     struct audit_chain chain = a->chain;
-    size_t size = 0;
-    for (const char *at = b->text; at < b->text + b->size;) {
-        const char *end = memchr(at, '\n', (size_t)(b->text + b->size - at));
-        size += audit_chain_add(&chain, slice_of(at, (size_t)(end - at)), a->piece + size);
+    struct buffer piece = buffer_fixed(a->piece, sizeof a->piece);
+    const uint8_t *block_end = b->text.data + b->text.size;
+    for (const uint8_t *at = b->text.data; at < block_end;) {
+        const uint8_t *end = memchr(at, '\n', (size_t)(block_end - at));
+        audit_chain_add(&chain, slice_of(at, (size_t)(end - at)), &piece);
         at = end + 1;
     }
-    int err = audit_file_write(&a->file, slice_of(a->piece, size));
+    int err = audit_file_write(&a->file, buffer_slice(&piece));
     if (err == 0)
         a->chain = chain;
     return err;
@@ -105,7 +107,7 @@ static void run(struct io_job *job)
         if (a->error != 0)
             break;
         a->written_lines += b->lines;
-        a->written_bytes += b->size;
+        a->written_bytes += b->text.size;
         list_remove(&b->link);
         free(b);
     }
@@ -183,20 +185,21 @@ static struct block *block_with_room(struct audit *a, size_t size)
 {
     struct block *b =
         list_is_empty(&a->gathered) ? NULL : LIST_ENTRY(a->gathered.prev, struct block, link);
-    if (b && BLOCK_BYTES - b->size >= size)
+    if (b && buffer_space(&b->text) >= size)
         return b;
     b = malloc(sizeof *b);
     if (!b)
         return NULL;
-    b->size = 0;
+    b->text = buffer_fixed(b->storage, sizeof b->storage);
     b->lines = 0;
     list_init(&b->link);
     list_push_back(&a->gathered, &b->link);
     return b;
 }
 
-static bool add(struct audit *a, const char *event, size_t size)
+static bool add(struct audit *a, const struct audit_line *line)
 {
+    size_t size = line->text.size;
     size_t waiting_max = AUDIT_WAITING_BYTES;
     if (a->options.refuses_writes)
         waiting_max += AUDIT_LATE_BYTES;
@@ -204,9 +207,8 @@ static bool add(struct audit *a, const char *event, size_t size)
         a->waiting_bytes + size + 1 <= waiting_max ? block_with_room(a, size + 1) : NULL;
     if (!b)
         return false;
-    memcpy(b->text + b->size, event, size);
-    b->text[b->size + size] = '\n';
-    b->size += size + 1;
+    buffer_add(&b->text, buffer_slice(&line->text));
+    buffer_add_byte(&b->text, '\n');
     b->lines++;
     a->waiting_bytes += size + 1;
     return true;
@@ -215,10 +217,11 @@ static bool add(struct audit *a, const char *event, size_t size)
 /* Says how many lines are missing, before the next one. */
 static bool tell_loss(struct audit *a)
 {
-    char event[AUDIT_LINE_BYTES_MAX];
+    struct audit_line line;
     if (a->lost == 0)
         return true;
-    if (!add(a, event, audit_line_of_loss(a->io->ops->wall_ms(a->io), a->lost, event)))
+    audit_line_of_loss(&line, a->io->ops->wall_ms(a->io), a->lost);
+    if (!add(a, &line))
         return false;
     a->lost = 0;
     return true;
@@ -226,8 +229,9 @@ static bool tell_loss(struct audit *a)
 
 void audit_add(struct audit *a, const struct audit_call *call)
 {
-    char event[AUDIT_LINE_BYTES_MAX];
-    if (tell_loss(a) && add(a, event, audit_line_of_call(call, event)))
+    struct audit_line line;
+    audit_line_of_call(&line, call);
+    if (tell_loss(a) && add(a, &line))
         return;
     a->lost++;
     a->counters.lost++;

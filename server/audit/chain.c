@@ -2,7 +2,6 @@
 
 #include <inttypes.h>
 #include <openssl/evp.h>
-#include <stdio.h>
 #include <stdlib.h>
 
 #include "base/assert.h"
@@ -19,12 +18,6 @@ struct parts {
     struct slice hashed; /* all before the hash */
     uint8_t hash[AUDIT_HASH_BYTES];
 };
-
-static void hash_text(const uint8_t *hash, char *to)
-{
-    for (size_t i = 0; i < AUDIT_HASH_BYTES; i++)
-        snprintf(to + 2 * i, 3, "%02x", hash[i]);
-}
 
 static bool hash_parse(const uint8_t *text, uint8_t *ret_hash)
 {
@@ -100,21 +93,20 @@ void audit_chain_begin(struct audit_chain *chain)
 
 void audit_chain_text(const struct audit_chain *chain, char to[AUDIT_HASH_TEXT_BYTES])
 {
-    hash_text(chain->hash, to);
+    struct buffer text = buffer_text(to, AUDIT_HASH_TEXT_BYTES);
+    buffer_add_hex(&text, slice_of(chain->hash, AUDIT_HASH_BYTES));
 }
 
-size_t audit_chain_add(struct audit_chain *chain, struct slice event, char *to)
+void audit_chain_add(struct audit_chain *chain, struct slice event, struct buffer *out)
 {
-    char hash[AUDIT_HASH_TEXT_BYTES];
-    int n = snprintf(to, AUDIT_CHAIN_BYTES_MAX, "%s%" PRIu64 ",", number_key, chain->next);
-    size_t size = (size_t)n;
-    memcpy(to + size, event.data, event.size);
-    size += event.size;
-    hash_next(chain->hash, slice_of(to, size), chain->hash);
-    chain->next++;
-    hash_text(chain->hash, hash);
-    n = snprintf(to + size, AUDIT_CHAIN_BYTES_MAX, "%s%s%s\n", hash_key, hash, line_end);
-    return size + (size_t)n;
+    size_t start = out->size;
+    buffer_add_format(out, "%s%" PRIu64 ",", number_key, chain->next++);
+    buffer_add(out, event);
+    hash_next(chain->hash, slice_of(out->data + start, out->size - start), chain->hash);
+    buffer_add_text(out, hash_key);
+    buffer_add_hex(out, slice_of(chain->hash, AUDIT_HASH_BYTES));
+    buffer_add_format(out, "%s\n", line_end);
+    ASSERT(!out->has_overflowed);
 }
 
 bool audit_chain_resume(struct audit_chain *chain, struct slice line)

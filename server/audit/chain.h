@@ -12,7 +12,7 @@
 #ifndef SERVER_AUDIT_CHAIN_H
 #define SERVER_AUDIT_CHAIN_H
 
-#include "base/slice.h"
+#include "base/buffer.h"
 
 enum {
     AUDIT_HASH_BYTES = 32,
@@ -28,8 +28,9 @@ struct audit_chain {
 void audit_chain_begin(struct audit_chain *chain);
 void audit_chain_text(const struct audit_chain *chain, char to[AUDIT_HASH_TEXT_BYTES]);
 
-/* Writes the whole line with its line feed. Returns the size. */
-size_t audit_chain_add(struct audit_chain *chain, struct slice event, char *to);
+/* Appends the whole line with its line feed. `out` must have space for the event and
+ * AUDIT_CHAIN_BYTES_MAX more. */
+void audit_chain_add(struct audit_chain *chain, struct slice event, struct buffer *out);
 
 /* Goes on behind this line, without checking it. False: it is no line of an audit log. `line` does
  * not include the line feed. */

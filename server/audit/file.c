@@ -7,6 +7,7 @@
 #include <unistd.h>
 
 #include "base/assert.h"
+#include "base/buffer.h"
 #include "server/audit/line.h"
 
 enum { LINE_BYTES_MAX = AUDIT_LINE_BYTES_MAX + AUDIT_CHAIN_BYTES_MAX };
@@ -49,17 +50,17 @@ static int socket_open(struct audit_file *f, const struct receiver *to)
 
 static int socket_write(struct audit_file *f, struct slice lines)
 {
-    char datagram[LINE_BYTES_MAX + 128];
+    char storage[LINE_BYTES_MAX + 128];
     const struct receiver *to = receiver_of(f->options.output);
-    size_t before = strlen(to->before);
-    memcpy(datagram, to->before, before);
     lines = slice_of(lines.data + f->sent_bytes, lines.size - f->sent_bytes);
     while (lines.size > 0) {
         const uint8_t *end = memchr(lines.data, '\n', lines.size);
         size_t size = (size_t)(end - lines.data) + 1;
-        ASSERT(before + size <= sizeof datagram);
-        memcpy(datagram + before, lines.data, size);
-        if (sendto(f->fd, datagram, before + size, MSG_NOSIGNAL,
+        struct buffer datagram = buffer_fixed(storage, sizeof storage);
+        buffer_add_text(&datagram, to->before);
+        buffer_add(&datagram, slice_of(lines.data, size));
+        ASSERT(!datagram.has_overflowed);
+        if (sendto(f->fd, datagram.data, datagram.size, MSG_NOSIGNAL,
                    (const struct sockaddr *)&f->address, sizeof f->address) < 0)
             return -errno;
         f->sent_bytes += size;

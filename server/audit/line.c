@@ -1,60 +1,50 @@
 #include "server/audit/line.h"
 
 #include <inttypes.h>
-#include <stdarg.h>
-#include <stdio.h>
 
 #include "base/assert.h"
 #include "base/log.h"
+#include "base/utf8.h"
 #include "rpc/http/json_write.h"
-#include "rpc/http/utf8.h"
 
 /* Texts and bytes that may be shown. All others may be a value, a password or a token. */
 static const char *const shown[] = { "key", "range_end", "name", "user", "role", "peerURLs" };
 
 enum {
-    DEPTH_MAX = 16, /* of transactions in transactions */
-    /* Reserved for what closes the open objects and the line. */
-    CLOSE_BYTES = 2 * DEPTH_MAX + 2,
-    AFTER_BYTES = 160, /* for what follows the request */
+    DEPTH_MAX = 16, /* of nested messages; deeper ones are cut */
+    /* Kept free while the request is written: for the brackets that close its objects and arrays,
+     * and for the fields that follow it. */
+    RESERVED_BYTES = 2 * (DEPTH_MAX + 1) + 160,
 };
 
-struct line {
-    char *text;
-    size_t size;
-    size_t room; /* the limit of size for the part that is being written */
-    bool is_cut;
+/* A request that is being written into a line. */
+struct summary {
+    struct buffer *out;
+    bool is_cut;  /* something is missing from it */
+    bool is_full; /* nothing more is added, except closing brackets */
 };
 
-/* ---- pieces: each is added whole or not at all ---- */
-
-static bool put(struct line *l, const char *text, size_t size)
+/* Ends a piece of JSON that began at `start`. If it has reached into the reserve, it is rolled back
+ * and the result is false. */
+static bool keep(struct summary *s, size_t start)
 {
-    if (l->is_cut || size > l->room - l->size) {
-        l->is_cut = true;
-        return false;
-    }
-    memcpy(l->text + l->size, text, size);
-    l->size += size;
-    return true;
+    if (buffer_space(s->out) >= RESERVED_BYTES)
+        return true;
+    buffer_truncate(s->out, start);
+    s->is_cut = true;
+    s->is_full = true;
+    return false;
 }
 
-static bool put_text(struct line *l, const char *text)
+/* The comma before a member or an element, unless it is the first. */
+static void put_comma(struct buffer *out)
 {
-    return put(l, text, strlen(text));
+    uint8_t last = out->data[out->size - 1];
+    if (last != '{' && last != '[')
+        buffer_add_byte(out, ',');
 }
 
-__attribute__((format(printf, 2, 3))) static bool put_format(struct line *l, const char *format,
-                                                             ...)
-{
-    char text[256];
-    va_list args;
-    va_start(args, format);
-    int size = vsnprintf(text, sizeof text, format, args);
-    va_end(args);
-    ASSERT(size >= 0 && (size_t)size < sizeof text);
-    return put(l, text, (size_t)size);
-}
+/* ---- keys and names ---- */
 
 static bool is_utf8(struct slice text)
 {
@@ -79,25 +69,25 @@ static struct slice shorten(struct slice text)
     return slice_of(text.data, size);
 }
 
-/* "key":"text", or "key_hex":"00ff" for bytes that are no text. */
-static bool put_bytes(struct line *l, const char *name, struct slice bytes)
+/* "key":"text", or "key_hex":"00ff" for bytes that are not UTF-8 or whose escapes would take more
+ * space than the longest hexadecimal value. */
+static void put_bytes(struct buffer *out, const char *name, struct slice bytes)
 {
-    char text[6 * AUDIT_KEY_SHOWN_BYTES + 2];
+    char storage[2 * AUDIT_KEY_SHOWN_BYTES + 2];
+    struct buffer quoted = buffer_fixed(storage, sizeof storage);
     struct slice part = shorten(bytes);
-    if (is_utf8(part)) {
-        size_t size = json_write_string((uint8_t *)text, part);
-        put_format(l, "\"%s\":", name);
-        put(l, text, size);
+    json_write_string(&quoted, part);
+    put_comma(out);
+    if (is_utf8(part) && !quoted.has_overflowed) {
+        buffer_add_format(out, "\"%s\":", name);
+        buffer_add(out, buffer_slice(&quoted));
     } else {
-        for (size_t i = 0; i < part.size; i++)
-            snprintf(text + 2 * i, 3, "%02x", part.data[i]);
-        put_format(l, "\"%s_hex\":\"", name);
-        put(l, text, 2 * part.size);
-        put_text(l, "\"");
+        buffer_add_format(out, "\"%s_hex\":\"", name);
+        buffer_add_hex(out, part);
+        buffer_add_byte(out, '"');
     }
     if (part.size < bytes.size)
-        put_format(l, ",\"%s_bytes\":%zu", name, bytes.size);
-    return !l->is_cut;
+        buffer_add_format(out, ",\"%s_bytes\":%zu", name, bytes.size);
 }
 
 /* ---- requests ---- */
@@ -110,8 +100,6 @@ static bool is_shown(const char *name)
     }
     return false;
 }
-
-static void put_message(struct line *l, const ProtobufCMessage *message, unsigned depth);
 
 static uint64_t number_at(const ProtobufCFieldDescriptor *field, const void *at)
 {
@@ -146,19 +134,20 @@ static uint64_t number_at(const ProtobufCFieldDescriptor *field, const void *at)
     return 0;
 }
 
-static void put_number(struct line *l, const ProtobufCFieldDescriptor *field, uint64_t number)
+static void put_number(struct buffer *out, const ProtobufCFieldDescriptor *field, uint64_t number)
 {
     const ProtobufCEnumValue *value = NULL;
     if (field->type == PROTOBUF_C_TYPE_ENUM)
         value = protobuf_c_enum_descriptor_get_value(field->descriptor, (int)number);
+    put_comma(out);
     if (value)
-        put_format(l, "\"%s\":\"%s\"", field->name, value->name);
+        buffer_add_format(out, "\"%s\":\"%s\"", field->name, value->name);
     else if (field->type == PROTOBUF_C_TYPE_BOOL)
-        put_format(l, "\"%s\":true", field->name);
+        buffer_add_format(out, "\"%s\":true", field->name);
     else if (field->type == PROTOBUF_C_TYPE_UINT64 || field->type == PROTOBUF_C_TYPE_FIXED64)
-        put_format(l, "\"%s\":%" PRIu64, field->name, number);
+        buffer_add_format(out, "\"%s\":%" PRIu64, field->name, number);
     else
-        put_format(l, "\"%s\":%" PRId64, field->name, (int64_t)number);
+        buffer_add_format(out, "\"%s\":%" PRId64, field->name, (int64_t)number);
 }
 
 /* The bytes of a text or bytes field; empty: absent, or not to be shown. */
@@ -176,151 +165,146 @@ static struct slice text_at(const ProtobufCFieldDescriptor *field, const void *a
     return slice_of_text(text ? text : "");
 }
 
-/* Writes `"name":value`, or nothing for what is absent, empty or secret. */
-static void put_field(struct line *l, const ProtobufCFieldDescriptor *field, const void *at,
-                      unsigned depth)
+/* Writes `"name":value` for a text or number, or nothing if it is absent, empty or secret. */
+static void put_scalar(struct buffer *out, const ProtobufCFieldDescriptor *field, const void *at)
 {
-    if (field->type == PROTOBUF_C_TYPE_MESSAGE) {
-        const ProtobufCMessage *message;
-        memcpy(&message, at, sizeof message);
-        if (!message || depth == DEPTH_MAX)
-            return;
-        put_format(l, "\"%s\":", field->name);
-        put_message(l, message, depth + 1);
-    } else if (field->type == PROTOBUF_C_TYPE_STRING || field->type == PROTOBUF_C_TYPE_BYTES) {
+    if (field->type == PROTOBUF_C_TYPE_STRING || field->type == PROTOBUF_C_TYPE_BYTES) {
         struct slice text = text_at(field, at);
         if (text.size > 0)
-            put_bytes(l, field->name, text);
+            put_bytes(out, field->name, text);
     } else {
         uint64_t number = number_at(field, at);
         if (number != 0)
-            put_number(l, field, number);
+            put_number(out, field, number);
     }
 }
 
-static size_t element_bytes(const ProtobufCFieldDescriptor *field)
+static const ProtobufCMessage *message_at(const void *at)
 {
-    return field->type == PROTOBUF_C_TYPE_BYTES ? sizeof(ProtobufCBinaryData) : sizeof(void *);
+    const ProtobufCMessage *message;
+    memcpy(&message, at, sizeof message);
+    return message;
 }
+
+/* The values of a field: the elements of a list, the one value, or none for an unused oneof. */
+static size_t values_of(const ProtobufCMessage *message, const ProtobufCFieldDescriptor *field,
+                        const uint8_t **ret_first)
+{
+    const uint8_t *bytes = (const uint8_t *)message;
+    size_t count = 1;
+    *ret_first = bytes + field->offset;
+    if (field->label == PROTOBUF_C_LABEL_REPEATED) {
+        memcpy(&count, bytes + field->quantifier_offset, sizeof count);
+        memcpy(ret_first, bytes + field->offset, sizeof *ret_first);
+    } else if (field->flags & PROTOBUF_C_FIELD_FLAG_ONEOF) {
+        uint32_t which;
+        memcpy(&which, bytes + field->quantifier_offset, sizeof which);
+        count = which == field->id;
+    }
+    return count;
+}
+
+/* Opens an object or array; `name` is NULL for an element of an array. False: it does not fit. */
+static bool put_open(struct summary *s, const char *name, uint8_t bracket)
+{
+    size_t start = s->out->size;
+    put_comma(s->out);
+    if (name)
+        buffer_add_format(s->out, "\"%s\":", name);
+    buffer_add_byte(s->out, bracket);
+    return keep(s, start);
+}
+
+static void put_message(struct summary *s, const char *name, const ProtobufCMessage *message,
+                        unsigned depth);
 
 /* Numbers in lists are not shown. Each element is an object, texts too, so that all are written
  * alike. */
-static void put_list(struct line *l, const ProtobufCFieldDescriptor *field, const uint8_t *message,
-                     unsigned depth)
+static void put_list(struct summary *s, const ProtobufCFieldDescriptor *field,
+                     const uint8_t *elements, size_t count, unsigned depth)
 {
-    size_t count;
-    const uint8_t *elements;
-    memcpy(&count, message + field->quantifier_offset, sizeof count);
-    memcpy(&elements, message + field->offset, sizeof elements);
     bool is_message = field->type == PROTOBUF_C_TYPE_MESSAGE;
-    if (count == 0 || (!is_message && !is_shown(field->name)) || depth == DEPTH_MAX ||
-        !put_format(l, "\"%s\":[", field->name))
+    size_t each =
+        field->type == PROTOBUF_C_TYPE_BYTES ? sizeof(ProtobufCBinaryData) : sizeof(void *);
+    if ((!is_message && !is_shown(field->name)) || !put_open(s, field->name, '['))
         return;
-    for (size_t i = 0; i < count && !l->is_cut; i++) {
-        const uint8_t *at = elements + i * element_bytes(field);
-        size_t before = l->size;
-        put_text(l, i > 0 ? "," : "");
+    for (size_t i = 0; i < count && !s->is_full; i++) {
         if (is_message) {
-            const ProtobufCMessage *element;
-            memcpy(&element, at, sizeof element);
-            put_message(l, element, depth + 1);
-        } else {
-            put_text(l, "{");
-            put_field(l, field, at, depth);
-            put_text(l, "}");
+            put_message(s, NULL, message_at(elements + i * each), depth + 1);
+        } else if (put_open(s, NULL, '{')) {
+            size_t start = s->out->size;
+            put_scalar(s->out, field, elements + i * each);
+            keep(s, start);
+            buffer_add_byte(s->out, '}');
         }
-        if (l->is_cut && l->text[l->size - 1] != '}')
-            l->size = before;
     }
-    l->text[l->size++] = ']';
+    buffer_add_byte(s->out, ']');
 }
 
-static bool is_present(const ProtobufCFieldDescriptor *field, const uint8_t *message)
+static void put_message(struct summary *s, const char *name, const ProtobufCMessage *message,
+                        unsigned depth)
 {
-    uint32_t which;
-    if (!(field->flags & PROTOBUF_C_FIELD_FLAG_ONEOF))
-        return true;
-    memcpy(&which, message + field->quantifier_offset, sizeof which);
-    return which == field->id;
-}
-
-/* When the room ends, the fields written so far stay and the objects are closed in the reserve. */
-static void put_message(struct line *l, const ProtobufCMessage *message, unsigned depth)
-{
-    const uint8_t *bytes = (const uint8_t *)message;
-    if (!put_text(l, "{"))
+    s->is_cut |= message && depth >= DEPTH_MAX;
+    if (!message || depth >= DEPTH_MAX || !put_open(s, name, '{'))
         return;
-    size_t begin = l->size;
-    for (unsigned i = 0; i < message->descriptor->n_fields && !l->is_cut; i++) {
+    for (unsigned i = 0; i < message->descriptor->n_fields && !s->is_full; i++) {
         const ProtobufCFieldDescriptor *field = &message->descriptor->fields[i];
-        size_t before = l->size;
-        if (before > begin)
-            put_text(l, ",");
-        size_t start = l->size;
-        if (field->label == PROTOBUF_C_LABEL_REPEATED)
-            put_list(l, field, bytes, depth);
-        else if (is_present(field, bytes))
-            put_field(l, field, bytes + field->offset, depth);
-        char last = l->text[l->size - 1];
-        bool is_whole = l->size > start && (!l->is_cut || last == '}' || last == ']');
-        if (!is_whole)
-            l->size = before;
+        const uint8_t *values;
+        size_t count = values_of(message, field, &values);
+        size_t start = s->out->size;
+        if (count == 0)
+            continue;
+        if (field->label == PROTOBUF_C_LABEL_REPEATED) {
+            put_list(s, field, values, count, depth);
+        } else if (field->type == PROTOBUF_C_TYPE_MESSAGE) {
+            put_message(s, field->name, message_at(values), depth + 1);
+        } else {
+            put_scalar(s->out, field, values);
+            keep(s, start);
+        }
     }
-    l->text[l->size++] = '}';
+    buffer_add_byte(s->out, '}');
 }
 
 /* ---- lines ---- */
 
-static void begin(struct line *l, char *to, uint64_t wall_ms, const char *event)
+static struct buffer *begin(struct audit_line *line, uint64_t wall_ms, const char *event)
 {
     char time[LOG_TIME_BYTES];
-    *l = (struct line){ .text = to, .room = AUDIT_LINE_BYTES_MAX };
+    line->text = buffer_fixed(line->storage, sizeof line->storage);
     log_time_format(wall_ms, time);
-    put_format(l, "\"ts\":\"%s\",\"event\":\"%s\"", time, event);
+    buffer_add_format(&line->text, "\"ts\":\"%s\",\"event\":\"%s\"", time, event);
+    return &line->text;
 }
 
-size_t audit_line_of_call(const struct audit_call *call, char to[AUDIT_LINE_BYTES_MAX])
+void audit_line_of_call(struct audit_line *line, const struct audit_call *call)
 {
     static const char *const events[] = {
         [AUDIT_CALL] = "call", [AUDIT_REQUEST] = "request", [AUDIT_END] = "end"
     };
-    struct line l;
-    begin(&l, to, call->wall_ms, events[call->event]);
-    put_text(&l, ",");
-    put_bytes(&l, "user", call->user);
-    put_format(&l, ",\"from\":\"%.100s\",\"method\":\"%.100s\"", call->from, call->method);
-    if (call->request) {
-        put_text(&l, ",\"request\":");
-        l.room = AUDIT_LINE_BYTES_MAX - AFTER_BYTES - CLOSE_BYTES;
-        put_message(&l, call->request, 0);
-    }
-    bool is_cut = l.is_cut;
-    l.is_cut = false;
-    l.room = AUDIT_LINE_BYTES_MAX;
-    if (is_cut)
-        put_text(&l, ",\"cut\":true");
+    struct buffer *out = begin(line, call->wall_ms, events[call->event]);
+    struct summary summary = { .out = out };
+    put_bytes(out, "user", call->user);
+    buffer_add_format(out, ",\"from\":\"%.100s\",\"method\":\"%.100s\"", call->from, call->method);
+    put_message(&summary, "request", call->request, 0);
+    if (summary.is_cut)
+        buffer_add_text(out, ",\"cut\":true");
     if (call->event != AUDIT_REQUEST)
-        put_format(&l, ",\"code\":\"%s\",\"took_ms\":%" PRIu64, grpc_status_name(call->status),
-                   call->took_ms);
+        buffer_add_format(out, ",\"code\":\"%s\",\"took_ms\":%" PRIu64,
+                          grpc_status_name(call->status), call->took_ms);
     if (call->revision != 0)
-        put_format(&l, ",\"revision\":%" PRId64, call->revision);
-    ASSERT(!l.is_cut);
-    return l.size;
+        buffer_add_format(out, ",\"revision\":%" PRId64, call->revision);
+    ASSERT(!out->has_overflowed);
 }
 
-size_t audit_line_of_begin(uint64_t wall_ms, uint64_t member_id, const char *after,
-                           char to[AUDIT_LINE_BYTES_MAX])
+void audit_line_of_begin(struct audit_line *line, uint64_t wall_ms, uint64_t member_id,
+                         const char *after)
 {
-    struct line l;
-    begin(&l, to, wall_ms, "begin");
-    put_format(&l, ",\"member\":\"%" PRIx64 "\",\"after\":\"%s\"", member_id, after);
-    return l.size;
+    buffer_add_format(begin(line, wall_ms, "begin"), ",\"member\":\"%" PRIx64 "\",\"after\":\"%s\"",
+                      member_id, after);
 }
 
-size_t audit_line_of_loss(uint64_t wall_ms, uint64_t lines, char to[AUDIT_LINE_BYTES_MAX])
+void audit_line_of_loss(struct audit_line *line, uint64_t wall_ms, uint64_t lines)
 {
-    struct line l;
-    begin(&l, to, wall_ms, "lost");
-    put_format(&l, ",\"lines\":%" PRIu64, lines);
-    return l.size;
+    buffer_add_format(begin(line, wall_ms, "lost"), ",\"lines\":%" PRIu64, lines);
 }

@@ -11,7 +11,7 @@
 
 #include <protobuf-c/protobuf-c.h>
 
-#include "base/slice.h"
+#include "base/buffer.h"
 #include "proto/grpc_status.h"
 
 enum {
@@ -37,12 +37,17 @@ struct audit_call {
     uint64_t took_ms;
 };
 
-/* Returns the size. */
-size_t audit_line_of_call(const struct audit_call *call, char to[AUDIT_LINE_BYTES_MAX]);
+/* Filled in place by the functions below; do not copy it. */
+struct audit_line {
+    struct buffer text; /* in storage */
+    char storage[AUDIT_LINE_BYTES_MAX];
+};
+
+void audit_line_of_call(struct audit_line *line, const struct audit_call *call);
 
 /* Events of the log itself. `after`: the hash of the line before, in hexadecimal. */
-size_t audit_line_of_begin(uint64_t wall_ms, uint64_t member_id, const char *after,
-                           char to[AUDIT_LINE_BYTES_MAX]);
-size_t audit_line_of_loss(uint64_t wall_ms, uint64_t lines, char to[AUDIT_LINE_BYTES_MAX]);
+void audit_line_of_begin(struct audit_line *line, uint64_t wall_ms, uint64_t member_id,
+                         const char *after);
+void audit_line_of_loss(struct audit_line *line, uint64_t wall_ms, uint64_t lines);
 
 #endif

@@ -1,6 +1,7 @@
 #include "server/console/console.h"
 
 #include "base/assert.h"
+#include "base/buffer.h"
 #include "rpc/wire/addr.h"
 
 /* ---- the files, read by the assembler ---- */
@@ -88,19 +89,17 @@ static const struct console_file *file_around(const uint8_t *at)
     return NULL;
 }
 
-static size_t on_fill(struct http1 *h, uint8_t *to, size_t room)
+static void on_fill(struct http1 *h, struct buffer *out)
 {
     const uint8_t *at = h->request;
     const struct console_file *file = file_around(at);
     ASSERT(file);
-    size_t left = (size_t)(file->end - at);
-    size_t size = left < room ? left : room;
-    memcpy(to, at, size);
-    if (size == left)
+    struct slice left = slice_of(at, (size_t)(file->end - at));
+    buffer_fill(out, &left);
+    if (left.size == 0)
         http1_finish(h);
     else
-        h->request = (void *)(uintptr_t)(at + size);
-    return size;
+        h->request = (void *)(uintptr_t)left.data;
 }
 
 static const struct http1_handler handler = { .fill = on_fill };

@@ -3,6 +3,7 @@
 #include <stdlib.h>
 
 #include "base/assert.h"
+#include "base/buffer.h"
 #include "cluster.pb-c.h"
 #include "proto/pb_arena.h"
 #include "rpc/http/json_read.h"
@@ -34,8 +35,11 @@ static void write_all(const ProtobufCMessageDescriptor *type, struct slice wire,
     uint8_t *text = malloc(PIECE_BYTES); /* heap memory, so that the sanitizer checks its end */
     ASSERT(w && text);
     json_write_begin(w, type, wire);
-    while (!json_write_is_done(w))
-        ASSERT(json_write(w, text, PIECE_BYTES) <= PIECE_BYTES);
+    while (!json_write_is_done(w)) {
+        struct buffer piece = buffer_fixed(text, PIECE_BYTES);
+        json_write(w, &piece);
+        ASSERT(!piece.has_overflowed);
+    }
     ASSERT(!w->is_bad || !must_be_good);
     free(text);
     free(w);

@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "base/buffer.h"
 #include "rpc/http/http1.h"
 #include "tests/support/fake_net.h"
 
@@ -56,11 +57,12 @@ static void on_request_end(struct http1 *h)
         http1_wake(h);
 }
 
-static size_t on_fill(struct http1 *h, uint8_t *to, size_t room)
+static void on_fill(struct http1 *h, struct buffer *out)
 {
     struct exchange *x = h->request;
     size_t size = path_is(h, "/large") ? x->left : x->size;
-    size = size < room ? size : room;
+    size = size < buffer_space(out) ? size : buffer_space(out);
+    uint8_t *to = buffer_extend(out, size);
     memset(to, 'l', size);
     if (path_is(h, "/large")) {
         x->left -= size;
@@ -70,7 +72,6 @@ static size_t on_fill(struct http1 *h, uint8_t *to, size_t room)
     }
     if (path_is(h, "/large") ? x->left == 0 : x->ended)
         http1_finish(h);
-    return size;
 }
 
 static void on_closed(struct http1 *h)

@@ -1,6 +1,7 @@
 /* JSON and messages, both ways, with the client API's own types. */
 #include <criterion/criterion.h>
 
+#include "base/buffer.h"
 #include "cluster.pb-c.h"
 #include "proto/pb_arena.h"
 #include "rpc/http/json_read.h"
@@ -13,14 +14,15 @@ static void write_all(const ProtobufCMessageDescriptor *descriptor, struct slice
                       char *ret_text)
 {
     struct json_write w;
-    size_t size = 0;
+    struct buffer text = buffer_text(ret_text, ROOM);
     json_write_begin(&w, descriptor, wire);
     while (!json_write_is_done(&w)) {
-        size += json_write(&w, (uint8_t *)ret_text + size, JSON_STEP_BYTES);
-        cr_assert_lt(size, ROOM - JSON_STEP_BYTES);
+        uint8_t storage[JSON_STEP_BYTES];
+        struct buffer piece = buffer_fixed(storage, sizeof storage);
+        json_write(&w, &piece);
+        cr_assert(!piece.has_overflowed && buffer_add(&text, buffer_slice(&piece)));
     }
     cr_assert(!w.is_bad);
-    ret_text[size] = '\0';
 }
 
 static struct slice read_text(const ProtobufCMessageDescriptor *descriptor, const char *text,
@@ -209,7 +211,8 @@ Test(json, bytes_that_are_no_message_end_it)
         uint8_t text[JSON_STEP_BYTES * 2];
         json_write_begin(&w, &etcdserverpb__member__descriptor,
                          slice_of(rows[i].wire, rows[i].size));
-        json_write(&w, text, sizeof text);
+        struct buffer out = buffer_fixed(text, sizeof text);
+        json_write(&w, &out);
         cr_assert(json_write_is_done(&w));
         cr_assert(w.is_bad);
     }

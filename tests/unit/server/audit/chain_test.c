@@ -1,6 +1,7 @@
 #include <criterion/criterion.h>
 #include <stdio.h>
 
+#include "base/buffer.h"
 #include "server/audit/chain.h"
 
 enum { LINES = 3, ROOM = 512 };
@@ -19,8 +20,8 @@ static void setup(void)
     for (size_t i = 0; i < LINES; i++) {
         char event[64];
         int size = snprintf(event, sizeof event, "\"event\":\"call\",\"user\":\"u%zu\"", i);
-        size_t written = audit_chain_add(&chain, slice_of(event, (size_t)size), lines[i]);
-        lines[i][written] = '\0';
+        struct buffer line = buffer_text(lines[i], ROOM);
+        audit_chain_add(&chain, slice_of(event, (size_t)size), &line);
     }
 }
 

@@ -1,5 +1,6 @@
 #include <criterion/criterion.h>
 
+#include "base/buffer.h"
 #include "rpc.pb-c.h"
 #include "server/audit/line.h"
 
@@ -21,9 +22,20 @@ static void write_call(const ProtobufCMessage *request)
         .revision = 7,
         .took_ms = 3,
     };
-    size_t size = audit_line_of_call(&call, text);
-    cr_assert_leq(size, AUDIT_LINE_BYTES_MAX);
-    text[size] = '\0';
+    struct audit_line line;
+    struct buffer copy = buffer_text(text, sizeof text);
+    audit_line_of_call(&line, &call);
+    cr_assert(buffer_add(&copy, buffer_slice(&line.text)));
+}
+
+/* Whatever its size, a line is one JSON object: brackets stay balanced. */
+static void assert_well_formed(void)
+{
+    int depth = 0;
+    for (const char *at = text; *at != '\0'; at++)
+        depth += (*at == '{') + (*at == '[') - (*at == '}') - (*at == ']');
+    cr_assert(depth == 0 && !strstr(text, ",]") && !strstr(text, ",}") && !strstr(text, ":,"), "%s",
+              text);
 }
 
 Test(audit_line, has_the_key_and_not_the_value)
@@ -46,7 +58,6 @@ Test(audit_line, bytes_that_are_no_text_are_hexadecimal)
     cr_assert(strstr(text, "{\"key_hex\":\"ff01\"}"), "%s", text);
 }
 
-/* Whatever its size, a line is one JSON object: brackets stay balanced. */
 Test(audit_line, a_large_transaction_is_cut)
 {
     enum { OPS = 500 };
@@ -62,13 +73,33 @@ Test(audit_line, a_large_transaction_is_cut)
     }
     txn.success = pointers;
     for (txn.n_success = 0; txn.n_success < OPS; txn.n_success++) {
-        int depth = 0;
         write_call(&txn.base);
-        for (const char *at = text; *at != '\0'; at++)
-            depth += (*at == '{') + (*at == '[') - (*at == '}') - (*at == ']');
-        cr_assert_eq(depth, 0, "%zu operations: %s", txn.n_success, text);
-        cr_assert_null(strstr(text, ",]"));
-        cr_assert_null(strstr(text, ",}"));
+        assert_well_formed();
     }
     cr_assert(strstr(text, "\"cut\":true"));
+}
+
+/* A closing bracket once took the size past its limit, after which the free space wrapped around.
+ */
+Test(audit_line, a_request_may_end_at_any_byte_of_the_line)
+{
+    enum { COMPARES = 16 };
+    static uint8_t key[AUDIT_KEY_SHOWN_BYTES];
+    Etcdserverpb__Compare compares[COMPARES];
+    Etcdserverpb__Compare *pointers[COMPARES];
+    Etcdserverpb__TxnRequest txn = ETCDSERVERPB__TXN_REQUEST__INIT;
+    memset(key, 'a', sizeof key);
+    for (size_t i = 0; i < COMPARES; i++) {
+        etcdserverpb__compare__init(&compares[i]);
+        compares[i].range_end = (ProtobufCBinaryData){ .len = 500, .data = key };
+        pointers[i] = &compares[i];
+    }
+    txn.compare = pointers;
+    txn.n_compare = COMPARES;
+    for (size_t size = 1; size <= sizeof key; size++) {
+        compares[7].range_end.len = size;
+        write_call(&txn.base);
+        assert_well_formed();
+        cr_assert(strstr(text, "\"cut\":true,\"code\":\"OK\""), "%s", text);
+    }
 }

@@ -1,6 +1,6 @@
 /* utf8.h: finds where a UTF-8 character ends (RFC 3629). Thread: any. */
-#ifndef RPC_HTTP_UTF8_H
-#define RPC_HTTP_UTF8_H
+#ifndef BASE_UTF8_H
+#define BASE_UTF8_H
 
 #include "base/slice.h"
 
