@@ -2,6 +2,7 @@
 
 #include <stdio.h>
 
+#include "auth.pb-c.h"
 #include "base/varint.h"
 #include "rpc/wire/addr.h"
 #include "server/api/services.h"
@@ -37,21 +38,61 @@ static const char *origin_of(const struct grpc_call *grpc, char text[ADDR_TEXT_B
     return text;
 }
 
-void api_audit_request(const struct api_call *call, const ProtobufCMessage *request)
+/* What every record of this call has. `call` is NULL if it was refused before it had a request. */
+static struct audit_call record_of(const struct services *s, const struct grpc_call *grpc,
+                                   const struct api_call *call, char from[ADDR_TEXT_BYTES_MAX])
+{
+    return (struct audit_call){
+        .wall_ms = s->options.io->ops->wall_ms(s->options.io),
+        .user = call ? api_call_user(call) : slice_of(NULL, 0),
+        .from = origin_of(grpc, from),
+        .method = s->methods[grpc_call_method(grpc)].grpc_path,
+    };
+}
+
+/* Methods that are open, or check permissions themselves, also serve anonymous callers. */
+static bool is_anonymous(const struct api_call *call)
+{
+    return services_auth(call->services)->is_enabled && api_call_user(call).size == 0 &&
+           !grpc_call_is_control(call->grpc);
+}
+
+/* For a call that was not authorized. */
+static enum audit_limit limit_of(struct slice user)
+{
+    return user.size > 0 ? AUDIT_LIMIT_DENIED : AUDIT_LIMIT_ANONYMOUS;
+}
+
+void api_audit_request(const struct api_call *call, const ProtobufCMessage *request,
+                       enum etcd_error refusal)
 {
     const struct services *s = call->services;
     char from[ADDR_TEXT_BYTES_MAX];
     if (s->options.audit_level < level_of(call->method) || (call->method->traits & API_ROUTINE) ||
         grpc_call_is_inner(call->grpc))
         return;
-    audit_add(s->options.audit, &(struct audit_call){
-                                    .event = AUDIT_REQUEST,
-                                    .wall_ms = s->options.io->ops->wall_ms(s->options.io),
-                                    .user = api_call_user(call),
-                                    .from = origin_of(call->grpc, from),
-                                    .method = call->method->grpc_path,
-                                    .request = request,
-                                });
+    struct audit_call record = record_of(s, call->grpc, call, from);
+    record.event = AUDIT_REQUEST;
+    record.request = request;
+    if (refusal != ETCD_OK || is_anonymous(call))
+        record.limit = limit_of(record.user);
+    audit_add(s->options.audit, &record);
+}
+
+void api_audit_denial(const struct api_call *call, enum audit_event event,
+                      const ProtobufCMessage *request, enum etcd_error error)
+{
+    const struct services *s = call->services;
+    char from[ADDR_TEXT_BYTES_MAX];
+    if (!s->options.audit)
+        return;
+    struct audit_call record = record_of(s, call->grpc, call, from);
+    record.event = event;
+    record.request = request;
+    record.status = etcd_error_status(error);
+    record.error = etcd_error_text(error);
+    record.limit = limit_of(record.user);
+    audit_add(s->options.audit, &record);
 }
 
 /* Responses begin with their header (field 1), and its third field is the revision. Fields 1 and 2
@@ -72,16 +113,60 @@ void api_audit_answer(struct api_call *call, struct slice response)
         uint8_t tag = *at++;
         at = varint_get(at, end, &number);
         if (at && tag == REVISION_TAG)
-            call->revision = (int64_t)number;
+            call->audit.revision = (int64_t)number;
     }
 }
 
-bool api_audit_admits(const struct api_call *call)
+static bool is_audited_change(const struct api_call *call)
+{
+    enum audit_level level = level_of(call->method);
+    return level <= AUDIT_WRITES && level <= call->services->options.audit_level &&
+           !grpc_call_is_inner(call->grpc);
+}
+
+bool api_audit_admits(struct api_call *call, const ProtobufCMessage *request)
 {
     const struct services *s = call->services;
-    enum audit_level level = level_of(call->method);
-    return level > AUDIT_WRITES || level > s->options.audit_level ||
-           grpc_call_is_inner(call->grpc) || audit_admits(s->options.audit);
+    char from[ADDR_TEXT_BYTES_MAX];
+    call->audit.is_authorized = !is_anonymous(call);
+    if (!call->audit.is_authorized || !is_audited_change(call))
+        return true;
+    struct audit_call record = record_of(s, call->grpc, call, from);
+    record.request = request;
+    call->audit.is_authorized =
+        audit_admits(s->options.audit, &record, &call->audit.reserved_bytes);
+    return call->audit.is_authorized;
+}
+
+static bool is_login(const struct api_method *method)
+{
+    return method->request == &etcdserverpb__authenticate_request__descriptor;
+}
+
+/* Any login that does not succeed counts, however it ends. The exception is the one that clients
+ * try routinely while authentication is disabled. */
+static bool is_denied(const struct api_method *method, enum grpc_status status,
+                      enum etcd_error error)
+{
+    if (is_login(method))
+        return status != GRPC_OK && error != ETCD_E_AUTH_NOT_ENABLED;
+    return status == GRPC_PERMISSION_DENIED || status == GRPC_UNAUTHENTICATED ||
+           error == ETCD_E_USER_EMPTY;
+}
+
+static enum audit_limit limit_at_end(const struct api_call *call, enum grpc_status status)
+{
+    if (!call)
+        return AUDIT_LIMIT_ANONYMOUS;
+    if (is_login(call->method) && status == GRPC_OK)
+        return AUDIT_UNLIMITED;
+    if (is_login(call->method))
+        return call->audit.error == ETCD_E_AUTH_FAILED ? AUDIT_LIMIT_PASSWORD
+                                                       : AUDIT_LIMIT_ANONYMOUS;
+    bool handler_denied = (call->method->traits & API_CHECKS_ITSELF) &&
+                          is_denied(call->method, status, call->audit.error);
+    return call->audit.is_authorized && !handler_denied ? AUDIT_UNLIMITED
+                                                        : limit_of(api_call_user(call));
 }
 
 void api_audit_end(struct services *s, const struct grpc_call *grpc, enum grpc_status status,
@@ -89,19 +174,21 @@ void api_audit_end(struct services *s, const struct grpc_call *grpc, enum grpc_s
 {
     const struct api_call *call = grpc_call_owner(grpc); /* NULL: it was refused before that */
     const struct api_method *method = &s->methods[grpc_call_method(grpc)];
-    bool is_denied = status == GRPC_PERMISSION_DENIED || status == GRPC_UNAUTHENTICATED;
+    enum etcd_error error = call ? call->audit.error : ETCD_OK;
+    bool was_denied = is_denied(method, status, error);
     char from[ADDR_TEXT_BYTES_MAX];
-    if (!is_denied && (s->options.audit_level < level_of(method) || grpc_call_is_inner(grpc)))
+    if (call)
+        audit_release(s->options.audit, call->audit.reserved_bytes);
+    if (!was_denied && (s->options.audit_level < level_of(method) || grpc_call_is_inner(grpc)))
         return;
-    audit_add(s->options.audit, &(struct audit_call){
-                                    .event = api_method_is_stream(method) ? AUDIT_END : AUDIT_CALL,
-                                    .wall_ms = s->options.io->ops->wall_ms(s->options.io),
-                                    .user = call ? api_call_user(call) : slice_of(NULL, 0),
-                                    .from = origin_of(grpc, from),
-                                    .method = method->grpc_path,
-                                    .request = call ? call->request : NULL,
-                                    .status = status,
-                                    .revision = call ? call->revision : 0,
-                                    .took_ms = took_us / 1000,
-                                });
+    struct audit_call record = record_of(s, grpc, call, from);
+    record.event = api_method_is_stream(method) ? AUDIT_END : AUDIT_CALL;
+    record.request = call ? call->request : NULL;
+    record.status = status;
+    record.error = was_denied && error != ETCD_OK ? etcd_error_text(error) : NULL;
+    record.revision = call ? call->audit.revision : 0;
+    record.took_ms = took_us / 1000;
+    record.limit = limit_at_end(call, status);
+    record.is_change = call && record.limit == AUDIT_UNLIMITED && is_audited_change(call);
+    audit_add(s->options.audit, &record);
 }

@@ -9,13 +9,14 @@
 #ifndef SERVER_API_AUDIT_H
 #define SERVER_API_AUDIT_H
 
+#include "proto/etcd_error.h"
 #include "rpc/http/grpc.h"
 #include "server/audit/audit.h"
 
 struct api_call;
 struct services;
 
-/* Each level has the calls of those above it. Refusals for want of permission are in all. */
+/* Each level has the calls of those above it. Denied calls and failed logins are in all. */
 enum audit_level {
     AUDIT_OFF,
     AUDIT_ADMIN,  /* API_ADMIN */
@@ -23,14 +24,21 @@ enum audit_level {
     AUDIT_ALL,
 };
 
-/* A request of a stream has come. */
-void api_audit_request(const struct api_call *call, const ProtobufCMessage *request);
+/* A request of a stream has come. `refusal` is the result of checking its caller. */
+void api_audit_request(const struct api_call *call, const ProtobufCMessage *request,
+                       enum etcd_error refusal);
+
+/* A stream continues, but `request` was denied: at once (AUDIT_REFUSED) or later (AUDIT_REVOKED).
+ */
+void api_audit_denial(const struct api_call *call, enum audit_event event,
+                      const ProtobufCMessage *request, enum etcd_error error);
 
 /* Takes the revision from a packed response. */
 void api_audit_answer(struct api_call *call, struct slice response);
 
-/* False: the call changes something, and must be refused because its line could not be written. */
-bool api_audit_admits(const struct api_call *call);
+/* The caller has passed its check, and the request is about to be served. False: it changes
+ * something, and must be refused because its record could not be written. */
+bool api_audit_admits(struct api_call *call, const ProtobufCMessage *request);
 
 void api_audit_end(struct services *s, const struct grpc_call *grpc, enum grpc_status status,
                    uint64_t took_us);

@@ -60,7 +60,7 @@ static bool concerns_keys(const struct api_method *method)
 /* The caller may make this request. */
 static void request_serve(struct api_call *call, const ProtobufCMessage *request)
 {
-    if (call->services->options.audit && !api_audit_admits(call)) {
+    if (call->services->options.audit && !api_audit_admits(call, request)) {
         api_call_abort(call, ETCD_E_NO_AUDIT);
         return;
     }
@@ -98,7 +98,7 @@ static void on_message(void *owner, struct grpc_call *grpc, struct slice message
     }
     enum etcd_error refusal = caller_check_method(call, request);
     if (call->services->options.audit && api_method_is_stream(call->method))
-        api_audit_request(call, request); /* the caller is known now */
+        api_audit_request(call, request, refusal); /* the caller is known now */
     if (refusal == ETCD_OK)
         request_serve(call, request);
     else if (refusal_is_in_doubt(call, request, refusal))
@@ -224,6 +224,7 @@ void api_call_reply_block(struct api_call *call, uint8_t *block, size_t size)
 void api_call_finish(struct api_call *call, enum etcd_error error)
 {
     list_remove(&call->link);
+    call->audit.error = error;
     if (error == ETCD_E_TOO_MANY_REQUESTS)
         grpc_call_finish_busy(call->grpc, etcd_error_text(error));
     else

@@ -46,7 +46,13 @@ struct api_call {
     uint64_t queue_began_ms; /* 0: it does not wait for a thread now */
     uint64_t queued_ms;
 
-    int64_t revision; /* of the answer, for the audit log; 0: not known */
+    /* For audit.h. */
+    struct {
+        int64_t revision;      /* of the answer; 0: not known */
+        enum etcd_error error; /* that api_call_finish was given */
+        bool is_authorized;    /* its handler ran, and not for an anonymous caller */
+        size_t reserved_bytes;
+    } audit;
 
     void *owner; /* the handler's own data, kept between the messages of a stream */
     void (*gone)(void *owner, struct api_call *call);

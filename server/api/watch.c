@@ -11,6 +11,7 @@
 #include "base/assert.h"
 #include "base/map.h"
 #include "proto/watch_response.h"
+#include "server/api/audit.h"
 #include "server/api/caller.h"
 #include "server/api/services.h"
 
@@ -197,6 +198,18 @@ static void await_drained(struct watch_stream *s)
     api_call_on_drained(s->call, on_drained);
 }
 
+static void audit_revoked(const struct watch *w)
+{
+    const struct key_range *range = feed_range_of(&w->follower);
+    struct slice end = range->is_open ? slice_of("", 1) : range->end;
+    Etcdserverpb__WatchCreateRequest request = ETCDSERVERPB__WATCH_CREATE_REQUEST__INIT;
+    request.watch_id = w->id;
+    request.key = (ProtobufCBinaryData){ range->start.size, (uint8_t *)range->start.data };
+    if (!range->is_point)
+        request.range_end = (ProtobufCBinaryData){ end.size, (uint8_t *)end.data };
+    api_audit_denial(w->stream->call, AUDIT_REVOKED, &request.base, ETCD_E_PERMISSION_DENIED);
+}
+
 static int64_t on_events(struct feed_follower *follower, const struct feed_events *events)
 {
     struct watch *w = (struct watch *)follower;
@@ -204,8 +217,10 @@ static int64_t on_events(struct feed_follower *follower, const struct feed_event
     if (!s->call || s->is_failed)
         return events->revision + 1;
     if (!caller_still_reads(s->call, feed_range_of(follower), &w->auth_epoch)) {
-        if (list_is_empty(&w->forbidden))
+        if (list_is_empty(&w->forbidden)) {
+            audit_revoked(w);
             list_push_back(&s->forbidden, &w->forbidden);
+        }
         stream_is_due(s);
         return events->revision + 1;
     }
@@ -395,6 +410,7 @@ static void on_create(struct watch_stream *s, const Etcdserverpb__WatchCreateReq
     struct key_range range = key_range_of_watch(r->key, r->range_end);
     enum etcd_error error = caller_check(s->call, ACCESS_KEYS, &r->base);
     if (error != ETCD_OK) {
+        api_audit_denial(s->call, AUDIT_REFUSED, &r->base, error);
         answer_forbidden(s, error);
         return;
     }

@@ -13,6 +13,7 @@ enum {
     /* The lines of a block, completed by chain.h; events have at least 60 bytes. */
     PIECE_BYTES = 4 * BLOCK_BYTES,
     EVENT_BYTES_MIN = 60,
+    OUTCOME_BYTES = 256, /* what the end of a call adds to a line: code, error, time, revision */
 };
 _Static_assert(BLOCK_BYTES / EVENT_BYTES_MIN * AUDIT_CHAIN_BYTES_MAX + BLOCK_BYTES <= PIECE_BYTES,
                "the completed lines of a block fit into a piece");
@@ -25,13 +26,23 @@ struct block {
     char storage[BLOCK_BYTES];
 };
 
+/* A leaky bucket. */
+struct rate {
+    uint64_t used_bytes;
+    uint64_t drained_ms;
+    uint64_t suppressed; /* since the last event that says so */
+};
+
 struct audit {
     struct audit_options options;
     struct io *io;
     struct audit_counters counters;
-    struct list gathered; /* struct block */
-    size_t waiting_bytes; /* in gathered and in writing */
-    uint64_t lost;        /* since the last event that says so */
+    struct list gathered;  /* struct block */
+    size_t waiting_bytes;  /* in gathered and in writing */
+    uint64_t lost;         /* since the last event that says so */
+    size_t reserved_bytes; /* for the records of admitted calls that have not ended */
+    struct rate rates[AUDIT_LIMIT_COUNT];
+    struct timer tell; /* of suppressed lines */
     struct timer retry;
     void (*closed)(void *owner);
     void *closed_owner;
@@ -123,6 +134,7 @@ static void finish(struct audit *a)
     while ((node = list_pop_front(&a->writing)) || (node = list_pop_front(&a->gathered)))
         free(LIST_ENTRY(node, struct block, link));
     io_timer_cancel(a->io, &a->retry);
+    io_timer_cancel(a->io, &a->tell);
     audit_file_close(&a->file);
     free(a);
     fn(owner);
@@ -197,12 +209,9 @@ static struct block *block_with_room(struct audit *a, size_t size)
     return b;
 }
 
-static bool add(struct audit *a, const struct audit_line *line)
+static bool add(struct audit *a, const struct audit_line *line, size_t waiting_max)
 {
     size_t size = line->text.size;
-    size_t waiting_max = AUDIT_WAITING_BYTES;
-    if (a->options.refuses_writes)
-        waiting_max += AUDIT_LATE_BYTES;
     struct block *b =
         a->waiting_bytes + size + 1 <= waiting_max ? block_with_room(a, size + 1) : NULL;
     if (!b)
@@ -215,34 +224,121 @@ static bool add(struct audit *a, const struct audit_line *line)
 }
 
 /* Says how many lines are missing, before the next one. */
-static bool tell_loss(struct audit *a)
+static bool tell_loss(struct audit *a, size_t waiting_max)
 {
     struct audit_line line;
     if (a->lost == 0)
         return true;
     audit_line_of_loss(&line, a->io->ops->wall_ms(a->io), a->lost);
-    if (!add(a, &line))
+    if (!add(a, &line, waiting_max))
         return false;
     a->lost = 0;
     return true;
 }
 
-void audit_add(struct audit *a, const struct audit_call *call)
+static void add_or_lose(struct audit *a, const struct audit_line *line, size_t waiting_max)
 {
-    struct audit_line line;
-    audit_line_of_call(&line, call);
-    if (tell_loss(a) && add(a, &line))
+    if (tell_loss(a, waiting_max) && add(a, line, waiting_max))
         return;
     a->lost++;
     a->counters.lost++;
 }
 
-bool audit_admits(struct audit *a)
+/* ---- rate limits ---- */
+
+static void tell_suppressed(struct audit *a)
 {
+    for (enum audit_limit limit = 0; limit < AUDIT_LIMIT_COUNT; limit++) {
+        struct audit_line line;
+        struct rate *rate = &a->rates[limit];
+        if (rate->suppressed == 0)
+            continue;
+        audit_line_of_suppression(&line, a->io->ops->wall_ms(a->io), limit, rate->suppressed);
+        add_or_lose(a, &line, AUDIT_WAITING_BYTES);
+        rate->suppressed = 0;
+    }
+}
+
+static void on_tell(void *owner)
+{
+    tell_suppressed(owner);
+    audit_turn_end(owner);
+}
+
+/* Whether the class may have another line now. If not, the line counts as suppressed. */
+static bool rate_passes(struct audit *a, struct rate *rate)
+{
+    uint64_t now_ms = io_now_ms(a->io);
+    uint64_t drained_bytes = (now_ms - rate->drained_ms) * AUDIT_RATE_BYTES_PER_MS;
+    rate->used_bytes -= drained_bytes < rate->used_bytes ? drained_bytes : rate->used_bytes;
+    rate->drained_ms = now_ms;
+    if (rate->used_bytes < AUDIT_BURST_BYTES)
+        return true;
+    rate->suppressed++;
+    a->counters.suppressed++;
+    if (a->tell.heap_i == 0)
+        IGNORE(io_timer_set(a->io, &a->tell, now_ms + AUDIT_SUPPRESSED_MS),
+               "the next suppressed line tries again");
+    return false;
+}
+
+/* ---- calls ---- */
+
+struct adding {
+    struct audit *audit;
+    size_t waiting_max;
+    size_t bytes;
+};
+
+static void on_line(void *owner, const struct audit_line *line)
+{
+    struct adding *adding = owner;
+    add_or_lose(adding->audit, line, adding->waiting_max);
+    adding->bytes += line->text.size;
+}
+
+void audit_add(struct audit *a, const struct audit_call *call)
+{
+    struct rate *rate = call->limit == AUDIT_UNLIMITED ? NULL : &a->rates[call->limit];
+    struct adding adding = { .audit = a, .waiting_max = AUDIT_WAITING_BYTES };
+    if (rate && !rate_passes(a, rate))
+        return;
+    if (call->is_change && a->options.refuses_writes)
+        adding.waiting_max = SIZE_MAX; /* audit_admits has bounded it */
+    else if (call->is_change && !a->counters.is_failing)
+        adding.waiting_max += AUDIT_LATE_BYTES;
+    audit_lines_of_call(call, on_line, &adding);
+    if (rate)
+        rate->used_bytes += adding.bytes;
+}
+
+static void on_measured(void *owner, const struct audit_line *line)
+{
+    size_t *bytes = owner;
+    *bytes += line->text.size + OUTCOME_BYTES;
+}
+
+bool audit_admits(struct audit *a, const struct audit_call *call, size_t *reserved_bytes)
+{
+    size_t bytes = 0;
+    if (!a->options.refuses_writes)
+        return true;
     bool is_stuck = a->counters.is_failing || a->waiting_bytes > AUDIT_WAITING_BYTES;
-    bool is_refused = a->options.refuses_writes && is_stuck;
-    a->counters.refused += is_refused;
-    return !is_refused;
+    if (!is_stuck)
+        audit_lines_of_call(call, on_measured, &bytes);
+    if (is_stuck || a->reserved_bytes + bytes > AUDIT_LATE_BYTES) {
+        a->counters.refused++;
+        return false;
+    }
+    a->reserved_bytes += bytes;
+    *reserved_bytes += bytes;
+    return true;
+}
+
+void audit_release(struct audit *a, size_t reserved_bytes)
+{
+    ASSERT(reserved_bytes <= a->reserved_bytes);
+    a->reserved_bytes -= reserved_bytes;
 }
 
 void audit_turn_end(struct audit *a)
@@ -272,6 +368,7 @@ bool audit_open(struct audit **ret_audit, const struct audit_options *options,
     list_init(&a->gathered);
     list_init(&a->writing);
     timer_init(&a->retry, on_retry, a);
+    timer_init(&a->tell, on_tell, a);
     int err = audit_file_open(&a->file, &options->file, &a->chain);
     if (err == 0 || err == -ENOSPC) { /* a full disk does not prevent a start; writes try again */
         *ret_audit = a;
@@ -290,6 +387,7 @@ void audit_close(struct audit *a, void (*fn)(void *owner), void *owner)
         fn(owner);
         return;
     }
+    tell_suppressed(a);
     a->closed = fn;
     a->closed_owner = owner;
     if (a->is_writing)

@@ -4,14 +4,19 @@
  * writes them (file.h). The event loop never waits for that.
  *
  * When they cannot be written, or arrive faster than they are written, they wait in memory. With
- * refuses_writes, calls that change something are then refused, and lines of calls that were
- * accepted before still find room. Without it, lines are lost when the room ends; they are counted,
- * and a line with the number of lost ones follows when there is room again.
+ * refuses_writes, calls that change something are then refused, and every call that was admitted
+ * has reserved the space for its record. Without it, lines are lost when the queue is full, those
+ * of changes last; they are counted, and a line with their number follows when there is space
+ * again.
+ *
+ * Records beyond the rate of their class (enum audit_limit) are suppressed, and a line with their
+ * number follows within AUDIT_SUPPRESSED_MS. So callers without permission can neither fill the
+ * queue nor quickly rotate older records away.
  *
  * Owner:    the daemon.
  * Lifetime: audit_open .. the fn of audit_close.
  * Thread:   the loop's; only audit_open blocks.
- * Bounds:   AUDIT_WAITING_BYTES, plus AUDIT_LATE_BYTES for calls that were accepted before. */
+ * Bounds:   AUDIT_WAITING_BYTES, plus AUDIT_LATE_BYTES for the records of changes. */
 #ifndef SERVER_AUDIT_AUDIT_H
 #define SERVER_AUDIT_AUDIT_H
 
@@ -22,6 +27,11 @@ enum {
     AUDIT_WAITING_BYTES = 4 << 20,
     AUDIT_LATE_BYTES = 32 << 20,
     AUDIT_RETRY_MS = 1000,
+    /* For each class: thousands of refusals at once, then about 300 a second. The bursts of all
+     * classes together stay below AUDIT_WAITING_BYTES. */
+    AUDIT_BURST_BYTES = 1 << 20,
+    AUDIT_RATE_BYTES_PER_MS = 64,
+    AUDIT_SUPPRESSED_MS = 1000,
     AUDIT_DETAIL_BYTES = 512,
 };
 
@@ -34,7 +44,8 @@ struct audit_options {
 struct audit_counters {
     uint64_t lines; /* written */
     uint64_t lost;
-    uint64_t refused; /* calls, because of refuses_writes */
+    uint64_t suppressed; /* lines, by the rate limits */
+    uint64_t refused;    /* calls, because of refuses_writes */
     uint64_t is_failing;
 };
 
@@ -46,8 +57,10 @@ bool audit_open(struct audit **ret_audit, const struct audit_options *options,
 
 void audit_add(struct audit *a, const struct audit_call *call);
 
-/* Whether a call that changes something may begin. A refusal is counted. */
-bool audit_admits(struct audit *a);
+/* Whether a call that changes something may begin. A refusal is counted. With refuses_writes, space
+ * is reserved for its record and added to *reserved_bytes: release that when the call ends. */
+bool audit_admits(struct audit *a, const struct audit_call *call, size_t *reserved_bytes);
+void audit_release(struct audit *a, size_t reserved_bytes);
 
 void audit_turn_end(struct audit *a);
 

@@ -1,10 +1,12 @@
 #include "server/audit/line.h"
 
 #include <inttypes.h>
+#include <openssl/sha.h>
 
 #include "base/assert.h"
 #include "base/log.h"
 #include "base/utf8.h"
+#include "rpc.pb-c.h"
 #include "rpc/http/json_write.h"
 
 /* Texts and bytes that may be shown. All others may be a value, a password or a token. */
@@ -14,7 +16,7 @@ enum {
     DEPTH_MAX = 16, /* of nested messages; deeper ones are cut */
     /* Kept free while the request is written: for the brackets that close its objects and arrays,
      * and for the fields that follow it. */
-    RESERVED_BYTES = 2 * (DEPTH_MAX + 1) + 160,
+    RESERVED_BYTES = 2 * (DEPTH_MAX + 1) + 260,
 };
 
 /* A request that is being written into a line. */
@@ -86,8 +88,13 @@ static void put_bytes(struct buffer *out, const char *name, struct slice bytes)
         buffer_add_hex(out, part);
         buffer_add_byte(out, '"');
     }
-    if (part.size < bytes.size)
-        buffer_add_format(out, ",\"%s_bytes\":%zu", name, bytes.size);
+    if (part.size == bytes.size)
+        return;
+    uint8_t hash[SHA256_DIGEST_LENGTH];
+    ASSERT(SHA256(bytes.data, bytes.size, hash));
+    buffer_add_format(out, ",\"%s_bytes\":%zu,\"%s_sha256\":\"", name, bytes.size, name);
+    buffer_add_hex(out, slice_of(hash, sizeof hash));
+    buffer_add_byte(out, '"');
 }
 
 /* ---- requests ---- */
@@ -277,24 +284,125 @@ static struct buffer *begin(struct audit_line *line, uint64_t wall_ms, const cha
     return &line->text;
 }
 
-void audit_line_of_call(struct audit_line *line, const struct audit_call *call)
+/* The lines of one call, while they are written. */
+struct record {
+    const struct audit_call *call;
+    audit_line_fn *fn;
+    void *owner;
+    struct audit_line line;
+    struct summary summary; /* writes into line */
+    bool is_continued;      /* this is not the first line */
+    bool has_writes;        /* the array "writes" is open */
+};
+
+static void line_begin(struct record *r)
 {
     static const char *const events[] = {
-        [AUDIT_CALL] = "call", [AUDIT_REQUEST] = "request", [AUDIT_END] = "end"
+        [AUDIT_CALL] = "call",       [AUDIT_REQUEST] = "request", [AUDIT_END] = "end",
+        [AUDIT_REFUSED] = "refused", [AUDIT_REVOKED] = "revoked",
     };
-    struct buffer *out = begin(line, call->wall_ms, events[call->event]);
-    struct summary summary = { .out = out };
+    const struct audit_call *call = r->call;
+    struct buffer *out =
+        begin(&r->line, call->wall_ms, r->is_continued ? "writes" : events[call->event]);
     put_bytes(out, "user", call->user);
     buffer_add_format(out, ",\"from\":\"%.100s\",\"method\":\"%.100s\"", call->from, call->method);
-    put_message(&summary, "request", call->request, 0);
-    if (summary.is_cut)
-        buffer_add_text(out, ",\"cut\":true");
+    r->summary = (struct summary){ .out = out };
+    r->has_writes = false;
+}
+
+static void put_outcome(struct buffer *out, const struct audit_call *call)
+{
     if (call->event != AUDIT_REQUEST)
-        buffer_add_format(out, ",\"code\":\"%s\",\"took_ms\":%" PRIu64,
-                          grpc_status_name(call->status), call->took_ms);
+        buffer_add_format(out, ",\"code\":\"%s\"", grpc_status_name(call->status));
+    if (call->error)
+        buffer_add_format(out, ",\"error\":\"%.100s\"", call->error);
+    if (call->event == AUDIT_CALL || call->event == AUDIT_END)
+        buffer_add_format(out, ",\"took_ms\":%" PRIu64, call->took_ms);
     if (call->revision != 0)
         buffer_add_format(out, ",\"revision\":%" PRId64, call->revision);
+}
+
+static void line_end(struct record *r, bool has_more)
+{
+    struct buffer *out = &r->line.text;
+    if (r->has_writes)
+        buffer_add_byte(out, ']');
+    if (!r->is_continued) {
+        put_message(&r->summary, "request", r->call->request, 0);
+        if (r->summary.is_cut)
+            buffer_add_text(out, ",\"cut\":true");
+    }
+    put_outcome(out, r->call);
+    if (has_more)
+        buffer_add_text(out, ",\"more\":true");
     ASSERT(!out->has_overflowed);
+    r->fn(r->owner, &r->line);
+}
+
+/* Adds a put or delete to "writes". False: the line is full. */
+static bool put_write(struct record *r, const ProtobufCMessage *op)
+{
+    struct buffer *out = &r->line.text;
+    size_t start = out->size;
+    buffer_add_text(out, r->has_writes ? "," : ",\"writes\":[");
+    if (op->descriptor == &etcdserverpb__put_request__descriptor) {
+        const Etcdserverpb__PutRequest *put = (const Etcdserverpb__PutRequest *)op;
+        buffer_add_text(out, "{\"op\":\"put\"");
+        put_bytes(out, "key", slice_of(put->key.data, put->key.len));
+        if (put->lease != 0)
+            buffer_add_format(out, ",\"lease\":%" PRId64, put->lease);
+    } else {
+        const Etcdserverpb__DeleteRangeRequest *del = (const Etcdserverpb__DeleteRangeRequest *)op;
+        buffer_add_text(out, "{\"op\":\"delete\"");
+        put_bytes(out, "key", slice_of(del->key.data, del->key.len));
+        if (del->range_end.len > 0)
+            put_bytes(out, "range_end", slice_of(del->range_end.data, del->range_end.len));
+    }
+    buffer_add_byte(out, '}');
+    if (!keep(&r->summary, start))
+        return false;
+    r->has_writes = true;
+    return true;
+}
+
+static void list_write(struct record *r, const ProtobufCMessage *op)
+{
+    if (put_write(r, op) || r->call->limit != AUDIT_UNLIMITED)
+        return;
+    line_end(r, true);
+    r->is_continued = true;
+    line_begin(r);
+    bool fits = put_write(r, op); /* put_bytes bounds the user, the key and the range's end */
+    ASSERT(fits);
+}
+
+/* Finds the puts and deletes by their type, in any message and at any depth, so that a new kind of
+ * request cannot be forgotten. The decoder has bounded the recursion (PB_DEPTH_MAX). */
+static void list_writes(struct record *r, const ProtobufCMessage *message)
+{
+    for (unsigned i = 0; message && i < message->descriptor->n_fields; i++) {
+        const ProtobufCFieldDescriptor *field = &message->descriptor->fields[i];
+        const uint8_t *values;
+        size_t count =
+            field->type == PROTOBUF_C_TYPE_MESSAGE ? values_of(message, field, &values) : 0;
+        bool is_write = field->descriptor == &etcdserverpb__put_request__descriptor ||
+                        field->descriptor == &etcdserverpb__delete_range_request__descriptor;
+        for (size_t k = 0; k < count && !r->summary.is_full; k++) {
+            const ProtobufCMessage *child = message_at(values + k * sizeof(void *));
+            if (child && is_write)
+                list_write(r, child);
+            else
+                list_writes(r, child);
+        }
+    }
+}
+
+void audit_lines_of_call(const struct audit_call *call, audit_line_fn *fn, void *owner)
+{
+    struct record r = { .call = call, .fn = fn, .owner = owner };
+    line_begin(&r);
+    list_writes(&r, call->request);
+    line_end(&r, false);
 }
 
 void audit_line_of_begin(struct audit_line *line, uint64_t wall_ms, uint64_t member_id,
@@ -307,4 +415,15 @@ void audit_line_of_begin(struct audit_line *line, uint64_t wall_ms, uint64_t mem
 void audit_line_of_loss(struct audit_line *line, uint64_t wall_ms, uint64_t lines)
 {
     buffer_add_format(begin(line, wall_ms, "lost"), ",\"lines\":%" PRIu64, lines);
+}
+
+void audit_line_of_suppression(struct audit_line *line, uint64_t wall_ms, enum audit_limit limit,
+                               uint64_t lines)
+{
+    static const char *const classes[AUDIT_LIMIT_COUNT] = { [AUDIT_LIMIT_ANONYMOUS] = "anonymous",
+                                                            [AUDIT_LIMIT_PASSWORD] = "password",
+                                                            [AUDIT_LIMIT_DENIED] = "denied" };
+    ASSERT(classes[limit]);
+    buffer_add_format(begin(line, wall_ms, "suppressed"), ",\"class\":\"%s\",\"lines\":%" PRIu64,
+                      classes[limit], lines);
 }

@@ -1,11 +1,17 @@
-/* line.h: one event of the audit log as JSON, without the number and the hash that chain.h adds.
+/* line.h: audit events as lines of JSON, without the number and the hash that chain.h adds.
  *
- * Of a request a line has the numbers, and the texts whose fields are named in `shown` (line.c):
- * keys, ranges, names. Values, passwords and tokens are not among them, and a new field is left out
- * until somebody adds its name there.
+ * "request" summarizes a request: its numbers, and the texts whose fields are named in `shown`
+ * (line.c), which are keys, ranges and names. Values, passwords and tokens are not among them, and
+ * a new field is left out until its name is added there. "cut":true says that the summary is
+ * incomplete.
  *
- * Thread: any. Bounds: AUDIT_LINE_BYTES_MAX. What does not fit is left out, and "cut":true says
- * so. */
+ * The client controls the size and depth of a transaction, so it could push a put out of the
+ * summary. "writes" therefore lists every nested put and delete, ahead of the summary. If they do
+ * not fit, the line has "more":true and the list continues in lines with the event "writes".
+ *
+ * Thread: any.
+ * Bounds: AUDIT_LINE_BYTES_MAX per line. The record of a rate-limited call has one line; any other
+ *         is linear in the size of its request. */
 #ifndef SERVER_AUDIT_LINE_H
 #define SERVER_AUDIT_LINE_H
 
@@ -16,13 +22,25 @@
 
 enum {
     AUDIT_LINE_BYTES_MAX = 4096,
-    AUDIT_KEY_SHOWN_BYTES = 512, /* of a longer key only the beginning is shown */
+    AUDIT_KEY_SHOWN_BYTES = 512, /* a longer key: this prefix, its size and its SHA-256 */
 };
 
 enum audit_event {
     AUDIT_CALL,    /* a call with one request has ended */
     AUDIT_REQUEST, /* a request of a stream has come */
     AUDIT_END,     /* a stream has ended */
+    AUDIT_REFUSED, /* a request of a stream was refused, and the stream continues */
+    AUDIT_REVOKED, /* a watch was cancelled because its permission is gone */
+};
+
+/* Calls that were not authorized cost their sender nothing, so their records are rate-limited. Each
+ * class has its own budget, so that a flood of one cannot hide the others. */
+enum audit_limit {
+    AUDIT_UNLIMITED,
+    AUDIT_LIMIT_ANONYMOUS, /* the caller has not authenticated */
+    AUDIT_LIMIT_PASSWORD,  /* a wrong user name or password */
+    AUDIT_LIMIT_DENIED,    /* an authenticated user lacks the permission */
+    AUDIT_LIMIT_COUNT,
 };
 
 struct audit_call {
@@ -33,8 +51,11 @@ struct audit_call {
     const char *method;
     const ProtobufCMessage *request; /* NULL: none, or it could not be read */
     enum grpc_status status;         /* not with AUDIT_REQUEST */
+    const char *error;               /* why the call was denied; NULL: it was not */
     int64_t revision;                /* of the answer; 0: it has none */
     uint64_t took_ms;
+    enum audit_limit limit;
+    bool is_change; /* it was authorized, and may have changed something */
 };
 
 /* Filled in place by the functions below; do not copy it. */
@@ -43,11 +64,15 @@ struct audit_line {
     char storage[AUDIT_LINE_BYTES_MAX];
 };
 
-void audit_line_of_call(struct audit_line *line, const struct audit_call *call);
+/* Passes each line of the call's record to `fn`, which must copy what it keeps. */
+typedef void audit_line_fn(void *owner, const struct audit_line *line);
+void audit_lines_of_call(const struct audit_call *call, audit_line_fn *fn, void *owner);
 
 /* Events of the log itself. `after`: the hash of the line before, in hexadecimal. */
 void audit_line_of_begin(struct audit_line *line, uint64_t wall_ms, uint64_t member_id,
                          const char *after);
 void audit_line_of_loss(struct audit_line *line, uint64_t wall_ms, uint64_t lines);
+void audit_line_of_suppression(struct audit_line *line, uint64_t wall_ms, enum audit_limit limit,
+                               uint64_t lines);
 
 #endif

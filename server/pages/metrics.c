@@ -360,6 +360,8 @@ static const struct metric metrics[] = {
     { "holdfast_audit_lines_total", COUNTER, AT(audit.lines), "Lines of the audit log written." },
     { "holdfast_audit_lines_lost_total", COUNTER, AT(audit.lost),
       "Lines of the audit log that were lost, because it could not be written." },
+    { "holdfast_audit_lines_suppressed_total", COUNTER, AT(audit.suppressed),
+      "Audit lines of anonymous or denied calls that exceeded their rate limit." },
     { "holdfast_audit_calls_refused_total", COUNTER, AT(audit.refused),
       "Calls refused because the audit log could not be written." },
     { "holdfast_audit_failing", GAUGE, AT(audit.is_failing),

@@ -2,6 +2,7 @@
 
 import json
 import os
+import queue
 import socket
 
 import grpc
@@ -9,8 +10,8 @@ import pytest
 from etcd3 import etcdrpc as pb
 
 from cluster import HOLDFASTCTL, WAIT_S, Cluster, etcdctl, run, wait_until
-from rpc import DEADLINE_S
-from test_auth import FLAGS, User, users_make
+from rpc import DEADLINE_S, Put, Range
+from test_auth import DENIED, EMPTY, FLAGS, User, users_make
 
 
 def verify(*files):
@@ -66,6 +67,53 @@ def test_lines_name_the_user(tmp_path):
     assert events(log, "/Lock")[0]["user"] == "ann"
     refused = events(log, "/Txn")[0]
     assert (refused["user"], refused["code"]) == ("ann", "PermissionDenied")
+
+
+@pytest.mark.parametrize("when_full", ["continue", "refuse-writes"])
+def test_a_transaction_cannot_hide_its_writes(tmp_path, when_full):
+    log = str(tmp_path / "audit.log")
+    keys = [f"{i}/".ljust(300, "k") for i in range(100)]
+    request = pb.TxnRequest(success=[pb.RequestOp(request_put=Put(key=key.encode())) for key in keys])
+    for _ in range(10):
+        request = pb.TxnRequest(compare=[pb.Compare(key=b"c" * 500)],
+                                success=[pb.RequestOp(request_txn=request)])
+    with Cluster(size=1, flags=["--audit-log", log, "--audit-when-full", when_full]) as cluster:
+        node = cluster.start().nodes[0]
+        with User(node.endpoint) as client:
+            assert client.send(request).succeeded
+        node.stop()
+    lines = events(log, "/Txn")
+    assert [write["key"] for line in lines for write in line["writes"]] == keys
+    assert [line.get("more", False) for line in lines] == [True] * (len(lines) - 1) + [False]
+    assert verify(log).returncode == 0
+
+
+def test_denials_are_recorded_at_the_lowest_level(tmp_path):
+    log = str(tmp_path / "audit.log")
+    with Cluster(size=1, flags=["--audit-log", log, "--audit-level", "admin", *FLAGS]) as cluster:
+        node = cluster.start().nodes[0]
+        with (users_make(node.endpoint) as nobody, User(node.endpoint, "root", "root's") as root,
+              User(node.endpoint, "ann", "ann's") as ann):
+            nobody.fails(nobody.auth.Authenticate, pb.AuthenticateRequest(name="ann", password="guess"))
+            assert nobody.refused(Range(key=b"r")) == EMPTY
+            assert nobody.watch_reason(key=b"r")
+            assert ann.watch_reason(key=b"w")
+            requests = queue.Queue()
+            requests.put(pb.WatchRequest(create_request=pb.WatchCreateRequest(key=b"r1", range_end=b"r2")))
+            stream = ann.watch.Watch(iter(requests.get, None), timeout=DEADLINE_S, metadata=ann.metadata)
+            assert not next(stream).canceled
+            root.call(root.auth.UserRevokeRole, pb.AuthUserRevokeRoleRequest(name="ann", role="ann"))
+            root.put(b"r1", b"v")
+            assert next(stream).canceled
+            requests.put(None)
+        node.stop()
+    login, = events(log, "/Authenticate")
+    assert login["request"] == {"name": "ann"} and "authentication failed" in login["error"]
+    assert [line["error"] for line in events(log, "/Range")] == [EMPTY[1]]
+    assert [(line["event"], line["user"], line["request"], line["error"]) for line in events(log, "/Watch")] == [
+        ("refused", "", {"key": "r"}, EMPTY[1]),
+        ("refused", "ann", {"key": "w"}, DENIED[1]),
+        ("revoked", "ann", {"key": "r1", "range_end": "r2"}, DENIED[1])]
 
 
 def test_changes_of_the_log_show(tmp_path):

@@ -63,6 +63,15 @@ static void add(size_t count)
     fake_io_run(io);
 }
 
+static bool admits(void)
+{
+    size_t reserved_bytes = 0;
+    bool is_admitted =
+        audit_admits(audit, &(struct audit_call){ .from = "", .method = "/a" }, &reserved_bytes);
+    audit_release(audit, reserved_bytes);
+    return is_admitted;
+}
+
 static uint64_t told_losses;
 
 /* Goes on with *chain, and returns the number of lines. Each is good, and the last is complete.
@@ -198,7 +207,7 @@ Test(audit, a_failed_write_is_tried_again)
     fake_io_fail(io, FAKE_IO_WRITE, 1, ENOSPC);
     add(1);
     cr_assert(audit_counters(audit)->is_failing);
-    cr_assert(audit_admits(audit), "by default, calls go on");
+    cr_assert(admits(), "by default, calls go on");
     add(1); /* only the timer tries again */
     cr_assert(audit_counters(audit)->is_failing);
     fake_io_advance(io, AUDIT_RETRY_MS);
@@ -216,11 +225,11 @@ Test(audit, refuses_writes_while_it_cannot_write)
     open_audit();
     fake_io_fail(io, FAKE_IO_WRITE, 1, ENOSPC);
     add(1);
-    cr_assert_not(audit_admits(audit));
+    cr_assert_not(admits());
     cr_assert_eq(audit_counters(audit)->refused, 1);
     fake_io_advance(io, AUDIT_RETRY_MS);
     fake_io_run(io);
-    cr_assert(audit_admits(audit));
+    cr_assert(admits());
 }
 
 Test(audit, lost_lines_are_counted_and_told)
@@ -238,4 +247,58 @@ Test(audit, lost_lines_are_counted_and_told)
     size_t lines = check_file("audit.log", &chain);
     cr_assert_eq(lines, audit_counters(audit)->lines + 1); /* "begin" is not counted */
     cr_assert_eq(told_losses, audit_counters(audit)->lost);
+}
+
+static void add_limited(enum audit_limit limit, size_t count)
+{
+    for (size_t i = 0; i < count; i++)
+        audit_add(audit, &(struct audit_call){ .from = "", .method = "/a", .limit = limit });
+    add(0);
+}
+
+Test(audit, a_flood_of_refusals_is_suppressed_and_hides_nothing_else)
+{
+    enum { FLOOD = 100000 };
+    struct audit_chain chain;
+    add_limited(AUDIT_LIMIT_ANONYMOUS, FLOOD);
+    uint64_t suppressed = audit_counters(audit)->suppressed;
+    cr_assert_eq(audit_counters(audit)->lines + suppressed, FLOOD);
+    cr_assert_lt(fake_disk_path_size(fake_io_disk(io), "audit.log"), 3 * AUDIT_BURST_BYTES);
+    add_limited(AUDIT_LIMIT_PASSWORD, 1);
+    add_limited(AUDIT_LIMIT_DENIED, 1);
+    add(1);
+    fake_io_advance(io, AUDIT_SUPPRESSED_MS);
+    add_limited(AUDIT_LIMIT_ANONYMOUS, 1);
+    cr_assert_eq(audit_counters(audit)->suppressed, suppressed);
+    audit_chain_begin(&chain);
+    check_file("audit.log", &chain);
+    cr_assert_eq(told_losses, suppressed);
+}
+
+Test(audit, a_flood_of_reads_does_not_displace_a_change)
+{
+    struct audit_call call = { .from = "", .method = "/a" };
+    while (audit_counters(audit)->lost == 0)
+        audit_add(audit, &call);
+    call.is_change = true;
+    audit_add(audit, &call);
+    cr_assert_eq(audit_counters(audit)->lost, 1);
+}
+
+Test(audit, admitted_calls_have_reserved_their_space)
+{
+    const struct audit_call call = { .from = "", .method = "/a", .is_change = true };
+    size_t reserved_bytes = 0;
+    size_t admitted = 0;
+    options.refuses_writes = true;
+    close_audit();
+    open_audit();
+    while (audit_admits(audit, &call, &reserved_bytes))
+        admitted++;
+    cr_assert_leq(reserved_bytes, AUDIT_LATE_BYTES);
+    audit_release(audit, reserved_bytes);
+    cr_assert(admits());
+    for (size_t i = 0; i < admitted; i++)
+        audit_add(audit, &call);
+    cr_assert_eq(audit_counters(audit)->lost, 0);
 }
