@@ -106,7 +106,7 @@
     X(ETCD_E_AUTH_TOO_LARGE, GRPC_INVALID_ARGUMENT,                                               \
       "etcdserver: the name, the user or the role is too large")                                  \
     X(ETCD_E_TOO_MANY_LOGINS, GRPC_RESOURCE_EXHAUSTED,                                            \
-      "etcdserver: too many failed log-ins; try again in a minute")                               \
+      "etcdserver: too many failed logins; try again in a minute")                                \
     X(ETCD_E_BAD_MESSAGE, GRPC_INTERNAL, "grpc: error unmarshalling request")                     \
     X(ETCD_E_RESPONSE_TOO_LARGE, GRPC_RESOURCE_EXHAUSTED,                                         \
       "etcdserver: response is too large; ask for it in pages with a limit")                      \

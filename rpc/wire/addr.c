@@ -255,6 +255,32 @@ bool addr_is_loopback(const struct io_addr *addr)
     return addr->sa.ss_family == AF_UNIX;
 }
 
+static struct addr_source source_make(uint8_t family, const void *id, size_t size)
+{
+    struct addr_source source = { { family } };
+    memcpy(source.bytes + 1, id, size);
+    return source;
+}
+
+struct addr_source addr_source_of(const struct io_remote *remote)
+{
+    enum { IPV4_BYTES = 4, IPV6_PREFIX_BYTES = 8, AT_MAPPED_IPV4 = 12 };
+    struct sockaddr_in ipv4;
+    struct sockaddr_in6 ipv6;
+    memcpy(&ipv4, &remote->addr.sa, sizeof ipv4);
+    memcpy(&ipv6, &remote->addr.sa, sizeof ipv6);
+    int family = remote->addr.sa_size > 0 ? remote->addr.sa.ss_family : AF_UNSPEC;
+    if (remote->has_uid)
+        return source_make(AF_UNIX, &remote->uid, sizeof remote->uid);
+    if (family == AF_INET)
+        return source_make(AF_INET, &ipv4.sin_addr, IPV4_BYTES);
+    if (family == AF_INET6 && IN6_IS_ADDR_V4MAPPED(&ipv6.sin6_addr))
+        return source_make(AF_INET, ipv6.sin6_addr.s6_addr + AT_MAPPED_IPV4, IPV4_BYTES);
+    if (family == AF_INET6)
+        return source_make(AF_INET6, ipv6.sin6_addr.s6_addr, IPV6_PREFIX_BYTES);
+    return (struct addr_source){ { AF_UNSPEC } };
+}
+
 char *addr_format(const struct io_addr *addr, char text[ADDR_TEXT_BYTES_MAX])
 {
     if (addr->sa.ss_family == AF_UNIX) {

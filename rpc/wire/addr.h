@@ -41,4 +41,13 @@ uint16_t addr_port(const struct io_addr *addr);
 /* 127.0.0.0/8, ::1, or a unix socket. */
 bool addr_is_loopback(const struct io_addr *addr);
 
+/* Identifies a client for limits that apply per source. Compare it as bytes. */
+struct addr_source {
+    uint8_t bytes[9];
+};
+
+/* The source is an IPv4 address, the /64 prefix of an IPv6 address (one host may use all of it), or
+ * the user ID of a process on a unix socket. All unknown remotes share one source. */
+struct addr_source addr_source_of(const struct io_remote *remote);
+
 #endif

@@ -66,6 +66,16 @@ void services_add_stream(struct services *s, struct api_call *call)
 
 /* ---- open, close ---- */
 
+static void on_password_verified(void *owner)
+{
+    services_on_job_done(owner);
+}
+
+static uint32_t auth_jobs_running(const struct services *s)
+{
+    return s->verifier.jobs_running + s->hashes_running + s->signatures_running;
+}
+
 bool services_open(struct services *s, const struct services_options *options)
 {
     *s = (struct services){ .options = *options };
@@ -81,17 +91,22 @@ bool services_open(struct services *s, const struct services_options *options)
     list_init(&s->health_watches);
     list_init(&s->streams);
     timer_init(&s->leader_check, on_leader_check, s);
-    known_passwords_init(&s->known_passwords, options->io);
+    list_init(&s->signature_waits);
+    bool has_verifier = verifier_open(
+        &s->verifier, &(struct verifier_options){
+                          .io = options->io, .on_job_done = on_password_verified, .owner = s });
     sessions_init(&s->sessions, options->io, options->jwt, options->token_ttl_ms);
-    return watches_open(&s->watches, &(struct watches_options){
-                                         .io = options->io,
-                                         .node = options->node,
-                                         .watches_max = options->watches_max,
-                                         .waiting_bytes = options->watch_waiting_bytes,
-                                         .request_bytes_max = options->request_bytes_max,
-                                         .memory_max = options->response_bytes_max,
-                                         .notify_ms = options->watch_notify_ms,
-                                     });
+    bool has_watches =
+        watches_open(&s->watches, &(struct watches_options){
+                                      .io = options->io,
+                                      .node = options->node,
+                                      .watches_max = options->watches_max,
+                                      .waiting_bytes = options->watch_waiting_bytes,
+                                      .request_bytes_max = options->request_bytes_max,
+                                      .memory_max = options->response_bytes_max,
+                                      .notify_ms = options->watch_notify_ms,
+                                  });
+    return has_verifier && has_watches;
 }
 
 void services_await_jobs(struct services *s, void (*fn)(void *owner), void *owner)
@@ -103,7 +118,7 @@ void services_await_jobs(struct services *s, void (*fn)(void *owner), void *owne
 
 void services_on_job_done(struct services *s)
 {
-    if (s->jobs_ended && s->passwords_running == 0 && s->packing_bytes == 0)
+    if (s->jobs_ended && auth_jobs_running(s) == 0 && s->packing_bytes == 0)
         s->jobs_ended(s->jobs_ended_owner);
 }
 
@@ -115,8 +130,9 @@ void services_close(struct services *s)
     watches_close(&s->watches);
     short_reads_done(&s->short_reads);
     sessions_done(&s->sessions);
+    verifier_close(&s->verifier);
     ASSERT(list_is_empty(&s->streams));
-    ASSERT(s->jobs_running + s->short_reads.cold_running + s->passwords_running == 0);
+    ASSERT(s->jobs_running + s->short_reads.cold_running + auth_jobs_running(s) == 0);
     ASSERT(s->lease_checks_running == 0);
     ASSERT(s->packing_bytes == 0);
     ASSERT(s->long_waits.used + s->lease_check_wait_count == 0);
@@ -176,13 +192,6 @@ void service_job_end(struct services *s)
 {
     s->jobs_running--;
     s->has_job_ended = true;
-}
-
-bool service_may_hash(struct services *s)
-{
-    bool has_room = s->passwords_running < SERVICE_PASSWORDS_MAX;
-    s->passwords_refused += !has_room;
-    return has_room;
 }
 
 const struct auth_status *services_auth(const struct services *s)

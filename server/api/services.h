@@ -19,9 +19,8 @@
 #include "server/api/methods.h"
 #include "server/api/slow.h"
 #include "server/api/watch.h"
-#include "server/auth/known_passwords.h"
-#include "server/auth/login_limit.h"
 #include "server/auth/sessions.h"
+#include "server/auth/verifier.h"
 #include "server/flow/short_reads.h"
 
 /* The API and storage version that clients are told. Clients test it before they use a feature. */
@@ -67,12 +66,13 @@ struct services {
     uint32_t leader_misses; /* successive checks that found no leader */
     struct watches watches;
     struct sessions sessions;
-    uint32_t passwords_running; /* hashed or compared; at most SERVICE_PASSWORDS_MAX */
+    struct verifier verifier;
+    uint32_t hashes_running;     /* of new passwords; see SERVICE_HASHES_MAX */
+    uint32_t signatures_running; /* of JWTs; at most SERVICE_SIGNATURES_MAX */
+    struct list signature_waits; /* struct login; each is an open call */
     uint64_t passwords_refused;
     uint64_t logins_failed;
-    uint64_t logins_refused; /* by login_limit */
-    struct login_limit login_limit;
-    struct known_passwords known_passwords;
+    uint64_t logins_refused; /* by a rate limit */
     struct log_limit login_lines;
     uint32_t jobs_running;   /* service_job_end takes one away */
     bool has_job_ended;      /* since the last turn */
@@ -104,8 +104,11 @@ struct services {
 
 enum {
     SERVICE_SNAPSHOTS_MAX = 4,
-    /* Two threads compare them in a few seconds; clients wait no longer. */
-    SERVICE_PASSWORDS_MAX = 128,
+    /* Two threads hash them in a few seconds; clients wait no longer. */
+    SERVICE_HASHES_MAX = 128,
+    SERVICE_HASHES_RESERVED = 8, /* in addition, for the control socket */
+    /* Together they take about as long as one bcrypt hash, with which they share threads. */
+    SERVICE_SIGNATURES_MAX = 32,
 };
 
 /* False: no memory; services_close may be called then, too. */
@@ -141,9 +144,6 @@ void service_read(struct api_call *call, struct read *read);
 /* Call when one of jobs_running has ended. Reads and streams that wait for that begin at the end of
  * the turn. */
 void service_job_end(struct services *s);
-
-/* Whether there is room for another password to be hashed or compared. */
-bool service_may_hash(struct services *s);
 
 bool services_have_leader(const struct services *s);
 

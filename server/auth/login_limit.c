@@ -1,58 +1,60 @@
 #include "server/auth/login_limit.h"
 
-#include "base/checksum.h"
+#include <stddef.h>
 
-enum { WAYS = 4 }; /* slots that may hold somebody */
+static const struct {
+    uint64_t burst;
+    uint64_t interval_ms;
+} rates[LOGIN_SCOPE_COUNT] = {
+    [LOGIN_SCOPE_PAIR] = { LOGIN_PAIR_BURST, LOGIN_PAIR_INTERVAL_MS },
+    [LOGIN_SCOPE_SOURCE] = { LOGIN_SOURCE_BURST, LOGIN_SOURCE_INTERVAL_MS },
+    [LOGIN_SCOPE_USER] = { LOGIN_USER_BURST, LOGIN_USER_INTERVAL_MS },
+};
 
-static uint64_t address_of(struct slice address)
+/* The key's own bucket, or else the emptiest one of the set. */
+static size_t way_of(const struct login_bucket *set, struct login_key key)
 {
-    return checksum(address, 0) | 1;
-}
-
-static uint64_t pair_of(struct slice address, struct slice user)
-{
-    return checksum(user, address_of(address)) | 1;
-}
-
-static uint64_t until_of(const struct login_limit *l, uint64_t who)
-{
-    size_t first = who / 2 % (LOGIN_LIMIT_SLOTS / WAYS) * WAYS;
-    for (size_t i = first; i < first + WAYS; i++) {
-        if (l->slots[i].who == who)
-            return l->slots[i].until_ms;
+    size_t emptiest = 0;
+    for (size_t way = 0; way < LOGIN_LIMIT_WAYS; way++) {
+        if (set[way].hash == key.hash)
+            return way;
+        if (set[way].drained_ms < set[emptiest].drained_ms)
+            emptiest = way;
     }
-    return 0;
+    return emptiest;
 }
 
-static void add(struct login_limit *l, uint64_t who, uint64_t rest_ms, uint64_t now_ms)
+static struct login_bucket bucket_of(const struct login_limit *limit, struct login_key key)
 {
-    uint64_t until_ms = until_of(l, who);
-    size_t first = who / 2 % (LOGIN_LIMIT_SLOTS / WAYS) * WAYS;
-    size_t at = first;
-    for (size_t i = first; i < first + WAYS; i++) {
-        if (l->slots[i].who == who) {
-            at = i;
-            break;
-        }
-        if (l->slots[i].until_ms < l->slots[at].until_ms)
-            at = i;
-    }
-    l->slots[at].who = who;
-    l->slots[at].until_ms = (until_ms > now_ms ? until_ms : now_ms) + rest_ms;
+    const struct login_bucket *set = limit->sets[key.hash % LOGIN_LIMIT_SETS];
+    return set[way_of(set, key)];
 }
 
-bool login_limit_passes(const struct login_limit *l, struct slice address, struct slice user,
-                        uint64_t now_ms)
+static uint64_t level_ms(struct login_bucket bucket, uint64_t now_ms)
 {
-    const uint64_t user_max_ms = (uint64_t)LOGIN_FAILURES_PER_USER * LOGIN_USER_REST_MS;
-    const uint64_t address_max_ms = (uint64_t)LOGIN_FAILURES_PER_ADDRESS * LOGIN_ADDRESS_REST_MS;
-    return until_of(l, pair_of(address, user)) <= now_ms + user_max_ms - LOGIN_USER_REST_MS &&
-           until_of(l, address_of(address)) <= now_ms + address_max_ms - LOGIN_ADDRESS_REST_MS;
+    return bucket.drained_ms > now_ms ? bucket.drained_ms - now_ms : 0;
 }
 
-void login_limit_on_failure(struct login_limit *l, struct slice address, struct slice user,
-                            uint64_t now_ms)
+uint32_t login_limit_remaining(const struct login_limit *limit, struct login_key key,
+                               uint64_t now_ms)
 {
-    add(l, pair_of(address, user), LOGIN_USER_REST_MS, now_ms);
-    add(l, address_of(address), LOGIN_ADDRESS_REST_MS, now_ms);
+    uint64_t interval_ms = rates[key.scope].interval_ms;
+    uint64_t capacity_ms = rates[key.scope].burst * interval_ms;
+    uint64_t used_ms = level_ms(bucket_of(limit, key), now_ms);
+    return used_ms < capacity_ms ? (uint32_t)((capacity_ms - used_ms) / interval_ms) : 0;
+}
+
+void login_limit_charge(struct login_limit *limit, struct login_key key, uint64_t now_ms)
+{
+    struct login_bucket *set = limit->sets[key.hash % LOGIN_LIMIT_SETS];
+    struct login_bucket *bucket = &set[way_of(set, key)];
+    bucket->drained_ms = now_ms + level_ms(*bucket, now_ms) + rates[key.scope].interval_ms;
+    bucket->hash = key.hash;
+}
+
+bool login_limit_charged_recently(const struct login_limit *limit, struct login_key key,
+                                  uint64_t now_ms)
+{
+    struct login_bucket bucket = bucket_of(limit, key);
+    return bucket.hash == key.hash && now_ms < bucket.drained_ms + LOGIN_RECENT_MS;
 }

@@ -1,38 +1,63 @@
-/* login_limit.h: limits failed log-ins, so that passwords cannot be guessed quickly.
+/* login_limit.h: rate limits on wrong passwords.
  *
- * They are counted for each pair of address and user, and for each address. So nobody can lock
- * another one out from elsewhere. A zeroed struct is ready for use.
+ * Each key has a leaky bucket, stored as the time at which it will have drained (the generic cell
+ * rate algorithm). Keys must be unpredictable to clients (fingerprint.h). A zeroed struct is ready
+ * for use.
  *
  * Thread:   one at a time.
- * Bounds:   a table of fixed size; when many fail at once, those whose failures end first are
- *           forgotten. */
+ * Bounds:   the table has a fixed size, but eviction never forgives a charge: a key without an
+ *           entry is treated like the emptiest bucket of its set, which is the one that is evicted
+ *           (as in Space-Saving; Metwally et al., 2005). An overfull table throttles too much,
+ *           never too little. */
 #ifndef SERVER_AUTH_LOGIN_LIMIT_H
 #define SERVER_AUTH_LOGIN_LIMIT_H
 
 #include <stdbool.h>
+#include <stdint.h>
 
-#include "base/slice.h"
+enum login_scope {
+    LOGIN_SCOPE_PAIR,   /* one user, from one source */
+    LOGIN_SCOPE_SOURCE, /* all users, from one source */
+    LOGIN_SCOPE_USER,   /* one user, from all sources */
+    LOGIN_SCOPE_COUNT
+};
 
+/* A bucket allows a burst, and then one wrong password per interval. The wider scopes allow ten
+ * times as much as a pair, so that a single pair cannot exhaust them. */
 enum {
-    /* At once; then one more for each of the following times. */
-    LOGIN_FAILURES_PER_USER = 10,
-    LOGIN_USER_REST_MS = 6000,
-    LOGIN_FAILURES_PER_ADDRESS = 100,
-    LOGIN_ADDRESS_REST_MS = 600,
-    LOGIN_LIMIT_SLOTS = 4096,
+    LOGIN_PAIR_BURST = 10,
+    LOGIN_PAIR_INTERVAL_MS = 6000,
+    LOGIN_SOURCE_BURST = 100,
+    LOGIN_SOURCE_INTERVAL_MS = 600,
+    LOGIN_USER_BURST = 100,
+    LOGIN_USER_INTERVAL_MS = 600,
+    LOGIN_RECENT_MS = 10 * 60 * 1000,
+    LOGIN_LIMIT_SETS = 2048,
+    LOGIN_LIMIT_WAYS = 8,
+};
+
+struct login_key {
+    enum login_scope scope;
+    uint64_t hash;
+};
+
+struct login_bucket {
+    uint64_t hash;
+    uint64_t drained_ms;
 };
 
 struct login_limit {
-    struct {
-        uint64_t who;      /* a checksum; 0: nobody */
-        uint64_t until_ms; /* when all failures so far are forgotten */
-    } slots[LOGIN_LIMIT_SLOTS];
+    struct login_bucket sets[LOGIN_LIMIT_SETS][LOGIN_LIMIT_WAYS];
 };
 
-/* Whether the user may try again from this address. */
-bool login_limit_passes(const struct login_limit *l, struct slice address, struct slice user,
-                        uint64_t now_ms);
-void login_limit_on_failure(struct login_limit *l, struct slice address, struct slice user,
-                            uint64_t now_ms);
+/* How many more wrong passwords the key may be charged for now. */
+uint32_t login_limit_remaining(const struct login_limit *limit, struct login_key key,
+                               uint64_t now_ms);
+
+void login_limit_charge(struct login_limit *limit, struct login_key key, uint64_t now_ms);
+
+/* Whether the key's bucket held a charge within the last LOGIN_RECENT_MS. May forget. */
+bool login_limit_charged_recently(const struct login_limit *limit, struct login_key key,
+                                  uint64_t now_ms);
 
 #endif

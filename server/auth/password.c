@@ -3,22 +3,20 @@
 #include <crypt.h>
 #include <openssl/crypto.h>
 #include <stdio.h>
-#include <stdlib.h>
 
 /* "$2a$": in libcrypt this version differs from etcd's for some bytes that are not UTF-8. "$2y$" is
  * the same algorithm without that difference. */
 enum { AT_VERSION = 2, PREFIX_BYTES = 4 };
 
+/* Allocates nothing, so that a shortage of memory cannot make a correct password look wrong. */
 static bool run(const char *password, const char *setting, char ret_hash[PASSWORD_HASH_BYTES + 1])
 {
-    struct crypt_data *data = calloc(1, sizeof *data);
-    const char *hash = data ? crypt_rn(password, setting, data, sizeof *data) : NULL;
+    struct crypt_data data = { 0 };
+    const char *hash = crypt_rn(password, setting, &data, sizeof data);
     bool ok = hash && strlen(hash) == PASSWORD_HASH_BYTES;
     if (ok)
         memcpy(ret_hash, hash, PASSWORD_HASH_BYTES + 1);
-    if (data)
-        OPENSSL_cleanse(data, sizeof *data);
-    free(data);
+    OPENSSL_cleanse(&data, sizeof data);
     return ok;
 }
 

@@ -18,7 +18,7 @@ enum {
     PASSWORD_COST_DEFAULT = 10,
 };
 
-/* cost: the logarithm of the number of rounds. False: bad input, or no memory. */
+/* cost: the logarithm of the number of rounds. False: bad input. */
 bool password_hash(const char *password, uint32_t cost, const uint8_t salt[PASSWORD_SALT_BYTES],
                    char ret_hash[PASSWORD_HASH_BYTES + 1]) __attribute__((warn_unused_result));
 

@@ -48,6 +48,8 @@ struct values {
     uint64_t sessions;
     uint64_t logins_failed;
     uint64_t logins_refused;
+    uint64_t logins_waiting;
+    uint64_t password_guesses;
     uint64_t passwords_refused;
     struct feed_counters feed;
     uint64_t watches;
@@ -131,6 +133,8 @@ static void read_values(const struct pages *p, struct values *v)
         .sessions = p->services->sessions.by_token.count,
         .logins_failed = p->services->logins_failed,
         .logins_refused = p->services->logins_refused,
+        .logins_waiting = verifier_waiting(&p->services->verifier),
+        .password_guesses = p->services->verifier.guesses,
         .passwords_refused = p->services->passwords_refused,
         .feed = feed_counters(p->services->watches.feed),
         .memtable_bytes = kv_memtable_bytes(node_kv(node)),
@@ -297,11 +301,15 @@ static const struct metric metrics[] = {
       "Changes of users and roles so far." },
     { "holdfast_sessions", GAUGE, AT(sessions), "Tokens that clients have shown here lately." },
     { "holdfast_logins_failed_total", COUNTER, AT(logins_failed),
-      "Log-ins with a wrong name or password." },
+      "Logins with a wrong name or password." },
+    { "holdfast_password_guesses_total", COUNTER, AT(password_guesses),
+      "Distinct wrong passwords. A client that repeats a stale password counts once." },
+    { "holdfast_logins_waiting", GAUGE, AT(logins_waiting),
+      "Logins that are waiting for a rate limit or for bcrypt." },
     { "holdfast_logins_refused_total", COUNTER, AT(logins_refused),
-      "Log-ins refused: too many had failed for the user, or from the address." },
+      "Logins refused after too many wrong passwords for the user or from the address." },
     { "holdfast_passwords_refused_total", COUNTER, AT(passwords_refused),
-      "Log-ins and new passwords refused: too many were under way." },
+      "Logins and new passwords refused because too many were in progress." },
 
     { "etcd_debugging_mvcc_watcher_total", GAUGE, AT(watches), "Watches." },
     { "etcd_debugging_mvcc_slow_watcher_total", GAUGE, AT(watches_behind),

@@ -101,7 +101,7 @@ static void hash_done(struct io_job *io_job)
     struct hash_job *job = LIST_ENTRY(io_job, struct hash_job, job);
     struct hash_call *h = job->hashing;
     struct services *s = job->services;
-    s->passwords_running--;
+    s->hashes_running--;
     if (h)
         h->job = NULL;
     if (h && job->ok)
@@ -121,17 +121,28 @@ static void hash_gone(void *owner, struct api_call *call)
         h->job->hashing = NULL;
 }
 
+/* Logins have their own capacity (server/auth/verifier.h), so they cannot use up this one. */
+static bool may_hash(const struct api_call *call)
+{
+    struct services *s = call->services;
+    uint32_t reserved = grpc_call_is_control(call->grpc) ? SERVICE_HASHES_RESERVED : 0;
+    bool has_capacity = s->hashes_running < SERVICE_HASHES_MAX + reserved;
+    s->passwords_refused += !has_capacity;
+    return has_capacity;
+}
+
 static void hash_begin(struct api_call *call, const ProtobufCMessage *request, const char *password)
 {
     struct services *s = call->services;
     size_t size = strlen(password) + 1;
     struct hash_call *h = arena_zalloc(call->arena, sizeof *h);
-    struct hash_job *job = h && service_may_hash(s) ? calloc(1, sizeof *job + size) : NULL;
+    struct hash_job *job = h && may_hash(call) ? calloc(1, sizeof *job + size) : NULL;
     if (!job) {
         api_call_finish(call, ETCD_E_TOO_MANY_REQUESTS);
         return;
     }
     job->job = (struct io_job){ .run = hash_run, .done = hash_done, .lane = IO_LANE_PASSWORD };
+    job->job.is_first = grpc_call_is_control(call->grpc);
     list_init(&job->job.link);
     job->services = s;
     job->hashing = h;
@@ -142,7 +153,7 @@ static void hash_begin(struct api_call *call, const ProtobufCMessage *request, c
     memcpy(job->password, password, size);
     *h = (struct hash_call){ .call = call, .request = request, .job = job };
     api_call_on_gone(call, hash_gone, h);
-    s->passwords_running++;
+    s->hashes_running++;
     io_offload(s->options.io, &job->job);
 }
 

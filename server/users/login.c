@@ -1,9 +1,8 @@
 /* etcdserverpb.Auth/Authenticate: a name and a password for a token.
  *
- * Comparing a password takes a core for tens of milliseconds, so it is a job, in a lane of its own.
- * Simple tokens are signed with a key that all members have (server/auth/token.h). When the newest
- * key is too old, the log-in first proposes another one. */
-#include <openssl/crypto.h>
+ * server/auth/verifier.h checks the password, and decides when. Simple tokens are signed with a key
+ * that all members have (server/auth/token.h). When the newest key is too old, the login first
+ * proposes another one. A JWT is signed in a job. */
 #include <stdlib.h>
 
 #include "auth.pb-c.h"
@@ -13,38 +12,35 @@
 #include "rpc/wire/addr.h"
 #include "server/api/services.h"
 #include "server/api/slow.h"
-#include "server/auth/password.h"
-
-struct login_job;
 
 /* In its call's arena. */
 struct login {
     struct api_call *call;
     const Etcdserverpb__AuthenticateRequest *asked;
     struct read read;
+    struct addr_source source;
+    struct verifier_attempt attempt;
+    uint64_t password_revision; /* these two: as of when the stored hash was read */
+    uint64_t auth_revision;
     struct request key_request; /* for another token key */
-    uint64_t password_revision;
-    struct login_job *job; /* NULL: none runs */
+    struct list link;           /* in services->signature_waits */
+    struct sign_job *job;       /* NULL: none runs */
 };
 
-struct login_job {
+struct sign_job {
     struct io_job job;
     struct services *services;
     struct login *login; /* NULL: the call is gone */
-    char hash[PASSWORD_HASH_BYTES + 1];
-    bool is_known; /* it has matched lately */
-    bool matches;
-    /* For a JWT. */
     uint64_t auth_revision;
     uint64_t wall_ms;
-    char *token; /* signed; from malloc */
-    size_t token_bytes;
-    size_t password_bytes;
-    char *password;
+    size_t token_bytes; /* 0: signing failed */
+    char token[JWT_BYTES_MAX + 1];
     char name[];
 };
 
-/* ---- the token ---- */
+static void login_begin(struct login *l);
+
+/* ---- simple tokens ---- */
 
 static void reply(struct login *l, char *token)
 {
@@ -117,103 +113,115 @@ static void simple_give(struct login *l)
         simple_sign(l);
 }
 
-/* ---- who may try ---- */
+/* ---- JWTs ---- */
 
-/* Where the caller is, without the port. A host may have all IPv6 addresses with the same first
- * half. Empty: not known, or on this machine through a unix socket. */
-static struct slice address_of(const struct io_remote *remote)
+static void signatures_start(struct services *s);
+
+static void sign_run(struct io_job *io_job)
 {
-    const void *sa = &remote->addr.sa;
-    if (remote->addr.sa_size == 0)
-        return slice_of(NULL, 0);
-    if (remote->addr.sa.ss_family == AF_INET)
-        return slice_of(&((const struct sockaddr_in *)sa)->sin_addr, sizeof(struct in_addr));
-    if (remote->addr.sa.ss_family == AF_INET6)
-        return slice_of(&((const struct sockaddr_in6 *)sa)->sin6_addr, sizeof(struct in6_addr) / 2);
-    return slice_of(NULL, 0);
+    struct sign_job *job = LIST_ENTRY(io_job, struct sign_job, job);
+    job->token_bytes = jwt_sign(job->services->options.jwt, job->name, job->auth_revision,
+                                job->wall_ms, job->token);
+    job->token[job->token_bytes] = '\0';
 }
 
-static bool may_try(struct login *l)
+static void sign_answer(struct sign_job *job, struct login *l)
 {
-    struct services *s = l->call->services;
-    struct io_remote remote;
-    grpc_call_remote(l->call->grpc, &remote);
-    struct slice address = address_of(&remote);
-    bool passes = address.size == 0 ||
-                  login_limit_passes(&s->login_limit, address, slice_of_text(l->asked->name),
-                                     io_now_ms(s->options.io));
-    s->logins_refused += !passes;
-    return passes;
+    l->job = NULL;
+    if (services_auth(job->services)->revision != job->auth_revision)
+        login_begin(l); /* the token is already out of date */
+    else if (job->token_bytes == 0)
+        api_call_finish(l->call, ETCD_E_TOO_MANY_REQUESTS);
+    else
+        reply(l, job->token);
 }
 
-static void on_wrong(struct login *l)
+static void sign_done(struct io_job *io_job)
+{
+    struct sign_job *job = LIST_ENTRY(io_job, struct sign_job, job);
+    struct services *s = job->services;
+    if (job->login)
+        sign_answer(job, job->login);
+    free(job);
+    s->signatures_running--;
+    signatures_start(s);
+    services_on_job_done(s);
+}
+
+static void sign_start(struct login *l)
 {
     struct services *s = l->call->services;
-    struct io_remote remote;
-    char address_text[ADDR_TEXT_BYTES_MAX] = "";
-    struct slice user = slice_of_text(l->asked->name);
-    uint64_t now_ms = io_now_ms(s->options.io);
-    grpc_call_remote(l->call->grpc, &remote);
-    struct slice address = address_of(&remote);
-    s->logins_failed++;
-    if (address.size > 0) {
-        login_limit_on_failure(&s->login_limit, address, user, now_ms);
-        addr_format(&remote.addr, address_text);
+    size_t name_bytes = strlen(l->asked->name) + 1;
+    struct sign_job *job = calloc(1, sizeof *job + name_bytes);
+    if (!job) {
+        api_call_finish(l->call, ETCD_E_TOO_MANY_REQUESTS);
+        return;
     }
-    if (log_limit_passes(&s->login_lines, user, now_ms))
-        LOG_WARNF("a log-in failed", log_text("user", l->asked->name),
-                  log_text("from", address_text));
+    job->job = (struct io_job){ .run = sign_run, .done = sign_done, .lane = IO_LANE_PASSWORD };
+    list_init(&job->job.link);
+    job->services = s;
+    job->login = l;
+    job->auth_revision = l->auth_revision;
+    job->wall_ms = s->options.io->ops->wall_ms(s->options.io);
+    memcpy(job->name, l->asked->name, name_bytes);
+    l->job = job;
+    s->signatures_running++;
+    io_offload(s->options.io, &job->job);
+}
+
+static void signatures_start(struct services *s)
+{
+    while (s->signatures_running < SERVICE_SIGNATURES_MAX && !list_is_empty(&s->signature_waits))
+        sign_start(LIST_ENTRY(list_pop_front(&s->signature_waits), struct login, link));
+}
+
+static void jwt_give(struct login *l)
+{
+    struct services *s = l->call->services;
+    list_push_back(&s->signature_waits, &l->link);
+    signatures_start(s);
 }
 
 /* ---- the password ---- */
 
-static void job_run(struct io_job *io_job)
+static void failure_log(struct login *l)
 {
-    struct login_job *job = LIST_ENTRY(io_job, struct login_job, job);
-    const struct jwt *jwt = job->services->options.jwt;
-    job->matches = job->is_known || password_matches(job->password, slice_of_text(job->hash));
-    job->token = job->matches && jwt ? malloc(JWT_BYTES_MAX + 1) : NULL;
-    if (!job->token)
+    struct services *s = l->call->services;
+    struct io_remote remote;
+    char address[ADDR_TEXT_BYTES_MAX];
+    if (!log_limit_passes(&s->login_lines, l->attempt.user, io_now_ms(s->options.io)))
         return;
-    job->token_bytes = jwt_sign(jwt, job->name, job->auth_revision, job->wall_ms, job->token);
-    job->token[job->token_bytes] = '\0';
+    grpc_call_remote(l->call->grpc, &remote);
+    LOG_WARNF("a login failed", log_text("user", l->asked->name),
+              log_text("from", addr_format(&remote.addr, address)));
 }
 
-static void login_begin(struct login *l);
-
-static void job_answer(const struct login_job *job, struct login *l)
+static void on_verified(struct verifier_attempt *attempt, enum verifier_result result)
 {
-    struct services *s = job->services;
-    const struct auth_status *auth = services_auth(s);
-    if (!job->matches) {
-        on_wrong(l);
+    struct login *l = LIST_ENTRY(attempt, struct login, attempt);
+    struct services *s = l->call->services;
+    slow_queue_end(l->call);
+    switch (result) {
+    case VERIFIER_CORRECT:
+        if (s->options.jwt)
+            jwt_give(l);
+        else
+            simple_give(l);
+        break;
+    case VERIFIER_WRONG:
+        s->logins_failed++;
+        failure_log(l);
         api_call_finish(l->call, ETCD_E_AUTH_FAILED);
-    } else if (s->options.jwt && auth->revision != job->auth_revision) {
-        login_begin(l); /* the token would be old already */
-    } else if (s->options.jwt && job->token_bytes == 0) {
+        break;
+    case VERIFIER_THROTTLED:
+        s->logins_refused++;
+        api_call_finish(l->call, ETCD_E_TOO_MANY_LOGINS);
+        break;
+    case VERIFIER_BUSY:
+        s->passwords_refused++;
         api_call_finish(l->call, ETCD_E_TOO_MANY_REQUESTS);
-    } else if (s->options.jwt) {
-        reply(l, job->token);
-    } else {
-        simple_give(l);
+        break;
     }
-}
-
-static void job_done(struct io_job *io_job)
-{
-    struct login_job *job = LIST_ENTRY(io_job, struct login_job, job);
-    struct services *s = job->services;
-    s->passwords_running--;
-    if (job->matches)
-        known_passwords_add(&s->known_passwords, job->password, job->hash);
-    if (job->login) {
-        job->login->job = NULL;
-        job_answer(job, job->login);
-    }
-    OPENSSL_cleanse(job->password, job->password_bytes);
-    free(job->token);
-    free(job);
-    services_on_job_done(s);
 }
 
 /* The user's hash, or nobody's: so it takes as long to find out that a name is wrong as that a
@@ -243,57 +251,26 @@ static enum etcd_error hash_read(struct login *l, char hash[PASSWORD_HASH_BYTES 
     return ETCD_OK;
 }
 
-static struct login_job *job_new(struct login *l)
-{
-    struct services *s = l->call->services;
-    size_t name_bytes = strlen(l->asked->name) + 1;
-    size_t password_bytes = strlen(l->asked->password) + 1;
-    struct login_job *job = calloc(1, sizeof *job + name_bytes + password_bytes);
-    if (!job)
-        return NULL;
-    job->job = (struct io_job){ .run = job_run, .done = job_done, .lane = IO_LANE_PASSWORD };
-    list_init(&job->job.link);
-    job->services = s;
-    job->login = l;
-    job->auth_revision = services_auth(s)->revision;
-    job->wall_ms = s->options.io->ops->wall_ms(s->options.io);
-    job->password = job->name + name_bytes;
-    job->password_bytes = password_bytes;
-    memcpy(job->name, l->asked->name, name_bytes);
-    memcpy(job->password, l->asked->password, password_bytes);
-    return job;
-}
-
 static void login_begin(struct login *l)
 {
     struct services *s = l->call->services;
-    char hash[PASSWORD_HASH_BYTES + 1];
-    enum etcd_error error = ETCD_OK;
-    if (!services_auth(s)->is_enabled)
-        error = ETCD_E_AUTH_NOT_ENABLED;
-    else if (!may_try(l))
-        error = ETCD_E_TOO_MANY_LOGINS;
-    else
-        error = hash_read(l, hash);
+    const struct auth_status *auth = services_auth(s);
+    l->attempt = (struct verifier_attempt){
+        .source = slice_of(l->source.bytes, sizeof l->source.bytes),
+        .user = slice_of_text(l->asked->name),
+        .password = slice_of_text(l->asked->password),
+        .deadline_ms = grpc_call_deadline_ms(l->call->grpc),
+        .done = on_verified,
+    };
+    l->auth_revision = auth->revision;
+    enum etcd_error error =
+        auth->is_enabled ? hash_read(l, l->attempt.hash) : ETCD_E_AUTH_NOT_ENABLED;
     if (error != ETCD_OK) {
         api_call_finish(l->call, error);
         return;
     }
-    bool is_known = known_passwords_has(&s->known_passwords, l->asked->password, hash);
-    if (is_known && !s->options.jwt) {
-        simple_give(l);
-        return;
-    }
-    struct login_job *job = service_may_hash(s) ? job_new(l) : NULL;
-    if (!job) {
-        api_call_finish(l->call, ETCD_E_TOO_MANY_REQUESTS);
-        return;
-    }
-    job->is_known = is_known;
-    memcpy(job->hash, hash, sizeof hash);
-    l->job = job;
-    s->passwords_running++;
-    io_offload(s->options.io, &job->job);
+    slow_queue_begin(l->call);
+    verifier_submit(&s->verifier, &l->attempt);
 }
 
 /* ---- the call ---- */
@@ -313,6 +290,8 @@ static void on_gone(void *owner, struct api_call *call)
     struct login *l = owner;
     node_cancel_read(call->services->options.node, &l->read);
     node_cancel(call->services->options.node, &l->key_request);
+    verifier_cancel(&l->attempt);
+    list_remove(&l->link);
     if (l->job)
         l->job->login = NULL;
 }
@@ -329,6 +308,10 @@ void service_auth_authenticate(struct api_call *call, const ProtobufCMessage *re
         api_call_abort_unknown(call, "auth: token signing attempted with verify-only key");
         return;
     }
+    struct io_remote remote;
+    grpc_call_remote(call->grpc, &remote);
+    l->source = addr_source_of(&remote);
+    list_init(&l->link);
     l->call = call;
     l->asked = (const Etcdserverpb__AuthenticateRequest *)request;
     l->read.done = on_confirmed;

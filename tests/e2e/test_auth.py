@@ -284,12 +284,12 @@ def test_tokens_are_good_on_all_members_until_the_password_changes(secured, root
 def test_passwords_cannot_be_guessed_quickly(secured, root):
     root.call(root.auth.UserAdd, pb.AuthUserAddRequest(name="cleo", password="1"))
     with User(secured.nodes[0].endpoint) as thief:
-        def guess(name, password):
-            request = pb.AuthenticateRequest(name=name, password=password)
-            return thief.fails(thief.auth.Authenticate, request)[1]
-        guesses = [guess("cleo", str(i)) for i in range(2, 40)]
-        assert all("authentication failed" in g for g in guesses[:10])
-        assert any("too many failed log-ins" in g for g in guesses[10:])
+        def guess(password, timeout_s):
+            request = pb.AuthenticateRequest(name="cleo", password=password)
+            return thief.auth.Authenticate.future(request, timeout=timeout_s)
+        assert all("authentication failed" in guess(str(i), DEADLINE_S).details() for i in range(2, 12))
+        guesses = [guess(str(i), 5) for i in range(12, 40)]
+        assert any("too many failed logins" in g.details() for g in guesses)
     with User(secured.nodes[0].endpoint, "ann", "ann's") as ann:
         ann.put(b"w")
 

@@ -189,3 +189,41 @@ Test(addr, knows_this_machine)
         cr_assert_eq(addr_is_loopback(&addr), rows[i].is_loopback, "%s", rows[i].url);
     }
 }
+
+static struct io_remote remote_at(const char *host, uint16_t port)
+{
+    struct addr_url url = { .port = port };
+    struct io_remote remote = { 0 };
+    memcpy(url.host, host, strlen(host));
+    cr_assert_eq(addr_resolve(&url, &remote.addr), 0, "%s", host);
+    return remote;
+}
+
+static bool is_same_source(struct io_remote a, struct io_remote b)
+{
+    struct addr_source of_a = addr_source_of(&a), of_b = addr_source_of(&b);
+    return memcmp(&of_a, &of_b, sizeof of_a) == 0;
+}
+
+Test(addr, a_source_is_a_host_or_a_local_user)
+{
+    static const struct {
+        const char *a, *b;
+        bool is_same;
+    } rows[] = {
+        { "10.0.0.1", "10.0.0.1", true },
+        { "10.0.0.1", "10.0.0.2", false },
+        { "10.0.0.1", "::ffff:10.0.0.1", true },
+        { "::ffff:10.0.0.1", "::ffff:10.0.0.2", false },
+        { "2001:db8:0:1::1", "2001:db8:0:1:ffff::2", true },
+        { "2001:db8:0:1::1", "2001:db8:0:2::1", false },
+        { "10.0.0.1", "a00:1::", false },
+    };
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++)
+        cr_expect_eq(is_same_source(remote_at(rows[i].a, 1), remote_at(rows[i].b, 2)),
+                     rows[i].is_same, "%s and %s", rows[i].a, rows[i].b);
+    const struct io_remote root = { .has_uid = true }, ann = { .has_uid = true, .uid = 1000 };
+    cr_expect(is_same_source(ann, ann));
+    cr_expect_not(is_same_source(root, ann));
+    cr_expect_not(is_same_source(root, (struct io_remote){ 0 }));
+}

@@ -4,40 +4,49 @@
 
 static struct login_limit limit;
 
-static bool passes(const char *address, const char *user, uint64_t now_ms)
+static void charge(struct login_key key, uint32_t times, uint64_t now_ms)
 {
-    return login_limit_passes(&limit, slice_of_text(address), slice_of_text(user), now_ms);
+    for (uint32_t i = 0; i < times; i++)
+        login_limit_charge(&limit, key, now_ms);
 }
 
-static void fail(const char *address, const char *user, int times, uint64_t now_ms)
+Test(login_limit, allows_a_burst_and_then_one_per_interval)
 {
-    for (int i = 0; i < times; i++)
-        login_limit_on_failure(&limit, slice_of_text(address), slice_of_text(user), now_ms);
-}
-
-Test(login_limit, of_a_user_at_one_address)
-{
-    fail("a", "ann", LOGIN_FAILURES_PER_USER - 1, 1000);
-    cr_assert(passes("a", "ann", 1000));
-    fail("a", "ann", 1, 1000);
-    cr_assert_not(passes("a", "ann", 1000));
-    cr_assert(passes("b", "ann", 1000), "nobody locks her out from elsewhere");
-    cr_assert(passes("a", "bob", 1000));
-    cr_assert_not(passes("a", "ann", 1000 + LOGIN_USER_REST_MS - 1));
-    cr_assert(passes("a", "ann", 1000 + LOGIN_USER_REST_MS));
-    fail("a", "ann", 1, 1000 + LOGIN_USER_REST_MS);
-    cr_assert_not(passes("a", "ann", 1000 + LOGIN_USER_REST_MS));
-}
-
-Test(login_limit, of_an_address)
-{
-    char user[] = "user 0";
-    for (int i = 0; i < LOGIN_FAILURES_PER_ADDRESS; i++) {
-        cr_assert(passes("a", "ann", 1000));
-        user[5] = (char)('0' + i);
-        fail("a", user, 1, 1000);
+    static const struct {
+        struct login_key key;
+        uint32_t burst;
+        uint64_t interval_ms;
+    } rows[] = {
+        { { LOGIN_SCOPE_PAIR, 1 }, LOGIN_PAIR_BURST, LOGIN_PAIR_INTERVAL_MS },
+        { { LOGIN_SCOPE_SOURCE, 2 }, LOGIN_SOURCE_BURST, LOGIN_SOURCE_INTERVAL_MS },
+        { { LOGIN_SCOPE_USER, 3 }, LOGIN_USER_BURST, LOGIN_USER_INTERVAL_MS },
+    };
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+        struct login_key key = rows[i].key;
+        cr_assert_eq(login_limit_remaining(&limit, key, 1000), rows[i].burst);
+        charge(key, rows[i].burst, 1000);
+        cr_assert_eq(login_limit_remaining(&limit, key, 1000 + rows[i].interval_ms - 1), 0);
+        cr_assert_eq(login_limit_remaining(&limit, key, 1000 + rows[i].interval_ms), 1);
+        cr_assert_eq(login_limit_remaining(&limit, key, UINT32_MAX), rows[i].burst);
     }
-    cr_assert_not(passes("a", "ann", 1000));
-    cr_assert(passes("a", "ann", 1000 + LOGIN_ADDRESS_REST_MS));
-    cr_assert(passes("b", "ann", 1000));
+}
+
+Test(login_limit, eviction_does_not_forgive_charges)
+{
+    const struct login_key victim = { LOGIN_SCOPE_PAIR, 1 };
+    charge(victim, LOGIN_PAIR_BURST, 1000);
+    for (uint64_t i = 1; i <= 2 * LOGIN_LIMIT_WAYS; i++)
+        charge((struct login_key){ LOGIN_SCOPE_PAIR, 1 + i * LOGIN_LIMIT_SETS }, LOGIN_PAIR_BURST,
+               1001);
+    cr_assert_not(login_limit_charged_recently(&limit, victim, 1001), "it has been evicted");
+    cr_assert_eq(login_limit_remaining(&limit, victim, 1001), 0);
+}
+
+Test(login_limit, remembers_recent_charges)
+{
+    const struct login_key key = { LOGIN_SCOPE_SOURCE, 1 };
+    cr_assert_not(login_limit_charged_recently(&limit, key, 1000));
+    charge(key, 1, 1000);
+    cr_assert(login_limit_charged_recently(&limit, key, LOGIN_RECENT_MS));
+    cr_assert_not(login_limit_charged_recently(&limit, key, 2 * LOGIN_RECENT_MS));
 }

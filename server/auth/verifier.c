@@ -1,0 +1,413 @@
+#include "server/auth/verifier.h"
+
+#include <openssl/crypto.h>
+#include <stdlib.h>
+
+#include "base/assert.h"
+
+/* Correct and wrong credentials are cached apart, so that guesses cannot evict correct ones. */
+struct verifier_tables {
+    struct login_limit limit;
+    struct fingerprint_cache correct;
+    struct fingerprint_cache wrong;
+    struct fingerprint_cache origins; /* of successful logins */
+};
+
+/* Exists while attempts from the source wait in the queue. */
+struct verifier_source {
+    struct verifier_queue *queue;
+    uint64_t hash;
+    struct list link;     /* in queue->sources */
+    struct list attempts; /* oldest first */
+    uint64_t attempt_count;
+};
+
+static void dispatch(struct verifier *v);
+
+/* ---- rate limits ---- */
+
+/* How many of the attempt's keys apply to it. */
+static size_t key_count_of(const struct verifier_attempt *a)
+{
+    _Static_assert(LOGIN_SCOPE_USER == LOGIN_SCOPE_COUNT - 1, "the optional scope is the last");
+    return a->is_familiar ? LOGIN_SCOPE_USER : LOGIN_SCOPE_COUNT;
+}
+
+/* The running checks that will be charged to the key if their passwords are wrong. */
+static uint32_t pending_charges(const struct verifier_queue *q, struct login_key key)
+{
+    uint32_t count = 0;
+    for (const struct verifier_slot *s = q->slots; s < q->slots + VERIFIER_SLOTS; s++)
+        count += s->verifier && key.scope < s->key_count && s->keys[key.scope].hash == key.hash;
+    return count;
+}
+
+static bool limits_allow(const struct verifier *v, const struct verifier_attempt *a)
+{
+    for (size_t i = 0; i < key_count_of(a); i++) {
+        struct login_key key = a->keys[i];
+        uint32_t pending =
+            pending_charges(&v->familiar, key) + pending_charges(&v->unfamiliar, key);
+        if (login_limit_remaining(&v->tables->limit, key, v->limit_clock_ms) <= pending)
+            return false;
+    }
+    return true;
+}
+
+/* ---- results ---- */
+
+static void attempt_finish(struct verifier *v, struct verifier_attempt *a,
+                           enum verifier_result result)
+{
+    a->result = result;
+    a->is_finished = true;
+    list_push_back(&v->finished, &a->link);
+}
+
+/* Callbacks may submit and cancel attempts, so they never run while a queue is being traversed. */
+static void finished_deliver(struct verifier *v)
+{
+    struct list *link;
+    while ((link = list_pop_front(&v->finished))) {
+        struct verifier_attempt *a = LIST_ENTRY(link, struct verifier_attempt, link);
+        a->is_finished = false;
+        a->done(a, a->result);
+    }
+}
+
+/* ---- checking a password ---- */
+
+static struct verifier_slot *slot_find_free(struct verifier_queue *q)
+{
+    for (size_t i = 0; i < VERIFIER_SLOTS; i++) {
+        if (!q->slots[i].verifier)
+            return &q->slots[i];
+    }
+    return NULL;
+}
+
+static void slot_run(struct io_job *job)
+{
+    struct verifier_slot *slot = LIST_ENTRY(job, struct verifier_slot, job);
+    slot->matches = password_matches(slot->password, slice_of_text(slot->hash));
+}
+
+static void slot_record(struct verifier *v, const struct verifier_slot *slot)
+{
+    if (slot->matches) {
+        fingerprint_cache_add(&v->tables->correct, slot->credential);
+        fingerprint_cache_add(&v->tables->origins, slot->origin);
+    } else if (fingerprint_cache_add(&v->tables->wrong, slot->credential)) {
+        v->guesses++;
+        for (size_t i = 0; i < slot->key_count; i++)
+            login_limit_charge(&v->tables->limit, slot->keys[i], io_now_ms(v->options.io));
+    }
+}
+
+static void slot_done(struct io_job *job)
+{
+    struct verifier_slot *slot = LIST_ENTRY(job, struct verifier_slot, job);
+    struct verifier *v = slot->verifier;
+    slot_record(v, slot);
+    if (slot->attempt) {
+        slot->attempt->runs_in = NULL;
+        attempt_finish(v, slot->attempt, slot->matches ? VERIFIER_CORRECT : VERIFIER_WRONG);
+    }
+    OPENSSL_cleanse(slot->password, sizeof slot->password);
+    slot->verifier = NULL;
+    dispatch(v);
+    v->jobs_running--;
+    v->options.on_job_done(v->options.owner);
+}
+
+static void slot_start(struct verifier *v, struct verifier_slot *slot, struct verifier_attempt *a)
+{
+    *slot = (struct verifier_slot){
+        .job = { .run = slot_run, .done = slot_done, .lane = IO_LANE_PASSWORD },
+        .verifier = v,
+        .attempt = a,
+        .key_count = key_count_of(a),
+        .credential = a->credential,
+        .origin = a->origin,
+    };
+    list_init(&slot->job.link);
+    memcpy(slot->keys, a->keys, sizeof slot->keys);
+    memcpy(slot->hash, a->hash, sizeof slot->hash);
+    ASSERT(a->password.size < sizeof slot->password);
+    if (a->password.size > 0)
+        memcpy(slot->password, a->password.data, a->password.size);
+    a->runs_in = slot;
+    v->jobs_running++;
+    io_offload(v->options.io, &slot->job);
+}
+
+/* The only place where the password decides what happens. Returns whether the slot was taken. */
+static bool attempt_admit(struct verifier *v, struct verifier_attempt *a,
+                          struct verifier_slot *slot)
+{
+    if (fingerprint_cache_has(&v->tables->correct, a->credential)) {
+        fingerprint_cache_add(&v->tables->origins, a->origin);
+        attempt_finish(v, a, VERIFIER_CORRECT);
+        return false;
+    }
+    if (fingerprint_cache_has(&v->tables->wrong, a->credential)) {
+        attempt_finish(v, a, VERIFIER_WRONG);
+        return false;
+    }
+    slot_start(v, slot, a);
+    return true;
+}
+
+/* ---- queues ---- */
+
+/* NULL: the queue has no place for another source. */
+static struct verifier_source *source_get(struct verifier *v, struct verifier_queue *q,
+                                          struct login_key key)
+{
+    struct verifier_source *source = map_get(&q->by_hash, key.hash);
+    if (source)
+        return source;
+    source = malloc(sizeof *source);
+    if (!source || !map_put(&q->by_hash, key.hash, source)) {
+        free(source);
+        return NULL;
+    }
+    *source = (struct verifier_source){ .queue = q, .hash = key.hash };
+    list_init(&source->attempts);
+    if (login_limit_charged_recently(&v->tables->limit, key, v->limit_clock_ms))
+        list_push_back(&q->sources, &source->link);
+    else
+        list_push_front(&q->sources, &source->link);
+    return source;
+}
+
+static void source_free_if_empty(struct verifier_source *source)
+{
+    if (source->attempt_count > 0)
+        return;
+    map_remove(&source->queue->by_hash, source->hash);
+    list_remove(&source->link);
+    free(source);
+}
+
+/* Every refusal of the queue is independent of the password. */
+static bool attempt_enqueue(struct verifier *v, struct verifier_queue *q,
+                            struct verifier_attempt *a)
+{
+    struct io *io = v->options.io;
+    uint64_t now_ms = io_now_ms(io);
+    if (v->tick.heap_i == 0 && !io_timer_set(io, &v->tick, now_ms + VERIFIER_TICK_MS))
+        return false;
+    struct verifier_source *source = source_get(v, q, a->keys[LOGIN_SCOPE_SOURCE]);
+    if (!source)
+        return false;
+    if (!share_take(&q->waiting, &source->attempt_count, 1)) {
+        source_free_if_empty(source);
+        return false;
+    }
+    /* Give up a little before the client does, so that it learns why. */
+    uint64_t wait_ms = a->deadline_ms > now_ms ? (a->deadline_ms - now_ms) / 10 * 9 : 0;
+    a->expiry_ms = now_ms + (wait_ms < VERIFIER_WAIT_MS ? wait_ms : VERIFIER_WAIT_MS);
+    a->waits_in = source;
+    list_push_back(&source->attempts, &a->link);
+    return true;
+}
+
+static void attempt_dequeue(struct verifier_attempt *a)
+{
+    share_give_back(&a->waits_in->queue->waiting, &a->waits_in->attempt_count, 1);
+    list_remove(&a->link);
+    a->waits_in = NULL;
+}
+
+static void attempt_refuse(struct verifier *v, struct verifier_attempt *a)
+{
+    attempt_finish(v, a, limits_allow(v, a) ? VERIFIER_BUSY : VERIFIER_THROTTLED);
+}
+
+/* One turn of a source: admits its attempts until one of them takes the slot. Throttled attempts
+ * are skipped, so that guesses for one user do not hold up the other users of the source. */
+static bool source_serve(struct verifier *v, struct verifier_source *source,
+                         struct verifier_slot *slot)
+{
+    bool is_slot_taken = false;
+    struct list *next = source->attempts.next;
+    while (next != &source->attempts && !is_slot_taken) {
+        struct verifier_attempt *a = LIST_ENTRY(next, struct verifier_attempt, link);
+        next = next->next;
+        if (limits_allow(v, a)) {
+            attempt_dequeue(a);
+            is_slot_taken = attempt_admit(v, a, slot);
+        }
+    }
+    if (is_slot_taken) {
+        list_remove(&source->link);
+        list_push_back(&source->queue->sources, &source->link);
+    }
+    source_free_if_empty(source);
+    return is_slot_taken;
+}
+
+/* Offers the slot to each source in turn. Returns whether one took it. */
+static bool queue_offer(struct verifier *v, struct verifier_queue *q, struct verifier_slot *slot)
+{
+    for (struct list *next = q->sources.next; next != &q->sources;) {
+        struct verifier_source *source = LIST_ENTRY(next, struct verifier_source, link);
+        next = next->next;
+        if (source_serve(v, source, slot))
+            return true;
+    }
+    return false;
+}
+
+static void queue_serve(struct verifier *v, struct verifier_queue *q)
+{
+    struct verifier_slot *slot = slot_find_free(q);
+    while (slot && queue_offer(v, q, slot))
+        slot = slot_find_free(q);
+}
+
+static void source_expire(struct verifier *v, struct verifier_source *source, uint64_t now_ms)
+{
+    for (struct list *next = source->attempts.next; next != &source->attempts;) {
+        struct verifier_attempt *a = LIST_ENTRY(next, struct verifier_attempt, link);
+        next = next->next;
+        if (a->expiry_ms <= now_ms) {
+            attempt_dequeue(a);
+            attempt_refuse(v, a);
+        }
+    }
+    source_free_if_empty(source);
+}
+
+static void queue_expire(struct verifier *v, struct verifier_queue *q, uint64_t now_ms)
+{
+    for (struct list *next = q->sources.next; next != &q->sources;) {
+        struct verifier_source *source = LIST_ENTRY(next, struct verifier_source, link);
+        next = next->next;
+        source_expire(v, source, now_ms);
+    }
+}
+
+/* While attempts wait, buckets drain only here. Otherwise a client that sends often enough would
+ * find each drained bucket before the next tick does, and overtake the queue forever. */
+static void dispatch(struct verifier *v)
+{
+    v->limit_clock_ms = io_now_ms(v->options.io);
+    queue_serve(v, &v->familiar);
+    queue_serve(v, &v->unfamiliar);
+    finished_deliver(v);
+}
+
+static void on_tick(void *owner)
+{
+    struct verifier *v = owner;
+    if (verifier_waiting(v) == 0)
+        return;
+    uint64_t now_ms = io_now_ms(v->options.io);
+    IGNORE(io_timer_set(v->options.io, &v->tick, now_ms + VERIFIER_TICK_MS),
+           "the timer has just given up its place; failing that, the next attempt sets it");
+    queue_expire(v, &v->familiar, now_ms);
+    queue_expire(v, &v->unfamiliar, now_ms);
+    dispatch(v);
+}
+
+/* ---- attempts ---- */
+
+/* The stored hash is part of the credential and the origin: a new password invalidates both. */
+static bool attempt_identify(const struct verifier *v, struct verifier_attempt *a)
+{
+    struct fingerprint user, source, pair, account;
+    if (!fingerprint_make(v->user_secret, a->user, &user) ||
+        !fingerprint_make(v->source_secret, a->source, &source) ||
+        !fingerprint_make(source, a->user, &pair) ||
+        !fingerprint_make(user, slice_of_text(a->hash), &account) ||
+        !fingerprint_make(account, a->source, &a->origin) ||
+        !fingerprint_make(account, a->password, &a->credential))
+        return false;
+    a->keys[LOGIN_SCOPE_PAIR] = (struct login_key){ LOGIN_SCOPE_PAIR, pair.words[0] };
+    a->keys[LOGIN_SCOPE_SOURCE] = (struct login_key){ LOGIN_SCOPE_SOURCE, source.words[0] };
+    a->keys[LOGIN_SCOPE_USER] = (struct login_key){ LOGIN_SCOPE_USER, user.words[0] };
+    a->is_familiar = fingerprint_cache_has(&v->tables->origins, a->origin);
+    return true;
+}
+
+void verifier_submit(struct verifier *v, struct verifier_attempt *a)
+{
+    /* bcrypt ignores the rest, so variants of one long password must not count as different. */
+    if (a->password.size > PASSWORD_BYTES_MAX)
+        a->password.size = PASSWORD_BYTES_MAX;
+    if (!attempt_identify(v, a)) {
+        a->done(a, VERIFIER_BUSY);
+        return;
+    }
+    if (verifier_waiting(v) == 0)
+        v->limit_clock_ms = io_now_ms(v->options.io);
+    struct verifier_queue *q = a->is_familiar ? &v->familiar : &v->unfamiliar;
+    struct verifier_slot *slot = slot_find_free(q);
+    if (slot && limits_allow(v, a))
+        attempt_admit(v, a, slot);
+    else if (!attempt_enqueue(v, q, a))
+        attempt_refuse(v, a);
+    finished_deliver(v);
+}
+
+void verifier_cancel(struct verifier_attempt *a)
+{
+    struct verifier_source *source = a->waits_in;
+    if (source) {
+        attempt_dequeue(a);
+        source_free_if_empty(source);
+    } else if (a->runs_in) {
+        a->runs_in->attempt = NULL;
+        a->runs_in = NULL;
+    } else if (a->is_finished) {
+        list_remove(&a->link);
+        a->is_finished = false;
+    }
+}
+
+uint64_t verifier_waiting(const struct verifier *v)
+{
+    return v->familiar.waiting.used + v->unfamiliar.waiting.used;
+}
+
+/* ---- open, close ---- */
+
+static void queue_init(struct verifier_queue *q)
+{
+    list_init(&q->sources);
+    map_init(&q->by_hash, VERIFIER_WAITING_MAX);
+    q->waiting.max = VERIFIER_WAITING_MAX;
+}
+
+static struct fingerprint secret_make(struct io *io)
+{
+    struct fingerprint secret;
+    for (size_t i = 0; i < sizeof secret.words / sizeof secret.words[0]; i++)
+        secret.words[i] = io->ops->random(io);
+    return secret;
+}
+
+bool verifier_open(struct verifier *v, const struct verifier_options *options)
+{
+    *v = (struct verifier){ .options = *options };
+    v->user_secret = secret_make(options->io);
+    v->source_secret = secret_make(options->io);
+    queue_init(&v->familiar);
+    queue_init(&v->unfamiliar);
+    list_init(&v->finished);
+    timer_init(&v->tick, on_tick, v);
+    v->tables = calloc(1, sizeof *v->tables);
+    return v->tables != NULL;
+}
+
+void verifier_close(struct verifier *v)
+{
+    ASSERT(v->jobs_running == 0);
+    ASSERT(verifier_waiting(v) == 0);
+    io_timer_cancel(v->options.io, &v->tick);
+    map_done(&v->familiar.by_hash);
+    map_done(&v->unfamiliar.by_hash);
+    free(v->tables);
+}

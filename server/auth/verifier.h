@@ -1,0 +1,125 @@
+/* verifier.h: checks the passwords of logins, so that no guess is free.
+ *
+ * One rule provides this: nothing depends on an attempt's password until the attempt is admitted,
+ * and it is admitted only when its rate limits (login_limit.h) can pay for a wrong password and
+ * bcrypt can start at once. Until then it waits, whatever its password, so a delay, a refusal or a
+ * cancellation reveals nothing. An admitted attempt has one of two fates:
+ *
+ *   - Its password was checked before, and the cached result is free. After a failover, thousands
+ *     of clients with the same password therefore cost one or two runs of bcrypt. A client that
+ *     keeps sending a stale password is charged once, because repeating a guess reveals nothing.
+ *   - bcrypt runs to its end, even if the client leaves, and a wrong password is charged.
+ *
+ * An attempt is *familiar* if the user has already logged in from its source with the current
+ * password. Familiar attempts have their own queue and bcrypt slots and are exempt from the
+ * per-user limit, so a flood from elsewhere cannot keep them out. Within a queue, sources take
+ * turns, and a source without a recent wrong password starts at the front.
+ *
+ * Owner:    the caller keeps an attempt, and the bytes that it refers to, until `done` has run or
+ *           the attempt is cancelled.
+ * Thread:   the loop's; bcrypt runs in jobs.
+ * Bounds:   VERIFIER_WAITING_MAX attempts wait in each queue, shared by source (base/share.h), each
+ *           for at most VERIFIER_WAIT_MS. The tables take 1 MiB. */
+#ifndef SERVER_AUTH_VERIFIER_H
+#define SERVER_AUTH_VERIFIER_H
+
+#include "base/io.h"
+#include "base/map.h"
+#include "base/share.h"
+#include "server/auth/fingerprint.h"
+#include "server/auth/login_limit.h"
+#include "server/auth/password.h"
+
+enum {
+    VERIFIER_SLOTS = 2, /* per queue; as many as IO_LANE_PASSWORD has threads */
+    VERIFIER_WAITING_MAX = 16384,
+    /* More than two intervals of a pair: enough for a turn after another client's guess. */
+    VERIFIER_WAIT_MS = 15000,
+    VERIFIER_TICK_MS = 100, /* how often waiting attempts are reconsidered */
+};
+
+enum verifier_result {
+    VERIFIER_CORRECT,
+    VERIFIER_WRONG,
+    VERIFIER_THROTTLED, /* not checked: a rate limit did not allow it in time */
+    VERIFIER_BUSY,      /* not checked: no free slot in time, no place in the queue, no memory */
+};
+
+struct verifier_attempt {
+    /* Set by the caller, in a zeroed struct. */
+    struct slice source; /* identifies where the attempt comes from */
+    struct slice user;
+    struct slice password;
+    char hash[PASSWORD_HASH_BYTES + 1]; /* as stored */
+    uint64_t deadline_ms;               /* the client's; UINT64_MAX: none */
+    void (*done)(struct verifier_attempt *attempt, enum verifier_result result);
+
+    /* Private. */
+    struct login_key keys[LOGIN_SCOPE_COUNT];
+    struct fingerprint credential; /* of user, hash and password */
+    struct fingerprint origin;     /* of user, hash and source */
+    bool is_familiar;
+    uint64_t expiry_ms;
+    enum verifier_result result;
+    struct verifier_source *waits_in; /* or NULL */
+    struct verifier_slot *runs_in;    /* or NULL */
+    bool is_finished;                 /* `done` is about to run */
+    struct list link;                 /* in waits_in, or in verifier.finished */
+};
+
+/* One run of bcrypt. It has copies of what it needs, since it may outlive its attempt. */
+struct verifier_slot {
+    struct io_job job;
+    struct verifier *verifier;        /* NULL: the slot is free */
+    struct verifier_attempt *attempt; /* NULL: cancelled */
+    struct login_key keys[LOGIN_SCOPE_COUNT];
+    size_t key_count;
+    struct fingerprint credential;
+    struct fingerprint origin;
+    char hash[PASSWORD_HASH_BYTES + 1];
+    char password[PASSWORD_BYTES_MAX + 1];
+    bool matches;
+};
+
+struct verifier_queue {
+    struct list sources; /* struct verifier_source, in the order of their turns */
+    struct map by_hash;  /* the same sources */
+    struct share waiting;
+    struct verifier_slot slots[VERIFIER_SLOTS];
+};
+
+struct verifier_options {
+    struct io *io;
+    /* Runs as the last step of each job, and may close the verifier if no other job runs. */
+    void (*on_job_done)(void *owner);
+    void *owner;
+};
+
+struct verifier {
+    struct verifier_options options;
+    struct fingerprint user_secret;
+    struct fingerprint source_secret;
+    struct verifier_tables *tables;
+    struct verifier_queue familiar;
+    struct verifier_queue unfamiliar;
+    struct list finished; /* struct verifier_attempt */
+    struct timer tick;
+    uint64_t limit_clock_ms; /* the time at which rate limits are evaluated */
+    uint32_t jobs_running;
+    uint64_t guesses; /* distinct wrong passwords, all of which were charged */
+};
+
+/* False: out of memory; verifier_close may be called then, too. */
+bool verifier_open(struct verifier *v, const struct verifier_options *options);
+void verifier_close(struct verifier *v); /* no attempt or job may be left */
+
+/* attempt->done runs exactly once, possibly before this returns, unless the attempt is cancelled.
+ * An attempt may be submitted again once it is done. */
+void verifier_submit(struct verifier *v, struct verifier_attempt *attempt);
+
+/* Does nothing if the attempt is done or was never submitted. */
+void verifier_cancel(struct verifier_attempt *attempt);
+
+uint64_t verifier_waiting(const struct verifier *v);
+
+#endif

@@ -1,0 +1,95 @@
+"""Password guessing is limited, and the limits do not lock out clients with the correct password."""
+
+import http.client
+import json
+import socket
+
+import grpc
+import pytest
+from etcd3 import etcdrpc as pb
+
+from cluster import HOLDFASTCTL, WAIT_S, Cluster, run, wait_until
+from test_auth import FLAGS, User, users_make
+from test_hostile import Attacker, Scene, fields, message, metric
+
+BURST = 10  # wrong passwords for one user from one source
+JWT = ["--auth-token", "jwt,sign-method=RS256,priv-key=tests/fixtures/jwt/rsa.pem,ttl=10m"]
+
+
+@pytest.fixture
+def node(request):
+    with Cluster(1, FLAGS + getattr(request, "param", [])) as cluster:
+        users_make(cluster.start().nodes[0].endpoint).channel.close()
+        yield cluster.nodes[0]
+
+
+def flood(attacker, credentials):
+    requests = (pb.AuthenticateRequest(name=name, password=password) for name, password in credentials)
+    attacker.send(b"".join(attacker.frames(fields("Auth/Authenticate"), message(r)) for r in requests))
+
+
+def login_json(node, source, name, password):
+    """The HTTP status of a login from the address `source`."""
+    connection = http.client.HTTPConnection("127.0.0.1", node.client_port, WAIT_S, (source, 0))
+    connection.request("POST", "/v3/auth/authenticate", json.dumps({"name": name, "password": password}))
+    status = connection.getresponse().status
+    connection.close()
+    return status
+
+
+def test_cancelled_guesses_are_charged_and_a_cached_password_is_no_oracle(node):
+    User(node.endpoint, "root", "root's").channel.close()
+    with Scene(node) as scene:
+        attacker = scene.attacker()
+        flood(attacker, [("root", f"guess {i}") for i in range(100)] + [("root", "root's")])
+        wait_until(lambda: metric(node, "password_guesses_total") >= BURST)
+        # On a slow machine, a bucket may drain by a guess or two meanwhile.
+        assert metric(node, "password_guesses_total") < 2 * BURST
+        assert metric(node, "logins_waiting") > 100 - 2 * BURST
+        attacker.reset_all()
+        assert metric(node, "logins_waiting") == 0
+        flood(attacker, [("root", f"another guess {i}") for i in range(20)])
+        with User(node.endpoint) as client, pytest.raises(grpc.RpcError) as refused:
+            client.auth.Authenticate(pb.AuthenticateRequest(name="root", password="root's"), timeout=2)
+        assert refused.value.code().name in ("RESOURCE_EXHAUSTED", "DEADLINE_EXCEEDED")
+        assert login_json(node, "127.0.0.1", "ann", "ann's") == 200
+        assert login_json(node, "127.0.0.2", "root", "root's") == 200
+
+
+def test_the_limit_applies_on_a_unix_socket(tmp_path):
+    path = str(tmp_path / "s")
+    with Cluster(1, FLAGS) as cluster:
+        node = cluster.nodes[0]
+        node.flags = [*node.flags, "--listen-client-urls", f"{node.client_url},unix://{path}"]
+        users_make(cluster.start().nodes[0].endpoint).channel.close()
+        with socket.socket(socket.AF_UNIX) as s:
+            s.connect(path)
+            flood(Attacker(s), [("root", f"guess {i}") for i in range(100)])
+            wait_until(lambda: metric(node, "password_guesses_total") >= BURST)
+            assert metric(node, "logins_waiting") > 100 - 2 * BURST
+
+
+def test_a_stale_password_does_not_lock_out_its_address(node):
+    for _ in range(12):
+        assert [login_json(node, "127.0.0.1", "ann", "stale") for _ in range(BURST)] == [400] * BURST
+        assert login_json(node, "127.0.0.1", "ann", "ann's") == 200
+    assert metric(node, "password_guesses_total") == 1
+    assert metric(node, "logins_failed_total") == 12 * BURST
+
+
+@pytest.mark.parametrize("node", [[], JWT], indirect=True, ids=["simple", "jwt"])
+def test_a_crowd_logs_in_at_once(node):
+    request = pb.AuthenticateRequest(name="ann", password="ann's")
+    with User(node.endpoint) as client:
+        logins = [client.auth.Authenticate.future(request, timeout=WAIT_S) for _ in range(500)]
+        assert all(login.result().token for login in logins)
+
+
+def test_a_flood_leaves_capacity_for_other_sources_and_for_administrators(node):
+    with User(node.endpoint, "root", "root's") as root, Scene(node) as scene:
+        flood(scene.attacker(), [(f"nobody {i}", "x") for i in range(500)])
+        wait_until(lambda: metric(node, "logins_waiting") > 0)
+        assert login_json(node, "127.0.0.2", "ann", "ann's") == 200
+        root.call(root.auth.UserAdd, pb.AuthUserAddRequest(name="bob", password="1"))
+        run([HOLDFASTCTL, "--socket", node.data_dir, "user", "add", "cleo:1"])
+        assert metric(node, "passwords_refused_total") == 0

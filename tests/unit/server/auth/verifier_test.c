@@ -1,0 +1,287 @@
+#include "server/auth/verifier.h"
+
+#include <criterion/criterion.h>
+#include <stdio.h>
+
+#include "tests/support/fake_io.h"
+
+enum { LOGINS_MAX = VERIFIER_WAITING_MAX, PENDING = -1 };
+
+struct login {
+    struct verifier_attempt attempt;
+    char source[16], user[16], password[16];
+    int result;
+};
+
+static struct fake_io *io;
+static struct verifier verifier;
+static struct login logins[LOGINS_MAX];
+static size_t login_count;
+static char hash[PASSWORD_HASH_BYTES + 1]; /* of all users */
+static unsigned bcrypt_runs;
+
+static void on_job_done(void *owner)
+{
+    (void)owner;
+    bcrypt_runs++;
+}
+
+static void password_set(const char *password)
+{
+    static const uint8_t salt[PASSWORD_SALT_BYTES] = "sixteen of them";
+    cr_assert(password_hash(password, PASSWORD_COST_MIN, salt, hash));
+}
+
+static void setup(void)
+{
+    io = fake_io_new(1);
+    cr_assert(verifier_open(
+        &verifier, &(struct verifier_options){ .io = fake_io_io(io), .on_job_done = on_job_done }));
+    password_set("right");
+}
+
+static void cancel_all(void)
+{
+    for (size_t i = 0; i < login_count; i++)
+        verifier_cancel(&logins[i].attempt);
+}
+
+static void teardown(void)
+{
+    cancel_all();
+    fake_io_run(io);
+    verifier_close(&verifier);
+    fake_io_free(io);
+}
+
+TestSuite(verifier, .init = setup, .fini = teardown);
+
+static void on_done(struct verifier_attempt *attempt, enum verifier_result result)
+{
+    struct login *l = LIST_ENTRY(attempt, struct login, attempt);
+    cr_assert_eq(l->result, PENDING);
+    l->result = (int)result;
+}
+
+/* A `#` in a string stands for a number that no other login has. */
+static struct slice expand(char to[16], const char *pattern)
+{
+    if (strcmp(pattern, "#") == 0)
+        snprintf(to, 16, "#%zu", login_count);
+    else
+        snprintf(to, 16, "%s", pattern);
+    return slice_of_text(to);
+}
+
+static struct login *submit_until(const char *source, const char *user, const char *password,
+                                  uint64_t deadline_ms)
+{
+    cr_assert_lt(login_count, LOGINS_MAX);
+    struct login *l = &logins[login_count++];
+    l->result = PENDING;
+    l->attempt = (struct verifier_attempt){
+        .source = expand(l->source, source),
+        .user = expand(l->user, user),
+        .password = expand(l->password, password),
+        .deadline_ms = deadline_ms,
+        .done = on_done,
+    };
+    memcpy(l->attempt.hash, hash, sizeof hash);
+    verifier_submit(&verifier, &l->attempt);
+    return l;
+}
+
+static struct login *submit(const char *source, const char *user, const char *password)
+{
+    return submit_until(source, user, password, UINT64_MAX);
+}
+
+static void submit_many(size_t count, const char *source, const char *user, const char *password)
+{
+    for (size_t i = 0; i < count; i++)
+        submit(source, user, password);
+}
+
+/* The result, without any time passing. */
+static int result_of(const char *source, const char *user, const char *password)
+{
+    struct login *l = submit(source, user, password);
+    fake_io_run(io);
+    return l->result;
+}
+
+static void advance(uint64_t ms)
+{
+    fake_io_run(io);
+    for (uint64_t i = 0; i < ms / VERIFIER_TICK_MS; i++) {
+        fake_io_advance(io, VERIFIER_TICK_MS);
+        fake_io_run(io);
+    }
+}
+
+/* ---- no guess is free ---- */
+
+Test(verifier, cached_results_belong_to_one_user_and_one_stored_hash)
+{
+    cr_assert_eq(result_of("a", "ann", "right"), VERIFIER_CORRECT);
+    cr_assert_eq(result_of("a", "ann", "new"), VERIFIER_WRONG);
+    cr_assert_eq(result_of("a", "bob", "new"), VERIFIER_WRONG);
+    cr_assert_eq(result_of("a", "ann", ""), VERIFIER_WRONG);
+    cr_assert_eq(verifier.guesses, 3);
+    password_set("new");
+    cr_assert_eq(result_of("a", "ann", "right"), VERIFIER_WRONG);
+    cr_assert_eq(result_of("a", "ann", "new"), VERIFIER_CORRECT);
+}
+
+Test(verifier, a_cancelled_guess_is_charged_and_the_cache_does_not_bypass_the_limit)
+{
+    cr_assert_eq(result_of("a", "ann", "right"), VERIFIER_CORRECT);
+    for (int i = 0; i < 100; i++) {
+        verifier_cancel(&submit("a", "ann", "#")->attempt);
+        fake_io_run(io);
+    }
+    cr_assert_eq(verifier.guesses, LOGIN_PAIR_BURST);
+    struct login *right = submit("a", "ann", "right");
+    advance(LOGIN_PAIR_INTERVAL_MS - VERIFIER_TICK_MS);
+    cr_assert_eq(right->result, PENDING);
+    advance(VERIFIER_TICK_MS);
+    cr_assert_eq(right->result, VERIFIER_CORRECT, "throttling delays, and does not refuse");
+}
+
+Test(verifier, the_cache_does_not_answer_while_a_guess_would_have_to_wait)
+{
+    cr_assert_eq(result_of("a", "ann", "right"), VERIFIER_CORRECT);
+    cr_assert_eq(result_of("a", "ann", "typo"), VERIFIER_WRONG);
+    submit_many(VERIFIER_SLOTS, "a", "ann", "#");
+    submit_many(VERIFIER_SLOTS, "a", "#", "#");
+    cr_assert_eq(submit("a", "ann", "right")->result, PENDING);
+    cr_assert_eq(submit("b", "ann", "right")->result, PENDING);
+    cr_assert_eq(submit("a", "ann", "typo")->result, PENDING);
+}
+
+Test(verifier, a_full_queue_refuses_whatever_the_password)
+{
+    cr_assert_eq(result_of("b", "ann", "right"), VERIFIER_CORRECT);
+    submit_many(VERIFIER_SLOTS + VERIFIER_WAITING_MAX / 2, "a", "#", "x");
+    cr_assert_eq(submit("a", "ann", "wrong")->result, VERIFIER_BUSY);
+    cr_assert_eq(submit("a", "ann", "right")->result, VERIFIER_BUSY);
+    cr_assert_eq(submit("c", "ann", "right")->result, PENDING, "other sources have a share");
+}
+
+Test(verifier, concurrent_guesses_do_not_exceed_a_burst)
+{
+    cr_assert_eq(result_of("a", "ann", "#"), VERIFIER_WRONG);
+    submit_many(100, "a", "ann", "#");
+    advance(0);
+    cr_assert_eq(verifier.guesses, LOGIN_PAIR_BURST);
+    advance(2 * LOGIN_PAIR_INTERVAL_MS);
+    cr_assert_eq(verifier.guesses, LOGIN_PAIR_BURST + 2);
+    advance(VERIFIER_WAIT_MS - 2 * LOGIN_PAIR_INTERVAL_MS);
+    cr_assert_eq(logins[login_count - 1].result, VERIFIER_THROTTLED);
+    cr_assert_eq(verifier_waiting(&verifier), 0);
+}
+
+Test(verifier, a_source_is_limited_across_users)
+{
+    submit_many(2 * LOGIN_SOURCE_BURST, "a", "#", "x");
+    advance(LOGIN_SOURCE_INTERVAL_MS);
+    cr_assert_eq(verifier.guesses, LOGIN_SOURCE_BURST + 1);
+    cr_assert_eq(result_of("b", "ann", "right"), VERIFIER_CORRECT);
+}
+
+Test(verifier, a_user_is_limited_across_sources_except_for_familiar_ones)
+{
+    cr_assert_eq(result_of("home", "ann", "right"), VERIFIER_CORRECT);
+    submit_many(2 * LOGIN_USER_BURST, "#", "ann", "#");
+    advance(LOGIN_USER_INTERVAL_MS);
+    cr_assert_eq(verifier.guesses, LOGIN_USER_BURST + 1);
+    cr_assert_eq(result_of("away", "ann", "right"), PENDING);
+    cr_assert_eq(result_of("home", "ann", "right"), VERIFIER_CORRECT);
+    cr_assert_eq(result_of("away", "bob", "right"), VERIFIER_CORRECT);
+    password_set("new");
+    cr_assert_eq(result_of("home", "ann", "new"), PENDING, "knowing the old password is no help");
+}
+
+Test(verifier, a_client_is_told_why_before_its_deadline)
+{
+    submit_many(LOGIN_PAIR_BURST, "a", "ann", "#");
+    advance(0);
+    struct login *l = submit_until("a", "ann", "right", io_now_ms(fake_io_io(io)) + 2000);
+    advance(2000 - VERIFIER_TICK_MS);
+    cr_assert_eq(l->result, VERIFIER_THROTTLED);
+}
+
+/* ---- correct logins are not locked out ---- */
+
+Test(verifier, a_stale_password_is_charged_once)
+{
+    for (int round = 0; round < 10; round++) {
+        submit_many(LOGIN_SOURCE_BURST, "a", "ann", "stale");
+        cr_assert_eq(result_of("a", "ann", "right"), VERIFIER_CORRECT);
+        cr_assert_eq(logins[login_count - 2].result, VERIFIER_WRONG);
+    }
+    cr_assert_eq(verifier.guesses, 1);
+    cr_assert_leq(bcrypt_runs, VERIFIER_SLOTS + 1);
+}
+
+Test(verifier, a_crowd_with_the_same_password_shares_one_check)
+{
+    submit_many(5000, "balancer", "ann", "right");
+    submit_many(3000, "#", "ann", "right");
+    advance(0);
+    for (size_t i = 0; i < login_count; i++)
+        cr_assert_eq(logins[i].result, VERIFIER_CORRECT);
+    cr_assert_eq(bcrypt_runs, VERIFIER_SLOTS);
+}
+
+Test(verifier, correct_passwords_are_not_charged)
+{
+    submit_many(2 * LOGIN_SOURCE_BURST, "balancer", "#", "right");
+    advance(0);
+    for (size_t i = 0; i < login_count; i++)
+        cr_assert_eq(logins[i].result, VERIFIER_CORRECT);
+}
+
+Test(verifier, guesses_for_one_user_do_not_delay_others_at_the_same_source)
+{
+    submit_many(1000, "a", "root", "#");
+    cr_assert_eq(result_of("a", "ann", "right"), VERIFIER_CORRECT);
+}
+
+Test(verifier, sources_take_turns)
+{
+    cr_assert_eq(result_of("b", "bob", "typo"), VERIFIER_WRONG);
+    cr_assert_eq(result_of("home", "ann", "right"), VERIFIER_CORRECT);
+    submit_many(LOGIN_SOURCE_BURST, "a", "#", "x");
+    cr_assert_eq(submit("home", "ann", "right")->result, VERIFIER_CORRECT, "familiar: at once");
+    struct login *l = submit("b", "bob", "right");
+    while (l->result == PENDING)
+        cr_assert(fake_io_step(io));
+    cr_assert_leq(verifier.guesses, 1 + 2 * VERIFIER_SLOTS);
+}
+
+Test(verifier, a_source_without_failures_goes_before_those_that_are_guessing)
+{
+    char source[16];
+    for (int i = 0; i < 50; i++) {
+        snprintf(source, sizeof source, "bot %d", i);
+        submit_many(LOGIN_PAIR_BURST, source, "ann", "#");
+    }
+    advance(0);
+    struct login *l = submit("new", "ann", "right");
+    advance(LOGIN_USER_INTERVAL_MS);
+    cr_assert_eq(l->result, VERIFIER_CORRECT);
+}
+
+Test(verifier, a_new_guess_does_not_overtake_a_waiting_login)
+{
+    submit_many(LOGIN_PAIR_BURST, "a", "ann", "#");
+    advance(0);
+    fake_io_advance(io, VERIFIER_TICK_MS / 2);
+    struct login *l = submit("a", "ann", "right");
+    advance(LOGIN_PAIR_INTERVAL_MS - VERIFIER_TICK_MS);
+    fake_io_advance(io, VERIFIER_TICK_MS / 2); /* the bucket has drained, between two ticks */
+    submit("a", "ann", "#");
+    advance(VERIFIER_TICK_MS);
+    cr_assert_eq(l->result, VERIFIER_CORRECT);
+}
