@@ -130,7 +130,9 @@ struct peer_out *peer_encode_hello(const struct peer_hello *hello, const char *r
     pb.refusal = why;
     pb.lane = (Holdfastpb__Lane)hello->lane;
     pb.refusal_is_final = kind != PEER_UNWELCOME_NOW;
-    pb.refusal_is_removal = kind == PEER_UNWELCOME_REMOVED;
+    pb.refusal_is_removal = kind == PEER_UNWELCOME_REMOVED || kind == PEER_UNWELCOME_FENCED;
+    pb.refusal_is_fence = kind == PEER_UNWELCOME_FENCED;
+    pb.era = hello->era;
     char *urls[PEER_URLS_MAX];
     for (uint32_t i = 0; i < hello->peer_url_count; i++)
         urls[i] = pb_text(hello->peer_urls[i]);
@@ -171,6 +173,7 @@ bool peer_decode_hello(const Holdfastpb__Hello *pb, struct peer_hello *ret_hello
         .feature_level_max = pb->feature_level_max,
         .server_version = slice_of_text(pb->server_version),
         .lane = (enum peer_lane)pb->lane,
+        .era = pb->era,
     };
     memcpy(ret_hello->incarnation, pb->incarnation.data, PEER_INCARNATION_BYTES);
     memcpy(ret_hello->process, pb->process.data, PEER_INCARNATION_BYTES);

@@ -396,7 +396,10 @@ void peer_conn_refuse(struct peer_conn *c, uint64_t to, const char *text, enum p
 {
     peer_complain(c->net, to, text);
     c->net->counters.hellos_refused++;
-    peer_conn_end_with(c, hello_to(c, to, text, why));
+    /* Only a final refusal has to say whose it is, and only an authenticated sender gets one. */
+    static const struct peer_hello anonymous = { .lane = PEER_LANE_COMMON };
+    peer_conn_end_with(c, why == PEER_UNWELCOME_NOW ? peer_encode_hello(&anonymous, text, why)
+                                                    : hello_to(c, to, text, why));
 }
 
 void peer_conn_end_with(struct peer_conn *c, struct peer_out *out)
@@ -439,15 +442,8 @@ static bool on_message(struct peer_conn *c, const Holdfastpb__PeerMessage *messa
                peer_log_on_answer(c, message->log_answer, block, attachment);
     if (c->is_dialled)
         return is_hello && c->state == PEER_CONN_HELLO && peer_link_on_hello(c, message->hello);
-    if (!c->member && message->message_case == HOLDFASTPB__PEER_MESSAGE__MESSAGE_LOG_QUERY)
-        return attachment.size == 0 && peer_log_on_query(c, message->log_query);
-    if (c->reader != 0)
-        return false;
-    if (c->state == PEER_CONN_HELLO &&
-        message->message_case == HOLDFASTPB__PEER_MESSAGE__MESSAGE_JOIN_QUERY)
-        return attachment.size == 0 && peer_accept_on_join(c, message->join_query);
-    if (c->state == PEER_CONN_HELLO)
-        return is_hello && peer_accept_on_hello(c, message->hello);
+    if (!c->member)
+        return attachment.size == 0 && peer_handshake_on_message(c, message);
     return peer_dispatch(c, message, block, attachment);
 }
 

@@ -1,7 +1,8 @@
 /* internal.h: shared by the files of the peer links.
  *
- * peer.c has the set of members, link.c the dialling side of a member, accept.c the accepting side,
- * conn.c one framed connection of either kind, and log.c those over which a standby reads the log.
+ * peer.c has the set of members, link.c the dialling side of a member, accept.c the listeners,
+ * handshake.c the authentication of first frames, conn.c one framed connection of either kind, and
+ * log.c those over which a standby reads the log.
  *
  * Freeing:  a connection is freed once it is closed and its operations have completed, a removed
  *           member once no operation of its link is under way. Only peer_net_leave frees them.
@@ -189,15 +190,6 @@ bool peer_urls_parse(const struct peer_net *net, struct peer_member *m, const ch
 void peer_member_begin(struct peer_net *net, struct peer_member *m);
 void peer_member_remove(struct peer_member *m);
 
-/* Returns what is wrong with a Hello: first the checks that apply to any sender, then the owner's
- * verdict. NULL: it is fine. from: the member that it must come from; 0: any. */
-const char *peer_hello_judge(struct peer_net *net, const Holdfastpb__Hello *pb, uint64_t from,
-                             struct peer_hello *ret_hello, enum peer_unwelcome *ret_why);
-
-/* How far to believe a refusal that came from an address where `member` is dialled. */
-enum peer_unwelcome peer_refusal_kind(const struct peer_net *net, const Holdfastpb__Hello *pb,
-                                      uint64_t member);
-
 /* A member has introduced itself on c, from the process c->process. Connections with any other
  * process no longer lead to the member, and are closed. */
 void peer_member_met(struct peer_member *m, struct peer_conn *c);
@@ -263,20 +255,29 @@ void peer_link_on_lost(struct peer_member *m, bool was_up);
 
 /* ---- accept.c ---- */
 
-/* Handles the Hello of a member that dialled us. False: a bad frame. */
-bool peer_accept_on_hello(struct peer_conn *c, const Holdfastpb__Hello *pb);
-/* Handles the question of a process that is not a member yet. False: a bad frame. */
-bool peer_accept_on_join(struct peer_conn *c, const Holdfastpb__JoinQuery *pb);
-/* Whether the other side's certificate, if there is TLS, is for the host of this URL. */
-bool peer_proves_url(const struct peer_conn *c, const char *url);
-#define PEER_NOT_FOR_HOST_TEXT "the certificate of this node is not for the host of its peer URL"
 void peer_accept_stop(struct peer_net *net);
 bool peer_accept_is_idle(const struct peer_net *net);
 
+/* ---- handshake.c ---- */
+
+/* Handles a frame on an accepted connection that has no member. False: a bad frame. */
+bool peer_handshake_on_message(struct peer_conn *c, const Holdfastpb__PeerMessage *message);
+
+/* Returns why the Hello cannot be read, or NULL. */
+const char *peer_hello_decode(const Holdfastpb__Hello *pb, struct peer_hello *ret_hello);
+
+/* Returns why the Hello of an authenticated sender is refused: first the checks that apply to any
+ * sender, then the owner's verdict. NULL: it is accepted. */
+const char *peer_hello_judge(const struct peer_conn *c, const struct peer_hello *hello,
+                             enum peer_unwelcome *ret_why);
+
+/* How far to believe a refusal on the connection c, which we dialled. */
+enum peer_unwelcome peer_refusal_kind(const struct peer_conn *c, const Holdfastpb__Hello *pb);
+
 /* ---- log.c ---- */
 
-/* False: a bad frame. */
-bool peer_log_on_query(struct peer_conn *c, const Holdfastpb__LogQuery *pb);
+/* Handles the query of an authenticated reader. False: a bad frame. */
+bool peer_log_on_query(struct peer_conn *c, const struct peer_log_query *query);
 bool peer_log_on_answer(struct peer_conn *c, const Holdfastpb__LogAnswer *pb, struct block *block,
                         struct slice segment);
 void peer_log_on_connected(struct peer_conn *c);

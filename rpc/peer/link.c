@@ -265,13 +265,16 @@ bool peer_link_on_hello(struct peer_conn *c, const Holdfastpb__Hello *pb)
         struct slice text = slice_of_text(pb->refusal);
         text.size = text.size < PEER_REFUSAL_BYTES_MAX ? text.size : PEER_REFUSAL_BYTES_MAX;
         uint64_t id = m->id;
+        enum peer_unwelcome kind = peer_refusal_kind(c, pb);
         peer_conn_lose(c);
-        h->on_refused(h->owner, id, text, peer_refusal_kind(net, pb, id));
+        h->on_refused(h->owner, id, text, kind);
         return true;
     }
     struct peer_hello hello;
     enum peer_unwelcome why = PEER_UNWELCOME_NOW;
-    const char *text = peer_hello_judge(net, pb, m->id, &hello, &why);
+    const char *text = peer_hello_decode(pb, &hello);
+    if (!text)
+        text = peer_hello_judge(c, &hello, &why);
     if (c->state != PEER_CONN_HELLO)
         return true; /* the handler has removed the member */
     if (text) {

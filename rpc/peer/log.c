@@ -44,19 +44,13 @@ static bool has_had_answer(const struct peer_conn *c)
     return !c->awaits_log && list_is_empty(&c->waiting);
 }
 
-/* NULL: the owner gets the query. */
-static const char *why_refused(const struct peer_conn *c, const struct peer_log_query *query)
+bool peer_log_on_query(struct peer_conn *c, const struct peer_log_query *query)
 {
-    if (!peer_proves_url(c, query->peer_url))
-        return PEER_NOT_FOR_HOST_TEXT;
-    return c->net->log.on_query ? NULL : "it is a standby, has no --backup-repository, or stops";
-}
-
-bool peer_log_on_query(struct peer_conn *c, const Holdfastpb__LogQuery *pb)
-{
+    static const struct peer_log_answer not_served = {
+        .refusal = "it is a standby, has no --backup-repository, or stops"
+    };
     struct peer_net *net = c->net;
-    struct peer_log_query query;
-    if (!peer_decode_log_query(pb, &query) || !has_had_answer(c))
+    if (!has_had_answer(c))
         return false;
     if (c->state == PEER_CONN_HELLO) {
         c->reader = ++net->log.last_reader;
@@ -65,11 +59,10 @@ bool peer_log_on_query(struct peer_conn *c, const Holdfastpb__LogQuery *pb)
     if (c->state != PEER_CONN_UP)
         return true;
     c->awaits_log = true;
-    const char *refusal = why_refused(c, &query);
-    if (refusal)
-        peer_log_answer(net, c->reader, &(struct peer_log_answer){ .refusal = refusal });
+    if (net->log.on_query)
+        net->log.on_query(net->log.owner, c->reader, query);
     else
-        net->log.on_query(net->log.owner, c->reader, &query);
+        peer_log_answer(net, c->reader, &not_served);
     return true;
 }
 

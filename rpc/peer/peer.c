@@ -35,6 +35,11 @@ void peer_net_set_cluster_hash(struct peer_net *net, struct slice initial_cluste
         slice_kept(initial_cluster_hash, net->cluster_hash, sizeof net->cluster_hash);
 }
 
+void peer_net_set_era(struct peer_net *net, uint64_t era)
+{
+    net->options.self.era = era;
+}
+
 void peer_net_set_own_urls(struct peer_net *net, const char *const *urls, size_t url_count)
 {
     struct peer_hello *self = &net->options.self;
@@ -301,38 +306,6 @@ void peer_member_met(struct peer_member *m, struct peer_conn *c)
 
 /* ---- received ---- */
 
-const char *peer_hello_judge(struct peer_net *net, const Holdfastpb__Hello *pb, uint64_t from,
-                             struct peer_hello *ret_hello, enum peer_unwelcome *ret_why)
-{
-    const struct peer_hello *self = &net->options.self;
-    const struct peer_handlers *h = &net->options.handlers;
-    if (pb->protocol_version != PEER_PROTOCOL_VERSION)
-        return "it speaks another version of the protocol between members";
-    if (!peer_decode_hello(pb, ret_hello))
-        return "its introduction is malformed";
-    if (ret_hello->cluster_id != self->cluster_id)
-        return "it belongs to another cluster";
-    if (ret_hello->to_member_id != self->member_id)
-        return "it is looking for another member; do the URLs of two members point here?";
-    if (ret_hello->member_id == self->member_id)
-        return "it has the id of this very member";
-    if (from != 0 && ret_hello->member_id != from)
-        return "another member answers at its URL";
-    return h->on_hello(h->owner, ret_hello, ret_why);
-}
-
-enum peer_unwelcome peer_refusal_kind(const struct peer_net *net, const Holdfastpb__Hello *pb,
-                                      uint64_t member)
-{
-    const struct peer_hello *self = &net->options.self;
-    if (pb->cluster_id != self->cluster_id || pb->member_id != member ||
-        pb->to_member_id != self->member_id)
-        return PEER_UNWELCOME_NOW; /* another process answers there */
-    if (pb->refusal_is_removal)
-        return PEER_UNWELCOME_REMOVED;
-    return pb->refusal_is_final ? PEER_UNWELCOME_DISK : PEER_UNWELCOME_NOW;
-}
-
 void peer_complain(struct peer_net *net, uint64_t member, const char *why)
 {
     const struct peer_handlers *h = &net->options.handlers;
@@ -459,7 +432,8 @@ static bool dispatch_snapshot_ack(struct peer_conn *c, const Holdfastpb__Snapsho
     return true;
 }
 
-/* The last frame of a member that dialled us and does not accept our answer. */
+/* The last frame of a member that dialled us and does not accept our answer. We did not choose the
+ * other end of this connection, so the refusal is never final (peer_refusal_kind). */
 static bool dispatch_refusal(struct peer_conn *c, const Holdfastpb__Hello *pb)
 {
     const struct peer_handlers *h = &c->net->options.handlers;
@@ -468,9 +442,8 @@ static bool dispatch_refusal(struct peer_conn *c, const Holdfastpb__Hello *pb)
         return false;
     text.size = text.size < PEER_REFUSAL_BYTES_MAX ? text.size : PEER_REFUSAL_BYTES_MAX;
     uint64_t id = c->member->id;
-    enum peer_unwelcome why = peer_refusal_kind(c->net, pb, id);
     peer_conn_close(c);
-    h->on_refused(h->owner, id, text, why);
+    h->on_refused(h->owner, id, text, PEER_UNWELCOME_NOW);
     return true;
 }
 

@@ -9,6 +9,10 @@
  * incarnation of the disk (I7a), process. The owner accepts or refuses it in on_hello; a refusal is
  * sent back as text.
  *
+ * Trust:    no handler runs for a sender that is not authenticated, and its refusal names no IDs.
+ *           With TLS, a member's certificate must be valid for a host at which we dial it, and that
+ *           of any other sender for the hosts that it announces. A node that listens with TLS and
+ *           advertises only https URLs refuses plaintext. Elsewhere plaintext is trusted as it is.
  * Owner:    the caller. Received messages and their entries are valid during the callback; entries'
  *           blocks may be referenced to keep them (no copy).
  * Thread:   the loop's. Frames gather during a turn and are sent at peer_net_flush.
@@ -64,7 +68,10 @@ struct peer_hello {
     uint32_t feature_level_max;
     struct slice server_version;
     enum peer_lane lane;
-    uint32_t peer_url_count; /* where to dial the sender: a lagging member may not know */
+    uint64_t era; /* rises when a cluster is restarted without a quorum of its members */
+    /* Where to dial the sender, which a lagging member may not know. on_hello sees only URLs that
+     * the sender's certificate is valid for, and no http URL if this node refuses plaintext. */
+    uint32_t peer_url_count;
     const char *peer_urls[PEER_URLS_MAX];
 };
 
@@ -73,6 +80,7 @@ enum peer_unwelcome {
     PEER_UNWELCOME_NOW,     /* perhaps later */
     PEER_UNWELCOME_DISK,    /* not while the sender's disk lives (I7a) */
     PEER_UNWELCOME_REMOVED, /* it was removed from the cluster */
+    PEER_UNWELCOME_FENCED,  /* it was removed, and the cluster is in a later era than the sender */
 };
 
 /* A write on its way from a follower to the leader. */
@@ -196,7 +204,8 @@ struct peer_handlers {
     const char *(*on_hello)(void *owner, const struct peer_hello *hello,
                             enum peer_unwelcome *ret_why);
     /* The member refused us, and says why. The link dials again after a back-off. A reason stronger
-     * than PEER_UNWELCOME_NOW is believed only from the very member that was dialled. */
+     * than PEER_UNWELCOME_NOW is passed on only from the very member that was dialled, and only
+     * over TLS if that member has an https URL. */
     void (*on_refused)(void *owner, uint64_t member, struct slice text, enum peer_unwelcome why);
     /* The connection that we dialled to the member has completed its handshake, or was lost. */
     void (*on_link)(void *owner, uint64_t member, bool up);
@@ -245,14 +254,15 @@ struct peer_counters {
     uint64_t frames_received;
     uint64_t sent_bytes;
     uint64_t received_bytes;
-    uint64_t frames_dropped;      /* over out_bytes_max or frame_bytes_max, or no memory */
-    uint64_t frames_bad;          /* malformed, checksum, unknown version or type, impossible */
-    uint64_t hellos_refused;      /* by on_hello, or from another cluster */
-    uint64_t connects;            /* dialled connections that completed the handshake */
-    uint64_t dials_failed;        /* refused, timed out, unresolved */
-    uint64_t accepts_refused;     /* at the cap of connections */
-    uint64_t connections_silent;  /* given up: no answer, no byte, or a send that does not end */
-    struct histogram round_trips; /* of pings, to all members */
+    uint64_t frames_dropped;         /* over out_bytes_max or frame_bytes_max, or no memory */
+    uint64_t frames_bad;             /* malformed, checksum, unknown version or type, impossible */
+    uint64_t hellos_refused;         /* by on_hello, or from another cluster */
+    uint64_t authentications_failed; /* Hellos, joins and log queries without proof of identity */
+    uint64_t connects;               /* dialled connections that completed the handshake */
+    uint64_t dials_failed;           /* refused, timed out, unresolved */
+    uint64_t accepts_refused;        /* at the cap of connections */
+    uint64_t connections_silent;     /* given up: no answer, no byte, or a send that does not end */
+    struct histogram round_trips;    /* of pings, to all members */
 };
 
 #define PEER_ERRORS(X)                         \
@@ -282,6 +292,9 @@ int peer_net_listen(struct peer_net *net, const struct io_addr *addr, bool is_tl
 /* Sets the hash that Hellos carry from now on; it is empty once the cluster has formed. Copied, cut
  * at PEER_CLUSTER_HASH_BYTES_MAX. */
 void peer_net_set_cluster_hash(struct peer_net *net, struct slice initial_cluster_hash);
+
+/* Sets the era that Hellos carry from now on. */
+void peer_net_set_era(struct peer_net *net, uint64_t era);
 
 /* Sets the URLs that Hellos carry from now on. Copied; texts beyond the bounds are left out. */
 void peer_net_set_own_urls(struct peer_net *net, const char *const *urls, size_t url_count);

@@ -28,6 +28,7 @@
 #include "server/daemon/sandbox.h"
 #include "server/daemon/start_anew.h"
 #include "server/daemon/timers.h"
+#include "server/node/removal.h"
 #include "server/pages/metrics.h"
 #include "storage/disk/keyring_owner.h"
 #include "storage/store/guard.h"
@@ -110,7 +111,9 @@ static void begin_with_copy(const struct options *flags, const char *why)
 static void on_fatal(void *owner, enum exit_code code, const char *text)
 {
     struct main *m = owner;
-    if (code == EXIT_CODE_REMOVED && m->options.spare.count > 0)
+    const struct node *node = m->daemon ? daemon_node(m->daemon) : NULL;
+    if (code == EXIT_CODE_REMOVED && m->options.spare.count > 0 && node &&
+        node_removal_is_confirmed(node))
         begin_as_spare(&m->options);
     if (code == EXIT_CODE_REPAIR) {
         LOG_ERRORF(text);

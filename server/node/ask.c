@@ -165,17 +165,20 @@ void node_on_answer(void *owner, uint64_t member, const struct peer_answer *answ
         ask->index = answer->index; /* an answer with an index contains nothing else */
 }
 
-void node_ask_on_removed(struct node *node)
+bool node_ask_on_removed(struct node *node)
 {
+    bool was_requested = false;
     struct list *all = &node->asks->asked;
     for (struct list *at = all->next; at != all;) {
         struct node_ask *ask = LIST_ENTRY(at, struct node_ask, link);
         at = at->next;
         if (ask->removes == node->identity.member_id && ask->sent_term != 0) {
             finish(ask, ETCD_OK, (struct slice){ 0 });
+            was_requested = true;
             at = all->next; /* its end may have ended others */
         }
     }
+    return was_requested;
 }
 
 /* What became of a question to the leader of an earlier term that has not answered it.

@@ -8,8 +8,9 @@
 void node_on_ask(void *owner, uint64_t member, const struct peer_ask *ask);
 void node_on_answer(void *owner, uint64_t member, const struct peer_answer *answer);
 
-/* This member was removed: whoever asked it for that has an answer. */
-void node_ask_on_removed(struct node *node);
+/* Another member reports that this one was removed, which answers the requests for that removal.
+ * Returns whether there were any. */
+bool node_ask_on_removed(struct node *node);
 
 extern const struct node_part node_ask_part;
 

@@ -63,6 +63,8 @@ enum exit_code node_force_begin(struct node *node, char *detail)
     return EXIT_CODE_OK;
 }
 
+/* We cannot prove the URL in the query, so a member with TLS refuses it without naming its cluster.
+ * It then counts as one of ours. */
 static bool answers(const struct node *node, const char *url)
 {
     struct peer_join_query query = { .name = node->options.name, .zone = "" };
@@ -70,7 +72,7 @@ static bool answers(const struct node *node, const char *url)
     char why[PEER_JOIN_WHY_BYTES];
     query.peer_urls[query.peer_url_count++] = url;
     return peer_join_ask(url, node->options.peer_filter, &query, ASK_MS, &answer, why) &&
-           answer.cluster_id == node->identity.cluster_id;
+           (answer.cluster_id == node->identity.cluster_id || answer.cluster_id == 0);
 }
 
 enum exit_code node_force_check(struct node *node, char *detail)
@@ -110,7 +112,8 @@ static bool is_other(const struct node *node, struct raft_pos pos)
 void node_force_on_refused(struct node *node, const struct raft_msg *msg)
 {
     const struct raft_msg_append *a = &msg->append;
-    if (!node->is_forced || !node->options.founders || msg->type != RAFT_MSG_APPEND)
+    if (!node->is_forced || !node->options.founders || msg->type != RAFT_MSG_APPEND ||
+        !node_config_is_member(node, msg->from))
         return;
     bool has_strayed = is_other(node, a->prev);
     for (uint32_t i = 0; i < a->entry_count && !has_strayed; i++)

@@ -15,6 +15,7 @@
 #include "server/replica/apply.h"
 #include "server/replica/config.h"
 #include "server/replica/core.h"
+#include "server/replica/era.h"
 #include "server/replica/propose.h"
 #include "server/replica/snapshot_receive.h"
 #include "server/replica/snapshot_send.h"
@@ -34,7 +35,8 @@ static const char *judge_hello(struct node *node, const struct peer_hello *hello
 {
     if (membership_is_removed(&node->membership, hello->member_id)) {
         node->counters.removed_refused++;
-        *ret_why = PEER_UNWELCOME_REMOVED;
+        bool is_fenced = hello->era < era_of(node->status.term);
+        *ret_why = is_fenced ? PEER_UNWELCOME_FENCED : PEER_UNWELCOME_REMOVED;
         return NODE_REMOVED_TEXT;
     }
     return node_forming_on_hello(node, hello, ret_why);
@@ -60,8 +62,8 @@ static void on_refused(void *owner, uint64_t member, struct slice text, enum pee
     struct node *node = owner;
     if (node_config_refusal_is_news(node, member, text))
         LOG_WARNF("a member refuses this one", log_id("member", member), log_bytes("why", text));
-    if (why == PEER_UNWELCOME_REMOVED)
-        node_removal_told(node);
+    if (why == PEER_UNWELCOME_REMOVED || why == PEER_UNWELCOME_FENCED)
+        node_removal_on_report(node, member, why);
     else
         node_forming_on_refused(node, member, why);
 }
@@ -91,9 +93,9 @@ static void on_process_dead(void *owner, uint64_t member)
 static bool on_raft(void *owner, const struct raft_msg *msg)
 {
     struct node *node = owner;
-    if (msg->type == RAFT_MSG_HEARTBEAT)
+    if (msg->type == RAFT_MSG_HEARTBEAT && node_config_is_member(node, msg->from))
         node_apply_compare(node, msg->from, msg->heartbeat.state);
-    else if (msg->type == RAFT_MSG_HEARTBEAT_RESULT)
+    else if (msg->type == RAFT_MSG_HEARTBEAT_RESULT && node_config_is_member(node, msg->from))
         node_apply_compare(node, msg->from, msg->heartbeat_result.state);
     if (node_step_message(node, msg))
         return true;
@@ -122,6 +124,7 @@ static struct peer_options peer_options_of(struct node *node)
         .self = { .cluster_id = node->identity.cluster_id,
                   .member_id = node->identity.member_id,
                   .initial_cluster_hash = node_forming_hello_hash(node),
+                  .era = era_of(node->status.term),
                   .feature_level_max = MACHINE_FEATURE_LEVEL_MAX,
                   .server_version = slice_of_text(node->options.server_version) },
         .handlers = { .owner = node,

@@ -389,6 +389,8 @@ static const struct metric metrics[] = {
       "Links to members established." },
     { "holdfast_peer_dials_failed_total", COUNTER, AT(node.peers.dials_failed),
       "Attempts to reach a member that failed." },
+    { "holdfast_peer_authentications_failed_total", COUNTER, AT(node.peers.authentications_failed),
+      "Requests at the peer port whose sender could not prove its identity." },
     { "holdfast_peer_accepts_refused_total", COUNTER, AT(node.peers.accepts_refused),
       "Connections of members refused: too many." },
     { "holdfast_peer_connections_silent_total", COUNTER, AT(node.peers.connections_silent),

@@ -20,6 +20,7 @@ struct node_config {
     struct membership before; /* the one before in_force, until that is committed; else empty */
     struct {
         uint64_t id;
+        bool is_stranger;          /* its URLs come from its own Hello, not from the log */
         struct log_limit refusals; /* times that this member refused us */
     } links[NODE_LINKS_MAX];       /* the members that peers knows, oldest first */
     uint32_t link_count;
@@ -63,7 +64,7 @@ static void config_load(struct node *node, uint64_t index, struct membership *re
 
 /* ---- links ---- */
 
-static bool is_member(const struct node *node, uint64_t id)
+bool node_config_is_member(const struct node *node, uint64_t id)
 {
     return membership_by_id(&node->config->in_force, id) ||
            membership_by_id(&node->config->before, id);
@@ -106,6 +107,7 @@ static bool link_add(struct node *node, uint64_t id, const char *const *urls, si
         c->links[i].id = id;
         c->links[i].refusals = (struct log_limit){ 0 };
     }
+    c->links[i].is_stranger = !node_config_is_member(node, id);
     return true;
 }
 
@@ -121,11 +123,24 @@ static void links_add_all(struct node *node, const struct membership *m)
     }
 }
 
+/* Only the leader's link is of use among those to strangers. */
+static void strangers_drop(struct node *node)
+{
+    struct node_config *c = node->config;
+    uint64_t leader = raft_status(node->raft).leader;
+    for (uint32_t i = c->link_count; i-- > 0;) {
+        if (c->links[i].is_stranger && c->links[i].id != leader)
+            link_drop(node, i);
+    }
+}
+
+/* A stranger that the log now names has to connect again, and prove the host that the log gives. */
 static void links_refresh(struct node *node)
 {
     struct node_config *c = node->config;
+    strangers_drop(node);
     for (uint32_t i = c->link_count; i-- > 0;) {
-        if (!is_member(node, c->links[i].id))
+        if (!node_config_is_member(node, c->links[i].id))
             link_drop(node, i);
     }
     links_add_all(node, &c->in_force);
@@ -186,15 +201,18 @@ bool node_config_refusal_is_news(struct node *node, uint64_t id, struct slice te
 /* ---- members that we do not know yet ---- */
 
 /* Our log may lag, and the entry that names this member may come from a leader that we do not know
- * either. The next configuration drops the link if it does not name the member. When there is no
+ * either. That is the only reason to listen to a stranger, so none is admitted while another member
+ * leads. The next configuration drops the link if it does not name the member. When there is no
  * room, the oldest such link is dropped. */
 bool node_config_admit_stranger(struct node *node, const struct peer_hello *hello)
 {
     struct node_config *c = node->config;
-    if (node->status.role == RAFT_LEADER || hello->peer_url_count == 0)
-        return false; /* no member knows more than a leader */
+    bool has_other_leader = node->status.leader != 0 && node->status.leader != hello->member_id;
+    if (has_other_leader || node_config_is_member(node, hello->member_id) ||
+        hello->peer_url_count == 0)
+        return false;
     for (uint32_t i = 0; i < c->link_count && c->link_count == NODE_LINKS_MAX; i++) {
-        if (!is_member(node, c->links[i].id))
+        if (c->links[i].is_stranger)
             link_drop(node, i);
     }
     return link_add(node, hello->member_id, hello->peer_urls, hello->peer_url_count);
@@ -209,6 +227,12 @@ static void config_on_config(struct node *node, struct raft_pos pos)
     LOG_INFOF("the membership has changed", log_number("index", pos.index),
               log_number("members", node->membership.member_count),
               log_number("joint", membership_is_joint(&node->membership)));
+}
+
+static void config_on_status(struct node *node, const struct raft_status *before)
+{
+    if (node->status.leader != 0 && node->status.leader != before->leader)
+        strangers_drop(node);
 }
 
 static bool config_open(struct node *node)
@@ -232,6 +256,7 @@ static void config_done(struct node *node)
 
 const struct node_part node_config_part = {
     .open = config_open,
+    .on_status = config_on_status,
     .on_config = config_on_config,
     .done = config_done,
 };

@@ -12,6 +12,10 @@ void node_config_refresh(struct node *node);
 
 const struct membership *node_config_in_force(const struct node *node);
 
+/* Whether the configuration in force names the member, or the one before it while that is not
+ * committed. Links also exist to strangers, whom only their own Hello has named. */
+bool node_config_is_member(const struct node *node, uint64_t id);
+
 bool node_config_is_linked(const struct node *node, uint64_t id);
 /* Sends the formation to all members that peers knows. */
 void node_config_announce(struct node *node, struct slice formation);

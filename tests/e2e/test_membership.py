@@ -341,6 +341,9 @@ def test_a_lost_quorum_is_given_up():
         assert get(survivor, "k") == "v"
         assert list(members(c)) == ["n1"]
         assert lost[0].start().wait_exit() == EXIT_REMOVED
+        # The survivor's word alone does not make a member set its data aside.
+        lost[1].flags += ["--spare", survivor.peer_url]
+        assert lost[1].start().wait_exit() == EXIT_REMOVED
         # The flag stays in the unit file, and does nothing any more.
         node = added(c, "n4")
         c.nodes.append(node.start())

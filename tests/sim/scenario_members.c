@@ -3,7 +3,9 @@
 #include <stdio.h>
 
 #include "server/members/membership_change.h"
+#include "server/node/removal.h"
 #include "server/node/window.h"
+#include "server/replica/config.h"
 #include "tests/sim/scenario.h"
 
 enum { CHANGE_MS_MAX = 10000 };
@@ -184,7 +186,112 @@ static void play_19557(struct scene *s)
     expect_roles(s, id, RAFT_VOTER);
 }
 
+/* ---- removal ---- */
+
+enum { STRANGER = 4711, REPORT_MS = 500 };
+enum { LONG_MS = 3 * REMOVAL_LEADERLESS_TIMEOUTS * SCENE_ELECTION_MS };
+
+/* Acts as if `reporter` refused each dial of the node as removed. The simulator fails the run if a
+ * member that was not removed exits. */
+static void report_removal(struct scene *s, uint32_t node, uint64_t reporter)
+{
+    struct sim_host *h = scene_host(s, node);
+    for (int ms = 0; ms < LONG_MS && !scene_has_failed(s); ms += REPORT_MS) {
+        struct sim_proc *before = sim_proc_enter(h->proc);
+        node_removal_on_report(sim_host_node(h), reporter, PEER_UNWELCOME_REMOVED);
+        sim_proc_enter(before);
+        sim_proc_wake(h->proc, s->sim->now_us);
+        scene_run(s, REPORT_MS);
+    }
+}
+
+static void play_false_removal(struct scene *s)
+{
+    scene_start(s);
+    uint32_t victim = scene_other(s, SCENE_NOBODY, SCENE_NOBODY);
+    uint32_t liar = scene_other(s, victim, victim);
+    if (scene_has_failed(s))
+        return;
+    report_removal(s, victim, id_of(s, liar));
+    scene_isolate(s, victim);
+    report_removal(s, victim, STRANGER);
+    scene_heal(s);
+}
+
+static bool admits_stranger(struct scene *s, uint32_t node)
+{
+    struct sim_host *h = scene_host(s, node);
+    const struct peer_hello hello = { .member_id = STRANGER,
+                                      .peer_url_count = 1,
+                                      .peer_urls = { "http://10.0.0.201:1" } };
+    struct sim_proc *before = sim_proc_enter(h->proc);
+    bool is_admitted = node_config_admit_stranger(sim_host_node(h), &hello);
+    sim_proc_enter(before);
+    sim_proc_wake(h->proc, s->sim->now_us);
+    return is_admitted;
+}
+
+static void play_stranger(struct scene *s)
+{
+    scene_start(s);
+    uint32_t leader = scene_leader(s);
+    uint32_t follower = scene_other(s, leader, leader);
+    scene_heal(s);
+    if (scene_has_failed(s))
+        return;
+    scene_expect(s, !admits_stranger(s, follower), "a follower admits a stranger");
+    scene_isolate(s, follower);
+    scene_run(s, 3 * SCENE_ELECTION_MS);
+    scene_expect(s, admits_stranger(s, follower), "an unknown leader could not reach it");
+    scene_heal(s);
+    if (!scene_has_failed(s))
+        scene_expect(s, !node_config_is_linked(sim_host_node(scene_host(s, follower)), STRANGER),
+                     "the stranger keeps its link");
+}
+
+/* Removes a follower while it is down. SCENE_NOBODY: that failed. */
+static uint32_t remove_while_down(struct scene *s)
+{
+    scene_start(s);
+    uint32_t leader = scene_leader(s);
+    uint32_t removed = scene_other(s, leader, leader);
+    if (scene_has_failed(s))
+        return SCENE_NOBODY;
+    uint64_t id = id_of(s, removed);
+    sim_host_kill(scene_host(s, removed));
+    change(s, MEMBER_REMOVE, id);
+    scene_run(s, SCENE_ELECTION_MS);
+    return scene_has_failed(s) ? SCENE_NOBODY : removed;
+}
+
+static void play_removed_while_down(struct scene *s)
+{
+    uint32_t removed = remove_while_down(s);
+    if (removed == SCENE_NOBODY)
+        return;
+    uint64_t began_us = s->sim->now_us;
+    scene_start_node(s, removed);
+    scene_wait_exit(s, removed, EXIT_CODE_REMOVED);
+    scene_expect(s, s->sim->now_us - began_us < 1000ull * LONG_MS / 3, "it ignores a majority");
+}
+
+static void play_removed_with_one_witness(struct scene *s)
+{
+    uint32_t removed = remove_while_down(s);
+    if (removed == SCENE_NOBODY)
+        return;
+    scene_block(s, removed, scene_other(s, removed, removed));
+    scene_start_node(s, removed);
+    scene_wait_exit(s, removed, EXIT_CODE_REMOVED);
+}
+
 const struct scenario scenarios_of_members[] = {
+    { "false-removal", "one report of its removal does not stop a member", play_false_removal, 0 },
+    { "stranger", "only a member without a leader links to an unknown one", play_stranger, 0 },
+    { "removed-while-down", "the other voters tell a member that it was removed",
+      play_removed_while_down, 0 },
+    { "removed-one-witness", "a single one is enough once it has had no leader for long",
+      play_removed_with_one_witness, 3 },
     { "etcd-18055", "a second snapshot right after the first does no harm", play_18055, 0 },
     { "snapshot-killed", "nor does a death while one is received", play_snapshot_killed, 0 },
     { "etcd-19557", "a promotion outlives crashes, and travels in snapshots", play_19557, 0 },

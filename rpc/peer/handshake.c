@@ -1,0 +1,289 @@
+/* The first frame of a connection: who the sender claims to be, and whether that is proven.
+ *
+ * peer_handshake_on_message is the only way from an accepted connection to a handler, a member or
+ * the log. It decodes the request, authenticates it, and only then dispatches it. The other end of
+ * a dialled connection was authenticated by the TLS handshake, against the host in its URL. */
+#include <stdio.h>
+
+#include "rpc/peer/internal.h"
+
+/* A decoded first frame. Its texts belong to the frame. */
+struct request {
+    enum { REQUEST_HELLO, REQUEST_JOIN, REQUEST_LOG } type;
+    union {
+        struct peer_hello hello;
+        struct peer_join_query join;
+        struct peer_log_query log;
+    };
+};
+
+static const char needs_tls[] = "this member accepts only peers that use https";
+static const char wrong_member_host[] = "the certificate is not for this member's host";
+static const char wrong_url_host[] =
+    "the certificate of this node is not for the host of its peer URL";
+
+/* ---- authentication ---- */
+
+static bool url_parse(const char *text, struct addr_url *ret_url)
+{
+    const char *why;
+    return addr_parse_url(slice_of_text(text), ret_url, &why);
+}
+
+/* Whether peers are configured to reach this node over TLS only. A node that advertises https but
+ * has no TLS listener is in the middle of a migration, or behind a proxy that terminates TLS. */
+static bool requires_tls(const struct peer_net *net)
+{
+    const struct peer_hello *self = &net->options.self;
+    struct addr_url url;
+    for (uint32_t i = 0; i < self->peer_url_count; i++) {
+        if (url_parse(self->peer_urls[i], &url) && !url.tls)
+            return false;
+    }
+    for (uint32_t i = 0; i < net->listener_count; i++) {
+        if (net->listeners[i].filter)
+            return true;
+    }
+    return false;
+}
+
+static bool is_tls(const struct peer_conn *c)
+{
+    return c->stream.filtered != NULL;
+}
+
+static bool proves_url(const struct peer_conn *c, const char *text)
+{
+    struct addr_url url;
+    return url_parse(text, &url) && wire_proves_host(&c->stream, url.host);
+}
+
+/* NULL: the URL may be dialled on the sender's word. A plaintext connection proves nothing and is
+ * accepted only where nothing has to be proven; malformed URLs are then the owner's to refuse. */
+static const char *url_refusal(const struct peer_conn *c, const char *text)
+{
+    struct addr_url url;
+    if (!is_tls(c))
+        return NULL;
+    if (!url_parse(text, &url) || !wire_proves_host(&c->stream, url.host))
+        return wrong_url_host;
+    return !url.tls && requires_tls(c->net) ? needs_tls : NULL;
+}
+
+/* A known member must prove a host at which we dial it, whatever URLs it announces, so that one
+ * member's key cannot impersonate another member. Any other sender must prove an announced host. */
+static const char *hello_authenticate(const struct peer_conn *c, const struct peer_hello *hello)
+{
+    const struct peer_member *m = peer_net_find(c->net, hello->member_id);
+    for (uint32_t i = 0; m && i < m->url_count; i++) {
+        if (wire_proves_host(&c->stream, m->urls[i].host))
+            return NULL;
+    }
+    for (uint32_t i = 0; !m && i < hello->peer_url_count; i++) {
+        if (proves_url(c, hello->peer_urls[i]))
+            return NULL;
+    }
+    return wrong_member_host;
+}
+
+/* Every URL counts: the cluster will dial each of them, and any one can select an existing member
+ * or standby whose place the sender takes. */
+static const char *join_authenticate(const struct peer_conn *c, const struct peer_join_query *query)
+{
+    const char *refusal = NULL;
+    for (uint32_t i = 0; i < query->peer_url_count && !refusal; i++)
+        refusal = url_refusal(c, query->peer_urls[i]);
+    return refusal;
+}
+
+/* NULL: the sender is who it claims to be. Changes nothing. */
+static const char *authenticate(const struct peer_conn *c, const struct request *request)
+{
+    if (!is_tls(c))
+        return requires_tls(c->net) ? needs_tls : NULL;
+    switch (request->type) {
+    case REQUEST_HELLO:
+        return hello_authenticate(c, &request->hello);
+    case REQUEST_JOIN:
+        return join_authenticate(c, &request->join);
+    case REQUEST_LOG:
+        break;
+    }
+    return proves_url(c, request->log.peer_url) ? NULL : wrong_url_host;
+}
+
+/* Sends the reason and nothing else, then closes. */
+static void reject(struct peer_conn *c, const struct request *request, const char *why)
+{
+    struct peer_net *net = c->net;
+    struct peer_join_answer join = { .cluster_id = 0 };
+    net->counters.authentications_failed++;
+    switch (request->type) {
+    case REQUEST_HELLO:
+        peer_conn_refuse(c, 0, why, PEER_UNWELCOME_NOW);
+        break;
+    case REQUEST_JOIN:
+        snprintf(join.refusal, sizeof join.refusal, "%s", why);
+        peer_conn_end_with(c, peer_encode_join_answer(&join));
+        break;
+    case REQUEST_LOG:
+        peer_conn_end_with(c, peer_encode_log_answer(&(struct peer_log_answer){ .refusal = why },
+                                                     net->options.frame_bytes_max));
+        break;
+    }
+}
+
+/* ---- Hellos, in both directions ---- */
+
+const char *peer_hello_decode(const Holdfastpb__Hello *pb, struct peer_hello *ret_hello)
+{
+    if (pb->protocol_version != PEER_PROTOCOL_VERSION)
+        return "it speaks another version of the protocol between members";
+    return peer_decode_hello(pb, ret_hello) ? NULL : "its introduction is malformed";
+}
+
+const char *peer_hello_judge(const struct peer_conn *c, const struct peer_hello *hello,
+                             enum peer_unwelcome *ret_why)
+{
+    const struct peer_hello *self = &c->net->options.self;
+    const struct peer_handlers *h = &c->net->options.handlers;
+    if (hello->cluster_id != self->cluster_id)
+        return "it belongs to another cluster";
+    if (hello->to_member_id != self->member_id)
+        return "it is looking for another member; do the URLs of two members point here?";
+    if (hello->member_id == self->member_id)
+        return "it has the id of this very member";
+    if (c->is_dialled && hello->member_id != c->member->id)
+        return "another member answers at its URL";
+    struct peer_hello proven = *hello;
+    proven.peer_url_count = 0;
+    for (uint32_t i = 0; i < hello->peer_url_count; i++) {
+        if (!url_refusal(c, hello->peer_urls[i]))
+            proven.peer_urls[proven.peer_url_count++] = hello->peer_urls[i];
+    }
+    return h->on_hello(h->owner, &proven, ret_why);
+}
+
+static bool has_tls_url(const struct peer_member *m)
+{
+    for (uint32_t i = 0; i < m->url_count; i++) {
+        if (m->urls[i].tls)
+            return true;
+    }
+    return false;
+}
+
+enum peer_unwelcome peer_refusal_kind(const struct peer_conn *c, const Holdfastpb__Hello *pb)
+{
+    const struct peer_hello *self = &c->net->options.self;
+    if (!is_tls(c) && has_tls_url(c->member))
+        return PEER_UNWELCOME_NOW;
+    if (pb->cluster_id != self->cluster_id || pb->member_id != c->member->id ||
+        pb->to_member_id != self->member_id)
+        return PEER_UNWELCOME_NOW; /* another process answers there */
+    if (pb->refusal_is_removal)
+        return pb->refusal_is_fence ? PEER_UNWELCOME_FENCED : PEER_UNWELCOME_REMOVED;
+    return pb->refusal_is_final ? PEER_UNWELCOME_DISK : PEER_UNWELCOME_NOW;
+}
+
+/* ---- authenticated requests ---- */
+
+/* Accepts the second connection of a member, beside the first one from the same process. */
+static void accept_urgent(struct peer_conn *c, const struct peer_hello *hello)
+{
+    const struct peer_hello *self = &c->net->options.self;
+    struct peer_member *m = peer_net_find(c->net, hello->member_id);
+    bool is_known = m && m->accepted && hello->cluster_id == self->cluster_id &&
+                    hello->to_member_id == self->member_id &&
+                    memcmp(hello->process, m->accepted->process, PEER_INCARNATION_BYTES) == 0;
+    if (!is_known) {
+        peer_conn_close(c);
+        return;
+    }
+    if (m->accepted_urgent)
+        peer_conn_close(m->accepted_urgent);
+    c->is_urgent = true;
+    c->member = m;
+    m->accepted_urgent = c;
+    memcpy(c->process, hello->process, PEER_INCARNATION_BYTES);
+    peer_conn_say_hello(c, m->id);
+    if (c->state == PEER_CONN_HELLO)
+        peer_conn_up(c);
+}
+
+static void accept_member(struct peer_conn *c, const struct peer_hello *hello)
+{
+    enum peer_unwelcome why = PEER_UNWELCOME_NOW;
+    const char *text = peer_hello_judge(c, hello, &why);
+    if (c->state != PEER_CONN_HELLO)
+        return; /* the handler has closed the net */
+    struct peer_member *m = peer_net_find(c->net, hello->member_id);
+    if (!text && !m)
+        text = "this member does not know you, or not yet";
+    if (text) {
+        peer_conn_refuse(c, hello->member_id, text, why);
+        return;
+    }
+    /* Only the newest connection counts: the member may have lost the older one without our
+     * noticing (see also peer.h, Disks). */
+    if (m->accepted)
+        peer_conn_close(m->accepted);
+    c->member = m;
+    m->accepted = c;
+    memcpy(c->process, hello->process, PEER_INCARNATION_BYTES);
+    peer_conn_say_hello(c, m->id);
+    if (c->state == PEER_CONN_HELLO)
+        peer_conn_up(c);
+    if (c->state == PEER_CONN_UP)
+        peer_member_met(m, c);
+}
+
+static void answer_join(struct peer_conn *c, const struct peer_join_query *query)
+{
+    const struct peer_handlers *h = &c->net->options.handlers;
+    struct peer_join_answer answer = { .member_id = 0 };
+    h->on_join(h->owner, query, &answer);
+    if (c->state == PEER_CONN_HELLO)
+        peer_conn_end_with(c, peer_encode_join_answer(&answer));
+}
+
+/* False: the request is out of place. */
+static bool serve(struct peer_conn *c, const struct request *request)
+{
+    const char *refusal = authenticate(c, request);
+    if (refusal)
+        reject(c, request, refusal);
+    else if (request->type == REQUEST_LOG)
+        return peer_log_on_query(c, &request->log);
+    else if (request->type == REQUEST_JOIN)
+        answer_join(c, &request->join);
+    else if (request->hello.lane == PEER_LANE_URGENT)
+        accept_urgent(c, &request->hello);
+    else
+        accept_member(c, &request->hello);
+    return true;
+}
+
+bool peer_handshake_on_message(struct peer_conn *c, const Holdfastpb__PeerMessage *message)
+{
+    struct request request;
+    if (message->message_case == HOLDFASTPB__PEER_MESSAGE__MESSAGE_LOG_QUERY) {
+        request.type = REQUEST_LOG;
+        return peer_decode_log_query(message->log_query, &request.log) && serve(c, &request);
+    }
+    if (c->state != PEER_CONN_HELLO)
+        return false; /* a reader of the log may only send further queries */
+    if (message->message_case == HOLDFASTPB__PEER_MESSAGE__MESSAGE_JOIN_QUERY) {
+        request.type = REQUEST_JOIN;
+        return peer_decode_join_query(message->join_query, &request.join) && serve(c, &request);
+    }
+    if (message->message_case != HOLDFASTPB__PEER_MESSAGE__MESSAGE_HELLO ||
+        message->hello->refusal[0] != '\0')
+        return false;
+    request.type = REQUEST_HELLO;
+    const char *refusal = peer_hello_decode(message->hello, &request.hello);
+    if (!refusal)
+        return serve(c, &request);
+    peer_conn_refuse(c, 0, refusal, PEER_UNWELCOME_NOW);
+    return true;
+}

@@ -1,0 +1,232 @@
+/* Nothing reaches a handler before its sender is authenticated. The split filter stands in for TLS:
+ * its certificates are valid for every host except `host_refused`. */
+#include <criterion/criterion.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "rpc/peer/codec.h"
+#include "rpc/peer/frame.h"
+#include "rpc/wire/addr.h"
+#include "tests/support/peer_rig.h"
+#include "tests/support/split_filter.h"
+
+enum { GREETING_BYTES = sizeof SPLIT_FILTER_GREETING - 1, KNOWN = 3, UNKNOWN = 77 };
+
+#define PROVEN           "https://127.0.0.1:1"
+#define PROVEN_PLAINTEXT "http://127.0.0.1:1"
+#define UNPROVEN         "https://127.0.0.2:1"
+
+static struct peer_rig rig;
+static struct peer_rig_node *const a = &rig.nodes[0];
+static struct peer_rig_node *const b = &rig.nodes[1];
+static struct split_filter filter;
+static struct arena arena;
+static uint32_t joins;
+static uint32_t queries;
+
+static void on_join(void *owner, const struct peer_join_query *query,
+                    struct peer_join_answer *ret_answer)
+{
+    (void)owner, (void)query;
+    joins++;
+    ret_answer->cluster_id = b->options.self.cluster_id;
+}
+
+static void on_query(void *owner, uint64_t reader, const struct peer_log_query *query)
+{
+    (void)owner, (void)reader, (void)query;
+    queries++;
+}
+
+static void advertise(const char *url)
+{
+    peer_net_set_own_urls(b->net, &url, 1);
+}
+
+static void begin(void)
+{
+    const char *url = UNPROVEN;
+    peer_rig_open(&rig);
+    arena_init(&arena, 1 << 20);
+    filter = split_filter_new();
+    filter.host_refused = "127.0.0.2";
+    b->options.filter = &filter.filter;
+    b->options.handlers.on_join = on_join;
+    b->refuse = "the owner was asked";
+    peer_rig_node_open(b, 2);
+    advertise(PROVEN);
+    peer_log_serve(b->net, on_query, NULL);
+    cr_assert_eq(peer_net_add(b->net, KNOWN, &url, 1), PEER_OK);
+}
+
+static void end(void)
+{
+    peer_rig_close(&rig);
+    arena_done(&arena);
+}
+
+TestSuite(peer_handshake, .init = begin, .fini = end);
+
+static void mask(uint8_t *bytes, size_t size)
+{
+    for (size_t i = 0; i < size; i++)
+        bytes[i] ^= SPLIT_FILTER_MASK;
+}
+
+static void greet(struct peer_rig_raw *raw)
+{
+    uint8_t greeting[] = SPLIT_FILTER_GREETING;
+    mask(greeting, GREETING_BYTES);
+    peer_rig_raw_send(raw, slice_of(greeting, GREETING_BYTES));
+    peer_rig_raw_wait_bytes(raw, GREETING_BYTES);
+}
+
+/* Sends one frame to b, and returns the one with which b ends the connection. */
+static const Holdfastpb__PeerMessage *exchange(struct peer_out *out, bool is_tls)
+{
+    static struct peer_rig_raw raw;
+    size_t skip = is_tls ? GREETING_BYTES : 0;
+    peer_rig_raw_open(&raw, b);
+    if (is_tls) {
+        greet(&raw);
+        mask(out->bytes, out->size);
+    }
+    peer_rig_raw_send(&raw, slice_of(out->bytes, out->size));
+    free(out);
+    peer_rig_raw_wait_end(&raw);
+    peer_rig_raw_close(&raw);
+    cr_assert_gt(raw.size, skip + PEER_FRAME_HEADER_BYTES);
+    if (is_tls)
+        mask(raw.received, raw.size);
+    struct peer_frame frame;
+    cr_assert_eq(peer_frame_decode(raw.received + skip, sizeof raw.received, &frame),
+                 PEER_FRAME_OK);
+    const uint8_t *head = raw.received + skip + PEER_FRAME_HEADER_BYTES;
+    const Holdfastpb__PeerMessage *message = peer_decode(slice_of(head, frame.head_bytes), &arena);
+    cr_assert_not_null(message);
+    return message;
+}
+
+static struct peer_out *hello_of(uint64_t member, const char *url, const char *second_url)
+{
+    struct peer_hello hello = a->options.self;
+    hello.member_id = member;
+    hello.to_member_id = b->id;
+    hello.peer_urls[0] = url;
+    hello.peer_urls[1] = second_url;
+    hello.peer_url_count = (url ? 1u : 0) + (second_url ? 1u : 0);
+    return peer_encode_hello(&hello, NULL, PEER_UNWELCOME_NOW);
+}
+
+static struct peer_out *join_of(const char *url, const char *second_url)
+{
+    struct peer_join_query query = { "n", "", 2, { url, second_url }, PEER_WISH_ADD, 0 };
+    return peer_encode_join_query(&query);
+}
+
+static struct peer_out *log_query_of(const char *url)
+{
+    return peer_encode_log_query(&(struct peer_log_query){ 7, { 3, 1 }, url });
+}
+
+static void expect_anonymous(const Holdfastpb__Hello *hello)
+{
+    cr_assert_str_not_empty(hello->refusal);
+    cr_assert(hello->cluster_id == 0 && hello->member_id == 0 && hello->n_peer_urls == 0);
+    cr_assert(hello->process.data[0] == 0 && hello->server_version[0] == '\0');
+}
+
+Test(peer_handshake, an_unproven_hello_reaches_no_handler_and_learns_nothing)
+{
+    expect_anonymous(exchange(hello_of(UNKNOWN, UNPROVEN, NULL), true)->hello);
+    expect_anonymous(exchange(hello_of(UNKNOWN, NULL, NULL), true)->hello);
+    expect_anonymous(exchange(hello_of(KNOWN, PROVEN, NULL), true)->hello);
+    cr_assert_eq(b->hellos, 0);
+    cr_assert_eq(peer_net_counters(b->net)->authentications_failed, 3);
+}
+
+Test(peer_handshake, a_wrong_cluster_id_is_not_corrected)
+{
+    a->options.self.cluster_id++;
+    expect_anonymous(exchange(hello_of(UNKNOWN, PROVEN, NULL), true)->hello);
+}
+
+Test(peer_handshake, the_owner_sees_only_urls_that_are_safe_to_dial)
+{
+    exchange(hello_of(UNKNOWN, UNPROVEN, PROVEN), true);
+    cr_assert(b->hellos == 1 && b->hello_urls == 1);
+    exchange(hello_of(UNKNOWN, PROVEN_PLAINTEXT, NULL), true);
+    cr_assert(b->hellos == 2 && b->hello_urls == 0);
+    advertise(PROVEN_PLAINTEXT);
+    exchange(hello_of(UNKNOWN, PROVEN_PLAINTEXT, NULL), true);
+    cr_assert(b->hellos == 3 && b->hello_urls == 1);
+}
+
+Test(peer_handshake, a_join_must_prove_every_url)
+{
+    cr_assert_eq(exchange(join_of(PROVEN, UNPROVEN), true)->join_answer->cluster_id, 0);
+    cr_assert_eq(exchange(join_of(PROVEN, PROVEN_PLAINTEXT), true)->join_answer->cluster_id, 0);
+    cr_assert_eq(joins, 0);
+    cr_assert_neq(exchange(join_of(PROVEN, PROVEN), true)->join_answer->cluster_id, 0);
+}
+
+Test(peer_handshake, an_unproven_reader_of_the_log_is_disconnected)
+{
+    cr_assert_str_not_empty(exchange(log_query_of(UNPROVEN), true)->log_answer->refusal);
+    cr_assert_eq(queries, 0);
+}
+
+Test(peer_handshake, a_plaintext_listener_serves_only_while_it_is_advertised)
+{
+    struct io_addr any = b->addr;
+    ((struct sockaddr_in *)&any.sa)->sin_port = 0;
+    cr_assert_eq(peer_net_listen(b->net, &any, false, &b->addr), 0);
+    exchange(hello_of(KNOWN, PROVEN, NULL), false);
+    exchange(join_of(PROVEN, PROVEN), false);
+    exchange(log_query_of(PROVEN), false);
+    cr_assert_eq(b->hellos + joins + queries, 0);
+    advertise(PROVEN_PLAINTEXT);
+    exchange(hello_of(KNOWN, PROVEN, NULL), false);
+    cr_assert_eq(b->hellos, 1);
+}
+
+static bool b_is_refused(struct peer_rig *r)
+{
+    (void)r;
+    return b->refusals > 0;
+}
+
+Test(peer_handshake, removal_is_not_believed_over_plaintext_from_a_member_with_tls)
+{
+    char url[ADDR_TEXT_BYTES_MAX + 8];
+    char text[ADDR_TEXT_BYTES_MAX];
+    a->refuse = "removed";
+    a->refuse_why = PEER_UNWELCOME_REMOVED;
+    peer_rig_node_open(a, 1);
+    snprintf(url, sizeof url, "http://%s", addr_format(&a->addr, text));
+    cr_assert_eq(peer_net_add(b->net, a->id, (const char *[]){ url, PROVEN }, 2), PEER_OK);
+    peer_rig_run(&rig, b_is_refused);
+    cr_assert_eq(b->refused_as, PEER_UNWELCOME_NOW);
+}
+
+Test(peer_handshake, removal_is_not_believed_on_an_accepted_connection)
+{
+    const char *url = PROVEN;
+    struct peer_rig_raw raw;
+    struct peer_hello hello = a->options.self;
+    hello.to_member_id = b->id;
+    b->refuse = NULL;
+    cr_assert_eq(peer_net_add(b->net, a->id, &url, 1), PEER_OK);
+    peer_rig_raw_open(&raw, b);
+    greet(&raw);
+    struct peer_out *frames[] = { peer_encode_hello(&hello, NULL, PEER_UNWELCOME_NOW),
+                                  peer_encode_hello(&hello, "removed", PEER_UNWELCOME_REMOVED) };
+    for (size_t i = 0; i < 2; i++) {
+        mask(frames[i]->bytes, frames[i]->size);
+        peer_rig_raw_send(&raw, slice_of(frames[i]->bytes, frames[i]->size));
+        free(frames[i]);
+    }
+    peer_rig_run(&rig, b_is_refused);
+    cr_assert_eq(b->refused_as, PEER_UNWELCOME_NOW);
+    peer_rig_raw_close(&raw);
+}
