@@ -6,12 +6,13 @@
 #include <unistd.h>
 
 #include "base/assert.h"
+#include "base/buffer.h"
+#include "base/utf8.h"
 
 static struct log_options log_setting = { .level_min = LOG_INFO, .fd = STDERR_FILENO };
 
 struct line {
-    char text[LOG_LINE_BYTES_MAX];
-    size_t size;
+    struct buffer text;
     bool cut; /* nothing more is added to this line */
 };
 
@@ -28,52 +29,17 @@ bool log_is_on(enum log_level level)
     return level >= log_setting.level_min;
 }
 
-static size_t line_room(const struct line *l)
-{
-    return sizeof l->text - TAIL_BYTES - CUT_BYTES - l->size;
-}
-
 /* Adds all of the text or none of it. */
 static void line_add(struct line *l, const char *text, size_t size)
 {
-    if (l->cut || size > line_room(l)) {
-        l->cut = true;
-        return;
-    }
-    memcpy(l->text + l->size, text, size);
-    l->size += size;
+    l->cut |= buffer_space(&l->text) < size + CUT_BYTES + TAIL_BYTES;
+    if (!l->cut)
+        buffer_add(&l->text, slice_of(text, size));
 }
 
 static void line_add_text(struct line *l, const char *text)
 {
     line_add(l, text, strlen(text));
-}
-
-/* The length of the UTF-8 character at the start of text (RFC 3629, section 4), or 0. */
-static size_t utf8_size(struct slice text)
-{
-    static const struct {
-        uint8_t lead_min, lead_max;     /* of the first byte */
-        uint8_t second_min, second_max; /* the others are 80..bf */
-        uint8_t size;
-    } rows[] = {
-        { 0xc2, 0xdf, 0x80, 0xbf, 2 }, { 0xe0, 0xe0, 0xa0, 0xbf, 3 }, { 0xe1, 0xec, 0x80, 0xbf, 3 },
-        { 0xed, 0xed, 0x80, 0x9f, 3 }, { 0xee, 0xef, 0x80, 0xbf, 3 }, { 0xf0, 0xf0, 0x90, 0xbf, 4 },
-        { 0xf1, 0xf3, 0x80, 0xbf, 4 }, { 0xf4, 0xf4, 0x80, 0x8f, 4 },
-    };
-    for (size_t i = 0; i < sizeof rows / sizeof *rows; i++) {
-        if (text.data[0] < rows[i].lead_min || text.data[0] > rows[i].lead_max)
-            continue;
-        if (text.size < rows[i].size || text.data[1] < rows[i].second_min ||
-            text.data[1] > rows[i].second_max)
-            return 0;
-        for (size_t k = 2; k < rows[i].size; k++) {
-            if ((text.data[k] & 0xc0) != 0x80)
-                return 0;
-        }
-        return rows[i].size;
-    }
-    return 0;
 }
 
 /* Adds one character of a JSON string, escaped where necessary: a log never contains control
@@ -111,20 +77,19 @@ static void line_add_quoted(struct line *l, struct slice text)
         i += line_add_character(l, slice_of(text.data + i, text.size - i));
     if (!l->cut)
         line_add_text(l, "\"");
-    if (l->cut) {
-        memcpy(l->text + l->size, "...\"", CUT_BYTES);
-        l->size += CUT_BYTES;
-    }
+    if (l->cut)
+        buffer_add_text(&l->text, "...\"");
 }
 
 void log_time_format(uint64_t wall_ms, char to[LOG_TIME_BYTES])
 {
     time_t seconds = (time_t)(wall_ms / 1000);
     struct tm utc;
-    size_t n = gmtime_r(&seconds, &utc) != NULL
-                   ? strftime(to, LOG_TIME_BYTES, "%Y-%m-%dT%H:%M:%S", &utc)
-                   : 0;
-    snprintf(to + n, LOG_TIME_BYTES - n, ".%03uZ", (unsigned)(wall_ms % 1000));
+    struct buffer text = buffer_text(to, LOG_TIME_BYTES);
+    char date[LOG_TIME_BYTES];
+    if (gmtime_r(&seconds, &utc) && strftime(date, sizeof date, "%Y-%m-%dT%H:%M:%S", &utc) > 0)
+        buffer_add_text(&text, date);
+    buffer_add_format(&text, ".%03uZ", (unsigned)(wall_ms % 1000));
 }
 
 static void line_add_time(struct line *l)
@@ -183,7 +148,7 @@ static void line_add_caller(struct line *l, const char *file, int line)
 
 static void line_add_field(struct line *l, const struct log_field *f, bool first)
 {
-    size_t before = l->size;
+    size_t before = l->text.size;
     if (!first)
         line_add_text(l, ",");
     line_add_quoted(l, slice_of_text(f->name));
@@ -191,9 +156,9 @@ static void line_add_field(struct line *l, const struct log_field *f, bool first
     bool has_name = !l->cut;
     line_add_value(l, f);
     /* A text value may be cut. A name or a number may not. */
-    bool is_whole = has_name && (!l->cut || l->text[l->size - 1] == '"');
+    bool is_whole = has_name && (!l->cut || l->text.data[l->text.size - 1] == '"');
     if (!is_whole)
-        l->size = before;
+        buffer_truncate(&l->text, before);
 }
 
 static void line_add_fields(struct line *l, const struct log_field *fields, bool json)
@@ -235,17 +200,15 @@ static void line_add_console(struct line *l, enum log_level level, const char *f
 void log_event(enum log_level level, const char *file, int line, const char *msg,
                const struct log_field *fields)
 {
-    struct line l = { .size = 0 };
+    char storage[LOG_LINE_BYTES_MAX];
+    struct line l = { .text = buffer_fixed(storage, sizeof storage) };
     bool json = log_setting.format == LOG_JSON;
     if (json)
         line_add_json(&l, level, file, line, msg, fields);
     else
         line_add_console(&l, level, file, line, msg, fields);
     bool has_brace = json || fields->type != LOG_FIELD_END;
-    const char *tail = has_brace ? "}\n" : "\n";
-    size_t tail_size = strlen(tail);
-    ASSERT(l.size + tail_size <= sizeof l.text);
-    memcpy(l.text + l.size, tail, tail_size);
-    ssize_t written = write(log_setting.fd, l.text, l.size + tail_size);
+    buffer_add_text(&l.text, has_brace ? "}\n" : "\n");
+    ssize_t written = write(log_setting.fd, l.text.data, l.text.size);
     IGNORE(written < 0, "there is nowhere to report a log that cannot be written");
 }

@@ -1,6 +1,7 @@
 #include "rpc/http/grpc_codec.h"
 
 #include "base/assert.h"
+#include "base/buffer.h"
 #include "base/bytes.h"
 #include "rpc/http/path.h"
 
@@ -54,16 +55,12 @@ bool grpc_timeout_parse(struct slice text, uint64_t *ret_ms)
 
 size_t grpc_percent_encode(struct slice text, uint8_t *to, size_t room)
 {
-    size_t size = 0;
-    for (size_t i = 0; i < text.size; i++) {
+    struct buffer out = buffer_fixed(to, room);
+    for (size_t i = 0; i < text.size && !out.has_overflowed; i++) {
         uint8_t byte = text.data[i];
-        bool is_plain = byte >= 0x20 && byte <= 0x7e && byte != '%';
-        size_t put = percent_put(byte, is_plain, to + size, room - size);
-        if (put == 0)
-            break;
-        size += put;
+        percent_put(byte, byte >= 0x20 && byte <= 0x7e && byte != '%', &out);
     }
-    return size;
+    return out.size;
 }
 
 bool grpc_content_type_is_ours(struct slice value)

@@ -3,6 +3,7 @@
 #include <stdarg.h>
 #include <stdio.h>
 
+#include "base/buffer.h"
 #include "base/utf8.h"
 #include "base/varint.h"
 #include "proto/pb_arena.h"
@@ -20,9 +21,7 @@ struct reader {
     const uint8_t *begin;
     const uint8_t *at;
     const uint8_t *end;
-    uint8_t *to;
-    size_t size;
-    size_t capacity;
+    struct buffer out;
     uint32_t depth;
     char *error;
 };
@@ -59,10 +58,11 @@ static bool fail(const struct reader *r, const char *kind, const uint8_t *where,
             column = 1;
         }
     }
-    int made = snprintf(r->error, JSON_ERROR_BYTES, "proto: %s(line %u:%u): ", kind, line, column);
+    struct buffer error = buffer_text(r->error, JSON_ERROR_BYTES);
+    buffer_add_format(&error, "proto: %s(line %u:%u): ", kind, line, column);
     va_list arguments;
     va_start(arguments, format);
-    vsnprintf(r->error + made, JSON_ERROR_BYTES - (size_t)made, format, arguments);
+    buffer_add_vformat(&error, format, arguments);
     va_end(arguments);
     return false;
 }
@@ -129,31 +129,28 @@ static uint32_t hex_4(const uint8_t *digits)
     return number;
 }
 
-static size_t put_utf8(uint8_t *to, uint32_t rune)
+static void put_utf8(struct buffer *out, uint32_t rune)
 {
-    if (rune < 0x80) {
-        to[0] = (uint8_t)rune;
-        return 1;
-    }
-    size_t size = rune < 0x800 ? 2 : rune < 0x10000 ? 3 : 4;
+    static const uint8_t marks[] = { 0, 0, 0xc0, 0xe0, 0xf0 };
+    uint8_t bytes[4];
+    size_t size = rune < 0x80 ? 1 : rune < 0x800 ? 2 : rune < 0x10000 ? 3 : 4;
     for (size_t i = size - 1; i > 0; i--) {
-        to[i] = (uint8_t)(0x80 | (rune & 0x3f));
+        bytes[i] = (uint8_t)(0x80 | (rune & 0x3f));
         rune >>= 6;
     }
-    static const uint8_t marks[] = { 0, 0, 0xc0, 0xe0, 0xf0 };
-    to[0] = (uint8_t)(marks[size] | rune);
-    return size;
+    bytes[0] = (uint8_t)(marks[size] | rune);
+    buffer_add(out, slice_of(bytes, size));
 }
 
 /* Reads an escape after its backslash. False: half a character. */
-static bool read_escape(struct reader *r, uint8_t **to)
+static bool read_escape(struct reader *r)
 {
     static const char codes[] = "bfnrt";
     static const char bytes[] = "\b\f\n\r\t";
     uint8_t code = *r->at++;
     if (code != 'u') {
         const char *known = strchr(codes, code);
-        *(*to)++ = known ? (uint8_t)bytes[known - codes] : code;
+        buffer_add_byte(&r->out, known ? (uint8_t)bytes[known - codes] : code);
         return true;
     }
     uint32_t rune = hex_4(r->at);
@@ -166,19 +163,14 @@ static bool read_escape(struct reader *r, uint8_t **to)
         rune = 0x10000 + ((rune - 0xd800) << 10) + (low - 0xdc00);
         r->at += 6;
     }
-    *to += put_utf8(*to, rune);
+    put_utf8(&r->out, rune);
     return true;
 }
 
-/* Reads the string at r->at. The result goes behind the output so far, with a NUL at its end, and
- * stays there only if the caller adds its size. It is never longer than in the text. */
-static bool read_string(struct reader *r, struct slice *ret_text)
+/* Decodes the string at r->at and appends it to the output. */
+static bool append_string(struct reader *r)
 {
     const uint8_t *token = r->at;
-    size_t size_max = raw_token(r, token).size;
-    if (size_max > r->capacity - r->size)
-        return fail_full(r);
-    uint8_t *to = r->to + r->size;
     r->at++;
     while (peek(r) != '"') {
         struct slice left = slice_of(r->at, (size_t)(r->end - r->at));
@@ -187,19 +179,30 @@ static bool read_string(struct reader *r, struct slice *ret_text)
         if (size == 0)
             return fail(r, "syntax error ", token, "invalid UTF-8 in string");
         if (*r->at != '\\') {
-            memcpy(to, r->at, size);
+            buffer_add(&r->out, slice_of(r->at, size));
             r->at += size;
-            to += size;
             continue;
         }
         const uint8_t *escape = r->at++;
-        if (!read_escape(r, &to))
+        if (!read_escape(r))
             return fail(r, "syntax error ", token, "invalid escape code \"%.6s\" in string",
                         (const char *)escape);
     }
     r->at++;
-    *to = '\0';
-    *ret_text = slice_of(r->to + r->size, (size_t)(to - (r->to + r->size)));
+    return !r->out.has_overflowed || fail_full(r);
+}
+
+/* Decodes the string at r->at into the free space of the output. The result has a NUL at its end,
+ * and is valid until the next append. */
+static bool read_string(struct reader *r, struct slice *ret_text)
+{
+    size_t start = r->out.size;
+    if (!append_string(r))
+        return false;
+    *ret_text = slice_of(r->out.data + start, r->out.size - start);
+    if (!buffer_add_byte(&r->out, '\0'))
+        return fail_full(r);
+    buffer_truncate(&r->out, start);
     return true;
 }
 
@@ -321,9 +324,10 @@ static bool decode_base64(uint8_t *text, size_t *size)
 
 static bool put(struct reader *r, uint64_t number)
 {
-    if (r->capacity - r->size < VARINT_BYTES_MAX)
+    uint8_t *to = buffer_extend(&r->out, varint_size(number));
+    if (!to)
         return fail_full(r);
-    r->size = (size_t)(varint_put(r->to + r->size, number) - r->to);
+    varint_put(to, number);
     return true;
 }
 
@@ -338,18 +342,15 @@ static bool put_tag(struct reader *r, const ProtobufCFieldDescriptor *field)
 /* Reserves room for the length of the bytes that follow. */
 static bool length_begin(struct reader *r, size_t *ret_at)
 {
-    if (r->capacity - r->size < LENGTH_BYTES)
-        return fail_full(r);
-    *ret_at = r->size;
-    r->size += LENGTH_BYTES;
-    return true;
+    *ret_at = r->out.size;
+    return buffer_extend(&r->out, LENGTH_BYTES) || fail_full(r);
 }
 
 static void length_end(struct reader *r, size_t at)
 {
-    uint64_t length = r->size - at - LENGTH_BYTES;
+    uint64_t length = r->out.size - at - LENGTH_BYTES;
     for (size_t i = 0; i < LENGTH_BYTES; i++) {
-        r->to[at + i] = (uint8_t)((length & 0x7f) | (i < LENGTH_BYTES - 1 ? 0x80 : 0));
+        r->out.data[at + i] = (uint8_t)((length & 0x7f) | (i < LENGTH_BYTES - 1 ? 0x80 : 0));
         length >>= 7;
     }
 }
@@ -357,16 +358,16 @@ static void length_end(struct reader *r, size_t at)
 static bool read_text_or_bytes(struct reader *r, const ProtobufCFieldDescriptor *field, bool *ok)
 {
     size_t at;
-    struct slice text;
     *ok = peek(r) == '"';
     if (!*ok)
         return true;
-    if (!put_tag(r, field) || !length_begin(r, &at) || !read_string(r, &text))
+    if (!put_tag(r, field) || !length_begin(r, &at) || !append_string(r))
         return false;
-    size_t size = text.size;
+    size_t start = at + LENGTH_BYTES;
+    size_t size = r->out.size - start;
     if (field->type == PROTOBUF_C_TYPE_BYTES)
-        *ok = decode_base64(r->to + r->size, &size);
-    r->size += size;
+        *ok = decode_base64(r->out.data + start, &size);
+    buffer_truncate(&r->out, start + size);
     length_end(r, at);
     return true;
 }
@@ -423,12 +424,12 @@ static char camel_letter(const char *name, size_t i)
 
 static struct slice camel_case(const char *name, char to[NAME_BYTES_MAX])
 {
-    size_t size = 0;
-    for (size_t i = 0; name[i] && size < NAME_BYTES_MAX; i++) {
+    struct buffer out = buffer_fixed(to, NAME_BYTES_MAX);
+    for (size_t i = 0; name[i]; i++) {
         if (name[i] != '_')
-            to[size++] = camel_letter(name, i);
+            buffer_add_byte(&out, (uint8_t)camel_letter(name, i));
     }
-    return slice_of(to, size);
+    return buffer_slice(&out);
 }
 
 /* Stops at the first letter that differs: a request may name half a million unknown fields, and
@@ -611,8 +612,7 @@ bool json_read(const ProtobufCMessageDescriptor *descriptor, struct slice text, 
     struct reader r = { .begin = text.data,
                         .at = text.data,
                         .end = text.data + (text.size - rest.size),
-                        .to = to,
-                        .capacity = capacity,
+                        .out = buffer_fixed(to, capacity),
                         .error = error };
     if (result == JSON_SCAN_END) {
         next(&r);
@@ -620,6 +620,6 @@ bool json_read(const ProtobufCMessageDescriptor *descriptor, struct slice text, 
         if (!read_message(&r, descriptor))
             return false;
     }
-    *ret_size = r.size;
+    *ret_size = r.out.size;
     return true;
 }

@@ -36,53 +36,36 @@ static size_t without_last(const uint8_t *path, size_t size)
     return size > 0 ? size - 1 : 0;
 }
 
-size_t path_clean(struct slice path, uint8_t *to)
+void path_clean(struct slice path, struct buffer *out)
 {
-    size_t size = 0;
-    for (size_t i = 0; i < path.size;) {
+    for (size_t i = 0; i < path.size && !out->has_overflowed;) {
         const uint8_t *part = path.data + i;
         const uint8_t *slash = memchr(part, '/', path.size - i);
         size_t part_size = slash ? (size_t)(slash - part) : path.size - i;
         i += part_size + 1;
         if (part_size == 2 && memcmp(part, "..", 2) == 0) {
-            size = without_last(to, size);
+            buffer_truncate(out, without_last(out->data, out->size));
         } else if (part_size > 0 && !(part_size == 1 && *part == '.')) {
-            to[size++] = '/';
-            memcpy(to + size, part, part_size);
-            size += part_size;
+            buffer_add_byte(out, '/');
+            buffer_add(out, slice_of(part, part_size));
         }
     }
     bool ends_in_slash = path.size > 0 && path.data[path.size - 1] == '/';
-    if (size == 0 || ends_in_slash)
-        to[size++] = '/';
-    return size;
+    if (out->size == 0 || ends_in_slash)
+        buffer_add_byte(out, '/');
 }
 
-size_t percent_put(uint8_t byte, bool is_plain, uint8_t *to, size_t room)
+void percent_put(uint8_t byte, bool is_plain, struct buffer *out)
 {
-    static const char hex[] = "0123456789ABCDEF";
-    size_t size = is_plain ? 1 : 3;
-    if (room < size)
-        return 0;
-    to[0] = is_plain ? byte : '%';
-    if (!is_plain) {
-        to[1] = (uint8_t)hex[byte >> 4];
-        to[2] = (uint8_t)hex[byte & 15];
-    }
-    return size;
+    static const uint8_t hex[] = "0123456789ABCDEF";
+    const uint8_t escape[] = { '%', hex[byte >> 4], hex[byte & 15] };
+    buffer_add(out, is_plain ? slice_of(&byte, 1) : slice_of(escape, sizeof escape));
 }
 
-size_t path_encode(struct slice path, uint8_t *to, size_t room)
+void path_encode(struct slice path, struct buffer *out)
 {
     static const char plain[] = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789"
                                 "/-._~$&+,:;=@";
-    size_t size = 0;
-    for (size_t i = 0; i < path.size; i++) {
-        bool is_plain = memchr(plain, path.data[i], sizeof plain - 1) != NULL;
-        size_t put = percent_put(path.data[i], is_plain, to + size, room - size);
-        if (put == 0)
-            return SIZE_MAX;
-        size += put;
-    }
-    return size;
+    for (size_t i = 0; i < path.size; i++)
+        percent_put(path.data[i], memchr(plain, path.data[i], sizeof plain - 1) != NULL, out);
 }

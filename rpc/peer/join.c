@@ -68,9 +68,9 @@ static bool socket_send(int fd, const uint8_t *bytes, size_t size)
 
 static bool line_flush(struct line *l)
 {
-    struct wire_buffer out = { 0 };
+    struct buffer out = buffer_growable(BUFFER_UNCAPPED);
     bool is_good = l->ops->drain(l->state, &out) && socket_send(l->fd, out.data, out.size);
-    wire_buffer_done(&out);
+    buffer_done(&out);
     return is_good;
 }
 

@@ -12,7 +12,7 @@
 
 #include <stdbool.h>
 
-#include "base/slice.h"
+#include "base/buffer.h"
 
 enum wire_side {
     WIRE_ACCEPTED,
@@ -25,16 +25,6 @@ enum wire_greeting {
     WIRE_GREETING_DONE,
     WIRE_GREETING_FAILED,
 };
-
-struct wire_buffer {
-    uint8_t *data;
-    size_t size;
-    size_t capacity;
-};
-
-/* False: no memory, and nothing was added. */
-bool wire_buffer_put(struct wire_buffer *b, struct slice bytes) __attribute__((warn_unused_result));
-void wire_buffer_done(struct wire_buffer *b); /* frees the buffer, which may then be used again */
 
 struct wire_filter;
 
@@ -51,7 +41,7 @@ struct wire_filter_ops {
     int64_t (*read)(void *state, uint8_t *to, size_t size);
     bool (*write)(void *state, struct slice plain);
     void (*end)(void *state); /* nothing more will be written: tells the other side */
-    bool (*drain)(void *state, struct wire_buffer *out);
+    bool (*drain)(void *state, struct buffer *out); /* `out` is growable */
     /* The common name in the other side's certificate; NULL: it sent none. */
     const char *(*user)(const void *state);
     /* Whether the other side has proven that it is this host. */

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "base/assert.h"
+#include "base/buffer.h"
 
 /* Both directions of a stream with a filter. The owner's receive and send are separate from those
  * of the socket, since a greeting receives and sends without the owner. */
@@ -21,7 +22,7 @@ struct wire_filtered {
     bool is_greeting;
     atomic_bool is_given_up; /* shut down: nobody needs the greeting any more */
     enum wire_greeting greeting;
-    struct wire_buffer held; /* received during the greeting */
+    struct buffer held; /* received during the greeting */
 
     io_recv_fn *recv_fn; /* the owner's; NULL: the owner does not receive */
     void *recv_owner;
@@ -34,34 +35,8 @@ struct wire_filtered {
     struct slice plain;
     size_t plain_done_bytes;
     bool is_sending; /* a send on the socket is in flight */
-    struct wire_buffer out;
+    struct buffer out;
 };
-
-/* ---- buffers ---- */
-
-bool wire_buffer_put(struct wire_buffer *b, struct slice bytes)
-{
-    if (bytes.size > b->capacity - b->size) {
-        size_t capacity = b->capacity ? b->capacity : 1024;
-        while (bytes.size > capacity - b->size)
-            capacity *= 2;
-        uint8_t *data = realloc(b->data, capacity);
-        if (!data)
-            return false;
-        b->data = data;
-        b->capacity = capacity;
-    }
-    if (bytes.size > 0)
-        memcpy(b->data + b->size, bytes.data, bytes.size);
-    b->size += bytes.size;
-    return true;
-}
-
-void wire_buffer_done(struct wire_buffer *b)
-{
-    free(b->data);
-    *b = (struct wire_buffer){ 0 };
-}
 
 /* ---- ends ---- */
 
@@ -144,8 +119,7 @@ static void send_more(struct wire_filtered *f)
     }
     if (f->out.size == 0)
         return;
-    int err = s->io->ops->send(s->io, s->fd, slice_of(f->out.data, f->out.size), on_raw_sent, f,
-                               &s->send_ref);
+    int err = s->io->ops->send(s->io, s->fd, buffer_slice(&f->out), on_raw_sent, f, &s->send_ref);
     f->is_sending = err == 0;
     if (err != 0)
         fail(f, err);
@@ -155,7 +129,7 @@ static void on_raw_sent(void *owner, int32_t result)
 {
     struct wire_filtered *f = owner;
     f->is_sending = false;
-    wire_buffer_done(&f->out);
+    buffer_done(&f->out);
     if (result < 0)
         fail(f, result);
     else
@@ -194,7 +168,7 @@ static void take(struct wire_filtered *f, struct slice bytes)
     if (f->failed != 0 || f->has_ended)
         return;
     if (f->is_greeting) {
-        if (!wire_buffer_put(&f->held, bytes))
+        if (!buffer_add(&f->held, bytes))
             fail(f, -ENOMEM);
         else if (f->held.size >= WIRE_HELD_BYTES)
             hold_back(f);
@@ -265,11 +239,11 @@ static void greet_done(struct io_job *job)
     else if (f->has_greeted)
         deliver(f); /* bytes that came with the last part of the greeting */
     send_more(f);
-    struct wire_buffer held = f->held;
-    f->held = (struct wire_buffer){ 0 };
+    struct buffer held = f->held;
+    f->held = buffer_growable(BUFFER_UNCAPPED);
     if (held.size > 0)
-        take(f, slice_of(held.data, held.size));
-    wire_buffer_done(&held);
+        take(f, buffer_slice(&held));
+    buffer_done(&held);
     receive_again(f);
     settle(f);
 }
@@ -302,6 +276,8 @@ bool wire_open(struct wire_stream *s, struct io *io, int fd, struct wire_filter 
     f->stream = s;
     f->filter = filter;
     f->state = state;
+    f->held = buffer_growable(BUFFER_UNCAPPED); /* receiving pauses at WIRE_HELD_BYTES */
+    f->out = buffer_growable(BUFFER_UNCAPPED);  /* loaded one piece at a time */
     f->begins = side == WIRE_DIALLED;
     s->filtered = f;
     return true;
@@ -381,8 +357,8 @@ void wire_close(struct wire_stream *s)
     if (f) {
         ASSERT(!f->is_receiving && !f->is_sending && !f->is_greeting);
         f->filter->ops->close(f->state);
-        wire_buffer_done(&f->held);
-        wire_buffer_done(&f->out);
+        buffer_done(&f->held);
+        buffer_done(&f->out);
         free(f);
         s->filtered = NULL;
     }

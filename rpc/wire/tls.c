@@ -9,6 +9,7 @@
 #include <stdlib.h>
 
 #include "base/assert.h"
+#include "base/buffer.h"
 #include "base/log.h"
 #include "rpc/wire/tls_internal.h"
 
@@ -23,11 +24,11 @@ enum {
 struct tls_state {
     struct tls *tls;
     SSL *ssl;
-    struct wire_buffer in; /* from the socket, consumed up to in_done */
+    struct buffer in; /* from the socket, consumed up to in_done */
     size_t in_done;
-    struct wire_buffer out; /* for the socket */
-    bool may_be_plain;      /* until the first byte has come */
-    bool is_plain;          /* bytes pass unchanged */
+    struct buffer out; /* for the socket */
+    bool may_be_plain; /* until the first byte has come */
+    bool is_plain;     /* bytes pass unchanged */
     char user[USER_BYTES];
     char reason[REASON_BYTES]; /* why the handshake failed */
 };
@@ -44,7 +45,7 @@ static size_t in_read(struct tls_state *s, void *to, size_t size)
     memcpy(to, s->in.data + s->in_done, taken);
     s->in_done += taken;
     if (taken == left) {
-        wire_buffer_done(&s->in);
+        buffer_done(&s->in);
         s->in_done = 0;
     }
     return taken;
@@ -63,8 +64,7 @@ static int bio_read(BIO *bio, char *to, int size)
 static int bio_write(BIO *bio, const char *from, int size)
 {
     struct tls_state *s = BIO_get_data(bio);
-    bool fits = s->out.size + (size_t)size <= OUT_BYTES_MAX;
-    return fits && wire_buffer_put(&s->out, slice_of(from, (size_t)size)) ? size : -1;
+    return buffer_add(&s->out, slice_of(from, (size_t)size)) ? size : -1;
 }
 
 static long bio_control(BIO *bio, int command, long number, void *pointer)
@@ -108,8 +108,8 @@ static void state_close(void *state)
 {
     struct tls_state *s = state;
     SSL_free(s->ssl);
-    wire_buffer_done(&s->in);
-    wire_buffer_done(&s->out);
+    buffer_done(&s->in);
+    buffer_done(&s->out);
     free(s);
 }
 
@@ -120,6 +120,8 @@ static void *state_open(struct wire_filter *filter, enum wire_side side, const c
     if (!s)
         return NULL;
     s->tls = t;
+    s->in = buffer_growable(BUFFER_UNCAPPED); /* the stream bounds what it passes in */
+    s->out = buffer_growable(OUT_BYTES_MAX);
     s->may_be_plain = side == WIRE_ACCEPTED_MIXED;
     SSL_CTX *ctx = side == WIRE_DIALLED ? t->contexts.dialled : t->contexts.accepted;
     s->ssl = ctx ? SSL_new(ctx) : NULL;
@@ -207,7 +209,7 @@ static void state_greeted(void *state, bool is_good)
 static bool state_take(void *state, struct slice bytes)
 {
     struct tls_state *s = state;
-    return wire_buffer_put(&s->in, bytes);
+    return buffer_add(&s->in, bytes);
 }
 
 static int64_t state_read(void *state, uint8_t *to, size_t size)
@@ -235,7 +237,7 @@ static bool state_write(void *state, struct slice plain)
     struct tls_state *s = state;
     ASSERT(plain.size > 0 && plain.size <= INT32_MAX);
     if (s->is_plain)
-        return wire_buffer_put(&s->out, plain);
+        return buffer_add(&s->out, plain);
     ERR_clear_error();
     bool is_written = SSL_write(s->ssl, plain.data, (int)plain.size) == (int)plain.size;
     ERR_clear_error();
@@ -251,17 +253,17 @@ static void state_end(void *state)
     ERR_clear_error();
 }
 
-static bool state_drain(void *state, struct wire_buffer *out)
+static bool state_drain(void *state, struct buffer *out)
 {
     struct tls_state *s = state;
     if (out->size > 0) {
-        bool is_put = wire_buffer_put(out, slice_of(s->out.data, s->out.size));
-        wire_buffer_done(&s->out);
+        bool is_put = buffer_add(out, buffer_slice(&s->out));
+        buffer_done(&s->out);
         return is_put;
     }
-    wire_buffer_done(out);
+    buffer_done(out);
     *out = s->out;
-    s->out = (struct wire_buffer){ 0 };
+    s->out = buffer_growable(OUT_BYTES_MAX);
     return true;
 }
 

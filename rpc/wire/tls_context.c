@@ -6,6 +6,7 @@
 #include <stdio.h>
 
 #include "base/assert.h"
+#include "base/buffer.h"
 #include "rpc/wire/tls_internal.h"
 
 /* What the other side's certificate is checked against, besides its authority. Each SSL_CTX has its
@@ -160,8 +161,8 @@ static const char GOOD_CIPHERS[] = "ECDHE+AESGCM:ECDHE+CHACHA20";
 /* Accepts the names that IANA and Go use. */
 static bool ciphers_set(SSL_CTX *ctx, const char *names, char *detail)
 {
-    char list[2048] = "";
-    size_t used = 0;
+    char storage[2048];
+    struct buffer list = buffer_text(storage, sizeof storage);
     char name[80];
     for (const char *at = names; at && *at != '\0';) {
         size_t size = strcspn(at, ",");
@@ -175,13 +176,13 @@ static bool ciphers_set(SSL_CTX *ctx, const char *names, char *detail)
                      (int)(size < 60 ? size : 60), at);
             return false;
         }
-        if (strncmp(known, "TLS_", 4) != 0) {
-            n = snprintf(list + used, sizeof list - used, "%s%s", used > 0 ? ":" : "", known);
-            used = used + (size_t)n < sizeof list ? used + (size_t)n : sizeof list - 1;
-        }
+        if (strncmp(known, "TLS_", 4) != 0)
+            buffer_add_format(&list, "%s%s", list.size > 0 ? ":" : "", known);
         at += size + (at[size] == ',');
     }
-    return SSL_CTX_set_cipher_list(ctx, used > 0 ? list : GOOD_CIPHERS) == 1 ||
+    if (list.has_overflowed)
+        return blame(detail, "too many cipher suites in", names);
+    return SSL_CTX_set_cipher_list(ctx, list.size > 0 ? storage : GOOD_CIPHERS) == 1 ||
            blame(detail, "no usable cipher suite in", names);
 }
 

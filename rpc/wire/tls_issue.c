@@ -12,6 +12,7 @@
 #include <unistd.h>
 
 #include "base/assert.h"
+#include "base/buffer.h"
 
 struct pair {
     X509 *cert;
@@ -38,20 +39,17 @@ static bool extension_add(X509 *cert, int id, const char *value)
 
 static bool hosts_add(X509 *cert, const struct tls_issue *wanted)
 {
-    char names[4096] = "DNS:localhost";
-    size_t used = strlen(names);
+    char storage[4096];
+    struct buffer names = buffer_text(storage, sizeof storage);
+    buffer_add_text(&names, "DNS:localhost");
     for (size_t i = 0; i < wanted->host_count; i++) {
         const char *host = wanted->hosts[i];
         uint8_t address[sizeof(struct in6_addr)];
         bool is_address =
             inet_pton(AF_INET, host, address) == 1 || inet_pton(AF_INET6, host, address) == 1;
-        int n =
-            snprintf(names + used, sizeof names - used, ",%s:%s", is_address ? "IP" : "DNS", host);
-        if (n < 0 || (size_t)n >= sizeof names - used)
-            return false;
-        used += (size_t)n;
+        buffer_add_format(&names, ",%s:%s", is_address ? "IP" : "DNS", host);
     }
-    return extension_add(cert, NID_subject_alt_name, names);
+    return !names.has_overflowed && extension_add(cert, NID_subject_alt_name, storage);
 }
 
 static bool name_add(X509_NAME *name, const char *field, const char *text)

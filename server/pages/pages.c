@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "base/buffer.h"
 #include "rpc/http/path.h"
 #include "server/pages/figures.h"
 #include "server/pages/history.h"
@@ -96,10 +97,11 @@ static const struct http1_handler redirected = { .closed = on_redirected_closed 
 /* The path without its detours, and with the slash behind the gateway's root. */
 static struct slice path_better(const struct http1 *h, uint8_t to[HTTP1_HEAD_BYTES_MAX + 1])
 {
-    size_t size = path_clean(http1_path(h), to);
-    if (size == 3 && memcmp(to, "/v3", 3) == 0)
-        to[size++] = '/';
-    return slice_of(to, size);
+    struct buffer path = buffer_fixed(to, HTTP1_HEAD_BYTES_MAX + 1);
+    path_clean(http1_path(h), &path);
+    if (slice_equal(buffer_slice(&path), slice_of_text("/v3")))
+        buffer_add_byte(&path, '/');
+    return buffer_slice(&path);
 }
 
 /* Sends the client there, as Go's server does (net/http: ServeMux). False: the path is good. */
@@ -107,20 +109,20 @@ static bool redirect(struct http1 *h)
 {
     enum { LOCATION_BYTES_MAX = 1024 };
     uint8_t better[HTTP1_HEAD_BYTES_MAX + 1];
-    uint8_t encoded[LOCATION_BYTES_MAX];
     struct slice path = path_better(h, better);
     struct slice query = http1_query(h);
     if (http1_method(h) == HTTP_CONNECT || slice_equal(path, http1_path(h)))
         return false;
-    size_t size = path_encode(path, encoded, sizeof encoded);
-    char *header = malloc(LOCATION_BYTES_MAX);
-    if (!header || size > LOCATION_BYTES_MAX / 2 || query.size > LOCATION_BYTES_MAX / 4) {
-        free(header);
+    struct buffer location = buffer_growable(LOCATION_BYTES_MAX);
+    buffer_add_text(&location, "Location: ");
+    path_encode(path, &location);
+    buffer_add_text(&location, query.size > 0 ? "?" : "");
+    buffer_add(&location, query);
+    if (!buffer_add_text(&location, "\r\n")) {
+        buffer_done(&location);
         return false;
     }
-    snprintf(header, LOCATION_BYTES_MAX, "Location: %.*s%s%.*s\r\n", (int)size,
-             (const char *)encoded, query.size > 0 ? "?" : "", (int)query.size,
-             (const char *)query.data);
+    char *header = (char *)location.data;
     http1_handle(h, &redirected, header);
     http1_answer_text(h, 307, NULL, header, slice_of("", 0));
     return true;

@@ -5,14 +5,15 @@
 #include <stdlib.h>
 
 #include "base/assert.h"
+#include "base/buffer.h"
 
 enum { GREETING_BYTES = sizeof SPLIT_FILTER_GREETING - 1 };
 
 struct state {
     struct split_filter *filter;
-    struct wire_buffer in; /* unmasked; read up to in_done */
+    struct buffer in; /* unmasked; read up to in_done */
     size_t in_done;
-    struct wire_buffer out;
+    struct buffer out;
     bool has_spoken;
 };
 
@@ -21,6 +22,8 @@ static void *split_open(struct wire_filter *filter, enum wire_side side, const c
     ASSERT((side == WIRE_DIALLED) == (host != NULL));
     struct state *s = calloc(1, sizeof *s);
     ASSERT(s);
+    s->in = buffer_growable(BUFFER_UNCAPPED);
+    s->out = buffer_growable(BUFFER_UNCAPPED);
     s->filter = (struct split_filter *)(void *)filter;
     s->filter->opened++;
     s->filter->open++;
@@ -31,15 +34,15 @@ static void split_close(void *state)
 {
     struct state *s = state;
     s->filter->open--;
-    wire_buffer_done(&s->in);
-    wire_buffer_done(&s->out);
+    buffer_done(&s->in);
+    buffer_done(&s->out);
     free(s);
 }
 
-static bool put_masked(struct wire_buffer *b, struct slice bytes)
+static bool put_masked(struct buffer *b, struct slice bytes)
 {
     size_t from = b->size;
-    if (!wire_buffer_put(b, bytes))
+    if (!buffer_add(b, bytes))
         return false;
     for (; from < b->size; from++)
         b->data[from] ^= SPLIT_FILTER_MASK;
@@ -106,11 +109,11 @@ static void split_end(void *state)
     ASSERT(put_masked(&s->out, slice_of_text(SPLIT_FILTER_FAREWELL)));
 }
 
-static bool split_drain(void *state, struct wire_buffer *out)
+static bool split_drain(void *state, struct buffer *out)
 {
     struct state *s = state;
-    bool is_put = wire_buffer_put(out, slice_of(s->out.data, s->out.size));
-    s->out.size = 0;
+    bool is_put = buffer_add(out, buffer_slice(&s->out));
+    buffer_truncate(&s->out, 0);
     return is_put;
 }
 

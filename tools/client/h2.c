@@ -1,3 +1,4 @@
+#include "base/buffer.h"
 #include "tools/client/h2_internal.h"
 
 #include <errno.h>
@@ -19,7 +20,6 @@
 enum {
     WINDOW_BYTES = 8 << 20,
     READ_BYTES = 64 << 10,
-    RESPONSE_BYTES_MIN = 4 << 10,
 };
 
 /* ---- nghttp2's callbacks ---- */
@@ -62,29 +62,15 @@ static int on_header(nghttp2_session *session, const nghttp2_frame *frame, const
 static bool response_reserve(struct client_h2 *h2, size_t more)
 {
     struct call *call = &h2->call;
-    if (call->taken_bytes > 0) {
-        call->received_bytes -= call->taken_bytes;
-        memmove(h2->response, h2->response + call->taken_bytes, call->received_bytes);
-        call->taken_bytes = 0;
-    }
-    size_t needed = call->received_bytes + more;
+    buffer_consume(&h2->response, call->taken_bytes);
+    call->taken_bytes = 0;
+    size_t needed = h2->response.size + more;
     if (needed > call->receive_bytes_max + CLIENT_FRAME_HEADER_BYTES + READ_BYTES) {
         call->too_large = true;
         return false;
     }
-    if (needed <= h2->response_size)
-        return true;
-    size_t size = h2->response_size == 0 ? RESPONSE_BYTES_MIN : h2->response_size;
-    while (size < needed)
-        size *= 2;
-    uint8_t *response = realloc(h2->response, size);
-    if (response == NULL) {
-        call->no_memory = true;
-        return false;
-    }
-    h2->response = response;
-    h2->response_size = size;
-    return true;
+    call->no_memory = !buffer_reserve(&h2->response, more);
+    return !call->no_memory;
 }
 
 static int on_data(nghttp2_session *session, uint8_t flags, int32_t stream_id, const uint8_t *data,
@@ -96,8 +82,7 @@ static int on_data(nghttp2_session *session, uint8_t flags, int32_t stream_id, c
         return 0;
     if (!response_reserve(h2, size))
         return nghttp2_submit_rst_stream(session, NGHTTP2_FLAG_NONE, stream_id, NGHTTP2_CANCEL);
-    memcpy(h2->response + h2->call.received_bytes, data, size);
-    h2->call.received_bytes += size;
+    buffer_add(&h2->response, slice_of(data, size));
     return 0;
 }
 
@@ -290,6 +275,8 @@ bool client_h2_open(struct client_h2 **ret_h2, const struct client_h2_target *ta
         client_error_set(ret_error, GRPC_RESOURCE_EXHAUSTED, "out of memory");
         return false;
     }
+    h2->request = buffer_growable(BUFFER_UNCAPPED);  /* what the caller sends */
+    h2->response = buffer_growable(BUFFER_UNCAPPED); /* response_reserve bounds it */
     h2->goaway_last_stream = -1;
     h2->is_secure = target->filter != NULL;
     h2->socket.fd = -1;
@@ -307,8 +294,8 @@ void client_h2_close(struct client_h2 *h2)
         return;
     nghttp2_session_del(h2->session);
     client_socket_close(&h2->socket);
-    free(h2->response);
-    free(h2->request);
+    buffer_done(&h2->response);
+    buffer_done(&h2->request);
     free(h2);
 }
 

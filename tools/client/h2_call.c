@@ -1,3 +1,4 @@
+#include "base/buffer.h"
 #include "tools/client/h2_internal.h"
 
 #include <poll.h>
@@ -8,7 +9,7 @@
 #include "base/assert.h"
 #include "base/bytes.h"
 
-enum { HEADER_COUNT_MAX = 12, REQUEST_BYTES_MIN = 1 << 10 };
+enum { HEADER_COUNT_MAX = 12 };
 
 /* ---- the request ---- */
 
@@ -21,15 +22,15 @@ static ssize_t on_read_request(nghttp2_session *session, int32_t stream_id, uint
     (void)user_data;
     struct client_h2 *h2 = source->ptr;
     struct call *call = &h2->call;
-    size_t left = call->request_bytes - call->sent_bytes;
+    size_t left = h2->request.size - call->sent_bytes;
     if (left == 0 && !call->request_ends) {
         call->is_deferred = true;
         return NGHTTP2_ERR_DEFERRED;
     }
     size_t part = left < size ? left : size;
-    memcpy(buffer, h2->request + call->sent_bytes, part);
+    memcpy(buffer, h2->request.data + call->sent_bytes, part);
     call->sent_bytes += part;
-    if (call->request_ends && call->sent_bytes == call->request_bytes)
+    if (call->request_ends && call->sent_bytes == h2->request.size)
         *data_flags |= NGHTTP2_DATA_FLAG_EOF;
     return (ssize_t)part;
 }
@@ -80,6 +81,8 @@ bool client_h2_begin(struct client_h2 *h2, const struct client_h2_request *reque
         headers[count++] = header("hasleader", "true");
     ASSERT(count <= HEADER_COUNT_MAX);
     h2->call = (struct call){ .receive_bytes_max = request->receive_bytes_max, .grpc_status = -1 };
+    buffer_truncate(&h2->request, 0);
+    buffer_truncate(&h2->response, 0);
     nghttp2_data_provider body = { .source.ptr = h2, .read_callback = on_read_request };
     int32_t id = nghttp2_submit_request(h2->session, NULL, headers, count, &body, NULL);
     if (id < 0) {
@@ -90,41 +93,21 @@ bool client_h2_begin(struct client_h2 *h2, const struct client_h2_request *reque
     return true;
 }
 
-/* Makes room for `more` bytes after those that are still to be sent. */
-static bool request_reserve(struct client_h2 *h2, size_t more)
-{
-    struct call *call = &h2->call;
-    call->request_bytes -= call->sent_bytes;
-    if (call->request_bytes > 0)
-        memmove(h2->request, h2->request + call->sent_bytes, call->request_bytes);
-    call->sent_bytes = 0;
-    size_t needed = call->request_bytes + more;
-    if (needed <= h2->request_size)
-        return true;
-    size_t size = h2->request_size == 0 ? REQUEST_BYTES_MIN : h2->request_size;
-    while (size < needed)
-        size *= 2;
-    uint8_t *request = realloc(h2->request, size);
-    if (request == NULL)
-        return false;
-    h2->request = request;
-    h2->request_size = size;
-    return true;
-}
-
 bool client_h2_send(struct client_h2 *h2, struct slice message, bool is_last)
 {
     struct call *call = &h2->call;
     ASSERT(!call->request_ends);
-    if (call->closed || h2->has_ended || message.size > UINT32_MAX ||
-        !request_reserve(h2, CLIENT_FRAME_HEADER_BYTES + message.size))
+    if (call->closed || h2->has_ended || message.size > UINT32_MAX)
         return false;
-    uint8_t *to = h2->request + call->request_bytes;
+    buffer_consume(&h2->request, call->sent_bytes);
+    call->sent_bytes = 0;
+    uint8_t *to = buffer_extend(&h2->request, CLIENT_FRAME_HEADER_BYTES + message.size);
+    if (to == NULL)
+        return false;
     to[0] = 0;
     put_be32(to + 1, (uint32_t)message.size);
     if (message.size > 0)
         memcpy(to + CLIENT_FRAME_HEADER_BYTES, message.data, message.size);
-    call->request_bytes += CLIENT_FRAME_HEADER_BYTES + message.size;
     call->request_ends = is_last;
     if (call->is_deferred &&
         nghttp2_session_resume_data(h2->session, call->stream_id) == NGHTTP2_ERR_NOMEM)
@@ -138,10 +121,10 @@ bool client_h2_send(struct client_h2 *h2, struct slice message, bool is_last)
 
 bool client_h2_has_message(const struct client_h2 *h2)
 {
-    size_t left = h2->call.received_bytes - h2->call.taken_bytes;
+    size_t left = h2->response.size - h2->call.taken_bytes;
     if (left < CLIENT_FRAME_HEADER_BYTES)
         return false;
-    uint32_t size = get_be32(h2->response + h2->call.taken_bytes + 1);
+    uint32_t size = get_be32(h2->response.data + h2->call.taken_bytes + 1);
     return size > h2->call.receive_bytes_max || left - CLIENT_FRAME_HEADER_BYTES >= size;
 }
 
@@ -149,7 +132,7 @@ static bool message_take(struct client_h2 *h2, struct slice *ret_message)
 {
     if (!client_h2_has_message(h2))
         return false;
-    const uint8_t *frame = h2->response + h2->call.taken_bytes;
+    const uint8_t *frame = h2->response.data + h2->call.taken_bytes;
     uint32_t size = get_be32(frame + 1);
     if (size > h2->call.receive_bytes_max) {
         h2->call.too_large = true;
@@ -281,9 +264,9 @@ void client_h2_finish(struct client_h2 *h2, struct client_h2_result *ret_result)
 static void message_check(const struct client_h2 *h2, struct slice message,
                           struct client_h2_result *result)
 {
-    if (message.data == NULL && h2->call.received_bytes == 0)
+    if (message.data == NULL && h2->response.size == 0)
         client_error_set(&result->error, GRPC_INTERNAL, "the server answered OK without a message");
-    else if (message.data == NULL || h2->call.taken_bytes != h2->call.received_bytes)
+    else if (message.data == NULL || h2->call.taken_bytes != h2->response.size)
         client_error_set(&result->error, GRPC_INTERNAL, "the server's message has a wrong length");
     else if (message.data[-CLIENT_FRAME_HEADER_BYTES] != 0)
         client_error_set(&result->error, GRPC_INTERNAL,
@@ -326,9 +309,8 @@ static int hex_digit(uint8_t c)
 
 void client_h2_message_decode(struct slice text, char *ret_text, size_t size)
 {
-    ASSERT(size > 0);
-    size_t made = 0;
-    for (size_t i = 0; i < text.size && made + 1 < size; i++) {
+    struct buffer out = buffer_text(ret_text, size);
+    for (size_t i = 0; i < text.size && !out.has_overflowed; i++) {
         uint8_t c = text.data[i];
         if (c == '%' && text.size - i > 2) {
             int high = hex_digit(text.data[i + 1]);
@@ -338,7 +320,6 @@ void client_h2_message_decode(struct slice text, char *ret_text, size_t size)
                 i += 2;
             }
         }
-        ret_text[made++] = (char)c;
+        buffer_add_byte(&out, c);
     }
-    ret_text[made] = '\0';
 }

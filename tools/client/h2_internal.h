@@ -4,6 +4,7 @@
 
 #include <nghttp2/nghttp2.h>
 
+#include "base/buffer.h"
 #include "tools/client/h2.h"
 
 enum {
@@ -14,13 +15,11 @@ enum {
 /* One call. It lives in the connection, since nghttp2's callbacks find it there. */
 struct call {
     int32_t stream_id;          /* 0: no stream */
-    size_t request_bytes;       /* bytes in client_h2.request */
-    size_t sent_bytes;          /* how many of them are sent */
+    size_t sent_bytes;          /* of client_h2.request */
     bool request_ends;          /* the request is complete */
     bool is_deferred;           /* nghttp2 waits for more request bytes */
     uint64_t receive_bytes_max; /* for one message */
-    size_t received_bytes;      /* bytes in client_h2.response */
-    size_t taken_bytes;         /* how many of them the caller has taken */
+    size_t taken_bytes;         /* of client_h2.response, by the caller */
     int http_status;
     int grpc_status; /* -1: none received */
     bool too_large;
@@ -42,10 +41,8 @@ struct client_h2 {
     const uint8_t *out;         /* nghttp2's bytes, valid until its next call */
     size_t out_bytes;
     char authority[CLIENT_AUTHORITY_BYTES_MAX];
-    uint8_t *request; /* messages with their frame headers */
-    size_t request_size;
-    uint8_t *response; /* messages with their frame headers */
-    size_t response_size;
+    struct buffer request;  /* messages with their frame headers */
+    struct buffer response; /* messages with their frame headers */
     struct call call;
 };
 

@@ -5,12 +5,14 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
+#include "base/buffer.h"
+
 enum { RECORD_BYTES = 16 << 10, PIECE_BYTES = 64 << 10 };
 
 bool client_socket_open(struct client_socket *s, int fd, struct wire_filter *filter,
                         const char *host)
 {
-    *s = (struct client_socket){ .fd = fd };
+    *s = (struct client_socket){ .fd = fd, .out = buffer_growable(BUFFER_UNCAPPED) };
     if (!filter)
         return true;
     s->ops = filter->ops;
@@ -22,7 +24,7 @@ void client_socket_close(struct client_socket *s)
 {
     if (s->state)
         s->ops->close(s->state);
-    wire_buffer_done(&s->out);
+    buffer_done(&s->out);
     if (s->fd >= 0)
         close(s->fd);
     *s = (struct client_socket){ .fd = -1 };
@@ -40,7 +42,7 @@ static bool out_flush(struct client_socket *s)
             return false;
         s->out_sent += (size_t)sent;
     }
-    s->out.size = 0;
+    buffer_truncate(&s->out, 0);
     s->out_sent = 0;
     return true;
 }

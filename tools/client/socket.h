@@ -15,7 +15,7 @@ struct client_socket {
     int fd;
     const struct wire_filter_ops *ops;
     void *state; /* NULL: no TLS */
-    struct wire_buffer out;
+    struct buffer out;
     size_t out_sent;
     bool is_drained; /* no bytes read from the socket wait inside TLS to be received */
     size_t accepted; /* plain bytes already encrypted into `out` that no send has reported yet */

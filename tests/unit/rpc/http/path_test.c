@@ -1,5 +1,6 @@
 #include <criterion/criterion.h>
 
+#include "base/buffer.h"
 #include "rpc/http/path.h"
 
 Test(path, is_decoded)
@@ -36,16 +37,20 @@ Test(path, is_cleaned)
     };
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         uint8_t to[32];
-        size_t size = path_clean(slice_of_text(rows[i][0]), to);
-        cr_expect(slice_equal(slice_of(to, size), slice_of_text(rows[i][1])), "%s: %.*s",
-                  rows[i][0], (int)size, (const char *)to);
+        struct buffer out = buffer_fixed(to, sizeof to);
+        path_clean(slice_of_text(rows[i][0]), &out);
+        cr_expect(slice_equal(buffer_slice(&out), slice_of_text(rows[i][1])), "%s: %.*s",
+                  rows[i][0], (int)out.size, (const char *)to);
     }
 }
 
 Test(path, is_encoded_within_its_room)
 {
     uint8_t to[8];
-    cr_assert_eq(path_encode(slice_of_text("/a b"), to, sizeof to), 6);
+    struct buffer out = buffer_fixed(to, sizeof to);
+    path_encode(slice_of_text("/a b"), &out);
+    cr_assert_eq(out.size, 6);
     cr_assert_eq(memcmp(to, "/a%20b", 6), 0);
-    cr_assert_eq(path_encode(slice_of_text("/a b?"), to, sizeof to), SIZE_MAX);
+    path_encode(slice_of_text("?"), &out);
+    cr_assert(out.has_overflowed);
 }

@@ -248,7 +248,7 @@ static bool pass_on(const struct wire_filter_ops *ops, void *state, BIO *from_cl
 
 static void shake_hands(const struct wire_filter_ops *ops, void *state, SSL *client)
 {
-    struct wire_buffer out = { 0 };
+    struct buffer out = buffer_growable(BUFFER_UNCAPPED);
     enum wire_greeting greeting = WIRE_GREETING_GOES_ON;
     while (SSL_do_handshake(client) != 1 || greeting == WIRE_GREETING_GOES_ON) {
         cr_assert(pass_on(ops, state, SSL_get_wbio(client)));
@@ -256,7 +256,7 @@ static void shake_hands(const struct wire_filter_ops *ops, void *state, SSL *cli
         cr_assert_neq(greeting, WIRE_GREETING_FAILED, "%s", ops->why(state));
         cr_assert(ops->drain(state, &out));
         BIO_write(SSL_get_rbio(client), out.data, (int)out.size);
-        wire_buffer_done(&out);
+        buffer_done(&out);
     }
 }
 
