@@ -15,6 +15,7 @@
 #include <stdlib.h>
 
 #include "base/assert.h"
+#include "base/buffer.h"
 
 #define VERSION_LINE  AGE_MAGIC "v1\n"
 #define STANZA_BEGINS "-> "
@@ -305,19 +306,18 @@ static bool arguments_parse(struct slice line, struct stanza *ret_stanza)
     return true;
 }
 
-/* Reads the body up to its short last line. `to` may be NULL, or has room for the body. */
-static bool body_read(struct reader *r, uint8_t *to, size_t *ret_size)
+/* Reads the body up to its short last line. False: it is malformed, or does not fit into `out`,
+ * which may be NULL. */
+static bool body_read(struct reader *r, struct buffer *out)
 {
     struct slice line;
-    *ret_size = 0;
     do {
         uint8_t bytes[LINE_BYTES];
         size_t size;
         if (!line_next(r, &line) || !base64_decode(line, bytes, &size))
             return false;
-        if (to != NULL)
-            memcpy(to + *ret_size, bytes, size);
-        *ret_size += size;
+        if (out != NULL && !buffer_add(out, slice_of(bytes, size)))
+            return false;
     } while (line.size == LINE_LETTERS);
     return true;
 }
@@ -327,7 +327,7 @@ static bool body_read(struct reader *r, uint8_t *to, size_t *ret_size)
 static enum age_err stanza_next(struct reader *r, struct stanza *ret_stanza)
 {
     struct slice line;
-    size_t begins = r->at, body_bytes;
+    size_t begins = r->at;
     *ret_stanza = (struct stanza){ 0 };
     if (!line_next(r, &line))
         return AGE_E_SYNTAX;
@@ -338,7 +338,7 @@ static enum age_err stanza_next(struct reader *r, struct stanza *ret_stanza)
     if (!has_prefix(line, STANZA_BEGINS) || !arguments_parse(line, ret_stanza))
         return AGE_E_SYNTAX;
     ret_stanza->body_at = r->at;
-    return body_read(r, NULL, &body_bytes) ? AGE_OK : AGE_E_SYNTAX;
+    return body_read(r, NULL) ? AGE_OK : AGE_E_SYNTAX;
 }
 
 static enum age_err version_read(struct reader *r)
@@ -362,14 +362,13 @@ static enum age_err unwrap(const struct reader *r, const struct stanza *stanza,
 {
     struct reader body = { .bytes = r->bytes, .at = stanza->body_at };
     uint8_t share[LINE_BYTES], secret[AGE_KEY_BYTES], key[32], wrapped[WRAPPED_BYTES];
-    size_t share_bytes, wrapped_bytes;
+    struct buffer content = buffer_fixed(wrapped, sizeof wrapped);
+    size_t share_bytes;
     struct age_recipient recipient;
     if (stanza->has_more || !base64_decode(stanza->argument, share, &share_bytes) ||
-        share_bytes != AGE_KEY_BYTES || !body_read(&body, NULL, &wrapped_bytes) ||
-        wrapped_bytes != WRAPPED_BYTES)
+        share_bytes != AGE_KEY_BYTES || !body_read(&body, &content) ||
+        content.size != WRAPPED_BYTES)
         return AGE_E_SYNTAX;
-    body.at = stanza->body_at;
-    IGNORE(!body_read(&body, wrapped, &wrapped_bytes), "it was just read");
     if (!x25519(identity->key, share, secret))
         return AGE_E_SYNTAX;
     if (!age_identity_recipient(identity, &recipient) ||
@@ -454,13 +453,14 @@ enum age_err age_header_note(struct slice bytes, const char *type, uint8_t **ret
     }
     if (err != AGE_OK)
         return err;
-    size_t size;
-    uint8_t *note = malloc(r.at - stanza.body_at); /* the text is longer than its bytes */
-    if (note == NULL)
-        return AGE_E_FAILED;
+    struct buffer note =
+        buffer_growable(r.at - stanza.body_at); /* the text is longer than its bytes */
     r.at = stanza.body_at;
-    IGNORE(!body_read(&r, note, &size), "it was just read");
-    *ret_note = note;
-    *ret_size = size;
+    if (!buffer_reserve(&note, note.size_max) || !body_read(&r, &note)) {
+        buffer_done(&note);
+        return AGE_E_FAILED;
+    }
+    *ret_note = note.data;
+    *ret_size = note.size;
     return AGE_OK;
 }

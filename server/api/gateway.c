@@ -11,7 +11,6 @@
 #include "rpc/http/json_write.h"
 
 enum {
-    TEXT_BYTES_MIN = 512,
     ERROR_TEXT_BYTES_MAX = 1024, /* of a status text; a longer one is cut */
     ERROR_BYTES_MAX = 6 * ERROR_TEXT_BYTES_MAX + 64,
 };
@@ -25,11 +24,10 @@ struct gateway_call {
     const struct api_method *method;
     struct grpc_local call;
     /* JSON that is not converted to a message yet. */
-    uint8_t *text;
-    size_t text_size;
-    size_t text_capacity;
-    struct json_scan scan; /* of a stream's incomplete value */
-    bool is_deaf;          /* ignore what the client still sends */
+    struct buffer text;
+    size_t text_reserved_bytes; /* with grpc_local_reserve */
+    struct json_scan scan;      /* of a stream's incomplete value */
+    bool is_deaf;               /* ignore what the client still sends */
     /* The answer's message that is being written. */
     struct json_write answer;
     bool is_writing;
@@ -100,14 +98,22 @@ static void refuse(struct http1 *h, enum grpc_status status, struct slice text)
 
 /* ---- requests ---- */
 
+static void text_clear(struct http1 *h)
+{
+    struct gateway_call *g = h->request;
+    buffer_done(&g->text);
+    grpc_local_release(g->gateway->grpc, h->conn, g->text_reserved_bytes);
+    g->text_reserved_bytes = 0;
+}
+
 /* False: refused. */
 static bool text_add(struct http1 *h, struct slice bytes)
 {
     struct gateway_call *g = h->request;
     struct grpc_server *grpc = g->gateway->grpc;
-    size_t size = g->text_size + bytes.size;
+    size_t size = g->text.size + bytes.size;
     uint32_t message_max = g->gateway->message_bytes_max;
-    if (size > (uint64_t)message_max * GATEWAY_TEXT_FACTOR) {
+    if (size > g->text.size_max) {
         char text[ERROR_TEXT_BYTES_MAX];
         int made =
             snprintf(text, sizeof text, "grpc: received message larger than max (%zu vs. %u)", size,
@@ -115,32 +121,15 @@ static bool text_add(struct http1 *h, struct slice bytes)
         refuse(h, GRPC_RESOURCE_EXHAUSTED, slice_of(text, (size_t)made));
         return false;
     }
-    if (size > g->text_capacity) {
-        size_t capacity = 2 * size > TEXT_BYTES_MIN ? 2 * size : TEXT_BYTES_MIN;
-        bool fits = grpc_local_reserve(grpc, h->conn, capacity - g->text_capacity);
-        uint8_t *text = fits ? realloc(g->text, capacity) : NULL;
-        if (!text) {
-            if (fits)
-                grpc_local_release(grpc, h->conn, capacity - g->text_capacity);
-            refuse(h, GRPC_RESOURCE_EXHAUSTED, slice_of_text("etcdserver: too many requests"));
-            return false;
-        }
-        g->text = text;
-        g->text_capacity = capacity;
+    bool fits = buffer_add(&g->text, bytes);
+    size_t grown_bytes = g->text.capacity - g->text_reserved_bytes;
+    if (!fits || (grown_bytes > 0 && !grpc_local_reserve(grpc, h->conn, grown_bytes))) {
+        text_clear(h);
+        refuse(h, GRPC_RESOURCE_EXHAUSTED, slice_of_text("etcdserver: too many requests"));
+        return false;
     }
-    memcpy(g->text + g->text_size, bytes.data, bytes.size);
-    g->text_size = size;
+    g->text_reserved_bytes += grown_bytes;
     return true;
-}
-
-static void text_clear(struct http1 *h)
-{
-    struct gateway_call *g = h->request;
-    free(g->text);
-    grpc_local_release(g->gateway->grpc, h->conn, g->text_capacity);
-    g->text = NULL;
-    g->text_size = 0;
-    g->text_capacity = 0;
 }
 
 /* A browser can give a WebSocket no header but its protocol: "Bearer, TOKEN". */
@@ -148,16 +137,17 @@ static bool token_pass(struct http1 *h, struct grpc_local *call)
 {
     static const char scheme[] = "Bearer,";
     enum { SCHEME_BYTES = sizeof scheme - 1 };
-    char text[HTTP1_HEAD_BYTES_MAX];
+    char storage[HTTP1_HEAD_BYTES_MAX];
+    struct buffer value = buffer_fixed(storage, sizeof storage);
     struct slice protocol = http1_header(h, "sec-websocket-protocol");
     if (!h->websocket || protocol.size < SCHEME_BYTES ||
         memcmp(protocol.data, scheme, SCHEME_BYTES) != 0)
         return true;
-    const char *token = (const char *)protocol.data + SCHEME_BYTES;
-    int skip = token[0] == ' ';
-    int size = snprintf(text, sizeof text, "Bearer %.*s",
-                        (int)(protocol.size - SCHEME_BYTES) - skip, token + skip);
-    return grpc_local_header(call, "authorization", slice_of(text, (size_t)size));
+    size_t skip = SCHEME_BYTES;
+    skip += protocol.size > skip && protocol.data[skip] == ' ';
+    buffer_add_text(&value, "Bearer ");
+    buffer_add(&value, slice_of(protocol.data + skip, protocol.size - skip));
+    return grpc_local_header(call, "authorization", buffer_slice(&value));
 }
 
 static bool timeout_check(struct http1 *h)
@@ -212,13 +202,13 @@ static bool call_begin(struct http1 *h)
 static bool message_make(struct gateway_call *g, uint8_t **ret_wire, size_t *ret_size,
                          char error[JSON_ERROR_BYTES])
 {
-    size_t capacity = JSON_WIRE_BYTES_MAX(g->text_size);
+    size_t capacity = JSON_WIRE_BYTES_MAX(g->text.size);
     *ret_wire = malloc(capacity);
     if (!*ret_wire) {
         snprintf(error, JSON_ERROR_BYTES, "out of memory");
         return false;
     }
-    struct slice text = slice_of(g->text, g->text_size);
+    struct slice text = buffer_slice(&g->text);
     return json_read(g->method->request, text, *ret_wire, capacity, ret_size, error);
 }
 
@@ -444,6 +434,7 @@ void gateway_on_request(struct gateway *gateway, struct http1 *h)
     }
     g->gateway = gateway;
     g->method = method;
+    g->text = buffer_growable((size_t)gateway->message_bytes_max * GATEWAY_TEXT_FACTOR);
     json_scan_begin(&g->scan);
     http1_handle(h, handler_of(method), g);
     g->is_deaf = (method->traits & API_CLIENT_STREAMS) && !call_begin(h);

@@ -4,6 +4,8 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "base/buffer.h"
+
 enum { LINES_MAX = 1024, CLUSTERS_SHOWN = 8 };
 
 static bool repository_failed(const struct catalog *c)
@@ -46,8 +48,8 @@ static bool lines_list(const struct catalog *c, struct lines *lines)
 /* Keeps the lines of the wanted cluster. */
 static bool cluster_choose(struct catalog *c, struct lines *lines, const char *cluster)
 {
-    char names[CLUSTERS_SHOWN * 18 + 8] = "";
-    size_t size = 0;
+    char names[CLUSTERS_SHOWN * 18 + 8];
+    struct buffer shown = buffer_text(names, sizeof names);
     size_t clusters = 0;
     size_t kept = 0;
     for (size_t i = 0; i < lines->count; i++) {
@@ -55,7 +57,7 @@ static bool cluster_choose(struct catalog *c, struct lines *lines, const char *c
         snprintf(id, sizeof id, "%016" PRIx64, lines->items[i].cluster_id);
         bool is_new = i == 0 || lines->items[i].cluster_id != lines->items[i - 1].cluster_id;
         if (is_new && clusters++ < CLUSTERS_SHOWN)
-            size += (size_t)snprintf(names + size, sizeof names - size, " %s", id);
+            buffer_add_format(&shown, " %s", id);
         if (cluster[0] == '\0' || strcmp(cluster, id) == 0)
             lines->items[kept++] = lines->items[i];
     }

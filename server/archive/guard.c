@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "base/assert.h"
+#include "base/buffer.h"
 #include "server/backup/note.h"
 #include "storage/snapshot/format.h"
 #include "storage/tree/rev.h"
@@ -14,6 +15,7 @@
 void guard_begin(struct guard *g)
 {
     guard_done(g);
+    g->rest = buffer_growable(BUFFER_UNCAPPED); /* rows_read bounds it */
     g->profile = malloc(sizeof *g->profile);
     if (g->profile != NULL)
         profile_init(g->profile);
@@ -22,7 +24,7 @@ void guard_begin(struct guard *g)
 void guard_done(struct guard *g)
 {
     free(g->profile);
-    free(g->rest.bytes);
+    buffer_done(&g->rest);
     *g = (struct guard){ 0 };
 }
 
@@ -51,14 +53,12 @@ static size_t row_read(struct guard *g, struct slice rows)
 
 static bool rows_read(struct guard *g, struct slice rows)
 {
-    if (!growing_add(&g->rest, rows))
+    if (!buffer_add(&g->rest, rows))
         return false;
-    struct slice left = slice_of(g->rest.bytes, g->rest.size);
+    struct slice left = buffer_slice(&g->rest);
     for (size_t size = row_read(g, left); size > 0; size = row_read(g, left))
         left = slice_of(left.data + size, left.size - size);
-    if (left.size > 0)
-        memmove(g->rest.bytes, left.data, left.size);
-    g->rest.size = left.size;
+    buffer_consume(&g->rest, g->rest.size - left.size);
     return left.size <= SNAPSHOT_ROW_HEADER_BYTES + REV_TREE_RECORD_BYTES_MAX;
 }
 

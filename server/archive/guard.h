@@ -12,14 +12,14 @@
 #ifndef SERVER_ARCHIVE_GUARD_H
 #define SERVER_ARCHIVE_GUARD_H
 
-#include "server/backup/growing.h"
+#include "base/buffer.h"
 #include "server/backup/mark.h"
 #include "server/backup/profile.h"
 #include "server/backup/stored.h"
 
 struct guard {
     struct profile *profile; /* NULL: no memory, so nothing is compared */
-    struct growing rest;     /* the beginning of a row that goes on in the next chunk */
+    struct buffer rest;      /* the beginning of a row that goes on in the next chunk */
     bool has_ended;
     struct profile_finding finding;
     int64_t marked_revision; /* of the state before; 0: nothing was found */

@@ -2,6 +2,7 @@
 #ifndef SERVER_ARCHIVE_INTERNAL_H
 #define SERVER_ARCHIVE_INTERNAL_H
 
+#include "base/buffer.h"
 #include "server/archive/claim.h"
 #include "server/archive/errand.h"
 #include "server/archive/guard.h"
@@ -43,9 +44,8 @@ struct upload {
     bool is_reading;
     uint64_t next_seq;
     bool has_last;
-    uint8_t *chunks; /* of the next file */
-    size_t chunks_bytes;
-    uint64_t pace_ms; /* the next file is not begun before */
+    struct buffer chunks; /* of the next file */
+    uint64_t pace_ms;     /* the next file is not begun before */
     struct guard guard;
     uint64_t proved_ms;  /* 0: no proof was found */
     bool has_lost_files; /* the repository has: another state has to follow */

@@ -2,6 +2,7 @@
 
 #include <stdlib.h>
 
+#include "base/buffer.h"
 #include "server/backup/hour.h"
 
 struct merge {
@@ -82,7 +83,7 @@ static bool file_put(struct merge *m)
     struct place_name name = place_log(&m->catalog->line.place, log);
     if (!hour_end(&m->hour))
         return backup_fail(m->detail, "out of memory");
-    struct slice file = slice_of(m->hour.file.bytes, m->hour.file.size);
+    struct slice file = buffer_slice(&m->hour.file);
     enum repository_err err = repository_put(r, name.text, REPOSITORY_IF_ABSENT, file);
     if (err == REPOSITORY_OK || err == REPOSITORY_E_EXISTS)
         err = repository_get_whole(r, name.text, file.size, &bytes, &size);

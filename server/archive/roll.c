@@ -5,10 +5,10 @@
 #include <stdlib.h>
 #include <sys/stat.h>
 
+#include "base/buffer.h"
 #include "server/archive/fallback.h"
 #include "server/archive/guard.h"
 #include "server/backup/directory.h"
-#include "server/backup/growing.h"
 
 enum { FILE_BYTES = 8 << 20 };
 
@@ -17,8 +17,8 @@ struct roll {
     struct catalog *catalog;
     struct base base;
     struct guard guard;
-    struct growing file; /* chunks that are not put yet */
-    uint64_t keys_hash;  /* of the new state */
+    struct buffer file; /* chunks that are not put yet */
+    uint64_t keys_hash; /* of the new state */
     char dir[DIRECTORY_PATH_BYTES_MAX];
     char *detail;
 };
@@ -37,7 +37,7 @@ static bool file_put(struct roll *r)
 {
     uint8_t *bytes;
     size_t size;
-    struct slice chunks = slice_of(r->file.bytes, r->file.size);
+    struct slice chunks = buffer_slice(&r->file);
     if (!base_rows_pack(repository_keys(r->catalog->repository), &r->base, r->base.file_count,
                         chunks, &bytes, &size))
         return backup_fail(r->detail, "out of memory");
@@ -46,14 +46,14 @@ static bool file_put(struct roll *r)
     guard_read(&r->guard, chunks);
     r->base.file_count++;
     r->base.file_bytes += size;
-    r->file.size = 0;
+    buffer_truncate(&r->file, 0);
     return true;
 }
 
 static bool on_chunk(void *owner, struct slice chunk, bool is_last)
 {
     struct roll *r = owner;
-    if (!growing_add(&r->file, chunk))
+    if (!buffer_add(&r->file, chunk))
         return backup_fail(r->detail, "out of memory");
     return (!is_last && r->file.size < FILE_BYTES) || file_put(r);
 }
@@ -146,7 +146,10 @@ bool roll_run(const struct roll_options *options, struct roll_result *ret_result
               char detail[BACKUP_DETAIL_BYTES])
 {
     struct catalog *c = options->play->catalog;
-    struct roll r = { .options = options, .catalog = c, .detail = detail };
+    struct roll r = { .options = options,
+                      .catalog = c,
+                      .detail = detail,
+                      .file = buffer_growable(FILE_BYTES + SNAPSHOT_CHUNK_BYTES_MAX) };
     const struct base *before = &c->bases[c->base_count - 1];
     struct replay *replay;
     struct play_result played;
@@ -161,6 +164,6 @@ bool roll_run(const struct roll_options *options, struct roll_result *ret_result
         ok = state_read_back(&r) && manifest_put(&r);
     *ret_result = (struct roll_result){ .base = r.base, .finding = r.guard.finding };
     guard_done(&r.guard);
-    free(r.file.bytes);
+    buffer_done(&r.file);
     return ok;
 }

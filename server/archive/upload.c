@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "base/assert.h"
+#include "base/buffer.h"
 #include "base/log.h"
 #include "server/archive/internal.h"
 #include "server/backup/proof.h"
@@ -31,8 +32,7 @@ static void upload_end(struct upload *u)
 {
     node_export_end(&u->export);
     guard_done(&u->guard);
-    free(u->chunks);
-    u->chunks = NULL;
+    buffer_done(&u->chunks);
     u->step = UPLOAD_REST;
 }
 
@@ -98,14 +98,13 @@ static void on_exported(struct node_export *x)
 static void export_begin(struct archive *a)
 {
     struct upload *u = &a->upload;
-    u->chunks = malloc(FILE_ROOM_BYTES);
-    if (!u->chunks)
+    u->chunks = buffer_growable(FILE_ROOM_BYTES);
+    if (!buffer_reserve(&u->chunks, FILE_ROOM_BYTES))
         return; /* tried again in the next turn */
     u->line = u->next_line;
     u->begins_line = u->next_begins_line;
     u->has_next = u->is_dropped = u->has_last = false;
     guard_begin(&u->guard);
-    u->chunks_bytes = 0;
     u->next_seq = 0;
     u->pace_ms = 0;
     u->step = UPLOAD_EXPORT;
@@ -215,13 +214,12 @@ static void on_read(struct snapshot_read *read)
     struct archive *a = u->errand.archive;
     u->is_reading = false;
     if (read->err == SNAPSHOT_OK) {
-        ASSERT(u->chunks_bytes + read->chunk.size <= FILE_ROOM_BYTES);
-        memcpy(u->chunks + u->chunks_bytes, read->chunk.data, read->chunk.size);
-        u->chunks_bytes += read->chunk.size;
+        bool fits = buffer_add(&u->chunks, read->chunk);
+        ASSERT(fits);
         u->has_last = read->last;
         bool is_acked = snapshot_source_ack(u->export.source, ++u->next_seq);
         ASSERT(is_acked);
-        if (u->has_last || u->chunks_bytes >= FILE_BYTES)
+        if (u->has_last || u->chunks.size >= FILE_BYTES)
             u->step = UPLOAD_FILE;
     } else {
         LOG_WARNF("a complete state was not uploaded",
@@ -246,11 +244,11 @@ static bool file_run(struct errand *e)
     struct upload *u = &e->archive->upload;
     struct place_name name = base_file_name(&u->base, u->base.file_count);
     if (!base_rows_pack(repository_keys(e->repository), &u->base, u->base.file_count,
-                        slice_of(u->chunks, u->chunks_bytes), &bytes, &size))
+                        buffer_slice(&u->chunks), &bytes, &size))
         return pack_failed(e);
     if (!put_own(e, &name, bytes, size))
         return false;
-    guard_read(&u->guard, slice_of(u->chunks, u->chunks_bytes));
+    guard_read(&u->guard, buffer_slice(&u->chunks));
     u->base.file_count++;
     u->base.file_bytes += size;
     return true;
@@ -261,8 +259,8 @@ static void on_file(struct errand *e, bool ok)
     struct upload *u = &e->archive->upload;
     if (!ok)
         return;
-    u->pace_ms = io_now_ms(e->options->io) + u->chunks_bytes / BYTES_PER_MS;
-    u->chunks_bytes = 0;
+    u->pace_ms = io_now_ms(e->options->io) + u->chunks.size / BYTES_PER_MS;
+    buffer_truncate(&u->chunks, 0);
     u->step = u->has_last ? UPLOAD_END : UPLOAD_READ;
 }
 

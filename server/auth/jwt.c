@@ -11,6 +11,7 @@
 #include <stdlib.h>
 
 #include "base/assert.h"
+#include "base/buffer.h"
 #include "jwt.pb-c.h"
 #include "proto/pb_arena.h"
 #include "rpc/http/json_read.h"
@@ -288,14 +289,18 @@ static bool signature_check(const struct jwt *j, struct slice text,
 
 /* ---- base64url without padding (RFC 7515, appendix C) ---- */
 
-static size_t base64_put(char *to, struct slice bytes)
+static void base64_put(struct buffer *out, struct slice bytes)
 {
-    int size = EVP_EncodeBlock((uint8_t *)to, bytes.data, (int)bytes.size);
+    size_t start = out->size;
+    uint8_t *to = buffer_extend(out, (bytes.size + 2) / 3 * 4 + 1); /* OpenSSL adds a NUL */
+    if (!to)
+        return;
+    int size = EVP_EncodeBlock(to, bytes.data, (int)bytes.size);
     while (size > 0 && to[size - 1] == '=')
         size--;
     for (int i = 0; i < size; i++)
-        to[i] = (char)(to[i] == '+' ? '-' : to[i] == '/' ? '_' : to[i]);
-    return (size_t)size;
+        to[i] = to[i] == '+' ? '-' : to[i] == '/' ? '_' : to[i];
+    buffer_truncate(out, start + (size_t)size);
 }
 
 /* Returns false for text that is not in this form. `to` has room for text.size bytes. */
@@ -321,43 +326,39 @@ static bool base64_get(struct slice text, uint8_t *to, size_t *ret_size)
 /* ---- signing ---- */
 
 /* As a JSON string, without the quotes. */
-static size_t json_text_put(char *to, const char *text)
+static void json_text_put(struct buffer *out, const char *text)
 {
-    size_t size = 0;
     for (; *text; text++) {
         uint8_t c = (uint8_t)*text;
         if (c < ' ' || c == '"' || c == '\\')
-            size += (size_t)snprintf(to + size, 7, "\\u%04x", c);
+            buffer_add_format(out, "\\u%04x", c);
         else
-            to[size++] = (char)c;
+            buffer_add_byte(out, c);
     }
-    to[size] = '\0';
-    return size;
 }
 
 size_t jwt_sign(const struct jwt *j, const char *user, uint64_t auth_revision, uint64_t wall_ms,
                 char token[JWT_BYTES_MAX])
 {
     enum { CLAIMS_BYTES = 128 + 6 * AUTH_NAME_BYTES_MAX };
-    char name[6 * AUTH_NAME_BYTES_MAX + 1];
     char header[HEADER_BYTES_MAX];
-    char claims[CLAIMS_BYTES];
+    char claims_storage[CLAIMS_BYTES];
     uint8_t signature[SIGNATURE_BYTES_MAX];
+    struct buffer claims = buffer_fixed(claims_storage, sizeof claims_storage);
+    struct buffer out = buffer_fixed(token, JWT_BYTES_MAX);
     ASSERT(j->can_sign && strlen(user) <= AUTH_NAME_BYTES_MAX);
-    json_text_put(name, user);
-    int header_bytes =
-        snprintf(header, sizeof header, "{\"alg\":\"%s\",\"typ\":\"JWT\"}", j->method->name);
-    int claims_bytes = snprintf(
-        claims, sizeof claims, "{\"exp\":%" PRIu64 ",\"revision\":%" PRIu64 ",\"username\":\"%s\"}",
-        (wall_ms + j->ttl_ms) / 1000, auth_revision, name);
-    size_t size = base64_put(token, slice_of(header, (size_t)header_bytes));
-    token[size++] = '.';
-    size += base64_put(token + size, slice_of(claims, (size_t)claims_bytes));
-    size_t signature_bytes = signature_make(j, slice_of(token, size), signature);
-    token[size++] = '.';
-    return signature_bytes > 0
-               ? size + base64_put(token + size, slice_of(signature, signature_bytes))
-               : 0;
+    snprintf(header, sizeof header, "{\"alg\":\"%s\",\"typ\":\"JWT\"}", j->method->name);
+    buffer_add_format(&claims, "{\"exp\":%" PRIu64 ",\"revision\":%" PRIu64 ",\"username\":\"",
+                      (wall_ms + j->ttl_ms) / 1000, auth_revision);
+    json_text_put(&claims, user);
+    buffer_add_text(&claims, "\"}");
+    base64_put(&out, slice_of_text(header));
+    buffer_add_byte(&out, '.');
+    base64_put(&out, buffer_slice(&claims));
+    size_t signature_bytes = signature_make(j, buffer_slice(&out), signature);
+    buffer_add_byte(&out, '.');
+    base64_put(&out, slice_of(signature, signature_bytes));
+    return signature_bytes == 0 || claims.has_overflowed || out.has_overflowed ? 0 : out.size;
 }
 
 /* ---- verifying ---- */

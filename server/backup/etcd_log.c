@@ -7,6 +7,7 @@
 #include <unistd.h>
 
 #include "base/assert.h"
+#include "base/buffer.h"
 #include "base/bytes.h"
 #include "etcd_log.pb-c.h"
 
@@ -22,11 +23,8 @@ struct log {
     struct io *io;
     uint64_t applied_index;
     uint64_t commit;
-    uint8_t *is_write; /* one for each entry after applied_index */
-    size_t count;
-    size_t capacity;
-    uint8_t *record;
-    size_t record_capacity;
+    struct buffer is_write; /* a byte for each entry after applied_index */
+    struct buffer record;
 };
 
 /* ---- records ---- */
@@ -47,24 +45,15 @@ static bool entry_take(struct log *log, const Etcdlogpb__Entry *entry)
     if (entry->index <= log->applied_index)
         return true;
     uint64_t at = entry->index - log->applied_index - 1;
-    if (at > log->count || at >= ETCD_LOG_ENTRIES_MAX)
+    if (at > log->is_write.size)
         return false;
-    if (at == log->capacity) {
-        size_t capacity = log->capacity == 0 ? 1024 : 2 * log->capacity;
-        uint8_t *grown = realloc(log->is_write, capacity);
-        if (grown == NULL)
-            return false;
-        log->is_write = grown;
-        log->capacity = capacity;
-    }
-    log->is_write[at] = entry->type == 0 && request_writes(entry->data);
-    log->count = (size_t)at + 1;
-    return true;
+    buffer_truncate(&log->is_write, (size_t)at);
+    return buffer_add_byte(&log->is_write, entry->type == 0 && request_writes(entry->data));
 }
 
-static bool record_take(struct log *log, size_t size)
+static bool record_take(struct log *log)
 {
-    Etcdlogpb__Record *record = etcdlogpb__record__unpack(NULL, size, log->record);
+    Etcdlogpb__Record *record = etcdlogpb__record__unpack(NULL, log->record.size, log->record.data);
     bool ok = record != NULL;
     if (ok && record->type == RECORD_ENTRY) {
         Etcdlogpb__Entry *entry =
@@ -94,18 +83,6 @@ static bool read_whole(const struct log *log, int fd, uint64_t offset, void *to,
     return got >= 0 && (uint64_t)got == size;
 }
 
-static bool record_reserve(struct log *log, size_t size)
-{
-    if (size <= log->record_capacity)
-        return true;
-    uint8_t *grown = realloc(log->record, size);
-    if (grown == NULL)
-        return false;
-    log->record = grown;
-    log->record_capacity = size;
-    return true;
-}
-
 /* Reads the file to its end, or to the first bytes that are not a record. */
 static void file_take(struct log *log, int fd)
 {
@@ -116,9 +93,10 @@ static void file_take(struct log *log, int fd)
             return;
         uint64_t size = get_le64(length) & (UINT64_MAX >> 8);
         unsigned padding = length[LENGTH_BYTES - 1] & 7u;
-        if (size == 0 || size > RECORD_BYTES_MAX || !record_reserve(log, (size_t)size) ||
-            !read_whole(log, fd, offset + LENGTH_BYTES, log->record, (size_t)size) ||
-            !record_take(log, (size_t)size))
+        buffer_truncate(&log->record, 0);
+        uint8_t *to = size > 0 ? buffer_extend(&log->record, (size_t)size) : NULL;
+        if (!to || !read_whole(log, fd, offset + LENGTH_BYTES, to, (size_t)size) ||
+            !record_take(log))
             return;
         offset += LENGTH_BYTES + size + padding;
     }
@@ -136,7 +114,10 @@ uint64_t etcd_log_missing(struct io *io, const char *data_dir, uint64_t applied_
     int size = snprintf(path, sizeof path, "%s/member/wal", data_dir);
     if (size < 0 || (size_t)size >= sizeof path)
         return 0;
-    struct log log = { .io = io, .applied_index = applied_index };
+    struct log log = { .io = io,
+                       .applied_index = applied_index,
+                       .is_write = buffer_growable(ETCD_LOG_ENTRIES_MAX),
+                       .record = buffer_growable(RECORD_BYTES_MAX) };
     int dir_fd = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     struct dirent **names = NULL;
     int count = dir_fd < 0 ? 0 : scandir(path, &names, is_log_file, alphasort);
@@ -152,9 +133,9 @@ uint64_t etcd_log_missing(struct io *io, const char *data_dir, uint64_t applied_
     if (dir_fd >= 0)
         close(dir_fd);
     uint64_t missing = 0;
-    for (size_t i = 0; i < log.count && applied_index + 1 + i <= log.commit; i++)
-        missing += log.is_write[i];
-    free(log.is_write);
-    free(log.record);
+    for (size_t i = 0; i < log.is_write.size && applied_index + 1 + i <= log.commit; i++)
+        missing += log.is_write.data[i];
+    buffer_done(&log.is_write);
+    buffer_done(&log.record);
     return missing;
 }

@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "base/buffer.h"
 #include "server/backup/tar.h"
 
 /* ---- writing ---- */
@@ -19,6 +20,8 @@ bool hour_add(struct hour *hour, const struct segment *segment, struct slice obj
 {
     char name[TAR_NAME_BYTES_MAX];
     snprintf(name, sizeof name, "%020" PRIu64 ".seg", segment->first_index);
+    if (hour->file.data == NULL)
+        hour->file = buffer_growable(BUFFER_UNCAPPED); /* hour_takes bounds it */
     if (!tar_add(&hour->file, name, object))
         return false;
     if (hour->count++ == 0)
@@ -35,7 +38,7 @@ bool hour_end(struct hour *hour)
 
 void hour_done(struct hour *hour)
 {
-    free(hour->file.bytes);
+    buffer_done(&hour->file);
     *hour = (struct hour){ .count = 0 };
 }
 
@@ -51,11 +54,11 @@ bool hour_has(struct slice file, struct slice object)
 }
 
 typedef enum sealed_err part_read_fn(const struct backup_keys *keys, struct slice part,
-                                     struct segment *ret_segment, struct growing *entries);
+                                     struct segment *ret_segment, struct buffer *entries);
 
 static enum sealed_err parts_read(const struct backup_keys *keys, struct slice file,
                                   part_read_fn *read, struct segment *ret_all,
-                                  struct growing *entries)
+                                  struct buffer *entries)
 {
     struct slice part;
     struct segment segment;
@@ -77,7 +80,7 @@ static enum sealed_err parts_read(const struct backup_keys *keys, struct slice f
 }
 
 static enum sealed_err head_read(const struct backup_keys *keys, struct slice part,
-                                 struct segment *ret_segment, struct growing *entries)
+                                 struct segment *ret_segment, struct buffer *entries)
 {
     (void)entries;
     return segment_head(keys, part, ret_segment);
@@ -90,7 +93,7 @@ enum sealed_err hour_head(const struct backup_keys *keys, struct slice file,
 }
 
 static enum sealed_err entries_read(const struct backup_keys *keys, struct slice part,
-                                    struct segment *ret_segment, struct growing *entries)
+                                    struct segment *ret_segment, struct buffer *entries)
 {
     uint8_t *bytes;
     size_t size;
@@ -98,21 +101,24 @@ static enum sealed_err entries_read(const struct backup_keys *keys, struct slice
         segment_unpack(keys, part, OBJECT_CONTENT_BYTES_MAX, ret_segment, &bytes, &size);
     if (err != SEALED_OK)
         return err;
-    bool ok = growing_add(entries, slice_of(bytes, size));
+    if (size > buffer_space(entries))
+        err = SEALED_E_TOO_LARGE;
+    else if (!buffer_add(entries, slice_of(bytes, size)))
+        err = SEALED_E_NOMEM;
     free(bytes);
-    return ok ? SEALED_OK : SEALED_E_NOMEM;
+    return err;
 }
 
 enum sealed_err hour_unpack(const struct backup_keys *keys, struct slice file,
                             struct segment *ret_all, uint8_t **ret_entries, size_t *ret_size)
 {
-    struct growing entries = { 0 };
+    struct buffer entries = buffer_growable(OBJECT_CONTENT_BYTES_MAX);
     enum sealed_err err = parts_read(keys, file, entries_read, ret_all, &entries);
     if (err == SEALED_OK) {
-        *ret_entries = entries.bytes;
+        *ret_entries = entries.data;
         *ret_size = entries.size;
     } else {
-        free(entries.bytes);
+        buffer_done(&entries);
     }
     return err;
 }
@@ -120,7 +126,7 @@ enum sealed_err hour_unpack(const struct backup_keys *keys, struct slice file,
 bool hour_salvage(const struct backup_keys *keys, struct slice file, struct segment *ret_all,
                   uint8_t **ret_entries, size_t *ret_size)
 {
-    struct growing entries = { 0 };
+    struct buffer entries = buffer_growable(OBJECT_CONTENT_BYTES_MAX);
     struct segment segment;
     struct slice part;
     uint8_t *bytes;
@@ -131,7 +137,7 @@ bool hour_salvage(const struct backup_keys *keys, struct slice file, struct segm
            segment_unpack(keys, part, OBJECT_CONTENT_BYTES_MAX, &segment, &bytes, &size) ==
                SEALED_OK) {
         ok = (count == 0 || segment_continues(&segment, ret_all)) &&
-             growing_add(&entries, slice_of(bytes, size));
+             buffer_add(&entries, slice_of(bytes, size));
         free(bytes);
         if (ok && count++ == 0)
             *ret_all = segment;
@@ -139,8 +145,8 @@ bool hour_salvage(const struct backup_keys *keys, struct slice file, struct segm
             segment_join(ret_all, &segment);
     }
     if (count == 0)
-        free(entries.bytes);
-    *ret_entries = entries.bytes;
+        buffer_done(&entries);
+    *ret_entries = entries.data;
     *ret_size = entries.size;
     return count > 0;
 }

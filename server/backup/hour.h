@@ -6,12 +6,12 @@
  * segment.
  *
  * Owner:    the caller, in place; hour_done frees it.
- * Bounds:   HOUR_ENTRY_BYTES_MAX, since readers hold all entries in memory.
- * Errors:   as in sealed.h. */
+ * Bounds:   HOUR_ENTRY_BYTES_MAX, since readers hold all entries in memory. Whatever a file claims,
+ * they unpack no more than OBJECT_CONTENT_BYTES_MAX. Errors:   as in sealed.h. */
 #ifndef SERVER_BACKUP_HOUR_H
 #define SERVER_BACKUP_HOUR_H
 
-#include "server/backup/growing.h"
+#include "base/buffer.h"
 #include "server/backup/segment.h"
 
 enum { HOUR_ENTRY_BYTES_MAX = 16 << 20 };
@@ -19,7 +19,7 @@ enum { HOUR_ENTRY_BYTES_MAX = 16 << 20 };
 struct hour {
     struct segment all; /* what they are together */
     size_t count;
-    struct growing file;
+    struct buffer file;
 };
 
 /* Whether the segment continues those that are there, and there is room for it. */

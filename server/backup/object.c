@@ -3,13 +3,13 @@
 #include <stdlib.h>
 
 #include "base/assert.h"
-#include "server/backup/growing.h"
+#include "base/buffer.h"
 
 /* ---- writing ---- */
 
 static bool on_write(void *owner, struct slice bytes)
 {
-    return growing_add(owner, bytes);
+    return buffer_add(owner, bytes);
 }
 
 static bool content_write(const struct sealed_writer_options *options, const struct slice *parts,
@@ -31,7 +31,7 @@ bool object_pack(const struct backup_keys *keys, const Holdfastpb__ArchiveObject
                  size_t *ret_size)
 {
     uint8_t header[SEALED_HEADER_BYTES_MAX];
-    struct growing file = { 0 };
+    struct buffer file = buffer_growable(BUFFER_UNCAPPED); /* about the size of `parts` */
     ASSERT(holdfastpb__archive_object__get_packed_size(head) <= sizeof header);
     const struct sealed_writer_options options = {
         .header = slice_of(header, holdfastpb__archive_object__pack(head, header)),
@@ -42,10 +42,10 @@ bool object_pack(const struct backup_keys *keys, const Holdfastpb__ArchiveObject
         .owner = &file,
     };
     if (!content_write(&options, parts, part_count)) {
-        free(file.bytes);
+        buffer_done(&file);
         return false;
     }
-    *ret_bytes = file.bytes;
+    *ret_bytes = file.data;
     *ret_size = file.size;
     return true;
 }

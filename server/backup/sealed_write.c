@@ -3,6 +3,7 @@
 #include <zstd.h>
 
 #include "base/assert.h"
+#include "base/buffer.h"
 #include "server/age/stream.h"
 #include "server/backup/sealed_format.h"
 
@@ -15,9 +16,8 @@ struct sealed_writer {
     struct signing_key signing_key;
     struct slice head; /* owned */
     ZSTD_CCtx *zstd;
-    uint8_t *content; /* of the frame that is being filled */
-    size_t content_bytes;
-    uint8_t *packed; /* a compressed frame */
+    struct buffer content; /* of the frame that is being filled */
+    uint8_t *packed;       /* a compressed frame */
     size_t packed_room;
     struct sealed_frame *frames;
     size_t frame_count;
@@ -25,8 +25,8 @@ struct sealed_writer {
     /* When it is encrypted. A chunk is written when the next one begins: the last one is marked. */
     struct age_stream *stream;
     struct age_chunk chunk;
-    size_t chunk_bytes;
-    uint8_t plain[AGE_CHUNK_BYTES];
+    struct buffer plain; /* in plain_storage */
+    uint8_t plain_storage[AGE_CHUNK_BYTES];
     uint8_t sealed[AGE_SEALED_CHUNK_BYTES];
 };
 
@@ -39,12 +39,11 @@ static enum sealed_err give(struct sealed_writer *w, struct slice bytes)
 
 static enum sealed_err chunk_give(struct sealed_writer *w)
 {
-    if (age_chunk_seal(w->stream, w->chunk, slice_of(w->plain, w->chunk_bytes), w->sealed) !=
-        AGE_OK)
+    if (age_chunk_seal(w->stream, w->chunk, buffer_slice(&w->plain), w->sealed) != AGE_OK)
         return SEALED_E_NOMEM;
     w->chunk.number++;
-    size_t size = w->chunk_bytes + AGE_TAG_BYTES;
-    w->chunk_bytes = 0;
+    size_t size = w->plain.size + AGE_TAG_BYTES;
+    buffer_truncate(&w->plain, 0);
     return give(w, slice_of(w->sealed, size));
 }
 
@@ -53,16 +52,12 @@ static enum sealed_err put(struct sealed_writer *w, struct slice bytes)
     if (w->stream == NULL)
         return give(w, bytes);
     while (bytes.size > 0) {
-        if (w->chunk_bytes == AGE_CHUNK_BYTES) {
+        if (w->plain.size == AGE_CHUNK_BYTES) {
             enum sealed_err err = chunk_give(w);
             if (err != SEALED_OK)
                 return err;
         }
-        size_t room = AGE_CHUNK_BYTES - w->chunk_bytes;
-        size_t size = bytes.size < room ? bytes.size : room;
-        memcpy(w->plain + w->chunk_bytes, bytes.data, size);
-        w->chunk_bytes += size;
-        bytes = slice_of(bytes.data + size, bytes.size - size);
+        buffer_fill(&w->plain, &bytes);
     }
     return SEALED_OK;
 }
@@ -108,10 +103,12 @@ enum sealed_err sealed_writer_open(struct sealed_writer **ret_writer,
     if (w->is_signed)
         w->signing_key = *options->signing_key;
     w->zstd = ZSTD_createCCtx();
-    w->content = malloc(SEALED_FRAME_BYTES);
+    w->plain = buffer_fixed(w->plain_storage, sizeof w->plain_storage);
+    w->content = buffer_growable(SEALED_FRAME_BYTES);
     w->packed_room = ZSTD_compressBound(SEALED_FRAME_BYTES);
     w->packed = malloc(w->packed_room);
-    bool ok = w->zstd != NULL && w->content != NULL && w->packed != NULL &&
+    bool ok = w->zstd != NULL && buffer_reserve(&w->content, SEALED_FRAME_BYTES) &&
+              w->packed != NULL &&
               !ZSTD_isError(ZSTD_CCtx_setParameter(w->zstd, ZSTD_c_compressionLevel, ZSTD_LEVEL)) &&
               !ZSTD_isError(ZSTD_CCtx_setParameter(w->zstd, ZSTD_c_checksumFlag, 1)) &&
               head_make(w, options->header);
@@ -134,7 +131,7 @@ void sealed_writer_close(struct sealed_writer *w)
     ZSTD_freeCCtx(w->zstd);
     age_stream_close(w->stream);
     free((void *)(uintptr_t)w->head.data);
-    free(w->content);
+    buffer_done(&w->content);
     free(w->packed);
     free(w->frames);
     explicit_bzero(&w->signing_key, sizeof w->signing_key);
@@ -162,26 +159,22 @@ static enum sealed_err frame_put(struct sealed_writer *w)
         return SEALED_E_TOO_LARGE;
     struct sealed_frame *frame = frame_add(w);
     size_t size = frame == NULL ? 0
-                                : ZSTD_compress2(w->zstd, w->packed, w->packed_room, w->content,
-                                                 w->content_bytes);
+                                : ZSTD_compress2(w->zstd, w->packed, w->packed_room,
+                                                 w->content.data, w->content.size);
     if (frame == NULL || ZSTD_isError(size) ||
         EVP_Digest(w->packed, size, frame->hash, NULL, EVP_sha256(), NULL) != 1)
         return SEALED_E_NOMEM;
     frame->file_bytes = (uint32_t)size;
-    frame->content_bytes = (uint32_t)w->content_bytes;
-    w->content_bytes = 0;
+    frame->content_bytes = (uint32_t)w->content.size;
+    buffer_truncate(&w->content, 0);
     return put(w, slice_of(w->packed, size));
 }
 
 enum sealed_err sealed_write(struct sealed_writer *w, struct slice content)
 {
     while (content.size > 0) {
-        size_t room = SEALED_FRAME_BYTES - w->content_bytes;
-        size_t size = content.size < room ? content.size : room;
-        memcpy(w->content + w->content_bytes, content.data, size);
-        w->content_bytes += size;
-        content = slice_of(content.data + size, content.size - size);
-        if (w->content_bytes == SEALED_FRAME_BYTES) {
+        buffer_fill(&w->content, &content);
+        if (w->content.size == SEALED_FRAME_BYTES) {
             enum sealed_err err = frame_put(w);
             if (err != SEALED_OK)
                 return err;
@@ -204,7 +197,7 @@ static enum sealed_err index_put(struct sealed_writer *w)
 
 enum sealed_err sealed_writer_end(struct sealed_writer *w)
 {
-    enum sealed_err err = w->content_bytes > 0 ? frame_put(w) : SEALED_OK;
+    enum sealed_err err = w->content.size > 0 ? frame_put(w) : SEALED_OK;
     if (err == SEALED_OK)
         err = index_put(w);
     if (err != SEALED_OK || w->stream == NULL)

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "base/assert.h"
+#include "base/buffer.h"
 
 /* Places in a header. Numbers are octal digits. */
 enum {
@@ -35,7 +36,7 @@ static size_t padding_of(size_t size)
     return (TAR_BLOCK_BYTES - size % TAR_BLOCK_BYTES) % TAR_BLOCK_BYTES;
 }
 
-bool tar_add(struct growing *archive, const char *name, struct slice content)
+bool tar_add(struct buffer *archive, const char *name, struct slice content)
 {
     char header[TAR_BLOCK_BYTES] = { 0 };
     ASSERT(strlen(name) < TAR_NAME_BYTES_MAX);
@@ -47,17 +48,17 @@ bool tar_add(struct growing *archive, const char *name, struct slice content)
     memcpy(header + AT_MAGIC, magic, sizeof magic - 1);
     snprintf(header + AT_SUM, SUM_BYTES, "%06o", sum_of((const uint8_t *)header));
     size_t before = archive->size;
-    bool ok = growing_add(archive, slice_of(header, sizeof header)) &&
-              growing_add(archive, content) &&
-              growing_add(archive, slice_of(zeros, padding_of(content.size)));
+    bool ok = buffer_add(archive, slice_of(header, sizeof header)) &&
+              buffer_add(archive, content) &&
+              buffer_add(archive, slice_of(zeros, padding_of(content.size)));
     if (!ok)
-        archive->size = before;
+        buffer_truncate(archive, before);
     return ok;
 }
 
-bool tar_end(struct growing *archive)
+bool tar_end(struct buffer *archive)
 {
-    return growing_add(archive, slice_of(zeros, sizeof zeros));
+    return buffer_add(archive, slice_of(zeros, sizeof zeros));
 }
 
 static bool number_read(const uint8_t *digits, size_t *ret_number)

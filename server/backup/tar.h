@@ -5,14 +5,14 @@
 #ifndef SERVER_BACKUP_TAR_H
 #define SERVER_BACKUP_TAR_H
 
-#include "server/backup/growing.h"
+#include "base/buffer.h"
 
 enum { TAR_BLOCK_BYTES = 512, TAR_NAME_BYTES_MAX = 100 };
 
 /* False: no memory, and nothing was added. */
-bool tar_add(struct growing *archive, const char *name, struct slice content)
+bool tar_add(struct buffer *archive, const char *name, struct slice content)
     __attribute__((warn_unused_result));
-bool tar_end(struct growing *archive) __attribute__((warn_unused_result));
+bool tar_end(struct buffer *archive) __attribute__((warn_unused_result));
 
 enum tar_found { TAR_FILE, TAR_END, TAR_DAMAGED };
 

@@ -2,6 +2,7 @@
 
 #include <stdio.h>
 
+#include "base/buffer.h"
 #include "rpc/wire/addr.h"
 #include "rpc/wire/srv.h"
 
@@ -45,7 +46,7 @@ bool discovery_initial_cluster(const struct options *options, char text[DISCOVER
     size_t count = srv_lookup(&query, records, &why);
     if (count == 0)
         return fail(options, detail, why);
-    size_t used = 0;
+    struct buffer cluster = buffer_text(text, DISCOVERY_TEXT_BYTES_MAX);
     unsigned number = 0;
     bool has_own = false;
     for (size_t i = 0; i < count; i++) {
@@ -56,11 +57,9 @@ bool discovery_initial_cluster(const struct options *options, char text[DISCOVER
         has_own |= own;
         if (!own)
             snprintf(name, sizeof name, "%u", number++);
-        int n = snprintf(text + used, DISCOVERY_TEXT_BYTES_MAX - used, "%s%s=%s",
-                         used > 0 ? "," : "", own ? options->name : name, url);
-        if (n < 0 || (size_t)n >= DISCOVERY_TEXT_BYTES_MAX - used)
+        if (!buffer_add_format(&cluster, "%s%s=%s", i > 0 ? "," : "", own ? options->name : name,
+                               url))
             return fail(options, detail, "there are too many");
-        used += (size_t)n;
     }
     return has_own ||
            fail(options, detail, "none has the address of --initial-advertise-peer-urls");

@@ -7,6 +7,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/buffer.h"
 #include "base/log.h"
 #include "server/daemon/secure.h"
 #include "storage/disk/identity.h"
@@ -65,14 +66,17 @@ static enum exit_code read_flags(struct join *join, const struct options *flags,
     char why[MEMBERSHIP_WHY_BYTES] = "";
     const char *text = flags->initial_cluster;
     if (endpoints_of(flags)->count > 0) { /* no list is given: we know only ourselves */
-        size_t used = 0;
+        struct buffer list = buffer_text(own, sizeof own);
         const char *url = flags->initial_advertise_peer_urls;
-        while (*url != '\0' && used < sizeof own) {
+        while (*url != '\0') {
             size_t size = strcspn(url, ",");
-            int n = snprintf(own + used, sizeof own - used, "%s%s=%.*s", used ? "," : "",
-                             flags->name, (int)size, url);
-            used += n > 0 ? (size_t)n : sizeof own;
+            buffer_add_format(&list, "%s%s=%.*s", list.size > 0 ? "," : "", flags->name, (int)size,
+                              url);
             url += size + (url[size] == ',');
+        }
+        if (list.has_overflowed) {
+            snprintf(detail, DAEMON_DETAIL_BYTES, "--initial-advertise-peer-urls is too long");
+            return EXIT_CODE_USAGE;
         }
         text = own;
     }

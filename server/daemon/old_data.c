@@ -7,6 +7,8 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "base/buffer.h"
+
 enum { PATH_BYTES_MAX = 4096, BLOCK_BYTES = 512 /* as stat counts */ };
 
 static uint64_t tree_bytes(char *path)
@@ -23,15 +25,13 @@ static uint64_t tree_bytes(char *path)
 }
 
 /* The path may have characters that mean something in a pattern. */
-static size_t escape(const char *path, char to[PATH_BYTES_MAX])
+static void add_escaped(struct buffer *pattern, const char *path)
 {
-    size_t size = 0;
-    for (; *path != '\0' && size + 2 < PATH_BYTES_MAX; path++) {
+    for (; *path != '\0'; path++) {
         if (strchr("*?[]\\{}", *path) != NULL)
-            to[size++] = '\\';
-        to[size++] = *path;
+            buffer_add_byte(pattern, '\\');
+        buffer_add_byte(pattern, (uint8_t)*path);
     }
-    return size;
 }
 
 uint64_t old_data_bytes(const char *data_dir)
@@ -39,11 +39,11 @@ uint64_t old_data_bytes(const char *data_dir)
     static const char *const kinds[] = { ".strayed-*", ".removed-*" };
     uint64_t bytes = 0;
     char pattern[PATH_BYTES_MAX + 16];
-    size_t size = escape(data_dir, pattern);
     for (size_t i = 0; i < sizeof kinds / sizeof kinds[0]; i++) {
         glob_t found;
-        snprintf(pattern + size, sizeof pattern - size, "%s", kinds[i]);
-        if (glob(pattern, GLOB_NOSORT, NULL, &found) != 0)
+        struct buffer text = buffer_text(pattern, sizeof pattern);
+        add_escaped(&text, data_dir);
+        if (!buffer_add_text(&text, kinds[i]) || glob(pattern, GLOB_NOSORT, NULL, &found) != 0)
             continue;
         for (size_t k = 0; k < found.gl_pathc; k++)
             bytes += tree_bytes(found.gl_pathv[k]);

@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <yaml.h>
 
+#include "base/buffer.h"
 #include "server/daemon/options_internal.h"
 
 enum { NAME_BYTES_MAX = 100, VALUE_BYTES_MAX = 8192 };
@@ -35,11 +36,11 @@ static bool event_next(struct file *f)
     yaml_event_delete(&f->event);
     if (yaml_parser_parse(&f->parser, &f->event))
         return true;
-    int size = snprintf(f->detail, OPTIONS_DETAIL_BYTES, "%s:%zu: %s", f->path,
-                        p->problem_mark.line + 1, p->problem ? p->problem : "out of memory");
-    if (p->context && size > 0 && size < OPTIONS_DETAIL_BYTES)
-        snprintf(f->detail + size, OPTIONS_DETAIL_BYTES - (size_t)size, " %s in line %zu",
-                 p->context, p->context_mark.line + 1);
+    struct buffer detail = buffer_text(f->detail, OPTIONS_DETAIL_BYTES);
+    buffer_add_format(&detail, "%s:%zu: %s", f->path, p->problem_mark.line + 1,
+                      p->problem ? p->problem : "out of memory");
+    if (p->context)
+        buffer_add_format(&detail, " %s in line %zu", p->context, p->context_mark.line + 1);
     return false;
 }
 
@@ -59,16 +60,15 @@ static bool event_is_null(const yaml_event_t *event)
 /* ---- one flag ---- */
 
 /* Puts the event's text behind a comma, if there is something before it. */
-static bool value_add(struct file *f, char value[VALUE_BYTES_MAX])
+static bool value_add(struct file *f, struct buffer *value)
 {
     const char *text = (const char *)f->event.data.scalar.value;
-    size_t used = strlen(value);
     if (f->event.type != YAML_SCALAR_EVENT)
         return refuse(f, "a section or a list where a value is wanted");
     if (strlen(text) != f->event.data.scalar.length)
         return refuse(f, "a zero byte");
-    int size = snprintf(value + used, VALUE_BYTES_MAX - used, "%s%s", used > 0 ? "," : "", text);
-    return (size_t)size < VALUE_BYTES_MAX - used || refuse(f, "a value that is too long");
+    return buffer_add_format(value, "%s%s", value->size > 0 ? "," : "", text) ||
+           refuse(f, "a value that is too long");
 }
 
 static bool value_set(struct file *f, const struct options_flag *flag, const char *value)
@@ -80,15 +80,16 @@ static bool value_set(struct file *f, const struct options_flag *flag, const cha
  * each by itself. */
 static bool list_set(struct file *f, const struct options_flag *flag)
 {
-    char value[VALUE_BYTES_MAX] = "";
+    char value[VALUE_BYTES_MAX];
+    struct buffer text = buffer_text(value, sizeof value);
     while (event_next(f) && f->event.type != YAML_SEQUENCE_END_EVENT) {
-        if (!value_add(f, value))
+        if (!value_add(f, &text))
             return false;
         if (flag->kind != OPTIONS_REPEATED)
             continue;
         if (!value_set(f, flag, value))
             return false;
-        value[0] = '\0';
+        buffer_truncate(&text, 0);
     }
     return f->event.type == YAML_SEQUENCE_END_EVENT &&
            (flag->kind == OPTIONS_REPEATED || value_set(f, flag, value));
@@ -96,10 +97,11 @@ static bool list_set(struct file *f, const struct options_flag *flag)
 
 static bool flag_set(struct file *f, const struct options_flag *flag)
 {
-    char value[VALUE_BYTES_MAX] = "";
+    char value[VALUE_BYTES_MAX];
+    struct buffer text = buffer_text(value, sizeof value);
     if (f->event.type == YAML_SEQUENCE_START_EVENT)
         return list_set(f, flag);
-    return event_is_null(&f->event) || (value_add(f, value) && value_set(f, flag, value));
+    return event_is_null(&f->event) || (value_add(f, &text) && value_set(f, flag, value));
 }
 
 /* ---- names and sections ---- */

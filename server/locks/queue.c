@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "base/buffer.h"
 #include "command.pb-c.h"
 #include "lease.pb-c.h"
 #include "proto/pb_arena.h"
@@ -211,10 +212,10 @@ static void join(struct queue_place *p)
         api_call_abort(p->inner.outer, ETCD_E_REQUEST_TOO_LARGE);
         return;
     }
-    memcpy(key, p->prefix.data, p->prefix.size);
-    int digits = snprintf(key + p->prefix.size, LEASE_TEXT_BYTES, "%s%" PRIx64,
-                          is_negative ? "-" : "", number);
-    p->key = slice_of(key, p->prefix.size + (size_t)digits);
+    struct buffer text = buffer_text(key, size);
+    buffer_add(&text, p->prefix);
+    buffer_add_format(&text, "%s%" PRIx64, is_negative ? "-" : "", number);
+    p->key = buffer_slice(&text);
     struct queue_txn txn;
     queue_txn_init(&txn, pb_of(p->key), 0);
     queue_txn_put(&txn, pb_of(p->value), p->lease);

@@ -6,6 +6,7 @@
 #include <stdlib.h>
 
 #include "base/assert.h"
+#include "base/buffer.h"
 #include "rpc/wire/addr.h"
 #include "server/members/membership.h"
 
@@ -13,12 +14,15 @@
 static enum membership_err __attribute__((format(printf, 3, 4)))
 refuse(char why[MEMBERSHIP_WHY_BYTES], enum membership_err err, const char *format, ...)
 {
+    struct buffer text = buffer_text(why, MEMBERSHIP_WHY_BYTES);
     va_list arguments;
     va_start(arguments, format);
-    int size = vsnprintf(why, MEMBERSHIP_WHY_BYTES, format, arguments);
+    bool fits = buffer_add_vformat(&text, format, arguments);
     va_end(arguments);
-    if (size >= MEMBERSHIP_WHY_BYTES)
-        memcpy(why + MEMBERSHIP_WHY_BYTES - 4, "...", 4);
+    if (!fits && text.size >= 3) {
+        buffer_truncate(&text, text.size - 3);
+        buffer_add_text(&text, "...");
+    }
     return err;
 }
 

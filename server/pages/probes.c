@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "base/assert.h"
+#include "base/buffer.h"
 #include "base/log.h"
 #include "server/archive/archives.h"
 
@@ -111,72 +112,59 @@ static void answer_health(struct probe *p, const char *reason, const char *detai
         http1_answer_text(p->http, 200, text_type, NULL, slice_of(text, (size_t)size));
 }
 
-/* Returns the size of the text. */
-static size_t write_warnings(const struct services *s, char *text, size_t room)
+static void write_warnings(const struct services *s, struct buffer *out)
 {
-    size_t size = 0;
-    for (const char *const *warning = s->options.warnings; warning && *warning; warning++) {
-        int made = snprintf(text + size, room - size, "[!]%s\n", *warning);
-        size += (size_t)made;
-        ASSERT(made > 0 && size < room - 8);
-    }
-    return size;
+    for (const char *const *warning = s->options.warnings; warning && *warning; warning++)
+        buffer_add_format(out, "[!]%s\n", *warning);
 }
 
 /* What would be left if all members were lost now. */
-static size_t write_backup(const struct archives *archive, char *text, size_t room)
+static void write_backup(const struct archives *archive, struct buffer *out)
 {
     char time[LOG_TIME_BYTES];
     struct archive_status status = archives_status(archive);
     log_time_format(status.restorable_ms, time);
-    int made = status.restorable_ms > 0
-                   ? snprintf(text, room, "[+]backup restorable until %s\n", time)
-                   : snprintf(text, room, "[!]backup has no complete state yet\n");
-    ASSERT(made > 0 && (size_t)made < room);
+    if (status.restorable_ms > 0)
+        buffer_add_format(out, "[+]backup restorable until %s\n", time);
+    else
+        buffer_add_text(out, "[!]backup has no complete state yet\n");
     log_time_format(status.seen_ms, time);
     if (status.seen_ms > 0)
-        made += snprintf(text + made, room - (size_t)made,
-                         "[+]backup seen in the repository until %s\n", time);
-    ASSERT((size_t)made < room);
+        buffer_add_format(out, "[+]backup seen in the repository until %s\n", time);
     if (status.suspicion[0] != '\0')
-        made +=
-            snprintf(text + made, room - (size_t)made, "[!]backup alarm: %s\n", status.suspicion);
-    ASSERT((size_t)made < room);
-    return (size_t)made;
+        buffer_add_format(out, "[!]backup alarm: %s\n", status.suspicion);
 }
 
 /* /livez, /readyz: a line for each check when one failed, or on request. */
 static void answer_checks(struct probe *p, enum etcd_error read_error)
 {
-    char text[REPORT_BYTES_MAX];
-    size_t size = 0;
+    char storage[REPORT_BYTES_MAX];
+    struct buffer text = buffer_text(storage, sizeof storage);
     bool passed = true;
     for (enum probe_check check = 0; check < PROBE_CHECK_COUNT; check++) {
         struct probe_tally *tally = &p->probes->tallies[p->page][check];
         if (!(p->checks >> check & 1))
             continue;
         const char *why = check_run(p, check, read_error);
-        int made =
-            why ? snprintf(text + size, sizeof text - size, "[-]%s failed: %s\n",
-                           check_names[check], why)
-                : snprintf(text + size, sizeof text - size, "[+]%s ok\n", check_names[check]);
-        size += (size_t)made;
-        ASSERT(made > 0 && size < sizeof text - 8);
+        if (why)
+            buffer_add_format(&text, "[-]%s failed: %s\n", check_names[check], why);
+        else
+            buffer_add_format(&text, "[+]%s ok\n", check_names[check]);
         *(why ? &tally->failed : &tally->passed) += 1;
         tally->last_passed = !why;
         passed &= !why;
     }
     if (passed && !p->is_verbose)
-        size = 0;
+        buffer_truncate(&text, 0);
     else if (p->page == PROBE_READYZ)
-        size += write_warnings(p->probes->services, text + size, sizeof text - size);
-    if (size > 0 && p->page == PROBE_READYZ && p->probes->archive)
-        size += write_backup(p->probes->archive, text + size, sizeof text - size);
-    size += (size_t)snprintf(text + size, sizeof text - size, "%s\n", passed ? "ok" : "");
+        write_warnings(p->probes->services, &text);
+    if (text.size > 0 && p->page == PROBE_READYZ && p->probes->archive)
+        write_backup(p->probes->archive, &text);
+    buffer_add_text(&text, passed ? "ok\n" : "\n");
     if (passed)
-        http1_answer_text(p->http, 200, text_type, no_sniffing, slice_of(text, size));
+        http1_answer_text(p->http, 200, text_type, no_sniffing, buffer_slice(&text));
     else
-        answer_unavailable(p->http, slice_of(text, size));
+        answer_unavailable(p->http, buffer_slice(&text));
 }
 
 static void on_read(struct read *read, enum etcd_error error)

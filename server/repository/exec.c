@@ -16,6 +16,7 @@
 #include <stdlib.h>
 #include <unistd.h>
 
+#include "base/buffer.h"
 #include "server/repository/command.h"
 #include "server/repository/kind.h"
 
@@ -162,12 +163,9 @@ static void exec_put_free(struct repository_put *base)
 /* ---- get ---- */
 
 struct part {
-    char size[32]; /* the first line */
-    size_t size_bytes;
+    struct buffer first_line; /* the size of the whole object */
     bool has_size;
-    uint8_t *to;
-    size_t room;
-    size_t got;
+    struct buffer content;
 };
 
 static bool on_part(void *owner, struct slice bytes)
@@ -175,24 +173,19 @@ static bool on_part(void *owner, struct slice bytes)
     struct part *part = owner;
     for (; !part->has_size && bytes.size > 0; bytes = slice_of(bytes.data + 1, bytes.size - 1)) {
         part->has_size = bytes.data[0] == '\n';
-        if (part->size_bytes + 1 == sizeof part->size)
+        if (!part->has_size && !buffer_add_byte(&part->first_line, bytes.data[0]))
             return false;
-        part->size[part->size_bytes++] = part->has_size ? '\0' : (char)bytes.data[0];
     }
-    if (bytes.size > part->room - part->got)
-        return false;
-    if (bytes.size > 0)
-        memcpy(part->to + part->got, bytes.data, bytes.size);
-    part->got += bytes.size;
-    return true;
+    return buffer_add(&part->content, bytes);
 }
 
 static enum repository_err exec_get(struct repository *repository, const char *name,
                                     uint64_t offset, uint8_t *to, size_t size,
                                     struct repository_got *ret_got)
 {
-    char offset_text[24], size_text[24], *end;
-    struct part part = { .to = to, .room = size };
+    char offset_text[24], size_text[24], total_text[32], *end;
+    struct part part = { .first_line = buffer_text(total_text, sizeof total_text),
+                         .content = buffer_fixed(to, size) };
     const char *const arguments[] = { "get", name, offset_text, size_text, NULL };
     snprintf(offset_text, sizeof offset_text, "%" PRIu64, offset);
     snprintf(size_text, sizeof size_text, "%zu", size);
@@ -200,13 +193,13 @@ static enum repository_err exec_get(struct repository *repository, const char *n
         run((struct exec_repository *)repository, arguments, -1, on_part, &part);
     if (err != REPOSITORY_OK)
         return err;
-    uint64_t total = strtoull(part.size, &end, 10);
+    uint64_t total = strtoull(total_text, &end, 10);
     uint64_t expected = offset < total ? total - offset : 0;
     expected = expected < size ? expected : size;
-    if (!part.has_size || end == part.size || *end != '\0' || part.got != expected)
+    if (!part.has_size || end == total_text || *end != '\0' || part.content.size != expected)
         return repository_fail(repository, REPOSITORY_E_IO,
                                "the command did not print the size and this part of %s", name);
-    *ret_got = (struct repository_got){ .size = part.got, .total = total };
+    *ret_got = (struct repository_got){ .size = part.content.size, .total = total };
     return REPOSITORY_OK;
 }
 
@@ -218,7 +211,7 @@ struct listing {
     repository_visit_fn *visit;
     void *owner;
     char line[REPOSITORY_NAME_BYTES_MAX + 32];
-    size_t line_bytes;
+    struct buffer text; /* in line */
     bool is_over;
     const char *trouble;
 };
@@ -250,15 +243,14 @@ static bool on_list(void *owner, struct slice bytes)
 {
     struct listing *l = owner;
     for (size_t i = 0; i < bytes.size; i++) {
-        if (l->line_bytes == sizeof l->line)
-            return trouble(l, "the command prints a line that is too long");
-        bool is_end = bytes.data[i] == '\n';
-        l->line[l->line_bytes++] = is_end ? '\0' : (char)bytes.data[i];
-        if (!is_end)
+        if (bytes.data[i] != '\n') {
+            if (!buffer_add_byte(&l->text, bytes.data[i]))
+                return trouble(l, "the command prints a line that is too long");
             continue;
-        l->line_bytes = 0;
+        }
         if (!line_visit(l))
             return false;
+        buffer_truncate(&l->text, 0);
     }
     return true;
 }
@@ -267,6 +259,7 @@ static enum repository_err exec_list(struct repository *repository, const char *
                                      const char *after, repository_visit_fn *visit, void *owner)
 {
     struct listing listing = { .prefix = prefix, .after = after, .visit = visit, .owner = owner };
+    listing.text = buffer_text(listing.line, sizeof listing.line);
     const char *const arguments[] = { "list", prefix, after, NULL };
     enum repository_err err =
         run((struct exec_repository *)repository, arguments, -1, on_list, &listing);

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "base/assert.h"
+#include "base/buffer.h"
 #include "server/repository/kind.h"
 
 static const struct repository_kind *const kinds[] = {
@@ -67,11 +68,10 @@ bool repository_name_is_valid(const char *name)
 
 static enum repository_err unknown_kind(const char *url, char detail[REPOSITORY_DETAIL_BYTES])
 {
-    int size = snprintf(detail, REPOSITORY_DETAIL_BYTES,
-                        "\"%.200s\" is no URL of a repository; write", url);
+    struct buffer text = buffer_text(detail, REPOSITORY_DETAIL_BYTES);
+    buffer_add_format(&text, "\"%.200s\" is no URL of a repository; write", url);
     for (size_t i = 0; i < sizeof kinds / sizeof kinds[0]; i++)
-        size += snprintf(detail + size, REPOSITORY_DETAIL_BYTES - (size_t)size, "%s %s",
-                         i == 0 ? "" : " or", kinds[i]->form);
+        buffer_add_format(&text, "%s %s", i == 0 ? "" : " or", kinds[i]->form);
     return REPOSITORY_E_URL;
 }
 

@@ -7,6 +7,7 @@
 #include <stdlib.h>
 
 #include "base/assert.h"
+#include "base/buffer.h"
 #include "server/s3/xml.h"
 
 enum {
@@ -292,15 +293,17 @@ static enum repository_err page_get(struct s3_repository *r, const char *prefix,
                                     struct page *page, uint8_t *to, size_t *ret_size)
 {
     const struct s3_key prefix_key = s3_key_of(r, prefix), after_key = s3_key_of(r, after);
-    char query[S3_QUERY_BYTES_MAX] = "";
+    char query[S3_QUERY_BYTES_MAX];
+    struct buffer parameters = buffer_text(query, sizeof query);
     struct s3_answer answer;
     const struct s3_call call = {
         .method = "GET", .key = "", .query = query, .to = to, .room = LIST_BYTES
     };
-    bool ok = (page->next[0] == '\0' || s3_query_add(query, "continuation-token", page->next)) &&
-              s3_query_add(query, "list-type", "2") &&
-              s3_query_add(query, "prefix", prefix_key.text) &&
-              (after[0] == '\0' || s3_query_add(query, "start-after", after_key.text));
+    bool ok =
+        (page->next[0] == '\0' || s3_query_add(&parameters, "continuation-token", page->next)) &&
+        s3_query_add(&parameters, "list-type", "2") &&
+        s3_query_add(&parameters, "prefix", prefix_key.text) &&
+        (after[0] == '\0' || s3_query_add(&parameters, "start-after", after_key.text));
     if (!ok)
         return repository_fail(&r->base, REPOSITORY_E_IO, "cannot list %s: the names are too long",
                                prefix);

@@ -11,6 +11,7 @@
 #include <sys/random.h>
 
 #include "base/assert.h"
+#include "base/buffer.h"
 #include "server/repository/s3.h"
 #include "server/s3/xml.h"
 
@@ -26,12 +27,9 @@ enum {
 struct s3_put {
     struct repository_put base;
     char mark[MARK_BYTES];
-    uint8_t *part; /* being filled */
-    size_t part_bytes;
+    struct buffer part;              /* being filled */
     char upload_id[UPLOAD_ID_BYTES]; /* "": there is only one part so far */
-    char *parts;                     /* those that are there, as the last call lists them */
-    size_t parts_bytes;
-    size_t parts_room;
+    struct buffer parts;             /* the body of the last call, which lists them */
     int part_count;
     bool is_whole;
 };
@@ -42,13 +40,15 @@ enum repository_err s3_put_begin(struct repository *repository, const char *name
     (void)mode;
     uint64_t random[2];
     struct s3_put *put = calloc(1, sizeof *put);
-    uint8_t *part = malloc(PART_BYTES);
-    if (put == NULL || part == NULL || getrandom(random, sizeof random, 0) != sizeof random) {
+    struct buffer part = buffer_growable(PART_BYTES);
+    if (put == NULL || !buffer_reserve(&part, PART_BYTES) ||
+        getrandom(random, sizeof random, 0) != sizeof random) {
         free(put);
-        free(part);
+        buffer_done(&part);
         return repository_fail(repository, REPOSITORY_E_NOMEM, "out of memory for %s", name);
     }
     put->part = part;
+    put->parts = buffer_growable(PARTS_MAX * PART_TEXT_BYTES);
     snprintf(put->mark, sizeof put->mark, "%016" PRIx64 "%016" PRIx64, random[0], random[1]);
     *ret_put = &put->base;
     return REPOSITORY_OK;
@@ -121,19 +121,10 @@ static enum repository_err upload_begin(struct s3_put *put, const struct s3_key 
 /* Writes down what the last call has to say about a part. */
 static bool part_note(struct s3_put *put, const char *etag)
 {
-    if (put->parts_room - put->parts_bytes < PART_TEXT_BYTES) {
-        size_t room = 2 * put->parts_room + 16 * PART_TEXT_BYTES;
-        char *larger = realloc(put->parts, room);
-        if (larger == NULL)
-            return false;
-        put->parts = larger;
-        put->parts_room = room;
-    }
-    int size =
-        snprintf(put->parts + put->parts_bytes, PART_TEXT_BYTES,
-                 "<Part><PartNumber>%d</PartNumber><ETag>%s</ETag></Part>", put->part_count, etag);
-    put->parts_bytes += (size_t)size;
-    return size < PART_TEXT_BYTES;
+    if (put->parts.size == 0)
+        buffer_add_text(&put->parts, "<CompleteMultipartUpload>");
+    return buffer_add_format(&put->parts, "<Part><PartNumber>%d</PartNumber><ETag>%s</ETag></Part>",
+                             put->part_count, etag);
 }
 
 static enum repository_err part_put(struct s3_put *put)
@@ -146,17 +137,17 @@ static enum repository_err part_put(struct s3_put *put)
         return failed;
     if (put->part_count == PARTS_MAX)
         return repository_fail(&r->base, REPOSITORY_E_IO, "%s is too large", put->base.name);
-    char number[16], query[S3_QUERY_BYTES_MAX] = "";
+    char number[16], query[S3_QUERY_BYTES_MAX];
+    struct buffer parameters = buffer_text(query, sizeof query);
     snprintf(number, sizeof number, "%d", ++put->part_count);
-    if (!s3_query_add(query, "partNumber", number) ||
-        !s3_query_add(query, "uploadId", put->upload_id))
+    if (!s3_query_add(&parameters, "partNumber", number) ||
+        !s3_query_add(&parameters, "uploadId", put->upload_id))
         return repository_fail(&r->base, REPOSITORY_E_IO,
                                "the server's name of an upload is too long");
     struct s3_answer answer;
-    const struct s3_call call = { .method = "PUT",
-                                  .key = key.text,
-                                  .query = query,
-                                  .body = slice_of(put->part, put->part_bytes) };
+    const struct s3_call call = {
+        .method = "PUT", .key = key.text, .query = query, .body = buffer_slice(&put->part)
+    };
     enum s3_err err = s3_call(r->client, &call, &answer);
     if (err != S3_OK)
         return s3_fail(r, err, "put", put->base.name);
@@ -164,7 +155,7 @@ static enum repository_err part_put(struct s3_put *put)
     if (etag == NULL || !part_note(put, etag))
         return repository_fail(&r->base, REPOSITORY_E_IO, "the server does not name a part of %s",
                                put->base.name);
-    put->part_bytes = 0;
+    buffer_truncate(&put->part, 0);
     return REPOSITORY_OK;
 }
 
@@ -172,16 +163,12 @@ enum repository_err s3_put_write(struct repository_put *base, struct slice bytes
 {
     struct s3_put *put = (struct s3_put *)base;
     while (bytes.size > 0) {
-        if (put->part_bytes == PART_BYTES) {
+        if (buffer_space(&put->part) == 0) {
             enum repository_err err = part_put(put);
             if (err != REPOSITORY_OK)
                 return err;
         }
-        size_t room = PART_BYTES - put->part_bytes;
-        size_t size = bytes.size < room ? bytes.size : room;
-        memcpy(put->part + put->part_bytes, bytes.data, size);
-        put->part_bytes += size;
-        bytes = slice_of(bytes.data + size, bytes.size - size);
+        buffer_fill(&put->part, &bytes);
     }
     return REPOSITORY_OK;
 }
@@ -192,25 +179,18 @@ static enum repository_err parts_join(struct s3_put *put, const struct s3_key *k
     enum repository_err err = part_put(put);
     if (err != REPOSITORY_OK)
         return err;
-    static const char begin[] = "<CompleteMultipartUpload>", end[] = "</CompleteMultipartUpload>";
-    size_t size = sizeof begin + put->parts_bytes + sizeof end;
-    char query[S3_QUERY_BYTES_MAX] = "", xml[ANSWER_BYTES];
-    char *text = malloc(size);
-    if (text == NULL || !s3_query_add(query, "uploadId", put->upload_id)) {
-        free(text);
+    char query[S3_QUERY_BYTES_MAX], xml[ANSWER_BYTES];
+    struct buffer parameters = buffer_text(query, sizeof query);
+    if (!buffer_add_text(&put->parts, "</CompleteMultipartUpload>") ||
+        !s3_query_add(&parameters, "uploadId", put->upload_id))
         return repository_fail(put->base.repository, REPOSITORY_E_NOMEM, "out of memory");
-    }
-    int text_bytes =
-        snprintf(text, size, "%s%.*s%s", begin, (int)put->parts_bytes, put->parts, end);
     struct s3_call call = { .method = "POST",
                             .key = key->text,
                             .query = query,
-                            .body = slice_of(text, (size_t)text_bytes),
+                            .body = buffer_slice(&put->parts),
                             .to = (uint8_t *)xml,
                             .room = sizeof xml };
-    err = object_make(put, key, &call);
-    free(text);
-    return err;
+    return object_make(put, key, &call);
 }
 
 enum repository_err s3_put_commit(struct repository_put *base)
@@ -222,7 +202,7 @@ enum repository_err s3_put_commit(struct repository_put *base)
                             .key = key.text,
                             .mark = put->mark,
                             .lock_days = r->lock_days,
-                            .body = slice_of(put->part, put->part_bytes) };
+                            .body = buffer_slice(&put->part) };
     enum repository_err err =
         put->upload_id[0] == '\0' ? object_make(put, &key, &call) : parts_join(put, &key);
     put->is_whole = err == REPOSITORY_OK;
@@ -233,10 +213,11 @@ static void upload_abort(struct s3_put *put)
 {
     struct s3_repository *r = (struct s3_repository *)put->base.repository;
     const struct s3_key key = s3_key_of(r, put->base.name);
-    char query[S3_QUERY_BYTES_MAX] = "";
+    char query[S3_QUERY_BYTES_MAX];
+    struct buffer parameters = buffer_text(query, sizeof query);
     struct s3_answer answer;
     const struct s3_call call = { .method = "DELETE", .key = key.text, .query = query };
-    if (s3_query_add(query, "uploadId", put->upload_id))
+    if (s3_query_add(&parameters, "uploadId", put->upload_id))
         IGNORE(s3_call(r->client, &call, &answer), "the bucket's life cycle rules remove the rest");
 }
 
@@ -245,7 +226,7 @@ void s3_put_free(struct repository_put *base)
     struct s3_put *put = (struct s3_put *)base;
     if (put->upload_id[0] != '\0' && !put->is_whole)
         upload_abort(put);
-    free(put->part);
-    free(put->parts);
+    buffer_done(&put->part);
+    buffer_done(&put->parts);
     free(put);
 }

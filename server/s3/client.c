@@ -113,26 +113,21 @@ void s3_client_close(struct s3_client *c)
 /* ---- encoding ---- */
 
 /* Appends the text, with all but letters, digits, `-._~` and those in `also` as %XX. */
-static bool encoded_add(char *to, size_t size, const char *text, const char *also)
+static bool encoded_add(struct buffer *out, const char *text, const char *also)
 {
-    size_t at = strlen(to);
     for (; *text != '\0'; text++) {
         bool is_plain = (*text >= 'a' && *text <= 'z') || (*text >= 'A' && *text <= 'Z') ||
                         (*text >= '0' && *text <= '9') || strchr("-._~", *text) != NULL ||
                         strchr(also, *text) != NULL;
-        if (at + 4 > size)
-            return false;
-        at += (size_t)snprintf(to + at, size - at, is_plain ? "%c" : "%%%02X", (uint8_t)*text);
+        buffer_add_format(out, is_plain ? "%c" : "%%%02X", (uint8_t)*text);
     }
-    return true;
+    return !out->has_overflowed;
 }
 
-bool s3_query_add(char query[S3_QUERY_BYTES_MAX], const char *name, const char *value)
+bool s3_query_add(struct buffer *query, const char *name, const char *value)
 {
-    size_t at = strlen(query);
-    int size = snprintf(query + at, S3_QUERY_BYTES_MAX - at, "%s%s=", at > 0 ? "&" : "", name);
-    return at + (size_t)size < S3_QUERY_BYTES_MAX &&
-           encoded_add(query, S3_QUERY_BYTES_MAX, value, "");
+    buffer_add_format(query, "%s%s=", query->size > 0 ? "&" : "", name);
+    return encoded_add(query, value, "");
 }
 
 /* ---- a signed request ---- */
@@ -227,8 +222,9 @@ static bool request_sign(struct signed_request *r, const struct s3_client *c,
     char authorization[SIGV4_AUTHORIZATION_BYTES];
     const char *query = call->query != NULL ? call->query : "";
     r->header_count = 0;
-    snprintf(r->path, sizeof r->path, "%s/", c->folder);
-    if (!encoded_add(r->path, sizeof r->path, call->key, "/") || !time_make(r->time) ||
+    struct buffer path = buffer_text(r->path, sizeof r->path);
+    buffer_add_format(&path, "%s/", c->folder);
+    if (!encoded_add(&path, call->key, "/") || !time_make(r->time) ||
         !sigv4_hash(call->body, r->hash))
         return false;
     headers_make(r, c, call);

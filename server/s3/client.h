@@ -9,6 +9,7 @@
 
 #include <stdatomic.h>
 
+#include "base/buffer.h"
 #include "base/slice.h"
 
 enum {
@@ -80,8 +81,7 @@ bool s3_is_locked(struct s3_client *client);
 
 const char *s3_detail(const struct s3_client *client);
 
-/* Appends "name=value", encoded. False: it does not fit. */
-bool s3_query_add(char query[S3_QUERY_BYTES_MAX], const char *name, const char *value)
-    __attribute__((warn_unused_result));
+/* Appends "name=value", encoded, to a query or form. False: it, or an earlier one, did not fit. */
+bool s3_query_add(struct buffer *query, const char *name, const char *value);
 
 #endif

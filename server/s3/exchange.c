@@ -2,6 +2,7 @@
 
 #include <stdlib.h>
 
+#include "base/buffer.h"
 #include "server/s3/curl.h"
 
 enum { CONNECT_MS = 10000, STALL_S = 15 };
@@ -13,9 +14,9 @@ struct exchange {
     char detail[CURL_ERROR_SIZE];
     /* During a run. */
     const struct exchange_request *request;
-    struct exchange_answer answer;
-    uint8_t error[EXCHANGE_ERROR_BYTES];
-    bool is_too_large;
+    struct buffer body;
+    struct buffer error; /* in error_storage */
+    uint8_t error_storage[EXCHANGE_ERROR_BYTES];
 };
 
 /* ---- libcurl's callbacks ---- */
@@ -26,20 +27,10 @@ static size_t on_body(char *data, size_t one, size_t size, void *owner)
     struct exchange *e = owner;
     long status = 0;
     e->curl->easy_getinfo(e->handle, CURLINFO_RESPONSE_CODE, &status);
-    if (status >= 300) {
-        size_t room = sizeof e->error - e->answer.error.size;
-        size_t taken = size < room ? size : room;
-        memcpy(e->error + e->answer.error.size, data, taken);
-        e->answer.error = slice_of(e->error, e->answer.error.size + taken);
-        return size;
-    }
-    if (size > e->request->room - e->answer.size) {
-        e->is_too_large = true;
-        return 0;
-    }
-    if (size > 0)
-        memcpy(e->request->to + e->answer.size, data, size);
-    e->answer.size += size;
+    struct slice bytes = slice_of(data, size);
+    if (status < 300)
+        return buffer_add(&e->body, bytes) ? size : 0;
+    buffer_fill(&e->error, &bytes);
     return size;
 }
 
@@ -148,7 +139,7 @@ static enum exchange_err judge(const struct exchange *e, CURLcode result)
 {
     if (result == CURLE_OK)
         return EXCHANGE_OK;
-    if (e->is_too_large)
+    if (e->body.has_overflowed)
         return EXCHANGE_E_TOO_LARGE;
     if (atomic_load(e->is_cancelled))
         return EXCHANGE_E_CANCELLED;
@@ -165,8 +156,8 @@ enum exchange_err exchange_run(struct exchange *e, const struct exchange_request
                                struct exchange_answer *ret_answer)
 {
     e->request = request;
-    e->answer = (struct exchange_answer){ 0 };
-    e->is_too_large = false;
+    e->body = buffer_fixed(request->to, request->room);
+    e->error = buffer_fixed(e->error_storage, sizeof e->error_storage);
     e->detail[0] = '\0';
     struct curl_slist *headers = headers_make(e->curl, request);
     if (headers == NULL || !request_set(e, headers)) {
@@ -178,10 +169,11 @@ enum exchange_err exchange_run(struct exchange *e, const struct exchange_request
         memcpy(e->detail, e->curl->easy_strerror(result),
                strlen(e->curl->easy_strerror(result)) + 1);
     enum exchange_err err = judge(e, result);
-    e->curl->easy_getinfo(e->handle, CURLINFO_RESPONSE_CODE, &e->answer.status);
+    struct exchange_answer answer = { .size = e->body.size, .error = buffer_slice(&e->error) };
+    e->curl->easy_getinfo(e->handle, CURLINFO_RESPONSE_CODE, &answer.status);
     e->curl->slist_free_all(headers);
     if (err == EXCHANGE_OK)
-        *ret_answer = e->answer;
+        *ret_answer = answer;
     return err;
 }
 

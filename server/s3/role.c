@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "base/buffer.h"
 #include "server/s3/exchange.h"
 #include "server/s3/xml.h"
 
@@ -111,13 +112,11 @@ static bool xml_take(struct credentials *c, const char *text)
 }
 
 /* The letters of a role's name and of a token need no encoding in a form, but for these. */
-static void form_add(char *form, size_t size, const char *name, const char *value)
+static void form_add(struct buffer *form, const char *name, const char *value)
 {
-    size_t at = strlen(form);
-    at += (size_t)snprintf(form + at, size - at, "&%s=", name);
-    for (; *value != '\0' && at + 4 < size; value++)
-        at += (size_t)snprintf(form + at, size - at, strchr(":/+=@,", *value) ? "%%%02X" : "%c",
-                               (uint8_t)*value);
+    buffer_add_format(form, "&%s=", name);
+    for (; *value != '\0'; value++)
+        buffer_add_format(form, strchr(":/+=@,", *value) ? "%%%02X" : "%c", (uint8_t)*value);
 }
 
 static bool web_identity_ask(struct asking *a, struct credentials *c, const char *region)
@@ -132,10 +131,13 @@ static bool web_identity_ask(struct asking *a, struct credentials *c, const char
         return fail(a, "AWS_ROLE_ARN is missing beside AWS_WEB_IDENTITY_TOKEN_FILE");
     if (!file_read(path, token, sizeof token))
         return fail(a, "cannot read AWS_WEB_IDENTITY_TOKEN_FILE %s", path);
-    memcpy(form, begin, sizeof begin);
-    form_add(form, sizeof form, "RoleArn", role);
-    form_add(form, sizeof form, "RoleSessionName", session != NULL ? session : "holdfast");
-    form_add(form, sizeof form, "WebIdentityToken", token);
+    struct buffer fields = buffer_text(form, sizeof form);
+    buffer_add_text(&fields, begin);
+    form_add(&fields, "RoleArn", role);
+    form_add(&fields, "RoleSessionName", session != NULL ? session : "holdfast");
+    form_add(&fields, "WebIdentityToken", token);
+    if (fields.has_overflowed)
+        return fail(a, "the role name and web identity token are too long");
     if (endpoint != NULL)
         snprintf(url, sizeof url, "%s/", endpoint);
     else

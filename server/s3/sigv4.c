@@ -5,6 +5,7 @@
 #include <stdio.h>
 
 #include "base/assert.h"
+#include "base/buffer.h"
 
 #define ALGORITHM "AWS4-HMAC-SHA256"
 
@@ -12,12 +13,8 @@ enum { HASH_BYTES = 32, SCOPE_BYTES = 256, NAMES_BYTES = 512 };
 
 static void hex_write(const uint8_t hash[HASH_BYTES], char to[SIGV4_HASH_BYTES])
 {
-    static const char digits[] = "0123456789abcdef";
-    for (size_t i = 0; i < HASH_BYTES; i++) {
-        to[2 * i] = digits[hash[i] >> 4];
-        to[2 * i + 1] = digits[hash[i] & 15];
-    }
-    to[2 * HASH_BYTES] = '\0';
+    struct buffer text = buffer_text(to, SIGV4_HASH_BYTES);
+    buffer_add_hex(&text, slice_of(hash, HASH_BYTES));
 }
 
 bool sigv4_hash(struct slice bytes, char ret_hash[SIGV4_HASH_BYTES])
@@ -32,15 +29,12 @@ bool sigv4_hash(struct slice bytes, char ret_hash[SIGV4_HASH_BYTES])
 /* The names of all headers: "host;x-amz-date". */
 static void names_write(const struct sigv4_request *request, char to[NAMES_BYTES])
 {
-    size_t at = 0;
+    struct buffer names = buffer_text(to, NAMES_BYTES);
     for (size_t i = 0; i < request->header_count; i++) {
-        size_t size = strcspn(request->headers[i], ":");
-        ASSERT(at + size + 1 < NAMES_BYTES);
-        memcpy(to + at, request->headers[i], size);
-        at += size;
-        to[at++] = ';';
+        buffer_add_text(&names, i > 0 ? ";" : "");
+        buffer_add(&names, slice_of(request->headers[i], strcspn(request->headers[i], ":")));
     }
-    to[at > 0 ? at - 1 : 0] = '\0';
+    ASSERT(!names.has_overflowed);
 }
 
 static bool text_add(EVP_MD_CTX *context, const char *text)

@@ -1,5 +1,7 @@
 #include "server/s3/xml.h"
 
+#include "base/buffer.h"
+
 /* Skips what begins with "<?" and "<!": their ends look like those of tags. */
 bool xml_next(struct slice *rest, struct xml_element *ret_element)
 {
@@ -50,16 +52,14 @@ static size_t entity_read(struct slice text, char *ret_byte)
 bool xml_text(const struct xml_element *element, char *to, size_t size)
 {
     struct slice text = element->text;
-    size_t at = 0;
-    while (text.size > 0 && at + 1 < size) {
-        size_t taken = entity_read(text, &to[at]);
-        if (taken == 0) {
-            to[at] = (char)text.data[0];
-            taken = 1;
-        }
-        at++;
+    struct buffer out = buffer_text(to, size);
+    while (text.size > 0) {
+        char byte = (char)text.data[0];
+        size_t taken = entity_read(text, &byte);
+        taken = taken > 0 ? taken : 1;
+        if (!buffer_add_byte(&out, (uint8_t)byte))
+            return false;
         text = slice_of(text.data + taken, text.size - taken);
     }
-    to[at] = '\0';
-    return text.size == 0;
+    return true;
 }

@@ -2,9 +2,11 @@
 #include <stdlib.h>
 
 #include "base/assert.h"
+#include "base/buffer.h"
 #include "base/bytes.h"
 #include "base/checksum.h"
 #include "storage/kv/internal.h"
+#include "storage/tree/rev.h"
 
 enum { HASHED_SUM = 0, HASHED_MAIN = 8, HASHED_SUB = 16, HASHED_BYTES = 20 };
 
@@ -12,25 +14,16 @@ struct hash {
     uint64_t value;
     int64_t compact_revision;
     /* The key whose records are being visited. A copy, because the walk does not keep it. */
-    uint8_t *key;
-    size_t key_bytes;
-    size_t key_bytes_max;
+    struct buffer key;
     bool key_is_set;
     bool passed_compact; /* its newest record at or below compact_revision was visited */
 };
 
 static bool hash_key_set(struct hash *h, struct slice key)
 {
-    if (key.size > h->key_bytes_max) {
-        uint8_t *larger = realloc(h->key, key.size * 2);
-        if (!larger)
-            return false;
-        h->key = larger;
-        h->key_bytes_max = key.size * 2;
-    }
-    if (key.size > 0)
-        memcpy(h->key, key.data, key.size);
-    h->key_bytes = key.size;
+    buffer_truncate(&h->key, 0);
+    if (!buffer_add(&h->key, key))
+        return false;
     h->key_is_set = true;
     h->passed_compact = false;
     return true;
@@ -66,7 +59,7 @@ static enum kv_err hash_walk(struct hash *h, struct kv_merge *merge, const atomi
         enum kv_err err = kv_merge_next(merge, &record, &has_value, &found);
         if (err != KV_OK || !found)
             return err;
-        if (!h->key_is_set || !slice_equal(slice_of(h->key, h->key_bytes), record.key)) {
+        if (!h->key_is_set || !slice_equal(buffer_slice(&h->key), record.key)) {
             if (!hash_key_set(h, record.key))
                 return KV_E_NOMEM;
         }
@@ -84,10 +77,11 @@ enum kv_err kv_view_hash(struct kv_view *view, int64_t compact_revision, int64_t
     enum kv_err err = kv_merge_open(&merge, view, slice_of(NULL, 0), revision, true);
     if (err != KV_OK)
         return err;
-    struct hash h = { .compact_revision = compact_revision };
+    struct hash h = { .compact_revision = compact_revision,
+                      .key = buffer_growable(REV_TREE_RECORD_BYTES_MAX) };
     err = hash_walk(&h, &merge, is_given_up);
     kv_merge_close(&merge);
-    free(h.key);
+    buffer_done(&h.key);
     if (err == KV_OK)
         *ret_hash = h.value;
     return err;

@@ -109,30 +109,18 @@ enum bolt_err bolt_file_open(struct bolt_file *file, struct io *io, int fd, uint
 
 /* ---- pages ---- */
 
-static bool frame_reserve(struct bolt_frame *frame, size_t size)
-{
-    if (size <= frame->capacity)
-        return true;
-    uint8_t *grown = realloc(frame->bytes, size);
-    if (grown == NULL)
-        return false;
-    frame->bytes = grown;
-    frame->capacity = size;
-    return true;
-}
-
 /* Checks the page's kind and count, and that the elements fit into the page. `page` is used only
  * for the message. */
 static enum bolt_err frame_begin(struct bolt_file *file, struct bolt_frame *frame, uint64_t page)
 {
-    uint16_t kind = get_le16(frame->bytes + BOLT_AT_KIND);
+    uint16_t kind = get_le16(frame->bytes.data + BOLT_AT_KIND);
     frame->page = page;
-    frame->count = get_le16(frame->bytes + BOLT_AT_COUNT);
+    frame->count = get_le16(frame->bytes.data + BOLT_AT_COUNT);
     frame->next = 0;
     frame->is_leaf = kind == BOLT_LEAF;
     if (kind != BOLT_LEAF && kind != BOLT_BRANCH)
         return damaged(file, "page %llu is neither a branch nor a leaf", (unsigned long long)page);
-    if (frame->count > (frame->size - BOLT_PAGE_HEADER_BYTES) / BOLT_ELEMENT_BYTES)
+    if (frame->count > (frame->bytes.size - BOLT_PAGE_HEADER_BYTES) / BOLT_ELEMENT_BYTES)
         return damaged(file, "page %llu has more elements than room", (unsigned long long)page);
     return BOLT_OK;
 }
@@ -145,24 +133,26 @@ static enum bolt_err page_read(struct bolt_walk *walk, struct bolt_frame *frame,
                        (unsigned long long)page, (unsigned long long)file->page_count);
     if (walk->pages_read >= file->page_count) /* a long page may have led past it */
         return damaged(file, "page %llu is referred to in a circle", (unsigned long long)page);
-    if (!frame_reserve(frame, file->page_bytes))
+    buffer_truncate(&frame->bytes, 0);
+    uint8_t *to = buffer_extend(&frame->bytes, file->page_bytes);
+    if (to == NULL)
         return BOLT_E_NOMEM;
     const uint64_t offset = page * file->page_bytes;
-    enum bolt_err err = bytes_read(file, offset, frame->bytes, file->page_bytes);
+    enum bolt_err err = bytes_read(file, offset, to, file->page_bytes);
     if (err != BOLT_OK)
         return err;
-    if (get_le64(frame->bytes + BOLT_AT_ID) != page)
+    if (get_le64(frame->bytes.data + BOLT_AT_ID) != page)
         return damaged(file, "page %llu says it is page %llu", (unsigned long long)page,
-                       (unsigned long long)get_le64(frame->bytes + BOLT_AT_ID));
-    const uint64_t pages = 1 + (uint64_t)get_le32(frame->bytes + BOLT_AT_OVERFLOW);
+                       (unsigned long long)get_le64(frame->bytes.data + BOLT_AT_ID));
+    const uint64_t pages = 1 + (uint64_t)get_le32(frame->bytes.data + BOLT_AT_OVERFLOW);
     if (pages > file->page_count - page || pages > BOLT_PAGE_RUN_BYTES_MAX / file->page_bytes)
         return damaged(file, "page %llu goes on behind the end", (unsigned long long)page);
-    frame->size = (size_t)pages * file->page_bytes;
-    if (!frame_reserve(frame, frame->size))
+    size_t rest_bytes = (size_t)(pages - 1) * file->page_bytes;
+    to = buffer_extend(&frame->bytes, rest_bytes);
+    if (to == NULL)
         return BOLT_E_NOMEM;
     if (pages > 1)
-        err = bytes_read(file, offset + file->page_bytes, frame->bytes + file->page_bytes,
-                         frame->size - file->page_bytes);
+        err = bytes_read(file, offset + file->page_bytes, to, rest_bytes);
     walk->pages_read += pages;
     return err == BOLT_OK ? frame_begin(file, frame, page) : err;
 }
@@ -172,16 +162,17 @@ static bool element_slice(const struct bolt_frame *frame, uint32_t i, uint64_t o
                           uint64_t size, struct slice *ret_slice)
 {
     uint64_t begin = BOLT_PAGE_HEADER_BYTES + (uint64_t)i * BOLT_ELEMENT_BYTES + offset;
-    if (begin > frame->size || size > frame->size - begin)
+    if (begin > frame->bytes.size || size > frame->bytes.size - begin)
         return false;
-    *ret_slice = slice_of(frame->bytes + begin, (size_t)size);
+    *ret_slice = slice_of(frame->bytes.data + begin, (size_t)size);
     return true;
 }
 
 static enum bolt_err element_key(struct bolt_file *file, const struct bolt_frame *frame, uint32_t i,
                                  struct slice *ret_key)
 {
-    const uint8_t *element = frame->bytes + BOLT_PAGE_HEADER_BYTES + (size_t)i * BOLT_ELEMENT_BYTES;
+    const uint8_t *element =
+        frame->bytes.data + BOLT_PAGE_HEADER_BYTES + (size_t)i * BOLT_ELEMENT_BYTES;
     const uint8_t *at = element + (frame->is_leaf ? 4 : 0);
     uint32_t key_bytes = get_le32(element + (frame->is_leaf ? 8 : 4));
     if (element_slice(frame, i, get_le32(at), key_bytes, ret_key))
@@ -213,20 +204,13 @@ static enum bolt_err bounds_check(struct bolt_walk *walk, struct slice key)
 
 static enum bolt_err order_check(struct bolt_walk *walk, struct slice key)
 {
-    struct slice last = slice_of(walk->last_key, walk->last_key_size);
+    struct slice last = buffer_slice(&walk->last_key);
     if (walk->any && slice_compare(key, last) <= 0)
         return damaged(walk->file, "the keys of page %llu do not ascend",
                        (unsigned long long)walk->frames[walk->depth - 1].page);
-    if (key.size > walk->last_key_capacity) {
-        uint8_t *grown = realloc(walk->last_key, key.size);
-        if (grown == NULL)
-            return BOLT_E_NOMEM;
-        walk->last_key = grown;
-        walk->last_key_capacity = key.size;
-    }
-    if (key.size > 0)
-        memcpy(walk->last_key, key.data, key.size);
-    walk->last_key_size = key.size;
+    buffer_truncate(&walk->last_key, 0);
+    if (!buffer_add(&walk->last_key, key))
+        return BOLT_E_NOMEM;
     walk->any = true;
     return BOLT_OK;
 }
@@ -251,7 +235,7 @@ static enum bolt_err element_next(struct bolt_walk *walk, uint32_t *ret_flags,
         }
         uint32_t i = frame->next++;
         const uint8_t *element =
-            frame->bytes + BOLT_PAGE_HEADER_BYTES + (size_t)i * BOLT_ELEMENT_BYTES;
+            frame->bytes.data + BOLT_PAGE_HEADER_BYTES + (size_t)i * BOLT_ELEMENT_BYTES;
         if (!frame->is_leaf) {
             enum bolt_err err = descend(walk, get_le64(element + 8));
             if (err != BOLT_OK)
@@ -284,11 +268,19 @@ enum bolt_err bolt_walk_next(struct bolt_walk *walk, struct slice *ret_key, stru
     return err;
 }
 
+static void walk_init(struct bolt_walk *walk, struct bolt_file *file)
+{
+    *walk =
+        (struct bolt_walk){ .file = file, .last_key = buffer_growable(BOLT_PAGE_RUN_BYTES_MAX) };
+    for (uint32_t i = 0; i < BOLT_DEPTH_MAX; i++)
+        walk->frames[i].bytes = buffer_growable(BOLT_PAGE_RUN_BYTES_MAX);
+}
+
 void bolt_walk_close(struct bolt_walk *walk)
 {
     for (uint32_t i = 0; i < BOLT_DEPTH_MAX; i++)
-        free(walk->frames[i].bytes);
-    free(walk->last_key);
+        buffer_done(&walk->frames[i].bytes);
+    buffer_done(&walk->last_key);
     *walk = (struct bolt_walk){ 0 };
 }
 
@@ -299,10 +291,9 @@ static enum bolt_err inline_open(struct bolt_walk *walk, struct slice leaf, uint
     if (leaf.size < BOLT_PAGE_HEADER_BYTES)
         return damaged(walk->file, "page %llu has a bucket without its rows",
                        (unsigned long long)page);
-    if (!frame_reserve(frame, leaf.size))
+    buffer_truncate(&frame->bytes, 0);
+    if (!buffer_add(&frame->bytes, leaf))
         return BOLT_E_NOMEM;
-    memcpy(frame->bytes, leaf.data, leaf.size);
-    frame->size = leaf.size;
     walk->depth = 1;
     enum bolt_err err = frame_begin(walk->file, frame, page);
     if (err == BOLT_OK && !frame->is_leaf)
@@ -329,9 +320,10 @@ static enum bolt_err bucket_open(struct bolt_walk *walk, const struct bolt_walk 
 enum bolt_err bolt_walk_open(struct bolt_walk *walk, struct bolt_file *file, const char *bucket,
                              bool *ret_found)
 {
-    *walk = (struct bolt_walk){ .file = file };
+    walk_init(walk, file);
     *ret_found = false;
-    struct bolt_walk root = { .file = file };
+    struct bolt_walk root;
+    walk_init(&root, file);
     enum bolt_err err = descend(&root, file->root);
     while (err == BOLT_OK && !*ret_found) {
         uint32_t flags = 0;

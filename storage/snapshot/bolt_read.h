@@ -16,6 +16,7 @@
 #ifndef STORAGE_SNAPSHOT_BOLT_READ_H
 #define STORAGE_SNAPSHOT_BOLT_READ_H
 
+#include "base/buffer.h"
 #include "base/io.h"
 #include "storage/snapshot/bolt_format.h"
 
@@ -57,9 +58,7 @@ enum bolt_err bolt_file_open(struct bolt_file *file, struct io *io, int fd, uint
 
 /* A page, and the walk's position in it. */
 struct bolt_frame {
-    uint8_t *bytes; /* the page, including the pages in which it continues */
-    size_t size;
-    size_t capacity;
+    struct buffer bytes; /* the page, including the pages in which it continues */
     uint64_t page;
     uint32_t count;
     uint32_t next; /* index of the next element */
@@ -71,10 +70,8 @@ struct bolt_walk {
     struct bolt_frame frames[BOLT_DEPTH_MAX]; /* from the root down */
     uint32_t depth;                           /* frames in use */
     uint64_t pages_read;
-    bool any;          /* a key was returned already */
-    uint8_t *last_key; /* a copy, because its page may be gone */
-    size_t last_key_size;
-    size_t last_key_capacity;
+    bool any;               /* a key was returned already */
+    struct buffer last_key; /* a copy, because its page may be gone */
 };
 
 /* *ret_found is false when there is no such bucket. Call bolt_walk_close in any case. */

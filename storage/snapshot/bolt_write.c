@@ -3,18 +3,12 @@
 #include <stdlib.h>
 
 #include "base/assert.h"
+#include "base/buffer.h"
 #include "base/bytes.h"
 
 enum {
     LEVELS_MAX = 32, /* enough, as a branch has at least two children */
     FIRST_PAGES = 3, /* two meta pages and an empty free list */
-    BUFFER_BYTES_MIN = 2 * BOLT_PAGE_BYTES,
-};
-
-struct buffer {
-    uint8_t *bytes;
-    size_t size;
-    size_t capacity;
 };
 
 /* The elements of a page that is not full yet. */
@@ -38,33 +32,6 @@ struct bolt_writer {
     struct buffer out;
 };
 
-/* ---- buffers ---- */
-
-/* Makes room for `size` more bytes and adds them to the buffer's size. */
-static uint8_t *buffer_extend(struct buffer *b, size_t size)
-{
-    if (size > b->capacity - b->size) {
-        size_t capacity = b->capacity > 0 ? 2 * b->capacity : BUFFER_BYTES_MIN;
-        if (capacity < b->size + size)
-            capacity = b->size + size;
-        uint8_t *grown = realloc(b->bytes, capacity);
-        if (grown == NULL)
-            return NULL;
-        b->bytes = grown;
-        b->capacity = capacity;
-    }
-    b->size += size;
-    return b->bytes + b->size - size;
-}
-
-static bool buffer_append(struct buffer *b, struct slice bytes)
-{
-    uint8_t *to = buffer_extend(b, bytes.size);
-    if (to != NULL && bytes.size > 0)
-        memcpy(to, bytes.data, bytes.size);
-    return to != NULL;
-}
-
 /* ---- pages ---- */
 
 static void page_header(uint8_t *page, uint64_t id, enum bolt_page_kind kind, uint32_t count,
@@ -86,7 +53,7 @@ static size_t level_bytes(const struct level *level)
 static void elements_place(uint8_t *to, const struct level *level, bool is_leaf)
 {
     size_t at_offset = is_leaf ? 4 : 0;
-    memcpy(to, level->elements.bytes, level->elements.size);
+    memcpy(to, level->elements.data, level->elements.size);
     for (uint32_t i = 0; i < level->count; i++) {
         uint8_t *offset = to + (size_t)i * BOLT_ELEMENT_BYTES + at_offset;
         put_le32(offset, get_le32(offset) + (level->count - i) * BOLT_ELEMENT_BYTES);
@@ -113,7 +80,7 @@ static bool level_write(struct bolt_writer *w, struct level *level, uint64_t *re
     if (level->count > 0) {
         elements_place(at, level, is_leaf);
         at += level->elements.size;
-        memcpy(at, level->data.bytes, level->data.size);
+        memcpy(at, level->data.data, level->data.size);
         at += level->data.size;
     }
     memset(at, 0, (size_t)pages * BOLT_PAGE_BYTES - size);
@@ -122,9 +89,9 @@ static bool level_write(struct bolt_writer *w, struct level *level, uint64_t *re
 
 static void level_clear(struct level *level)
 {
-    level->elements.size = 0;
-    level->data.size = 0;
-    level->first_key.size = 0;
+    buffer_truncate(&level->elements, 0);
+    buffer_truncate(&level->data, 0);
+    buffer_truncate(&level->first_key, 0);
     level->data_bytes = 0;
     level->count = 0;
 }
@@ -138,7 +105,7 @@ static bool level_flush(struct bolt_writer *w, uint32_t at)
     uint64_t page;
     if (!level_write(w, level, &page))
         return false;
-    bool ok = child_add(w, at + 1, slice_of(level->first_key.bytes, level->first_key.size), page);
+    bool ok = child_add(w, at + 1, buffer_slice(&level->first_key), page);
     level_clear(level);
     return ok;
 }
@@ -154,10 +121,10 @@ static uint8_t *element_add(struct bolt_writer *w, uint32_t at, struct slice key
     size_t wanted = BOLT_ELEMENT_BYTES + key.size + value_bytes;
     if (level->count >= count_min && level_bytes(level) + wanted > room && !level_flush(w, at))
         return NULL;
-    if (level->count == 0 && !buffer_append(&level->first_key, key))
+    if (level->count == 0 && !buffer_add(&level->first_key, key))
         return NULL;
     uint8_t *element = buffer_extend(&level->elements, BOLT_ELEMENT_BYTES);
-    if (element == NULL || (!w->measures && !buffer_append(&level->data, key)))
+    if (element == NULL || (!w->measures && !buffer_add(&level->data, key)))
         return NULL;
     level->count++;
     return element;
@@ -180,7 +147,7 @@ static bool child_add(struct bolt_writer *w, uint32_t at, struct slice key, uint
 static bool leaf_add(struct bolt_writer *w, struct slice key, struct slice value, uint32_t flags)
 {
     uint8_t *element = element_add(w, 0, key, value.size);
-    if (element == NULL || (!w->measures && !buffer_append(&w->levels[0].data, value)))
+    if (element == NULL || (!w->measures && !buffer_add(&w->levels[0].data, value)))
         return false;
     struct level *leaf = &w->levels[0];
     put_le32(element, flags);
@@ -231,6 +198,12 @@ struct bolt_writer *bolt_writer_new(uint64_t page_count)
     w->measures = page_count == 0;
     w->page_count = page_count;
     w->next_page = FIRST_PAGES;
+    /* A level holds one page or one large row, and the caller keeps taking the output. */
+    w->out = buffer_growable(BUFFER_UNCAPPED);
+    for (uint32_t i = 0; i < LEVELS_MAX; i++) {
+        struct level *level = &w->levels[i];
+        level->elements = level->data = level->first_key = buffer_growable(BUFFER_UNCAPPED);
+    }
     if (w->measures)
         return w;
     uint8_t *first = buffer_extend(&w->out, (size_t)FIRST_PAGES * BOLT_PAGE_BYTES);
@@ -250,11 +223,11 @@ void bolt_writer_free(struct bolt_writer *w)
     if (w == NULL)
         return;
     for (uint32_t i = 0; i < LEVELS_MAX; i++) {
-        free(w->levels[i].elements.bytes);
-        free(w->levels[i].data.bytes);
-        free(w->levels[i].first_key.bytes);
+        buffer_done(&w->levels[i].elements);
+        buffer_done(&w->levels[i].data);
+        buffer_done(&w->levels[i].first_key);
     }
-    free(w->out.bytes);
+    buffer_done(&w->out);
     free(w);
 }
 
@@ -297,10 +270,10 @@ uint64_t bolt_writer_page_count(const struct bolt_writer *w)
 
 struct slice bolt_writer_output(const struct bolt_writer *w)
 {
-    return slice_of(w->out.bytes, w->out.size);
+    return buffer_slice(&w->out);
 }
 
 void bolt_writer_output_taken(struct bolt_writer *w)
 {
-    w->out.size = 0;
+    buffer_truncate(&w->out, 0);
 }

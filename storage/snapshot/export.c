@@ -3,6 +3,7 @@
 #include <stdlib.h>
 
 #include "base/assert.h"
+#include "base/buffer.h"
 #include "base/bytes.h"
 #include "storage/snapshot/bolt_write.h"
 #include "storage/snapshot/etcd_row.h"
@@ -39,9 +40,8 @@ struct snapshot_export {
     uint64_t offset; /* offset in the file of the next piece to return */
 
     /* Fields of the job while it runs. */
-    struct arena arena; /* for one row */
-    uint8_t *packed;    /* the row's value in etcd's form */
-    size_t packed_capacity;
+    struct arena arena;   /* for one row */
+    struct buffer packed; /* the row's value in etcd's form */
     struct pass pass;
     uint64_t pages_bytes; /* 0: not measured yet */
     struct seal_writer *seal;
@@ -51,30 +51,20 @@ struct snapshot_export {
 
 /* ---- rows ---- */
 
-/* Makes room for a packed value. In a measuring pass nobody reads the value. */
-static bool packed_reserve(struct snapshot_export *e, size_t size)
-{
-    if (size <= e->packed_capacity)
-        return true;
-    uint8_t *grown = realloc(e->packed, size);
-    if (grown == NULL)
-        return false;
-    e->packed = grown;
-    e->packed_capacity = size;
-    return true;
-}
-
 static enum snapshot_err record_put(struct snapshot_export *e, const struct kv_record *record)
 {
     uint8_t key[ETCD_ROW_KEY_BYTES_MAX];
     size_t key_bytes = etcd_row_key(record, key);
     size_t size = etcd_row_value_size(record);
-    if (e->pages_bytes > 0) {
-        if (!packed_reserve(e, size))
+    if (e->pages_bytes > 0) { /* the measuring pass does not read the value */
+        buffer_truncate(&e->packed, 0);
+        uint8_t *to = buffer_extend(&e->packed, size);
+        if (to == NULL)
             return SNAPSHOT_E_NOMEM;
-        etcd_row_value_pack(record, e->packed);
+        etcd_row_value_pack(record, to);
     }
-    bool ok = bolt_writer_put(e->pass.writer, slice_of(key, key_bytes), slice_of(e->packed, size));
+    bool ok =
+        bolt_writer_put(e->pass.writer, slice_of(key, key_bytes), slice_of(e->packed.data, size));
     return ok ? SNAPSHOT_OK : SNAPSHOT_E_NOMEM;
 }
 
@@ -335,6 +325,7 @@ enum snapshot_err snapshot_export_open(struct snapshot_export **ret_export, stru
         return SNAPSHOT_E_NOMEM;
     e->store = store;
     e->parts = parts;
+    e->packed = buffer_growable(BUFFER_UNCAPPED); /* one record */
     e->state = *store_published(store);
     e->state.membership = slice_of(NULL, 0); /* the store's own copy changes with the next flush */
     e->hold.until_ms = hold_until_ms;
@@ -358,7 +349,7 @@ void snapshot_export_close(struct snapshot_export *e)
     bolt_writer_free(e->pass.writer);
     seal_writer_free(e->seal);
     arena_done(&e->arena);
-    free(e->packed);
+    buffer_done(&e->packed);
     free(e);
 }
 

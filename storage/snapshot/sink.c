@@ -4,24 +4,17 @@
 #include <stdlib.h>
 
 #include "base/assert.h"
+#include "base/buffer.h"
 #include "storage/snapshot/switch.h"
 #include "storage/store/write.h"
 #include "storage/tree/part.h"
 
 enum {
     META_ARENA_BYTES_MAX = 4 * SNAPSHOT_META_BYTES_MAX,
-    PARTIAL_BYTES_MIN = 4096,
 };
 
 /* A member that is this far behind has nothing more urgent to do. */
 static const enum io_lane sink_lane = IO_LANE_COLD;
-
-/* A row of which only a part has arrived. */
-struct partial {
-    uint8_t *bytes;
-    size_t size;
-    size_t capacity;
-};
 
 /* Records that wait for the rev tree. They come in its order. */
 struct pending {
@@ -53,7 +46,7 @@ struct snapshot_sink {
     struct snapshot_meta meta;
     struct memtable *memtable; /* records without their values, and rows beside the keys */
     struct pending pending;
-    struct partial partial;
+    struct buffer partial;                          /* a row of which only a part has arrived */
     struct kv_revision last;                        /* revision of the last record so far */
     uint8_t last_part_key[PART_TREE_KEY_BYTES_MAX]; /* of the last row beside the keys */
     size_t last_part_key_bytes;
@@ -212,46 +205,25 @@ static enum snapshot_err row_parse(struct snapshot_sink *sink, const uint8_t *by
     return row_take(sink, record);
 }
 
-/* The buffer grows by doubling, but no further than the row needs. So memory is bounded by the
- * bytes that have really arrived. */
-static bool partial_append(struct partial *p, struct slice bytes, size_t row_bytes)
-{
-    size_t wanted = p->size + bytes.size;
-    if (wanted > p->capacity) {
-        size_t capacity = p->capacity * 2 > PARTIAL_BYTES_MIN ? p->capacity * 2 : PARTIAL_BYTES_MIN;
-        if (row_bytes > 0 && capacity > row_bytes)
-            capacity = row_bytes;
-        if (capacity < wanted)
-            capacity = wanted;
-        uint8_t *grown = realloc(p->bytes, capacity);
-        if (grown == NULL)
-            return false;
-        p->bytes = grown;
-        p->capacity = capacity;
-    }
-    memcpy(p->bytes + p->size, bytes.data, bytes.size);
-    p->size = wanted;
-    return true;
-}
-
 /* Continues a row that began in an earlier chunk, as far as `rest` reaches. */
 static enum snapshot_err partial_fill(struct snapshot_sink *sink, struct slice *rest)
 {
-    struct partial *p = &sink->partial;
+    struct buffer *p = &sink->partial;
     while (rest->size > 0) {
         struct kv_record record;
         size_t row_bytes;
-        enum snapshot_err err = row_measure(slice_of(p->bytes, p->size), &record, &row_bytes);
+        enum snapshot_err err = row_measure(buffer_slice(p), &record, &row_bytes);
         if (err != SNAPSHOT_OK)
             return err;
         size_t wanted = (row_bytes > 0 ? row_bytes : SNAPSHOT_ROW_HEADER_BYTES) - p->size;
         size_t size = wanted < rest->size ? wanted : rest->size;
-        if (!partial_append(p, slice_of(rest->data, size), row_bytes))
+        if (!buffer_add(p, slice_of(rest->data, size)))
             return SNAPSHOT_E_NOMEM;
         *rest = slice_of(rest->data + size, rest->size - size);
         if (p->size == row_bytes) {
-            p->size = 0;
-            return row_parse(sink, p->bytes, &record);
+            err = row_parse(sink, p->data, &record);
+            buffer_truncate(p, 0);
+            return err;
         }
     }
     return SNAPSHOT_OK;
@@ -271,7 +243,7 @@ static enum snapshot_err rows_take(struct snapshot_sink *sink, struct slice rest
         if (err != SNAPSHOT_OK)
             return err;
         if (row_bytes == 0 || row_bytes > rest.size)
-            return partial_append(&sink->partial, rest, row_bytes) ? SNAPSHOT_OK : SNAPSHOT_E_NOMEM;
+            return buffer_add(&sink->partial, rest) ? SNAPSHOT_OK : SNAPSHOT_E_NOMEM;
         err = row_parse(sink, rest.data, &record);
         if (err != SNAPSHOT_OK)
             return err;
@@ -377,6 +349,7 @@ enum snapshot_err snapshot_sink_open(struct snapshot_sink **ret_sink,
     arena_init(&sink->meta_arena, META_ARENA_BYTES_MAX);
     arena_init(&sink->pending.arena, SIZE_MAX); /* row_take bounds it */
     list_init(&sink->pending.records);
+    sink->partial = buffer_growable(BUFFER_UNCAPPED); /* row_measure bounds it */
     sink->data_dir = strdup(options->data_dir);
     int size = snprintf(sink->path, sizeof sink->path, "%s/" STORE_DIR_NEW, options->data_dir);
     if (sink->data_dir == NULL || size < 0 || (size_t)size >= sizeof sink->path) {
@@ -452,7 +425,7 @@ static void end_done(struct io_job *job)
     void (*fn)(void *owner) = sink->end_fn;
     void *owner = sink->end_owner;
     arena_done(&sink->meta_arena);
-    free(sink->partial.bytes);
+    buffer_done(&sink->partial);
     free(sink->data_dir);
     free(sink);
     fn(owner);

@@ -64,7 +64,7 @@ static enum sealed_err unpack(const struct backup_keys *keys, const struct hour 
 {
     uint8_t *entries;
     enum sealed_err err =
-        hour_unpack(keys, slice_of(hour->file.bytes, hour->file.size), ret_all, &entries, ret_size);
+        hour_unpack(keys, slice_of(hour->file.data, hour->file.size), ret_all, &entries, ret_size);
     if (err == SEALED_OK)
         free(entries);
     return err;
@@ -112,9 +112,9 @@ Test(hour, what_is_before_the_damage_can_be_read)
     struct hour hour = hour_of((const size_t[]){ 0, 1, 2 }, 3);
     size_t part = 512 + (objects[0].size + 511) / 512 * 512; /* with its head */
     for (size_t damaged = 0; damaged < SEGMENTS; damaged++) {
-        uint8_t *byte = &hour.file.bytes[part * damaged + 512 + 300];
+        uint8_t *byte = &hour.file.data[part * damaged + 512 + 300];
         *byte ^= 1;
-        struct slice file = slice_of(hour.file.bytes, hour.file.size);
+        struct slice file = slice_of(hour.file.data, hour.file.size);
         bool has_some = hour_salvage(&recovery, file, &all, &entries, &size);
         cr_assert_eq(has_some, damaged > 0);
         if (has_some) {
@@ -132,7 +132,7 @@ Test(hour, the_program_tar_reads_it)
     char path[] = "/tmp/holdfast-hour-XXXXXX", command[128], line[128];
     struct hour hour = hour_of((const size_t[]){ 0, 1 }, 2);
     int fd = mkstemp(path);
-    cr_assert_eq(write(fd, hour.file.bytes, hour.file.size), (ssize_t)hour.file.size);
+    cr_assert_eq(write(fd, hour.file.data, hour.file.size), (ssize_t)hour.file.size);
     close(fd);
     snprintf(command, sizeof command, "tar -tf %s", path);
     FILE *list = popen(command, "r");
