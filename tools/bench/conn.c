@@ -13,7 +13,6 @@
 #include "tools/bench/clock.h"
 
 enum {
-    OUT_BYTES_MIN = 16 << 10,
     PUMP_BYTES_MAX = 256 << 10,
     OUT_BYTES_MAX = 1 << 20, /* drop a server that demands more ping answers than this */
     BUFFER_BYTES = 256 << 10,
@@ -61,6 +60,7 @@ void bench_conn_init(struct bench_conn *c)
         list_init(&c->calls[i].unsent);
         c->calls[i].conn = c;
     }
+    c->out = buffer_growable(OUT_BYTES_MAX);
 }
 
 void bench_conn_hang_up(struct bench_conn *c)
@@ -71,7 +71,7 @@ void bench_conn_hang_up(struct bench_conn *c)
         client_socket_close(&c->socket);
     c->state = BENCH_CONN_DOWN;
     c->in_size = 0;
-    c->out_size = 0;
+    buffer_truncate(&c->out, 0);
     c->out_sent = 0;
 }
 
@@ -79,7 +79,7 @@ void bench_conn_done(struct bench_conn *c)
 {
     bench_conn_hang_up(c);
     free(c->in);
-    free(c->out);
+    buffer_done(&c->out);
 }
 
 void bench_conn_fail(struct bench_conn *c, const char *why)
@@ -180,30 +180,15 @@ static void on_connected(struct bench_conn *c)
 
 uint8_t *bench_conn_out_room(struct bench_conn *c, size_t size)
 {
-    size_t needed = c->out_size + size;
-    if (needed > OUT_BYTES_MAX)
-        return NULL;
-    if (needed > c->out_capacity) {
-        size_t capacity = c->out_capacity > 0 ? c->out_capacity : OUT_BYTES_MIN;
-        while (capacity < needed)
-            capacity *= 2;
-        uint8_t *out = realloc(c->out, capacity);
-        if (!out)
-            return NULL;
-        c->out = out;
-        c->out_capacity = capacity;
-    }
-    uint8_t *room = c->out + c->out_size;
-    c->out_size = needed;
-    return room;
+    return buffer_extend(&c->out, size);
 }
 
 /* False: the connection is broken. */
 static bool send_out(struct bench_conn *c)
 {
-    while (c->out_sent < c->out_size) {
+    while (c->out_sent < c->out.size) {
         ssize_t sent =
-            client_socket_send(&c->socket, c->out + c->out_sent, c->out_size - c->out_sent);
+            client_socket_send(&c->socket, c->out.data + c->out_sent, c->out.size - c->out_sent);
         if (sent < 0 && errno == EINTR)
             continue;
         if (sent < 0 && errno != EAGAIN) {
@@ -219,7 +204,7 @@ static bool send_out(struct bench_conn *c)
         c->env->sent_bytes += (uint64_t)sent;
         c->out_sent += (size_t)sent;
     }
-    c->out_size = 0;
+    buffer_truncate(&c->out, 0);
     c->out_sent = 0;
     if (c->wants_out)
         watch(c, EPOLLIN, EPOLL_CTL_MOD);
@@ -231,7 +216,7 @@ void bench_conn_flush(struct bench_conn *c)
 {
     list_remove(&c->dirty);
     bool more = true;
-    while (more && !(c->wants_out && c->out_size >= PUMP_BYTES_MAX)) {
+    while (more && !(c->wants_out && c->out.size >= PUMP_BYTES_MAX)) {
         if (!bench_session_pump(&c->session, PUMP_BYTES_MAX, &more)) {
             bench_conn_fail(c, "connection lost: out of memory");
             return;
@@ -267,7 +252,7 @@ static void on_bytes(struct bench_conn *c, size_t size)
     if (why) {
         IGNORE(snprintf(text, sizeof text, "connection lost: %s", why) < 0, "it fits");
         bench_conn_fail(c, text);
-    } else if (c->out_size > 0 || !list_is_empty(&c->session.unsent)) {
+    } else if (c->out.size > 0 || !list_is_empty(&c->session.unsent)) {
         mark(c);
     }
 }

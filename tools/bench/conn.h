@@ -15,6 +15,7 @@
 
 #include <nghttp2/nghttp2.h>
 
+#include "base/buffer.h"
 #include "base/io.h"
 #include "base/list.h"
 #include "base/slice.h"
@@ -110,10 +111,8 @@ struct bench_conn {
 
     uint8_t *in; /* an incomplete frame */
     size_t in_size;
-    uint8_t *out;
-    size_t out_size;
+    struct buffer out;
     size_t out_sent;
-    size_t out_capacity;
 };
 
 /* Allocates the buffers. False: out of memory. */

@@ -139,7 +139,7 @@ static uint64_t any_page(struct bench_load *l)
 static bool put_next(struct bench_load *l, struct bench_slot *s, uint64_t key,
                      struct bench_load_request *r)
 {
-    if (!s->put.bytes &&
+    if (!s->put.bytes.data &&
         !bench_request_put(&s->put, &l->keys, slice_of(l->value, l->options->value_bytes)))
         return false;
     s->is_read = false;
@@ -166,7 +166,7 @@ static bool read_template(const struct bench_load *l, struct bench_slot *s)
 static bool read_next(struct bench_load *l, struct bench_slot *s, uint64_t key,
                       struct bench_load_request *r)
 {
-    if (!s->other.bytes && !read_template(l, s))
+    if (!s->other.bytes.data && !read_template(l, s))
         return false;
     s->is_read = l->options->workload != BENCH_COUNT;
     bench_request_aim(&s->other, &l->keys, key);
@@ -245,7 +245,7 @@ static bool log_in_next(const struct bench_load *l, struct bench_slot *s,
                         struct bench_load_request *r)
 {
     const struct bench_options *o = l->options;
-    if (!s->other.bytes &&
+    if (!s->other.bytes.data &&
         !bench_request_log_in(&s->other, o->user_name, slice_of_text(o->password)))
         return false;
     *r = (struct bench_load_request){ path_log_in, bench_request_bytes(&s->other) };
@@ -254,7 +254,7 @@ static bool log_in_next(const struct bench_load *l, struct bench_slot *s,
 
 static bool echo_next(struct bench_slot *s, struct bench_load_request *r)
 {
-    if (!s->other.bytes && !bench_request_empty(&s->other))
+    if (!s->other.bytes.data && !bench_request_empty(&s->other))
         return false;
     *r = (struct bench_load_request){ path_check, bench_request_bytes(&s->other) };
     return true;

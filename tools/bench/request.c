@@ -24,36 +24,22 @@ static size_t varint_bytes(uint64_t value)
     return size;
 }
 
-static void put_byte(struct bench_request *r, uint8_t byte)
-{
-    ASSERT(r->size < r->capacity);
-    r->bytes[r->size++] = byte;
-}
-
 static void put_varint(struct bench_request *r, uint64_t value)
 {
     for (; value >= 0x80; value >>= 7)
-        put_byte(r, (uint8_t)(value | 0x80));
-    put_byte(r, (uint8_t)value);
-}
-
-static void put_bytes(struct bench_request *r, struct slice bytes)
-{
-    ASSERT(bytes.size <= r->capacity - r->size);
-    if (bytes.size > 0)
-        memcpy(r->bytes + r->size, bytes.data, bytes.size);
-    r->size += bytes.size;
+        buffer_add_byte(&r->bytes, (uint8_t)(value | 0x80));
+    buffer_add_byte(&r->bytes, (uint8_t)value);
 }
 
 static void put_number_field(struct bench_request *r, uint8_t field, uint64_t value)
 {
-    put_byte(r, TAG(field, WIRE_VARINT));
+    buffer_add_byte(&r->bytes, TAG(field, WIRE_VARINT));
     put_varint(r, value);
 }
 
 static void put_bytes_head(struct bench_request *r, uint8_t field, size_t size)
 {
-    put_byte(r, TAG(field, WIRE_BYTES));
+    buffer_add_byte(&r->bytes, TAG(field, WIRE_BYTES));
     put_varint(r, size);
 }
 
@@ -75,16 +61,21 @@ static void put_digits(uint8_t *to, size_t digits, uint64_t number)
     }
 }
 
+static void add_digits(struct bench_request *r, size_t digits, uint64_t number)
+{
+    uint8_t *to = buffer_extend(&r->bytes, digits);
+    if (to)
+        put_digits(to, digits, number);
+}
+
 /* Returns the offset of the digits. */
 static size_t put_key_field(struct bench_request *r, uint8_t field, const struct bench_keys *keys,
                             uint64_t number)
 {
     put_bytes_head(r, field, key_bytes(keys));
-    put_bytes(r, keys->prefix);
-    size_t at = r->size;
-    ASSERT(keys->digits <= r->capacity - at);
-    put_digits(r->bytes + at, keys->digits, number);
-    r->size += keys->digits;
+    buffer_add(&r->bytes, keys->prefix);
+    size_t at = r->bytes.size;
+    add_digits(r, keys->digits, number);
     return at;
 }
 
@@ -93,27 +84,22 @@ static size_t put_key_field(struct bench_request *r, uint8_t field, const struct
 static bool request_begin(struct bench_request *r, size_t payload_bytes)
 {
     size_t capacity = GRPC_PREFIX_BYTES + FIELDS_MAX * FIELD_HEAD_BYTES_MAX + payload_bytes;
-    if (capacity > r->capacity) {
-        uint8_t *bytes = realloc(r->bytes, capacity);
-        if (!bytes)
-            return false;
-        r->bytes = bytes;
-        r->capacity = capacity;
-    }
-    r->size = GRPC_PREFIX_BYTES;
+    if (!r->bytes.data)
+        r->bytes = buffer_growable(BUFFER_UNCAPPED); /* the flags bound keys and values */
+    buffer_truncate(&r->bytes, 0);
     r->digits_at = 0;
-    return true;
+    return buffer_reserve(&r->bytes, capacity) && buffer_extend(&r->bytes, GRPC_PREFIX_BYTES);
 }
 
 static bool request_end(struct bench_request *r)
 {
-    grpc_prefix_put(r->bytes, (uint32_t)(r->size - GRPC_PREFIX_BYTES));
-    return true;
+    grpc_prefix_put(r->bytes.data, (uint32_t)(r->bytes.size - GRPC_PREFIX_BYTES));
+    return !r->bytes.has_overflowed;
 }
 
 void bench_request_done(struct bench_request *r)
 {
-    free(r->bytes);
+    buffer_done(&r->bytes);
     *r = (struct bench_request){ 0 };
 }
 
@@ -128,7 +114,7 @@ bool bench_request_put(struct bench_request *r, const struct bench_keys *keys, s
         return false;
     size_t at = put_key_field(r, 1, keys, 0);
     put_bytes_head(r, 2, value.size);
-    put_bytes(r, value);
+    buffer_add(&r->bytes, value);
     r->digits_at = at;
     return request_end(r);
 }
@@ -142,11 +128,11 @@ static void put_range_end(struct bench_request *r, struct slice prefix)
         size--;
     put_bytes_head(r, 2, size > 0 ? size : 1);
     if (size == 0) {
-        put_byte(r, 0);
+        buffer_add_byte(&r->bytes, 0);
         return;
     }
-    put_bytes(r, slice_of(prefix.data, size - 1));
-    put_byte(r, (uint8_t)(prefix.data[size - 1] + 1));
+    buffer_add(&r->bytes, slice_of(prefix.data, size - 1));
+    buffer_add_byte(&r->bytes, (uint8_t)(prefix.data[size - 1] + 1));
 }
 
 bool bench_request_range(struct bench_request *r, const struct bench_keys *keys,
@@ -193,7 +179,7 @@ bool bench_request_txn(struct bench_request *r, const struct bench_keys *keys,
     put_key_field(r, 1, keys, txn->key);
     if (!txn->deletes) {
         put_bytes_head(r, 2, txn->value.size);
-        put_bytes(r, txn->value);
+        buffer_add(&r->bytes, txn->value);
     }
 
     size_t range = key + 2;
@@ -239,10 +225,9 @@ bool bench_request_unlock(struct bench_request *r, const struct bench_keys *keys
     if (!request_begin(r, key_bytes(keys) + sizeof lease))
         return false;
     put_bytes_head(r, 1, key_bytes(keys) + (size_t)size);
-    put_bytes(r, keys->prefix);
-    put_digits(r->bytes + r->size, keys->digits, lock->name);
-    r->size += keys->digits;
-    put_bytes(r, slice_of_text(lease));
+    buffer_add(&r->bytes, keys->prefix);
+    add_digits(r, keys->digits, lock->name);
+    buffer_add(&r->bytes, slice_of_text(lease));
     return request_end(r);
 }
 
@@ -251,23 +236,20 @@ bool bench_request_log_in(struct bench_request *r, struct slice user, struct sli
     if (!request_begin(r, user.size + password.size))
         return false;
     put_bytes_head(r, 1, user.size);
-    put_bytes(r, user);
+    buffer_add(&r->bytes, user);
     put_bytes_head(r, 2, password.size);
-    put_bytes(r, password);
+    buffer_add(&r->bytes, password);
     return request_end(r);
 }
 
 /* Appends copies of the one message that the request has. */
 static bool repeat(struct bench_request *r, uint64_t count)
 {
-    size_t size = r->size;
-    uint8_t *bytes = realloc(r->bytes, size * count);
-    if (!bytes)
-        return false;
-    for (uint64_t i = 1; i < count; i++)
-        memcpy(bytes + i * size, bytes, size);
-    *r = (struct bench_request){ .bytes = bytes, .size = size * count, .capacity = size * count };
-    return true;
+    size_t size = r->bytes.size;
+    uint8_t *copies = buffer_extend(&r->bytes, size * (count - 1));
+    for (uint64_t i = 0; copies && i < count - 1; i++)
+        memcpy(copies + i * size, r->bytes.data, size);
+    return copies != NULL;
 }
 
 bool bench_request_watches(struct bench_request *r, const struct bench_keys *keys,
@@ -281,17 +263,18 @@ bool bench_request_watches(struct bench_request *r, const struct bench_keys *key
         put_range_end(&create, keys->prefix);
     if (watches->from_revision > 0)
         put_number_field(&create, 3, watches->from_revision);
-    struct slice body = slice_of(create.bytes + GRPC_PREFIX_BYTES, create.size - GRPC_PREFIX_BYTES);
+    struct slice body =
+        slice_of(create.bytes.data + GRPC_PREFIX_BYTES, create.bytes.size - GRPC_PREFIX_BYTES);
     bool is_made = request_begin(r, body.size);
     if (is_made) {
         put_bytes_head(r, 1, body.size);
-        digits_at += r->size;
-        put_bytes(r, body);
+        digits_at += r->bytes.size;
+        buffer_add(&r->bytes, body);
         is_made = request_end(r) && repeat(r, watches->count);
     }
-    size_t size = r->size / watches->count;
+    size_t size = r->bytes.size / watches->count;
     for (uint64_t i = 0; is_made && watches->of_one_key && i < watches->count; i++)
-        put_digits(r->bytes + i * size + digits_at, keys->digits,
+        put_digits(r->bytes.data + i * size + digits_at, keys->digits,
                    (watches->first_key + i) % watches->keys);
     bench_request_done(&create);
     return is_made;
@@ -300,5 +283,5 @@ bool bench_request_watches(struct bench_request *r, const struct bench_keys *key
 void bench_request_aim(struct bench_request *r, const struct bench_keys *keys, uint64_t number)
 {
     ASSERT(r->digits_at > 0);
-    put_digits(r->bytes + r->digits_at, keys->digits, number);
+    put_digits(r->bytes.data + r->digits_at, keys->digits, number);
 }

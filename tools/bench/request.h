@@ -8,6 +8,7 @@
 #ifndef TOOLS_BENCH_REQUEST_H
 #define TOOLS_BENCH_REQUEST_H
 
+#include "base/buffer.h"
 #include "base/slice.h"
 
 /* A key is the prefix and a decimal number with leading zeros. */
@@ -17,9 +18,7 @@ struct bench_keys {
 };
 
 struct bench_request {
-    uint8_t *bytes;
-    size_t size;
-    size_t capacity;
+    struct buffer bytes;
     size_t digits_at; /* offset of the digits of the key's number; 0: the request has none */
 };
 
@@ -80,7 +79,7 @@ void bench_request_aim(struct bench_request *r, const struct bench_keys *keys, u
 
 static inline struct slice bench_request_bytes(const struct bench_request *r)
 {
-    return slice_of(r->bytes, r->size);
+    return buffer_slice(&r->bytes);
 }
 
 #endif

@@ -173,7 +173,7 @@ static bool write_headers(struct bench_session *s, struct bench_call *call)
     struct bench_common common = { slice_of_text(c->endpoint->authority), c->env->token };
     size_t size = bench_hpack_request(s, call->path, &common, room + BENCH_FRAME_HEAD_BYTES);
     bench_frame_head(room, size, NGHTTP2_HEADERS, NGHTTP2_FLAG_END_HEADERS, call->stream_id);
-    c->out_size -= BENCH_BLOCK_BYTES_MAX - size;
+    buffer_truncate(&c->out, c->out.size - (BENCH_BLOCK_BYTES_MAX - size));
     return true;
 }
 
@@ -214,7 +214,7 @@ static bool write_call(struct bench_session *s, struct bench_call *call, size_t 
     if (call->stream_id == 0 && !write_headers(s, call))
         return false;
     while (size > 0 && call->stream_id != 0 && call->sent < call->request.size &&
-           s->conn->out_size < bytes_max) {
+           s->conn->out.size < bytes_max) {
         if (!write_data(s, call, &size))
             return false;
     }
@@ -229,7 +229,7 @@ bool bench_session_pump(struct bench_session *s, size_t bytes_max, bool *ret_mor
         struct bench_call *call = LIST_ENTRY(node, struct bench_call, unsent);
         if (call->stream_id == 0 && (s->open_count >= s->open_max || s->conn->is_leaving))
             return true;
-        if (s->conn->out_size >= bytes_max) {
+        if (s->conn->out.size >= bytes_max) {
             *ret_more = true;
             return true;
         }
@@ -238,7 +238,7 @@ bool bench_session_pump(struct bench_session *s, size_t bytes_max, bool *ret_mor
         node = node->next;
         if (call->stream_id != 0 && call->sent == call->request.size)
             list_remove(&call->unsent);
-        else if (s->conn->out_size >= bytes_max)
+        else if (s->conn->out.size >= bytes_max)
             node = &call->unsent;
     }
     return true;

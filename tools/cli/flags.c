@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "base/assert.h"
+#include "base/buffer.h"
 #include "base/duration.h"
 #include "tools/cli/text.h"
 
@@ -382,10 +383,10 @@ bool ctl_parse(struct ctl_args *ret_args, const struct slice *words, size_t word
 void ctl_flag_variable(enum ctl_flag_id id, char *ret_name, size_t size)
 {
     const char *name = ctl_flags[id].name;
-    ASSERT(strlen(name) < size);
+    struct buffer variable = buffer_text(ret_name, size);
     for (; *name != '\0'; name++)
-        *ret_name++ = *name == '-' ? '_' : (char)toupper((unsigned char)*name);
-    *ret_name = '\0';
+        buffer_add_byte(&variable, *name == '-' ? '_' : (uint8_t)toupper((unsigned char)*name));
+    ASSERT(!variable.has_overflowed);
 }
 
 /* The value of "PREFIX_NAME=value" among the variables, or NULL. */

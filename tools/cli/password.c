@@ -7,6 +7,7 @@
 #include <unistd.h>
 
 #include "base/assert.h"
+#include "base/buffer.h"
 #include "tools/client/secret.h"
 
 bool ctl_password_ask(const char *prompt, char *ret_password, struct ctl_error *ret_error)
@@ -55,11 +56,10 @@ bool ctl_password_choose(const char *user, char *ret_password, struct ctl_error 
 
 void ctl_password_read(FILE *in, char *ret_password)
 {
-    size_t size = 0;
-    for (int c = getc(in); c != EOF && !isspace(c) && size + 1 < CTL_PASSWORD_BYTES_MAX;
-         c = getc(in))
-        ret_password[size++] = (char)c;
-    ret_password[size] = '\0';
+    struct buffer password = buffer_text(ret_password, CTL_PASSWORD_BYTES_MAX);
+    int c = getc(in);
+    while (c != EOF && !isspace(c) && buffer_add_byte(&password, (uint8_t)c))
+        c = getc(in);
 }
 
 void ctl_passwords_hide(struct ctl_args *args)

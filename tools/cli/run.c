@@ -4,8 +4,7 @@
 #include <string.h>
 
 #include "base/assert.h"
-
-enum { INPUT_BYTES_MIN = 4096 };
+#include "base/buffer.h"
 
 static const int64_t RECEIVE_BYTES_MAX = INT32_MAX; /* etcdctl's default */
 
@@ -113,27 +112,17 @@ bool ctl_call(const struct ctl *ctl, const struct client_method *method,
 
 bool ctl_read_all(FILE *in, uint8_t **ret_bytes, size_t *ret_size)
 {
-    uint8_t *bytes = NULL;
-    size_t size = 0;
-    size_t room = 0;
-    for (;;) {
-        if (size == room) {
-            room = room == 0 ? INPUT_BYTES_MIN : room * 2;
-            uint8_t *grown = room > 2 * (size_t)CTL_INPUT_BYTES_MAX ? NULL : realloc(bytes, room);
-            if (grown == NULL)
-                break;
-            bytes = grown;
-        }
-        size_t got = fread(bytes + size, 1, room - size, in);
-        size += got;
-        if (got > 0)
-            continue;
-        if (ferror(in) || size > CTL_INPUT_BYTES_MAX)
-            break;
-        *ret_bytes = bytes;
-        *ret_size = size;
-        return true;
+    struct buffer all = buffer_growable(CTL_INPUT_BYTES_MAX);
+    uint8_t piece[BUFSIZ];
+    size_t got;
+    bool ok = buffer_reserve(&all, 0); /* empty input has a block, too */
+    while (ok && (got = fread(piece, 1, sizeof piece, in)) > 0)
+        ok = buffer_add(&all, slice_of(piece, got));
+    if (!ok || ferror(in)) {
+        buffer_done(&all);
+        return false;
     }
-    free(bytes);
-    return false;
+    *ret_bytes = all.data;
+    *ret_size = all.size;
+    return true;
 }

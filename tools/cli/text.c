@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "base/assert.h"
+#include "base/buffer.h"
 #include "tools/cli/utf8.h"
 
 void text_print(FILE *out, struct slice bytes)
@@ -111,7 +112,7 @@ void text_format_bytes(char *ret_text, uint64_t bytes)
 }
 
 /* Writes ns as a decimal number of `unit_ns`, without trailing zeros. */
-static int format_fraction(char *text, size_t size, uint64_t ns, uint64_t unit_ns, const char *unit)
+static void format_fraction(struct buffer *text, uint64_t ns, uint64_t unit_ns, const char *unit)
 {
     uint64_t rest = ns % unit_ns;
     int digits = 0;
@@ -122,32 +123,30 @@ static int format_fraction(char *text, size_t size, uint64_t ns, uint64_t unit_n
         digits--;
     }
     if (digits == 0)
-        return snprintf(text, size, "%" PRIu64 "%s", ns / unit_ns, unit);
-    return snprintf(text, size, "%" PRIu64 ".%0*" PRIu64 "%s", ns / unit_ns, digits, rest, unit);
+        buffer_add_format(text, "%" PRIu64 "%s", ns / unit_ns, unit);
+    else
+        buffer_add_format(text, "%" PRIu64 ".%0*" PRIu64 "%s", ns / unit_ns, digits, rest, unit);
 }
 
 void text_format_duration(char *ret_text, uint64_t ns)
 {
     const uint64_t second = 1000000000;
-    size_t room = TEXT_DURATION_BYTES_MAX;
-    int made = 0;
+    struct buffer text = buffer_text(ret_text, TEXT_DURATION_BYTES_MAX);
     if (ns < 1000) {
-        made = snprintf(ret_text, room, ns == 0 ? "0s" : "%" PRIu64 "ns", ns);
+        buffer_add_format(&text, ns == 0 ? "0s" : "%" PRIu64 "ns", ns);
     } else if (ns < 1000000) {
-        made = format_fraction(ret_text, room, ns, 1000, "\u00b5s");
+        format_fraction(&text, ns, 1000, "\u00b5s");
     } else if (ns < second) {
-        made = format_fraction(ret_text, room, ns, 1000000, "ms");
+        format_fraction(&text, ns, 1000000, "ms");
     } else {
         uint64_t minutes = ns / (60 * second);
         if (minutes >= 60)
-            made = snprintf(ret_text, room, "%" PRIu64 "h%" PRIu64 "m", minutes / 60, minutes % 60);
+            buffer_add_format(&text, "%" PRIu64 "h%" PRIu64 "m", minutes / 60, minutes % 60);
         else if (minutes > 0)
-            made = snprintf(ret_text, room, "%" PRIu64 "m", minutes);
-        ASSERT(made >= 0 && (size_t)made < room);
-        made +=
-            format_fraction(ret_text + made, room - (size_t)made, ns % (60 * second), second, "s");
+            buffer_add_format(&text, "%" PRIu64 "m", minutes);
+        format_fraction(&text, ns % (60 * second), second, "s");
     }
-    ASSERT(made > 0 && (size_t)made < room);
+    ASSERT(!text.has_overflowed);
 }
 
 /* Go does not accept white space, or 0x in base 16, as strtoll does. */

@@ -3,6 +3,7 @@
 #include <strings.h>
 
 #include "base/assert.h"
+#include "base/buffer.h"
 #include "tools/client/stream.h"
 #include "tools/ctl/commands.h"
 #include "tools/ctl/kv_form.h"
@@ -130,19 +131,17 @@ static bool formats_fit(const struct ctl *ctl, struct ctl_error *ret_error)
     return true;
 }
 
-/* Appends a chunk's encoding to *bytes. Encoded parts of a message, one after the other, are an
+/* Appends a chunk's encoding. Encoded parts of a message, one after the other, are an
  * encoding of the whole message. */
-static bool chunk_add(const Etcdserverpb__RangeStreamResponse *chunk, uint8_t **bytes, size_t *size)
+static bool chunk_add(const Etcdserverpb__RangeStreamResponse *chunk, struct buffer *bytes)
 {
     if (chunk->range_response == NULL)
         return true;
     size_t more = protobuf_c_message_get_packed_size(&chunk->range_response->base);
-    uint8_t *grown = realloc(*bytes, *size + more + 1);
-    if (grown == NULL)
-        return false;
-    *bytes = grown;
-    *size += protobuf_c_message_pack(&chunk->range_response->base, grown + *size);
-    return true;
+    uint8_t *to = buffer_extend(bytes, more);
+    if (to != NULL)
+        protobuf_c_message_pack(&chunk->range_response->base, to);
+    return to != NULL;
 }
 
 /* Reads the range in chunks and joins them. */
@@ -153,8 +152,7 @@ static bool stream_call(const struct ctl *ctl, const Etcdserverpb__RangeRequest 
     struct client_stream *stream = NULL;
     struct client_error why = { 0 };
     ProtobufCMessage *chunk = NULL;
-    uint8_t *bytes = NULL;
-    size_t size = 0;
+    struct buffer bytes = buffer_growable(BUFFER_UNCAPPED); /* all that the user asked for */
     uint64_t deadline_ms = client_now_ms() + ctl->args.values[CTL_FLAG_COMMAND_TIMEOUT].ms;
     if (!ctl_client_open(ctl, ctl->args.endpoints, ctl->args.endpoint_count, &client, ret_error))
         return false;
@@ -164,7 +162,7 @@ static bool stream_call(const struct ctl *ctl, const Etcdserverpb__RangeRequest 
     enum client_stream_event event = CLIENT_STREAM_MESSAGE;
     while (ok && (event = client_stream_next(stream, deadline_ms, &chunk, &why)) ==
                      CLIENT_STREAM_MESSAGE) {
-        ok = chunk_add((const void *)chunk, &bytes, &size);
+        ok = chunk_add((const void *)chunk, &bytes);
         protobuf_c_message_free_unpacked(chunk, NULL);
     }
     if (event == CLIENT_STREAM_QUIET)
@@ -173,11 +171,11 @@ static bool stream_call(const struct ctl *ctl, const Etcdserverpb__RangeRequest 
         ctl_error_of_call(&why, ret_error);
     ok = ok && why.code == GRPC_OK;
     if (ok) {
-        *ret_response =
-            protobuf_c_message_unpack(&etcdserverpb__range_response__descriptor, NULL, size, bytes);
+        *ret_response = protobuf_c_message_unpack(&etcdserverpb__range_response__descriptor, NULL,
+                                                  bytes.size, bytes.data);
         ok = *ret_response != NULL || ctl_fail(ret_error, CTL_EXIT_ERROR, "out of memory");
     }
-    free(bytes);
+    buffer_done(&bytes);
     client_stream_close(stream);
     client_close(client);
     return ok;

@@ -1,6 +1,7 @@
 #include <inttypes.h>
 #include <string.h>
 
+#include "base/buffer.h"
 #include "tools/cli/call.h"
 #include "tools/cli/rows.h"
 #include "tools/cli/text.h"
@@ -121,12 +122,11 @@ static bool peer_urls_parse(const struct ctl *ctl, char ***ret_urls, size_t *ret
 static bool add_fill(const struct ctl *ctl, void *request, struct ctl_error *ret_error)
 {
     Etcdserverpb__MemberAddRequest *r = request;
-    char hints[512] = "";
-    size_t used = 0;
+    char hints[512];
+    struct buffer text = buffer_text(hints, sizeof hints);
     for (size_t i = 0; ctl->args.argument_count > 1 && i < ctl->args.argument_count; i++) {
-        if (strncasecmp(ctl_argument(ctl, i), "http", 4) == 0 && used < sizeof hints)
-            used += (size_t)snprintf(hints + used, sizeof hints - used,
-                                     ", did you mean --peer-urls=%s", ctl_argument(ctl, i));
+        if (strncasecmp(ctl_argument(ctl, i), "http", 4) == 0)
+            buffer_add_format(&text, ", did you mean --peer-urls=%s", ctl_argument(ctl, i));
     }
     if (ctl->args.argument_count > 1)
         return ctl_fail(ret_error, CTL_EXIT_BAD_ARGS, "too many arguments%s", hints);

@@ -1,3 +1,4 @@
+#include "base/buffer.h"
 #include "tools/cli/watcher.h"
 
 #include <inttypes.h>
@@ -232,10 +233,8 @@ struct session {
     struct ctl_watcher *watcher;
     struct plan *plans[CTL_WATCH_COUNT_MAX + 1];
     int64_t plan_count;
-    struct arena arena; /* holds the words of the lines; the watches point to them */
-    char *input;
-    size_t input_size;
-    size_t input_room;
+    struct arena arena;  /* holds the words of the lines; the watches point to them */
+    struct buffer input; /* an incomplete line */
 };
 
 /* Runs a line `watch ...`. False: the command ends with the error. */
@@ -282,25 +281,19 @@ static bool line_run(struct session *s, const char *line, struct ctl_error *ret_
 /* Reads what standard input has, and runs the complete lines. */
 static bool input_run(struct session *s, struct ctl_error *ret_error)
 {
-    if (s->input_room - s->input_size < BUFSIZ) {
-        char *grown = realloc(s->input, s->input_room + 2 * BUFSIZ);
-        if (grown == NULL)
-            return ctl_fail(ret_error, CTL_EXIT_ERROR, "out of memory");
-        s->input = grown;
-        s->input_room += 2 * BUFSIZ;
-    }
-    ssize_t got = read(fileno(s->ctl->in), s->input + s->input_size, BUFSIZ);
+    char piece[BUFSIZ];
+    ssize_t got = read(fileno(s->ctl->in), piece, sizeof piece);
     if (got <= 0)
         return ctl_fail(ret_error, CTL_EXIT_INVALID_INPUT, "error reading watch request line: EOF");
-    s->input_size += (size_t)got;
+    if (!buffer_add(&s->input, slice_of(piece, (size_t)got)))
+        return ctl_fail(ret_error, CTL_EXIT_INVALID_INPUT, "the watch request line is too long");
+    char *line = (char *)s->input.data;
     char *newline = NULL;
-    while ((newline = memchr(s->input, '\n', s->input_size)) != NULL) {
-        size_t used = (size_t)(newline - s->input) + 1;
+    while ((newline = memchr(line, '\n', s->input.size)) != NULL) {
         *newline = '\0';
-        if (!line_run(s, s->input, ret_error))
+        if (!line_run(s, line, ret_error))
             return false;
-        s->input_size -= used;
-        memmove(s->input, s->input + used, s->input_size);
+        buffer_consume(&s->input, (size_t)(newline - line) + 1);
     }
     return true;
 }
@@ -322,7 +315,7 @@ static enum ctl_exit watch_interactive(struct ctl *ctl)
     struct ctl_error error = { 0 };
     struct client_error why;
     Etcdserverpb__WatchResponse *response = NULL;
-    s = (struct session){ .ctl = ctl };
+    s = (struct session){ .ctl = ctl, .input = buffer_growable(CTL_INPUT_BYTES_MAX) };
     arena_init(&s.arena, CTL_TXN_BYTES_MAX);
     bool ok = ctl_watcher_open(ctl, &s.watcher, &error);
     while (ok) {
@@ -340,7 +333,7 @@ static enum ctl_exit watch_interactive(struct ctl *ctl)
     ctl_watcher_close(s.watcher);
     for (int64_t i = 1; i <= s.plan_count; i++)
         free(s.plans[i]->range_end);
-    free(s.input);
+    buffer_done(&s.input);
     arena_done(&s.arena);
     return error.code == CTL_EXIT_SUCCESS ? CTL_EXIT_ERROR : ctl_report(ctl, &error);
 }

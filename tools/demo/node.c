@@ -15,6 +15,7 @@
 #include <unistd.h>
 
 #include "base/assert.h"
+#include "base/buffer.h"
 #include "maintenance.pb-c.h"
 #include "tools/client/client.h"
 
@@ -95,8 +96,8 @@ static bool text_fits(int made, size_t room)
 bool demo_nodes_init(struct demo_nodes *nodes, const char *server, const char *directory,
                      bool fixed_ports)
 {
-    size_t at = 0;
     *nodes = (struct demo_nodes){ .server = server, .directory = directory };
+    struct buffer initial = buffer_text(nodes->initial, sizeof nodes->initial);
     if (access(server, X_OK) != 0) {
         fprintf(stderr, "demo: cannot run %s: %s\n", server, strerror(errno));
         return false;
@@ -116,14 +117,12 @@ bool demo_nodes_init(struct demo_nodes *nodes, const char *server, const char *d
             text_fits(
                 snprintf(node->log_path, sizeof node->log_path, "%s/%s.log", directory, node->name),
                 sizeof node->log_path);
-        int made =
-            snprintf(nodes->initial + at, sizeof nodes->initial - at, "%s%s=http://127.0.0.1:%u",
-                     i == 0 ? "" : ",", node->name, node->peer_port);
-        if (!fits || !text_fits(made, sizeof nodes->initial - at)) {
+        buffer_add_format(&initial, "%s%s=http://127.0.0.1:%u", i == 0 ? "" : ",", node->name,
+                          node->peer_port);
+        if (!fits || initial.has_overflowed) {
             fprintf(stderr, "demo: the directory's name is too long: %s\n", directory);
             return false;
         }
-        at += (size_t)made;
     }
     return true;
 }

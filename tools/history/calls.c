@@ -1,11 +1,11 @@
 #include "tools/history/calls.h"
 
 #include <inttypes.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 
 #include "base/assert.h"
+#include "base/buffer.h"
 #include "tools/history/clock.h"
 #include "tools/history/finds.h"
 #include "tools/history/models.h"
@@ -57,63 +57,43 @@ struct check_call *check_calls_part(struct check_calls *c, struct check_call *tx
 
 /* ---- for people ---- */
 
-struct text {
-    char *to;
-    size_t room;
-    size_t size;
-};
-
-static void say(struct text *t, const char *format, ...) __attribute__((format(printf, 2, 3)));
-
-static void say(struct text *t, const char *format, ...)
-{
-    va_list arguments;
-    va_start(arguments, format);
-    int size = vsnprintf(t->to + t->size, t->room - t->size, format, arguments);
-    va_end(arguments);
-    if (size > 0)
-        t->size += (size_t)size;
-    if (t->size >= t->room)
-        t->size = t->room - 1;
-}
-
-static void say_value(struct text *t, const struct check_calls *c, int64_t value)
+static void say_value(struct buffer *t, const struct check_calls *c, int64_t value)
 {
     struct slice bytes = check_history_bytes(&c->values, (uint32_t)value);
     size_t shown = bytes.size < VALUE_BYTES_MAX ? bytes.size : VALUE_BYTES_MAX;
     if (value == 0)
-        say(t, "nil");
+        buffer_add_format(t, "nil");
     else
-        say(t, "%s%.*s", shown < bytes.size ? "..." : "", (int)shown,
-            (const char *)bytes.data + (bytes.size - shown));
+        buffer_add_format(t, "%s%.*s", shown < bytes.size ? "..." : "", (int)shown,
+                          (const char *)bytes.data + (bytes.size - shown));
 }
 
-static void say_call(struct text *t, const struct check_calls *c, const struct check_call *call,
+static void say_call(struct buffer *t, const struct check_calls *c, const struct check_call *call,
                      bool names_key)
 {
     static const char *const names[] = { "read", "write", "cas", "add", "append", "txn" };
-    say(t, "%s", names[call->kind]);
+    buffer_add_format(t, "%s", names[call->kind]);
     if (names_key && call->kind != CALL_TXN) {
-        say(t, " ");
+        buffer_add_format(t, " ");
         say_value(t, c, call->key);
     }
     if (call->kind == CALL_READ || call->kind == CALL_CAS) {
-        say(t, " ");
+        buffer_add_format(t, " ");
         if (call->is_anything)
-            say(t, "?");
+            buffer_add_format(t, "?");
         else if (call->is_number)
-            say(t, "%" PRId64, call->is);
+            buffer_add_format(t, "%" PRId64, call->is);
         else
             say_value(t, c, call->is);
     }
     if (call->kind == CALL_ADD) {
-        say(t, " %" PRId64, call->to);
+        buffer_add_format(t, " %" PRId64, call->to);
     } else if (call->kind != CALL_READ && call->kind != CALL_TXN) {
-        say(t, " ");
+        buffer_add_format(t, " ");
         say_value(t, c, call->to);
     }
     for (uint32_t i = 0; i < call->parts.count; i++) {
-        say(t, i > 0 ? ", " : " ");
+        buffer_add_format(t, i > 0 ? ", " : " ");
         say_call(t, c, &c->parts[call->parts.first + i], true);
     }
 }
@@ -121,17 +101,15 @@ static void say_call(struct text *t, const struct check_calls *c, const struct c
 void check_call_describe(const struct check_calls *c, const struct check_call *call, char *to,
                          size_t room)
 {
-    ASSERT(room > 0);
-    struct text t = { .to = to, .room = room };
-    to[0] = '\0';
-    say(&t, "at %" PRIu64 " process %" PRId64 " %" PRIu64 "..", call->where, call->process,
-        call->invoke_i);
+    struct buffer t = buffer_text(to, room);
+    buffer_add_format(&t, "at %" PRIu64 " process %" PRId64 " %" PRIu64 "..", call->where,
+                      call->process, call->invoke_i);
     if (call->end_i != UINT64_MAX)
-        say(&t, "%" PRIu64, call->end_i);
-    say(&t, " ");
+        buffer_add_format(&t, "%" PRIu64, call->end_i);
+    buffer_add_format(&t, " ");
     say_call(&t, c, call, call->key != 0);
     if (call->revision > 0)
-        say(&t, " revision %" PRId64, call->revision);
+        buffer_add_format(&t, " revision %" PRId64, call->revision);
 }
 
 /* ---- the judgement ---- */
@@ -152,14 +130,14 @@ static int keyed_order(const void *a, const void *b)
 static void report_fill(const struct check_calls *c, const struct check_wgl_op *ops, size_t count,
                         const struct check_wgl_result *found, struct check_report *report)
 {
-    struct text t = { .to = report->text, .room = sizeof report->text };
+    struct buffer t = buffer_text(report->text, sizeof report->text);
     char line[300];
     const struct check_wgl_op *stuck = &ops[found->stuck];
     report->rule = "not linearizable";
     report->op = stuck->id;
     check_call_describe(c, &c->calls[stuck->id], line, sizeof line);
-    say(&t, "no place for: %s\nthe shortest run that fails has %zu operations:", line,
-        found->window_count);
+    buffer_add_format(&t, "no place for: %s\nthe shortest run that fails has %zu operations:", line,
+                      found->window_count);
     size_t left = found->window_count;
     for (size_t i = 0; i < count && left > 0; i++) {
         if (ops[i].end_i <= found->window_i || ops[i].invoke_i > stuck->end_i)
@@ -167,7 +145,7 @@ static void report_fill(const struct check_calls *c, const struct check_wgl_op *
         if (left-- > WINDOW_LINES_MAX)
             continue; /* show the last ones: they are next to the stuck operation */
         check_call_describe(c, &c->calls[ops[i].id], line, sizeof line);
-        say(&t, "\n  %s", line);
+        buffer_add_format(&t, "\n  %s", line);
     }
 }
 

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "base/assert.h"
+#include "base/buffer.h"
 #include "base/map.h"
 #include "tools/history/edn.h"
 
@@ -48,19 +49,15 @@ static bool list_take(struct load *l, const struct edn *e, int64_t *ret_value)
 {
     if (!edn_is_row(e) || e->count == 0)
         return value_take(l, e, ret_value);
-    /* The text is never longer than its source: one space per element and the brackets. */
-    char *text = malloc(e->text.size + 1);
-    size_t size = 0;
-    if (!text)
-        return refuse(l, e, "out of memory");
+    struct buffer text = buffer_growable(BUFFER_UNCAPPED); /* about as long as its source */
     for (const struct edn *child = e->first; child; child = child->next) {
-        text[size] = size == 0 ? '[' : ' ';
-        memcpy(text + size + 1, child->text.data, child->text.size);
-        size += child->text.size + 1;
+        buffer_add_byte(&text, child == e->first ? '[' : ' ');
+        buffer_add(&text, child->text);
     }
-    text[size++] = ']';
-    *ret_value = check_history_value(&l->calls->values, slice_of(text, size));
-    free(text);
+    *ret_value = buffer_add_byte(&text, ']')
+                     ? check_history_value(&l->calls->values, buffer_slice(&text))
+                     : 0;
+    buffer_done(&text);
     return *ret_value != 0 || refuse(l, e, "out of memory");
 }
 

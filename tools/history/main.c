@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "base/assert.h"
+#include "base/buffer.h"
 #include "tools/history/load.h"
 #include "tools/history/walk.h"
 
@@ -111,27 +112,21 @@ static bool options_parse(struct options *o, int argc, char **argv)
 static char *file_read(const char *name, size_t *ret_size)
 {
     FILE *file = strcmp(name, "-") == 0 ? stdin : fopen(name, "rb");
-    size_t size = 0, capacity = 1 << 16, got = 1;
-    char *text = file ? malloc(capacity) : NULL;
-    while (text && got > 0) {
-        if (size == capacity) {
-            char *grown = realloc(text, capacity *= 2);
-            if (!grown)
-                break;
-            text = grown;
-        }
-        got = fread(text + size, 1, capacity - size, file);
-        size += got;
-    }
-    bool is_read = text && got == 0 && !ferror(file);
+    struct buffer text = buffer_growable(BUFFER_UNCAPPED); /* the whole history */
+    char piece[1 << 16];
+    size_t got;
+    bool is_read = file && buffer_reserve(&text, 0);
+    while (is_read && (got = fread(piece, 1, sizeof piece, file)) > 0)
+        is_read = buffer_add(&text, slice_of(piece, got));
+    is_read = is_read && !ferror(file);
     if (file && file != stdin)
         IGNORE(fclose(file) != 0, "nothing was written");
     if (!is_read) {
-        free(text);
+        buffer_done(&text);
         return NULL;
     }
-    *ret_size = size;
-    return text;
+    *ret_size = text.size;
+    return (char *)text.data;
 }
 
 /* False: it cannot be read. */

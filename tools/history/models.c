@@ -3,6 +3,7 @@
 #include <stdlib.h>
 
 #include "base/assert.h"
+#include "base/buffer.h"
 #include "base/checksum.h"
 #include "tools/history/clock.h"
 
@@ -148,23 +149,14 @@ static uint32_t list_append(struct check_models *m, uint64_t list, uint64_t elem
     struct check_history *values = &m->calls->values;
     struct slice old = check_history_bytes(values, (uint32_t)list);
     struct slice more = check_history_bytes(values, (uint32_t)element);
-    size_t kept = old.size > 0 ? old.size - 1 : 0;
-    uint8_t *text = malloc(old.size + more.size + 3);
-    if (!text)
-        return 0;
-    text[0] = '[';
-    if (kept > 0) {
-        memcpy(text, old.data, kept);
-        text[kept++] = ' ';
-    } else {
-        kept = 1;
-    }
-    if (more.size > 0)
-        memcpy(text + kept, more.data, more.size);
-    kept += more.size;
-    text[kept++] = ']';
-    uint32_t value = check_history_value(values, slice_of(text, kept));
-    free(text);
+    struct buffer text = buffer_growable(old.size + more.size + 2);
+    if (old.size > 1)
+        buffer_add(&text, slice_of(old.data, old.size - 1));
+    buffer_add_byte(&text, old.size > 1 ? ' ' : '[');
+    buffer_add(&text, more);
+    uint32_t value =
+        buffer_add_byte(&text, ']') ? check_history_value(values, buffer_slice(&text)) : 0;
+    buffer_done(&text);
     return value;
 }
 

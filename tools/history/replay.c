@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "base/assert.h"
+#include "base/buffer.h"
 #include "tools/history/describe.h"
 #include "tools/history/revision_internal.h"
 
@@ -13,14 +14,13 @@ bool check_refuse(const struct check_history *h, struct check_report *report, co
     report->verdict = CHECK_INVALID;
     report->rule = rule;
     report->op = op;
+    struct buffer text = buffer_text(report->text, sizeof report->text);
     va_list arguments;
     va_start(arguments, format);
-    int size = vsnprintf(report->text, sizeof report->text, format, arguments);
+    buffer_add_vformat(&text, format, arguments);
     va_end(arguments);
-    if (op < h->op_count && size >= 0 && (size_t)size + 2 < sizeof report->text) {
-        report->text[size++] = '\n';
-        check_describe(h, op, report->text + size, sizeof report->text - (size_t)size);
-    }
+    if (op < h->op_count && buffer_add_byte(&text, '\n'))
+        check_describe(h, op, &text);
     return false;
 }
 
@@ -262,23 +262,19 @@ static bool step_check(struct check_replay *r, const struct check_step *s, bool 
 static void keys_describe(const struct check_replay *r, uint32_t first, uint32_t end, char *to,
                           size_t room)
 {
-    size_t made = 0;
-    to[0] = '\0';
-    for (uint32_t k = first; k < end && made + 1 < room; k++) {
+    struct buffer text = buffer_text(to, room);
+    for (uint32_t k = first; k < end && !text.has_overflowed; k++) {
         const struct check_maybe *m = &r->keys[k];
         const struct check_seen *s = &m->list[0];
         struct slice v = check_history_bytes(r->history, m->count > 0 ? s->value : 0);
-        int size = snprintf(to + made, room - made,
-                            " key %" PRIu32 ": %.*s mod %" PRId64 " create %" PRId64
-                            " version %" PRId64 "%s",
-                            k, (int)(v.size < 40 ? v.size : 40), (const char *)v.data,
-                            s->mod_revision, s->create_revision, s->version,
-                            m->any         ? " or any"
-                            : m->count > 1 ? " or others"
-                                           : "");
-        if (size < 0)
-            return;
-        made += (size_t)size;
+        buffer_add_format(&text,
+                          " key %" PRIu32 ": %.*s mod %" PRId64 " create %" PRId64
+                          " version %" PRId64 "%s",
+                          k, (int)(v.size < 40 ? v.size : 40), (const char *)v.data,
+                          s->mod_revision, s->create_revision, s->version,
+                          m->any         ? " or any"
+                          : m->count > 1 ? " or others"
+                                         : "");
     }
 }
 

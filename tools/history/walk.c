@@ -4,6 +4,7 @@
 #include <stdio.h>
 
 #include "base/assert.h"
+#include "base/buffer.h"
 
 #define MEMORY_BYTES_MAX ((size_t)4 << 30)
 
@@ -15,14 +16,12 @@ struct open {
 
 bool walk_refuse(struct check_walk *w, const char *rule, const char *format, ...)
 {
-    char *text = w->report->text;
-    size_t room = sizeof w->report->text;
-    int size = w->event ? snprintf(text, room, "line %zu: ", w->event->line) : 0;
+    struct buffer text = buffer_text(w->report->text, sizeof w->report->text);
+    if (w->event)
+        buffer_add_format(&text, "line %zu: ", w->event->line);
     va_list arguments;
     va_start(arguments, format);
-    if (size >= 0)
-        IGNORE(vsnprintf(text + size, room - (size_t)size, format, arguments) < 0,
-               "a cut text still says where");
+    buffer_add_vformat(&text, format, arguments);
     va_end(arguments);
     w->report->verdict = CHECK_INVALID;
     w->report->rule = rule;

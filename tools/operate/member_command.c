@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/buffer.h"
 #include "rpc/wire/addr.h"
 
 enum { ID_BYTES = 17 };
@@ -43,7 +44,7 @@ const char *member_command_make(const char *template, const Holdfastpb__MemberSt
     const struct placeholder all[] = {
         { "{name}", member->name }, { "{id}", id }, { "{host}", url.host }, { NULL, NULL }
     };
-    size_t used = 0;
+    struct buffer command = buffer_text(to, MEMBER_COMMAND_BYTES_MAX);
     for (const char *at = template; *at != '\0';) {
         const struct placeholder *found = placeholder_at(at, all);
         const char *piece = found ? found->value : at;
@@ -52,12 +53,9 @@ const char *member_command_make(const char *template, const Holdfastpb__MemberSt
             return "a member has never started, so it has no name yet: start or remove it first";
         if (found && !is_plain(piece))
             return "a member's name or host has a character that a shell would read; use {id}";
-        if (used + size >= MEMBER_COMMAND_BYTES_MAX)
+        if (!buffer_add(&command, slice_of(piece, size)))
             return "the command is too long";
-        memcpy(to + used, piece, size);
-        used += size;
         at += found ? strlen(found->name) : 1;
     }
-    to[used] = '\0';
     return NULL;
 }

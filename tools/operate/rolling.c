@@ -6,6 +6,7 @@
 #include <sys/wait.h>
 #include <time.h>
 
+#include "base/buffer.h"
 #include "tools/operate/amiss.h"
 #include "tools/operate/commands.h"
 #include "tools/operate/member_command.h"
@@ -37,14 +38,12 @@ static bool template_make(const struct ctl *ctl, char to[MEMBER_COMMAND_BYTES_MA
         return ctl_fail(ret_error, CTL_EXIT_BAD_ARGS,
                         "rolling-restart takes the command that restarts a member, such as "
                         "'ssh {host} systemctl restart holdfast', or --unit holdfast");
-    int size = snprintf(to, MEMBER_COMMAND_BYTES_MAX, "%s%s",
-                        unit.size > 0 ? "ssh {host} sudo systemctl restart " : "",
-                        (const char *)unit.data);
-    size_t used = (size_t)size;
-    for (size_t i = 0; i < ctl->args.argument_count && used < MEMBER_COMMAND_BYTES_MAX; i++)
-        used += (size_t)snprintf(to + used, MEMBER_COMMAND_BYTES_MAX - used, "%s%s",
-                                 i > 0 ? " " : "", ctl_argument(ctl, i));
-    return used < MEMBER_COMMAND_BYTES_MAX ||
+    struct buffer command = buffer_text(to, MEMBER_COMMAND_BYTES_MAX);
+    buffer_add_text(&command, unit.size > 0 ? "ssh {host} sudo systemctl restart " : "");
+    buffer_add(&command, unit);
+    for (size_t i = 0; i < ctl->args.argument_count; i++)
+        buffer_add_format(&command, "%s%s", i > 0 ? " " : "", ctl_argument(ctl, i));
+    return !command.has_overflowed ||
            ctl_fail(ret_error, CTL_EXIT_BAD_ARGS, "the command is too long");
 }
 

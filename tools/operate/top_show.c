@@ -3,6 +3,7 @@
 #include <string.h>
 #include <time.h>
 
+#include "base/buffer.h"
 #include "base/histogram.h"
 #include "tools/cli/rows.h"
 #include "tools/cli/text.h"
@@ -10,6 +11,7 @@
 #include "tools/operate/top.h"
 
 enum { METHODS_MAX = 64, METHODS_SHOWN = 8, SLOWEST_SHOWN = 8, STRIP_WIDTH = 40 };
+enum { STRIP_BYTES = STRIP_WIDTH * 3 + 1 };
 
 /* ---- figures of one member ---- */
 
@@ -440,23 +442,23 @@ static uint32_t p99_at(const Holdfastpb__Sample *s)
 }
 
 /* The last samples as a row of bars; the highest is the largest of them. */
-static void draw_strip(char *to, const Holdfastpb__MemberFiguresResponse *r,
+static void draw_strip(char to[STRIP_BYTES], const Holdfastpb__MemberFiguresResponse *r,
                        uint32_t (*value)(const Holdfastpb__Sample *s))
 {
     static const char bars[][4] = { "▁", "▂", "▃", "▄", "▅", "▆", "▇", "█" };
     size_t first = r->n_samples > STRIP_WIDTH ? r->n_samples - STRIP_WIDTH : 0;
+    struct buffer strip = buffer_text(to, STRIP_BYTES);
     uint64_t top = 1;
     for (size_t i = first; i < r->n_samples; i++)
         top = value(r->samples[i]) > top ? value(r->samples[i]) : top;
     for (size_t i = first; i < r->n_samples; i++)
-        to = stpcpy(to, bars[value(r->samples[i]) * 7ull / top]);
-    *to = '\0';
+        buffer_add_text(&strip, bars[value(r->samples[i]) * 7ull / top]);
 }
 
 static void show_strips(FILE *out, const struct top *t)
 {
     static const char *const headings[] = { "LAST MINUTES", "CALLS", "P99" };
-    char strip[STRIP_WIDTH * 3 + 1];
+    char strip[STRIP_BYTES];
     struct ctl_rows rows = ctl_rows_make(headings, 3, t->count);
     for (size_t i = 0; i < t->count; i++) {
         const struct top_member *m = &t->members[i];

@@ -33,11 +33,11 @@ static void is_text(ProtobufCBinaryData bytes, const char *text)
 /* The message within gRPC's prefix, unpacked by the generated code. */
 static void *unpack(const struct bench_request *r, const ProtobufCMessageDescriptor *type)
 {
-    cr_assert_geq(r->size, GRPC_PREFIX_BYTES);
-    cr_assert_eq(r->bytes[0], 0);
-    cr_assert_eq(get_be32(r->bytes + 1), r->size - GRPC_PREFIX_BYTES);
-    void *message = protobuf_c_message_unpack(type, NULL, r->size - GRPC_PREFIX_BYTES,
-                                              r->bytes + GRPC_PREFIX_BYTES);
+    cr_assert_geq(r->bytes.size, GRPC_PREFIX_BYTES);
+    cr_assert_eq(r->bytes.data[0], 0);
+    cr_assert_eq(get_be32(r->bytes.data + 1), r->bytes.size - GRPC_PREFIX_BYTES);
+    void *message = protobuf_c_message_unpack(type, NULL, r->bytes.size - GRPC_PREFIX_BYTES,
+                                              r->bytes.data + GRPC_PREFIX_BYTES);
     cr_assert(message);
     return message;
 }
@@ -46,7 +46,7 @@ Test(bench_request, empty)
 {
     struct bench_request r = { 0 };
     cr_assert(bench_request_empty(&r));
-    cr_assert_eq(r.size, GRPC_PREFIX_BYTES);
+    cr_assert_eq(r.bytes.size, GRPC_PREFIX_BYTES);
     free(unpack(&r, &etcdserverpb__status_request__descriptor));
     bench_request_done(&r);
 }
@@ -194,9 +194,9 @@ Test(bench_request, watches)
     struct bench_request r = { 0 };
     cr_assert(bench_request_watches(&r, &prefixed,
                                     &(struct bench_watches){ .count = 3, .from_revision = 9 }));
-    size_t size = r.size / 3;
+    size_t size = r.bytes.size / 3;
     for (size_t i = 0; i < 3; i++) {
-        struct bench_request one = { .bytes = r.bytes + i * size, .size = size };
+        struct bench_request one = { .bytes = { .data = r.bytes.data + i * size, .size = size } };
         Etcdserverpb__WatchRequest *watch = unpack(&one, &etcdserverpb__watch_request__descriptor);
         is_text(watch->create_request->key, "a\xff"
                                             "0000");
@@ -215,9 +215,9 @@ Test(bench_request, watches_of_one_key_each)
     };
     struct bench_request r = { 0 };
     cr_assert(bench_request_watches(&r, &plain, &watches));
-    size_t size = r.size / 4;
+    size_t size = r.bytes.size / 4;
     for (size_t i = 0; i < 4; i++) {
-        struct bench_request one = { .bytes = r.bytes + i * size, .size = size };
+        struct bench_request one = { .bytes = { .data = r.bytes.data + i * size, .size = size } };
         Etcdserverpb__WatchRequest *watch = unpack(&one, &etcdserverpb__watch_request__descriptor);
         is_text(watch->create_request->key, keys[i]);
         cr_assert_eq(watch->create_request->range_end.len, 0);

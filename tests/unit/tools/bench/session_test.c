@@ -156,10 +156,10 @@ static void talk(struct rig *rig, size_t piece)
     while (more) {
         more = false;
         cr_assert(bench_session_pump(&c->session, 50000, &more));
-        if (c->out_size > 0) {
-            cr_assert_eq(nghttp2_session_mem_recv(rig->server, c->out, c->out_size),
-                         (ssize_t)c->out_size);
-            c->out_size = 0;
+        if (c->out.size > 0) {
+            cr_assert_eq(nghttp2_session_mem_recv(rig->server, c->out.data, c->out.size),
+                         (ssize_t)c->out.size);
+            buffer_truncate(&c->out, 0);
             more = true;
         }
         const uint8_t *data;
@@ -363,7 +363,7 @@ Test(bench_session, any_bytes_are_survived)
             put_be32(frame, (uint32_t)(frame[3] % 50) << 8 | frame[0] % 12);
             put_be32(frame + 5, frame[8] % 4);
             why = receive(&rig, frame, sizeof frame - 5);
-            rig.conn.out_size = 0;
+            buffer_truncate(&rig.conn.out, 0);
         }
         rig_close(&rig);
     }
