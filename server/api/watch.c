@@ -157,7 +157,9 @@ static bool send_revisions(struct watch *w, struct feed_event *const *events, si
 static size_t room_for(const struct watch_stream *s)
 {
     size_t waiting = api_call_waiting_bytes(s->call);
-    uint64_t most = (s->sent_bytes - waiting) / TAKEN_PER_WAITING;
+    /* `waiting` also counts framing and responses without events, so it can be the larger. */
+    uint64_t taken = s->sent_bytes > waiting ? s->sent_bytes - waiting : 0;
+    uint64_t most = taken / TAKEN_PER_WAITING;
     if (most < s->watches->waiting_bytes || api_call_is_congested(s->call))
         most = s->watches->waiting_bytes;
     if (most > WAITING_BYTES_MAX)

@@ -95,9 +95,9 @@ class Scene(contextlib.ExitStack):
         return Attacker(self.socket())
 
 
-def metric(node, name):
+def metric(node, name, prefix="holdfast_"):
     with urllib.request.urlopen(node.client_url + "/metrics", timeout=WAIT_S) as page:
-        return float(re.search(rf"^holdfast_{name} (\S+)$", page.read().decode(), re.M).group(1))
+        return float(re.search(rf"^{prefix}{name} (\S+)$", page.read().decode(), re.M).group(1))
 
 
 def put_hundred(rpc, prefix, first):
@@ -368,6 +368,20 @@ def test_a_header_bomb_ends_its_connection(node, scene, blocks, references):
 def test_memory_comes_back(node):
     """From all attacks above, which the same process has had."""
     wait_until(lambda: own_bytes(node) < node.idle_bytes + 50 * MB, "the node keeps it")
+
+
+def test_a_watcher_that_takes_nothing_gets_the_smallest_allowance():
+    """The allowance grows with the bytes taken, and that number once wrapped around below zero."""
+    with Cluster(1) as cluster:
+        node = cluster.start().nodes[0]
+        with Scene(node) as scene, Rpc(node) as rpc:
+            attacker = scene.attacker()
+            attacker.send(frame(SETTINGS, struct.pack(">HI", 4, 0)))  # an initial window of 0
+            attacker.ask(1, "Watch/Watch", pb.WatchRequest(create_request=pb.WatchCreateRequest(key=b"w")))
+            wait_until(lambda: metric(node, "watcher_total", "etcd_debugging_mvcc_") == 1)
+            for _ in range(10):
+                rpc.put(b"w", bytes(10000))
+            wait_until(lambda: metric(node, "slow_watcher_total", "etcd_debugging_mvcc_") == 1)
 
 
 def test_a_stop_waits_for_passwords_whose_clients_are_gone():
