@@ -8,35 +8,7 @@
 #include "rpc/http/path.h"
 #include "rpc/http/websocket.h"
 
-enum { BUFFER_BYTES_MIN = 512 };
-
 static const char text_type[] = "text/plain; charset=utf-8";
-
-/* ---- buffers ---- */
-
-bool http1_buffer_add(struct http1_buffer *b, struct slice bytes)
-{
-    if (bytes.size > b->capacity - b->size) {
-        size_t capacity = b->capacity ? b->capacity : BUFFER_BYTES_MIN;
-        while (capacity - b->size < bytes.size)
-            capacity *= 2;
-        uint8_t *data = realloc(b->data, capacity);
-        if (!data)
-            return false;
-        b->data = data;
-        b->capacity = capacity;
-    }
-    if (bytes.size > 0)
-        memcpy(b->data + b->size, bytes.data, bytes.size);
-    b->size += bytes.size;
-    return true;
-}
-
-void http1_buffer_free(struct http1_buffer *b)
-{
-    free(b->data);
-    *b = (struct http1_buffer){ 0 };
-}
 
 /* ---- the parser's events ---- */
 
@@ -48,9 +20,7 @@ static struct http1 *session_of(http_parser *parser)
 /* Returns 0, or -1 to stop the parser; refuse_bytes then finds the reason. */
 static int head_add(struct http1 *h, struct slice bytes)
 {
-    if (bytes.size > HTTP1_HEAD_BYTES_MAX - h->head.size)
-        return -1;
-    return http1_buffer_add(&h->head, bytes) ? 0 : -1;
+    return buffer_add(&h->head, bytes) ? 0 : -1;
 }
 
 static int head_end_part(struct http1 *h)
@@ -286,7 +256,7 @@ static void ahead_keep(struct http1 *h, struct slice bytes)
 {
     if (h->ends || h->is_last || bytes.size == 0)
         return;
-    if (!http1_buffer_add(&h->ahead, bytes))
+    if (!buffer_add(&h->ahead, bytes))
         conn_fail(h->conn, CONN_END_NOMEM);
     else if (h->ahead.size >= HTTP1_AHEAD_BYTES_MAX)
         conn_fill(h->conn);
@@ -308,19 +278,18 @@ bool http1_recv(struct http1 *h, struct slice bytes)
 /* Handles the bytes that came before their turn. */
 void http1_go_on(struct http1 *h)
 {
-    struct http1_buffer ahead = h->ahead;
-    h->ahead = (struct http1_buffer){ 0 };
+    struct buffer ahead = h->ahead;
+    h->ahead = buffer_growable(ahead.size_max);
     conn_drain(h->conn);
     if (ahead.size > 0)
-        IGNORE(http1_recv(h, slice_of(ahead.data, ahead.size)), "the connection knows");
-    http1_buffer_free(&ahead);
+        IGNORE(http1_recv(h, buffer_slice(&ahead)), "the connection knows");
+    buffer_done(&ahead);
 }
 
 /* ---- a session ---- */
 
 static void request_init(struct http1 *h)
 {
-    h->head.size = 0;
     h->handler = NULL;
     h->request = NULL;
     h->websocket = NULL;
@@ -342,6 +311,8 @@ bool http1_open(const struct http1_env *env, struct conn *c)
         return false;
     h->conn = c;
     h->env = env;
+    h->head = buffer_growable(HTTP1_HEAD_BYTES_MAX);
+    h->ahead = buffer_growable(BUFFER_UNCAPPED); /* reading pauses at HTTP1_AHEAD_BYTES_MAX */
     http_parser_init(&h->parser, HTTP_REQUEST);
     h->parser.data = h;
     request_init(h);
@@ -351,10 +322,12 @@ bool http1_open(const struct http1_env *env, struct conn *c)
 
 void http1_request_close(struct http1 *h)
 {
-    http1_buffer_free(&h->block);
+    free(h->block);
+    h->block = NULL;
+    h->block_bytes = 0;
     if (h->handler && h->handler->closed)
         h->handler->closed(h);
-    http1_buffer_free(&h->head);
+    buffer_done(&h->head);
     websocket_close(h->websocket);
     request_init(h);
     conn_wake_by(h->conn, h->since_ms + HTTP1_IDLE_MS);
@@ -363,7 +336,7 @@ void http1_request_close(struct http1 *h)
 void http1_close(struct http1 *h)
 {
     http1_request_close(h);
-    http1_buffer_free(&h->ahead);
+    buffer_done(&h->ahead);
     free(h);
 }
 

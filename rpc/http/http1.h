@@ -61,23 +61,18 @@ struct http1_env {
     const char *headers; /* sent with each answer, each ends in \r\n; static */
 };
 
-struct http1_buffer {
-    uint8_t *data;
-    size_t size;
-    size_t capacity;
-};
-
 struct http1 {
     struct conn *conn;
     const struct http1_env *env;
     const struct http1_handler *handler; /* of the current request; NULL: it was answered at once */
     void *request;                       /* the handler's data */
     http_parser parser;
-    struct http1_buffer head; /* target, then names and values, each with a NUL at its end */
-    struct slice path;        /* in the head; decoded */
+    struct buffer head; /* target, then names and values, each with a NUL at its end */
+    struct slice path;  /* in the head; decoded */
     struct slice query;
-    struct http1_buffer ahead; /* bytes that came after the current request */
-    struct http1_buffer block; /* the answer's body */
+    struct buffer ahead; /* bytes that came after the current request */
+    uint8_t *block;      /* the answer's body */
+    size_t block_bytes;
     size_t block_sent;
     uint64_t since_ms; /* when the request began or made progress, or the last answer ended */
     size_t step_bytes; /* of the body, since then */

@@ -5,8 +5,6 @@
 #include "rpc/http/http1.h"
 
 /* False: no memory. */
-bool http1_buffer_add(struct http1_buffer *b, struct slice bytes);
-void http1_buffer_free(struct http1_buffer *b);
 
 /* Appends to what is being sent; only within http1_pump. False: no memory, and the connection
  * ends. */

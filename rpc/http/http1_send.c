@@ -96,11 +96,11 @@ static bool chunk_put(struct http1 *h, struct slice bytes)
 
 static bool block_put(struct http1 *h)
 {
-    size_t left = h->block.size - h->block_sent;
+    size_t left = h->block_bytes - h->block_sent;
     size_t size = left < PIECE_BYTES ? left : PIECE_BYTES;
-    struct slice piece = slice_of(h->block.data + h->block_sent, size);
+    struct slice piece = slice_of(h->block + h->block_sent, size);
     h->block_sent += size;
-    h->finished = h->block_sent == h->block.size;
+    h->finished = h->block_sent == h->block_bytes;
     return chunk_put(h, piece);
 }
 
@@ -148,9 +148,9 @@ static bool answer_put(struct http1 *h)
     if (h->is_filled)
         return filled_put(h);
     if (!h->head_sent) {
-        if (!head_put(h, (int64_t)h->block.size))
+        if (!head_put(h, (int64_t)h->block_bytes))
             return false;
-        h->finished = !has_body(h) || h->block.size == 0;
+        h->finished = !has_body(h) || h->block_bytes == 0;
         return true;
     }
     return block_put(h);
@@ -188,15 +188,16 @@ void http1_answer(struct http1 *h, uint16_t status, const char *type, const char
                   uint8_t *block, size_t size)
 {
     answer(h, status, type, headers);
-    h->block = (struct http1_buffer){ block, size, size };
+    h->block = block;
+    h->block_bytes = size;
     h->block_sent = 0;
 }
 
 void http1_answer_text(struct http1 *h, uint16_t status, const char *type, const char *headers,
                        struct slice body)
 {
-    struct http1_buffer copy = { 0 };
-    if (http1_buffer_add(&copy, body))
+    struct buffer copy = buffer_growable(body.size);
+    if (buffer_add(&copy, body))
         http1_answer(h, status, type, headers, copy.data, copy.size);
     else
         conn_fail(h->conn, CONN_END_NOMEM);
