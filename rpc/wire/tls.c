@@ -14,7 +14,6 @@
 #include "rpc/wire/tls_internal.h"
 
 enum {
-    USER_BYTES = 256,
     REASON_BYTES = 200,
     /* Several times what a handshake or a piece of plain bytes (stream.h) takes. A client that asks
      * for new keys again and again, and reads nothing, gets there. */
@@ -29,7 +28,7 @@ struct tls_state {
     struct buffer out; /* for the socket */
     bool may_be_plain; /* until the first byte has come */
     bool is_plain;     /* bytes pass unchanged */
-    char user[USER_BYTES];
+    char user[TLS_NAME_BYTES];
     char reason[REASON_BYTES]; /* why the handshake failed */
 };
 
@@ -101,6 +100,7 @@ static bool expect_host(SSL *ssl, const char *host)
     if (X509_VERIFY_PARAM_set1_ip_asc(param, host) == 1)
         return true;
     X509_VERIFY_PARAM_set1_ip(param, NULL, 0);
+    X509_VERIFY_PARAM_set_hostflags(param, TLS_HOST_FLAGS);
     return SSL_set_tlsext_host_name(ssl, host) == 1 && SSL_set1_host(ssl, host) == 1;
 }
 
@@ -148,8 +148,8 @@ fail:
 static void keep_user(struct tls_state *s)
 {
     X509 *cert = SSL_get0_peer_certificate(s->ssl);
-    if (cert)
-        X509_NAME_get_text_by_NID(X509_get_subject_name(cert), NID_commonName, s->user, USER_BYTES);
+    if (!cert || !tls_cert_common_name(cert, s->user))
+        s->user[0] = '\0';
 }
 
 static void keep_reason(struct tls_state *s, const char *text, const char *otherwise)

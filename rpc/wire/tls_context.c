@@ -38,26 +38,44 @@ static bool blame(char *detail, const char *what, const char *file)
 
 typedef bool matches_fn(X509 *cert, const char *name);
 
-static bool matches_cn(X509 *cert, const char *name)
+/* Of several common names the last one counts, as in Go: it is the most specific one. */
+bool tls_cert_common_name(X509 *cert, char ret_name[TLS_NAME_BYTES])
 {
-    char cn[256];
-    int size =
-        X509_NAME_get_text_by_NID(X509_get_subject_name(cert), NID_commonName, cn, sizeof cn);
-    return size >= 0 && strlen(cn) == (size_t)size && strcmp(cn, name) == 0;
+    const X509_NAME *subject = X509_get_subject_name(cert);
+    int last = -1;
+    for (int i = -1; (i = X509_NAME_get_index_by_NID(subject, NID_commonName, i)) >= 0;)
+        last = i;
+    if (last < 0)
+        return false;
+    unsigned char *text = NULL;
+    const X509_NAME_ENTRY *entry = X509_NAME_get_entry(subject, last);
+    int size = ASN1_STRING_to_UTF8(&text, X509_NAME_ENTRY_get_data(entry));
+    bool is_valid = size > 0 && size < TLS_NAME_BYTES && !memchr(text, '\0', (size_t)size);
+    if (is_valid) {
+        memcpy(ret_name, text, (size_t)size);
+        ret_name[size] = '\0';
+    }
+    OPENSSL_free(text);
+    return is_valid;
 }
 
-/* The common name does not count, as in Go: in a client's certificate it is the name of a user. */
+static bool matches_cn(X509 *cert, const char *name)
+{
+    char cn[TLS_NAME_BYTES];
+    return tls_cert_common_name(cert, cn) && strcmp(cn, name) == 0;
+}
+
+/* OpenSSL would take a leading dot as "any subdomain". */
 bool tls_cert_is_for_host(X509 *cert, const char *host)
 {
     return X509_check_ip_asc(cert, host, 0) == 1 ||
-           X509_check_host(cert, host, strlen(host), X509_CHECK_FLAG_NEVER_CHECK_SUBJECT, NULL) ==
-               1;
+           (host[0] != '.' && X509_check_host(cert, host, strlen(host), TLS_HOST_FLAGS, NULL) == 1);
 }
 
 /* True if any name of a comma-separated list matches. */
 static bool matches_any(X509 *cert, const char *names, matches_fn *matches)
 {
-    char name[256];
+    char name[TLS_NAME_BYTES];
     for (const char *at = names; *at != '\0';) {
         size_t size = strcspn(at, ",");
         if (size < sizeof name) {
@@ -249,13 +267,62 @@ static int choose_protocol(SSL *ssl, const unsigned char **out, unsigned char *o
     return found == OPENSSL_NPN_NEGOTIATED ? SSL_TLSEXT_ERR_OK : SSL_TLSEXT_ERR_ALERT_FATAL;
 }
 
+/* A resumed session is not verified again, and its ticket holds only the client's own certificate.
+ * So the ticket also records when the first certificate of the chain expires. A session that was
+ * itself resumed has no chain, and passes its record on. */
+static int ticket_issue(SSL *ssl, void *arg)
+{
+    (void)arg;
+    STACK_OF(X509) *chain = SSL_get0_verified_chain(ssl);
+    const ASN1_TIME *expiry = NULL;
+    for (int i = 0; i < sk_X509_num(chain); i++) {
+        const ASN1_TIME *not_after = X509_get0_notAfter(sk_X509_value(chain, i));
+        if (!expiry || ASN1_TIME_compare(not_after, expiry) < 0)
+            expiry = not_after;
+    }
+    if (!expiry)
+        return 1;
+    unsigned char *der = NULL;
+    int size = i2d_ASN1_TIME(expiry, &der);
+    bool is_set =
+        size > 0 && SSL_SESSION_set1_ticket_appdata(SSL_get0_session(ssl), der, (size_t)size) == 1;
+    OPENSSL_free(der);
+    return is_set;
+}
+
+static bool session_has_expired(SSL_SESSION *session)
+{
+    void *data = NULL;
+    size_t size = 0;
+    if (!SSL_SESSION_get0_peer(session))
+        return false;
+    SSL_SESSION_get0_ticket_appdata(session, &data, &size);
+    const unsigned char *der = data;
+    ASN1_TIME *expiry = der ? d2i_ASN1_TIME(NULL, &der, (long)size) : NULL;
+    bool is_valid = expiry && X509_cmp_current_time(expiry) > 0;
+    ASN1_TIME_free(expiry);
+    return !is_valid;
+}
+
+/* A ticket that is ignored leads to a full handshake, which verifies the certificate. */
+static SSL_TICKET_RETURN ticket_check(SSL *ssl, SSL_SESSION *session, const unsigned char *key_name,
+                                      size_t key_name_bytes, SSL_TICKET_STATUS status, void *arg)
+{
+    (void)ssl, (void)key_name, (void)key_name_bytes, (void)arg;
+    bool is_decrypted = status == SSL_TICKET_SUCCESS || status == SSL_TICKET_SUCCESS_RENEW;
+    if (!is_decrypted || session_has_expired(session))
+        return SSL_TICKET_RETURN_IGNORE_RENEW;
+    return status == SSL_TICKET_SUCCESS ? SSL_TICKET_RETURN_USE : SSL_TICKET_RETURN_USE_RENEW;
+}
+
 static bool accepted_set(SSL_CTX *ctx, const struct tls_settings *s, char *detail)
 {
     /* Sessions are resumed by tickets, whose key belongs to the context. So a client that a new
      * revocation list revokes cannot resume. */
     static const unsigned char id[] = "holdfast";
     if (SSL_CTX_set_session_id_context(ctx, id, sizeof id - 1) != 1 ||
-        SSL_CTX_set_num_tickets(ctx, 1) != 1)
+        SSL_CTX_set_num_tickets(ctx, 1) != 1 ||
+        SSL_CTX_set_session_ticket_cb(ctx, ticket_issue, ticket_check, NULL) != 1)
         return blame(detail, "cannot prepare", "TLS");
     SSL_CTX_set_session_cache_mode(ctx, SSL_SESS_CACHE_OFF);
     if (s->speaks_http)

@@ -4,11 +4,17 @@
 #define RPC_WIRE_TLS_INTERNAL_H
 
 #include <openssl/ssl.h>
+#include <openssl/x509v3.h>
 
 #include "base/log_limit.h"
 #include "rpc/wire/tls.h"
 
-enum { TLS_FILES_MAX = 6 };
+enum { TLS_FILES_MAX = 6, TLS_NAME_BYTES = 256 };
+
+/* Host names match as in Go. The common name does not count: a client's is the name of a user. */
+enum {
+    TLS_HOST_FLAGS = X509_CHECK_FLAG_NEVER_CHECK_SUBJECT | X509_CHECK_FLAG_NO_PARTIAL_WILDCARDS
+};
 
 /* Everything that was read from the files at one moment. */
 struct tls_contexts {
@@ -21,6 +27,10 @@ struct tls_contexts {
 bool tls_contexts_read(struct tls_contexts *c, const struct tls_settings *settings,
                        char detail[TLS_DETAIL_BYTES]) __attribute__((warn_unused_result));
 void tls_contexts_free(struct tls_contexts *c);
+
+/* Writes the common name in UTF-8. False, and nothing is written: there is none, or it contains a
+ * NUL or is too long, so that a C string would name somebody else. */
+bool tls_cert_common_name(X509 *cert, char ret_name[TLS_NAME_BYTES]);
 
 /* host: a name or an address. */
 bool tls_cert_is_for_host(X509 *cert, const char *host);
