@@ -62,6 +62,8 @@
     X(ETCD_E_UNKNOWN_ACTION, GRPC_UNKNOWN, "etcdserver: unknown method")                          \
     X(ETCD_E_STANDBY, GRPC_UNAVAILABLE,                                                           \
       "holdfast: this is a standby: it answers only serializable reads and watches")              \
+    X(ETCD_E_AUTH_UNKNOWN, GRPC_UNAVAILABLE,                                                      \
+      "holdfast: this member has not loaded the cluster's authentication state yet")              \
     X(ETCD_E_MOVED, GRPC_UNAVAILABLE,                                                             \
       "holdfast: another cluster has taken over from this one, which refuses writes")             \
     X(ETCD_E_FORK, GRPC_FAILED_PRECONDITION,                                                      \

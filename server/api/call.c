@@ -2,12 +2,10 @@
 
 #include "proto/pb_arena.h"
 #include "proto/range_response.h"
+#include "server/api/admission.h"
 #include "server/api/audit.h"
-#include "server/api/caller.h"
-#include "server/api/refusal.h"
 #include "server/api/services.h"
 #include "server/api/slow.h"
-#include "server/api/space.h"
 
 /* ---- from the client ---- */
 
@@ -51,23 +49,6 @@ static struct arena *arena_of_request(struct api_call *call)
     return &call->services->stream_request;
 }
 
-/* Whether the call is answered from this member's state. */
-static bool concerns_keys(const struct api_method *method)
-{
-    return method->access == API_READS_KEYS || method->access == API_WRITES_KEYS;
-}
-
-/* The caller may make this request. */
-static void request_serve(struct api_call *call, const ProtobufCMessage *request)
-{
-    if (call->services->options.audit && !api_audit_admits(call, request)) {
-        api_call_abort(call, ETCD_E_NO_AUDIT);
-        return;
-    }
-    if (!(call->method->traits & API_TAKES_SPACE) || api_has_space(call, request))
-        call->method->handle(call, request);
-}
-
 static void on_message(void *owner, struct grpc_call *grpc, struct slice message)
 {
     struct api_call *call = grpc_call_owner(grpc);
@@ -92,19 +73,7 @@ static void on_message(void *owner, struct grpc_call *grpc, struct slice message
         api_call_abort(call, ETCD_E_NO_LEADER);
         return;
     }
-    if (concerns_keys(call->method) && node_is_out(call->services->options.node)) {
-        api_call_abort(call, ETCD_E_CORRUPT);
-        return;
-    }
-    enum etcd_error refusal = caller_check_method(call, request);
-    if (call->services->options.audit && api_method_is_stream(call->method))
-        api_audit_request(call, request, refusal); /* the caller is known now */
-    if (refusal == ETCD_OK)
-        request_serve(call, request);
-    else if (refusal_is_in_doubt(call, request, refusal))
-        refusal_check(call, request, request_serve);
-    else
-        api_call_abort(call, refusal);
+    api_admit(call, request);
 }
 
 static void on_half_close(void *owner, struct grpc_call *grpc)

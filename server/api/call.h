@@ -20,6 +20,7 @@
 #include "base/list.h"
 #include "proto/etcd_error.h"
 #include "rpc/http/grpc.h"
+#include "server/machine/access.h"
 
 struct api_method;
 struct services;
@@ -35,6 +36,11 @@ struct api_call {
     uint64_t auth_epoch;        /* at which the caller was checked */
     uint64_t password_revision; /* of the user's log-in (server/machine/access.h) */
     struct list link;           /* services->streams, unless it is unary */
+
+    /* The last permission check, which caller_check_again repeats. */
+    enum access_need checked_need;
+    const ProtobufCMessage *checked_request; /* NULL with API_CLIENT_STREAMS */
+    bool is_allowed;
 
     /* For slow.h. */
     const ProtobufCMessage *request; /* NULL: a stream */

@@ -71,14 +71,18 @@ static bool user_keep(struct api_call *call, struct slice user)
 
 /* ---- what the caller may do ---- */
 
-enum etcd_error caller_check(struct api_call *call, enum access_need need,
-                             const ProtobufCMessage *request)
+static enum etcd_error authorise(struct api_call *call, enum access_need need,
+                                 const ProtobufCMessage *request)
 {
     struct users *users = users_of(call);
     const struct auth_status *auth = users_auth(users);
     struct access_who who;
     call->auth_epoch = is_operator(call) ? 0 : auth_epoch(auth);
-    if (!auth->is_enabled || need == ACCESS_NONE || is_operator(call))
+    if (is_operator(call) || (call->method->traits & API_HEALTH_CHECK))
+        return ETCD_OK;
+    if (!node_auth_is_known(call->services->options.node))
+        return ETCD_E_AUTH_UNKNOWN;
+    if (!auth->is_enabled || need == ACCESS_NONE)
         return ETCD_OK;
     enum etcd_error error = identify(call, auth, &who);
     if (error != ETCD_OK)
@@ -88,6 +92,16 @@ enum etcd_error caller_check(struct api_call *call, enum access_need need,
     call->password_revision = who.password_revision;
     enum kv_err err = access_check(users, NULL, &who, need, request, &error);
     return err == KV_OK ? error : error_of(call->services, err);
+}
+
+enum etcd_error caller_check(struct api_call *call, enum access_need need,
+                             const ProtobufCMessage *request)
+{
+    enum etcd_error error = authorise(call, need, request);
+    call->checked_need = need;
+    call->checked_request = call->method->traits & API_CLIENT_STREAMS ? NULL : request;
+    call->is_allowed = error == ETCD_OK;
+    return error;
 }
 
 enum etcd_error caller_check_token(struct api_call *call)
@@ -111,15 +125,25 @@ enum etcd_error caller_check_method(struct api_call *call, const ProtobufCMessag
         [API_WRITES_KEYS] = ACCESS_KEYS, [API_ADMIN] = ACCESS_ADMIN,
     };
     bool checks_itself = call->method->traits & API_CHECKS_ITSELF;
-    if (checks_itself)
+    if (checks_itself && node_auth_is_known(call->services->options.node))
         caller_note(call);
     return caller_check(call, checks_itself ? ACCESS_NONE : needs[call->method->access], request);
 }
 
-enum etcd_error caller_check_again(struct api_call *call, const ProtobufCMessage *request)
+enum etcd_error caller_check_again(struct api_call *call)
 {
+    ASSERT(call->checked_need != ACCESS_KEYS || call->checked_request);
     bool is_current = call->auth_epoch == auth_epoch(users_auth(users_of(call)));
-    return is_current ? ETCD_OK : caller_check(call, ACCESS_KEYS, request);
+    if (is_current && call->is_allowed)
+        return ETCD_OK;
+    return caller_check(call, call->checked_need, call->checked_request);
+}
+
+struct node_caller caller_identity(const struct api_call *call)
+{
+    return (struct node_caller){ .is_client = !is_operator(call),
+                                 .user = call->user,
+                                 .password_revision = call->password_revision };
 }
 
 /* Without a view to read users with (KV_E_BUSY) the answer is no: a client can begin again. */

@@ -1,8 +1,15 @@
 /* caller.h: who makes a call, and whether the caller may.
  *
  * While authentication is enabled, each request is checked before its handler runs, by what its row
- * in methods.c says. Handlers of methods with API_CHECKS_ITSELF call caller_check. A request that
- * waits for other members is checked again when it goes on, since users and roles may have changed.
+ * in methods.c says. Handlers of methods with API_CHECKS_ITSELF call caller_check. Until the
+ * auth state is known (node_auth_is_known), every check fails with ETCD_E_AUTH_UNKNOWN, except on
+ * the control socket.
+ *
+ * Users and roles may change while a request waits, so it is authorised again where it continues:
+ *   - after a ReadIndex, by service_read;
+ *   - in a log entry, when that is applied (server/machine/access.h);
+ *   - on the leader, or in a standby's promotion, from caller_identity (node_authorise_admin);
+ *   - after any other wait, by caller_check_again.
  *
  * Thread:   the loop's; struct caller_keys may be read on any thread.
  * Errors:   for the client. */
@@ -10,7 +17,7 @@
 #define SERVER_API_CALLER_H
 
 #include "server/api/call.h"
-#include "server/machine/access.h"
+#include "server/node/node.h"
 
 /* Checks a request as the row of its method says. */
 enum etcd_error caller_check_method(struct api_call *call, const ProtobufCMessage *request);
@@ -23,8 +30,12 @@ enum etcd_error caller_check_token(struct api_call *call);
 enum etcd_error caller_check(struct api_call *call, enum access_need need,
                              const ProtobufCMessage *request);
 
-/* The same for a request for keys that has waited. Call it right before the keys are read. */
-enum etcd_error caller_check_again(struct api_call *call, const ProtobufCMessage *request);
+/* Repeats the call's last check, right before a request that has waited reads or acts. Costs next
+ * to nothing if users and roles have not changed. Not for a check of keys in a client stream. */
+enum etcd_error caller_check_again(struct api_call *call);
+
+/* The caller as of the last check. Valid as long as the call. */
+struct node_caller caller_identity(const struct api_call *call);
 
 /* Whether a stream that was allowed to read the range still is. Costs next to nothing if users and
  * roles have not changed since *epoch, which this updates. */

@@ -191,6 +191,8 @@ static enum machine_err keys_list(struct lookup_job *job)
 static void on_time_to_live(struct lease_ask *ask, enum etcd_error error)
 {
     struct time_call *t = LIST_ENTRY(ask, struct time_call, ask);
+    if (error == ETCD_OK)
+        error = caller_check_again(t->call);
     if (error != ETCD_OK) {
         api_call_finish(t->call, error);
         return;

@@ -4,6 +4,7 @@
 
 #include "base/assert.h"
 #include "maintenance.pb-c.h"
+#include "server/api/caller.h"
 #include "server/api/services.h"
 #include "server/node/level.h"
 
@@ -71,6 +72,7 @@ void service_maintenance_status(struct api_call *call, const ProtobufCMessage *r
 
 /* In its call's arena. */
 struct move_call {
+    struct read read;
     struct node_transfer transfer;
     struct api_call *call;
 };
@@ -90,7 +92,18 @@ static void move_on_gone(void *owner, struct api_call *call)
 {
     struct move_call *m = owner;
     ASSERT(m->call == call);
-    node_cancel_transfer(m->call->services->options.node, &m->transfer);
+    node_cancel_read(call->services->options.node, &m->read);
+    node_cancel_transfer(call->services->options.node, &m->transfer);
+}
+
+static void move_on_confirmed(struct read *read, enum etcd_error error)
+{
+    struct move_call *m = LIST_ENTRY(read, struct move_call, read);
+    slow_wait_end(m->call);
+    if (error != ETCD_OK)
+        api_call_finish(m->call, error);
+    else
+        node_transfer(m->call->services->options.node, &m->transfer);
 }
 
 void service_maintenance_move_leader(struct api_call *call, const ProtobufCMessage *request)
@@ -104,8 +117,14 @@ void service_maintenance_move_leader(struct api_call *call, const ProtobufCMessa
     m->call = call;
     m->transfer.to = r->targetid;
     m->transfer.done = move_done;
+    m->read = (struct read){ .done = move_on_confirmed, .passes = read_needs_no_keys };
     api_call_on_gone(call, move_on_gone, m);
-    node_transfer(call->services->options.node, &m->transfer);
+    /* Even a leader may not have applied the latest change of users yet. Other members refuse. */
+    struct node *node = call->services->options.node;
+    if (node_status(node).raft.role == RAFT_LEADER && caller_identity(call).is_client)
+        service_read(call, &m->read);
+    else
+        node_transfer(node, &m->transfer);
 }
 
 /* ---- free pages ---- */

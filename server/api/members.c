@@ -1,12 +1,13 @@
 /* etcdserverpb.Cluster, the calls that change the members, and the state of the cluster
  * (holdfastpb.Operations). Any member accepts these calls; the leader carries them out
- * (node_ask_leader). */
+ * (node_ask_leader), and authorises the caller again, because this member's state may be stale. */
 #include <stdlib.h>
 
 #include "base/assert.h"
 #include "cluster.pb-c.h"
 #include "operations.pb-c.h"
 #include "proto/pb_arena.h"
+#include "server/api/caller.h"
 #include "server/api/services.h"
 
 enum { CHANGES_MAX = 2 };
@@ -31,7 +32,14 @@ static void on_gone(void *owner, struct api_call *call)
 static bool ask(struct change_call *c, const Holdfastpb__Question *question,
                 void (*done)(struct node_ask *, enum etcd_error, struct slice))
 {
-    if (!pb_arena_pack(c->call->arena, &question->base, &c->ask.question)) {
+    struct node_caller identity = caller_identity(c->call);
+    Holdfastpb__Caller caller = HOLDFASTPB__CALLER__INIT;
+    caller.user =
+        (ProtobufCBinaryData){ identity.user.size, (uint8_t *)(uintptr_t)identity.user.data };
+    caller.password_revision = identity.password_revision;
+    Holdfastpb__Question sent = *question;
+    sent.caller = identity.is_client ? &caller : NULL;
+    if (!pb_arena_pack(c->call->arena, &sent.base, &c->ask.question)) {
         api_call_finish(c->call, ETCD_E_REQUEST_TOO_LARGE);
         return false;
     }

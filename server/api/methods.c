@@ -121,9 +121,10 @@ static const struct api_method methods[] = {
       .handle = service_watch_watch },
 
     { "/grpc.health.v1.Health/Check", NULL,
-      HEALTH(health_check_), API_OPEN, 0, .handle = service_health_check },
+      HEALTH(health_check_), API_OPEN, API_HEALTH_CHECK, .handle = service_health_check },
     { "/grpc.health.v1.Health/Watch", NULL,
-      HEALTH(health_check_), API_OPEN, API_SERVER_STREAMS, .handle = service_health_watch },
+      HEALTH(health_check_), API_OPEN, API_HEALTH_CHECK | API_SERVER_STREAMS,
+      .handle = service_health_watch },
 
     { "/grpc.reflection.v1.ServerReflection/ServerReflectionInfo", NULL,
       REFLECTION(server_reflection_), API_OPEN, API_CLIENT_STREAMS | API_SERVER_STREAMS,

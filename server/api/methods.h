@@ -27,6 +27,7 @@ enum api_trait {
     /* The handler, or the calls that it makes, check permissions. Not together with
      * API_TAKES_SPACE, since anybody could then raise the alarm of a full store. */
     API_CHECKS_ITSELF = 16,
+    API_HEALTH_CHECK = 32, /* served even before the auth state is known */
 };
 
 struct api_method {

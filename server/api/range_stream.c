@@ -263,7 +263,7 @@ static struct chunk *chunk_next(struct range_stream *s)
 {
     if (!s->key && !revision_pin(s))
         return NULL;
-    enum etcd_error error = caller_check_again(s->call, &s->request.base);
+    enum etcd_error error = caller_check_again(s->call);
     if (error != ETCD_OK) {
         stream_end(s, error);
         return NULL;

@@ -370,7 +370,7 @@ static void read_long(struct read_call *r)
 /* The user may have lost the permission since the last check. */
 static void read_long_again(struct read_call *r)
 {
-    enum etcd_error refusal = caller_check_again(r->call, r->request);
+    enum etcd_error refusal = caller_check_again(r->call);
     if (refusal == ETCD_OK)
         read_long(r);
     else
@@ -388,7 +388,7 @@ static void on_slot(struct long_read *read)
         return;
     }
     /* A transaction was allowed when it was applied. */
-    enum etcd_error error = r->begun ? ETCD_OK : caller_check_again(r->call, r->request);
+    enum etcd_error error = r->begun ? ETCD_OK : caller_check_again(r->call);
     if (error == ETCD_OK && kv_view_open(node_kv(s->options.node), &view) == KV_OK) {
         job_begin(r, view, false);
         return;
@@ -512,7 +512,7 @@ static uint64_t short_run(struct short_read *read)
     struct services *s = r->call->services;
     struct kv_view *view;
     slow_queue_end(r->call);
-    enum etcd_error refusal = caller_check_again(r->call, r->request);
+    enum etcd_error refusal = caller_check_again(r->call);
     if (refusal != ETCD_OK) {
         api_call_finish(r->call, refusal);
     } else if (is_hidden(r)) {

@@ -1,6 +1,7 @@
 #include "server/api/services.h"
 
 #include "base/assert.h"
+#include "server/api/caller.h"
 #include "server/machine/users.h"
 
 /* A short read that needs more scratch memory becomes a job. Only copies of long values need much;
@@ -160,7 +161,7 @@ static void take_more(struct services *s, struct grpc_server *grpc)
 
 void services_turn_end(struct services *s, struct grpc_server *grpc)
 {
-    if (node_status(s->options.node).is_serving)
+    if (node_auth_is_known(s->options.node))
         sessions_see_keys(&s->sessions, services_auth(s));
     take_more(s, grpc);
     service_reads_advance(s, grpc_server_drains(grpc));
@@ -175,12 +176,19 @@ void service_crowds(struct api_call *call)
     slow_wait_begin(call);
 }
 
+static enum etcd_error authorise_again(void *call)
+{
+    return caller_check_again(call);
+}
+
 void service_read(struct api_call *call, struct read *read)
 {
     enum { FEW_READS = 128 };
     struct node *node = call->services->options.node;
     service_crowds(call);
     struct node_waiting waiting = node_waiting(node);
+    read->authorise = authorise_again;
+    read->caller = call;
     read->client_count = &api_call_reads(call)->confirming_count;
     if (waiting.reads >= waiting.max - waiting.max / 16 && *read->client_count >= FEW_READS)
         read->done(read, ETCD_E_TOO_MANY_REQUESTS);

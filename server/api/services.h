@@ -65,6 +65,7 @@ struct services {
     struct timer leader_check;
     uint32_t leader_misses; /* successive checks that found no leader */
     struct watches watches;
+    uint64_t auth_unknown_refused; /* requests that failed with ETCD_E_AUTH_UNKNOWN */
     struct sessions sessions;
     struct verifier verifier;
     uint32_t hashes_running;     /* of new passwords; see SERVICE_HASHES_MAX */
@@ -137,8 +138,9 @@ void services_turn_end(struct services *s, struct grpc_server *grpc);
  * second, are refused. */
 void service_crowds(struct api_call *call);
 
-/* service_crowds, then node_read. The last sixteenth of the room for reads is kept for connections
- * with few reads, since a flood may have been received before its connection is held. */
+/* service_crowds, then node_read. The caller is authorised again before read->done runs. The last
+ * sixteenth of the room for reads is kept for connections with few reads, since a flood may have
+ * been received before its connection is held. */
 void service_read(struct api_call *call, struct read *read);
 
 /* Call when one of jobs_running has ended. Reads and streams that wait for that begin at the end of

@@ -8,6 +8,7 @@
 #include "base/assert.h"
 #include "base/log.h"
 #include "maintenance.pb-c.h"
+#include "server/api/caller.h"
 #include "server/api/services.h"
 
 enum {
@@ -136,6 +137,14 @@ static void on_piece(struct snapshot_call *c, const struct snapshot_export_read 
     }
     if (read->err != SNAPSHOT_OK) {
         snapshot_end(c, read->err);
+        return;
+    }
+    /* The file may hold changes from after the request, such as the one that forbids it. */
+    enum etcd_error denial = caller_check_again(c->call);
+    if (denial != ETCD_OK) {
+        api_call_finish(c->call, denial);
+        c->call = NULL;
+        snapshot_drop(c);
         return;
     }
     /* Measuring a large store takes time, so a resumable client is sent messages without data

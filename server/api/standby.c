@@ -3,6 +3,7 @@
 #include "server/standby/standby.h"
 
 #include "operations.pb-c.h"
+#include "server/api/caller.h"
 #include "server/api/services.h"
 
 void service_operations_standby(struct api_call *call, const ProtobufCMessage *request)
@@ -19,7 +20,8 @@ void service_operations_standby(struct api_call *call, const ProtobufCMessage *r
             standby_promote(s->options.standby,
                             &(struct standby_promotion){ .keeps_revisions = r->keeps_revisions,
                                                          .without_archive = r->without_archive,
-                                                         .instead_of = r->instead_of });
+                                                         .instead_of = r->instead_of,
+                                                         .caller = caller_identity(call) });
         struct standby_status status = standby_status(s->options.standby);
         response.is_standby = true;
         response.is_promoted = status.is_promoted;

@@ -136,10 +136,15 @@ static struct read *reached(const struct list *list, uint64_t index)
     return read->index <= index ? read : NULL;
 }
 
+enum etcd_error read_authorise(const struct read *read)
+{
+    return read->authorise ? read->authorise(read->caller) : ETCD_OK;
+}
+
 static void serve(struct read *read)
 {
     read->set->served++;
-    read_finish(read, ETCD_OK);
+    read_finish(read, read_authorise(read));
 }
 
 void reads_on_applied(struct reads *set, uint64_t index)

@@ -19,6 +19,9 @@ struct read {
     void (*done)(struct read *read, enum etcd_error error);
     /* Whether the read may be served although a long delete before it is not complete. NULL: no. */
     bool (*passes)(const struct read *read);
+    /* Runs right before a `done` with ETCD_OK, and may replace that with an error. NULL: none. */
+    enum etcd_error (*authorise)(void *caller);
+    void *caller;
     uint32_t *client_count; /* counts the waiting reads of its client; may be NULL */
     /* Internal. */
     bool is_waiting;
@@ -63,6 +66,9 @@ void reads_on_confirmed(struct reads *set, uint64_t context, uint64_t index);
 
 /* No answer will come: the reads up to this context gather again. */
 void reads_on_refused(struct reads *set, uint64_t context);
+
+/* What `done` gets when the read may be served. */
+enum etcd_error read_authorise(const struct read *read);
 
 /* For `passes` of reads that look at no keys. */
 bool read_needs_no_keys(const struct read *read);

@@ -64,6 +64,11 @@ enum kv_err auth_role_read(struct kv_view *view, struct slice name, struct arena
     return kv_err_of(err);
 }
 
+bool machine_changes_auth(struct slice payload)
+{
+    return machine_payload_is(payload, HOLDFASTPB__COMMAND__COMMAND_AUTH);
+}
+
 bool auth_has_role(const Authpb__User *user, const char *role)
 {
     for (size_t i = 0; i < user->n_roles; i++) {

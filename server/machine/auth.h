@@ -47,6 +47,10 @@ static inline uint64_t auth_epoch(const struct auth_status *status)
     return 2 * status->revision + status->is_enabled;
 }
 
+/* Whether an entry changes users, roles or whether authentication is enabled. The payload may be
+ * any bytes. */
+bool machine_changes_auth(struct slice payload);
+
 /* Return NULL in *ret for a name that does not exist. */
 enum kv_err auth_user_read(struct kv_view *view, struct slice name, struct arena *arena,
                            Authpb__User **ret_user) __attribute__((warn_unused_result));

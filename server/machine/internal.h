@@ -207,4 +207,7 @@ static inline enum machine_err machine_err_of_kv(enum kv_err err)
     return MACHINE_E_STORE;
 }
 
+/* Whether the payload of an entry holds this command, without decoding it. */
+bool machine_payload_is(struct slice payload, Holdfastpb__Command__CommandCase command);
+
 #endif

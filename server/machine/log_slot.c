@@ -2,7 +2,6 @@
 
 #include "base/assert.h"
 #include "base/bytes.h"
-#include "base/varint.h"
 #include "server/machine/internal.h"
 
 /* A slot's row: key name; row index (8) | time (8) | base's index (8) | its time (8) | flags (1) |
@@ -166,11 +165,7 @@ struct slice machine_log_slot_command(const struct machine_log_slot *to, const c
     return slice_of(bytes, holdfastpb__command__pack(&command, bytes));
 }
 
-/* A command is a single field, so the payload begins with that field's tag. */
 bool machine_moves_log_slot(struct slice payload)
 {
-    enum { TAG = HOLDFASTPB__COMMAND__COMMAND_LOG_SLOT << 3 | 2 };
-    uint64_t tag;
-    return payload.size > 0 && varint_get(payload.data, payload.data + payload.size, &tag) &&
-           tag == TAG;
+    return machine_payload_is(payload, HOLDFASTPB__COMMAND__COMMAND_LOG_SLOT);
 }

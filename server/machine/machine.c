@@ -254,6 +254,14 @@ bool machine_on_flushed(struct machine *m)
 
 /* ---- commands ---- */
 
+/* A command is a single field, so the payload begins with that field's tag. */
+bool machine_payload_is(struct slice payload, Holdfastpb__Command__CommandCase command)
+{
+    uint64_t tag;
+    return payload.size > 0 && varint_get(payload.data, payload.data + payload.size, &tag) &&
+           tag == ((uint64_t)command << 3 | 2);
+}
+
 /* Watches break when revisions fall below those that clients have seen. */
 static enum machine_err revision_raise(struct machine_state *state, uint64_t bump)
 {

@@ -34,7 +34,8 @@ struct taken {
     uint64_t member; /* the member that asked; if it is this one, `asked` has `id`, too */
     uint64_t id;
     const Holdfastpb__Question *question;
-    bool is_begun; /* false while it waits for the feature level to be settled */
+    uint64_t commit_index; /* when it arrived */
+    bool is_begun;         /* false until may_begin */
     struct arena arena;
     struct member_change changes[CHANGES_MAX];
     struct member_change_request request;
@@ -277,6 +278,16 @@ static bool change_fit_level(const struct node *node, struct member_change *chan
     return is_known;
 }
 
+static struct node_caller caller_of(const struct taken *t)
+{
+    const Holdfastpb__Caller *pb = t->question->caller;
+    if (!pb)
+        return (struct node_caller){ .is_client = false };
+    return (struct node_caller){ .is_client = true,
+                                 .user = slice_of(pb->user.data, pb->user.len),
+                                 .password_revision = pb->password_revision };
+}
+
 static void answer_changes(struct taken *t, const Holdfastpb__ChangeMembers *pb)
 {
     bool is_good = pb->n_changes > 0 && pb->n_changes <= CHANGES_MAX;
@@ -295,6 +306,7 @@ static void answer_changes(struct taken *t, const Holdfastpb__ChangeMembers *pb)
     t->request = (struct member_change_request){
         .changes = t->changes,
         .change_count = pb->n_changes,
+        .caller = caller_of(t),
         .done = on_changed,
     };
     node_change_members(t->node, &t->request);
@@ -341,6 +353,12 @@ static void answer_figures(struct taken *t, const Holdfastpb__MemberFiguresReque
 static void answer_question(struct taken *t)
 {
     const Holdfastpb__Question *question = t->question;
+    struct node_caller caller = caller_of(t);
+    enum etcd_error denial = node_authorise_admin(t->node, &caller);
+    if (denial != ETCD_OK) {
+        answer(t, denial, 0, (struct slice){ 0 });
+        return;
+    }
     switch (question->question_case) {
     case HOLDFASTPB__QUESTION__QUESTION_CHANGE_MEMBERS:
         answer_changes(t, question->change_members);
@@ -372,6 +390,7 @@ void node_on_ask(void *owner, uint64_t member, const struct peer_ask *ask)
     t->node = node;
     t->member = member;
     t->id = ask->id;
+    t->commit_index = raft_commit_index(node->raft);
     arena_init(&t->arena, QUESTION_BYTES_MAX);
     list_init(&t->link);
     list_push_back(&asks->taken, &t->link);
@@ -386,6 +405,17 @@ void node_on_ask(void *owner, uint64_t member, const struct peer_ask *ask)
         node_want_turn(node);
 }
 
+/* A client is authorised against every change that was acknowledged before its request arrived. A
+ * follower can apply and acknowledge a change before the leader has applied it. */
+static bool may_begin(const struct node *node, const struct taken *t)
+{
+    if (!node_level_is_settled(node))
+        return false;
+    return !t->question->caller ||
+           (node_auth_is_known(node) && node_leads(node) &&
+            machine_newest(node->machine)->applied.index >= t->commit_index);
+}
+
 /* One answer may end other questions, so the search begins anew after each one. */
 static bool answer_one(struct node *node)
 {
@@ -396,7 +426,7 @@ static bool answer_one(struct node *node)
             continue;
         if (node->status.role != RAFT_LEADER) {
             answer(t, ETCD_E_LEADER_CHANGED, 0, (struct slice){ 0 });
-        } else if (node_level_is_settled(node)) {
+        } else if (may_begin(node, t)) {
             t->is_begun = true;
             answer_question(t);
         } else {

@@ -227,11 +227,14 @@ static void change_fail(struct node *node, enum etcd_error error)
 
 /* ---- proposing ---- */
 
+/* All of the log is applied, so the caller is authorised exactly where the change takes effect. */
 static void propose_change(struct node *node)
 {
     struct membership next;
     membership_init(&next);
-    enum etcd_error error = next_of(node, node->change->request, &next);
+    enum etcd_error error = node_authorise_admin(node, &node->change->request->caller);
+    if (error == ETCD_OK)
+        error = next_of(node, node->change->request, &next);
     if (error == ETCD_OK) {
         node->change->pos = raft_next_pos(node->raft);
         node->change->state = CHANGE_PROPOSED;

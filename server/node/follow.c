@@ -1,6 +1,7 @@
 #include "server/node/follow.h"
 
 #include "proto/config.h"
+#include "server/node/auth_state.h"
 #include "server/replica/core.h"
 #include "server/replica/state.h"
 
@@ -103,6 +104,13 @@ bool node_follow_is_applied(const struct node *node)
 {
     struct node_status status = node_status(node);
     return status.applied_index == status.commit_index;
+}
+
+void node_follow_on_caught_up(struct node *node)
+{
+    if (!node_auth_is_known(node))
+        node_want_turn(node);
+    node_auth_state_on_caught_up(node);
 }
 
 /* ---- between a member and a standby: frames leave at the end of a turn ---- */

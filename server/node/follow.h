@@ -23,6 +23,10 @@ bool node_follow_known(struct node *node, struct raft_pos pos);
  */
 bool node_follow_is_applied(const struct node *node);
 
+/* The source has nothing beyond what is applied here. The first call lets the standby serve clients
+ * (auth_state.h). */
+void node_follow_on_caught_up(struct node *node);
+
 /* The calls of rpc/peer/log.h, on the links of this node. Not after node_close. */
 void node_log_serve(struct node *node, peer_log_query_fn *fn, void *owner);
 void node_log_answer(struct node *node, uint64_t reader, const struct peer_log_answer *answer);

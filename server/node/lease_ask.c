@@ -233,6 +233,8 @@ void node_lease_ask(struct node *node, struct lease_ask *ask)
     ask->context = a->next_context++;
     if (node->has_failed || node->is_leaving)
         error = ETCD_E_STOPPED;
+    else if (node->options.is_standby)
+        error = node->options.is_fork ? ETCD_E_FORK : ETCD_E_STANDBY;
     else if (!map_put(&a->by_context, ask->context, ask))
         error = ETCD_E_TOO_MANY_REQUESTS;
     if (error != ETCD_OK) {

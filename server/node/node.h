@@ -112,6 +112,26 @@ void node_close(struct node *node, void (*fn)(void *owner), void *owner);
 
 /* ---- for services ---- */
 
+/* Whether the applied users and roles may be used to authorise requests (auth_state.h). While this
+ * is false, "authentication is disabled" means nothing. Once true, it stays true. */
+bool node_auth_is_known(const struct node *node);
+
+/* Runs read->done in a turn in which node_auth_is_known, or with ETCD_E_TIMEOUT after the request
+ * timeout. Over the limit of requests_max it fails at once, through done. */
+void node_await_auth(struct node *node, struct read *read);
+void node_cancel_await_auth(struct node *node, struct read *read);
+
+/* On whose behalf an administrative request runs. Zeroed: a member's own, or the operator's on the
+ * control socket, which need no permission. */
+struct node_caller {
+    bool is_client;
+    struct slice user;          /* borrowed; empty: anonymous, or authentication was disabled */
+    uint64_t password_revision; /* as in struct access_who */
+};
+
+/* ETCD_OK if the caller may administer the cluster, according to the state applied here. */
+enum etcd_error node_authorise_admin(struct node *node, const struct node_caller *caller);
+
 /* Accepts the request: request->done will run. Over a limit the request fails at once, through
  * done. */
 void node_submit(struct node *node, struct request *request);
@@ -149,6 +169,7 @@ void node_give_back(struct node *node, struct node_wait *wait);
 struct member_change_request {
     struct member_change *changes; /* the caller's until done; an added member's id may be 0 */
     size_t change_count;
+    struct node_caller caller; /* authorised against the state right before the change */
     /* Called exactly once, unless cancelled. ETCD_OK: the last configuration of the change is
      * applied here. ETCD_E_LEADER_CHANGED and the time-outs leave the outcome open. */
     void (*done)(struct member_change_request *request, enum etcd_error error);

@@ -10,6 +10,7 @@
 #include "base/log.h"
 #include "server/node/admit.h"
 #include "server/node/ask.h"
+#include "server/node/auth_state.h"
 #include "server/node/change.h"
 #include "server/node/force.h"
 #include "server/node/forming.h"
@@ -66,6 +67,7 @@ static const struct node_part *const parts[] = {
     &node_flush_part,
     &node_repair_part,
     &node_config_part,
+    &node_auth_state_part,
     &node_change_part,
     &node_promote_part,
     &node_force_part,
@@ -333,6 +335,7 @@ enum exit_code node_open(struct node **ret_node, const struct node_options *opti
         node_halt(node);
         return code;
     }
+    node_auth_state_begin(node);
     struct raft_event tick = { .type = RAFT_EV_TICK };
     node_step(node, &tick);
     return EXIT_CODE_OK;

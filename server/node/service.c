@@ -32,7 +32,7 @@ void node_read(struct node *node, struct read *read)
     if (node->has_failed || node->is_leaving)
         read->done(read, ETCD_E_STOPPED);
     else if (node->options.is_standby)
-        read->done(read, node->options.is_fork ? ETCD_OK : ETCD_E_STANDBY);
+        read->done(read, node->options.is_fork ? read_authorise(read) : ETCD_E_STANDBY);
     else if (!reads_add(&node->reads, read))
         read->done(read, ETCD_E_TOO_MANY_REQUESTS);
 }

@@ -1,5 +1,6 @@
 /* The end of each turn of the loop: sends on what has gathered. */
 #include "base/assert.h"
+#include "server/node/auth_state.h"
 #include "server/node/change.h"
 #include "server/node/force.h"
 #include "server/node/level.h"
@@ -26,7 +27,8 @@ static void ask_for_reads(struct node *node)
 
 static void serve_when_led(struct node *node)
 {
-    if (node->is_serving || node->status.leader == 0 || !node->has_voice)
+    if (node->is_serving || node->status.leader == 0 || !node->has_voice ||
+        !node_auth_state_is_settled(node))
         return;
     if (!node->options.is_standby && !membership_by_id(&node->membership, node->identity.member_id))
         return; /* this member was just added, and has not applied that yet */

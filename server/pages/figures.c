@@ -5,6 +5,7 @@
 #include "base/assert.h"
 #include "operations.pb-c.h"
 #include "proto/pb_arena.h"
+#include "server/api/caller.h"
 #include "server/archive/archives.h"
 #include "server/pages/history.h"
 #include "server/pages/metrics.h"
@@ -175,6 +176,8 @@ static void on_answered(struct node_ask *ask, enum etcd_error error, struct slic
     Holdfastpb__MemberFiguresResponse silent = HOLDFASTPB__MEMBER_FIGURES_RESPONSE__INIT;
     silent.id = q->member;
     silent.is_silent = true;
+    if (error == ETCD_OK)
+        error = caller_check_again(q->call);
     if (error == ETCD_OK)
         reply_bytes(q->call, bytes);
     else if (error == ETCD_E_UNHEALTHY || error == ETCD_E_TIMEOUT)

@@ -45,6 +45,8 @@ struct values {
     uint64_t views_refused;
     uint64_t snapshots_refused;
     uint64_t auth_revision;
+    uint64_t auth_is_known;
+    uint64_t auth_unknown_refused;
     uint64_t sessions;
     uint64_t logins_failed;
     uint64_t logins_refused;
@@ -130,6 +132,8 @@ static void read_values(const struct pages *p, struct values *v)
         .views_refused = p->services->views_refused,
         .snapshots_refused = p->services->snapshots_refused,
         .auth_revision = services_auth(p->services)->revision,
+        .auth_is_known = node_auth_is_known(p->services->options.node),
+        .auth_unknown_refused = p->services->auth_unknown_refused,
         .sessions = p->services->sessions.by_token.count,
         .logins_failed = p->services->logins_failed,
         .logins_refused = p->services->logins_refused,
@@ -297,6 +301,10 @@ static const struct metric metrics[] = {
     { "holdfast_snapshots_refused_total", COUNTER, AT(snapshots_refused),
       "Snapshot files refused: too many clients were getting one." },
 
+    { "holdfast_auth_state_known", GAUGE, AT(auth_is_known),
+      "Whether this member has loaded the cluster's authentication state: 1 or 0." },
+    { "holdfast_auth_state_refused_total", COUNTER, AT(auth_unknown_refused),
+      "Requests refused because the authentication state was not loaded yet." },
     { "etcd_debugging_auth_revision", GAUGE, AT(auth_revision),
       "Changes of users and roles so far." },
     { "holdfast_sessions", GAUGE, AT(sessions), "Tokens that clients have shown here lately." },

@@ -5,6 +5,7 @@
 
 #include <stdatomic.h>
 
+#include "proto/entry.h"
 #include "server/archive/claim.h"
 #include "server/standby/course.h"
 #include "server/standby/hand_in.h"
@@ -28,7 +29,9 @@ struct standby {
     uint32_t polls_in_vain; /* in a row */
     uint32_t ends_seen;     /* polls in vain since the promotion */
     bool is_promoted;
-    uint64_t promoted_index; /* what was applied then */
+    uint64_t promoted_index;     /* what was applied then */
+    struct node_caller promoter; /* its name is in promoter_name */
+    uint8_t promoter_name[ENTRY_USER_BYTES_MAX];
     char instead_of[CLAIM_NAME_BYTES];
     char refusal[BACKUP_DETAIL_BYTES];
     uint64_t answered_ms;  /* when the archive last did, or another one of the group has called */

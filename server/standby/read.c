@@ -118,6 +118,7 @@ static bool writes_have_stopped(const struct standby *s)
 /* The archive has nothing more. */
 static void on_end(struct standby *s, uint64_t now_ms)
 {
+    node_follow_on_caught_up(s->options.node);
     if (s->seeks_restored && s->restored_id != 0) {
         char why[BACKUP_DETAIL_BYTES];
         snprintf(why, sizeof why,

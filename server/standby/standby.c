@@ -179,14 +179,32 @@ static void claim_run(struct io_job *job)
     s->err = ok ? STORED_OK : STORED_FAILED;
 }
 
+static void promotion_give_up(struct standby *s)
+{
+    s->is_promoted = false;
+    s->next_role = (struct role){ .kind = ROLE_MEMBER };
+}
+
 /* If the other one is of this group, it calls this one soon. */
 static void refuse(struct standby *s)
 {
     claim_explain(&s->claim, s->finds_claim, s->refusal);
     LOG_WARNF("this standby is not promoted: another one was before it",
               log_text("other", s->claim.name), log_text("peer-url", s->claim.peer_url));
-    s->is_promoted = false;
-    s->next_role = (struct role){ .kind = ROLE_MEMBER };
+    promotion_give_up(s);
+}
+
+/* The rest of the archive may have enabled authentication, or revoked the caller's root role. */
+static bool promotion_is_authorised(struct standby *s)
+{
+    enum etcd_error denial = node_authorise_admin(s->options.node, &s->promoter);
+    if (denial == ETCD_OK)
+        return true;
+    snprintf(s->refusal, sizeof s->refusal, "the caller may not promote this standby: %s",
+             etcd_error_text(denial));
+    LOG_WARNF("this standby is not promoted", log_text("why", s->refusal));
+    promotion_give_up(s);
+    return false;
 }
 
 static void claim_done(struct io_job *job)
@@ -228,6 +246,8 @@ static void role_take(struct standby *s, uint64_t now_ms)
 {
     struct role *next = &s->next_role;
     bool is_silent = s->trouble[0] != '\0' && now_ms - s->answered_ms >= s->patience_ms;
+    if (next->kind == ROLE_FOUNDER && next->first_term == 0 && !promotion_is_authorised(s))
+        return;
     if (next->kind == ROLE_FOUNDER && next->first_term == 0 && !is_silent) {
         claim_begin(s);
         return;
@@ -443,6 +463,16 @@ struct standby_status standby_status(const struct standby *s)
     };
 }
 
+/* No user has a name that does not fit, so such a caller counts as anonymous. */
+static void promoter_keep(struct standby *s, const struct node_caller *caller)
+{
+    size_t size = caller->user.size <= sizeof s->promoter_name ? caller->user.size : 0;
+    if (size > 0)
+        memcpy(s->promoter_name, caller->user.data, size);
+    s->promoter = *caller;
+    s->promoter.user = slice_of(s->promoter_name, size);
+}
+
 void standby_promote(struct standby *s, const struct standby_promotion *promotion)
 {
     if (!s->is_promoted) {
@@ -451,6 +481,7 @@ void standby_promote(struct standby *s, const struct standby_promotion *promotio
         s->promoted_index = node_machine_state(s->options.node)->applied.index;
     }
     s->is_promoted = true;
+    promoter_keep(s, &promotion->caller);
     s->refusal[0] = '\0';
     snprintf(s->instead_of, sizeof s->instead_of, "%s", promotion->instead_of);
     s->patience_ms = promotion->without_archive ? 0 : UINT64_MAX;

@@ -67,6 +67,8 @@ struct standby_promotion {
     bool without_archive;   /* it does not wait for one that does not answer: what only that has is
                              * lost */
     const char *instead_of; /* a standby that was promoted before, and never came up; "": none */
+    /* Authorised again once the rest of the archive is applied. The name is copied. */
+    struct node_caller caller;
 };
 
 /* Reads the rest of the archive, and restarts the process as a member of a cluster with the others

@@ -81,8 +81,10 @@ static void succeed(struct tap *t)
     t->failures = 0;
     t->answered_ms = now_ms(t);
     t->not_before_ms = t->answered_ms + (t->is_level ? GATHER_MS : 0);
-    if (t->is_level)
-        t->level_ms = t->answered_ms;
+    if (!t->is_level)
+        return;
+    t->level_ms = t->answered_ms;
+    node_follow_on_caught_up(t->options.node);
 }
 
 /* ---- a segment ---- */

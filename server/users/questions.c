@@ -6,7 +6,6 @@
 /* ---- questions about one user or role ---- */
 
 struct name_question {
-    bool is_admin; /* who asks may see everything */
     char name[AUTH_NAME_BYTES_MAX + 1];
 };
 
@@ -15,10 +14,7 @@ static void ask_for_name(struct api_call *call, const char *name, lookup_fn *ans
                          enum etcd_error unknown)
 {
     struct name_question question = { 0 };
-    enum etcd_error error = caller_check(call, ACCESS_ADMIN, NULL);
-    question.is_admin = error == ETCD_OK;
-    if (error == ETCD_E_PERMISSION_DENIED)
-        error = ETCD_OK; /* the job decides */
+    enum etcd_error error = caller_check(call, ACCESS_USER, NULL); /* the job decides the rest */
     if (error == ETCD_OK && strlen(name) > AUTH_NAME_BYTES_MAX)
         error = unknown;
     if (error != ETCD_OK) {
@@ -38,7 +34,7 @@ static enum machine_err user_answer(struct lookup_job *job)
 {
     const struct name_question *q = job->question;
     Authpb__User *user = NULL;
-    if (!q->is_admin && !slice_equal(job->user, slice_of_text(q->name))) {
+    if (!job->keys.has_all && !slice_equal(job->user, slice_of_text(q->name))) {
         job->error = ETCD_E_PERMISSION_DENIED;
         return MACHINE_OK;
     }
@@ -67,8 +63,8 @@ static enum machine_err role_answer(struct lookup_job *job)
     Authpb__User *user = NULL;
     Authpb__Role *role = NULL;
     enum kv_err err =
-        q->is_admin ? KV_OK : auth_user_read(job->view, job->user, &job->arena, &user);
-    if (err == KV_OK && !q->is_admin && !(user && auth_has_role(user, q->name))) {
+        job->keys.has_all ? KV_OK : auth_user_read(job->view, job->user, &job->arena, &user);
+    if (err == KV_OK && !job->keys.has_all && !(user && auth_has_role(user, q->name))) {
         job->error = ETCD_E_PERMISSION_DENIED;
         return MACHINE_OK;
     }

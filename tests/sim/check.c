@@ -243,6 +243,7 @@ void sim_check_turn(struct sim_host *h)
     }
     h->had_voice |= node->has_voice;
     check_promises(h, node, !v->is_known);
+    check_auth_state(h, node, !v->is_known);
     review_hurt(h, node);
     if (node->status.role == RAFT_LEADER)
         check_leader(h, node);

@@ -6,7 +6,7 @@
  * leader has all of the log (leader completeness), so no acknowledged write is lost. Commit and
  * applied indexes and the revision only grow within a life. What a member has promised others
  * survives its life (check_promise.h). Elections and commits have the majorities that they need
- * (check_quorum.c). */
+ * (check_quorum.c). No member authorises with outdated users after a start (check_auth.c). */
 #ifndef TESTS_SIM_CHECK_H
 #define TESTS_SIM_CHECK_H
 

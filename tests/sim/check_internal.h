@@ -57,6 +57,12 @@ struct check_member {
     uint32_t vote_count;
 };
 
+/* The oldest users and roles that a host may authorise with. */
+struct check_auth_floor {
+    uint64_t member_id; /* as which it last did; 0: never */
+    uint64_t epoch;
+};
+
 struct sim_check {
     struct sim *sim;
     struct map leaders;                       /* term -> host index + 1 */
@@ -68,7 +74,12 @@ struct sim_check {
     struct sim_changes changes;
     struct check_member members[CHECK_MEMBERS_MAX];
     uint32_t member_count;
+    uint64_t auth_epoch; /* the highest that any member has enforced */
+    struct check_auth_floor auth_floors[SIM_DAEMONS_MAX];
 };
+
+/* check_auth.c; is_first: the first turn of a process */
+void check_auth_state(struct sim_host *h, const struct node_window *node, bool is_first);
 
 /* check_line.c */
 struct check_line *check_line_newest(struct sim_check *check);

@@ -29,6 +29,9 @@ extern const struct scenario scenarios_of_standbys[]; /* these have an archive *
 extern const struct scenario scenarios_of_regions[];  /* and these a second region, too */
 extern const struct scenario scenarios_of_taps[];     /* which knows the members */
 
+/* Adds the users root and guest, and enables authentication. */
+void scenario_enable_auth(struct scene *s);
+
 /* Arguments: "all", "list" or a name, then optionally one seed, --trace, --log. Returns an exit
  *            code. */
 int scenario_main(int argc, char **argv);

@@ -350,7 +350,38 @@ static void play_without_archive(struct scene *s)
     region_free(t.region);
 }
 
+static bool promotion_is_denied(struct scene *s)
+{
+    const struct sim_host *h = scene_host(s, NODES);
+    const struct standby *standby = h->daemon ? daemon_pages(h->daemon)->standby : NULL;
+    return standby && strstr(standby_status(standby).refusal, "user name is empty");
+}
+
+static bool promotion_is_over(struct scene *s)
+{
+    return promotion_is_denied(s) || is_founded(s);
+}
+
+/* A standby that cannot reach the archive has not heard of "auth enable", so it accepts an
+ * anonymous promotion. It learns of the change when it reads the rest of the archive. */
+static void play_stale_promotion(struct scene *s)
+{
+    struct story t = { .scene = s };
+    regions_begin(&t);
+    struct sim_host *h = scene_host(s, NODES);
+    h->is_cut_off = true;
+    scenario_enable_auth(s);
+    wait_until(&t, is_archived, "the archive stays behind");
+    promote(s, false);
+    h->is_cut_off = false;
+    wait_until(&t, promotion_is_over, "the promotion does not end");
+    scene_expect(s, promotion_is_denied(s), "an anonymous caller has promoted a standby");
+    region_free(t.region);
+}
+
 const struct scenario scenarios_of_regions[] = {
+    { "stale-promotion", "a promotion is authorised again after the rest of the archive",
+      play_stale_promotion, 0 },
     { "old-region-returns", "it follows the new cluster, with the data that it has", play_return,
       0 },
     { "old-region-returns-dying", "the same, while its members die again and again",

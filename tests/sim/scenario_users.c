@@ -2,7 +2,9 @@
 #include <stdio.h>
 
 #include "auth.pb-c.h"
+#include "cluster.pb-c.h"
 #include "lease.pb-c.h"
+#include "operations.pb-c.h"
 #include "tests/sim/guests.h"
 #include "tests/sim/scenario.h"
 
@@ -106,7 +108,7 @@ static void on_closed(void *owner)
     *(bool *)owner = true;
 }
 
-static void users_make(struct scene *s)
+void scenario_enable_auth(struct scene *s)
 {
     const Etcdserverpb__AuthEnableRequest enable = ETCDSERVERPB__AUTH_ENABLE_REQUEST__INIT;
     user_make(s, root_name);
@@ -120,7 +122,7 @@ static void play_permission(struct scene *s)
 {
     enum { GUESTS = 6, ROUNDS = 4 };
     scene_start(s);
-    users_make(s);
+    scenario_enable_auth(s);
     struct guests *guests = guests_open(s->sim, GUESTS, true);
     for (int round = 0; round < ROUNDS && !scene_has_failed(s); round++) {
         allow(s);
@@ -169,7 +171,7 @@ static void play_late_read(struct scene *s)
     Etcdserverpb__RangeRequest get = ETCDSERVERPB__RANGE_REQUEST__INIT;
     get.key = (ProtobufCBinaryData){ strlen(GUESTS_PREFIX), (uint8_t *)GUESTS_PREFIX };
     scene_start(s);
-    users_make(s);
+    scenario_enable_auth(s);
     allow(s);
     uint32_t node;
     if (!guest_enters(s, &node, guest_token))
@@ -196,7 +198,7 @@ static void play_new_permission(struct scene *s)
     Etcdserverpb__RangeRequest get = ETCDSERVERPB__RANGE_REQUEST__INIT;
     get.key = (ProtobufCBinaryData){ strlen(GUESTS_PREFIX), (uint8_t *)GUESTS_PREFIX };
     scene_start(s);
-    users_make(s);
+    scenario_enable_auth(s);
     uint32_t node;
     if (!guest_enters(s, &node, guest_token))
         return;
@@ -253,7 +255,7 @@ static void play_late_answer(struct scene *s)
     const Etcdserverpb__LeaseLeasesRequest question = ETCDSERVERPB__LEASE_LEASES_REQUEST__INIT;
     const Etcdserverpb__AuthRoleRevokePermissionRequest end = forbid_request();
     scene_start(s);
-    users_make(s);
+    scenario_enable_auth(s);
     allow(s);
     const char *root_token = s->token;
     uint32_t node = scene_leader(s);
@@ -296,7 +298,7 @@ static void play_cold_read(struct scene *s)
     all.key = end.key;
     all.range_end = end.range_end;
     scene_start(s);
-    users_make(s);
+    scenario_enable_auth(s);
     allow(s);
     const char *root_token = s->token;
     uint32_t node = scene_leader(s);
@@ -327,7 +329,7 @@ static void play_14571(struct scene *s)
     uint32_t leader = scene_leader(s);
     uint32_t behind = scene_other(s, leader, leader);
     scene_isolate(s, behind);
-    users_make(s);
+    scenario_enable_auth(s);
     allow(s);
     scene_write_much(s, scene_leader_but(s, behind));
     scene_join(s);
@@ -343,7 +345,203 @@ static void play_14571(struct scene *s)
     scene_expect(s, a->status == GRPC_PERMISSION_DENIED, "a guest may write all: %s", a->text);
 }
 
+/* ---- members that do not know the cluster's users yet ---- */
+
+static const struct scene_answer *read_locally(struct scene *s, uint32_t node)
+{
+    Etcdserverpb__RangeRequest get = ETCDSERVERPB__RANGE_REQUEST__INIT;
+    get.key = (ProtobufCBinaryData){ strlen(GUESTS_PREFIX), (uint8_t *)GUESTS_PREFIX };
+    get.serializable = true;
+    return scene_end(s, scene_begin(s, node, "/etcdserverpb.KV/Range", &get.base));
+}
+
+static void expect_closed(struct scene *s, uint32_t node, const char *when)
+{
+    s->token = NULL;
+    scene_expect(s, !read_locally(s, node)->is_ok, "an anonymous read succeeds %s", when);
+}
+
+static void restart(struct scene *s, uint32_t node)
+{
+    if (scene_has_failed(s))
+        return;
+    sim_host_kill(scene_host(s, node));
+    scene_run(s, 100);
+    scene_start_node(s, node);
+    scene_run(s, 3 * SCENE_ELECTION_MS);
+}
+
+static bool all_have_formed(struct scene *s)
+{
+    for (uint32_t i = 0; i < s->sim->options.node_count; i++) {
+        const struct node_window *w = sim_host_window(scene_host(s, i));
+        if (!w || !w->has_voice)
+            return false;
+    }
+    return true;
+}
+
+/* A member is cut off before the first election, so it has an empty log. */
+static void play_first_catch_up(struct scene *s)
+{
+    const uint32_t late = 2;
+    for (uint32_t i = 0; i < s->sim->options.node_count; i++)
+        scene_start_node(s, i);
+    for (int i = 0; !scene_has_failed(s) && !all_have_formed(s); i++) {
+        scene_expect(s, i < 300000, "the cluster does not form");
+        scene_run_us(s, 100);
+    }
+    scene_isolate(s, late);
+    if (scene_has_failed(s) || node_auth_is_known(sim_host_node(scene_host(s, late))))
+        return; /* with this seed, the others were quicker */
+    scenario_enable_auth(s);
+    expect_closed(s, late, "before the first catch-up");
+    restart(s, late);
+    expect_closed(s, late, "after a restart before the first catch-up");
+    scene_join(s);
+    expect_closed(s, late, "during the first catch-up");
+    scene_heal(s);
+    const struct scene_answer *a = read_locally(s, late);
+    scene_expect(s, strstr(a->text, "user name is empty"), "users are not enforced: %s", a->text);
+}
+
+static void play_early_request(struct scene *s)
+{
+    scene_start_node(s, 0);
+    scene_run(s, SCENE_ELECTION_MS);
+    struct scene_op *op = scene_begin_put(s, 0, "early", "value");
+    scene_run(s, prng_below(&s->chance, SCENE_ELECTION_MS));
+    for (uint32_t i = 1; i < s->sim->options.node_count; i++)
+        scene_start_node(s, i);
+    const struct scene_answer *a = scene_end(s, op);
+    scene_expect(s, a->is_ok, "a request does not wait for the bootstrap: %s", a->text);
+}
+
+/* Each member in turn restarts without a quorum, once right after "auth enable", which may be in
+ * its journal but not known as committed, and once after later writes. */
+static void play_restart_alone(struct scene *s)
+{
+    static char token[TOKEN_BYTES];
+    uint32_t count = s->sim->options.node_count;
+    scene_start(s);
+    scenario_enable_auth(s);
+    for (int round = 0; round < 2; round++) {
+        scene_heal(s);
+        for (uint32_t i = 0; i < count; i++)
+            scene_isolate(s, i);
+        for (uint32_t i = 0; i < count; i++) {
+            restart(s, i);
+            expect_closed(s, i, "after a restart");
+        }
+        if (round == 1)
+            break;
+        scene_heal(s);
+        scene_reconnect(s);
+        scene_expect(s, login(s, scene_leader(s), root_name, token), "root cannot log in");
+        scene_heal(s); /* the next journal write records that the token's key is committed */
+        scene_put(s, scene_leader(s), GUESTS_PREFIX, "value");
+    }
+    s->token = token;
+    for (uint32_t i = 0; i < count; i++) {
+        const struct scene_answer *a = read_locally(s, i);
+        scene_expect(s, a->is_ok, "an intact member without a quorum is of no use: %s", a->text);
+    }
+}
+
+/* ---- administrative requests at members that lag ---- */
+
+static void call_leader(struct scene *s, const char *path, const ProtobufCMessage *request)
+{
+    const struct scene_answer *a = scene_end(s, scene_begin(s, scene_leader(s), path, request));
+    scene_expect(s, a->is_ok, "%s fails: %s", path, a->text);
+}
+
+static void expect_admin_refused(struct scene *s, uint32_t node, const char *text)
+{
+    const Holdfastpb__ClusterStateRequest state = HOLDFASTPB__CLUSTER_STATE_REQUEST__INIT;
+    Holdfastpb__MaintenanceRequest maintenance = HOLDFASTPB__MAINTENANCE_REQUEST__INIT;
+    Etcdserverpb__MemberRemoveRequest removal = ETCDSERVERPB__MEMBER_REMOVE_REQUEST__INIT;
+    if (scene_has_failed(s))
+        return;
+    maintenance.id = removal.id = sim_host_window(scene_host(s, node))->member_id;
+    maintenance.is_on = true;
+    struct scene_op *ops[] = {
+        scene_begin(s, node, "/holdfastpb.Operations/ClusterState", &state.base),
+        scene_begin(s, node, "/holdfastpb.Operations/Maintenance", &maintenance.base),
+        scene_begin(s, node, "/etcdserverpb.Cluster/MemberRemove", &removal.base),
+    };
+    for (size_t i = 0; i < sizeof ops / sizeof ops[0]; i++) {
+        const struct scene_answer *a = scene_end(s, ops[i]);
+        scene_expect(s, strstr(a->text, text), "%s is not refused: %s", ops[i]->call.path, a->text);
+    }
+}
+
+/* A follower with a stalled disk applies nothing, but still forwards requests to the leader. */
+static void play_stale_admin(struct scene *s)
+{
+    enum { STALL_MS = 20000 };
+    static char root_token[TOKEN_BYTES];
+    static char guest_token[TOKEN_BYTES];
+    const Etcdserverpb__AuthEnableRequest enable = ETCDSERVERPB__AUTH_ENABLE_REQUEST__INIT;
+    Etcdserverpb__AuthUserGrantRoleRequest grant = ETCDSERVERPB__AUTH_USER_GRANT_ROLE_REQUEST__INIT;
+    Etcdserverpb__AuthUserRevokeRoleRequest revoke =
+        ETCDSERVERPB__AUTH_USER_REVOKE_ROLE_REQUEST__INIT;
+    grant.user = revoke.name = guest_name;
+    grant.role = revoke.role = root_name;
+    scene_start(s);
+    user_make(s, root_name);
+    user_make(s, guest_name);
+    insist(s, "/etcdserverpb.Auth/UserGrantRole", &grant.base);
+    uint32_t stale = scene_other(s, scene_leader(s), SCENE_NOBODY);
+    scene_stall_disk(s, stale, STALL_MS);
+    call_leader(s, "/etcdserverpb.Auth/AuthEnable", &enable.base);
+    expect_admin_refused(s, stale, "user name is empty");
+
+    scene_run(s, STALL_MS);
+    scene_heal(s);
+    if (!guest_enters(s, &stale, guest_token) || !login(s, scene_leader(s), root_name, root_token))
+        return;
+    scene_stall_disk(s, stale, STALL_MS);
+    call_leader(s, "/etcdserverpb.Auth/UserRevokeRole", &revoke.base);
+    s->token = guest_token;
+    expect_admin_refused(s, stale, "permission denied");
+    scene_run(s, STALL_MS);
+}
+
+/* Requests that a partitioned member has let in wait for the leader. When they continue,
+ * authentication is enabled. */
+static void play_late_admin(struct scene *s)
+{
+    static const char *const paths[] = {
+        "/etcdserverpb.Auth/UserList",         "/etcdserverpb.Auth/RoleList",
+        "/etcdserverpb.Lease/LeaseLeases",     "/etcdserverpb.Maintenance/Alarm",
+        "/holdfastpb.Operations/ClusterState",
+    };
+    enum { COUNT = sizeof paths / sizeof paths[0] };
+    const Etcdserverpb__AuthEnableRequest empty = ETCDSERVERPB__AUTH_ENABLE_REQUEST__INIT;
+    struct scene_op *ops[COUNT];
+    scene_start(s);
+    user_make(s, root_name);
+    uint32_t node = scene_other(s, scene_leader(s), SCENE_NOBODY);
+    scene_isolate(s, node);
+    call_leader(s, "/etcdserverpb.Auth/AuthEnable", &empty.base);
+    for (size_t i = 0; i < COUNT; i++)
+        ops[i] = scene_begin(s, node, paths[i], &empty.base);
+    scene_run(s, prng_below(&s->chance, 2 * SCENE_ELECTION_MS));
+    scene_join(s);
+    for (size_t i = 0; i < COUNT; i++)
+        scene_expect(s, !scene_end(s, ops[i])->is_ok, "%s succeeds without a user", paths[i]);
+}
+
 const struct scenario scenarios_of_users[] = {
+    { "first-catch-up", "a member that has never caught up serves no client", play_first_catch_up,
+      0 },
+    { "early-request", "a request waits for a cluster that is bootstrapping", play_early_request,
+      0 },
+    { "restart-alone", "a restart without a quorum does not take back \"auth enable\"",
+      play_restart_alone, 0 },
+    { "stale-admin", "the leader authorises what a stale follower forwards", play_stale_admin, 0 },
+    { "late-admin", "any request that has waited is authorised again", play_late_admin, 0 },
     { "permission-gone", "nobody reads or writes without permission, whatever is on its way",
       play_permission, 0 },
     { "etcd-14571", "a member that gets a snapshot gets the users, too", play_14571, 0 },

@@ -1,0 +1,155 @@
+#include "server/api/admission.h"
+
+#include "rpc.pb-c.h"
+#include "server/api/caller.h"
+#include "server/api/services.h"
+#include "server/api/space.h"
+
+/* In its call's arena. */
+struct deferred {
+    struct api_call *call;
+    const ProtobufCMessage *request;
+    struct read read;
+};
+
+/* The caller may make this request. */
+static void serve(struct api_call *call, const ProtobufCMessage *request)
+{
+    if (call->services->options.audit && !api_audit_admits(call, request)) {
+        api_call_abort(call, ETCD_E_NO_AUDIT);
+        return;
+    }
+    if (!(call->method->traits & API_TAKES_SPACE) || api_has_space(call, request))
+        call->method->handle(call, request);
+}
+
+/* NULL: the call has ended, because its arena is full. */
+static struct deferred *defer(struct api_call *call, const ProtobufCMessage *request,
+                              void (*done)(struct read *read, enum etcd_error error))
+{
+    struct deferred *d = arena_zalloc(call->arena, sizeof *d);
+    if (!d || !arena_copy(call->arena, call->message, &call->message)) {
+        api_call_abort(call, ETCD_E_REQUEST_TOO_LARGE);
+        return NULL;
+    }
+    *d = (struct deferred){
+        .call = call,
+        .request = request,
+        .read = { .done = done, .passes = read_needs_no_keys },
+    };
+    return d;
+}
+
+/* ---- waiting for the auth state ---- */
+
+static void refuse_unknown(struct api_call *call)
+{
+    call->services->auth_unknown_refused++;
+    api_call_abort(call, ETCD_E_AUTH_UNKNOWN);
+}
+
+static void on_auth_known(struct read *read, enum etcd_error error)
+{
+    struct deferred *d = LIST_ENTRY(read, struct deferred, read);
+    struct services *s = d->call->services;
+    slow_wait_end(d->call);
+    api_call_on_gone(d->call, NULL, NULL);
+    if (error == ETCD_OK) {
+        sessions_see_keys(&s->sessions, services_auth(s)); /* services_turn_end comes too late */
+        api_admit(d->call, d->request);
+    } else if (error == ETCD_E_TIMEOUT) {
+        refuse_unknown(d->call);
+    } else {
+        api_call_abort(d->call, error);
+    }
+}
+
+static void await_gone(void *owner, struct api_call *call)
+{
+    struct deferred *d = owner;
+    node_cancel_await_auth(call->services->options.node, &d->read);
+}
+
+static void await_auth(struct api_call *call, const ProtobufCMessage *request)
+{
+    if (call->method->traits & API_CLIENT_STREAMS) {
+        refuse_unknown(call);
+        return;
+    }
+    struct deferred *d = defer(call, request, on_auth_known);
+    if (!d)
+        return;
+    api_call_on_gone(call, await_gone, d);
+    slow_wait_begin(call);
+    node_await_auth(call->services->options.node, &d->read);
+}
+
+/* ---- confirming a denial ---- */
+
+static bool is_serializable(const ProtobufCMessage *request)
+{
+    return request->descriptor == &etcdserverpb__range_request__descriptor &&
+           ((const Etcdserverpb__RangeRequest *)request)->serializable;
+}
+
+/* A standby has no leader to ask. */
+static bool denial_is_in_doubt(const struct api_call *call, const ProtobufCMessage *request)
+{
+    return !api_method_is_stream(call->method) && !is_serializable(request) &&
+           !call->services->options.standby;
+}
+
+/* service_read has repeated the check. */
+static void on_confirmed(struct read *read, enum etcd_error error)
+{
+    struct deferred *d = LIST_ENTRY(read, struct deferred, read);
+    slow_wait_end(d->call);
+    if (error == ETCD_OK)
+        serve(d->call, d->request);
+    else
+        api_call_abort(d->call, error);
+}
+
+static void confirm_gone(void *owner, struct api_call *call)
+{
+    struct deferred *d = owner;
+    node_cancel_read(call->services->options.node, &d->read);
+}
+
+static void confirm_denial(struct api_call *call, const ProtobufCMessage *request)
+{
+    struct deferred *d = defer(call, request, on_confirmed);
+    if (!d)
+        return;
+    api_call_on_gone(call, confirm_gone, d);
+    service_read(call, &d->read);
+}
+
+/* ---- the decision ---- */
+
+/* Whether the call is answered from this member's state. */
+static bool concerns_keys(const struct api_method *method)
+{
+    return method->access == API_READS_KEYS || method->access == API_WRITES_KEYS;
+}
+
+void api_admit(struct api_call *call, const ProtobufCMessage *request)
+{
+    enum etcd_error error = caller_check_method(call, request);
+    if (error == ETCD_E_AUTH_UNKNOWN) {
+        await_auth(call, request);
+        return;
+    }
+    if (concerns_keys(call->method) && node_is_out(call->services->options.node)) {
+        api_call_abort(call, ETCD_E_CORRUPT);
+        return;
+    }
+    if (call->services->options.audit && api_method_is_stream(call->method))
+        api_audit_request(call, request, error); /* the caller is known now */
+    if (error == ETCD_OK)
+        serve(call, request);
+    else if (error == ETCD_E_PERMISSION_DENIED && denial_is_in_doubt(call, request))
+        confirm_denial(call, request);
+    else
+        api_call_abort(call, error);
+}

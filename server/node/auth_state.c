@@ -1,0 +1,231 @@
+#include "server/node/auth_state.h"
+
+#include <stdlib.h>
+
+#include "base/assert.h"
+#include "base/log.h"
+#include "server/machine/access.h"
+#include "server/replica/state.h"
+#include "storage/disk/whole_file.h"
+
+/* The file holds the incarnation of its data directory, so that it cannot vouch for another one. */
+static const char name_of_file[] = "caught-up";
+static const char name_of_next[] = "caught-up.new";
+
+struct node_auth_state {
+    struct node *node;
+    bool is_known;
+    bool has_file;
+    bool is_saving;
+    bool is_intact;             /* at the start: it had the file, and needed no repair */
+    bool has_waited_for_leader; /* for an election timeout since the start */
+    uint64_t last_change_index; /* of users or roles, in the recovered log; 0: none is unapplied */
+    struct timer leader_wait;
+    struct read catch_up;
+    struct reads deferred; /* of node_await_auth */
+    struct io_job save;
+    uint8_t incarnation[INCARNATION_BYTES]; /* a copy for the job */
+    int save_err;
+};
+
+/* ---- the file ---- */
+
+static bool file_is_ours(const struct node *node)
+{
+    uint8_t found[INCARNATION_BYTES];
+    int64_t got = whole_file_load(node->io, node->dir_fd, name_of_file, found, sizeof found);
+    return got == sizeof found && memcmp(found, node->identity.incarnation, sizeof found) == 0;
+}
+
+static void save_run(struct io_job *job)
+{
+    struct node_auth_state *a = LIST_ENTRY(job, struct node_auth_state, save);
+    a->save_err = whole_file_replace(a->node->io, a->node->dir_fd, name_of_file, name_of_next,
+                                     slice_of(a->incarnation, sizeof a->incarnation));
+}
+
+static void save_done(struct io_job *job)
+{
+    struct node_auth_state *a = LIST_ENTRY(job, struct node_auth_state, save);
+    a->is_saving = false;
+    if (a->save_err < 0)
+        LOG_WARNF("cannot write the file \"caught-up\": after a restart, this member will not "
+                  "serve clients until it reaches a leader",
+                  log_text("why", strerror(-a->save_err)));
+    gate_leave(&a->node->gate, GATE_JOB);
+}
+
+/* ---- becoming known ---- */
+
+/* Applied entries are durable here (I3), so the file never claims more than the disk has. */
+void node_auth_state_on_caught_up(struct node *node)
+{
+    struct node_auth_state *a = node->auth_state;
+    a->is_known = true;
+    if (a->has_file || node->is_leaving || node->has_failed)
+        return;
+    a->has_file = a->is_saving = true;
+    memcpy(a->incarnation, node->identity.incarnation, sizeof a->incarnation);
+    node_job_begin(node, &a->save, save_run, save_done);
+}
+
+static void on_read_index(struct read *read, enum etcd_error error)
+{
+    if (error == ETCD_OK)
+        node_auth_state_on_caught_up(LIST_ENTRY(read, struct node_auth_state, catch_up)->node);
+}
+
+/* A ReadIndex that times out during a long catch-up is repeated. */
+static void catch_up(struct node *node)
+{
+    struct node_auth_state *a = node->auth_state;
+    if (a->is_known || a->catch_up.is_waiting || node->status.leader == 0 ||
+        node->options.is_standby)
+        return;
+    node_read(node, &a->catch_up);
+    if (a->catch_up.is_waiting)
+        node_want_turn(node);
+}
+
+/* The journal's commit index lags, so a restart can take back a change that was in force:
+ *   1. "auth enable" is committed and applied, and no later write records the commit index;
+ *   2. all members crash, and this one restarts alone;
+ *   3. the entry is in its log, but it cannot be applied without a leader. */
+static uint64_t last_change_index(const struct node *node)
+{
+    uint64_t applied = machine_newest(node->machine)->applied.index;
+    for (uint64_t index = raft_last_pos(node->raft).index; index > applied; index--) {
+        const struct raft_entry *entry = raft_entry_at(node->raft, index);
+        if (entry->type != RAFT_ENTRY_CONFIG && machine_changes_auth(entry_payload(entry->bytes)))
+            return index;
+    }
+    return 0;
+}
+
+static bool may_use_local_state(const struct node *node)
+{
+    const struct node_auth_state *a = node->auth_state;
+    return a->is_intact && a->has_waited_for_leader && node->status.leader == 0 &&
+           machine_newest(node->machine)->applied.index >= a->last_change_index;
+}
+
+static void on_leader_wait_over(void *owner)
+{
+    struct node_auth_state *a = owner;
+    a->has_waited_for_leader = true;
+}
+
+void node_auth_state_begin(struct node *node)
+{
+    struct node_auth_state *a = node->auth_state;
+    a->is_known = node->options.is_fork;
+    a->has_file = file_is_ours(node);
+    a->is_intact = a->has_file && node->repair.state == REPAIR_NONE;
+    a->last_change_index = last_change_index(node);
+    uint64_t until_ms = io_now_ms(node->io) + node->options.election_timeout_ms;
+    IGNORE(!io_timer_set(node->io, &a->leader_wait, until_ms), "then it waits for a leader");
+}
+
+bool node_auth_state_is_settled(const struct node *node)
+{
+    return node->auth_state->is_known && !node->auth_state->is_saving;
+}
+
+/* ---- for services ---- */
+
+bool node_auth_is_known(const struct node *node)
+{
+    return node->auth_state->is_known;
+}
+
+void node_await_auth(struct node *node, struct read *read)
+{
+    if (node->has_failed || node->is_leaving)
+        read->done(read, ETCD_E_STOPPED);
+    else if (!reads_hold(&node->auth_state->deferred, read, 0))
+        read->done(read, ETCD_E_TOO_MANY_REQUESTS);
+}
+
+void node_cancel_await_auth(struct node *node, struct read *read)
+{
+    reads_cancel(&node->auth_state->deferred, read);
+}
+
+enum etcd_error node_authorise_admin(struct node *node, const struct node_caller *caller)
+{
+    if (!caller->is_client)
+        return ETCD_OK;
+    if (!node_auth_is_known(node))
+        return ETCD_E_AUTH_UNKNOWN;
+    struct users *users = machine_users(node->machine);
+    const struct access_who who = { .user = caller->user,
+                                    .password_revision = caller->password_revision };
+    enum etcd_error error;
+    enum kv_err err = access_check(users, NULL, &who, ACCESS_ADMIN, NULL, &error);
+    if (err == KV_OK)
+        return error;
+    if (err == KV_E_BUSY || err == KV_E_NOMEM)
+        return ETCD_E_TOO_MANY_REQUESTS;
+    node_fail_store(node, node->kv, err);
+    return ETCD_E_STOPPED;
+}
+
+/* ---- the part ---- */
+
+/* Asks in the same batch as the reads that waited for a leader: a readiness probe among them must
+ * not succeed earlier. */
+static void auth_state_on_status(struct node *node, const struct raft_status *before)
+{
+    (void)before;
+    catch_up(node);
+}
+
+static void auth_state_on_turn(struct node *node)
+{
+    struct node_auth_state *a = node->auth_state;
+    if (!a->is_known && may_use_local_state(node)) {
+        a->is_known = true;
+        LOG_WARNF("no leader is reachable: serving with the locally stored users and roles");
+    }
+    catch_up(node);
+    if (a->is_known && a->deferred.count > 0) {
+        reads_on_applied(&a->deferred, 0);
+        node_want_turn(node); /* for the proposals and reads of those requests */
+    }
+}
+
+static void auth_state_leave(struct node *node)
+{
+    io_timer_cancel(node->io, &node->auth_state->leader_wait);
+    reads_fail_all(&node->auth_state->deferred, ETCD_E_STOPPED);
+}
+
+static bool auth_state_open(struct node *node)
+{
+    struct node_auth_state *a = calloc(1, sizeof *a);
+    node->auth_state = a;
+    if (!a)
+        return false;
+    a->node = node;
+    a->catch_up = (struct read){ .done = on_read_index, .passes = read_needs_no_keys };
+    timer_init(&a->leader_wait, on_leader_wait_over, a);
+    reads_init(&a->deferred, node->io, node->options.requests_max, node->reads.timeout_ms);
+    return true;
+}
+
+static void auth_state_done(struct node *node)
+{
+    if (node->auth_state) {
+        io_timer_cancel(node->io, &node->auth_state->leader_wait);
+        node_cancel_read(node, &node->auth_state->catch_up);
+    }
+    free(node->auth_state);
+}
+
+const struct node_part node_auth_state_part = {
+    .open = auth_state_open,
+    .on_status = auth_state_on_status,
+    .on_turn = auth_state_on_turn,
+    .leave = auth_state_leave,
+    .done = auth_state_done,
+};

@@ -1,0 +1,31 @@
+/* auth_state.h: decides when this process may authorise requests with its copy of the users and
+ * roles (node_auth_is_known). An empty or partly replayed state says "authentication is disabled",
+ * whatever the cluster's setting is, so it must never be consulted.
+ *
+ * The state becomes known in one of three ways, and stays known until the process ends:
+ *   1. The node catches up: a member completes a ReadIndex, and a standby reaches the end of its
+ *      source. The file `caught-up` records that this data directory has done so once.
+ *   2. The node has no leader or source an election timeout after its start, but its data directory
+ *      has caught up before, is not being repaired, and holds no unapplied change of users or
+ *      roles. It then enforces what it enforced before the restart, like a partitioned follower.
+ *   3. The node is a fork, whose state is complete before the process opens it.
+ *
+ * Thread:   the loop's; node_auth_state_begin blocks.
+ * Errors:   a missing, unreadable or foreign `caught-up` file only rules out the second way. */
+#ifndef SERVER_NODE_AUTH_STATE_H
+#define SERVER_NODE_AUTH_STATE_H
+
+#include "server/replica/part.h"
+
+extern const struct node_part node_auth_state_part;
+
+/* Call once, after recovery. */
+void node_auth_state_begin(struct node *node);
+
+/* The node has applied everything that its leader or source had at some time after the start. */
+void node_auth_state_on_caught_up(struct node *node);
+
+/* The state is known, and the `caught-up` file is not being written. */
+bool node_auth_state_is_settled(const struct node *node);
+
+#endif

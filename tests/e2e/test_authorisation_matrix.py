@@ -1,0 +1,484 @@
+"""Every method of the method table, by every kind of caller, in every lifecycle state of a member.
+
+Only the paths and the streaming kinds are read from server/api/methods.c. Who may call a method is
+stated here a second time, from docs/security.md, so a wrong row in the table fails this test, and so
+does a new row until it has an entry in CASES."""
+
+import base64
+import collections
+import contextlib
+import http.client
+import json
+import pathlib
+import re
+
+import grpc
+import pytest
+from etcd3 import etcdrpc as pb
+from google.protobuf import descriptor_pool, json_format, message_factory
+
+from certs import Authority
+from cluster import HOLDFASTCTL, WAIT_S, Cluster, Node, free_ports, holdfastctl, run, wait_until
+from rpc import Client, Range
+from test_auth import EMPTY, User, users_make
+from test_recovery import metric
+from test_reflection import field, file_of
+
+# ---- what is expected ----
+
+ALLOWED, NO_USER, BAD_TOKEN, DENIED = "allowed", "user name is empty", "invalid auth token", "permission denied"
+CLOSED, TIMED_OUT = "has not loaded the cluster's authentication state", "request timed out"
+STANDBY = "this is a standby"
+
+# Who may make a request: a health check, anybody, anybody without a bad token, any user, root.
+PROBE, ANYBODY, NO_BAD_TOKEN, USER, ROOT = range(5)
+
+CALLERS = {  # the result for each of those five, on a member that enforces its users and roles
+    "anonymous": (ALLOWED, ALLOWED, ALLOWED, NO_USER, NO_USER),
+    "invalid token": (ALLOWED, ALLOWED, BAD_TOKEN, BAD_TOKEN, BAD_TOKEN),
+    "limited user": (ALLOWED, ALLOWED, ALLOWED, ALLOWED, DENIED),
+    "limited user's certificate": (ALLOWED, ALLOWED, ALLOWED, ALLOWED, DENIED),
+    "root": (ALLOWED,) * 5,
+    "root's certificate": (ALLOWED,) * 5,
+    "control socket": (ALLOWED,) * 5,
+}
+
+
+def b64(text):
+    return base64.b64encode(text.encode()).decode()
+
+
+OWN, SECRET = b64("both"), b64("secret")  # the limited user may read and write the first key only
+LEADER = {"name": SECRET, "key": b64("secret/none"), "rev": 1, "lease": 1}
+FOR_ROOT, FOR_USERS = [({}, ROOT)], [({}, USER)]
+
+
+def keyed(request):
+    return [(request(OWN), USER), (request(SECRET), ROOT)]
+
+
+# For each method, requests and who may make them. All are harmless, except AuthDisable.
+CASES = {
+    "Auth/AuthDisable": FOR_ROOT,
+    "Auth/AuthEnable": FOR_ROOT,
+    "Auth/AuthStatus": [({}, NO_BAD_TOKEN)],
+    "Auth/Authenticate": [({"name": "ann", "password": "ann's"}, ANYBODY)],
+    "Auth/RoleAdd": FOR_ROOT,
+    "Auth/RoleDelete": FOR_ROOT,
+    "Auth/RoleGet": [({"role": "ann"}, USER), ({"role": "root"}, ROOT)],
+    "Auth/RoleGrantPermission": FOR_ROOT,
+    "Auth/RoleList": FOR_ROOT,
+    "Auth/RoleRevokePermission": FOR_ROOT,
+    "Auth/UserAdd": [({"name": "ann"}, ROOT)],
+    "Auth/UserChangePassword": FOR_ROOT,
+    "Auth/UserDelete": FOR_ROOT,
+    "Auth/UserGet": [({"name": "ann"}, USER), ({"name": "root"}, ROOT)],
+    "Auth/UserGrantRole": FOR_ROOT,
+    "Auth/UserList": FOR_ROOT,
+    "Auth/UserRevokeRole": FOR_ROOT,
+    "Cluster/MemberAdd": FOR_ROOT,
+    "Cluster/MemberList": [({}, USER), ({"linearizable": True}, USER)],
+    "Cluster/MemberPromote": [({"ID": 1}, ROOT)],
+    "Cluster/MemberRemove": [({"ID": 1}, ROOT)],
+    "Cluster/MemberUpdate": FOR_ROOT,
+    "KV/Compact": FOR_ROOT,
+    "KV/DeleteRange": keyed(lambda key: {"key": key}),
+    "KV/Put": keyed(lambda key: {"key": key}),
+    "KV/Range": keyed(lambda key: {"key": key}) + keyed(lambda key: {"key": key, "serializable": True}),
+    "KV/RangeStream": keyed(lambda key: {"key": key, "serializable": True}),
+    "KV/Txn": keyed(lambda key: {"failure": [{"request_put": {"key": key}}]}),
+    "Lease/LeaseGrant": [({"TTL": 600}, USER)],
+    "Lease/LeaseKeepAlive": [({"ID": 1}, USER)],
+    "Lease/LeaseLeases": FOR_USERS,
+    "Lease/LeaseRevoke": [({"ID": 1}, USER)],
+    "Lease/LeaseTimeToLive": [({"ID": 1}, USER)],
+    "Maintenance/Alarm": [({}, USER), ({"action": "DEACTIVATE", "alarm": "NOSPACE"}, ROOT)],
+    "Maintenance/Defragment": FOR_ROOT,
+    "Maintenance/Downgrade": FOR_ROOT,
+    "Maintenance/Hash": FOR_ROOT,
+    "Maintenance/HashKV": FOR_ROOT,
+    "Maintenance/MoveLeader": FOR_ROOT,
+    "Maintenance/Snapshot": FOR_ROOT,
+    "Maintenance/Status": FOR_USERS,
+    "Watch/Watch": keyed(lambda key: {"create_request": {"key": key}}),
+    "Health/Check": [({}, PROBE)],
+    "Health/Watch": [({}, PROBE)],
+    "ServerReflection/ServerReflectionInfo": [({"list_services": "*"}, ANYBODY)],
+    "Operations/ClusterState": FOR_ROOT,
+    "Operations/FinishUpgrade": FOR_ROOT,
+    "Operations/Maintenance": [({"id": 1}, ROOT)],
+    "Operations/MemberFigures": FOR_USERS,
+    "Operations/MemberReplace": FOR_ROOT,
+    "Operations/Replay": FOR_ROOT,
+    "Operations/Standby": FOR_ROOT,
+    "Election/Campaign": [({"name": SECRET, "lease": 1}, ROOT)],
+    "Election/Leader": [({"name": SECRET}, ROOT)],
+    "Election/Observe": [({"name": SECRET}, ROOT)],
+    "Election/Proclaim": [({"leader": LEADER}, ROOT)],
+    "Election/Resign": [({"leader": LEADER}, ROOT)],
+    "Lock/Lock": [({"name": SECRET, "lease": 1}, ROOT)],
+    "Lock/Unlock": [({"key": b64("secret/none")}, ROOT)],
+}
+
+
+def enforcing(caller, level):
+    return {CALLERS[caller][level]}
+
+
+def without_quorum(caller, level):
+    """A denial is confirmed with the leader, and most other requests need one, too."""
+    result = CALLERS[caller][level]
+    return {result, TIMED_OUT} if result in (ALLOWED, DENIED) else {result}
+
+
+def following(caller, level):
+    """A standby refuses what needs a leader, which includes the lookup of a user or role."""
+    result = CALLERS[caller][level]
+    return {result, STANDBY} if result in (ALLOWED, DENIED) else {result}
+
+
+def closed(caller, level):
+    if caller == "control socket":
+        return {ALLOWED, TIMED_OUT, STANDBY}
+    return {ALLOWED if level == PROBE else CLOSED}
+
+
+# ---- the method table ----
+
+Method = collections.namedtuple("Method", "name path json_path client_streams server_streams")
+
+
+def method_table():
+    source = (pathlib.Path(__file__).parents[2] / "server/api/methods.c").read_text()
+    rows = re.findall(r'\{ "(/[^"]+)", (?:"([^"]+)"|NULL),(.*?)\},', source, re.S)
+    assert len(rows) == source.count(".handle = "), "a row of the table was not recognised"
+    return [Method(path.rsplit(".", 1)[1], path, json_path, "API_CLIENT_STREAMS" in rest,
+                   "API_SERVER_STREAMS" in rest) for path, json_path, rest in rows]
+
+
+METHODS = method_table()
+
+
+def test_every_method_has_expectations():
+    assert {m.name for m in METHODS} == set(CASES)
+
+
+@pytest.fixture(scope="module")
+def encode():
+    """Turns a request of CASES into protobuf, using the descriptors that the server publishes."""
+    pool, known = descriptor_pool.DescriptorPool(), set()
+    with Cluster(1) as cluster, Client(cluster.start().nodes[0].endpoint) as client:
+        def add(file):
+            for name in set(file.dependency) - known:
+                add(file_of(client, "v1", field(3, name.encode())))
+            if file.name not in known:
+                known.add(file.name)
+                pool.Add(file)
+        for service in {m.path.split("/")[1].replace("v1alpha", "v1") for m in METHODS}:
+            add(file_of(client, "v1", field(4, service.encode())))
+    factory = message_factory.MessageFactory(pool)
+
+    def encoded(method, request):
+        _, service, name = method.path.replace("v1alpha", "v1").split("/")
+        kind = factory.GetPrototype(pool.FindServiceByName(service).methods_by_name[name].input_type)
+        return json_format.ParseDict(request, kind()).SerializeToString()
+    return encoded
+
+
+# ---- lifecycle states: each function returns a node in that state ----
+
+class World:
+    """A cluster with users. Its nodes also listen with TLS, for callers with a certificate."""
+
+    def __init__(self, directory, authority, stack):
+        self.authority, self.stack = authority, stack
+        self.archive = directory / "archive"
+        self.archive.mkdir()
+        self.repository = f"file://{self.archive}"
+        self.tokens = {"limited user": "none.yet", "root": "none.yet"}
+        self.cluster = None
+
+    def equip(self, node):
+        node.tls_port, = free_ports(1)
+        cert, key = self.authority.paths("server")
+        node.flags += ["--listen-client-urls", f"{node.client_url},https://127.0.0.1:{node.tls_port}",
+                       "--cert-file", cert, "--key-file", key, "--trusted-ca-file", self.authority.cert,
+                       "--client-cert-auth", "--bcrypt-cost", "4", "--auth-token-ttl", "3600"]
+        self.stack.callback(node.kill)
+        return node
+
+    def make(self, size, *flags):
+        self.cluster = self.stack.enter_context(Cluster(size, flags))
+        return [self.equip(node) for node in self.cluster.nodes]
+
+    def start(self, size, *flags):
+        self.make(size, *flags)
+        return self.cluster.start().nodes
+
+    def secure(self):
+        endpoint = self.cluster.nodes[0].endpoint
+        holdfastctl(endpoint, "put", "secret/leader", "for Election/Observe")
+        users_make(endpoint).channel.close()
+        self.log_in()
+
+    def log_in(self):
+        """Every running member has applied the tokens' key when this returns."""
+        for caller, name in ("limited user", "ann"), ("root", "root"):
+            with User(self.cluster.nodes[0].endpoint, name, name + "'s") as user:
+                self.tokens[caller] = user.metadata[0][1]
+        for node in self.cluster.nodes:
+            control(node, "get", "secret")
+
+    def another(self, name, *flags):
+        node = Node(name, self.cluster.directory, *free_ports(2), list(flags))
+        node.flags += ["--initial-cluster", f"{name}={node.peer_url}"] if "--join" not in flags else []
+        return self.equip(node)
+
+    def crash(self):
+        for node in self.cluster.nodes:
+            node.kill()
+
+
+def control(node, *arguments):
+    return run([HOLDFASTCTL, "--socket", node.data_dir, *arguments])
+
+
+def listening(node):
+    return node.start().wait_for("serving client traffic", count=2)
+
+
+def follower_of(cluster):
+    running = [n for n in cluster.nodes if n.process]
+    wait_until(lambda: sum(metric(n, "etcd_server_is_leader") for n in running) == 1, "no leader")
+    return next(n for n in running if not metric(n, "etcd_server_is_leader"))
+
+
+def leader(world):
+    node, = world.start(1)
+    world.secure()
+    return node
+
+
+def follower(world):
+    world.start(2)
+    world.secure()
+    return follower_of(world.cluster)
+
+
+def learner(world):
+    first = leader(world)
+    node = world.another("learner", "--join", first.peer_url)
+    control(first, "member", "add", "learner", "--learner", "--peer-urls", node.peer_url)
+    world.cluster.nodes.append(node.start().wait_ready())
+    return node
+
+
+def bootstrapping(world):
+    return listening(world.make(2)[0])
+
+
+def joining(world):
+    """It is a member, but no leader sends it the log."""
+    first, second = world.start(2)
+    world.secure()
+    node = world.another("new", "--join", first.peer_url)
+    control(first, "member", "add", "new", "--learner", "--peer-urls", node.peer_url)
+    second.kill()
+    wait_until(lambda: not metric(first, "etcd_server_has_leader"), "it still has a leader")
+    return listening(node)
+
+
+def restarted_while_joining(world):
+    node = joining(world)
+    node.kill()
+    return listening(node)
+
+
+def restarted_without_quorum(world):
+    node = follower(world)
+    control(node, "put", "later", "so that the journal has a newer commit index")
+    world.crash()
+    return node.start().wait_for("serving with the locally stored users and roles")
+
+
+def restarted_with_unapplied_enable(world):
+    """A journal records the commit index only with its next write."""
+    node = world.start(2)[0]
+    users_make(node.endpoint).channel.close()
+    world.crash()
+    return listening(node)
+
+
+def repairing(world):
+    node = follower(world)
+    control(node, "defrag")  # flushes
+    world.crash()
+    pathlib.Path(node.data_dir, "store", "data.mdb").write_bytes(bytes(1 << 16))
+    return listening(node).wait_for("the data of this member is damaged")
+
+
+def archived(world):
+    """The base backup is older than the users."""
+    node, = world.start(1, "--backup-repository", world.repository)
+    node.wait_for("a complete state is in the archive")
+    world.secure()
+    wait_until(lambda: metric(node, "holdfast_archive_behind_seconds") == 0, "the archive stays behind")
+    return node
+
+
+def standby(world):
+    archived(world)
+    return world.another("standby", "--standby-of", world.repository).start().wait_ready()
+
+
+def standby_making_its_first_copy(world):
+    """It has the base backup, and cannot read the log."""
+    archived(world).kill()
+    for path in world.archive.rglob("*"):
+        if path.is_file() and "log" in path.relative_to(world.archive).parts:
+            path.write_bytes(b"unreadable")
+    node = listening(world.another("standby", "--standby-of", world.repository))
+    return node.wait_for("this standby cannot follow the archive")
+
+
+def fork(world):
+    archived(world)
+    return world.another("fork", "--fork-of", world.repository).start().wait_ready()
+
+
+STATES = {
+    bootstrapping: closed,
+    joining: closed,
+    restarted_while_joining: closed,
+    restarted_with_unapplied_enable: closed,
+    repairing: closed,
+    standby_making_its_first_copy: closed,
+    restarted_without_quorum: without_quorum,
+    leader: enforcing,
+    follower: enforcing,
+    learner: enforcing,
+    standby: following,
+    fork: enforcing,
+}
+
+
+@pytest.fixture(scope="module")
+def authority(tmp_path_factory):
+    made = Authority(str(tmp_path_factory.mktemp("certs")))
+    for name in "server", "ann", "root":
+        made.sign(name)
+    return made
+
+
+@pytest.fixture
+def world(tmp_path, authority):
+    with contextlib.ExitStack() as stack:
+        yield World(tmp_path, authority, stack)
+
+
+# ---- calling: each function sends a request, and returns a function that waits for the response ----
+
+def channel_of(world, node, caller):
+    if caller == "control socket":
+        return grpc.insecure_channel(f"unix:{node.data_dir}/control.sock",
+                                     [("grpc.default_authority", "localhost")])
+    if "certificate" not in caller:
+        return grpc.insecure_channel(node.endpoint)
+    cert, key = world.authority.paths("root" if "root" in caller else "ann")
+    files = [pathlib.Path(path).read_bytes() for path in (world.authority.cert, key, cert)]
+    return grpc.secure_channel(f"127.0.0.1:{node.tls_port}", grpc.ssl_channel_credentials(*files))
+
+
+def send_grpc(channel, token, method, message):
+    kind = "_".join("stream" if s else "unary" for s in (method.client_streams, method.server_streams))
+    stub = getattr(channel, kind)(method.path)
+    call = (stub if method.server_streams else stub.future)(
+        iter([message]) if method.client_streams else message, timeout=WAIT_S,
+        metadata=[("token", token)] if token else [])
+
+    def response():
+        try:
+            first = next(call) if method.server_streams else call.result()
+            return pb.WatchResponse.FromString(first).cancel_reason if method.name == "Watch/Watch" else ""
+        except grpc.RpcError as error:
+            assert re.search("etcdserver|holdfast|grpc: |leader", error.details()), (method.path, error)
+            return error.details()
+        finally:
+            call.cancel()
+    return response
+
+
+def send_json(node, token, method, request):
+    connection = http.client.HTTPConnection(node.address, node.client_port, timeout=WAIT_S)
+    connection.request("POST", method.json_path, json.dumps(request), {"Authorization": token} if token else {})
+
+    def response():
+        with contextlib.closing(connection):
+            first = json.loads(connection.getresponse().readline())
+        return str(first.get("error") or first.get("message") or first.get("result", {}).get("cancel_reason", ""))
+    return response
+
+
+def result_of(send, response):
+    text = response()
+    while "too many requests" in text:  # lookups and snapshots have few slots
+        text = send()()
+    return next((r for r in (NO_USER, BAD_TOKEN, DENIED, CLOSED, TIMED_OUT, STANDBY) if r in text), ALLOWED)
+
+
+def calls_of(world, node, encode, caller, channel, methods):
+    """(description, who may, function that sends it) for each request and transport."""
+    def token():
+        return "made.up" if caller == "invalid token" else world.tokens.get(caller)
+    for method in methods:
+        for request, level in CASES[method.name]:
+            message = encode(method, request)
+            yield (f"{caller}: {method.path} {request}", level,
+                   lambda m=method, b=message: send_grpc(channel, token(), m, b))
+            if method.json_path and caller in ("anonymous", "limited user"):
+                yield (f"{caller}: {method.json_path} {request}", level,
+                       lambda m=method, r=request: send_json(node, token(), m, r))
+
+
+@pytest.mark.parametrize("state", STATES, ids=lambda state: state.__name__)
+def test_matrix(world, encode, state):
+    node, expected = state(world), STATES[state]
+    channels = {c: world.stack.enter_context(channel_of(world, node, c)) for c in CALLERS}
+    wrong = []
+
+    def check(callers, methods):
+        """All at once, since many of them wait for the request timeout."""
+        sent = [(caller, what, level, send, send()) for caller in callers
+                for what, level, send in calls_of(world, node, encode, caller, channels[caller], methods)]
+        for caller, what, level, send, response in sent:
+            result = result_of(send, response)
+            if result not in expected(caller, level):
+                wrong.append(f"{what}: {result}, expected {expected(caller, level)}")
+
+    can_disable = expected is enforcing and node in world.cluster.nodes
+    disable = [m for m in METHODS if m.name == "Auth/AuthDisable" and can_disable]
+    check(CALLERS, [m for m in METHODS if m not in disable])
+    for caller in CALLERS if can_disable else []:
+        check([caller], disable)
+        control(node, "auth", "enable")
+        world.log_in()
+    assert not wrong, "\n".join(wrong)
+    assert metric(node, "holdfast_auth_state_known") == (expected is not closed)
+
+
+def test_a_member_restarted_without_quorum_serves_what_it_has(world):
+    node = restarted_without_quorum(world)
+    with User(node.endpoint) as user:
+        request = Range(key=b"secret/leader", serializable=True)
+        assert user.refused(request) == EMPTY
+        user.metadata = [("token", world.tokens["root"])]
+        assert user.send(request).count == 1
+        assert user.call(user.maintenance.Status, pb.StatusRequest()).leader == 0
+
+
+def test_nobody_promotes_a_standby_that_makes_its_first_copy(world):
+    node = standby_making_its_first_copy(world)
+    method = next(m for m in METHODS if m.name == "Operations/Standby")
+    assert CLOSED in send_json(node, None, method, {"promotes": True, "without_archive": True})()
+    assert pathlib.Path(node.data_dir, "role").read_text() == "follows\n"
+    assert "becomes a cluster" not in node.log

@@ -1,0 +1,27 @@
+/* A member never authorises requests with users and roles that are older than those that it has
+ * enforced before, or, after it starts blank or damaged, than those that any member had enforced
+ * by then (server/node/auth_state.h). */
+#include <inttypes.h>
+
+#include "server/machine/users.h"
+#include "tests/sim/check_internal.h"
+
+void check_auth_state(struct sim_host *h, const struct node_window *node, bool is_first)
+{
+    struct sim_check *check = h->sim->check;
+    struct check_auth_floor *floor = &check->auth_floors[h->index];
+    const struct node *n = sim_host_node(h);
+    if (node->options->is_standby || check->line_count > 1)
+        return; /* a failover may lose the newest changes */
+    if (is_first && (floor->member_id != node->member_id || node->is_marked))
+        floor->epoch = check->auth_epoch;
+    if (!node_auth_is_known(n))
+        return;
+    uint64_t epoch = auth_epoch(users_auth(machine_users(node_machine(n))));
+    if (epoch < floor->epoch)
+        sim_fail(h->sim, "%s authorises at auth epoch %" PRIu64 ", but must have reached %" PRIu64,
+                 h->name, epoch, floor->epoch);
+    *floor = (struct check_auth_floor){ .member_id = node->member_id, .epoch = epoch };
+    if (epoch > check->auth_epoch)
+        check->auth_epoch = epoch;
+}
