@@ -1,95 +1,146 @@
-/* The listeners, and the limits on accepted connections that do not belong to a member. */
+/* The listeners, and the limits on accepted connections that do not belong to a member.
+ *
+ * Such connections are in one of three pools (enum peer_pool), which do not compete. So a flood
+ * from other hosts can displace neither a member that reconnects nor a standby that reads the log.
+ */
 #include <errno.h>
 
 #include "base/assert.h"
 #include "rpc/peer/internal.h"
 
-static bool is_stranger(const struct peer_conn *c)
-{
-    return !c->is_dialled && !c->member && c->state != PEER_CONN_CLOSED;
-}
+/* ---- hosts ---- */
 
-static bool is_same_host(const struct io_addr *a, const struct io_addr *b)
+/* IPv4 addresses are mapped, as a dual-stack listener reports them. Unknown: all zeros. */
+static struct in6_addr host_of(const struct io_addr *addr)
 {
-    if (a->sa.ss_family != b->sa.ss_family)
-        return false;
-    if (a->sa.ss_family == AF_INET)
-        return ((const struct sockaddr_in *)&a->sa)->sin_addr.s_addr ==
-               ((const struct sockaddr_in *)&b->sa)->sin_addr.s_addr;
-    return a->sa.ss_family != AF_INET6 ||
-           memcmp(&((const struct sockaddr_in6 *)&a->sa)->sin6_addr,
-                  &((const struct sockaddr_in6 *)&b->sa)->sin6_addr, sizeof(struct in6_addr)) == 0;
-}
-
-static struct peer_conn *next_stranger(const struct peer_net *net, const struct peer_conn *after)
-{
-    const struct list *at = after ? after->link.next : net->conns.next;
-    for (; at != &net->conns; at = at->next) {
-        struct peer_conn *c = LIST_ENTRY(at, struct peer_conn, link);
-        if (is_stranger(c))
-            return c;
+    struct in6_addr host = { 0 };
+    if (addr->sa.ss_family == AF_INET6)
+        return ((const struct sockaddr_in6 *)&addr->sa)->sin6_addr;
+    if (addr->sa.ss_family == AF_INET) {
+        host.s6_addr[10] = host.s6_addr[11] = 0xff;
+        memcpy(&host.s6_addr[12], &((const struct sockaddr_in *)&addr->sa)->sin_addr, 4);
     }
-    return NULL;
+    return host;
 }
 
-static uint32_t strangers_from(const struct peer_net *net, const struct io_addr *host)
+static bool is_same_host(struct in6_addr a, struct in6_addr b)
 {
+    return memcmp(&a, &b, sizeof a) == 0;
+}
+
+static bool is_member_host(const struct peer_net *net, struct in6_addr host)
+{
+    for (const struct list *at = net->members.next; at != &net->members; at = at->next) {
+        const struct peer_member *m = LIST_ENTRY(at, struct peer_member, link);
+        if (is_same_host(host_of(&m->dial.addr), host) || is_same_host(m->source_host, host))
+            return true;
+    }
+    return false;
+}
+
+/* ---- pools ---- */
+
+/* If `max` connections of the pool are open, closes the oldest one of the host that has the most. A
+ * member sends its Hello at once, so neither silent connections nor many quick ones displace it. */
+static void pool_make_space(struct peer_net *net, enum peer_pool pool, uint32_t max)
+{
+    struct peer_conn *open[PEER_HANDSHAKES_MAX];
     uint32_t count = 0;
-    for (const struct peer_conn *c = NULL; (c = next_stranger(net, c)) != NULL;)
-        count += is_same_host(&c->from, host);
-    return count;
-}
-
-/* Makes room for one more stranger by closing the oldest one of the host that has the most. A
- * member sends its Hello at once. So neither silent connections nor many quick ones keep members
- * out, as long as these come from other hosts. */
-static void strangers_limit(struct peer_net *net)
-{
+    ASSERT(max <= PEER_HANDSHAKES_MAX);
+    for (struct list *at = net->conns.next; at != &net->conns && count < max; at = at->next) {
+        struct peer_conn *c = LIST_ENTRY(at, struct peer_conn, link);
+        if (c->pool == pool && c->state != PEER_CONN_CLOSED)
+            open[count++] = c;
+    }
+    if (count < max)
+        return;
     struct peer_conn *oldest = NULL;
-    uint32_t count = 0;
     uint32_t most = 0;
-    for (struct peer_conn *c = NULL; (c = next_stranger(net, c)) != NULL; count++) {
-        uint32_t beside = strangers_from(net, &c->from);
-        if (beside > most) {
-            most = beside;
-            oldest = c;
+    for (uint32_t i = 0; i + most < count; i++) {
+        uint32_t same = 0;
+        for (uint32_t k = i; k < count; k++)
+            same += is_same_host(open[i]->host, open[k]->host);
+        if (same > most) {
+            most = same;
+            oldest = open[i];
         }
     }
-    if (count < PEER_STRANGERS_MAX)
-        return;
     net->counters.accepts_refused++;
     peer_conn_close(oldest);
 }
 
+/* A closed connection keeps its memory and descriptor until its operations and its TLS job have
+ * ended, so those count too. One host may take only half. */
+static bool pool_admits(const struct peer_net *net, enum peer_pool pool, struct in6_addr host)
+{
+    uint32_t all = 0;
+    uint32_t of_host = 0;
+    for (const struct list *at = net->conns.next; at != &net->conns; at = at->next) {
+        const struct peer_conn *c = LIST_ENTRY(at, struct peer_conn, link);
+        all += c->pool == pool;
+        of_host += c->pool == pool && is_same_host(c->host, host);
+    }
+    return all < PEER_POOL_CONNS_MAX && of_host < PEER_POOL_CONNS_MAX / 2;
+}
+
+/* Peers' TLS handshakes overtake those of clients, or a crowd of clients could partition the
+ * cluster. The budget keeps a flood at this port from starving the clients in turn. */
+static bool pool_has_priority(struct peer_net *net, enum peer_pool pool)
+{
+    struct peer_priority *p = &net->priority[pool];
+    uint64_t second = io_now_ms(net->options.io) / 1000;
+    if (p->second != second)
+        *p = (struct peer_priority){ .second = second };
+    return p->handshakes++ < PEER_PRIORITY_HANDSHAKES_PER_S;
+}
+
+void peer_accept_on_up(struct peer_conn *c)
+{
+    c->pool = PEER_POOL_NONE;
+    if (c->member) {
+        c->member->source_host = c->host;
+        return;
+    }
+    pool_make_space(c->net, PEER_POOL_READERS, PEER_READERS_MAX);
+    c->pool = PEER_POOL_READERS;
+}
+
+/* ---- listeners ---- */
+
 /* False: the connection was closed instead. */
-static bool accept_stranger(struct peer_net *net, int fd, struct wire_filter *filter)
+static bool accept_conn(struct peer_net *net, int fd, struct wire_filter *filter)
 {
     struct io *io = net->options.io;
     struct io_remote remote;
     io->ops->remote(io, fd, &remote);
+    struct in6_addr host = host_of(&remote.addr);
+    enum peer_pool pool =
+        is_member_host(net, host) ? PEER_POOL_MEMBER_HOSTS : PEER_POOL_OTHER_HOSTS;
+    if (net->closing || !pool_admits(net, pool, host)) {
+        io->ops->close(io, fd);
+        return false;
+    }
+    pool_make_space(net, pool, PEER_HANDSHAKES_MAX);
     struct peer_conn *c = peer_conn_new(net, fd, filter, NULL, NULL);
-    if (c)
-        c->from = remote.addr;
-    return c;
+    if (!c)
+        return false;
+    c->from = remote.addr;
+    c->host = host;
+    c->pool = pool;
+    if (pool_has_priority(net, pool))
+        wire_prioritize(&c->stream);
+    return true;
 }
 
 static void accept_on_fd(void *owner, int fd)
 {
     struct peer_listener *listener = owner;
     struct peer_net *net = listener->net;
-    struct io *io = net->options.io;
-    uint32_t conns_max = net->options.members_max * PEER_CONNS_PER_MEMBER + PEER_STRANGERS_MAX;
     peer_net_enter(net);
-    if (fd >= 0 && !net->closing)
-        strangers_limit(net);
-    if (fd < 0) {
+    if (fd < 0)
         listener->accepting = false;
-    } else if (net->closing || net->conn_count >= conns_max) {
+    else if (!accept_conn(net, fd, listener->filter))
         net->counters.accepts_refused++;
-        io->ops->close(io, fd);
-    } else if (!accept_stranger(net, fd, listener->filter)) {
-        net->counters.accepts_refused++;
-    }
     peer_net_leave(net);
 }
 

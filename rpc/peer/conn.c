@@ -125,6 +125,8 @@ struct peer_conn *peer_conn_new(struct peer_net *net, int fd, struct wire_filter
     list_init(&c->bulk);
     list_init(&c->dirty);
     timer_init(&c->timer, conn_on_timer, c);
+    if (c->is_dialled)
+        wire_prioritize(&c->stream);
     if (!conn_timer_set(c, net->options.handshake_timeout_ms))
         goto fail;
     if (wire_recv(&c->stream, conn_on_recv, c) < 0) {
@@ -133,7 +135,6 @@ struct peer_conn *peer_conn_new(struct peer_net *net, int fd, struct wire_filter
     }
     c->receiving = true;
     list_push_back(&net->conns, &c->link);
-    net->conn_count++;
     return c;
 fail:
     wire_close(&c->stream);
@@ -213,7 +214,6 @@ void peer_conn_free(struct peer_conn *c)
     ASSERT(peer_conn_is_done(c));
     wire_close(&c->stream);
     list_remove(&c->link);
-    c->net->conn_count--;
     block_unref(c->body);
     free(c->out_frame);
     free(c->gather);
@@ -223,6 +223,8 @@ void peer_conn_free(struct peer_conn *c)
 void peer_conn_up(struct peer_conn *c)
 {
     c->state = PEER_CONN_UP;
+    if (!c->is_dialled)
+        peer_accept_on_up(c);
     if (!conn_timer_set(c, PEER_TICK_MS))
         peer_conn_lose(c);
 }
@@ -471,7 +473,7 @@ static bool on_frame(struct peer_conn *c, struct block *body)
 static uint32_t frame_cap(const struct peer_conn *c)
 {
     bool is_stranger = c->state == PEER_CONN_HELLO || c->reader != 0;
-    return is_stranger ? PEER_FRAME_BYTES_MIN : c->net->options.frame_bytes_max;
+    return is_stranger ? PEER_FIRST_FRAME_BYTES_MAX : c->net->options.frame_bytes_max;
 }
 
 /* Takes the header's missing bytes off *bytes. False: a bad frame, or no memory for it. */

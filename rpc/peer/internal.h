@@ -26,7 +26,11 @@ enum {
     PEER_SEND_TICKS_MAX = 10,    /* ticks that one send may take */
     PEER_GATHER_BYTES = 1 << 17, /* small frames are sent together */
     PEER_LISTENERS_MAX = 16,
-    PEER_STRANGERS_MAX = 16, /* accepted connections that have not introduced themselves */
+    PEER_HANDSHAKES_MAX = 32, /* open connections in each of the two pools of handshakes */
+    PEER_POOL_CONNS_MAX = 96, /* the same, with those that are closed but not yet freed */
+    PEER_PRIORITY_HANDSHAKES_PER_S = 64, /* per pool: two connections of each member, twice */
+    PEER_READERS_MAX = 16,
+    PEER_FIRST_FRAME_BYTES_MAX = 16 << 10, /* the largest Hello has less than 6 KiB */
     PEER_CONNS_PER_MEMBER = 5,
     PEER_SEND_BYTES_MAX = 1 << 18, /* per send: a large frame's progress is seen in such steps */
 };
@@ -38,13 +42,29 @@ enum peer_conn_state {
     PEER_CONN_CLOSED,     /* waits for its operations to complete */
 };
 
+/* Which limit an accepted connection counts against. */
+enum peer_pool {
+    PEER_POOL_NONE,         /* dialled, or a member's */
+    PEER_POOL_MEMBER_HOSTS, /* in its handshake, from an address that a member is known to have */
+    PEER_POOL_OTHER_HOSTS,  /* in its handshake, from any other address */
+    PEER_POOL_READERS,      /* an authenticated standby that reads the log */
+    PEER_POOL_COUNT,
+};
+
+struct peer_priority {
+    uint64_t second;
+    uint32_t handshakes; /* that began in this second */
+};
+
 struct peer_member;
 
 struct peer_conn {
     struct peer_net *net;
     struct list link;           /* net->conns */
     struct peer_member *member; /* NULL: not introduced yet, or closed */
-    struct io_addr from;        /* of an accepted connection: the other host */
+    struct io_addr from;        /* of an accepted connection: the other end */
+    struct in6_addr host;       /* the same without the port */
+    enum peer_pool pool;
     bool is_dialled;
     bool is_urgent;  /* the second connection of the member */
     uint64_t reader; /* not 0: an accepted one, over which a standby reads the log */
@@ -123,7 +143,8 @@ struct peer_member {
     bool process_known;
     uint8_t process[PEER_INCARNATION_BYTES];
     struct peer_link dial;
-    struct peer_conn *accepted; /* NULL: none that has introduced itself */
+    struct in6_addr source_host; /* of its last accepted connection */
+    struct peer_conn *accepted;  /* NULL: none that has introduced itself */
     /* The second connections, one beside each of the two above and never outliving it. On a slow
      * link a large entry takes seconds; heartbeats, votes and read rounds overtake it here.
      * Messages that are lost with such a connection are sent again, so its end is not reported. */
@@ -162,7 +183,7 @@ struct peer_net {
     struct list members;
     struct list removed;
     struct list conns;
-    uint32_t conn_count;
+    struct peer_priority priority[PEER_POOL_COUNT];
     struct list dirty;
     bool timer_refused; /* a link waits without a timer: the flush tries again */
     struct arena arena; /* for the message that is being handled */
@@ -255,6 +276,8 @@ void peer_link_on_lost(struct peer_member *m, bool was_up);
 
 /* ---- accept.c ---- */
 
+/* The accepted connection has become a member's or a reader's. */
+void peer_accept_on_up(struct peer_conn *c);
 void peer_accept_stop(struct peer_net *net);
 bool peer_accept_is_idle(const struct peer_net *net);
 

@@ -7,8 +7,8 @@
  *
  * Owner:    the net. Answers and their texts are valid during the callback.
  * Thread:   the loop's. Frames leave at peer_net_flush.
- * Bounds:   a net reads from one member at a time. For the member, readers count as strangers
- *           (peer.h), and each has one query or one answer under way.
+ * Bounds:   a net reads from one member at a time. A member has at most PEER_READERS_MAX
+ *           readers, and each has one query or one answer under way.
  * Silence:  the reader gives up when its query has brought no byte for three seconds. The member
  *           closes a connection on which nothing has moved for five. */
 #ifndef RPC_PEER_LOG_H

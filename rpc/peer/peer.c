@@ -63,14 +63,14 @@ static size_t arena_bytes_max(const struct peer_options *options)
 uint64_t peer_memory_bytes(const struct peer_options *options)
 {
     uint64_t members = options->members_max;
-    uint64_t conns = members * PEER_CONNS_PER_MEMBER + PEER_STRANGERS_MAX;
+    uint64_t conns = members * PEER_CONNS_PER_MEMBER + 2 * PEER_POOL_CONNS_MAX + PEER_READERS_MAX;
     /* A member's accepted connection receives one frame at a time; its link has a queue, and one
      * frame being sent. */
     uint64_t member_bytes = sizeof(struct peer_member) + options->out_bytes_max +
                             PEER_BULK_BYTES_MAX + 2 * (uint64_t)options->frame_bytes_max +
                             2 * PEER_GATHER_BYTES;
     /* An answer to each reader of the log, and one from the source. */
-    uint64_t log_bytes = (PEER_STRANGERS_MAX + 1) * (uint64_t)options->frame_bytes_max;
+    uint64_t log_bytes = (PEER_READERS_MAX + 1) * (uint64_t)options->frame_bytes_max;
     return sizeof(struct peer_net) + arena_bytes_max(options) + members * member_bytes + log_bytes +
            conns * (sizeof(struct peer_conn) + PEER_FRAME_BYTES_MIN);
 }

@@ -23,8 +23,9 @@
  *           frame_bytes_max per frame. The back-off between reconnects is backoff_min_ms ..
  *           backoff_max_ms, doubled each time, with jitter; the first dial after an established
  *           link was lost goes out at once, though not more than once in backoff_max_ms.
- *           Connections: three per member, and a few more that have not introduced themselves yet.
- *           The oldest of the host that has the most of these makes room for a new one.
+ *           Connections: four per member. Those that have not introduced themselves yet have one
+ *           cap for the hosts of members and another for all other hosts. At a cap, the oldest
+ *           connection of the host that has the most is closed.
  * Silence:  the dialling side pings each second. It gives the connection up when three seconds pass
  *           without an answer, or when a send takes longer than ten; the accepting side does when
  *           five seconds pass without a byte. So a partition or a dead host shows as a lost link.

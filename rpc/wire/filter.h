@@ -51,7 +51,6 @@ struct wire_filter_ops {
 /* The first member of each filter's struct. */
 struct wire_filter {
     const struct wire_filter_ops *ops;
-    bool greets_first; /* its greetings do not wait for those of other filters */
 };
 
 #endif

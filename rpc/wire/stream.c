@@ -19,6 +19,7 @@ struct wire_filtered {
     int32_t failed; /* -errno once the stream can no longer be used */
 
     struct io_job job; /* runs the greeting */
+    bool has_priority;
     bool is_greeting;
     atomic_bool is_given_up; /* shut down: nobody needs the greeting any more */
     enum wire_greeting greeting;
@@ -251,10 +252,9 @@ static void greet_done(struct io_job *job)
 static void greet_begin(struct wire_filtered *f)
 {
     f->is_greeting = true;
-    f->job = (struct io_job){ .run = greet_run,
-                              .done = greet_done,
-                              .lane = IO_LANE_GREET,
-                              .is_first = f->filter->greets_first };
+    f->job = (struct io_job){
+        .run = greet_run, .done = greet_done, .lane = IO_LANE_GREET, .is_first = f->has_priority
+    };
     list_init(&f->job.link);
     io_offload(f->stream->io, &f->job);
 }
@@ -281,6 +281,12 @@ bool wire_open(struct wire_stream *s, struct io *io, int fd, struct wire_filter 
     f->begins = side == WIRE_DIALLED;
     s->filtered = f;
     return true;
+}
+
+void wire_prioritize(struct wire_stream *s)
+{
+    if (s->filtered)
+        s->filtered->has_priority = true;
 }
 
 int wire_recv(struct wire_stream *s, io_recv_fn *fn, void *owner)

@@ -36,6 +36,9 @@ struct wire_stream {
 bool wire_open(struct wire_stream *s, struct io *io, int fd, struct wire_filter *filter,
                enum wire_side side, const char *host) __attribute__((warn_unused_result));
 
+/* From now on, this stream's handshake jobs overtake those of other streams. */
+void wire_prioritize(struct wire_stream *s);
+
 int wire_recv(struct wire_stream *s, io_recv_fn *fn, void *owner);
 int wire_send(struct wire_stream *s, struct slice bytes, io_done_fn *fn, void *owner);
 

@@ -18,6 +18,10 @@ enum {
     /* Several times what a handshake or a piece of plain bytes (stream.h) takes. A client that asks
      * for new keys again and again, and reads nothing, gets there. */
     OUT_BYTES_MAX = 512 << 10,
+    /* A key update is 27 bytes on the wire, and derives keys on the event loop. Beyond a few free
+     * ones, each has to be earned with plain bytes in either direction. */
+    KEY_UPDATES_FREE = 32,
+    KEY_UPDATE_COST_BYTES = 1024,
 };
 
 struct tls_state {
@@ -25,9 +29,11 @@ struct tls_state {
     SSL *ssl;
     struct buffer in; /* from the socket, consumed up to in_done */
     size_t in_done;
-    struct buffer out; /* for the socket */
-    bool may_be_plain; /* until the first byte has come */
-    bool is_plain;     /* bytes pass unchanged */
+    struct buffer out;    /* for the socket */
+    bool may_be_plain;    /* until the first byte has come */
+    bool is_plain;        /* bytes pass unchanged */
+    uint64_t plain_bytes; /* read and written */
+    uint64_t key_updates; /* received */
     char user[TLS_NAME_BYTES];
     char reason[REASON_BYTES]; /* why the handshake failed */
 };
@@ -52,8 +58,11 @@ static size_t in_read(struct tls_state *s, void *to, size_t size)
 
 static int bio_read(BIO *bio, char *to, int size)
 {
-    size_t taken = in_read(BIO_get_data(bio), to, (size_t)size);
+    struct tls_state *s = BIO_get_data(bio);
     BIO_clear_retry_flags(bio);
+    if (s->key_updates > KEY_UPDATES_FREE + s->plain_bytes / KEY_UPDATE_COST_BYTES)
+        return -1;
+    size_t taken = in_read(s, to, (size_t)size);
     if (taken > 0)
         return (int)taken;
     BIO_set_retry_read(bio);
@@ -104,6 +113,15 @@ static bool expect_host(SSL *ssl, const char *host)
     return SSL_set_tlsext_host_name(ssl, host) == 1 && SSL_set1_host(ssl, host) == 1;
 }
 
+static void on_tls_message(int is_sent, int version, int type, const void *bytes, size_t size,
+                           SSL *ssl, void *state)
+{
+    struct tls_state *s = state;
+    (void)version, (void)ssl;
+    s->key_updates += !is_sent && type == SSL3_RT_HANDSHAKE && size > 0 &&
+                      *(const uint8_t *)bytes == SSL3_MT_KEY_UPDATE;
+}
+
 static void state_close(void *state)
 {
     struct tls_state *s = state;
@@ -131,6 +149,8 @@ static void *state_open(struct wire_filter *filter, enum wire_side side, const c
     BIO_set_data(bio, s);
     BIO_set_init(bio, 1);
     SSL_set_bio(s->ssl, bio, bio);
+    SSL_set_msg_callback(s->ssl, on_tls_message);
+    SSL_set_msg_callback_arg(s->ssl, s);
     if (side == WIRE_DIALLED)
         SSL_set_connect_state(s->ssl);
     else
@@ -220,8 +240,10 @@ static int64_t state_read(void *state, uint8_t *to, size_t size)
         return (int64_t)in_read(s, to, size);
     ERR_clear_error();
     int got = SSL_read(s->ssl, to, (int)size);
-    if (got > 0)
+    if (got > 0) {
+        s->plain_bytes += (uint64_t)got;
         return got;
+    }
     int error = SSL_get_error(s->ssl, got);
     if (error == SSL_ERROR_WANT_READ)
         return 0;
@@ -238,6 +260,7 @@ static bool state_write(void *state, struct slice plain)
     ASSERT(plain.size > 0 && plain.size <= INT32_MAX);
     if (s->is_plain)
         return buffer_add(&s->out, plain);
+    s->plain_bytes += plain.size;
     ERR_clear_error();
     bool is_written = SSL_write(s->ssl, plain.data, (int)plain.size) == (int)plain.size;
     ERR_clear_error();
@@ -333,7 +356,7 @@ bool tls_open(struct tls **ret_tls, struct io *io, const struct tls_settings *se
     snprintf(detail, TLS_DETAIL_BYTES, "out of memory");
     if (!t)
         return false;
-    t->filter = (struct wire_filter){ &tls_ops, settings->greets_first };
+    t->filter = (struct wire_filter){ &tls_ops };
     t->io = io;
     t->settings = *settings;
     pthread_once(&bio_method_once, bio_method_make);

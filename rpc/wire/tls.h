@@ -31,10 +31,9 @@ struct tls_settings {
     const char *cipher_suites;     /* comma-separated IANA names, for TLS 1.2 */
     const char *version_min;       /* "TLS1.2", "TLS1.3" */
     const char *version_max;
-    bool trusts_all;   /* when we dial, accept any certificate: self-signed ones */
-    bool any_host;     /* tls_proves_host is true for every good certificate */
-    bool speaks_http;  /* ALPN: accept h2 and http/1.1, and dial with h2 */
-    bool greets_first; /* as in filter.h */
+    bool trusts_all;  /* when we dial, accept any certificate: self-signed ones */
+    bool any_host;    /* tls_proves_host is true for every good certificate */
+    bool speaks_http; /* ALPN: accept h2 and http/1.1, and dial with h2 */
 };
 
 struct tls;

@@ -102,7 +102,6 @@ static struct tls_settings settings_of(const struct side *side, const struct opt
         .version_max = o->tls_max_version,
         .any_host = !side->is_members || o->peer_skip_san,
         .speaks_http = !side->is_members,
-        .greets_first = side->is_members, /* else a crowd of clients could part the members */
     };
 }
 

@@ -2,8 +2,9 @@
 #include <criterion/criterion.h>
 #include <stdlib.h>
 
-#include "rpc/peer/codec.h"
+#include "rpc/peer/internal.h"
 #include "tests/support/peer_rig.h"
+#include "tests/support/split_filter.h"
 
 enum { FLOOD = 40, PATIENCE_MS = 60000 };
 
@@ -39,37 +40,149 @@ static void connect_from(uint32_t from, struct peer_rig_raw *raw, struct peer_ri
     peer_rig_run(&rig, is_seen);
 }
 
-Test(peer_strangers, of_one_host_do_not_push_out_those_of_another)
+static struct peer_rig_node *const a = &rig.nodes[0];
+static struct peer_rig_node *const b = &rig.nodes[1];
+static struct peer_rig_raw flood[PEER_POOL_CONNS_MAX + FLOOD];
+static int flood_count;
+static struct split_filter filter;
+static int priority_jobs;
+static int other_jobs;
+
+static void counting_offload(struct io *io, struct io_job *job)
 {
-    static struct peer_rig_raw flood[FLOOD];
-    struct peer_rig_raw member;
+    if (job->lane == IO_LANE_GREET)
+        ++*(job->is_first ? &priority_jobs : &other_jobs);
+    real_ops->offload(io, job);
+}
+
+static bool has_dialled(struct peer_rig *r)
+{
+    (void)r;
+    return peer_net_counters(b->net)->dials_failed > 0;
+}
+
+/* Opens b, which dials member a at 127.0.0.1. */
+static void begin(bool is_tls)
+{
+    const char *nowhere = "http://127.0.0.1:1";
     peer_rig_open(&rig);
-    struct peer_rig_node *a = &rig.nodes[0];
-    struct peer_rig_node *b = &rig.nodes[1];
     real_ops = rig.io->ops;
     ops = *real_ops;
     ops.remote = fake_remote;
+    ops.offload = counting_offload;
     rig.io->ops = &ops;
+    filter = split_filter_new();
+    b->options.filter = is_tls ? &filter.filter : NULL;
     b->options.handshake_timeout_ms = PATIENCE_MS;
     peer_rig_node_open(b, 2);
-    const char *nowhere = "http://127.0.0.1:1";
     cr_assert_eq(peer_net_add(b->net, a->id, &nowhere, 1), PEER_OK);
+    peer_rig_run(&rig, has_dialled);
+}
 
-    connect_from(1, &member, b);
-    for (int i = 0; i < FLOOD; i++)
-        connect_from(2, &flood[i], b);
-    peer_rig_raw_wait_end(&flood[0]);
-    cr_assert_not(member.ended);
-    struct peer_hello hello = a->options.self;
-    hello.to_member_id = b->id;
-    struct peer_out *out = peer_encode_hello(&hello, NULL, PEER_UNWELCOME_NOW);
-    peer_rig_raw_send(&member, slice_of(out->bytes, out->size));
-    peer_rig_raw_wait_bytes(&member, 1); /* it is answered */
-    free(out);
-
-    peer_rig_raw_close(&member);
-    for (int i = 0; i < FLOOD; i++)
+static void end(void)
+{
+    filter.is_slow = false;
+    for (int i = 0; i < flood_count; i++)
         peer_rig_raw_close(&flood[i]);
     rig.io->ops = real_ops;
     peer_rig_close(&rig);
+}
+
+static struct peer_rig_raw *flood_from(uint32_t from)
+{
+    connect_from(from, &flood[flood_count], b);
+    return &flood[flood_count++];
+}
+
+static void expect_answer(struct peer_rig_raw *raw, struct peer_out *out)
+{
+    size_t size = raw->size;
+    cr_assert_not(raw->ended);
+    peer_rig_raw_send(raw, slice_of(out->bytes, out->size));
+    peer_rig_raw_wait_bytes(raw, size + 1);
+    free(out);
+}
+
+static void expect_member_gets_in(struct peer_rig_raw *raw)
+{
+    struct peer_hello hello = a->options.self;
+    hello.to_member_id = b->id;
+    expect_answer(raw, peer_encode_hello(&hello, NULL, PEER_UNWELCOME_NOW));
+}
+
+Test(peer_strangers, of_one_host_do_not_push_out_those_of_another, .fini = end)
+{
+    begin(false);
+    struct peer_rig_raw *member = flood_from(1);
+    for (int i = 0; i < FLOOD; i++)
+        flood_from(2);
+    peer_rig_raw_wait_end(&flood[1]);
+    expect_member_gets_in(member);
+}
+
+Test(peer_strangers, of_many_hosts_do_not_push_out_a_member_or_a_standby, .fini = end)
+{
+    const struct peer_log_query query = { 7, { 3, 1 }, "http://127.0.0.1:1" };
+    begin(false);
+    struct peer_rig_raw *member = flood_from(htonl(INADDR_LOOPBACK));
+    struct peer_rig_raw *standby = flood_from(1);
+    expect_answer(standby, peer_encode_log_query(&query));
+    for (uint32_t i = 0; i < FLOOD; i++)
+        flood_from(2 + i);
+    peer_rig_raw_wait_end(&flood[2]);
+    expect_member_gets_in(member);
+    expect_answer(standby, peer_encode_log_query(&query));
+}
+
+static bool has_all_jobs(struct peer_rig *r)
+{
+    (void)r;
+    return priority_jobs + other_jobs >= flood_count;
+}
+
+static void flood_with_handshake(uint32_t from)
+{
+    peer_rig_raw_send(flood_from(from), slice_of_text("x"));
+    peer_rig_run(&rig, has_all_jobs);
+}
+
+/* While their TLS jobs wait, connections cannot be freed. */
+Test(peer_strangers, whose_handshakes_pile_up_are_bounded_and_leave_space, .fini = end)
+{
+    begin(true);
+    filter.is_slow = true;
+    for (uint32_t i = 0; i < PEER_POOL_CONNS_MAX / 2; i++)
+        flood_with_handshake(1);
+    struct peer_rig_raw refused;
+    connect_from(1, &refused, b);
+    peer_rig_raw_wait_end(&refused);
+    peer_rig_raw_close(&refused);
+    for (uint32_t i = 0; i < PEER_POOL_CONNS_MAX / 2; i++)
+        flood_with_handshake(2 + i);
+    connect_from(1000, &refused, b);
+    peer_rig_raw_wait_end(&refused);
+    peer_rig_raw_close(&refused);
+    cr_assert_eq(filter.open, PEER_POOL_CONNS_MAX);
+    int before = priority_jobs;
+    flood_with_handshake(htonl(INADDR_LOOPBACK));
+    cr_assert_eq(priority_jobs, before + 1);
+}
+
+static uint64_t frozen_ms;
+
+static uint64_t frozen_now_ms(struct io *io)
+{
+    (void)io;
+    return frozen_ms;
+}
+
+Test(peer_strangers, overtake_the_handshakes_of_clients_only_within_a_budget, .fini = end)
+{
+    begin(true);
+    peer_net_remove(b->net, a->id); /* its timers would fire again and again */
+    frozen_ms = io_now_ms(rig.io);
+    ops.now_ms = frozen_now_ms;
+    for (uint32_t i = 0; i < PEER_PRIORITY_HANDSHAKES_PER_S + FLOOD; i++)
+        flood_with_handshake(1 + i);
+    cr_assert_eq(priority_jobs, PEER_PRIORITY_HANDSHAKES_PER_S);
 }

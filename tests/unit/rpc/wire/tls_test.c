@@ -260,8 +260,8 @@ static void shake_hands(const struct wire_filter_ops *ops, void *state, SSL *cli
     }
 }
 
-/* Each new key of the client is answered with one of ours. */
-Test(tls, a_client_that_changes_keys_and_reads_nothing_is_ended, .timeout = 600)
+/* Each new key of the client costs time on the event loop, and is answered with one of ours. */
+Test(tls, a_client_that_only_changes_keys_is_ended, .timeout = 600)
 {
     struct rig r;
     struct tls_settings settings = rig_make(&r);
@@ -276,7 +276,7 @@ Test(tls, a_client_that_changes_keys_and_reads_nothing_is_ended, .timeout = 600)
     shake_hands(ops, state, client);
     int changes = 0;
     int64_t got = 0;
-    for (; got == 0 && changes < 100000; changes++) {
+    for (; got == 0 && changes < 100; changes++) {
         uint8_t plain[16];
         cr_assert_eq(SSL_key_update(client, SSL_KEY_UPDATE_REQUESTED), 1);
         cr_assert_eq(SSL_do_handshake(client), 1);
