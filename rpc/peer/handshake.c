@@ -10,6 +10,7 @@
 /* A decoded first frame. Its texts belong to the frame. */
 struct request {
     enum { REQUEST_HELLO, REQUEST_JOIN, REQUEST_LOG } type;
+    const Holdfastpb__PeerMessage *message;
     union {
         struct peer_hello hello;
         struct peer_join_query join;
@@ -118,6 +119,7 @@ static void reject(struct peer_conn *c, const struct request *request, const cha
     struct peer_net *net = c->net;
     struct peer_join_answer join = { .cluster_id = 0 };
     net->counters.authentications_failed++;
+    peer_observe(c, request->message, PEER_OUTCOME_UNAUTHENTICATED);
     switch (request->type) {
     case REQUEST_HELLO:
         peer_conn_refuse(c, 0, why, PEER_UNWELCOME_NOW);
@@ -238,13 +240,24 @@ static void accept_member(struct peer_conn *c, const struct peer_hello *hello)
         peer_member_met(m, c);
 }
 
-static void answer_join(struct peer_conn *c, const struct peer_join_query *query)
+static void answer_join(struct peer_conn *c, const struct request *request)
 {
     const struct peer_handlers *h = &c->net->options.handlers;
     struct peer_join_answer answer = { .member_id = 0 };
-    h->on_join(h->owner, query, &answer);
+    h->on_join(h->owner, &request->join, &answer);
+    enum peer_outcome outcome =
+        answer.member_id != 0 ? PEER_OUTCOME_ACCEPTED : PEER_OUTCOME_PENDING;
+    peer_observe(c, request->message, answer.refusal[0] != '\0' ? PEER_OUTCOME_REFUSED : outcome);
     if (c->state == PEER_CONN_HELLO)
         peer_conn_end_with(c, peer_encode_join_answer(&answer));
+}
+
+static bool answer_reader(struct peer_conn *c, const struct request *request)
+{
+    if (c->state == PEER_CONN_HELLO)
+        peer_observe(c, request->message,
+                     c->net->log.on_query ? PEER_OUTCOME_ACCEPTED : PEER_OUTCOME_REFUSED);
+    return peer_log_on_query(c, &request->log);
 }
 
 /* False: the request is out of place. */
@@ -254,9 +267,9 @@ static bool serve(struct peer_conn *c, const struct request *request)
     if (refusal)
         reject(c, request, refusal);
     else if (request->type == REQUEST_LOG)
-        return peer_log_on_query(c, &request->log);
+        return answer_reader(c, request);
     else if (request->type == REQUEST_JOIN)
-        answer_join(c, &request->join);
+        answer_join(c, request);
     else if (request->hello.lane == PEER_LANE_URGENT)
         accept_urgent(c, &request->hello);
     else
@@ -266,7 +279,7 @@ static bool serve(struct peer_conn *c, const struct request *request)
 
 bool peer_handshake_on_message(struct peer_conn *c, const Holdfastpb__PeerMessage *message)
 {
-    struct request request;
+    struct request request = { .message = message };
     if (message->message_case == HOLDFASTPB__PEER_MESSAGE__MESSAGE_LOG_QUERY) {
         request.type = REQUEST_LOG;
         return peer_decode_log_query(message->log_query, &request.log) && serve(c, &request);

@@ -16,6 +16,7 @@
 #include "base/prng.h"
 #include "rpc/peer/codec.h"
 #include "rpc/peer/frame.h"
+#include "rpc/peer/observe.h"
 #include "rpc/wire/addr.h"
 #include "rpc/wire/stream.h"
 
@@ -173,6 +174,16 @@ struct peer_log {
     struct peer_log_ask *ask; /* NULL: none is under way */
 };
 
+struct peer_observer {
+    peer_observer_fn *fn; /* NULL: none */
+    void *owner;
+    struct {
+        uint64_t hash;
+        uint64_t expires_ms;
+    } recent[PEER_OBSERVE_RECENT];
+    uint32_t next; /* the slot that is replaced next */
+};
+
 struct peer_net {
     struct peer_options options; /* its slices and texts point to the buffers below */
     uint8_t cluster_hash[PEER_CLUSTER_HASH_BYTES_MAX];
@@ -190,6 +201,7 @@ struct peer_net {
     struct peer_listener listeners[PEER_LISTENERS_MAX];
     uint32_t listener_count;
     struct peer_log log;
+    struct peer_observer observer;
     struct peer_counters counters;
     struct log_limit complaints; /* about strangers */
     uint32_t depth;              /* of nested callbacks */
@@ -296,6 +308,12 @@ const char *peer_hello_judge(const struct peer_conn *c, const struct peer_hello 
 
 /* How far to believe a refusal on the connection c, which we dialled. */
 enum peer_unwelcome peer_refusal_kind(const struct peer_conn *c, const Holdfastpb__Hello *pb);
+
+/* ---- observe.c ---- */
+
+/* message: a Hello, a join query or a log query. */
+void peer_observe(const struct peer_conn *c, const Holdfastpb__PeerMessage *message,
+                  enum peer_outcome outcome);
 
 /* ---- log.c ---- */
 

@@ -10,7 +10,8 @@
 #include "rpc/http/json_write.h"
 
 /* Texts and bytes that may be shown. All others may be a value, a password or a token. */
-static const char *const shown[] = { "key", "range_end", "name", "user", "role", "peerURLs" };
+static const char *const shown[] = { "key",  "range_end", "name",      "user",
+                                     "role", "peerURLs",  "peer_urls", "peer_url" };
 
 enum {
     DEPTH_MAX = 16, /* of nested messages; deeper ones are cut */

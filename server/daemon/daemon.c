@@ -1,5 +1,6 @@
 #include "server/daemon/daemon.h"
 #include "server/archive/archives.h"
+#include "server/audit/peer.h"
 #include "server/daemon/alarms.h"
 #include "server/daemon/auth_token.h"
 #include "server/daemon/auto_compaction.h"
@@ -10,6 +11,7 @@
 #include "server/daemon/secure.h"
 #include "server/daemon/standing.h"
 #include "server/daemon/unsafe.h"
+#include "server/node/peers.h"
 #include "server/standby/relay.h"
 #include "server/standby/standby.h"
 
@@ -392,6 +394,13 @@ static uint64_t watch_notify_ms(const struct options *flags)
     return given_ms == 0 ? DEFAULT_MS : given_ms < MIN_MS ? MIN_MS : given_ms;
 }
 
+/* The node closes before the audit log. */
+static void on_peer_event(void *owner, const struct peer_event *event)
+{
+    struct daemon *d = owner;
+    audit_add_peer(d->audit, event, d->options.io->ops->wall_ms(d->options.io));
+}
+
 static enum exit_code open_audit(struct daemon *d, char *detail)
 {
     const struct options *o = d->options.flags;
@@ -404,9 +413,12 @@ static enum exit_code open_audit(struct daemon *d, char *detail)
         .member_id = node_status(d->node).member_id,
         .refuses_writes = strcmp(o->audit_when_full, "refuse-writes") == 0,
     };
-    if (o->audit_level == AUDIT_OFF || audit_open(&d->audit, &options, detail))
+    if (o->audit_level == AUDIT_OFF)
         return EXIT_CODE_OK;
-    return EXIT_CODE_USAGE;
+    if (!audit_open(&d->audit, &options, detail))
+        return EXIT_CODE_USAGE;
+    node_peers_observe(d->node, on_peer_event, d);
+    return EXIT_CODE_OK;
 }
 
 static bool open_archive(struct daemon *d)

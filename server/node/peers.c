@@ -216,3 +216,8 @@ enum exit_code node_peers_begin(struct node *node, char *detail)
     node_forming_review(node);
     return EXIT_CODE_OK;
 }
+
+void node_peers_observe(struct node *node, peer_observer_fn *fn, void *owner)
+{
+    peer_net_observe(node->peers, fn, owner);
+}

@@ -6,6 +6,7 @@
 
 #include "rpc/peer/codec.h"
 #include "rpc/peer/frame.h"
+#include "rpc/peer/observe.h"
 #include "rpc/wire/addr.h"
 #include "tests/support/peer_rig.h"
 #include "tests/support/split_filter.h"
@@ -229,4 +230,27 @@ Test(peer_handshake, removal_is_not_believed_on_an_accepted_connection)
     peer_rig_run(&rig, b_is_refused);
     cr_assert_eq(b->refused_as, PEER_UNWELCOME_NOW);
     peer_rig_raw_close(&raw);
+}
+
+static uint32_t events;
+static struct peer_event event;
+
+static void on_event(void *owner, const struct peer_event *e)
+{
+    (void)owner;
+    events++;
+    event = *e;
+}
+
+Test(peer_handshake, a_repeated_request_is_observed_once)
+{
+    peer_net_observe(b->net, on_event, NULL);
+    for (int i = 0; i < 2; i++)
+        exchange(join_of(PROVEN, PROVEN), true);
+    cr_assert(events == 1 && event.outcome == PEER_OUTCOME_PENDING);
+    exchange(join_of(PROVEN, "https://127.0.0.1:2"), true);
+    cr_assert_eq(events, 2);
+    exchange(log_query_of(UNPROVEN), true);
+    cr_assert(events == 3 && event.outcome == PEER_OUTCOME_UNAUTHENTICATED);
+    cr_assert_str_eq(event.method, "ReadLog");
 }

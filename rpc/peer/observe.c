@@ -1,0 +1,73 @@
+#include "rpc/peer/observe.h"
+
+#include "base/checksum.h"
+#include "rpc/peer/internal.h"
+
+void peer_net_observe(struct peer_net *net, peer_observer_fn *fn, void *owner)
+{
+    net->observer.fn = fn;
+    net->observer.owner = owner;
+}
+
+static const char *method_of_join(const Holdfastpb__JoinQuery *query)
+{
+    enum peer_wish wish = (enum peer_wish)query->wish;
+    return wish == PEER_WISH_SPARE ? "Spare" : wish >= PEER_WISH_FOUND ? "Promote" : "Join";
+}
+
+static uint64_t hash_texts(uint64_t hash, char *const *texts, size_t count)
+{
+    for (size_t i = 0; i < count; i++)
+        hash = checksum(slice_of_text(texts[i]), hash);
+    return hash;
+}
+
+/* Sets the event's method and request. Returns `hash`, extended by whom the request names. */
+static uint64_t describe(const Holdfastpb__PeerMessage *m, uint64_t hash, struct peer_event *event)
+{
+    if (m->message_case == HOLDFASTPB__PEER_MESSAGE__MESSAGE_JOIN_QUERY) {
+        event->method = method_of_join(m->join_query);
+        event->request = &m->join_query->base;
+        hash = hash_texts(hash, &m->join_query->name, 1);
+        return hash_texts(hash, m->join_query->peer_urls, m->join_query->n_peer_urls);
+    }
+    if (m->message_case == HOLDFASTPB__PEER_MESSAGE__MESSAGE_LOG_QUERY) {
+        event->method = "ReadLog";
+        event->request = &m->log_query->base;
+        return hash_texts(hash, &m->log_query->peer_url, 1);
+    }
+    event->method = "Hello";
+    event->request = &m->hello->base;
+    return checksum_u64(hash, m->hello->member_id);
+}
+
+/* Remembers the request if it is new. */
+static bool is_repeated(struct peer_observer *o, uint64_t hash, uint64_t now_ms)
+{
+    for (size_t i = 0; i < PEER_OBSERVE_RECENT; i++) {
+        if (o->recent[i].hash == hash && now_ms < o->recent[i].expires_ms)
+            return true;
+    }
+    o->recent[o->next].hash = hash;
+    o->recent[o->next].expires_ms = now_ms + PEER_OBSERVE_REPEAT_MS;
+    o->next = (o->next + 1) % PEER_OBSERVE_RECENT;
+    return false;
+}
+
+void peer_observe(const struct peer_conn *c, const Holdfastpb__PeerMessage *message,
+                  enum peer_outcome outcome)
+{
+    struct peer_net *net = c->net;
+    struct peer_observer *o = &net->observer;
+    if (!o->fn)
+        return;
+    const char *user = wire_user(&c->stream);
+    struct peer_event event = { .from = &c->from, .user = user ? user : "", .outcome = outcome };
+    /* The random process ID seeds the hash, so that a sender cannot prepare collisions. */
+    uint64_t hash = checksum(slice_of(net->options.self.process, PEER_INCARNATION_BYTES), outcome);
+    hash = checksum(slice_of(&c->host, sizeof c->host), hash);
+    hash = describe(message, checksum(slice_of_text(event.user), hash), &event);
+    hash = checksum(slice_of_text(event.method), hash);
+    if (!is_repeated(o, hash, io_now_ms(net->options.io)))
+        o->fn(o->owner, &event);
+}

@@ -1,0 +1,12 @@
+/* peer.h: audit records of joins and other requests at the peer port (rpc/peer/observe.h).
+ *
+ * Thread: the loop's. Bounds: one line per event; refusals are rate-limited. */
+#ifndef SERVER_AUDIT_PEER_H
+#define SERVER_AUDIT_PEER_H
+
+#include "rpc/peer/observe.h"
+#include "server/audit/audit.h"
+
+void audit_add_peer(struct audit *a, const struct peer_event *event, uint64_t wall_ms);
+
+#endif

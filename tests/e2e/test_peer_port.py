@@ -1,0 +1,91 @@
+"""Processes other than members at the peer port: what is audited, and what a flood can do."""
+
+import concurrent.futures
+import contextlib
+import socket
+import ssl
+import threading
+
+from certs import Authority
+from cluster import HOLDFASTCTL, Cluster, Node, etcdctl, free_ports, leader_of, run, wait_until
+from test_audit import events
+
+
+class Member(Node):
+    """TLS between members only."""
+
+    @property
+    def peer_url(self):
+        return f"https://127.0.0.1:{self.peer_port}"
+
+
+def peer_flags(authority, name, **more):
+    cert, key = authority.sign(name, **more)
+    return ["--peer-cert-file", cert, "--peer-key-file", key, "--peer-client-cert-auth",
+            "--peer-trusted-ca-file", authority.cert]
+
+
+def test_joins_are_audited(tmp_path):
+    authority = Authority(str(tmp_path))
+    log = str(tmp_path / "audit.log")
+    flags = [*peer_flags(authority, "n1"), "--audit-log", log, "--audit-level", "admin"]
+    with Cluster(size=1, flags=flags, node_class=Member) as cluster:
+        first = cluster.start().nodes[0]
+
+        def start(name, how, **more):
+            own = [*peer_flags(authority, name, **more), how, first.peer_url]
+            cluster.nodes.append(Member(name, cluster.directory, *free_ports(2), own).start())
+            return cluster.nodes[-1]
+
+        def codes(method, user):
+            return [line["code"] for line in events(log, method) if line["user"] == user]
+
+        assert start("intruder", "--join", hosts="DNS:other.example").wait_exit() != 0
+        joiner = start("n2", "--join")
+        start("s1", "--spare")
+        wait_until(lambda: "OK" in codes("peer/Join", "n2") and codes("peer/Spare", "s1"))
+    assert codes("peer/Join", "intruder") == ["Unauthenticated"]
+    assert codes("peer/Join", "n2") == ["Unavailable", "OK"]
+    assert codes("peer/Spare", "s1") == ["Unavailable"]
+    joined = events(log, "peer/Join")[-1]
+    assert joined["request"]["peer_urls"] == [{"peer_urls": joiner.peer_url}]
+    assert joined["from"].startswith("127.0.0.1:")
+    assert run([HOLDFASTCTL, "audit", "verify", log]).returncode == 0
+
+
+def client_hello():
+    sent = ssl.MemoryBIO()
+    client = ssl.create_default_context().wrap_bio(ssl.MemoryBIO(), sent, server_hostname="a")
+    with contextlib.suppress(ssl.SSLWantReadError):
+        client.do_handshake()
+    return sent.read()
+
+
+def flood(nodes, is_over):
+    """Begins TLS handshakes from 200 loopback addresses, and finishes none."""
+    hello = client_hello()
+    while not is_over.is_set():
+        with contextlib.ExitStack() as stack:
+            for i in range(200):
+                for node in nodes:
+                    with contextlib.suppress(OSError):
+                        stack.enter_context(socket.create_connection(
+                            ("127.0.0.1", node.peer_port), 1, (f"127.0.1.{i + 1}", 0))).send(hello)
+
+
+def test_a_member_reconnects_during_a_flood(tmp_path):
+    flags = peer_flags(Authority(str(tmp_path)), "member")
+    is_over = threading.Event()
+    with Cluster(flags=flags, node_class=Member) as cluster, concurrent.futures.ThreadPoolExecutor() as pool:
+        leader = leader_of(cluster.start())
+        follower = next(node for node in cluster.nodes if node is not leader)
+        follower.stop()
+        flooding = pool.submit(flood, cluster.nodes, is_over)
+        try:
+            follower.start().wait_ready()
+            etcdctl(follower.endpoint, "put", "a", "b")
+        finally:
+            is_over.set()
+        flooding.result()
+        metrics = run(["curl", "-sf", f"{leader.client_url}/metrics"]).stdout
+        assert b"holdfast_peer_accepts_refused_total 0\n" not in metrics
