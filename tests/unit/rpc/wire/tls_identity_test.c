@@ -13,10 +13,12 @@
 
 enum { HOUR_S = 3600, ROUNDS = 3 };
 
-/* OpenSSL reads the time here, so a test can let certificates expire. */
+/* Replaces the C library's clock for OpenSSL, so that a test can let certificates expire. */
 static time_t now_s = 1800000000;
 
-time_t time(time_t *ret_s)
+time_t fake_time(time_t *ret_s) __asm__("time");
+
+time_t fake_time(time_t *ret_s)
 {
     if (ret_s)
         *ret_s = now_s;
