@@ -310,10 +310,15 @@ def restarted_with_unapplied_enable(world):
 
 
 def repairing(world):
+    """Neither its store nor its journal has the users any more."""
     node = follower(world)
     control(node, "defrag")  # flushes
     world.crash()
     pathlib.Path(node.data_dir, "store", "data.mdb").write_bytes(bytes(1 << 16))
+    for path in pathlib.Path(node.data_dir, "journal").iterdir():
+        content = path.read_bytes()
+        if b"HFJBATCH" in content:
+            path.write_bytes(content.replace(b"root", b"lost"))  # breaks those batches' checksums
     return listening(node).wait_for("the data of this member is damaged")
 
 

@@ -392,7 +392,7 @@ static void play_first_catch_up(struct scene *s)
         scene_run_us(s, 100);
     }
     scene_isolate(s, late);
-    if (scene_has_failed(s) || node_auth_is_known(sim_host_node(scene_host(s, late))))
+    if (scene_has_failed(s) || sim_host_window(scene_host(s, late))->status.leader != 0)
         return; /* with this seed, the others were quicker */
     scenario_enable_auth(s);
     expect_closed(s, late, "before the first catch-up");
