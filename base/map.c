@@ -6,26 +6,22 @@
 
 enum { SLOTS_MIN = 16 };
 
-void map_init(struct map *m, size_t count_max)
+void map_init(struct map *m, struct hash_seed seed, size_t count_max)
 {
-    *m = (struct map){ .count_max = count_max };
+    ASSERT(hash_seed_is_set(seed));
+    *m = (struct map){ .count_max = count_max, .seed = seed };
 }
 
-/* The finaliser of MurmurHash3: ids may be sequential. */
-static uint64_t mix(uint64_t x)
+uint64_t map_key_of(const struct map *m, struct slice name)
 {
-    x ^= x >> 33;
-    x *= 0xff51afd7ed558ccdu;
-    x ^= x >> 33;
-    x *= 0xc4ceb9fe1a85ec53u;
-    return x ^ (x >> 33);
+    return hash_bytes(m->seed, name);
 }
 
 /* The slot that holds key, or the empty one where it would go. */
 static size_t map_find(const struct map *m, uint64_t key)
 {
     size_t mask = m->slot_count - 1;
-    size_t i = (size_t)mix(key) & mask;
+    size_t i = (size_t)hash_u64(m->seed, key) & mask;
     while (m->slots[i].value && m->slots[i].key != key)
         i = (i + 1) & mask;
     return i;
@@ -84,7 +80,7 @@ void *map_remove(struct map *m, uint64_t key)
     m->count--;
     /* Close the gap: entries that were stored beyond it because of it move back (Knuth, 6.4 R). */
     for (size_t i = (hole + 1) & mask; m->slots[i].value; i = (i + 1) & mask) {
-        size_t home = (size_t)mix(m->slots[i].key) & mask;
+        size_t home = (size_t)hash_u64(m->seed, m->slots[i].key) & mask;
         if (((i - home) & mask) >= ((i - hole) & mask)) {
             m->slots[hole] = m->slots[i];
             hole = i;
@@ -107,5 +103,5 @@ void *map_next(const struct map *m, size_t *position)
 void map_done(struct map *m)
 {
     free(m->slots);
-    map_init(m, m->count_max);
+    *m = (struct map){ .count_max = m->count_max, .seed = m->seed };
 }

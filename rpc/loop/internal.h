@@ -266,6 +266,7 @@ int loop_file_remove(struct io *io, int dir_fd, const char *name);
 int loop_file_lock(struct io *io, int dir_fd, const char *name);
 int loop_dir_open(struct io *io, int dir_fd, const char *name, enum io_open_flags flags);
 int loop_dir_sync(struct io *io, int dir_fd);
+uint64_t loop_random(struct io *io); /* in loop.c */
 
 /* ---- jobs.c ---- */
 

@@ -49,7 +49,7 @@ static uint64_t loop_wall_ms(struct io *io)
     return clock_us(CLOCK_REALTIME) / 1000;
 }
 
-static uint64_t loop_random(struct io *io)
+uint64_t loop_random(struct io *io)
 {
     (void)io;
     uint64_t value;

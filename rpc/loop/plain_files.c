@@ -5,6 +5,7 @@
 struct io *plain_files_io(void)
 {
     static const struct io_ops ops = {
+        .random = loop_random,
         .file_open = loop_file_open,
         .file_close = loop_file_close,
         .file_size = loop_file_size,

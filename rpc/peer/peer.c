@@ -91,7 +91,7 @@ enum peer_err peer_net_open(struct peer_net **ret_net, const struct peer_options
         slice_kept(options->self.server_version, net->server_version, sizeof net->server_version);
     peer_net_set_own_urls(net, options->self.peer_urls, options->self.peer_url_count);
     net->prng = prng_seeded(options->io->ops->random(options->io));
-    map_init(&net->by_id, options->members_max);
+    map_init(&net->by_id, hash_seed_random(options->io), options->members_max);
     list_init(&net->members);
     list_init(&net->removed);
     list_init(&net->conns);

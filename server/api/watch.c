@@ -33,6 +33,7 @@ struct watch_stream;
 struct watch {
     struct feed_follower follower; /* must be first */
     struct watch_stream *stream;
+    struct list link; /* in stream->all */
     int64_t id;
     int64_t start_revision;
     bool is_lost; /* to a compaction; the id stays taken until cancelled, as in etcd */
@@ -50,7 +51,7 @@ struct watch_stream {
     struct api_call *call; /* NULL: it is gone */
     struct list link;      /* in watches->due or watches->gone */
     struct map by_id;
-    size_t removed_to; /* position in by_id, once the call is gone */
+    struct list all; /* in order of creation; the order of by_id would reveal its hashes */
     int64_t id_next;
     uint64_t sent_bytes;
     bool awaits_drained;
@@ -283,8 +284,8 @@ static void progress_settle(struct watch_stream *s)
     if (!s->owes_progress || s->client.behind_count > 0)
         return;
     int64_t revision = feed_revision(s->watches->feed);
-    size_t position = 0;
-    for (const struct watch *w; (w = map_next(&s->by_id, &position));) {
+    for (struct list *at = s->all.next; at != &s->all; at = at->next) {
+        const struct watch *w = LIST_ENTRY(at, struct watch, link);
         if (w->is_lost || w->start_revision > revision) {
             s->owes_progress = false;
             return;
@@ -300,8 +301,8 @@ static void progress_settle(struct watch_stream *s)
 static void on_notify(void *owner)
 {
     struct watch_stream *s = owner;
-    size_t position = 0;
-    for (struct watch *w; (w = map_next(&s->by_id, &position));) {
+    for (struct list *at = s->all.next; at != &s->all; at = at->next) {
+        struct watch *w = LIST_ENTRY(at, struct watch, link);
         if (w->notifies && w->was_quiet && watch_is_current(w))
             progress_send(s, w->id);
         w->was_quiet = true;
@@ -396,8 +397,11 @@ static const char *watch_begin(struct watch_stream *s, const Etcdserverpb__Watch
         free(w);
         return etcd_error_text(ETCD_E_TOO_MANY_REQUESTS);
     }
-    if (feed_add(s->watches->feed, &w->follower, &s->client, range, kind_of(r), r->start_revision))
+    if (feed_add(s->watches->feed, &w->follower, &s->client, range, kind_of(r),
+                 r->start_revision)) {
+        list_push_back(&s->all, &w->link);
         return NULL;
+    }
     map_remove(&s->by_id, (uint64_t)id);
     free(w);
     return etcd_error_text(ETCD_E_TOO_MANY_REQUESTS);
@@ -431,6 +435,7 @@ static void on_create(struct watch_stream *s, const Etcdserverpb__WatchCreateReq
 
 static void watch_free(struct watch_stream *s, struct watch *w)
 {
+    list_remove(&w->link);
     list_remove(&w->forbidden);
     if (!w->is_lost)
         feed_remove(s->watches->feed, &w->follower);
@@ -477,9 +482,8 @@ static bool gone_remove(struct watches *watches, struct io *io, uint64_t end_us)
     uint32_t removed = 0; /* of all streams, since each may have only a few */
     while ((node = list_pop_front(&watches->gone))) {
         struct watch_stream *s = LIST_ENTRY(node, struct watch_stream, link);
-        struct watch *w;
-        while ((w = map_next(&s->by_id, &s->removed_to))) {
-            watch_free(s, w);
+        while (!list_is_empty(&s->all)) {
+            watch_free(s, LIST_ENTRY(s->all.next, struct watch, link));
             if (++removed % REMOVALS_BETWEEN_CLOCKS == 0 && io->ops->now_us(io) >= end_us) {
                 list_push_back(&watches->gone, &s->link);
                 return false;
@@ -518,7 +522,8 @@ static struct watch_stream *stream_new(struct api_call *call)
     feed_client_init(&s->client);
     list_init(&s->link);
     list_init(&s->forbidden);
-    map_init(&s->by_id, SIZE_MAX);
+    list_init(&s->all);
+    map_init(&s->by_id, hash_seed_random(call->services->options.io), SIZE_MAX);
     timer_init(&s->notify, on_notify, s);
     api_call_on_gone(call, on_gone, s);
     return s;

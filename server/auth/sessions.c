@@ -2,18 +2,16 @@
 
 #include <stdlib.h>
 
-#include "base/checksum.h"
-
 void sessions_init(struct sessions *s, struct io *io, const struct jwt *jwt, uint64_t ttl_ms)
 {
     *s = (struct sessions){ .io = io, .jwt = jwt, .ttl_ms = ttl_ms };
-    map_init(&s->by_token, SIZE_MAX);
+    map_init(&s->by_token, hash_seed_random(io), SIZE_MAX);
     list_init(&s->used);
 }
 
 static void session_forget(struct sessions *s, struct session *session)
 {
-    map_remove(&s->by_token, checksum(session->token, 0));
+    map_remove(&s->by_token, map_key_of(&s->by_token, session->token));
     list_remove(&session->link);
     free(session);
 }
@@ -122,7 +120,7 @@ static struct session *verify(struct sessions *s, const struct auth_status *auth
 {
     room_make(s);
     struct session *session = s->jwt ? verify_jwt(s, text) : verify_simple(s, auth, text);
-    if (!session || map_put(&s->by_token, checksum(text, 0), session))
+    if (!session || map_put(&s->by_token, map_key_of(&s->by_token, text), session))
         return session;
     free(session);
     return NULL;
@@ -132,9 +130,9 @@ const struct session *sessions_find(struct sessions *s, const struct auth_status
                                     struct slice token)
 {
     uint64_t now_ms = io_now_ms(s->io);
-    struct session *session = map_get(&s->by_token, checksum(token, 0));
+    struct session *session = map_get(&s->by_token, map_key_of(&s->by_token, token));
     if (session && !slice_equal(session->token, token)) {
-        session_forget(s, session); /* another one with the same checksum */
+        session_forget(s, session); /* another one with the same key */
         session = NULL;
     }
     if (!session) {

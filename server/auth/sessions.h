@@ -38,7 +38,7 @@ struct sessions {
     struct io *io;
     const struct jwt *jwt; /* NULL: tokens are simple */
     uint64_t ttl_ms;
-    struct map by_token; /* by its checksum */
+    struct map by_token; /* by map_key_of the token */
     struct list used;    /* the one used longest ago first */
     struct {
         uint64_t id;

@@ -374,10 +374,10 @@ uint64_t verifier_waiting(const struct verifier *v)
 
 /* ---- open, close ---- */
 
-static void queue_init(struct verifier_queue *q)
+static void queue_init(struct verifier_queue *q, struct io *io)
 {
     list_init(&q->sources);
-    map_init(&q->by_hash, VERIFIER_WAITING_MAX);
+    map_init(&q->by_hash, hash_seed_random(io), VERIFIER_WAITING_MAX);
     q->waiting.max = VERIFIER_WAITING_MAX;
 }
 
@@ -394,8 +394,8 @@ bool verifier_open(struct verifier *v, const struct verifier_options *options)
     *v = (struct verifier){ .options = *options };
     v->user_secret = secret_make(options->io);
     v->source_secret = secret_make(options->io);
-    queue_init(&v->familiar);
-    queue_init(&v->unfamiliar);
+    queue_init(&v->familiar, options->io);
+    queue_init(&v->unfamiliar, options->io);
     list_init(&v->finished);
     timer_init(&v->tick, on_tick, v);
     v->tables = calloc(1, sizeof *v->tables);

@@ -160,7 +160,8 @@ static enum bolt_err users_copy(struct parts *p)
 
 enum bolt_err backup_etcd_parts_read(struct etcd_file *file, struct memtable **ret_rows)
 {
-    struct parts p = { .file = file, .rows = memtable_new(), .keys = memtable_new() };
+    struct hash_seed seed = hash_seed_random(file->bolt.io);
+    struct parts p = { .file = file, .rows = memtable_new(seed), .keys = memtable_new(seed) };
     bool any = false;
     enum bolt_err err = p.rows && p.keys ? granted_read(&p, &any) : BOLT_E_NOMEM;
     if (err == BOLT_OK && any)

@@ -325,7 +325,7 @@ struct feed *feed_open(const struct feed_options *options)
     }
     feed->options = *options;
     feed->revision = node_machine_state(options->node)->revision;
-    range_index_init(&feed->index, buckets, POINT_BUCKETS, options->io->ops->random(options->io));
+    range_index_init(&feed->index, buckets, POINT_BUCKETS, hash_seed_random(options->io));
     feed_batch_init(&feed->live.batch,
                     &(struct feed_batch_options){ .records_max = LIVE_RECORDS_MAX,
                                                   .bytes_max = LIVE_BYTES_MAX,

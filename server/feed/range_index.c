@@ -1,10 +1,9 @@
 #include "server/feed/range_index.h"
 
 #include "base/assert.h"
-#include "base/checksum.h"
 
 void range_index_init(struct range_index *index, struct range_node **buckets, size_t bucket_count,
-                      uint64_t seed)
+                      struct hash_seed seed)
 {
     ASSERT(bucket_count > 0);
     *index = (struct range_index){
@@ -162,7 +161,7 @@ struct range_node *range_index_find(const struct range_index *index, const struc
                                     uint32_t kind)
 {
     if (range->is_point)
-        return *point_link(index, checksum(range->start, index->seed), range->start, kind);
+        return *point_link(index, hash_bytes(index->seed, range->start), range->start, kind);
     struct range_node *node = index->root;
     for (int by; node && (by = order(range, kind, node)) != 0;)
         node = by < 0 ? node->left : node->right;
@@ -172,7 +171,7 @@ struct range_node *range_index_find(const struct range_index *index, const struc
 void range_index_add(struct range_index *index, struct range_node *node)
 {
     ASSERT(!key_range_is_empty(&node->range));
-    node->hash = checksum(node->range.start, index->seed);
+    node->hash = hash_bytes(index->seed, node->range.start);
     if (node->range.is_point) {
         struct range_node **bucket = bucket_of(index, node->hash);
         node->left = *bucket;
@@ -183,7 +182,8 @@ void range_index_add(struct range_index *index, struct range_node *node)
     }
     /* A treap is balanced only if its hashes look random. So ranges with equal starts must get
      * different hashes, too. */
-    node->hash = checksum_u64(checksum(node->range.end, node->hash), node->kind);
+    node->hash =
+        hash_u64(index->seed, node->hash + node->kind) ^ hash_bytes(index->seed, node->range.end);
     index->root = tree_add(index->root, node);
 }
 
@@ -202,7 +202,7 @@ void range_index_remove(struct range_index *index, struct range_node *node)
 void range_index_match(const struct range_index *index, struct slice key,
                        void (*fn)(void *owner, struct range_node *node), void *owner)
 {
-    uint64_t hash = checksum(key, index->seed);
+    uint64_t hash = hash_bytes(index->seed, key);
     for (struct range_node *n = *bucket_of(index, hash); n; n = n->left) {
         if (n->hash == hash && slice_equal(n->range.start, key))
             fn(owner, n);

@@ -10,6 +10,7 @@
 #ifndef SERVER_FEED_RANGE_INDEX_H
 #define SERVER_FEED_RANGE_INDEX_H
 
+#include "base/hash.h"
 #include "server/machine/key_range.h"
 
 struct range_node {
@@ -28,13 +29,13 @@ struct range_index {
     size_t bucket_mask; /* the smallest that has all buckets in use */
     size_t point_count; /* single keys */
     struct range_node *root;
-    uint64_t seed; /* so that nobody can choose keys that collide */
+    struct hash_seed seed; /* so that nobody can choose keys that collide */
 };
 
 /* buckets: an array of bucket_count zeroed elements, owned by the caller. As many are used as there
  * have been single keys at a time. */
 void range_index_init(struct range_index *index, struct range_node **buckets, size_t bucket_count,
-                      uint64_t seed);
+                      struct hash_seed seed);
 
 /* The node with exactly this range and kind; NULL: none. */
 struct range_node *range_index_find(const struct range_index *index, const struct key_range *range,

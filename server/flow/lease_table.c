@@ -4,13 +4,13 @@
 
 #include "base/assert.h"
 
-struct lease_table *lease_table_new(uint64_t now_ms)
+struct lease_table *lease_table_new(struct hash_seed seed, uint64_t now_ms)
 {
     struct lease_table *t = calloc(1, sizeof *t);
     if (!t)
         return NULL;
     for (size_t i = 0; i < LEASE_MAPS; i++)
-        map_init(&t->maps[i], SIZE_MAX / 4);
+        map_init(&t->maps[i], seed, SIZE_MAX / 4);
     for (size_t i = 0; i < LEASE_SLOTS; i++)
         list_init(&t->slots[i]);
     list_init(&t->due);
@@ -32,11 +32,11 @@ void lease_table_free(struct lease_table *t)
     free(t);
 }
 
-/* Mix the id's bits, since clients may choose ids that count up. */
+/* Uses the upper half of the hash, because the map places the id by the lower one. */
 static struct map *map_of(const struct lease_table *t, int64_t id)
 {
-    uint64_t mixed = (uint64_t)id * UINT64_C(0x9e3779b97f4a7c15);
-    return (struct map *)(uintptr_t)&t->maps[mixed >> 32 & (LEASE_MAPS - 1)];
+    uint64_t hash = hash_u64(t->maps[0].seed, (uint64_t)id);
+    return (struct map *)(uintptr_t)&t->maps[hash >> 32 & (LEASE_MAPS - 1)];
 }
 
 struct lease_entry *lease_table_add(struct lease_table *t, int64_t id)

@@ -34,7 +34,7 @@ struct lease_table {
 };
 
 /* NULL: out of memory. */
-struct lease_table *lease_table_new(uint64_t now_ms);
+struct lease_table *lease_table_new(struct hash_seed seed, uint64_t now_ms);
 void lease_table_free(struct lease_table *t); /* takes long for a large table; t may be NULL */
 
 /* Adds a lease that is not in the table yet; it is not scheduled. NULL: out of memory. */

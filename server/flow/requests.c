@@ -5,7 +5,7 @@
 void requests_init(struct requests *set, struct io *io, size_t count_max, uint32_t timeout_ms)
 {
     *set = (struct requests){ .io = io, .timeout_ms = timeout_ms };
-    map_init(&set->by_id, count_max);
+    map_init(&set->by_id, hash_seed_random(io), count_max);
     list_init(&set->queued);
     list_init(&set->sent);
     list_init(&set->passed);

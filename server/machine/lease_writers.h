@@ -11,11 +11,12 @@
 #ifndef SERVER_MACHINE_LEASE_WRITERS_H
 #define SERVER_MACHINE_LEASE_WRITERS_H
 
-#include "base/slice.h"
+#include "base/hash.h"
 
 struct lease_writers;
 
-struct lease_writers *lease_writers_new(void); /* NULL: no memory */
+/* Takes two independent seeds. NULL: no memory. */
+struct lease_writers *lease_writers_new(struct hash_seed first, struct hash_seed second);
 void lease_writers_free(struct lease_writers *w);
 
 /* epoch: auth_epoch. It is part of what is remembered. */

@@ -43,7 +43,8 @@ enum machine_err machine_open(struct machine **ret_m, struct kv *kv, struct memb
     arena_init(&m->long_delete.resume, SCRATCH_BYTES_MAX);
     m->slices = (struct machine_slices)MACHINE_SLICES_USUAL;
     m->users = users_open(kv, &m->auth);
-    m->lease_writers = lease_writers_new();
+    struct hash_seed seed = kv_hash_seed_new(kv);
+    m->lease_writers = lease_writers_new(seed, kv_hash_seed_new(kv));
     enum machine_err err = m->users && m->lease_writers ? machine_parts_load(m) : MACHINE_E_NOMEM;
     if (err != MACHINE_OK) {
         machine_close(m);

@@ -3,7 +3,6 @@
 #include <stdlib.h>
 
 #include "base/assert.h"
-#include "base/checksum.h"
 #include "base/map.h"
 #include "server/machine/auth.h"
 
@@ -27,7 +26,7 @@ struct known_user {
 struct users {
     struct kv *kv;
     const struct auth_status *auth;
-    struct map users; /* by the checksum of the name */
+    struct map users; /* by map_key_of the name */
     struct map roles;
     size_t bytes;
     uint64_t era;          /* what was read in an earlier one is forgotten */
@@ -36,11 +35,6 @@ struct users {
     size_t next_role;
     struct arena arena; /* for one row */
 };
-
-static uint64_t sum_of(struct slice name)
-{
-    return checksum(name, 0);
-}
 
 /* ---- dropping ---- */
 
@@ -56,6 +50,11 @@ static void role_drop(struct users *u, struct known_role *role)
     u->bytes -= role_bytes(role);
     permits_unref(role->permits);
     free(role);
+}
+
+static void role_remove(struct users *u, struct slice name)
+{
+    role_drop(u, map_remove(&u->roles, map_key_of(&u->roles, name)));
 }
 
 static void user_drop(struct users *u, struct known_user *known)
@@ -75,11 +74,11 @@ static void room_make(struct users *u)
         struct known_user *known = map_next(&u->users, &u->next_user);
         struct known_role *role = map_next(&u->roles, &u->next_role);
         if (known)
-            user_drop(u, map_remove(&u->users, sum_of(known->name)));
+            users_forget_user(u, known->name);
         else
             u->next_user = 0;
         if (role)
-            role_drop(u, map_remove(&u->roles, sum_of(slice_of(role->name, role->name_bytes))));
+            role_remove(u, slice_of(role->name, role->name_bytes));
         else
             u->next_role = 0;
     }
@@ -87,12 +86,12 @@ static void room_make(struct users *u)
 
 void users_forget_user(struct users *u, struct slice name)
 {
-    user_drop(u, map_remove(&u->users, sum_of(name)));
+    user_drop(u, map_remove(&u->users, map_key_of(&u->users, name)));
 }
 
 void users_forget_role(struct users *u, struct slice name)
 {
-    role_drop(u, map_remove(&u->roles, sum_of(name)));
+    role_remove(u, name);
     u->role_changes++;
 }
 
@@ -129,19 +128,19 @@ static enum kv_err role_read(struct users *u, struct kv_view *view, struct slice
     return KV_OK;
 }
 
-/* Two names may have the same checksum: the one asked for last is kept. */
+/* Two names may have the same key: the one asked for last is kept. */
 static enum kv_err role_find(struct users *u, struct kv_view *view, struct slice name,
                              struct permits **ret_permits)
 {
-    struct known_role *role = map_get(&u->roles, sum_of(name));
+    struct known_role *role = map_get(&u->roles, map_key_of(&u->roles, name));
     if (!role || role->era != u->era ||
         !slice_equal(slice_of(role->name, role->name_bytes), name)) {
-        role_drop(u, map_remove(&u->roles, sum_of(name)));
+        role_remove(u, name);
         enum kv_err err = role_read(u, view, name, &role);
         if (err != KV_OK)
             return err;
         u->bytes += role_bytes(role);
-        if (!map_put(&u->roles, sum_of(name), role)) {
+        if (!map_put(&u->roles, map_key_of(&u->roles, name), role)) {
             role_drop(u, role);
             return KV_E_NOMEM;
         }
@@ -216,7 +215,7 @@ static enum kv_err user_read(struct users *u, struct kv_view *view, struct slice
     u->bytes += known->bytes;
     known->era = u->era;
     err = roles_renew(u, view, known);
-    if (err == KV_OK && !map_put(&u->users, sum_of(name), known))
+    if (err == KV_OK && !map_put(&u->users, map_key_of(&u->users, name), known))
         err = KV_E_NOMEM;
     if (err != KV_OK)
         user_drop(u, known);
@@ -232,7 +231,7 @@ static enum kv_err find_in(struct users *u, struct kv_view *view, struct slice n
     if (known && known->era == u->era && slice_equal(known->name, name)) {
         err = roles_renew(u, view, known);
     } else {
-        user_drop(u, map_remove(&u->users, sum_of(name)));
+        user_drop(u, map_remove(&u->users, map_key_of(&u->users, name)));
         room_make(u);
         err = user_read(u, view, name, &known);
     }
@@ -244,7 +243,7 @@ static enum kv_err find_in(struct users *u, struct kv_view *view, struct slice n
 enum kv_err users_find(struct users *u, struct kv_view *view, struct slice name,
                        const struct user **ret_user)
 {
-    struct known_user *known = map_get(&u->users, sum_of(name));
+    struct known_user *known = map_get(&u->users, map_key_of(&u->users, name));
     if (known && known->role_changes == u->role_changes && slice_equal(known->name, name)) {
         *ret_user = &known->user;
         return KV_OK;
@@ -268,8 +267,8 @@ struct users *users_open(struct kv *kv, const struct auth_status *auth)
         return NULL;
     u->kv = kv;
     u->auth = auth;
-    map_init(&u->users, SIZE_MAX);
-    map_init(&u->roles, SIZE_MAX);
+    map_init(&u->users, kv_hash_seed_new(kv), SIZE_MAX);
+    map_init(&u->roles, kv_hash_seed_new(kv), SIZE_MAX);
     arena_init(&u->arena, AUTH_PARSED_BYTES_MAX);
     return u;
 }

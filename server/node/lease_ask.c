@@ -285,7 +285,7 @@ static bool asks_open(struct node *node)
     if (!a)
         return false;
     a->node = node;
-    map_init(&a->by_context, node->options.requests_max);
+    map_init(&a->by_context, hash_seed_random(node->io), node->options.requests_max);
     a->next_context = 1;
     list_init(&a->gathered);
     list_init(&a->confirming);

@@ -72,6 +72,7 @@ struct lease_load {
     struct io_job job;
     struct node *node;
     struct kv_view *view;
+    struct hash_seed seed;
     uint64_t term;
     uint64_t now_ms;
     uint64_t extra_ms;
@@ -238,7 +239,7 @@ static void load_run(struct io_job *job)
     struct machine_rows walk;
     struct machine_lease lease;
     bool found = true;
-    load->table = lease_table_new(load->now_ms);
+    load->table = lease_table_new(load->seed, load->now_ms);
     load->err = load->table ? machine_leases_open(&walk, load->view) : MACHINE_E_NOMEM;
     if (load->err != MACHINE_OK)
         return;
@@ -302,6 +303,7 @@ static void load_begin(struct node *node)
     l->is_loading = true;
     l->change_count = 0;
     load->node = node;
+    load->seed = hash_seed_random(node->io);
     load->term = l->term;
     load->now_ms = io_now_ms(node->io);
     load->extra_ms = node->options.election_timeout_ms;

@@ -52,6 +52,11 @@ static enum kv_err views_open(struct kv *kv)
     return KV_OK;
 }
 
+struct hash_seed kv_hash_seed_new(const struct kv *kv)
+{
+    return hash_seed_random(kv->trees.io);
+}
+
 enum kv_err kv_open(struct kv **ret_kv, struct store *store, uint32_t views_max)
 {
     ASSERT(views_max > 0);
@@ -64,7 +69,7 @@ enum kv_err kv_open(struct kv **ret_kv, struct store *store, uint32_t views_max)
     kv->views_max = views_max;
     list_init(&kv->idle_views);
     chunk_pool_init(&kv->pool, KV_SPARE_BYTES_MAX);
-    kv->active = memtable_new_pooled(&kv->pool);
+    kv->active = memtable_new_pooled(kv_hash_seed_new(kv), &kv->pool);
     kv->views = calloc(views_max, sizeof *kv->views);
     if (!kv->active || !kv->views)
         goto out;
@@ -172,7 +177,7 @@ bool kv_freeze(struct kv *kv)
         return false;
     struct memtable **from = kv->lower ? &kv->lower : &kv->active;
     bool goes_on = !kv->lower || !kv->lower_is_ended;
-    struct memtable *next = goes_on ? memtable_new_pooled(&kv->pool) : NULL;
+    struct memtable *next = goes_on ? memtable_new_pooled(kv_hash_seed_new(kv), &kv->pool) : NULL;
     if (goes_on && !next)
         return false;
     kv->frozen[kv->frozen_count++] = *from;
@@ -183,7 +188,7 @@ bool kv_freeze(struct kv *kv)
 bool kv_split(struct kv *kv)
 {
     ASSERT(!kv->lower);
-    struct memtable *next = memtable_new_pooled(&kv->pool);
+    struct memtable *next = memtable_new_pooled(kv_hash_seed_new(kv), &kv->pool);
     if (!next)
         return false;
     kv->lower = kv->active;

@@ -43,6 +43,9 @@ enum kv_err kv_open(struct kv **ret_kv, struct store *store, uint32_t views_max)
     __attribute__((warn_unused_result));
 void kv_close(struct kv *kv); /* NULL is fine; no view may be open */
 
+/* A new secret seed from the store's io, for a table that caches what is in this kv. */
+struct hash_seed kv_hash_seed_new(const struct kv *kv);
+
 /* Inserts into the active memtable; revisions ascend. Fills in record->sum. KV_E_NOMEM: stop the
  * node. */
 enum kv_err kv_insert(struct kv *kv, struct kv_record *record) __attribute__((warn_unused_result));

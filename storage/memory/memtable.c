@@ -211,7 +211,7 @@ static struct memtable_node *node_new(struct memtable *m, const struct kv_record
 
 /* ---- the table ---- */
 
-struct memtable *memtable_new_pooled(struct chunk_pool *pool)
+struct memtable *memtable_new_pooled(struct hash_seed seed, struct chunk_pool *pool)
 {
     struct memtable *m = calloc(1, sizeof *m);
     if (!m)
@@ -219,11 +219,12 @@ struct memtable *memtable_new_pooled(struct chunk_pool *pool)
     m->refs = 1;
     chunks_init(&m->nodes, pool);
     chunks_init(&m->values, pool);
-    m->prng = prng_seeded(1); /* heights do not affect the replicated state, but a fixed seed makes
-                               * runs repeatable */
+    /* A client that could predict the heights could give all tall nodes to one end of the key
+     * space, and make searches at the other end linear. */
+    m->prng = prng_seeded(hash_bytes(seed, slice_of(NULL, 0)));
     atomic_init(&m->height, 1);
     m->head = node_alloc(m, 0, HEIGHT_MAX);
-    if (!m->head || !memtable_index_init(&m->index, &m->nodes)) {
+    if (!m->head || !memtable_index_init(&m->index, seed, &m->nodes)) {
         memtable_unref(m);
         return NULL;
     }
@@ -232,9 +233,9 @@ struct memtable *memtable_new_pooled(struct chunk_pool *pool)
     return m;
 }
 
-struct memtable *memtable_new(void)
+struct memtable *memtable_new(struct hash_seed seed)
 {
-    return memtable_new_pooled(NULL);
+    return memtable_new_pooled(seed, NULL);
 }
 
 struct memtable *memtable_ref(struct memtable *m)
@@ -447,7 +448,7 @@ bool memtable_insert_row(struct memtable *m, struct kv_record *row)
 {
     struct memtable *rows = atomic_load_explicit(&m->rows, memory_order_relaxed);
     if (!rows) {
-        rows = memtable_new_pooled(m->nodes.pool);
+        rows = memtable_new_pooled(m->index.seed, m->nodes.pool);
         if (!rows)
             return false;
         atomic_store_explicit(&m->rows, rows, memory_order_release);

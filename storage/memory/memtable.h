@@ -13,6 +13,7 @@
 #ifndef STORAGE_MEMORY_MEMTABLE_H
 #define STORAGE_MEMORY_MEMTABLE_H
 
+#include "base/hash.h"
 #include "storage/memory/key_interval.h"
 #include "storage/memory/record.h"
 
@@ -20,10 +21,12 @@ struct chunk_pool;
 struct memtable;
 struct memtable_node; /* one record; lives as long as its memtable */
 
-struct memtable *memtable_new(void);
+/* The seed decides the places in the hash index and the heights in the skip list. It affects speed
+ * and memtable_bytes, never the contents or their order. */
+struct memtable *memtable_new(struct hash_seed seed);
 /* Takes its memory from the pool and returns it there; the pool must outlive the memtable. NULL
  * when memory is exhausted. */
-struct memtable *memtable_new_pooled(struct chunk_pool *pool);
+struct memtable *memtable_new_pooled(struct hash_seed seed, struct chunk_pool *pool);
 struct memtable *memtable_ref(struct memtable *m);
 void memtable_unref(struct memtable *m); /* NULL is fine */
 

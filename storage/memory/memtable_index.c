@@ -33,7 +33,6 @@
 #include "storage/memory/memtable_index.h"
 
 #include "base/assert.h"
-#include "base/checksum.h"
 #include "storage/memory/chunks.h"
 
 enum {
@@ -77,9 +76,9 @@ static uint64_t low_bits(uint64_t x, uint32_t count)
     return x & (((uint64_t)1 << count) - 1);
 }
 
-static uint64_t hash_of(struct slice key)
+static uint64_t hash_of(const struct memtable_index *x, struct slice key)
 {
-    return checksum(key, 0) >> (64 - HASH_BITS);
+    return hash_bytes(x->seed, key) >> (64 - HASH_BITS);
 }
 
 static uint64_t tag_of(uint64_t hash)
@@ -225,11 +224,11 @@ static struct index_directory *directory_double(struct memtable_index *x,
 
 /* ---- the index ---- */
 
-bool memtable_index_init(struct memtable_index *x, struct chunks *memory)
+bool memtable_index_init(struct memtable_index *x, struct hash_seed seed, struct chunks *memory)
 {
     struct index_segment *s = segment_new(memory, 0);
     struct index_directory *d = s ? directory_new(memory, 0) : NULL;
-    *x = (struct memtable_index){ .memory = memory };
+    *x = (struct memtable_index){ .seed = seed, .memory = memory };
     atomic_init(&x->directory, d);
     if (!d)
         return false;
@@ -237,7 +236,7 @@ bool memtable_index_init(struct memtable_index *x, struct chunks *memory)
     return true;
 }
 
-/* Splits the segment that the hash leads to, once. If keys were chosen by their hash, all may end
+/* Splits the segment that the hash leads to, once. Nothing rules out that all keys end
  * up in one half; the next put then splits that one. Returns the segment that the hash leads to
  * afterwards. It is the same as before when memory is exhausted or the directory may not use more
  * bits. */
@@ -272,7 +271,7 @@ void memtable_index_put(struct memtable_index *x, const struct memtable_node *no
     if (!d)
         return;
     struct slice key = memtable_key(node);
-    uint64_t hash = hash_of(key);
+    uint64_t hash = hash_of(x, key);
     struct index_segment *s = segment_of(d, hash);
     uint64_t before = 0;
     _Atomic(uint64_t) *slot = slot_find(s, hash, key, &before);
@@ -296,7 +295,7 @@ void memtable_index_prefetch(const struct memtable_index *x, struct slice key)
     const struct index_directory *d = atomic_load_explicit(&x->directory, memory_order_acquire);
     if (!d)
         return;
-    uint64_t hash = hash_of(key);
+    uint64_t hash = hash_of(x, key);
     __builtin_prefetch(slot_at(segment_of(d, hash), place_of(hash)));
 }
 
@@ -306,7 +305,7 @@ bool memtable_index_get(const struct memtable_index *x, struct slice key,
     const struct index_directory *d = atomic_load_explicit(&x->directory, memory_order_acquire);
     if (!d)
         return false;
-    uint64_t hash = hash_of(key);
+    uint64_t hash = hash_of(x, key);
     uint64_t word = 0;
     slot_find(segment_of(d, hash), hash, key, &word);
     *ret_node = word_node(word);

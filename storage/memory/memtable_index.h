@@ -8,8 +8,7 @@
  *         before they began, and perhaps later puts.
  * Bounds: up to 2^20 keys, each at most INDEX_PROBES_MAX slots behind the place that its hash
  *         names. Past that the index gives up for good, and the skip list is searched instead. That
- *         happens only if somebody chooses keys by their hash, or if the memtable grows far beyond
- *         the size at which it is flushed. */
+ *         happens only if the memtable grows far beyond the size at which it is flushed. */
 #ifndef STORAGE_MEMORY_MEMTABLE_INDEX_H
 #define STORAGE_MEMORY_MEMTABLE_INDEX_H
 
@@ -24,13 +23,14 @@ struct index_directory;
 
 struct memtable_index {
     _Atomic(struct index_directory *) directory; /* NULL: the index has given up */
+    struct hash_seed seed;
     /* Only the writer uses the fields from here on. */
     struct chunks *memory;
     size_t count; /* number of keys */
 };
 
 /* False when memory is exhausted. */
-bool memtable_index_init(struct memtable_index *x, struct chunks *memory)
+bool memtable_index_init(struct memtable_index *x, struct hash_seed seed, struct chunks *memory)
     __attribute__((warn_unused_result));
 
 /* `node` is now the newest of its key. It must already be linked, because readers reach it at once.

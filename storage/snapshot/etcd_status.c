@@ -1,7 +1,6 @@
 #include "storage/snapshot/etcd_status.h"
 
 #include "base/bytes.h"
-#include "base/checksum.h"
 #include "base/map.h"
 #include "storage/snapshot/crc32c.h"
 
@@ -85,7 +84,7 @@ static void *value_of(const struct kv_record *record)
 static bool kept_take(struct kept *kept, const struct etcd_file *file,
                       const struct kv_record *record)
 {
-    uint64_t key = checksum(record->key, 0);
+    uint64_t key = map_key_of(&kept->revisions, record->key);
     kept->key_count += keys_change(file, record);
     if (record->mod.main <= file->compact_revision && !record->tombstone)
         return map_put(&kept->revisions, key, value_of(record));
@@ -101,7 +100,7 @@ static bool counts(const struct kept *kept, const struct etcd_file *file,
     if (record->tombstone && record->mod.main == file->compact_revision)
         return false;
     return kept->key_count == 0 ||
-           map_get(&kept->revisions, checksum(record->key, 0)) == value_of(record);
+           map_get(&kept->revisions, map_key_of(&kept->revisions, record->key)) == value_of(record);
 }
 
 /* Two passes: the first finds what is kept, the second hashes it. */
@@ -137,7 +136,7 @@ enum bolt_err etcd_hash_kv_read(struct etcd_file *file, int64_t revision,
         .compact_revision = file->compact_revision > 0 ? file->compact_revision : -1,
     };
     struct kept kept = { .key_count = 0 };
-    map_init(&kept.revisions, SIZE_MAX);
+    map_init(&kept.revisions, hash_seed_random(file->bolt.io), SIZE_MAX);
     enum bolt_err err = history_pass(file, &kept, false, ret_hash);
     if (err == BOLT_OK)
         err = history_pass(file, &kept, true, ret_hash);

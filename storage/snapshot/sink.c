@@ -168,7 +168,7 @@ static enum snapshot_err record_take(struct snapshot_sink *sink, const struct kv
 static enum snapshot_err row_take(struct snapshot_sink *sink, const struct kv_record *record)
 {
     if (sink->memtable == NULL)
-        sink->memtable = memtable_new();
+        sink->memtable = memtable_new(hash_seed_random(sink->options.io));
     if (sink->memtable == NULL)
         return SNAPSHOT_E_NOMEM;
     enum snapshot_err err =
@@ -287,7 +287,7 @@ static enum snapshot_err last_take(struct snapshot_sink *sink)
     if (sink->partial.size > 0)
         return SNAPSHOT_E_BAD; /* the snapshot ends within a row */
     if (sink->memtable == NULL)
-        sink->memtable = memtable_new();
+        sink->memtable = memtable_new(hash_seed_random(sink->options.io));
     if (sink->memtable == NULL)
         return SNAPSHOT_E_NOMEM;
     enum store_err err = batch_write(sink, true);

@@ -5,15 +5,18 @@
 
 #include <lmdb.h>
 
+#include "base/hash.h"
 #include "storage/store/store.h"
 
 /* Handles through which the views of kv.c read. Owned by the store. */
 struct store_handles {
+    struct io *io;
     MDB_env *env;
     MDB_dbi rev;
     MDB_dbi key;
     MDB_dbi count;
     MDB_dbi part;
+    struct hash_seed count_seed;
 };
 struct store_handles store_handles(const struct store *s);
 

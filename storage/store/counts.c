@@ -105,7 +105,7 @@ enum store_err store_counts_flush(struct store_writer *w, const struct store_cou
     if (err == STORE_OK)
         err = keys_before(w, changes->from, &before);
     if (err == STORE_OK)
-        err = count_tree_writer_begin(&counts, w->txn, dbi, before);
+        err = count_tree_writer_begin(&counts, w->txn, dbi, w->store->count_seed, before);
     if (err == STORE_OK)
         err = changes_write(w, &counts, changes);
     enum store_err ended = count_tree_writer_end(&counts, err != STORE_OK);
@@ -133,7 +133,8 @@ static enum store_err deletion_count(struct deletion *d, struct slice key)
     if (!is_behind) {
         err = count_tree_writer_end(&d->counts, false);
         if (err == STORE_OK)
-            err = count_tree_writer_begin(&d->counts, d->w->txn, d->w->store->trees.count, NULL);
+            err = count_tree_writer_begin(&d->counts, d->w->txn, d->w->store->trees.count,
+                                          d->w->store->count_seed, NULL);
     }
     return err == STORE_OK ? count_tree_change(&d->counts, key, -1) : err;
 }
@@ -219,7 +220,7 @@ static enum store_err piece_write(struct store_writer *w, struct count_tree_writ
         err = key_change_read(w, *node, &change);
         if (err == STORE_OK && change != 0) {
             err = count_tree_change(counts, key, change);
-            left -= !is_small || count_tree_level_of(key) != COUNT_TREE_NONE;
+            left -= !is_small || count_tree_level_of(counts->seed, key) != COUNT_TREE_NONE;
         }
         do
             *node = memtable_next(*node);
@@ -239,7 +240,8 @@ enum store_err store_counts_batch(struct store_writer *w, const struct memtable 
         if (err == STORE_OK)
             err = keys_before(w, INT64_MAX, &before);
         if (err == STORE_OK)
-            err = count_tree_writer_begin(&counts, w->txn, w->store->trees.count, before);
+            err = count_tree_writer_begin(&counts, w->txn, w->store->trees.count,
+                                          w->store->count_seed, before);
         if (err == STORE_OK)
             err = piece_write(w, &counts, &node);
         enum store_err ended = count_tree_writer_end(&counts, err != STORE_OK);
@@ -269,10 +271,10 @@ static enum store_err build_piece(struct build *b)
     uint64_t left = piece_changes_max(s);
     enum store_err err = store_err_of_mdb(mdb_txn_begin(s->env, NULL, 0, &b->writing));
     if (err == STORE_OK)
-        err = count_tree_writer_begin(&counts, b->writing, s->trees.count, NULL);
+        err = count_tree_writer_begin(&counts, b->writing, s->trees.count, s->count_seed, NULL);
     while (err == STORE_OK && b->found && left > 0) {
         if (!b->record.tombstone) {
-            left -= count_tree_level_of(b->record.key) != COUNT_TREE_NONE;
+            left -= count_tree_level_of(s->count_seed, b->record.key) != COUNT_TREE_NONE;
             err = count_tree_change(&counts, b->record.key, 1);
         }
         if (err == STORE_OK)
@@ -304,6 +306,7 @@ static enum store_err build_run(struct build *b)
     } while (err == STORE_OK && b->found);
     const struct store_meta meta = { .cluster_id = s->cluster_id,
                                      .next_layer_id = s->next_layer_id,
+                                     .count_seed = s->count_seed,
                                      .state = s->published };
     if (err == STORE_OK)
         err = store_meta_put(b->writing, s->trees.meta, &meta);

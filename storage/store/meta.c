@@ -40,6 +40,8 @@ static Holdfastpb__StoreMeta message_of(const struct store_meta *meta)
     m.log_start_term = state->log_start.term;
     m.next_layer_id = meta->next_layer_id;
     m.cluster_hash = state->cluster_hash;
+    m.count_seed_k0 = meta->count_seed.k0;
+    m.count_seed_k1 = meta->count_seed.k1;
     return m;
 }
 
@@ -153,6 +155,7 @@ enum store_err store_meta_get(MDB_txn *txn, MDB_dbi dbi, struct arena *arena,
     ret_meta->format = m->format;
     ret_meta->cluster_id = m->cluster_id;
     ret_meta->next_layer_id = m->next_layer_id;
+    ret_meta->count_seed = (struct hash_seed){ m->count_seed_k0, m->count_seed_k1 };
     if (m->format == 0 || !state_get(m, &ret_meta->state) ||
         m->revision != (int64_t)get_le64(row.data + AT_REVISION))
         return STORE_E_CORRUPT;

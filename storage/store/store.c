@@ -161,6 +161,7 @@ static enum store_err trees_make(struct store *s, MDB_txn *txn)
     const struct store_meta meta = {
         .cluster_id = s->cluster_id,
         .next_layer_id = 1,
+        .count_seed = hash_seed_random(s->io),
         .state = { .revision = 1, .feature_level = 1 },
     };
     int rc = mdb_dbi_open(txn, "meta", MDB_CREATE, &s->trees.meta);
@@ -267,20 +268,19 @@ static enum store_err file_open(struct store *s, const struct store_options *opt
     return rc == MDB_SUCCESS ? STORE_OK : refuse(to, store_err_of_mdb(rc), "%s", mdb_strerror(rc));
 }
 
-/* Each format so far added one tree, and format 1 has four. A store has more trees than its format
- * says if an upgrade to the newest format was interrupted. */
+enum { FORMAT_COUNTS = 2, FORMAT_PARTS = 3, FORMAT_COUNT_SEED = 4 };
+
+/* A store has more trees than its format says if an older version was interrupted while it upgraded
+ * the store. */
 static bool trees_are_whole(MDB_txn *txn, uint32_t format)
 {
-    enum { TREES_BEFORE_FORMAT_1 = 3 };
-    _Static_assert(TREES_BEFORE_FORMAT_1 + STORE_FORMAT == STORE_TREES, "a format without a tree");
+    size_t absent = (size_t)(format < FORMAT_COUNTS) + (format < FORMAT_PARTS);
     MDB_dbi names;
     MDB_stat stat;
     return mdb_dbi_open(txn, NULL, 0, &names) == MDB_SUCCESS &&
-           mdb_stat(txn, names, &stat) == MDB_SUCCESS &&
-           stat.ms_entries >= TREES_BEFORE_FORMAT_1 + format && stat.ms_entries <= STORE_TREES;
+           mdb_stat(txn, names, &stat) == MDB_SUCCESS && stat.ms_entries >= STORE_TREES - absent &&
+           stat.ms_entries <= STORE_TREES;
 }
-
-enum { FORMAT_COUNTS = 2, FORMAT_PARTS = 3 };
 
 /* Opens the trees that later formats added. In an older store it makes them. */
 static enum store_err later_trees_open(struct store *s, MDB_txn *txn, uint32_t format)
@@ -288,11 +288,19 @@ static enum store_err later_trees_open(struct store *s, MDB_txn *txn, uint32_t f
     bool has_counts = format >= FORMAT_COUNTS;
     bool has_parts = format >= FORMAT_PARTS;
     enum store_err err = count_tree_open(txn, has_counts ? 0 : MDB_CREATE, &s->trees.count);
-    if (err == STORE_OK && !has_counts)
-        err = count_tree_reset(txn, s->trees.count);
     if (err == STORE_OK)
         err = part_tree_open(txn, has_parts ? 0 : MDB_CREATE, &s->trees.part);
     return err;
+}
+
+/* Empties the count tree of an older store, or of one whose upgrade was interrupted. The meta row
+ * gets the newest format at once, so that no older version trusts a half-built tree, but no seed
+ * until store_counts_build has finished. */
+static enum store_err counts_discard(struct store *s, MDB_txn *txn, struct store_meta *meta)
+{
+    meta->count_seed = (struct hash_seed){ 0 };
+    enum store_err err = count_tree_reset(txn, s->trees.count);
+    return err == STORE_OK ? store_meta_put(txn, s->trees.meta, meta) : err;
 }
 
 static enum store_err trees_find(struct store *s, MDB_txn *txn, struct store_meta *ret_meta,
@@ -312,10 +320,9 @@ static enum store_err trees_find(struct store *s, MDB_txn *txn, struct store_met
     err = trees_open(s, txn, 0);
     if (err == STORE_OK)
         err = later_trees_open(s, txn, ret_meta->format);
-    /* A store without counts gets the newest format later, because its keys must be counted
-     * first. */
-    if (err == STORE_OK && ret_meta->format >= FORMAT_COUNTS && ret_meta->format < STORE_FORMAT)
-        err = store_meta_put(txn, s->trees.meta, ret_meta);
+    if (err == STORE_OK &&
+        (ret_meta->format < FORMAT_COUNT_SEED || !hash_seed_is_set(ret_meta->count_seed)))
+        err = counts_discard(s, txn, ret_meta);
     return err == STORE_OK ? err : refuse(to, err, "a tree of the store cannot be opened");
 }
 
@@ -346,8 +353,10 @@ static enum store_err state_load(struct store *s, const struct refusal *to)
     s->published = meta.state;
     s->next_layer_id = meta.next_layer_id;
     s->format_found = meta.format;
-    if (meta.format >= FORMAT_COUNTS)
+    s->count_seed = meta.count_seed;
+    if (hash_seed_is_set(s->count_seed))
         return STORE_OK;
+    s->count_seed = hash_seed_random(s->io);
     err = store_counts_build(s);
     return err == STORE_OK ? err : refuse(to, err, "its keys cannot be counted");
 }
@@ -441,11 +450,13 @@ uint32_t store_format_newest(void)
 struct store_handles store_handles(const struct store *s)
 {
     return (struct store_handles){
+        .io = s->io,
         .env = s->env,
         .rev = s->trees.rev,
         .key = s->trees.key,
         .count = s->trees.count,
         .part = s->trees.part,
+        .count_seed = s->count_seed,
     };
 }
 

@@ -73,6 +73,7 @@ enum store_err store_writer_commit(struct store_writer *w)
     const struct store_meta meta = {
         .cluster_id = w->store->cluster_id,
         .next_layer_id = w->store->next_layer_id,
+        .count_seed = w->store->count_seed,
         .state = w->publish,
     };
     enum store_err err = store_meta_put(w->txn, w->store->trees.meta, &meta);

@@ -38,6 +38,7 @@ struct store {
     const void *map; /* LMDB's map; NULL: not guarded yet */
     struct store_trees trees;
     uint64_t cluster_id;
+    struct hash_seed count_seed; /* of the count tree; fixed once the store is open */
     /* LMDB's page size. It belongs to the file, not to the running kernel: LMDB takes the kernel's
      * page size, up to 32 KiB, when it creates the file. */
     uint64_t page_bytes;
@@ -178,9 +179,9 @@ enum store_err store_counts_delete(struct store_writer *w, int64_t revision)
 enum store_err store_counts_batch(struct store_writer *w, const struct memtable *memtable)
     __attribute__((warn_unused_result));
 
-/* Builds the count tree of an older store, whose handles are open, by counting all keys that live
- * at s->published. Takes several transactions; the last one sets the store's format to
- * STORE_FORMAT. */
+/* Fills the empty count tree of an older store, whose handles are open, by counting all keys that
+ * live at s->published. Takes several transactions; the last one records s->count_seed in the meta
+ * row, which marks the tree as complete. */
 enum store_err store_counts_build(struct store *s) __attribute__((warn_unused_result));
 
 /* ---- the log ---- */

@@ -10,8 +10,10 @@
  *
  * Little-endian; the check is over the row's key and the rest. So a skip list: what lives in an
  * interval is a few rows of each level on the way up and down again, and the keys of two blocks at
- * its ends. Which keys are boundaries depends on nothing but the live keys: the same keys make the
- * same tree, whatever happened before, and nothing has to be split or joined for its size.
+ * its ends. Which keys are boundaries depends only on the live keys and the store's seed: the same
+ * keys make the same tree, whatever happened before, and nothing has to be split or joined for its
+ * size. The seed is secret, so a client cannot avoid boundaries by the hash of its keys. Members
+ * have different seeds and so different trees, which give the same counts; snapshots omit the tree.
  *
  * The rows are always of the published revision: a flush changes them in the transaction that
  * publishes (I3). A row that was missed shows as STORE_E_CORRUPT or as a wrong count, so whatever
@@ -24,6 +26,7 @@
 
 #include <lmdb.h>
 
+#include "base/hash.h"
 #include "storage/memory/key_interval.h"
 #include "storage/tree/err.h"
 #include "storage/tree/key.h"
@@ -44,7 +47,7 @@ enum store_err count_tree_reset(MDB_txn *txn, MDB_dbi dbi) __attribute__((warn_u
 
 /* The highest level on which this key is a boundary while it is live; COUNT_TREE_NONE: it is no
  * boundary. */
-int count_tree_level_of(struct slice key);
+int count_tree_level_of(struct hash_seed seed, struct slice key);
 
 /* ---- counting ---- */
 
@@ -94,6 +97,7 @@ struct count_walk {
 struct count_tree_writer {
     MDB_txn *txn;
     MDB_dbi dbi;
+    struct hash_seed seed;
     MDB_cursor *rows;
     struct key_tree_cursor *before; /* NULL: no key was live */
     bool has_loaded;
@@ -104,7 +108,7 @@ struct count_tree_writer {
 /* before: a cursor over the key tree as it was before the changes, borrowed until the end. NULL
  * when no key is live at or after any key that will be added. */
 enum store_err count_tree_writer_begin(struct count_tree_writer *w, MDB_txn *txn, MDB_dbi dbi,
-                                       struct key_tree_cursor *before)
+                                       struct hash_seed seed, struct key_tree_cursor *before)
     __attribute__((warn_unused_result));
 
 /* A key becomes live (change 1) or stops being live (-1). Keys ascend from call to call.

@@ -10,7 +10,6 @@
  * walking a key of a block costs 0.15 µs, a row half of that, and a step to another level costs a
  * search. */
 enum { BLOCK_BITS = 5, LEVEL_BITS = 4 };
-static const uint64_t boundary_seed = 0x636f756e74; /* "count" */
 
 enum {
     ROW_FORMAT = 0,
@@ -23,13 +22,13 @@ enum {
 };
 _Static_assert(ROW_CHECK + ROW_CHECK_BYTES == COUNT_TREE_ROW_BYTES, "count row");
 
-int count_tree_level_of(struct slice key)
+int count_tree_level_of(struct hash_seed seed, struct slice key)
 {
     if (key.size == 0 || key.size > COUNT_TREE_BOUNDARY_BYTES_MAX)
         return COUNT_TREE_NONE;
     /* Sets one bit so that the count of zeros ends at the highest level. */
     uint64_t top = (uint64_t)1 << (BLOCK_BITS + LEVEL_BITS * (COUNT_TREE_LEVELS - 1));
-    int zeros = __builtin_ctzll(checksum(key, boundary_seed) | top);
+    int zeros = __builtin_ctzll(hash_bytes(seed, key) | top);
     return zeros < BLOCK_BITS ? COUNT_TREE_NONE : (zeros - BLOCK_BITS) / LEVEL_BITS;
 }
 

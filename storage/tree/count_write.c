@@ -23,11 +23,12 @@ static struct slice boundary_slice(const struct count_boundary *b)
 }
 
 enum store_err count_tree_writer_begin(struct count_tree_writer *w, MDB_txn *txn, MDB_dbi dbi,
-                                       struct key_tree_cursor *before)
+                                       struct hash_seed seed, struct key_tree_cursor *before)
 {
     memset(w, 0, sizeof *w);
     w->txn = txn;
     w->dbi = dbi;
+    w->seed = seed;
     w->before = before;
     return store_err_of_mdb(mdb_cursor_open(txn, dbi, &w->rows));
 }
@@ -239,7 +240,7 @@ static enum store_err block_merge(struct count_tree_writer *w, int level, struct
 enum store_err count_tree_change(struct count_tree_writer *w, struct slice key, int change)
 {
     ASSERT(change == 1 || change == -1);
-    int boundary_level = count_tree_level_of(key);
+    int boundary_level = count_tree_level_of(w->seed, key);
     for (int level = 0; level < COUNT_TREE_LEVELS; level++) {
         struct count_block *block = &w->blocks[level];
         enum store_err err = block_settle(w, level, key);

@@ -55,7 +55,7 @@ static void step_make(struct store_script *s, uint32_t i, uint32_t changes_max)
     struct store_state *state = &step->state;
     *state = s->steps[i - 1].state;
     uint64_t changes = prng_below(chance, changes_max + 1);
-    step->memtable = changes > 0 ? memtable_new() : NULL;
+    step->memtable = changes > 0 ? memtable_new(hash_seed_fixed(1)) : NULL;
     for (uint64_t change = 0; change < changes; change++)
         store_model_change(&s->model, step->memtable);
     entries_make(s, step);

@@ -30,7 +30,15 @@ static int64_t read_from(struct io *io, int fd, void *to, size_t size, uint64_t 
     return (int64_t)got;
 }
 
-static const struct io_ops ops = { .file_size = size_of, .file_read = read_from };
+static uint64_t random_fixed(struct io *io)
+{
+    (void)io;
+    return 1;
+}
+
+static const struct io_ops ops = { .random = random_fixed,
+                                   .file_size = size_of,
+                                   .file_read = read_from };
 static struct io io = { .ops = &ops };
 
 /* ---- the target ---- */

@@ -24,7 +24,7 @@ static void memtable_open_of(uint32_t count)
 {
     struct prng chance = prng_seeded(1);
     numbers = perf_shuffled(&chance, count);
-    memtable = memtable_new();
+    memtable = memtable_new(hash_seed_fixed(1));
     ASSERT(memtable);
 }
 

@@ -141,7 +141,7 @@ static uint64_t state_sum(const struct saved *saved, int64_t revision)
 {
     struct map newest;
     uint64_t sum = 0;
-    map_init(&newest, SIZE_MAX);
+    map_init(&newest, hash_seed_fixed(1), SIZE_MAX);
     for (size_t i = 0; i < saved->count && saved->rows[i].mod.main <= revision; i++)
         ASSERT(map_put(&newest, saved->rows[i].key, &saved->rows[i]));
     size_t at = 0;

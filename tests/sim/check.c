@@ -24,7 +24,7 @@ struct sim_check *sim_check_new(struct sim *sim)
     check->sim = sim;
     check->line_count = 1;
     check->kept_index = UINT64_MAX;
-    map_init(&check->leaders, TERMS_MAX);
+    map_init(&check->leaders, hash_seed_fixed(1), TERMS_MAX);
     return check;
 }
 

@@ -7,6 +7,7 @@
 #include "storage/tree/count_internal.h"
 
 struct counts_check {
+    struct hash_seed seed;
     MDB_cursor *rows;
     struct key_tree_cursor *keys;
     /* For each level, the block that the walk is in. */
@@ -53,7 +54,7 @@ static void block_begin(struct counts_check *c, int level, struct slice boundary
 
 static bool key_add(struct counts_check *c, struct slice key)
 {
-    int highest = count_tree_level_of(key);
+    int highest = count_tree_level_of(c->seed, key);
     for (int level = 0; level <= highest; level++) {
         if (!block_end(c, level))
             return false;
@@ -87,7 +88,7 @@ static bool keys_check(struct counts_check *c)
 bool counts_are_right(struct store *store, char why[COUNTS_CHECK_WHY_BYTES])
 {
     struct store_handles handles = store_handles(store);
-    struct counts_check c = { .why = why };
+    struct counts_check c = { .seed = handles.count_seed, .why = why };
     MDB_txn *txn;
     MDB_stat stat;
     struct store_visible visible;

@@ -191,7 +191,7 @@ bool check_keys_load(struct check_calls *calls, const struct check_history *h)
 {
     struct keys k = { .calls = calls, .history = h };
     k.values = calloc(h->value_count + 1, sizeof *k.values);
-    map_init(&k.versions, 2 * (h->step_count + h->seen_count) + 1);
+    map_init(&k.versions, hash_seed_fixed(1), 2 * (h->step_count + h->seen_count) + 1);
     bool has_room = k.values && versions_gather(&k);
     for (uint32_t key = 0; key < h->key_count && has_room; key++) {
         uint32_t name;

@@ -276,7 +276,7 @@ bool check_load(struct check_calls *calls, enum check_model_kind kind, struct sl
     struct load l = { .calls = calls, .kind = kind, .error = error };
     error[0] = '\0';
     edn_open(&l.reader, text);
-    map_init(&l.open, PROCESSES_MAX);
+    map_init(&l.open, hash_seed_fixed(1), PROCESSES_MAX);
     bool is_taken = true;
     while (is_taken && (l.op = edn_next(&l.reader)) != NULL)
         is_taken = event_take(&l, l.op);

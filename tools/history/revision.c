@@ -269,7 +269,7 @@ static bool sessions_check(struct order *o)
         calloc(h->op_count + 1, sizeof *newest); /* of each session, at the index of its first op */
     int64_t *needed = calloc(h->op_count + 1, sizeof *needed); /* lowest allowed, by op */
     struct map sessions;
-    map_init(&sessions, h->op_count + 1);
+    map_init(&sessions, hash_seed_fixed(1), h->op_count + 1);
     bool is_sound = newest && needed;
     for (uint64_t e = 0; is_sound && e < h->next_i; e++) {
         uint32_t i = o->event_ops[e];

@@ -152,8 +152,8 @@ bool check_walk(const struct check_walk_model *model, struct slice text,
     *ret_count = 0;
     error[0] = '\0';
     edn_open(&reader, text);
-    map_init(&opens, PROCESSES_MAX);
-    map_init(&w.known, KNOWN_MAX);
+    map_init(&opens, hash_seed_fixed(1), PROCESSES_MAX);
+    map_init(&w.known, hash_seed_fixed(1), KNOWN_MAX);
     arena_init(&w.arena, MEMORY_BYTES_MAX);
     bool goes_on = true;
     while (goes_on && (form = edn_next(&reader)) != NULL) {

@@ -75,7 +75,7 @@ Test(range_index, matches_what_a_list_would)
     struct item *items = calloc(NODES, sizeof *items);
     struct range_node *buckets[BUCKETS] = { 0 };
     struct range_index index;
-    range_index_init(&index, buckets, BUCKETS, 42);
+    range_index_init(&index, buckets, BUCKETS, hash_seed_fixed(42));
     for (int i = 0; i < 20000; i++) {
         uint8_t key[KEY_BYTES_MAX];
         step(&index, &items[prng_below(&p, NODES)], &p);
@@ -104,7 +104,7 @@ Test(range_index, stays_flat)
     static char keys[MANY + 1][8];
     struct range_node *buckets[BUCKETS] = { 0 };
     struct range_index index;
-    range_index_init(&index, buckets, BUCKETS, 42);
+    range_index_init(&index, buckets, BUCKETS, hash_seed_fixed(42));
     for (int i = 0; i <= MANY; i++)
         snprintf(keys[i], sizeof keys[i], "%06d", i);
     for (int i = 0; i < MANY; i++) {
@@ -122,7 +122,7 @@ Test(range_index, buckets_grow_with_the_keys)
     static char keys[MANY][8];
     static struct range_node *buckets[MANY];
     struct range_index index;
-    range_index_init(&index, buckets, MANY, 42);
+    range_index_init(&index, buckets, MANY, hash_seed_fixed(42));
     for (int i = 0; i < MANY; i++) {
         snprintf(keys[i], sizeof keys[i], "%06d", i);
         nodes[i].range = key_range_point(slice_of_text(keys[i]));

@@ -8,7 +8,7 @@ static struct lease_table *table;
 
 static void setup(void)
 {
-    table = lease_table_new(1000000);
+    table = lease_table_new(hash_seed_fixed(1), 1000000);
     cr_assert_not_null(table);
 }
 

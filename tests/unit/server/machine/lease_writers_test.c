@@ -9,7 +9,7 @@ static struct lease_writers *writers;
 
 static void setup(void)
 {
-    writers = lease_writers_new();
+    writers = lease_writers_new(hash_seed_fixed(1), hash_seed_fixed(2));
 }
 
 static void done(void)

@@ -3,7 +3,6 @@
 #include <stdlib.h>
 
 #include "base/bytes.h"
-#include "base/checksum.h"
 #include "base/prng.h"
 #include "storage/memory/chunks.h"
 #include "storage/memory/memtable_index.h"
@@ -31,9 +30,9 @@ struct rig {
 
 static void rig_init(struct rig *r)
 {
-    *r = (struct rig){ .nodes = memtable_new() };
+    *r = (struct rig){ .nodes = memtable_new(hash_seed_fixed(1)) };
     chunks_init(&r->memory, NULL);
-    cr_assert(memtable_index_init(&r->index, &r->memory));
+    cr_assert(memtable_index_init(&r->index, hash_seed_fixed(1), &r->memory));
 }
 
 static void rig_done(struct rig *r)
@@ -51,7 +50,7 @@ static struct slice key_of(uint64_t number, uint8_t bytes[8])
 static uint64_t hash_bits(uint64_t number, uint32_t bits)
 {
     uint8_t bytes[8];
-    return checksum(key_of(number, bytes), 0) >> (64 - bits);
+    return hash_bytes(hash_seed_fixed(1), key_of(number, bytes)) >> (64 - bits);
 }
 
 /* In its segment, whichever that is: the last two bits are the place's upper ones. */

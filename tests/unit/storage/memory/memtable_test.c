@@ -42,7 +42,7 @@ static size_t key_draw(struct prng *p, uint8_t *ret_key)
 static struct memtable *filled(uint64_t seed)
 {
     struct prng p = prng_seeded(seed);
-    struct memtable *m = memtable_new();
+    struct memtable *m = memtable_new(hash_seed_fixed(1));
     cr_assert_not_null(m);
     for (int i = 0; i < RECORDS; i++) {
         struct model_record *r = &model[i];
@@ -179,7 +179,7 @@ static int64_t got(const struct memtable *m, const char *key, int64_t revision)
 /* Versions of "k" at 150, 250, ..., every third a tombstone, among neighbours. */
 Test(memtable, get_steps_to_the_version_of_a_revision)
 {
-    struct memtable *m = memtable_new();
+    struct memtable *m = memtable_new(hash_seed_fixed(1));
     cr_assert_eq(got(m, "", INT64_MAX), 0);
     cr_assert_eq(got(m, "k", INT64_MAX), 0);
     enum { VERSIONS = 40 };
@@ -206,7 +206,7 @@ Test(memtable, get_steps_to_the_version_of_a_revision)
 
 Test(memtable, get_finds_each_of_very_many_keys)
 {
-    struct memtable *m = memtable_new();
+    struct memtable *m = memtable_new(hash_seed_fixed(1));
     uint8_t key[8];
     enum { KEYS = 150000 };
     for (uint64_t i = 0; i < KEYS; i++) {
@@ -227,7 +227,7 @@ Test(memtable, get_finds_each_of_very_many_keys)
 /* A prefetch is of no consequence but for time: that it ends, whatever the keys are. */
 Test(memtable, prefetch_changes_nothing)
 {
-    struct memtable *empty = memtable_new();
+    struct memtable *empty = memtable_new(hash_seed_fixed(1));
     struct memtable *m = filled(5);
     size_t bytes = memtable_bytes(m);
     for (size_t count = 0; count <= MEMTABLE_PREFETCH_MAX; count++) {
@@ -246,7 +246,7 @@ Test(memtable, prefetch_changes_nothing)
 /* The writer's finger is exact only directly behind the last insert. */
 Test(memtable, interleaved_runs_stay_in_order)
 {
-    struct memtable *m = memtable_new();
+    struct memtable *m = memtable_new(hash_seed_fixed(1));
     uint8_t key[8];
     enum { STEPS = 4000 };
     for (uint64_t i = 0; i < STEPS; i++) {
@@ -269,7 +269,7 @@ Test(memtable, interleaved_runs_stay_in_order)
 
 Test(memtable, is_small_when_idle_and_takes_large_records)
 {
-    struct memtable *m = memtable_new();
+    struct memtable *m = memtable_new(hash_seed_fixed(1));
     uint8_t key[8];
     struct kv_record r = numbered(key, 1, 2);
     cr_assert(memtable_insert(m, &r));
@@ -305,7 +305,7 @@ Test(memtable, bytes_cover_what_is_held)
 
 Test(memtable, refuses_a_revision_that_does_not_ascend, .signal = SIGABRT)
 {
-    struct memtable *m = memtable_new();
+    struct memtable *m = memtable_new(hash_seed_fixed(1));
     uint8_t key[8];
     struct kv_record r = numbered(key, 1, 5);
     cr_assert(memtable_insert(m, &r));
@@ -384,7 +384,7 @@ static void *reader_run(void *arg)
 static void write_beside_readers(struct shared *s)
 {
     pthread_t readers[READERS];
-    s->m = memtable_new();
+    s->m = memtable_new(hash_seed_fixed(1));
     for (int i = 0; i < READERS; i++)
         cr_assert_eq(pthread_create(&readers[i], NULL, reader_run, s), 0);
     for (int64_t main = 1; main <= WRITES; main++) {
@@ -502,7 +502,7 @@ Test(memtable, sums_up_what_becomes_of_the_live_keys_of_any_interval)
         static bool lives[LIVE_KEYS];
         for (uint32_t i = 0; i < LIVE_KEYS; i++)
             before[i] = lives[i] = prng_below(&p, 2) == 0;
-        struct memtable *m = memtable_new();
+        struct memtable *m = memtable_new(hash_seed_fixed(1));
         size_t changes = 0;
         uint32_t run = 0;
         for (int step = 0; step < LIVE_CHANGES; step++) {
@@ -520,7 +520,7 @@ Test(memtable, sums_up_what_becomes_of_the_live_keys_of_any_interval)
 
 Test(memtable, finds_what_was_inserted_after_a_revision)
 {
-    struct memtable *m = memtable_new();
+    struct memtable *m = memtable_new(hash_seed_fixed(1));
     cr_assert_null(memtable_seek_inserted(m, 0));
     cr_assert_eq(memtable_newest(m), 0);
     uint8_t bytes[4];

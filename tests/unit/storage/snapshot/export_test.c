@@ -52,7 +52,7 @@ TestSuite(snapshot_export, .init = setup, .fini = teardown);
 
 static void flush(int changes, int64_t compact_revision, uint64_t index)
 {
-    struct memtable *memtable = memtable_new();
+    struct memtable *memtable = memtable_new(hash_seed_fixed(1));
     for (int i = 0; i < changes; i++)
         store_model_change(&model, memtable);
     struct raft_entry entry = store_rig_entry((struct raft_pos){ .term = 3, .index = index }, 40);

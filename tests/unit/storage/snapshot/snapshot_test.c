@@ -50,7 +50,7 @@ TestSuite(snapshot, .init = setup, .fini = teardown);
 /* One entry, this many changes, and whatever compaction may do now. */
 static void flush(int changes)
 {
-    struct memtable *memtable = memtable_new();
+    struct memtable *memtable = memtable_new(hash_seed_fixed(1));
     for (int i = 0; i < changes; i++)
         store_model_change(&model, memtable);
     struct raft_pos pos = { .term = 1 + entry_count / 5, .index = entry_count + 1 };

@@ -13,7 +13,7 @@ static void setup(void)
     store_rig_init(&rig);
     store_model_init(&model, 11);
     cr_assert_eq(store_rig_open(&rig), STORE_OK, "%s", rig.detail);
-    memtable = memtable_new();
+    memtable = memtable_new(hash_seed_fixed(1));
 }
 
 static void teardown(void)
@@ -34,7 +34,7 @@ static bool flush(int64_t compact_revision, uint64_t rows_max)
     f.compact_rows_max = rows_max;
     cr_assert_eq(store_rig_flush(&rig, &f), STORE_OK);
     memtable_unref(memtable);
-    memtable = memtable_new();
+    memtable = memtable_new(hash_seed_fixed(1));
     return f.compaction_pending;
 }
 

@@ -48,7 +48,7 @@ static void setup(void)
     store_rig_init(&rig);
     store_model_init(&model, 11);
     cr_assert_eq(store_rig_open(&rig), STORE_OK);
-    struct memtable *memtable = memtable_new();
+    struct memtable *memtable = memtable_new(hash_seed_fixed(1));
     for (int i = 0; i < 150; i++)
         store_model_change(&model, memtable);
     for (uint64_t i = 0; i < ENTRIES; i++)
@@ -154,7 +154,7 @@ static void log_read(void)
 
 static enum store_err change_more(uint64_t log_keep_index)
 {
-    struct memtable *memtable = memtable_new();
+    struct memtable *memtable = memtable_new(hash_seed_fixed(1));
     for (int i = 0; i < 30; i++)
         store_model_change(&model, memtable);
     struct store_flush flush = store_rig_flush_of(&rig, memtable, NULL, 0);

@@ -38,7 +38,7 @@ TestSuite(store_encrypted, .init = setup, .fini = teardown, .timeout = 600);
 
 static void flush(size_t i)
 {
-    struct memtable *memtable = memtable_new();
+    struct memtable *memtable = memtable_new(hash_seed_fixed(1));
     for (int k = 0; k < CHANGES; k++)
         store_model_change(&model, memtable);
     for (int k = 0; k < CHANGES; k++)

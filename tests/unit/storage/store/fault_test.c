@@ -65,13 +65,13 @@ static void setup(void)
 {
     store_rig_init(&rig);
     store_model_init(&model, 23);
-    base = memtable_new();
+    base = memtable_new(hash_seed_fixed(1));
     for (int i = 0; i < 40; i++)
         store_model_change(&model, base);
     for (int i = 1; i <= BASE_ENTRIES; i++)
         rows_model_change(&model.rows, base, i);
     base_revision = model.revision;
-    more = memtable_new();
+    more = memtable_new(hash_seed_fixed(1));
     for (int i = 0; i < 40; i++)
         store_model_change(&model, more);
     for (int i = BASE_ENTRIES + 1; i <= ENTRIES; i++)

@@ -28,7 +28,7 @@ TestSuite(store_flush, .init = setup, .fini = teardown);
 /* One memtable of some changes with one log entry; returns how the flush of it ended. */
 static enum store_err changes_flush(size_t changes)
 {
-    struct memtable *memtable = memtable_new();
+    struct memtable *memtable = memtable_new(hash_seed_fixed(1));
     for (size_t i = 0; i < changes; i++)
         store_model_change(&model, memtable);
     for (size_t i = 0; i < changes / 3; i++)
@@ -164,7 +164,7 @@ Test(store_flush, written_twice_changes_nothing)
     dirty_bytes_max_set(64 << 10);
     cr_assert_eq(changes_flush(60), STORE_OK);
     struct store_state state = *store_published(rig.store);
-    struct memtable *memtable = memtable_new();
+    struct memtable *memtable = memtable_new(hash_seed_fixed(1));
     for (int i = 0; i < 100; i++)
         store_model_change(&model, memtable);
     for (int again = 0; again < 3; again++) {
@@ -195,7 +195,7 @@ Test(store_flush, written_over_the_format_before_is_written_anew)
     dirty_bytes_max_set(64 << 10);
     model.value_bytes_max = 4100; /* often near the end of a row */
     struct store_state state = *store_published(rig.store);
-    struct memtable *memtable = memtable_new();
+    struct memtable *memtable = memtable_new(hash_seed_fixed(1));
     for (int i = 0; i < 2000; i++)
         store_model_change(&model, memtable);
     size_t rows = 0;

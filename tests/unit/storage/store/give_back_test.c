@@ -57,7 +57,7 @@ static void fill(char letter)
 {
     static uint8_t value[VALUE_BYTES];
     memset(value, letter, sizeof value);
-    struct memtable *memtable = memtable_new();
+    struct memtable *memtable = memtable_new(hash_seed_fixed(1));
     revision++;
     for (int i = 0; i < KEYS; i++) {
         char key[16];

@@ -31,7 +31,7 @@ static void setup(void)
     dir_fd = open(snapshot_rig_dir(&rig), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     cr_assert_geq(dir_fd, 0);
     cr_assert_eq(store_rig_open(&rig), STORE_OK);
-    struct memtable *memtable = memtable_new();
+    struct memtable *memtable = memtable_new(hash_seed_fixed(1));
     for (int i = 0; i < 300; i++)
         store_model_change(&model, memtable);
     struct store_flush flush = store_rig_flush_of(&rig, memtable, NULL, 0);
@@ -147,7 +147,7 @@ static void map_cut_write_body(void)
         _exit(1);
     guard(dir_fd);
     file_cut(2 * 4096);
-    struct memtable *memtable = memtable_new();
+    struct memtable *memtable = memtable_new(hash_seed_fixed(1));
     store_model_change(&model, memtable);
     struct store_flush flush = store_rig_flush_of(&rig, memtable, NULL, 0);
     flush.state.revision = model.revision;

@@ -138,6 +138,7 @@ Test(store, writes_this_meta_row)
     struct store_meta meta = {
         .cluster_id = 0xc1,
         .next_layer_id = 6,
+        .count_seed = { 10, 11 },
         .state = { .applied = { .term = 2, .index = 5 },
                    .revision = 9,
                    .compact_revision = 4,
@@ -153,17 +154,37 @@ Test(store, writes_this_meta_row)
     cr_assert_eq(store_meta_put(raw_txn, raw_tree("meta"), &meta), STORE_OK);
     raw_commit();
     static const uint8_t golden[] = {
-        0x04, 0x42, 0xdd, 0x96, 0x62, 0x2a, 0x5b, 0x75, /* sum */
+        0x6f, 0x29, 0x7d, 0x41, 0xba, 0xb7, 0xb6, 0xc7, /* sum */
         9,    0,    0,    0,    0,    0,    0,    0,    /* revision */
-        0x08, 3,    0x10, 0xc1, 1,    0x18, 5,    0x20, 2, 0x28, 9, 0x30, 4, 0x38, 3, 0x40, 7, 0x48,
+        0x08, 4,    0x10, 0xc1, 1,    0x18, 5,    0x20, 2, 0x28, 9, 0x30, 4, 0x38, 3, 0x40, 7, 0x48,
         1,    0x52, 2,    'm',  'm',  0x60, 1,    0x68, 1, 0x72, 4, 0x08, 1, 0x10, 2, 0x72, 4, 0x08,
-        2,    0x10, 4,    0x78, 6,    0x81, 1,    8,    0, 0,    0, 0,    0, 0,    0,
+        2,    0x10, 4,    0x78, 6,    0x81, 1,    8,    0, 0,    0, 0,    0, 0,    0, 0x89, 1, 10,
+        0,    0,    0,    0,    0,    0,    0,    0x91, 1, 11,   0, 0,    0, 0,    0, 0,    0,
     };
     uint8_t row[256];
     size_t size = meta_row_get(row, sizeof row);
     cr_assert(slice_equal(slice_of(row, size), slice_of(golden, sizeof golden)));
     golden_state_expect();
     cr_assert_eq(rig.state.cluster_hash, 8);
+}
+
+/* As it was written before the count tree had a seed. */
+Test(store, reads_the_meta_row_of_format_3)
+{
+    store_make();
+    static const uint8_t golden[] = {
+        0x04, 0x42, 0xdd, 0x96, 0x62, 0x2a, 0x5b, 0x75, /* sum */
+        9,    0,    0,    0,    0,    0,    0,    0,    /* revision */
+        0x08, 3,    0x10, 0xc1, 1,    0x18, 5,    0x20, 2, 0x28, 9, 0x30, 4, 0x38, 3, 0x40, 7, 0x48,
+        1,    0x52, 2,    'm',  'm',  0x60, 1,    0x68, 1, 0x72, 4, 0x08, 1, 0x10, 2, 0x72, 4, 0x08,
+        2,    0x10, 4,    0x78, 6,    0x81, 1,    8,    0, 0,    0, 0,    0, 0,    0,
+    };
+    uint8_t row[sizeof golden];
+    memcpy(row, golden, sizeof row);
+    meta_row_set(row, sizeof row);
+    golden_state_expect();
+    cr_assert_eq(store_format_found(rig.store), 3);
+    cr_assert(hash_seed_is_set(store_handles(rig.store).count_seed));
 }
 
 /* As it was written before there were rows beside the keys. */

@@ -5,6 +5,7 @@
 #include "base/checksum.h"
 #include "base/prng.h"
 #include "storage/store/access.h"
+#include "storage/store/meta.h"
 #include "storage/tree/count_internal.h"
 #include "tests/support/counts_check.h"
 #include "tests/support/store_rig.h"
@@ -24,6 +25,7 @@ static struct pool_key *pool[POOL];
 static struct prng chance;
 static int64_t revision;
 static struct memtable *memtable;
+static struct hash_seed seed; /* the one that the rig's store gets */
 
 static struct slice pool_slice(size_t i)
 {
@@ -54,7 +56,7 @@ static void pool_make(void)
         int wanted = i % 3 == 0 ? (int)(i / 3 % 4) - 1 : COUNT_TREE_NONE;
         do
             key_draw(pool[i]);
-        while (wanted >= 0 && count_tree_level_of(slice_of(pool[i]->bytes, pool[i]->size)) <
+        while (wanted >= 0 && count_tree_level_of(seed, slice_of(pool[i]->bytes, pool[i]->size)) <
                                   (pool[i]->size > 500 ? COUNT_TREE_NONE : wanted));
     }
     qsort(pool, POOL, sizeof pool[0], pool_compare);
@@ -64,9 +66,10 @@ static void setup(void)
 {
     chance = prng_seeded(5);
     revision = 1;
-    pool_make();
     store_rig_init(&rig);
-    memtable = memtable_new();
+    seed = hash_seed_random(rig.options.io);
+    pool_make();
+    memtable = memtable_new(hash_seed_fixed(1));
 }
 
 static void teardown(void)
@@ -132,7 +135,7 @@ Test(count_tree, boundaries_are_these_keys)
     for (uint32_t i = 1; i < 200000; i++) {
         uint8_t key[4];
         put_be32(key, i);
-        int level = count_tree_level_of(slice_of(key, sizeof key));
+        int level = count_tree_level_of(hash_seed_fixed(1), slice_of(key, sizeof key));
         if (level < 0)
             continue;
         if (counts[level]++ == 0)
@@ -141,7 +144,7 @@ Test(count_tree, boundaries_are_these_keys)
     static const struct {
         size_t count;
         size_t first;
-    } want[COUNT_TREE_LEVELS] = { { 5945, 92 }, { 395, 849 }, { 30, 4255 }, { 2, 34102 } };
+    } want[COUNT_TREE_LEVELS] = { { 5709, 21 }, { 363, 1037 }, { 21, 10786 }, { 1, 121923 } };
     for (int level = 0; level < COUNT_TREE_LEVELS; level++) {
         cr_assert_eq(counts[level], want[level].count, "level %d: { %zu, %zu }", level,
                      counts[level], first[level]);
@@ -149,8 +152,8 @@ Test(count_tree, boundaries_are_these_keys)
                      counts[level], first[level]);
     }
     static const uint8_t long_key[COUNT_TREE_BOUNDARY_BYTES_MAX + 1];
-    cr_assert_eq(count_tree_level_of(slice_of(NULL, 0)), COUNT_TREE_NONE);
-    cr_assert_eq(count_tree_level_of(slice_of(long_key, sizeof long_key)), COUNT_TREE_NONE);
+    cr_assert_eq(count_tree_level_of(seed, slice_of(NULL, 0)), COUNT_TREE_NONE);
+    cr_assert_eq(count_tree_level_of(seed, slice_of(long_key, sizeof long_key)), COUNT_TREE_NONE);
 }
 
 /* ---- against the keys ---- */
@@ -177,7 +180,7 @@ static void flush(int64_t compact_revision)
         f.state.compact_revision = compact_revision;
     cr_assert_eq(store_rig_flush(&rig, &f), STORE_OK);
     memtable_unref(memtable);
-    memtable = memtable_new();
+    memtable = memtable_new(hash_seed_fixed(1));
     char why[COUNTS_CHECK_WHY_BYTES];
     cr_assert(counts_are_right(rig.store, why), "at %ld: %s", revision, why);
 }
@@ -303,9 +306,9 @@ Test(count_tree, comes_and_goes)
 
 /* ---- an older store ---- */
 
-/* As format 1 would have it: without the trees that came later, or with what an upgrade that was
- * interrupted had made of them. */
-static void make_old(bool has_trees)
+/* As an older format would have it: without the trees that came later, or with trees whose counts
+ * must not be trusted. */
+static void make_old(uint8_t format, bool has_trees)
 {
     struct store_handles handles = store_handles(rig.store);
     MDB_txn *txn;
@@ -320,7 +323,7 @@ static void make_old(bool has_trees)
     memcpy(row, v.mv_data, v.mv_size);
     v.mv_data = row;
     cr_assert_eq(row[17], store_format_newest());
-    row[17] = 1;
+    row[17] = format;
     put_le64(row, checksum(slice_of(row + 8, v.mv_size - 8), 0));
     cr_assert_eq(mdb_put(txn, meta, &k, &v, 0), 0);
     if (!has_trees) {
@@ -339,9 +342,10 @@ Test(count_tree, is_made_for_an_older_store)
         else
             store_rig_reopen(&rig);
         random_flushes(2);
-        make_old(round % 2 == 0);
+        uint8_t format = round == 3 ? 3 : 1;
+        make_old(format, round % 2 == 1);
         store_rig_reopen(&rig);
-        cr_assert_eq(store_format_found(rig.store), 1);
+        cr_assert_eq(store_format_found(rig.store), format);
         char why[COUNTS_CHECK_WHY_BYTES];
         cr_assert(counts_are_right(rig.store, why), "%s", why);
         counts_check(100);
@@ -351,13 +355,91 @@ Test(count_tree, is_made_for_an_older_store)
     }
 }
 
+static uint64_t other_random(struct io *io)
+{
+    (void)io;
+    return 12345;
+}
+
+/* From now on the rig's io gives other random numbers. */
+static void randomness_change(void)
+{
+    static struct io_ops ops;
+    ops = *rig.io.io.ops;
+    ops.random = other_random;
+    rig.io.io.ops = &ops;
+}
+
+static size_t row_count(void)
+{
+    struct store_handles handles = store_handles(rig.store);
+    MDB_txn *txn;
+    MDB_stat stat;
+    cr_assert_eq(mdb_txn_begin(handles.env, NULL, MDB_RDONLY, &txn), 0);
+    cr_assert_eq(mdb_stat(txn, handles.count, &stat), 0);
+    mdb_txn_abort(txn);
+    return stat.ms_entries;
+}
+
+/* Rewrites the meta row as an upgrade leaves it until the tree is complete. */
+static void seed_forget(void)
+{
+    MDB_txn *txn;
+    MDB_dbi dbi;
+    struct store_meta meta;
+    struct arena arena;
+    arena_init(&arena, STORE_META_BYTES_MAX);
+    cr_assert_eq(mdb_txn_begin(store_handles(rig.store).env, NULL, 0, &txn), 0);
+    cr_assert_eq(mdb_dbi_open(txn, "meta", 0, &dbi), 0);
+    cr_assert_eq(store_meta_get(txn, dbi, &arena, &meta), STORE_OK);
+    meta.count_seed = (struct hash_seed){ 0 };
+    cr_assert_eq(store_meta_put(txn, dbi, &meta), STORE_OK);
+    cr_assert_eq(mdb_txn_commit(txn), 0);
+    arena_done(&arena);
+}
+
+Test(count_tree, keeps_its_seed_unless_an_upgrade_was_interrupted)
+{
+    char why[COUNTS_CHECK_WHY_BYTES];
+    cr_assert_eq(store_rig_open(&rig), STORE_OK);
+    random_flushes(2);
+    randomness_change();
+    store_rig_reopen(&rig);
+    cr_assert_eq(store_handles(rig.store).count_seed.k0, seed.k0);
+    seed_forget();
+    store_rig_reopen(&rig);
+    cr_assert_neq(store_handles(rig.store).count_seed.k0, seed.k0);
+    cr_assert(counts_are_right(rig.store, why), "%s", why);
+    counts_check(100);
+    random_flushes(2);
+}
+
+Test(count_tree, keys_chosen_against_one_seed_form_short_blocks_under_another)
+{
+    enum { KEYS = 6400 };
+    randomness_change();
+    cr_assert_eq(store_rig_open(&rig), STORE_OK);
+    for (uint32_t i = 0, count = 0; count < KEYS; i++) {
+        uint8_t key[4];
+        put_be32(key, i);
+        if (count_tree_level_of(seed, slice_of(key, sizeof key)) != COUNT_TREE_NONE)
+            continue;
+        struct kv_record record = store_rig_record(slice_of(key, sizeof key), slice_of_text("v"),
+                                                   (struct kv_revision){ ++revision, 0 });
+        cr_assert(memtable_insert(memtable, &record));
+        count++;
+    }
+    flush(0);
+    cr_expect_gt(row_count(), KEYS / 64);
+}
+
 /* ---- records that cannot be ---- */
 
 Test(count_tree, a_change_that_cannot_be_is_corruption)
 {
     cr_assert_eq(store_rig_open(&rig), STORE_OK);
     size_t boundary = 0;
-    while (count_tree_level_of(pool_slice(boundary)) < 1)
+    while (count_tree_level_of(seed, pool_slice(boundary)) < 1)
         boundary++;
     for (int twice = 0; twice < 2; twice++) {
         struct store_flush f = store_rig_flush_of(&rig, memtable, NULL, 0);
@@ -380,6 +462,6 @@ Test(count_tree, a_change_that_cannot_be_is_corruption)
         store_rig_reopen(&rig);
         revision = store_published(rig.store)->revision;
         memtable_unref(memtable);
-        memtable = memtable_new();
+        memtable = memtable_new(hash_seed_fixed(1));
     }
 }
