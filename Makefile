@@ -34,7 +34,15 @@ WARN    := -Wall -Wextra -Wconversion -Wsign-conversion -Wshadow -Wswitch-enum -
 CPPFLAGS := -D_GNU_SOURCE -DHOLDFAST_VERSION='"$(VERSION)"' -I. -I$(B)/gen
 CFLAGS  := -std=gnu17 $(OPT) $(HARDEN) -fstack-protector-strong -pthread $(WARN)
 LDFLAGS := $(OPT) -pthread -Wl,-z,relro,-z,now
-LDLIBS  := -lresolv -luring -llmdb -lprotobuf-c -lnghttp2 -lhttp_parser -lwslay -lyaml -lxxhash -lz -lzstd -lssl -lcrypto -lcrypt -lm
+# llhttp is the system's library where there is one. Debian 12 has only its source, in node-llhttp.
+ifeq ($(shell pkg-config --exists libllhttp 2>/dev/null && echo found),found)
+LLHTTP_CPPFLAGS := $(shell pkg-config --cflags libllhttp)
+LLHTTP_LIBS := $(shell pkg-config --libs libllhttp)
+else
+LLHTTP_CPPFLAGS := -isystem /usr/share/include/llhttp -DLLHTTP_STRICT_MODE=1
+LLHTTP_O := $(addprefix $(B)/llhttp/,api.o http.o llhttp.o)
+endif
+LDLIBS  := -lresolv -luring -llmdb -lprotobuf-c -lnghttp2 $(LLHTTP_LIBS) -lwslay -lyaml -lxxhash -lz -lzstd -lssl -lcrypto -lcrypt -lm
 
 # V=1 shows the commands.
 Q := $(if $(V),,@)
@@ -148,6 +156,10 @@ $(B)/gen/%.pb-c.c $(B)/gen/%.pb-c.h: proto/%.proto
 $(B)/gen/%.pb-c.o: $(B)/gen/%.pb-c.c $(GEN_H)
 	$(Q)$(CC) -I$(B)/gen $(GEN_CFLAGS) -c -o $@ $<
 
+$(B)/llhttp/%.o: /usr/share/llhttp/%.c /usr/share/include/llhttp/llhttp.h Makefile
+	@mkdir -p $(@D)
+	$(Q)$(CC) $(LLHTTP_CPPFLAGS) $(GEN_CFLAGS) -c -o $@ $<
+
 # ---- ours ----
 
 $(B)/obj/%.o: %.c Makefile | $(GEN_H)
@@ -157,7 +169,9 @@ $(B)/obj/%.o: %.c Makefile | $(GEN_H)
 # The assembler reads them, which the compiler does not list.
 $(B)/obj/server/console/console.o: docs/runbook.md $(filter-out %.c %.h,$(wildcard server/console/*))
 
-$(LIB): $(LIB_O) $(GEN_O)
+$(B)/obj/rpc/http/http1.o: private CPPFLAGS += $(LLHTTP_CPPFLAGS)
+
+$(LIB): $(LIB_O) $(GEN_O) $(LLHTTP_O)
 	@rm -f $@
 	$(Q)ar qcs $@ $^
 

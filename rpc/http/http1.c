@@ -1,5 +1,6 @@
 #include "rpc/http/http1.h"
 
+#include <llhttp.h>
 #include <stdlib.h>
 #include <strings.h>
 
@@ -10,46 +11,53 @@
 
 static const char text_type[] = "text/plain; charset=utf-8";
 
+/* The session with its parser, whose header only this file includes. */
+struct session {
+    struct http1 http1;
+    llhttp_t parser;
+    uint64_t body_bytes_left; /* of the body or the current chunk; 0: a line comes next */
+    size_t line_bytes;        /* in the head, or since the head or the last piece of the body */
+    uint8_t last_byte;        /* of the lines so far */
+};
+
+static struct session *session_of(struct http1 *h)
+{
+    return LIST_ENTRY(h, struct session, http1);
+}
+
 /* ---- the parser's events ---- */
 
-static struct http1 *session_of(http_parser *parser)
+static struct http1 *http1_of(llhttp_t *parser)
 {
     return parser->data;
 }
 
-/* Returns 0, or -1 to stop the parser; refuse_bytes then finds the reason. */
+/* Returns 0, or -1 to stop the parser. Ignores trailers, because the head is in use by then. */
 static int head_add(struct http1 *h, struct slice bytes)
 {
-    return buffer_add(&h->head, bytes) ? 0 : -1;
+    if (h->is_open || buffer_add(&h->head, bytes))
+        return 0;
+    conn_fail(h->conn, CONN_END_NOMEM); /* the lines were longer, and they were within the limit */
+    return -1;
 }
 
-static int head_end_part(struct http1 *h)
+static int on_begin(llhttp_t *parser)
 {
-    return head_add(h, slice_of("", 1));
-}
-
-static int on_begin(http_parser *parser)
-{
-    struct http1 *h = session_of(parser);
+    struct http1 *h = http1_of(parser);
     h->since_ms = conn_now_ms(h->conn);
     conn_wake_by(h->conn, h->since_ms + HTTP1_SILENCE_MS);
     return 0;
 }
 
-static int on_url(http_parser *parser, const char *at, size_t size)
+/* A piece of the target or of a header's value. */
+static int on_text(llhttp_t *parser, const char *at, size_t size)
 {
-    return head_add(session_of(parser), slice_of(at, size));
+    return head_add(http1_of(parser), slice_of(at, size));
 }
 
-static int on_name(http_parser *parser, const char *at, size_t size)
+static int on_name(llhttp_t *parser, const char *at, size_t size)
 {
-    struct http1 *h = session_of(parser);
-    if (h->is_open) /* behind a chunked body: the head stays as it is */
-        return 0;
-    bool begins = h->in_value || !memchr(h->head.data, '\0', h->head.size);
-    h->in_value = false;
-    if (begins && head_end_part(h) != 0)
-        return -1;
+    struct http1 *h = http1_of(parser);
     size_t from = h->head.size;
     if (head_add(h, slice_of(at, size)) != 0)
         return -1;
@@ -60,15 +68,9 @@ static int on_name(http_parser *parser, const char *at, size_t size)
     return 0;
 }
 
-static int on_value(http_parser *parser, const char *at, size_t size)
+static int on_part_end(llhttp_t *parser)
 {
-    struct http1 *h = session_of(parser);
-    if (h->is_open)
-        return 0;
-    if (!h->in_value && head_end_part(h) != 0)
-        return -1;
-    h->in_value = true;
-    return head_add(h, slice_of(at, size));
+    return head_add(http1_of(parser), slice_of("", 1));
 }
 
 /* The part before "#", and what follows the first of these bytes in it. */
@@ -99,51 +101,130 @@ static void target_split(struct http1 *h)
         h->path.size = path_decode(h->head.data + (path.data - h->head.data), path.size);
 }
 
-static int on_head_end(http_parser *parser)
+/* The value of the next header with this name; data is NULL when there is none. Start with
+ * *offset = 0. */
+static struct slice header_next(const struct http1 *h, const char *name, size_t *offset)
 {
-    enum { NO_BODY_BUT_ANOTHER_PROTOCOL = 2 };
-    struct http1 *h = session_of(parser);
-    if (head_end_part(h) != 0)
+    const char *head = (const char *)h->head.data;
+    if (*offset == 0)
+        *offset = strlen(head) + 1;
+    while (*offset < h->head.size) {
+        const char *at = head + *offset;
+        const char *value = at + strlen(at) + 1;
+        if (value >= head + h->head.size)
+            break;
+        size_t size = strlen(value);
+        *offset = (size_t)(value - head) + size + 1;
+        if (strcmp(at, name) == 0) {
+            while (size > 0 && (value[size - 1] == ' ' || value[size - 1] == '\t'))
+                size--;
+            return slice_of(value, size);
+        }
+    }
+    return slice_of(NULL, 0);
+}
+
+static size_t header_count(const struct http1 *h, const char *name)
+{
+    size_t count = 0;
+    for (size_t offset = 0; header_next(h, name, &offset).data;)
+        count++;
+    return count;
+}
+
+/* Whether every proxy agrees with us on the host and on where the body ends (RFC 9112 §3.2, §6.1).
+ * llhttp has already refused repeated lengths, and a length together with chunks. */
+static bool head_is_unambiguous(const struct http1 *h, const llhttp_t *parser)
+{
+    static const char chunked[] = "chunked";
+    if (parser->http_major != 1 || header_count(h, "host") > 1)
+        return false;
+    struct slice coding = http1_header(h, "transfer-encoding");
+    return !coding.data ||
+           (!h->is_http_1_0 && (parser->flags & F_CHUNKED) &&
+            header_count(h, "transfer-encoding") == 1 && coding.size == sizeof chunked - 1 &&
+            strncasecmp((const char *)coding.data, chunked, coding.size) == 0);
+}
+
+static enum http1_method method_of(const llhttp_t *parser)
+{
+    switch (parser->method) {
+    case HTTP_GET:
+        return HTTP1_GET;
+    case HTTP_HEAD:
+        return HTTP1_HEAD;
+    case HTTP_POST:
+        return HTTP1_POST;
+    case HTTP_OPTIONS:
+        return HTTP1_OPTIONS;
+    case HTTP_CONNECT:
+        return HTTP1_CONNECT;
+    default:
+        return HTTP1_OTHER;
+    }
+}
+
+/* The head or a chunk's header has ended. */
+static int on_length(llhttp_t *parser)
+{
+    session_of(http1_of(parser))->body_bytes_left = parser->content_length;
+    return 0;
+}
+
+static int on_head_end(llhttp_t *parser)
+{
+    enum { SKIP_BODY = 1 };
+    struct http1 *h = http1_of(parser);
+    h->method = method_of(parser);
+    h->is_http_1_0 = parser->http_minor == 0;
+    if (!head_is_unambiguous(h, parser))
         return -1;
     parser->upgrade = 0; /* unless on_request agrees, the request is answered as it is */
+    session_of(h)->line_bytes = 0;
     target_split(h);
-    h->is_last = !http_should_keep_alive(parser);
+    h->is_last = !llhttp_should_keep_alive(parser);
     struct slice expect = http1_header(h, "expect");
     h->awaits_go = expect.data != NULL;
     h->is_open = true;
     conn_settle(h->conn);
     h->env->on_request(h);
-    return h->websocket ? NO_BODY_BUT_ANOTHER_PROTOCOL : 0;
+    return h->websocket ? SKIP_BODY : on_length(parser);
 }
 
-static int on_body(http_parser *parser, const char *at, size_t size)
+static int on_body(llhttp_t *parser, const char *at, size_t size)
 {
-    struct http1 *h = session_of(parser);
+    struct http1 *h = http1_of(parser);
+    if (size == 0)
+        return 0;
     h->awaits_go = false;
     if (h->handler && h->handler->body)
         h->handler->body(h, slice_of(at, size));
     return 0;
 }
 
-static int on_end(http_parser *parser)
+static int on_end(llhttp_t *parser)
 {
-    struct http1 *h = session_of(parser);
+    struct http1 *h = http1_of(parser);
+    session_of(h)->line_bytes = 0;
     if (h->websocket)
         return 0;
     h->request_ended = true;
     h->awaits_go = false;
     if (h->handler && h->handler->request_end)
         h->handler->request_end(h);
-    http_parser_pause(parser, 1);
     return 0;
 }
 
-static const http_parser_settings parser_events = {
+static const llhttp_settings_t parser_events = {
     .on_message_begin = on_begin,
-    .on_url = on_url,
+    .on_url = on_text,
+    .on_url_complete = on_part_end,
     .on_header_field = on_name,
-    .on_header_value = on_value,
+    .on_header_field_complete = on_part_end,
+    .on_header_value = on_text,
+    .on_header_value_complete = on_part_end,
     .on_headers_complete = on_head_end,
+    .on_chunk_header = on_length,
     .on_body = on_body,
     .on_message_complete = on_end,
 };
@@ -167,23 +248,8 @@ bool http1_parameter(struct slice *query, struct slice *ret_name, struct slice *
 
 struct slice http1_header(const struct http1 *h, const char *name)
 {
-    const char *end = (const char *)h->head.data + h->head.size;
-    const char *at = (const char *)h->head.data;
-    at += strlen(at) + 1;
-    while (at < end) {
-        const char *value = at + strlen(at) + 1;
-        if (value >= end)
-            break;
-        size_t size = strlen(value);
-        const char *behind = value + size + 1;
-        if (strcmp(at, name) == 0) {
-            while (size > 0 && (value[size - 1] == ' ' || value[size - 1] == '\t'))
-                size--;
-            return slice_of(value, size);
-        }
-        at = behind;
-    }
-    return slice_of(NULL, 0);
+    size_t offset = 0;
+    return header_next(h, name, &offset);
 }
 
 void http1_handle(struct http1 *h, const struct http1_handler *handler, void *request)
@@ -219,10 +285,8 @@ bool http1_to_websocket(struct http1 *h)
 /* ---- receiving ---- */
 
 /* Go's server, and so etcd's, sends the status as the body. */
-static void refuse_bytes(struct http1 *h, enum http_errno error)
+static void refuse_bytes(struct http1 *h, bool too_long)
 {
-    bool too_long =
-        error == HPE_HEADER_OVERFLOW || (error >= HPE_CB_url && error <= HPE_CB_headers_complete);
     const char *text = too_long ? "431 Request Header Fields Too Large" : "400 Bad Request";
     if (h->is_open) {
         conn_fail(h->conn, CONN_END_BROKEN); /* the request's owner may be about to answer */
@@ -234,7 +298,37 @@ static void refuse_bytes(struct http1 *h, enum http_errno error)
     http1_answer_text(h, too_long ? 431 : 400, text_type, NULL, slice_of_text(text));
 }
 
-/* Parses up to the end of a request; the rest waits for its turn. */
+/* Whether CR and LF come only as CRLF, and no line continues the one before. llhttp 8.1.0, which
+ * Debian 12 ships, tolerates some of these even in its strict mode (CVE-2023-30589). */
+static bool line_is_strict(struct session *s, struct slice line)
+{
+    for (size_t i = 0; i < line.size; i++) {
+        uint8_t byte = line.data[i];
+        if ((s->last_byte == '\r') != (byte == '\n') ||
+            (s->last_byte == '\n' && (byte == ' ' || byte == '\t')))
+            return false;
+        s->last_byte = byte;
+    }
+    return true;
+}
+
+/* Takes the next piece of the body, or the next line, or as much of either as has arrived. */
+static struct slice piece_take(const struct session *s, struct slice *bytes)
+{
+    size_t size = bytes->size;
+    if (s->body_bytes_left > 0) {
+        size = s->body_bytes_left < size ? (size_t)s->body_bytes_left : size;
+    } else {
+        const uint8_t *end = memchr(bytes->data, '\n', size);
+        size = end ? (size_t)(end - bytes->data) + 1 : size;
+    }
+    struct slice piece = slice_of(bytes->data, size);
+    *bytes = slice_of(bytes->data + size, bytes->size - size);
+    return piece;
+}
+
+/* Parses one piece. That way lines are checked and counted before llhttp, which has no limits of
+ * its own, acts on them, and llhttp never sees the next request before its turn. */
 static void parse(struct http1 *h, struct slice *bytes)
 {
     if (h->websocket) {
@@ -242,14 +336,16 @@ static void parse(struct http1 *h, struct slice *bytes)
         bytes->size = 0;
         return;
     }
-    size_t taken =
-        http_parser_execute(&h->parser, &parser_events, (const char *)bytes->data, bytes->size);
-    enum http_errno error = HTTP_PARSER_ERRNO(&h->parser);
-    *bytes = slice_of(bytes->data + taken, bytes->size - taken);
-    if (error == HPE_PAUSED)
-        http_parser_pause(&h->parser, 0);
-    else if (error != HPE_OK && !h->conn->ending)
-        refuse_bytes(h, error);
+    struct session *s = session_of(h);
+    struct slice piece = piece_take(s, bytes);
+    bool is_body = s->body_bytes_left > 0;
+    s->body_bytes_left -= is_body ? piece.size : 0;
+    s->line_bytes = is_body ? 0 : s->line_bytes + piece.size;
+    bool too_long = s->line_bytes > HTTP1_HEAD_BYTES_MAX;
+    bool is_good = !too_long && (is_body || line_is_strict(s, piece)) &&
+                   llhttp_execute(&s->parser, (const char *)piece.data, piece.size) == HPE_OK;
+    if (!is_good && !h->conn->ending)
+        refuse_bytes(h, too_long);
 }
 
 static void ahead_keep(struct http1 *h, struct slice bytes)
@@ -294,7 +390,8 @@ static void request_init(struct http1 *h)
     h->request = NULL;
     h->websocket = NULL;
     h->is_open = false;
-    h->in_value = false;
+    h->method = HTTP1_OTHER;
+    h->is_http_1_0 = false;
     h->request_ended = false;
     h->status = 0;
     h->is_bare = false;
@@ -306,15 +403,16 @@ static void request_init(struct http1 *h)
 
 bool http1_open(const struct http1_env *env, struct conn *c)
 {
-    struct http1 *h = calloc(1, sizeof *h);
-    if (!h)
+    struct session *s = calloc(1, sizeof *s);
+    if (!s)
         return false;
+    struct http1 *h = &s->http1;
     h->conn = c;
     h->env = env;
     h->head = buffer_growable(HTTP1_HEAD_BYTES_MAX);
     h->ahead = buffer_growable(BUFFER_UNCAPPED); /* reading pauses at HTTP1_AHEAD_BYTES_MAX */
-    http_parser_init(&h->parser, HTTP_REQUEST);
-    h->parser.data = h;
+    llhttp_init(&s->parser, HTTP_REQUEST, &parser_events);
+    s->parser.data = h;
     request_init(h);
     c->session = h;
     return true;
@@ -337,7 +435,7 @@ void http1_close(struct http1 *h)
 {
     http1_request_close(h);
     buffer_done(&h->ahead);
-    free(h);
+    free(session_of(h));
 }
 
 void http1_shutdown(struct http1 *h)

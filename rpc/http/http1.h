@@ -1,4 +1,4 @@
-/* http1.h: one HTTP/1.1 server session on a connection (conn.h), by http-parser.
+/* http1.h: one HTTP/1.1 server session on a connection (conn.h), parsed by llhttp.
  *
  * Sources: RFC 9110, RFC 9112.
  *
@@ -17,11 +17,11 @@
  *           came before their turn the connection is not read. It is closed after HTTP1_SILENCE_MS
  *           without progress in the middle of a request, and after HTTP1_IDLE_MS between two. The
  *           connection (conn.h) handles a client that does not read its answer.
- * Errors:   bytes that are not HTTP are answered with 400, and the connection ends. */
+ * Errors:   bytes that are not HTTP are answered with 400, and the connection ends. So is whatever
+ * a proxy might frame differently: a CR or LF outside a CRLF, a folded header, a repeated Host, and
+ * any Transfer-Encoding but a single "chunked" without Content-Length. */
 #ifndef RPC_HTTP_HTTP1_H
 #define RPC_HTTP_HTTP1_H
-
-#include <http_parser.h>
 
 #include "base/buffer.h"
 #include "rpc/wire/conn.h"
@@ -34,6 +34,8 @@ enum {
     HTTP1_STEP_BYTES = 8 * 1024, /* of a body; less is no progress */
     HTTP1_IDLE_MS = 5 * 60 * 1000,
 };
+
+enum http1_method { HTTP1_OTHER, HTTP1_GET, HTTP1_HEAD, HTTP1_POST, HTTP1_OPTIONS, HTTP1_CONNECT };
 
 struct http1;
 
@@ -66,7 +68,6 @@ struct http1 {
     const struct http1_env *env;
     const struct http1_handler *handler; /* of the current request; NULL: it was answered at once */
     void *request;                       /* the handler's data */
-    http_parser parser;
     struct buffer head; /* target, then names and values, each with a NUL at its end */
     struct slice path;  /* in the head; decoded */
     struct slice query;
@@ -78,8 +79,9 @@ struct http1 {
     size_t step_bytes; /* of the body, since then */
 
     /* State of the request. */
-    bool in_value; /* the head's last part is a header's value */
-    bool is_open;  /* on_request was called, the handler's closed not yet */
+    enum http1_method method;
+    bool is_http_1_0;
+    bool is_open; /* on_request was called, the handler's closed not yet */
     bool request_ended;
     bool awaits_go;              /* Expect: 100-continue */
     struct websocket *websocket; /* NULL: it is an ordinary request */
@@ -108,9 +110,9 @@ void http1_shutdown(struct http1 *h);
 
 /* ---- a request ---- */
 
-static inline enum http_method http1_method(const struct http1 *h)
+static inline enum http1_method http1_method(const struct http1 *h)
 {
-    return (enum http_method)h->parser.method;
+    return h->method;
 }
 
 /* The path of the request's target, with %XX decoded, and the part after the "?". */

@@ -35,7 +35,32 @@ bool http1_put(struct http1 *h, struct slice bytes)
 
 static const char *status_text(uint16_t status)
 {
-    return status == 499 ? "status code 499" : http_status_str((enum http_status)status);
+    static const struct {
+        uint16_t status;
+        const char *text;
+    } rows[] = {
+        { 200, "OK" },
+        { 307, "Temporary Redirect" },
+        { 400, "Bad Request" },
+        { 401, "Unauthorized" },
+        { 403, "Forbidden" },
+        { 404, "Not Found" },
+        { 405, "Method Not Allowed" },
+        { 409, "Conflict" },
+        { 421, "Misdirected Request" },
+        { 429, "Too Many Requests" },
+        { 431, "Request Header Fields Too Large" },
+        { 499, "status code 499" },
+        { 500, "Internal Server Error" },
+        { 501, "Not Implemented" },
+        { 503, "Service Unavailable" },
+        { 504, "Gateway Timeout" },
+    };
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+        if (rows[i].status == status)
+            return rows[i].text;
+    }
+    return ""; /* the reason phrase is optional (RFC 9112 §4) */
 }
 
 /* RFC 9110 §5.6.7. */
@@ -55,11 +80,10 @@ static bool head_put(struct http1 *h, int64_t body_bytes)
     char length[64] = "";
     char date[64];
     /* When the length is not known, the end of the connection marks the end of an HTTP/1.0 body. */
-    bool is_old = h->parser.http_major == 1 && h->parser.http_minor == 0;
-    h->is_chunked = body_bytes < 0 && !is_old;
+    h->is_chunked = body_bytes < 0 && !h->is_http_1_0;
     /* Do not wait for the rest of a request that is fully answered. While an answer is still being
      * written, the request may go on, too. */
-    h->is_last |= (!h->request_ended && body_bytes >= 0) || (body_bytes < 0 && is_old);
+    h->is_last |= (!h->request_ended && body_bytes >= 0) || (body_bytes < 0 && h->is_http_1_0);
     if (body_bytes >= 0)
         snprintf(length, sizeof length, "Content-Length: %lld\r\n", (long long)body_bytes);
     else if (h->is_chunked)
@@ -79,7 +103,7 @@ static bool head_put(struct http1 *h, int64_t body_bytes)
 
 static bool has_body(const struct http1 *h)
 {
-    return http1_method(h) != HTTP_HEAD;
+    return http1_method(h) != HTTP1_HEAD;
 }
 
 static bool chunk_put(struct http1 *h, struct slice bytes)

@@ -423,7 +423,7 @@ void gateway_on_request(struct gateway *gateway, struct http1 *h)
         refuse(h, GRPC_NOT_FOUND, slice_of_text("Not Found"));
         return;
     }
-    if (http1_method(h) != HTTP_POST && !h->websocket) {
+    if (http1_method(h) != HTTP1_POST && !h->websocket) {
         refuse(h, GRPC_UNIMPLEMENTED, slice_of_text("Method Not Allowed"));
         return;
     }

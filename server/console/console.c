@@ -134,7 +134,7 @@ bool console_on_request(enum console_mode mode, struct http1 *h)
         file++;
     if (file == files + FILE_COUNT)
         return false;
-    if (http1_method(h) != HTTP_GET && http1_method(h) != HTTP_HEAD) {
+    if (http1_method(h) != HTTP1_GET && http1_method(h) != HTTP1_HEAD) {
         http1_answer_text(h, 405, text_type, "Allow: GET\r\n",
                           slice_of_text("Method Not Allowed\n"));
     } else if (mode == CONSOLE_OFF || (mode == CONSOLE_AUTO && !is_here(h))) {

@@ -32,7 +32,7 @@ static bool path_begins(const struct http1 *h, const char *with)
 /* False: the client has been told so. */
 static bool is_get(struct http1 *h)
 {
-    if (http1_method(h) == HTTP_GET)
+    if (http1_method(h) == HTTP1_GET)
         return true;
     http1_answer_text(h, 405, text_type, "Allow: GET\r\nX-Content-Type-Options: nosniff\r\n",
                       slice_of_text("Method Not Allowed\n"));
@@ -111,7 +111,7 @@ static bool redirect(struct http1 *h)
     uint8_t better[HTTP1_HEAD_BYTES_MAX + 1];
     struct slice path = path_better(h, better);
     struct slice query = http1_query(h);
-    if (http1_method(h) == HTTP_CONNECT || slice_equal(path, http1_path(h)))
+    if (http1_method(h) == HTTP1_CONNECT || slice_equal(path, http1_path(h)))
         return false;
     struct buffer location = buffer_growable(LOCATION_BYTES_MAX);
     buffer_add_text(&location, "Location: ");
@@ -217,7 +217,7 @@ static void on_request(struct http1 *h)
     h->is_bare = !list_has(p->origins, http1_header(h, "origin"));
     if (has_all && !(host_is_allowed(p, h) && origin_is_allowed(p, h)))
         return;
-    if (has_all && http1_method(h) == HTTP_OPTIONS)
+    if (has_all && http1_method(h) == HTTP1_OPTIONS)
         http1_answer_text(h, 200, NULL, NULL, slice_of("", 0));
     else if (redirect(h))
         return;

@@ -282,7 +282,7 @@ bool probes_on_request(struct probes *probes, struct http1 *h)
         page++;
     if (checks == 0)
         return false;
-    if (http1_method(h) != HTTP_GET) {
+    if (http1_method(h) != HTTP1_GET) {
         http1_answer_text(h, 405, text_type, "Allow: GET\r\nX-Content-Type-Options: nosniff\r\n",
                           slice_of_text("Method Not Allowed\n"));
         return true;

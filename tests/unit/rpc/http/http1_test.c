@@ -104,10 +104,10 @@ static void on_head(struct http1 *h)
     if (path_is(h, "/head")) {
         struct slice query = http1_query(h);
         struct slice header = http1_header(h, "x");
-        int size =
-            snprintf(x->body, sizeof x->body, "%s %.*s %s%.*s", http_method_str(http1_method(h)),
-                     (int)query.size, (const char *)query.data, header.data ? "x=" : "",
-                     (int)header.size, header.data ? (const char *)header.data : "");
+        int size = snprintf(x->body, sizeof x->body, "%s %.*s %s%.*s",
+                            http1_method(h) == HTTP1_HEAD ? "HEAD" : "GET", (int)query.size,
+                            (const char *)query.data, header.data ? "x=" : "", (int)header.size,
+                            header.data ? (const char *)header.data : "");
         http1_answer_text(h, 200, "text/plain", "X-More: 1\r\n", slice_of(x->body, (size_t)size));
     } else if (path_is(h, "/stream") || path_is(h, "/large")) {
         x->left = 1000000;
@@ -360,6 +360,26 @@ Test(http1, what_is_no_request)
     } rows[] = {
         { "GET /x HTTP/1.1\r\nbad header\r\n\r\n", "400 Bad Request" },
         { "GET  HTTP/1.1\r\n\r\n", "400 Bad Request" },
+        { "GET /x\r\n\r\n", "400 Bad Request" },
+        { "GET /x HTTP/2.0\r\n\r\n", "400 Bad Request" },
+        { "GET /x HTTP/1.1\n\n", "400 Bad Request" },
+        { "GET /x HTTP/1.1\r\nA: b\nC: d\r\n\r\n", "400 Bad Request" },
+        { "GET /x HTTP/1.1\r\nA:\rXC: d\r\n\r\n", "400 Bad Request" },
+        { "GET /x HTTP/1.1\r\nA: b\r\n\rX", "400 Bad Request" },
+        { "GET /x HTTP/1.1\r\nA: b\r\n folded\r\n\r\n", "400 Bad Request" },
+        { "GET /x HTTP/1.1\r\nA : b\r\n\r\n", "400 Bad Request" },
+        { "GET /x HTTP/1.1\r\nHost: a\r\nHost: b\r\n\r\n", "400 Bad Request" },
+        { "POST /x HTTP/1.1\r\nContent-Length: 1\r\nContent-Length: 1\r\n\r\n", "400 Bad Request" },
+        { "POST /x HTTP/1.1\r\nContent-Length: +1\r\n\r\n", "400 Bad Request" },
+        { "POST /x HTTP/1.1\r\nTransfer-Encoding: chunked\r\nContent-Length: 1\r\n\r\n",
+          "400 Bad Request" },
+        { "POST /x HTTP/1.1\r\nTransfer-Encoding: gzip, chunked\r\n\r\n", "400 Bad Request" },
+        { "POST /x HTTP/1.1\r\nTransfer-Encoding: identity\r\n\r\n", "400 Bad Request" },
+        { "POST /x HTTP/1.1\r\nTransfer-Encoding:\r\nContent-Length: 1\r\n\r\n",
+          "400 Bad Request" },
+        { "POST /x HTTP/1.1\r\nTransfer-Encoding: chunked\r\nTransfer-Encoding: chunked\r\n\r\n",
+          "400 Bad Request" },
+        { "POST /x HTTP/1.0\r\nTransfer-Encoding: chunked\r\n\r\n", "400 Bad Request" },
         { "POST /x HTTP/1.1\r\nContent-Length: 1\r\nTransfer-Encoding: chunked\r\n\r\n",
           "400 Bad Request" },
     };
@@ -396,11 +416,44 @@ Test(http1, a_head_has_a_limit)
 
 Test(http1, bad_bytes_within_a_body_end_the_connection)
 {
+    static const char *const bodies[] = {
+        "not a size\r\n",    "1\na\r\n",        "1\rXa\r\n",       "1\r\naXX0\r\n\r\n",
+        "1\r\na\n0\r\n\r\n", "1;x\ny\r\na\r\n", "0\r\nA: b\n\r\n", "10000000000000001\r\na\r\n",
+    };
+    for (size_t i = 0; i < sizeof bodies / sizeof bodies[0]; i++) {
+        int fd = client_open();
+        say(fd, "POST /wait HTTP/1.1\r\nTransfer-Encoding: chunked\r\n\r\n");
+        say(fd, bodies[i]);
+        cr_assert_not(net.streams[fd].open, "row %zu", i);
+        cr_assert_null(waiting, "its owner was told");
+        client_close(fd);
+    }
+}
+
+Test(http1, a_body_may_have_any_line_endings)
+{
     int fd = client_open();
-    say(fd, "POST /wait HTTP/1.1\r\nTransfer-Encoding: chunked\r\n\r\nnot a size\r\n");
-    cr_assert_not(net.streams[fd].open);
-    cr_assert_null(waiting, "its owner was told");
+    say(fd, "POST /echo HTTP/1.1\r\nContent-Length: 4\r\n\r\n \n\t\r"
+            "POST /echo HTTP/1.1\r\nTransfer-Encoding: Chunked\r\n\r\n4\r\n \n\t\r\r\n0\r\n\r\n");
+    expect(fd, "HTTP/1.1 200 OK\r\n" DATE "Content-Length: 4\r\n\r\n \n\t\r"
+               "HTTP/1.1 200 OK\r\n" DATE "Content-Length: 4\r\n\r\n \n\t\r");
     client_close(fd);
+}
+
+Test(http1, chunk_extensions_and_trailers_have_a_limit)
+{
+    static const char *const starts[] = { "1;", "0\r\nA: " };
+    static char filler[HTTP1_HEAD_BYTES_MAX + 1];
+    memset(filler, 'x', sizeof filler - 1);
+    for (size_t i = 0; i < sizeof starts / sizeof starts[0]; i++) {
+        int fd = client_open();
+        say(fd, "POST /wait HTTP/1.1\r\nTransfer-Encoding: chunked\r\n\r\n");
+        say(fd, starts[i]);
+        cr_assert(net.streams[fd].open);
+        say(fd, filler);
+        cr_assert_not(net.streams[fd].open, "row %zu", i);
+        client_close(fd);
+    }
 }
 
 Test(http1, silence_ends_a_connection)
