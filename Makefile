@@ -115,7 +115,8 @@ help:
 	@echo 'make netns     how long writes stand still when a zone, a machine or a link fails'
 	@echo 'make sim SEED=1         a seed in the simulator; TRACE=1 shows it, MINIMISE=1 shortens it'
 	@echo 'make soak MINUTES=30    new seeds on all cores, report in build/soak-report.txt'
-	@echo 'make fuzz TARGET=peer MINUTES=10   bytes that nobody should send (clang: with libFuzzer)'
+	@echo 'make fuzz TARGET=member MINUTES=10   bytes that nobody should send (clang: with libFuzzer)'
+	@echo 'make fuzz-campaign SCALE=1 JOBS=1   all fuzz targets for five CPU hours; resumable'
 	@echo 'make fuzz-coverage, make fuzz-keep   what the inputs of libFuzzer reach; the best into the tree'
 	@echo 'make bench-compare   throughput, latency, CPU and more beside etcd (docs/performance.md)'
 	@echo 'make conformance   programs that nobody here wrote judge it; SUITE=common, cli, clients, …'
@@ -227,10 +228,15 @@ $(B)/tests/crash/crash_images: $(CRASH_C:%.c=$(B)/obj/%.o) \
 	$(Q)$(CC) $(LDFLAGS) -rdynamic -o $@ $^ $(LDLIBS)
 
 # All fuzz targets in one; make test runs the sanitized one.
-FUZZ_C := $(filter-out tests/fuzz/libfuzzer.c,$(wildcard tests/fuzz/*.c))
+FUZZ_C := $(filter-out tests/fuzz/libfuzzer.c,$(wildcard tests/fuzz/*.c tests/fuzz/*/*.c))
 FUZZ_SUPPORT := $(addprefix tests/support/,fake_disk.c fake_io.c fake_net.c old_entry.c peer_entries.c \
 		raft_rig.c request_maker.c store_rig.c snapshot_rig.c machine_rig.c inline_io.c tree_env.c)
 FUZZ_O := $(FUZZ_C:%.c=$(B)/obj/%.o) $(FUZZ_SUPPORT:%.c=$(B)/obj/%.o)
+ifdef LIBFUZZER
+# Branches in the harness would only slow libFuzzer down and distract it.
+$(B)/obj/tests/support/%.o $(B)/obj/tests/fuzz/member/%.o: CFLAGS += -fno-sanitize=fuzzer-no-link \
+		-fno-profile-instr-generate -fno-coverage-mapping
+endif
 FUZZ_WRAP := -Wl,--wrap=getaddrinfo -Wl,--wrap=crypt_rn
 $(B)/tests/fuzz/fuzz: $(FUZZ_O) $(LIB)
 	@mkdir -p $(@D)
@@ -417,8 +423,8 @@ crash-images: deps
 
 # One target for MINUTES. With clang it is libFuzzer, which sees what code an input reaches (clang
 # is no part of `make deps`); without it seeded mutations of the corpus alone.
-TARGET  := peer
-MINUTES := 10
+fuzz fuzz-libfuzzer: TARGET  := member
+fuzz fuzz-libfuzzer: MINUTES := 10
 .PHONY: fuzz fuzz-bin fuzz-corpus
 fuzz-bin: $(B)/tests/fuzz/fuzz
 fuzz: deps
@@ -430,15 +436,22 @@ fuzz: deps
 	    build/san/tests/fuzz/fuzz tests/fuzz/corpus $(TARGET) $(MINUTES) $$(date +%s); \
 	fi
 
-.PHONY: libfuzzer-bin fuzz-libfuzzer fuzz-coverage fuzz-keep
+.PHONY: libfuzzer-bin fuzz-libfuzzer fuzz-campaign fuzz-coverage fuzz-keep
 libfuzzer-bin:
 	@$(MAKE) -s --no-print-directory -j$$(nproc) LIBFUZZER=1 build/fuzz/libfuzzer
 
 fuzz-libfuzzer: libfuzzer-bin
 	@tests/fuzz/run fuzz $(TARGET) $(MINUTES)
 
-# What the inputs that were found reach, and the best of them into the tree: of TARGETS=, or of all that
-# outsiders reach.
+# Every target for its share of CPU time, times SCALE, then a table of coverage. JOBS= run at once.
+# It stops at Ctrl-C or after MINUTES=, and the same command resumes it.
+fuzz-campaign: SCALE := 1
+fuzz-campaign: JOBS  := 1
+fuzz-campaign: libfuzzer-bin
+	@tests/fuzz/run campaign --scale $(SCALE) --jobs $(JOBS) $(if $(MINUTES),--minutes $(MINUTES)) \
+		$(TARGETS)
+
+# What the inputs that were found reach, and the best of them into the tree: of TARGETS=, or of all.
 fuzz-coverage fuzz-keep: fuzz-%: libfuzzer-bin
 	@tests/fuzz/run $* $(TARGETS)
 
@@ -588,7 +601,7 @@ sim:
 		$(if $(MINIMISE),--minimise) $(if $(HISTORY),--history $(HISTORY))
 
 # New seeds of every profile on all cores.
-MINUTES := 30
+soak: MINUTES := 30
 soak:
 	@$(MAKE) -s --no-print-directory $(B)/holdfast-sim
 	@$(B)/holdfast-sim --minutes $(MINUTES) --mix --jobs $$(nproc) --seconds $(SECONDS) \

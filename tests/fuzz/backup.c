@@ -59,5 +59,5 @@ static void profile_seeds(fuzz_seed_fn *add, void *owner)
     add(owner, "format-1", slice_of(first, sizeof first - 1));
 }
 
-const struct fuzz_target fuzz_s3 = { "s3", 20000, s3_run, s3_seeds };
-const struct fuzz_target fuzz_profile = { "profile", 20000, profile_run, profile_seeds };
+const struct fuzz_target fuzz_s3 = { "s3", 20000, s3_run, s3_seeds, NULL };
+const struct fuzz_target fuzz_profile = { "profile", 20000, profile_run, profile_seeds, NULL };

@@ -103,4 +103,4 @@ static void config_seeds(fuzz_seed_fn *add, void *owner)
     membership_done(&m);
 }
 
-const struct fuzz_target fuzz_config = { "config", 20000, config_run, config_seeds };
+const struct fuzz_target fuzz_config = { "config", 20000, config_run, config_seeds, NULL };

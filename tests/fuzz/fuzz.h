@@ -14,6 +14,7 @@
 
 #include <stdbool.h>
 
+#include "base/prng.h"
 #include "base/slice.h"
 
 enum { FUZZ_INPUT_BYTES_MAX = 1 << 16 };
@@ -26,6 +27,9 @@ struct fuzz_target {
     unsigned runs; /* number of mutations in make test */
     void (*run)(struct slice input);
     void (*seeds)(fuzz_seed_fn *add, void *owner);
+    /* NULL, or a mutation that knows the input format; drivers alternate it with those of bytes.
+     * Returns the new size; 0: the bytes are unchanged. */
+    size_t (*mutate)(struct prng *prng, uint8_t *bytes, size_t size, size_t capacity);
 };
 
 extern const struct fuzz_target *const fuzz_targets[];
@@ -56,9 +60,7 @@ extern const struct fuzz_target fuzz_json;
 extern const struct fuzz_target fuzz_sealed;
 extern const struct fuzz_target fuzz_s3;
 extern const struct fuzz_target fuzz_profile;
-extern const struct fuzz_target fuzz_services;
-extern const struct fuzz_target fuzz_pages;
-extern const struct fuzz_target fuzz_questions;
+extern const struct fuzz_target fuzz_member;
 extern const struct fuzz_target fuzz_tokens;
 extern const struct fuzz_target fuzz_gunzip;
 

@@ -47,4 +47,4 @@ static void seeds(fuzz_seed_fn *add, void *owner)
     add(owner, "zeros", slice_of(w.bytes, w.size));
 }
 
-const struct fuzz_target fuzz_gunzip = { "gunzip", 4000, run, seeds };
+const struct fuzz_target fuzz_gunzip = { "gunzip", 4000, run, seeds, NULL };

@@ -230,4 +230,4 @@ static void seeds(fuzz_seed_fn *add, void *owner)
     add(owner, "websocket", slice_of(websocket, sizeof websocket - 1));
 }
 
-const struct fuzz_target fuzz_http2 = { "http2", 6000, run, seeds };
+const struct fuzz_target fuzz_http2 = { "http2", 6000, run, seeds, NULL };

@@ -88,4 +88,4 @@ static void seeds(fuzz_seed_fn *add, void *owner)
     add(owner, "member", slice_of(member, sizeof member - 1));
 }
 
-const struct fuzz_target fuzz_json = { "json", 20000, run, seeds };
+const struct fuzz_target fuzz_json = { "json", 20000, run, seeds, NULL };

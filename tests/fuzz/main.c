@@ -172,7 +172,13 @@ static void target_run(const struct fuzz_target *target, const struct corpus *co
     while (until_s == 0 ? runs < target->runs : now_s() < until_s) {
         input_set(current, corpus->inputs[prng_below(&chance, corpus->count)]);
         struct slice other = corpus->inputs[prng_below(&chance, corpus->count)];
-        mutate(&chance, current->bytes, &current->size, sizeof current->bytes, other);
+        size_t size = 0;
+        if (target->mutate && runs % 2 == 0)
+            size = target->mutate(&chance, current->bytes, current->size, sizeof current->bytes);
+        if (size > 0)
+            current->size = size;
+        else
+            mutate(&chance, current->bytes, &current->size, sizeof current->bytes, other);
         input_run(target, current);
         runs++;
     }

@@ -183,4 +183,4 @@ static void row_seeds(fuzz_seed_fn *add, void *owner)
              slice_of(filler, REV_TREE_CHUNK_BYTES - NUMBERS_BYTES));
 }
 
-const struct fuzz_target fuzz_row = { "row", 60000, row_run, row_seeds };
+const struct fuzz_target fuzz_row = { "row", 60000, row_run, row_seeds, NULL };

@@ -106,4 +106,4 @@ static void seeds(fuzz_seed_fn *add, void *owner)
     add(owner, "encrypted", slice_of(w.bytes, w.size));
 }
 
-const struct fuzz_target fuzz_sealed = { "sealed", 10000, run, seeds };
+const struct fuzz_target fuzz_sealed = { "sealed", 10000, run, seeds, NULL };

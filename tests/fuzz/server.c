@@ -90,8 +90,8 @@ static void membership_seeds(fuzz_seed_fn *add, void *owner)
     membership_done(&m);
 }
 
-const struct fuzz_target fuzz_membership = { "membership", 30000, membership_run,
-                                             membership_seeds };
+const struct fuzz_target fuzz_membership = { "membership", 30000, membership_run, membership_seeds,
+                                             NULL };
 
 /* ---- formation ---- */
 
@@ -150,7 +150,8 @@ static void formation_seeds(fuzz_seed_fn *add, void *owner)
     membership_done(&m);
 }
 
-const struct fuzz_target fuzz_formation = { "formation", 20000, formation_run, formation_seeds };
+const struct fuzz_target fuzz_formation = { "formation", 20000, formation_run, formation_seeds,
+                                            NULL };
 
 /* ---- flags and files ---- */
 
@@ -210,7 +211,7 @@ static void options_seeds(fuzz_seed_fn *add, void *owner)
                            "--grpc-keepalive-min-time=5s\n--max-request-bytes=1000"));
 }
 
-const struct fuzz_target fuzz_options = { "options", 10000, options_run, options_seeds };
+const struct fuzz_target fuzz_options = { "options", 10000, options_run, options_seeds, NULL };
 
 /* ---- requests ---- */
 
@@ -307,4 +308,4 @@ static void request_seeds(fuzz_seed_fn *add, void *owner)
     arena_done(&a);
 }
 
-const struct fuzz_target fuzz_request = { "request", 40000, request_run, request_seeds };
+const struct fuzz_target fuzz_request = { "request", 40000, request_run, request_seeds, NULL };

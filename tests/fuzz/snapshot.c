@@ -204,7 +204,8 @@ static void chunk_seeds(fuzz_seed_fn *add, void *owner)
     add(owner, "format", slice_of(format, sizeof format));
 }
 
-const struct fuzz_target fuzz_snapshot_chunk = { "snapshot_chunk", 20000, chunk_run, chunk_seeds };
+const struct fuzz_target fuzz_snapshot_chunk = { "snapshot_chunk", 20000, chunk_run, chunk_seeds,
+                                                 NULL };
 
 /* ---- into a sink ---- */
 
@@ -265,4 +266,4 @@ static void snapshot_seeds(fuzz_seed_fn *add, void *owner)
     add(owner, "short", slice_of(short_one, sizeof short_one));
 }
 
-const struct fuzz_target fuzz_snapshot = { "snapshot", 600, snapshot_run, snapshot_seeds };
+const struct fuzz_target fuzz_snapshot = { "snapshot", 600, snapshot_run, snapshot_seeds, NULL };

@@ -106,7 +106,7 @@ static void entry_seeds(fuzz_seed_fn *add, void *owner)
     add_sealed(add, owner, "user", slice_of(bytes, entry_size_bytes(&header)));
 }
 
-const struct fuzz_target fuzz_entry = { "entry", 60000, entry_run, entry_seeds };
+const struct fuzz_target fuzz_entry = { "entry", 60000, entry_run, entry_seeds, NULL };
 
 /* ---- pages and batches by themselves ---- */
 
@@ -170,7 +170,7 @@ static void page_seeds(fuzz_seed_fn *add, void *owner)
     block_unref(entry.block);
 }
 
-const struct fuzz_target fuzz_journal_page = { "journal_page", 30000, page_run, page_seeds };
+const struct fuzz_target fuzz_journal_page = { "journal_page", 30000, page_run, page_seeds, NULL };
 
 /* ---- whole journals ---- */
 
@@ -396,7 +396,7 @@ static void journal_seeds(fuzz_seed_fn *add, void *owner)
     add(owner, "torn", slice_of(torn, sizeof torn));
 }
 
-const struct fuzz_target fuzz_journal = { "journal", 1200, journal_run, journal_seeds };
+const struct fuzz_target fuzz_journal = { "journal", 1200, journal_run, journal_seeds, NULL };
 
 /* ---- small files ---- */
 
@@ -448,7 +448,7 @@ static void identity_seeds(fuzz_seed_fn *add, void *owner)
     fake_io_free(fake);
 }
 
-const struct fuzz_target fuzz_identity = { "identity", 20000, identity_run, identity_seeds };
+const struct fuzz_target fuzz_identity = { "identity", 20000, identity_run, identity_seeds, NULL };
 
 /* ---- the repair mark ---- */
 
@@ -486,7 +486,7 @@ static void repair_mark_seeds(fuzz_seed_fn *add, void *owner)
 }
 
 const struct fuzz_target fuzz_repair_mark = { "repair_mark", 20000, repair_mark_run,
-                                              repair_mark_seeds };
+                                              repair_mark_seeds, NULL };
 
 /* ---- the meta row ---- */
 
@@ -556,4 +556,4 @@ static void meta_seeds(fuzz_seed_fn *add, void *owner)
     tree_env_done(&env);
 }
 
-const struct fuzz_target fuzz_store_meta = { "store_meta", 30000, meta_run, meta_seeds };
+const struct fuzz_target fuzz_store_meta = { "store_meta", 30000, meta_run, meta_seeds, NULL };

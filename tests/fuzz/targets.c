@@ -7,8 +7,7 @@ const struct fuzz_target *const fuzz_targets[] = {
     &fuzz_identity, &fuzz_store_meta, &fuzz_repair_mark, &fuzz_snapshot_chunk, &fuzz_snapshot,
     &fuzz_config,   &fuzz_membership, &fuzz_formation,   &fuzz_options,        &fuzz_request,
     &fuzz_http2,    &fuzz_row,        &fuzz_json,        &fuzz_etcd_file,      &fuzz_sealed,
-    &fuzz_s3,       &fuzz_profile,    &fuzz_services,    &fuzz_pages,          &fuzz_questions,
-    &fuzz_tokens,   &fuzz_gunzip,
+    &fuzz_s3,       &fuzz_profile,    &fuzz_member,      &fuzz_tokens,         &fuzz_gunzip,
 };
 const size_t fuzz_target_count = sizeof fuzz_targets / sizeof fuzz_targets[0];
 

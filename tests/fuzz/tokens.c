@@ -142,4 +142,4 @@ static void seeds(fuzz_seed_fn *add, void *owner)
     seed(add, owner, "curve", JWT + 3, "e30.e30.", 86);
 }
 
-const struct fuzz_target fuzz_tokens = { "tokens", 4000, run, seeds };
+const struct fuzz_target fuzz_tokens = { "tokens", 4000, run, seeds, NULL };

@@ -1,0 +1,56 @@
+/* steps.h: the input format of the target "member".
+ *
+ * An input is a list of steps with STEP_SEPARATOR between them, so a mutation can change the length
+ * of one step and leave the others intact. The first byte of a step has its kind and says how long
+ * the member runs before the next step. Client steps continue with the number of a client. The rest
+ * is a recipe (recipe.h). */
+#ifndef TESTS_FUZZ_MEMBER_STEPS_H
+#define TESTS_FUZZ_MEMBER_STEPS_H
+
+#include "tests/fuzz/member/clients.h"
+
+#define STEP_SEPARATOR "\xf5\xf6"
+
+enum { STEP_KIND_BITS = 5 };
+
+/* Append new kinds before STEP_KINDS; all higher values are calls, too. */
+enum step_kind {
+    /* Client steps (clients.h). */
+    STEP_CALL,      /* two bytes select the method */
+    STEP_CALL_EACH, /* the same recipe for every method */
+    STEP_MORE,
+    STEP_END,
+    STEP_CANCEL,
+    STEP_HEADER,
+    STEP_SPLIT,
+    STEP_FRAME,
+    STEP_GET,
+    STEP_RAW,
+    STEP_HANG_UP,
+    STEP_LOG_IN,
+    /* Peer steps (peers.h). */
+    STEP_PEER_REQUEST,
+    STEP_PEER_FORWARD,
+    STEP_PEER_MESSAGE,
+    STEP_PEER_STRANGER,
+    STEP_PEER_DIALLED,
+    STEP_PEER_RESPONSE,
+    STEP_PEER_ERROR,
+    /* Others. */
+    STEP_PASS,   /* the square of a byte, in milliseconds */
+    STEP_STALL,  /* an odd byte stalls the clients, an even one lets them read again */
+    STEP_REPEAT, /* a count, then a step, which runs in that many rounds */
+    STEP_KINDS,
+};
+
+/* Two bytes of any value select a method. Adding a method changes the meaning of few of them. */
+const struct api_method *step_method(uint16_t number);
+
+/* Takes the next step of an input, and the separator after it. */
+struct slice step_next(struct fuzz_reader *input);
+
+/* For struct fuzz_target. */
+void member_seeds(fuzz_seed_fn *add, void *owner);
+size_t member_mutate(struct prng *prng, uint8_t *bytes, size_t size, size_t capacity);
+
+#endif
