@@ -122,7 +122,8 @@ static bool block_put(struct http1 *h)
 {
     size_t left = h->block_bytes - h->block_sent;
     size_t size = left < PIECE_BYTES ? left : PIECE_BYTES;
-    struct slice piece = slice_of(h->block + h->block_sent, size);
+    /* An empty body has no block. */
+    struct slice piece = slice_of(size > 0 ? h->block + h->block_sent : NULL, size);
     h->block_sent += size;
     h->finished = h->block_sent == h->block_bytes;
     return chunk_put(h, piece);
