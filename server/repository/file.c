@@ -23,6 +23,9 @@
 enum {
     PLACE_BYTES_MAX = 256,      /* of the path in messages */
     UNFINISHED_NAME_BYTES = 17, /* 16 hexadecimal digits */
+    /* The umask decides about the group. Other users never have access. */
+    FILE_MODE = 0660,
+    FOLDER_MODE = 0770,
 };
 
 struct file_repository {
@@ -162,20 +165,37 @@ static DIR *folder_read(int fd)
 }
 
 /* root first tries it as the owner of the repository. Otherwise, after one `sudo holdfastctl
- * backup`, there would be folders in which the members cannot write. A chown afterwards would
- * follow links that this owner has made. setfsuid changes this thread alone. False: errno says why.
- */
-static bool folder_make(struct file_repository *r, const char *name)
+ * backup`, there would be folders that the members cannot write and files that they cannot read. A
+ * chown afterwards would follow links that this owner has made. setfsuid changes this thread alone.
+ * Returns what `create` returns, with errno. */
+static int create_as_owner(const struct file_repository *r, int (*create)(int, const char *),
+                           int folder_fd, const char *name)
 {
     struct stat st;
     if (geteuid() == 0 && fstat(r->root_fd, &st) == 0 && st.st_uid != 0) {
         setfsuid(st.st_uid);
-        bool is_made = mkdirat(r->root_fd, name, 0777) == 0;
+        int result = create(folder_fd, name);
         setfsuid(0);
-        if (is_made)
-            return true;
+        if (result >= 0)
+            return result;
     }
-    return mkdirat(r->root_fd, name, 0777) == 0 || errno == EEXIST;
+    return create(folder_fd, name);
+}
+
+static int folder_create(int folder_fd, const char *name)
+{
+    return mkdirat(folder_fd, name, FOLDER_MODE);
+}
+
+static int file_create(int folder_fd, const char *name)
+{
+    return openat(folder_fd, name, O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, FILE_MODE);
+}
+
+/* False: errno says why. */
+static bool folder_make(struct file_repository *r, const char *name)
+{
+    return create_as_owner(r, folder_create, r->root_fd, name) == 0 || errno == EEXIST;
 }
 
 /* Removes what writers left that died. One that lives has its file locked. */
@@ -265,7 +285,7 @@ static int unfinished_make(struct file_repository *r, char name[UNFINISHED_NAME_
         if (getrandom(&random, sizeof random, 0) != sizeof random)
             return -1;
         snprintf(name, UNFINISHED_NAME_BYTES, "%016" PRIx64, random);
-        int fd = openat(r->unfinished_fd, name, O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, 0666);
+        int fd = create_as_owner(r, file_create, r->unfinished_fd, name);
         if (fd < 0 && errno == EEXIST)
             continue;
         struct stat st;

@@ -285,10 +285,10 @@ Test(repository, refuses_names_that_lead_elsewhere)
     }
 }
 
-Test(repository, folders_that_root_makes_belong_to_the_owner_of_the_repository)
+Test(repository, folders_and_files_that_root_makes_belong_to_the_owner_of_the_repository)
 {
     enum { OWNER = 65534 };
-    static const char *const folders[] = { ".unfinished", "a", "a/b" };
+    static const char *const folders[] = { ".unfinished", "a", "a/b", "a/b/c" };
     if (geteuid() != 0 || chown(root, OWNER, OWNER) != 0)
         cr_skip_test("needs root");
     snprintf(url, sizeof url, "file://%s", root);
