@@ -247,18 +247,42 @@ static bool bases_remove(struct prune *p)
     return ok;
 }
 
+static int number_compare(const void *a, const void *b)
+{
+    size_t x = *(const size_t *)a, y = *(const size_t *)b;
+    return (x > y) - (x < y);
+}
+
 /* Returns which files of the log may go; NULL: no memory. The newest one always stays: its
- * successor has to continue it. */
+ * successor has to continue it.
+ *
+ * A file seems to end where the next name begins, but names are not signed. So the last readable
+ * file before one that stays is judged by its own header. */
 static size_t *old_log_find(const struct prune *p, size_t *ret_count)
 {
     const struct catalog *c = p->catalog;
     size_t *numbers = calloc(c->segment_count + 1, sizeof *numbers);
+    bool is_at_boundary = true;
     *ret_count = 0;
-    for (size_t i = 0; i + 1 < c->segment_count && numbers != NULL; i++) {
-        uint64_t last = c->segments[i + 1].file.first_index - 1;
-        if (!retention_keeps_log(p->bases, c->base_count, c->segments[i].file.first_index, last))
-            numbers[(*ret_count)++] = i;
+    for (size_t next = c->segment_count; next-- > 1 && numbers != NULL;) {
+        struct place_log file = c->segments[next - 1].file;
+        bool stays = retention_keeps_log(p->bases, c->base_count, file.first_index,
+                                         c->segments[next].file.first_index - 1);
+        if (!stays && is_at_boundary) {
+            struct segment head;
+            char why[STORED_DETAIL_BYTES];
+            enum stored_err err = stored_log_head(c->repository, &c->line.place, file, &head, why);
+            is_at_boundary = err != STORED_OK;
+            stays = err == STORED_FAILED ||
+                    (err == STORED_OK && retention_keeps_log(p->bases, c->base_count,
+                                                             file.first_index, head.last.index));
+        }
+        is_at_boundary |= stays;
+        if (!stays)
+            numbers[(*ret_count)++] = next - 1;
     }
+    if (numbers != NULL) /* oldest first, so that an interrupted run leaves no gap */
+        qsort(numbers, *ret_count, sizeof *numbers, number_compare);
     return numbers;
 }
 

@@ -244,3 +244,18 @@ Test(prune, what_is_locked_stays_for_a_later_run)
     cr_assert_eq(prune(DAY_MS, 9 * DAY_MS, false).objects_removed,
                  result.objects_locked + result.bases_removed);
 }
+
+Test(prune, a_planted_name_does_not_make_a_needed_segment_look_old)
+{
+    archive_rig_log(&rig, 10, 6 * DAY_MS);
+    rig.index -= 5; /* a base backup in the middle of the segment that begins at 102 */
+    archive_rig_base(&rig, 7 * DAY_MS);
+    rig.index += 5;
+    archive_rig_log(&rig, 10, 9 * DAY_MS);
+    for (uint64_t index = 103; index <= 104; index++)
+        cr_assert_eq(repository_put(rig.repository, place_segment(&rig.line, index).text,
+                                    REPOSITORY_IF_ABSENT, slice_of_text("planted")),
+                     REPOSITORY_OK);
+    prune(DAY_MS, 99 * DAY_MS, false);
+    expect("log", "102.seg 104.seg 112.seg ");
+}
