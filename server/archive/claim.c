@@ -29,46 +29,80 @@ void claim_explain(const struct claim *claim, bool has_taken_over, char text[BAC
                  claim->name, claim->peer_url, time, claim->name, claim->name);
 }
 
+/* The numbers under which the repository has an object, genuine or not. */
+struct numbers {
+    bool is_used[PLACE_CLAIM_MAX + 1];
+};
+
 static bool on_name(void *owner, const struct repository_entry *entry)
 {
-    uint32_t *newest = owner;
+    struct numbers *numbers = owner;
     uint32_t number;
-    if (place_read_claim(entry->name, &number) && number > *newest)
-        *newest = number;
+    if (place_read_claim(entry->name, &number) && number <= PLACE_CLAIM_MAX)
+        numbers->is_used[number] = true;
     return true;
 }
 
-/* Whoever may write to the repository could hinder a promotion in other ways, too. So a claim
- * counts without a signature, which a standby may not be able to make. */
-static bool claim_read(struct repository *r, const struct place_line *line, struct claim *claim,
-                       char *detail)
+static bool is_in_place(const Holdfastpb__ArchiveClaim *m, const struct place_line *line,
+                        uint32_t number)
+{
+    return m->cluster_id == line->cluster_id && strcmp(m->line, line->name) == 0 &&
+           m->number == number;
+}
+
+/* Leaves *claim as it is if the object is not a genuine claim. Without a signer there is no
+ * telling, so an unreadable one is an error. */
+static bool claim_read(struct repository *r, const struct place_line *line, uint32_t number,
+                       struct claim *claim, char *detail)
 {
     uint8_t bytes[SEALED_FIRST_BYTES];
     struct repository_got got;
     Holdfastpb__ArchiveObject *head;
-    struct place_name name = place_claim(line, claim->number);
+    const struct backup_keys *keys = repository_keys(r);
+    struct place_name name = place_claim(line, number);
     if (repository_get(r, name.text, 0, bytes, sizeof bytes, &got) != REPOSITORY_OK)
         return backup_fail(detail, "%s", repository_detail(r));
-    enum sealed_err err = object_head(NULL, slice_of(bytes, got.size),
+    enum sealed_err err = object_head(keys, slice_of(bytes, got.size),
                                       HOLDFASTPB__ARCHIVE_OBJECT__OBJECT_CLAIM, &head);
     if (err != SEALED_OK)
-        return backup_fail(detail, "%s: %s", name.text, sealed_strerror(err));
-    claim_sign(claim, head->claim->name, head->claim->peer_url);
-    claim->standby_id = head->claim->standby_id;
-    claim->first_term = head->claim->first_term;
-    claim->claimed_ms = head->claim->claimed_ms;
+        return (keys_can_verify(keys) && err != SEALED_E_NOMEM) ||
+               backup_fail(detail, "%s: %s", name.text, sealed_strerror(err));
+    if (!keys_can_verify(keys) || is_in_place(head->claim, line, number)) {
+        claim_sign(claim, head->claim->name, head->claim->peer_url);
+        claim->number = number;
+        claim->standby_id = head->claim->standby_id;
+        claim->first_term = head->claim->first_term;
+        claim->claimed_ms = head->claim->claimed_ms;
+    }
     object_head_free(head);
+    return true;
+}
+
+/* *ret_next is the first free number after the newest claim. Standbys that race choose the same
+ * one, so only one of them succeeds. It exceeds PLACE_CLAIM_MAX if none is free. */
+static bool claims_scan(struct repository *r, const struct place_line *line,
+                        struct claim *ret_claim, uint32_t *ret_next, char *detail)
+{
+    struct numbers numbers = { 0 };
+    struct place_name folder = place_folder(line, "claim");
+    *ret_claim = (struct claim){ .number = 0 };
+    *ret_next = PLACE_CLAIM_MAX + 1;
+    if (repository_list(r, folder.text, "", on_name, &numbers) != REPOSITORY_OK)
+        return backup_fail(detail, "%s", repository_detail(r));
+    for (uint32_t number = PLACE_CLAIM_MAX; number > 0 && ret_claim->number == 0; number--) {
+        if (!numbers.is_used[number])
+            *ret_next = number;
+        else if (!claim_read(r, line, number, ret_claim, detail))
+            return false;
+    }
     return true;
 }
 
 bool claim_find(struct repository *r, const struct place_line *line, struct claim *ret_claim,
                 char detail[BACKUP_DETAIL_BYTES])
 {
-    struct place_name folder = place_folder(line, "claim");
-    *ret_claim = (struct claim){ .number = 0 };
-    if (repository_list(r, folder.text, "", on_name, &ret_claim->number) != REPOSITORY_OK)
-        return backup_fail(detail, "%s", repository_detail(r));
-    return ret_claim->number == 0 || claim_read(r, line, ret_claim, detail);
+    uint32_t next;
+    return claims_scan(r, line, ret_claim, &next, detail);
 }
 
 /* *ret_is_put is false if somebody else was faster. */
@@ -86,6 +120,7 @@ static bool claim_put(struct repository *r, const struct place_line *line,
     m.peer_url = (char *)(uintptr_t)claim->peer_url;
     m.first_term = claim->first_term;
     m.claimed_ms = claim->claimed_ms;
+    m.number = claim->number;
     head.object_case = HOLDFASTPB__ARCHIVE_OBJECT__OBJECT_CLAIM;
     head.claim = &m;
     if (!object_pack(repository_keys(r), &head, NULL, 0, &bytes, &size))
@@ -103,14 +138,20 @@ bool claim_take(struct repository *r, const struct place_line *line, const struc
 {
     bool is_put = false;
     while (!is_put) {
-        if (!claim_find(r, line, ret_claim, detail))
+        uint32_t number;
+        if (!claims_scan(r, line, ret_claim, &number, detail))
             return false;
         bool is_replaced = instead_of[0] != '\0' && strcmp(ret_claim->name, instead_of) == 0;
         if (ret_claim->number > 0 && !is_replaced)
             return true;
+        if (number > PLACE_CLAIM_MAX)
+            return backup_fail(
+                detail,
+                "%s has no free number for another claim: remove the files that no standby wrote",
+                place_folder(line, "claim").text);
         struct claim next = *ours;
         uint64_t behind = ret_claim->number > 0 ? era_next(ret_claim->first_term) : 0;
-        next.number = ret_claim->number + 1;
+        next.number = number;
         next.first_term = next.first_term > behind ? next.first_term : behind;
         if (!claim_put(r, line, &next, &is_put, detail))
             return false;

@@ -3,6 +3,7 @@
 #include "rpc/loop/loop.h"
 #include "server/archive/crew.h"
 #include "server/archive/fallback.h"
+#include "server/archive/trust.h"
 #include "server/backup/directory.h"
 
 enum { MEMTABLE_BYTES = 32 << 20 }; /* no more than the process needs later */
@@ -97,6 +98,7 @@ bool seed_standby(const struct seed_options *options, bool *ret_is_early,
     bool is_begun = repository_begin(&s);
     bool ok = is_begun && catalog_begin(&s);
     *ret_is_early = is_begun && !ok && !s.catalog.is_ambiguous;
+    ok = ok && trust_check(s.handles[0], detail);
     if (ok) {
         s.plan.base = &s.catalog.bases[s.catalog.base_count - 1];
         ok = directory_make(&s);
@@ -121,7 +123,8 @@ bool seed_fork(const struct seed_options *options, const char *text, uint64_t no
 {
     struct seed s = { .options = options, .is_fork = true, .detail = detail };
     struct moment moment;
-    bool ok = repository_begin(&s) && catalog_begin(&s) && moment_find(&s, text, now_ms, &moment) &&
+    bool ok = repository_begin(&s) && catalog_begin(&s) && trust_check(s.handles[0], detail) &&
+              moment_find(&s, text, now_ms, &moment) &&
               plan_make(&s.catalog, &moment, &s.plan, detail) && directory_make(&s);
     seed_done(&s);
     return ok;

@@ -29,6 +29,12 @@ struct backup_keys {
     bool can_sign;
 };
 
+/* Whether the keys, which may be NULL, name a signer. Only then is what they read authentic. */
+static inline bool keys_can_verify(const struct backup_keys *keys)
+{
+    return keys != NULL && keys->signer_count > 0;
+}
+
 /* Adds the keys of a file. It must not be open to everybody if it has secret ones. */
 bool keys_read(struct backup_keys *keys, const char *path, char detail[KEYS_DETAIL_BYTES])
     __attribute__((warn_unused_result));

@@ -22,6 +22,8 @@
 
 enum { PLACE_LINE_BYTES_MAX = LOG_SLOT_LINE_BYTES_MAX - 17 }; /* without the cluster's id */
 
+enum { PLACE_CLAIM_MAX = 9999 }; /* the number of a claim has four digits */
+
 struct place_line {
     uint64_t cluster_id;
     char name[PLACE_LINE_BYTES_MAX + 1];

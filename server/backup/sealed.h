@@ -107,4 +107,7 @@ enum sealed_err sealed_header_read(struct slice first_bytes, const struct signer
                                    size_t signer_count, uint8_t **ret_header, size_t *ret_size)
     __attribute__((warn_unused_result));
 
+/* Whether the same bytes hold a header with a valid signature, no matter whose. */
+bool sealed_is_signed(struct slice first_bytes);
+
 #endif

@@ -313,20 +313,38 @@ enum sealed_err sealed_read(struct sealed_reader *r, uint64_t offset, uint8_t *t
 
 /* ---- the header alone ---- */
 
+/* *ret_header is a view of `first` or of *ret_note, which the caller frees in any case. */
+static enum sealed_err header_find(struct slice first, uint8_t **ret_note, struct slice *ret_header,
+                                   struct signer *ret_signer)
+{
+    size_t note_bytes = 0;
+    enum sealed_err err = SEALED_OK;
+    *ret_note = NULL;
+    if (is_encrypted(first)) {
+        err = err_of(age_header_note(first, SEALED_NOTE_TYPE, ret_note, &note_bytes));
+        first = slice_of(*ret_note, note_bytes);
+    }
+    return err == SEALED_OK ? sealed_head_decode(first, ret_header, ret_signer) : err;
+}
+
+bool sealed_is_signed(struct slice first)
+{
+    static const struct signer nobody = { 0 };
+    uint8_t *note;
+    struct slice header;
+    struct signer signer;
+    enum sealed_err err = header_find(first, &note, &header, &signer);
+    free(note);
+    return err == SEALED_OK && memcmp(&signer, &nobody, sizeof signer) != 0;
+}
+
 enum sealed_err sealed_header_read(struct slice first, const struct signer *signers,
                                    size_t signer_count, uint8_t **ret_header, size_t *ret_size)
 {
-    uint8_t *note = NULL;
-    size_t note_bytes = 0;
-    enum sealed_err err = SEALED_OK;
-    if (is_encrypted(first)) {
-        err = err_of(age_header_note(first, SEALED_NOTE_TYPE, &note, &note_bytes));
-        first = slice_of(note, note_bytes);
-    }
+    uint8_t *note;
     struct slice header = { 0 };
     struct signer signer;
-    if (err == SEALED_OK)
-        err = sealed_head_decode(first, &header, &signer);
+    enum sealed_err err = header_find(first, &note, &header, &signer);
     if (err == SEALED_OK)
         err = sealed_signer_check(&signer, signers, signer_count);
     uint8_t *copy = err == SEALED_OK ? malloc(header.size + 1) : NULL;

@@ -1,8 +1,8 @@
 /* backup_keys.h: --backup-keys: which keys of the backup a member needs.
  *
  *   a member              those that encrypt and sign: it cannot read what it has written
- *   a fork                the recovery key, which opens it
- *   a standby             both: it reads the archive, and writes it once it is promoted
+ *   a fork                the recovery key, which opens it and checks its signatures
+ *   a standby             both: it reads the archive, signs its claim, and writes once promoted
  *
  * Pure, but for reading the file. */
 #ifndef SERVER_DAEMON_BACKUP_KEYS_H

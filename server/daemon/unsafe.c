@@ -37,6 +37,7 @@ void unsafe_find(const struct options *options, const struct addr_listen *client
 {
     struct reach of_clients = reach_of(clients, options->listen_client_urls.count);
     struct reach of_members = reach_of(members, options->listen_peer_urls.count);
+    bool reads_backup = options->standby_of[0] != '\0' || options->fork_of[0] != '\0';
     size_t count = 0;
     if (of_clients.is_plain)
         ret_texts[count++] = "clients on other machines connect without TLS: see --cert-file";
@@ -47,7 +48,11 @@ void unsafe_find(const struct options *options, const struct addr_listen *client
         ret_texts[count++] = "members talk to each other without TLS: see --peer-cert-file";
     if (options->backup_repositories.count > 0 && options->backup_keys[0] == '\0')
         ret_texts[count++] =
-            "the backup is not encrypted: whoever reads it has all values, and can "
-            "call the cluster as any user: see --backup-keys";
+            "the backup is neither encrypted nor signed: anyone who can read it has all values and "
+            "can act as any user, and anyone who can write to it can forge it and stop this "
+            "cluster's writes: see --backup-keys";
+    else if (reads_backup && options->backup_keys[0] == '\0')
+        ret_texts[count++] = "the backup that this process reads is not authenticated: anyone who "
+                             "can write to it can forge it: see --backup-keys";
     ret_texts[count] = NULL;
 }

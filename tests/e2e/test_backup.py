@@ -380,3 +380,66 @@ def test_marks_of_strangers(saved, backup):
     for name in ("signed", "unsigned", "copied"):
         said = backup.ctl("restore", "--mark", name, "--prefix", "app/", "--into", saved.endpoints)
         assert ("is not signed by this cluster" in said) == (name != "signed")
+
+
+def test_a_forged_backup_is_not_accepted(saved, backup, tmp_path):
+    """The forger knows the public key to which the backup is encrypted, and signs with another key."""
+    def keys_file(name, *lines):
+        (path := tmp_path / name).touch(0o600)
+        path.write_text("".join(line + "\n" for line in lines))
+        return path
+
+    def line_of(path, prefix):
+        return next(line for line in path.read_text().splitlines() if line.startswith(prefix))
+
+    (tmp_path / "forger").mkdir()
+    forged = Backup(tmp_path / "forger")
+    forged.init()
+    forger_keys = keys_file("forger.keys", line_of(backup.members, "age1"), line_of(forged.members, "HOLDFAST"))
+    with Cluster(1, flags=["--backup-repository", forged.url, "--backup-keys", str(forger_keys)]) as other:
+        holdfastctl(other.start().endpoints, "put", "app/name", "forged")
+        wait_archived(other)
+    no_signer = keys_file("no-signer.key", line_of(backup.recovery, "AGE-SECRET-KEY"))
+    restore = ["restore", "--data-dir", tmp_path / "restored"]
+    for words in (["backup", "verify"], ["backup", "drill"], ["backup", "prune"], ["history", "a"], restore):
+        for keys, why in ((["--keys", backup.recovery], b"not signed by this cluster"),
+                          (["--keys", backup.recovery, "--allow-unverified"], b"not signed by this cluster"),
+                          (["--keys", no_signer], b"the key file has no signer"),
+                          ([], b"the backup is signed")):
+            out = run([HOLDFASTCTL, *words, "--repository", forged.url, *keys], check=False)
+            assert out.returncode == 1 and why in out.stderr, (words, keys, out)
+    assert not (tmp_path / "restored").exists()
+    said = backup.ctl("backup", "verify", "--allow-unverified", keys=no_signer)
+    assert "Warning: signatures are not checked" in said and "(not authenticated)" in said
+    assert "authenticated" not in backup.ctl("backup", "verify")
+
+
+def test_an_unsigned_backup_is_never_reported_as_authentic(backup):
+    backup.init()
+    with Cluster(1, flags=["--backup-repository", backup.url]) as made:
+        holdfastctl(made.start().endpoints, "put", "a", "b")
+        wait_archived(made)
+        made.nodes[0].wait_for("neither encrypted nor signed")
+    out = run([HOLDFASTCTL, "backup", "verify", "--repository", backup.url])
+    assert b"signatures are not checked" in out.stderr and b"(not authenticated)" in out.stdout
+    assert "not signed by this cluster" in backup.ctl("backup", "verify", check=False)  # as if stripped
+
+
+def test_no_file_is_accessible_to_other_users(backup, tmp_path):
+    before = os.umask(0)
+    try:
+        backup.init(flags=["--standby-keys", tmp_path / "standby.keys"])
+        with Cluster(1, flags=["--backup-repository", backup.url, "--backup-keys", str(backup.members),
+                               "--audit-log", str(tmp_path / "audit")]) as made:
+            holdfastctl(made.start().endpoints, "put", "a", "b")
+            wait_archived(made)
+            holdfastctl(made.endpoints, "snapshot", "save", tmp_path / "snapshot")
+            holdfastctl(made.endpoints, "snapshot", "restore", tmp_path / "snapshot", "--data-dir", tmp_path / "a")
+            backup.ctl("backup", "verify")
+            backup.ctl("restore", "--data-dir", tmp_path / "b")
+            made.nodes[0].stop()
+            data_dir = pathlib.Path(made.nodes[0].data_dir)
+            paths = {*tmp_path.rglob("*"), data_dir, *data_dir.rglob("*")} - {backup.root}
+            assert [p for p in paths if p.stat().st_mode & 0o007 and not p.is_socket()] == []
+    finally:
+        os.umask(before)

@@ -83,8 +83,8 @@ def test_a_cluster_that_lost_all_members(archived, repository):
     # It goes on in the same repository, in a line of its own. What was before is still there.
     holdfastctl(archived.endpoints, "put", "key008", "changed again")
     wait_archived(archived)
-    changes = json.loads(ctl("history", "key008", "--values", "--repository", repository, "-w",
-                             "json"))
+    changes = json.loads(run([HOLDFASTCTL, "history", "key008", "--values", "--repository", repository,
+                              "-w", "json"]).stdout)
     assert [base64.b64decode(c["value"]) for c in changes] == [
         b"text 8", b"changed", b"changed again"]
     assert [c["revision"] > BUMP for c in changes] == [False, False, True]
@@ -117,7 +117,8 @@ def test_a_prefix_that_was_deleted_by_mistake(archived, repository):
     revision = revision_of(endpoints)
     holdfastctl(endpoints, "compaction", str(revision))
     wait_archived(archived)
-    said = ctl("diff", str(revision - 2), "latest", "board/00", "--repository", repository)
+    said = run([HOLDFASTCTL, "diff", str(revision - 2), "latest", "board/00", "--repository",
+                repository]).stdout.decode()
     assert said == f"+ board/005\n1 added, 0 removed, 0 changed, from revision {revision - 2} to {revision}\n"
 
     back = ["restore", "--repository", repository, "--before-delete-of", "board/000", "--prefix",

@@ -83,9 +83,10 @@ static void result_print(const struct source *s, uint32_t days, const struct ver
     if (days > 0)
         fprintf(out, "Read      %zu files, %s\n", result->objects, size);
     if (result->since_ms > 0)
-        fprintf(out, "%s from %s to %s\n",
+        fprintf(out, "%s from %s to %s%s\n",
                 days == 1 ? "Can be restored: every moment" : "Nothing is missing",
-                moment_time_text(result->since_ms, since), moment_time_text(result->until_ms, end));
+                moment_time_text(result->since_ms, since), moment_time_text(result->until_ms, end),
+                keys_can_verify(&s->keys) ? "" : " (not authenticated)");
 }
 
 /* days: as in struct share. */

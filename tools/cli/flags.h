@@ -180,6 +180,8 @@ enum ctl_flag_type {
     X(ARCHIVE_SINCE, "since", 0, TEXT, "", "leave out what is older than about this moment")       \
     X(ARCHIVE_VALUES, "values", 0, BOOL, "false", "print the values, too")                         \
     X(BACKUP_KEYS, "keys", 0, TEXT, "", "file with the keys of the backup")                        \
+    X(BACKUP_UNVERIFIED, "allow-unverified", 0, BOOL, "false",                                     \
+      "read a backup even though no signer is known, so that forgery goes undetected")             \
     X(BACKUP_RECIPIENT, "recipient", 0, TEXT, "", "public keys of your own, separated by commas")  \
     X(BACKUP_STANDBY_KEYS, "standby-keys", 0, TEXT, "", "file to make with the keys of standbys")  \
     X(BACKUP_SERVICES, "services", 0, TEXT, "", "file with the commands of other services")        \

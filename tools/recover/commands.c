@@ -2,7 +2,7 @@
 
 #define ARCHIVE                                                                   \
     CTL_FLAG_ARCHIVE_REPOSITORY, CTL_FLAG_ARCHIVE_CLUSTER, CTL_FLAG_ARCHIVE_LINE, \
-        CTL_FLAG_BACKUP_KEYS
+        CTL_FLAG_BACKUP_KEYS, CTL_FLAG_BACKUP_UNVERIFIED
 
 const struct ctl_command ctl_recover_commands[] = {
     {

@@ -9,6 +9,7 @@
 
 #include "rpc/loop/loop.h"
 #include "server/archive/fallback.h"
+#include "server/archive/trust.h"
 #include "server/backup/directory.h"
 #include "server/backup/proof.h"
 
@@ -56,9 +57,16 @@ bool source_open(struct source *s, struct ctl *ctl, struct ctl_error *ret_error)
         return false;
     const char *keys = source_text(ctl, CTL_FLAG_BACKUP_KEYS);
     if ((keys[0] != '\0' && !keys_read(&s->keys, keys, s->detail)) ||
-        !crew_handles_open(s->handles, url, &s->keys, s->detail))
+        !crew_handles_open(s->handles, url, keys[0] != '\0' ? &s->keys : NULL, s->detail))
         return fail(s, ret_error);
     s->repository = s->handles[0];
+    if (!ctl->args.values[CTL_FLAG_BACKUP_UNVERIFIED].is_true &&
+        !trust_check(s->repository, s->detail))
+        return fail(s, ret_error);
+    if (!keys_can_verify(&s->keys))
+        fputs("Warning: signatures are not checked: anyone who can write to the repository may "
+              "have forged this backup\n",
+              ctl->errors);
     return catalog_open(&s->catalog, s->repository, source_text(ctl, CTL_FLAG_ARCHIVE_CLUSTER),
                         source_text(ctl, CTL_FLAG_ARCHIVE_LINE), s->detail) ||
            fail(s, ret_error);

@@ -44,7 +44,8 @@ struct directory_options source_directory(const struct ctl *ctl, struct loop *lo
 
 uint64_t source_now_ms(void); /* wall clock */
 
-/* Reads --repository, --cluster and --line. source_close is due in any case. */
+/* Reads --repository, --keys, --allow-unverified, --cluster and --line. Warns if the backup cannot
+ * be authenticated (server/archive/trust.h). source_close is due in any case. */
 bool source_open(struct source *s, struct ctl *ctl, struct ctl_error *ret_error)
     __attribute__((warn_unused_result));
 void source_close(struct source *s);

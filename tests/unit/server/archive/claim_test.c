@@ -3,6 +3,7 @@
 
 #include <criterion/criterion.h>
 #include <stdio.h>
+#include <stdlib.h>
 
 #include "server/archive/lines.h"
 #include "server/replica/era.h"
@@ -135,4 +136,67 @@ Test(claim, who_gives_way_is_not_restored)
     archive_rig_catalog(&rig, &catalog);
     cr_assert_str_eq(catalog.line.place.name, new.name);
     catalog_done(&catalog);
+}
+
+/* ---- a signed repository ---- */
+
+static void keys_use(uint8_t secret)
+{
+    static struct backup_keys keys;
+    keys = (struct backup_keys){ .signing_key.secret = { secret },
+                                 .can_sign = true,
+                                 .signer_count = 1 };
+    cr_assert(signing_key_signer(&keys.signing_key, &keys.signers[0]));
+    repository_keys_set(rig.repository, &keys);
+}
+
+static void copy(struct place_name from, struct place_name to)
+{
+    uint8_t *bytes;
+    size_t size;
+    cr_assert_eq(repository_get_whole(rig.repository, from.text, 1 << 20, &bytes, &size),
+                 REPOSITORY_OK);
+    cr_assert_eq(
+        repository_put(rig.repository, to.text, REPOSITORY_IF_ABSENT, slice_of(bytes, size)),
+        REPOSITORY_OK);
+    free(bytes);
+}
+
+Test(claim, planted_ones_do_not_count_in_a_signed_repository)
+{
+    take(7, ""); /* unsigned */
+    keys_use(2);
+    cr_assert_eq(take(8, "").standby_id, 8); /* signed by a stranger */
+    cr_assert_eq(repository_put(rig.repository, place_claim(&rig.line, PLACE_CLAIM_MAX).text,
+                                REPOSITORY_IF_ABSENT, slice_of_text("not a claim")),
+                 REPOSITORY_OK);
+    keys_use(1);
+    struct claim claim = take(1, "");
+    cr_assert_eq(claim.standby_id, 1);
+    cr_assert_eq(claim.number, 3);
+    cr_assert_eq(take(2, "").standby_id, 1, "the genuine claim still excludes others");
+}
+
+Test(claim, a_signed_one_counts_only_in_its_own_place)
+{
+    keys_use(1);
+    take(1, "");
+    take(2, "s1");
+    copy(place_claim(&rig.line, 1), place_claim(&rig.line, 3));
+    cr_assert_eq(take(2, "").standby_id, 2, "a superseded claim cannot be replayed");
+    const struct place_line old = rig.line;
+    archive_rig_fork(&rig, (struct line){ .began_ms = 2000000 });
+    copy(place_claim(&old, 1), place_claim(&rig.line, 1));
+    cr_assert_eq(take(3, "").standby_id, 3, "nor can that of another timeline");
+}
+
+Test(claim, a_planted_successor_does_not_stop_a_cluster_that_signs)
+{
+    struct line successor;
+    bool has_one;
+    const struct place_line live = rig.line;
+    archive_rig_fork(&rig, (struct line){ .began_ms = 2000000, .takes_over = true });
+    keys_use(1);
+    cr_assert_eq(lines_find_successor(rig.repository, &live, &successor, &has_one), REPOSITORY_OK);
+    cr_assert_not(has_one);
 }

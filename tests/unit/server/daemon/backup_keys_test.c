@@ -23,7 +23,8 @@ Test(backup_keys, fit_what_the_member_does)
         { "one that would write in clear", true, false, true, true,
           "cat recovery.key members.keys" },
         { "one that could not follow", false, true, true, true, "lacks the recovery key" },
-        { "one that never writes", true, false, false, true, NULL },
+        { "one that could not sign its claim", true, false, false, true, "encrypt and sign" },
+        { "a member that would not sign", false, false, true, false, "encrypt and sign" },
         { "nothing to write or read", false, true, false, false, "needs --backup-repository" },
     };
     const struct signing_key signing = { .secret = { 1, 2, 3 } };

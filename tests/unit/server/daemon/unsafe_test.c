@@ -34,7 +34,9 @@ Test(unsafe, tells_what_other_machines_reach)
 {
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         const char *texts[UNSAFE_COUNT_MAX + 1];
-        struct options options = { .listen_client_urls.count = 1,
+        struct options options = { .standby_of = "",
+                                   .fork_of = "",
+                                   .listen_client_urls.count = 1,
                                    .listen_peer_urls.count = 1,
                                    .client_tls.client_cert_auth = rows[i].asks_certificates };
         struct addr_listen clients = listen_at(rows[i].clients);
@@ -56,7 +58,9 @@ Test(unsafe, tells_that_a_backup_is_readable)
     } backups[] = { { 0, "", false }, { 1, "members.keys", false }, { 1, "", true } };
     for (size_t i = 0; i < sizeof backups / sizeof backups[0]; i++) {
         const char *texts[UNSAFE_COUNT_MAX + 1];
-        struct options options = { .backup_repositories.count = backups[i].repositories,
+        struct options options = { .standby_of = "",
+                                   .fork_of = "",
+                                   .backup_repositories.count = backups[i].repositories,
                                    .backup_keys = backups[i].keys };
         unsafe_find(&options, NULL, NULL, texts);
         cr_assert_eq(texts[0] != NULL, backups[i].is_told, "%zu", i);
