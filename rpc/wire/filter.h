@@ -42,6 +42,8 @@ struct wire_filter_ops {
     bool (*write)(void *state, struct slice plain);
     void (*end)(void *state); /* nothing more will be written: tells the other side */
     bool (*drain)(void *state, struct buffer *out); /* `out` is growable */
+    /* False where the other side of a WIRE_ACCEPTED_MIXED stream has chosen plain bytes. */
+    bool (*is_encrypted)(const void *state);
     /* The common name in the other side's certificate; NULL: it sent none, or no usable one. */
     const char *(*user)(const void *state);
     /* Whether the other side has proven that it is this host. */

@@ -371,6 +371,12 @@ void wire_close(struct wire_stream *s)
     s->io->ops->close(s->io, s->fd);
 }
 
+bool wire_is_encrypted(const struct wire_stream *s)
+{
+    const struct wire_filtered *f = s->filtered;
+    return f && f->has_greeted && f->filter->ops->is_encrypted(f->state);
+}
+
 const char *wire_user(const struct wire_stream *s)
 {
     const struct wire_filtered *f = s->filtered;

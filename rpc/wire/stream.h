@@ -53,6 +53,10 @@ void wire_end(struct wire_stream *s);
 void wire_shutdown(struct wire_stream *s);
 void wire_close(struct wire_stream *s);
 
+/* Whether a TLS handshake has completed. A stream with a filter may still be plaintext, on a port
+ * that has both schemes. */
+bool wire_is_encrypted(const struct wire_stream *s);
+
 /* The name in the other side's certificate; NULL: none. Valid until wire_close. */
 const char *wire_user(const struct wire_stream *s);
 

@@ -307,6 +307,12 @@ static bool state_proves_host(const void *state, const char *host)
     return cert && tls_cert_is_for_host(cert, host);
 }
 
+static bool state_is_encrypted(const void *state)
+{
+    const struct tls_state *s = state;
+    return !s->is_plain;
+}
+
 static const struct wire_filter_ops tls_ops = {
     .open = state_open,
     .close = state_close,
@@ -318,6 +324,7 @@ static const struct wire_filter_ops tls_ops = {
     .write = state_write,
     .end = state_end,
     .drain = state_drain,
+    .is_encrypted = state_is_encrypted,
     .user = state_user,
     .proves_host = state_proves_host,
 };

@@ -163,7 +163,7 @@ static struct slice host_of(const struct http1 *h)
  * False: refused. */
 static bool host_is_allowed(const struct pages *p, struct http1 *h)
 {
-    if (h->conn->stream.filtered || (h->conn->kind & CONN_CONTROL) ||
+    if (wire_is_encrypted(&h->conn->stream) || (h->conn->kind & CONN_CONTROL) ||
         list_has(p->hosts, host_of(h)))
         return true;
     http1_answer_text(h, 421, text_type, "X-Content-Type-Options: nosniff\r\n",
@@ -172,32 +172,41 @@ static bool host_is_allowed(const struct pages *p, struct http1 *h)
     return false;
 }
 
-/* Whether the request comes from a page of this member, or from no page at all. */
-static bool is_own_page(const struct http1 *h)
+static bool origin_is(struct slice origin, const char *scheme, struct slice host)
 {
-    enum { SEPARATOR_BYTES = 3 }; /* "://" */
-    struct slice origin = http1_header(h, "origin");
-    struct slice host = http1_header(h, "host");
-    if (origin.size == 0)
-        return true;
-    return origin.size > host.size + SEPARATOR_BYTES && host.size > 0 &&
-           memcmp(origin.data + origin.size - host.size, host.data, host.size) == 0 &&
-           memcmp(origin.data + origin.size - host.size - SEPARATOR_BYTES, "://",
-                  SEPARATOR_BYTES) == 0;
+    size_t size = strlen(scheme);
+    return origin.size > size && memcmp(origin.data, scheme, size) == 0 &&
+           slice_equal(slice_of(origin.data + size, origin.size - size), host);
 }
 
-/* A browser shows answers only to pages of allowed sites. But a page of any site may open
- * a WebSocket, and the browser adds the visitor's certificate to any request. So these are refused
- * here; with a certificate, a site has to be named. False: refused. */
-static bool origin_is_allowed(const struct pages *p, struct http1 *h)
+/* Whether a browser sends the request for a page that is not this member's. Browsers put an Origin
+ * on every POST and WebSocket handshake, and pages can forge neither that nor Sec-Fetch-Site. The
+ * latter identifies the console behind a proxy that rewrites Host. A proxy may also terminate TLS,
+ * so an https origin is accepted over plaintext, but not the reverse. */
+static bool is_cross_origin(const struct http1 *h)
 {
     struct slice origin = http1_header(h, "origin");
-    bool has_cert = p->services->options.client_cert_auth && h->conn->stream.filtered;
-    if (is_own_page(h) || list_names(p->origins, origin) ||
-        (!has_cert && (!http1_asks_for_websocket(h) || list_has(p->origins, origin))))
+    struct slice host = http1_header(h, "host");
+    if (origin.size == 0 ||
+        slice_equal(http1_header(h, "sec-fetch-site"), slice_of_text("same-origin")))
+        return false;
+    return !origin_is(origin, "https://", host) &&
+           (wire_is_encrypted(&h->conn->stream) || !origin_is(origin, "http://", host));
+}
+
+/* CORS only keeps a page from reading the response: a browser sends a form-like POST or a WebSocket
+ * handshake for any site. So an origin that --cors does not name may only read public endpoints,
+ * and not even those if the browser attaches the user's client certificate. False: refused. */
+static bool origin_is_allowed(const struct pages *p, struct http1 *h)
+{
+    bool has_cert = p->services->options.client_cert_auth && wire_is_encrypted(&h->conn->stream);
+    bool only_reads = (http1_method(h) == HTTP1_GET || http1_method(h) == HTTP1_HEAD) &&
+                      !http1_asks_for_websocket(h);
+    if (!is_cross_origin(h) || list_names(p->origins, http1_header(h, "origin")) ||
+        (only_reads && !has_cert))
         return true;
     http1_answer_text(h, 403, text_type, "X-Content-Type-Options: nosniff\r\n",
-                      slice_of_text("a page of this site may not ask: add its origin to --cors\n"));
+                      slice_of_text("cross-origin request refused: add the origin to --cors\n"));
     return false;
 }
 

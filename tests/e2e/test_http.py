@@ -94,12 +94,44 @@ def test_who_may_ask():
         for origin, is_allowed in [("https://b.example", True), ("https://c.example", False)]:
             _, headers, _ = ask(port, "/version", headers={"Host": "member.example", "Origin": origin})
             assert ("Access-Control-Allow-Origin" in headers) == is_allowed
+            status = ask(port, "/v3/kv/range", "POST", '{"key":"YQ=="}',
+                         {"Host": "member.example", "Origin": origin})[0]
+            assert status == (200 if is_allowed else 403)
         url = f"ws://127.0.0.1:{port}/v3/watch"
         options = {"host": "member.example", "timeout": WAIT_S}
         websocket.create_connection(url, origin="https://b.example", **options).close()
         websocket.create_connection(url, origin="http://member.example", **options).close()
         with pytest.raises(websocket.WebSocketBadStatusException, match="403"):
             websocket.create_connection(url, origin="https://c.example", **options)
+
+
+@pytest.mark.parametrize("origin", ["https://evil.example", "null", "http://127.0.0.1:1"])
+@pytest.mark.parametrize("content_type", [
+    None, "text/plain", "application/x-www-form-urlencoded", "multipart/form-data", "application/json",
+])
+def test_a_cross_origin_post_is_not_executed(node, origin, content_type):
+    request = {"key": b64(b"cross-origin")}
+    headers = {"Origin": origin, **({"Content-Type": content_type} if content_type else {})}
+    assert ask(node.client_port, "/v3/kv/put", "POST", json.dumps(request), headers)[0] == 403
+    assert "kvs" not in post(node, "/v3/kv/range", request)[1]
+
+
+def test_the_default_cors_lets_other_origins_only_read_public_endpoints(node):
+    port = node.client_port
+    other = {"Origin": "https://evil.example"}
+    status, headers, _ = ask(port, "/version", headers=other)
+    assert (status, headers["Access-Control-Allow-Origin"]) == (200, "*")
+    assert ask(port, "/v3/kv/put", "OPTIONS", headers=other)[0] == 403
+    with pytest.raises(websocket.WebSocketBadStatusException, match="403"):
+        websocket.create_connection(f"ws://127.0.0.1:{port}/v3/watch", origin=other["Origin"],
+                                    timeout=WAIT_S)
+
+
+def test_a_post_that_is_not_cross_origin_is_executed(node):
+    for headers in [{"Content-Type": "application/x-www-form-urlencoded"},  # curl -d
+                    {"Origin": node.client_url},
+                    {"Origin": "https://proxy.example", "Sec-Fetch-Site": "same-origin"}]:
+        assert ask(node.client_port, "/v3/kv/range", "POST", '{"key":"YQ=="}', headers)[0] == 200
 
 
 def test_a_lost_quorum_is_no_reason_to_kill_a_member():

@@ -69,6 +69,17 @@ class MixedNode(TlsNode):
         return [*super().command(), "--listen-client-urls", urls]
 
 
+def test_the_host_whitelist_applies_to_plaintext_on_a_port_with_both_schemes(authority):
+    flags = server_flags(authority, "--host-whitelist=127.0.0.1")
+    with Cluster(size=1, flags=flags, node_class=MixedNode) as cluster:
+        node = cluster.start().nodes[0]
+        for scheme, host, status in [("http", "evil.example", b"421"), ("http", "127.0.0.1", b"200"),
+                                     ("https", "evil.example", b"200")]:
+            page = run(["curl", "-sS", "-o", os.devnull, "-w", "%{http_code}", "--cacert", authority.cert,
+                        "-H", f"Host: {host}", f"{scheme}://{node.endpoint}/version"])
+            assert page.stdout == status, (scheme, host)
+
+
 def test_clients_can_change_to_tls_one_by_one(authority):
     with Cluster(size=1, flags=server_flags(authority), node_class=MixedNode) as cluster:
         node = cluster.start().nodes[0]
@@ -125,7 +136,8 @@ def test_a_certificate_names_a_user(authority):
             refusal = ctl(node, *who, "put", "b", "1", check=False)
             assert b"permission denied" in refusal.stderr
         shown_to_curl = [part for option in root for part in option.split("=", 1)]
-        for origin, status in (node.client_url, b"200"), ("https://evil.example", b"403"):
+        for origin, status in [(node.client_url, b"200"), ("https://evil.example", b"403"),
+                               (f"http://{node.endpoint}", b"403")]:
             page = run(["curl", "-sS", "-o", os.devnull, "-w", "%{http_code}", *shown_to_curl,
                         "-H", f"Origin: {origin}", "-d", '{"key":"YQ=="}',
                         f"{node.client_url}/v3/kv/range"])

@@ -130,6 +130,12 @@ static bool split_proves_host(const void *state, const char *host)
     return !refused || strcmp(refused, host) != 0;
 }
 
+static bool split_is_encrypted(const void *state)
+{
+    (void)state;
+    return true;
+}
+
 static const struct wire_filter_ops split_ops = {
     .open = split_open,
     .close = split_close,
@@ -141,6 +147,7 @@ static const struct wire_filter_ops split_ops = {
     .write = split_write,
     .end = split_end,
     .drain = split_drain,
+    .is_encrypted = split_is_encrypted,
     .user = split_user,
     .proves_host = split_proves_host,
 };
