@@ -41,7 +41,7 @@ struct http1;
 
 /* The events of one request; any may be NULL. */
 struct http1_handler {
-    /* A piece of the request's body. */
+    /* A piece of the request's body; never empty. */
     void (*body)(struct http1 *h, struct slice bytes);
     void (*request_end)(struct http1 *h);
     /* What came last is the end of a WebSocket's message. The body goes on with the next one. */

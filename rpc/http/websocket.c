@@ -87,7 +87,7 @@ static void on_piece(wslay_event_context_ptr wslay,
     struct websocket *w = owner;
     const struct http1_handler *handler = w->http1->handler;
     (void)wslay;
-    if (!w->in_control && handler && handler->body)
+    if (!w->in_control && piece->data_length > 0 && handler && handler->body)
         handler->body(w->http1, slice_of(piece->data, piece->data_length));
 }
 

@@ -38,6 +38,7 @@ static bool path_is(const struct http1 *h, const char *path)
 static void on_body(struct http1 *h, struct slice bytes)
 {
     struct exchange *x = h->request;
+    cr_assert_gt(bytes.size, 0);
     if (path_is(h, "/none"))
         return;
     cr_assert_leq(bytes.size, sizeof x->body - x->size);
@@ -549,6 +550,13 @@ Test(http1, a_websocket_carries_messages_both_ways)
          "c");
     TALK(fd, FRAME("\x88\x82", "\x03\xe8"), "\x88\x02\x03\xe8");
     expect_end(fd);
+    client_close(fd);
+}
+
+Test(http1, an_empty_websocket_frame_is_no_piece_of_the_body)
+{
+    int fd = socket_open("/stream");
+    TALK(fd, FRAME("\x81\x80", ""), "\x01\x01|");
     client_close(fd);
 }
 
