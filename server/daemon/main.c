@@ -479,7 +479,8 @@ static enum exit_code start(struct main *m)
     /* Signals first: the job threads inherit the mask. */
     limit_connections(m);
     limit_memory(m);
-    int no_sandbox = m->options.no_sandbox ? 0 : sandbox_enter();
+    struct sandbox_result sandbox =
+        m->options.no_sandbox ? (struct sandbox_result){ 0 } : sandbox_enter();
     enum exit_code code = open_signals(m);
     if (code == EXIT_CODE_OK)
         code = open_loop(m);
@@ -488,10 +489,14 @@ static enum exit_code start(struct main *m)
     if (code != EXIT_CODE_OK)
         return code;
     tell_of_few_files(m);
-    if (no_sandbox != 0)
+    if (sandbox.privileges != 0)
         LOG_WARNF(
             "this kernel cannot limit what the process may do; --no-sandbox ends this warning",
-            log_text("why", strerror(-no_sandbox)));
+            log_text("why", strerror(-sandbox.privileges)));
+    if (sandbox.landlock != 0)
+        LOG_INFOF(
+            "Landlock is unavailable: the sandbox does not protect other processes of this user",
+            log_text("why", strerror(-sandbox.landlock)));
     notify_open(&m->notify, loop_io(m->loop));
     memory_begin(&m->memory, loop_io(m->loop));
     notify_send(&m->notify, "STATUS=Waiting for a leader and a majority");

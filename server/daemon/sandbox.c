@@ -1,9 +1,12 @@
 #include "server/daemon/sandbox.h"
 
 #include <errno.h>
+#include <fcntl.h>
 #include <linux/audit.h>
 #include <linux/capability.h>
 #include <linux/filter.h>
+#include <linux/landlock.h>
+#include <linux/sched.h>
 #include <linux/seccomp.h>
 #include <stddef.h>
 #include <stdint.h>
@@ -40,27 +43,49 @@ static const uint16_t refused[] = {
 };
 
 enum { REFUSED_COUNT = sizeof refused / sizeof refused[0] };
-_Static_assert(REFUSED_COUNT < UINT8_MAX, "a jump passes over all of them");
+
+#define LOAD(field)                     BPF_STMT(BPF_LD | BPF_W | BPF_ABS, offsetof(struct seccomp_data, field))
+#define SKIP_IF(test, value, count)     BPF_JUMP(BPF_JMP | (test) | BPF_K, value, count, 0)
+#define SKIP_UNLESS(test, value, count) BPF_JUMP(BPF_JMP | (test) | BPF_K, value, 0, count)
+#define FAIL_WITH(error)                BPF_STMT(BPF_RET | BPF_K, SECCOMP_RET_ERRNO | (error))
+#define ALLOW                           BPF_STMT(BPF_RET | BPF_K, SECCOMP_RET_ALLOW)
+
+enum {
+    X32_CALLS = 0x40000000, /* of x86_64, under other numbers; none on aarch64 */
+    NEW_NAMESPACES = CLONE_NEWUSER | CLONE_NEWNS | CLONE_NEWPID | CLONE_NEWNET | CLONE_NEWIPC |
+                     CLONE_NEWUTS | CLONE_NEWCGROUP,
+};
+
+/* Runs before the list of refused calls, and leaves the call's number in the accumulator. */
+static const struct sock_filter prologue[] = {
+    LOAD(arch),
+    SKIP_IF(BPF_JEQ, (uint32_t)ARCHITECTURE, 1),
+    FAIL_WITH(EPERM),
+    LOAD(nr),
+    SKIP_UNLESS(BPF_JGE, X32_CALLS, 1),
+    FAIL_WITH(EPERM),
+    /* The flags of clone3 are in memory, where a filter cannot see them. ENOSYS makes the C library
+     * fall back to clone. */
+    SKIP_UNLESS(BPF_JEQ, SYS_clone3, 1),
+    FAIL_WITH(ENOSYS),
+    SKIP_UNLESS(BPF_JEQ, SYS_clone, 4),
+    LOAD(args[0]), /* the low word: both architectures are little-endian */
+    SKIP_UNLESS(BPF_JSET, NEW_NAMESPACES, 1),
+    FAIL_WITH(EPERM),
+    ALLOW,
+};
 
 static int filter_install(void)
 {
-    enum { X32_CALLS = 0x40000000 }; /* of x86_64, under other numbers; none on aarch64 */
-    const uint32_t refusal = SECCOMP_RET_ERRNO | EPERM;
-    struct sock_filter code[REFUSED_COUNT + 7];
+    struct sock_filter code[sizeof prologue / sizeof prologue[0] + 2 * REFUSED_COUNT + 1];
     size_t n = 0;
-    code[n++] =
-        (struct sock_filter)BPF_STMT(BPF_LD | BPF_W | BPF_ABS, offsetof(struct seccomp_data, arch));
-    code[n++] = (struct sock_filter)BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K, (uint32_t)ARCHITECTURE, 0,
-                                             REFUSED_COUNT + 3);
-    code[n++] =
-        (struct sock_filter)BPF_STMT(BPF_LD | BPF_W | BPF_ABS, offsetof(struct seccomp_data, nr));
-    code[n++] =
-        (struct sock_filter)BPF_JUMP(BPF_JMP | BPF_JGE | BPF_K, X32_CALLS, REFUSED_COUNT + 1, 0);
-    for (size_t i = 0; i < REFUSED_COUNT; i++)
-        code[n++] = (struct sock_filter)BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K, refused[i],
-                                                 (uint8_t)(REFUSED_COUNT - i), 0);
-    code[n++] = (struct sock_filter)BPF_STMT(BPF_RET | BPF_K, SECCOMP_RET_ALLOW);
-    code[n++] = (struct sock_filter)BPF_STMT(BPF_RET | BPF_K, refusal);
+    for (; n < sizeof prologue / sizeof prologue[0]; n++)
+        code[n] = prologue[n];
+    for (size_t i = 0; i < REFUSED_COUNT; i++) {
+        code[n++] = (struct sock_filter)SKIP_UNLESS(BPF_JEQ, refused[i], 1);
+        code[n++] = (struct sock_filter)FAIL_WITH(EPERM);
+    }
+    code[n++] = (struct sock_filter)ALLOW;
     const struct sock_fprog program = { .len = (unsigned short)n, .filter = code };
     /* Without this flag, older kernels slow the process down to guard it against itself. */
     return syscall(SYS_seccomp, SECCOMP_SET_MODE_FILTER, SECCOMP_FILTER_FLAG_SPEC_ALLOW,
@@ -90,10 +115,48 @@ static int capabilities_drop(void)
     return syscall(SYS_capset, &header, now) == 0 ? 0 : -errno;
 }
 
-int sandbox_enter(void)
+/* ---- other processes ---- */
+
+/* Landlock denies moving files between directories unless a rule allows it. */
+static int renames_allow(int ruleset_fd)
+{
+    const struct landlock_path_beneath_attr everywhere = {
+        .allowed_access = LANDLOCK_ACCESS_FS_REFER,
+        .parent_fd = open("/", O_PATH | O_CLOEXEC),
+    };
+    if (everywhere.parent_fd < 0)
+        return -errno;
+    long rc =
+        syscall(SYS_landlock_add_rule, ruleset_fd, LANDLOCK_RULE_PATH_BENEATH, &everywhere, 0);
+    int err = rc == 0 ? 0 : -errno;
+    close(everywhere.parent_fd);
+    return err;
+}
+
+/* A process in a Landlock domain fails the kernel's ptrace check for every process outside it, and
+ * that check guards /proc/PID/mem, environ and fd. The domain itself is all we need, so it
+ * restricts no file access. Kernels before 5.19 do not know the right to rename, and refuse it. */
+static int domain_enter(void)
+{
+    const struct landlock_ruleset_attr rules = { .handled_access_fs = LANDLOCK_ACCESS_FS_REFER };
+    int fd = (int)syscall(SYS_landlock_create_ruleset, &rules, sizeof rules, 0);
+    if (fd < 0)
+        return -errno;
+    int err = renames_allow(fd);
+    /* E2BIG: domains nest only 16 deep, and the process has inherited one from each restart. */
+    if (err == 0 && syscall(SYS_landlock_restrict_self, fd, 0) != 0 && errno != E2BIG)
+        err = -errno;
+    close(fd);
+    return err;
+}
+
+struct sandbox_result sandbox_enter(void)
 {
     if (prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0) != 0)
-        return -errno;
-    int err = capabilities_drop();
-    return err == 0 ? filter_install() : err;
+        return (struct sandbox_result){ .privileges = -errno, .landlock = -errno };
+    struct sandbox_result result = { .landlock = domain_enter() };
+    int capabilities = capabilities_drop();
+    int filter = filter_install();
+    result.privileges = capabilities != 0 ? capabilities : filter;
+    return result;
 }

@@ -2,14 +2,21 @@
  *
  * No program that this process starts gains privileges. Of root's capabilities those stay that are
  * needed for files of other owners, ports below 1024 and locked memory. System calls that reach
- * into other processes, the kernel, its clock or its mounts fail with EPERM. Starting programs
- * stays possible: after damage, the process starts itself anew (start_anew.h).
+ * into other processes, the kernel, its clock or its mounts fail with EPERM, and so does creating a
+ * namespace. Landlock closes /proc/PID/mem of all processes but this one and its descendants.
+ * Starting programs stays possible: after damage, the process restarts itself (start_anew.h).
  *
  * Thread: the first one, before there are others: they inherit all of it, and so do programs. */
 #ifndef SERVER_DAEMON_SANDBOX_H
 #define SERVER_DAEMON_SANDBOX_H
 
-/* 0, or -errno where the kernel cannot do it. */
-int sandbox_enter(void);
+/* Each is 0, or -errno where the kernel cannot do it. */
+struct sandbox_result {
+    int privileges; /* capabilities and system calls */
+    int landlock;
+};
+
+/* Applies as much as the kernel supports. */
+struct sandbox_result sandbox_enter(void);
 
 #endif

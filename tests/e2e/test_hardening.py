@@ -2,6 +2,7 @@
 
 import os
 import pathlib
+import re
 import shutil
 import socket
 import subprocess
@@ -30,6 +31,18 @@ def test_system_calls_and_privileges_are_limited():
         node.start().wait_ready()
         assert process_status(node)["NoNewPrivs"] == "0"
         node.stop()
+
+
+@pytest.mark.parametrize("program", ["holdfastd", "holdfastctl"])
+def test_the_programs_are_built_with_hardening(program):
+    elf = run(["readelf", "--wide", "--program-headers", "--dynamic", "--dyn-syms",
+               f"{BUILD}/{program}"]).stdout.decode()
+    assert "GNU_RELRO" in elf and "BIND_NOW" in elf, "full RELRO"
+    assert re.search(r"FLAGS_1.* PIE", elf), "position-independent"
+    assert re.search(r"GNU_STACK.* RW ", elf), "a stack that is not executable"
+    assert "__stack_chk_fail" in elf
+    # The sanitizers take the place of FORTIFY_SOURCE.
+    assert "__snprintf_chk" in elf or "__asan_init" in elf
 
 
 class NodeOfNobody(Node):
