@@ -31,6 +31,7 @@ nav:
       - Installing: docs/install.md
       - Configuration: docs/configuration.md
       - Security: docs/security.md
+      - Reporting a vulnerability: SECURITY.md
       - Moving from etcd: docs/moving-from-etcd.md
       - What is different from etcd: docs/compatibility.md
       - Operations: docs/operations.md
