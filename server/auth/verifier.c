@@ -10,7 +10,8 @@ struct verifier_tables {
     struct login_limit limit;
     struct fingerprint_cache correct;
     struct fingerprint_cache wrong;
-    struct fingerprint_cache origins; /* of successful logins */
+    struct fingerprint_cache abandoned; /* cancelled while they waited; correct or not */
+    struct fingerprint_cache origins;   /* of successful logins */
 };
 
 /* Exists while attempts from the source wait in the queue. */
@@ -352,10 +353,21 @@ void verifier_submit(struct verifier *v, struct verifier_attempt *a)
     finished_deliver(v);
 }
 
-void verifier_cancel(struct verifier_attempt *a)
+/* The password was not examined, so the client has learned nothing. Still, a client that submits
+ * and cancels many different ones is guessing, and uses up its burst. Only familiar pairs are
+ * charged, because clients can invent others faster than the table of limits drains. */
+static void abandoned_charge(struct verifier *v, const struct verifier_attempt *a)
+{
+    if (a->is_familiar && limits_allow(v, a) &&
+        fingerprint_cache_add(&v->tables->abandoned, a->credential))
+        login_limit_charge(&v->tables->limit, a->keys[LOGIN_SCOPE_PAIR], v->limit_clock_ms);
+}
+
+void verifier_cancel(struct verifier *v, struct verifier_attempt *a)
 {
     struct verifier_source *source = a->waits_in;
     if (source) {
+        abandoned_charge(v, a);
         attempt_dequeue(a);
         source_free_if_empty(source);
     } else if (a->runs_in) {

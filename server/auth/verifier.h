@@ -19,7 +19,7 @@
  *           the attempt is cancelled.
  * Thread:   the loop's; bcrypt runs in jobs.
  * Bounds:   VERIFIER_WAITING_MAX attempts wait in each queue, shared by source (base/share.h), each
- *           for at most VERIFIER_WAIT_MS. The tables take 1 MiB. */
+ *           for at most VERIFIER_WAIT_MS. The tables take 1.25 MiB. */
 #ifndef SERVER_AUTH_VERIFIER_H
 #define SERVER_AUTH_VERIFIER_H
 
@@ -118,7 +118,7 @@ void verifier_close(struct verifier *v); /* no attempt or job may be left */
 void verifier_submit(struct verifier *v, struct verifier_attempt *attempt);
 
 /* Does nothing if the attempt is done or was never submitted. */
-void verifier_cancel(struct verifier_attempt *attempt);
+void verifier_cancel(struct verifier *v, struct verifier_attempt *attempt);
 
 uint64_t verifier_waiting(const struct verifier *v);
 

@@ -290,7 +290,7 @@ static void on_gone(void *owner, struct api_call *call)
     struct login *l = owner;
     node_cancel_read(call->services->options.node, &l->read);
     node_cancel(call->services->options.node, &l->key_request);
-    verifier_cancel(&l->attempt);
+    verifier_cancel(&call->services->verifier, &l->attempt);
     list_remove(&l->link);
     if (l->job)
         l->job->login = NULL;

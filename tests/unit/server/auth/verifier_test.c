@@ -43,7 +43,7 @@ static void setup(void)
 static void cancel_all(void)
 {
     for (size_t i = 0; i < login_count; i++)
-        verifier_cancel(&logins[i].attempt);
+        verifier_cancel(&verifier, &logins[i].attempt);
 }
 
 static void teardown(void)
@@ -137,7 +137,7 @@ Test(verifier, a_cancelled_guess_is_charged_and_the_cache_does_not_bypass_the_li
 {
     cr_assert_eq(result_of("a", "ann", "right"), VERIFIER_CORRECT);
     for (int i = 0; i < 100; i++) {
-        verifier_cancel(&submit("a", "ann", "#")->attempt);
+        verifier_cancel(&verifier, &submit("a", "ann", "#")->attempt);
         fake_io_run(io);
     }
     cr_assert_eq(verifier.guesses, LOGIN_PAIR_BURST);
@@ -157,6 +157,20 @@ Test(verifier, the_cache_does_not_answer_while_a_guess_would_have_to_wait)
     cr_assert_eq(submit("a", "ann", "right")->result, PENDING);
     cr_assert_eq(submit("b", "ann", "right")->result, PENDING);
     cr_assert_eq(submit("a", "ann", "typo")->result, PENDING);
+}
+
+Test(verifier, distinct_passwords_that_are_cancelled_while_waiting_use_up_the_burst)
+{
+    cr_assert_eq(result_of("a", "ann", "right"), VERIFIER_CORRECT);
+    submit_many(VERIFIER_SLOTS, "a", "ann", "#");
+    submit_many(100, "a", "ann", "right");
+    cancel_all();
+    cr_assert_eq(result_of("a", "ann", "right"), VERIFIER_CORRECT, "repeats are charged once");
+    submit_many(100, "a", "ann", "#");
+    cancel_all();
+    cr_assert_eq(result_of("a", "ann", "right"), PENDING);
+    advance(LOGIN_PAIR_INTERVAL_MS);
+    cr_assert_eq(logins[login_count - 1].result, VERIFIER_CORRECT);
 }
 
 Test(verifier, a_full_queue_refuses_whatever_the_password)
