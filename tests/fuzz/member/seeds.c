@@ -24,6 +24,11 @@ static const struct script {
         "/Range{'key':'YXBwLw==','range_end':'YXBwMA==','sort_order':2,'sort_target':1,'limit':1}",
         "/RangeStream{'key':'YXBwLw==','range_end':'YXBwMA=='}",
         "/DeleteRange{'key':'YXBwL2E=','prev_kv':true}" } },
+    { "outside-prefix", PRINCIPAL_LIMITED, PROTOCOL_JSON, {
+        "/Put{'key':'YXBwMA=='}", "/Range{'key':'YXBwLw==','range_end':'AA=='}",
+        "/Txn{'success':[{'request_txn':{'success':[{'request_delete_range':{'key':'YQ=='}}]}}]}",
+        "/LeaseTimeToLive{'ID':1,'keys':true}", "/LeaseRevoke{'ID':1}", "/Leader{'name':'c2VjcmV0'}",
+        "/Unlock{'key':'c2VjcmV0LzE='}", "Watch/Watch{'create_request':{'key':'YQ=='}}" } },
     { "history", PRINCIPAL_ROOT, PROTOCOL_GRPC, {
         "/Put{'key':'YQ=='}",
         /* Regression: the history of this key has no events. */
