@@ -2,7 +2,11 @@
  *
  * An object is written to .unfinished/, synced, and then linked to its name, which fails if the
  * name exists. Its writer holds a lock on the unfinished file; the first put of a later writer
- * removes those that nobody has locked. */
+ * removes those that nobody has locked.
+ *
+ * Other writers of the repository are not trusted, so no symbolic link below the root is followed.
+ * Every system call takes a directory descriptor and a single path component; parent_open resolves
+ * the rest. The path of the root comes from the operator and may contain links. */
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
@@ -60,6 +64,7 @@ static enum repository_err err_of(int number)
     case ENOSPC:
     case EDQUOT:
         return REPOSITORY_E_FULL;
+    case EWOULDBLOCK: /* a file server holds a lease on the file */
     case ESTALE:
     case ENOTCONN:
     case ETIMEDOUT:
@@ -86,8 +91,11 @@ static enum repository_err fail(struct file_repository *r, const char *what, con
 {
     int number = errno;
     enum repository_err err = err_of(number);
-    return repository_fail(&r->base, err, "cannot %s %s/%s: %s%s", what, r->place, name,
-                           strerror(number), advice(err));
+    const char *reason = number == ELOOP ? "the path contains a symbolic link, which is not "
+                                           "allowed inside a repository; remove the link"
+                                         : strerror(number);
+    return repository_fail(&r->base, err, "cannot %s %s/%s: %s%s", what, r->place, name, reason,
+                           advice(err));
 }
 
 /* ---- open and close ---- */
@@ -155,6 +163,13 @@ static enum repository_err root_renew(struct file_repository *r)
 
 /* ---- folders ---- */
 
+static void close_keeping_errno(int fd)
+{
+    int number = errno;
+    close(fd);
+    errno = number;
+}
+
 /* NULL: out of memory, or the folder cannot be read; errno says which. Takes over fd. */
 static DIR *folder_read(int fd)
 {
@@ -193,19 +208,77 @@ static int file_create(int folder_fd, const char *name)
 }
 
 /* False: errno says why. */
-static bool folder_make(struct file_repository *r, const char *name)
+static bool folder_make(const struct file_repository *r, int parent_fd, const char *component)
 {
-    return create_as_owner(r, folder_create, r->root_fd, name) == 0 || errno == EEXIST;
+    return create_as_owner(r, folder_create, parent_fd, component) == 0 || errno == EEXIST;
+}
+
+/* Returns -1 and sets errno on failure: ELOOP for a symbolic link, which the kernel reports as
+ * ENOTDIR and would otherwise pass for a missing object. */
+static int folder_open(int parent_fd, const char *component)
+{
+    int fd = openat(parent_fd, component, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
+    struct stat st;
+    if (fd < 0 && errno == ENOTDIR &&
+        fstatat(parent_fd, component, &st, AT_SYMLINK_NOFOLLOW) == 0 && S_ISLNK(st.st_mode))
+        errno = ELOOP;
+    return fd;
+}
+
+/* Opens a file that may be of any type, without waiting for the other end of a FIFO. */
+static int existing_open(int parent_fd, const char *component, int access_mode)
+{
+    return openat(parent_fd, component,
+                  access_mode | O_NOFOLLOW | O_NONBLOCK | O_NOCTTY | O_CLOEXEC);
+}
+
+static const char *last_component(const char *name)
+{
+    const char *slash = strrchr(name, '/');
+    return slash == NULL ? name : slash + 1;
+}
+
+enum walk {
+    WALK_EXISTING,
+    WALK_CREATE,      /* creates missing directories */
+    WALK_CREATE_SYNC, /* also makes the name of each directory durable */
+};
+
+/* Opens the directory that `name` denotes up to its last slash, or the root if it has none. The
+ * caller closes the result. Returns -1 and sets errno on failure. */
+static int parent_open(const struct file_repository *r, const char *name, enum walk walk)
+{
+    int fd = folder_open(r->root_fd, ".");
+    for (const char *end = strchr(name, '/'); end != NULL && fd >= 0; end = strchr(name, '/')) {
+        char component[REPOSITORY_NAME_BYTES_MAX];
+        snprintf(component, sizeof component, "%.*s", (int)(end - name), name);
+        bool ok = (walk == WALK_EXISTING || folder_make(r, fd, component)) &&
+                  (walk != WALK_CREATE_SYNC || fsync(fd) == 0);
+        int child_fd = ok ? folder_open(fd, component) : -1;
+        close_keeping_errno(fd);
+        fd = child_fd;
+        name = end + 1;
+    }
+    return fd;
+}
+
+/* Whether unfinished_make could have chosen the name. */
+static bool is_unfinished_name(const char *name)
+{
+    size_t digits = strspn(name, "0123456789abcdef");
+    return digits == UNFINISHED_NAME_BYTES - 1 && name[digits] == '\0';
 }
 
 /* Removes what writers left that died. One that lives has its file locked. */
 static void unfinished_sweep(struct file_repository *r)
 {
-    DIR *folder = folder_read(openat(r->unfinished_fd, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC));
+    DIR *folder = folder_read(folder_open(r->unfinished_fd, "."));
     if (folder == NULL)
         return;
     for (struct dirent *entry = readdir(folder); entry != NULL; entry = readdir(folder)) {
-        int fd = openat(r->unfinished_fd, entry->d_name, O_RDWR | O_NOFOLLOW | O_CLOEXEC);
+        if (!is_unfinished_name(entry->d_name))
+            continue;
+        int fd = existing_open(r->unfinished_fd, entry->d_name, O_RDWR);
         if (fd < 0)
             continue;
         if (flock(fd, LOCK_EX | LOCK_NB) == 0)
@@ -219,59 +292,13 @@ static enum repository_err unfinished_open(struct file_repository *r)
 {
     if (r->unfinished_fd >= 0)
         return REPOSITORY_OK;
-    if (!folder_make(r, UNFINISHED))
+    if (!folder_make(r, r->root_fd, UNFINISHED))
         return fail(r, "make", UNFINISHED);
-    r->unfinished_fd = openat(r->root_fd, UNFINISHED, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    r->unfinished_fd = folder_open(r->root_fd, UNFINISHED);
     if (r->unfinished_fd < 0)
         return fail(r, "open", UNFINISHED);
     unfinished_sweep(r);
     return REPOSITORY_OK;
-}
-
-/* Makes the folders that the name needs. */
-static enum repository_err folders_make(struct file_repository *r, const char *name)
-{
-    char folder[REPOSITORY_NAME_BYTES_MAX];
-    for (const char *end = strchr(name, '/'); end != NULL; end = strchr(end + 1, '/')) {
-        size_t size = (size_t)(end - name);
-        memcpy(folder, name, size);
-        folder[size] = '\0';
-        if (!folder_make(r, folder))
-            return fail(r, "make", folder);
-    }
-    return REPOSITORY_OK;
-}
-
-static enum repository_err folder_sync(struct file_repository *r, const char *folder)
-{
-    int fd = openat(r->root_fd, folder, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    if (fd < 0)
-        return fail(r, "open", folder);
-    enum repository_err err = fsync(fd) == 0 ? REPOSITORY_OK : fail(r, "sync", folder);
-    close(fd);
-    return err;
-}
-
-/* Makes the name of an object durable. Another writer may have made the folders above it and not
- * synced them yet, so the first object of a folder syncs all of them. */
-static enum repository_err name_sync(struct file_repository *r, const char *name)
-{
-    char folder[REPOSITORY_NAME_BYTES_MAX + 2];
-    snprintf(folder, sizeof folder, "./%s", name);
-    *strrchr(folder, '/') = '\0';
-    enum repository_err err = folder_sync(r, folder);
-    if (err != REPOSITORY_OK || strcmp(folder, r->durable) == 0)
-        return err;
-    char above[sizeof folder];
-    memcpy(above, folder, sizeof above);
-    for (char *end = strrchr(above, '/'); end != NULL && err == REPOSITORY_OK;
-         end = strrchr(above, '/')) {
-        *end = '\0';
-        err = folder_sync(r, above);
-    }
-    if (err == REPOSITORY_OK && strlen(folder) < sizeof r->durable)
-        memcpy(r->durable, folder, strlen(folder) + 1);
-    return err;
 }
 
 /* ---- put ---- */
@@ -341,16 +368,17 @@ static bool is_linked(const struct file_put *put)
     return fstat(put->fd, &st) == 0 && st.st_nlink == 2;
 }
 
-static enum repository_err name_give(struct file_repository *r, struct file_put *put)
+static enum repository_err name_give(struct file_repository *r, struct file_put *put, int parent_fd)
 {
     const char *name = put->base.name;
+    const char *component = last_component(name);
     if (put->base.mode == REPOSITORY_REPLACE) {
-        if (renameat(r->unfinished_fd, put->unfinished, r->root_fd, name) != 0)
+        if (renameat(r->unfinished_fd, put->unfinished, parent_fd, component) != 0)
             return fail(r, "rename a file to", name);
         put->unfinished[0] = '\0';
         return REPOSITORY_OK;
     }
-    if (linkat(r->unfinished_fd, put->unfinished, r->root_fd, name, 0) == 0 || is_linked(put))
+    if (linkat(r->unfinished_fd, put->unfinished, parent_fd, component, 0) == 0 || is_linked(put))
         return REPOSITORY_OK;
     if (errno == EPERM || errno == EOPNOTSUPP || errno == ENOSYS)
         return repository_fail(&r->base, REPOSITORY_E_UNSUITED,
@@ -366,10 +394,21 @@ static enum repository_err file_put_commit(struct repository_put *base)
     struct file_repository *r = (struct file_repository *)base->repository;
     if (fsync(put->fd) != 0)
         return fail(r, "sync", base->name);
-    enum repository_err err = folders_make(r, base->name);
-    if (err == REPOSITORY_OK)
-        err = name_give(r, put);
-    return err == REPOSITORY_OK ? name_sync(r, base->name) : err;
+    /* Another writer may have created the directories and not synced them yet, so the first object
+     * in a directory syncs all of its ancestors. */
+    char folder[REPOSITORY_NAME_BYTES_MAX];
+    snprintf(folder, sizeof folder, "%.*s", (int)(last_component(base->name) - base->name),
+             base->name);
+    bool is_durable = strcmp(folder, r->durable) == 0;
+    int parent_fd = parent_open(r, folder, is_durable ? WALK_CREATE : WALK_CREATE_SYNC);
+    if (parent_fd < 0)
+        return fail(r, "make", folder);
+    memcpy(r->durable, folder, strlen(folder) + 1);
+    enum repository_err err = name_give(r, put, parent_fd);
+    if (err == REPOSITORY_OK && fsync(parent_fd) != 0)
+        err = fail(r, "sync", folder);
+    close(parent_fd);
+    return err;
 }
 
 static void file_put_free(struct repository_put *base)
@@ -411,7 +450,11 @@ static enum repository_err file_get(struct repository *repository, const char *n
     enum repository_err err = root_renew(r);
     if (err != REPOSITORY_OK)
         return err;
-    int fd = openat(r->root_fd, name, O_RDONLY | O_CLOEXEC);
+    int parent_fd = parent_open(r, name, WALK_EXISTING);
+    if (parent_fd < 0)
+        return fail(r, "open", name);
+    int fd = existing_open(parent_fd, last_component(name), O_RDONLY);
+    close_keeping_errno(parent_fd);
     if (fd < 0)
         return fail(r, "open", name);
     struct stat st;
@@ -419,8 +462,8 @@ static enum repository_err file_get(struct repository *repository, const char *n
     if (fstat(fd, &st) != 0) {
         err = fail(r, "read", name);
     } else if (!S_ISREG(st.st_mode)) {
-        errno = EISDIR;
-        err = fail(r, "read", name);
+        err = repository_fail(repository, REPOSITORY_E_ABSENT,
+                              "cannot read %s/%s: not a regular file", r->place, name);
     } else {
         got.total = (uint64_t)st.st_size;
         if (offset < got.total)
@@ -440,6 +483,7 @@ struct listing {
     const char *after;
     repository_visit_fn *visit;
     void *owner;
+    int parent_fd; /* of the objects being visited, or -1; just one, however deep the tree is */
     bool is_over;
 };
 
@@ -499,7 +543,7 @@ static bool is_folder(int fd, const struct dirent *entry)
     struct stat st;
     if (entry->d_type != DT_UNKNOWN)
         return entry->d_type == DT_DIR;
-    return fstatat(fd, entry->d_name, &st, 0) == 0 && S_ISDIR(st.st_mode);
+    return fstatat(fd, entry->d_name, &st, AT_SYMLINK_NOFOLLOW) == 0 && S_ISDIR(st.st_mode);
 }
 
 /* `path` is "" or ends with a slash. */
@@ -507,8 +551,7 @@ static enum repository_err names_read(const struct listing *l, const char *path,
                                       struct names *ret_names)
 {
     struct file_repository *r = l->repository;
-    DIR *folder = folder_read(
-        openat(r->root_fd, path[0] == '\0' ? "." : path, O_RDONLY | O_DIRECTORY | O_CLOEXEC));
+    DIR *folder = folder_read(parent_open(r, path, WALK_EXISTING));
     if (folder == NULL)
         return errno == ENOENT ? REPOSITORY_OK : fail(r, "list", path);
     bool ok = true;
@@ -529,10 +572,14 @@ static enum repository_err names_read(const struct listing *l, const char *path,
     return err;
 }
 
+/* Opens l->parent_fd for the first object after a change of directory. */
 static enum repository_err object_visit(struct listing *l, const char *name)
 {
+    if (l->parent_fd < 0)
+        l->parent_fd = parent_open(l->repository, name, WALK_EXISTING);
     struct stat st;
-    if (fstatat(l->repository->root_fd, name, &st, 0) != 0)
+    if (l->parent_fd < 0 ||
+        fstatat(l->parent_fd, last_component(name), &st, AT_SYMLINK_NOFOLLOW) != 0)
         return errno == ENOENT ? REPOSITORY_OK : fail(l->repository, "read", name);
     if (!S_ISREG(st.st_mode) || !repository_name_is_valid(name))
         return REPOSITORY_OK;
@@ -541,17 +588,26 @@ static enum repository_err object_visit(struct listing *l, const char *name)
     return REPOSITORY_OK;
 }
 
+static void listing_parent_close(struct listing *l)
+{
+    if (l->parent_fd >= 0)
+        close(l->parent_fd);
+    l->parent_fd = -1;
+}
+
 /* Recursion ends with the length of a name. */
 static enum repository_err folder_visit(struct listing *l, const char *path)
 {
     if (strlen(path) >= REPOSITORY_NAME_BYTES_MAX)
         return REPOSITORY_OK;
+    listing_parent_close(l);
     struct names names = { .listing = l };
     enum repository_err err = names_read(l, path, &names);
     for (size_t i = 0; i < names.count && err == REPOSITORY_OK && !l->is_over; i++) {
         const char *name = names.names[i];
         err = name[strlen(name) - 1] == '/' ? folder_visit(l, name) : object_visit(l, name);
     }
+    listing_parent_close(l);
     names_done(&names);
     return err;
 }
@@ -565,6 +621,7 @@ static enum repository_err file_list(struct repository *repository, const char *
         .after = after,
         .visit = visit,
         .owner = owner,
+        .parent_fd = -1,
     };
     char folder[REPOSITORY_NAME_BYTES_MAX];
     const char *slash = strrchr(prefix, '/');
@@ -583,9 +640,13 @@ static enum repository_err file_remove(struct repository *repository, const char
     enum repository_err err = root_renew(r);
     if (err != REPOSITORY_OK)
         return err;
-    if (unlinkat(r->root_fd, name, 0) == 0 || errno == ENOENT || errno == ENOTDIR)
-        return REPOSITORY_OK;
-    return fail(r, "remove", name);
+    int parent_fd = parent_open(r, name, WALK_EXISTING);
+    bool is_removed = parent_fd >= 0 && unlinkat(parent_fd, last_component(name), 0) == 0;
+    if (!is_removed && errno != ENOENT && errno != ENOTDIR)
+        err = fail(r, "remove", name);
+    if (parent_fd >= 0)
+        close(parent_fd);
+    return err;
 }
 
 const struct repository_kind repository_file_kind = {

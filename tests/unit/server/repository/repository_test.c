@@ -132,7 +132,7 @@ Test(repository, a_later_writer_removes_what_a_dead_one_left_and_nothing_else)
     repository = repository_again();
     cr_assert_eq(repository_put_begin(repository, "live", REPOSITORY_IF_ABSENT, &live),
                  REPOSITORY_OK);
-    snprintf(path, sizeof path, "%s/.unfinished/dead", root);
+    snprintf(path, sizeof path, "%s/.unfinished/0123456789abdead", root);
     close(open(path, O_CREAT | O_WRONLY, 0600));
     struct repository *later = repository_again();
     cr_assert_eq(repository_put_begin(later, "other", REPOSITORY_IF_ABSENT, &other), REPOSITORY_OK);
@@ -355,4 +355,105 @@ Test(repository, a_cancelled_handle_does_nothing_more)
         cr_assert_eq(put("b", REPOSITORY_IF_ABSENT, "x"), REPOSITORY_E_CANCELLED);
         cr_assert_eq(repository_put_commit(begun), REPOSITORY_E_CANCELLED);
     }
+}
+
+/* ---- files planted by another writer ---- */
+
+#define VICTIM "outside/0123456789abcdef" /* a name that the sweep would remove */
+
+/* Enters the temporary directory, creates VICTIM, and opens the repository in "inside". Its URL
+ * goes through a symbolic link, which is allowed for the root. */
+static void open_beside_victim(void)
+{
+    cr_assert_eq(chdir(root), 0);
+    cr_assert_eq(mkdir("inside", 0700), 0);
+    cr_assert_eq(mkdir("inside/a", 0700), 0);
+    cr_assert_eq(mkdir("outside", 0700), 0);
+    cr_assert_eq(close(creat(VICTIM, 0600)), 0);
+    cr_assert_eq(symlink("inside", "link"), 0);
+    snprintf(url, sizeof url, "file://%s/link", root);
+    repository = repository_again();
+}
+
+static void expect_link_refused(enum repository_err err)
+{
+    cr_expect_eq(err, REPOSITORY_E_IO);
+    cr_expect_not_null(strstr(repository_detail(repository), "contains a symbolic link"), "%s",
+                       repository_detail(repository));
+}
+
+static void expect_outside_unchanged(void)
+{
+    struct stat st;
+    cr_assert_eq(stat(VICTIM, &st), 0);
+    cr_assert_eq(st.st_size, 0);
+    cr_assert_eq(unlink(VICTIM), 0);
+    cr_assert_eq(rmdir("outside"), 0, "something was created outside the repository");
+}
+
+Test(repository, the_sweep_does_not_follow_a_symlink)
+{
+    open_beside_victim();
+    cr_assert_eq(symlink("../outside", "inside/.unfinished"), 0);
+    expect_link_refused(put("x", REPOSITORY_IF_ABSENT, "x"));
+    expect_outside_unchanged();
+}
+
+Test(repository, the_sweep_keeps_names_that_no_writer_creates)
+{
+    static const char *const paths[] = { "inside/.unfinished/data.mdb", "inside/.unfinished/abc",
+                                         "inside/.unfinished/0123456789abcdef.log" };
+    open_beside_victim();
+    cr_assert_eq(mkdir("inside/.unfinished", 0700), 0);
+    for (size_t i = 0; i < sizeof paths / sizeof paths[0]; i++)
+        cr_assert_eq(close(creat(paths[i], 0600)), 0);
+    cr_assert_eq(put("x", REPOSITORY_IF_ABSENT, "x"), REPOSITORY_OK);
+    for (size_t i = 0; i < sizeof paths / sizeof paths[0]; i++)
+        cr_assert_eq(access(paths[i], F_OK), 0, "%s", paths[i]);
+}
+
+Test(repository, no_operation_follows_a_symlink_to_a_directory)
+{
+    static const char name[] = "a/b/0123456789abcdef";
+    struct joined joined = { .left = 99 };
+    struct repository_got got;
+    uint8_t byte;
+    open_beside_victim();
+    cr_assert_eq(symlink("../../outside", "inside/a/b"), 0);
+    expect_link_refused(repository_get(repository, name, 0, &byte, 1, &got));
+    expect_link_refused(repository_list(repository, "a/b/", "", join, &joined));
+    cr_expect_eq(repository_list(repository, "", "", join, &joined), REPOSITORY_OK);
+    cr_expect_str_eq(joined.text, "");
+    expect_link_refused(put("a/b/new", REPOSITORY_IF_ABSENT, "x"));
+    expect_link_refused(put("a/b/c/new", REPOSITORY_IF_ABSENT, "x"));
+    expect_link_refused(put(name, REPOSITORY_REPLACE, "x"));
+    expect_link_refused(repository_remove(repository, name));
+    expect_outside_unchanged();
+}
+
+Test(repository, a_symlink_to_a_file_is_not_an_object)
+{
+    struct joined joined = { .left = 99 };
+    struct repository_got got;
+    uint8_t byte;
+    open_beside_victim();
+    cr_assert_eq(symlink("../" VICTIM, "inside/x"), 0);
+    cr_assert_eq(symlink("../" VICTIM, "inside/y"), 0);
+    expect_link_refused(repository_get(repository, "x", 0, &byte, 1, &got));
+    cr_expect_eq(repository_list(repository, "", "", join, &joined), REPOSITORY_OK);
+    cr_expect_str_eq(joined.text, "");
+    cr_assert_eq(put("x", REPOSITORY_REPLACE, "new"), REPOSITORY_OK);
+    expect("x", "new");
+    cr_assert_eq(repository_remove(repository, "y"), REPOSITORY_OK);
+    expect_outside_unchanged();
+}
+
+Test(repository, reading_a_fifo_does_not_block, .timeout = 30)
+{
+    struct repository_got got;
+    uint8_t byte;
+    open_beside_victim();
+    cr_assert_eq(mkfifo("inside/fifo", 0600), 0);
+    cr_assert_eq(repository_get(repository, "fifo", 0, &byte, 1, &got), REPOSITORY_E_ABSENT);
+    cr_assert_eq(repository_get(repository, "fifo/x", 0, &byte, 1, &got), REPOSITORY_E_ABSENT);
 }
