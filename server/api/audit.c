@@ -189,6 +189,8 @@ void api_audit_end(struct services *s, const struct grpc_call *grpc, enum grpc_s
     record.revision = call ? call->audit.revision : 0;
     record.took_ms = took_us / 1000;
     record.limit = limit_at_end(call, status);
-    record.is_change = call && record.limit == AUDIT_UNLIMITED && is_audited_change(call);
+    record.is_change = call && record.limit == AUDIT_UNLIMITED && call->audit.reserved_bytes > 0;
+    record.was_rejected =
+        call && record.limit == AUDIT_UNLIMITED && status != GRPC_OK && !call->audit.was_proposed;
     audit_add(s->options.audit, &record);
 }

@@ -57,6 +57,7 @@ struct api_call {
         int64_t revision;      /* of the answer; 0: not known */
         enum etcd_error error; /* that api_call_finish was given */
         bool is_authorized;    /* its handler ran, and not for an anonymous caller */
+        bool was_proposed;     /* set by handlers whose requests nest puts or deletes */
         size_t reserved_bytes;
     } audit;
 

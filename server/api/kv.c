@@ -116,6 +116,7 @@ static void propose(struct api_call *call, uint32_t field, void (*answer)(struct
         api_call_finish(call, ETCD_E_MOVED);
         return;
     }
+    call->audit.was_proposed = true;
     w->call = call;
     w->answer = answer;
     w->request.user = call->user;

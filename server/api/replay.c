@@ -100,6 +100,7 @@ void service_operations_replay(struct api_call *call, const ProtobufCMessage *re
     api_call_on_gone(call, on_gone, r);
     service_crowds(call);
     r->count = r->waiting = count;
+    call->audit.was_proposed = true;
     for (size_t i = 0; i < count; i++) {
         r->changes[i].of = r;
         r->changes[i].is_waiting = true;

@@ -303,10 +303,8 @@ void audit_add(struct audit *a, const struct audit_call *call)
     struct adding adding = { .audit = a, .waiting_max = AUDIT_WAITING_BYTES };
     if (rate && !rate_passes(a, rate))
         return;
-    if (call->is_change && a->options.refuses_writes)
+    if (call->is_change)
         adding.waiting_max = SIZE_MAX; /* audit_admits has bounded it */
-    else if (call->is_change && !a->counters.is_failing)
-        adding.waiting_max += AUDIT_LATE_BYTES;
     audit_lines_of_call(call, on_line, &adding);
     if (rate)
         rate->used_bytes += adding.bytes;
@@ -321,12 +319,14 @@ static void on_measured(void *owner, const struct audit_line *line)
 bool audit_admits(struct audit *a, const struct audit_call *call, size_t *reserved_bytes)
 {
     size_t bytes = 0;
-    if (!a->options.refuses_writes)
+    if (a->counters.is_failing && !a->options.refuses_writes)
         return true;
-    bool is_stuck = a->counters.is_failing || a->waiting_bytes > AUDIT_WAITING_BYTES;
+    size_t late_bytes =
+        a->waiting_bytes > AUDIT_WAITING_BYTES ? a->waiting_bytes - AUDIT_WAITING_BYTES : 0;
+    bool is_stuck = a->counters.is_failing || (a->options.refuses_writes && late_bytes > 0);
     if (!is_stuck)
         audit_lines_of_call(call, on_measured, &bytes);
-    if (is_stuck || a->reserved_bytes + bytes > AUDIT_LATE_BYTES) {
+    if (is_stuck || late_bytes + a->reserved_bytes + bytes > AUDIT_LATE_BYTES) {
         a->counters.refused++;
         return false;
     }

@@ -3,11 +3,11 @@
  * Lines gather in memory during a turn. At its end a job numbers and hashes them (chain.h) and
  * writes them (file.h). The event loop never waits for that.
  *
- * When they cannot be written, or arrive faster than they are written, they wait in memory. With
- * refuses_writes, calls that change something are then refused, and every call that was admitted
- * has reserved the space for its record. Without it, lines are lost when the queue is full, those
- * of changes last; they are counted, and a line with their number follows when there is space
- * again.
+ * When they cannot be written, or arrive faster than they are written, they wait in memory. A call
+ * that changes something reserves the space for its record when it is admitted, and is refused if
+ * there is none. While the log cannot be written, such calls are refused with refuses_writes, and
+ * otherwise admitted without a reservation. Lines without one are lost when the queue is full; they
+ * are counted, and a line with their number follows when there is space again.
  *
  * Records beyond the rate of their class (enum audit_limit) are suppressed, and a line with their
  * number follows within AUDIT_SUPPRESSED_MS. So callers without permission can neither fill the
@@ -45,7 +45,7 @@ struct audit_counters {
     uint64_t lines; /* written */
     uint64_t lost;
     uint64_t suppressed; /* lines, by the rate limits */
-    uint64_t refused;    /* calls, because of refuses_writes */
+    uint64_t refused;    /* calls, by audit_admits */
     uint64_t is_failing;
 };
 
@@ -57,8 +57,8 @@ bool audit_open(struct audit **ret_audit, const struct audit_options *options,
 
 void audit_add(struct audit *a, const struct audit_call *call);
 
-/* Whether a call that changes something may begin. A refusal is counted. With refuses_writes, space
- * is reserved for its record and added to *reserved_bytes: release that when the call ends. */
+/* Whether a call that changes something may begin. A refusal is counted. Any space that is
+ * reserved for its record is added to *reserved_bytes: release that when the call ends. */
 bool audit_admits(struct audit *a, const struct audit_call *call, size_t *reserved_bytes);
 void audit_release(struct audit *a, size_t reserved_bytes);
 

@@ -402,7 +402,8 @@ void audit_lines_of_call(const struct audit_call *call, audit_line_fn *fn, void 
 {
     struct record r = { .call = call, .fn = fn, .owner = owner };
     line_begin(&r);
-    list_writes(&r, call->request);
+    if (!call->was_rejected)
+        list_writes(&r, call->request);
     line_end(&r, false);
 }
 

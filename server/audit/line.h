@@ -10,8 +10,8 @@
  * not fit, the line has "more":true and the list continues in lines with the event "writes".
  *
  * Thread: any.
- * Bounds: AUDIT_LINE_BYTES_MAX per line. The record of a rate-limited call has one line; any other
- *         is linear in the size of its request. */
+ * Bounds: AUDIT_LINE_BYTES_MAX per line. The record of a rate-limited or rejected call has one
+ *         line; any other is linear in the size of its request. */
 #ifndef SERVER_AUDIT_LINE_H
 #define SERVER_AUDIT_LINE_H
 
@@ -55,7 +55,8 @@ struct audit_call {
     int64_t revision;                /* of the answer; 0: it has none */
     uint64_t took_ms;
     enum audit_limit limit;
-    bool is_change; /* it was authorized, and may have changed something */
+    bool is_change;    /* it may have changed something, and audit_admits reserved its space */
+    bool was_rejected; /* it failed before it was proposed: one line, without "writes" */
 };
 
 /* Filled in place by the functions below; do not copy it. */

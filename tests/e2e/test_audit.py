@@ -88,6 +88,18 @@ def test_a_transaction_cannot_hide_its_writes(tmp_path, when_full):
     assert verify(log).returncode == 0
 
 
+def test_an_invalid_transaction_has_one_line(tmp_path):
+    log = str(tmp_path / "audit.log")
+    request = pb.TxnRequest(success=[pb.RequestOp(request_put=Put(key=b"%d" % i)) for i in range(1000)])
+    with Cluster(size=1, flags=["--audit-log", log]) as cluster:
+        node = cluster.start().nodes[0]
+        with User(node.endpoint) as client:
+            assert "too many operations" in client.refused(request)[1]
+        node.stop()
+    line, = events(log, "/Txn")
+    assert line["code"] == "InvalidArgument" and line["cut"] and "writes" not in line
+
+
 def test_denials_are_recorded_at_the_lowest_level(tmp_path):
     log = str(tmp_path / "audit.log")
     with Cluster(size=1, flags=["--audit-log", log, "--audit-level", "admin", *FLAGS]) as cluster:

@@ -302,3 +302,20 @@ Test(audit, admitted_calls_have_reserved_their_space)
         audit_add(audit, &call);
     cr_assert_eq(audit_counters(audit)->lost, 0);
 }
+
+Test(audit, a_healthy_log_refuses_a_change_instead_of_losing_its_record)
+{
+    const struct audit_call call = { .from = "", .method = "/a", .is_change = true };
+    size_t reserved_bytes = 0;
+    size_t added = 0;
+    while (audit_admits(audit, &call, &reserved_bytes)) {
+        audit_release(audit, reserved_bytes);
+        reserved_bytes = 0;
+        audit_add(audit, &call);
+        if (audit_counters(audit)->lost > 0 || ++added > AUDIT_LATE_BYTES / 32)
+            cr_assert_fail("a change was admitted without space for its record");
+    }
+    cr_assert_eq(audit_counters(audit)->refused, 1);
+    add(0);
+    cr_assert(admits());
+}
