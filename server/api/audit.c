@@ -150,6 +150,8 @@ static bool is_denied(const struct api_method *method, enum grpc_status status,
 {
     if (is_login(method))
         return status != GRPC_OK && error != ETCD_E_AUTH_NOT_ENABLED;
+    if (status == GRPC_UNKNOWN && error != ETCD_OK) /* locks and elections hide the code */
+        status = etcd_error_status(error);
     return status == GRPC_PERMISSION_DENIED || status == GRPC_UNAUTHENTICATED ||
            error == ETCD_E_USER_EMPTY;
 }

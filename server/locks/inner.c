@@ -21,11 +21,15 @@ void inner_close(struct inner_call *inner)
     arena_done(&inner->answer);
 }
 
-/* etcd's handlers pass on the error text of their client, without its code (v3lock/lock.go). */
+/* etcd's handlers pass on the error text of their client, without its code (v3lock/lock.go).
+ * The audit log still needs the error, to rate-limit denials. It must not suppress the record of a
+ * call that has already written. */
 static void fail(struct inner_call *inner, struct slice text)
 {
     char message[ERROR_TEXT_BYTES_MAX];
     snprintf(message, sizeof message, "%.*s", (int)text.size, (const char *)text.data);
+    if (!inner->has_answered)
+        inner->outer->audit.error = etcd_error_of_text(text);
     api_call_abort_unknown(inner->outer, message);
 }
 
@@ -42,6 +46,7 @@ static void on_answer(void *owner)
             fail(inner, slice_of_text(etcd_error_text(ETCD_E_RESPONSE_TOO_LARGE)));
             return;
         }
+        inner->has_answered = true;
         if (!is_stream)
             grpc_local_close(&inner->local); /* the status that follows is OK */
         if (!inner->fn(inner->owner, answer) || !is_stream)

@@ -18,6 +18,7 @@ struct inner_call {
     struct api_call *outer;
     const struct api_method *method;
     struct arena answer;
+    bool has_answered; /* an inner call has succeeded, and may have written */
     bool (*fn)(void *owner, const ProtobufCMessage *answer);
     void *owner;
 };

@@ -128,6 +128,30 @@ def test_denials_are_recorded_at_the_lowest_level(tmp_path):
         ("revoked", "ann", {"key": "r1", "range_end": "r2"}, DENIED[1])]
 
 
+def test_denied_lock_calls_are_rate_limited(tmp_path):
+    log = str(tmp_path / "audit.log")
+    request = b"\x0a\x80\x04" + b"\x01" * 512  # each byte of the key takes six in the log
+    calls = 0
+    with Cluster(size=1, flags=["--audit-log", log, *FLAGS]) as cluster:
+        node = cluster.start().nodes[0]
+        users_make(node.endpoint).channel.close()
+        with User(node.endpoint, "ann", "ann's") as ann:
+            unlock = ann.channel.unary_unary("/v3lockpb.Lock/Unlock")
+
+            def is_suppressing():
+                nonlocal calls
+                for _ in range(200):
+                    assert ann.fails(unlock, request) == ("UNKNOWN", DENIED[1])
+                    calls += 1
+                with open(log, encoding="utf-8") as text:
+                    return '"event":"suppressed"' in text.read()
+            wait_until(is_suppressing)
+        node.stop()
+    lines = events(log, "/Unlock")
+    assert 0 < len(lines) < calls
+    assert all(line["error"] == DENIED[1] for line in lines)
+
+
 def test_changes_of_the_log_show(tmp_path):
     log = str(tmp_path / "audit.log")
     flags = ["--audit-log", log, "--audit-level", "all", "--audit-rotate-bytes", "4096"]
