@@ -32,6 +32,12 @@ static struct reach reach_of(const struct addr_listen *at, size_t count)
     return reach;
 }
 
+/* Without a CA file, certificates are verified against the system's trust store, as in etcd. */
+static bool trusts_system_cas(const struct options_tls *tls)
+{
+    return tls->client_cert_auth && tls->ca_file[0] == '\0';
+}
+
 void unsafe_find(const struct options *options, const struct addr_listen *clients,
                  const struct addr_listen *members, const char *ret_texts[UNSAFE_COUNT_MAX + 1])
 {
@@ -44,6 +50,12 @@ void unsafe_find(const struct options *options, const struct addr_listen *client
     if (of_clients.is_reached && !options->client_tls.client_cert_auth)
         ret_texts[count++] =
             "clients on other machines need no certificate: see --client-cert-auth";
+    else if (trusts_system_cas(&options->client_tls))
+        ret_texts[count++] = "--client-cert-auth uses the system's CAs, so any publicly trusted "
+                             "certificate is accepted: set --trusted-ca-file";
+    if (trusts_system_cas(&options->peer_tls))
+        ret_texts[count++] = "--peer-client-cert-auth uses the system's CAs, so any publicly "
+                             "trusted certificate is accepted: set --peer-trusted-ca-file";
     if (of_members.is_plain)
         ret_texts[count++] = "members talk to each other without TLS: see --peer-cert-file";
     if (options->backup_repositories.count > 0 && options->backup_keys[0] == '\0')

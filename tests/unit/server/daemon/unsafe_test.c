@@ -38,6 +38,7 @@ Test(unsafe, tells_what_other_machines_reach)
                                    .fork_of = "",
                                    .listen_client_urls.count = 1,
                                    .listen_peer_urls.count = 1,
+                                   .client_tls.ca_file = "ca.crt",
                                    .client_tls.client_cert_auth = rows[i].asks_certificates };
         struct addr_listen clients = listen_at(rows[i].clients);
         struct addr_listen members = listen_at(rows[i].members);
@@ -65,4 +66,19 @@ Test(unsafe, tells_that_a_backup_is_readable)
         unsafe_find(&options, NULL, NULL, texts);
         cr_assert_eq(texts[0] != NULL, backups[i].is_told, "%zu", i);
     }
+}
+
+Test(unsafe, warns_of_certificate_authentication_without_a_ca_file)
+{
+    const char *texts[UNSAFE_COUNT_MAX + 1];
+    struct options options = { .standby_of = "",
+                               .fork_of = "",
+                               .client_tls = { .client_cert_auth = true, .ca_file = "" },
+                               .peer_tls = { .client_cert_auth = true, .ca_file = "" } };
+    unsafe_find(&options, NULL, NULL, texts);
+    cr_assert(texts[0] && strstr(texts[0], "set --trusted-ca-file"));
+    cr_assert(texts[1] && strstr(texts[1], "set --peer-trusted-ca-file"));
+    options.client_tls.ca_file = options.peer_tls.ca_file = "ca.crt";
+    unsafe_find(&options, NULL, NULL, texts);
+    cr_assert_null(texts[0]);
 }
