@@ -5,6 +5,7 @@
 #include <openssl/crypto.h>
 #include <stdlib.h>
 
+#include "server/api/caller.h"
 #include "server/api/propose.h"
 #include "server/auth/password.h"
 #include "server/machine/check.h"
@@ -102,12 +103,15 @@ static void hash_done(struct io_job *io_job)
     struct hash_call *h = job->hashing;
     struct services *s = job->services;
     s->hashes_running--;
-    if (h)
+    if (h) {
         h->job = NULL;
-    if (h && job->ok)
-        hashed_propose(h, job->hash);
-    else if (h)
-        api_call_finish(h->call, ETCD_E_TOO_MANY_REQUESTS);
+        /* Apply checks roles again, but not whether a password change has ended the token. */
+        enum etcd_error error = job->ok ? caller_check_again(h->call) : ETCD_E_TOO_MANY_REQUESTS;
+        if (error == ETCD_OK)
+            hashed_propose(h, job->hash);
+        else
+            api_call_finish(h->call, error);
+    }
     OPENSSL_cleanse(job->password, job->password_bytes);
     free(job);
     services_on_job_done(s);

@@ -360,3 +360,17 @@ def test_jwt(tmp_path):
             root.call(root.auth.RoleAdd, pb.AuthRoleAddRequest(name="new"))
             assert ann.refused(Put(key=b"w")) == (
                 "INVALID_ARGUMENT", "etcdserver: revision of auth store is old")
+
+
+def test_a_password_change_is_authorised_again_after_hashing():
+    """The first change to be applied ends the token, while the others still wait for bcrypt."""
+    with Cluster(1, ["--bcrypt-cost", "10"]) as cluster:
+        node = cluster.start().nodes[0]
+        users_make(node.endpoint).channel.close()
+        with User(node.endpoint, "root", "root's") as user:
+            request = pb.AuthUserChangePasswordRequest(name="root", password="new")
+            calls = [user.auth.UserChangePassword.future(request, timeout=DEADLINE_S, metadata=user.metadata)
+                     for _ in range(100)]
+            refused = next((call for call in calls if call.exception()), None)
+            assert refused is not None and (refused.code().name, refused.details()) == BAD_TOKEN
+        node.kill()
