@@ -73,23 +73,17 @@ size_t grpc_call_waiting_bytes(const struct grpc_call *call)
 
 enum { SMALL_RESPONSE_BYTES = 64 << 10 };
 
-/* A client that does not read its answers must neither fill the memory nor block small answers to
- * others. So the last quarter of the room is for connections on which little waits.
+/* Large responses leave some of the principal's share for small ones, and a connection that is
+ * behind leaves more of it for the principal's other connections.
  * is_behind: too many answers of this kind, blocks or copies, wait on the connection. */
 static bool admits_response(const struct grpc_call *call, size_t size, bool is_behind)
 {
-    struct grpc_server *server = call->server;
-    uint64_t bytes_max = server->options.response_bytes_max;
-    if (size > UINT32_MAX)
-        return false;
     if (size <= SMALL_RESPONSE_BYTES && !is_behind)
-        return true;
-    if (grpc_call_is_congested(call))
-        bytes_max -= bytes_max / 4;
-    if (server->http2.waiting_bytes + size <= bytes_max)
-        return true;
-    server->counters.responses_refused++;
-    return false;
+        return true; /* the stream's buffer is still charged if it has to grow */
+    uint64_t bytes_max = call->server->options.response_bytes_max;
+    uint64_t reserved = grpc_call_is_congested(call) ? bytes_max / 8 : bytes_max / 64;
+    return size <= UINT32_MAX &&
+           size + reserved <= budget_available(grpc_account_of(call), BUDGET_RESPONSE_BYTES);
 }
 
 /* ---- counters ---- */
@@ -123,9 +117,9 @@ void grpc_call_count_end(struct grpc_call *call, enum grpc_status status)
 
 /* ---- what a handler sends ---- */
 
-struct conn_reads *grpc_call_reads(struct grpc_call *call)
+struct conn_usage *grpc_call_usage(struct grpc_call *call)
 {
-    return &call->stream.session->conn->reads;
+    return &call->stream.session->conn->usage;
 }
 
 bool grpc_call_is_blocked(const struct grpc_call *call)
@@ -144,6 +138,7 @@ _Static_assert((int)GRPC_BLOCK_BYTES_BEFORE == (int)GRPC_PREFIX_BYTES, "room for
 bool grpc_call_send_block(struct grpc_call *call, uint8_t *block, size_t size)
 {
     if (!admits_response(call, size, grpc_call_is_congested(call))) {
+        call->server->counters.responses_refused++;
         free(block);
         return false;
     }
@@ -154,11 +149,13 @@ bool grpc_call_send_block(struct grpc_call *call, uint8_t *block, size_t size)
 
 uint8_t *grpc_call_send(struct grpc_call *call, size_t size)
 {
-    if (!admits_response(call, size, grpc_call_is_blocked(call)))
+    uint8_t *room = admits_response(call, size, grpc_call_is_blocked(call))
+                        ? http2_stream_room(&call->stream, GRPC_PREFIX_BYTES + size)
+                        : NULL;
+    if (!room) {
+        call->server->counters.responses_refused++;
         return NULL;
-    uint8_t *room = http2_stream_room(&call->stream, GRPC_PREFIX_BYTES + size);
-    if (!room)
-        return NULL;
+    }
     counters_of(call)->sent++;
     grpc_prefix_put(room, (uint32_t)size);
     return room + GRPC_PREFIX_BYTES;
@@ -214,9 +211,45 @@ void grpc_call_reject(struct grpc_call *call, const struct http2_refusal *refusa
         http2_stream_refuse(&call->stream, refusal);
 }
 
+static uint64_t client_deadline_ms(const struct grpc_call *call)
+{
+    return call->deadline_ms == UINT64_MAX ? UINT64_MAX
+                                           : call->deadline_ms + GRPC_DEADLINE_GRACE_MS;
+}
+
+bool grpc_call_set_timer(struct grpc_call *call)
+{
+    uint64_t at_ms = client_deadline_ms(call);
+    if (call->anonymous_until_ms != 0 && call->anonymous_until_ms < at_ms)
+        at_ms = call->anonymous_until_ms;
+    if (at_ms == UINT64_MAX || (call->timer.heap_i != 0 && call->timer.deadline_ms <= at_ms))
+        return true;
+    return io_timer_set(call->server->options.io, &call->timer, at_ms);
+}
+
+/* The member may have learned since that the credentials are good, or that none are needed. With
+ * UNAVAILABLE, etcd's clients open the stream again, and with their current token. */
+static void on_anonymous_deadline(struct grpc_call *call)
+{
+    if (grpc_call_identify_again(call) && call->anonymous_until_ms == 0 &&
+        grpc_call_set_timer(call))
+        return;
+    call->server->counters.calls_anonymous++;
+    grpc_call_reject(call, &(struct http2_refusal){
+                               .http_status = "200",
+                               .status = GRPC_UNAVAILABLE,
+                               .text = slice_of_text("a call without valid credentials cannot stay "
+                                                     "open this long: log in and try again"),
+                           });
+}
+
 void grpc_call_on_deadline(void *owner)
 {
     struct grpc_call *call = owner;
+    if (io_now_ms(call->server->options.io) < client_deadline_ms(call)) {
+        on_anonymous_deadline(call);
+        return;
+    }
     grpc_call_count_end(call, GRPC_DEADLINE_EXCEEDED);
     grpc_call_lose(call);
     http2_stream_finish(&call->stream, GRPC_DEADLINE_EXCEEDED,

@@ -16,10 +16,12 @@
  * Thread:   the loop's. Responses gather during a turn and are sent at grpc_server_flush, which
  *           also ends broken connections. on_gone runs there, from timers, or while a client's
  *           bytes are handled; of the functions of this header only flush and close may call it.
- * Bounds:   options. Every cap has a counter in grpc_counters and an answer: a connection past
- *           connection_count_max is closed at once, a stream past stream_count_max is refused, a
- *           message past message_bytes_max gets RESOURCE_EXHAUSTED. A client that does not read its
- *           answers is no longer read from, and is disconnected after write_stall_ms.
+ * Bounds:   options, divided among principals (budget.h). A connection is charged to the caller who
+ *           last showed credentials on it. Every cap has a counter in grpc_counters and an answer:
+ *           a connection past connection_count_max displaces an anonymous one or is closed at once,
+ *           a stream past stream_count_max is refused, a message past message_bytes_max gets
+ *           RESOURCE_EXHAUSTED. A client that does not read its answers is no longer read from, and
+ *           is disconnected after write_stall_ms.
  * Errors:   bad bytes end their own connection (GOAWAY where HTTP/2 allows), nothing else. */
 #ifndef RPC_HTTP_GRPC_H
 #define RPC_HTTP_GRPC_H
@@ -28,14 +30,21 @@
 #include "base/histogram.h"
 #include "base/io.h"
 #include "proto/grpc_status.h"
+#include "rpc/wire/budget.h"
 #include "rpc/wire/counters.h"
 
 enum {
     GRPC_LISTENERS_MAX = 32,
     GRPC_BLOCK_BYTES_BEFORE = 5, /* the prefix of each message on the wire */
+    /* A call without valid credentials ends after this long: enough for a login under load. */
+    GRPC_ANONYMOUS_CALL_MS = 30 * 1000,
+    /* What anonymous connections may hold together, on top of the limits in the options. They are
+     * evicted from half of this on. */
+    GRPC_ANONYMOUS_CALLS_MAX = 16384,    /* after a failover, thousands of clients log in at once */
+    GRPC_ANONYMOUS_BYTES_MAX = 32 << 20, /* for each kind of memory */
 };
 
-struct conn_reads;
+struct conn_usage;
 struct grpc_server;
 struct grpc_call;
 struct http1_env;
@@ -60,6 +69,11 @@ struct grpc_options {
     const struct grpc_method *methods; /* borrowed, ordered by path (strcmp) */
     size_t method_count;
     void *owner; /* the handlers' first argument */
+    /* Returns the caller's tier, and in *ret_name the user, or nothing to budget by source address.
+     * token and cert_name are as in grpc_metadata and grpc_call_cert_name. This only decides who
+     * pays; it grants no access. NULL: everyone is BUDGET_USER. */
+    enum budget_tier (*identify)(void *owner, struct slice token, const char *cert_name,
+                                 struct slice *ret_name);
     /* Runs when a call of one of the methods ends, however that comes; may be NULL.
      * grpc_call_owner still works. */
     void (*on_end)(void *owner, const struct grpc_call *call, enum grpc_status status,
@@ -73,9 +87,7 @@ struct grpc_options {
     const char *message_too_large;     /* the status text for larger ones; NULL: grpc-go's text */
     uint64_t request_bytes_max;        /* for requests until they are answered, all connections */
     const char *request_bytes_full;    /* the status text above that limit */
-    uint64_t response_bytes_max;       /* for responses waiting to be sent, all connections: above
-                                        * it large ones are refused (grpc_call_send), small ones
-                                        * only beyond connection_out_bytes_max */
+    uint64_t response_bytes_max;       /* for responses waiting to be sent, all connections */
     uint64_t connection_out_bytes_max; /* for responses waiting to be sent: above it new streams are
                                         * refused, and reading pauses while the socket is full */
     uint32_t write_stall_ms;           /* a client that accepts less than 128 KiB in it is closed */
@@ -93,6 +105,7 @@ struct grpc_counters {
     uint64_t calls_refused;     /* at a cap on calls, streams, or bytes of requests or responses */
     uint64_t calls_malformed;   /* reset because of their headers or their length */
     uint64_t calls_stalled;     /* requests without progress for GRPC_UPLOAD_STALL_MS */
+    uint64_t calls_anonymous;   /* ended after GRPC_ANONYMOUS_CALL_MS */
     uint64_t responses_refused; /* because of response_bytes_max */
     uint64_t calls_gone;        /* cancelled, deadline passed, or connection lost */
 };
@@ -138,6 +151,9 @@ int grpc_server_listen_as(struct grpc_server *s, const struct io_addr *addr,
 void grpc_server_flush(struct grpc_server *s);
 
 const struct grpc_counters *grpc_server_counters(const struct grpc_server *s);
+
+/* For the limits of the resources that the services charge. Valid as long as the server. */
+struct budget *grpc_server_budget(struct grpc_server *s);
 
 /* The caps in grpc_options; those in bytes with how much of them is in use. */
 struct grpc_usage {
@@ -186,17 +202,21 @@ bool grpc_call_is_control(const struct grpc_call *call);
 /* Whether another call makes this one (grpc_local_open_within). */
 bool grpc_call_is_inner(const struct grpc_call *call);
 
+/* Checks the credentials of a call again that was anonymous so far. False: the caller's principal
+ * has no capacity for this connection, and the call must be refused. */
+bool grpc_call_identify_again(struct grpc_call *call) __attribute__((warn_unused_result));
+
 /* Where the caller is. Costs a system call. */
 void grpc_call_remote(const struct grpc_call *call, struct io_remote *ret_remote);
 
 /* The index of the call's method in grpc_options.methods. */
 size_t grpc_call_method(const struct grpc_call *call);
 
-/* The client's deadline, on the clock of now_ms; UINT64_MAX: none. The server itself ends calls
- * that pass it by GRPC_DEADLINE_GRACE_MS. */
+/* The client's deadline, on the clock of now_ms; UINT64_MAX: none. */
 uint64_t grpc_call_deadline_ms(const struct grpc_call *call);
 
-/* The client has to notice its deadline first. Otherwise a write is made twice:
+/* The server ends a call this long after its deadline, which the client has to notice first.
+ * Otherwise a write is made twice:
  *   1. a put is committed, but this member's disk stalls, so it does not answer
  *   2. it ends the call with DEADLINE_EXCEEDED, a millisecond early by the client's clock
  *   3. etcd's Go client takes that for the time-out of one attempt, and sends the put again. */
@@ -225,7 +245,7 @@ bool grpc_call_is_congested(const struct grpc_call *call);
 bool grpc_call_is_blocked(const struct grpc_call *call);
 
 /* Of the call's connection. Valid as long as the call. */
-struct conn_reads *grpc_call_reads(struct grpc_call *call);
+struct conn_usage *grpc_call_usage(struct grpc_call *call);
 
 /* Like grpc_call_send, but without a copy, for a message that was packed elsewhere. The block comes
  * from malloc, has GRPC_BLOCK_BYTES_BEFORE spare bytes in front of the message, and belongs to the

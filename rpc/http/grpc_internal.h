@@ -3,10 +3,8 @@
 #ifndef RPC_HTTP_GRPC_INTERNAL_H
 #define RPC_HTTP_GRPC_INTERNAL_H
 
-#include "base/share.h"
 #include "rpc/http/grpc.h"
 #include "rpc/http/grpc_codec.h"
-#include "rpc/http/gunzip.h"
 #include "rpc/http/http1.h"
 #include "rpc/http/http2.h"
 
@@ -25,7 +23,7 @@ struct grpc_in {
     uint8_t *data;
     size_t size;
     size_t capacity;
-    uint64_t counted_bytes; /* counted in server->request_bytes */
+    uint64_t counted_bytes; /* charged as BUDGET_REQUEST_BYTES */
 };
 
 struct grpc_call {
@@ -40,6 +38,7 @@ struct grpc_call {
     bool is_counted; /* in its method's counters */
     bool is_inner;   /* made by another call */
     uint64_t deadline_ms;
+    uint64_t anonymous_until_ms; /* 0: the caller is known */
     struct timer timer;
     void (*gone_fn)(void *owner, struct grpc_call *call);
     void *gone_owner;
@@ -56,7 +55,7 @@ struct grpc_call {
     bool timeout_is_bad;
     bool token_is_exact; /* from "token", which wins over "authorization" */
 
-    uint64_t header_bytes;   /* counted in server->header_bytes */
+    uint64_t header_bytes;   /* charged as BUDGET_HEADER_BYTES */
     struct list upload_link; /* server->uploads, while the client has more to send */
     uint64_t upload_ms;      /* when the request last made progress */
     uint64_t upload_bytes;   /* that came since */
@@ -95,10 +94,6 @@ struct grpc_server {
     size_t spare_count;
     struct list uploads; /* ordered by the last progress, oldest first */
     struct timer upload_timer;
-    struct share calls;
-    struct share header_bytes;
-    struct share request_bytes;
-    struct gunzip_budget gunzip;
 
     bool closing;
     struct timer grace;
@@ -118,6 +113,22 @@ void grpc_call_count_end(struct grpc_call *call, enum grpc_status status);
 /* Ends the handler's claim to the call, and tells the handler. */
 void grpc_call_lose(struct grpc_call *call);
 
+static inline struct budget_account *grpc_account_of(const struct grpc_call *call)
+{
+    return conn_account(call->stream.session->conn);
+}
+
+enum grpc_caller {
+    GRPC_CALLER_KNOWN,
+    GRPC_CALLER_ANONYMOUS,  /* the connection stays with its principal */
+    GRPC_CALLER_OVER_BUDGET /* the caller's principal cannot take on this connection */
+};
+
+/* Charges the connection to the principal whose credentials these are. */
+enum grpc_caller grpc_identify(struct grpc_server *server, struct conn *c, struct slice token);
+
+/* Sets the timer for the earlier of the call's deadlines. False: the loop has no timer left. */
+bool grpc_call_set_timer(struct grpc_call *call);
 void grpc_call_on_deadline(void *owner);
 
 /* Ends requests whose clients have stopped sending. */

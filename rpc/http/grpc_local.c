@@ -74,16 +74,23 @@ void grpc_local_half_close(struct grpc_local *l)
     events_of(l)->settle(l->session.env->options.owner);
 }
 
-bool grpc_local_reserve(struct grpc_server *server, struct conn *c, size_t bytes)
+bool grpc_local_identify(struct grpc_server *server, struct conn *c, struct slice token)
 {
-    bool fits = share_take(&server->request_bytes, &c->request_bytes, bytes);
+    bool fits = grpc_identify(server, c, token) != GRPC_CALLER_OVER_BUDGET;
     server->counters.calls_refused += !fits;
     return fits;
 }
 
-void grpc_local_release(struct grpc_server *server, struct conn *c, size_t bytes)
+bool grpc_local_reserve(struct grpc_server *server, struct conn *c, size_t bytes)
 {
-    share_give_back(&server->request_bytes, &c->request_bytes, bytes);
+    bool fits = budget_take(conn_account(c), BUDGET_REQUEST_BYTES, bytes);
+    server->counters.calls_refused += !fits;
+    return fits;
+}
+
+void grpc_local_release(struct conn *c, size_t bytes)
+{
+    budget_release(conn_account(c), BUDGET_REQUEST_BYTES, bytes);
 }
 
 static size_t left_bytes(const struct http2_out *out, size_t tail_bytes)
@@ -94,8 +101,7 @@ static size_t left_bytes(const struct http2_out *out, size_t tail_bytes)
 static void taken_done(struct grpc_local *l)
 {
     http2_count_sent(&l->session, l->taken.size - l->taken.sent, l->is_given);
-    free(l->taken.data);
-    l->taken = (struct http2_out){ 0 };
+    http2_out_free(&l->session, &l->taken);
     l->tail_bytes = 0;
 }
 
@@ -120,6 +126,8 @@ bool grpc_local_next(struct grpc_local *l, struct slice *ret_message)
     http2_count_sent(&l->session, l->message_bytes, l->is_given);
     l->message_bytes = 0;
     if (left_bytes(&l->taken, l->tail_bytes) == 0) {
+        if (l->tail_bytes == 0 && l->taken.data)
+            taken_done(l); /* an idle stream holds no buffer */
         if (left_bytes(&l->stream->out, l->stream->tail_bytes) == 0)
             return false;
         take(l);

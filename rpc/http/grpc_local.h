@@ -46,9 +46,13 @@ void grpc_local_start(struct grpc_local *l);
 void grpc_local_send(struct grpc_local *l, struct slice message);
 void grpc_local_half_close(struct grpc_local *l);
 
+/* Charges the connection to the token's principal before there is a call, so that the request is
+ * gathered at that principal's expense. False: it is over budget. */
+bool grpc_local_identify(struct grpc_server *server, struct conn *c, struct slice token);
+
 /* Counts requests that gather before they are sent, like those over HTTP/2. False: too many. */
 bool grpc_local_reserve(struct grpc_server *server, struct conn *c, size_t bytes);
-void grpc_local_release(struct grpc_server *server, struct conn *c, size_t bytes);
+void grpc_local_release(struct conn *c, size_t bytes);
 
 /* Returns the next answer. False: there is none now. */
 bool grpc_local_next(struct grpc_local *l, struct slice *ret_message);

@@ -77,11 +77,11 @@ static struct grpc_call *call_new(struct grpc_server *server)
 static struct http2_stream *on_open(void *owner, struct conn *c)
 {
     struct grpc_server *server = owner;
-    if (!share_take(&server->calls, &c->calls, 1))
+    if (!budget_take(conn_account(c), BUDGET_CALLS, 1))
         return NULL;
     struct grpc_call *call = call_new(server);
     if (!call) {
-        share_give_back(&server->calls, &c->calls, 1);
+        budget_release(conn_account(c), BUDGET_CALLS, 1);
         return NULL;
     }
     call->deadline_ms = UINT64_MAX;
@@ -89,11 +89,6 @@ static struct http2_stream *on_open(void *owner, struct conn *c)
     server->counters.calls_started++;
     server->counters.calls_open++;
     return &call->stream;
-}
-
-static struct conn *conn_of(const struct grpc_call *call)
-{
-    return call->stream.session->conn;
 }
 
 static void in_free(struct grpc_call *call)
@@ -108,8 +103,7 @@ static void in_free(struct grpc_call *call)
 
 static void in_release(struct grpc_call *call)
 {
-    share_give_back(&call->server->request_bytes, &conn_of(call)->request_bytes,
-                    call->in.counted_bytes);
+    budget_release(grpc_account_of(call), BUDGET_REQUEST_BYTES, call->in.counted_bytes);
     call->in.counted_bytes = 0;
     in_free(call);
 }
@@ -121,8 +115,8 @@ static void call_clear(struct grpc_call *call)
     struct http2_out out = call->stream.out;
     struct arena arena = call->arena;
     in_release(call);
-    share_give_back(&server->header_bytes, &conn_of(call)->header_bytes, call->header_bytes);
-    share_give_back(&server->calls, &conn_of(call)->calls, 1);
+    budget_release(grpc_account_of(call), BUDGET_HEADER_BYTES, call->header_bytes);
+    budget_release(grpc_account_of(call), BUDGET_CALLS, 1);
     struct grpc_in in = call->in;
     memset(call, 0, sizeof *call);
     call->server = server;
@@ -305,11 +299,29 @@ static void refuse_for_room(struct grpc_call *call)
     call_refuse(call, "200", GRPC_RESOURCE_EXHAUSTED, "%s", text ? text : "too many requests");
 }
 
+/* False: the caller's principal has no capacity for this connection. */
+static bool call_identify(struct grpc_call *call)
+{
+    struct grpc_server *server = call->server;
+    enum grpc_caller caller =
+        grpc_identify(server, call->stream.session->conn, call->metadata.authorization);
+    if (caller == GRPC_CALLER_KNOWN)
+        call->anonymous_until_ms = 0;
+    else if (call->anonymous_until_ms == 0)
+        call->anonymous_until_ms = io_now_ms(server->options.io) + GRPC_ANONYMOUS_CALL_MS;
+    return caller != GRPC_CALLER_OVER_BUDGET;
+}
+
+bool grpc_call_identify_again(struct grpc_call *call)
+{
+    return call->anonymous_until_ms == 0 || call_identify(call);
+}
+
 /* Counts the memory that the call's metadata takes. */
 static bool headers_count(struct grpc_call *call)
 {
     uint64_t bytes = call->arena.total_bytes;
-    if (!share_take(&call->server->header_bytes, &conn_of(call)->header_bytes, bytes))
+    if (!budget_take(grpc_account_of(call), BUDGET_HEADER_BYTES, bytes))
         return false;
     call->header_bytes = bytes;
     return true;
@@ -342,7 +354,9 @@ static void on_headers_end(struct http2_stream *s)
     call->headers_ended = true;
     if (call->method)
         grpc_call_count_begin(call);
-    if (!headers_count(call))
+    if (list_is_empty(&call->link))
+        list_push_back(&call->server->fresh, &call->link);
+    if (!call_identify(call) || !headers_count(call))
         headers_refuse(call);
     else if (!call->type_is_ours)
         return; /* not gRPC: gets an HTTP answer when the request has ended */
@@ -360,14 +374,10 @@ static void on_headers_end(struct http2_stream *s)
 
 static bool in_count(struct grpc_call *call, uint64_t bytes)
 {
-    struct grpc_server *server = call->server;
-    uint64_t more = bytes - call->in.counted_bytes;
-    if (!share_take(&server->request_bytes, &conn_of(call)->request_bytes, more)) {
-        refuse_for_room(call);
-        return false;
-    }
-    call->in.counted_bytes = bytes;
-    return true;
+    if (budget_resize(grpc_account_of(call), BUDGET_REQUEST_BYTES, &call->in.counted_bytes, bytes))
+        return true;
+    refuse_for_room(call);
+    return false;
 }
 
 /* An arena grows by doubling, so only half of it is sure to be in use. */
@@ -446,6 +456,11 @@ static bool prefix_is_good(struct grpc_call *call)
 
 static void call_dispatch(struct grpc_call *call, struct slice message)
 {
+    /* The handler checks the credentials against the current state, so the budget has to, too. */
+    if (!grpc_call_identify_again(call)) {
+        refuse_for_room(call);
+        return;
+    }
     call->server->method_counters[call->method - call->server->options.methods].received++;
     call->method->on_message(call->server->options.owner, call, message);
 }
@@ -457,9 +472,7 @@ static bool message_gunzip(struct grpc_call *call, struct slice *message)
     uint32_t bytes_max = call->server->options.message_bytes_max;
     uint8_t *bytes;
     size_t size;
-    uint64_t now_ms = io_now_ms(call->server->options.io);
-    switch (gunzip_within(&call->server->gunzip, &call->stream.session->gunzip, now_ms, *message,
-                          bytes_max, &bytes, &size)) {
+    switch (gunzip(*message, bytes_max, &bytes, &size)) {
     case GUNZIP_OK:
         if (size > call->in.counted_bytes && !in_count(call, size)) {
             free(bytes);
@@ -476,9 +489,6 @@ static bool message_gunzip(struct grpc_call *call, struct slice *message)
         call_refuse(call, "200", GRPC_RESOURCE_EXHAUSTED,
                     "grpc: message after decompression larger than max (%zu vs. %u)", size,
                     bytes_max);
-        return false;
-    case GUNZIP_E_BUSY:
-        refuse_for_room(call);
         return false;
     case GUNZIP_E_CORRUPT:
         call_refuse(call, "200", GRPC_INTERNAL, "grpc: failed to decompress the received message");
@@ -669,10 +679,7 @@ static void on_settle(void *owner)
         if (call->message_borrowed)
             message_keep(call);
         upload_watch(call);
-        if (call->stream.finished || call->deadline_ms == UINT64_MAX || call->timer.heap_i != 0)
-            continue;
-        if (!io_timer_set(server->options.io, &call->timer,
-                          call->deadline_ms + GRPC_DEADLINE_GRACE_MS)) {
+        if (!call->stream.finished && !grpc_call_set_timer(call)) {
             server->counters.calls_refused++;
             call_refuse(call, "200", GRPC_RESOURCE_EXHAUSTED, "too many timers");
         }

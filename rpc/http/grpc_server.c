@@ -34,9 +34,12 @@ static bool on_conn_open(struct conn *c)
     return is_http1(c) ? http1_open(s->options.http1, c) : http2_open(&s->http2, c);
 }
 
-static bool on_conn_bytes(struct conn *c, struct slice bytes)
+static size_t on_conn_bytes(struct conn *c, struct slice bytes)
 {
-    return is_http1(c) ? http1_recv(c->session, bytes) : http2_recv(c->session, bytes);
+    if (is_http1(c))
+        return http1_recv(c->session, bytes);
+    http2_recv(c->session, bytes);
+    return bytes.size;
 }
 
 static bool on_conn_pump(struct conn *c)
@@ -81,6 +84,49 @@ static const struct conn_events conn_events = {
     .time = on_conn_time,
     .close = on_conn_close,
 };
+
+/* ---- principals ---- */
+
+enum grpc_caller grpc_identify(struct grpc_server *server, struct conn *c, struct slice token)
+{
+    const struct grpc_options *o = &server->options;
+    struct slice name = slice_of(NULL, 0);
+    if (c->kind & CONN_CONTROL)
+        return GRPC_CALLER_KNOWN;
+    enum budget_tier tier =
+        o->identify ? o->identify(o->owner, token, wire_user(&c->stream), &name) : BUDGET_USER;
+    if (tier == BUDGET_ANONYMOUS)
+        return GRPC_CALLER_ANONYMOUS;
+    uint64_t id = name.size > 0 ? budget_id_of(&server->conns.budget, name) : c->address;
+    return budget_move(conn_account(c), (struct budget_identity){ tier, id })
+               ? GRPC_CALLER_KNOWN
+               : GRPC_CALLER_OVER_BUDGET;
+}
+
+struct budget *grpc_server_budget(struct grpc_server *s)
+{
+    return &s->conns.budget;
+}
+
+static void limits_set(struct grpc_server *s)
+{
+    enum { SESSION_BYTES_PER_CALL = 2048, ANONYMOUS_MESSAGES_MIN = 8 };
+    const struct grpc_options *o = &s->options;
+    struct budget *b = &s->conns.budget;
+    /* A client whose token has expired has to get its largest request through to be told so. */
+    uint64_t messages_bytes = (uint64_t)ANONYMOUS_MESSAGES_MIN * o->message_bytes_max;
+    uint64_t bytes = GRPC_ANONYMOUS_BYTES_MAX;
+    uint64_t session_bytes = bytes + (uint64_t)o->call_count_max * SESSION_BYTES_PER_CALL;
+    budget_set_limit(b, BUDGET_CALLS,
+                     (struct budget_limit){ o->call_count_max, GRPC_ANONYMOUS_CALLS_MAX });
+    budget_set_limit(b, BUDGET_SESSION_BYTES, (struct budget_limit){ session_bytes, bytes });
+    budget_set_limit(b, BUDGET_HEADER_BYTES, (struct budget_limit){ o->header_bytes_max, bytes });
+    budget_set_limit(b, BUDGET_REQUEST_BYTES,
+                     (struct budget_limit){ o->request_bytes_max,
+                                            messages_bytes > bytes ? messages_bytes : bytes });
+    budget_set_limit(b, BUDGET_RESPONSE_BYTES,
+                     (struct budget_limit){ o->response_bytes_max, bytes });
+}
 
 /* ---- open ---- */
 
@@ -161,9 +207,6 @@ enum grpc_err grpc_server_open(struct grpc_server **ret_s, const struct grpc_opt
     if (!s)
         return GRPC_SERVER_E_NOMEM;
     s->options = *options;
-    s->calls.max = options->call_count_max;
-    s->header_bytes.max = options->header_bytes_max;
-    s->request_bytes.max = options->request_bytes_max;
     list_init(&s->fresh);
     list_init(&s->drained);
     list_init(&s->uploads);
@@ -181,6 +224,7 @@ enum grpc_err grpc_server_open(struct grpc_server **ret_s, const struct grpc_opt
                                  .write_stall_ms = options->write_stall_ms,
                                  .waiting_bytes_max = options->connection_out_bytes_max,
                              });
+    limits_set(s);
     if (!paths_open(s) || !http2_env_open_for(s)) {
         server_free(s);
         return GRPC_SERVER_E_NOMEM;
@@ -199,9 +243,9 @@ struct grpc_usage grpc_server_usage(const struct grpc_server *s)
     return (struct grpc_usage){
         .connections_max = s->options.connection_count_max,
         .calls_max = s->options.call_count_max,
-        .request_bytes = s->request_bytes.used,
+        .request_bytes = budget_used(&s->conns.budget, BUDGET_REQUEST_BYTES),
         .request_bytes_max = s->options.request_bytes_max,
-        .response_bytes = s->http2.waiting_bytes,
+        .response_bytes = budget_used(&s->conns.budget, BUDGET_RESPONSE_BYTES),
         .response_bytes_max = s->options.response_bytes_max,
     };
 }

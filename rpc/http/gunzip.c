@@ -64,31 +64,3 @@ enum gunzip_err gunzip(struct slice compressed, size_t bytes_max, uint8_t **ret_
     *ret_bytes = fitting ? fitting : bytes;
     return err;
 }
-
-static void pay(struct gunzip_budget *budget, uint64_t now_ms)
-{
-    uint64_t paid_bytes = (now_ms - budget->paid_ms) * GUNZIP_PAID_BYTES_PER_MS;
-    budget->debt_bytes -= paid_bytes < budget->debt_bytes ? paid_bytes : budget->debt_bytes;
-    budget->paid_ms = now_ms;
-}
-
-enum gunzip_err gunzip_within(struct gunzip_budget *all, struct gunzip_budget *conn,
-                              uint64_t now_ms, struct slice compressed, size_t bytes_max,
-                              uint8_t **ret_bytes, size_t *ret_size)
-{
-    pay(all, now_ms);
-    pay(conn, now_ms);
-    uint64_t debt_bytes = all->debt_bytes > conn->debt_bytes ? all->debt_bytes : conn->debt_bytes;
-    size_t free_bytes = compressed.size * GUNZIP_FREE_FACTOR;
-    if (debt_bytes >= GUNZIP_DEBT_BYTES_MAX && free_bytes < bytes_max) {
-        enum gunzip_err err = gunzip(compressed, free_bytes, ret_bytes, ret_size);
-        return err == GUNZIP_E_TOO_LARGE ? GUNZIP_E_BUSY : err;
-    }
-    *ret_size = 0;
-    enum gunzip_err err = gunzip(compressed, bytes_max, ret_bytes, ret_size);
-    if (*ret_size > free_bytes) { /* a message that fails has taken the time, too */
-        all->debt_bytes += *ret_size - free_bytes;
-        conn->debt_bytes += (*ret_size - free_bytes) * GUNZIP_CONN_FACTOR;
-    }
-    return err;
-}

@@ -348,18 +348,9 @@ static void parse(struct http1 *h, struct slice *bytes)
         refuse_bytes(h, too_long);
 }
 
-static void ahead_keep(struct http1 *h, struct slice bytes)
+size_t http1_recv(struct http1 *h, struct slice bytes)
 {
-    if (h->ends || h->is_last || bytes.size == 0)
-        return;
-    if (!buffer_add(&h->ahead, bytes))
-        conn_fail(h->conn, CONN_END_NOMEM);
-    else if (h->ahead.size >= HTTP1_AHEAD_BYTES_MAX)
-        conn_fill(h->conn);
-}
-
-bool http1_recv(struct http1 *h, struct slice bytes)
-{
+    size_t size = bytes.size;
     h->step_bytes = h->is_open ? h->step_bytes + bytes.size : 0;
     if (h->step_bytes >= HTTP1_STEP_BYTES) {
         h->step_bytes = 0;
@@ -367,19 +358,8 @@ bool http1_recv(struct http1 *h, struct slice bytes)
     }
     while (bytes.size > 0 && !h->request_ended && !h->ends && !h->conn->ending)
         parse(h, &bytes);
-    ahead_keep(h, bytes);
-    return !h->conn->ending;
-}
-
-/* Handles the bytes that came before their turn. */
-void http1_go_on(struct http1 *h)
-{
-    struct buffer ahead = h->ahead;
-    h->ahead = buffer_growable(ahead.size_max);
-    conn_drain(h->conn);
-    if (ahead.size > 0)
-        IGNORE(http1_recv(h, buffer_slice(&ahead)), "the connection knows");
-    buffer_done(&ahead);
+    /* The next request waits in the connection's backlog, unless there is to be none. */
+    return h->ends || h->is_last ? size : size - bytes.size;
 }
 
 /* ---- a session ---- */
@@ -410,7 +390,6 @@ bool http1_open(const struct http1_env *env, struct conn *c)
     h->conn = c;
     h->env = env;
     h->head = buffer_growable(HTTP1_HEAD_BYTES_MAX);
-    h->ahead = buffer_growable(BUFFER_UNCAPPED); /* reading pauses at HTTP1_AHEAD_BYTES_MAX */
     llhttp_init(&s->parser, HTTP_REQUEST, &parser_events);
     s->parser.data = h;
     request_init(h);
@@ -421,6 +400,7 @@ bool http1_open(const struct http1_env *env, struct conn *c)
 void http1_request_close(struct http1 *h)
 {
     free(h->block);
+    budget_adjust(conn_account(h->conn), BUDGET_RESPONSE_BYTES, &h->block_charged_bytes, 0);
     h->block = NULL;
     h->block_bytes = 0;
     if (h->handler && h->handler->closed)
@@ -434,7 +414,6 @@ void http1_request_close(struct http1 *h)
 void http1_close(struct http1 *h)
 {
     http1_request_close(h);
-    buffer_done(&h->ahead);
     free(session_of(h));
 }
 

@@ -13,13 +13,13 @@
  *           `closed`, which runs exactly once.
  * Lifetime: the head (path, query, headers) until `closed`; pieces of the body during the call.
  * Thread:   the loop's.
- * Bounds:   a head of HTTP1_HEAD_BYTES_MAX, else 431. After HTTP1_AHEAD_BYTES_MAX of requests that
- *           came before their turn the connection is not read. It is closed after HTTP1_SILENCE_MS
- *           without progress in the middle of a request, and after HTTP1_IDLE_MS between two. The
- *           connection (conn.h) handles a client that does not read its answer.
+ * Bounds:   a head of HTTP1_HEAD_BYTES_MAX, else 431. Pipelined requests wait in the connection's
+ *           backlog. A response block is charged to its budget, or the connection ends. It is also
+ *           closed after HTTP1_SILENCE_MS without progress in the middle of a request, and after
+ *           HTTP1_IDLE_MS between two. conn.h handles a client that does not read its answer.
  * Errors:   bytes that are not HTTP are answered with 400, and the connection ends. So is whatever
- * a proxy might frame differently: a CR or LF outside a CRLF, a folded header, a repeated Host, and
- * any Transfer-Encoding but a single "chunked" without Content-Length. */
+ *           a proxy might frame differently: a CR or LF outside a CRLF, a folded header, a repeated
+ *           Host, and any Transfer-Encoding but a single "chunked" without Content-Length. */
 #ifndef RPC_HTTP_HTTP1_H
 #define RPC_HTTP_HTTP1_H
 
@@ -28,7 +28,6 @@
 
 enum {
     HTTP1_HEAD_BYTES_MAX = 16 * 1024,
-    HTTP1_AHEAD_BYTES_MAX = 16 * 1024,
     HTTP1_FILL_BYTES = 16 * 1024, /* the capacity of http1_handler.fill's buffer */
     HTTP1_SILENCE_MS = 30 * 1000,
     HTTP1_STEP_BYTES = 8 * 1024, /* of a body; less is no progress */
@@ -71,10 +70,10 @@ struct http1 {
     struct buffer head; /* target, then names and values, each with a NUL at its end */
     struct slice path;  /* in the head; decoded */
     struct slice query;
-    struct buffer ahead; /* bytes that came after the current request */
-    uint8_t *block;      /* the answer's body */
+    uint8_t *block; /* the answer's body */
     size_t block_bytes;
     size_t block_sent;
+    uint64_t block_charged_bytes;
     uint64_t since_ms; /* when the request began or made progress, or the last answer ended */
     size_t step_bytes; /* of the body, since then */
 
@@ -102,7 +101,7 @@ struct http1 {
 /* ---- for the owner of the connections: as http2.h ---- */
 
 bool http1_open(const struct http1_env *env, struct conn *c);
-bool http1_recv(struct http1 *h, struct slice bytes);
+size_t http1_recv(struct http1 *h, struct slice bytes);
 bool http1_pump(struct http1 *h);
 uint64_t http1_time(struct http1 *h, uint64_t now_ms);
 void http1_close(struct http1 *h);

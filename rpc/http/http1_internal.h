@@ -13,7 +13,4 @@ bool http1_put(struct http1 *h, struct slice bytes);
 /* Ends the current request, whether or not it was answered. The session is ready for the next. */
 void http1_request_close(struct http1 *h);
 
-/* Handles the bytes that came in the meantime. */
-void http1_go_on(struct http1 *h);
-
 #endif

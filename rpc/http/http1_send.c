@@ -193,7 +193,7 @@ bool http1_pump(struct http1 *h)
         if (h->ends)
             conn_close_flushed(h->conn);
         else
-            http1_go_on(h);
+            conn_resume_input(h->conn);
     }
     return !h->conn->ending;
 }
@@ -212,7 +212,14 @@ static void answer(struct http1 *h, uint16_t status, const char *type, const cha
 void http1_answer(struct http1 *h, uint16_t status, const char *type, const char *headers,
                   uint8_t *block, size_t size)
 {
+    uint64_t charge = size > SMALL_BYTES ? size : 0;
+    if (!budget_take(conn_account(h->conn), BUDGET_RESPONSE_BYTES, charge)) {
+        free(block);
+        conn_fail(h->conn, CONN_END_EVICTED);
+        return;
+    }
     answer(h, status, type, headers);
+    h->block_charged_bytes = charge;
     h->block = block;
     h->block_bytes = size;
     h->block_sent = 0;

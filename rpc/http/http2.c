@@ -2,7 +2,6 @@
 
 #include "base/assert.h"
 #include "rpc/http/http2_internal.h"
-#include "rpc/http/http2_pool.h"
 
 enum {
     PING_STRIKES_MAX = 2,
@@ -306,7 +305,6 @@ bool http2_env_open(struct http2_env *env, const struct http2_options *options)
         http2_env_close(env);
         return false;
     }
-    env->mem = http2_pool_mem(env->pool);
     nghttp2_option_set_no_http_messaging(env->option, 1); /* http2_fields.h does these checks */
     nghttp2_option_set_stream_reset_rate_limit(env->option, HTTP2_RESET_BURST, HTTP2_RESETS_PER_S);
     return true;
@@ -331,7 +329,9 @@ bool http2_open(struct http2_env *env, struct conn *c)
     h->env = env;
     h->resets = http2_resets_begin();
     list_init(&h->streams);
-    if (nghttp2_session_server_new3(&h->ng, env->callbacks, h, env->option, &env->mem) != 0) {
+    h->memory.pool = env->pool;
+    nghttp2_mem mem = http2_pool_mem(&h->memory);
+    if (nghttp2_session_server_new3(&h->ng, env->callbacks, h, env->option, &mem) != 0) {
         free(h);
         return false;
     }
@@ -345,7 +345,17 @@ bool http2_open(struct http2_env *env, struct conn *c)
     return true;
 }
 
-bool http2_recv(struct http2 *h, struct slice bytes)
+bool http2_charge_session(struct http2 *h)
+{
+    size_t bytes = h->memory.allocated_bytes;
+    if (budget_resize(conn_account(h->conn), BUDGET_SESSION_BYTES, &h->memory_charged_bytes,
+                      bytes > HTTP2_SESSION_FREE_BYTES ? bytes - HTTP2_SESSION_FREE_BYTES : 0))
+        return true;
+    conn_fail(h->conn, CONN_END_EVICTED);
+    return false;
+}
+
+void http2_recv(struct http2 *h, struct slice bytes)
 {
     ssize_t taken = 0;
     while (taken >= 0) {
@@ -360,7 +370,8 @@ bool http2_recv(struct http2 *h, struct slice bytes)
     h->env->options.events->settle(h->env->options.owner);
     if (taken < 0)
         conn_fail(h->conn, taken == NGHTTP2_ERR_NOMEM ? CONN_END_NOMEM : CONN_END_BROKEN);
-    return taken >= 0;
+    else
+        IGNORE(http2_charge_session(h), "it has ended the connection");
 }
 
 void http2_shutdown(struct http2 *h)
@@ -383,6 +394,7 @@ void http2_close(struct http2 *h)
         h->env->options.events->closed(s);
     }
     nghttp2_session_del(h->ng);
+    budget_release(conn_account(h->conn), BUDGET_SESSION_BYTES, h->memory_charged_bytes);
     free(h);
 }
 

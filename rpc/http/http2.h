@@ -15,7 +15,9 @@
  *           waiting_bytes_max. Above it new streams are refused, and a client that takes nothing
  *           for write_stall_ms loses its connection. Blocks from http2_stream_give count only for
  *           the second rule, so that small answers do not fail beside a large one; callers check
- *           http2_is_full before they give one.
+ *           http2_is_full before they give one. Buffers above HTTP2_OUT_KEPT_BYTES are charged to
+ *           the connection's account by their capacity, and so is nghttp2's own memory above
+ *           HTTP2_SESSION_FREE_BYTES; a connection that cannot pay for the latter is closed.
  * Errors:   an error of a stream ends that stream, one of the session ends its connection
  *           (conn_fail). */
 #ifndef RPC_HTTP_HTTP2_H
@@ -23,8 +25,8 @@
 
 #include <nghttp2/nghttp2.h>
 
-#include "rpc/http/gunzip.h"
 #include "rpc/http/http2_fields.h"
+#include "rpc/http/http2_pool.h"
 #include "rpc/http/http2_resets.h"
 #include "rpc/wire/conn.h"
 
@@ -41,7 +43,8 @@ enum {
      * soon the next ones. More resets than this are a flood (CVE-2023-44487). */
     HTTP2_RESET_BURST = 40 * 1000,
     HTTP2_RESETS_PER_S = 10 * 1000,
-    HTTP2_OUT_KEPT_BYTES = 4096, /* stream buffers up to this size are reused */
+    HTTP2_OUT_KEPT_BYTES = 4096,          /* stream buffers up to this size are reused */
+    HTTP2_SESSION_FREE_BYTES = 48 * 1024, /* an idle session and a few streams */
 };
 
 struct http2;
@@ -120,10 +123,8 @@ struct http2_env {
     nghttp2_session_callbacks *callbacks;
     nghttp2_option *option;
     nghttp2_settings_entry settings[HTTP2_SETTINGS_COUNT];
-    nghttp2_mem mem;
     struct http2_pool *pool;
-    uint64_t waiting_bytes; /* over all sessions */
-    uint64_t drains;        /* how often a session fell back to waiting_bytes_max */
+    uint64_t drains; /* how often a session fell back to waiting_bytes_max */
 };
 
 struct http2 {
@@ -132,7 +133,8 @@ struct http2 {
     void (*woken)(struct http2 *h); /* for grpc_local.h: there is an answer; or NULL */
     nghttp2_session *ng;
     struct http2_resets resets;
-    struct gunzip_budget gunzip;
+    struct http2_memory memory;
+    uint64_t memory_charged_bytes;
     struct list streams;
     struct http2_stream *current; /* the stream of the last frame: the next is often its, too */
     uint64_t waiting_bytes;       /* waiting in the streams */
@@ -155,7 +157,7 @@ bool http2_env_open(struct http2_env *env, const struct http2_options *options);
 void http2_env_close(struct http2_env *env);
 
 bool http2_open(struct http2_env *env, struct conn *c);
-bool http2_recv(struct http2 *h, struct slice bytes);
+void http2_recv(struct http2 *h, struct slice bytes);
 bool http2_pump(struct http2 *h);
 uint64_t http2_time(struct http2 *h, uint64_t now_ms);
 void http2_close(struct http2 *h);
@@ -178,11 +180,11 @@ static inline uint64_t http2_copied_bytes(const struct http2 *h)
 /* ---- a stream ---- */
 
 /* Returns room for size more bytes to send, which must be filled before anything else happens.
- * NULL: no memory, or past HTTP2's 2 GiB for one stream. */
+ * NULL: no memory, over budget, or past HTTP2's 2 GiB for one stream. */
 uint8_t *http2_stream_room(struct http2_stream *s, size_t size);
 
 /* The same for bytes that are already in a block from malloc, which belongs to the stream from here
- * on. Nothing else may wait in the stream. False: no memory, or too large; the block is freed. */
+ * on. Nothing else may wait in the stream. False: over budget, or too large; the block is freed. */
 bool http2_stream_give(struct http2_stream *s, uint8_t *block, size_t size)
     __attribute__((warn_unused_result));
 

@@ -9,6 +9,12 @@
 /* Registers nghttp2's callbacks for sending. */
 void http2_send_register(nghttp2_session_callbacks *callbacks);
 
+/* Frees a buffer that a stream of the session has filled, and releases its charge. */
+void http2_out_free(struct http2 *h, struct http2_out *out);
+
+/* Charges the session for nghttp2's memory. False: it is over budget, and the connection ends. */
+bool http2_charge_session(struct http2 *h);
+
 /* Subtracts size from the waiting bytes. */
 void http2_count_sent(struct http2 *h, size_t size, bool is_given);
 

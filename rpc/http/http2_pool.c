@@ -42,7 +42,8 @@ void http2_pool_free(struct http2_pool *p)
 
 static void *pool_malloc(size_t size, void *owner)
 {
-    struct http2_pool *p = owner;
+    struct http2_memory *m = owner;
+    struct http2_pool *p = m->pool;
     size_t class = size == 0 ? 0 : (size - 1) / CLASS_BYTES;
     union block_head *b;
     if (class < CLASS_COUNT) {
@@ -52,6 +53,7 @@ static void *pool_malloc(size_t size, void *owner)
             p->kept[class] = b->next;
             p->kept_bytes -= size;
             b->size = size;
+            m->allocated_bytes += size;
             return b + 1;
         }
     }
@@ -61,16 +63,19 @@ static void *pool_malloc(size_t size, void *owner)
     if (!b)
         return NULL;
     b->size = size;
+    m->allocated_bytes += size;
     return b + 1;
 }
 
 static void pool_release(void *ptr, void *owner)
 {
-    struct http2_pool *p = owner;
+    struct http2_memory *m = owner;
+    struct http2_pool *p = m->pool;
     if (!ptr)
         return;
     union block_head *b = (union block_head *)ptr - 1;
     size_t size = b->size;
+    m->allocated_bytes -= size;
     if (size > CLASS_BYTES * CLASS_COUNT || p->kept_bytes + size > KEPT_BYTES_MAX) {
         free(b);
         return;
@@ -107,7 +112,7 @@ static void *pool_realloc(void *ptr, size_t size, void *owner)
     return moved;
 }
 
-nghttp2_mem http2_pool_mem(struct http2_pool *p)
+nghttp2_mem http2_pool_mem(struct http2_memory *m)
 {
-    return (nghttp2_mem){ p, pool_malloc, pool_release, pool_calloc, pool_realloc };
+    return (nghttp2_mem){ m, pool_malloc, pool_release, pool_calloc, pool_realloc };
 }

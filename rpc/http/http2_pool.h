@@ -13,6 +13,13 @@ struct http2_pool;
 
 struct http2_pool *http2_pool_new(void); /* NULL: out of memory */
 void http2_pool_free(struct http2_pool *p);
-nghttp2_mem http2_pool_mem(struct http2_pool *p);
+
+/* One session's use of a pool. It must not move while the session exists. */
+struct http2_memory {
+    struct http2_pool *pool;
+    size_t allocated_bytes;
+};
+
+nghttp2_mem http2_pool_mem(struct http2_memory *m);
 
 #endif

@@ -48,7 +48,20 @@ static nghttp2_nv field_with(nghttp2_nv field, struct slice value, uint8_t flags
 
 /* ---- the stream's buffer ---- */
 
-static bool out_grow(struct http2_out *out, size_t size)
+/* A client can keep a whole buffer alive by not reading its last byte, so the capacity counts. */
+static uint64_t out_charge(size_t capacity)
+{
+    return capacity > HTTP2_OUT_KEPT_BYTES ? capacity : 0;
+}
+
+void http2_out_free(struct http2 *h, struct http2_out *out)
+{
+    budget_release(conn_account(h->conn), BUDGET_RESPONSE_BYTES, out_charge(out->capacity));
+    free(out->data);
+    *out = (struct http2_out){ 0 };
+}
+
+static bool out_grow(struct http2 *h, struct http2_out *out, size_t size)
 {
     size_t left = out->size - out->sent;
     if (size > (size_t)STREAM_BYTES_MAX - left)
@@ -61,12 +74,17 @@ static bool out_grow(struct http2_out *out, size_t size)
     }
     if (size <= out->capacity - out->size)
         return true;
-    size_t capacity = out->capacity ? out->capacity : OUT_BYTES_MIN;
-    while (capacity - out->size < size)
-        capacity *= 2;
-    uint8_t *data = realloc(out->data, capacity);
-    if (!data)
+    size_t capacity = out->capacity ? 2 * out->capacity : OUT_BYTES_MIN;
+    if (capacity < out->size + size)
+        capacity = out->size + size;
+    uint64_t charge = out_charge(capacity) - out_charge(out->capacity);
+    if (!budget_take(conn_account(h->conn), BUDGET_RESPONSE_BYTES, charge))
         return false;
+    uint8_t *data = realloc(out->data, capacity);
+    if (!data) {
+        budget_release(conn_account(h->conn), BUDGET_RESPONSE_BYTES, charge);
+        return false;
+    }
     out->data = data;
     out->capacity = capacity;
     return true;
@@ -77,12 +95,11 @@ static void out_count(struct http2 *h, size_t size)
     if (h->waiting_bytes == 0)
         h->progress_ms = conn_now_ms(h->conn);
     h->waiting_bytes += size;
-    h->env->waiting_bytes += size;
 }
 
 static uint8_t *out_room(struct http2_stream *s, size_t size)
 {
-    if (size > s->out.capacity - s->out.size && !out_grow(&s->out, size))
+    if (size > s->out.capacity - s->out.size && !out_grow(s->session, &s->out, size))
         return NULL;
     if (s->is_given)
         s->session->given_bytes += size;
@@ -96,7 +113,6 @@ void http2_count_sent(struct http2 *h, size_t size, bool is_given)
 {
     bool was_full = http2_is_full(h);
     h->waiting_bytes -= size;
-    h->env->waiting_bytes -= size;
     if (is_given)
         h->given_bytes -= size;
     if (was_full && !http2_is_full(h))
@@ -115,6 +131,8 @@ static void out_sent(struct http2_stream *s, size_t size)
 {
     s->out.sent += size;
     http2_count_sent(s->session, size, s->is_given);
+    if (s->out.sent == s->out.size && s->out.capacity > HTTP2_OUT_KEPT_BYTES)
+        http2_out_free(s->session, &s->out);
     http2_stream_drained(s);
 }
 
@@ -129,8 +147,6 @@ void http2_stream_forget(struct http2_stream *s)
     list_remove(&s->link);
     s->out.size = 0;
     s->out.sent = 0;
-    if (s->out.capacity > HTTP2_OUT_KEPT_BYTES)
-        http2_stream_done(s);
 }
 
 void http2_stream_done(struct http2_stream *s)
@@ -143,6 +159,8 @@ void http2_stream_done(struct http2_stream *s)
 
 static struct slice tail_of(const struct http2_stream *s)
 {
+    if (s->tail_bytes == 0)
+        return slice_of("", 0);
     return slice_of(s->out.data + s->out.size - s->tail_bytes, s->tail_bytes);
 }
 
@@ -313,7 +331,7 @@ bool http2_pump(struct http2 *h)
     }
     if (!nghttp2_session_want_read(h->ng) && !nghttp2_session_want_write(h->ng))
         conn_close_flushed(h->conn);
-    return true;
+    return http2_charge_session(h);
 }
 
 /* ---- answers ---- */
@@ -380,11 +398,12 @@ bool http2_stream_give(struct http2_stream *s, uint8_t *block, size_t size)
     ASSERT(!s->finished);
     ASSERT(!s->closed);
     ASSERT(http2_stream_waiting_bytes(s) == 0);
-    if (size > STREAM_BYTES_MAX) {
+    if (size > STREAM_BYTES_MAX ||
+        !budget_take(conn_account(s->session->conn), BUDGET_RESPONSE_BYTES, out_charge(size))) {
         free(block);
         return false;
     }
-    free(s->out.data);
+    http2_out_free(s->session, &s->out);
     s->out = (struct http2_out){ .data = block, .size = size, .capacity = size };
     s->is_given = true;
     s->session->given_bytes += size;

@@ -1,49 +1,18 @@
 #include "rpc/wire/conn.h"
 
-#include <errno.h>
 #include <stdlib.h>
 
 #include "base/assert.h"
+#include "rpc/wire/addr.h"
+#include "rpc/wire/conn_internal.h"
+
+/* One turn receives a megabyte at most, so this is what builds up over many overloaded turns. */
+enum { BACKLOG_BYTES_MAX = 64 << 20 };
 
 /* The first bytes of an unused out buffer. */
 struct conn_spare {
     struct conn_spare *next;
 };
-
-static const char preface[] = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
-_Static_assert(sizeof preface - 1 == CONN_FIRST_BYTES_MAX, "all of the preface is kept");
-
-static const char wrong_version[] = "HTTP/1.1 505 HTTP Version Not Supported\r\n"
-                                    "Content-Type: text/plain; charset=utf-8\r\n"
-                                    "Connection: close\r\n"
-                                    "Content-Length: 43\r\n"
-                                    "\r\n"
-                                    "this port speaks gRPC over HTTP/2 (no TLS)\n";
-
-/* ---- protocol ---- */
-
-static bool starts_alike(struct slice first, struct slice with)
-{
-    size_t common = first.size < with.size ? first.size : with.size;
-    return memcmp(first.data, with.data, common) == 0;
-}
-
-enum conn_protocol conn_protocol_detect(struct slice first)
-{
-    static const char *const methods[] = { "GET ",   "POST ",    "PUT ",   "HEAD ",   "DELETE ",
-                                           "PATCH ", "OPTIONS ", "TRACE ", "CONNECT " };
-    if (first.size == 0)
-        return CONN_UNDECIDED;
-    struct slice http2 = slice_of(preface, CONN_FIRST_BYTES_MAX);
-    if (starts_alike(first, http2))
-        return first.size < http2.size ? CONN_UNDECIDED : CONN_HTTP2;
-    for (size_t i = 0; i < sizeof methods / sizeof methods[0]; i++) {
-        struct slice method = slice_of_text(methods[i]);
-        if (starts_alike(first, method))
-            return first.size < method.size ? CONN_UNDECIDED : CONN_HTTP1;
-    }
-    return CONN_FOREIGN;
-}
 
 /* ---- out buffers ---- */
 
@@ -60,6 +29,7 @@ static void out_release(struct conn *c)
         free(c->out.data);
     }
     c->out = (struct conn_out){ 0 };
+    budget_adjust(conn_account(c), BUDGET_RESPONSE_BYTES, &c->out_charged_bytes, 0);
 }
 
 static bool out_take(struct conn *c)
@@ -119,6 +89,9 @@ static void conn_count(struct conn_counters *counters, enum conn_end end)
     case CONN_END_SILENT:
         counters->silent++;
         break;
+    case CONN_END_EVICTED:
+        counters->evicted++;
+        break;
     case CONN_END_NOMEM:
         counters->refused++;
         break;
@@ -131,6 +104,7 @@ void conn_fail(struct conn *c, enum conn_end end)
         return;
     c->ending = true;
     conn_count(c->set->options.counters, end);
+    budget_dequeue(conn_account(c), BUDGET_QUEUE_INPUT);
     list_remove(&c->dirty_link);
     list_remove(&c->hold_link);
     list_remove(&c->link);
@@ -149,7 +123,7 @@ static void conn_free(struct conn *c)
 }
 
 /* After its teardown a connection only waits for its operations; each completion calls this. */
-static void conn_free_if_idle(struct conn *c)
+void conn_free_if_idle(struct conn *c)
 {
     if (!c->reading && !c->sending)
         conn_free(c);
@@ -161,6 +135,10 @@ static void conn_bury(struct conn *c)
     if (c->session)
         c->set->options.events->close(c);
     c->session = NULL;
+    conn_backlog_free(c);
+    budget_adjust(conn_account(c), BUDGET_RESPONSE_BYTES, &c->out_charged_bytes, 0);
+    budget_adjust(conn_account(c), BUDGET_HANDSHAKES, &c->handshake_charged, 0);
+    budget_close(conn_account(c));
     io_timer_cancel(io, &c->timer);
     wire_shutdown(&c->stream);
     if (c->reading)
@@ -168,180 +146,6 @@ static void conn_bury(struct conn *c)
     if (c->sending)
         wire_send_cancel(&c->stream);
     conn_free_if_idle(c);
-}
-
-/* ---- receiving ---- */
-
-static void on_recv(void *owner, struct slice bytes, int32_t result);
-
-static bool shall_read(const struct conn *c)
-{
-    return !c->paused && !c->is_full && list_is_empty(&c->hold_link);
-}
-
-static bool conn_read(struct conn *c)
-{
-    c->reading = wire_recv(&c->stream, on_recv, c) == 0;
-    return c->reading;
-}
-
-/* Answers an HTTP/1.1 client where only gRPC is served. */
-static void conn_answer_http1(struct conn *c)
-{
-    uint8_t *room = conn_out_room(c, sizeof wrong_version - 1);
-    if (!room) {
-        conn_fail(c, CONN_END_NOMEM);
-        return;
-    }
-    memcpy(room, wrong_version, sizeof wrong_version - 1);
-    c->set->options.counters->broken++;
-    conn_close_flushed(c);
-}
-
-static void conn_begin(struct conn *c, struct slice first, struct slice bytes)
-{
-    const struct conn_events *events = c->set->options.events;
-    if (!events->open(c))
-        conn_fail(c, CONN_END_NOMEM);
-    else if (events->bytes(c, first) && bytes.size > 0)
-        IGNORE(events->bytes(c, bytes), "it has marked the connection itself");
-}
-
-static void conn_decide(struct conn *c, struct slice bytes)
-{
-    size_t room = sizeof c->first - c->first_size;
-    size_t take = bytes.size < room ? bytes.size : room;
-    memcpy(c->first + c->first_size, bytes.data, take);
-    c->first_size = (uint8_t)(c->first_size + take);
-    bytes = slice_of(bytes.data + take, bytes.size - take);
-    struct slice first = slice_of(c->first, c->first_size);
-
-    c->protocol = conn_protocol_detect(first);
-    if ((c->kind & CONN_ONLY_PAGES) && c->protocol == CONN_HTTP2)
-        c->protocol = CONN_FOREIGN;
-    switch (c->protocol) {
-    case CONN_UNDECIDED:
-        break;
-    case CONN_HTTP2:
-        conn_begin(c, first, bytes);
-        break;
-    case CONN_HTTP1:
-        if (c->set->options.has_http1)
-            conn_begin(c, first, bytes);
-        else
-            conn_answer_http1(c);
-        break;
-    case CONN_FOREIGN:
-        conn_fail(c, CONN_END_BROKEN);
-        break;
-    }
-}
-
-static void conn_on_bytes(struct conn *c, struct slice bytes)
-{
-    if (c->ending)
-        return;
-    c->received_ms = conn_now_ms(c);
-    c->set->options.counters->received_bytes += bytes.size;
-    if (c->linger_ms != 0)
-        return;
-    if (c->protocol == CONN_UNDECIDED)
-        conn_decide(c, bytes);
-    else if (c->session)
-        IGNORE(c->set->options.events->bytes(c, bytes), "it has marked the connection itself");
-    conn_mark(c);
-}
-
-static void on_recv(void *owner, struct slice bytes, int32_t result)
-{
-    struct conn *c = owner;
-    if (bytes.size > 0) {
-        conn_on_bytes(c, bytes);
-        return;
-    }
-    c->reading = false;
-    if (c->ending) {
-        /* While the connection is on the list of the dead, its teardown is still to come and will
-         * free it. */
-        if (list_is_empty(&c->link))
-            conn_free_if_idle(c);
-        return;
-    }
-    if (result == 0 && c->last_answer && c->linger_ms == 0) {
-        c->read_all = true; /* the client has sent its request and still reads */
-        return;
-    }
-    /* The cancellation was for a pause, which may be over by now. */
-    if (result != -ECANCELED || (shall_read(c) && !conn_read(c)))
-        conn_fail(c, CONN_END_CLOSED);
-}
-
-static void read_stop(struct conn *c)
-{
-    if (c->reading)
-        wire_recv_cancel(&c->stream);
-}
-
-static void read_go_on(struct conn *c)
-{
-    if (shall_read(c) && !c->reading && !c->read_all && !conn_read(c))
-        conn_fail(c, CONN_END_NOMEM);
-}
-
-/* Stops reading from a client that reads nothing and yet causes more to be sent: it has to read
- * some first. */
-static void conn_pause(struct conn *c)
-{
-    c->paused = true;
-    read_stop(c);
-}
-
-static void conn_resume(struct conn *c)
-{
-    c->paused = false;
-    read_go_on(c);
-}
-
-void conn_fill(struct conn *c)
-{
-    c->is_full = true;
-    read_stop(c);
-}
-
-void conn_drain(struct conn *c)
-{
-    if (!c->is_full)
-        return;
-    c->is_full = false;
-    read_go_on(c);
-}
-
-void conn_hold(struct conn *c)
-{
-    if (c->ending || !list_is_empty(&c->hold_link))
-        return;
-    list_push_back(&c->set->held, &c->hold_link);
-    c->held_ms = conn_now_ms(c);
-    c->set->options.counters->held++;
-    read_stop(c);
-    conn_wake_by(c, c->held_ms + CONN_HOLD_MS);
-}
-
-static void conn_release(struct conn *c)
-{
-    list_remove(&c->hold_link);
-    read_go_on(c);
-}
-
-void conn_set_release(struct conn_set *set, size_t count)
-{
-    for (; count > 0 && !list_is_empty(&set->held); count--)
-        conn_release(LIST_ENTRY(set->held.next, struct conn, hold_link));
-}
-
-static bool conn_is_held_past(const struct conn *c, uint64_t now_ms)
-{
-    return !list_is_empty(&c->hold_link) && now_ms >= c->held_ms + CONN_HOLD_MS;
 }
 
 /* ---- sending ---- */
@@ -375,6 +179,9 @@ static void conn_send(struct conn *c)
         return;
     }
     c->sending = true;
+    uint64_t copies = c->stream.filtered ? 2 : 1; /* TLS keeps the ciphertext, too */
+    budget_adjust(conn_account(c), BUDGET_RESPONSE_BYTES, &c->out_charged_bytes,
+                  copies * conn_chargeable_bytes(c, c->out.capacity));
     conn_wake_by(c, c->sending_ms + c->set->options.write_stall_ms);
 }
 
@@ -395,6 +202,14 @@ static void conn_linger(struct conn *c)
     conn_wake_by(c, c->linger_ms);
 }
 
+/* A connection whose principal has used up its share still has to drain, but in small steps. That
+ * bounds what it can add to the overdraft. */
+static size_t out_bytes_max(struct conn *c)
+{
+    bool is_short = budget_available(conn_account(c), BUDGET_RESPONSE_BYTES) < 4 * CONN_OUT_BYTES;
+    return is_short ? CONN_SPARE_BYTES / 2 : CONN_OUT_BYTES;
+}
+
 static void conn_flush(struct conn *c)
 {
     const struct conn_options *o = &c->set->options;
@@ -407,6 +222,7 @@ static void conn_flush(struct conn *c)
      * read in the meantime. */
     if (c->paused && c->session)
         conn_resume(c);
+    c->out_bytes_max = out_bytes_max(c);
     if (c->ending || (c->session && !o->events->pump(c)))
         return;
     if (c->out.size > 0)
@@ -429,10 +245,37 @@ void conn_close_flushed(struct conn *c)
     conn_mark(c);
 }
 
+static bool is_anonymous_excess(const struct conn_set *set, enum budget_resource r)
+{
+    const struct budget *b = &set->budget;
+    uint32_t count_max = set->options.count_max;
+    /* The rest is for connections that arrive, and for those whose descriptors are not closed yet.
+     */
+    if (r == BUDGET_CONNECTIONS)
+        return budget_used(b, r) > count_max - count_max / 16;
+    return b->pools[BUDGET_POOL_ANONYMOUS].used[r] > b->ceilings[BUDGET_ANONYMOUS][r] / 2;
+}
+
+/* Only closing a connection reclaims what it holds: a client that does not read never sees that a
+ * single call was ended. False: there is nothing to reclaim. */
+static bool evict_one(struct conn_set *set)
+{
+    if (set->budget.pools[BUDGET_POOL_ANONYMOUS].used[BUDGET_CONNECTIONS] == 0)
+        return false;
+    for (enum budget_resource r = 0; r <= BUDGET_RESPONSE_BYTES; r++) {
+        if (is_anonymous_excess(set, r)) {
+            struct budget_account *victim = budget_victim(&set->budget, r);
+            conn_fail(LIST_ENTRY(victim, struct conn, usage.account), CONN_END_EVICTED);
+            return true;
+        }
+    }
+    return false;
+}
+
 void conn_set_flush(struct conn_set *set)
 {
     /* A teardown may end calls of other connections, which marks those connections. */
-    while (!list_is_empty(&set->dirty) || !list_is_empty(&set->dead)) {
+    while (!list_is_empty(&set->dirty) || !list_is_empty(&set->dead) || evict_one(set)) {
         struct list *node = list_pop_front(&set->dirty);
         if (node)
             conn_flush(LIST_ENTRY(node, struct conn, dirty_link));
@@ -440,6 +283,7 @@ void conn_set_flush(struct conn_set *set)
         if (node)
             conn_bury(LIST_ENTRY(node, struct conn, link));
     }
+    conn_set_input_turn_end(set);
 }
 
 /* ---- time ---- */
@@ -471,6 +315,11 @@ static bool conn_is_late(struct conn *c, uint64_t now_ms, uint64_t at_ms, enum c
     if (at_ms < *next_ms)
         *next_ms = at_ms;
     return false;
+}
+
+static bool conn_is_held_past(const struct conn *c, uint64_t now_ms)
+{
+    return !list_is_empty(&c->hold_link) && now_ms >= c->held_ms + CONN_HOLD_MS;
 }
 
 static void on_timer(void *owner)
@@ -511,11 +360,25 @@ void conn_set_init(struct conn_set *set, const struct conn_options *options)
     list_init(&set->dirty);
     list_init(&set->dead);
     list_init(&set->held);
+    list_init(&set->resting);
+    timer_init(&set->backlog_timer, conn_set_on_backlog_timer, set);
+    budget_init(&set->budget, hash_seed_random(options->io));
+    budget_set_limit(&set->budget, BUDGET_HANDSHAKES,
+                     (struct budget_limit){ .anonymous_max = 2 * CONN_HANDSHAKES_MAX });
+    budget_set_limit(
+        &set->budget, BUDGET_BACKLOG_BYTES,
+        (struct budget_limit){ .max = BACKLOG_BYTES_MAX, .anonymous_max = BACKLOG_BYTES_MAX / 2 });
+    /* Every connection starts out anonymous, so the last ones are never given to a principal. */
+    budget_set_limit(&set->budget, BUDGET_CONNECTIONS,
+                     (struct budget_limit){ .max = options->count_max - options->count_max / 8,
+                                            .anonymous_max = options->count_max });
 }
 
 void conn_set_done(struct conn_set *set)
 {
     ASSERT(set->count == 0);
+    io_timer_cancel(set->options.io, &set->backlog_timer);
+    budget_done(&set->budget);
     while (set->spare) {
         struct conn_spare *next = set->spare->next;
         free(set->spare);
@@ -524,15 +387,48 @@ void conn_set_done(struct conn_set *set)
     set->spare_count = 0;
 }
 
+/* No bytes reach the backlog before the handshake is done, so the two share one charge. */
+static void on_handshake(struct wire_stream *s, bool has_begun, size_t held_bytes)
+{
+    struct conn *c = LIST_ENTRY(s, struct conn, stream);
+    if (c->ending)
+        return;
+    budget_adjust(conn_account(c), BUDGET_HANDSHAKES, &c->handshake_charged, has_begun);
+    budget_adjust(conn_account(c), BUDGET_BACKLOG_BYTES, &c->backlog_charged_bytes, held_bytes);
+}
+
+/* Probes on the metrics port do not share a principal with the clients at the same address. */
+static struct budget_identity first_identity(const struct conn *c, unsigned kind)
+{
+    if (kind & CONN_CONTROL)
+        return (struct budget_identity){ .tier = BUDGET_CONTROL };
+    return (struct budget_identity){ .tier = BUDGET_ANONYMOUS,
+                                     .id = kind & CONN_ONLY_PAGES ? ~c->address : c->address };
+}
+
 static struct conn *conn_new(struct conn_set *set, int fd, struct wire_filter *filter,
                              unsigned kind)
 {
+    struct io *io = set->options.io;
+    struct io_remote remote;
     struct conn *c = calloc(1, sizeof *c);
-    enum wire_side side = kind & CONN_MIXED ? WIRE_ACCEPTED_MIXED : WIRE_ACCEPTED;
-    if (!c || !wire_open(&c->stream, set->options.io, fd, filter, side, NULL)) {
+    if (!c)
+        return NULL;
+    io->ops->remote(io, fd, &remote);
+    struct addr_source source = addr_source_of(&remote);
+    c->address = budget_id_of(&set->budget, slice_of(source.bytes, sizeof source.bytes));
+    if (!budget_open(conn_account(c), &set->budget, first_identity(c, kind))) {
         free(c);
         return NULL;
     }
+    enum wire_side side = kind & CONN_MIXED ? WIRE_ACCEPTED_MIXED : WIRE_ACCEPTED;
+    if (!wire_open(&c->stream, io, fd, filter, side, NULL)) {
+        budget_close(conn_account(c));
+        free(c);
+        return NULL;
+    }
+    c->stream.on_handshake = on_handshake;
+    c->backlog = buffer_growable(BUFFER_UNCAPPED); /* backlog_add charges it to the budget */
     c->set = set;
     c->kind = kind;
     list_init(&c->link);

@@ -3,6 +3,14 @@
  * A connection knows its socket and which protocol the client speaks. Its session (http2.h,
  * http1.h) interprets the bytes; the connection calls it through struct conn_events.
  *
+ * Input is processed at once while the turn has time left for the connection's pool (budget.h).
+ * Otherwise it waits in the connection's backlog, and principals take turns, CONN_PIECE_BYTES at a
+ * time. So however expensive a client's requests are, the loop soon gets to peers and to other
+ * clients (I10).
+ *
+ * A connection is anonymous until its session identifies it. When anonymous connections hold more
+ * than half of one of their limits, or fill the set, conn_set_flush closes the heaviest ones.
+ *
  * Output is corked: code that has something to write marks the connection. At the end of a turn
  * conn_set_flush lets the session fill the buffer and starts one send. While that send is in flight
  * nothing more is written; the session keeps the rest, and has a cap for it.
@@ -11,15 +19,16 @@
  *           conn_set_flush, so no session is freed while its own functions run. The memory is freed
  *           when the operations in flight have completed.
  * Thread:   the loop's.
- * Bounds:   conn_out holds at most CONN_OUT_BYTES_MAX; idle connections hold no buffer. A
- *           connection ends when a send makes no progress for write_stall_ms, and when the client
- *           does not show its protocol within CONN_HANDSHAKE_MS.
+ * Bounds:   conn_out holds at most CONN_OUT_BYTES_MAX; idle connections hold no buffer. Backlog
+ *           and output are charged to the budget. A connection ends when a send makes no progress
+ *           for write_stall_ms, or the client does not show its protocol within CONN_HANDSHAKE_MS.
  * Errors:   any failure ends only that connection. */
 #ifndef RPC_WIRE_CONN_H
 #define RPC_WIRE_CONN_H
 
+#include "base/buffer.h"
 #include "base/io.h"
-#include "rpc/wire/conn_reads.h"
+#include "rpc/wire/conn_usage.h"
 #include "rpc/wire/counters.h"
 #include "rpc/wire/stream.h"
 
@@ -34,6 +43,14 @@ enum {
     CONN_OUT_BYTES_MAX = CONN_OUT_BYTES + 64 * 1024,
     CONN_SPARE_BYTES = 16 * 1024, /* buffers up to this size are reused */
     CONN_SPARE_COUNT_MAX = 256,
+    CONN_BACKLOG_BYTES = 16 * 1024, /* receiving pauses when this much waits */
+    /* Each may take 200 KiB. Handshakes that wait for a thread do not count, so honest clients
+     * only get there if a round trip takes as long as this many signatures. */
+    CONN_HANDSHAKES_MAX = 1024,
+    CONN_PIECE_BYTES = 2048, /* of input, between two looks at the clock */
+    /* The time per turn for input that has just arrived, and as much again for backlogs. */
+    CONN_ANONYMOUS_US = 1000,
+    CONN_AUTHENTICATED_US = 4000,
 };
 
 /* What a listener knows about its connections: bits. */
@@ -55,6 +72,7 @@ enum conn_end {
     CONN_END_BROKEN,  /* bad bytes */
     CONN_END_STALLED, /* the client does not read */
     CONN_END_SILENT,  /* no handshake, or no answer to a ping */
+    CONN_END_EVICTED, /* it holds too much */
     CONN_END_NOMEM,
 };
 
@@ -64,8 +82,9 @@ struct conn_set;
 struct conn_events {
     /* The client's protocol is known: c->protocol is HTTP/2 or HTTP/1.1. False: no memory. */
     bool (*open)(struct conn *c);
-    /* False: the session has called conn_fail. */
-    bool (*bytes)(struct conn *c, struct slice bytes);
+    /* Returns how many bytes the session has consumed. If that is not all of them, the rest is
+     * offered again after conn_resume_input. */
+    size_t (*bytes)(struct conn *c, struct slice bytes);
     /* There is room in the out buffer. False: the session has called conn_fail. */
     bool (*pump)(struct conn *c);
     /* The number of bytes that wait in the session to be sent. */
@@ -88,8 +107,19 @@ struct conn_options {
 
 struct conn_spare;
 
+/* The time that one pool's input has taken. */
+struct conn_clock {
+    uint64_t spent_us;  /* in this turn */
+    uint64_t resume_ms; /* no input is processed before */
+};
+
 struct conn_set {
     struct conn_options options;
+    struct budget budget; /* the owner sets the limits of what its sessions charge */
+    struct conn_clock clocks[BUDGET_POOL_COUNT];
+    struct timer backlog_timer;
+    struct list resting;       /* authenticated principals with a backlog and a resume_ms */
+    uint64_t resting_until_ms; /* the earliest of these */
     struct list all;
     struct list dirty;
     struct list dead;
@@ -116,14 +146,22 @@ struct conn {
     bool settled;     /* the handshake is done */
     bool reading;     /* a receive is in flight */
     bool paused;      /* do not receive */
-    bool is_full;     /* the session takes no more bytes for now: conn_fill */
+    bool is_full;     /* the session takes no more bytes until conn_resume_input */
     bool sending;     /* a send is in flight: the kernel uses out.data */
     bool last_answer; /* close when everything is sent */
     bool read_all;    /* the client has ended its direction, and waits for the answer */
     bool ending;      /* on set->dead, or already torn down */
     uint8_t first_size;
     uint8_t first[CONN_FIRST_BYTES_MAX];
+    uint64_t address; /* the client's source address, as a principal's ID */
+    uint64_t handshake_charged;
+    uint64_t processed_bytes;
+    struct buffer backlog;
+    size_t backlog_done_bytes;
+    uint64_t backlog_charged_bytes;
     struct conn_out out;
+    size_t out_bytes_max; /* during events->pump: the session stops when it has written this much */
+    uint64_t out_charged_bytes;
     struct timer timer; /* for all time-outs; it is only ever moved to an earlier time */
     uint64_t accepted_ms;
     uint64_t received_ms; /* when bytes last came */
@@ -131,12 +169,7 @@ struct conn {
     uint64_t held_ms;     /* when conn_hold was called */
     uint64_t linger_ms;   /* 0, or when the wait after the last answer ends */
     void *session;
-    /* This connection's part of the caps that all connections share (base/share.h). The sessions do
-     * the counting. */
-    uint64_t calls;
-    uint64_t header_bytes;
-    uint64_t request_bytes;
-    struct conn_reads reads;
+    struct conn_usage usage;
 };
 
 void conn_set_init(struct conn_set *set, const struct conn_options *options);
@@ -148,7 +181,7 @@ void conn_set_done(struct conn_set *set);
  * wire_open. kind: bits of enum conn_kind. */
 void conn_set_accept(struct conn_set *set, int fd, struct wire_filter *filter, unsigned kind);
 
-/* Sends the gathered output, and tears down connections that have failed. */
+/* Ends the turn: sends the gathered output, and tears down connections that have failed. */
 void conn_set_flush(struct conn_set *set);
 
 /* Ends the connection; its session is told at the next flush. A second call does nothing. */
@@ -161,10 +194,13 @@ void conn_hold(struct conn *c);
 /* Releases `count` held connections, those that were held first. */
 void conn_set_release(struct conn_set *set, size_t count);
 
-/* The session has no room for more bytes, though some that are on their way may still come;
- * conn_drain: it has room again. */
-void conn_fill(struct conn *c);
-void conn_drain(struct conn *c);
+/* The session can take the bytes that it left unconsumed. */
+void conn_resume_input(struct conn *c);
+
+static inline struct budget_account *conn_account(struct conn *c)
+{
+    return &c->usage.account;
+}
 
 /* Marks the connection as having something to write. */
 void conn_mark(struct conn *c);
@@ -184,7 +220,7 @@ uint8_t *conn_out_room(struct conn *c, size_t size);
 
 static inline bool conn_out_is_full(const struct conn *c)
 {
-    return c->out.size >= CONN_OUT_BYTES;
+    return c->out.size >= c->out_bytes_max;
 }
 
 static inline uint64_t conn_now_ms(const struct conn *c)

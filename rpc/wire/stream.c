@@ -13,7 +13,8 @@ struct wire_filtered {
     struct wire_stream *stream;
     struct wire_filter *filter;
     void *state;
-    bool begins; /* starts the greeting, as the dialling side does */
+    bool begins;    /* starts the greeting, as the dialling side does */
+    bool has_begun; /* a step of the greeting has run */
     bool has_greeted;
     bool has_ended; /* the other side will send no more */
     int32_t failed; /* -errno once the stream can no longer be used */
@@ -164,15 +165,22 @@ static void hold_back(struct wire_filtered *f)
     f->is_held_back = true;
 }
 
+static void report_handshake(struct wire_filtered *f)
+{
+    if (f->stream->on_handshake)
+        f->stream->on_handshake(f->stream, f->has_begun && !f->has_greeted, f->held.capacity);
+}
+
 static void take(struct wire_filtered *f, struct slice bytes)
 {
-    if (f->failed != 0 || f->has_ended)
+    if (f->failed != 0 || f->has_ended || atomic_load(&f->is_given_up))
         return;
     if (f->is_greeting) {
         if (!buffer_add(&f->held, bytes))
             fail(f, -ENOMEM);
         else if (f->held.size >= WIRE_HELD_BYTES)
             hold_back(f);
+        report_handshake(f);
         return;
     }
     if (!f->filter->ops->take(f->state, bytes)) {
@@ -232,7 +240,11 @@ static void greet_done(struct io_job *job)
 {
     struct wire_filtered *f = LIST_ENTRY(job, struct wire_filtered, job);
     f->is_greeting = false;
+    f->has_begun = true;
     f->has_greeted = f->greeting == WIRE_GREETING_DONE;
+    struct buffer held = f->held;
+    f->held = buffer_growable(BUFFER_UNCAPPED);
+    report_handshake(f);
     if (f->greeting != WIRE_GREETING_GOES_ON)
         f->filter->ops->greeted(f->state, f->has_greeted);
     if (f->greeting == WIRE_GREETING_FAILED)
@@ -240,8 +252,6 @@ static void greet_done(struct io_job *job)
     else if (f->has_greeted)
         deliver(f); /* bytes that came with the last part of the greeting */
     send_more(f);
-    struct buffer held = f->held;
-    f->held = buffer_growable(BUFFER_UNCAPPED);
     if (held.size > 0)
         take(f, buffer_slice(&held));
     buffer_done(&held);
@@ -352,8 +362,10 @@ void wire_end(struct wire_stream *s)
 
 void wire_shutdown(struct wire_stream *s)
 {
-    if (s->filtered)
+    if (s->filtered) {
         atomic_store(&s->filtered->is_given_up, true);
+        buffer_done(&s->filtered->held); /* its job may wait in the queue for long */
+    }
     s->io->ops->shutdown(s->io, s->fd);
 }
 

@@ -29,6 +29,9 @@ struct wire_stream {
     struct io_ref recv_ref;
     struct io_ref send_ref;
     struct wire_filtered *filtered; /* NULL: bytes pass unchanged */
+    /* Lets the owner account for the memory of a handshake; may be set after wire_open.
+     * has_begun: the filter has state for an unfinished handshake. held_bytes: buffered input. */
+    void (*on_handshake)(struct wire_stream *s, bool has_begun, size_t held_bytes);
 };
 
 /* filter: NULL for none, else it must outlive the stream. False: no memory; fd still belongs to the

@@ -52,11 +52,14 @@ static void on_auth_known(struct read *read, enum etcd_error error)
 {
     struct deferred *d = LIST_ENTRY(read, struct deferred, read);
     struct services *s = d->call->services;
-    slow_wait_end(d->call);
+    service_wait_end(d->call);
     api_call_on_gone(d->call, NULL, NULL);
     if (error == ETCD_OK) {
         sessions_see_keys(&s->sessions, services_auth(s)); /* services_turn_end comes too late */
-        api_admit(d->call, d->request);
+        if (grpc_call_identify_again(d->call->grpc))
+            api_admit(d->call, d->request);
+        else
+            api_call_abort(d->call, ETCD_E_TOO_MANY_REQUESTS);
     } else if (error == ETCD_E_TIMEOUT) {
         refuse_unknown(d->call);
     } else {
@@ -103,7 +106,7 @@ static bool denial_is_in_doubt(const struct api_call *call, const ProtobufCMessa
 static void on_confirmed(struct read *read, enum etcd_error error)
 {
     struct deferred *d = LIST_ENTRY(read, struct deferred, read);
-    slow_wait_end(d->call);
+    service_wait_end(d->call);
     if (error == ETCD_OK)
         serve(d->call, d->request);
     else

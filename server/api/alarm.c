@@ -49,7 +49,7 @@ static void answer_of_type(struct api_call *call, enum machine_alarm_type type)
 static void on_confirmed(struct read *read, enum etcd_error error)
 {
     struct alarm_call *a = LIST_ENTRY(read, struct alarm_call, read);
-    slow_wait_end(a->call);
+    service_wait_end(a->call);
     if (error != ETCD_OK)
         api_call_finish(a->call, error);
     else

@@ -2,10 +2,18 @@
 
 #include "proto/pb_arena.h"
 #include "proto/range_response.h"
+#include "rpc/wire/conn_usage.h"
 #include "server/api/admission.h"
 #include "server/api/audit.h"
+#include "server/api/caller.h"
 #include "server/api/services.h"
 #include "server/api/slow.h"
+
+static void call_release(struct api_call *call)
+{
+    list_remove(&call->link);
+    service_queue_release(call);
+}
 
 /* ---- from the client ---- */
 
@@ -13,7 +21,7 @@ static void on_gone(void *owner, struct grpc_call *grpc)
 {
     struct api_call *call = owner;
     (void)grpc;
-    list_remove(&call->link);
+    call_release(call);
     if (call->gone)
         call->gone(call->owner, call);
 }
@@ -107,6 +115,7 @@ void api_serve(struct services *services, struct grpc_options *options)
         };
     options->methods = services->grpc_methods;
     options->owner = services;
+    options->identify = caller_tier;
     options->on_end = on_end;
 }
 
@@ -192,7 +201,7 @@ void api_call_reply_block(struct api_call *call, uint8_t *block, size_t size)
 
 void api_call_finish(struct api_call *call, enum etcd_error error)
 {
-    list_remove(&call->link);
+    call_release(call);
     call->audit.error = error;
     if (error == ETCD_E_TOO_MANY_REQUESTS)
         grpc_call_finish_busy(call->grpc, etcd_error_text(error));
@@ -211,7 +220,7 @@ void api_call_abort_unknown(struct api_call *call, const char *text)
 {
     if (call->gone)
         call->gone(call->owner, call);
-    list_remove(&call->link);
+    call_release(call);
     grpc_call_finish(call->grpc, GRPC_UNKNOWN, text);
 }
 
@@ -233,9 +242,14 @@ void api_call_on_drained(struct api_call *call, void (*fn)(void *owner, struct a
     grpc_call_on_drained(call->grpc, on_drained, call);
 }
 
-struct conn_reads *api_call_reads(struct api_call *call)
+struct conn_usage *api_call_usage(struct api_call *call)
 {
-    return grpc_call_reads(call->grpc);
+    return grpc_call_usage(call->grpc);
+}
+
+struct budget_account *api_call_account(struct api_call *call)
+{
+    return &api_call_usage(call)->account;
 }
 
 bool api_call_is_blocked(const struct api_call *call)

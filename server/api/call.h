@@ -42,6 +42,9 @@ struct api_call {
     const ProtobufCMessage *checked_request; /* NULL with API_CLIENT_STREAMS */
     bool is_allowed;
 
+    bool is_queued; /* in the node, and charged as `queue` (service_wait_begin) */
+    enum budget_resource queue;
+
     /* For slow.h. */
     const ProtobufCMessage *request; /* NULL: a stream */
     size_t request_bytes;
@@ -119,8 +122,9 @@ size_t api_call_waiting_bytes(const struct api_call *call);
  * taken that. */
 void api_call_on_drained(struct api_call *call, void (*fn)(void *owner, struct api_call *call));
 
-/* See grpc_call_reads and grpc_call_is_blocked. */
-struct conn_reads *api_call_reads(struct api_call *call);
+/* See grpc_call_usage and grpc_call_is_blocked. */
+struct conn_usage *api_call_usage(struct api_call *call);
+struct budget_account *api_call_account(struct api_call *call);
 bool api_call_is_blocked(const struct api_call *call);
 
 /* Whether so much data waits for this client that a large response should wait, too. */

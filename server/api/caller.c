@@ -30,14 +30,42 @@ static bool is_operator(const struct api_call *call)
     return grpc_call_is_control(call->grpc);
 }
 
-static struct slice token_of(const struct api_call *call)
+static struct slice without_scheme(struct slice token)
 {
     static const char scheme[] = "Bearer ";
     enum { SCHEME_BYTES = sizeof scheme - 1 };
-    struct slice token = grpc_call_metadata(call->grpc)->authorization;
     if (token.size >= SCHEME_BYTES && memcmp(token.data, scheme, SCHEME_BYTES) == 0)
         return slice_of(token.data + SCHEME_BYTES, token.size - SCHEME_BYTES);
     return token;
+}
+
+static struct slice token_of(const struct api_call *call)
+{
+    return without_scheme(grpc_call_metadata(call->grpc)->authorization);
+}
+
+enum budget_tier caller_tier(void *services, struct slice token, const char *cert_name,
+                             struct slice *ret_name)
+{
+    struct services *s = services;
+    if (!node_auth_is_known(s->options.node))
+        return cert_name ? BUDGET_USER : BUDGET_ANONYMOUS;
+    struct users *users = machine_users(node_machine(s->options.node));
+    const struct auth_status *auth = users_auth(users);
+    if (!auth->is_enabled)
+        return BUDGET_USER;
+    token = without_scheme(token);
+    const struct session *session =
+        token.size > 0 ? sessions_find(&s->sessions, auth, token) : NULL;
+    if (!session && !cert_name)
+        return BUDGET_ANONYMOUS;
+    *ret_name = session ? session->user : slice_of_text(cert_name);
+    const struct user *user;
+    if (users_find(users, NULL, *ret_name, &user) != KV_OK)
+        return BUDGET_USER; /* the permission check reports the error */
+    if (session && access_login_has_ended(session->password_revision, user))
+        return BUDGET_ANONYMOUS;
+    return user->is_root && (session || s->options.client_cert_auth) ? BUDGET_ROOT : BUDGET_USER;
 }
 
 /* A token counts more than a certificate, as in etcd. */

@@ -19,6 +19,11 @@
 #include "server/api/call.h"
 #include "server/node/node.h"
 
+/* Whose budget pays for a call with these credentials (grpc_options.identify). *ret_name is valid
+ * until the next function of this header is called. */
+enum budget_tier caller_tier(void *services, struct slice token, const char *cert_name,
+                             struct slice *ret_name);
+
 /* Checks a request as the row of its method says. */
 enum etcd_error caller_check_method(struct api_call *call, const ProtobufCMessage *request);
 

@@ -73,7 +73,7 @@ static void answer(struct api_call *call)
 static void on_confirmed(struct read *read, enum etcd_error error)
 {
     struct list_call *l = LIST_ENTRY(read, struct list_call, read);
-    slow_wait_end(l->call);
+    service_wait_end(l->call);
     if (error != ETCD_OK)
         api_call_finish(l->call, error);
     else

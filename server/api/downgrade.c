@@ -67,7 +67,7 @@ static enum etcd_error target_check(const struct node *node, const struct versio
 static void on_confirmed(struct read *read, enum etcd_error error)
 {
     struct downgrade_call *d = LIST_ENTRY(read, struct downgrade_call, read);
-    slow_wait_end(d->call);
+    service_wait_end(d->call);
     struct services *s = d->call->services;
     if (error == ETCD_OK && d->has_target)
         error = target_check(s->options.node, &d->target);

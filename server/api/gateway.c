@@ -102,7 +102,7 @@ static void text_clear(struct http1 *h)
 {
     struct gateway_call *g = h->request;
     buffer_done(&g->text);
-    grpc_local_release(g->gateway->grpc, h->conn, g->text_reserved_bytes);
+    grpc_local_release(h->conn, g->text_reserved_bytes);
     g->text_reserved_bytes = 0;
 }
 
@@ -133,21 +133,20 @@ static bool text_add(struct http1 *h, struct slice bytes)
 }
 
 /* A browser can give a WebSocket no header but its protocol: "Bearer, TOKEN". */
-static bool token_pass(struct http1 *h, struct grpc_local *call)
+static struct slice token_of(const struct http1 *h)
 {
     static const char scheme[] = "Bearer,";
     enum { SCHEME_BYTES = sizeof scheme - 1 };
-    char storage[HTTP1_HEAD_BYTES_MAX];
-    struct buffer value = buffer_fixed(storage, sizeof storage);
+    struct slice token = http1_header(h, "grpc-metadata-token");
     struct slice protocol = http1_header(h, "sec-websocket-protocol");
+    if (token.data)
+        return token;
     if (!h->websocket || protocol.size < SCHEME_BYTES ||
         memcmp(protocol.data, scheme, SCHEME_BYTES) != 0)
-        return true;
+        return http1_header(h, "authorization");
     size_t skip = SCHEME_BYTES;
     skip += protocol.size > skip && protocol.data[skip] == ' ';
-    buffer_add_text(&value, "Bearer ");
-    buffer_add(&value, slice_of(protocol.data + skip, protocol.size - skip));
-    return grpc_local_header(call, "authorization", buffer_slice(&value));
+    return slice_of(protocol.data + skip, protocol.size - skip);
 }
 
 static bool timeout_check(struct http1 *h)
@@ -170,9 +169,7 @@ static bool headers_pass(struct http1 *h, struct grpc_local *call)
         const char *from;
         const char *to;
     } rows[] = {
-        { "authorization", "authorization" },
         { "grpc-timeout", "grpc-timeout" },
-        { "grpc-metadata-token", "token" },
         { "grpc-metadata-hasleader", "hasleader" },
     };
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
@@ -180,7 +177,8 @@ static bool headers_pass(struct http1 *h, struct grpc_local *call)
         if (value.data && !grpc_local_header(call, rows[i].to, value))
             return false;
     }
-    return token_pass(h, call);
+    struct slice token = token_of(h);
+    return !token.data || grpc_local_header(call, "token", token);
 }
 
 static bool call_begin(struct http1 *h)
@@ -425,6 +423,10 @@ void gateway_on_request(struct gateway *gateway, struct http1 *h)
     }
     if (http1_method(h) != HTTP1_POST && !h->websocket) {
         refuse(h, GRPC_UNIMPLEMENTED, slice_of_text("Method Not Allowed"));
+        return;
+    }
+    if (!grpc_local_identify(gateway->grpc, h->conn, token_of(h))) {
+        refuse(h, GRPC_RESOURCE_EXHAUSTED, slice_of_text("etcdserver: too many requests"));
         return;
     }
     struct gateway_call *g = calloc(1, sizeof *g);

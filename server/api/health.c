@@ -50,12 +50,19 @@ void service_health_turn_end(struct services *s)
     if (list_is_empty(&s->health_watches))
         return;
     serving_status status = status_now(s);
+    if (s->health_told == (int)status)
+        return;
+    s->health_told = (int)status;
     struct list *next;
     for (struct list *node = s->health_watches.next; node != &s->health_watches; node = next) {
         struct health_watch *w = LIST_ENTRY(node, struct health_watch, link);
         next = node->next;
-        if (w->is_known && w->told != status && api_call_waiting_bytes(w->call) == 0)
+        if (!w->is_known || w->told == status)
+            continue;
+        if (api_call_waiting_bytes(w->call) == 0)
             tell(w, status);
+        else
+            s->health_told = 0;
     }
 }
 
@@ -79,6 +86,8 @@ void service_health_watch(struct api_call *call, const ProtobufCMessage *request
     w->is_known = r->service[0] == '\0';
     list_push_back(&call->services->health_watches, &w->link);
     api_call_on_gone(call, on_gone, w);
+    if (call->services->health_told != (int)status_now(call->services))
+        call->services->health_told = 0;
     tell(w, w->is_known ? status_now(call->services)
                         : GRPC__HEALTH__V1__HEALTH_CHECK_RESPONSE__SERVING_STATUS__SERVICE_UNKNOWN);
 }

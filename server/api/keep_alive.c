@@ -17,7 +17,6 @@ enum {
     ANSWER_BYTES_MAX = 1 << 20, /* answers that its client has not taken */
     LOOP_KEYS_MAX = 500,        /* of a lease, checked in well under a millisecond (I10) */
     CHECK_JOBS_MAX = 8,
-    CHECK_WAITS_MAX = 16384, /* renewals that wait for such a job */
 };
 
 struct check_job;
@@ -69,6 +68,7 @@ static void renewal_free(struct renewal *renewal)
         check_wait_end(renewal->stream->call->services, renewal);
     list_remove(&renewal->link);
     renewal->stream->count--;
+    budget_release(api_call_account(renewal->stream->call), BUDGET_RENEWALS, 1);
     free(renewal);
 }
 
@@ -173,10 +173,6 @@ static void checks_advance(struct services *s);
 static void check_wait(struct renewal *renewal)
 {
     struct services *s = renewal->stream->call->services;
-    if (s->lease_check_wait_count == CHECK_WAITS_MAX) {
-        refuse_busy(renewal);
-        return;
-    }
     list_push_back(&s->lease_check_waits, &renewal->wait_link);
     s->lease_check_wait_count++;
     checks_advance(s);
@@ -311,7 +307,8 @@ void service_lease_keep_alive(struct api_call *call, const ProtobufCMessage *req
 {
     struct keep_alive *k = call->owner ? call->owner : keep_alive_open(call);
     struct renewal *renewal = k && k->count < RENEWALS_MAX ? calloc(1, sizeof *renewal) : NULL;
-    if (!renewal) {
+    if (!renewal || !budget_take(api_call_account(call), BUDGET_RENEWALS, 1)) {
+        free(renewal);
         if (k)
             api_call_abort(call, ETCD_E_TOO_MANY_REQUESTS);
         else

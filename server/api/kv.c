@@ -59,7 +59,7 @@ static void on_gone(void *owner, struct api_call *call)
 static void on_done(struct request *request)
 {
     struct write_call *w = LIST_ENTRY(request, struct write_call, request);
-    slow_wait_end(w->call);
+    service_wait_end(w->call);
     if (request->reply.error == ETCD_OK) {
         w->answer(w);
         return;
@@ -130,8 +130,7 @@ static void propose(struct api_call *call, uint32_t field, void (*answer)(struct
     w->request.done = on_done;
     list_init(&w->wait.link);
     api_call_on_gone(call, on_gone, w);
-    service_crowds(call);
-    node_submit(s->options.node, &w->request);
+    service_submit(call, &w->request);
 }
 
 /* ---- Put ---- */

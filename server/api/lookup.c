@@ -107,7 +107,7 @@ static void on_confirmed(struct read *read, enum etcd_error error)
 {
     struct lookup_call *l = LIST_ENTRY(read, struct lookup_call, read);
     struct services *s = l->call->services;
-    slow_wait_end(l->call);
+    service_wait_end(l->call);
     struct lookup_job *job = error == ETCD_OK ? job_new(l, &error) : NULL;
     if (!job) {
         s->jobs_refused += error == ETCD_E_TOO_MANY_REQUESTS;

@@ -99,7 +99,7 @@ static void move_on_gone(void *owner, struct api_call *call)
 static void move_on_confirmed(struct read *read, enum etcd_error error)
 {
     struct move_call *m = LIST_ENTRY(read, struct move_call, read);
-    slow_wait_end(m->call);
+    service_wait_end(m->call);
     if (error != ETCD_OK)
         api_call_finish(m->call, error);
     else

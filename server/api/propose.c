@@ -21,7 +21,7 @@ static void on_gone(void *owner, struct api_call *call)
 static void on_done(struct request *request)
 {
     struct proposal *p = LIST_ENTRY(request, struct proposal, request);
-    slow_wait_end(p->call);
+    service_wait_end(p->call);
     if (request->reply.error != ETCD_OK)
         api_call_finish(p->call, request->reply.error);
     else
@@ -43,6 +43,5 @@ void api_propose(struct api_call *call, const Holdfastpb__Command *command,
     p->request.reply.arena = call->arena;
     p->request.done = on_done;
     api_call_on_gone(call, on_gone, p);
-    service_crowds(call);
-    node_submit(call->services->options.node, &p->request);
+    service_submit(call, &p->request);
 }

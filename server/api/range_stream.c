@@ -309,10 +309,10 @@ static void on_slot(struct long_read *read)
 {
     struct range_stream *s = LIST_ENTRY(read, struct range_stream, long_read);
     struct services *services = s->call->services;
-    struct conn_reads *conn = api_call_reads(s->call); /* it outlives the call */
+    struct budget_account *account = api_call_account(s->call); /* it outlives the call */
     struct chunk *c = chunk_next(s);
     if (!c) {
-        share_give_back(&services->long_reads, &conn->long_running, 1);
+        budget_release(account, BUDGET_LONG_READS, 1);
         return;
     }
     c->context.steps_max = UINT64_MAX;
@@ -349,7 +349,7 @@ static bool first_is_blocked(const struct short_read *read)
 static void stream_begin(struct range_stream *s)
 {
     s->first = (struct short_read){
-        .conn = api_call_reads(s->call),
+        .conn = api_call_usage(s->call),
         .run = first_run,
         .is_blocked = first_is_blocked,
     };
@@ -369,7 +369,7 @@ static void on_gone(void *owner, struct api_call *call)
 {
     struct range_stream *s = owner;
     node_cancel_read(call->services->options.node, &s->read);
-    short_reads_cancel(&s->first);
+    short_reads_cancel(&s->call->services->short_reads, &s->first);
     service_slot_wait_end(&s->long_read);
     if (s->chunk) {
         service_slot_give_back(call);

@@ -406,19 +406,20 @@ bool service_slot_take(struct api_call *call)
 {
     struct services *s = call->services;
     return s->jobs_running < s->options.jobs_max && !api_call_is_congested(call) &&
-           share_take(&s->long_reads, &api_call_reads(call)->long_running, 1);
+           budget_take(api_call_account(call), BUDGET_LONG_READS, 1);
 }
 
 void service_slot_give_back(struct api_call *call)
 {
-    share_give_back(&call->services->long_reads, &api_call_reads(call)->long_running, 1);
+    budget_release(api_call_account(call), BUDGET_LONG_READS, 1);
 }
 
 bool service_slot_wait(struct long_read *read)
 {
     struct services *s = read->call->services;
-    if (!share_take(&s->long_waits, &api_call_reads(read->call)->long_waiting, 1))
+    if (!budget_take(api_call_account(read->call), BUDGET_LONG_READ_WAITS, 1))
         return false;
+    s->read_wait_count++;
     list_push_back(&s->read_waits, &read->link);
     slow_queue_begin(read->call);
     return true;
@@ -431,7 +432,8 @@ void service_slot_wait_end(struct long_read *read)
         return;
     list_remove(&read->link);
     slow_queue_end(call);
-    share_give_back(&call->services->long_waits, &api_call_reads(call)->long_waiting, 1);
+    budget_release(api_call_account(call), BUDGET_LONG_READ_WAITS, 1);
+    call->services->read_wait_count--;
 }
 
 /* Begins waiting reads in the order in which they came, but skips those whose clients are slow. */
@@ -538,7 +540,7 @@ static bool short_is_blocked(const struct short_read *read)
 static void read_short(struct read_call *r)
 {
     r->short_read = (struct short_read){
-        .conn = api_call_reads(r->call),
+        .conn = api_call_usage(r->call),
         .run = short_run,
         .is_blocked = short_is_blocked,
     };
@@ -549,7 +551,7 @@ static void read_short(struct read_call *r)
 static void on_confirmed(struct read *read, enum etcd_error error)
 {
     struct read_call *r = LIST_ENTRY(read, struct read_call, read);
-    slow_wait_end(r->call);
+    service_wait_end(r->call);
     if (error != ETCD_OK)
         api_call_finish(r->call, error);
     else if (r->kind == READ_HASH)
@@ -563,7 +565,7 @@ static void on_gone(void *owner, struct api_call *call)
     struct read_call *r = owner;
     ASSERT(r->call == call);
     node_cancel_read(r->call->services->options.node, &r->read);
-    short_reads_cancel(&r->short_read);
+    short_reads_cancel(&call->services->short_reads, &r->short_read);
     if (r->job) {
         if (!r->job->is_cold)
             service_slot_give_back(r->call);

@@ -6,6 +6,7 @@
  * get generated names, which never appear on the wire. */
 #include <stdarg.h>
 #include <stdio.h>
+#include <stdlib.h>
 
 #include "descriptor.pb-c.h"
 #include "reflection.pb-c.h"
@@ -16,6 +17,7 @@ enum {
     NAME_BYTES_MAX = 160,
     PACKAGES_MAX = 16,
     ONEOFS_MAX = 4,
+    CACHE_BYTES_MAX = 4 << 20,
     WAITING_BYTES_MAX = 1 << 20, /* of answers that the client has not taken yet */
 };
 
@@ -347,6 +349,51 @@ static bool file_describe(struct types *t, const char *package, struct slice *re
     return packed != NULL;
 }
 
+/* ---- the cache ---- */
+
+/* Anyone may ask, so nothing is computed twice. */
+struct reflection {
+    struct arena arena;
+    struct types types;
+    size_t file_count;
+    struct {
+        const char *package;
+        struct slice packed;
+    } files[PACKAGES_MAX];
+};
+
+static struct reflection *reflection_of(struct services *s)
+{
+    if (!s->reflection && (s->reflection = calloc(1, sizeof *s->reflection))) {
+        arena_init(&s->reflection->arena, CACHE_BYTES_MAX);
+        types_find(&s->reflection->types);
+    }
+    return s->reflection;
+}
+
+void service_reflection_free(struct reflection *reflection)
+{
+    if (reflection)
+        arena_done(&reflection->arena);
+    free(reflection);
+}
+
+static bool file_of(struct reflection *cache, const char *package, struct slice *ret_packed)
+{
+    for (size_t i = 0; i < cache->file_count; i++) {
+        *ret_packed = cache->files[i].packed;
+        if (strcmp(cache->files[i].package, package) == 0)
+            return true;
+    }
+    struct slice packed;
+    if (cache->file_count == PACKAGES_MAX || !file_describe(&cache->types, package, &packed) ||
+        !arena_copy(&cache->arena, packed, ret_packed))
+        return false;
+    cache->files[cache->file_count].package = package;
+    cache->files[cache->file_count++].packed = *ret_packed;
+    return true;
+}
+
 /* ---- requests ---- */
 
 /* The symbol itself, or something in it. */
@@ -359,23 +406,21 @@ static bool names(const char *symbol, struct slice name)
 /* The package of a symbol: "package.Service", "package.Message.Enum"; or NULL. */
 static const char *package_find(const struct types *t, const char *symbol)
 {
+    size_t count;
+    const struct api_method *methods = api_methods(&count);
+    for (size_t i = 0; i < count; i++) {
+        const char *service = methods[i].grpc_path + 1;
+        const char *package = methods[i].request->package_name;
+        struct slice name;
+        if (names(symbol, slice_of(service, strcspn(service, "/"))) &&
+            service_of(methods[i].grpc_path, package, &name))
+            return package;
+    }
     for (size_t i = 0; i < t->count; i++) {
-        const char *package = package_of(&t->list[i]);
-        size_t size = strlen(package);
-        if (strncmp(symbol, package, size) != 0 || symbol[size] != '.')
-            continue;
-        struct slice service;
-        size_t count;
-        const struct api_method *methods = api_methods(&count);
-        for (size_t m = 0; m < count; m++) {
-            if (service_of(methods[m].grpc_path, package, &service) &&
-                names(symbol + size + 1, service))
-                return package;
-        }
         const char *name =
             t->list[i].message ? t->list[i].message->name : t->list[i].enumeration->name;
         if (names(symbol, slice_of_text(name)))
-            return package;
+            return package_of(&t->list[i]);
     }
     return NULL;
 }
@@ -431,7 +476,7 @@ static void reply(struct api_call *call, struct types *t,
         response.message_response_case =
             GRPC__REFLECTION__V1__SERVER_REFLECTION_RESPONSE__MESSAGE_RESPONSE_LIST_SERVICES_RESPONSE;
         response.list_services_response = &services;
-    } else if (package && file_describe(t, package, &packed)) {
+    } else if (package && file_of(call->services->reflection, package, &packed)) {
         file = (ProtobufCBinaryData){ packed.size, (uint8_t *)(uintptr_t)packed.data };
         files.file_descriptor_proto = &file;
         files.n_file_descriptor_proto = 1;
@@ -453,16 +498,14 @@ void service_reflection(struct api_call *call, const ProtobufCMessage *request)
 {
     const Grpc__Reflection__V1__ServerReflectionRequest *r =
         (const Grpc__Reflection__V1__ServerReflectionRequest *)request;
-    struct arena *arena = &call->services->stream_request; /* valid as long as the handler runs */
-    struct types *t = arena_alloc(arena, sizeof *t);
-    if (!t || api_call_waiting_bytes(call) > WAITING_BYTES_MAX) {
+    struct reflection *cache = reflection_of(call->services);
+    if (!cache || api_call_waiting_bytes(call) > WAITING_BYTES_MAX) {
         api_call_finish(call, ETCD_E_TOO_MANY_REQUESTS);
         return;
     }
-    t->arena = arena;
-    t->is_full = false;
-    t->count = 0;
-    types_find(t);
+    struct types *t = &cache->types;
+    t->arena = &call->services->stream_request; /* valid as long as the handler runs */
+    t->is_full = t->count == TYPES_MAX;
     const char *package = NULL;
     if (r->message_request_case ==
         GRPC__REFLECTION__V1__SERVER_REFLECTION_REQUEST__MESSAGE_REQUEST_FILE_BY_FILENAME)

@@ -97,8 +97,11 @@ void service_operations_replay(struct api_call *call, const ProtobufCMessage *re
         api_call_finish(call, error);
         return;
     }
+    if (!service_wait_begin(call, BUDGET_WRITES)) {
+        api_call_finish(call, ETCD_E_TOO_MANY_REQUESTS);
+        return;
+    }
     api_call_on_gone(call, on_gone, r);
-    service_crowds(call);
     r->count = r->waiting = count;
     call->audit.was_proposed = true;
     for (size_t i = 0; i < count; i++) {

@@ -83,9 +83,7 @@ bool services_open(struct services *s, const struct services_options *options)
     arena_init(&s->scratch, SCRATCH_BYTES_MAX);
     arena_init(&s->stream_request, (size_t)options->request_bytes_max * STREAM_REQUEST_MESSAGES +
                                        STREAM_REQUEST_BYTES_MIN);
-    s->long_reads.max = options->jobs_max;
     list_init(&s->read_waits);
-    s->long_waits.max = options->read_waits_max;
     short_reads_init(&s->short_reads, options->io, &s->cold);
     list_init(&s->lease_check_waits);
     list_init(&s->snapshots);
@@ -131,15 +129,33 @@ void services_close(struct services *s)
     watches_close(&s->watches);
     short_reads_done(&s->short_reads);
     sessions_done(&s->sessions);
+    service_reflection_free(s->reflection);
     verifier_close(&s->verifier);
     ASSERT(list_is_empty(&s->streams));
     ASSERT(s->jobs_running + s->short_reads.cold_running + auth_jobs_running(s) == 0);
     ASSERT(s->lease_checks_running == 0);
     ASSERT(s->packing_bytes == 0);
-    ASSERT(s->long_waits.used + s->lease_check_wait_count == 0);
+    ASSERT(s->read_wait_count + s->lease_check_wait_count == 0);
     ASSERT(s->snapshot_count == 0);
     arena_done(&s->scratch);
     arena_done(&s->stream_request);
+}
+
+void services_set_limits(const struct services *s, struct budget *budget)
+{
+    const struct services_options *o = &s->options;
+    /* Of the anonymous calls, only logins get as far as the node's queues. */
+    uint32_t queue_max = node_waiting(o->node).max;
+    struct budget_limit queue = { .max = queue_max, .anonymous_max = queue_max / 2 };
+    budget_set_limit(budget, BUDGET_WRITES, queue);
+    budget_set_limit(budget, BUDGET_READS, queue);
+    budget_set_limit(budget, BUDGET_RENEWALS, (struct budget_limit){ .max = queue_max });
+    budget_set_limit(budget, BUDGET_LONG_READS, (struct budget_limit){ .max = o->jobs_max });
+    budget_set_limit(budget, BUDGET_LONG_READ_WAITS,
+                     (struct budget_limit){ .max = o->read_waits_max });
+    budget_set_limit(budget, BUDGET_WATCHES, (struct budget_limit){ .max = o->watches_max });
+    budget_set_limit(budget, BUDGET_WATCH_KEY_BYTES,
+                     (struct budget_limit){ .max = FEED_KEYS_BYTES_MAX });
 }
 
 /* How many more requests may wait before half of the room is taken; 0 when it is taken. */
@@ -169,11 +185,41 @@ void services_turn_end(struct services *s, struct grpc_server *grpc)
     service_health_turn_end(s);
 }
 
-void service_crowds(struct api_call *call)
+bool service_wait_begin(struct api_call *call, enum budget_resource queue)
 {
-    if (room_left(call->services) == 0)
-        api_call_hold(call);
+    struct budget_account *account = api_call_account(call);
+    service_queue_release(call);
     slow_wait_begin(call);
+    call->queue = queue;
+    call->is_queued = budget_take(account, queue, 1);
+    struct node_waiting waiting = node_waiting(call->services->options.node);
+    uint32_t queued = queue == BUDGET_WRITES ? waiting.writes : waiting.reads;
+    if (queued >= waiting.max / 2 && budget_is_heavy(account, queue))
+        api_call_hold(call);
+    return call->is_queued;
+}
+
+void service_wait_end(struct api_call *call)
+{
+    service_queue_release(call);
+    slow_wait_end(call);
+}
+
+void service_queue_release(struct api_call *call)
+{
+    if (call->is_queued)
+        budget_release(api_call_account(call), call->queue, 1);
+    call->is_queued = false;
+}
+
+void service_submit(struct api_call *call, struct request *request)
+{
+    if (service_wait_begin(call, BUDGET_WRITES)) {
+        node_submit(call->services->options.node, request);
+        return;
+    }
+    request->reply.error = ETCD_E_TOO_MANY_REQUESTS;
+    request->done(request);
 }
 
 static enum etcd_error authorise_again(void *call)
@@ -183,17 +229,12 @@ static enum etcd_error authorise_again(void *call)
 
 void service_read(struct api_call *call, struct read *read)
 {
-    enum { FEW_READS = 128 };
-    struct node *node = call->services->options.node;
-    service_crowds(call);
-    struct node_waiting waiting = node_waiting(node);
     read->authorise = authorise_again;
     read->caller = call;
-    read->client_count = &api_call_reads(call)->confirming_count;
-    if (waiting.reads >= waiting.max - waiting.max / 16 && *read->client_count >= FEW_READS)
-        read->done(read, ETCD_E_TOO_MANY_REQUESTS);
+    if (service_wait_begin(call, BUDGET_READS))
+        node_read(call->services->options.node, read);
     else
-        node_read(node, read);
+        read->done(read, ETCD_E_TOO_MANY_REQUESTS);
 }
 
 void service_job_end(struct services *s)

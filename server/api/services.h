@@ -12,7 +12,6 @@
 #define SERVER_API_SERVICES_H
 
 #include "base/log_limit.h"
-#include "base/share.h"
 #include "cluster.pb-c.h"
 #include "rpc.pb-c.h"
 #include "server/api/audit.h"
@@ -27,6 +26,7 @@
 #define SERVICE_STORAGE_VERSION        "3.7.0"
 #define SERVICE_STORAGE_VERSION_BEFORE "3.6.0" /* a cluster that can still be downgraded */
 
+struct reflection;
 struct standby;
 
 struct services_options {
@@ -75,11 +75,10 @@ struct services {
     uint64_t logins_failed;
     uint64_t logins_refused; /* by a rate limit */
     struct log_limit login_lines;
-    uint32_t jobs_running;   /* service_job_end takes one away */
-    bool has_job_ended;      /* since the last turn */
-    struct share long_reads; /* limited by jobs_max */
-    struct list read_waits;  /* struct long_read; the first has waited longest */
-    struct share long_waits; /* their number, limited by read_waits_max */
+    uint32_t jobs_running;  /* service_job_end takes one away */
+    bool has_job_ended;     /* since the last turn */
+    struct list read_waits; /* struct long_read; the first has waited longest */
+    uint32_t read_wait_count;
     struct short_reads short_reads;
     struct cold cold;
     uint64_t cold_reads;
@@ -87,6 +86,7 @@ struct services {
     uint32_t lease_check_wait_count;
     struct list lease_check_waits; /* struct renewal */
     struct list health_watches;
+    int health_told;        /* the status that all of them have been sent; 0: they differ */
     uint64_t drains;        /* as of the last turn */
     uint64_t packing_bytes; /* of large_answer.h */
     uint64_t jobs_refused;  /* by read_waits_max, or by jobs_max for reads that do not wait */
@@ -97,7 +97,8 @@ struct services {
     struct slow_call slowest[SLOW_CALLS_MAX];
     uint64_t slow_calls;
     struct log_limit slow_lines;
-    const struct pages *pages; /* for MemberFigures; NULL: the gRPC server does not run */
+    struct reflection *reflection; /* NULL: not asked for yet */
+    const struct pages *pages;     /* for MemberFigures; NULL: the gRPC server does not run */
     bool is_ending;
     void (*jobs_ended)(void *owner); /* of services_await_jobs; NULL: nobody waits */
     void *jobs_ended_owner;
@@ -127,20 +128,31 @@ void services_on_job_done(struct services *s);
  * completed. */
 void services_end_streams(struct services *s);
 
+/* Sets the limits of the resources that the services charge. Call it before any client connects. */
+void services_set_limits(const struct services *s, struct budget *budget);
+
 /* Resumes work that waited for room, here or at the clients. */
 void services_turn_end(struct services *s, struct grpc_server *grpc);
 
 /* ---- shared by the services ---- */
 
-/* Call when a call is about to wait in the node. If half of the room there is taken, the call's
- * connection is not read for a while. So requests that a client sends too fast wait at the client,
- * where they cost nothing. Only requests that come nevertheless, from many clients or after half a
- * second, are refused. */
-void service_crowds(struct api_call *call);
+/* Call when a call is about to wait in the node's queue of BUDGET_WRITES or BUDGET_READS. If half
+ * of that queue is taken, the connections of the principals that hold most of it are not read for a
+ * while. So requests that a client sends too fast wait at the client, where they cost nothing.
+ * False: the principal's share is used up nevertheless; refuse with ETCD_E_TOO_MANY_REQUESTS. */
+bool service_wait_begin(struct api_call *call, enum budget_resource queue)
+    __attribute__((warn_unused_result));
 
-/* service_crowds, then node_read. The caller is authorised again before read->done runs. The last
- * sixteenth of the room for reads is kept for connections with few reads, since a flood may have
- * been received before its connection is held. */
+/* Call when any wait for the node is over. */
+void service_wait_end(struct api_call *call);
+
+/* Releases the call's place in the queue, if it has one. */
+void service_queue_release(struct api_call *call);
+
+/* service_wait_begin, then node_submit. request->done also runs for a refusal. */
+void service_submit(struct api_call *call, struct request *request);
+
+/* service_wait_begin, then node_read. The caller is authorised again before read->done runs. */
 void service_read(struct api_call *call, struct read *read);
 
 /* Call when one of jobs_running has ended. Reads and streams that wait for that begin at the end of
@@ -226,6 +238,9 @@ void service_health_watch(struct api_call *call, const ProtobufCMessage *request
 /* read.c: called with grpc_server_drains; begins reads that have waited for their turn, for another
  * job to end, or for their clients to take earlier answers. */
 void service_reads_advance(struct services *s, uint64_t drains);
+
+/* reflection.c: frees the cached descriptors. NULL is fine. */
+void service_reflection_free(struct reflection *reflection);
 
 /* health.c: tells clients that watch the health about changes. */
 void service_health_turn_end(struct services *s);

@@ -36,6 +36,7 @@ struct watch {
     struct list link; /* in stream->all */
     int64_t id;
     int64_t start_revision;
+    uint64_t key_bytes;
     bool is_lost; /* to a compaction; the id stays taken until cancelled, as in etcd */
     bool fragments;
     bool notifies;
@@ -54,6 +55,8 @@ struct watch_stream {
     struct list all; /* in order of creation; the order of by_id would reveal its hashes */
     int64_t id_next;
     uint64_t sent_bytes;
+    uint64_t charged_count; /* to the connection's account, until the call is gone */
+    uint64_t charged_key_bytes;
     bool awaits_drained;
     bool is_failed; /* no room for a response: the stream ends with the turn */
     bool owes_progress;
@@ -377,15 +380,31 @@ static int64_t id_choose(struct watch_stream *s, int64_t wanted)
     return s->id_next++;
 }
 
+static bool watch_is_affordable(struct watch_stream *s, uint64_t key_bytes)
+{
+    const struct budget_account *account = api_call_account(s->call);
+    return budget_available(account, BUDGET_WATCHES) > 0 &&
+           budget_available(account, BUDGET_WATCH_KEY_BYTES) >= key_bytes;
+}
+
+static void stream_charge(struct watch_stream *s, uint64_t count, uint64_t key_bytes)
+{
+    struct budget_account *account = api_call_account(s->call);
+    budget_adjust(account, BUDGET_WATCHES, &s->charged_count, count);
+    budget_adjust(account, BUDGET_WATCH_KEY_BYTES, &s->charged_key_bytes, key_bytes);
+}
+
 /* Returns NULL, or the reason for refusing the watch. */
 static const char *watch_begin(struct watch_stream *s, const Etcdserverpb__WatchCreateRequest *r,
                                const struct key_range *range, int64_t id)
 {
-    struct watch *w = calloc(1, sizeof *w);
+    uint64_t key_bytes = r->key.len + r->range_end.len;
+    struct watch *w = watch_is_affordable(s, key_bytes) ? calloc(1, sizeof *w) : NULL;
     if (!w)
         return etcd_error_text(ETCD_E_TOO_MANY_REQUESTS);
     w->stream = s;
     w->id = id;
+    w->key_bytes = key_bytes;
     w->start_revision = r->start_revision;
     w->fragments = r->fragment;
     w->notifies = r->progress_notify;
@@ -400,6 +419,7 @@ static const char *watch_begin(struct watch_stream *s, const Etcdserverpb__Watch
     if (feed_add(s->watches->feed, &w->follower, &s->client, range, kind_of(r),
                  r->start_revision)) {
         list_push_back(&s->all, &w->link);
+        stream_charge(s, s->charged_count + 1, s->charged_key_bytes + key_bytes);
         return NULL;
     }
     map_remove(&s->by_id, (uint64_t)id);
@@ -437,6 +457,8 @@ static void watch_free(struct watch_stream *s, struct watch *w)
 {
     list_remove(&w->link);
     list_remove(&w->forbidden);
+    if (s->call)
+        stream_charge(s, s->charged_count - 1, s->charged_key_bytes - w->key_bytes);
     if (!w->is_lost)
         feed_remove(s->watches->feed, &w->follower);
     free(w);
@@ -505,6 +527,7 @@ static void on_gone(void *owner, struct api_call *call)
 {
     struct watch_stream *s = owner;
     io_timer_cancel(call->services->options.io, &s->notify);
+    stream_charge(s, 0, 0);
     s->call = NULL;
     list_remove(&s->link);
     list_push_back(&s->watches->gone, &s->link);

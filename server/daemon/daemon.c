@@ -519,6 +519,7 @@ static enum exit_code open_services(struct daemon *d, char *detail)
     d->pages.console = console_mode_of(d->options.flags->console);
     struct grpc_options options = grpc_options_of(d);
     if (is_open && grpc_server_open(&d->grpc, &options) == GRPC_SERVER_OK) {
+        services_set_limits(&d->services, grpc_server_budget(d->grpc));
         pages_serve(&d->pages, d->grpc, options.message_bytes_max);
         const struct options *flags = d->options.flags;
         disk_room_open(&d->disk_room, d->options.io, d->node, flags->data_dir, d->options.disk_room,

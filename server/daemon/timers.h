@@ -2,6 +2,7 @@
 #ifndef SERVER_DAEMON_TIMERS_H
 #define SERVER_DAEMON_TIMERS_H
 
+#include "rpc/http/grpc.h"
 #include "server/daemon/daemon.h"
 
 enum { TIMERS_OF_NODE = 8192 };
@@ -10,7 +11,9 @@ enum { TIMERS_OF_NODE = 8192 };
  * no client can take theirs. */
 static inline uint32_t timers_needed(const struct daemon_sizes *sizes)
 {
-    return sizes->connections_max + sizes->calls_max + 2 * sizes->requests_max + TIMERS_OF_NODE;
+    /* A call has a deadline, and a watch stream also its progress notifications. */
+    uint32_t of_calls = 2 * (sizes->calls_max + GRPC_ANONYMOUS_CALLS_MAX);
+    return sizes->connections_max + of_calls + 2 * sizes->requests_max + TIMERS_OF_NODE;
 }
 
 #endif

@@ -11,7 +11,6 @@ enum {
     RECORDS_BETWEEN_CLOCKS = 32,
     FOLLOWERS_BETWEEN_CLOCKS = 16,
     NEAR_REVISIONS = 256,
-    KEYS_BYTES_MAX = 512 << 20, /* the ranges that are followed: a key may have a megabyte */
 };
 
 static struct feed_group *group_of(struct feed_range *range)
@@ -55,7 +54,7 @@ static struct feed_group *group_new(struct feed *feed, const struct key_range *r
 {
     size_t end_bytes = range->is_point || range->is_open ? 0 : range->end.size;
     size_t keys_bytes = range->start.size + end_bytes;
-    bool fits = keys_bytes <= KEYS_BYTES_MAX - feed->keys_bytes;
+    bool fits = keys_bytes <= FEED_KEYS_BYTES_MAX - feed->keys_bytes;
     struct feed_group *group = fits ? calloc(1, sizeof *group + keys_bytes) : NULL;
     if (!group)
         return NULL;

@@ -17,6 +17,8 @@
 #include "server/feed/batch.h"
 #include "server/node/node.h"
 
+enum { FEED_KEYS_BYTES_MAX = 512 << 20 }; /* of all watched ranges: a key may have a megabyte */
+
 struct feed;
 struct feed_group;
 

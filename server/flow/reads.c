@@ -37,8 +37,6 @@ static bool add(struct reads *set, struct read *read, struct list *to)
     read->set = set;
     read->is_waiting = true;
     set->count++;
-    if (read->client_count)
-        ++*read->client_count;
     list_push_back(to, &read->link);
     return true;
 }
@@ -60,8 +58,6 @@ void reads_cancel(struct reads *set, struct read *read)
         return;
     read->is_waiting = false;
     set->count--;
-    if (read->client_count)
-        --*read->client_count;
     io_timer_cancel(set->io, &read->timer);
     list_remove(&read->link);
 }

@@ -22,7 +22,6 @@ struct read {
     /* Runs right before a `done` with ETCD_OK, and may replace that with an error. NULL: none. */
     enum etcd_error (*authorise)(void *caller);
     void *caller;
-    uint32_t *client_count; /* counts the waiting reads of its client; may be NULL */
     /* Internal. */
     bool is_waiting;
     uint64_t context; /* the context that Raft was asked with */

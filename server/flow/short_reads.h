@@ -1,11 +1,11 @@
 /* short_reads.h: decides when a short read runs, so that reads do not hold up the loop (I10), and
- * one connection does not hold up the others.
+ * one client does not hold up the others.
  *
  * Work is counted in steps of about a microsecond: a visited key, or SHORT_READ_STEP_BYTES of an
  * answer. A round lasts from the end of one turn of the loop to the end of the next. A read runs at
- * once while its connection and the round have steps left. Otherwise it waits, and the connections
- * take turns in the next rounds, SHORT_READS_PASS_STEPS each. For the jobs of a cold store they
- * take turns with one read each.
+ * once while its connection and the round have steps left. Otherwise it waits, and the principals
+ * and their connections (budget.h) take turns in the next rounds, SHORT_READS_PASS_STEPS each. For
+ * the jobs of a cold store they take turns with one read each.
  *
  * Owner:    the caller embeds the read, and keeps it until it runs or is cancelled.
  * Thread:   the loop's.
@@ -14,7 +14,7 @@
 #define SERVER_FLOW_SHORT_READS_H
 
 #include "base/io.h"
-#include "rpc/wire/conn_reads.h"
+#include "rpc/wire/conn_usage.h"
 #include "server/flow/cold.h"
 
 enum {
@@ -29,7 +29,7 @@ enum {
 };
 
 struct short_read {
-    struct conn_reads *conn;
+    struct conn_usage *conn;
     /* Reads, or begins a job if the store is cold. Returns the steps taken on the loop. */
     uint64_t (*run)(struct short_read *read);
     /* Whether its client has to take earlier answers first. */
@@ -43,7 +43,8 @@ struct short_reads {
     struct io *io;
     struct cold *cold;     /* borrowed */
     uint32_t cold_running; /* jobs; the caller counts them */
-    struct list conns;     /* struct conn_reads with waiting reads; the first is next */
+    struct budget *budget; /* queues the connections with waiting reads; NULL until one waits */
+    uint32_t conn_count;   /* with waiting reads */
     struct timer again;    /* starts another turn */
     uint64_t round;
     uint64_t steps; /* of this round */
@@ -57,7 +58,7 @@ void short_reads_done(struct short_reads *set); /* no read may wait */
 bool short_reads_add(struct short_reads *set, struct short_read *read);
 
 /* Does nothing unless the read waits. */
-void short_reads_cancel(struct short_read *read);
+void short_reads_cancel(struct short_reads *set, struct short_read *read);
 
 /* Begins the next round with the reads that wait. */
 void short_reads_turn_end(struct short_reads *set);

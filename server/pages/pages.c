@@ -57,23 +57,9 @@ static void answer_not_found(struct http1 *h)
 
 /* ---- written as a whole, however long ---- */
 
-static void on_written_closed(struct http1 *h)
-{
-    struct pages *p = h->request;
-    p->written_count--;
-}
-
-static const struct http1_handler written = { .closed = on_written_closed };
-
 static void answer_written(struct pages *p, struct http1 *h, const char *type,
                            void (*write)(const struct pages *p, FILE *out))
 {
-    if (p->written_count == PAGES_WRITTEN_MAX) {
-        http1_answer_text(h, 503, text_type, NULL, slice_of_text("too many requests\n"));
-        return;
-    }
-    p->written_count++;
-    http1_handle(h, &written, p);
     char *text = NULL;
     size_t size = 0;
     FILE *out = open_memstream(&text, &size);

@@ -5,16 +5,13 @@
  * Owner:    the daemon.
  * Lifetime: as long as its gRPC server, whose option http1 is &pages.http1.
  * Thread:   the loop's.
- * Bounds:   PAGES_WRITTEN_MAX pages of metrics may be on their way to clients; further requests get
- *           503. */
+ * Bounds:   responses are charged to their connection's budget (rpc/http/http1.h). */
 #ifndef SERVER_PAGES_PAGES_H
 #define SERVER_PAGES_PAGES_H
 
 #include "server/api/gateway.h"
 #include "server/console/console.h"
 #include "server/pages/probes.h"
-
-enum { PAGES_WRITTEN_MAX = 64 };
 
 struct archives;
 struct relay;
@@ -31,7 +28,6 @@ struct pages {
     struct services *services;
     const struct loop_counters *loop; /* NULL: not known */
     uint64_t started_s;               /* since 1970 */
-    uint32_t written_count;           /* pages that their clients have not taken completely */
     const char *origins;              /* --cors */
     const char *hosts;                /* --host-whitelist */
     const struct tls *tls_clients;    /* NULL: none; the same holds for the next field */

@@ -74,7 +74,7 @@ static void simple_sign(struct login *l)
 static void on_key(struct request *request)
 {
     struct login *l = LIST_ENTRY(request, struct login, key_request);
-    slow_wait_end(l->call);
+    service_wait_end(l->call);
     if (request->reply.error != ETCD_OK)
         api_call_finish(l->call, request->reply.error);
     else
@@ -100,8 +100,7 @@ static void key_propose(struct login *l)
     }
     l->key_request.reply.arena = l->call->arena;
     l->key_request.done = on_key;
-    service_crowds(l->call);
-    node_submit(l->call->services->options.node, &l->key_request);
+    service_submit(l->call, &l->key_request);
 }
 
 static void simple_give(struct login *l)
@@ -278,7 +277,7 @@ static void login_begin(struct login *l)
 static void on_confirmed(struct read *read, enum etcd_error error)
 {
     struct login *l = LIST_ENTRY(read, struct login, read);
-    slow_wait_end(l->call);
+    service_wait_end(l->call);
     if (error != ETCD_OK)
         api_call_finish(l->call, error);
     else

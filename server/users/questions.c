@@ -168,7 +168,7 @@ static void status_on_confirmed(struct read *read, enum etcd_error error)
 {
     struct status_call *c = LIST_ENTRY(read, struct status_call, read);
     struct services *s = c->call->services;
-    slow_wait_end(c->call);
+    service_wait_end(c->call);
     if (error != ETCD_OK) {
         api_call_finish(c->call, error);
         return;

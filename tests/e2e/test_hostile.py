@@ -195,7 +195,7 @@ CAPS = {
     calls_with_deadlines: "calls_refused_total",
     streams: "calls_refused_total",
     uploads: "calls_refused_total",
-    gzip_bombs: "calls_refused_total",
+    gzip_bombs: "connections_deferred_total",
     long_reads: "read_jobs_refused_total",
     range_streams: "read_jobs_refused_total",
     passwords: "passwords_refused_total",

@@ -199,11 +199,11 @@ def test_connections_leave_descriptors_for_the_node():
         node.wait_for("few file descriptors")
         with Rpc(node) as rpc:
             rpc.put(b"k", b"before")
-            for _ in range(300):
-                last = stack.enter_context(raw(node))
+            idle = [stack.enter_context(raw(node)) for _ in range(300)]
+            for s in idle:
                 with contextlib.suppress(OSError):
-                    last.sendall(PREFACE + frame(SETTINGS))
-            assert read_all(last) == b"", "there is no room: it is closed, and does not wait"
+                    s.sendall(PREFACE + frame(SETTINGS))
+            read_all(idle[0])  # the oldest idle connection makes way
             for _ in range(40):  # more than two segments of the journal
                 rpc.put(b"k", bytes(1 << 20))
             assert len(rpc.get(b"k").kvs) == 1

@@ -9,7 +9,6 @@
 #include <unistd.h>
 
 #include "base/assert.h"
-#include "rpc/http/http2_pool.h"
 #include "tools/bench/clock.h"
 
 enum {
@@ -25,16 +24,16 @@ bool bench_conn_env_open(struct bench_conn_env *env)
     list_init(&env->dirty);
     env->buffer_bytes = BUFFER_BYTES;
     env->buffer = malloc(BUFFER_BYTES);
-    env->pool = http2_pool_new();
-    if (!env->buffer || !env->pool)
+    env->memory.pool = http2_pool_new();
+    if (!env->buffer || !env->memory.pool)
         return false;
-    env->mem = http2_pool_mem(env->pool);
+    env->mem = http2_pool_mem(&env->memory);
     return true;
 }
 
 void bench_conn_env_close(struct bench_conn_env *env)
 {
-    http2_pool_free(env->pool);
+    http2_pool_free(env->memory.pool);
     free(env->buffer);
 }
 

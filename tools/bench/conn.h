@@ -19,6 +19,7 @@
 #include "base/io.h"
 #include "base/list.h"
 #include "base/slice.h"
+#include "rpc/http/http2_pool.h"
 #include "rpc/wire/addr.h"
 #include "tools/bench/session.h"
 #include "tools/bench/watch.h"
@@ -27,7 +28,6 @@
 enum { BENCH_CALL_TEXT_BYTES = 160, BENCH_AUTHORITY_BYTES_MAX = 320 };
 
 struct bench_conn;
-struct http2_pool;
 
 struct bench_call {
     struct list link; /* for the run, while the call is not in flight */
@@ -69,7 +69,7 @@ struct bench_conn_env {
     struct wire_filter *filter; /* for endpoints with TLS */
     struct slice token;         /* of the user; empty: none */
     int epoll_fd;
-    struct http2_pool *pool;
+    struct http2_memory memory;
     nghttp2_mem mem;
     uint8_t *buffer; /* for received bytes */
     size_t buffer_bytes;

@@ -555,7 +555,7 @@ Test(grpc_call_bounds, small_requests_that_wait_keep_their_room)
 {
     enum { BYTES = 10000 };
     struct grpc_options o = grpc_fixture_options();
-    o.request_bytes_max = 4 * BYTES;
+    o.request_bytes_max = 5 * BYTES; /* one connection gets five twelfths */
     setup_with(&o);
     static uint8_t bytes[GRPC_PREFIX_BYTES + BYTES];
     struct slice message =

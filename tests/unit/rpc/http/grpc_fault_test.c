@@ -648,11 +648,13 @@ Test(grpc_fault, open_calls_are_shared_between_connections)
     static struct recording r;
     struct node n;
     node_open(&n);
+    /* Half of what its principal may have of the users' part of the pool. */
+    enum { SHARE = ((CALLS_MAX - CALLS_MAX / 16) * 8 + 7) / 9 / 2 };
     begin_calls(&n, &r, CALLS_MAX);
-    cr_assert_eq(counters(&n)->calls_open, CALLS_MAX / 2);
-    cr_assert_eq(counters(&n)->calls_refused, CALLS_MAX / 2);
+    cr_assert_eq(counters(&n)->calls_open, SHARE);
+    cr_assert_eq(counters(&n)->calls_refused, CALLS_MAX - SHARE);
     begin_calls(&n, &r, 5);
-    cr_assert_eq(counters(&n)->calls_open, CALLS_MAX / 2 + 5, "the next one finds room");
+    cr_assert_eq(counters(&n)->calls_open, SHARE + 5, "the next one finds room");
     node_close(&n);
 }
 

@@ -1,7 +1,6 @@
 /* Clients that try to cost the server much with little, in frames that are written by hand. */
 #include <criterion/criterion.h>
 #include <stdlib.h>
-#include <zlib.h>
 
 #include "base/bytes.h"
 #include "rpc/http/grpc_internal.h"
@@ -82,12 +81,12 @@ static void setup(void)
         .io = &net.io,
         .methods = methods,
         .method_count = sizeof methods / sizeof methods[0],
-        .connection_count_max = 4,
+        .connection_count_max = 8,
         .stream_count_max = CALLS_MAX,
         .call_count_max = CALLS_MAX,
         .message_bytes_max = MESSAGE_BYTES,
         .header_bytes_max = 64 << 20,
-        .request_bytes_max = 4 * MESSAGE_BYTES,
+        .request_bytes_max = 5 * MESSAGE_BYTES, /* one connection gets five twelfths */
         .response_bytes_max = 16 * MESSAGE_BYTES,
         .connection_out_bytes_max = MESSAGE_BYTES,
         .write_stall_ms = 5000,
@@ -180,7 +179,8 @@ Test(grpc_hostile, an_answer_that_nobody_takes_does_not_keep_its_request)
     ask(&c, BYTES(FIELDS("A")), EMPTY);
     cr_assert_eq(served, 1);
     cr_assert_eq(newest_arena_bytes(), 0);
-    server->request_bytes.max = 1;
+    budget_set_limit(grpc_server_budget(server), BUDGET_REQUEST_BYTES,
+                     (struct budget_limit){ 1, 1 });
     ask(&c, BYTES(FIELDS("A")), EMPTY);
     cr_assert_eq(counters->calls_refused, 1);
     cr_assert_eq(newest_arena_bytes(), 0);
@@ -233,7 +233,8 @@ Test(grpc_hostile, a_call_that_is_refused_for_its_metadata_does_not_keep_it)
 {
     struct client c = client_with_token();
     net.holds_sends = true;
-    server->header_bytes.max = 1;
+    budget_set_limit(grpc_server_budget(server), BUDGET_HEADER_BYTES,
+                     (struct budget_limit){ 1, 1 });
     for (int i = 0; i < 2; i++)
         begin(&c, BYTES(FIELDS("U") TOKEN));
     cr_assert_eq(counters->calls_refused, 2);
@@ -254,61 +255,6 @@ Test(grpc_hostile, a_malformed_call_does_not_keep_its_metadata)
 /* ---- messages ---- */
 
 static uint8_t zeros[MESSAGE_BYTES];
-
-static struct slice zeros_compressed(uint8_t body[FRAME_BYTES], uInt size)
-{
-    z_stream z = { .next_in = zeros,
-                   .avail_in = size,
-                   .next_out = body + GRPC_PREFIX_BYTES,
-                   .avail_out = FRAME_BYTES - GRPC_PREFIX_BYTES };
-    cr_assert_eq(deflateInit2(&z, 6, Z_DEFLATED, 16 + MAX_WBITS, 8, Z_DEFAULT_STRATEGY), Z_OK);
-    cr_assert_eq(deflate(&z, Z_FINISH), Z_STREAM_END);
-    deflateEnd(&z);
-    body[0] = 1;
-    put_be32(body + 1, (uint32_t)z.total_out);
-    return slice_of(body, GRPC_PREFIX_BYTES + z.total_out);
-}
-
-Test(grpc_hostile, messages_that_grow_a_thousand_times_have_a_budget)
-{
-    static uint8_t bodies[2][FRAME_BYTES];
-    struct slice fields = BYTES(FIELDS("U") "\0\015grpc-encoding\4gzip");
-    struct slice bomb = zeros_compressed(bodies[0], MESSAGE_BYTES);
-    struct client c = client_open();
-    for (int i = 0; i < 2 * GUNZIP_DEBT_BYTES_MAX / MESSAGE_BYTES; i++) {
-        ask(&c, fields, bomb);
-        if (i % 16 != 15) /* each connection stays within its own budget */
-            continue;
-        fake_net_end(&net, c.fd);
-        advance(0);
-        c = client_open();
-    }
-    cr_assert_geq(served, GUNZIP_DEBT_BYTES_MAX / MESSAGE_BYTES);
-    cr_assert_gt(counters->calls_refused, 0);
-    served = 0;
-    ask(&c, fields, zeros_compressed(bodies[1], 200));
-    cr_assert_eq(served, 1, "a usual message passes");
-    advance(10);
-    ask(&c, fields, bomb);
-    cr_assert_eq(served, 2, "the budget comes back");
-}
-
-Test(grpc_hostile, one_connection_cannot_use_the_whole_budget)
-{
-    static uint8_t body[FRAME_BYTES];
-    struct slice fields = BYTES(FIELDS("U") "\0\015grpc-encoding\4gzip");
-    struct slice bomb = zeros_compressed(body, MESSAGE_BYTES);
-    struct client greedy = client_open();
-    struct client other = client_open();
-    while (counters->calls_refused == 0)
-        ask(&greedy, fields, bomb);
-    served = 0;
-    ask(&other, fields, bomb);
-    cr_assert_eq(served, 1);
-    advance(20);
-    ask(&greedy, fields, bomb);
-    cr_assert_eq(served, 2, "its budget comes back");
-}
 
 static void send_slowly(const struct client *c, struct slice piece)
 {
@@ -349,4 +295,41 @@ Test(grpc_hostile, a_small_request_that_is_large_when_decoded_counts)
     fake_net_end(&net, c.fd);
     advance(0);
     cr_assert_eq(grpc_server_usage(server).request_bytes, 0);
+}
+
+/* ---- anonymous callers ---- */
+
+static enum budget_tier nobody(void *owner, struct slice token, const char *cert_name,
+                               struct slice *ret_name)
+{
+    (void)owner, (void)token, (void)cert_name, (void)ret_name;
+    return BUDGET_ANONYMOUS;
+}
+
+Test(grpc_hostile, an_anonymous_call_has_a_deadline)
+{
+    server->options.identify = nobody;
+    struct client c = client_open();
+    ask(&c, BYTES(FIELDS("P")), EMPTY);
+    advance(GRPC_ANONYMOUS_CALL_MS - 1);
+    cr_assert_eq(counters->calls_open, 1);
+    advance(1);
+    cr_assert_eq(counters->calls_anonymous, 1);
+    cr_assert_eq(counters->calls_open, 0);
+}
+
+Test(grpc_hostile, anonymous_calls_cost_the_heaviest_connection_and_refuse_no_other)
+{
+    server->options.identify = nobody;
+    budget_set_limit(grpc_server_budget(server), BUDGET_CALLS, (struct budget_limit){ 100, 20 });
+    struct client heavy = client_open();
+    for (int i = 0; i < 6; i++)
+        ask(&heavy, BYTES(FIELDS("P")), EMPTY);
+    for (int i = 0; i < 5; i++) {
+        struct client light = client_open();
+        ask(&light, BYTES(FIELDS("P")), EMPTY);
+    }
+    cr_assert_eq(counters->connections.evicted, 1);
+    cr_assert_eq(counters->calls_refused, 0);
+    cr_assert_eq(counters->calls_open, 5);
 }

@@ -125,7 +125,7 @@ static bool conn_on_open(struct conn *c)
     return http1_open(&env, c);
 }
 
-static bool conn_on_bytes(struct conn *c, struct slice bytes)
+static size_t conn_on_bytes(struct conn *c, struct slice bytes)
 {
     return http1_recv(c->session, bytes);
 }
@@ -174,6 +174,7 @@ static int client_open(void)
                               .write_stall_ms = 5000,
                               .waiting_bytes_max = 1 << 20,
                           });
+    budget_set_limit(&conns.budget, BUDGET_RESPONSE_BYTES, (struct budget_limit){ 0, 8 << 20 });
     cr_assert_eq(net.io.ops->accept(&net.io, 0, on_accept, NULL, &ref), 0);
     return fake_net_connect(&net);
 }
@@ -183,6 +184,7 @@ static void turns(void)
     for (int i = 0; i < 100; i++) {
         conn_set_flush(&conns);
         fake_net_turn(&net);
+        fake_net_advance(&net, 0);
     }
 }
 
@@ -291,7 +293,7 @@ Test(http1, what_comes_before_its_turn_is_bounded)
     size_t taken = 0;
     while (fake_net_bytes(&net, fd, slice_of(many, sizeof many))) {
         taken += sizeof many;
-        cr_assert_leq(taken, HTTP1_AHEAD_BYTES_MAX);
+        cr_assert_leq(taken, CONN_BACKLOG_BYTES);
         turns();
     }
     http1_answer_text(waiting, 200, NULL, NULL, slice_of("", 0));

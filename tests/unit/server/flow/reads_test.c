@@ -218,16 +218,3 @@ Test(reads, that_are_held_need_no_confirmation)
     reads_on_applied(&set, 7);
     assert_ended((size_t[]){ 0 }, 1);
 }
-
-Test(reads, count_for_their_client_while_they_wait)
-{
-    uint32_t count = 0;
-    reads[0].client_count = reads[1].client_count = &count;
-    for (size_t i = 0; i < 3; i++)
-        add(i);
-    cr_assert_eq(count, 2);
-    reads_cancel(&set, &reads[0]);
-    reads_on_confirmed(&set, reads_next_context(&set), 7);
-    reads_on_applied(&set, 7);
-    cr_assert_eq(count, 0);
-}

@@ -13,7 +13,7 @@ enum {
 };
 
 struct client {
-    struct conn_reads conn; /* must be first */
+    struct conn_usage conn; /* must be first */
     uint64_t steps;         /* of each read */
     int served;
     bool is_blocked;
@@ -21,6 +21,7 @@ struct client {
 
 static struct fake_net net;
 static struct io_ops ops;
+static struct budget budget;
 static struct cold cold;
 static struct short_reads set;
 static struct client clients[CLIENTS];
@@ -76,14 +77,22 @@ static void setup(void)
     ops = *net.io.ops;
     ops.page_waits = page_waits;
     net.io.ops = &ops;
+    budget_init(&budget, hash_seed_random(&net.io));
+    budget_set_limit(&budget, BUDGET_CONNECTIONS, (struct budget_limit){ .max = CLIENTS });
+    for (int i = 0; i < CLIENTS; i++)
+        cr_assert(budget_open(&clients[i].conn.account, &budget,
+                              (struct budget_identity){ BUDGET_USER, 1 }));
     short_reads_init(&set, &net.io, &cold);
 }
 
 static void teardown(void)
 {
     for (size_t i = 0; i < read_count; i++)
-        short_reads_cancel(&reads[i]);
+        short_reads_cancel(&set, &reads[i]);
     short_reads_done(&set);
+    for (int i = 0; i < CLIENTS; i++)
+        budget_close(&clients[i].conn.account);
+    budget_done(&budget);
     fake_net_done(&net);
 }
 
@@ -97,7 +106,7 @@ Test(short_reads, a_connection_has_a_share_of_each_turn)
     cr_assert_eq(clients[0].served, 2 * RANGES_OF_CONN);
     ask(&clients[1], 1, RANGE_STEPS);
     cr_assert_eq(clients[1].served, 1, "another one does not wait");
-    short_reads_cancel(&reads[500]);
+    short_reads_cancel(&set, &reads[500]);
     while (turn())
         continue;
     cr_assert_eq(clients[0].served, 999);
@@ -112,6 +121,16 @@ Test(short_reads, many_connections_take_turns)
         cr_assert(turn());
     }
     cr_assert_eq(clients[CLIENTS - 1].served, 1);
+}
+
+Test(short_reads, a_principal_does_not_wait_for_all_connections_of_another)
+{
+    struct client *root = &clients[CLIENTS - 1];
+    cr_assert(budget_move(&root->conn.account, (struct budget_identity){ BUDGET_ROOT, 1 }));
+    for (int i = 0; i < CLIENTS; i++)
+        ask(&clients[i], 100, RANGE_STEPS);
+    cr_assert(turn());
+    cr_assert_eq(root->served, RANGES_OF_CONN);
 }
 
 Test(short_reads, single_keys_get_as_much_time_as_the_ranges_of_others)

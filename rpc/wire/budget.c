@@ -1,0 +1,358 @@
+#include "rpc/wire/budget.h"
+
+#include <stdlib.h>
+
+#include "base/assert.h"
+
+enum {
+    /* A holder leaves one part free for every so many parts that it holds. */
+    PARTS_HALF = 1,
+    PARTS_MOST = 8,
+    VICTIM_SAMPLE = 16,
+};
+
+/* The most that can be taken of `available` by a holder of `held`, so that at least one part in
+ * `parts` of its new total remains. That part is rounded down, so small limits can be used up. */
+static uint64_t threshold(uint64_t available, uint64_t held, uint64_t parts)
+{
+    uint64_t scaled = available * parts + parts - 1;
+    return scaled > held ? (scaled - held) / (parts + 1) : 0;
+}
+
+/* How the connections of one principal divide its share. */
+static uint64_t connection_share(enum budget_resource r, uint64_t available, uint64_t held)
+{
+    switch (r) {
+    case BUDGET_CALLS:
+    case BUDGET_HEADER_BYTES:
+    case BUDGET_REQUEST_BYTES:
+    case BUDGET_LONG_READS:
+    case BUDGET_LONG_READ_WAITS:
+        return threshold(available, held, PARTS_HALF);
+    /* One connection is often the only client of these. */
+    case BUDGET_WRITES:
+    case BUDGET_READS:
+    case BUDGET_RENEWALS:
+    case BUDGET_WATCHES:
+    case BUDGET_WATCH_KEY_BYTES:
+        return threshold(available, held, PARTS_MOST);
+    /* Flow control limits what one connection holds of these. */
+    case BUDGET_CONNECTIONS:
+    case BUDGET_HANDSHAKES:
+    case BUDGET_SESSION_BYTES:
+    case BUDGET_BACKLOG_BYTES:
+    case BUDGET_RESPONSE_BYTES:
+    case BUDGET_RESOURCE_COUNT:
+        break;
+    }
+    return available;
+}
+
+/* ---- the budget ---- */
+
+void budget_init(struct budget *b, struct hash_seed seed)
+{
+    *b = (struct budget){ 0 };
+    for (size_t i = 0; i < BUDGET_POOL_COUNT; i++) {
+        list_init(&b->pools[i].accounts);
+        for (size_t q = 0; q < BUDGET_QUEUE_COUNT; q++)
+            list_init(&b->pools[i].queues[q]);
+    }
+    for (size_t tier = 0; tier < BUDGET_TIER_COUNT; tier++)
+        map_init(&b->principals[tier], seed, SIZE_MAX);
+}
+
+void budget_done(struct budget *b)
+{
+    for (size_t tier = 0; tier < BUDGET_TIER_COUNT; tier++) {
+        ASSERT(b->principals[tier].count == 0);
+        map_done(&b->principals[tier]);
+    }
+}
+
+void budget_set_limit(struct budget *b, enum budget_resource r, struct budget_limit limit)
+{
+    ASSERT(limit.max < UINT64_MAX / (2 * PARTS_MOST));
+    ASSERT(limit.anonymous_max < UINT64_MAX / (2 * PARTS_MOST));
+    b->ceilings[BUDGET_ANONYMOUS][r] = limit.anonymous_max;
+    b->ceilings[BUDGET_USER][r] = limit.max - limit.max / 16;
+    b->ceilings[BUDGET_ROOT][r] = limit.max - limit.max / 64;
+    b->ceilings[BUDGET_CONTROL][r] = limit.max;
+}
+
+/* ---- principals ---- */
+
+/* NULL: out of memory. */
+static struct budget_principal *principal_ref(struct budget *b, struct budget_identity identity)
+{
+    struct budget_principal *p = map_get(&b->principals[identity.tier], identity.id);
+    if (p) {
+        p->account_count++;
+        return p;
+    }
+    p = calloc(1, sizeof *p);
+    if (!p || !map_put(&b->principals[identity.tier], identity.id, p)) {
+        free(p);
+        return NULL;
+    }
+    bool is_anonymous = identity.tier == BUDGET_ANONYMOUS;
+    p->identity = identity;
+    p->pool = &b->pools[is_anonymous ? BUDGET_POOL_ANONYMOUS : BUDGET_POOL_AUTHENTICATED];
+    p->ceilings = b->ceilings[identity.tier];
+    p->account_count = 1;
+    for (size_t q = 0; q < BUDGET_QUEUE_COUNT; q++) {
+        list_init(&p->queues[q]);
+        list_init(&p->queue_links[q]);
+    }
+    return p;
+}
+
+static void principal_unref(struct budget *b, struct budget_principal *p)
+{
+    if (--p->account_count > 0)
+        return;
+    map_remove(&b->principals[p->identity.tier], p->identity.id);
+    free(p);
+}
+
+static uint64_t principal_available(const struct budget_principal *p, enum budget_resource r)
+{
+    uint64_t used = p->pool->used[r];
+    return used < p->ceilings[r] ? threshold(p->ceilings[r] - used, p->held[r], PARTS_MOST) : 0;
+}
+
+static void principal_charge(struct budget_principal *p, enum budget_resource r, uint64_t amount)
+{
+    p->pool->holders[r] += p->held[r] == 0 && amount > 0;
+    p->pool->used[r] += amount;
+    p->held[r] += amount;
+}
+
+static void principal_release(struct budget_principal *p, enum budget_resource r, uint64_t amount)
+{
+    p->held[r] -= amount;
+    p->pool->used[r] -= amount;
+    p->pool->holders[r] -= p->held[r] == 0 && amount > 0;
+}
+
+static void principal_charge_all(struct budget_principal *p, const struct budget_account *a)
+{
+    for (enum budget_resource r = 0; r < BUDGET_RESOURCE_COUNT; r++)
+        principal_charge(p, r, a->held[r]);
+}
+
+static bool principal_fits(const struct budget_principal *p, const struct budget_account *a)
+{
+    for (enum budget_resource r = 0; r < BUDGET_RESOURCE_COUNT; r++) {
+        if (a->held[r] > principal_available(p, r))
+            return false;
+    }
+    return true;
+}
+
+/* ---- accounts ---- */
+
+bool budget_open(struct budget_account *a, struct budget *b, struct budget_identity identity)
+{
+    struct budget_principal *p = principal_ref(b, identity);
+    if (!p)
+        return false;
+    *a = (struct budget_account){ .budget = b, .principal = p, .serial = b->accounts_opened++ };
+    for (size_t q = 0; q < BUDGET_QUEUE_COUNT; q++)
+        list_init(&a->queue_links[q]);
+    list_push_back(&p->pool->accounts, &a->link);
+    a->held[BUDGET_CONNECTIONS] = 1;
+    principal_charge(p, BUDGET_CONNECTIONS, 1);
+    return true;
+}
+
+void budget_close(struct budget_account *a)
+{
+    budget_release(a, BUDGET_CONNECTIONS, 1);
+    for (size_t r = 0; r < BUDGET_RESOURCE_COUNT; r++)
+        ASSERT(a->held[r] == 0);
+    for (enum budget_queue q = 0; q < BUDGET_QUEUE_COUNT; q++)
+        budget_dequeue(a, q);
+    list_remove(&a->link);
+    principal_unref(a->budget, a->principal);
+    a->principal = NULL;
+}
+
+static void account_attach(struct budget_account *a, struct budget_principal *to)
+{
+    bool was_queued[BUDGET_QUEUE_COUNT];
+    for (enum budget_queue q = 0; q < BUDGET_QUEUE_COUNT; q++) {
+        was_queued[q] = !list_is_empty(&a->queue_links[q]);
+        budget_dequeue(a, q);
+    }
+    a->principal = to;
+    list_remove(&a->link);
+    list_push_back(&to->pool->accounts, &a->link);
+    for (enum budget_queue q = 0; q < BUDGET_QUEUE_COUNT; q++) {
+        if (was_queued[q])
+            budget_enqueue(a, q, BUDGET_BACK);
+    }
+}
+
+bool budget_move(struct budget_account *a, struct budget_identity identity)
+{
+    struct budget_principal *from = a->principal;
+    if (from->identity.tier == identity.tier && from->identity.id == identity.id)
+        return true;
+    struct budget_principal *to = principal_ref(a->budget, identity);
+    if (!to)
+        return false;
+    for (enum budget_resource r = 0; r < BUDGET_RESOURCE_COUNT; r++)
+        principal_release(from, r, a->held[r]);
+    bool fits = principal_fits(to, a);
+    if (fits)
+        account_attach(a, to);
+    principal_charge_all(a->principal, a);
+    principal_unref(a->budget, fits ? from : to);
+    return fits;
+}
+
+/* A connection that holds nothing yet may take all that its principal may, so that a single large
+ * request fits. */
+uint64_t budget_available(const struct budget_account *a, enum budget_resource r)
+{
+    uint64_t available = principal_available(a->principal, r);
+    return a->held[r] == 0 ? available : connection_share(r, available, a->held[r]);
+}
+
+bool budget_take(struct budget_account *a, enum budget_resource r, uint64_t amount)
+{
+    if (amount == 0)
+        return true;
+    if (amount > budget_available(a, r))
+        return false;
+    a->held[r] += amount;
+    principal_charge(a->principal, r, amount);
+    return true;
+}
+
+void budget_release(struct budget_account *a, enum budget_resource r, uint64_t amount)
+{
+    if (amount == 0)
+        return;
+    ASSERT(amount <= a->held[r]);
+    a->held[r] -= amount;
+    principal_release(a->principal, r, amount);
+}
+
+void budget_adjust(struct budget_account *a, enum budget_resource r, uint64_t *charged,
+                   uint64_t amount)
+{
+    if (amount == *charged)
+        return;
+    budget_release(a, r, *charged);
+    a->held[r] += amount;
+    principal_charge(a->principal, r, amount);
+    *charged = amount;
+}
+
+bool budget_resize(struct budget_account *a, enum budget_resource r, uint64_t *charged,
+                   uint64_t amount)
+{
+    if (amount > *charged && amount - *charged > budget_available(a, r))
+        return false;
+    budget_adjust(a, r, charged, amount);
+    return true;
+}
+
+bool budget_is_heavy(const struct budget_account *a, enum budget_resource r)
+{
+    const struct budget_principal *p = a->principal;
+    return p->held[r] * p->pool->holders[r] >= p->pool->used[r];
+}
+
+/* ---- eviction ---- */
+
+/* Those that hold at least half of the average hold at least half of the total. So either the
+ * candidates are many and the sample is soon complete, or closing one frees a lot. */
+static bool is_candidate(const struct budget_account *a, enum budget_resource r)
+{
+    const struct budget_principal *p = a->principal;
+    return a->held[r] > 0 && 2 * p->held[r] * p->pool->holders[r] >= p->pool->used[r] &&
+           2 * a->held[r] * p->account_count >= p->held[r];
+}
+
+static bool is_better_victim(const struct budget_account *a, const struct budget_account *than,
+                             enum budget_resource r)
+{
+    if (a->principal->held[r] != than->principal->held[r])
+        return a->principal->held[r] > than->principal->held[r];
+    if (a->held[r] != than->held[r])
+        return a->held[r] > than->held[r];
+    return a->serial < than->serial;
+}
+
+struct budget_account *budget_victim(struct budget *b, enum budget_resource r)
+{
+    struct budget_pool *pool = &b->pools[BUDGET_POOL_ANONYMOUS];
+    struct budget_account *victim = NULL;
+    size_t sampled = 0;
+    /* Accounts that were looked at go to the back, so the next sample is a different one. */
+    for (uint64_t left = pool->used[BUDGET_CONNECTIONS]; left > 0 && sampled < VICTIM_SAMPLE;
+         left--) {
+        struct list *link = list_pop_front(&pool->accounts);
+        struct budget_account *a = LIST_ENTRY(link, struct budget_account, link);
+        list_push_back(&pool->accounts, link);
+        if (!is_candidate(a, r))
+            continue;
+        sampled++;
+        if (!victim || is_better_victim(a, victim, r))
+            victim = a;
+    }
+    return victim;
+}
+
+/* ---- queues ---- */
+
+void budget_enqueue(struct budget_account *a, enum budget_queue q, enum budget_position position)
+{
+    struct budget_principal *p = a->principal;
+    if (!list_is_empty(&a->queue_links[q]))
+        return;
+    if (list_is_empty(&p->queues[q]))
+        list_push_back(&p->pool->queues[q], &p->queue_links[q]);
+    if (position == BUDGET_FRONT)
+        list_push_front(&p->queues[q], &a->queue_links[q]);
+    else
+        list_push_back(&p->queues[q], &a->queue_links[q]);
+}
+
+void budget_dequeue(struct budget_account *a, enum budget_queue q)
+{
+    struct budget_principal *p = a->principal;
+    list_remove(&a->queue_links[q]);
+    if (list_is_empty(&p->queues[q]))
+        list_remove(&p->queue_links[q]);
+}
+
+struct budget_account *budget_next(struct budget *b, enum budget_pool_id pool, enum budget_queue q)
+{
+    struct list *principals = &b->pools[pool].queues[q];
+    struct list *link = list_pop_front(principals);
+    if (!link)
+        return NULL;
+    list_push_back(principals, link);
+    struct budget_principal *p = LIST_ENTRY(link - q, struct budget_principal, queue_links);
+    struct budget_account *a =
+        LIST_ENTRY(p->queues[q].next - q, struct budget_account, queue_links);
+    budget_dequeue(a, q);
+    return a;
+}
+
+void budget_skip(struct budget_account *a, enum budget_queue q, struct list *skipped)
+{
+    budget_enqueue(a, q, BUDGET_FRONT);
+    list_remove(&a->principal->queue_links[q]);
+    list_push_back(skipped, &a->principal->queue_links[q]);
+}
+
+void budget_unskip(struct budget *b, enum budget_pool_id pool, enum budget_queue q,
+                   struct list *skipped)
+{
+    list_splice_back(&b->pools[pool].queues[q], skipped);
+}

@@ -1,0 +1,392 @@
+/* The receiving side of a connection: protocol detection, the backlog, and the division of the
+ * loop's time among principals. */
+#include <errno.h>
+
+#include "base/assert.h"
+#include "rpc/wire/conn_internal.h"
+
+static const char preface[] = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
+_Static_assert(sizeof preface - 1 == CONN_FIRST_BYTES_MAX, "all of the preface is kept");
+
+static const char wrong_version[] = "HTTP/1.1 505 HTTP Version Not Supported\r\n"
+                                    "Content-Type: text/plain; charset=utf-8\r\n"
+                                    "Connection: close\r\n"
+                                    "Content-Length: 43\r\n"
+                                    "\r\n"
+                                    "this port speaks gRPC over HTTP/2 (no TLS)\n";
+
+/* ---- protocol ---- */
+
+static bool starts_alike(struct slice first, struct slice with)
+{
+    size_t common = first.size < with.size ? first.size : with.size;
+    return memcmp(first.data, with.data, common) == 0;
+}
+
+enum conn_protocol conn_protocol_detect(struct slice first)
+{
+    static const char *const methods[] = { "GET ",   "POST ",    "PUT ",   "HEAD ",   "DELETE ",
+                                           "PATCH ", "OPTIONS ", "TRACE ", "CONNECT " };
+    if (first.size == 0)
+        return CONN_UNDECIDED;
+    struct slice http2 = slice_of(preface, CONN_FIRST_BYTES_MAX);
+    if (starts_alike(first, http2))
+        return first.size < http2.size ? CONN_UNDECIDED : CONN_HTTP2;
+    for (size_t i = 0; i < sizeof methods / sizeof methods[0]; i++) {
+        struct slice method = slice_of_text(methods[i]);
+        if (starts_alike(first, method))
+            return first.size < method.size ? CONN_UNDECIDED : CONN_HTTP1;
+    }
+    return CONN_FOREIGN;
+}
+
+/* ---- receiving ---- */
+
+static void on_recv(void *owner, struct slice bytes, int32_t result);
+
+static struct slice backlog_of(const struct conn *c)
+{
+    if (c->backlog.size == 0)
+        return slice_of(NULL, 0);
+    return slice_of(c->backlog.data + c->backlog_done_bytes,
+                    c->backlog.size - c->backlog_done_bytes);
+}
+
+void conn_backlog_free(struct conn *c)
+{
+    buffer_done(&c->backlog);
+    c->backlog_done_bytes = 0;
+    budget_adjust(conn_account(c), BUDGET_BACKLOG_BYTES, &c->backlog_charged_bytes, 0);
+}
+
+static bool shall_read(const struct conn *c)
+{
+    return !c->paused && c->backlog.size < CONN_BACKLOG_BYTES && list_is_empty(&c->hold_link);
+}
+
+bool conn_read(struct conn *c)
+{
+    c->reading = wire_recv(&c->stream, on_recv, c) == 0;
+    return c->reading;
+}
+
+static void read_stop(struct conn *c)
+{
+    if (c->reading)
+        wire_recv_cancel(&c->stream);
+}
+
+static void read_go_on(struct conn *c)
+{
+    if (shall_read(c) && !c->reading && !c->read_all && !conn_read(c))
+        conn_fail(c, CONN_END_NOMEM);
+}
+
+/* Answers an HTTP/1.1 client where only gRPC is served. */
+static void conn_answer_http1(struct conn *c)
+{
+    uint8_t *room = conn_out_room(c, sizeof wrong_version - 1);
+    if (!room) {
+        conn_fail(c, CONN_END_NOMEM);
+        return;
+    }
+    memcpy(room, wrong_version, sizeof wrong_version - 1);
+    c->set->options.counters->broken++;
+    conn_close_flushed(c);
+}
+
+/* The bytes that were too few to tell the protocol are never a whole request. */
+static void conn_begin(struct conn *c, struct slice earlier)
+{
+    const struct conn_events *events = c->set->options.events;
+    if (!events->open(c))
+        conn_fail(c, CONN_END_NOMEM);
+    else if (earlier.size > 0 && events->bytes(c, earlier) < earlier.size)
+        conn_fail(c, CONN_END_BROKEN);
+}
+
+static void conn_decide(struct conn *c, struct slice bytes)
+{
+    struct slice earlier = slice_of(c->first, c->first_size);
+    size_t room = sizeof c->first - c->first_size;
+    size_t take = bytes.size < room ? bytes.size : room;
+    memcpy(c->first + c->first_size, bytes.data, take);
+    c->first_size = (uint8_t)(c->first_size + take);
+
+    c->protocol = conn_protocol_detect(slice_of(c->first, c->first_size));
+    if ((c->kind & CONN_ONLY_PAGES) && c->protocol == CONN_HTTP2)
+        c->protocol = CONN_FOREIGN;
+    switch (c->protocol) {
+    case CONN_UNDECIDED:
+        break;
+    case CONN_HTTP2:
+        conn_begin(c, earlier);
+        break;
+    case CONN_HTTP1:
+        if (c->set->options.has_http1)
+            conn_begin(c, earlier);
+        else
+            conn_answer_http1(c);
+        break;
+    case CONN_FOREIGN:
+        conn_fail(c, CONN_END_BROKEN);
+        break;
+    }
+}
+
+/* ---- time for input ---- */
+
+static enum budget_pool_id pool_of(const struct conn *c)
+{
+    return budget_is_anonymous(&c->usage.account) ? BUDGET_POOL_ANONYMOUS
+                                                  : BUDGET_POOL_AUTHENTICATED;
+}
+
+static uint64_t quantum_us(enum budget_pool_id pool)
+{
+    return pool == BUDGET_POOL_ANONYMOUS ? CONN_ANONYMOUS_US : CONN_AUTHENTICATED_US;
+}
+
+static bool has_time(const struct conn_set *set, enum budget_pool_id pool, uint64_t until_us)
+{
+    const struct conn_clock *clock = &set->clocks[pool];
+    return clock->spent_us < until_us &&
+           (clock->resume_ms == 0 || clock->resume_ms <= io_now_ms(set->options.io));
+}
+
+static bool takes_input(const struct conn *c)
+{
+    return !c->ending && !c->paused && !c->is_full;
+}
+
+/* One piece can complete a request that takes far longer than the quantum. Whoever caused that sits
+ * out as long as it has run, and so gets at most half of the loop. */
+static uint64_t rest_until_ms(const struct conn_set *set, uint64_t spent_us)
+{
+    enum { REST_MS_MAX = 200 };             /* the process may merely have been descheduled */
+    uint64_t rest_ms = 2 * spent_us / 1000; /* the clock shows the start of the turn */
+    return io_now_ms(set->options.io) + (rest_ms < REST_MS_MAX ? rest_ms : REST_MS_MAX);
+}
+
+/* `pool` has granted the time. If the piece has identified the connection, its principal pays as
+ * well, or a user could get around every limit by opening new connections. */
+static void time_charge(struct conn *c, enum budget_pool_id pool, uint64_t spent_us)
+{
+    struct budget_principal *p = conn_account(c)->principal;
+    struct conn_clock *clock = &c->set->clocks[pool];
+    clock->spent_us += spent_us;
+    if (spent_us > 2 * CONN_AUTHENTICATED_US && pool_of(c) == BUDGET_POOL_AUTHENTICATED &&
+        p->pool->holders[BUDGET_CONNECTIONS] > 1)
+        p->resume_ms = rest_until_ms(c->set, clock->spent_us);
+}
+
+static bool is_resting(const struct conn *c)
+{
+    uint64_t resume_ms = c->usage.account.principal->resume_ms;
+    return resume_ms != 0 && resume_ms > conn_now_ms(c);
+}
+
+/* Hands the start of `bytes` to the session, and returns how much it has consumed. */
+static size_t process_piece(struct conn *c, struct slice bytes)
+{
+    struct io *io = c->set->options.io;
+    enum budget_pool_id pool = pool_of(c);
+    uint64_t began_us = io->ops->now_us(io);
+    if (bytes.size > CONN_PIECE_BYTES)
+        bytes.size = CONN_PIECE_BYTES;
+    size_t taken = bytes.size;
+    if (c->protocol == CONN_UNDECIDED)
+        conn_decide(c, bytes);
+    if (c->session && !c->ending && c->linger_ms == 0)
+        taken = c->set->options.events->bytes(c, bytes);
+    c->is_full = taken < bytes.size;
+    c->processed_bytes += taken;
+    time_charge(c, pool, io->ops->now_us(io) - began_us);
+    conn_mark(c);
+    return taken;
+}
+
+/* A connection's first bytes go to the front, as new flows do in RFC 8290. They say who the client
+ * is, and must not wait behind thousands of busy connections from the same address. */
+static void backlog_enqueue(struct conn *c)
+{
+    if (c->backlog.size == 0 || !takes_input(c))
+        return;
+    bool is_new = c->processed_bytes < CONN_PIECE_BYTES;
+    budget_enqueue(conn_account(c), BUDGET_QUEUE_INPUT, is_new ? BUDGET_FRONT : BUDGET_BACK);
+}
+
+static void backlog_wake(struct conn_set *set)
+{
+    struct io *io = set->options.io;
+    uint64_t at_ms = list_is_empty(&set->resting) ? UINT64_MAX : set->resting_until_ms;
+    for (enum budget_pool_id pool = 0; pool < BUDGET_POOL_COUNT; pool++) {
+        if (budget_has_queued(&set->budget, pool, BUDGET_QUEUE_INPUT) &&
+            set->clocks[pool].resume_ms < at_ms)
+            at_ms = set->clocks[pool].resume_ms;
+    }
+    if (at_ms == UINT64_MAX)
+        return;
+    uint64_t now_ms = io_now_ms(io);
+    IGNORE(io_timer_set(io, &set->backlog_timer, at_ms > now_ms ? at_ms : now_ms),
+           "the next flush tries again");
+}
+
+/* Receiving pauses at CONN_BACKLOG_BYTES, but what the kernel has already delivered still arrives.
+ */
+static void backlog_add(struct conn *c, struct slice bytes)
+{
+    struct budget_account *account = conn_account(c);
+    bool is_added = buffer_add(&c->backlog, bytes);
+    uint64_t charge = conn_chargeable_bytes(c, c->backlog.capacity);
+    if (!is_added ||
+        !budget_resize(account, BUDGET_BACKLOG_BYTES, &c->backlog_charged_bytes, charge)) {
+        conn_fail(c, CONN_END_EVICTED);
+        return;
+    }
+    if (!shall_read(c))
+        read_stop(c);
+    backlog_enqueue(c);
+    if (c->set->backlog_timer.heap_i == 0 || pool_of(c) == BUDGET_POOL_AUTHENTICATED)
+        backlog_wake(c->set);
+}
+
+static void backlog_process_piece(struct conn *c)
+{
+    struct budget_account *account = conn_account(c);
+    if (!takes_input(c))
+        return;
+    if (is_resting(c)) {
+        budget_skip(account, BUDGET_QUEUE_INPUT, &c->set->resting);
+        if (account->principal->resume_ms < c->set->resting_until_ms)
+            c->set->resting_until_ms = account->principal->resume_ms;
+        return;
+    }
+    c->backlog_done_bytes += process_piece(c, backlog_of(c));
+    if (c->ending)
+        return;
+    if (backlog_of(c).size > 0) {
+        backlog_enqueue(c);
+        return;
+    }
+    budget_dequeue(conn_account(c), BUDGET_QUEUE_INPUT);
+    conn_backlog_free(c);
+    read_go_on(c);
+}
+
+/* Timers run before the end of the turn, so these requests are batched with the others. */
+void conn_set_on_backlog_timer(void *owner)
+{
+    struct conn_set *set = owner;
+    budget_unskip(&set->budget, BUDGET_POOL_AUTHENTICATED, BUDGET_QUEUE_INPUT, &set->resting);
+    set->resting_until_ms = UINT64_MAX;
+    for (enum budget_pool_id pool = 0; pool < BUDGET_POOL_COUNT; pool++) {
+        uint64_t until_us = set->clocks[pool].spent_us + quantum_us(pool);
+        struct budget_account *account;
+        while (has_time(set, pool, until_us) &&
+               (account = budget_next(&set->budget, pool, BUDGET_QUEUE_INPUT)))
+            backlog_process_piece(LIST_ENTRY(account, struct conn, usage.account));
+    }
+}
+
+/* Anonymous clients can use any number of addresses, so they rest together. */
+void conn_set_input_turn_end(struct conn_set *set)
+{
+    struct conn_clock *anonymous = &set->clocks[BUDGET_POOL_ANONYMOUS];
+    if (anonymous->spent_us >= CONN_ANONYMOUS_US)
+        anonymous->resume_ms = rest_until_ms(set, anonymous->spent_us);
+    for (size_t pool = 0; pool < BUDGET_POOL_COUNT; pool++)
+        set->clocks[pool].spent_us = 0;
+    backlog_wake(set);
+}
+
+static bool may_process_now(const struct conn *c)
+{
+    enum budget_pool_id pool = pool_of(c);
+    return c->backlog.size == 0 && has_time(c->set, pool, quantum_us(pool)) && !is_resting(c) &&
+           !budget_principal_is_queued(&c->usage.account, BUDGET_QUEUE_INPUT);
+}
+
+static void conn_on_bytes(struct conn *c, struct slice bytes)
+{
+    if (c->ending)
+        return;
+    c->received_ms = conn_now_ms(c);
+    c->set->options.counters->received_bytes += bytes.size;
+    while (bytes.size > 0 && takes_input(c) && may_process_now(c)) {
+        size_t taken = process_piece(c, bytes);
+        bytes = slice_of(bytes.data + taken, bytes.size - taken);
+    }
+    if (bytes.size == 0 || c->ending)
+        return;
+    c->set->options.counters->deferred += takes_input(c) && c->backlog.size == 0;
+    backlog_add(c, bytes);
+}
+
+static void on_recv(void *owner, struct slice bytes, int32_t result)
+{
+    struct conn *c = owner;
+    if (bytes.size > 0) {
+        conn_on_bytes(c, bytes);
+        return;
+    }
+    c->reading = false;
+    if (c->ending) {
+        /* While the connection is on the list of the dead, its teardown is still to come and will
+         * free it. */
+        if (list_is_empty(&c->link))
+            conn_free_if_idle(c);
+        return;
+    }
+    if (result == 0 && c->last_answer && c->linger_ms == 0) {
+        c->read_all = true; /* the client has sent its request and still reads */
+        return;
+    }
+    /* The cancellation was for a pause, which may be over by now. */
+    if (result != -ECANCELED || (shall_read(c) && !conn_read(c)))
+        conn_fail(c, CONN_END_CLOSED);
+}
+
+/* Stops reading from a client that reads nothing and yet causes more to be sent: it has to read
+ * some first. */
+void conn_pause(struct conn *c)
+{
+    c->paused = true;
+    read_stop(c);
+}
+
+void conn_resume(struct conn *c)
+{
+    c->paused = false;
+    backlog_enqueue(c);
+    read_go_on(c);
+}
+
+void conn_resume_input(struct conn *c)
+{
+    c->is_full = false;
+    backlog_enqueue(c);
+}
+
+void conn_hold(struct conn *c)
+{
+    if (c->ending || !list_is_empty(&c->hold_link))
+        return;
+    list_push_back(&c->set->held, &c->hold_link);
+    c->held_ms = conn_now_ms(c);
+    c->set->options.counters->held++;
+    read_stop(c);
+    conn_wake_by(c, c->held_ms + CONN_HOLD_MS);
+}
+
+void conn_release(struct conn *c)
+{
+    list_remove(&c->hold_link);
+    read_go_on(c);
+}
+
+void conn_set_release(struct conn_set *set, size_t count)
+{
+    for (; count > 0 && !list_is_empty(&set->held); count--)
+        conn_release(LIST_ENTRY(set->held.next, struct conn, hold_link));
+}

@@ -1,0 +1,30 @@
+/* conn_internal.h: shared by conn.c (lifetime, output, timeouts) and conn_input.c. */
+#ifndef RPC_WIRE_CONN_INTERNAL_H
+#define RPC_WIRE_CONN_INTERNAL_H
+
+#include "rpc/wire/conn.h"
+
+/* What a buffer of this capacity costs the budget. An authenticated connection has one small buffer
+ * in each direction for free, so a burst on all connections at once does not exhaust the pool. */
+static inline uint64_t conn_chargeable_bytes(const struct conn *c, size_t capacity)
+{
+    return capacity > CONN_SPARE_BYTES || budget_is_anonymous(&c->usage.account) ? capacity : 0;
+}
+
+void conn_free_if_idle(struct conn *c);
+
+/* Starts a receive. False: the loop has no capacity for one. */
+bool conn_read(struct conn *c);
+
+/* Input stops while the client does not read its responses. */
+void conn_pause(struct conn *c);
+void conn_resume(struct conn *c);
+
+/* Undoes conn_hold. */
+void conn_release(struct conn *c);
+
+void conn_backlog_free(struct conn *c);
+void conn_set_on_backlog_timer(void *owner);
+void conn_set_input_turn_end(struct conn_set *set);
+
+#endif

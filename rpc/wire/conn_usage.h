@@ -1,0 +1,20 @@
+/* conn_usage.h: one connection's use of the resources that all connections share.
+ *
+ * Owner: the connection, which opens and closes the account and zeroes the rest. Thread: the
+ * loop's. */
+#ifndef RPC_WIRE_CONN_USAGE_H
+#define RPC_WIRE_CONN_USAGE_H
+
+#include "rpc/wire/budget.h"
+
+struct conn_usage {
+    struct budget_account account;
+    /* Short reads (server/flow/short_reads.h). The lists are valid while some wait. */
+    uint32_t waiting_count;
+    struct list waiting;
+    struct list skipped_link;
+    uint64_t round; /* in which the steps were taken */
+    uint64_t steps;
+};
+
+#endif

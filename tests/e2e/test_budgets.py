@@ -1,0 +1,174 @@
+"""One attacker with many connections goes for each limit of docs/limits.md, anonymously and as a user
+with one prefix. Meanwhile root, logins, probes and the control socket are served, the leader stays,
+and memory is bounded. Everything comes from the same address, as behind a load balancer.
+
+With -s, each test prints root's latency. It is not asserted, since it depends on the machine."""
+
+import contextlib
+import gzip
+import http.client
+import json
+import resource
+import socket
+import struct
+import threading
+import time
+
+import pytest
+from etcd3 import etcdrpc as pb
+
+from cluster import HOLDFASTCTL, WAIT_S, Cluster, Node, leader_of, run, wait_until
+from test_hostile import DATA, END_HEADERS, GRPC, HEADERS, HTTP, POST, field, fields, message, metric
+from test_limits import PREFACE, SETTINGS, frame
+from test_memory import MB, own_bytes
+
+FILES = 2048  # of each member, so that the connection limit is cheap to reach
+PASSWORDS = {"root": "secret", "mallory": "guess"}
+ANONYMOUS_BYTES = 160 * MB  # docs/limits.md
+USER_BYTES = 1024 * MB
+REFLECTION = POST + HTTP + field(b":path", b"/grpc.reflection.v1.ServerReflection/ServerReflectionInfo") + GRPC
+CLOSED_WINDOWS = frame(SETTINGS, struct.pack(">HI", 4, 0))
+
+
+def post(connection, path, body, token=None):
+    connection.request("POST", path, json.dumps(body), {"Authorization": token} if token else {})
+    response = connection.getresponse()
+    text = response.read()
+    assert response.status == 200, text
+    return json.loads(text)
+
+
+def connect(port):
+    return contextlib.closing(http.client.HTTPConnection("127.0.0.1", port, WAIT_S))
+
+
+def login(node, name):
+    with connect(node.client_port) as connection:
+        return post(connection, "/v3/auth/authenticate", {"name": name, "password": PASSWORDS[name]})["token"]
+
+
+class NodeOfFewFiles(Node):
+    def command(self):
+        return ["prlimit", f"--nofile={FILES}:{FILES}"] + super().command()
+
+
+@pytest.fixture(scope="module")
+def node():
+    hard = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
+    resource.setrlimit(resource.RLIMIT_NOFILE, (hard, hard))
+    with Cluster(3, ["--bcrypt-cost", "4"], node_class=NodeOfFewFiles) as cluster:
+        leader = leader_of(cluster.start())
+        with connect(leader.client_port) as c:
+            post(c, "/v3/kv/put", {"key": "bS9sYXJnZQ==", "value": "A" * 80000})  # m/large
+            for name, password in PASSWORDS.items():
+                post(c, "/v3/auth/user/add", {"name": name, "password": password})
+                post(c, "/v3/auth/role/add", {"name": name})
+                post(c, "/v3/auth/user/grant", {"user": name, "role": name})
+            post(c, "/v3/auth/role/grant",
+                 {"name": "mallory", "perm": {"permType": "READWRITE", "key": "bS8=", "range_end": "bTA="}})
+            post(c, "/v3/auth/enable", {})
+        yield leader
+
+
+def calls(count, headers, body=b"", end=True):
+    """The bytes of an HTTP/2 connection that reads no response."""
+    def call(stream):
+        data = [frame(DATA, body[i:i + 16384], end and i + 16384 >= len(body), stream)
+                for i in range(0, len(body), 16384)]
+        return frame(HEADERS, headers, END_HEADERS, stream) + b"".join(data)
+    return PREFACE + CLOSED_WINDOWS + b"".join(call(2 * i + 1) for i in range(count))
+
+
+def reflection_request(symbol):
+    return struct.pack(">BIBB", 0, len(symbol) + 2, 0x22, len(symbol)) + symbol
+
+
+def http1(head, token, body=b""):
+    return head + b" HTTP/1.1\r\nHost: x\r\nAuthorization: " + token + b"\r\n" + body
+
+
+BOMB = gzip.compress(b"\x0a\x00" * (MB // 2))  # a transaction of empty compares
+WATCH = pb.WatchRequest(create_request=pb.WatchCreateRequest(key=b"m/" + bytes(16000)))
+
+# name: (connections, what each of them sends, given the token's header field and the token)
+ATTACKS = {
+    "connections": (3000, lambda t, _: calls(1, fields("Watch/Watch") + t)),
+    "silent connections": (3000, lambda t, _: b""),
+    "calls": (30, lambda t, _: calls(3000, fields("Watch/Watch") + t + field(b"grpc-timeout", b"1H"))),
+    "metadata": (100, lambda t, _: calls(
+        500, fields("KV/Put") + t + (field(b"grpc-encoding", b"x" * 120) * 8))),
+    "unfinished headers": (1200, lambda t, _: calls(1, fields("Watch/Watch") + t) + frame(
+        HEADERS, b"\0\x01x\x7f\xe1\xd3\x03" + b"x" * 16000, 0, 3) + frame(9, b"x" * 16000, 0, 3) * 2),
+    "uploads": (400, lambda t, _: calls(
+        15, fields("KV/Put") + t, struct.pack(">BI", 0, MB) + bytes(60000), end=False)),
+    "gzip": (40, lambda t, _: calls(
+        20, fields("KV/Txn") + t + field(b"grpc-encoding", b"gzip"), struct.pack(">BI", 1, len(BOMB)) + BOMB)),
+    "reflection": (40, lambda t, _: calls(
+        20, REFLECTION + t, reflection_request(b"etcdserverpb.x") * 2000, end=False)),
+    "unread descriptors": (400, lambda t, _: calls(
+        100, REFLECTION + t, reflection_request(b"etcdserverpb.KV") * 3, end=False)),
+    "unread values": (400, lambda t, _: calls(
+        100, fields("KV/Range") + t, message(pb.RangeRequest(key=b"m/large")))),
+    "writes": (200, lambda t, _: calls(300, fields("KV/Put") + t, message(pb.PutRequest(key=b"m/k")))),
+    "renewals": (100, lambda t, _: calls(
+        1, fields("Lease/LeaseKeepAlive") + t, message(pb.LeaseKeepAliveRequest(ID=1)) * 4000, end=False)),
+    "watches": (100, lambda t, _: calls(20, fields("Watch/Watch") + t, message(WATCH) * 3, end=False)),
+    "reads": (200, lambda t, _: calls(300, fields("Auth/AuthStatus") + t, bytes(5))),
+    "unread metrics": (400, lambda _, token: http1(b"GET /metrics", token, b"\r\n") * 100),
+    "JSON uploads": (400, lambda _, token: http1(
+        b"POST /v3/kv/put", token, b"Content-Length: 2000000\r\n\r\n" + b" " * 900000)),
+}
+
+
+def attack(stack, port, count, payload):
+    """Sends as much of the payload as each connection takes."""
+    for _ in range(count):
+        s = stack.enter_context(socket.create_connection(("127.0.0.1", port), WAIT_S))
+        s.setblocking(False)
+        with contextlib.suppress(OSError):
+            s.send(payload)
+
+
+@pytest.mark.parametrize("attacker", ["anonymous", "mallory"])
+@pytest.mark.parametrize("name", ATTACKS)
+def test_attack(node, name, attacker):
+    root = login(node, "root")
+    token = login(node, attacker).encode() if attacker in PASSWORDS else b"none"
+    count, payload = ATTACKS[name]
+    payload = payload(b"\0\x05token" + hpack_length(len(token)) + token, token)
+    before = own_bytes(node)
+    peak = before
+    latencies = []
+    with contextlib.ExitStack() as stack, connect(node.client_port) as connection:
+        def put():
+            began = time.monotonic()
+            term = post(connection, "/v3/kv/put", {"key": "aw=="}, root)["header"]["raft_term"]
+            post(connection, "/v3/kv/range", {"key": "aw=="}, root)
+            latencies.append((time.monotonic() - began) / 2)
+            return term
+        term = put()
+        thread = threading.Thread(target=attack, args=(stack, node.client_port, count, payload))
+        thread.start()
+        try:
+            while thread.is_alive() or len(latencies) < 50:
+                assert put() == term
+                peak = max(peak, own_bytes(node))
+        finally:
+            thread.join()
+        with connect(node.client_port) as fresh:
+            post(fresh, "/v3/kv/range", {"key": "bS9sYXJnZQ=="}, login(node, "root"))
+        with connect(node.client_port) as probe:
+            probe.request("GET", "/livez")
+            assert probe.getresponse().status == 200
+        assert run([HOLDFASTCTL, "--socket", node.data_dir, "get", "k"]).returncode == 0
+        peak = max(peak, own_bytes(node))
+    latencies.sort()
+    print(f"\n{name}, {attacker}: p99 {latencies[len(latencies) * 99 // 100] * 1000:.0f} ms,"
+          f" {(peak - before) // MB} MiB")
+    assert peak - before < (USER_BYTES if attacker in PASSWORDS else ANONYMOUS_BYTES)
+    wait_until(lambda: metric(node, "connections_open") < 10, "connections outlive their clients")
+    assert metric(node, "loop_timers_refused_total") == 0
+
+
+def hpack_length(size):
+    return bytes([size]) if size < 127 else bytes([127, (size - 127) % 128 | 128, (size - 127) // 128])

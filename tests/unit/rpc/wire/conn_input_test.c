@@ -1,0 +1,138 @@
+/* The session under test takes one microsecond of virtual time for each byte. */
+#include <criterion/criterion.h>
+
+#include "rpc/wire/conn.h"
+#include "tests/support/fake_net.h"
+
+enum { FLOOD_BYTES = 5 * CONN_PIECE_BYTES };
+
+static struct fake_net net;
+static struct io_ops ops;
+static struct conn_set conns;
+static struct conn_counters counters;
+static uint64_t processed_bytes;
+static uint64_t user_bytes;
+static uint8_t flood[FLOOD_BYTES] = "GET ";
+
+static uint64_t now_us(struct io *io)
+{
+    (void)io;
+    return processed_bytes;
+}
+
+static bool on_open(struct conn *c)
+{
+    c->session = c;
+    return true;
+}
+
+/* A request that begins with "PUT" comes from a user. */
+static size_t on_bytes(struct conn *c, struct slice bytes)
+{
+    if (bytes.data[0] == 'P')
+        cr_assert(budget_move(conn_account(c), (struct budget_identity){ BUDGET_USER, 1 }));
+    processed_bytes += bytes.size;
+    user_bytes += budget_is_anonymous(conn_account(c)) ? 0 : bytes.size;
+    return bytes.size;
+}
+
+static bool on_pump(struct conn *c)
+{
+    return c != NULL;
+}
+
+static uint64_t on_time(struct conn *c, uint64_t now_ms)
+{
+    (void)c, (void)now_ms;
+    return UINT64_MAX;
+}
+
+static void on_close(struct conn *c)
+{
+    (void)c;
+}
+
+static void on_accept(void *owner, int fd)
+{
+    (void)owner;
+    conn_set_accept(&conns, fd, NULL, 0);
+}
+
+static void turn(uint64_t ms)
+{
+    fake_net_advance(&net, ms);
+    conn_set_flush(&conns);
+    fake_net_turn(&net);
+}
+
+static void setup(void)
+{
+    static const struct conn_events events = {
+        .open = on_open, .bytes = on_bytes, .pump = on_pump, .time = on_time, .close = on_close
+    };
+    fake_net_init(&net);
+    ops = *net.io.ops;
+    ops.now_us = now_us;
+    net.io.ops = &ops;
+    conn_set_init(&conns, &(struct conn_options){ .io = &net.io,
+                                                  .events = &events,
+                                                  .counters = &counters,
+                                                  .has_http1 = true,
+                                                  .count_max = 32,
+                                                  .write_stall_ms = 5000 });
+    struct io_ref ref;
+    cr_assert_eq(net.io.ops->accept(&net.io, 0, on_accept, NULL, &ref), 0);
+}
+
+static void teardown(void)
+{
+    while (!list_is_empty(&conns.all))
+        conn_fail(LIST_ENTRY(conns.all.next, struct conn, link), CONN_END_CLOSED);
+    turn(0);
+    conn_set_done(&conns);
+    fake_net_done(&net);
+}
+
+TestSuite(conn_input, .init = setup, .fini = teardown);
+
+static void send_on(int fd, struct slice bytes)
+{
+    cr_assert(fake_net_bytes(&net, fd, bytes));
+}
+
+Test(conn_input, anonymous_connections_share_one_quantum_and_users_do_not_wait_for_them)
+{
+    int user = fake_net_connect(&net);
+    send_on(user, slice_of_text("PUT "));
+    for (int i = 0; i < 4; i++)
+        send_on(fake_net_connect(&net), slice_of(flood, sizeof flood));
+    cr_assert_eq(processed_bytes - user_bytes, CONN_PIECE_BYTES);
+    send_on(user, slice_of_text("more"));
+    cr_assert_eq(user_bytes, 8);
+    turn(0);
+    uint64_t before = processed_bytes;
+    turn(1);
+    cr_assert_eq(processed_bytes, before, "they sit out as long as they have run");
+    for (int i = 0; i < 200; i++)
+        turn(1);
+    cr_assert_eq(processed_bytes - user_bytes, 4 * FLOOD_BYTES, "nothing is lost");
+    cr_assert_eq(budget_used(&conns.budget, BUDGET_BACKLOG_BYTES), 0);
+}
+
+Test(conn_input, the_first_bytes_of_a_connection_pass_the_backlogs_of_its_address)
+{
+    for (int i = 0; i < 4; i++)
+        send_on(fake_net_connect(&net), slice_of(flood, sizeof flood));
+    send_on(fake_net_connect(&net), slice_of_text("PUT "));
+    cr_assert_eq(user_bytes, 0);
+    turn(0);
+    cr_assert_eq(user_bytes, 4);
+}
+
+Test(conn_input, a_user_gains_no_time_by_opening_new_connections)
+{
+    memcpy(flood, "PUT ", 4);
+    for (int i = 0; i < 8; i++)
+        send_on(fake_net_connect(&net), slice_of(flood, CONN_PIECE_BYTES));
+    cr_assert_eq(processed_bytes, CONN_PIECE_BYTES);
+}
