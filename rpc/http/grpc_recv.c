@@ -13,7 +13,8 @@
 enum {
     TEXT_BYTES_MAX = 1024,
     IN_BYTES_MIN = 1024,
-    SMALL_BYTES = 1024, /* not counted: as many requests as may wait take a few MiB */
+    ARENA_SMALL_BYTES = 2048, /* one chunk */
+    SMALL_BYTES = 1024,       /* not counted: as many requests as may wait take a few MiB */
     DECODED_SMALL_BYTES = 4 * SMALL_BYTES,
 };
 
@@ -317,10 +318,13 @@ bool grpc_call_identify_again(struct grpc_call *call)
     return call->anonymous_until_ms == 0 || call_identify(call);
 }
 
-/* Counts the memory that the call's metadata takes. */
+/* Counts the memory that the call's metadata takes. A small arena may be left from an earlier call,
+ * and every call gets one sooner or later, so only what is used of it counts. */
 static bool headers_count(struct grpc_call *call)
 {
-    uint64_t bytes = call->arena.total_bytes;
+    const struct arena *arena = &call->arena;
+    uint64_t bytes =
+        arena->total_bytes <= ARENA_SMALL_BYTES ? arena->used_bytes : arena->total_bytes;
     if (!budget_take(grpc_account_of(call), BUDGET_HEADER_BYTES, bytes))
         return false;
     call->header_bytes = bytes;

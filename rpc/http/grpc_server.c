@@ -36,10 +36,7 @@ static bool on_conn_open(struct conn *c)
 
 static size_t on_conn_bytes(struct conn *c, struct slice bytes)
 {
-    if (is_http1(c))
-        return http1_recv(c->session, bytes);
-    http2_recv(c->session, bytes);
-    return bytes.size;
+    return is_http1(c) ? http1_recv(c->session, bytes) : http2_recv(c->session, bytes);
 }
 
 static bool on_conn_pump(struct conn *c)

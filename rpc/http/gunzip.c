@@ -5,6 +5,10 @@
 
 enum { GZIP_WINDOW_BITS = 16 + MAX_WBITS, GROWTH = 4, BYTES_MIN = 256 };
 
+/* Each deflate block costs microseconds for its Huffman tables, even if it is empty. Compressors
+ * put tens of kilobytes into one. */
+enum { FREE_BLOCKS = 64, BYTES_PER_BLOCK_MIN = 1024, AT_BLOCK_END = 128 /* in data_type */ };
+
 /* Makes room for more output: up to bytes_max and one more byte, which reveals a result that is too
  * large. */
 static bool grow(z_stream *z, uint8_t **bytes, size_t *capacity, size_t bytes_max)
@@ -24,19 +28,21 @@ static bool grow(z_stream *z, uint8_t **bytes, size_t *capacity, size_t bytes_ma
 
 static enum gunzip_err inflate_all(z_stream *z, size_t bytes_max, uint8_t **bytes, size_t *capacity)
 {
-    for (;;) {
+    for (size_t blocks = 0; blocks <= FREE_BLOCKS + z->total_out / BYTES_PER_BLOCK_MIN;) {
         if (z->avail_out == 0 && *capacity > bytes_max)
             return GUNZIP_E_TOO_LARGE;
         if (z->avail_out == 0 && !grow(z, bytes, capacity, bytes_max))
             return GUNZIP_E_NOMEM;
-        int result = inflate(z, Z_NO_FLUSH);
+        int result = inflate(z, Z_BLOCK);
         if (result == Z_STREAM_END)
             return z->total_out > bytes_max ? GUNZIP_E_TOO_LARGE : GUNZIP_OK;
         if (result == Z_MEM_ERROR)
             return GUNZIP_E_NOMEM;
-        if (result != Z_OK || (z->avail_in == 0 && z->avail_out > 0))
+        if (result != Z_OK) /* Z_BUF_ERROR: the input ends early */
             return GUNZIP_E_CORRUPT;
+        blocks += (z->data_type & AT_BLOCK_END) != 0;
     }
+    return GUNZIP_E_CORRUPT;
 }
 
 enum gunzip_err gunzip(struct slice compressed, size_t bytes_max, uint8_t **ret_bytes,

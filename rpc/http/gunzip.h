@@ -11,7 +11,7 @@
 enum gunzip_err {
     GUNZIP_OK,
     GUNZIP_E_NOMEM,
-    GUNZIP_E_CORRUPT,   /* not a gzip stream, or one that ends early */
+    GUNZIP_E_CORRUPT,   /* not a gzip stream, truncated, or mostly empty blocks */
     GUNZIP_E_TOO_LARGE, /* more than bytes_max */
 };
 

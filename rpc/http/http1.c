@@ -359,7 +359,10 @@ size_t http1_recv(struct http1 *h, struct slice bytes)
     while (bytes.size > 0 && !h->request_ended && !h->ends && !h->conn->ending)
         parse(h, &bytes);
     /* The next request waits in the connection's backlog, unless there is to be none. */
-    return h->ends || h->is_last ? size : size - bytes.size;
+    if (h->ends || h->is_last || bytes.size == 0)
+        return size;
+    conn_suspend_input(h->conn);
+    return size - bytes.size;
 }
 
 /* ---- a session ---- */

@@ -355,8 +355,14 @@ bool http2_charge_session(struct http2 *h)
     return false;
 }
 
-void http2_recv(struct http2 *h, struct slice bytes)
+size_t http2_recv(struct http2 *h, struct slice bytes)
 {
+    /* A frame of nine bytes can complete a buffered request of megabytes. So while there are such
+     * requests, the connection gets to look at the clock after every frame. */
+    if (conn_account(h->conn)->held[BUDGET_REQUEST_BYTES] > CONN_PIECE_BYTES &&
+        bytes.size > http2_resets_one_frame(&h->resets))
+        bytes.size = http2_resets_one_frame(&h->resets);
+    size_t size = bytes.size;
     ssize_t taken = 0;
     while (taken >= 0) {
         int32_t last_id = nghttp2_session_get_last_proc_stream_id(h->ng);
@@ -372,6 +378,7 @@ void http2_recv(struct http2 *h, struct slice bytes)
         conn_fail(h->conn, taken == NGHTTP2_ERR_NOMEM ? CONN_END_NOMEM : CONN_END_BROKEN);
     else
         IGNORE(http2_charge_session(h), "it has ended the connection");
+    return size;
 }
 
 void http2_shutdown(struct http2 *h)

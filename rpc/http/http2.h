@@ -157,7 +157,7 @@ bool http2_env_open(struct http2_env *env, const struct http2_options *options);
 void http2_env_close(struct http2_env *env);
 
 bool http2_open(struct http2_env *env, struct conn *c);
-void http2_recv(struct http2 *h, struct slice bytes);
+size_t http2_recv(struct http2 *h, struct slice bytes); /* returns how many it has consumed */
 bool http2_pump(struct http2 *h);
 uint64_t http2_time(struct http2 *h, uint64_t now_ms);
 void http2_close(struct http2 *h);

@@ -33,6 +33,12 @@ static inline struct http2_resets http2_resets_begin(void)
     return (struct http2_resets){ .left = HTTP2_PREFACE_BYTES };
 }
 
+/* A number of the next bytes in which at most one frame ends. */
+static inline size_t http2_resets_one_frame(const struct http2_resets *r)
+{
+    return r->left > 0 ? r->left : (size_t)HTTP2_FRAME_HEAD_BYTES;
+}
+
 /* Takes the next bytes for the session off bytes; they are valid until the next call. Empty: there
  * are no more. last_id: the newest stream that the client has begun, after the session has read
  * what it got before. */

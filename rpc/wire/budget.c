@@ -314,12 +314,11 @@ void budget_enqueue(struct budget_account *a, enum budget_queue q, enum budget_p
     struct budget_principal *p = a->principal;
     if (!list_is_empty(&a->queue_links[q]))
         return;
+    void (*push)(struct list *, struct list *) =
+        position == BUDGET_FRONT ? list_push_front : list_push_back;
     if (list_is_empty(&p->queues[q]))
-        list_push_back(&p->pool->queues[q], &p->queue_links[q]);
-    if (position == BUDGET_FRONT)
-        list_push_front(&p->queues[q], &a->queue_links[q]);
-    else
-        list_push_back(&p->queues[q], &a->queue_links[q]);
+        push(&p->pool->queues[q], &p->queue_links[q]);
+    push(&p->queues[q], &a->queue_links[q]);
 }
 
 void budget_dequeue(struct budget_account *a, enum budget_queue q)

@@ -166,7 +166,8 @@ struct budget_account *budget_victim(struct budget *b, enum budget_resource r);
 
 enum budget_position { BUDGET_BACK, BUDGET_FRONT };
 
-/* Does nothing if the account is already queued. */
+/* The position also applies to the principal, unless it is queued already. Does nothing if the
+ * account is. */
 void budget_enqueue(struct budget_account *a, enum budget_queue q, enum budget_position position);
 
 /* Does nothing unless it is queued. */

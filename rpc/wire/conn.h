@@ -82,8 +82,8 @@ struct conn_set;
 struct conn_events {
     /* The client's protocol is known: c->protocol is HTTP/2 or HTTP/1.1. False: no memory. */
     bool (*open)(struct conn *c);
-    /* Returns how many bytes the session has consumed. If that is not all of them, the rest is
-     * offered again after conn_resume_input. */
+    /* Returns how many bytes the session has consumed; the rest is offered again. It must consume
+     * some, unless it calls conn_suspend_input. */
     size_t (*bytes)(struct conn *c, struct slice bytes);
     /* There is room in the out buffer. False: the session has called conn_fail. */
     bool (*pump)(struct conn *c);
@@ -194,7 +194,8 @@ void conn_hold(struct conn *c);
 /* Releases `count` held connections, those that were held first. */
 void conn_set_release(struct conn_set *set, size_t count);
 
-/* The session can take the bytes that it left unconsumed. */
+/* Between these two calls the session gets no bytes; they wait in the backlog. */
+void conn_suspend_input(struct conn *c);
 void conn_resume_input(struct conn *c);
 
 static inline struct budget_account *conn_account(struct conn *c)

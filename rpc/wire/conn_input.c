@@ -199,7 +199,6 @@ static size_t process_piece(struct conn *c, struct slice bytes)
         conn_decide(c, bytes);
     if (c->session && !c->ending && c->linger_ms == 0)
         taken = c->set->options.events->bytes(c, bytes);
-    c->is_full = taken < bytes.size;
     c->processed_bytes += taken;
     time_charge(c, pool, io->ops->now_us(io) - began_us);
     conn_mark(c);
@@ -360,6 +359,11 @@ void conn_resume(struct conn *c)
     c->paused = false;
     backlog_enqueue(c);
     read_go_on(c);
+}
+
+void conn_suspend_input(struct conn *c)
+{
+    c->is_full = true;
 }
 
 void conn_resume_input(struct conn *c)

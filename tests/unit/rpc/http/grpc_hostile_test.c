@@ -297,6 +297,37 @@ Test(grpc_hostile, a_small_request_that_is_large_when_decoded_counts)
     cr_assert_eq(grpc_server_usage(server).request_bytes, 0);
 }
 
+/* Each request that is served takes a second. */
+static uint64_t slow_now_us(struct io *io)
+{
+    (void)io;
+    return (uint64_t)served * 1000000;
+}
+
+Test(grpc_hostile, a_few_bytes_that_complete_many_buffered_requests_do_not_take_one_turn)
+{
+    enum { REQUESTS = 8, BYTES_EACH = 4000 };
+    static struct io_ops ops;
+    static uint8_t body[GRPC_PREFIX_BYTES + BYTES_EACH];
+    uint8_t ends[REQUESTS][HTTP2_FRAME_HEAD_BYTES] = { 0 };
+    ops = *net.io.ops;
+    ops.now_us = slow_now_us;
+    net.io.ops = &ops;
+    put_be32(body + 1, BYTES_EACH);
+    struct client c = client_open();
+    for (uint8_t i = 0; i < REQUESTS; i++) {
+        begin(&c, BYTES(FIELDS("U")));
+        send_frame(&c, NGHTTP2_DATA, 0, slice_of(body, sizeof body));
+        ends[i][4] = NGHTTP2_FLAG_END_STREAM;
+        ends[i][8] = (uint8_t)(2 * i + 1);
+    }
+    cr_assert(fake_net_bytes(&net, c.fd, slice_of(ends, sizeof ends)));
+    cr_assert_eq(served, 1);
+    for (int i = 1; i < REQUESTS; i++)
+        advance(0);
+    cr_assert_eq(served, REQUESTS);
+}
+
 /* ---- anonymous callers ---- */
 
 static enum budget_tier nobody(void *owner, struct slice token, const char *cert_name,

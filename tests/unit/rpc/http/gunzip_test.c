@@ -54,3 +54,19 @@ Test(gunzip, refuses_every_part_of_a_stream)
         cr_assert_eq(gunzip(slice_of(compressed.data, size), 1000, &bytes, &got), GUNZIP_E_CORRUPT,
                      "%zu bytes", size);
 }
+
+Test(gunzip, refuses_a_stream_of_empty_blocks)
+{
+    z_stream z = { .next_out = packed, .avail_out = sizeof packed };
+    cr_assert_eq(deflateInit2(&z, 6, Z_DEFLATED, 16 + MAX_WBITS, 8, Z_DEFAULT_STRATEGY), Z_OK);
+    for (int i = 0; i < 100; i++) {
+        z.next_in = plain;
+        z.avail_in = 1;
+        cr_assert_eq(deflate(&z, Z_SYNC_FLUSH), Z_OK);
+    }
+    cr_assert_eq(deflate(&z, Z_FINISH), Z_STREAM_END);
+    uint8_t *bytes;
+    size_t size;
+    cr_assert_eq(gunzip(slice_of(packed, z.total_out), 1000, &bytes, &size), GUNZIP_E_CORRUPT);
+    deflateEnd(&z);
+}
