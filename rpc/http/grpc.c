@@ -28,6 +28,23 @@ bool grpc_call_is_inner(const struct grpc_call *call)
     return call->is_inner;
 }
 
+bool grpc_call_identify(struct grpc_call *call)
+{
+    struct grpc_server *server = call->server;
+    enum grpc_caller caller =
+        grpc_identify(server, call->stream.session->conn, call->metadata.authorization);
+    if (caller == GRPC_CALLER_KNOWN)
+        call->anonymous_until_ms = 0;
+    else if (call->anonymous_until_ms == 0)
+        call->anonymous_until_ms = io_now_ms(server->options.io) + GRPC_ANONYMOUS_CALL_MS;
+    return caller != GRPC_CALLER_OVER_BUDGET;
+}
+
+bool grpc_call_identify_again(struct grpc_call *call)
+{
+    return call->anonymous_until_ms == 0 || grpc_call_identify(call);
+}
+
 void grpc_call_remote(const struct grpc_call *call, struct io_remote *ret_remote)
 {
     const struct conn *c = call->stream.session->conn;

@@ -127,6 +127,9 @@ enum grpc_caller {
 /* Charges the connection to the principal whose credentials these are. */
 enum grpc_caller grpc_identify(struct grpc_server *server, struct conn *c, struct slice token);
 
+/* The same for a call, which gets a deadline if it is anonymous. False: over budget. */
+bool grpc_call_identify(struct grpc_call *call);
+
 /* Sets the timer for the earlier of the call's deadlines. False: the loop has no timer left. */
 bool grpc_call_set_timer(struct grpc_call *call);
 void grpc_call_on_deadline(void *owner);

@@ -300,24 +300,6 @@ static void refuse_for_room(struct grpc_call *call)
     call_refuse(call, "200", GRPC_RESOURCE_EXHAUSTED, "%s", text ? text : "too many requests");
 }
 
-/* False: the caller's principal has no capacity for this connection. */
-static bool call_identify(struct grpc_call *call)
-{
-    struct grpc_server *server = call->server;
-    enum grpc_caller caller =
-        grpc_identify(server, call->stream.session->conn, call->metadata.authorization);
-    if (caller == GRPC_CALLER_KNOWN)
-        call->anonymous_until_ms = 0;
-    else if (call->anonymous_until_ms == 0)
-        call->anonymous_until_ms = io_now_ms(server->options.io) + GRPC_ANONYMOUS_CALL_MS;
-    return caller != GRPC_CALLER_OVER_BUDGET;
-}
-
-bool grpc_call_identify_again(struct grpc_call *call)
-{
-    return call->anonymous_until_ms == 0 || call_identify(call);
-}
-
 /* Counts the memory that the call's metadata takes. A small arena may be left from an earlier call,
  * and every call gets one sooner or later, so only what is used of it counts. */
 static bool headers_count(struct grpc_call *call)
@@ -360,7 +342,7 @@ static void on_headers_end(struct http2_stream *s)
         grpc_call_count_begin(call);
     if (list_is_empty(&call->link))
         list_push_back(&call->server->fresh, &call->link);
-    if (!call_identify(call) || !headers_count(call))
+    if (!grpc_call_identify(call) || !headers_count(call))
         headers_refuse(call);
     else if (!call->type_is_ours)
         return; /* not gRPC: gets an HTTP answer when the request has ended */
