@@ -12,13 +12,11 @@ enum { ERROR_TEXT_BYTES_MAX = 1024 };
 void inner_init(struct inner_call *inner, struct api_call *outer, void *owner)
 {
     *inner = (struct inner_call){ .outer = outer, .owner = owner };
-    arena_init(&inner->answer, outer->services->options.response_bytes_max);
 }
 
 void inner_close(struct inner_call *inner)
 {
     grpc_local_close(&inner->local);
-    arena_done(&inner->answer);
 }
 
 /* etcd's handlers pass on the error text of their client, without its code (v3lock/lock.go).
@@ -33,23 +31,33 @@ static void fail(struct inner_call *inner, struct slice text)
     api_call_abort_unknown(inner->outer, message);
 }
 
-static void on_answer(void *owner)
+/* False: `inner` may be gone. The decoded response is charged to no budget, so it must not outlive
+ * the callback: an observer may wait for the next one indefinitely. */
+static bool deliver(struct inner_call *inner, struct slice message)
 {
-    struct inner_call *inner = owner;
     bool is_stream = inner->method->traits & API_SERVER_STREAMS;
-    struct slice message;
-    while (grpc_local_next(&inner->local, &message)) {
-        arena_reset(&inner->answer);
-        const ProtobufCMessage *answer =
-            pb_arena_unpack(&inner->answer, inner->method->response, message);
-        if (!answer) {
-            fail(inner, slice_of_text(etcd_error_text(ETCD_E_RESPONSE_TOO_LARGE)));
-            return;
-        }
+    bool goes_on = false;
+    struct arena arena;
+    arena_init(&arena, inner->outer->services->options.response_bytes_max);
+    const ProtobufCMessage *answer = pb_arena_unpack(&arena, inner->method->response, message);
+    if (answer) {
         inner->has_answered = true;
         if (!is_stream)
             grpc_local_close(&inner->local); /* the status that follows is OK */
-        if (!inner->fn(inner->owner, answer) || !is_stream)
+        goes_on = inner->fn(inner->owner, answer) && is_stream;
+    } else {
+        fail(inner, slice_of_text(etcd_error_text(ETCD_E_RESPONSE_TOO_LARGE)));
+    }
+    arena_done(&arena);
+    return goes_on;
+}
+
+static void on_answer(void *owner)
+{
+    struct inner_call *inner = owner;
+    struct slice message;
+    while (grpc_local_next(&inner->local, &message)) {
+        if (!deliver(inner, message))
             return;
     }
     enum grpc_status status;

@@ -17,7 +17,6 @@ struct inner_call {
     struct grpc_local local;
     struct api_call *outer;
     const struct api_method *method;
-    struct arena answer;
     bool has_answered; /* an inner call has succeeded, and may have written */
     bool (*fn)(void *owner, const ProtobufCMessage *answer);
     void *owner;
@@ -33,7 +32,7 @@ void inner_init(struct inner_call *inner, struct api_call *outer, void *owner);
 void inner_begin(struct inner_call *inner, const char *grpc_path, const ProtobufCMessage *request,
                  bool (*fn)(void *owner, const ProtobufCMessage *answer));
 
-/* After this no answer comes and no memory is held. Further calls do nothing. */
+/* After this no answer comes. Further calls do nothing. */
 void inner_close(struct inner_call *inner);
 
 #endif

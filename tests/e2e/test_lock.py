@@ -5,8 +5,10 @@ import threading
 import grpc
 import pytest
 
-from cluster import Cluster
+from cluster import Cluster, wait_until
+from faults import Rpc
 from rpc import DEADLINE_S, Client, prefix_end
+from test_memory import MB, own_bytes
 from test_reflection import read_fields
 
 
@@ -191,3 +193,19 @@ def test_a_member_ends_under_an_observer(prefix):
         service.campaign(prefix, b"one", service.lease())
         assert value_of(dict(read_fields(next(seen)))[2]) == b"one"
         cluster.nodes[0].stop()
+
+
+def test_idle_observers_keep_no_copy_of_the_value():
+    with Cluster(1) as cluster, Rpc(cluster.start().nodes[0]) as rpc:
+        node = cluster.nodes[0]
+        rpc.put(b"e/1", bytes(MB))
+        before = own_bytes(node)
+        observe = rpc.channel.unary_stream("/v3electionpb.Election/Observe")
+        observers = []
+        for _ in range(200):
+            observers.append(observe(bytes_field(1, b"e")))
+            assert len(next(observers[-1])) > MB
+        rpc.put(b"e/1", bytes(MB))
+        for observer in observers:
+            assert len(next(observer)) > MB
+        wait_until(lambda: own_bytes(node) < before + 100 * MB, "each observer keeps a megabyte")
