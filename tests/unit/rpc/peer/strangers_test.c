@@ -48,11 +48,20 @@ static struct split_filter filter;
 static int priority_jobs;
 static int other_jobs;
 
+/* Handshakes that wait until the test ends. A real worker thread could start late, find that its
+ * connection has been closed meanwhile, and finish at once. */
+static bool holds_jobs;
+static struct io_job *held_jobs[PEER_POOL_CONNS_MAX + FLOOD];
+static int held_count;
+
 static void counting_offload(struct io *io, struct io_job *job)
 {
     if (job->lane == IO_LANE_GREET)
         ++*(job->is_first ? &priority_jobs : &other_jobs);
-    real_ops->offload(io, job);
+    if (job->lane == IO_LANE_GREET && holds_jobs)
+        held_jobs[held_count++] = job;
+    else
+        real_ops->offload(io, job);
 }
 
 static bool has_dialled(struct peer_rig *r)
@@ -81,7 +90,8 @@ static void begin(bool is_tls)
 
 static void end(void)
 {
-    filter.is_slow = false;
+    for (int i = 0; i < held_count; i++)
+        real_ops->offload(rig.io, held_jobs[i]);
     for (int i = 0; i < flood_count; i++)
         peer_rig_raw_close(&flood[i]);
     rig.io->ops = real_ops;
@@ -150,7 +160,7 @@ static void flood_with_handshake(uint32_t from)
 Test(peer_strangers, whose_handshakes_pile_up_are_bounded_and_leave_space, .fini = end)
 {
     begin(true);
-    filter.is_slow = true;
+    holds_jobs = true;
     for (uint32_t i = 0; i < PEER_POOL_CONNS_MAX / 2; i++)
         flood_with_handshake(1);
     struct peer_rig_raw refused;
