@@ -11,17 +11,25 @@ void check_auth_state(struct sim_host *h, const struct node_window *node, bool i
     struct sim_check *check = h->sim->check;
     struct check_auth_floor *floor = &check->auth_floors[h->index];
     const struct node *n = sim_host_node(h);
-    if (node->options->is_standby || check->line_count > 1)
+    if (check->line_count > 1)
         return; /* a failover may lose the newest changes */
-    if (is_first && (floor->member_id != node->member_id || node->is_marked))
+    /* A promoted standby restarts as a member before its timeline exists. It may lag behind the old
+     * cluster, but not behind what it enforced as a standby. */
+    floor->was_standby |= node->options->is_standby;
+    if (is_first && !floor->was_standby && (floor->member_id != node->member_id || node->is_marked))
         floor->epoch = check->auth_epoch;
     if (!node_auth_is_known(n))
         return;
     uint64_t epoch = auth_epoch(users_auth(machine_users(node_machine(n))));
+    if (node->options->is_standby) {
+        floor->epoch = epoch;
+        return;
+    }
     if (epoch < floor->epoch)
         sim_fail(h->sim, "%s authorises at auth epoch %" PRIu64 ", but must have reached %" PRIu64,
                  h->name, epoch, floor->epoch);
-    *floor = (struct check_auth_floor){ .member_id = node->member_id, .epoch = epoch };
+    floor->member_id = node->member_id;
+    floor->epoch = epoch;
     if (epoch > check->auth_epoch)
         check->auth_epoch = epoch;
 }

@@ -61,6 +61,7 @@ struct check_member {
 struct check_auth_floor {
     uint64_t member_id; /* as which it last did; 0: never */
     uint64_t epoch;
+    bool was_standby;
 };
 
 struct sim_check {
