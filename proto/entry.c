@@ -36,9 +36,10 @@ enum {
     COMPACT_PAYLOAD_SUM = 12,
     COMPACT_REQUEST_ID = 20,
     COMPACT_NUMBERS = 28,
-    NUMBERS = 5,
+    TYPE_HAS_PASSWORD_EPOCH = 0x80,
+    NUMBERS = 5,            /* without the password epoch */
     VARINT31_BYTES_MAX = 5, /* payload_bytes */
-    COMPACT_BYTES_MAX = COMPACT_NUMBERS + VARINT31_BYTES_MAX + (NUMBERS - 1) * VARINT_BYTES_MAX,
+    COMPACT_BYTES_MAX = COMPACT_NUMBERS + VARINT31_BYTES_MAX + NUMBERS * VARINT_BYTES_MAX,
 };
 _Static_assert(COMPACT_NUMBERS + NUMBERS == ENTRY_HEADER_BYTES_MIN &&
                    (int)ENTRY_HEADER_BYTES_MIN < (int)FIXED_USER,
@@ -63,7 +64,9 @@ size_t entry_payload_offset(const struct entry_header *header)
 {
     return COMPACT_NUMBERS + varint_size(header->payload_bytes) + varint_size(header->pos.index) +
            varint_size(header->pos.term) + varint_size(header->wall_ms) +
-           varint_size(header->auth_revision) + header->user.size;
+           varint_size(header->auth_revision) +
+           (header->password_epoch != 0 ? varint_size(header->password_epoch) : 0) +
+           header->user.size;
 }
 
 size_t entry_size_bytes(const struct entry_header *header)
@@ -87,17 +90,27 @@ void entry_seal(uint8_t *buffer, const struct entry_header *header)
     to = varint_put(to, header->pos.term);
     to = varint_put(to, header->wall_ms);
     to = varint_put(to, header->auth_revision);
+    buffer[AT_TYPE] = (uint8_t)header->type;
+    if (header->password_epoch != 0) {
+        buffer[AT_TYPE] |= TYPE_HAS_PASSWORD_EPOCH;
+        to = varint_put(to, header->password_epoch);
+    }
     if (header->user.size > 0)
         memcpy(to, header->user.data, header->user.size);
     uint8_t *payload = to + header->user.size;
     size_t header_bytes = (size_t)(payload - buffer);
     buffer[AT_FORMAT] = FORMAT_COMPACT;
-    buffer[AT_TYPE] = (uint8_t)header->type;
     put_le16(buffer + AT_HEADER_BYTES, (uint16_t)header_bytes);
     put_le64(buffer + COMPACT_REQUEST_ID, header->request_id);
     put_le64(buffer + COMPACT_PAYLOAD_SUM, checksum(slice_of(payload, header->payload_bytes), 0));
     put_le64(buffer + AT_HEADER_SUM,
              checksum(slice_of(buffer + AT_FORMAT, header_bytes - AT_FORMAT), 0));
+}
+
+static uint8_t type_of(const uint8_t *in)
+{
+    uint8_t flags = in[AT_FORMAT] == FORMAT_COMPACT ? TYPE_HAS_PASSWORD_EPOCH : 0;
+    return (uint8_t)(in[AT_TYPE] & ~flags);
 }
 
 static bool type_is_known(uint8_t type)
@@ -133,7 +146,7 @@ static enum entry_err front_check(struct slice in)
     /* Checked after the checksum, so that an unknown value means a newer version, not damage. */
     if (format != FORMAT_COMPACT && format != FORMAT_FIXED)
         return ENTRY_E_VERSION;
-    return type_is_known(in.data[AT_TYPE]) ? ENTRY_OK : ENTRY_E_TYPE;
+    return type_is_known(type_of(in.data)) ? ENTRY_OK : ENTRY_E_TYPE;
 }
 
 /* The contents of a header, before it is known whether the payload is there. */
@@ -155,6 +168,12 @@ static bool compact_read(const uint8_t *in, const uint8_t *end, struct reading *
         at = varint_get(at, end, &h->wall_ms);
     if (at != NULL)
         at = varint_get(at, end, &h->auth_revision);
+    h->password_epoch = 0;
+    if (at != NULL && (in[AT_TYPE] & TYPE_HAS_PASSWORD_EPOCH)) {
+        at = varint_get(at, end, &h->password_epoch);
+        if (h->password_epoch == 0)
+            return false;
+    }
     if (at == NULL || end - at > ENTRY_USER_BYTES_MAX)
         return false;
     h->user = slice_of(at, (size_t)(end - at));
@@ -196,7 +215,7 @@ enum entry_err entry_decode(struct slice in, struct entry_header *ret_header,
     struct slice payload = slice_of(end, r.payload_bytes);
     if (checksum(payload, 0) != r.payload_sum)
         return ENTRY_E_CHECKSUM;
-    r.header.type = (enum raft_entry_type)in.data[AT_TYPE];
+    r.header.type = (enum raft_entry_type)type_of(in.data);
     r.header.payload_bytes = (uint32_t)r.payload_bytes;
     *ret_header = r.header;
     *ret_payload = payload;

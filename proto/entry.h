@@ -5,14 +5,15 @@
  *   offset size
  *        0    8  checksum of the header from byte 8 to header_bytes
  *        8    1  format version, 2
- *        9    1  type, enum raft_entry_type
+ *        9    1  type, enum raft_entry_type; plus 0x80 if the header has a password epoch
  *       10    2  header_bytes: all before the payload
  *       12    8  checksum of the payload
  *       20    8  request id: who waits for the result; 0: nobody. A large random number, which a
  *                varint would make longer
  *       28    -  as varints (base/varint.h), each in its one form: payload_bytes; index; term; the
  *                leader's wall clock in Unix ms, for point-in-time recovery, never read by apply;
- *                the auth revision that the request was checked at
+ *                the auth revision that the request was checked at; the password epoch, unless it
+ *                is 0
  *        -    -  user name (at most ENTRY_USER_BYTES_MAX bytes), then the payload
  *   A put that nobody logged in for has 42 bytes before its payload.
  *
@@ -40,9 +41,9 @@ enum {
     ENTRY_FORMAT = 2,
     ENTRY_USER_BYTES_MAX = 1024,
     ENTRY_PAYLOAD_BYTES_MAX = 1 << 30,
-    /* of any format; the longest header has five varints and a full user name */
+    /* of any format; the longest header has six varints and a full user name */
     ENTRY_HEADER_BYTES_MIN = 33,
-    ENTRY_HEADER_BYTES_MAX = 73 + ENTRY_USER_BYTES_MAX,
+    ENTRY_HEADER_BYTES_MAX = 83 + ENTRY_USER_BYTES_MAX,
 };
 
 struct entry_header {
@@ -51,7 +52,8 @@ struct entry_header {
     uint64_t request_id;
     uint64_t wall_ms;
     uint64_t auth_revision;
-    struct slice user; /* a view into the encoded bytes after decoding */
+    uint64_t password_epoch; /* of the user's token (server/machine/access.h); 0: no token */
+    struct slice user;       /* a view into the encoded bytes after decoding */
     uint32_t payload_bytes;
 };
 

@@ -201,6 +201,7 @@ struct peer_out *peer_encode_forward(const struct peer_forward *forward, uint32_
     pb.request_id = forward->request_id;
     pb.term = forward->term;
     pb.auth_revision = forward->auth_revision;
+    pb.password_epoch = forward->password_epoch;
     pb.user = pb_bytes(forward->user);
     Holdfastpb__PeerMessage message = HOLDFASTPB__PEER_MESSAGE__INIT;
     message.message_case = HOLDFASTPB__PEER_MESSAGE__MESSAGE_FORWARD;
@@ -217,6 +218,7 @@ bool peer_decode_forward(const Holdfastpb__Forward *pb, struct slice attachment,
         .request_id = pb->request_id,
         .term = pb->term,
         .auth_revision = pb->auth_revision,
+        .password_epoch = pb->password_epoch,
         .user = pb_slice(pb->user),
         .command = attachment,
     };

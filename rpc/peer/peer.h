@@ -89,6 +89,7 @@ struct peer_forward {
     uint64_t request_id;
     uint64_t term; /* the only term in which the leader may take it */
     uint64_t auth_revision;
+    uint64_t password_epoch;
     struct slice user;
     struct slice command; /* an encoded holdfastpb.Command */
 };

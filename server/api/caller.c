@@ -174,6 +174,14 @@ struct node_caller caller_identity(const struct api_call *call)
                                  .password_revision = call->password_revision };
 }
 
+void caller_attribute(const struct api_call *call, struct request *request)
+{
+    request->user = call->user;
+    request->auth_epoch = call->auth_epoch;
+    request->password_epoch =
+        call->user.size > 0 ? access_password_epoch(call->password_revision) : 0;
+}
+
 /* Without a view to read users with (KV_E_BUSY) the answer is no: a client can begin again. */
 bool caller_still_reads(const struct api_call *call, const struct key_range *range, uint64_t *epoch)
 {

@@ -42,6 +42,10 @@ enum etcd_error caller_check_again(struct api_call *call);
 /* The caller as of the last check. Valid as long as the call. */
 struct node_caller caller_identity(const struct api_call *call);
 
+/* Records in a proposal for whom it is made, as of the last check, so that apply can repeat the
+ * check. The request must not outlive the call. */
+void caller_attribute(const struct api_call *call, struct request *request);
+
 /* Whether a stream that was allowed to read the range still is. Costs next to nothing if users and
  * roles have not changed since *epoch, which this updates. */
 bool caller_still_reads(const struct api_call *call, const struct key_range *range,

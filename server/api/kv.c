@@ -3,6 +3,7 @@
 #include "base/assert.h"
 #include "command.pb-c.h"
 #include "proto/pb_arena.h"
+#include "server/api/caller.h"
 #include "server/api/large_answer.h"
 #include "server/api/services.h"
 #include "server/api/slow.h"
@@ -119,8 +120,7 @@ static void propose(struct api_call *call, uint32_t field, void (*answer)(struct
     call->audit.was_proposed = true;
     w->call = call;
     w->answer = answer;
-    w->request.user = call->user;
-    w->request.auth_epoch = call->auth_epoch;
+    caller_attribute(call, &w->request);
     arena->bytes_max *= ARENA_GROWTH;
     w->request.reply.arena = arena;
     if (answer == delete_range_answer) {

@@ -2,6 +2,7 @@
 
 #include "base/assert.h"
 #include "proto/pb_arena.h"
+#include "server/api/caller.h"
 #include "server/api/slow.h"
 
 /* In its call's arena. */
@@ -38,8 +39,7 @@ void api_propose(struct api_call *call, const Holdfastpb__Command *command,
     }
     p->call = call;
     p->answer = answer;
-    p->request.user = call->user;
-    p->request.auth_epoch = call->auth_epoch;
+    caller_attribute(call, &p->request);
     p->request.reply.arena = call->arena;
     p->request.done = on_done;
     api_call_on_gone(call, on_gone, p);

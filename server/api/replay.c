@@ -8,6 +8,7 @@
 #include "base/assert.h"
 #include "operations.pb-c.h"
 #include "proto/pb_arena.h"
+#include "server/api/caller.h"
 #include "server/api/services.h"
 #include "server/machine/check.h"
 
@@ -107,8 +108,7 @@ void service_operations_replay(struct api_call *call, const ProtobufCMessage *re
     for (size_t i = 0; i < count; i++) {
         r->changes[i].of = r;
         r->changes[i].is_waiting = true;
-        r->changes[i].request.user = call->user;
-        r->changes[i].request.auth_epoch = call->auth_epoch;
+        caller_attribute(call, &r->changes[i].request);
     }
     /* A refused request is done at once; the call may end with the last one. */
     struct node *node = call->services->options.node;

@@ -29,6 +29,7 @@ struct request {
     /* For whom, and when that was checked (server/machine/access.h). 0: the member's own. */
     struct slice user;
     uint64_t auth_epoch;
+    uint64_t password_epoch; /* of the user's token; 0: no token */
     struct machine_reply reply;
     /* Called exactly once, unless cancelled; reply.error says how it went. May free the request. */
     void (*done)(struct request *request);

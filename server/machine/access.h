@@ -28,6 +28,18 @@ struct access_who {
     uint64_t password_revision;
 };
 
+/* Log entries carry the password revision plus one, so that 0 stands for "no token". Revision 0 is
+ * taken: users imported from etcd have it. */
+static inline uint64_t access_password_epoch(uint64_t password_revision)
+{
+    return password_revision == UINT64_MAX ? 0 : password_revision + 1;
+}
+
+static inline uint64_t access_password_revision(uint64_t password_epoch)
+{
+    return password_epoch == 0 ? UINT64_MAX : password_epoch - 1;
+}
+
 /* Log-ins end when the user is deleted, or gets another password. */
 bool access_login_has_ended(uint64_t password_revision, const struct user *user);
 

@@ -1,8 +1,8 @@
 /* Whether the user for whom an entry was proposed may do what it says.
  *
  * The member that the user asked has checked that already. What apply adds: it checks again if
- * users or roles have changed since, and it looks at the keys of leases, which only here are those
- * that the entry will meet. */
+ * users, passwords or roles have changed since, and it looks at the keys of leases, which only here
+ * are those that the entry will meet. */
 #include "server/machine/internal.h"
 #include "server/machine/lease_access.h"
 
@@ -106,9 +106,11 @@ enum machine_err machine_check_access(struct machine_write *w, const Holdfastpb_
         return MACHINE_OK;
     enum machine_err err = MACHINE_OK;
     if (w->auth_epoch != auth_epoch(&m->auth)) {
-        const struct access_who who = { .user = w->user,
-                                        .auth_revision = m->auth.revision,
-                                        .password_revision = UINT64_MAX };
+        const struct access_who who = {
+            .user = w->user,
+            .auth_revision = m->auth.revision,
+            .password_revision = access_password_revision(w->password_epoch),
+        };
         /* The members of the command's union are pointers to messages. */
         const ProtobufCMessage *request = &command->put->base;
         err = machine_err_of_kv(access_check(m->users, m->view, &who, need, request, ret_error));

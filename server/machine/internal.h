@@ -78,16 +78,17 @@ struct machine {
  * changes that the entry has already made. */
 struct machine_write {
     struct machine *m;
-    int64_t revision;     /* of these changes: the previous revision plus 1 */
-    uint32_t sub;         /* key changes so far */
-    struct raft_pos pos;  /* of the entry */
-    struct slice payload; /* of the entry */
-    struct slice user;    /* for whom it was proposed; empty: nobody logged in */
-    uint64_t auth_epoch;  /* at which the user was checked; 0: a member proposed it by itself */
-    bool is_copy;         /* another cluster's change */
-    bool is_long;         /* of the long delete: the changes go to the lower memtable */
-    bool is_counted;      /* the hash has the number of these changes, not each of them */
-    bool has_later;       /* this slice has left something out of the response (later.h) */
+    int64_t revision;        /* of these changes: the previous revision plus 1 */
+    uint32_t sub;            /* key changes so far */
+    struct raft_pos pos;     /* of the entry */
+    struct slice payload;    /* of the entry */
+    struct slice user;       /* for whom it was proposed; empty: nobody logged in */
+    uint64_t auth_epoch;     /* at which the user was checked; 0: a member proposed it by itself */
+    uint64_t password_epoch; /* of the user's token; 0: no token */
+    bool is_copy;            /* another cluster's change */
+    bool is_long;            /* of the long delete: the changes go to the lower memtable */
+    bool is_counted;         /* the hash has the number of these changes, not each of them */
+    bool has_later;          /* this slice has left something out of the response (later.h) */
 };
 
 /* The revision that reads inside the entry see as the newest. */

@@ -413,6 +413,7 @@ enum machine_err machine_apply(struct machine *m, const struct entry_header *hea
         .payload = payload,
         .user = header->user,
         .auth_epoch = header->auth_revision,
+        .password_epoch = header->password_epoch,
     };
     if (m->half.is_begun)
         m->state = m->half.state;

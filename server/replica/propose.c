@@ -30,6 +30,7 @@ struct forwarded {
     uint64_t request_id;
     uint64_t term;
     uint64_t auth_revision;
+    uint64_t password_epoch;
     size_t user_bytes;
     size_t command_bytes;
     uint8_t bytes[]; /* the user, then the command */
@@ -312,6 +313,7 @@ void node_on_forward(void *owner, uint64_t member, const struct peer_forward *fo
         .request_id = forward->request_id,
         .term = forward->term,
         .auth_revision = forward->auth_revision,
+        .password_epoch = forward->password_epoch,
         .user_bytes = forward->user.size,
         .command_bytes = forward->command.size,
     };
@@ -333,6 +335,7 @@ static void gather_forwarded(struct node *node, struct batch *b)
             .type = RAFT_ENTRY_COMMAND,
             .request_id = f->request_id,
             .auth_revision = f->auth_revision,
+            .password_epoch = f->password_epoch,
             .user = slice_of(f->bytes, f->user_bytes),
         };
         if (!batch_add(b, header, slice_of(f->bytes + f->user_bytes, f->command_bytes)))
@@ -349,6 +352,7 @@ static void gather_queued(struct node *node, struct batch *b)
             .type = RAFT_ENTRY_COMMAND,
             .request_id = request->id,
             .auth_revision = request->auth_epoch,
+            .password_epoch = request->password_epoch,
             .user = request->user,
         };
         if (!batch_add(b, header, request->command))
@@ -485,6 +489,7 @@ static void forward_to_leader(struct node *node)
             .request_id = request->id,
             .term = node->status.term,
             .auth_revision = request->auth_epoch,
+            .password_epoch = request->password_epoch,
             .user = request->user,
             .command = request->command,
         };

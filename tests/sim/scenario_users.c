@@ -508,6 +508,33 @@ static void play_stale_admin(struct scene *s)
     scene_run(s, STALL_MS);
 }
 
+/* Such a follower still accepts a token that a password change has ended. */
+static void play_password_changed(struct scene *s)
+{
+    enum { STALL_MS = 3000 };
+    static char root_token[TOKEN_BYTES];
+    static char guest_token[TOKEN_BYTES];
+    Etcdserverpb__AuthUserChangePasswordRequest change =
+        ETCDSERVERPB__AUTH_USER_CHANGE_PASSWORD_REQUEST__INIT;
+    change.name = guest_name;
+    change.password = root_name;
+    scene_start(s);
+    scenario_enable_auth(s);
+    allow(s);
+    scene_heal(s);
+    uint32_t stale = scene_other(s, scene_leader(s), SCENE_NOBODY);
+    if (!guest_enters(s, &stale, guest_token) || !login(s, scene_leader(s), root_name, root_token))
+        return;
+    scene_stall_disk(s, stale, STALL_MS);
+    call_leader(s, "/etcdserverpb.Auth/UserChangePassword", &change.base);
+    s->token = guest_token;
+    const struct scene_answer *a = scene_end(s, scene_begin_put(s, stale, GUESTS_PREFIX, "late"));
+    scene_expect(s, a->status == GRPC_UNAUTHENTICATED, "the old token is not refused: %s", a->text);
+    s->token = root_token;
+    scene_expect(s, strcmp(scene_get(s, scene_leader(s), GUESTS_PREFIX).value, "late") != 0,
+                 "the old token has written");
+}
+
 /* Requests that a partitioned member has let in wait for the leader. When they continue,
  * authentication is enabled. */
 static void play_late_admin(struct scene *s)
@@ -541,6 +568,8 @@ const struct scenario scenarios_of_users[] = {
     { "restart-alone", "a restart without a quorum does not take back \"auth enable\"",
       play_restart_alone, 0 },
     { "stale-admin", "the leader authorises what a stale follower forwards", play_stale_admin, 0 },
+    { "password-changed", "an ended token cannot write through a stale follower",
+      play_password_changed, 0 },
     { "late-admin", "any request that has waited is authorised again", play_late_admin, 0 },
     { "permission-gone", "nobody reads or writes without permission, whatever is on its way",
       play_permission, 0 },

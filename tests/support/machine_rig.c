@@ -50,6 +50,7 @@ enum machine_err machine_rig_slice(struct machine_rig *r, const Holdfastpb__Comm
         .pos = { .term = 1, .index = machine_newest(r->machine)->applied.index + 1 },
         .user = slice_of_text(r->user ? r->user : ""),
         .auth_revision = r->epoch,
+        .password_epoch = r->password_epoch,
     };
     cr_assert_eq(machine_batch_begin(r->machine), KV_OK);
     enum machine_err err = machine_apply(r->machine, &header, payload, reply);

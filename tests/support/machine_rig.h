@@ -16,6 +16,7 @@ struct machine_rig {
     struct arena arena; /* for requests and replies */
     const char *user;   /* for whom commands are proposed, ... */
     uint64_t epoch;     /* ... and when that was checked; 0: a member proposes them by itself */
+    uint64_t password_epoch; /* of the user's token; 0: no token */
 };
 
 void machine_rig_init(struct machine_rig *r);

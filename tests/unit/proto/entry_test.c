@@ -58,6 +58,7 @@ static void header_expect(const struct entry_header *got, const struct entry_hea
     cr_assert_eq(got->request_id, want->request_id);
     cr_assert_eq(got->wall_ms, want->wall_ms);
     cr_assert_eq(got->auth_revision, want->auth_revision);
+    cr_assert_eq(got->password_epoch, want->password_epoch);
     cr_assert_eq(got->payload_bytes, want->payload_bytes);
     cr_assert(slice_equal(got->user, want->user));
 }
@@ -151,6 +152,7 @@ Test(entry, the_shortest_and_the_longest_header)
         .request_id = UINT64_MAX,
         .wall_ms = UINT64_MAX,
         .auth_revision = UINT64_MAX,
+        .password_epoch = UINT64_MAX,
         .user = slice_of(name, sizeof name),
     };
     cr_assert_eq(round_trip(&header), ENTRY_HEADER_BYTES_MAX - 4);
@@ -217,6 +219,7 @@ Test(entry, names_what_it_does_not_know)
         { "format 3 as long as 1", 1, 8, 3, ENTRY_E_VERSION },
         { "type 0", 0, 9, 0, ENTRY_E_TYPE },
         { "type 4", 0, 9, 4, ENTRY_E_TYPE },
+        { "format 1 has no password epoch", 1, 9, 0x80 | RAFT_ENTRY_COMMAND, ENTRY_E_TYPE },
         { "a payload beyond the bytes", 0, 28, 8, ENTRY_E_TRUNCATED },
         { "format 1, type 4", 1, 9, 4, ENTRY_E_TYPE },
         { "format 1, a payload beyond the cap", 1, 15, 0x80, ENTRY_E_BOUNDS },

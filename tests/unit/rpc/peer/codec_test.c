@@ -422,7 +422,7 @@ Test(peer_codec, a_long_refusal_is_cut)
 
 Test(peer_codec, forwards_come_back)
 {
-    struct peer_forward forward = { 1, 3, 2, slice_of_text("root"), slice_of_text("put a b") };
+    struct peer_forward forward = { 1, 3, 2, 4, slice_of_text("root"), slice_of_text("put a b") };
     struct peer_out *out = peer_encode_forward(&forward, FRAME_MAX);
     struct received r = receive(out);
     struct peer_forward back;
@@ -430,6 +430,7 @@ Test(peer_codec, forwards_come_back)
     cr_assert_eq(back.request_id, 1);
     cr_assert_eq(back.term, 3);
     cr_assert_eq(back.auth_revision, 2);
+    cr_assert_eq(back.password_epoch, 4);
     cr_assert(slice_equal(back.user, forward.user));
     cr_assert(slice_equal(back.command, forward.command));
     received_done(&r);
@@ -645,7 +646,7 @@ Test(peer_codec, no_bytes_can_hurt_the_decoders)
     torture(peer_encode_log_query(&(struct peer_log_query){ 7, { 2, 10 }, "http://a:1" }), &prng);
     struct peer_hello hello = hello_sample();
     torture(peer_encode_hello(&hello, "go away", PEER_UNWELCOME_NOW), &prng);
-    struct peer_forward forward = { 1, 3, 2, slice_of_text("root"), slice_of_text("put a b") };
+    struct peer_forward forward = { 1, 3, 2, 4, slice_of_text("root"), slice_of_text("put a b") };
     torture(peer_encode_forward(&forward, FRAME_MAX), &prng);
     struct peer_snapshot_chunk chunk = chunk_sample();
     torture(peer_encode_snapshot_chunk(&chunk, FRAME_MAX), &prng);

@@ -289,6 +289,37 @@ Test(machine_auth, a_write_on_its_way_is_checked_again)
     cr_assert_eq(machine_rig_compact(&rig, 2), ETCD_E_PERMISSION_DENIED);
 }
 
+static uint64_t token_of(const char *name)
+{
+    const struct user *user;
+    cr_assert_eq(users_find(machine_users(rig.machine), NULL, slice_of_text(name), &user), KV_OK);
+    return access_password_epoch(user->password_revision);
+}
+
+Test(machine_auth, a_token_is_checked_again_after_a_password_change)
+{
+    begin();
+    uint64_t checked = epoch();
+    uint64_t old = token_of("ann");
+    uint64_t old_root = token_of("root");
+    rig.password_epoch = old;
+    cr_assert_eq(password("root", "new"), ETCD_OK);
+    cr_assert_eq(put_as("ann", checked, "a1"), ETCD_OK, "another user's password");
+    cr_assert_eq(password("ann", "new"), ETCD_OK);
+    cr_assert_eq(put_as("ann", checked, "a2"), ETCD_E_INVALID_AUTH_TOKEN);
+    cr_assert_null(machine_rig_value(&rig, "a2"));
+    rig.password_epoch = access_password_epoch(0);
+    cr_assert_eq(put_as("ann", checked, "a2"), ETCD_E_INVALID_AUTH_TOKEN, "a user from etcd");
+    rig.password_epoch = token_of("ann");
+    cr_assert_eq(put_as("ann", checked, "a2"), ETCD_OK, "a new token at a lagging member");
+    rig.password_epoch = 0;
+    cr_assert_eq(put_as("ann", checked, "a3"), ETCD_OK, "a certificate");
+    rig.user = "root";
+    rig.epoch = checked;
+    rig.password_epoch = old_root;
+    cr_assert_eq(password("root", "stolen"), ETCD_E_INVALID_AUTH_TOKEN);
+}
+
 static enum etcd_error asks(const char *user, const ProtobufCMessage *request)
 {
     const struct access_who who = { slice_of_text(user), status()->revision, UINT64_MAX };
