@@ -12,7 +12,7 @@
 /* What the other side's certificate is checked against, besides its authority. Each SSL_CTX has its
  * own rules, and frees them. */
 struct rules {
-    X509_CRL *crl; /* NULL: none */
+    STACK_OF(X509_CRL) * crls; /* NULL: none */
     const char *allowed_cns;
     const char *allowed_hostnames;
 };
@@ -91,10 +91,13 @@ static bool matches_any(X509 *cert, const char *names, matches_fn *matches)
 
 static bool is_revoked(const struct rules *rules, STACK_OF(X509) * chain)
 {
-    for (int i = 0; rules->crl && i < sk_X509_num(chain); i++) {
-        X509_REVOKED *revoked;
-        if (X509_CRL_get0_by_cert(rules->crl, &revoked, sk_X509_value(chain, i)) == 1)
-            return true;
+    for (int i = 0; i < sk_X509_CRL_num(rules->crls); i++) {
+        X509_CRL *crl = sk_X509_CRL_value(rules->crls, i);
+        for (int j = 0; j < sk_X509_num(chain); j++) {
+            X509_REVOKED *revoked;
+            if (X509_CRL_get0_by_cert(crl, &revoked, sk_X509_value(chain, j)) == 1)
+                return true;
+        }
     }
     return false;
 }
@@ -125,20 +128,61 @@ static void rules_free(void *parent, void *rules, CRYPTO_EX_DATA *data, int inde
     IGNORE(!parent || !data || index < 0 || argl || argp, "OpenSSL tells more than is needed");
     struct rules *r = rules;
     if (r)
-        X509_CRL_free(r->crl);
+        sk_X509_CRL_pop_free(r->crls, X509_CRL_free);
     free(r);
 }
 
-static bool crl_read(X509_CRL **ret_crl, const char *file, char *detail)
+/* Takes ownership of `crl`, which may be NULL. */
+static bool crl_add(STACK_OF(X509_CRL) * crls, X509_CRL *crl)
 {
-    BIO *in = BIO_new_file(file, "rb");
+    if (crl && sk_X509_CRL_push(crls, crl) > 0)
+        return true;
+    X509_CRL_free(crl);
+    return false;
+}
+
+/* These two return false unless they have read to the end of the file. */
+static bool crls_read_pem(STACK_OF(X509_CRL) * crls, BIO *in)
+{
+    ERR_clear_error();
+    while (crl_add(crls, PEM_read_bio_X509_CRL(in, NULL, NULL, NULL)))
+        continue;
+    unsigned long error = ERR_peek_last_error();
+    if (ERR_GET_LIB(error) != ERR_LIB_PEM || ERR_GET_REASON(error) != PEM_R_NO_START_LINE)
+        return false;
+    ERR_clear_error();
+    return true;
+}
+
+static bool crls_read_der(STACK_OF(X509_CRL) * crls, BIO *in)
+{
+    char byte;
+    for (long at = 0; BIO_seek(in, at) >= 0; at = BIO_tell(in)) {
+        if (BIO_read(in, &byte, 1) != 1)
+            return BIO_eof(in);
+        if (BIO_seek(in, at) < 0 || !crl_add(crls, d2i_X509_CRL_bio(in, NULL)))
+            break;
+    }
+    return false;
+}
+
+/* A file holds one list for each CA. One malformed list fails the whole file, because skipping it
+ * would admit the certificates that it revokes. */
+static bool crls_read(struct rules *rules, const char *file, char *detail)
+{
+    rules->crls = sk_X509_CRL_new_null();
+    BIO *in = rules->crls ? BIO_new_file(file, "rb") : NULL;
     if (!in)
         return blame(detail, "cannot read the revocation list", file);
-    *ret_crl = PEM_read_bio_X509_CRL(in, NULL, NULL, NULL);
-    if (!*ret_crl && BIO_seek(in, 0) >= 0)
-        *ret_crl = d2i_X509_CRL_bio(in, NULL);
+    bool ok = crls_read_pem(rules->crls, in);
+    if (ok && sk_X509_CRL_num(rules->crls) == 0)
+        ok = crls_read_der(rules->crls, in);
     BIO_free(in);
-    return *ret_crl || blame(detail, "this is no revocation list, neither PEM nor DER:", file);
+    if (ok && sk_X509_CRL_num(rules->crls) == 0) {
+        snprintf(detail, TLS_DETAIL_BYTES, "the revocation list file %s is empty", file);
+        return false;
+    }
+    return ok || blame(detail, "invalid PEM or DER revocation list in", file);
 }
 
 /* The index under which an SSL_CTX keeps its rules: the same in all contexts, for the whole
@@ -162,7 +206,7 @@ static bool rules_set(SSL_CTX *ctx, const struct tls_settings *s, char *detail)
     rules->allowed_cns = s->allowed_cns;
     rules->allowed_hostnames = s->allowed_hostnames;
     SSL_CTX_set_cert_verify_callback(ctx, verify, rules);
-    return !is_given(s->crl_file) || crl_read(&rules->crl, s->crl_file, detail);
+    return !is_given(s->crl_file) || crls_read(rules, s->crl_file, detail);
 }
 
 /* ---- settings of both sides ---- */

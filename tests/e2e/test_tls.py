@@ -212,6 +212,31 @@ def test_a_revoked_certificate_opens_no_more_connections(authority):
         ctl(node, *shown(other), "put", "a", "b")
 
 
+@pytest.mark.parametrize("form", ["PEM", "DER"])
+def test_every_revocation_list_in_a_file_counts(authority, tmp_path, form):
+    def encoded(path):
+        return run(["openssl", "crl", "-in", path, "-outform", form]).stdout
+
+    def shown(pair):
+        return [f"--cacert={authority.cert}", f"--cert={pair[0]}", f"--key={pair[1]}"]
+    (tmp_path / "second").mkdir()
+    second = Authority(str(tmp_path / "second"), "second")
+    lost, other = [ca.sign("lost") for ca in (authority, second)], second.sign("other")
+    cas, crls = tmp_path / "cas", tmp_path / "crls"
+    cas.write_bytes(run(["cat", authority.cert, second.cert]).stdout)
+    lists = b"".join(encoded(ca.revoke("lost")) for ca in (authority, second))
+    crls.write_bytes(lists)
+    flags = server_flags(authority, "--client-cert-auth", "--trusted-ca-file", str(cas),
+                         "--client-crl-file", str(crls))
+    with Cluster(size=1, flags=flags, node_class=TlsNode) as cluster:
+        node = cluster.start().nodes[0]
+        ctl(node, *shown(other), "put", "a", "b")
+        assert refused(node, *shown(lost[0])) and refused(node, *shown(lost[1]))
+        node.kill()
+        crls.write_bytes(lists[:-40])
+        node.start().wait_for("invalid PEM or DER revocation list")
+
+
 def test_an_expired_certificate_prevents_no_start(authority):
     cert, key = authority.sign_for_the_past("server")
     with Cluster(1, ["--cert-file", cert, "--key-file", key], node_class=TlsNode) as cluster:
