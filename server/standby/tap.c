@@ -6,6 +6,7 @@
 #include "base/assert.h"
 #include "base/block.h"
 #include "base/log.h"
+#include "rpc/wire/addr.h"
 #include "server/node/follow.h"
 #include "server/replica/era.h"
 
@@ -33,6 +34,24 @@ static bool is_named(const struct tap *t, const char *url)
     return false;
 }
 
+static bool is_https(const char *text)
+{
+    struct addr_url url;
+    const char *why;
+    return addr_parse_url(slice_of_text(text), &url, &why) && url.tls;
+}
+
+/* A base backup may predate the cluster's switch to TLS. Whoever answered at one of its http URLs
+ * could tell the standby that it has caught up, and so open it with outdated users and roles. The
+ * log may therefore add a plaintext source only if the operator has named one. */
+static bool may_add(const struct tap *t, const char *url)
+{
+    bool allows_plaintext = false;
+    for (size_t i = 0; i < t->options.url_count; i++)
+        allows_plaintext |= !is_https(t->options.urls[i]);
+    return !is_named(t, url) && (allows_plaintext || is_https(url));
+}
+
 /* NULL: behind the last one. */
 static const char *url_at(const struct tap *t, size_t place)
 {
@@ -42,7 +61,7 @@ static const char *url_at(const struct tap *t, size_t place)
     place -= t->options.url_count;
     for (uint32_t i = 0; i < m->member_count; i++) {
         const struct membership_urls *peer = &m->members[i].peer;
-        if (peer->count > 0 && !is_named(t, peer->urls[0]) && place-- == 0)
+        if (peer->count > 0 && may_add(t, peer->urls[0]) && place-- == 0)
             return peer->urls[0];
     }
     return NULL;

@@ -1,8 +1,9 @@
 /* tap.h: a standby reads the log from a member of the cluster (relay.h), ahead of the archive.
  *
  * It asks one member for as long as that answers, and otherwise the next one: first those that the
- * operator has named, then those that the log names. Entries of another era (server/replica/era.h)
- * are not taken: only the archive says which cluster has taken over.
+ * operator has named, then those that the log names, except for http URLs if the operator has named
+ * only https ones. Entries of another era (server/replica/era.h) are not taken: only the archive
+ * says which cluster has taken over.
  *
  * Owner:    the standby, in place.
  * Lifetime: tap_init; tap_stop before the node closes; it may be freed once is_running is false.

@@ -92,6 +92,21 @@ def test_a_wrong_url_is_named(archived, repository):  # noqa: F811
             assert f"{wrong[0]}: it belongs to another cluster" in state(group.nodes[0])
 
 
+def test_a_standby_that_was_given_https_does_not_fall_back_to_plaintext(archived, repository, tmp_path):  # noqa: F811
+    """The log names http URLs, as it does in a base backup from before a switch to TLS."""
+    authority = Authority(str(tmp_path))
+    cert, key = authority.sign("standby")
+    flags = ["--standby-of", "https://127.0.0.1:1", "--backup-repository", repository, "--peer-cert-file", cert,
+             "--peer-key-file", key, "--peer-trusted-ca-file", authority.cert]
+    with Cluster(1, flags, token="standbys") as group:
+        [standby] = group.start().nodes
+        gave_up, follows = "no member gives this standby its log", "this standby follows a member"
+        wait_until(lambda: gave_up in standby.log or follows in standby.log, "it asks no member")
+        holdfastctl(archived.endpoints, "put", "key", "through the archive")
+        wait_value(group, "through the archive")
+        assert follows not in standby.log
+
+
 def test_the_log_travels_as_it_is_archived(backup, tmp_path):  # noqa: F811
     """Only with a certificate of a member, and encrypted to the standby's key."""
     keys = tmp_path / "standby.keys"
