@@ -1,7 +1,9 @@
 #include "server/machine/lease_rows.h"
 
+#include <openssl/sha.h>
+
+#include "base/assert.h"
 #include "base/bytes.h"
-#include "base/checksum.h"
 #include "etcd_lease.pb-c.h"
 #include "proto/pb_arena.h"
 #include "server/machine/auth.h"
@@ -11,12 +13,12 @@
 enum { AT_TTL = 0, AT_REMAINING = 8, AT_GRANTED = 16 };
 
 /* An attached key: key id (8, BE) | the client's key; the row is empty. When the client's key is
- * too long for a row's key, the row's key has its first bytes and two checksums instead, and the
- * row holds the whole key. */
+ * too long for a row's key, the row's key has its first bytes and its SHA-256 instead, and the row
+ * holds the whole key. The hash must resist collisions: clients choose the keys, and of two keys
+ * that shared a row, one would outlive the lease. */
 enum {
     KEY_BYTES_MAX = MACHINE_ROW_KEY_BYTES_MAX - LEASE_KEY_BYTES,
-    SUMS_BYTES = 16,
-    KEY_HEAD_BYTES = KEY_BYTES_MAX - SUMS_BYTES,
+    KEY_HEAD_BYTES = KEY_BYTES_MAX - SHA256_DIGEST_LENGTH,
 };
 
 struct slice lease_row_encode(const struct machine_lease *lease, uint8_t key[LEASE_KEY_BYTES],
@@ -51,9 +53,8 @@ struct slice attached_key_make(struct attached_key *to, int64_t lease, struct sl
         memcpy(to->bytes + LEASE_KEY_BYTES, key.data, head_bytes);
     to->size = LEASE_KEY_BYTES + head_bytes;
     if (to->is_cut) {
-        put_le64(to->bytes + to->size, checksum(key, 0));
-        put_le64(to->bytes + to->size + 8, checksum(key, 1));
-        to->size += SUMS_BYTES;
+        ASSERT(SHA256(key.data, key.size, to->bytes + to->size));
+        to->size += SHA256_DIGEST_LENGTH;
     }
     return slice_of(to->bytes, to->size);
 }

@@ -1,5 +1,6 @@
 #include <criterion/criterion.h>
 
+#include "base/checksum.h"
 #include "server/machine/lease_rows.h"
 
 static const struct machine_lease lease = {
@@ -71,4 +72,24 @@ Test(lease_rows, a_key_is_found_in_its_row_however_long)
         cr_assert_eq(id, 5);
         cr_assert(slice_equal(found, key));
     }
+}
+
+/* XXH3 multiplies the halves of each word after mixing in a public constant. Two words that cancel
+ * its low half can trade a bit of their high halves without changing the result. */
+Test(lease_rows, long_keys_with_equal_checksums_get_different_rows)
+{
+    uint8_t texts[2][1024];
+    struct attached_key attached[2];
+    struct slice keys[2];
+    for (int i = 0; i < 2; i++) {
+        memset(texts[i], 'k', sizeof texts[i]);
+        memcpy(texts[i] + 512, (uint8_t[]){ 0x3c, 0x28, 0x52, 0xbb }, 4);
+        memcpy(texts[i] + 768, (uint8_t[]){ 0xa8, 0xfa, 0x76, 0x3f }, 4);
+        texts[i][i == 0 ? 516 : 772] ^= 1;
+        keys[i] = slice_of(texts[i], sizeof texts[i]);
+    }
+    for (uint64_t seed = 0; seed < 2; seed++)
+        cr_assert_eq(checksum(keys[0], seed), checksum(keys[1], seed));
+    cr_assert_not(slice_equal(attached_key_make(&attached[0], 5, keys[0]),
+                              attached_key_make(&attached[1], 5, keys[1])));
 }
