@@ -12,12 +12,18 @@
 static const char name_of_file[] = "caught-up";
 static const char name_of_next[] = "caught-up.new";
 
+#define AUTH_STATE_ROW(constant, name, is_known) [constant] = { name, is_known },
+static const struct {
+    const char *name;
+    bool is_known;
+} states[] = { AUTH_STATES(AUTH_STATE_ROW) };
+#undef AUTH_STATE_ROW
+
 struct node_auth_state {
     struct node *node;
-    bool is_known;
+    enum auth_state state;
     bool has_file;
     bool is_saving;
-    bool is_intact;             /* at the start: it had the file, and needed no repair */
     bool has_waited_for_leader; /* for an election timeout since the start */
     uint64_t last_change_index; /* of users or roles, in the recovered log; 0: none is unapplied */
     struct timer leader_wait;
@@ -57,11 +63,18 @@ static void save_done(struct io_job *job)
 
 /* ---- becoming known ---- */
 
+static void state_enter(struct node_auth_state *a, enum auth_state state)
+{
+    a->state = state;
+    LOG_INFOF("authentication state changed", log_text("state", states[state].name));
+}
+
 /* Applied entries are durable here (I3), so the file never claims more than the disk has. */
 void node_auth_state_on_caught_up(struct node *node)
 {
     struct node_auth_state *a = node->auth_state;
-    a->is_known = true;
+    if (a->state != AUTH_STATE_CAUGHT_UP)
+        state_enter(a, AUTH_STATE_CAUGHT_UP);
     if (a->has_file || node->is_leaving || node->has_failed)
         return;
     a->has_file = a->is_saving = true;
@@ -79,7 +92,7 @@ static void on_read_index(struct read *read, enum etcd_error error)
 static void catch_up(struct node *node)
 {
     struct node_auth_state *a = node->auth_state;
-    if (a->is_known || a->catch_up.is_waiting || node->status.leader == 0 ||
+    if (node_auth_is_known(node) || a->catch_up.is_waiting || node->status.leader == 0 ||
         node->options.is_standby)
         return;
     node_read(node, &a->catch_up);
@@ -105,7 +118,8 @@ static uint64_t last_change_index(const struct node *node)
 static bool may_use_local_state(const struct node *node)
 {
     const struct node_auth_state *a = node->auth_state;
-    return a->is_intact && a->has_waited_for_leader && node->status.leader == 0 &&
+    return a->state == AUTH_STATE_RESTARTED && a->has_waited_for_leader &&
+           node->status.leader == 0 &&
            machine_newest(node->machine)->applied.index >= a->last_change_index;
 }
 
@@ -115,12 +129,20 @@ static void on_leader_wait_over(void *owner)
     a->has_waited_for_leader = true;
 }
 
+static enum auth_state initial_state(const struct node *node)
+{
+    if (node->options.is_fork)
+        return AUTH_STATE_FORK;
+    if (node->repair.state != REPAIR_NONE)
+        return AUTH_STATE_REPAIRING;
+    return node->auth_state->has_file ? AUTH_STATE_RESTARTED : AUTH_STATE_NEW;
+}
+
 void node_auth_state_begin(struct node *node)
 {
     struct node_auth_state *a = node->auth_state;
-    a->is_known = node->options.is_fork;
     a->has_file = file_is_ours(node);
-    a->is_intact = a->has_file && node->repair.state == REPAIR_NONE;
+    state_enter(a, initial_state(node));
     a->last_change_index = last_change_index(node);
     uint64_t until_ms = io_now_ms(node->io) + node->options.election_timeout_ms;
     IGNORE(!io_timer_set(node->io, &a->leader_wait, until_ms), "then it waits for a leader");
@@ -128,14 +150,14 @@ void node_auth_state_begin(struct node *node)
 
 bool node_auth_state_is_settled(const struct node *node)
 {
-    return node->auth_state->is_known && !node->auth_state->is_saving;
+    return node_auth_is_known(node) && !node->auth_state->is_saving;
 }
 
 /* ---- for services ---- */
 
 bool node_auth_is_known(const struct node *node)
 {
-    return node->auth_state->is_known;
+    return states[node->auth_state->state].is_known;
 }
 
 void node_await_auth(struct node *node, struct read *read)
@@ -183,12 +205,12 @@ static void auth_state_on_status(struct node *node, const struct raft_status *be
 static void auth_state_on_turn(struct node *node)
 {
     struct node_auth_state *a = node->auth_state;
-    if (!a->is_known && may_use_local_state(node)) {
-        a->is_known = true;
+    if (may_use_local_state(node)) {
+        state_enter(a, AUTH_STATE_LOCAL);
         LOG_WARNF("no leader is reachable: serving with the locally stored users and roles");
     }
     catch_up(node);
-    if (a->is_known && a->deferred.count > 0) {
+    if (node_auth_is_known(node) && a->deferred.count > 0) {
         reads_on_applied(&a->deferred, 0);
         node_want_turn(node); /* for the proposals and reads of those requests */
     }

@@ -17,6 +17,21 @@
 
 #include "server/replica/part.h"
 
+/* The lifecycle states that decide admission: the constant, its name in the log, and whether
+ * clients are served. tests/e2e/test_authorisation_matrix.py reads this table, and fails unless it
+ * can bring a process into each state and has the expected responses for it. */
+#define AUTH_STATES(X)                                                                 \
+    X(AUTH_STATE_NEW, "new", false)             /* has never caught up */              \
+    X(AUTH_STATE_REPAIRING, "repairing", false) /* has lost data */                    \
+    X(AUTH_STATE_RESTARTED, "restarted", false) /* intact, and waits for way 1 or 2 */ \
+    X(AUTH_STATE_CAUGHT_UP, "caught-up", true)  /* way 1 */                            \
+    X(AUTH_STATE_LOCAL, "local", true)          /* way 2 */                            \
+    X(AUTH_STATE_FORK, "fork", true)            /* way 3 */
+
+#define AUTH_STATE_CONSTANT(constant, name, is_known) constant,
+enum auth_state { AUTH_STATES(AUTH_STATE_CONSTANT) };
+#undef AUTH_STATE_CONSTANT
+
 extern const struct node_part node_auth_state_part;
 
 /* Call once, after recovery. */

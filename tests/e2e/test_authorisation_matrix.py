@@ -2,7 +2,8 @@
 
 Only the paths and the streaming kinds are read from server/api/methods.c. Who may call a method is
 stated here a second time, from docs/security.md, so a wrong row in the table fails this test, and so
-does a new row until it has an entry in CASES."""
+does a new row until it has an entry in CASES. Likewise, only the names of the lifecycle states are read
+from server/node/auth_state.h, and a new state fails until it has an entry in STATES."""
 
 import base64
 import collections
@@ -351,20 +352,27 @@ def fork(world):
     return world.another("fork", "--fork-of", world.repository).start().wait_ready()
 
 
+# For each state of AUTH_STATES, the ways to reach it and the expected responses.
 STATES = {
-    bootstrapping: closed,
-    joining: closed,
-    restarted_while_joining: closed,
-    restarted_with_unapplied_enable: closed,
-    repairing: closed,
-    standby_making_its_first_copy: closed,
-    restarted_without_quorum: without_quorum,
-    leader: enforcing,
-    follower: enforcing,
-    learner: enforcing,
-    standby: following,
-    fork: enforcing,
+    "new": {bootstrapping: closed, joining: closed, restarted_while_joining: closed,
+            standby_making_its_first_copy: closed},
+    "repairing": {repairing: closed},
+    "restarted": {restarted_with_unapplied_enable: closed},
+    "caught-up": {leader: enforcing, follower: enforcing, learner: enforcing, standby: following},
+    "local": {restarted_without_quorum: without_quorum},
+    "fork": {fork: enforcing},
 }
+
+
+def test_every_state_has_expectations():
+    source = (pathlib.Path(__file__).parents[2] / "server/node/auth_state.h").read_text()
+    names = re.findall(r'\bX\(\w+,\s*"([^"]+)"', source)
+    assert len(names) == len(re.findall(r"\bX\(", source)), "a row of the table was not recognised"
+    assert sorted(names) == sorted(name for name, ways in STATES.items() if ways)
+
+
+def state_of(node):
+    return re.findall(r'authentication state changed.*?state\W+([\w-]+)', node.log)[-1]
 
 
 @pytest.fixture(scope="module")
@@ -445,9 +453,10 @@ def calls_of(world, node, encode, caller, channel, methods):
                        lambda m=method, r=request: send_json(node, token(), m, r))
 
 
-@pytest.mark.parametrize("state", STATES, ids=lambda state: state.__name__)
-def test_matrix(world, encode, state):
-    node, expected = state(world), STATES[state]
+@pytest.mark.parametrize("state, reach", [pytest.param(state, reach, id=reach.__name__)
+                                          for state, ways in STATES.items() for reach in ways])
+def test_matrix(world, encode, state, reach):
+    node, expected = reach(world), STATES[state][reach]
     channels = {c: world.stack.enter_context(channel_of(world, node, c)) for c in CALLERS}
     wrong = []
 
@@ -468,6 +477,7 @@ def test_matrix(world, encode, state):
         control(node, "auth", "enable")
         world.log_in()
     assert not wrong, "\n".join(wrong)
+    assert state_of(node) == state
     assert metric(node, "holdfast_auth_state_known") == (expected is not closed)
 
 
