@@ -190,6 +190,11 @@ struct arena *grpc_call_arena(struct grpc_call *call);
  * its message, that counts for request_bytes_max. False: the call was refused, and on_gone ran. */
 bool grpc_call_count_decoded(struct grpc_call *call) __attribute__((warn_unused_result));
 
+/* Call before the handler of such a request copies parts of it for as long as the call waits. The
+ * copies count for request_bytes_max, too. False: the call was refused, and on_gone ran. */
+bool grpc_call_count_copies(struct grpc_call *call, size_t bytes)
+    __attribute__((warn_unused_result));
+
 const struct grpc_metadata *grpc_call_metadata(const struct grpc_call *call);
 
 /* The common name in the client's certificate, which was verified; NULL: it showed none. Valid as

@@ -378,6 +378,11 @@ bool grpc_call_count_decoded(struct grpc_call *call)
     return bytes <= DECODED_SMALL_BYTES || bytes <= call->in.counted_bytes || in_count(call, bytes);
 }
 
+bool grpc_call_count_copies(struct grpc_call *call, size_t bytes)
+{
+    return bytes <= SMALL_BYTES || in_count(call, call->in.counted_bytes + bytes);
+}
+
 /* The buffer grows with the bytes that came, never with the announced size alone (I9). */
 static bool in_append(struct grpc_call *call, struct slice bytes, size_t message_bytes)
 {

@@ -9,24 +9,6 @@ enum { OBSERVE_BYTES_MAX = 1 << 20 }; /* waiting for one client */
 
 static const char no_leader_key[] = "\"leader\" field must be provided";
 
-static void on_gone(void *owner, struct api_call *call)
-{
-    (void)call;
-    queue_leave(owner);
-}
-
-/* NULL: refused. */
-static struct queue_place *place_new(struct api_call *call, ProtobufCBinaryData name)
-{
-    struct queue_place *p = arena_alloc(call->arena, sizeof *p);
-    if (!p || !queue_init(p, call, name)) {
-        api_call_finish(call, ETCD_E_REQUEST_TOO_LARGE);
-        return NULL;
-    }
-    api_call_on_gone(call, on_gone, p);
-    return p;
-}
-
 static void reply(struct queue_place *p, const ProtobufCMessage *response)
 {
     api_call_reply(p->inner.outer, response);
@@ -51,7 +33,7 @@ static void on_elected(struct queue_place *p)
 void service_election_campaign(struct api_call *call, const ProtobufCMessage *request)
 {
     const V3electionpb__CampaignRequest *r = (const V3electionpb__CampaignRequest *)request;
-    struct queue_place *p = place_new(call, r->name);
+    struct queue_place *p = queue_place_new(call, r->name);
     if (p)
         queue_join(p, r->lease, r->value, on_elected);
 }
@@ -79,7 +61,7 @@ void service_election_proclaim(struct api_call *call, const ProtobufCMessage *re
         api_call_abort_unknown(call, no_leader_key);
         return;
     }
-    struct queue_place *p = place_new(call, r->leader->name);
+    struct queue_place *p = queue_place_new(call, r->leader->name);
     if (!p)
         return;
     struct queue_txn txn;
@@ -103,7 +85,7 @@ void service_election_resign(struct api_call *call, const ProtobufCMessage *requ
         api_call_abort_unknown(call, no_leader_key);
         return;
     }
-    struct queue_place *p = place_new(call, r->leader->name);
+    struct queue_place *p = queue_place_new(call, r->leader->name);
     if (!p)
         return;
     struct queue_txn txn;
@@ -131,7 +113,8 @@ static bool on_leader(void *owner, const ProtobufCMessage *answer)
 
 void service_election_leader(struct api_call *call, const ProtobufCMessage *request)
 {
-    struct queue_place *p = place_new(call, ((const V3electionpb__LeaderRequest *)request)->name);
+    struct queue_place *p =
+        queue_place_new(call, ((const V3electionpb__LeaderRequest *)request)->name);
     if (p)
         queue_ask_first(p, on_leader);
 }
@@ -211,7 +194,8 @@ static bool observe_first(void *owner, const ProtobufCMessage *answer)
 
 void service_election_observe(struct api_call *call, const ProtobufCMessage *request)
 {
-    struct queue_place *p = place_new(call, ((const V3electionpb__LeaderRequest *)request)->name);
+    struct queue_place *p =
+        queue_place_new(call, ((const V3electionpb__LeaderRequest *)request)->name);
     if (p)
         queue_ask_first(p, observe_first);
 }

@@ -5,12 +5,6 @@
 #include "server/api/services.h"
 #include "server/locks/queue.h"
 
-static void on_gone(void *owner, struct api_call *call)
-{
-    (void)call;
-    queue_leave(owner);
-}
-
 static void reply(struct queue_place *p, Etcdserverpb__ResponseHeader *header)
 {
     V3lockpb__LockResponse response = V3LOCKPB__LOCK_RESPONSE__INIT;
@@ -46,13 +40,9 @@ static void on_reached(struct queue_place *p)
 void service_lock_lock(struct api_call *call, const ProtobufCMessage *request)
 {
     const V3lockpb__LockRequest *r = (const V3lockpb__LockRequest *)request;
-    struct queue_place *p = arena_alloc(call->arena, sizeof *p);
-    if (!p || !queue_init(p, call, r->name)) {
-        api_call_finish(call, ETCD_E_REQUEST_TOO_LARGE);
-        return;
-    }
-    api_call_on_gone(call, on_gone, p);
-    queue_join(p, r->lease, (ProtobufCBinaryData){ 0 }, on_reached);
+    struct queue_place *p = queue_place_new(call, r->name);
+    if (p)
+        queue_join(p, r->lease, (ProtobufCBinaryData){ 0 }, on_reached);
 }
 
 /* ---- Unlock ---- */

@@ -203,19 +203,13 @@ static bool on_joined(void *owner, const ProtobufCMessage *answer)
 
 static void join(struct queue_place *p)
 {
-    size_t size = p->prefix.size + LEASE_TEXT_BYTES;
     /* Written as Go does, since etcd's clients make the same keys. */
     bool is_negative = p->lease < 0;
     uint64_t number = is_negative ? -(uint64_t)p->lease : (uint64_t)p->lease;
-    char *key = arena_alloc(p->inner.outer->arena, size);
-    if (!key) {
-        api_call_abort(p->inner.outer, ETCD_E_REQUEST_TOO_LARGE);
-        return;
-    }
-    struct buffer text = buffer_text(key, size);
-    buffer_add(&text, p->prefix);
+    char *suffix = (char *)p->storage + p->end.size + p->prefix.size;
+    struct buffer text = buffer_text(suffix, LEASE_TEXT_BYTES);
     buffer_add_format(&text, "%s%" PRIx64, is_negative ? "-" : "", number);
-    p->key = buffer_slice(&text);
+    p->key = slice_of(p->prefix.data, p->prefix.size + text.size);
     struct queue_txn txn;
     queue_txn_init(&txn, pb_of(p->key), 0);
     queue_txn_put(&txn, pb_of(p->value), p->lease);
@@ -246,25 +240,6 @@ void queue_join(struct queue_place *p, int64_t lease, ProtobufCBinaryData value,
     inner_begin(&p->inner, "/etcdserverpb.Lease/LeaseGrant", &request.base, on_granted);
 }
 
-bool queue_init(struct queue_place *p, struct api_call *call, ProtobufCBinaryData name)
-{
-    *p = (struct queue_place){ .has_waited = false };
-    inner_init(&p->inner, call, p);
-    uint8_t *bytes = arena_alloc(call->arena, 2 * (name.len + 1));
-    if (!bytes)
-        return false;
-    uint8_t *end = bytes + name.len + 1;
-    if (name.len > 0) {
-        memcpy(bytes, name.data, name.len);
-        memcpy(end, name.data, name.len);
-    }
-    bytes[name.len] = '/';
-    end[name.len] = '/' + 1;
-    p->prefix = slice_of(bytes, name.len + 1);
-    p->end = slice_of(end, name.len + 1);
-    return true;
-}
-
 /* ---- leaving ---- */
 
 /* The deletion of a key whose call has ended. */
@@ -285,9 +260,10 @@ void queue_done(struct queue_place *p)
     inner_close(&p->inner);
 }
 
-void queue_leave(struct queue_place *p)
+static void on_gone(void *owner, struct api_call *call)
 {
-    struct services *s = p->inner.outer->services;
+    struct queue_place *p = owner;
+    struct services *s = call->services;
     inner_close(&p->inner);
     struct departure *d = p->revision > 0 ? calloc(1, sizeof *d) : NULL;
     if (!d)
@@ -306,4 +282,33 @@ void queue_leave(struct queue_place *p)
     d->request.reply.arena = &d->arena;
     d->request.done = on_departed;
     node_submit(s->options.node, &d->request);
+}
+
+/* ---- creation ---- */
+
+struct queue_place *queue_place_new(struct api_call *call, ProtobufCBinaryData name)
+{
+    size_t prefix_bytes = name.len + 1;
+    size_t copied_bytes = 2 * prefix_bytes + LEASE_TEXT_BYTES;
+    if (!grpc_call_count_copies(call->grpc, copied_bytes))
+        return NULL;
+    struct queue_place *p = arena_alloc(call->arena, sizeof *p + copied_bytes);
+    if (!p) {
+        api_call_finish(call, ETCD_E_REQUEST_TOO_LARGE);
+        return NULL;
+    }
+    *p = (struct queue_place){ .has_waited = false };
+    inner_init(&p->inner, call, p);
+    uint8_t *end = p->storage;
+    uint8_t *prefix = end + prefix_bytes;
+    if (name.len > 0) {
+        memcpy(end, name.data, name.len);
+        memcpy(prefix, name.data, name.len);
+    }
+    prefix[name.len] = '/';
+    end[name.len] = '/' + 1;
+    p->prefix = slice_of(prefix, prefix_bytes);
+    p->end = slice_of(end, prefix_bytes);
+    api_call_on_gone(call, on_gone, p);
+    return p;
 }

@@ -5,7 +5,7 @@
  * those of etcd's client library (client/v3/concurrency), so that clients of both kinds can wait in
  * one queue.
  *
- * Owner:    the caller owns the struct; queue_leave or queue_done ends it.
+ * Owner:    the call, in its arena. If the call is lost or aborted, its key, if any, is deleted.
  * Thread:   the loop's. */
 #ifndef SERVER_LOCKS_QUEUE_H
 #define SERVER_LOCKS_QUEUE_H
@@ -24,12 +24,12 @@ struct queue_place {
     Etcdserverpb__ResponseHeader header; /* of the answer that contained this revision */
     bool has_waited;                     /* for older keys; its own key may be gone since */
     void (*reached)(struct queue_place *place);
+    uint8_t storage[]; /* `end`, then `key`, which begins with `prefix` */
 };
 
-/* Makes a place that can ask about the queue but has no key yet. False: the call's arena is
- * full. */
-bool queue_init(struct queue_place *place, struct api_call *call, ProtobufCBinaryData name)
-    __attribute__((warn_unused_result));
+/* Makes a place that can ask about the queue but has no key yet. Its copies of the name are
+ * charged as request memory. NULL: the call was refused, and has ended. */
+struct queue_place *queue_place_new(struct api_call *call, ProtobufCBinaryData name);
 
 /* Puts a key for this lease, or uses the key that the lease has already. Lease 0 means a new lease
  * of one minute. `reached` runs when there is no older key. */
@@ -42,9 +42,6 @@ void queue_ask_first(struct queue_place *place,
 
 /* Call when the call has been answered: the key stays. */
 void queue_done(struct queue_place *place);
-
-/* Call when the client has given up: its key, if any, is deleted. */
-void queue_leave(struct queue_place *place);
 
 /* A transaction on one key. It takes effect only if this revision created the key, or, with
  * revision 0, if the key does not exist. */
