@@ -35,6 +35,7 @@ static uint64_t connection_share(enum budget_resource r, uint64_t available, uin
     case BUDGET_RENEWALS:
     case BUDGET_WATCHES:
     case BUDGET_WATCH_KEY_BYTES:
+    case BUDGET_AUDIT_BYTES:
         return threshold(available, held, PARTS_MOST);
     /* Flow control limits what one connection holds of these. */
     case BUDGET_CONNECTIONS:

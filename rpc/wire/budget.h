@@ -40,6 +40,7 @@ enum budget_resource {
     BUDGET_LONG_READ_WAITS,
     BUDGET_WATCHES,
     BUDGET_WATCH_KEY_BYTES,
+    BUDGET_AUDIT_BYTES, /* reserved for the audit records of open calls */
     BUDGET_RESOURCE_COUNT
 };
 

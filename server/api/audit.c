@@ -133,8 +133,12 @@ bool api_audit_admits(struct api_call *call, const ProtobufCMessage *request)
         return true;
     struct audit_call record = record_of(s, call->grpc, call, from);
     record.request = request;
-    call->audit.is_authorized =
-        audit_admits(s->options.audit, &record, &call->audit.reserved_bytes);
+    /* A lock holds its reservation for as long as it waits, so the reserve has to be shared. */
+    struct budget_account *account = api_call_account(call);
+    size_t bytes = call->audit.reserved_bytes;
+    call->audit.is_authorized = audit_admits(s->options.audit, &record,
+                                             budget_available(account, BUDGET_AUDIT_BYTES), &bytes);
+    budget_adjust(account, BUDGET_AUDIT_BYTES, &call->audit.reserved_bytes, bytes);
     return call->audit.is_authorized;
 }
 
@@ -174,13 +178,15 @@ static enum audit_limit limit_at_end(const struct api_call *call, enum grpc_stat
 void api_audit_end(struct services *s, const struct grpc_call *grpc, enum grpc_status status,
                    uint64_t took_us)
 {
-    const struct api_call *call = grpc_call_owner(grpc); /* NULL: it was refused before that */
+    struct api_call *call = grpc_call_owner(grpc); /* NULL: it was refused before that */
     const struct api_method *method = &s->methods[grpc_call_method(grpc)];
     enum etcd_error error = call ? call->audit.error : ETCD_OK;
     bool was_denied = is_denied(method, status, error);
     char from[ADDR_TEXT_BYTES_MAX];
-    if (call)
+    if (call && call->audit.reserved_bytes > 0) {
         audit_release(s->options.audit, call->audit.reserved_bytes);
+        budget_release(api_call_account(call), BUDGET_AUDIT_BYTES, call->audit.reserved_bytes);
+    }
     if (!was_denied && (s->options.audit_level < level_of(method) || grpc_call_is_inner(grpc)))
         return;
     struct audit_call record = record_of(s, grpc, call, from);

@@ -57,11 +57,11 @@ struct api_call {
 
     /* For audit.h. */
     struct {
-        int64_t revision;      /* of the answer; 0: not known */
-        enum etcd_error error; /* that api_call_finish was given */
-        bool is_authorized;    /* its handler ran, and not for an anonymous caller */
-        bool was_proposed;     /* set by handlers whose requests nest puts or deletes */
-        size_t reserved_bytes;
+        int64_t revision;        /* of the answer; 0: not known */
+        enum etcd_error error;   /* that api_call_finish was given */
+        bool is_authorized;      /* its handler ran, and not for an anonymous caller */
+        bool was_proposed;       /* set by handlers whose requests nest puts or deletes */
+        uint64_t reserved_bytes; /* charged as BUDGET_AUDIT_BYTES */
     } audit;
 
     void *owner; /* the handler's own data, kept between the messages of a stream */

@@ -156,6 +156,9 @@ void services_set_limits(const struct services *s, struct budget *budget)
     budget_set_limit(budget, BUDGET_WATCHES, (struct budget_limit){ .max = o->watches_max });
     budget_set_limit(budget, BUDGET_WATCH_KEY_BYTES,
                      (struct budget_limit){ .max = FEED_KEYS_BYTES_MAX });
+    budget_set_limit(
+        budget, BUDGET_AUDIT_BYTES,
+        (struct budget_limit){ .max = AUDIT_LATE_BYTES, .anonymous_max = AUDIT_LATE_BYTES / 64 });
 }
 
 /* How many more requests may wait before half of the room is taken; 0 when it is taken. */

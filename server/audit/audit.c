@@ -316,7 +316,8 @@ static void on_measured(void *owner, const struct audit_line *line)
     *bytes += line->text.size + OUTCOME_BYTES;
 }
 
-bool audit_admits(struct audit *a, const struct audit_call *call, size_t *reserved_bytes)
+bool audit_admits(struct audit *a, const struct audit_call *call, size_t share_bytes,
+                  size_t *reserved_bytes)
 {
     size_t bytes = 0;
     if (a->counters.is_failing && !a->options.refuses_writes)
@@ -326,7 +327,8 @@ bool audit_admits(struct audit *a, const struct audit_call *call, size_t *reserv
     bool is_stuck = a->counters.is_failing || (a->options.refuses_writes && late_bytes > 0);
     if (!is_stuck)
         audit_lines_of_call(call, on_measured, &bytes);
-    if (is_stuck || late_bytes + a->reserved_bytes + bytes > AUDIT_LATE_BYTES) {
+    if (is_stuck || bytes > share_bytes ||
+        late_bytes + a->reserved_bytes + bytes > AUDIT_LATE_BYTES) {
         a->counters.refused++;
         return false;
     }

@@ -58,8 +58,10 @@ bool audit_open(struct audit **ret_audit, const struct audit_options *options,
 void audit_add(struct audit *a, const struct audit_call *call);
 
 /* Whether a call that changes something may begin. A refusal is counted. Any space that is
- * reserved for its record is added to *reserved_bytes: release that when the call ends. */
-bool audit_admits(struct audit *a, const struct audit_call *call, size_t *reserved_bytes);
+ * reserved for its record is added to *reserved_bytes: release that when the call ends. A record
+ * that needs more than share_bytes is refused. */
+bool audit_admits(struct audit *a, const struct audit_call *call, size_t share_bytes,
+                  size_t *reserved_bytes);
 void audit_release(struct audit *a, size_t reserved_bytes);
 
 void audit_turn_end(struct audit *a);

@@ -1,11 +1,15 @@
 """What a call holds is charged to its principal for as long as it is held (docs/limits.md, "Budgets").
 Authentication is disabled, so each source address is a principal."""
 
+import contextlib
+import socket
+import struct
+
 import pytest
 
-from cluster import Cluster, wait_until
+from cluster import WAIT_S, Cluster, wait_until
 from faults import Rpc
-from test_hostile import metric
+from test_hostile import GRPC, HTTP, POST, Attacker, field, metric
 from test_lock import Service, number_field
 from test_memory import MB
 
@@ -36,3 +40,30 @@ def test_a_waiting_lock_is_charged_for_each_copy_of_its_name(node):
         assert metric(node, "request_bytes") >= 3 * len(name)
         waiter.cancel()
         wait_until(lambda: metric(node, "request_bytes") < len(name))
+
+
+def attacker(stack, node, source="127.0.0.1"):
+    return Attacker(stack.enter_context(
+        socket.create_connection(("127.0.0.1", node.client_port), WAIT_S, (source, 0))))
+
+
+def send_locks(connection, count, request):
+    headers = POST + HTTP + field(b":path", LOCK.encode()) + GRPC
+    connection.call(count, headers, struct.pack(">BI", 0, len(request)) + request)
+
+
+def test_waiting_locks_leave_space_in_the_audit_log_for_others(tmp_path):
+    name = b"\xff" * 520  # the longest record
+    with Cluster(1, ["--audit-log", str(tmp_path / "audit.log")]) as cluster, contextlib.ExitStack() as stack:
+        node = cluster.start().nodes[0]
+        rpc = stack.enter_context(Rpc(node))
+        service = Service(rpc)
+        service.call(LOCK, lock_request(name, service.lease(600)))
+        request = lock_request(name, service.lease(600))
+        for sent in range(500, 22001, 500):
+            send_locks(attacker(stack, node, f"127.0.0.{2 + sent // 500 % 2}"), 500, request)
+            wait_until(lambda: watches(node) == sent or metric(node, "audit_calls_refused_total"))
+            if metric(node, "audit_calls_refused_total"):
+                break
+        assert metric(node, "audit_calls_refused_total") > 0
+        rpc.put(name, b"")

@@ -66,8 +66,8 @@ static void add(size_t count)
 static bool admits(void)
 {
     size_t reserved_bytes = 0;
-    bool is_admitted =
-        audit_admits(audit, &(struct audit_call){ .from = "", .method = "/a" }, &reserved_bytes);
+    bool is_admitted = audit_admits(audit, &(struct audit_call){ .from = "", .method = "/a" },
+                                    SIZE_MAX, &reserved_bytes);
     audit_release(audit, reserved_bytes);
     return is_admitted;
 }
@@ -293,7 +293,7 @@ Test(audit, admitted_calls_have_reserved_their_space)
     options.refuses_writes = true;
     close_audit();
     open_audit();
-    while (audit_admits(audit, &call, &reserved_bytes))
+    while (audit_admits(audit, &call, SIZE_MAX, &reserved_bytes))
         admitted++;
     cr_assert_leq(reserved_bytes, AUDIT_LATE_BYTES);
     audit_release(audit, reserved_bytes);
@@ -308,7 +308,7 @@ Test(audit, a_healthy_log_refuses_a_change_instead_of_losing_its_record)
     const struct audit_call call = { .from = "", .method = "/a", .is_change = true };
     size_t reserved_bytes = 0;
     size_t added = 0;
-    while (audit_admits(audit, &call, &reserved_bytes)) {
+    while (audit_admits(audit, &call, SIZE_MAX, &reserved_bytes)) {
         audit_release(audit, reserved_bytes);
         reserved_bytes = 0;
         audit_add(audit, &call);
