@@ -6,6 +6,7 @@
 #include "base/assert.h"
 #include "proto/pb_arena.h"
 #include "server/api/services.h"
+#include "watch.pb-c.h"
 
 enum { ERROR_TEXT_BYTES_MAX = 1024 };
 
@@ -31,6 +32,15 @@ static void fail(struct inner_call *inner, struct slice text)
     api_call_abort_unknown(inner->outer, message);
 }
 
+/* A watch is refused with a response, not with a status. NULL: this is no such response. */
+static const char *watch_refusal(const ProtobufCMessage *answer)
+{
+    if (answer->descriptor != &etcdserverpb__watch_response__descriptor)
+        return NULL;
+    const Etcdserverpb__WatchResponse *r = (const Etcdserverpb__WatchResponse *)answer;
+    return r->created && r->canceled ? r->cancel_reason : NULL;
+}
+
 /* False: `inner` may be gone. The decoded response is charged to no budget, so it must not outlive
  * the callback: an observer may wait for the next one indefinitely. */
 static bool deliver(struct inner_call *inner, struct slice message)
@@ -40,13 +50,14 @@ static bool deliver(struct inner_call *inner, struct slice message)
     struct arena arena;
     arena_init(&arena, inner->outer->services->options.response_bytes_max);
     const ProtobufCMessage *answer = pb_arena_unpack(&arena, inner->method->response, message);
-    if (answer) {
+    const char *error = answer ? watch_refusal(answer) : etcd_error_text(ETCD_E_RESPONSE_TOO_LARGE);
+    if (!error) {
         inner->has_answered = true;
         if (!is_stream)
             grpc_local_close(&inner->local); /* the status that follows is OK */
         goes_on = inner->fn(inner->owner, answer) && is_stream;
     } else {
-        fail(inner, slice_of_text(etcd_error_text(ETCD_E_RESPONSE_TOO_LARGE)));
+        fail(inner, slice_of_text(error));
     }
     arena_done(&arena);
     return goes_on;

@@ -27,8 +27,8 @@ void inner_init(struct inner_call *inner, struct api_call *outer, void *owner);
 
 /* Runs fn with the answer. For a stream, fn runs with each answer until it returns false. It must
  * also return false when it has ended the outer call or begun another inner call. When the inner
- * call fails, the outer call ends with the same text: its on_gone runs, and fn does not. Ends the
- * previous inner call. */
+ * call fails, or its watch is refused, the outer call ends with the same text: its on_gone runs,
+ * and fn does not. Ends the previous inner call. */
 void inner_begin(struct inner_call *inner, const char *grpc_path, const ProtobufCMessage *request,
                  bool (*fn)(void *owner, const ProtobufCMessage *answer));
 

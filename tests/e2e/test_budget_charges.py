@@ -2,13 +2,17 @@
 Authentication is disabled, so each source address is a principal."""
 
 import contextlib
+import queue
 import socket
 import struct
 
+import grpc
 import pytest
+from etcd3 import etcdrpc as pb
 
 from cluster import WAIT_S, Cluster, wait_until
 from faults import Rpc
+from rpc import DEADLINE_S
 from test_hostile import GRPC, HTTP, POST, Attacker, field, metric
 from test_lock import Service, number_field
 from test_memory import MB
@@ -67,3 +71,45 @@ def test_waiting_locks_leave_space_in_the_audit_log_for_others(tmp_path):
                 break
         assert metric(node, "audit_calls_refused_total") > 0
         rpc.put(name, b"")
+
+
+def watch_request(key_bytes):
+    return pb.WatchRequest(create_request=pb.WatchCreateRequest(key=b"w" * key_bytes))
+
+
+def watch_until_refused(stack, node, key_bytes):
+    """On a new connection. Returns how many watches it got."""
+    requests = queue.Queue()
+    responses = pb.WatchStub(stack.enter_context(Rpc(node)).channel).Watch(iter(requests.get, None))
+    stack.callback(responses.cancel)
+    stack.callback(requests.put, None)
+    count = 0
+    while True:
+        requests.put(watch_request(key_bytes))
+        if next(responses).canceled:
+            return count
+        count += 1
+
+
+def exhaust_watch_keys(stack, node):
+    """Afterwards no key of 100 bytes fits. Equal ranges share their memory, so this takes little."""
+    for key_bytes in MB, 10000, 100:
+        while watch_until_refused(stack, node, key_bytes) > 0:
+            pass
+
+
+def test_a_refused_watch_ends_a_lock_or_an_observer(node):
+    name = b"n" * 100
+    refusal = ("UNKNOWN", "etcdserver: too many requests")
+    with contextlib.ExitStack() as stack:
+        rpc = stack.enter_context(Rpc(node))
+        service = Service(rpc)
+        service.lock(name, service.lease(600))
+        exhaust_watch_keys(stack, node)
+        assert service.refused(LOCK, lock_request(name, service.lease())) == refusal
+        observer = rpc.channel.unary_stream("/v3electionpb.Election/Observe")(
+            lock_request(name, 0), timeout=DEADLINE_S)
+        next(observer)
+        with pytest.raises(grpc.RpcError) as refused:
+            next(observer)
+        assert (refused.value.code().name, refused.value.details()) == refusal
