@@ -54,6 +54,7 @@ static uint64_t connection_share(enum budget_resource r, uint64_t available, uin
 void budget_init(struct budget *b, struct hash_seed seed)
 {
     *b = (struct budget){ 0 };
+    list_init(&b->detached);
     for (size_t i = 0; i < BUDGET_POOL_COUNT; i++) {
         list_init(&b->pools[i].accounts);
         for (size_t q = 0; q < BUDGET_QUEUE_COUNT; q++)
@@ -65,6 +66,10 @@ void budget_init(struct budget *b, struct hash_seed seed)
 
 void budget_done(struct budget *b)
 {
+    while (!list_is_empty(&b->detached)) {
+        struct budget_detached *d = LIST_ENTRY(b->detached.next, struct budget_detached, link);
+        budget_detached_release(d, d->amount);
+    }
     for (size_t tier = 0; tier < BUDGET_TIER_COUNT; tier++) {
         ASSERT(b->principals[tier].count == 0);
         map_done(&b->principals[tier]);
@@ -108,12 +113,18 @@ static struct budget_principal *principal_ref(struct budget *b, struct budget_id
     return p;
 }
 
-static void principal_unref(struct budget *b, struct budget_principal *p)
+static void principal_free_if_unused(struct budget *b, struct budget_principal *p)
 {
-    if (--p->account_count > 0)
+    if (p->account_count > 0 || p->detached_count > 0)
         return;
     map_remove(&b->principals[p->identity.tier], p->identity.id);
     free(p);
+}
+
+static void principal_unref(struct budget *b, struct budget_principal *p)
+{
+    p->account_count--;
+    principal_free_if_unused(b, p);
 }
 
 static uint64_t principal_available(const struct budget_principal *p, enum budget_resource r)
@@ -265,6 +276,42 @@ bool budget_is_heavy(const struct budget_account *a, enum budget_resource r)
 {
     const struct budget_principal *p = a->principal;
     return p->held[r] * p->pool->holders[r] >= p->pool->used[r];
+}
+
+/* ---- detached charges ---- */
+
+void budget_detach(struct budget_detached *d, struct budget_account *a, enum budget_resource r,
+                   uint64_t amount)
+{
+    ASSERT(!d->principal && amount <= a->held[r]);
+    if (amount == 0)
+        return;
+    a->held[r] -= amount;
+    *d = (struct budget_detached){
+        .budget = a->budget,
+        .principal = a->principal,
+        .resource = r,
+        .amount = amount,
+    };
+    list_init(&d->link);
+    list_push_back(&a->budget->detached, &d->link);
+    a->principal->detached_count++;
+}
+
+void budget_detached_release(struct budget_detached *d, uint64_t amount)
+{
+    struct budget_principal *p = d->principal;
+    if (!p)
+        return;
+    ASSERT(amount <= d->amount);
+    principal_release(p, d->resource, amount);
+    d->amount -= amount;
+    if (d->amount > 0)
+        return;
+    list_remove(&d->link);
+    d->principal = NULL;
+    p->detached_count--;
+    principal_free_if_unused(d->budget, p);
 }
 
 /* ---- eviction ---- */

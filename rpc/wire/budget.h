@@ -14,9 +14,10 @@
  * (budget_victim).
  *
  * Owner:    the caller, in place, of the budget and the accounts. A principal exists while it has
- *           accounts.
+ *           accounts or detached charges.
  * Thread:   the loop's.
- * Bounds:   struct budget_limit. There are at most as many principals as accounts. */
+ * Bounds:   struct budget_limit. There are at most as many principals as accounts and detached
+ *           charges. */
 #ifndef RPC_WIRE_BUDGET_H
 #define RPC_WIRE_BUDGET_H
 
@@ -78,6 +79,7 @@ struct budget {
     uint64_t ceilings[BUDGET_TIER_COUNT][BUDGET_RESOURCE_COUNT]; /* of the tier's pool */
     struct budget_pool pools[BUDGET_POOL_COUNT];
     struct map principals[BUDGET_TIER_COUNT];
+    struct list detached; /* struct budget_detached */
     uint64_t accounts_opened;
 };
 
@@ -86,6 +88,7 @@ struct budget_principal {
     struct budget_pool *pool;
     const uint64_t *ceilings;
     uint32_t account_count;
+    uint32_t detached_count;
     uint64_t resume_ms; /* its input waits until then (conn_input.c) */
     uint64_t held[BUDGET_RESOURCE_COUNT];
     struct list queues[BUDGET_QUEUE_COUNT]; /* of accounts */
@@ -101,9 +104,18 @@ struct budget_account {
     struct list queue_links[BUDGET_QUEUE_COUNT];
 };
 
+/* A charge for work that outlives its call, and perhaps its connection. All zeros: empty. */
+struct budget_detached {
+    struct budget *budget;
+    struct budget_principal *principal; /* NULL: empty */
+    enum budget_resource resource;
+    uint64_t amount;
+    struct list link;
+};
+
 /* All limits are zero at first. */
 void budget_init(struct budget *b, struct hash_seed seed);
-void budget_done(struct budget *b); /* all accounts must be closed */
+void budget_done(struct budget *b); /* all accounts must be closed; empties detached charges */
 void budget_set_limit(struct budget *b, enum budget_resource r, struct budget_limit limit);
 
 /* The ID of a user name or a source address. Clients cannot make two collide. */
@@ -162,6 +174,17 @@ bool budget_is_heavy(const struct budget_account *a, enum budget_resource r);
  * the heavier addresses, the one that holds most, and of equals the oldest. NULL: none holds any.
  * Sampling, as in Redis' eviction, keeps the cost independent of the number of connections. */
 struct budget_account *budget_victim(struct budget *b, enum budget_resource r);
+
+/* ---- detached charges ---- */
+
+/* Moves an amount that the account holds to `d`, which must be empty and stay at its address until
+ * it is empty again. The account's current principal remains charged, even if it reconnects. */
+void budget_detach(struct budget_detached *d, struct budget_account *a, enum budget_resource r,
+                   uint64_t amount);
+
+/* Releases a part of the charge, or all of it. Does nothing if `d` is empty, so it may be called
+ * after budget_done. */
+void budget_detached_release(struct budget_detached *d, uint64_t amount);
 
 /* ---- fair queues: round-robin among principals, then among the accounts of each ---- */
 

@@ -93,7 +93,8 @@ struct services {
     uint64_t views_refused; /* because all views were in use */
     struct list snapshots;  /* struct snapshot_call, oldest first */
     uint32_t snapshot_count;
-    uint64_t snapshots_refused; /* by SERVICE_SNAPSHOTS_MAX */
+    uint64_t snapshots_refused;     /* by SERVICE_SNAPSHOTS_MAX */
+    uint64_t lock_cleanups_refused; /* by BUDGET_WRITES */
     struct slow_call slowest[SLOW_CALLS_MAX];
     uint64_t slow_calls;
     struct log_limit slow_lines;

@@ -246,11 +246,13 @@ void queue_join(struct queue_place *p, int64_t lease, ProtobufCBinaryData value,
 struct departure {
     struct request request;
     struct arena arena;
+    struct budget_detached charge; /* of BUDGET_WRITES */
 };
 
 static void on_departed(struct request *request)
 {
     struct departure *d = LIST_ENTRY(request, struct departure, request);
+    budget_detached_release(&d->charge, 1);
     arena_done(&d->arena); /* if this failed, the key is deleted with its lease */
     free(d);
 }
@@ -268,6 +270,13 @@ static void on_gone(void *owner, struct api_call *call)
     struct departure *d = p->revision > 0 ? calloc(1, sizeof *d) : NULL;
     if (!d)
         return;
+    struct budget_account *account = api_call_account(call);
+    if (!budget_take(account, BUDGET_WRITES, 1)) {
+        s->lock_cleanups_refused++;
+        free(d);
+        return;
+    }
+    budget_detach(&d->charge, account, BUDGET_WRITES, 1);
     struct queue_txn txn;
     queue_txn_init(&txn, pb_of(p->key), p->revision);
     queue_txn_delete(&txn);

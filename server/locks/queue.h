@@ -6,6 +6,7 @@
  * one queue.
  *
  * Owner:    the call, in its arena. If the call is lost or aborted, its key, if any, is deleted.
+ *           That counts as a write of the caller; if it is refused, the key ends with its lease.
  * Thread:   the loop's. */
 #ifndef SERVER_LOCKS_QUEUE_H
 #define SERVER_LOCKS_QUEUE_H

@@ -44,6 +44,7 @@ struct values {
     uint64_t views_open;
     uint64_t views_refused;
     uint64_t snapshots_refused;
+    uint64_t lock_cleanups_refused;
     uint64_t auth_revision;
     uint64_t auth_is_known;
     uint64_t auth_unknown_refused;
@@ -131,6 +132,7 @@ static void read_values(const struct pages *p, struct values *v)
         .views_open = kv_views_open(node_kv(node)),
         .views_refused = p->services->views_refused,
         .snapshots_refused = p->services->snapshots_refused,
+        .lock_cleanups_refused = p->services->lock_cleanups_refused,
         .auth_revision = services_auth(p->services)->revision,
         .auth_is_known = node_auth_is_known(p->services->options.node),
         .auth_unknown_refused = p->services->auth_unknown_refused,
@@ -300,6 +302,8 @@ static const struct metric metrics[] = {
       "Reads refused: too many were under way." },
     { "holdfast_snapshots_refused_total", COUNTER, AT(snapshots_refused),
       "Snapshot files refused: too many clients were getting one." },
+    { "holdfast_lock_cleanups_refused_total", COUNTER, AT(lock_cleanups_refused),
+      "Keys of cancelled lock or election calls left to their leases: too many writes waited." },
 
     { "holdfast_auth_state_known", GAUGE, AT(auth_is_known),
       "Whether this member has loaded the cluster's authentication state: 1 or 0." },

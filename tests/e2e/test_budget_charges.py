@@ -113,3 +113,18 @@ def test_a_refused_watch_ends_a_lock_or_an_observer(node):
         with pytest.raises(grpc.RpcError) as refused:
             next(observer)
         assert (refused.value.code().name, refused.value.details()) == refusal
+
+
+def test_cancelled_locks_do_not_fill_the_write_queue(node):
+    with Rpc(node) as rpc:
+        service = Service(rpc)
+        service.lock(b"name", service.lease(600))
+        request = lock_request(b"name", service.lease(600))
+        with contextlib.ExitStack() as stack:
+            connection = attacker(stack, node, "127.0.0.2")
+            for sent in range(1000, 9001, 1000):  # the queue holds 8,192
+                send_locks(connection, 1000, request)
+                wait_until(lambda: watches(node) == sent)
+        wait_until(lambda: watches(node) == 0)
+        assert metric(node, "requests_refused_total") == 0
+        assert metric(node, "lock_cleanups_refused_total") > 0

@@ -107,3 +107,33 @@ Test(budget, principals_take_turns_however_many_connections_they_queue)
     for (size_t i = 0; i < sizeof order / sizeof order[0]; i++)
         cr_assert_eq(budget_next(&budget, BUDGET_POOL_AUTHENTICATED, BUDGET_QUEUE_READS), order[i]);
 }
+
+Test(budget, a_detached_charge_stays_with_its_principal_across_connections)
+{
+    struct budget_account closed;
+    struct budget_detached detached = { 0 };
+    cr_assert(budget_open(&closed, &budget, (struct budget_identity){ BUDGET_USER, 1 }));
+    uint64_t share = budget_available(&closed, BUDGET_CALLS);
+    cr_assert(budget_take(&closed, BUDGET_CALLS, share));
+    budget_detach(&detached, &closed, BUDGET_CALLS, share);
+    budget_close(&closed);
+    struct budget_account *a = account(BUDGET_USER, 1);
+    cr_assert_eq(budget_available(a, BUDGET_CALLS), 0);
+    budget_detached_release(&detached, 10);
+    cr_assert_eq(budget_available(a, BUDGET_CALLS), 10);
+    budget_detached_release(&detached, share - 10);
+    cr_assert_eq(budget_available(a, BUDGET_CALLS), share);
+}
+
+Test(budget, a_detached_charge_may_outlive_the_budget)
+{
+    struct budget_account closed;
+    struct budget_detached detached = { 0 };
+    cr_assert(budget_open(&closed, &budget, (struct budget_identity){ BUDGET_USER, 1 }));
+    cr_assert(budget_take(&closed, BUDGET_CALLS, 1));
+    budget_detach(&detached, &closed, BUDGET_CALLS, 1);
+    budget_close(&closed);
+    budget_done(&budget);
+    setup();
+    budget_detached_release(&detached, 1);
+}
