@@ -45,6 +45,7 @@ struct chunk {
     struct io_job job;
     struct services *services;
     struct range_stream *stream; /* NULL: the stream is gone */
+    struct budget_detached slot; /* once the stream is gone */
     struct kv_view *view;
     struct arena arena;
     Etcdserverpb__RangeRequest request; /* keys are in the arena */
@@ -204,6 +205,7 @@ static void chunk_done(struct io_job *job)
     service_job_end(c->services);
     if (c->stream)
         service_slot_give_back(c->stream->call);
+    budget_detached_release(&c->slot, 1);
     chunk_end(c);
 }
 
@@ -372,7 +374,7 @@ static void on_gone(void *owner, struct api_call *call)
     short_reads_cancel(&s->call->services->short_reads, &s->first);
     service_slot_wait_end(&s->long_read);
     if (s->chunk) {
-        service_slot_give_back(call);
+        budget_detach(&s->chunk->slot, api_call_account(call), BUDGET_LONG_READS, 1);
         s->chunk->stream = NULL;
     }
     free(s->key);

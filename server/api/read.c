@@ -44,6 +44,7 @@ struct read_job {
     struct io_job job;
     struct services *services;
     struct read_call *read_call; /* NULL: the call is gone */
+    struct budget_detached slot; /* of a long read whose call is gone */
     enum read_kind kind;
     bool is_cold;            /* a short read, run as a job because its pages may be on disk */
     bool has_waited;         /* it has waited for such a page */
@@ -258,6 +259,7 @@ static void job_done(struct io_job *io_job)
     }
     if (r && !was_cold)
         service_slot_give_back(r->call);
+    budget_detached_release(&job->slot, 1);
     if (r)
         r->job = NULL;
     kv_view_close(job->view);
@@ -568,7 +570,7 @@ static void on_gone(void *owner, struct api_call *call)
     short_reads_cancel(&call->services->short_reads, &r->short_read);
     if (r->job) {
         if (!r->job->is_cold)
-            service_slot_give_back(r->call);
+            budget_detach(&r->job->slot, api_call_account(call), BUDGET_LONG_READS, 1);
         atomic_store_explicit(&r->job->is_given_up, true, memory_order_relaxed);
         r->job->read_call = NULL;
     }

@@ -57,6 +57,8 @@ struct watch_stream {
     uint64_t sent_bytes;
     uint64_t charged_count; /* to the connection's account, until the call is gone */
     uint64_t charged_key_bytes;
+    struct budget_detached gone_count; /* from then on, until the watches are removed */
+    struct budget_detached gone_key_bytes;
     bool awaits_drained;
     bool is_failed; /* no room for a response: the stream ends with the turn */
     bool owes_progress;
@@ -457,8 +459,12 @@ static void watch_free(struct watch_stream *s, struct watch *w)
 {
     list_remove(&w->link);
     list_remove(&w->forbidden);
-    if (s->call)
+    if (s->call) {
         stream_charge(s, s->charged_count - 1, s->charged_key_bytes - w->key_bytes);
+    } else {
+        budget_detached_release(&s->gone_count, 1);
+        budget_detached_release(&s->gone_key_bytes, w->key_bytes);
+    }
     if (!w->is_lost)
         feed_remove(s->watches->feed, &w->follower);
     free(w);
@@ -527,7 +533,9 @@ static void on_gone(void *owner, struct api_call *call)
 {
     struct watch_stream *s = owner;
     io_timer_cancel(call->services->options.io, &s->notify);
-    stream_charge(s, 0, 0);
+    struct budget_account *account = api_call_account(call);
+    budget_detach(&s->gone_count, account, BUDGET_WATCHES, s->charged_count);
+    budget_detach(&s->gone_key_bytes, account, BUDGET_WATCH_KEY_BYTES, s->charged_key_bytes);
     s->call = NULL;
     list_remove(&s->link);
     list_push_back(&s->watches->gone, &s->link);

@@ -13,7 +13,8 @@ from etcd3 import etcdrpc as pb
 from cluster import WAIT_S, Cluster, wait_until
 from faults import Rpc
 from rpc import DEADLINE_S
-from test_hostile import GRPC, HTTP, POST, Attacker, field, metric
+from test_hostile import DATA, GRPC, HTTP, POST, RESET, Attacker, field, fields, message, metric
+from test_limits import frame
 from test_lock import Service, number_field
 from test_memory import MB
 
@@ -128,3 +129,35 @@ def test_cancelled_locks_do_not_fill_the_write_queue(node):
         wait_until(lambda: watches(node) == 0)
         assert metric(node, "requests_refused_total") == 0
         assert metric(node, "lock_cleanups_refused_total") > 0
+
+
+def cancel(connection):
+    """The frame that cancels its newest call."""
+    return frame(RESET, struct.pack(">I", 8), 0, connection.stream)
+
+
+def test_closed_watches_are_charged_until_they_are_removed(node):
+    def watch(key_bytes):
+        return connection.frames(fields("Watch/Watch")) + frame(
+            DATA, message(watch_request(key_bytes)), 0, connection.stream)
+    with contextlib.ExitStack() as stack:
+        connection = attacker(stack, node)
+        connection.send(watch(1000))
+        exhaust_watch_keys(stack, node)
+        before = watches(node)
+        connection.send(cancel(connection) + watch(500))  # watches are removed at the end of the turn
+        assert watches(node) == before - 1
+        connection.send(watch(500))
+        assert watches(node) == before
+
+
+def test_cancelled_long_reads_are_charged_until_their_jobs_end(node):
+    with contextlib.ExitStack() as stack:
+        connection = attacker(stack, node)
+        for _ in range(20):
+            reads = b"".join(connection.frames(fields("Maintenance/Hash"), bytes(5)) + cancel(connection)
+                             for _ in range(16))
+            # LeaseLeases is refused if all 16 jobs are running.
+            connection.send(reads + connection.frames(fields("Lease/LeaseLeases"), bytes(5)))
+            wait_until(lambda: metric(node, "db_open_read_transactions", "etcd_mvcc_") == 0)
+        assert metric(node, "read_jobs_refused_total") == 0
