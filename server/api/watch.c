@@ -43,6 +43,7 @@ struct watch {
     bool was_quiet;        /* no event since the last notification was due */
     uint64_t auth_epoch;   /* at which it was checked */
     struct list forbidden; /* in the stream's list of that name */
+    struct list inactive;  /* likewise */
 };
 
 /* It outlives its call until its watches are removed. */
@@ -62,7 +63,9 @@ struct watch_stream {
     bool awaits_drained;
     bool is_failed; /* no room for a response: the stream ends with the turn */
     bool owes_progress;
-    struct list forbidden; /* watches whose permission is gone; they end with the turn */
+    int64_t newest_revision; /* that a watch has been sent, or was created after */
+    struct list inactive;    /* watches that are lost, or may begin after feed_revision */
+    struct list forbidden;   /* watches whose permission is gone; they end with the turn */
     struct timer notify;
 };
 
@@ -130,6 +133,8 @@ static bool send_events(struct watch *w, struct feed_event *const *events, size_
         to += events[i]->bytes.size;
     }
     s->sent_bytes += size;
+    if (revision > s->newest_revision)
+        s->newest_revision = revision;
     return true;
 }
 
@@ -252,6 +257,8 @@ static void on_lost(struct feed_follower *follower, int64_t compact_revision)
 {
     struct watch *w = (struct watch *)follower;
     w->is_lost = true;
+    if (list_is_empty(&w->inactive))
+        list_push_back(&w->stream->inactive, &w->inactive);
     if (!w->stream->call)
         return;
     if (compact_revision == 0) {
@@ -282,6 +289,18 @@ static bool watch_is_current(const struct watch *w)
            w->follower.next_revision <= feed_revision(w->stream->watches->feed) + 1;
 }
 
+/* Takes amortised constant time: a client can ask in every turn, and have a million watches. */
+static bool has_inactive_watch(struct watch_stream *s, int64_t revision)
+{
+    while (!list_is_empty(&s->inactive)) {
+        struct watch *w = LIST_ENTRY(s->inactive.next, struct watch, inactive);
+        if (w->is_lost || w->start_revision > revision)
+            return true;
+        list_remove(&w->inactive);
+    }
+    return false;
+}
+
 /* Sends a progress notification for the whole stream, once all events were sent. Sends none when a
  * watch is lost or begins later (etcd: progressIfSync). */
 static void progress_settle(struct watch_stream *s)
@@ -289,17 +308,11 @@ static void progress_settle(struct watch_stream *s)
     if (!s->owes_progress || s->client.behind_count > 0)
         return;
     int64_t revision = feed_revision(s->watches->feed);
-    for (struct list *at = s->all.next; at != &s->all; at = at->next) {
-        const struct watch *w = LIST_ENTRY(at, struct watch, link);
-        if (w->is_lost || w->start_revision > revision) {
-            s->owes_progress = false;
-            return;
-        }
-        if (!watch_is_current(w))
-            return;
-    }
+    bool is_answered = s->by_id.count > 0 && !has_inactive_watch(s, revision);
+    if (is_answered && s->newest_revision > revision)
+        return;
     s->owes_progress = false;
-    if (s->by_id.count > 0)
+    if (is_answered)
         progress_send(s, WATCH_ID_INVALID);
 }
 
@@ -413,6 +426,7 @@ static const char *watch_begin(struct watch_stream *s, const Etcdserverpb__Watch
     w->was_quiet = true;
     w->auth_epoch = s->call->auth_epoch;
     list_init(&w->forbidden);
+    list_init(&w->inactive);
     bool has_place = !r->progress_notify || notify_begin(s);
     if (!has_place || !map_put(&s->by_id, (uint64_t)id, w)) {
         free(w);
@@ -421,6 +435,10 @@ static const char *watch_begin(struct watch_stream *s, const Etcdserverpb__Watch
     if (feed_add(s->watches->feed, &w->follower, &s->client, range, kind_of(r),
                  r->start_revision)) {
         list_push_back(&s->all, &w->link);
+        if (r->start_revision == 0)
+            s->newest_revision = revision_now(s);
+        else if (r->start_revision > feed_revision(s->watches->feed))
+            list_push_back(&s->inactive, &w->inactive);
         stream_charge(s, s->charged_count + 1, s->charged_key_bytes + key_bytes);
         return NULL;
     }
@@ -459,6 +477,7 @@ static void watch_free(struct watch_stream *s, struct watch *w)
 {
     list_remove(&w->link);
     list_remove(&w->forbidden);
+    list_remove(&w->inactive);
     if (s->call) {
         stream_charge(s, s->charged_count - 1, s->charged_key_bytes - w->key_bytes);
     } else {
@@ -553,6 +572,7 @@ static struct watch_stream *stream_new(struct api_call *call)
     feed_client_init(&s->client);
     list_init(&s->link);
     list_init(&s->forbidden);
+    list_init(&s->inactive);
     list_init(&s->all);
     map_init(&s->by_id, hash_seed_random(call->services->options.io), SIZE_MAX);
     timer_init(&s->notify, on_notify, s);

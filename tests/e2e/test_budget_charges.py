@@ -11,9 +11,9 @@ import pytest
 from etcd3 import etcdrpc as pb
 
 from cluster import WAIT_S, Cluster, wait_until
-from faults import Rpc
+from faults import Rpc, cpu_seconds
 from rpc import DEADLINE_S
-from test_hostile import DATA, GRPC, HTTP, POST, RESET, Attacker, field, fields, message, metric
+from test_hostile import DATA, GRPC, HTTP, POST, RESET, WINDOW_UPDATE, Attacker, field, fields, message, metric
 from test_limits import frame
 from test_lock import Service, number_field
 from test_memory import MB
@@ -161,3 +161,23 @@ def test_cancelled_long_reads_are_charged_until_their_jobs_end(node):
             connection.send(reads + connection.frames(fields("Lease/LeaseLeases"), bytes(5)))
             wait_until(lambda: metric(node, "db_open_read_transactions", "etcd_mvcc_") == 0)
         assert metric(node, "read_jobs_refused_total") == 0
+
+
+def test_a_progress_request_does_not_visit_every_watch(node):
+    def cost_of_progress():
+        before = cpu_seconds(node)
+        for _ in range(1000):
+            connection.send(frame(DATA, progress, 0, connection.stream))
+        return cpu_seconds(node) - before
+    progress = struct.pack(">BI", 0, 2) + b"\x1a\x00"
+    window = struct.pack(">I", 1 << 30)
+    with contextlib.ExitStack() as stack:
+        connection = attacker(stack, node)
+        headers = connection.frames(fields("Watch/Watch"))
+        connection.send(headers + frame(WINDOW_UPDATE, window) + frame(WINDOW_UPDATE, window, 0, 1) +
+                        frame(DATA, message(watch_request(1)), 0, 1))
+        with_one = cost_of_progress()
+        for _ in range(300):
+            connection.send(frame(DATA, message(watch_request(1)) * 1000, 0, 1))
+        assert watches(node) == 300001
+        assert cost_of_progress() < 5 * with_one + 0.2
