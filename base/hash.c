@@ -65,16 +65,24 @@ static inline uint64_t sip_end(struct sip *s, uint64_t tail, size_t size)
     return s->v0 ^ s->v1 ^ s->v2 ^ s->v3;
 }
 
+static inline uint64_t tail_of(struct slice bytes)
+{
+    size_t size = bytes.size % 8;
+    if (size > 0 && bytes.size > 8)
+        return get_le64(bytes.data + bytes.size - 8) >> (64 - 8 * size);
+    uint64_t tail = 0;
+    while (size > 0)
+        tail = tail << 8 | bytes.data[--size];
+    return tail;
+}
+
 uint64_t hash_bytes(struct hash_seed seed, struct slice bytes)
 {
     struct sip s = sip_begin(seed);
     size_t whole = bytes.size - bytes.size % 8;
     for (size_t at = 0; at < whole; at += 8)
         sip_absorb(&s, get_le64(bytes.data + at));
-    uint64_t tail = 0;
-    for (size_t at = bytes.size; at > whole; at--)
-        tail = tail << 8 | bytes.data[at - 1];
-    return sip_end(&s, tail, bytes.size);
+    return sip_end(&s, tail_of(bytes), bytes.size);
 }
 
 uint64_t hash_u64(struct hash_seed seed, uint64_t value)

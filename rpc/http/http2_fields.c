@@ -35,10 +35,17 @@ static bool is_plain(struct slice value)
 
 /* The syntax that nghttp2 would check itself, except for :authority. etcd's clients up to 3.4 put
  * the whole endpoint there ("http://host:port"), and grpc-go accepts it. No call depends on it. */
-static bool syntax_is_valid(struct slice name, struct slice value)
+static bool value_is_valid(struct slice value)
 {
-    return nghttp2_check_header_name(name.data, name.size) &&
-           (is_plain(value) || nghttp2_check_header_value(value.data, value.size));
+    return is_plain(value) || nghttp2_check_header_value(value.data, value.size);
+}
+
+/* Comparing the names that gRPC clients send with every call is cheaper than checking each byte. */
+static bool name_is_valid(struct slice name)
+{
+    return IS(name, "content-type") || IS(name, "te") || IS(name, "user-agent") ||
+           IS(name, "grpc-timeout") || IS(name, "grpc-accept-encoding") ||
+           nghttp2_check_header_name(name.data, name.size);
 }
 
 /* 0: a request has no such pseudo-header field. */
@@ -89,7 +96,7 @@ static bool length_take(struct http2_fields *f, struct slice value)
 
 bool http2_fields_take(struct http2_fields *f, struct slice name, struct slice value)
 {
-    if (!syntax_is_valid(name, value))
+    if (!value_is_valid(value))
         return false;
     if (name.size > 0 && name.data[0] == ':') {
         uint8_t seen = pseudo_of(name);
@@ -97,6 +104,8 @@ bool http2_fields_take(struct http2_fields *f, struct slice name, struct slice v
         f->pseudo |= seen;
         return !is_bad && (seen != SEEN_PATH || value.size > 0);
     }
+    if (!name_is_valid(name))
+        return false;
     f->has_regular = true;
     if (IS(name, "content-length"))
         return length_take(f, value);
@@ -120,5 +129,6 @@ bool http2_fields_take_body(struct http2_fields *f, size_t size)
 
 bool http2_trailer_is_valid(struct slice name, struct slice value)
 {
-    return syntax_is_valid(name, value) && name.data[0] != ':' && !is_for_connection(name, value);
+    return name_is_valid(name) && value_is_valid(value) && name.data[0] != ':' &&
+           !is_for_connection(name, value);
 }
