@@ -57,8 +57,8 @@ struct feed_options {
 };
 
 struct feed_counters {
-    uint32_t followers;
-    uint32_t behind;        /* followers that are behind */
+    uint64_t followers;
+    uint64_t behind;        /* followers that are behind */
     uint64_t lost;          /* followers whose next events were compacted */
     uint64_t events;        /* offered, counted once for each follower that wants one */
     uint64_t history_reads; /* each serves some of the followers that are behind */

@@ -55,8 +55,6 @@ struct values {
     uint64_t password_guesses;
     uint64_t passwords_refused;
     struct feed_counters feed;
-    uint64_t watches;
-    uint64_t watches_behind;
     uint64_t memtable_bytes;
     uint64_t health_passed;
     uint64_t health_failed;
@@ -149,8 +147,6 @@ static void read_values(const struct pages *p, struct values *v)
         .started_s = p->started_s,
     };
     read_alarms(v, node_alarms(node));
-    v->watches = v->feed.followers;
-    v->watches_behind = v->feed.behind;
     if (p->loop)
         v->loop = *p->loop;
     if (p->services->options.audit)
@@ -323,8 +319,8 @@ static const struct metric metrics[] = {
     { "holdfast_passwords_refused_total", COUNTER, AT(passwords_refused),
       "Logins and new passwords refused because too many were in progress." },
 
-    { "etcd_debugging_mvcc_watcher_total", GAUGE, AT(watches), "Watches." },
-    { "etcd_debugging_mvcc_slow_watcher_total", GAUGE, AT(watches_behind),
+    { "etcd_debugging_mvcc_watcher_total", GAUGE, AT(feed.followers), "Watches." },
+    { "etcd_debugging_mvcc_slow_watcher_total", GAUGE, AT(feed.behind),
       "Watches that have not got all events yet." },
     { "holdfast_watches_lost_total", COUNTER, AT(feed.lost),
       "Watches cancelled: what they wanted was compacted." },
