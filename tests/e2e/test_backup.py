@@ -270,13 +270,16 @@ def test_a_drill_takes_its_server_along(saved, backup, tmp_path):
     run([HOLDFASTCTL, *drill], env=scratch)
     shutil.copy(HOLDFASTCTL, tmp_path / "holdfastctl")
     server = tmp_path / "holdfastd"
-    server.write_text(f"#!/bin/sh\necho $$ >{tmp_path}/new && mv {tmp_path}/new {tmp_path}/pid\nexec sleep 600\n")
+    server.write_text(f"#!/bin/sh\necho $@ >{tmp_path}/flags\n"
+                      f"echo $$ >{tmp_path}/new && mv {tmp_path}/new {tmp_path}/pid\nexec sleep 600\n")
     server.chmod(0o755)
     with subprocess.Popen([tmp_path / "holdfastctl", *drill], env=scratch, stderr=subprocess.PIPE) as drilling:
         wait_until((tmp_path / "pid").exists, "no server is started")
         drilling.terminate()
         assert b"interrupted" in drilling.communicate()[1]
     assert drilling.returncode == 5
+    listeners = [flag for flag in (tmp_path / "flags").read_text().split() if "--listen-" in flag]
+    assert len(listeners) == 2 and all("=unix://" in flag for flag in listeners)
     assert not pathlib.Path("/proc", (tmp_path / "pid").read_text().strip()).exists()
     assert not list((tmp_path / "long").glob("*/*"))
 

@@ -73,21 +73,23 @@ static bool server_try(const struct ctl *ctl, const char *data_dir, const char *
                        struct ctl_error *ret_error)
 {
     static struct ctl own; /* large */
-    char program[PATH_MAX], dir[PATH_MAX + 16], client[128], control[128];
+    char program[PATH_MAX], dir[PATH_MAX + 16], client[128], control[128], peer[128];
     program_find(program);
     snprintf(dir, sizeof dir, "--data-dir=%s", data_dir);
     snprintf(client, sizeof client, "--listen-client-urls=unix://%s/client", sockets);
     snprintf(control, sizeof control, "--control-socket=%s/control", sockets);
+    /* Other local users can reach any TCP port, and this server holds decrypted data. */
+    snprintf(peer, sizeof peer, "--listen-peer-urls=unix://%s/peer", sockets);
     char *words[] = { program,
                       dir,
                       client,
                       control,
+                      peer,
                       (char[]){ "--advertise-client-urls=http://localhost:2379" },
                       (char[]){ "--name=" TRIAL_NAME },
                       (char[]){ "--initial-cluster=" TRIAL_CLUSTER },
                       (char[]){ "--initial-cluster-token=" TRIAL_NAME },
                       (char[]){ "--initial-advertise-peer-urls=" TRIAL_PEER },
-                      (char[]){ "--listen-peer-urls=http://127.0.0.1:0" },
                       (char[]){ "--log-level=error" },
                       NULL };
     int pid;
