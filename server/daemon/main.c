@@ -26,6 +26,7 @@
 #include "server/daemon/notify.h"
 #include "server/daemon/old_data.h"
 #include "server/daemon/sandbox.h"
+#include "server/daemon/standby_data.h"
 #include "server/daemon/start_anew.h"
 #include "server/daemon/timers.h"
 #include "server/node/removal.h"
@@ -100,10 +101,17 @@ static void begin_as_spare(const struct options *flags)
 /* Returns only if that fails. */
 static void begin_with_copy(const struct options *flags, const char *why)
 {
+    char detail[BACKUP_DETAIL_BYTES];
     LOG_WARNF(why);
-    if (data_set_aside(flags, "strayed",
-                       "the old data may be deleted when this standby has everything again"))
-        start_anew();
+    if (!standby_data_detach(flags->data_dir, detail)) {
+        fail(detail);
+        return;
+    }
+    if (!data_set_aside(flags, "strayed",
+                        "the old data may be deleted when this standby has everything again"))
+        return;
+    old_data_prune(flags->data_dir);
+    start_anew();
 }
 
 /* Fail-stop: nothing may be sent any more, so the process ends at once, without any cleaning up
@@ -390,6 +398,13 @@ static bool seed_standby_wait(struct main *m, const struct seed_options *seed, c
     return ok || m->is_stopping;
 }
 
+static bool standby_prepare(struct main *m, const struct seed_options *seed, char *why)
+{
+    if (!join_has_data(loop_io(m->loop), seed->data_dir) && !seed_standby_wait(m, seed, why))
+        return false;
+    return m->is_stopping || standby_data_attach(seed->data_dir, seed->keys != NULL, why);
+}
+
 /* A standby begins with a copy of the cluster that it follows, a fork with one of a past moment. */
 static enum exit_code seed_copy(struct main *m, char *detail)
 {
@@ -399,7 +414,7 @@ static enum exit_code seed_copy(struct main *m, char *detail)
     struct io *io = loop_io(m->loop);
     bool is_fork = flags->fork_of[0] != '\0';
     bool has_keys = flags->backup_keys[0] != '\0';
-    if (!is_fork && (flags->standby_of[0] == '\0' || join_has_data(io, flags->data_dir)))
+    if (!is_fork && flags->standby_of[0] == '\0')
         return EXIT_CODE_OK;
     const struct seed_options seed = { .url = is_fork ? flags->fork_of : flags->standby_of,
                                        .keys = has_keys ? &keys : NULL,
@@ -408,7 +423,7 @@ static enum exit_code seed_copy(struct main *m, char *detail)
                                        .encryption_key = flags->encryption_key };
     if (backup_keys_load(&keys, flags, why) &&
         (is_fork ? seed_fork(&seed, flags->fork_at, io->ops->wall_ms(io), why)
-                 : seed_standby_wait(m, &seed, why)))
+                 : standby_prepare(m, &seed, why)))
         return EXIT_CODE_OK;
     snprintf(detail, DAEMON_DETAIL_BYTES, "%s: %.480s", is_fork ? "--fork-of" : "--standby-of",
              why);

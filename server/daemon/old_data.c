@@ -6,8 +6,12 @@
 #include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>
+#include <unistd.h>
 
 #include "base/buffer.h"
+#include "base/log.h"
+#include "server/backup/directory.h"
+#include "server/node/auth_state.h"
 
 enum { PATH_BYTES_MAX = 4096, BLOCK_BYTES = 512 /* as stat counts */ };
 
@@ -34,16 +38,48 @@ static void add_escaped(struct buffer *pattern, const char *path)
     }
 }
 
+/* Sorted by name, and so by time. After true, the caller frees *ret_found. */
+static bool copies_find(const char *data_dir, const char *suffix, glob_t *ret_found)
+{
+    char pattern[PATH_BYTES_MAX + 16];
+    struct buffer text = buffer_text(pattern, sizeof pattern);
+    add_escaped(&text, data_dir);
+    return buffer_add_text(&text, suffix) && glob(pattern, 0, NULL, ret_found) == 0;
+}
+
+static bool has_caught_up(const char *copy)
+{
+    char path[PATH_BYTES_MAX];
+    return snprintf(path, sizeof path, "%s/" CAUGHT_UP_FILE, copy) < PATH_BYTES_MAX &&
+           access(path, F_OK) == 0;
+}
+
+void old_data_prune(const char *data_dir)
+{
+    glob_t found;
+    if (!copies_find(data_dir, ".strayed-[0-9]*[0-9]", &found))
+        return;
+    size_t left = found.gl_pathc;
+    for (int pass = 0; pass < 2; pass++) {
+        for (size_t i = 0; i < found.gl_pathc && left > OLD_DATA_STRAYED_MAX; i++) {
+            if (has_caught_up(found.gl_pathv[i]) != (pass == 1))
+                continue;
+            LOG_WARNF("deleting an old copy of this standby's data",
+                      log_text("old-data", found.gl_pathv[i]));
+            directory_remove(found.gl_pathv[i]);
+            left--;
+        }
+    }
+    globfree(&found);
+}
+
 uint64_t old_data_bytes(const char *data_dir)
 {
     static const char *const kinds[] = { ".strayed-*", ".removed-*" };
     uint64_t bytes = 0;
-    char pattern[PATH_BYTES_MAX + 16];
     for (size_t i = 0; i < sizeof kinds / sizeof kinds[0]; i++) {
         glob_t found;
-        struct buffer text = buffer_text(pattern, sizeof pattern);
-        add_escaped(&text, data_dir);
-        if (!buffer_add_text(&text, kinds[i]) || glob(pattern, GLOB_NOSORT, NULL, &found) != 0)
+        if (!copies_find(data_dir, kinds[i], &found))
             continue;
         for (size_t k = 0; k < found.gl_pathc; k++)
             bytes += tree_bytes(found.gl_pathv[k]);

@@ -5,12 +5,13 @@
 #include "base/assert.h"
 #include "base/log.h"
 #include "server/machine/access.h"
+#include "server/node/min_point.h"
 #include "server/replica/state.h"
 #include "storage/disk/whole_file.h"
 
 /* The file holds the incarnation of its data directory, so that it cannot vouch for another one. */
-static const char name_of_file[] = "caught-up";
-static const char name_of_next[] = "caught-up.new";
+static const char name_of_file[] = CAUGHT_UP_FILE;
+static const char name_of_next[] = CAUGHT_UP_FILE ".new";
 
 #define AUTH_STATE_ROW(constant, name, is_known) [constant] = { name, is_known },
 static const struct {
@@ -73,6 +74,8 @@ static void state_enter(struct node_auth_state *a, enum auth_state state)
 void node_auth_state_on_caught_up(struct node *node)
 {
     struct node_auth_state *a = node->auth_state;
+    if (!node_min_point_is_reached(node))
+        return;
     if (a->state != AUTH_STATE_CAUGHT_UP)
         state_enter(a, AUTH_STATE_CAUGHT_UP);
     if (a->has_file || node->is_leaving || node->has_failed)
@@ -118,6 +121,8 @@ static uint64_t last_change_index(const struct node *node)
 static bool may_use_local_state(const struct node *node)
 {
     const struct node_auth_state *a = node->auth_state;
+    if (!node_min_point_is_reached(node))
+        return false;
     return a->state == AUTH_STATE_RESTARTED && a->has_waited_for_leader &&
            node->status.leader == 0 &&
            machine_newest(node->machine)->applied.index >= a->last_change_index;
@@ -146,6 +151,11 @@ void node_auth_state_begin(struct node *node)
     a->last_change_index = last_change_index(node);
     uint64_t until_ms = io_now_ms(node->io) + node->options.election_timeout_ms;
     IGNORE(!io_timer_set(node->io, &a->leader_wait, until_ms), "then it waits for a leader");
+}
+
+bool node_auth_state_has_ever_caught_up(const struct node *node)
+{
+    return node->auth_state->has_file;
 }
 
 bool node_auth_state_is_settled(const struct node *node)

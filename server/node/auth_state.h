@@ -9,6 +9,8 @@
  *      has caught up before, is not being repaired, and holds no unapplied change of users or
  *      roles. It then enforces what it enforced before the restart, like a partitioned follower.
  *   3. The node is a fork, whose state is complete before the process opens it.
+ * In the first two cases, a standby must also have reached its minimum recovery point
+ * (min_point.h).
  *
  * Thread:   the loop's; node_auth_state_begin blocks.
  * Errors:   a missing, unreadable or foreign `caught-up` file only rules out the second way. */
@@ -16,6 +18,8 @@
 #define SERVER_NODE_AUTH_STATE_H
 
 #include "server/replica/part.h"
+
+#define CAUGHT_UP_FILE "caught-up"
 
 /* The lifecycle states that decide admission: the constant, its name in the log, and whether
  * clients are served. tests/e2e/test_authorisation_matrix.py reads this table, and fails unless it
@@ -39,6 +43,9 @@ void node_auth_state_begin(struct node *node);
 
 /* The node has applied everything that its leader or source had at some time after the start. */
 void node_auth_state_on_caught_up(struct node *node);
+
+/* Whether this data directory has caught up, in this process or an earlier one. */
+bool node_auth_state_has_ever_caught_up(const struct node *node);
 
 /* The state is known, and the `caught-up` file is not being written. */
 bool node_auth_state_is_settled(const struct node *node);

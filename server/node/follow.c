@@ -1,7 +1,10 @@
 #include "server/node/follow.h"
 
 #include "proto/config.h"
+#include "proto/entry.h"
+#include "server/machine/auth.h"
 #include "server/node/auth_state.h"
+#include "server/node/min_point.h"
 #include "server/replica/core.h"
 #include "server/replica/state.h"
 
@@ -30,6 +33,14 @@ static bool part_take(const struct raft_entry *entries, uint32_t count, struct r
             return false;
     }
     return true;
+}
+
+static void min_point_advance(struct node *node, const struct raft_entry *entries, uint32_t count)
+{
+    for (uint32_t i = 0; i < count; i++)
+        if (entries[i].type != RAFT_ENTRY_CONFIG &&
+            machine_changes_auth(entry_payload(entries[i].bytes)))
+            node_min_point_raise(node, entries[i].pos);
 }
 
 /* Appends at most one message's worth, behind what is committed. The rest of the log may be of a
@@ -77,6 +88,7 @@ bool node_follow(struct node *node, const struct raft_entry *entries, uint32_t c
     bool ok = true;
     if (!agrees_with_log(node, entries, count))
         return false;
+    min_point_advance(node, entries, count);
     do {
         while (count > 0 && entries->pos.index <= commit)
             entries++, count--;

@@ -23,8 +23,8 @@ bool node_follow_known(struct node *node, struct raft_pos pos);
  */
 bool node_follow_is_applied(const struct node *node);
 
-/* The source has nothing beyond what is applied here. The first call lets the standby serve clients
- * (auth_state.h). */
+/* The source has nothing beyond what is applied here. This lets the standby serve clients if it has
+ * reached its minimum recovery point (auth_state.h). */
 void node_follow_on_caught_up(struct node *node);
 
 /* The calls of rpc/peer/log.h, on the links of this node. Not after node_close. */

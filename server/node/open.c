@@ -18,6 +18,7 @@
 #include "server/node/lease_ask.h"
 #include "server/node/lease_clock.h"
 #include "server/node/level.h"
+#include "server/node/min_point.h"
 #include "server/node/peers.h"
 #include "server/node/prefer.h"
 #include "server/node/promote.h"
@@ -67,6 +68,7 @@ static const struct node_part *const parts[] = {
     &node_flush_part,
     &node_repair_part,
     &node_config_part,
+    &node_min_point_part,
     &node_auth_state_part,
     &node_change_part,
     &node_promote_part,
@@ -335,6 +337,7 @@ enum exit_code node_open(struct node **ret_node, const struct node_options *opti
         node_halt(node);
         return code;
     }
+    node_min_point_begin(node);
     node_auth_state_begin(node);
     struct raft_event tick = { .type = RAFT_EV_TICK };
     node_step(node, &tick);

@@ -72,6 +72,7 @@ struct node {
     struct node_asks *asks;
     struct node_forming *forming;
     struct node_admit *admit;
+    struct node_min_point *min_point;
     struct node_auth_state *auth_state;
     struct node_join *join;
     struct node_level *level;

@@ -40,10 +40,12 @@ struct standby {
     struct founding founding; /* when it has become a founder */
     struct leaving leaving;   /* when it is a member */
     struct tap tap;
-    uint64_t era_min;    /* members of an older era are not the newest cluster */
-    uint64_t hand_in_ms; /* not before, since the last one has failed */
-    bool is_wrong;       /* its state is another one than the cluster's: it reads no more */
-    bool has_followed;   /* since the start */
+    uint64_t era_min;     /* members of an older era are not the newest cluster */
+    uint64_t hand_in_ms;  /* not before, since the last one has failed */
+    bool is_wrong;        /* its state is another one than the cluster's: it reads no more */
+    bool has_followed;    /* since the start */
+    const char *why_copy; /* static; not NULL: it is about to replace its data */
+    bool is_trusted;      /* the repository has passed trust_check; for jobs only */
     atomic_bool is_stopped;
     void (*closed)(void *owner);
     void *closed_owner;
@@ -56,8 +58,10 @@ struct standby {
     struct course course;                  /* where that is */
     bool looks_around;                     /* that has to be found out again */
     uint64_t looked_ms;
-    bool seeks_restored;  /* at the end of the archive: */
-    uint64_t restored_id; /* the cluster that was restored from this one; 0: none */
+    bool seeks_restored;         /* at the end of the archive: */
+    uint64_t restored_id;        /* the cluster that was restored from this one; 0: none */
+    bool is_contradicted;        /* by the last segment: the job only finds newest_base */
+    struct raft_pos newest_base; /* after COURSE_GONE and COURSE_STRAYED; zero: none */
     enum course_err course_err;
     enum stored_err err;
     char detail[BACKUP_DETAIL_BYTES];

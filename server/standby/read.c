@@ -5,8 +5,11 @@
 
 #include "base/assert.h"
 #include "base/log.h"
+#include "server/archive/catalog.h"
 #include "server/archive/lines.h"
+#include "server/node/auth_state.h"
 #include "server/node/follow.h"
+#include "server/node/min_point.h"
 #include "server/replica/era.h"
 #include "server/standby/internal.h"
 
@@ -28,6 +31,21 @@ static void restored_find(struct standby *s)
            "see above");
 }
 
+/* The position of the current timeline's newest base backup, from its signed manifest; zero if none
+ * can be read. */
+static struct raft_pos newest_base_find(const struct standby *s)
+{
+    struct catalog c;
+    struct raft_pos pos = { 0 };
+    char cluster[17];
+    char ignored[BACKUP_DETAIL_BYTES];
+    snprintf(cluster, sizeof cluster, "%016" PRIx64, s->cluster_id);
+    if (catalog_open(&c, s->repository, cluster, "", ignored))
+        pos = c.bases[c.base_count - 1].pos;
+    catalog_done(&c);
+    return pos;
+}
+
 static void segment_run(struct io_job *job)
 {
     struct standby *s = LIST_ENTRY(job, struct standby, job);
@@ -37,9 +55,11 @@ static void segment_run(struct io_job *job)
     s->course_err = COURSE_FAILED;
     if (!standby_repository_is_open(s))
         return;
-    s->course_err = COURSE_OK;
-    if (s->looks_around)
+    s->course_err = s->is_contradicted ? COURSE_STRAYED : COURSE_OK;
+    if (s->looks_around && !s->is_contradicted)
         s->course_err = course_find(s->repository, s->cluster_id, s->at, &s->course, s->detail);
+    if (s->course_err == COURSE_STRAYED || s->course_err == COURSE_GONE)
+        s->newest_base = newest_base_find(s);
     if (s->course_err != COURSE_OK)
         return;
     s->err = stored_log(s->repository, &s->course.line, s->course.file, &s->parcel.segment, &bytes,
@@ -57,25 +77,52 @@ static void segment_run(struct io_job *job)
 
 /* ---- on the loop ---- */
 
-/* What others have, this standby can have, too. If it has followed the old cluster past the fork,
- * the entries since its last flush may be all that is wrong: a restart lets go of them. Otherwise
- * it needs a new copy. */
-static void on_lost_course(struct standby *s)
+/* Anyone who can write to the repository can damage or hide files, so only a signed base backup
+ * that is newer than the standby's data justifies replacing it. If the new copy then fails to catch
+ * up, the same base backup does not justify another. */
+static bool newest_base_justifies_copy(const struct standby *s)
 {
-    if (s->is_stopped)
+    const struct node *node = s->options.node;
+    return position_is_newer(s->newest_base, node_machine_state(node)->applied) &&
+           (node_auth_state_has_ever_caught_up(node) ||
+            position_is_newer(s->newest_base, node_min_point(node)));
+}
+
+/* standby_turn_end restarts the process once the new minimum recovery point is durable. */
+static void copy_request(struct standby *s, const char *why)
+{
+    if (!newest_base_justifies_copy(s))
         return;
-    if (s->course_err == COURSE_STRAYED && (s->has_followed || s->tap.wall_ms != 0))
+    node_min_point_raise(s->options.node, s->newest_base);
+    s->why_copy = why;
+}
+
+/* A member may still have the missing entries, so all of them are tried first. */
+static void on_log_gone(struct standby *s)
+{
+    standby_fail(s, s->detail);
+    if (s->options.member_count == 0 || !standby_may_tap(s) || s->tap.trouble[0] != '\0')
+        copy_request(s, "the archive no longer has the log that this standby needs: it begins "
+                        "again with a new copy");
+}
+
+/* If it has followed the old cluster past the fork, the entries since its last flush may be all
+ * that is wrong, and a restart discards them. Otherwise it needs a new copy. */
+static void on_diverged(struct standby *s, uint64_t now_ms)
+{
+    if (s->has_followed || s->tap.wall_ms != 0) {
         s->options.restart(
             s->options.owner, EXIT_CODE_REPAIR,
             "another cluster has taken over from the one that this standby followed: "
             "it restarts, and follows the new one");
-    else
-        s->options.restart(s->options.owner, EXIT_CODE_STRAYED,
-                           s->course_err == COURSE_GONE
-                               ? "the archive no longer has the log that this standby needs: it "
-                                 "begins again with a new copy"
-                               : "this standby has changes that the cluster does not have: it "
-                                 "begins again with a new copy");
+        return;
+    }
+    s->looked_ms = now_ms;
+    s->era_min = UINT64_MAX; /* no member can continue this log */
+    standby_fail(s, "its log has diverged from the current timeline, and it needs a newer base "
+                    "backup");
+    copy_request(s, "this standby has changes that the cluster does not have: it begins again "
+                    "with a new copy");
 }
 
 /* After a start, the log may have much that the archive has, too. */
@@ -119,6 +166,11 @@ static bool writes_have_stopped(const struct standby *s)
 static void on_end(struct standby *s, uint64_t now_ms)
 {
     node_follow_on_caught_up(s->options.node);
+    if (!node_auth_is_known(s->options.node)) {
+        standby_fail(s, "the archive ends before this standby's minimum recovery point, and may "
+                        "have been rolled back: clients are not served");
+        return;
+    }
     if (s->seeks_restored && s->restored_id != 0) {
         char why[BACKUP_DETAIL_BYTES];
         snprintf(why, sizeof why,
@@ -143,6 +195,7 @@ static void segment_done(struct io_job *job)
     struct standby *s = LIST_ENTRY(job, struct standby, job);
     uint64_t now_ms = io_now_ms(s->options.io);
     s->is_running = false;
+    s->is_contradicted = false;
     if (s->is_stopped) { /* the node may be gone */
         standby_close_if_quiet(s);
         return;
@@ -157,8 +210,10 @@ static void segment_done(struct io_job *job)
         parcel_drop(&s->parcel); /* the next one comes from behind that */
     } else if (s->course_err == COURSE_GONE && has_moved(s)) {
         s->not_before_ms = now_ms + STANDBY_POLL_MS; /* a member may have led it over the gap */
-    } else if (s->course_err == COURSE_STRAYED || s->course_err == COURSE_GONE) {
-        on_lost_course(s);
+    } else if (s->course_err == COURSE_GONE) {
+        on_log_gone(s);
+    } else if (s->course_err == COURSE_STRAYED) {
+        on_diverged(s, now_ms);
     } else if (s->err == STORED_OK && !fork_check(s)) {
         parcel_drop(&s->parcel);
     } else if (s->err == STORED_ABSENT) {
@@ -189,12 +244,28 @@ void standby_read_begin(struct standby *s, uint64_t now_ms)
     standby_job_begin(s, segment_run, segment_done);
 }
 
+/* If the record of a failover is deleted, the old cluster's timeline looks current again. Its
+ * segments are signed, but their terms give them away. */
+static void on_outdated_segment(struct standby *s)
+{
+    parcel_drop(&s->parcel);
+    standby_fail(s, "the archive continues a timeline that is older than this standby's data");
+}
+
 void standby_read_feed(struct standby *s)
 {
+    struct raft_pos applied = node_machine_state(s->options.node)->applied;
+    struct raft_pos last = s->parcel.segment.last;
+    if (last.term < applied.term && last.index > applied.index) {
+        on_outdated_segment(s);
+        return;
+    }
     enum parcel_outcome outcome = parcel_feed(&s->parcel, s->options.node);
     if (outcome == PARCEL_CONTRADICTS) {
-        s->course_err = COURSE_STRAYED;
-        on_lost_course(s);
+        if (position_is_newer(last, applied))
+            s->is_contradicted = true;
+        else
+            on_outdated_segment(s);
         return;
     }
     s->has_followed = true;
@@ -211,7 +282,8 @@ void standby_read_feed(struct standby *s)
 bool standby_may_tap(const struct standby *s)
 {
     const struct node *node = s->options.node;
-    if (s->is_promoted || s->is_wrong || s->next_role.kind != ROLE_MEMBER || writes_have_stopped(s))
+    if (s->is_promoted || s->is_wrong || s->why_copy || s->next_role.kind != ROLE_MEMBER ||
+        writes_have_stopped(s))
         return false;
     if (s->looked_ms == 0)
         return s->trouble[0] != '\0';

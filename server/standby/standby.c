@@ -5,7 +5,9 @@
 
 #include "base/assert.h"
 #include "base/log.h"
+#include "server/archive/trust.h"
 #include "server/node/follow.h"
+#include "server/node/min_point.h"
 #include "server/replica/era.h"
 #include "server/standby/internal.h"
 
@@ -22,7 +24,10 @@ bool standby_repository_is_open(struct standby *s)
         repository_keys_set(opened, s->options.keys);
         s->repository = opened; /* before is_stopped is read: one of the two sees the other */
     }
-    return !s->is_stopped;
+    if (s->is_stopped)
+        return false;
+    s->is_trusted = s->is_trusted || trust_check(s->repository, s->detail);
+    return s->is_trusted;
 }
 
 void standby_fail(struct standby *s, const char *why)
@@ -338,6 +343,15 @@ static void follower_step(struct standby *s, uint64_t now_ms)
         standby_read_begin(s, now_ms);
 }
 
+static void copy_turn_end(struct standby *s, uint64_t now_ms)
+{
+    if (node_min_point_is_durable(s->options.node))
+        s->options.restart(s->options.owner, EXIT_CODE_STRAYED, s->why_copy);
+    else
+        IGNORE(!io_timer_set(s->options.io, &s->timer, now_ms + STANDBY_POLL_MS),
+               "any other turn will do");
+}
+
 static void follower_turn_end(struct standby *s, uint64_t now_ms)
 {
     call_take(s);
@@ -362,7 +376,9 @@ void standby_turn_end(struct standby *s)
         standby_state_differs(s);
     if (s->is_running || s->is_wrong)
         return;
-    if (s->role_err < 0 && now_ms < s->not_before_ms) {
+    if (s->why_copy) {
+        copy_turn_end(s, now_ms);
+    } else if (s->role_err < 0 && now_ms < s->not_before_ms) {
         IGNORE(!io_timer_set(s->options.io, &s->timer, s->not_before_ms), "any other turn will do");
     } else if (s->options.is_member) { /* one that is told to go on alone does that first */
         if (s->options.url[0] != '\0' && !node_status(s->options.node).is_forced)

@@ -31,3 +31,27 @@ Test(old_data, is_what_was_set_aside)
     file_write("data[1].removed-1700000001", "identity");
     cr_assert_eq(old_data_bytes(data_dir), 8192);
 }
+
+static bool exists(const char *folder)
+{
+    char path[128];
+    struct stat status;
+    snprintf(path, sizeof path, "%s/%s", dir, folder);
+    return stat(path, &status) == 0;
+}
+
+Test(old_data, keeps_the_newest_copies_that_had_caught_up)
+{
+    char data_dir[128];
+    cr_assert_not_null(mkdtemp(dir));
+    snprintf(data_dir, sizeof data_dir, "%s/data", dir);
+    file_write("data.removed-1700000000", "identity");
+    file_write("data.strayed-1700000001", "caught-up");
+    file_write("data.strayed-1700000002", "caught-up");
+    file_write("data.strayed-1700000003", "caught-up");
+    file_write("data.strayed-1700000004", "identity");
+    old_data_prune(data_dir);
+    cr_assert(!exists("data.strayed-1700000001") && !exists("data.strayed-1700000004"));
+    cr_assert(exists("data.strayed-1700000002") && exists("data.strayed-1700000003"));
+    cr_assert(exists("data.removed-1700000000"));
+}

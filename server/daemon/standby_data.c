@@ -1,0 +1,77 @@
+#include "server/daemon/standby_data.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <limits.h>
+#include <stdio.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "server/node/min_point.h"
+
+struct paths {
+    char parent[PATH_MAX];
+    char inside[PATH_MAX]; /* the minimum recovery point, */
+    char beside[PATH_MAX]; /* and its place during a replacement */
+    char signed_mark[PATH_MAX];
+};
+
+static bool paths_make(struct paths *p, const char *data_dir, char *detail)
+{
+    int size = (int)strnlen(data_dir, PATH_MAX);
+    while (size > 1 && data_dir[size - 1] == '/')
+        size--;
+    if (snprintf(p->parent, PATH_MAX, "%s/..", data_dir) >= PATH_MAX ||
+        snprintf(p->inside, PATH_MAX, "%s/" MIN_POINT_FILE, data_dir) >= PATH_MAX ||
+        snprintf(p->beside, PATH_MAX, "%.*s." MIN_POINT_FILE, size, data_dir) >= PATH_MAX ||
+        snprintf(p->signed_mark, PATH_MAX, "%s/signed-sources", data_dir) >= PATH_MAX)
+        return backup_fail(detail, "the path of --data-dir is too long");
+    return true;
+}
+
+static bool open_and_sync(const char *path, int flags, char *detail)
+{
+    int fd = open(path, flags | O_CLOEXEC, 0600);
+    bool ok = (fd >= 0 && fsync(fd) == 0) ||
+              backup_fail(detail, "cannot write %.300s: %s", path, strerror(errno));
+    if (fd >= 0)
+        close(fd);
+    return ok;
+}
+
+static bool is_absent(const char *path)
+{
+    return access(path, F_OK) != 0 && errno == ENOENT;
+}
+
+static bool move_if_present(const char *from, const char *to, const char *to_dir, char *detail)
+{
+    if (is_absent(from))
+        return true;
+    if (rename(from, to) != 0)
+        return backup_fail(detail, "cannot move %.300s: %s", from, strerror(errno));
+    return open_and_sync(to_dir, O_RDONLY, detail);
+}
+
+bool standby_data_detach(const char *data_dir, char detail[BACKUP_DETAIL_BYTES])
+{
+    struct paths p;
+    return paths_make(&p, data_dir, detail) &&
+           move_if_present(p.inside, p.beside, p.parent, detail);
+}
+
+bool standby_data_attach(const char *data_dir, bool verifies_signatures,
+                         char detail[BACKUP_DETAIL_BYTES])
+{
+    struct paths p;
+    if (!paths_make(&p, data_dir, detail) || !move_if_present(p.beside, p.inside, data_dir, detail))
+        return false;
+    if (is_absent(p.signed_mark))
+        return !verifies_signatures || (open_and_sync(p.signed_mark, O_WRONLY | O_CREAT, detail) &&
+                                        open_and_sync(data_dir, O_RDONLY, detail));
+    return verifies_signatures ||
+           backup_fail(detail,
+                       "this standby follows a signed backup, but has no key to verify it: pass "
+                       "--backup-keys, or delete %.300s to accept unsigned data",
+                       p.signed_mark);
+}

@@ -1,0 +1,23 @@
+/* standby_data.h: the security state in a standby's data directory that must never be lost: its
+ * minimum recovery point (server/node/min_point.h), and whether its sources are signed.
+ *
+ * While the directory is being replaced, the point waits beside it, as
+ * DATA_DIR.min-recovery-point. A crash at any step leaves it in one of the two places.
+ *
+ * Thread:   one at a time; blocking.
+ * Errors:   false, and one line in `detail`. */
+#ifndef SERVER_DAEMON_STANDBY_DATA_H
+#define SERVER_DAEMON_STANDBY_DATA_H
+
+#include "server/backup/fail.h"
+
+/* Call before the directory is set aside. */
+bool standby_data_detach(const char *data_dir, char detail[BACKUP_DETAIL_BYTES])
+    __attribute__((warn_unused_result));
+
+/* Call at each start, once the directory exists. Fails if the standby has verified signatures
+ * before, and now cannot. */
+bool standby_data_attach(const char *data_dir, bool verifies_signatures,
+                         char detail[BACKUP_DETAIL_BYTES]) __attribute__((warn_unused_result));
+
+#endif

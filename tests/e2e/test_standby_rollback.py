@@ -1,0 +1,118 @@
+"""An attacker who can write to the repository, but has no key, cannot take a standby back in time."""
+import pathlib
+import shutil
+
+import pytest
+
+from cluster import Cluster, Node, free_ports, holdfastctl, wait_until
+from test_recovery import ctl, metric, wait_archived
+
+RECIPIENT = "age1ql3z7hjy54pw3hyww5ayyfg7zqgvc7w3j2elw8zmrj2kg5sfn9aqmcac8p"
+ROLLED_BACK = "ends before this standby's minimum recovery point"
+
+
+class Site:
+    """A cluster of one with a signed repository, and a standby that has not started yet."""
+
+    def __init__(self, cluster, root, keys):
+        self.cluster, self.root, self.keys, self.url = cluster, root, keys, f"file://{root}"
+        self.standby = Node("standby", cluster.directory, *free_ports(2), [
+            "--standby-of", self.url, "--backup-repository", self.url, "--backup-keys", str(keys)])
+
+    def put(self, value):
+        """Each value ends up in a segment of its own."""
+        holdfastctl(self.cluster.endpoints, "put", "key", value)
+        wait_archived(self.cluster)
+
+    def read(self):
+        return holdfastctl(self.standby.endpoint, "get", "--consistency=s", "key",
+                           "--print-value-only", check=False).stdout.decode().strip()
+
+    def demands_a_user(self):
+        return b"user name is empty" in holdfastctl(self.standby.endpoint, "get", "--consistency=s",
+                                                    "key", check=False).stderr
+
+    def segments(self):
+        return sorted(self.root.glob("*/*/log/*.seg"))
+
+    def copies(self):
+        data = pathlib.Path(self.standby.data_dir)
+        return list(data.parent.glob(data.name + ".strayed-*"))
+
+    def enable_auth(self):
+        for words in ["user add root:secret", "user grant-role root root", "auth enable"]:
+            holdfastctl(self.cluster.endpoints, *words.split())
+
+    def fall_behind_a_gap(self):
+        self.standby.wait_ready().stop()
+        self.put("lost")
+        gap = self.segments()[-1]
+        self.put("new")
+        return gap
+
+
+@pytest.fixture
+def site(tmp_path):
+    root, members, standbys = tmp_path / "repository", tmp_path / "members", tmp_path / "standbys"
+    root.mkdir()
+    ctl("backup", "init", "--repository", f"file://{root}", "--keys", members,
+        "--standby-keys", standbys, "--recipient", RECIPIENT)
+    with Cluster(1, flags=["--backup-repository", f"file://{root}",
+                           "--backup-keys", str(members)]) as cluster:
+        made = Site(cluster.start(), root, standbys)
+        made.put("old")
+        wait_until(lambda: list(root.glob("*/*/base/*/manifest")), "no base backup")
+        yield made
+        made.standby.kill()
+
+
+def test_a_damaged_segment_does_not_discard_data(site):
+    site.standby.start()
+    gap = site.fall_behind_a_gap()
+    intact = gap.read_bytes()
+    gap.write_bytes(b"junk")
+    site.cluster.nodes[0].kill()
+    site.standby.start().wait_for("this standby cannot follow the archive")
+    gap.write_bytes(intact)
+    wait_until(lambda: site.read() == "new", "it does not follow")
+    assert not site.copies()
+
+
+def test_a_member_is_preferred_to_a_new_copy(site):
+    site.standby.flags[1] = site.cluster.nodes[0].peer_url
+    site.standby.start()
+    gap = site.fall_behind_a_gap()
+    ctl("backup", "roll", "--repository", site.url, "--keys", site.keys)
+    gap.unlink()
+    site.standby.start()
+    wait_until(lambda: site.read() == "new", "it does not follow")
+    assert not site.copies()
+
+
+def test_a_new_copy_stays_closed_until_it_has_the_old_users(site, tmp_path):
+    before = shutil.copytree(site.root, tmp_path / "before")
+    site.standby.start().wait_ready()
+    site.enable_auth()
+    wait_until(site.demands_a_user, "it does not follow")
+    site.standby.stop()
+    site.cluster.nodes[0].kill()
+    after = site.root.rename(tmp_path / "after")
+    before.rename(site.root)
+    with open(pathlib.Path(site.standby.data_dir, "store", "data.mdb"), "r+b") as store:
+        store.write(b"x" * 16384)
+
+    site.standby.start().wait_for(ROLLED_BACK)
+    assert len(site.copies()) == 1 and metric(site.standby, "holdfast_auth_state_known") == 0
+    site.standby.kill()
+    site.standby.start().wait_for(ROLLED_BACK)
+    assert metric(site.standby, "holdfast_auth_state_known") == 0
+
+    shutil.copytree(after, site.root, dirs_exist_ok=True)
+    wait_until(site.demands_a_user, "it does not recover")
+
+
+def test_a_standby_does_not_restart_without_its_keys(site):
+    site.standby.start().wait_ready().stop()
+    del site.standby.flags[-2:]
+    site.standby.start().wait_for("has no key to verify it")
+    assert site.standby.wait_exit() != 0
