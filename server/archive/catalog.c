@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "base/buffer.h"
+#include "server/archive/lines.h"
 
 enum { LINES_MAX = 1024, CLUSTERS_SHOWN = 8 };
 
@@ -316,31 +317,39 @@ static bool line_read(struct catalog *c, const struct place_line *place)
     return bases_list(c);
 }
 
-/* Another standby was promoted, too: its line counts, although this one may be newer (claim.h). */
-static bool gives_way(const struct catalog *c, const struct place_line *place)
+static bool named_read(struct catalog *c, const struct lines *lines, const char *line)
 {
-    struct line line;
-    char why[STORED_DETAIL_BYTES];
-    return stored_line(c->repository, place, &line, why) == STORED_OK && line.gives_way;
+    for (size_t i = 0; i < lines->count; i++)
+        if (strcmp(line, lines->items[i].name) == 0)
+            return line_read(c, &lines->items[i]);
+    return backup_fail(c->detail, "the cluster has no line %.64s; the newest is %s", line,
+                       lines->items[lines->count - 1].name);
 }
 
-/* Names of lines begin with their time. A line that has just begun may lack a complete state. */
-static bool line_choose(struct catalog *c, const struct lines *lines, const char *line)
+/* A timeline that has just begun may lack a base backup. Only one with a valid record is reported
+ * as `newer`, so that a planted folder cannot stand in for it. */
+static bool current_read(struct catalog *c, struct lines *lines)
 {
-    bool is_found = false;
-    for (size_t i = lines->count; i > 0 && c->base_count == 0; i--) {
-        if (line[0] != '\0' ? strcmp(line, lines->items[i - 1].name) != 0
-                            : gives_way(c, &lines->items[i - 1]))
-            continue;
-        if (is_found && c->newer.name[0] == '\0')
-            c->newer = c->line.place;
-        is_found = true;
-        if (!line_read(c, &lines->items[i - 1]))
-            return false;
+    struct timelines records;
+    bool ok = timelines_read(&records, c->repository, lines->items[0].cluster_id, c->detail);
+    size_t count = timelines_rank(&records, lines->items, lines->count);
+    if (ok && count == 0)
+        ok = backup_fail(c->detail, "every timeline of the cluster is superseded, and the current "
+                                    "one is missing: choose one with --line");
+    for (size_t i = count; i > 0 && ok && c->base_count == 0; i--) {
+        const struct place_line *place = &lines->items[i - 1];
+        ok = line_read(c, place);
+        if (c->base_count == 0 && c->newer.name[0] == '\0' && timelines_find(&records, place))
+            c->newer = *place;
     }
-    if (!is_found)
-        return backup_fail(c->detail, "the cluster has no line %.64s; the newest is %s", line,
-                           lines->items[lines->count - 1].name);
+    timelines_done(&records);
+    return ok;
+}
+
+static bool line_choose(struct catalog *c, struct lines *lines, const char *line)
+{
+    if (!(line[0] != '\0' ? named_read(c, lines, line) : current_read(c, lines)))
+        return false;
     if (c->base_count == 0 && c->damaged[0] != '\0')
         return backup_fail(c->detail,
                            "%s; no other complete state can be read: nothing can be restored",

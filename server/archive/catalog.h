@@ -38,7 +38,7 @@ struct catalog {
 };
 
 /* `cluster` is its id in hexadecimal digits, `line` a line's name. "": the only cluster that there
- * is, and its newest line that has a complete state. */
+ * is, and its current timeline (lines.h) or, while that has no base backup, the next in rank. */
 bool catalog_open(struct catalog *c, struct repository *repository, const char *cluster,
                   const char *line, char detail[BACKUP_DETAIL_BYTES])
     __attribute__((warn_unused_result));

@@ -77,23 +77,18 @@ static bool proof_age_find(struct errand *e, const struct line *line, uint64_t *
     return true;
 }
 
-static bool successor_find(struct errand *e, const struct place_line *place, bool *ret_found)
-{
-    struct line line;
-    return lines_find_successor(e->repository, place, &line, ret_found) == REPOSITORY_OK ||
-           errand_fail(e);
-}
-
 bool find_line(struct errand *e, const struct place_line *place, const struct sought *sought,
                struct found *ret_found)
 {
     struct line line;
     struct last_segment last;
     *ret_found = (struct found){ .has_line = false };
+    /* The fence comes first, so that nothing else that is wrong with the timeline can hide it. */
+    if (!lines_check_superseded(e->repository, place, &ret_found->is_superseded, e->detail))
+        return false;
     enum stored_err err = stored_line(e->repository, place, &line, ret_found->why);
     if (err == STORED_OK) {
         if (!proof_age_find(e, &line, &ret_found->proved_ms) ||
-            !successor_find(e, place, &ret_found->has_successor) ||
             !segment_find(e, place, sought, &last) ||
             !base_find(e, place, sought->slot.base_index, ret_found))
             return false;

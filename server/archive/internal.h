@@ -34,6 +34,8 @@ struct upload {
     bool is_dropped; /* nobody wants it any more: it ends at the next step */
     struct line line;
     bool begins_line;
+    bool is_superseded; /* the line was not begun, because this cluster is fenced */
+    bool is_name_taken; /* nor if a planted file is in the place of its record */
     struct claim claim; /* if it takes over: the one that counts */
     bool has_next;      /* another one follows, with this line */
     struct line next_line;
@@ -76,7 +78,7 @@ struct found {
     bool has_base;       /* a complete state, as new as the wanted one */
     struct base base;    /* the newest one, if so */
     uint64_t proved_ms;  /* when somebody last opened the backup, or the line began */
-    bool has_successor;  /* another cluster has taken over */
+    bool is_superseded;  /* valid even if the job has failed */
     bool knows_alarm;    /* the guard's marks could be read */
     struct guard_alarm alarm;
 };
@@ -111,6 +113,7 @@ struct ship {
     uint64_t look_ms;        /* when the repository is looked at again */
     uint64_t claim_ms;       /* and when for a claim alone */
     bool asks_for_claim;     /* the job that puts a segment does */
+    uint64_t resume_ms;      /* fenced and unable to continue: the next look is not before this */
     struct segment before;   /* the last one that is known to be ours; last.index 0: none */
     struct segment segment;  /* being put */
     bool is_rest;            /* it has only entries that move a slot */

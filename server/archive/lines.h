@@ -1,4 +1,20 @@
-/* lines.h: the lines of a cluster, in the order in which they began.
+/* lines.h: the timelines of a cluster: which of them are superseded, and which one is current.
+ *
+ * Members, standbys and tools all take these answers from here, so that they agree.
+ *
+ * A bootstrap, a restore and a promotion each begin an incarnation of the cluster. Timelines that
+ * the cluster then begins on its own (line.continues) belong to the same incarnation. Anyone who
+ * can write to the repository can provoke those, at an index of their choice, by planting a
+ * segment. Both rules therefore apply to incarnations, and ignore fork indexes:
+ *
+ * - A promotion from any timeline of an incarnation supersedes all of its timelines. A promotion
+ *   that lost to another one from the same incarnation is superseded as well.
+ * - The current timeline is the newest one of the newest incarnation that is not superseded.
+ *
+ *   A  |-----+-----+--+-...       superseded by B
+ *   A2       |     |  +--...      continues A, so it is superseded too, although it is newer than B
+ *   B        |     +-------...    promoted; current until R begins
+ *   R        +--------------...   restored by the operator to a point before the promotion
  *
  * Thread:   that of the repository's handle; blocking. */
 #ifndef SERVER_ARCHIVE_LINES_H
@@ -6,15 +22,47 @@
 
 #include "server/backup/stored.h"
 
-/* Goes on from `line` to the next one; from the name "" to the first. *ret_found is false if there
- * is none. */
-enum repository_err lines_next(struct repository *r, struct place_line *line, bool *ret_found)
-    __attribute__((warn_unused_result));
+struct timeline {
+    struct line line;
+    struct place_line origin; /* the first timeline of its incarnation */
+    struct place_line source; /* the incarnation that its own was promoted from; name "": none */
+    bool has_lost;            /* its incarnation lost to another promotion, or descends from one */
+    bool precedes_live;       /* it is an ancestor of a timeline that is not superseded */
+};
 
-/* Finds the line of a cluster that has taken over from the one that writes this line, or to which
- * that one has to give way. */
-enum repository_err lines_find_successor(struct repository *r, const struct place_line *place,
-                                         struct line *ret_line, bool *ret_found)
+/* The valid timeline records of one cluster. Unsigned names take no memory, and there is no limit
+ * past which a record would be ignored. Owned by the caller; timelines_done frees the items. */
+struct timelines {
+    struct timeline *items; /* by name, so parents come before their children */
+    size_t count;
+};
+
+/* False: a listing or a record could not be read, and `detail` says which. *t then holds the
+ * records that could: they can prove that a timeline is superseded, but not that it is current.
+ * Call timelines_done in either case. */
+bool timelines_read(struct timelines *t, struct repository *r, uint64_t cluster_id,
+                    char detail[STORED_DETAIL_BYTES]) __attribute__((warn_unused_result));
+void timelines_done(struct timelines *t);
+
+/* Borrowed from `t`. NULL: there is no valid record. */
+const struct line *timelines_find(const struct timelines *t, const struct place_line *place);
+const struct line *timelines_parent(const struct timelines *t, const struct line *line);
+
+/* Whether the cluster that writes this timeline must refuse writes. `place` needs no record. */
+bool timelines_is_superseded(const struct timelines *t, const struct place_line *place);
+
+/* Sorts `places` so that the current timeline is last, and returns how many remain. Superseded ones
+ * are removed, unless they hold the earlier history of one that is not. */
+size_t timelines_rank(const struct timelines *t, struct place_line *places, size_t count);
+
+/* For the fence: reads the records and applies timelines_is_superseded. An unreadable record is an
+ * error only if the others do not settle the question, so a planted one cannot hide a promotion. */
+bool lines_check_superseded(struct repository *r, const struct place_line *place, bool *ret_is,
+                            char detail[STORED_DETAIL_BYTES]) __attribute__((warn_unused_result));
+
+/* Likewise, but finds the timeline of the promotion that superseded this one. */
+bool lines_find_successor(struct repository *r, const struct place_line *place,
+                          struct line *ret_line, bool *ret_found, char detail[STORED_DETAIL_BYTES])
     __attribute__((warn_unused_result));
 
 /* Finds a cluster with another id that was restored from this one after `after_ms`. *ret_id 0:

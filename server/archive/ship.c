@@ -63,6 +63,23 @@ static uint64_t first_term(const struct archive *a, uint64_t parent_index)
     return term != 0 ? term : era_of(node_status(a->options.node).raft.term) * ERA_TERMS;
 }
 
+static bool is_fenced(const struct archive *a)
+{
+    return a->is_moving ||
+           machine_alarm_is_on(node_alarms(a->options.node), 0, MACHINE_ALARM_MOVED);
+}
+
+static void pause_fenced(struct archive *a)
+{
+    struct ship *s = &a->ship;
+    LOG_WARNF("archiving is paused: the timeline cannot be continued, and a fenced cluster does "
+              "not begin a new one",
+              log_text("line", s->line.name));
+    log_close(s);
+    s->step = SHIP_FIND;
+    s->resume_ms = io_now_ms(a->options.io) + ARCHIVE_LOOK_MS;
+}
+
 /* The new line continues `parent`, which may be NULL, up to parent_index. */
 static void begin_line(struct archive *a, const char *parent, uint64_t parent_index)
 {
@@ -71,6 +88,11 @@ static void begin_line(struct archive *a, const char *parent, uint64_t parent_in
     const struct machine_log_slot *slot = archive_slot(a);
     struct line line =
         line_begin(cluster_id, parent ? parent : "", io->ops->wall_ms(io), io->ops->random(io));
+    line.continues = slot && !slot->has_ended;
+    if (line.continues && is_fenced(a)) {
+        pause_fenced(a);
+        return;
+    }
     if (parent) {
         struct node_mark mark = { 0 };
         line.parent_index = parent_index;
@@ -143,7 +165,7 @@ void ship_tell_moved(struct archive *a)
 {
     const struct machine_alarm alarm = { node_status(a->options.node).member_id,
                                          MACHINE_ALARM_MOVED };
-    if (a->is_moving || machine_alarm_is_on(node_alarms(a->options.node), 0, MACHINE_ALARM_MOVED))
+    if (is_fenced(a))
         return;
     LOG_WARNF("another cluster has taken over from this one, which refuses writes from now on",
               log_text("line", a->ship.line.name));
@@ -190,7 +212,7 @@ static void on_found(struct errand *e, bool ok)
     struct archive *a = e->archive;
     struct ship *s = &a->ship;
     const struct machine_log_slot *slot = archive_slot(a);
-    if (ok && s->found.has_successor)
+    if (s->found.is_superseded)
         ship_tell_moved(a);
     if (!ok || s->step != SHIP_FIND || !slot || strcmp(slot->line, a->wanted.line) != 0)
         return;
@@ -217,6 +239,11 @@ static void find_turn(struct archive *a, uint64_t now_ms)
 {
     struct ship *s = &a->ship;
     const struct machine_log_slot *slot = archive_slot(a);
+    if (now_ms < s->resume_ms && is_fenced(a)) {
+        if (s->resume_ms < a->wake_ms)
+            a->wake_ms = s->resume_ms;
+        return;
+    }
     if (!errand_may_begin(&s->errand, now_ms, &a->wake_ms))
         return;
     if (!slot || slot->has_ended || a->options.begins_line ||
@@ -247,19 +274,33 @@ static bool gap_find(struct errand *e)
     return err != STORED_FAILED;
 }
 
-/* Each write here is lost once another cluster has taken over, so a cluster that writes does not
- * wait for its next look. That begins with a claim, and to find none takes one call. The next look
- * reports what fails. */
-static bool successor_is_there(struct errand *e)
+/* Whether a claim on this timeline, or on an ancestor that this cluster wrote, cannot be ruled out.
+ * The walk ends because a parent's name sorts before its child's. */
+static bool may_be_claimed(struct repository *r, struct place_line place)
 {
-    const struct ship *s = &e->archive->ship;
     struct claim claim;
     struct line line;
-    bool is_there = false;
     char ignored[BACKUP_DETAIL_BYTES];
-    return claim_find(e->repository, &s->line, &claim, ignored) && claim.number > 0 &&
-           lines_find_successor(e->repository, &s->line, &line, &is_there) == REPOSITORY_OK &&
-           is_there;
+    while (claim_find(r, &place, &claim, ignored) && claim.number == 0 &&
+           stored_line(r, &place, &line, ignored) == STORED_OK) {
+        if (!line.continues)
+            return false;
+        if (!place_parse_line(line.parent.text, &place) || strcmp(place.name, line.place.name) >= 0)
+            break;
+    }
+    return true;
+}
+
+/* Each write here is lost once another cluster has taken over, so a cluster that writes does not
+ * wait for its next look. A promotion begins with a claim, and ruling that out is cheaper than
+ * reading all timeline records. The next look reports what fails. */
+static bool is_superseded(struct errand *e)
+{
+    const struct place_line *line = &e->archive->ship.line;
+    bool is = false;
+    char ignored[STORED_DETAIL_BYTES];
+    return may_be_claimed(e->repository, *line) &&
+           lines_check_superseded(e->repository, line, &is, ignored) && is;
 }
 
 static bool put_run(struct errand *e)
@@ -268,7 +309,7 @@ static bool put_run(struct errand *e)
     uint8_t *bytes;
     size_t size;
     s->is_taken = false;
-    s->found.has_successor = s->asks_for_claim && successor_is_there(e);
+    s->found.is_superseded = s->asks_for_claim && is_superseded(e);
     if (!gap_find(e) || s->is_behind_gap)
         return s->is_behind_gap;
     if (!segment_pack(repository_keys(e->repository), &s->segment, s->batch.entries, s->batch.count,
@@ -309,7 +350,7 @@ static void on_put(struct errand *e, bool ok)
         log_close(s); /* leadership was lost meanwhile, or the archive ends */
         return;
     }
-    if (s->found.has_successor)
+    if (s->found.is_superseded)
         ship_tell_moved(a);
     bool is_put = ok && !s->is_taken && !s->is_behind_gap;
     feed_log_return(s->log, is_put ? s->segment.last.index + 1 : s->segment.first_index);

@@ -8,6 +8,7 @@
 #include "base/buffer.h"
 #include "base/log.h"
 #include "server/archive/internal.h"
+#include "server/archive/lines.h"
 #include "server/backup/proof.h"
 #include "server/replica/era.h"
 
@@ -162,23 +163,48 @@ static bool line_claim(struct errand *e)
     return true;
 }
 
-static bool line_run(struct errand *e)
+/* The cluster may not have heard of a promotion yet. */
+static bool fence_check(struct errand *e)
+{
+    struct upload *u = &e->archive->upload;
+    struct place_line parent;
+    u->is_superseded = false;
+    return !u->line.continues || !place_parse_line(u->line.parent.text, &parent) ||
+           lines_check_superseded(e->repository, &parent, &u->is_superseded, e->detail);
+}
+
+/* The record is read back: a file planted in its place would pass for an earlier try, and a
+ * promotion without a record fences nobody. */
+static bool record_put(struct errand *e)
 {
     uint8_t *bytes;
     size_t size;
+    struct line stored;
     struct upload *u = &e->archive->upload;
     struct place_name name = place_line_object(&u->line.place);
-    if (!line_claim(e))
+    if (!line_pack(repository_keys(e->repository), &u->line, &bytes, &size))
+        return pack_failed(e);
+    if (!put_own(e, &name, bytes, size))
         return false;
-    return line_pack(repository_keys(e->repository), &u->line, &bytes, &size)
-               ? put_own(e, &name, bytes, size)
-               : pack_failed(e);
+    enum stored_err err = stored_line(e->repository, &u->line.place, &stored, e->detail);
+    u->is_name_taken = err == STORED_DAMAGED;
+    return err == STORED_OK;
+}
+
+static bool line_run(struct errand *e)
+{
+    struct upload *u = &e->archive->upload;
+    u->is_name_taken = false;
+    return fence_check(e) && (u->is_superseded || (line_claim(e) && record_put(e)));
 }
 
 static void on_line(struct errand *e, bool ok)
 {
     struct upload *u = &e->archive->upload;
-    if (!ok)
+    u->is_dropped |= u->is_superseded || u->is_name_taken;
+    if (u->is_superseded)
+        ship_tell_moved(e->archive);
+    if (!ok || u->is_superseded)
         return;
     u->step = UPLOAD_READ;
     if (!u->line.gives_way)

@@ -53,6 +53,7 @@ bool line_pack(const struct backup_keys *keys, const struct line *line, uint8_t 
     m.began_ms = line->began_ms;
     m.takes_over = line->takes_over;
     m.gives_way = line->gives_way;
+    m.continues = line->continues;
     m.first_term = line->first_term;
     m.parent_hash = line->parent_hash;
     m.parent_term = line->parent_term;
@@ -75,6 +76,7 @@ enum sealed_err line_unpack(const struct backup_keys *keys, struct slice bytes,
                                .began_ms = m->began_ms,
                                .takes_over = m->takes_over,
                                .gives_way = m->gives_way,
+                               .continues = m->continues,
                                .first_term = m->first_term,
                                .parent_hash = m->parent_hash };
     size_t parent_bytes = strlen(m->parent);

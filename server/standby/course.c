@@ -7,85 +7,44 @@
 #include "server/archive/catalog.h"
 #include "server/archive/lines.h"
 
-struct lines {
-    struct line items[COURSE_LINES_MAX]; /* oldest first */
-    size_t count;
-};
-
 /* ---- which line counts ---- */
 
-static void line_keep(struct lines *lines, const struct line *line)
-{
-    if (lines->count == COURSE_LINES_MAX) {
-        lines->count--;
-        memmove(&lines->items[0], &lines->items[1], lines->count * sizeof lines->items[0]);
-    }
-    lines->items[lines->count++] = *line;
-}
-
-/* A line that cannot be read is none that others could go on from. */
-static bool lines_read(struct repository *r, uint64_t cluster_id, struct lines *lines, char *detail)
-{
-    struct place_line place = { .cluster_id = cluster_id };
-    bool is_there = true;
-    char why[STORED_DETAIL_BYTES];
-    while (is_there) {
-        struct line line;
-        if (lines_next(r, &place, &is_there) != REPOSITORY_OK)
-            return backup_fail(detail, "%s", repository_detail(r));
-        enum stored_err err = is_there ? stored_line(r, &place, &line, why) : STORED_ABSENT;
-        if (err == STORED_FAILED)
-            return backup_fail(detail, "%s", why);
-        if (err == STORED_OK)
-            line_keep(lines, &line);
-    }
-    return lines->count > 0 ||
-           backup_fail(detail, "the archive has nothing of cluster %016" PRIx64, cluster_id);
-}
-
-/* NULL: it is new, or made from another cluster. */
-static const struct line *parent_of(const struct lines *lines, const struct line *line)
-{
-    for (size_t i = 0; i < lines->count; i++)
-        if (strcmp(place_line_text(&lines->items[i].place).text, line->parent.text) == 0)
-            return &lines->items[i];
-    return NULL;
-}
-
-/* Another cluster has taken over, but the old one goes on, perhaps in further lines. */
-static bool is_superseded(const struct lines *lines, const struct line *line)
-{
-    for (size_t depth = 0; line && depth < lines->count; depth++) {
-        for (size_t i = 0; i < lines->count && !line->takes_over; i++)
-            if (lines->items[i].takes_over &&
-                strcmp(lines->items[i].parent.text, line->parent.text) == 0)
-                return true;
-        line = parent_of(lines, line);
-    }
-    return false;
-}
-
-/* Takes out the newest lines that leaders have begun and left. */
-static bool abandoned_drop(struct repository *r, struct lines *lines, char *detail)
+/* Skips the highest-ranking timelines that leaders have begun and left. */
+static bool abandoned_skip(struct repository *r, const struct timelines *lines,
+                           const struct place_line *ranked, size_t *count, char *detail)
 {
     bool is_abandoned = true;
-    while (is_abandoned && lines->count > 1) {
+    while (is_abandoned && *count > 1) {
+        const struct line *last = timelines_find(lines, &ranked[*count - 1]);
         is_abandoned = false;
-        for (size_t i = 0; i < lines->count - 1 && !is_abandoned; i++)
-            if (lines_is_abandoned(r, &lines->items[lines->count - 1], &lines->items[i],
-                                   &is_abandoned) != REPOSITORY_OK)
+        for (size_t i = 0; i < *count - 1 && !is_abandoned; i++)
+            if (lines_is_abandoned(r, last, timelines_find(lines, &ranked[i]), &is_abandoned) !=
+                REPOSITORY_OK)
                 return backup_fail(detail, "%s", repository_detail(r));
-        lines->count -= is_abandoned;
+        *count -= is_abandoned;
     }
     return true;
 }
 
-static const struct line *newest_of(const struct lines *lines)
+/* NULL: `detail` says why there is none. */
+static const struct line *current_find(struct repository *r, const struct timelines *lines,
+                                       uint64_t cluster_id, char *detail)
 {
-    size_t i = lines->count - 1;
-    while (i > 0 && is_superseded(lines, &lines->items[i]))
-        i--;
-    return &lines->items[i];
+    const struct line *current = NULL;
+    struct place_line *ranked = calloc(lines->count + 1, sizeof *ranked);
+    if (!ranked) {
+        backup_fail(detail, "out of memory");
+        return NULL;
+    }
+    for (size_t i = 0; i < lines->count; i++)
+        ranked[i] = lines->items[i].line.place;
+    size_t count = timelines_rank(lines, ranked, lines->count);
+    if (count == 0)
+        backup_fail(detail, "the archive has nothing of cluster %016" PRIx64, cluster_id);
+    else if (abandoned_skip(r, lines, ranked, &count, detail))
+        current = timelines_find(lines, &ranked[count - 1]);
+    free(ranked);
+    return current;
 }
 
 /* ---- where in it ---- */
@@ -97,16 +56,15 @@ static void known_add(struct course *course, struct raft_pos pos)
 }
 
 /* Terms tell whose entries the follower has (server/replica/era.h). */
-static const struct line *line_at(const struct lines *lines, struct raft_pos at,
-                                  struct course *course, bool *ret_strayed)
+static const struct line *line_at(const struct timelines *lines, const struct line *line,
+                                  struct raft_pos at, struct course *course, bool *ret_strayed)
 {
-    const struct line *line = newest_of(lines);
     course->last_index = UINT64_MAX;
     course->known_count = 0;
     for (size_t depth = 0; line && at.index < line->parent_index && depth < lines->count; depth++) {
         course->last_index = line->parent_index;
         known_add(course, (struct raft_pos){ line->parent_term, line->parent_index });
-        line = parent_of(lines, line);
+        line = timelines_parent(lines, line);
     }
     if (!line)
         return NULL;
@@ -180,17 +138,18 @@ static enum course_err file_find(struct repository *r, const struct line *line, 
 enum course_err course_find(struct repository *r, uint64_t cluster_id, struct raft_pos at,
                             struct course *ret_course, char detail[BACKUP_DETAIL_BYTES])
 {
-    struct lines *lines = calloc(1, sizeof *lines);
+    struct timelines lines;
     enum course_err err = COURSE_FAILED;
     bool has_strayed = false;
-    if (!lines)
-        backup_fail(detail, "out of memory");
-    if (lines && lines_read(r, cluster_id, lines, detail) && abandoned_drop(r, lines, detail)) {
-        const struct line *line = line_at(lines, at, ret_course, &has_strayed);
+    const struct line *current = timelines_read(&lines, r, cluster_id, detail)
+                                     ? current_find(r, &lines, cluster_id, detail)
+                                     : NULL;
+    if (current) {
+        const struct line *line = line_at(&lines, current, at, ret_course, &has_strayed);
         err = !line         ? gone(at, detail)
               : has_strayed ? COURSE_STRAYED
                             : file_find(r, line, at, ret_course, detail);
     }
-    free(lines);
+    timelines_done(&lines);
     return err;
 }

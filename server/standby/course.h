@@ -2,20 +2,19 @@
  *
  * A cluster that was promoted, forced or has lost its line goes on in a new line, which forks off
  * the one before it. So a follower reads each line up to the fork, and then the next one. The
- * newest line counts, unless another cluster has taken over from its own:
+ * last one is the current timeline (server/archive/lines.h):
  *
  *   line A  |----- 100 -----|....      what A wrote behind 100 is lost
  *   line B                  |-------   has taken over from A behind entry 100
  *
- * Thread:   that of the repository's handle; blocking.
- * Bounds:   the newest COURSE_LINES_MAX lines. */
+ * Thread:   that of the repository's handle; blocking. */
 #ifndef SERVER_STANDBY_COURSE_H
 #define SERVER_STANDBY_COURSE_H
 
 #include "server/backup/fail.h"
 #include "server/backup/stored.h"
 
-enum { COURSE_LINES_MAX = 64, COURSE_KNOWN_MAX = 8 };
+enum { COURSE_KNOWN_MAX = 8 };
 
 enum course_err {
     COURSE_OK,

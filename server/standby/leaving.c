@@ -116,8 +116,8 @@ bool leaving_look(struct leaving *l, struct repository *r, char detail[BACKUP_DE
     struct line successor;
     bool has_one;
     l->is_superseded = l->is_saved = false;
-    if (lines_find_successor(r, &l->line, &successor, &has_one) != REPOSITORY_OK)
-        return backup_fail(detail, "%s", repository_detail(r));
+    if (!lines_find_successor(r, &l->line, &successor, &has_one, detail))
+        return false;
     if (!has_one || l->last_term >= successor.first_term)
         return true;
     l->is_superseded = rest_save(l, r, detail);

@@ -180,20 +180,85 @@ static void play_return(struct scene *s)
     region_free(t.region);
 }
 
-static void play_both_reach_the_archive(struct scene *s)
+/* Members with --standby-of would also look for a promotion in order to become standbys. */
+static void regions_begin_without_return(struct story *t)
 {
-    struct story t = { .scene = s };
-    for (uint32_t i = 0; i < NODES; i++) /* or they would look in order to become standbys */
-        scene_host(s, i)->flags.standby_of = "";
-    regions_begin(&t);
-    uint32_t old = scene_leader(s);
-    take_over(&t);
+    for (uint32_t i = 0; i < NODES; i++)
+        scene_host(t->scene, i)->flags.standby_of = "";
+    regions_begin(t);
+}
+
+static void expect_fence(struct story *t, uint32_t old)
+{
+    struct scene *s = t->scene;
     for (uint32_t ms = 0;
          !scene_has_failed(s) && scene_end(s, scene_begin_put(s, old, "key", "lost"))->is_ok;
          ms += STEP_MS) {
         scene_expect(s, ms < LAG_MS, "the old cluster still takes writes");
-        step(&t);
+        step(t);
     }
+}
+
+static void play_both_reach_the_archive(struct scene *s)
+{
+    struct story t = { .scene = s };
+    regions_begin_without_return(&t);
+    uint32_t old = scene_leader(s);
+    take_over(&t);
+    expect_fence(&t, old);
+    region_free(t.region);
+}
+
+static void standbys_cut(struct scene *s, bool is_cut)
+{
+    for (uint32_t i = NODES; i < NODES + s->sim->options.standby_count; i++)
+        scene_host(s, i)->is_cut_off = is_cut;
+}
+
+static bool has_two_timelines(struct scene *s)
+{
+    return vault_lines(s->sim->vault) >= 2;
+}
+
+static bool has_three_timelines(struct scene *s)
+{
+    return vault_lines(s->sim->vault) >= 3;
+}
+
+/* Planted segments move the old cluster to a new timeline before the promotion is recorded. */
+static void play_fence_after_a_fork(struct scene *s)
+{
+    struct story t = { .scene = s };
+    regions_begin_without_return(&t);
+    uint32_t old = scene_leader(s);
+    standbys_cut(s, true);
+    promote(s, true);
+    wait_until(&t, is_founded, "no cluster is founded without the archive");
+    vault_plant_segments(s->sim);
+    scene_put(s, old, "key", "lost");
+    wait_until(&t, has_two_timelines, "the old cluster does not begin a timeline");
+    scene_run(s, LAG_MS);
+    standbys_cut(s, false);
+    wait_until(&t, has_three_timelines, "the promotion is not recorded");
+    expect_fence(&t, old);
+    region_free(t.region);
+}
+
+/* The old cluster finds the planted segments only after the promotion. */
+static void play_fenced_cluster_forks(struct scene *s)
+{
+    struct story t = { .scene = s };
+    regions_begin_without_return(&t);
+    uint32_t old = scene_leader(s);
+    archive_cut(s, true);
+    write_in_vain(&t);
+    take_over(&t);
+    wait_until(&t, is_archived, "the new cluster is not archived");
+    vault_plant_segments(s->sim);
+    archive_cut(s, false);
+    scene_run(s, 2 * PATIENCE_MS);
+    expect_fence(&t, old);
+    scene_expect(s, !has_three_timelines(s), "a fenced cluster has begun a timeline");
     region_free(t.region);
 }
 
@@ -392,6 +457,9 @@ const struct scenario scenarios_of_regions[] = {
       play_return_without_room, 0 },
     { "old-region-writes", "it hears of a take-over within seconds", play_both_reach_the_archive,
       0 },
+    { "fence-after-a-fork", "a new timeline does not hide a promotion from the old cluster",
+      play_fence_after_a_fork, 0 },
+    { "fenced-cluster-forks", "a fenced cluster begins no timeline", play_fenced_cluster_forks, 0 },
     { "fork-of-another-state", "nobody goes on from another state than the cluster had",
       play_another_state, 0 },
     { "two-of-the-group-behind", "they do not decide without the one that has everything",

@@ -572,6 +572,22 @@ uint64_t vault_first_end(const struct sim *sim)
     return has_one ? line_end(sim, line.name) : 0;
 }
 
+void vault_plant_segments(const struct sim *sim)
+{
+    enum { PLANTED = 40 };
+    struct place_line line;
+    uint64_t end = vault_first_end(sim);
+    if (end == 0 || !place_read_line(sim->vault->objects[0].name, &line))
+        return; /* the scenario has failed */
+    struct repository *repository = handle_new(sim->vault, NULL);
+    for (uint64_t index = end + 1; index <= end + PLANTED; index++) {
+        enum repository_err err = repository_put(repository, place_segment(&line, index).text,
+                                                 REPOSITORY_IF_ABSENT, slice_of_text("junk"));
+        ASSERT(err == REPOSITORY_OK);
+    }
+    repository_close(repository);
+}
+
 bool vault_store_make(struct vault *v, const char *dir, const struct cipher_keys *keys,
                       struct base *ret_base)
 {

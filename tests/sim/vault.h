@@ -66,6 +66,9 @@ struct loop *vault_loop_open(void);
 /* Where a line forks off another one, it names another state than there was. */
 void vault_forge_forks(struct vault *vault);
 
+/* Plants junk at the next segment names of the timeline that the first cluster writes. */
+void vault_plant_segments(const struct sim *sim);
+
 /* Now and then, puts segments of the log together. Faults interrupt that. */
 void vault_merge(struct vault *vault);
 

@@ -108,16 +108,16 @@ Test(claim, who_gives_way_has_a_successor)
 {
     struct line successor;
     bool has_one;
+    char detail[STORED_DETAIL_BYTES];
     struct place_line old = rig.line;
     archive_rig_fork(&rig, (struct line){ .began_ms = 2000000, .takes_over = true });
     struct place_line new = rig.line;
     rig.line = old;
     archive_rig_fork(&rig, (struct line){ .began_ms = 3000000, .gives_way = true });
-    cr_assert_eq(lines_find_successor(rig.repository, &rig.line, &successor, &has_one),
-                 REPOSITORY_OK);
+    cr_assert(lines_find_successor(rig.repository, &rig.line, &successor, &has_one, detail));
     cr_assert(has_one);
     cr_assert_str_eq(successor.place.name, new.name);
-    cr_assert_eq(lines_find_successor(rig.repository, &new, &successor, &has_one), REPOSITORY_OK);
+    cr_assert(lines_find_successor(rig.repository, &new, &successor, &has_one, detail));
     cr_assert_not(has_one);
 }
 
@@ -194,9 +194,10 @@ Test(claim, a_planted_successor_does_not_stop_a_cluster_that_signs)
 {
     struct line successor;
     bool has_one;
+    char detail[STORED_DETAIL_BYTES];
     const struct place_line live = rig.line;
     archive_rig_fork(&rig, (struct line){ .began_ms = 2000000, .takes_over = true });
     keys_use(1);
-    cr_assert_eq(lines_find_successor(rig.repository, &live, &successor, &has_one), REPOSITORY_OK);
+    cr_assert(lines_find_successor(rig.repository, &live, &successor, &has_one, detail));
     cr_assert_not(has_one);
 }

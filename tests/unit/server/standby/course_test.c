@@ -28,7 +28,8 @@ static void setup(void)
     archive_rig_log(&rig, 10, 1);
     archive_rig_log(&rig, 10, 1);
     rig.line = old;
-    archive_rig_fork(&rig, (struct line){ .began_ms = 3000000, .parent_index = 30 });
+    archive_rig_fork(&rig,
+                     (struct line){ .began_ms = 3000000, .parent_index = 30, .continues = true });
 }
 
 static void teardown(void)

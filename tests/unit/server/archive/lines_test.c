@@ -1,0 +1,165 @@
+/* The fence, restores and standbys agree on which timelines are superseded and which is current. */
+#include "server/archive/lines.h"
+
+#include <criterion/criterion.h>
+#include <stdio.h>
+
+#include "server/standby/course.h"
+#include "tests/support/archive_rig.h"
+
+enum { FORK = 20, MANY = 70 };
+enum reason { CONTINUED, PROMOTED, GAVE_WAY, RESTORED };
+
+static struct archive_rig rig;
+static struct place_line first;
+static uint64_t now_ms;
+
+static void setup(void)
+{
+    archive_rig_begin(&rig);
+    archive_rig_log(&rig, FORK, 1);
+    archive_rig_base(&rig, 1);
+    archive_rig_log(&rig, 10, 1);
+    first = rig.line;
+}
+
+static void teardown(void)
+{
+    archive_rig_end(&rig);
+}
+
+TestSuite(lines, .init = setup, .fini = teardown);
+
+static struct place_line record_add(struct place_line parent, enum reason reason, uint64_t index)
+{
+    now_ms += 10000;
+    rig.line = parent;
+    archive_rig_fork(&rig, (struct line){ .began_ms = now_ms,
+                                          .parent_index = index,
+                                          .continues = reason == CONTINUED,
+                                          .takes_over = reason == PROMOTED,
+                                          .gives_way = reason == GAVE_WAY });
+    return rig.line;
+}
+
+static struct place_line timeline_add(struct place_line parent, enum reason reason, uint64_t index)
+{
+    record_add(parent, reason, index);
+    archive_rig_base(&rig, now_ms);
+    archive_rig_log(&rig, 1, now_ms);
+    return rig.line;
+}
+
+static bool is_superseded(struct place_line place)
+{
+    char detail[STORED_DETAIL_BYTES] = "";
+    bool is;
+    cr_assert(lines_check_superseded(rig.repository, &place, &is, detail), "%s", detail);
+    return is;
+}
+
+static void expect_successor(struct place_line place, struct place_line expected)
+{
+    char detail[STORED_DETAIL_BYTES] = "";
+    struct line successor;
+    bool has_one;
+    cr_assert(is_superseded(place));
+    cr_assert(lines_find_successor(rig.repository, &place, &successor, &has_one, detail));
+    cr_assert(has_one);
+    cr_assert_str_eq(successor.place.name, expected.name);
+}
+
+static void expect_current(struct place_line expected)
+{
+    char detail[BACKUP_DETAIL_BYTES] = "";
+    struct catalog catalog;
+    struct course course;
+    cr_assert_not(is_superseded(expected));
+    archive_rig_catalog(&rig, &catalog);
+    cr_assert_str_eq(catalog.line.place.name, expected.name, "a restore");
+    catalog_done(&catalog);
+    cr_assert_eq(
+        course_find(rig.repository, first.cluster_id, (struct raft_pos){ 1, 100 }, &course, detail),
+        COURSE_OK, "%s", detail);
+    cr_assert_str_eq(course.line.name, expected.name, "a standby");
+}
+
+Test(lines, a_promotion_supersedes_continuations_at_any_index)
+{
+    struct place_line promoted = timeline_add(first, PROMOTED, FORK);
+    for (uint64_t index = FORK - 1; index <= FORK + 1; index++) {
+        expect_successor(timeline_add(first, CONTINUED, index), promoted);
+        expect_current(promoted);
+    }
+}
+
+Test(lines, many_continuations_do_not_hide_a_promotion)
+{
+    struct place_line promoted = timeline_add(first, PROMOTED, FORK);
+    struct place_line last = first;
+    for (int i = 0; i < MANY; i++)
+        last = record_add(last, CONTINUED, FORK);
+    last = timeline_add(last, CONTINUED, FORK);
+    expect_successor(last, promoted);
+    expect_current(promoted);
+}
+
+Test(lines, a_promotion_supersedes_siblings_of_its_parent)
+{
+    struct place_line left = timeline_add(first, CONTINUED, FORK);
+    struct place_line promoted = timeline_add(left, PROMOTED, FORK);
+    expect_successor(timeline_add(first, CONTINUED, FORK), promoted);
+    expect_current(promoted);
+}
+
+Test(lines, only_one_promotion_from_an_incarnation_wins)
+{
+    struct place_line continued = timeline_add(first, CONTINUED, FORK);
+    struct place_line winner = timeline_add(continued, PROMOTED, FORK);
+    expect_successor(timeline_add(first, PROMOTED, FORK), winner);
+    struct place_line loser = timeline_add(continued, GAVE_WAY, FORK);
+    expect_successor(timeline_add(loser, CONTINUED, FORK), winner);
+    expect_current(winner);
+}
+
+Test(lines, a_promoted_cluster_continues_and_fails_back)
+{
+    struct place_line promoted = timeline_add(first, PROMOTED, FORK);
+    struct place_line continued = timeline_add(promoted, CONTINUED, FORK);
+    expect_current(continued);
+    struct place_line back = timeline_add(continued, PROMOTED, FORK);
+    expect_successor(continued, back);
+    expect_current(back);
+}
+
+Test(lines, a_restore_of_a_superseded_timeline_becomes_current)
+{
+    timeline_add(first, PROMOTED, FORK);
+    for (uint64_t index = FORK - 1; index <= FORK + 1; index++) {
+        struct place_line restored = timeline_add(first, RESTORED, index);
+        expect_current(restored);
+        expect_current(timeline_add(restored, CONTINUED, index));
+    }
+}
+
+Test(lines, a_restore_stays_current_when_the_old_cluster_continues)
+{
+    struct place_line restored = timeline_add(first, RESTORED, FORK);
+    cr_assert_not(is_superseded(timeline_add(first, CONTINUED, FORK)), "a restore fences nobody");
+    expect_current(restored);
+}
+
+Test(lines, a_promotion_without_a_base_backup_is_reported)
+{
+    struct catalog catalog;
+    char planted[REPOSITORY_NAME_BYTES_MAX];
+    struct place_line promoted = record_add(first, PROMOTED, FORK);
+    timeline_add(first, CONTINUED, FORK);
+    snprintf(planted, sizeof planted, "%.16s/z/line", place_line_text(&first).text);
+    cr_assert_eq(repository_put(rig.repository, planted, REPOSITORY_IF_ABSENT, slice_of_text("x")),
+                 REPOSITORY_OK);
+    archive_rig_catalog(&rig, &catalog);
+    cr_assert_str_eq(catalog.line.place.name, first.name);
+    cr_assert_str_eq(catalog.newer.name, promoted.name);
+    catalog_done(&catalog);
+}
