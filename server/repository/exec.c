@@ -194,9 +194,7 @@ static enum repository_err exec_get(struct repository *repository, const char *n
     if (err != REPOSITORY_OK)
         return err;
     uint64_t total = strtoull(total_text, &end, 10);
-    uint64_t expected = offset < total ? total - offset : 0;
-    expected = expected < size ? expected : size;
-    if (!part.has_size || end == total_text || *end != '\0' || part.content.size != expected)
+    if (!part.has_size || end == total_text || *end != '\0')
         return repository_fail(repository, REPOSITORY_E_IO,
                                "the command did not print the size and this part of %s", name);
     *ret_got = (struct repository_got){ .size = part.content.size, .total = total };
@@ -206,8 +204,6 @@ static enum repository_err exec_get(struct repository *repository, const char *n
 /* ---- list ---- */
 
 struct listing {
-    const char *prefix, *after;
-    char last[REPOSITORY_NAME_BYTES_MAX]; /* that was visited */
     repository_visit_fn *visit;
     void *owner;
     char line[REPOSITORY_NAME_BYTES_MAX + 32];
@@ -228,12 +224,6 @@ static bool line_visit(struct listing *l)
     uint64_t bytes = strtoull(l->line, &name, 10);
     if (name == l->line || *name++ != ' ')
         return trouble(l, "the command does not print lines like \"123 NAME\"");
-    if (!repository_name_is_valid(name) || strncmp(name, l->prefix, strlen(l->prefix)) != 0 ||
-        strcmp(name, l->after) <= 0)
-        return true;
-    if (strcmp(name, l->last) <= 0)
-        return trouble(l, "the command does not sort the names by their bytes (LC_ALL=C sort)");
-    memcpy(l->last, name, strlen(name) + 1);
     const struct repository_entry entry = { .name = name, .bytes = bytes };
     l->is_over = !l->visit(l->owner, &entry);
     return !l->is_over;
@@ -258,7 +248,7 @@ static bool on_list(void *owner, struct slice bytes)
 static enum repository_err exec_list(struct repository *repository, const char *prefix,
                                      const char *after, repository_visit_fn *visit, void *owner)
 {
-    struct listing listing = { .prefix = prefix, .after = after, .visit = visit, .owner = owner };
+    struct listing listing = { .visit = visit, .owner = owner };
     listing.text = buffer_text(listing.line, sizeof listing.line);
     const char *const arguments[] = { "list", prefix, after, NULL };
     enum repository_err err =

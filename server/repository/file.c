@@ -27,6 +27,7 @@
 enum {
     PLACE_BYTES_MAX = 256,      /* of the path in messages */
     UNFINISHED_NAME_BYTES = 17, /* 16 hexadecimal digits */
+    UNFINISHED_TRIES_MAX = 16,  /* an honest sweep rarely wins the race even once */
     /* The umask decides about the group. Other users never have access. */
     FILE_MODE = 0660,
     FOLDER_MODE = 0770,
@@ -303,11 +304,12 @@ static enum repository_err unfinished_open(struct file_repository *r)
 
 /* ---- put ---- */
 
-/* Makes and locks a file in .unfinished. Between the two a sweep may remove it: then the next name
- * is tried. */
+/* Creates and locks a file in .unfinished. Between the two steps another writer may lock or remove
+ * it. That writer may be hostile, so this never waits for the lock and tries another name. */
 static int unfinished_make(struct file_repository *r, char name[UNFINISHED_NAME_BYTES])
 {
-    for (;;) {
+    int number = EWOULDBLOCK;
+    for (int tries = 0; tries < UNFINISHED_TRIES_MAX; tries++) {
         uint64_t random;
         if (getrandom(&random, sizeof random, 0) != sizeof random)
             return -1;
@@ -315,11 +317,18 @@ static int unfinished_make(struct file_repository *r, char name[UNFINISHED_NAME_
         int fd = create_as_owner(r, file_create, r->unfinished_fd, name);
         if (fd < 0 && errno == EEXIST)
             continue;
+        if (fd < 0)
+            return -1;
         struct stat st;
-        if (fd < 0 || (flock(fd, LOCK_EX) == 0 && fstat(fd, &st) == 0 && st.st_nlink > 0))
+        if (flock(fd, LOCK_EX | LOCK_NB) != 0 || fstat(fd, &st) != 0)
+            number = errno;
+        else if (st.st_nlink > 0)
             return fd;
+        unlinkat(r->unfinished_fd, name, 0);
         close(fd);
     }
+    errno = number;
+    return -1;
 }
 
 static enum repository_err file_put_begin(struct repository *repository, const char *name,
@@ -559,10 +568,13 @@ static enum repository_err names_read(const struct listing *l, const char *path,
     for (struct dirent *entry = readdir(folder); entry != NULL && ok; entry = readdir(folder)) {
         if (repository_name_is_valid(entry->d_name))
             ok = names_add(ret_names, path, entry->d_name, is_folder(dirfd(folder), entry));
+        ok = ok && ret_names->count <= REPOSITORY_LIST_OBJECTS_MAX;
         errno = 0;
     }
     enum repository_err err = REPOSITORY_OK;
-    if (!ok)
+    if (ret_names->count > REPOSITORY_LIST_OBJECTS_MAX)
+        err = repository_fail_long_list(&r->base, path);
+    else if (!ok)
         err = repository_fail(&r->base, REPOSITORY_E_NOMEM, "out of memory for a list");
     else if (errno != 0)
         err = fail(r, "list", path);
@@ -581,7 +593,7 @@ static enum repository_err object_visit(struct listing *l, const char *name)
     if (l->parent_fd < 0 ||
         fstatat(l->parent_fd, last_component(name), &st, AT_SYMLINK_NOFOLLOW) != 0)
         return errno == ENOENT ? REPOSITORY_OK : fail(l->repository, "read", name);
-    if (!S_ISREG(st.st_mode) || !repository_name_is_valid(name))
+    if (!S_ISREG(st.st_mode))
         return REPOSITORY_OK;
     const struct repository_entry entry = { .name = name, .bytes = (uint64_t)st.st_size };
     l->is_over = !l->visit(l->owner, &entry);
@@ -600,6 +612,9 @@ static enum repository_err folder_visit(struct listing *l, const char *path)
 {
     if (strlen(path) >= REPOSITORY_NAME_BYTES_MAX)
         return REPOSITORY_OK;
+    if (atomic_load(&l->repository->base.is_cancelled))
+        return repository_fail(&l->repository->base, REPOSITORY_E_CANCELLED, "%s",
+                               repository_strerror(REPOSITORY_E_CANCELLED));
     listing_parent_close(l);
     struct names names = { .listing = l };
     enum repository_err err = names_read(l, path, &names);

@@ -1,7 +1,8 @@
 /* kind.h: what a kind of repository provides; repository.c lists the kinds.
  *
  * A kind's own structs begin with the ones below. repository.c has checked names and prefixes, and
- * that nothing is cancelled, before it calls a kind. */
+ * that nothing is cancelled, before it calls a kind. It also validates the results of `get` and
+ * `list`, so a kind passes on what it receives and may list more than was asked for. */
 #ifndef SERVER_REPOSITORY_KIND_H
 #define SERVER_REPOSITORY_KIND_H
 
@@ -58,8 +59,11 @@ extern const struct repository_kind repository_exec_kind;
 enum repository_err repository_fail(struct repository *repository, enum repository_err err,
                                     const char *format, ...) __attribute__((format(printf, 3, 4)));
 
+/* The same for a listing that exceeds REPOSITORY_LIST_OBJECTS_MAX. */
+enum repository_err repository_fail_long_list(struct repository *repository, const char *prefix);
+
 /* Whether an object may have this name: segments of letters, digits and -_.+=, none of which begins
- * with a dot. A kind skips all other names that it finds. */
+ * with a dot. */
 bool repository_name_is_valid(const char *name);
 
 #endif

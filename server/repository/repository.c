@@ -28,6 +28,13 @@ const char *repository_strerror(enum repository_err err)
     return "unknown error";
 }
 
+void repository_text_sanitize(char *text)
+{
+    for (char *at = text; *at != '\0'; at++)
+        if (*at < ' ' || *at > '~')
+            *at = '?';
+}
+
 /* ---- for the kinds ---- */
 
 enum repository_err repository_fail(struct repository *repository, enum repository_err err,
@@ -37,7 +44,16 @@ enum repository_err repository_fail(struct repository *repository, enum reposito
     va_start(arguments, format);
     vsnprintf(repository->detail, sizeof repository->detail, format, arguments);
     va_end(arguments);
+    repository_text_sanitize(repository->detail);
     return err;
+}
+
+enum repository_err repository_fail_long_list(struct repository *repository, const char *prefix)
+{
+    return repository_fail(repository, REPOSITORY_E_TOO_LARGE,
+                           "cannot list \"%.200s\": more than %d objects; remove foreign files "
+                           "and the oldest segments from there",
+                           prefix, REPOSITORY_LIST_OBJECTS_MAX);
 }
 
 static bool is_name_byte(char c)
@@ -192,8 +208,16 @@ enum repository_err repository_get(struct repository *repository, const char *na
                                    uint8_t *to, size_t size, struct repository_got *ret_got)
 {
     enum repository_err err = check(repository, name);
-    return err == REPOSITORY_OK ? repository->kind->get(repository, name, offset, to, size, ret_got)
-                                : err;
+    if (err == REPOSITORY_OK)
+        err = repository->kind->get(repository, name, offset, to, size, ret_got);
+    if (err != REPOSITORY_OK)
+        return err;
+    uint64_t rest = offset < ret_got->total ? ret_got->total - offset : 0;
+    if (ret_got->size != (rest < size ? rest : size))
+        return repository_fail(repository, REPOSITORY_E_IO,
+                               "cannot read %s: the bytes received do not match its reported size",
+                               name);
+    return REPOSITORY_OK;
 }
 
 /* Reads what is missing behind the first got.size bytes. */
@@ -209,7 +233,7 @@ static enum repository_err get_rest(struct repository *repository, const char *n
                                              (size_t)got->total - got->size, &rest);
     if (err != REPOSITORY_OK)
         return err;
-    if (rest.total != got->total || got->size + rest.size != got->total)
+    if (rest.total != got->total)
         return repository_fail(repository, REPOSITORY_E_IO,
                                "%s was replaced while it was read; read it again", name);
     got->size += rest.size;
@@ -242,6 +266,34 @@ enum repository_err repository_get_whole(struct repository *repository, const ch
 
 /* ---- list and remove ---- */
 
+struct checked_list {
+    const char *prefix;
+    const char *after;
+    repository_visit_fn *visit;
+    void *owner;
+    char last[REPOSITORY_NAME_BYTES_MAX];      /* the name that was visited last */
+    size_t count;                              /* includes skipped names */
+    char misplaced[REPOSITORY_NAME_BYTES_MAX]; /* the name that broke the order, or "" */
+};
+
+/* Enforces the contract of repository_list, whatever the back end returns. */
+static bool on_unchecked_entry(void *owner, const struct repository_entry *entry)
+{
+    struct checked_list *list = owner;
+    const char *name = entry->name;
+    if (++list->count > REPOSITORY_LIST_OBJECTS_MAX)
+        return false;
+    if (strncmp(name, list->prefix, strlen(list->prefix)) != 0 || strcmp(name, list->after) <= 0 ||
+        !repository_name_is_valid(name))
+        return true;
+    if (strcmp(name, list->last) <= 0) {
+        memcpy(list->misplaced, name, strlen(name) + 1);
+        return false;
+    }
+    memcpy(list->last, name, strlen(name) + 1);
+    return list->visit(list->owner, entry);
+}
+
 enum repository_err repository_list(struct repository *repository, const char *prefix,
                                     const char *after, repository_visit_fn *visit, void *owner)
 {
@@ -251,7 +303,16 @@ enum repository_err repository_list(struct repository *repository, const char *p
     if (!is_prefix(prefix))
         return repository_fail(repository, REPOSITORY_E_NAME,
                                "no name of an object begins with \"%.200s\"", prefix);
-    return repository->kind->list(repository, prefix, after, visit, owner);
+    struct checked_list list = { .prefix = prefix, .after = after, .visit = visit, .owner = owner };
+    err = repository->kind->list(repository, prefix, after, on_unchecked_entry, &list);
+    if (list.count > REPOSITORY_LIST_OBJECTS_MAX)
+        return repository_fail_long_list(repository, prefix);
+    if (list.misplaced[0] != '\0')
+        return repository_fail(repository, REPOSITORY_E_IO,
+                               "the repository does not sort names by their bytes (LC_ALL=C sort): "
+                               "it lists %.200s after %.200s",
+                               list.misplaced, list.last);
+    return err;
 }
 
 enum repository_err repository_remove(struct repository *repository, const char *name)

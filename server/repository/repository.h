@@ -22,6 +22,8 @@
 enum {
     REPOSITORY_NAME_BYTES_MAX = 512, /* with the NUL */
     REPOSITORY_DETAIL_BYTES = 512,
+    /* Per listing: half a year of one segment per second, if `backup prune` never runs. */
+    REPOSITORY_LIST_OBJECTS_MAX = 1 << 24,
 };
 
 #define REPOSITORY_ERRORS(X)                                                                      \
@@ -46,6 +48,9 @@ enum repository_err { REPOSITORY_ERRORS(REPOSITORY_ENUM_ENTRY) };
 
 const char *repository_strerror(enum repository_err err);
 
+/* Replaces all but printable ASCII with '?', so that text from a repository is safe to print. */
+void repository_text_sanitize(char *text);
+
 struct repository;
 
 /* Makes nothing: a folder that does not exist may be a disk that is not mounted. `detail` is
@@ -62,7 +67,7 @@ struct backup_keys;
 void repository_keys_set(struct repository *repository, const struct backup_keys *keys);
 const struct backup_keys *repository_keys(const struct repository *repository);
 
-/* What the last failed call met. Valid until the next call. */
+/* What the last failed call met, in printable ASCII. Valid until the next call. */
 const char *repository_detail(const struct repository *repository);
 
 /* The running call and all later ones end soon with REPOSITORY_E_CANCELLED; closing still works. */
@@ -120,7 +125,9 @@ struct repository_entry {
 typedef bool repository_visit_fn(void *owner, const struct repository_entry *entry);
 
 /* Visits the objects whose names begin with `prefix` and come after `after`, in the order of their
- * names' bytes. Both may be "". */
+ * names' bytes. Both may be "". This holds even for a hostile server: other names and invalid ones
+ * are skipped, and a listing fails if it is out of order or exceeds REPOSITORY_LIST_OBJECTS_MAX.
+ * Names and sizes are not authenticated. */
 enum repository_err repository_list(struct repository *repository, const char *prefix,
                                     const char *after, repository_visit_fn *visit, void *owner)
     __attribute__((warn_unused_result));

@@ -12,6 +12,8 @@
 
 enum {
     LIST_BYTES = 2 << 20, /* a page has at most 1000 objects */
+    /* Pages may be short or empty, so the limit on objects alone would not end a listing. */
+    LIST_PAGES_MAX = REPOSITORY_LIST_OBJECTS_MAX / 500,
     LOCK_BYTES = 4096,
     LOCK_DAYS_MAX = 400, /* nobody can undo it, and the storage has to be paid */
 };
@@ -257,12 +259,12 @@ struct page {
     bool is_over; /* the visitor wants no more */
 };
 
-/* Objects whose names are not ours to give are left out. */
+/* Skips keys outside the repository. */
 static bool entry_visit(const struct s3_repository *r, const char *key, uint64_t bytes,
                         repository_visit_fn *visit, void *owner)
 {
     size_t prefix_bytes = strlen(r->prefix);
-    if (strncmp(key, r->prefix, prefix_bytes) != 0 || !repository_name_is_valid(key + prefix_bytes))
+    if (strncmp(key, r->prefix, prefix_bytes) != 0)
         return true;
     const struct repository_entry entry = { .name = key + prefix_bytes, .bytes = bytes };
     return visit(owner, &entry);
@@ -324,8 +326,9 @@ static enum repository_err s3_list(struct repository *repository, const char *pr
     if (xml == NULL)
         return repository_fail(repository, REPOSITORY_E_NOMEM, "out of memory for a list");
     enum repository_err err = REPOSITORY_OK;
-    while (err == REPOSITORY_OK && !page.is_last && !page.is_over) {
-        err = page_get(r, prefix, after, &page, xml, &size);
+    for (size_t pages = 0; err == REPOSITORY_OK && !page.is_last && !page.is_over; pages++) {
+        err = pages < LIST_PAGES_MAX ? page_get(r, prefix, after, &page, xml, &size)
+                                     : repository_fail_long_list(repository, prefix);
         page.next[0] = '\0';
         if (err == REPOSITORY_OK)
             page_read(r, slice_of(xml, size), &page, visit, owner);
