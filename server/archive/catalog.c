@@ -7,7 +7,7 @@
 #include "base/buffer.h"
 #include "server/archive/lines.h"
 
-enum { LINES_MAX = 1024, CLUSTERS_SHOWN = 8 };
+enum { LINES_MAX = 1024, CLUSTERS_SHOWN = 8, DAMAGED_LOG_FILES_MAX = 1024 };
 
 static bool repository_failed(const struct catalog *c)
 {
@@ -31,19 +31,47 @@ static bool on_any_name(void *owner, const struct repository_entry *entry)
     return false;
 }
 
+/* Drops the folders from position `from` on that have no valid timeline record. */
+static bool lines_authenticate(const struct catalog *c, struct lines *lines, size_t from)
+{
+    size_t kept = from;
+    for (size_t i = from; i < lines->count; i++) {
+        struct line line;
+        enum stored_err err = stored_line(c->repository, &lines->items[i], &line, c->detail);
+        if (err == STORED_FAILED)
+            return false;
+        if (err == STORED_OK)
+            lines->items[kept++] = lines->items[i];
+    }
+    lines->count = kept;
+    return true;
+}
+
+/* A timeline whose record is damaged can still be restored, so folders are listed by name. Once
+ * they no longer fit, only those with a valid record keep their place. */
 static bool lines_list(const struct catalog *c, struct lines *lines)
 {
     char after[REPOSITORY_NAME_BYTES_MAX] = "";
-    size_t before;
-    do {
-        before = lines->count;
+    size_t valid = 0;
+    for (;;) {
+        size_t before = lines->count;
         if (repository_list(c->repository, "", after, on_any_name, lines) != REPOSITORY_OK)
             return repository_failed(c);
+        if (lines->count == before)
+            return true;
         /* '0' follows '/', so this is behind all names of the line. */
-        if (lines->count > before)
-            snprintf(after, sizeof after, "%s0", place_line_text(&lines->items[before]).text);
-    } while (lines->count > before && lines->count < LINES_MAX);
-    return true;
+        snprintf(after, sizeof after, "%s0", place_line_text(&lines->items[before]).text);
+        if (lines->count < LINES_MAX)
+            continue;
+        if (!lines_authenticate(c, lines, valid))
+            return false;
+        valid = lines->count;
+        if (valid == LINES_MAX)
+            return backup_fail(c->detail,
+                               "the repository has %d timelines or more: remove the folders of "
+                               "old ones, such as %s",
+                               LINES_MAX, place_line_text(&lines->items[0]).text);
+    }
 }
 
 /* Keeps the lines of the wanted cluster. */
@@ -112,10 +140,11 @@ static bool on_base_name(void *owner, const struct repository_entry *entry)
 /* A damaged manifest makes its base worthless, but not the others. */
 static bool bases_read(struct catalog *c, const struct indexes *found)
 {
-    c->bases = calloc(found->count + 1, sizeof *c->bases);
-    if (c->bases == NULL)
-        return backup_fail(c->detail, "out of memory");
     for (size_t i = 0; i < found->count; i++) {
+        void *items = c->bases;
+        if (!room_make(&items, c->base_count, sizeof *c->bases))
+            return backup_fail(c->detail, "out of memory");
+        c->bases = items;
         enum stored_err err = stored_base(c->repository, &c->line.place, found->items[i],
                                           &c->bases[c->base_count], c->detail);
         if (err == STORED_FAILED)
@@ -181,25 +210,48 @@ static bool is_avoided(const struct catalog *c, struct place_log file)
     return false;
 }
 
-/* Whether a damaged file of many segments can be replaced by what the single ones have. */
-static bool is_replaced(const struct catalog *c, size_t number)
+/* Whether the last valid file among the first `kept` ones contains the entry. Records the damaged
+ * files that it passes. */
+static bool is_in_kept_file(struct catalog *c, size_t kept, uint64_t index)
 {
-    uint64_t first_index = c->segments[number].file.first_index;
-    return is_avoided(c, c->segments[number].file) && number + 1 < c->segment_count &&
-           c->segments[number + 1].file.first_index == first_index;
+    enum stored_err err = STORED_DAMAGED;
+    struct segment head;
+    char why[STORED_DETAIL_BYTES];
+    while (kept > 0 && err == STORED_DAMAGED) {
+        struct place_log file = c->segments[--kept].file;
+        err = stored_log_head(c->repository, &c->line.place, file, &head, why);
+        if (err == STORED_DAMAGED)
+            catalog_log_avoid(c, file);
+    }
+    return err == STORED_OK && head.last.index >= index;
 }
 
-/* What a file of many segments has, too, goes behind all others. */
-static void spares_part(struct catalog *c)
+/* Whether a reader can do without a damaged file, because another file has its first entry. The
+ * last file always stays: nothing would reveal that entries are missing after it. */
+static bool is_replaced(struct catalog *c, size_t number, size_t kept)
+{
+    uint64_t first_index = c->segments[number].file.first_index;
+    return number + 1 < c->segment_count &&
+           (c->segments[number + 1].file.first_index == first_index ||
+            is_in_kept_file(c, kept, first_index));
+}
+
+/* Sorts all files, and moves those that readers do not need to the end. A bundle's name stands for
+ * the files in its range only until a reader finds the bundle damaged. */
+static void spares_part_once(struct catalog *c)
 {
     uint64_t covered = 0; /* up to this entry */
     size_t kept = 0;
+    c->segment_count += c->spare_count;
+    if (c->segment_count > 0)
+        qsort(c->segments, c->segment_count, sizeof *c->segments, segment_compare);
     for (size_t i = 0; i < c->segment_count; i++) {
         const struct catalog_segment segment = c->segments[i];
+        bool is_damaged = is_avoided(c, segment.file);
         if ((segment.file.first_index <= covered && segment.file.last_index <= covered) ||
-            is_replaced(c, i))
+            (is_damaged && is_replaced(c, i, kept)))
             continue;
-        if (segment.file.last_index > 0)
+        if (segment.file.last_index > 0 && !is_damaged)
             covered = segment.file.last_index;
         c->segments[i] = c->segments[kept];
         c->segments[kept++] = segment;
@@ -208,19 +260,27 @@ static void spares_part(struct catalog *c)
     c->segment_count = kept;
 }
 
+/* A pass may find more damaged bundles, whose files then come back. */
+static void spares_part(struct catalog *c)
+{
+    size_t known;
+    do {
+        known = c->damaged_log_count;
+        spares_part_once(c);
+    } while (c->damaged_log_count > known);
+}
+
 /* The single segments come first: whoever merges some meanwhile removes them last. */
 static bool files_list(struct catalog *c)
 {
     struct place_name folder = place_folder(&c->line.place, "log");
     struct place_name hours = place_folder(&c->line.place, "hours");
-    c->segment_count = 0;
+    c->segment_count = c->spare_count = 0;
     if (repository_list(c->repository, folder.text, "", on_segment_name, c) != REPOSITORY_OK ||
         repository_list(c->repository, hours.text, "", on_hour_name, c) != REPOSITORY_OK)
         return repository_failed(c);
     if (c->is_short)
         return backup_fail(c->detail, "out of memory");
-    if (c->segment_count > 0)
-        qsort(c->segments, c->segment_count, sizeof *c->segments, segment_compare);
     spares_part(c);
     return true;
 }
@@ -231,21 +291,49 @@ bool catalog_log_list(struct catalog *c)
     c->last = (struct segment){ 0 };
     if (!files_list(c))
         return false;
-    for (size_t i = c->segment_count; i > 0 && c->last.last.index == 0; i--) {
-        enum stored_err err = stored_log_head(c->repository, &c->line.place,
-                                              c->segments[i - 1].file, &c->last, c->detail);
-        if (err == STORED_FAILED)
-            return false;
-        if (err != STORED_OK)
-            c->last = (struct segment){ 0 };
+    for (size_t i = c->segment_count; i > 0;) {
+        struct segment head;
+        struct place_log file = c->segments[--i].file;
+        enum stored_err err =
+            stored_log_head(c->repository, &c->line.place, file, &head, c->detail);
+        if (err == STORED_OK)
+            c->last = head;
+        if (err == STORED_OK || err == STORED_FAILED)
+            return err == STORED_OK;
+        if (err == STORED_DAMAGED && file.last_index > 0 && catalog_log_avoid(c, file)) {
+            spares_part(c);
+            i = c->segment_count;
+        }
     }
     return true;
+}
+
+enum stored_err catalog_log_locate(struct catalog *c, uint64_t index, struct place_log *ret_file,
+                                   struct segment *ret_head)
+{
+    for (size_t i = catalog_find(c, index); i < c->segment_count; i = catalog_find(c, index)) {
+        uint8_t *entries = NULL;
+        size_t size;
+        struct repository *r = c->repository;
+        *ret_file = c->segments[i].file;
+        /* Anyone can build a bundle from valid headers, so only its content proves it. */
+        enum stored_err err =
+            ret_file->last_index > 0
+                ? stored_log(r, &c->line.place, *ret_file, ret_head, &entries, &size, c->detail)
+                : stored_log_head(r, &c->line.place, *ret_file, ret_head, c->detail);
+        if (err == STORED_OK)
+            free(entries);
+        if (err != STORED_DAMAGED || !catalog_log_avoid(c, *ret_file))
+            return err;
+        spares_part(c);
+    }
+    return STORED_ABSENT;
 }
 
 bool catalog_log_avoid(struct catalog *c, struct place_log file)
 {
     void *items = c->damaged_log;
-    if (file.last_index == 0 || is_avoided(c, file) ||
+    if (c->damaged_log_count == DAMAGED_LOG_FILES_MAX || is_avoided(c, file) ||
         !room_make(&items, c->damaged_log_count, sizeof *c->damaged_log))
         return false;
     c->damaged_log = items;

@@ -32,7 +32,7 @@ struct catalog {
     size_t segment_count;
     size_t spare_count;            /* behind them: single ones that are also in a file of many */
     bool is_short;                 /* of memory, while it lists */
-    struct place_log *damaged_log; /* files of many segments: single ones are used instead */
+    struct place_log *damaged_log; /* see catalog_log_avoid */
     size_t damaged_log_count;
     struct segment last; /* the last segment; last.index 0: there is none */
 };
@@ -53,9 +53,15 @@ bool catalog_go_back(struct catalog *c, uint64_t *ret_index, bool *ret_found)
 /* Reads again which files the log has: `backup prune` may have put some together (merge.h). */
 bool catalog_log_list(struct catalog *c) __attribute__((warn_unused_result));
 
-/* A file of the log is damaged. Returns whether to read the list again: if it is a file of many
- * segments, the single ones may still be there, or some of them. False the second time. */
+/* Records that a file of the log is damaged. From the next listing on it hides no other file, and
+ * it is left out if another file has its first entry. Returns whether to list again: false the
+ * second time, and after 1024 files. Does not use the repository. */
 bool catalog_log_avoid(struct catalog *c, struct place_log file);
+
+/* Finds the last file that begins at or before an entry, passing over damaged files that others
+ * replace. STORED_ABSENT: there is none. Needs the keys that decrypt the log. */
+enum stored_err catalog_log_locate(struct catalog *c, uint64_t index, struct place_log *ret_file,
+                                   struct segment *ret_head) __attribute__((warn_unused_result));
 
 struct catalog_removed {
     size_t files;

@@ -44,27 +44,13 @@ static bool segment_find(struct errand *e, const struct place_line *line,
     return err == REPOSITORY_OK || errand_fail(e);
 }
 
-static bool on_base_name(void *owner, const struct repository_entry *entry)
-{
-    uint64_t *newest = owner;
-    uint64_t index;
-    if (place_read_base(entry->name, &index))
-        *newest = index;
-    return true;
-}
-
-/* Whether the newest complete state is as new as it should be, and not damaged. */
+/* Whether the newest valid base backup is as new as it should be. */
 static bool base_find(struct errand *e, const struct place_line *line, uint64_t index,
                       struct found *found)
 {
-    uint64_t newest = 0;
-    struct place_name folder = place_folder(line, "base");
-    if (repository_list(e->repository, folder.text, "", on_base_name, &newest) != REPOSITORY_OK)
-        return errand_fail(e);
-    if (newest == 0)
-        return true;
-    enum stored_err err = stored_base(e->repository, line, newest, &found->base, e->detail);
-    found->has_base = err == STORED_OK && newest >= index;
+    enum stored_err err =
+        stored_base_newest(e->repository, line, UINT64_MAX, &found->base, e->detail);
+    found->has_base = err == STORED_OK && found->base.pos.index >= index;
     return err != STORED_FAILED;
 }
 

@@ -129,7 +129,8 @@ static bool profile_get(struct repository *r, const struct backup_keys *keys,
     if (err != SEALED_OK)
         return false;
     *ret_revision = head->profile->revision;
-    bool ok = head->profile->index == index &&
+    bool ok = head->profile->index == index && head->profile->cluster_id == line->cluster_id &&
+              strcmp(head->profile->line, line->name) == 0 &&
               profile_decode(slice_of(content, content_bytes), ret_profile);
     object_head_free(head);
     free(content);
@@ -137,29 +138,6 @@ static bool profile_get(struct repository *r, const struct backup_keys *keys,
 }
 
 /* ---- comparing ---- */
-
-struct search {
-    uint64_t below;
-    uint64_t found;
-};
-
-static bool on_name(void *owner, const struct repository_entry *entry)
-{
-    struct search *search = owner;
-    uint64_t index;
-    if (place_read_base(entry->name, &index) && index < search->below)
-        search->found = index;
-    return true;
-}
-
-/* The newest complete state before this one; 0: there is none. */
-static uint64_t index_before(struct repository *r, const struct base *base)
-{
-    struct search search = { .below = base->pos.index };
-    struct place_name folder = place_folder(&base->line, "base");
-    return repository_list(r, folder.text, "", on_name, &search) == REPOSITORY_OK ? search.found
-                                                                                  : 0;
-}
 
 void guard_describe(const struct profile_finding *finding, char ret_text[MARK_REASON_BYTES])
 {
@@ -199,10 +177,12 @@ void guard_end(struct guard *g, struct repository *r, const struct base *base)
     struct backup_keys none = { 0 };
     struct backup_keys keys = repository_keys(r) != NULL ? keys_with_own(repository_keys(r)) : none;
     struct profile *before = malloc(sizeof *before);
-    uint64_t index = index_before(r, base);
+    struct base previous;
+    char why[STORED_DETAIL_BYTES];
     int64_t revision;
-    if (before != NULL && index > 0 &&
-        profile_get(r, &keys, &base->line, index, before, &revision)) {
+    if (before != NULL &&
+        stored_base_newest(r, &base->line, base->pos.index, &previous, why) == STORED_OK &&
+        profile_get(r, &keys, &base->line, previous.pos.index, before, &revision)) {
         g->finding = profile_compare(before, g->profile);
         profile_learn(before, g->profile);
         if (g->finding.verdict != PROFILE_ORDINARY)
@@ -222,41 +202,56 @@ uint64_t guard_mark_revision(const char *name)
         return 0;
     const char *digits = name + strlen(MARK_PREFIX);
     uint64_t revision = strtoull(digits, &end, 10);
-    return *digits >= '1' && *digits <= '9' && *end == '\0' ? revision : 0;
+    return *digits >= '1' && *digits <= '9' && *end == '\0' && revision <= INT64_MAX ? revision : 0;
 }
+
+/* The revisions in the names of restore points that may raise an alarm. */
+struct candidates {
+    size_t folder_bytes;
+    uint64_t revisions[MARKS_MAX];
+    size_t count; /* MARKS_MAX + 1: too many */
+};
 
 static bool on_mark_name(void *owner, const struct repository_entry *entry)
 {
-    struct search *search = owner;
-    uint64_t revision = guard_mark_revision(strrchr(entry->name, '/') + 1);
-    if (revision < search->below && revision > search->found)
-        search->found = revision;
-    return true;
+    struct candidates *found = owner;
+    uint64_t revision = guard_mark_revision(entry->name + found->folder_bytes);
+    if (revision > 0 && found->count++ < MARKS_MAX)
+        found->revisions[found->count - 1] = revision;
+    return found->count <= MARKS_MAX;
 }
 
-/* An operator's mark may have such a name, too, but it has no reason. `backup mark` refuses these
- * names, since each one costs calls here. */
+/* An operator's restore point may have such a name, too, but it has no reason. `backup mark`
+ * refuses these names, since each one costs a request here. Forged ones are skipped. */
 bool guard_alarm_find(struct repository *r, const struct place_line *line,
                       struct guard_alarm *ret_alarm, char detail[STORED_DETAIL_BYTES])
 {
-    struct search search = { .found = UINT64_MAX };
-    struct mark mark = { .revision = 0 };
+    struct place_name folder = place_folder(line, "mark");
+    struct candidates found = { .folder_bytes = strlen(folder.text) };
     uint64_t accepted = 0;
     *ret_alarm = (struct guard_alarm){ .revision = 0 };
-    while (mark.reason[0] == '\0') {
-        search = (struct search){ .below = search.found };
-        if (repository_list(r, place_mark(line, MARK_PREFIX).text, "", on_mark_name, &search) !=
-                REPOSITORY_OK ||
-            (search.found > 0 && note_read(r, line, NOTE_ACCEPTED, &accepted) != REPOSITORY_OK)) {
-            snprintf(detail, STORED_DETAIL_BYTES, "%s", repository_detail(r));
-            return false;
-        }
-        if (search.found <= accepted)
-            return true;
-        snprintf(mark.name, sizeof mark.name, MARK_PREFIX "%" PRIu64, search.found);
-        if (mark_read(r, line, &mark, detail) != STORED_OK)
-            return false;
+    if (repository_list(r, place_mark(line, MARK_PREFIX).text, "", on_mark_name, &found) !=
+            REPOSITORY_OK ||
+        (found.count > 0 && note_read(r, line, NOTE_ACCEPTED, &accepted) != REPOSITORY_OK)) {
+        snprintf(detail, STORED_DETAIL_BYTES, "%s", repository_detail(r));
+        return false;
     }
-    *ret_alarm = (struct guard_alarm){ search.found, mark };
+    if (found.count > MARKS_MAX) {
+        snprintf(detail, STORED_DETAIL_BYTES, "%s has more than %d marks: remove some of its files",
+                 folder.text, (int)MARKS_MAX);
+        return false;
+    }
+    for (size_t i = found.count; i-- > 0;) {
+        struct mark mark = { .revision = 0 };
+        uint64_t revision = found.revisions[i];
+        if (revision <= accepted || revision <= ret_alarm->revision)
+            continue;
+        snprintf(mark.name, sizeof mark.name, MARK_PREFIX "%" PRIu64, revision);
+        enum stored_err err = mark_read(r, line, &mark, detail);
+        if (err == STORED_FAILED)
+            return false;
+        if (err == STORED_OK && mark.is_genuine && mark.reason[0] != '\0')
+            *ret_alarm = (struct guard_alarm){ revision, mark };
+    }
     return true;
 }

@@ -76,7 +76,8 @@ static bool mark_look(const char *name, const struct catalog *c, int64_t *ret_re
     if (marks_read(c->repository, &c->line.place, &marks, &count, why) != STORED_OK)
         return backup_fail(c->detail, "%s", why);
     for (size_t i = 0; i < count; i++)
-        if (strcmp(marks[i].name, name) == 0)
+        if (strcmp(marks[i].name, name) == 0 &&
+            !mark_is_overridden(c->repository, &c->line.place, &marks[i]))
             *ret_revision = marks[i].revision;
     free(marks);
     return true;

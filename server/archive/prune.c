@@ -311,6 +311,12 @@ static bool log_remove(struct prune *p)
     return ok;
 }
 
+static bool on_proof(void *owner, const struct repository_entry *entry)
+{
+    uint64_t wall_ms;
+    return !place_read_numbered(entry->name, "proof", &wall_ms) || on_file(owner, entry);
+}
+
 /* Of the proofs only the last one says something, and the last of a drill, which is not empty. */
 static bool proofs_remove(struct prune *p)
 {
@@ -320,7 +326,7 @@ static bool proofs_remove(struct prune *p)
     if (files == NULL)
         return backup_fail(p->detail, "out of memory");
     files->count = 0;
-    bool ok = repository_list(r, folder.text, "", on_file, files) == REPOSITORY_OK ||
+    bool ok = repository_list(r, folder.text, "", on_proof, files) == REPOSITORY_OK ||
               backup_fail(p->detail, "%s", repository_detail(r));
     size_t drill = files->count;
     for (size_t i = 0; i < files->count; i++)

@@ -10,8 +10,6 @@
 #include "server/archive/guard.h"
 #include "server/backup/directory.h"
 
-enum { FILE_BYTES = 8 << 20 };
-
 struct roll {
     const struct roll_options *options;
     struct catalog *catalog;
@@ -55,7 +53,7 @@ static bool on_chunk(void *owner, struct slice chunk, bool is_last)
     struct roll *r = owner;
     if (!buffer_add(&r->file, chunk))
         return backup_fail(r->detail, "out of memory");
-    return (!is_last && r->file.size < FILE_BYTES) || file_put(r);
+    return (!is_last && r->file.size < BASE_FILE_BYTES) || file_put(r);
 }
 
 static bool manifest_put(struct roll *r)
@@ -149,7 +147,7 @@ bool roll_run(const struct roll_options *options, struct roll_result *ret_result
     struct roll r = { .options = options,
                       .catalog = c,
                       .detail = detail,
-                      .file = buffer_growable(FILE_BYTES + SNAPSHOT_CHUNK_BYTES_MAX) };
+                      .file = buffer_growable(BASE_FILE_BYTES + SNAPSHOT_CHUNK_BYTES_MAX) };
     const struct base *before = &c->bases[c->base_count - 1];
     struct replay *replay;
     struct play_result played;

@@ -1,6 +1,6 @@
 /* Uploads a complete state of this member, as a snapshot for another member would have it. The rows
- * are read a chunk at a time and put in files of FILE_BYTES, so memory holds one file. The manifest
- * comes last. */
+ * are read a chunk at a time and put in files of BASE_FILE_BYTES, so memory holds one file. The
+ * manifest comes last. */
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -14,8 +14,7 @@
 
 enum {
     CHUNK_BYTES = 256 << 10,
-    FILE_BYTES = 8 << 20,
-    FILE_ROOM_BYTES = FILE_BYTES + SNAPSHOT_CHUNK_BYTES_MAX,
+    FILE_ROOM_BYTES = BASE_FILE_BYTES + SNAPSHOT_CHUNK_BYTES_MAX,
     BYTES_PER_MS = 32 << 10, /* clients need the disk and the cores, too */
     HOLD_MS = 120000,        /* on the rows; must outlast the longest pause between two tries */
     FAILURES_MAX = 40,       /* in a row, about three minutes: then the rows are let go */
@@ -245,7 +244,7 @@ static void on_read(struct snapshot_read *read)
         u->has_last = read->last;
         bool is_acked = snapshot_source_ack(u->export.source, ++u->next_seq);
         ASSERT(is_acked);
-        if (u->has_last || u->chunks.size >= FILE_BYTES)
+        if (u->has_last || u->chunks.size >= BASE_FILE_BYTES)
             u->step = UPLOAD_FILE;
     } else {
         LOG_WARNF("a complete state was not uploaded",

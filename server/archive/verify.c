@@ -287,9 +287,9 @@ static bool segment_take(void *owner, size_t number, void *item)
     }
     if (segment->depth == SHARE_WHOLE)
         count(v, v->catalog->segments[v->first + number].bytes);
-    if (segment->err == STORED_DAMAGED)
-        v->is_stale =
-            catalog_log_avoid(v->options->catalog, v->catalog->segments[v->first + number].file);
+    struct place_log file = v->catalog->segments[v->first + number].file;
+    if (segment->err == STORED_DAMAGED && file.last_index > 0)
+        v->is_stale = catalog_log_avoid(v->options->catalog, file);
     if (segment->err != STORED_OK)
         return judge(v, segment->err, segment->why) && !v->is_stale;
     order_check(v, segment);
@@ -354,6 +354,8 @@ bool verify_run(const struct verify_options *options, struct verify_result *ret_
     v.total = total_bytes(&options->share, c);
     if (c->damaged[0] != '\0')
         problem(&v, "%s", c->damaged);
+    for (size_t i = 0; i < c->damaged_log_count; i++)
+        problem(&v, "%s: the file is damaged", place_log(&c->line.place, c->damaged_log[i]).text);
     for (size_t i = 0; i < c->base_count && ok; i++) {
         ok = base_verify(&v, i);
         if (v.is_whole[i]) {

@@ -13,6 +13,8 @@
 #include "server/backup/object.h"
 #include "server/backup/place.h"
 
+enum { BASE_FILE_BYTES = 8 << 20 }; /* a file ends with the chunk that reaches this size */
+
 struct base {
     struct place_line line;
     uint64_t snapshot_id;

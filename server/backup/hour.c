@@ -11,8 +11,10 @@
 
 bool hour_takes(const struct hour *hour, const struct segment *segment)
 {
+    uint64_t added = OBJECT_STORED_BYTES(segment->entry_bytes) + 4 * TAR_BLOCK_BYTES;
     return hour->count == 0 ||
            (segment_continues(segment, &hour->all) &&
+            hour->file.size + added <= HOUR_FILE_BYTES_MAX &&
             hour->all.entry_bytes + segment->entry_bytes <= HOUR_ENTRY_BYTES_MAX);
 }
 
@@ -98,7 +100,7 @@ static enum sealed_err entries_read(const struct backup_keys *keys, struct slice
     uint8_t *bytes;
     size_t size;
     enum sealed_err err =
-        segment_unpack(keys, part, OBJECT_CONTENT_BYTES_MAX, ret_segment, &bytes, &size);
+        segment_unpack(keys, part, HOUR_ENTRY_BYTES_MAX, ret_segment, &bytes, &size);
     if (err != SEALED_OK)
         return err;
     if (size > buffer_space(entries))
@@ -112,7 +114,7 @@ static enum sealed_err entries_read(const struct backup_keys *keys, struct slice
 enum sealed_err hour_unpack(const struct backup_keys *keys, struct slice file,
                             struct segment *ret_all, uint8_t **ret_entries, size_t *ret_size)
 {
-    struct buffer entries = buffer_growable(OBJECT_CONTENT_BYTES_MAX);
+    struct buffer entries = buffer_growable(HOUR_ENTRY_BYTES_MAX);
     enum sealed_err err = parts_read(keys, file, entries_read, ret_all, &entries);
     if (err == SEALED_OK) {
         *ret_entries = entries.data;
@@ -126,7 +128,7 @@ enum sealed_err hour_unpack(const struct backup_keys *keys, struct slice file,
 bool hour_salvage(const struct backup_keys *keys, struct slice file, struct segment *ret_all,
                   uint8_t **ret_entries, size_t *ret_size)
 {
-    struct buffer entries = buffer_growable(OBJECT_CONTENT_BYTES_MAX);
+    struct buffer entries = buffer_growable(HOUR_ENTRY_BYTES_MAX);
     struct segment segment;
     struct slice part;
     uint8_t *bytes;
@@ -134,8 +136,7 @@ bool hour_salvage(const struct backup_keys *keys, struct slice file, struct segm
     size_t count = 0;
     bool ok = true;
     while (ok && tar_next(&file, &part) == TAR_FILE &&
-           segment_unpack(keys, part, OBJECT_CONTENT_BYTES_MAX, &segment, &bytes, &size) ==
-               SEALED_OK) {
+           segment_unpack(keys, part, HOUR_ENTRY_BYTES_MAX, &segment, &bytes, &size) == SEALED_OK) {
         ok = (count == 0 || segment_continues(&segment, ret_all)) &&
              buffer_add(&entries, slice_of(bytes, size));
         free(bytes);

@@ -6,15 +6,19 @@
  * segment.
  *
  * Owner:    the caller, in place; hour_done frees it.
- * Bounds:   HOUR_ENTRY_BYTES_MAX, since readers hold all entries in memory. Whatever a file claims,
- * they unpack no more than OBJECT_CONTENT_BYTES_MAX. Errors:   as in sealed.h. */
+ * Bounds:   HOUR_ENTRY_BYTES_MAX, since readers hold all entries in memory. They reject a file
+ *           that exceeds this or HOUR_FILE_BYTES_MAX.
+ * Errors:   as in sealed.h. */
 #ifndef SERVER_BACKUP_HOUR_H
 #define SERVER_BACKUP_HOUR_H
 
 #include "base/buffer.h"
 #include "server/backup/segment.h"
 
-enum { HOUR_ENTRY_BYTES_MAX = 16 << 20 };
+enum {
+    HOUR_ENTRY_BYTES_MAX = 16 << 20,
+    HOUR_FILE_BYTES_MAX = 48 << 20, /* the entries, and the headers of thousands of segments */
+};
 
 struct hour {
     struct segment all; /* what they are together */

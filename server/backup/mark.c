@@ -81,12 +81,12 @@ enum stored_err mark_read(struct repository *r, const struct place_line *line, s
         return STORED_DAMAGED;
     }
     mark->is_genuine = is_signed && strcmp(head->mark->name, mark->name) == 0 &&
+                       head->mark->cluster_id == line->cluster_id &&
                        strcmp(head->mark->line, line->name) == 0;
     mark->revision = head->mark->revision;
     mark->made_ms = head->mark->made_ms;
     snprintf(mark->reason, sizeof mark->reason, "%s", head->mark->reason);
-    for (char *at = mark->reason; *at != '\0'; at++) /* it is printed as one line */
-        *at = (uint8_t)*at < ' ' ? '?' : *at;
+    repository_text_sanitize(mark->reason);
     object_head_free(head);
     return STORED_OK;
 }
@@ -119,20 +119,34 @@ enum stored_err marks_read(struct repository *r, const struct place_line *line,
     return STORED_OK;
 }
 
-bool mark_is_known(struct repository *r, const struct place_line *line, const char *name)
+/* Searches the timeline and its ancestors. */
+static bool history_has_mark(struct repository *r, const struct place_line *line, const char *name,
+                             bool must_be_genuine)
 {
     enum { LINES_MAX = 1024 }; /* damaged lines may name each other */
     struct place_line place = *line;
     for (int i = 0; i < LINES_MAX && strlen(name) < MARK_NAME_BYTES; i++) {
-        uint8_t byte;
-        struct repository_got got;
+        struct mark mark;
         struct line read;
         char why[STORED_DETAIL_BYTES];
-        if (repository_get(r, place_mark(&place, name).text, 0, &byte, 1, &got) == REPOSITORY_OK)
+        snprintf(mark.name, sizeof mark.name, "%s", name);
+        enum stored_err err = mark_read(r, &place, &mark, why);
+        if (must_be_genuine ? err == STORED_OK && mark.is_genuine : err != STORED_FAILED)
             return true;
         if (stored_line(r, &place, &read, why) != STORED_OK ||
             !place_parse_line(read.parent.text, &place))
             break;
     }
     return false;
+}
+
+bool mark_is_known(struct repository *r, const struct place_line *line, const char *name)
+{
+    return history_has_mark(r, line, name, false);
+}
+
+bool mark_is_overridden(struct repository *r, const struct place_line *line,
+                        const struct mark *mark)
+{
+    return !mark->is_genuine && history_has_mark(r, line, mark->name, true);
 }

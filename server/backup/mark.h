@@ -38,4 +38,9 @@ enum stored_err marks_read(struct repository *r, const struct place_line *line,
 /* Whether this line, or one that it continues, has such a mark. False also after an error. */
 bool mark_is_known(struct repository *r, const struct place_line *line, const char *name);
 
+/* Whether the restore point is unsigned and an ancestor of its timeline has a signed one of the
+ * same name, which then takes precedence. */
+bool mark_is_overridden(struct repository *r, const struct place_line *line,
+                        const struct mark *mark);
+
 #endif

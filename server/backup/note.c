@@ -6,12 +6,17 @@
 
 enum { TEXT_BYTES = 24 };
 
+struct newest {
+    const char *note;
+    uint64_t number;
+};
+
 static bool on_name(void *owner, const struct repository_entry *entry)
 {
-    uint64_t *last = owner;
-    uint64_t number = strtoull(strrchr(entry->name, '/') + 1, NULL, 10);
-    if (number > *last)
-        *last = number;
+    struct newest *newest = owner;
+    uint64_t number;
+    if (place_read_numbered(entry->name, newest->note, &number))
+        newest->number = number;
     return true;
 }
 
@@ -20,12 +25,12 @@ enum repository_err note_read(struct repository *r, const struct place_line *lin
 {
     char *end, text[TEXT_BYTES] = "";
     struct repository_got got;
-    uint64_t last = 0;
+    struct newest last = { .note = note };
     enum repository_err err = repository_list(r, place_folder(line, note).text, "", on_name, &last);
-    if (err != REPOSITORY_OK || last == 0)
+    if (err != REPOSITORY_OK || last.number == 0)
         return err;
-    err = repository_get(r, place_note(line, note, last).text, 0, (uint8_t *)text, sizeof text - 1,
-                         &got);
+    err = repository_get(r, place_note(line, note, last.number).text, 0, (uint8_t *)text,
+                         sizeof text - 1, &got);
     uint64_t number = strtoull(text, &end, 10);
     if (err == REPOSITORY_OK && end > text && *end == '\n')
         *value = number;
@@ -36,11 +41,11 @@ enum repository_err note_put(struct repository *r, const struct place_line *line
                              uint64_t value)
 {
     char text[TEXT_BYTES];
-    uint64_t last = 0;
+    struct newest last = { .note = note };
     enum repository_err err = repository_list(r, place_folder(line, note).text, "", on_name, &last);
     if (err != REPOSITORY_OK)
         return err;
     snprintf(text, sizeof text, "%" PRIu64 "\n", value);
-    return repository_put(r, place_note(line, note, last + 1).text, REPOSITORY_IF_ABSENT,
+    return repository_put(r, place_note(line, note, last.number + 1).text, REPOSITORY_IF_ABSENT,
                           slice_of_text(text));
 }

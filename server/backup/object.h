@@ -15,6 +15,10 @@
 /* A single entry of the log may have half as much. */
 #define OBJECT_CONTENT_BYTES_MAX ((uint64_t)2 << 30)
 
+/* The largest stored size of an object with this much content. Framing adds far less than 1/64. */
+#define OBJECT_STORED_BYTES(content_bytes) \
+    (SEALED_FIRST_BYTES + (content_bytes) + (content_bytes) / 64)
+
 typedef Holdfastpb__ArchiveObject__ObjectCase object_kind;
 
 /* The content is the parts, one after the other. The caller frees *ret_bytes. False: no memory. */

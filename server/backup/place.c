@@ -182,3 +182,10 @@ bool place_read_claim(const char *name, uint32_t *ret_number)
     *ret_number = (uint32_t)number;
     return at != NULL && *at == '\0';
 }
+
+bool place_read_numbered(const char *name, const char *folder, uint64_t *ret_number)
+{
+    const char *at = after_folder(name, name_of("/%s/", folder).text);
+    at = at != NULL ? number_read(at, NUMBER_DIGITS, 10, "", ret_number) : NULL;
+    return at != NULL && *at == '\0' && *ret_number <= INT64_MAX;
+}

@@ -69,5 +69,8 @@ bool place_read_hour(const char *name, struct place_log *ret_log);
 bool place_read_base_file(const char *name, uint64_t *ret_index);
 bool place_read_base(const char *name, uint64_t *ret_index);
 bool place_read_claim(const char *name, uint32_t *ret_number);
+/* The number of a verification record or note in this folder of its timeline. False: the name is
+ * not of that form, or the number is above INT64_MAX. */
+bool place_read_numbered(const char *name, const char *folder, uint64_t *ret_number);
 
 #endif

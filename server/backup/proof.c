@@ -31,7 +31,9 @@ enum repository_err proof_read(struct repository *r, const struct place_line *li
 static bool on_name(void *owner, const struct repository_entry *entry)
 {
     uint64_t *newest_ms = owner;
-    *newest_ms = strtoull(strrchr(entry->name, '/') + 1, NULL, 10);
+    uint64_t wall_ms;
+    if (place_read_numbered(entry->name, "proof", &wall_ms))
+        *newest_ms = wall_ms;
     return true;
 }
 

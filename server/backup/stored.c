@@ -4,14 +4,20 @@
 #include <stdlib.h>
 
 #include "server/backup/hour.h"
+#include "storage/snapshot/format.h"
 
-/* What is around content that cannot be compressed is far less than a 64th. */
-#define OBJECT_BYTES_MAX (SEALED_FIRST_BYTES + OBJECT_CONTENT_BYTES_MAX / 64 * 65)
+enum {
+    /* An object up to this size is read in one go and authenticated afterwards. */
+    UNVERIFIED_BYTES_MAX = 16 << 20,
+    MANIFESTS_TRIED_MAX = 1024,
+};
 
 static enum stored_err repository_failed(const struct repository *r, enum repository_err err,
                                          char *detail)
 {
     snprintf(detail, STORED_DETAIL_BYTES, "%s", repository_detail(r));
+    if (err == REPOSITORY_E_TOO_LARGE)
+        return STORED_DAMAGED;
     return err == REPOSITORY_E_ABSENT ? STORED_ABSENT : STORED_FAILED;
 }
 
@@ -53,12 +59,33 @@ enum stored_err stored_segment_head(struct repository *r, const struct place_lin
     return judge(name.text, err, detail);
 }
 
-/* Reads a whole object. */
-static enum stored_err object_get(struct repository *r, const char *name, uint8_t **ret_bytes,
-                                  size_t *ret_size, char *detail)
+static enum stored_err object_get(struct repository *r, const char *name, size_t size_max,
+                                  uint8_t **ret_bytes, size_t *ret_size, char *detail)
 {
-    enum repository_err err = repository_get_whole(r, name, OBJECT_BYTES_MAX, ret_bytes, ret_size);
+    enum repository_err err = repository_get_whole(r, name, size_max, ret_bytes, ret_size);
     return err == REPOSITORY_OK ? STORED_OK : repository_failed(r, err, detail);
+}
+
+/* A single entry may be huge, so the limit for a large segment comes from its signed header. */
+static enum stored_err log_get(struct repository *r, const struct place_line *line,
+                               struct place_log log, uint8_t **ret_bytes, size_t *ret_size,
+                               char *detail)
+{
+    struct place_name name = place_log(line, log);
+    if (log.last_index > 0)
+        return object_get(r, name.text, HOUR_FILE_BYTES_MAX, ret_bytes, ret_size, detail);
+    enum stored_err err =
+        object_get(r, name.text, UNVERIFIED_BYTES_MAX, ret_bytes, ret_size, detail);
+    if (err != STORED_DAMAGED)
+        return err;
+    struct segment head;
+    err = stored_segment_head(r, line, log.first_index, &head, detail);
+    if (err != STORED_OK)
+        return err;
+    if (head.entry_bytes > OBJECT_CONTENT_BYTES_MAX)
+        return judge(name.text, SEALED_E_TOO_LARGE, detail);
+    return object_get(r, name.text, OBJECT_STORED_BYTES(head.entry_bytes), ret_bytes, ret_size,
+                      detail);
 }
 
 enum stored_err stored_segment(struct repository *r, const struct place_line *line,
@@ -69,7 +96,8 @@ enum stored_err stored_segment(struct repository *r, const struct place_line *li
     uint8_t *bytes;
     size_t size;
     struct place_name name = place_segment(line, first_index);
-    enum stored_err failed = object_get(r, name.text, &bytes, &size, detail);
+    const struct place_log log = { .first_index = first_index };
+    enum stored_err failed = log_get(r, line, log, &bytes, &size, detail);
     if (failed != STORED_OK)
         return failed;
     enum sealed_err err =
@@ -98,7 +126,7 @@ enum stored_err stored_log_file(struct repository *r, const struct place_line *l
 {
     struct place_name name = place_log(line, log);
     const struct backup_keys *keys = repository_keys(r);
-    enum stored_err failed = object_get(r, name.text, ret_bytes, ret_size, detail);
+    enum stored_err failed = log_get(r, line, log, ret_bytes, ret_size, detail);
     if (failed != STORED_OK)
         return failed;
     struct slice bytes = slice_of(*ret_bytes, *ret_size);
@@ -135,7 +163,7 @@ enum stored_err stored_log(struct repository *r, const struct place_line *line,
     struct place_name name = place_log(line, log);
     if (log.last_index == 0)
         return stored_segment(r, line, log.first_index, ret_segment, ret_entries, ret_size, detail);
-    enum stored_err failed = object_get(r, name.text, &bytes, &size, detail);
+    enum stored_err failed = log_get(r, line, log, &bytes, &size, detail);
     if (failed != STORED_OK)
         return failed;
     enum sealed_err err =
@@ -155,8 +183,7 @@ bool stored_log_salvage(struct repository *r, const struct place_line *line, str
     uint8_t *bytes;
     size_t size;
     char detail[STORED_DETAIL_BYTES];
-    struct place_name name = place_log(line, log);
-    if (log.last_index == 0 || object_get(r, name.text, &bytes, &size, detail) != STORED_OK)
+    if (log.last_index == 0 || log_get(r, line, log, &bytes, &size, detail) != STORED_OK)
         return false;
     bool ok =
         hour_salvage(repository_keys(r), slice_of(bytes, size), ret_segment, ret_entries, ret_size);
@@ -174,7 +201,7 @@ enum stored_err stored_line(struct repository *r, const struct place_line *place
     uint8_t *bytes;
     size_t size;
     struct place_name name = place_line_object(place);
-    enum stored_err failed = object_get(r, name.text, &bytes, &size, detail);
+    enum stored_err failed = object_get(r, name.text, SEALED_FIRST_BYTES, &bytes, &size, detail);
     if (failed != STORED_OK)
         return failed;
     enum sealed_err err = line_unpack(repository_keys(r), slice_of(bytes, size), ret_line);
@@ -190,7 +217,7 @@ enum stored_err stored_base(struct repository *r, const struct place_line *line,
     uint8_t *bytes;
     size_t size;
     struct place_name name = place_base_manifest(line, index);
-    enum stored_err failed = object_get(r, name.text, &bytes, &size, detail);
+    enum stored_err failed = object_get(r, name.text, SEALED_FIRST_BYTES, &bytes, &size, detail);
     if (failed != STORED_OK)
         return failed;
     enum sealed_err err = base_manifest_unpack(repository_keys(r), slice_of(bytes, size), ret_base);
@@ -200,6 +227,53 @@ enum stored_err stored_base(struct repository *r, const struct place_line *line,
     return judge(name.text, err, detail);
 }
 
+/* The highest indexes below a bound, in a ring. */
+struct manifests {
+    uint64_t below;
+    uint64_t indexes[MANIFESTS_TRIED_MAX];
+    size_t count;
+};
+
+static bool on_manifest_name(void *owner, const struct repository_entry *entry)
+{
+    struct manifests *m = owner;
+    uint64_t index;
+    if (place_read_base(entry->name, &index) && index < m->below)
+        m->indexes[m->count++ % MANIFESTS_TRIED_MAX] = index;
+    return true;
+}
+
+enum stored_err stored_base_newest(struct repository *r, const struct place_line *line,
+                                   uint64_t below, struct base *ret_base,
+                                   char detail[STORED_DETAIL_BYTES])
+{
+    struct manifests m = { .below = below };
+    struct place_name folder = place_folder(line, "base");
+    if (repository_list(r, folder.text, "", on_manifest_name, &m) != REPOSITORY_OK)
+        return repository_failed(r, REPOSITORY_E_IO, detail);
+    for (size_t tried = 0; tried < m.count; tried++) {
+        if (tried == MANIFESTS_TRIED_MAX) {
+            snprintf(detail, STORED_DETAIL_BYTES,
+                     "the last %d manifests in %.200s are damaged or forged: remove them",
+                     MANIFESTS_TRIED_MAX, folder.text);
+            return STORED_FAILED;
+        }
+        uint64_t index = m.indexes[(m.count - 1 - tried) % MANIFESTS_TRIED_MAX];
+        enum stored_err err = stored_base(r, line, index, ret_base, detail);
+        if (err == STORED_OK || err == STORED_FAILED)
+            return err;
+    }
+    snprintf(detail, STORED_DETAIL_BYTES, "%s has no valid manifest", folder.text);
+    return STORED_ABSENT;
+}
+
+/* No file is larger than all files together, whose size is in the signed manifest. */
+static size_t rows_bytes_max(const struct base *base)
+{
+    size_t limit = OBJECT_STORED_BYTES((size_t)BASE_FILE_BYTES + SNAPSHOT_CHUNK_BYTES_MAX);
+    return base->file_bytes < limit ? (size_t)base->file_bytes : limit;
+}
+
 enum stored_err stored_base_rows(struct repository *r, const struct base *base, uint32_t number,
                                  uint8_t **ret_chunks, size_t *ret_size,
                                  char detail[STORED_DETAIL_BYTES])
@@ -207,7 +281,7 @@ enum stored_err stored_base_rows(struct repository *r, const struct base *base, 
     uint8_t *bytes;
     size_t size;
     struct place_name name = base_file_name(base, number);
-    enum stored_err failed = object_get(r, name.text, &bytes, &size, detail);
+    enum stored_err failed = object_get(r, name.text, rows_bytes_max(base), &bytes, &size, detail);
     if (failed != STORED_OK)
         return failed;
     enum sealed_err err = base_rows_unpack(repository_keys(r), slice_of(bytes, size), base, number,

@@ -1,7 +1,8 @@
 /* stored.h: reads the archive's objects from a repository, and checks them.
  *
  * Thread:   that of the repository's handle. Every call blocks.
- * Bounds:   memory for one object.
+ * Bounds:   memory for one object. Each kind has a size limit, which is checked before the object
+ *           is read; a larger one counts as damaged (docs/limits.md).
  * Errors:   stored_err, and `detail`: one line that names the object. */
 #ifndef SERVER_BACKUP_STORED_H
 #define SERVER_BACKUP_STORED_H
@@ -62,6 +63,12 @@ enum stored_err stored_line(struct repository *r, const struct place_line *place
 
 enum stored_err stored_base(struct repository *r, const struct place_line *line, uint64_t index,
                             struct base *ret_base, char detail[STORED_DETAIL_BYTES])
+    __attribute__((warn_unused_result));
+
+/* Finds the newest valid manifest with an index below `below`. STORED_ABSENT: there is none. */
+enum stored_err stored_base_newest(struct repository *r, const struct place_line *line,
+                                   uint64_t below, struct base *ret_base,
+                                   char detail[STORED_DETAIL_BYTES])
     __attribute__((warn_unused_result));
 
 /* The caller frees *ret_chunks. */

@@ -111,13 +111,9 @@ static enum course_err file_find(struct repository *r, const struct line *line, 
         return COURSE_FAILED;
     }
     uint64_t next = at.index + 1;
-    size_t i = catalog_find(&c, next);
-    enum stored_err err = STORED_ABSENT;
-    course->file = (struct place_log){ .first_index = next };
-    if (i < c.segment_count)
-        err = stored_log_head(r, &line->place, c.segments[i].file, &head, detail);
-    if (err == STORED_OK && head.last.index >= next)
-        course->file = c.segments[i].file;
+    enum stored_err err = catalog_log_locate(&c, next, &course->file, &head);
+    if (err != STORED_OK || head.last.index < next)
+        course->file = (struct place_log){ .first_index = next };
     course->end = c.segment_count > 0 ? c.last
                                       : (struct segment){ .line = line->place,
                                                           .last.index = line->begin_index,

@@ -1,0 +1,172 @@
+/* Files that an attacker plants in a repository must not hide or outrank valid ones. */
+#include <criterion/criterion.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "server/archive/guard.h"
+#include "server/archive/moment.h"
+#include "server/backup/note.h"
+#include "server/backup/proof.h"
+#include "tests/support/archive_rig.h"
+
+static struct archive_rig rig;
+static struct catalog catalog;
+static struct base base;
+static char why[BACKUP_DETAIL_BYTES];
+
+/* A base backup at entry 10, and segments that begin at 1, 11, 21 and 31. */
+static void setup(void)
+{
+    archive_rig_begin(&rig);
+    archive_rig_log(&rig, 10, 1000);
+    base = archive_rig_base(&rig, 1000);
+    for (int i = 0; i < 3; i++)
+        archive_rig_log(&rig, 10, 1000);
+}
+
+static void teardown(void)
+{
+    catalog_done(&catalog);
+    archive_rig_end(&rig);
+}
+
+TestSuite(planted, .init = setup, .fini = teardown);
+
+static void plant(struct place_name name)
+{
+    cr_assert_eq(
+        repository_put(rig.repository, name.text, REPOSITORY_IF_ABSENT, slice_of_text("junk")),
+        REPOSITORY_OK);
+}
+
+static void inflate(struct place_name name)
+{
+    char path[1024];
+    snprintf(path, sizeof path, "%s/%s", rig.root, name.text);
+    cr_assert_eq(truncate(path, 64 << 20), 0);
+}
+
+static void expect_too_large(enum stored_err err)
+{
+    cr_assert_eq(err, STORED_DAMAGED, "%s", why);
+    cr_assert_not_null(strstr(why, "at most"), "%s", why);
+}
+
+Test(planted, oversized_objects_are_not_read)
+{
+    struct repository *r = rig.repository;
+    const struct place_log bundle = { 1, 20 }, single = { 1, 0 };
+    struct line line;
+    struct base read;
+    struct segment head;
+    uint8_t *bytes;
+    size_t size;
+    plant(place_log(&rig.line, bundle));
+    inflate(place_log(&rig.line, bundle));
+    inflate(place_log(&rig.line, single)); /* its header stays valid */
+    inflate(place_line_object(&rig.line));
+    inflate(place_base_manifest(&rig.line, 10));
+    inflate(base_file_name(&base, 0));
+    expect_too_large(stored_log(r, &rig.line, bundle, &head, &bytes, &size, why));
+    expect_too_large(stored_log(r, &rig.line, single, &head, &bytes, &size, why));
+    expect_too_large(stored_line(r, &rig.line, &line, why));
+    expect_too_large(stored_base(r, &rig.line, 10, &read, why));
+    expect_too_large(stored_base_rows(r, &base, 0, &bytes, &size, why));
+}
+
+static void expect_log_is_whole(void)
+{
+    for (uint64_t index = 1; index <= 40; index++) {
+        struct place_log file;
+        struct segment head;
+        archive_rig_catalog(&rig, &catalog);
+        cr_assert_eq(catalog_end(&catalog).index, 40);
+        cr_assert_eq(catalog_log_locate(&catalog, index, &file, &head), STORED_OK, "%d",
+                     (int)index);
+        cr_assert_eq(head.last.index, (index + 9) / 10 * 10);
+        catalog_done(&catalog);
+    }
+}
+
+Test(planted, a_bundle_does_not_hide_the_end_of_the_log)
+{
+    plant(place_log(&rig.line, (struct place_log){ 1, 999 }));
+    plant(place_log(&rig.line, (struct place_log){ 2, 998 }));
+    expect_log_is_whole();
+}
+
+Test(planted, files_inside_the_log_displace_nothing)
+{
+    plant(place_log(&rig.line, (struct place_log){ 5, 25 }));
+    plant(place_segment(&rig.line, 27));
+    plant(place_segment(&rig.line, 28));
+    expect_log_is_whole();
+}
+
+Test(planted, folders_do_not_hide_a_timeline)
+{
+    char path[256];
+    for (int i = 0; i < 1030; i++) { /* without the repository's fsyncs */
+        int size = snprintf(path, sizeof path, "%s/0000000000000abc/0%04d", rig.root, i);
+        cr_assert_eq(mkdir(path, 0700), 0);
+        snprintf(path + size, sizeof path - (size_t)size, "/x");
+        cr_assert_eq(mknod(path, S_IFREG | 0600, 0), 0);
+    }
+    archive_rig_catalog(&rig, &catalog);
+    cr_assert_str_eq(catalog.line.place.name, rig.line.name);
+}
+
+Test(planted, a_manifest_does_not_outrank_the_newest_base_backup)
+{
+    struct base newest;
+    plant(place_base_manifest(&rig.line, 999));
+    cr_assert_eq(stored_base_newest(rig.repository, &rig.line, UINT64_MAX, &newest, why),
+                 STORED_OK);
+    cr_assert_eq(newest.pos.index, 10);
+    cr_assert_eq(stored_base_newest(rig.repository, &rig.line, 10, &newest, why), STORED_ABSENT);
+}
+
+Test(planted, a_restore_point_does_not_hide_an_alarm)
+{
+    struct guard_alarm alarm;
+    const struct mark mark = { .name = "before-30", .revision = 20, .reason = "deleted" };
+    cr_assert_eq(mark_put(rig.repository, &rig.line, &mark, why), STORED_OK);
+    plant(place_mark(&rig.line, "before-999"));
+    plant(place_mark(&rig.line, "before-x/before-998"));
+    cr_assert(guard_alarm_find(rig.repository, &rig.line, &alarm, why), "%s", why);
+    cr_assert_eq(alarm.revision, 30);
+}
+
+Test(planted, a_copied_restore_point_does_not_outrank_the_original)
+{
+    struct moment moment;
+    char from[1024], to[1024];
+    const struct place_line other = { .cluster_id = 1, .name = "other" };
+    struct mark mark = { .name = "m", .revision = 20 };
+    cr_assert_eq(mark_put(rig.repository, &rig.line, &mark, why), STORED_OK);
+    archive_rig_fork(&rig, (struct line){ .parent_index = 40, .began_ms = 5000 });
+    archive_rig_base(&rig, 5000);
+    archive_rig_catalog(&rig, &catalog);
+    mark.revision = 41;
+    cr_assert_eq(mark_put(rig.repository, &other, &mark, why), STORED_OK);
+    snprintf(from, sizeof from, "%s/%s", rig.root, place_folder(&other, "mark").text);
+    snprintf(to, sizeof to, "%s/%s", rig.root, place_folder(&rig.line, "mark").text);
+    cr_assert_eq(rename(from, to), 0);
+    cr_assert(moment_mark_find("m", &catalog, &moment));
+    cr_assert_eq(moment.revision, 20);
+}
+
+Test(planted, malformed_names_are_not_records)
+{
+    uint64_t value = 0;
+    cr_assert_eq(proof_put(rig.repository, &rig.line, 7, 0), REPOSITORY_OK);
+    plant(place_proof(&rig.line, UINT64_MAX));
+    cr_assert_eq(proof_find(rig.repository, &rig.line, &value), REPOSITORY_OK);
+    cr_assert_eq(value, 7);
+    plant(place_note(&rig.line, NOTE_WINDOW, UINT64_MAX));
+    cr_assert_eq(note_put(rig.repository, &rig.line, NOTE_WINDOW, 8), REPOSITORY_OK);
+    cr_assert_eq(note_read(rig.repository, &rig.line, NOTE_WINDOW, &value), REPOSITORY_OK);
+    cr_assert_eq(value, 8);
+}
