@@ -248,21 +248,46 @@ enum repository_err lines_find_restored(struct repository *r, uint64_t cluster_i
 
 /* ---- lines without anything ---- */
 
+/* Takes the next name and ends the listing. */
 static bool on_content(void *owner, const struct repository_entry *entry)
 {
-    bool *is_found = owner;
-    uint64_t index;
-    struct place_log log;
-    *is_found = place_read_segment(entry->name, &index) || place_read_hour(entry->name, &log) ||
-                place_read_base(entry->name, &index);
-    return !*is_found;
+    struct place_name *name = owner;
+    memcpy(name->text, entry->name, strlen(entry->name) + 1);
+    return false;
 }
 
+/* STORED_ABSENT also for a name that is not that of a segment, a bundle or a manifest. */
+static enum stored_err content_check(struct repository *r, const struct place_line *place,
+                                     const char *name)
+{
+    char why[STORED_DETAIL_BYTES];
+    struct place_log log = { 0 };
+    struct segment head;
+    struct base base;
+    uint64_t index;
+    if (place_read_segment(name, &log.first_index) || place_read_hour(name, &log))
+        return stored_log_head(r, place, log, &head, why);
+    return place_read_base(name, &index) ? stored_base(r, place, index, &base, why) : STORED_ABSENT;
+}
+
+/* Only valid objects count, so that a planted file cannot make an empty timeline current. */
 static enum repository_err content_find(struct repository *r, const struct place_line *place,
                                         bool *ret_found)
 {
-    *ret_found = false;
-    return repository_list(r, place_folder(place, "").text, "", on_content, ret_found);
+    struct place_name after = { "" };
+    for (*ret_found = false; !*ret_found;) {
+        struct place_name name = { "" };
+        enum repository_err err =
+            repository_list(r, place_folder(place, "").text, after.text, on_content, &name);
+        if (err != REPOSITORY_OK || name.text[0] == '\0')
+            return err;
+        enum stored_err checked = content_check(r, place, name.text);
+        if (checked == STORED_FAILED)
+            return REPOSITORY_E_IO;
+        *ret_found = checked == STORED_OK;
+        after = name;
+    }
+    return REPOSITORY_OK;
 }
 
 enum repository_err lines_is_abandoned(struct repository *r, const struct line *line,

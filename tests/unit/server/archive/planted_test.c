@@ -6,6 +6,7 @@
 #include <unistd.h>
 
 #include "server/archive/guard.h"
+#include "server/archive/lines.h"
 #include "server/archive/moment.h"
 #include "server/backup/note.h"
 #include "server/backup/proof.h"
@@ -169,4 +170,15 @@ Test(planted, malformed_names_are_not_records)
     cr_assert_eq(note_put(rig.repository, &rig.line, NOTE_WINDOW, 8), REPOSITORY_OK);
     cr_assert_eq(note_read(rig.repository, &rig.line, NOTE_WINDOW, &value), REPOSITORY_OK);
     cr_assert_eq(value, 8);
+}
+
+Test(planted, an_empty_timeline_stays_abandoned)
+{
+    bool is_abandoned;
+    const struct line used = { .place = rig.line };
+    const struct line empty = line_begin(rig.line.cluster_id, "", 9000, 1);
+    plant(place_segment(&empty.place, 1));
+    plant(place_base_manifest(&empty.place, 1));
+    cr_assert_eq(lines_is_abandoned(rig.repository, &empty, &used, &is_abandoned), REPOSITORY_OK);
+    cr_assert(is_abandoned);
 }
