@@ -2,23 +2,6 @@
 
 #include "base/assert.h"
 
-static void *pb_alloc(void *data, size_t size)
-{
-    return arena_alloc(data, size);
-}
-
-/* Nothing to do: the arena frees everything at once. */
-static void pb_free(void *data, void *pointer)
-{
-    (void)data;
-    (void)pointer;
-}
-
-ProtobufCAllocator pb_arena_allocator(struct arena *a)
-{
-    return (ProtobufCAllocator){ .alloc = pb_alloc, .free = pb_free, .allocator_data = a };
-}
-
 /* ---- depth ---- */
 
 static bool has_submessages(const ProtobufCMessageDescriptor *descriptor)
@@ -118,20 +101,47 @@ bool pb_depth_is_within(const ProtobufCMessageDescriptor *descriptor, struct sli
     }
 }
 
+/* ---- decoding ---- */
+
+/* protobuf-c returns NULL for any failure, so the allocator has to remember its own. */
+struct decoding {
+    struct arena *arena;
+    bool is_exhausted;
+};
+
+static void *decoding_alloc(void *data, size_t size)
+{
+    struct decoding *d = data;
+    void *p = arena_alloc(d->arena, size);
+    d->is_exhausted |= !p;
+    return p;
+}
+
+/* Nothing to do: the arena frees everything at once. */
+static void decoding_free(void *data, void *pointer)
+{
+    (void)data;
+    (void)pointer;
+}
+
+enum pb_err pb_arena_decode(struct arena *a, const ProtobufCMessageDescriptor *descriptor,
+                            struct slice bytes, uint32_t depth_max, ProtobufCMessage **ret_message)
+{
+    struct decoding d = { .arena = a };
+    ProtobufCAllocator allocator = { decoding_alloc, decoding_free, &d };
+    *ret_message = NULL;
+    if (pb_depth_is_within(descriptor, bytes, depth_max))
+        *ret_message = protobuf_c_message_unpack(descriptor, &allocator, bytes.size, bytes.data);
+    if (*ret_message)
+        return PB_OK;
+    return d.is_exhausted ? PB_E_NOMEM : PB_E_MALFORMED;
+}
+
 ProtobufCMessage *pb_arena_unpack(struct arena *a, const ProtobufCMessageDescriptor *descriptor,
                                   struct slice bytes)
 {
-    return pb_arena_unpack_within(a, descriptor, bytes, PB_DEPTH_MAX);
-}
-
-ProtobufCMessage *pb_arena_unpack_within(struct arena *a,
-                                         const ProtobufCMessageDescriptor *descriptor,
-                                         struct slice bytes, uint32_t depth_max)
-{
-    if (!pb_depth_is_within(descriptor, bytes, depth_max))
-        return NULL;
-    ProtobufCAllocator allocator = pb_arena_allocator(a);
-    return protobuf_c_message_unpack(descriptor, &allocator, bytes.size, bytes.data);
+    ProtobufCMessage *message;
+    return pb_arena_decode(a, descriptor, bytes, PB_DEPTH_MAX, &message) == PB_OK ? message : NULL;
 }
 
 /* The messages in a field. One that is absent may be NULL. */

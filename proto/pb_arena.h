@@ -21,24 +21,28 @@ enum {
     PB_LOG_DEPTH_MAX = PB_DEPTH_MAX + 8,
 };
 
-/* An allocator that uses `a`: pass its address to an unpack function. */
-ProtobufCAllocator pb_arena_allocator(struct arena *a);
-
 /* Whether no message in `bytes` is nested deeper than depth_max; the outermost is at 1. May also be
  * false for input that would not unpack anyway. Costs next to nothing for types without
  * submessages. */
 bool pb_depth_is_within(const ProtobufCMessageDescriptor *descriptor, struct slice bytes,
                         uint32_t depth_max);
 
-/* NULL when malformed, deeper than PB_DEPTH_MAX, or larger than the arena allows. The caller casts
- * the result to the message's type. */
+enum pb_err {
+    PB_OK,
+    PB_E_MALFORMED, /* or nested too deeply */
+    PB_E_NOMEM,     /* the arena or the heap is exhausted; says nothing about the bytes */
+};
+
+/* depth_max: up to PB_LOG_DEPTH_MAX. The caller casts *ret_message, which is NULL after an error,
+ * to the message's type. */
+enum pb_err pb_arena_decode(struct arena *a, const ProtobufCMessageDescriptor *descriptor,
+                            struct slice bytes, uint32_t depth_max, ProtobufCMessage **ret_message)
+    __attribute__((warn_unused_result));
+
+/* pb_arena_decode with PB_DEPTH_MAX, for input that is simply refused whatever the error. NULL is
+ * no evidence of corruption, so do not use this for stored rows or log entries. */
 ProtobufCMessage *pb_arena_unpack(struct arena *a, const ProtobufCMessageDescriptor *descriptor,
                                   struct slice bytes);
-
-/* The same with a depth of the caller's choice, up to PB_LOG_DEPTH_MAX. */
-ProtobufCMessage *pb_arena_unpack_within(struct arena *a,
-                                         const ProtobufCMessageDescriptor *descriptor,
-                                         struct slice bytes, uint32_t depth_max);
 
 /* Whether an unpacked message can be packed and then unpacked again. No field has the number 0, and
  * protobuf-c refuses one; but if its tag has more bytes than it needs, protobuf-c keeps it as an

@@ -64,10 +64,11 @@ static void on_message(void *owner, struct grpc_call *grpc, struct slice message
         call = call_begin(owner, grpc);
     if (!call)
         return;
-    const ProtobufCMessage *request =
-        pb_arena_unpack(arena_of_request(call), call->method->request, message);
-    if (!request) {
-        api_call_abort(call, ETCD_E_BAD_MESSAGE);
+    ProtobufCMessage *request;
+    enum pb_err err = pb_arena_decode(arena_of_request(call), call->method->request, message,
+                                      PB_DEPTH_MAX, &request);
+    if (err != PB_OK) {
+        api_call_abort(call, err == PB_E_NOMEM ? ETCD_E_REQUEST_TOO_LARGE : ETCD_E_BAD_MESSAGE);
         return;
     }
     call->message = message;

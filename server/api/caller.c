@@ -12,14 +12,9 @@ static struct users *users_of(const struct api_call *call)
 
 static enum etcd_error error_of(struct services *s, enum kv_err err)
 {
-    if (err == KV_OK)
-        return ETCD_OK;
-    if (err == KV_E_BUSY || err == KV_E_NOMEM) {
-        s->views_refused++;
-        return ETCD_E_TOO_MANY_REQUESTS;
-    }
-    node_fail_store(s->options.node, node_kv(s->options.node), err);
-    return ETCD_E_STOPPED;
+    enum etcd_error error = node_read_error(s->options.node, node_kv(s->options.node), err);
+    s->views_refused += error == ETCD_E_TOO_MANY_REQUESTS;
+    return error;
 }
 
 /* ---- who ---- */

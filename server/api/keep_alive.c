@@ -141,7 +141,7 @@ static void on_checked(struct renewal *renewal, enum machine_err err, bool is_al
     struct api_call *call = renewal->stream->call;
     struct services *s = call->services;
     if (err != MACHINE_OK) {
-        api_call_abort(call, ETCD_E_STOPPED);
+        api_call_abort(call, err == MACHINE_E_NOMEM ? ETCD_E_TOO_MANY_REQUESTS : ETCD_E_STOPPED);
     } else if (!is_allowed) {
         api_call_abort(call, ETCD_E_PERMISSION_DENIED);
     } else {
@@ -156,8 +156,8 @@ static void check_free(struct services *s, struct kv_view *view, struct caller_k
     const struct kv *kv = kv_view_kv(view);
     kv_view_close(view);
     caller_keys_drop(keys);
-    if (err != MACHINE_OK && err != MACHINE_MORE)
-        node_fail_store(s->options.node, kv, err == MACHINE_E_CORRUPT ? KV_E_CORRUPT : KV_E_IO);
+    s->jobs_refused +=
+        node_read_error(s->options.node, kv, kv_err_of_machine(err)) == ETCD_E_TOO_MANY_REQUESTS;
 }
 
 static void refuse_busy(struct renewal *renewal)

@@ -171,7 +171,8 @@ static enum machine_err keys_list(struct lookup_job *job)
             break;
         if (attached.key.size == 0)
             continue;
-        if (!lookup_grow(job, &keys, sizeof(ProtobufCBinaryData), count)) {
+        if (!arena_copy(&job->arena, attached.key, &attached.key) ||
+            !lookup_grow(job, &keys, sizeof(ProtobufCBinaryData), count)) {
             machine_rows_close(&walk);
             return MACHINE_OK;
         }

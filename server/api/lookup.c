@@ -41,6 +41,7 @@ static void job_run(struct io_job *io_job)
 {
     struct lookup_job *job = LIST_ENTRY(io_job, struct lookup_job, job);
     job->err = job->answer(job);
+    auth_reader_done(&job->auth_reader);
     arena_done(&job->arena); /* freed here, since returning many pages takes time (I10) */
 }
 
@@ -57,9 +58,7 @@ static void job_free(struct lookup_job *job)
 
 static void job_answer(struct lookup_job *job, struct api_call *call)
 {
-    if (job->err != MACHINE_OK) {
-        api_call_finish(call, ETCD_E_STOPPED);
-    } else if (job->error != ETCD_OK) {
+    if (job->error != ETCD_OK) {
         api_call_finish(call, job->error);
     } else if (!job->response) {
         api_call_finish(call, ETCD_E_RESPONSE_TOO_LARGE);
@@ -73,11 +72,11 @@ static void job_done(struct io_job *io_job)
 {
     struct lookup_job *job = LIST_ENTRY(io_job, struct lookup_job, job);
     service_job_end(job->services);
+    if (job->err != MACHINE_OK)
+        job->error = node_read_error(job->services->options.node, kv_view_kv(job->view),
+                                     kv_err_of_machine(job->err));
     if (job->call)
         job_answer(job, job->call->call);
-    if (job->err != MACHINE_OK)
-        node_fail_store(job->services->options.node, kv_view_kv(job->view),
-                        job->err == MACHINE_E_CORRUPT ? KV_E_CORRUPT : KV_E_IO);
     job_free(job);
 }
 

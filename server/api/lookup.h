@@ -16,6 +16,7 @@ struct lookup_call;
 struct lookup_job {
     struct kv_view *view;
     struct arena arena;
+    struct auth_reader auth_reader;
     const void *question; /* a copy */
     Etcdserverpb__ResponseHeader header;
     struct slice user; /* who asks, and which keys this user may use */
@@ -31,7 +32,7 @@ struct lookup_job {
     size_t response_bytes;
 };
 
-/* Makes the answer with lookup_pack. An error other than MACHINE_OK stops the node. */
+/* Makes the answer with lookup_pack. Errors are handled by node_read_error. */
 typedef enum machine_err lookup_fn(struct lookup_job *job);
 
 /* Takes the call over. The question is copied as it is, so it contains no pointers. */

@@ -97,6 +97,11 @@ static enum bolt_err keys_attach(struct parts *p)
         last = key.key;
         if (!is_newest || key.lease == 0 || !lease_is_there(p, key.lease))
             continue;
+        if (key.key.size > MACHINE_LEASE_KEY_BYTES_MAX) {
+            snprintf(p->file->bolt.detail, sizeof p->file->bolt.detail,
+                     "a key with a lease is longer than %d bytes", MACHINE_LEASE_KEY_BYTES_MAX);
+            return BOLT_E_DAMAGED;
+        }
         struct attached_key attached;
         struct slice row_key = attached_key_make(&attached, key.lease, key.key);
         if (!row_add(p, MACHINE_PART_LEASE_KEYS, row_key,
@@ -111,12 +116,13 @@ static enum bolt_err keys_attach(struct parts *p)
 static bool row_is_sound(const struct etcd_part *part, struct slice key, struct slice value)
 {
     struct arena arena;
-    bool is_sound = key.size > 0 && key.size <= AUTH_NAME_BYTES_MAX;
+    bool is_sound =
+        key.size > 0 && key.size <= AUTH_NAME_BYTES_MAX && value.size <= KV_ROW_BYTES_MAX;
     const ProtobufCMessageDescriptor *message =
         part->part == MACHINE_PART_USERS   ? &authpb__user__descriptor
         : part->part == MACHINE_PART_ROLES ? &authpb__role__descriptor
                                            : NULL;
-    arena_init(&arena, AUTH_PARSED_BYTES_MAX);
+    arena_init(&arena, SIZE_MAX); /* as in struct auth_reader */
     if (is_sound && message)
         is_sound = pb_arena_unpack(&arena, message, value) != NULL;
     arena_done(&arena);

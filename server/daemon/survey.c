@@ -35,10 +35,11 @@ static void note_key(struct survey *s, ProtobufCBinaryData key)
 
 static void note_command(struct survey *s, struct slice payload)
 {
-    const Holdfastpb__Command *command = (const Holdfastpb__Command *)pb_arena_unpack_within(
-        &s->arena, &holdfastpb__command__descriptor, payload, PB_LOG_DEPTH_MAX);
-    if (!command)
+    ProtobufCMessage *message;
+    if (pb_arena_decode(&s->arena, &holdfastpb__command__descriptor, payload, PB_LOG_DEPTH_MAX,
+                        &message) != PB_OK)
         return;
+    const Holdfastpb__Command *command = (const Holdfastpb__Command *)message;
     if (command->command_case == HOLDFASTPB__COMMAND__COMMAND_PUT)
         note_key(s, command->put->key);
     else if (command->command_case == HOLDFASTPB__COMMAND__COMMAND_DELETE_RANGE)

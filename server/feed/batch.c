@@ -140,6 +140,16 @@ static void match(struct feed_batch *b)
     b->records++;
 }
 
+/* Ends the batch after an error, or when it is full. A record that does not fit into memory fills
+ * it, too; that is no fault of the store. */
+static enum feed_batch_result batch_stop(struct feed_batch *b)
+{
+    if (b->kv_err != KV_OK && b->kv_err != KV_E_NOMEM)
+        return FEED_BATCH_FAILED;
+    b->is_full = true;
+    return b->revision >= b->first ? FEED_BATCH_DONE : FEED_BATCH_FULL;
+}
+
 enum feed_batch_result feed_batch_fill(struct feed_batch *b, uint64_t records_now)
 {
     for (uint64_t i = 0; i < records_now; i++) {
@@ -147,7 +157,7 @@ enum feed_batch_result feed_batch_fill(struct feed_batch *b, uint64_t records_no
         arena_reset(&b->scratch);
         b->kv_err = kv_changes_next(&b->changes, &b->scratch, &b->record, &found);
         if (b->kv_err != KV_OK)
-            return FEED_BATCH_FAILED;
+            return batch_stop(b);
         if (!found) {
             b->revision = b->changes.last;
             return FEED_BATCH_DONE;
@@ -158,10 +168,8 @@ enum feed_batch_result feed_batch_fill(struct feed_batch *b, uint64_t records_no
                 return FEED_BATCH_DONE;
         }
         match(b);
-        if (b->kv_err != KV_OK)
-            return FEED_BATCH_FAILED;
-        if (b->is_full)
-            return b->revision >= b->first ? FEED_BATCH_DONE : FEED_BATCH_FULL;
+        if (b->kv_err != KV_OK || b->is_full)
+            return batch_stop(b);
     }
     return FEED_BATCH_MORE;
 }

@@ -19,18 +19,10 @@ enum { DELETE_SLICE_USERS = 500 };
 
 /* ---- reading rows ---- */
 
-static enum kv_err kv_err_of(enum machine_err err)
-{
-    return err == MACHINE_OK          ? KV_OK
-           : err == MACHINE_E_NOMEM   ? KV_E_NOMEM
-           : err == MACHINE_E_CORRUPT ? KV_E_CORRUPT
-                                      : KV_E_IO;
-}
-
 /* Reads the message in a row; NULL: there is none. */
 static enum machine_err row_read(struct kv_view *view, enum machine_part_id part, struct slice name,
-                                 const ProtobufCMessageDescriptor *descriptor, struct arena *arena,
-                                 ProtobufCMessage **ret_message)
+                                 const ProtobufCMessageDescriptor *descriptor,
+                                 struct auth_reader *reader, ProtobufCMessage **ret_message)
 {
     struct slice row;
     bool found = false;
@@ -40,28 +32,37 @@ static enum machine_err row_read(struct kv_view *view, enum machine_part_id part
         err = machine_row_get(view, part, name, &row, &found);
     if (err != MACHINE_OK || !found)
         return err;
-    *ret_message = pb_arena_unpack(arena, descriptor, row);
-    return *ret_message ? MACHINE_OK : MACHINE_E_CORRUPT;
+    reader->arena.bytes_max = SIZE_MAX;
+    enum pb_err decoded =
+        pb_arena_decode(&reader->arena, descriptor, row, PB_DEPTH_MAX, ret_message);
+    if (decoded != PB_OK)
+        return decoded == PB_E_NOMEM ? MACHINE_E_NOMEM : MACHINE_E_CORRUPT;
+    return MACHINE_OK;
 }
 
-enum kv_err auth_user_read(struct kv_view *view, struct slice name, struct arena *arena,
+enum kv_err auth_user_read(struct kv_view *view, struct slice name, struct auth_reader *reader,
                            Authpb__User **ret_user)
 {
     ProtobufCMessage *message;
     enum machine_err err =
-        row_read(view, MACHINE_PART_USERS, name, &authpb__user__descriptor, arena, &message);
+        row_read(view, MACHINE_PART_USERS, name, &authpb__user__descriptor, reader, &message);
     *ret_user = (Authpb__User *)message;
-    return kv_err_of(err);
+    return kv_err_of_machine(err);
 }
 
-enum kv_err auth_role_read(struct kv_view *view, struct slice name, struct arena *arena,
+enum kv_err auth_role_read(struct kv_view *view, struct slice name, struct auth_reader *reader,
                            Authpb__Role **ret_role)
 {
     ProtobufCMessage *message;
     enum machine_err err =
-        row_read(view, MACHINE_PART_ROLES, name, &authpb__role__descriptor, arena, &message);
+        row_read(view, MACHINE_PART_ROLES, name, &authpb__role__descriptor, reader, &message);
     *ret_role = (Authpb__Role *)message;
-    return kv_err_of(err);
+    return kv_err_of_machine(err);
+}
+
+void auth_reader_done(struct auth_reader *reader)
+{
+    arena_done(&reader->arena);
 }
 
 bool machine_changes_auth(struct slice payload)
@@ -123,6 +124,7 @@ enum machine_err machine_token_key_load(struct machine *m, struct slice key, str
 /* One change of users and roles, or a slice of it. */
 struct auth_run {
     struct machine_write *w;
+    struct auth_reader reader;
     enum etcd_error error;
     bool is_changed; /* so the revision rises */
 };
@@ -177,13 +179,13 @@ static enum machine_err role_put(struct auth_run *run, const Authpb__Role *role)
 static enum machine_err user_get(struct auth_run *run, const char *name, Authpb__User **ret_user)
 {
     struct machine *m = run->w->m;
-    return machine_err_of_kv(auth_user_read(m->view, slice_of_text(name), &m->scratch, ret_user));
+    return machine_err_of_kv(auth_user_read(m->view, slice_of_text(name), &run->reader, ret_user));
 }
 
 static enum machine_err role_get(struct auth_run *run, const char *name, Authpb__Role **ret_role)
 {
     struct machine *m = run->w->m;
-    return machine_err_of_kv(auth_role_read(m->view, slice_of_text(name), &m->scratch, ret_role));
+    return machine_err_of_kv(auth_role_read(m->view, slice_of_text(name), &run->reader, ret_role));
 }
 
 static enum machine_err refuse(struct auth_run *run, enum etcd_error error)
@@ -378,11 +380,12 @@ static enum machine_err role_take_from_all(struct auth_run *run, const char *nam
         }
         if (!memmem(row.data, row.size, name, strlen(name)))
             continue; /* saves unpacking most of them */
-        err = machine_err_of_kv(auth_user_read(m->view, key, &m->scratch, &user));
+        err = machine_err_of_kv(auth_user_read(m->view, key, &run->reader, &user));
         if (err == MACHINE_OK && user && auth_has_role(user, name)) {
             role_take_from(user, name);
             err = user_put(run, user);
         }
+        auth_reader_done(&run->reader);
     }
     machine_rows_close(&walk);
     return err;
@@ -510,6 +513,7 @@ enum machine_err machine_apply_auth(struct machine_write *w, const Holdfastpb__C
     if (which >= sizeof changes / sizeof changes[0] || !changes[which])
         return MACHINE_E_UNKNOWN;
     enum machine_err err = run.error == ETCD_OK ? changes[which](&run, change) : MACHINE_OK;
+    auth_reader_done(&run.reader);
     if (err == MACHINE_OK && run.is_changed)
         err = revision_rise(&run);
     if (reply)

@@ -22,7 +22,6 @@ enum {
      * millisecond (I10). */
     AUTH_ROLE_BYTES_MAX = 256 << 10,
     AUTH_USER_BYTES_MAX = 64 << 10,
-    AUTH_PARSED_BYTES_MAX = 16 << 20, /* memory for either, unpacked */
     AUTH_SECRET_BYTES = 32,
     AUTH_TOKEN_KEYS = 2,
 };
@@ -51,11 +50,19 @@ static inline uint64_t auth_epoch(const struct auth_status *status)
  * any bytes. */
 bool machine_changes_auth(struct slice payload);
 
-/* Return NULL in *ret for a name that does not exist. */
-enum kv_err auth_user_read(struct kv_view *view, struct slice name, struct arena *arena,
+/* Owns decoded rows; starts zeroed. It is not a caller's arena and has no cap, so a row that could
+ * be written can always be read, whatever the request looks like. The size of a row bounds it. */
+struct auth_reader {
+    struct arena arena;
+};
+
+/* Return NULL in *ret for a name that does not exist. The result lives until auth_reader_done.
+ * KV_E_NOMEM: the heap is exhausted. */
+enum kv_err auth_user_read(struct kv_view *view, struct slice name, struct auth_reader *reader,
                            Authpb__User **ret_user) __attribute__((warn_unused_result));
-enum kv_err auth_role_read(struct kv_view *view, struct slice name, struct arena *arena,
+enum kv_err auth_role_read(struct kv_view *view, struct slice name, struct auth_reader *reader,
                            Authpb__Role **ret_role) __attribute__((warn_unused_result));
+void auth_reader_done(struct auth_reader *reader); /* it can be used again */
 
 bool auth_has_role(const Authpb__User *user, const char *role);
 

@@ -192,22 +192,6 @@ enum machine_err machine_compacted_at_0_load(struct machine *m, struct slice key
 enum machine_err machine_alarms_review(struct machine_write *w, bool is_new_cluster)
     __attribute__((warn_unused_result));
 
-static inline enum machine_err machine_err_of_kv(enum kv_err err)
-{
-    switch (err) {
-    case KV_OK:
-        return MACHINE_OK;
-    case KV_E_NOMEM:
-        return MACHINE_E_NOMEM;
-    case KV_E_CORRUPT:
-        return MACHINE_E_CORRUPT;
-    case KV_E_BUSY:
-    case KV_E_IO:
-        break;
-    }
-    return MACHINE_E_STORE;
-}
-
 /* Whether the payload of an entry holds this command, without decoding it. */
 bool machine_payload_is(struct slice payload, Holdfastpb__Command__CommandCase command);
 

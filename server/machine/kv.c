@@ -34,6 +34,10 @@ enum machine_err machine_check_put(struct machine_write *w, const Etcdserverpb__
                                    enum etcd_error *ret_error)
 {
     *ret_error = ETCD_OK;
+    if (r->lease != 0 && r->key.len > MACHINE_LEASE_KEY_BYTES_MAX) {
+        *ret_error = ETCD_E_REQUEST_TOO_LARGE;
+        return MACHINE_OK;
+    }
     if (r->lease != 0) {
         struct machine_lease lease;
         bool is_granted;

@@ -24,6 +24,15 @@ const char *machine_strerror(enum machine_err err)
     return "unknown error";
 }
 
+enum kv_err kv_err_of_machine(enum machine_err err)
+{
+    if (err == MACHINE_OK || err == MACHINE_MORE)
+        return KV_OK;
+    if (err == MACHINE_E_NOMEM)
+        return KV_E_NOMEM;
+    return err == MACHINE_E_CORRUPT ? KV_E_CORRUPT : KV_E_IO;
+}
+
 enum machine_err machine_open(struct machine **ret_m, struct kv *kv, struct membership *membership,
                               const struct machine_state *state)
 {
@@ -372,12 +381,14 @@ static enum machine_err apply_command(struct machine_write *w, const Holdfastpb_
 
 static enum machine_err apply_payload(struct machine_write *w, struct machine_reply *reply)
 {
-    Holdfastpb__Command *command = (Holdfastpb__Command *)pb_arena_unpack_within(
-        &w->m->scratch, &holdfastpb__command__descriptor, w->payload, PB_LOG_DEPTH_MAX);
+    ProtobufCMessage *message;
+    enum pb_err err = pb_arena_decode(&w->m->scratch, &holdfastpb__command__descriptor, w->payload,
+                                      PB_LOG_DEPTH_MAX, &message);
     /* The entry's checksum matched, so its bytes are what the leader proposed, and the leader
      * checked them. */
-    if (!command)
-        return MACHINE_E_UNKNOWN;
+    if (err != PB_OK)
+        return err == PB_E_NOMEM ? MACHINE_E_NOMEM : MACHINE_E_UNKNOWN;
+    const Holdfastpb__Command *command = (const Holdfastpb__Command *)message;
     /* An entry that is half applied was let past already. */
     if (!w->m->half.is_begun && long_delete_holds(w->m, command))
         return MACHINE_WAITS;

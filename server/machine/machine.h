@@ -61,7 +61,29 @@ enum { MACHINE_TXN_COMPARES_MAX = 100000 };
  * copy. The copies stay in memory until its end. A single value may be larger. */
 enum { MACHINE_TXN_COMPARED_BYTES_MAX = 256 << 20, MACHINE_TXN_COPIED_BYTES_MAX = 32 << 20 };
 
+/* The longest key that can be attached to a lease: the attachment is a row that holds the key. */
+enum { MACHINE_LEASE_KEY_BYTES_MAX = KV_ROW_BYTES_MAX };
+
 const char *machine_strerror(enum machine_err err);
+
+static inline enum machine_err machine_err_of_kv(enum kv_err err)
+{
+    switch (err) {
+    case KV_OK:
+        return MACHINE_OK;
+    case KV_E_NOMEM:
+        return MACHINE_E_NOMEM;
+    case KV_E_CORRUPT:
+        return MACHINE_E_CORRUPT;
+    case KV_E_BUSY:
+    case KV_E_IO:
+        break;
+    }
+    return MACHINE_E_STORE;
+}
+
+/* For the result of reading rows, which is MACHINE_OK, MACHINE_MORE or an error of the store. */
+enum kv_err kv_err_of_machine(enum machine_err err);
 
 struct machine_lease {
     int64_t id;

@@ -50,8 +50,8 @@ enum machine_err machine_row_put(struct machine_write *w, enum machine_part_id p
 enum machine_err machine_row_remove(struct machine_write *w, enum machine_part_id part,
                                     struct slice key) __attribute__((warn_unused_result));
 
-/* While an entry is applied, machine_view(w) includes the changes that it has made so far. Slices
- * live as long as the view. */
+/* While an entry is applied, machine_view(w) includes the changes that it has made so far. A row
+ * is valid until the next machine_row_get with that view. */
 struct kv_view *machine_view(const struct machine_write *w);
 enum machine_err machine_row_get(struct kv_view *view, enum machine_part_id part, struct slice key,
                                  struct slice *ret_row, bool *ret_found)

@@ -167,9 +167,9 @@ void machine_touch(struct kv_view *view, struct slice payload, struct arena *scr
     struct touch t = { .view = view, .scratch = scratch, .keys_left = TOUCH_KEYS_MAX };
     arena_init(&t.value, scratch->bytes_max);
     arena_reset(scratch);
-    const Holdfastpb__Command *command = (const Holdfastpb__Command *)pb_arena_unpack_within(
-        scratch, &holdfastpb__command__descriptor, payload, PB_LOG_DEPTH_MAX);
-    if (command)
-        touch_command(&t, command);
+    ProtobufCMessage *command;
+    if (pb_arena_decode(scratch, &holdfastpb__command__descriptor, payload, PB_LOG_DEPTH_MAX,
+                        &command) == PB_OK)
+        touch_command(&t, (const Holdfastpb__Command *)command);
     arena_done(&t.value);
 }

@@ -33,7 +33,6 @@ struct users {
     uint64_t role_changes; /* how often a role was forgotten */
     size_t next_user;      /* where to look for one to drop */
     size_t next_role;
-    struct arena arena; /* for one row */
 };
 
 /* ---- dropping ---- */
@@ -109,12 +108,13 @@ static enum kv_err role_read(struct users *u, struct kv_view *view, struct slice
 {
     Authpb__Role none = AUTHPB__ROLE__INIT;
     Authpb__Role *row;
-    arena_reset(&u->arena);
-    enum kv_err err = auth_role_read(view, name, &u->arena, &row);
+    struct auth_reader reader = { 0 };
+    enum kv_err err = auth_role_read(view, name, &reader, &row);
+    struct permits *permits = err == KV_OK ? permits_make(row ? row : &none) : NULL;
+    auth_reader_done(&reader);
     if (err != KV_OK)
         return err;
     struct known_role *role = malloc(sizeof *role + name.size);
-    struct permits *permits = permits_make(row ? row : &none);
     if (!role || !permits) {
         free(role);
         permits_unref(permits);
@@ -205,11 +205,12 @@ static enum kv_err user_read(struct users *u, struct kv_view *view, struct slice
                              struct known_user **ret_known)
 {
     Authpb__User *row;
-    arena_reset(&u->arena);
-    enum kv_err err = auth_user_read(view, name, &u->arena, &row);
+    struct auth_reader reader = { 0 };
+    enum kv_err err = auth_user_read(view, name, &reader, &row);
+    struct known_user *known = err == KV_OK ? user_make(name, row) : NULL;
+    auth_reader_done(&reader);
     if (err != KV_OK)
         return err;
-    struct known_user *known = user_make(name, row);
     if (!known)
         return KV_E_NOMEM;
     u->bytes += known->bytes;
@@ -269,7 +270,6 @@ struct users *users_open(struct kv *kv, const struct auth_status *auth)
     u->auth = auth;
     map_init(&u->users, kv_hash_seed_new(kv), SIZE_MAX);
     map_init(&u->roles, kv_hash_seed_new(kv), SIZE_MAX);
-    arena_init(&u->arena, AUTH_PARSED_BYTES_MAX);
     return u;
 }
 
@@ -290,6 +290,5 @@ void users_close(struct users *u)
         role_drop(u, role);
     map_done(&u->users);
     map_done(&u->roles);
-    arena_done(&u->arena);
     free(u);
 }

@@ -389,11 +389,14 @@ enum membership_err membership_decode(struct membership *m, struct slice bytes)
 {
     struct arena a;
     arena_init(&a, 2 * (size_t)TEXTS_BYTES_MAX);
-    Holdfastpb__Membership *pb =
-        (Holdfastpb__Membership *)pb_arena_unpack(&a, &holdfastpb__membership__descriptor, bytes);
+    ProtobufCMessage *pb;
+    enum pb_err decoded =
+        pb_arena_decode(&a, &holdfastpb__membership__descriptor, bytes, PB_DEPTH_MAX, &pb);
     struct membership made;
     membership_init(&made);
-    enum membership_err err = pb ? members_of_pb(&made, pb) : MEMBERSHIP_E_MALFORMED;
+    enum membership_err err = decoded == PB_E_NOMEM ? MEMBERSHIP_E_NOMEM : MEMBERSHIP_E_MALFORMED;
+    if (decoded == PB_OK)
+        err = members_of_pb(&made, (const Holdfastpb__Membership *)pb);
     err = membership_replace(m, &made, err);
     arena_done(&a);
     return err;

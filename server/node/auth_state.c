@@ -194,12 +194,7 @@ enum etcd_error node_authorise_admin(struct node *node, const struct node_caller
                                     .password_revision = caller->password_revision };
     enum etcd_error error;
     enum kv_err err = access_check(users, NULL, &who, ACCESS_ADMIN, NULL, &error);
-    if (err == KV_OK)
-        return error;
-    if (err == KV_E_BUSY || err == KV_E_NOMEM)
-        return ETCD_E_TOO_MANY_REQUESTS;
-    node_fail_store(node, node->kv, err);
-    return ETCD_E_STOPPED;
+    return err == KV_OK ? error : node_read_error(node, node->kv, err);
 }
 
 /* ---- the part ---- */

@@ -282,7 +282,7 @@ static void load_done(struct io_job *job)
     else if (is_wanted && load->err == MACHINE_E_NOMEM)
         node_fail(node, EXIT_CODE_FAILURE, "the leases cannot be read", "out of memory");
     else if (is_wanted)
-        node_fail_store(node, kv, load->err == MACHINE_E_CORRUPT ? KV_E_CORRUPT : KV_E_IO);
+        node_fail_store(node, kv, kv_err_of_machine(load->err));
     table_release(node, load->table);
     free(load);
 }

@@ -332,6 +332,11 @@ const struct membership *node_membership(const struct node *node); /* the applie
  * node goes on: the old store is about to be closed, and the new one is sound. */
 void node_fail_store(struct node *node, const struct kv *kv, enum kv_err err);
 
+/* Turns the result of a read on behalf of a request into the request's error. A lack of memory or
+ * views refuses the request; only an I/O error or damage goes on to node_fail_store. */
+enum etcd_error node_read_error(struct node *node, const struct kv *kv, enum kv_err err)
+    __attribute__((warn_unused_result));
+
 struct node_status {
     uint64_t cluster_id;
     uint64_t member_id;

@@ -282,10 +282,12 @@ static void refuse_other_levels(struct node *node)
  * that received it first did (I9). */
 static bool command_is_sound(struct node *node, struct slice bytes)
 {
-    arena_reset(&node->propose->scratch);
-    const Holdfastpb__Command *command = (const Holdfastpb__Command *)pb_arena_unpack_within(
-        &node->propose->scratch, &holdfastpb__command__descriptor, bytes, PB_DEPTH_MAX + 1);
-    return command && check_command(command, &node->propose->scratch) == ETCD_OK;
+    struct arena *scratch = &node->propose->scratch;
+    ProtobufCMessage *command;
+    arena_reset(scratch);
+    return pb_arena_decode(scratch, &holdfastpb__command__descriptor, bytes, PB_DEPTH_MAX + 1,
+                           &command) == PB_OK &&
+           check_command((const Holdfastpb__Command *)command, scratch) == ETCD_OK;
 }
 
 void node_on_forward(void *owner, uint64_t member, const struct peer_forward *forward)

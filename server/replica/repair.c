@@ -88,6 +88,16 @@ void node_fail_store(struct node *node, const struct kv *kv, enum kv_err err)
         node_fail(node, EXIT_CODE_IO, "the store cannot be read", kv_strerror(err));
 }
 
+enum etcd_error node_read_error(struct node *node, const struct kv *kv, enum kv_err err)
+{
+    if (err == KV_OK)
+        return ETCD_OK;
+    if (err == KV_E_BUSY || err == KV_E_NOMEM)
+        return ETCD_E_TOO_MANY_REQUESTS;
+    node_fail_store(node, kv, err);
+    return ETCD_E_STOPPED;
+}
+
 void node_fail_damaged(struct node *node, const char *what, const char *why)
 {
     fail_marked(node, REPAIR_CAUSE_ROW, what, why);

@@ -230,24 +230,23 @@ static enum etcd_error hash_read(struct login *l, char hash[PASSWORD_HASH_BYTES 
     struct services *s = l->call->services;
     struct kv *kv = node_kv(s->options.node);
     struct kv_view *view;
-    Authpb__User *user;
-    if (kv_view_open(kv, &view) != KV_OK) {
-        s->views_refused++;
-        return ETCD_E_TOO_MANY_REQUESTS;
+    struct auth_reader reader = { 0 };
+    Authpb__User *user = NULL;
+    enum kv_err err = kv_view_open(kv, &view);
+    if (err == KV_OK) {
+        err = auth_user_read(view, slice_of_text(l->asked->name), &reader, &user);
+        kv_view_close(view);
     }
-    enum kv_err err = auth_user_read(view, slice_of_text(l->asked->name), l->call->arena, &user);
-    kv_view_close(view);
-    if (err != KV_OK) {
-        node_fail_store(s->options.node, kv, err);
-        return ETCD_E_STOPPED;
-    }
+    enum etcd_error error = node_read_error(s->options.node, kv, err);
+    s->views_refused += error == ETCD_E_TOO_MANY_REQUESTS;
     if (user && user->options && user->options->no_password)
-        return ETCD_E_NO_PASSWORD_USER;
+        error = ETCD_E_NO_PASSWORD_USER;
     password_hash_of_nobody(s->options.bcrypt_cost, hash);
     if (user && user->password.len == PASSWORD_HASH_BYTES)
         memcpy(hash, user->password.data, PASSWORD_HASH_BYTES);
     l->password_revision = user ? user->password_revision : 0;
-    return ETCD_OK;
+    auth_reader_done(&reader);
+    return error;
 }
 
 static void login_begin(struct login *l)

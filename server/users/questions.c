@@ -25,11 +25,6 @@ static void ask_for_name(struct api_call *call, const char *name, lookup_fn *ans
     api_lookup(call, answer, &question, sizeof question);
 }
 
-static enum machine_err err_of(enum kv_err err)
-{
-    return err == KV_OK ? MACHINE_OK : err == KV_E_CORRUPT ? MACHINE_E_CORRUPT : MACHINE_E_STORE;
-}
-
 static enum machine_err user_answer(struct lookup_job *job)
 {
     const struct name_question *q = job->question;
@@ -38,10 +33,10 @@ static enum machine_err user_answer(struct lookup_job *job)
         job->error = ETCD_E_PERMISSION_DENIED;
         return MACHINE_OK;
     }
-    enum kv_err err = auth_user_read(job->view, slice_of_text(q->name), &job->arena, &user);
+    enum kv_err err = auth_user_read(job->view, slice_of_text(q->name), &job->auth_reader, &user);
     if (!user) {
         job->error = ETCD_E_USER_NOT_FOUND;
-        return err_of(err);
+        return machine_err_of_kv(err);
     }
     Etcdserverpb__AuthUserGetResponse response = ETCDSERVERPB__AUTH_USER_GET_RESPONSE__INIT;
     response.header = &job->header;
@@ -63,16 +58,16 @@ static enum machine_err role_answer(struct lookup_job *job)
     Authpb__User *user = NULL;
     Authpb__Role *role = NULL;
     enum kv_err err =
-        job->keys.has_all ? KV_OK : auth_user_read(job->view, job->user, &job->arena, &user);
+        job->keys.has_all ? KV_OK : auth_user_read(job->view, job->user, &job->auth_reader, &user);
     if (err == KV_OK && !job->keys.has_all && !(user && auth_has_role(user, q->name))) {
         job->error = ETCD_E_PERMISSION_DENIED;
         return MACHINE_OK;
     }
     if (err == KV_OK)
-        err = auth_role_read(job->view, slice_of_text(q->name), &job->arena, &role);
+        err = auth_role_read(job->view, slice_of_text(q->name), &job->auth_reader, &role);
     if (!role) {
         job->error = ETCD_E_ROLE_NOT_FOUND;
-        return err_of(err);
+        return machine_err_of_kv(err);
     }
     /* The role root has no rows of permissions, but all keys (etcd: rootPerm). */
     uint8_t open_end = 0;

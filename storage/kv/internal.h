@@ -10,7 +10,9 @@
 #include "storage/tree/key.h"
 
 enum {
-    KV_PART_BYTES_MAX = 1 << 30, /* of decrypted rows that one view has read */
+    /* Memory for one decrypted row. Rows must not accumulate: how many of them a view reads is up
+     * to clients, and running out of memory while applying an entry stops every member. */
+    KV_PART_BYTES_MAX = 2 * KV_ROW_BYTES_MAX,
 };
 
 struct kv {

@@ -174,7 +174,7 @@ enum { KV_ROW_KEY_BYTES_MAX = 480, KV_ROW_BYTES_MAX = 1 << 20, KV_ROW_PREFIX_BYT
 enum kv_err kv_insert_row(struct kv *kv, struct kv_record *row) __attribute__((warn_unused_result));
 
 /* Reads a row as the view shows it. On the loop's own view this includes rows that were inserted
- * after the view was opened. The slice lives as long as the view. */
+ * after the view was opened. The slice is valid until the next call with this view. */
 enum kv_err kv_view_row(struct kv_view *view, struct slice key, struct slice *ret_row,
                         bool *ret_found) __attribute__((warn_unused_result));
 
@@ -187,6 +187,7 @@ struct kv_rows {
     struct MDB_cursor *cursor;
     struct kv_record row; /* the next row of the tree */
     bool row_found;
+    struct arena decrypted[2]; /* for that row, and for the one before it */
     uint8_t prefix[KV_ROW_PREFIX_BYTES_MAX];
     size_t prefix_bytes;
     /* The caller may set this after opening. Then removed rows that are still in memory are
@@ -201,7 +202,7 @@ enum kv_err kv_rows_open(struct kv_rows *walk, struct kv_view *view, struct slic
 /* Ends the walk behind the keys with this prefix, which `start` has, too. Otherwise the end is
  * found only at the next row that exists, behind any number of removed ones. */
 void kv_rows_within(struct kv_rows *walk, struct slice prefix);
-/* The slices live as long as the view. */
+/* The key lives as long as the view, the row until the next call with this walk. */
 enum kv_err kv_rows_next(struct kv_rows *walk, struct slice *ret_key, struct slice *ret_row,
                          bool *ret_found) __attribute__((warn_unused_result));
 void kv_rows_close(struct kv_rows *walk); /* a second call has no effect */

@@ -40,6 +40,7 @@ enum kv_err kv_view_row(struct kv_view *view, struct slice key, struct slice *re
         }
     }
     struct kv_record row;
+    arena_reset(&view->parts);
     enum store_err err = part_tree_get(view->txn, view->kv->trees.part, key, view->published_index,
                                        &view->parts, &row, ret_found);
     if (err == STORE_OK && *ret_found)
@@ -52,6 +53,8 @@ enum kv_err kv_view_row(struct kv_view *view, struct slice key, struct slice *re
 enum kv_err kv_rows_open(struct kv_rows *walk, struct kv_view *view, struct slice start)
 {
     *walk = (struct kv_rows){ .view = view };
+    arena_init(&walk->decrypted[0], KV_PART_BYTES_MAX);
+    arena_init(&walk->decrypted[1], KV_PART_BYTES_MAX);
     for (size_t i = 0; i < view->memtable_count; i++) {
         const struct memtable *rows = memtable_rows(view->memtables[i]);
         walk->nodes[i] = rows ? memtable_seek(rows, start, INT64_MAX) : NULL;
@@ -60,7 +63,7 @@ enum kv_err kv_rows_open(struct kv_rows *walk, struct kv_view *view, struct slic
     if (rc != 0)
         return kv_err_of_store(store_err_of_mdb(rc));
     enum store_err err = part_tree_seek(walk->cursor, start, PART_TREE_AT, view->published_index,
-                                        &view->parts, &walk->row, &walk->row_found);
+                                        &walk->decrypted[0], &walk->row, &walk->row_found);
     if (err != STORE_OK)
         kv_rows_close(walk);
     return kv_err_of_store(err);
@@ -81,6 +84,8 @@ static bool is_within(const struct kv_rows *walk, struct slice key)
 
 void kv_rows_close(struct kv_rows *walk)
 {
+    arena_done(&walk->decrypted[0]);
+    arena_done(&walk->decrypted[1]);
     if (walk->cursor)
         mdb_cursor_close(walk->cursor);
     walk->cursor = NULL;
@@ -114,8 +119,12 @@ static enum store_err pass(struct kv_rows *walk, struct slice key)
     }
     if (!walk->row_found || !slice_equal(walk->row.key, key))
         return STORE_OK;
+    struct arena older = walk->decrypted[1];
+    walk->decrypted[1] = walk->decrypted[0];
+    walk->decrypted[0] = older;
+    arena_reset(&walk->decrypted[0]);
     return part_tree_seek(walk->cursor, key, PART_TREE_BEHIND, walk->view->published_index,
-                          &walk->view->parts, &walk->row, &walk->row_found);
+                          &walk->decrypted[0], &walk->row, &walk->row_found);
 }
 
 enum kv_err kv_rows_next(struct kv_rows *walk, struct slice *ret_key, struct slice *ret_row,

@@ -206,10 +206,12 @@ enum snapshot_err snapshot_meta_decode(struct slice bytes, struct arena *arena,
 {
     if (bytes.size > SNAPSHOT_META_BYTES_MAX)
         return SNAPSHOT_E_BAD;
-    const Holdfastpb__SnapshotMeta *m = (const Holdfastpb__SnapshotMeta *)pb_arena_unpack(
-        arena, &holdfastpb__snapshot_meta__descriptor, bytes);
-    if (m == NULL)
-        return SNAPSHOT_E_BAD;
+    ProtobufCMessage *message;
+    enum pb_err err = pb_arena_decode(arena, &holdfastpb__snapshot_meta__descriptor, bytes,
+                                      PB_DEPTH_MAX, &message);
+    if (err != PB_OK)
+        return err == PB_E_NOMEM ? SNAPSHOT_E_NOMEM : SNAPSHOT_E_BAD;
+    const Holdfastpb__SnapshotMeta *m = (const Holdfastpb__SnapshotMeta *)message;
     struct raft_pos applied = { .term = m->applied_term, .index = m->applied_index };
     *ret_meta = (struct snapshot_meta){
         .cluster_id = m->cluster_id,

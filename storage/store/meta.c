@@ -145,11 +145,13 @@ enum store_err store_meta_get(MDB_txn *txn, MDB_dbi dbi, struct arena *arena,
     enum store_err err = row_get(txn, dbi, &row);
     if (err != STORE_OK)
         return err;
-    const Holdfastpb__StoreMeta *m = (const Holdfastpb__StoreMeta *)pb_arena_unpack(
-        arena, &holdfastpb__store_meta__descriptor,
-        slice_of(row.data + AT_MESSAGE, row.size - AT_MESSAGE));
-    if (m == NULL)
-        return STORE_E_CORRUPT;
+    ProtobufCMessage *message;
+    enum pb_err decoded = pb_arena_decode(arena, &holdfastpb__store_meta__descriptor,
+                                          slice_of(row.data + AT_MESSAGE, row.size - AT_MESSAGE),
+                                          PB_DEPTH_MAX, &message);
+    if (decoded != PB_OK)
+        return decoded == PB_E_NOMEM ? STORE_E_NOMEM : STORE_E_CORRUPT;
+    const Holdfastpb__StoreMeta *m = (const Holdfastpb__StoreMeta *)message;
     if (m->format > STORE_FORMAT)
         return STORE_E_VERSION;
     ret_meta->format = m->format;

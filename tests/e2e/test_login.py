@@ -2,13 +2,14 @@
 
 import http.client
 import json
+import signal
 import socket
 
 import grpc
 import pytest
 from etcd3 import etcdrpc as pb
 
-from cluster import HOLDFASTCTL, WAIT_S, Cluster, run, wait_until
+from cluster import HOLDFASTCTL, WAIT_S, Cluster, leader_of, run, wait_until
 from test_auth import FLAGS, User, users_make
 from test_hostile import Attacker, Scene, fields, message, metric
 
@@ -93,3 +94,34 @@ def test_a_flood_leaves_capacity_for_other_sources_and_for_administrators(node):
         root.call(root.auth.UserAdd, pb.AuthUserAddRequest(name="bob", password="1"))
         run([HOLDFASTCTL, "--socket", node.data_dir, "user", "add", "cleo:1"])
         assert metric(node, "passwords_refused_total") == 0
+
+
+def test_a_login_that_fills_its_arena_does_not_stop_the_member(node):
+    """Finds the most padding with which the password is still checked. Just beyond it, the request
+    can be decoded but leaves no memory for anything else."""
+    request = pb.AuthenticateRequest(name="root", password="root's").SerializeToString()
+
+    def unknown_field(size):
+        return b"\x72" + bytes([size & 0x7F | 0x80, size >> 7 & 0x7F | 0x80, size >> 14]) + bytes(size)
+
+    with User(node.endpoint) as nobody:
+        authenticate = nobody.channel.unary_unary("/etcdserverpb.Auth/Authenticate")
+
+        def fits(padded):
+            try:
+                return bool(nobody.call(authenticate, padded))
+            except grpc.RpcError as error:
+                assert error.details() == "etcdserver: request is too large"
+                return False
+
+        request += b"\x78\x00" * 65000
+        for high in (1_900_000, 200_000):
+            low = 0
+            assert not fits(request + unknown_field(high))
+            while high - low > 1:
+                middle = (low + high) // 2
+                low, high = (middle, high) if fits(request + unknown_field(middle)) else (low, middle)
+            request += unknown_field(low)
+    User(node.endpoint, "root", "root's").channel.close()
+
+

@@ -90,10 +90,11 @@ static void on_forward(void *owner, uint64_t member, const struct peer_forward *
     (void)owner, (void)member;
     struct arena arena;
     arena_init(&arena, CHECK_BYTES);
-    Holdfastpb__Command *command = (Holdfastpb__Command *)pb_arena_unpack_within(
-        &arena, &holdfastpb__command__descriptor, forward->command, PB_LOG_DEPTH_MAX);
-    if (command)
-        IGNORE(check_command(command, &arena) != ETCD_OK, "either is an answer");
+    ProtobufCMessage *command;
+    if (pb_arena_decode(&arena, &holdfastpb__command__descriptor, forward->command,
+                        PB_LOG_DEPTH_MAX, &command) == PB_OK)
+        IGNORE(check_command((Holdfastpb__Command *)command, &arena) != ETCD_OK,
+               "either is an answer");
     arena_done(&arena);
 }
 

@@ -37,6 +37,22 @@ Test(pb_arena, unpacks_what_it_packed)
     arena_done(&a);
 }
 
+Test(pb_arena, a_full_arena_is_not_malformed_input)
+{
+    const ProtobufCMessageDescriptor *type = &holdfastpb__member_record__descriptor;
+    ProtobufCMessage *message;
+    struct arena large;
+    struct arena small;
+    arena_init(&large, 1 << 20);
+    struct slice bytes = record_packed(&large);
+    arena_init(&small, bytes.size / 2);
+    cr_assert_eq(pb_arena_decode(&small, type, bytes, PB_DEPTH_MAX, &message), PB_E_NOMEM);
+    bytes.size--;
+    cr_assert_eq(pb_arena_decode(&large, type, bytes, PB_DEPTH_MAX, &message), PB_E_MALFORMED);
+    arena_done(&small);
+    arena_done(&large);
+}
+
 Test(pb_arena, stops_at_the_cap_of_the_arena)
 {
     struct arena packed;
@@ -127,7 +143,8 @@ Test(pb_arena, the_log_takes_a_little_more_than_clients_may_send)
     const ProtobufCMessageDescriptor *txn = &etcdserverpb__txn_request__descriptor;
     struct slice bytes = txn_nested(buffer, 150);
     cr_assert_null(pb_arena_unpack(&a, txn, bytes));
-    cr_assert_not_null(pb_arena_unpack_within(&a, txn, bytes, PB_LOG_DEPTH_MAX));
+    ProtobufCMessage *message;
+    cr_assert_eq(pb_arena_decode(&a, txn, bytes, PB_LOG_DEPTH_MAX, &message), PB_OK);
     arena_done(&a);
 }
 

@@ -9,6 +9,7 @@
 #include "watch.pb-c.h"
 
 static struct machine_rig rig;
+static struct auth_reader reader;
 
 static void setup(void)
 {
@@ -17,6 +18,7 @@ static void setup(void)
 
 static void done(void)
 {
+    auth_reader_done(&reader);
     machine_rig_done(&rig);
 }
 
@@ -141,7 +143,7 @@ static const char *roles_of(const char *name)
     Authpb__User *user;
     size_t size = 0;
     cr_assert_eq(kv_view_open(rig.kv, &view), KV_OK);
-    cr_assert_eq(auth_user_read(view, slice_of_text(name), &rig.arena, &user), KV_OK);
+    cr_assert_eq(auth_user_read(view, slice_of_text(name), &reader, &user), KV_OK);
     out[0] = '\0';
     for (size_t i = 0; user && i < user->n_roles; i++)
         size += (size_t)snprintf(out + size, sizeof out - size, "%s ", user->roles[i]);
@@ -213,7 +215,7 @@ Test(machine_auth, permissions_of_a_role)
     struct kv_view *view;
     Authpb__Role *role;
     cr_assert_eq(kv_view_open(rig.kv, &view), KV_OK);
-    cr_assert_eq(auth_role_read(view, slice_of_text("r"), &rig.arena, &role), KV_OK);
+    cr_assert_eq(auth_role_read(view, slice_of_text("r"), &reader, &role), KV_OK);
     cr_assert_eq(role->n_keypermission, 2);
     cr_assert(slice_equal(slice_of_pb(role->keypermission[0]->key), slice_of_text("a")));
     cr_assert(slice_equal(slice_of_pb(role->keypermission[1]->key), slice_of_text("b")));
@@ -245,6 +247,31 @@ static enum etcd_error put_as(const char *user, uint64_t at, const char *key)
     rig.user = NULL;
     rig.epoch = 0;
     return error;
+}
+
+/* Unknown fields are stored with a permission. Each takes two bytes, and about 100 when decoded. */
+static enum etcd_error permit_padded(const char *role, const char *key, unsigned fields)
+{
+    static uint8_t zero;
+    Authpb__Permission permission = AUTHPB__PERMISSION__INIT;
+    permission.key = pb(key);
+    permission.base.n_unknown_fields = fields;
+    permission.base.unknown_fields =
+        arena_alloc(&rig.arena, fields * sizeof(ProtobufCMessageUnknownField));
+    for (unsigned i = 0; i < fields; i++)
+        permission.base.unknown_fields[i] =
+            (ProtobufCMessageUnknownField){ .tag = 15, .len = 1, .data = &zero };
+    CHANGE(ROLE_GRANT_PERMISSION, role_grant_permission, RoleGrantPermission, ROLE_GRANT_PERMISSION,
+           r.name = text(role), r.perm = &permission);
+}
+
+Test(machine_auth, a_role_that_was_written_can_be_read)
+{
+    enum { FIELDS = 65521 }; /* protobuf-c has just doubled its list */
+    begin();
+    cr_assert_eq(permit_padded("r", "x", FIELDS), ETCD_OK);
+    cr_assert_eq(permit_padded("r", "y", FIELDS), ETCD_OK);
+    cr_assert_eq(put_as("ann", epoch() - 1, "a"), ETCD_OK);
 }
 
 Test(machine_auth, root_stays_while_users_count)

@@ -386,3 +386,17 @@ Test(machine_lease, all_of_them_can_be_walked)
     kv_view_close(view);
     cr_assert_eq(sum, 2 * (50 * 51 / 2 - 3));
 }
+
+Test(machine_lease, a_key_too_long_for_an_attachment_is_refused)
+{
+    static uint8_t key[MACHINE_LEASE_KEY_BYTES_MAX + 1];
+    int64_t id = 1;
+    Etcdserverpb__PutRequest r = ETCDSERVERPB__PUT_REQUEST__INIT;
+    r.key = (ProtobufCBinaryData){ sizeof key, key };
+    r.lease = id;
+    cr_assert_eq(grant(id, 10), ETCD_OK);
+    cr_assert_eq(machine_rig_put(&rig, &r), ETCD_E_REQUEST_TOO_LARGE);
+    r.key.len--;
+    cr_assert_eq(machine_rig_put(&rig, &r), ETCD_OK);
+    cr_assert_eq(revoke(&id, 1, 0), ETCD_OK);
+}

@@ -92,6 +92,43 @@ static void flush(void)
     block_unref(entry.block);
 }
 
+static void setup_encrypted(void)
+{
+    store_rig_init(&rig);
+    rig.options.keys = &store_rig_keys;
+    cr_assert_eq(store_rig_open(&rig), STORE_OK);
+    cr_assert_eq(kv_open(&kv, rig.store, VIEWS_MAX), KV_OK);
+}
+
+Test(kv_rows_encrypted, decrypted_rows_do_not_accumulate, .init = setup_encrypted, .fini = teardown)
+{
+    enum { ROWS = 3 * KV_PART_BYTES_MAX / KV_ROW_BYTES_MAX };
+    static uint8_t value[KV_ROW_BYTES_MAX];
+    char name[8];
+    for (int i = 0; i < ROWS; i++) {
+        value[0] = (uint8_t)i;
+        struct kv_record row = { .key = key_of(i, name),
+                                 .value = slice_of(value, sizeof value),
+                                 .mod = { .main = ++applied } };
+        cr_assert_eq(kv_insert_row(kv, &row), KV_OK);
+    }
+    flush();
+    struct kv_view *view;
+    struct kv_rows walk;
+    cr_assert_eq(kv_view_open(kv, &view), KV_OK);
+    cr_assert_eq(kv_rows_open(&walk, view, slice_of_text("\1")), KV_OK);
+    for (int i = 0; i < ROWS; i++) {
+        struct slice key, walked, row;
+        bool found;
+        value[0] = (uint8_t)i;
+        cr_assert_eq(kv_rows_next(&walk, &key, &walked, &found), KV_OK);
+        cr_assert_eq(kv_view_row(view, key, &row, &found), KV_OK);
+        cr_assert(slice_equal(walked, slice_of(value, sizeof value)) && slice_equal(row, walked));
+    }
+    kv_rows_close(&walk);
+    kv_view_close(view);
+}
+
 static size_t tree_rows(void)
 {
     struct store_handles handles = store_handles(rig.store);
