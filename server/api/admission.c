@@ -95,9 +95,13 @@ static bool is_serializable(const ProtobufCMessage *request)
            ((const Etcdserverpb__RangeRequest *)request)->serializable;
 }
 
-/* A standby has no leader to ask. */
-static bool denial_is_in_doubt(const struct api_call *call, const ProtobufCMessage *request)
+/* Whether the denial may only be due to this member's lag. A standby has no leader to ask. */
+static bool denial_is_in_doubt(const struct api_call *call, const ProtobufCMessage *request,
+                               enum etcd_error error)
 {
+    if (error != ETCD_E_PERMISSION_DENIED &&
+        !(error == ETCD_E_INVALID_AUTH_TOKEN && caller_token_is_ahead(call)))
+        return false;
     return !api_method_is_stream(call->method) && !is_serializable(request) &&
            !call->services->options.standby;
 }
@@ -151,7 +155,7 @@ void api_admit(struct api_call *call, const ProtobufCMessage *request)
         api_audit_request(call, request, error); /* the caller is known now */
     if (error == ETCD_OK)
         serve(call, request);
-    else if (error == ETCD_E_PERMISSION_DENIED && denial_is_in_doubt(call, request))
+    else if (denial_is_in_doubt(call, request, error))
         confirm_denial(call, request);
     else
         api_call_abort(call, error);

@@ -132,6 +132,11 @@ enum etcd_error caller_check_token(struct api_call *call)
     return token_of(call).size > 0 ? caller_check(call, ACCESS_USER, NULL) : ETCD_OK;
 }
 
+bool caller_token_is_ahead(const struct api_call *call)
+{
+    return token_key_id(token_of(call)) > users_auth(users_of(call))->token_keys[0].id;
+}
+
 /* For the logs. The calls of which such a method is made check the same caller. */
 static void caller_note(struct api_call *call)
 {

@@ -43,19 +43,39 @@ void sessions_see_keys(struct sessions *s, const struct auth_status *auth)
     s->has_seen_keys = true;
 }
 
-/* Whether the key was seen less than so many times the TTL ago. */
-static bool key_is_younger(const struct sessions *s, uint64_t id, uint64_t times)
+/* How long ago this member first saw the key; UINT64_MAX: it has not. */
+static uint64_t key_age_ms(const struct sessions *s, uint64_t id)
 {
     for (size_t i = 0; i < AUTH_TOKEN_KEYS; i++) {
         if (id != 0 && s->keys[i].id == id)
-            return io_now_ms(s->io) - s->keys[i].seen_ms < times * s->ttl_ms;
+            return io_now_ms(s->io) - s->keys[i].seen_ms;
     }
-    return false;
+    return UINT64_MAX;
+}
+
+/* A member that has lagged saw the key late, and its tokens would look old to the others. So the
+ * wall clock counts if it gives a higher age. */
+uint32_t sessions_key_age_s(const struct sessions *s, const struct auth_token_key *key)
+{
+    uint64_t wall_ms = s->io->ops->wall_ms(s->io);
+    uint64_t age_ms = key_age_ms(s, key->id);
+    if (age_ms == UINT64_MAX)
+        age_ms = 0; /* it was applied in this turn */
+    if (wall_ms > key->made_ms && wall_ms - key->made_ms > age_ms)
+        age_ms = wall_ms - key->made_ms;
+    uint64_t age_s = age_ms / 1000 + (age_ms % 1000 != 0);
+    return age_s < UINT32_MAX ? (uint32_t)age_s : UINT32_MAX;
 }
 
 bool sessions_need_key(const struct sessions *s, const struct auth_status *auth)
 {
-    return !s->jwt && !key_is_younger(s, auth->token_keys[0].id, 1);
+    return !s->jwt && key_age_ms(s, auth->token_keys[0].id) >= s->ttl_ms;
+}
+
+static bool token_is_fresh(const struct sessions *s, const struct token *token)
+{
+    uint64_t age_ms = key_age_ms(s, token->key_id);
+    return age_ms < 2 * s->ttl_ms && age_ms < (uint64_t)token->key_age_s * 1000 + s->ttl_ms;
 }
 
 /* ---- tokens ---- */
@@ -95,7 +115,7 @@ static struct session *verify_simple(const struct sessions *s, const struct auth
     uint8_t bytes[TOKEN_BYTES_MAX];
     struct token token;
     if (!token_verify(text, auth->token_keys, AUTH_TOKEN_KEYS, bytes, &token) ||
-        !key_is_younger(s, token.key_id, 2))
+        !token_is_fresh(s, &token))
         return NULL;
     struct session *session = session_new(text, token.user);
     if (session) {
@@ -118,6 +138,7 @@ static void room_make(struct sessions *s)
 
 static struct session *verify(struct sessions *s, const struct auth_status *auth, struct slice text)
 {
+    sessions_see_keys(s, auth); /* the key may have been applied in this very turn */
     room_make(s);
     struct session *session = s->jwt ? verify_jwt(s, text) : verify_simple(s, auth, text);
     if (!session || map_put(&s->by_token, map_key_of(&s->by_token, text), session))

@@ -4,9 +4,10 @@
  * simple token ends when a member has not seen it for the time of --auth-token-ttl, and each member
  * counts for itself.
  *
- * A simple token that a member sees for the first time must be fresh. That is known by the key that
- * signed it: a key signs for one such time, and is accepted for two. So no clock of another member
- * matters. A key that was there at the start counts as old as its maker's clock says.
+ * A simple token that a member sees for the first time must have been issued within that time. The
+ * token records how old its key was at the login, and the member knows how old the key is now, so
+ * the members' clocks need not agree. A key signs for one TTL and is accepted for two at most. A
+ * key that was there at the start counts as old as its maker's clock says.
  *
  * Owner:    struct services.
  * Thread:   the loop's.
@@ -56,6 +57,9 @@ void sessions_see_keys(struct sessions *s, const struct auth_status *auth);
 /* NULL: the token is not valid (any more). The session is valid until the next call. */
 const struct session *sessions_find(struct sessions *s, const struct auth_status *auth,
                                     struct slice token);
+
+/* For a token that is signed with this key now. */
+uint32_t sessions_key_age_s(const struct sessions *s, const struct auth_token_key *key);
 
 /* Whether a new key is needed before a simple token can be signed. */
 bool sessions_need_key(const struct sessions *s, const struct auth_status *auth);

@@ -7,7 +7,7 @@
 #include "base/assert.h"
 #include "base/bytes.h"
 
-enum { AT_KEY = 0, AT_PASSWORD = 8, AT_RANDOM = 16 };
+enum { AT_KEY = 0, AT_PASSWORD = 8, AT_KEY_AGE = 16, AT_RANDOM = 20 };
 
 static bool mac_make(const struct auth_token_key *key, struct slice bytes,
                      uint8_t mac[EVP_MAX_MD_SIZE])
@@ -26,7 +26,8 @@ size_t token_sign(const struct token *token, const struct auth_token_key *key,
     ASSERT(token->user.size > 0 && token->user.size <= AUTH_NAME_BYTES_MAX);
     put_be64(bytes + AT_KEY, key->id);
     put_be64(bytes + AT_PASSWORD, token->password_revision);
-    put_be64(bytes + AT_RANDOM, token->random);
+    put_be32(bytes + AT_KEY_AGE, token->key_age_s);
+    put_be32(bytes + AT_RANDOM, token->random);
     memcpy(bytes + TOKEN_HEAD_BYTES, token->user.data, token->user.size);
     if (!mac_make(key, slice_of(bytes, size), mac))
         return 0;
@@ -59,6 +60,14 @@ static bool hex_read(struct slice text, uint8_t *to)
     return true;
 }
 
+uint64_t token_key_id(struct slice text)
+{
+    uint8_t id[sizeof(uint64_t)];
+    bool has_id = text.size > 2 * (size_t)TOKEN_HEAD_BYTES &&
+                  hex_read(slice_of(text.data, 2 * sizeof id), id);
+    return has_id ? get_be64(id) : 0;
+}
+
 bool token_verify(struct slice text, const struct auth_token_key *keys, size_t key_count,
                   uint8_t bytes[TOKEN_BYTES_MAX], struct token *ret_token)
 {
@@ -71,7 +80,8 @@ bool token_verify(struct slice text, const struct auth_token_key *keys, size_t k
     *ret_token = (struct token){
         .key_id = get_be64(bytes + AT_KEY),
         .password_revision = get_be64(bytes + AT_PASSWORD),
-        .random = get_be64(bytes + AT_RANDOM),
+        .key_age_s = get_be32(bytes + AT_KEY_AGE),
+        .random = get_be32(bytes + AT_RANDOM),
         .user = slice_of(bytes + TOKEN_HEAD_BYTES, signed_bytes.size - TOKEN_HEAD_BYTES),
     };
     for (size_t i = 0; i < key_count; i++) {

@@ -60,7 +60,8 @@ static void simple_sign(struct login *l)
     const struct token token = {
         .key_id = key->id,
         .password_revision = l->password_revision,
-        .random = s->options.io->ops->random(s->options.io),
+        .key_age_s = sessions_key_age_s(&s->sessions, key),
+        .random = (uint32_t)s->options.io->ops->random(s->options.io),
         .user = slice_of_text(l->asked->name),
     };
     size_t size = token_sign(&token, key, text);

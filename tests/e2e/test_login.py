@@ -125,3 +125,15 @@ def test_a_login_that_fills_its_arena_does_not_stop_the_member(node):
     User(node.endpoint, "root", "root's").channel.close()
 
 
+def test_a_lagging_member_accepts_a_token_whose_key_it_has_not_applied():
+    with Cluster(3, FLAGS) as cluster:
+        leader = leader_of(cluster.start())
+        lagging = next(node for node in cluster.nodes if node is not leader)
+        users_make(leader.endpoint).channel.close()
+        with User(lagging.endpoint) as client:
+            client.fails(client.kv.Range, pb.RangeRequest(key=b"r"))  # it knows the users now
+            lagging.signal(signal.SIGSTOP)
+            with User(leader.endpoint, "ann", "ann's") as ann:
+                read = client.kv.Range.future(pb.RangeRequest(key=b"r"), timeout=WAIT_S, metadata=ann.metadata)
+            lagging.signal(signal.SIGCONT)
+            assert read.result().count == 0

@@ -39,6 +39,7 @@ static struct slice login(const char *user, char text[TOKEN_TEXT_BYTES_MAX])
 {
     const struct token token = { .key_id = auth.token_keys[0].id,
                                  .password_revision = 3,
+                                 .key_age_s = sessions_key_age_s(&sessions, &auth.token_keys[0]),
                                  .user = slice_of_text(user) };
     return slice_of(text, token_sign(&token, &auth.token_keys[0], text));
 }
@@ -67,18 +68,38 @@ Test(sessions, a_token_lives_while_it_is_used)
     cr_assert_not(is_good(token));
 }
 
-Test(sessions, a_token_that_is_new_here_must_be_fresh)
+Test(sessions, an_unused_token_ends_one_ttl_after_the_login)
+{
+    char texts[4][TOKEN_TEXT_BYTES_MAX];
+    sessions_see_keys(&sessions, &auth);
+    key_make(1);
+    struct slice early[] = { login("ann", texts[0]), login("bob", texts[1]) };
+    fake_io_advance(io, TTL_MS - 1);
+    struct slice late[] = { login("ann", texts[2]), login("bob", texts[3]) };
+    cr_assert(is_good(early[0]));
+    fake_io_advance(io, 1);
+    cr_assert_not(sessions_find(&sessions, &auth, early[1]));
+    fake_io_advance(io, TTL_MS - 1);
+    cr_assert(sessions_need_key(&sessions, &auth));
+    cr_assert(is_good(late[0]));
+    fake_io_advance(io, 1);
+    cr_assert_not(sessions_find(&sessions, &auth, late[1]));
+}
+
+Test(sessions, a_member_that_saw_the_key_late_signs_with_its_true_age)
+{
+    sessions_see_keys(&sessions, &auth);
+    key_make(1);
+    auth.token_keys[0].made_ms -= 7000;
+    cr_assert_eq(sessions_key_age_s(&sessions, &auth.token_keys[0]), 7);
+}
+
+Test(sessions, a_key_is_accepted_as_soon_as_it_is_applied)
 {
     char text[TOKEN_TEXT_BYTES_MAX];
     sessions_see_keys(&sessions, &auth);
-    key_make(1);
-    struct slice token = login("ann", text);
-    fake_io_advance(io, 2 * TTL_MS - 1);
-    cr_assert(sessions_need_key(&sessions, &auth));
-    cr_assert(is_good(token), "made by a member that saw the key later");
-    struct slice other = login("bob", (char[TOKEN_TEXT_BYTES_MAX]){ 0 });
-    fake_io_advance(io, 1);
-    cr_assert_not(sessions_find(&sessions, &auth, other));
+    auth.token_keys[0] = (struct auth_token_key){ .id = 1 };
+    cr_assert(is_good(login("ann", text)));
 }
 
 /* Otherwise a restart would bring tokens back to life. */

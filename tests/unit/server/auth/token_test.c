@@ -26,6 +26,7 @@ Test(token, names_who_logged_in)
         cr_assert(slice_equal(found.user, slice_of_text("ann")));
         cr_assert_eq(found.password_revision, 7);
         cr_assert_eq(found.key_id, keys[key].id);
+        cr_assert_eq(token_key_id(slice_of(text, size)), keys[key].id);
     }
 }
 
