@@ -147,6 +147,13 @@ static bool is_login(const struct api_method *method)
     return method->request == &etcdserverpb__authenticate_request__descriptor;
 }
 
+/* The same error tells an administrator that the user named in the request does not exist. */
+static bool caller_is_no_user(const struct api_call *call)
+{
+    return call->audit.error == ETCD_E_USER_NOT_FOUND &&
+           (!call->is_allowed || call->method->access != API_ADMIN);
+}
+
 /* Any login that does not succeed counts, however it ends. The exception is the one that clients
  * try routinely while authentication is disabled. */
 static bool is_denied(const struct api_method *method, enum grpc_status status,
@@ -169,8 +176,9 @@ static enum audit_limit limit_at_end(const struct api_call *call, enum grpc_stat
     if (is_login(call->method))
         return call->audit.error == ETCD_E_AUTH_FAILED ? AUDIT_LIMIT_PASSWORD
                                                        : AUDIT_LIMIT_ANONYMOUS;
-    bool handler_denied = (call->method->traits & API_CHECKS_ITSELF) &&
-                          is_denied(call->method, status, call->audit.error);
+    bool handler_denied =
+        (call->method->traits & API_CHECKS_ITSELF) &&
+        (is_denied(call->method, status, call->audit.error) || caller_is_no_user(call));
     return call->audit.is_authorized && !handler_denied ? AUDIT_UNLIMITED
                                                         : limit_of(api_call_user(call));
 }
@@ -181,7 +189,7 @@ void api_audit_end(struct services *s, const struct grpc_call *grpc, enum grpc_s
     struct api_call *call = grpc_call_owner(grpc); /* NULL: it was refused before that */
     const struct api_method *method = &s->methods[grpc_call_method(grpc)];
     enum etcd_error error = call ? call->audit.error : ETCD_OK;
-    bool was_denied = is_denied(method, status, error);
+    bool was_denied = is_denied(method, status, error) || (call && caller_is_no_user(call));
     char from[ADDR_TEXT_BYTES_MAX];
     if (call && call->audit.reserved_bytes > 0) {
         audit_release(s->options.audit, call->audit.reserved_bytes);

@@ -1,15 +1,18 @@
 """The audit log: who called what, and whether somebody changed it since."""
 
+import http.client
 import json
 import os
 import queue
 import socket
+import ssl
 
 import grpc
 import pytest
 from etcd3 import etcdrpc as pb
 
-from cluster import HOLDFASTCTL, WAIT_S, Cluster, etcdctl, run, wait_until
+from certs import Authority
+from cluster import HOLDFASTCTL, WAIT_S, Cluster, etcdctl, free_ports, run, wait_until
 from rpc import DEADLINE_S, Put, Range
 from test_auth import DENIED, EMPTY, FLAGS, User, users_make
 
@@ -150,6 +153,38 @@ def test_denied_lock_calls_are_rate_limited(tmp_path):
     lines = events(log, "/Unlock")
     assert 0 < len(lines) < calls
     assert all(line["error"] == DENIED[1] for line in lines)
+
+
+def test_a_certificate_that_names_no_user_is_rate_limited(tmp_path):
+    log = str(tmp_path / "audit.log")
+    authority = Authority(str(tmp_path))
+    cert, key = authority.sign("server")
+    context = ssl.create_default_context(cafile=authority.cert)
+    context.load_cert_chain(*authority.sign("ghost"))
+    port, = free_ports(1)
+    with Cluster(size=1, flags=["--audit-log", log, *FLAGS]) as cluster:
+        node = cluster.nodes[0]
+        node.flags += ["--listen-client-urls", f"{node.client_url},https://127.0.0.1:{port}", "--cert-file", cert,
+                       "--key-file", key, "--trusted-ca-file", authority.cert, "--client-cert-auth"]
+        cluster.start()
+        users_make(node.endpoint).channel.close()
+        ghost = http.client.HTTPSConnection("127.0.0.1", port, timeout=WAIT_S, context=context)
+
+        def deny(path, body):
+            ghost.request("POST", path, json.dumps(body))
+            assert b"user name not found" in ghost.getresponse().read()
+
+        def is_suppressing():
+            for _ in range(100):
+                deny("/v3/auth/user/get", {"name": "\x01" * 512})  # six bytes each in the log
+            with open(log, encoding="utf-8") as text:
+                return '"event":"suppressed"' in text.read()
+        deny("/v3/maintenance/alarm", {"action": 1})
+        wait_until(is_suppressing)
+        ghost.close()
+        node.stop()
+    for method in "/Alarm", "/UserGet":
+        assert {line["error"] for line in events(log, method)} == {"etcdserver: user name not found"}
 
 
 def test_changes_of_the_log_show(tmp_path):
