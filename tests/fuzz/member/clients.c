@@ -9,6 +9,7 @@
 #include "base/bytes.h"
 #include "base/varint.h"
 #include "proto/pb_arena.h"
+#include "rpc/http/grpc_internal.h"
 #include "rpc/http/json_write.h"
 #include "tests/fuzz/member/cluster.h"
 #include "tests/fuzz/member/harness.h"
@@ -35,6 +36,7 @@ struct client {
     const struct api_method *method; /* of the last call on this connection; NULL: none */
     uint32_t stream_id;              /* of that call, in HTTP/2 */
     size_t split_bytes;              /* 0: frames are as large as possible */
+    size_t pad_gap;                  /* 0: no padding; see request_pad */
     const char *header;              /* NULL: no extra header */
     struct recipe header_value;      /* points into the input */
 };
@@ -352,10 +354,37 @@ static bool client_streams(const struct api_method *method)
     return method->traits & API_CLIENT_STREAMS;
 }
 
+/* Appends tiny unknown fields: `gap` fewer than fill a call's arena when they are decoded. */
+static struct slice request_pad(const ProtobufCMessageDescriptor *type, struct slice message,
+                                size_t gap)
+{
+    enum { FIELD_BYTES = 2, UNKNOWN_TAG = 15 << 3 };
+    static uint8_t padded[RECIPE_MESSAGE_BYTES_MAX];
+    size_t low = 0;
+    size_t high = (sizeof padded - message.size) / FIELD_BYTES;
+    memcpy(padded, message.data, message.size);
+    for (size_t i = 0; i < high * FIELD_BYTES; i++)
+        padded[message.size + i] = i % FIELD_BYTES == 0 ? UNKNOWN_TAG : 0;
+    while (low + 1 < high) {
+        size_t count = (low + high) / 2;
+        struct arena arena;
+        arena_init(&arena,
+                   (size_t)HARNESS_MESSAGE_BYTES_MAX * GRPC_ARENA_MESSAGES + GRPC_ARENA_BYTES_MIN);
+        ASSERT(arena_alloc(&arena, sizeof(struct api_call)));
+        bool fits =
+            pb_arena_unpack(&arena, type, slice_of(padded, message.size + count * FIELD_BYTES));
+        *(fits ? &low : &high) = count;
+        arena_done(&arena);
+    }
+    return slice_of(padded, message.size + (low > gap ? low - gap : 0) * FIELD_BYTES);
+}
+
 static struct slice request_make(const struct client *c, const struct api_method *method,
                                  struct recipe *r)
 {
     struct slice message = recipe_message(r, method->request);
+    if (c->protocol == PROTOCOL_GRPC && c->pad_gap > 0)
+        message = request_pad(method->request, message, c->pad_gap * (r->round + 1));
     if (c->protocol == PROTOCOL_GRPC)
         return grpc_encode(c, message);
     return method->json_path ? json_encode(method->request, message) : message;
@@ -431,6 +460,11 @@ void client_header(struct client *c, struct recipe *r)
 void client_split(struct client *c, struct recipe *r)
 {
     c->split_bytes = recipe_size(r, 13);
+}
+
+void client_pad(struct client *c, struct recipe *r)
+{
+    c->pad_gap = fuzz_u8(&r->bytes);
 }
 
 void client_frame(struct client *c, struct recipe *r)

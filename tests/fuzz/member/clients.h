@@ -41,6 +41,7 @@ void client_end(struct client *c, struct recipe *r);    /* ends the requests of 
 void client_cancel(struct client *c, struct recipe *r); /* one of the last calls */
 void client_header(struct client *c, struct recipe *r); /* an extra header for later calls */
 void client_split(struct client *c, struct recipe *r);  /* the frame size of later requests */
+void client_pad(struct client *c, struct recipe *r);    /* later requests nearly fill their arena */
 void client_frame(struct client *c, struct recipe *r);  /* a frame or chunk of any type and size */
 void client_get(struct client *c, struct recipe *r);    /* an HTTP/1.1 request for any path */
 void client_raw(struct client *c, struct recipe *r);    /* any bytes */

@@ -16,6 +16,9 @@
 /* The only address that accepts a connection from the member. */
 #define HARNESS_LEARNER_URL "http://127.0.0.1:2"
 
+/* --max-request-bytes, and what the member allows for gRPC on top of it. */
+enum { HARNESS_MESSAGE_BYTES_MAX = 24000 + (512 << 10) };
+
 enum harness_side { HARNESS_CLIENTS, HARNESS_PEERS, HARNESS_DIALLED, HARNESS_SIDES };
 
 /* Returns when the member serves, at the highest feature level. */

@@ -144,6 +144,19 @@ static void each_method_seeds(void)
     }
 }
 
+/* Regression: the user's row did not fit into the call's arena, which was taken for corruption. */
+static void full_arena_seed(void)
+{
+    for (unsigned gap = 1; gap < 64; gap += 4) {
+        client_step_begin(STEP_PAD, PRINCIPAL_ANONYMOUS, PROTOCOL_GRPC);
+        fuzz_put_u8(&seeds.w, gap);
+        client_step_begin(STEP_CALL, PRINCIPAL_ANONYMOUS, PROTOCOL_GRPC);
+        const struct api_method *method = method_put("/Authenticate", strlen("/Authenticate"));
+        recipe_put_json(&seeds.w, method->request, "{'name':'root','password':'wrong'}");
+    }
+    seed_end("full-arena");
+}
+
 static void pages_seed(void)
 {
     static const char *const paths[] = {
@@ -217,6 +230,7 @@ void member_seeds(fuzz_seed_fn *add, void *owner)
     each_method_seeds();
     for (size_t i = 0; i < sizeof scripts / sizeof scripts[0]; i++)
         script_seed(&scripts[i]);
+    full_arena_seed();
     pages_seed();
     peer_seeds();
 }

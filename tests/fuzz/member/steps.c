@@ -121,6 +121,7 @@ static const struct {
     [STEP_CANCEL] = { .by_client = client_cancel },
     [STEP_HEADER] = { .by_client = client_header },
     [STEP_SPLIT] = { .by_client = client_split },
+    [STEP_PAD] = { .by_client = client_pad },
     [STEP_FRAME] = { .by_client = client_frame },
     [STEP_GET] = { .by_client = client_get },
     [STEP_RAW] = { .by_client = client_raw },

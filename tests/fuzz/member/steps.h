@@ -40,6 +40,7 @@ enum step_kind {
     STEP_PASS,   /* the square of a byte, in milliseconds */
     STEP_STALL,  /* an odd byte stalls the clients, an even one lets them read again */
     STEP_REPEAT, /* a count, then a step, which runs in that many rounds */
+    STEP_PAD,    /* a client step */
     STEP_KINDS,
 };
 
