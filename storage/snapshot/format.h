@@ -60,8 +60,8 @@ enum {
     SNAPSHOT_FORMAT_KEYS = 1, /* without rows beside the keys */
     SNAPSHOT_HEADER_BYTES = 80,
     SNAPSHOT_ROW_HEADER_BYTES = 56,
-    SNAPSHOT_META_BYTES_MAX = 128 << 10,
-    SNAPSHOT_ROW_BYTES_MIN = 512, /* row bytes of any chunk but the last */
+    SNAPSHOT_META_BYTES_MAX = 256 << 10, /* above STORE_MEMBERSHIP_BYTES_MAX */
+    SNAPSHOT_ROW_BYTES_MIN = 512,        /* row bytes of any chunk but the last */
     SNAPSHOT_ROW_BYTES_MAX = 1 << 20,
     SNAPSHOT_CHUNK_BYTES_MAX =
         SNAPSHOT_HEADER_BYTES + SNAPSHOT_META_BYTES_MAX + SNAPSHOT_ROW_BYTES_MAX,

@@ -17,7 +17,7 @@ enum {
     STORE_DIRTY_BYTES_MAX = 256 << 20, /* half the number of pages at which LMDB 0.9.24 spills */
     STORE_DIRTY_BYTES_MIN = 64 << 10,
     STORE_DIRTY_PAGES_MIN = 16, /* raises the limit of a store with large pages */
-    STORE_MEMBERSHIP_BYTES_MAX = 64 << 10,
+    STORE_MEMBERSHIP_BYTES_MAX = 192 << 10,
     STORE_OWN_READERS = 2, /* besides the caller's: store_log_read, the count of free pages */
     STORE_TREES = 6,
 };

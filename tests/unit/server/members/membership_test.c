@@ -4,6 +4,8 @@
 
 #include "base/prng.h"
 #include "server/members/membership.h"
+#include "storage/snapshot/format.h"
+#include "storage/store/write.h"
 
 static struct membership parsed(const char *text, const char *token)
 {
@@ -405,4 +407,12 @@ Test(membership, who_was_removed_is_remembered)
     membership_done(&back);
     membership_done(&m);
     arena_done(&a);
+}
+
+Test(membership, the_largest_membership_fits_into_the_store_and_a_snapshot)
+{
+    /* A KiB for each member covers its other fields, and its share of the removed ids. */
+    size_t member_bytes = 2 * MEMBERSHIP_URLS_MAX * (MEMBERSHIP_URL_BYTES_MAX + 4) + 1024;
+    cr_assert_leq(member_bytes * RAFT_MEMBERS_MAX, STORE_MEMBERSHIP_BYTES_MAX);
+    cr_assert_leq((size_t)STORE_MEMBERSHIP_BYTES_MAX + 1024, SNAPSHOT_META_BYTES_MAX);
 }

@@ -3,6 +3,7 @@
 #include "base/bytes.h"
 #include "base/checksum.h"
 #include "storage/snapshot/format.h"
+#include "storage/store/write.h"
 
 static struct arena arena;
 
@@ -241,8 +242,8 @@ Test(snapshot_format, refuses_a_meta_that_makes_no_sense)
     odd[5].state.compacted_revision = 21;
     odd[6].state.compacted_revision = -1;
     odd[7].state.compact_revision = -1;
-    uint8_t *large = arena_zalloc(&arena, 70000);
-    odd[8].state.membership = slice_of(large, 70000);
+    uint8_t *large = arena_zalloc(&arena, STORE_MEMBERSHIP_BYTES_MAX + 1);
+    odd[8].state.membership = slice_of(large, STORE_MEMBERSHIP_BYTES_MAX + 1);
     for (size_t i = 0; i < 9; i++) {
         struct slice bytes;
         struct snapshot_meta read;
@@ -250,7 +251,8 @@ Test(snapshot_format, refuses_a_meta_that_makes_no_sense)
         cr_assert_eq(snapshot_meta_decode(bytes, &arena, &read), SNAPSHOT_E_BAD, "case %zu", i);
     }
     struct slice bytes;
-    odd[8].state.membership = slice_of(arena_zalloc(&arena, 200000), 200000);
+    odd[8].state.membership =
+        slice_of(arena_zalloc(&arena, SNAPSHOT_META_BYTES_MAX), SNAPSHOT_META_BYTES_MAX);
     cr_assert_not(snapshot_meta_encode(&odd[8], &arena, &bytes));
     struct snapshot_meta read;
     cr_assert_eq(snapshot_meta_decode(slice_of((const uint8_t *)"\xff\xff", 2), &arena, &read),
