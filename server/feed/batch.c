@@ -9,12 +9,14 @@ void feed_batch_init(struct feed_batch *b, const struct feed_batch_options *opti
     *b = (struct feed_batch){ .options = *options };
     arena_init(&b->events, options->memory_max);
     arena_init(&b->scratch, options->memory_max);
+    arena_init(&b->pause_keys, options->memory_max);
 }
 
 void feed_batch_done(struct feed_batch *b)
 {
     arena_done(&b->events);
     arena_done(&b->scratch);
+    arena_done(&b->pause_keys);
 }
 
 void feed_batch_begin(struct feed_batch *b, const struct range_index *index, struct kv_view *view,
@@ -25,9 +27,17 @@ void feed_batch_begin(struct feed_batch *b, const struct range_index *index, str
     b->first = first;
     b->revision = first - 1;
     b->records = 0;
+    b->matches = 0;
     b->bytes = 0;
+    b->is_paused = false;
     b->is_full = false;
     kv_changes_begin(&b->changes, view, first, last);
+}
+
+static void step_take(struct feed_batch *b, size_t bytes)
+{
+    uint64_t steps = 1 + bytes / FEED_BYTES_PER_STEP;
+    b->steps_left -= steps < b->steps_left ? steps : b->steps_left;
 }
 
 /* ---- one event ---- */
@@ -64,6 +74,7 @@ static struct feed_event *event_make(struct feed_batch *b, const Mvccpb__KeyValu
     watch_event_pack(&event, bytes);
     *made = (struct feed_event){ record->mod.main, slice_of(bytes, size) };
     b->bytes += size;
+    step_take(b, size);
     return made;
 }
 
@@ -112,17 +123,14 @@ static bool events_grow(struct feed_batch *b, struct feed_range *range)
     return true;
 }
 
-static void on_match(void *owner, struct range_node *node)
+/* False: the batch is full. */
+static bool event_add(struct feed_batch *b, struct feed_range *range)
 {
-    struct feed_batch *b = owner;
-    struct feed_range *range = (struct feed_range *)node;
-    if (node->kind & (b->record.tombstone ? FEED_NO_DELETES : FEED_NO_PUTS))
-        return;
-    struct feed_event *event = event_for(b, node->kind);
-    if (!event || (range->event_count == range->event_capacity && !events_grow(b, range))) {
-        b->is_full = true;
-        return;
-    }
+    if (++b->matches > b->options.matches_max && b->found && b->found->next)
+        return false;
+    struct feed_event *event = event_for(b, range->node.kind);
+    if (!event || (range->event_count == range->event_capacity && !events_grow(b, range)))
+        return false;
     if (range->event_count == 0) {
         range->next = b->found;
         b->found = range;
@@ -130,14 +138,33 @@ static void on_match(void *owner, struct range_node *node)
             b->options.on_found(range);
     }
     range->events[range->event_count++] = event;
+    return true;
 }
 
+static bool on_match(void *owner, struct range_node *node)
+{
+    struct feed_batch *b = owner;
+    step_take(b, b->record.key.size);
+    bool is_wanted = !(node->kind & (b->record.tombstone ? FEED_NO_DELETES : FEED_NO_PUTS));
+    if (is_wanted && !event_add(b, (struct feed_range *)node))
+        b->is_full = true;
+    return b->steps_left > 0 && !b->is_full && b->kv_err == KV_OK;
+}
+
+/* Matches the current change, or as much of it as the steps allow. */
 static void match(struct feed_batch *b)
 {
-    b->plain = NULL;
-    b->with_prev = NULL;
-    range_index_match(b->index, b->record.key, on_match, b);
-    b->records++;
+    const struct range_node *stop = range_index_match(
+        b->index, b->record.key, b->is_paused ? &b->paused_at : NULL, on_match, b);
+    b->is_paused = stop != NULL;
+    if (!stop)
+        return;
+    struct key_range *range = &b->paused_at.range;
+    b->paused_at = (struct range_node){ .range = stop->range, .kind = stop->kind };
+    arena_reset(&b->pause_keys);
+    if (!arena_copy(&b->pause_keys, range->start, &range->start) ||
+        !arena_copy(&b->pause_keys, range->end, &range->end))
+        b->is_full = true;
 }
 
 /* Ends the batch after an error, or when it is full. A record that does not fit into memory fills
@@ -150,23 +177,36 @@ static enum feed_batch_result batch_stop(struct feed_batch *b)
     return b->revision >= b->first ? FEED_BATCH_DONE : FEED_BATCH_FULL;
 }
 
-enum feed_batch_result feed_batch_fill(struct feed_batch *b, uint64_t records_now)
+/* Reads the next change. FEED_BATCH_MORE: it is to be matched. */
+static enum feed_batch_result record_next(struct feed_batch *b)
 {
-    for (uint64_t i = 0; i < records_now; i++) {
-        bool found;
-        arena_reset(&b->scratch);
-        b->kv_err = kv_changes_next(&b->changes, &b->scratch, &b->record, &found);
-        if (b->kv_err != KV_OK)
-            return batch_stop(b);
-        if (!found) {
-            b->revision = b->changes.last;
+    bool found;
+    arena_reset(&b->scratch);
+    b->kv_err = kv_changes_next(&b->changes, &b->scratch, &b->record, &found);
+    if (b->kv_err != KV_OK)
+        return batch_stop(b);
+    if (!found) {
+        b->revision = b->changes.last;
+        return FEED_BATCH_DONE;
+    }
+    if (b->record.mod.main - 1 > b->revision) {
+        b->revision = b->record.mod.main - 1;
+        if (b->records >= b->options.records_max || b->bytes >= b->options.bytes_max)
             return FEED_BATCH_DONE;
-        }
-        if (b->record.mod.main - 1 > b->revision) {
-            b->revision = b->record.mod.main - 1;
-            if (b->records >= b->options.records_max || b->bytes >= b->options.bytes_max)
-                return FEED_BATCH_DONE;
-        }
+    }
+    b->plain = NULL;
+    b->with_prev = NULL;
+    b->records++;
+    step_take(b, b->record.key.size);
+    return FEED_BATCH_MORE;
+}
+
+enum feed_batch_result feed_batch_fill(struct feed_batch *b, uint64_t steps)
+{
+    for (b->steps_left = steps; b->steps_left > 0;) {
+        enum feed_batch_result result = b->is_paused ? FEED_BATCH_MORE : record_next(b);
+        if (result != FEED_BATCH_MORE)
+            return result;
         match(b);
         if (b->kv_err != KV_OK || b->is_full)
             return batch_stop(b);
@@ -197,5 +237,6 @@ void feed_batch_end(struct feed_batch *b)
 {
     b->found = NULL;
     arena_reset(&b->events);
+    arena_reset(&b->pause_keys);
     arena_reset(&b->scratch);
 }

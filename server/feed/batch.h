@@ -4,12 +4,16 @@
  * Thread:   one at a time; call begin on the loop. The index may change between two calls of fill,
  *           if the ranges that were found stay.
  * Bounds:   past records_max or bytes_max, a batch ends after the current revision, which is never
- *           cut. Past memory_max, it fails with FEED_BATCH_FULL. */
+ *           cut. Past memory_max or matches_max, it ends before the current revision, or fails
+ *           with FEED_BATCH_FULL if that is its first. */
 #ifndef SERVER_FEED_BATCH_H
 #define SERVER_FEED_BATCH_H
 
 #include "server/feed/range_index.h"
 #include "storage/kv/changes.h"
+
+/* Processing this many bytes of keys or events counts as one step. */
+enum { FEED_BYTES_PER_STEP = 1024 };
 
 /* Which events a range wants, and in which form; in range_node.kind. */
 enum feed_kind {
@@ -34,6 +38,9 @@ struct feed_range {
 
 struct feed_batch_options {
     uint64_t records_max;
+    /* Pairs of an event and a range that wants it, each of which takes up to 32 bytes. A batch that
+     * finds only one range has no such limit. */
+    uint64_t matches_max;
     size_t bytes_max;                           /* of events */
     size_t memory_max;                          /* of events and the data stored with them */
     void (*on_found)(struct feed_range *range); /* a range has got its first event; may be NULL */
@@ -42,7 +49,7 @@ struct feed_batch_options {
 enum feed_batch_result {
     FEED_BATCH_DONE,   /* all events up to batch->revision are found */
     FEED_BATCH_MORE,   /* call again */
-    FEED_BATCH_FULL,   /* one revision is larger than memory_max */
+    FEED_BATCH_FULL,   /* one revision exceeds memory_max or matches_max */
     FEED_BATCH_FAILED, /* see batch->kv_err */
 };
 
@@ -58,7 +65,9 @@ struct feed_batch {
     struct arena events;
     /* So far. */
     uint64_t records;
+    uint64_t matches;
     size_t bytes;
+    uint64_t steps_left; /* in this call of feed_batch_fill */
     /* The change that is being matched, and its events. These are made when the first range wants
      * them. */
     struct arena scratch;
@@ -66,6 +75,10 @@ struct feed_batch {
     struct feed_event *plain;
     struct feed_event *with_prev;
     bool is_full;
+    /* Matching of the change continues after this range, whose keys are copies in pause_keys. */
+    bool is_paused;
+    struct range_node paused_at;
+    struct arena pause_keys;
 };
 
 void feed_batch_init(struct feed_batch *b, const struct feed_batch_options *options);
@@ -76,8 +89,9 @@ void feed_batch_done(struct feed_batch *b);
 void feed_batch_begin(struct feed_batch *b, const struct range_index *index, struct kv_view *view,
                       int64_t first, int64_t last, int64_t compact_revision);
 
-/* Looks at this many changes at most. */
-enum feed_batch_result feed_batch_fill(struct feed_batch *b, uint64_t records_now);
+/* Works for about `steps` steps, at least one. Each change and each range that contains its key is
+ * a step, and large keys and events count more. It may stop in the middle of a change. */
+enum feed_batch_result feed_batch_fill(struct feed_batch *b, uint64_t steps);
 
 /* Returns the next range that was found; NULL: none is left. Its events live until feed_batch_end,
  * and the caller must clear the range before that. */

@@ -8,8 +8,8 @@ enum {
     POINT_BUCKETS = 1 << 18,  /* those that are never used take no memory */
     LIVE_RECORDS_MAX = 16384, /* per batch; a batch ends with a whole revision */
     LIVE_BYTES_MAX = 4 << 20,
-    RECORDS_BETWEEN_CLOCKS = 32,
-    FOLLOWERS_BETWEEN_CLOCKS = 16,
+    STEPS_BETWEEN_CLOCKS = 128,
+    STEPS_PER_DELIVERY = 8, /* without its bytes */
     NEAR_REVISIONS = 256,
 };
 
@@ -25,7 +25,7 @@ int64_t feed_revision(const struct feed *feed)
 
 int64_t feed_live_to(const struct feed *feed)
 {
-    return feed->live.is_active ? feed->live.batch.changes.last : feed->revision;
+    return feed->live.phase != FEED_LIVE_IDLE ? feed->live.batch.changes.last : feed->revision;
 }
 
 struct feed_counters feed_counters(const struct feed *feed)
@@ -46,6 +46,28 @@ void feed_want_turn(struct feed *feed)
 {
     struct io *io = feed->options.io;
     IGNORE(io_timer_set(io, &feed->turn, io_now_ms(io)), "another turn will come then");
+}
+
+/* ---- time slices ---- */
+
+struct feed_slice feed_slice_begin(const struct feed *feed)
+{
+    struct io *io = feed->options.io;
+    return (struct feed_slice){ .io = io, .end_us = io->ops->now_us(io) + FEED_SLICE_US };
+}
+
+bool feed_slice_spend(struct feed_slice *slice, uint64_t steps)
+{
+    slice->steps += steps;
+    if (slice->steps < STEPS_BETWEEN_CLOCKS)
+        return false;
+    slice->steps = 0;
+    return slice->io->ops->now_us(slice->io) >= slice->end_us;
+}
+
+uint64_t feed_delivery_steps(const struct feed_batch *batch)
+{
+    return STEPS_PER_DELIVERY + batch->bytes / FEED_BYTES_PER_STEP;
 }
 
 /* ---- groups ---- */
@@ -137,8 +159,13 @@ bool feed_deliver(struct feed *feed, struct feed_follower *f, const struct feed_
                   int64_t revision)
 {
     size_t skipped = 0;
-    while (skipped < range->event_count && range->events[skipped]->revision < f->next_revision)
-        skipped++;
+    for (size_t end = range->event_count; skipped < end;) {
+        size_t middle = skipped + (end - skipped) / 2;
+        if (range->events[middle]->revision < f->next_revision)
+            skipped = middle + 1;
+        else
+            end = middle;
+    }
     struct feed_events events = { NULL, range->event_count - skipped, revision };
     if (events.count > 0) /* else the range may have no array */
         events.events = range->events + skipped;
@@ -164,40 +191,62 @@ static void on_found(struct feed_range *range)
 
 static void group_served(struct feed *feed, struct feed_group *group)
 {
-    struct list *node;
-    while ((node = list_pop_front(&group->served)))
-        list_push_back(&group->live, node);
+    list_splice_back(&group->live, &group->served);
     feed_range_clear(&group->range);
     feed_group_unref(feed, group);
 }
 
-static void live_end(struct feed *feed)
+/* The next group that has events; NULL: none is left. */
+static struct feed_group *live_group(struct feed_live *live)
 {
-    struct feed_live *live = &feed->live;
-    if (live->group)
-        group_served(feed, live->group);
-    live->group = NULL;
-    for (struct feed_range *range; (range = feed_batch_take(&live->batch));)
-        group_served(feed, group_of(range));
-    feed_batch_end(&live->batch);
+    if (!live->group)
+        live->group = group_of(feed_batch_take(&live->batch));
+    return live->group;
+}
+
+/* Releases the current group. True: the slice is over. */
+static bool live_group_end(struct feed *feed, struct feed_slice *slice)
+{
+    uint64_t steps = 1 + feed->live.group->keys_bytes / FEED_BYTES_PER_STEP;
+    group_served(feed, feed->live.group);
+    feed->live.group = NULL;
+    return feed_slice_spend(slice, steps);
+}
+
+/* The events are copies, so only the search needs the view. */
+static void live_find_end(struct feed_live *live, enum feed_live_phase next)
+{
     kv_view_close(live->view);
     live->view = NULL;
-    live->is_active = false;
+    live->phase = next;
+}
+
+static void live_end(struct feed *feed, int64_t revision)
+{
+    feed_batch_end(&feed->live.batch);
+    feed->live.phase = FEED_LIVE_IDLE;
+    feed->revision = revision;
 }
 
 /* The applied changes are no longer in memory (a snapshot replaced the state), or there are too
  * many. So all live followers read them as history, each at its own pace. */
-static void live_give_up(struct feed *feed)
+static void live_give_up(struct feed *feed, struct feed_slice *slice)
 {
+    while (live_group(&feed->live)) {
+        if (live_group_end(feed, slice))
+            return;
+    }
     while (!list_is_empty(&feed->live_groups)) {
+        if (feed_slice_spend(slice, 1))
+            return;
         struct feed_group *group = LIST_ENTRY(feed->live_groups.next, struct feed_group, link);
-        struct list *node = list_is_empty(&group->live) ? group->served.next : group->live.next;
-        struct feed_follower *f = LIST_ENTRY(node, struct feed_follower, link);
+        struct feed_follower *f = LIST_ENTRY(group->live.next, struct feed_follower, link);
         live_leave(feed, f);
         if (f->next_revision <= feed->revision)
             f->next_revision = feed->revision + 1;
         list_push_back(&feed->far, &f->link);
     }
+    live_end(feed, feed->live.batch.changes.last);
 }
 
 /* False: not now. */
@@ -218,97 +267,75 @@ static bool live_begin(struct feed *feed)
     }
     feed_batch_begin(&live->batch, &feed->index, live->view, feed->revision + 1, state->revision,
                      state->compact_revision);
-    live->is_active = true;
-    live->is_found = false;
-    if (!kv_changes_need_store(&live->batch.changes))
-        return true;
-    live_end(feed);
-    live_give_up(feed);
-    feed->revision = state->revision;
-    return false;
+    live->phase = FEED_LIVE_FINDING;
+    if (kv_changes_need_store(&live->batch.changes))
+        live_find_end(live, FEED_LIVE_GIVING_UP);
+    return true;
 }
 
-static bool is_over(struct feed *feed, uint64_t end_us)
-{
-    return feed->options.io->ops->now_us(feed->options.io) >= end_us;
-}
-
-/* True: all events are found. */
-static bool live_find(struct feed *feed, uint64_t end_us)
+static void live_find(struct feed *feed, struct feed_slice *slice)
 {
     struct feed_live *live = &feed->live;
-    enum feed_batch_result result = FEED_BATCH_MORE;
-    while (result == FEED_BATCH_MORE) {
-        result = feed_batch_fill(&live->batch, RECORDS_BETWEEN_CLOCKS);
-        if (result == FEED_BATCH_MORE && is_over(feed, end_us))
-            return false;
+    enum feed_batch_result result;
+    while ((result = feed_batch_fill(&live->batch, STEPS_BETWEEN_CLOCKS)) == FEED_BATCH_MORE) {
+        if (feed_slice_spend(slice, STEPS_BETWEEN_CLOCKS))
+            return;
     }
-    if (result == FEED_BATCH_DONE)
-        return true;
-    int64_t last = live->batch.changes.last;
     if (result == FEED_BATCH_FAILED)
         node_fail_store(feed->options.node, kv_view_kv(live->view), live->batch.kv_err);
-    live_end(feed);
-    live_give_up(feed);
-    feed->revision = last;
-    return false;
+    live_find_end(live, result == FEED_BATCH_DONE ? FEED_LIVE_HANDING_OUT : FEED_LIVE_GIVING_UP);
 }
 
 /* True: all followers of this group have got their events. */
-static bool group_hand_out(struct feed *feed, struct feed_group *group, uint64_t end_us)
+static bool group_hand_out(struct feed *feed, struct feed_group *group, struct feed_slice *slice)
 {
-    int64_t revision = feed->live.batch.revision;
+    const struct feed_batch *batch = &feed->live.batch;
     struct list *node;
-    for (uint32_t n = 1; (node = list_pop_front(&group->live)); n++) {
+    while ((node = list_pop_front(&group->live))) {
         struct feed_follower *f = LIST_ENTRY(node, struct feed_follower, link);
         list_push_back(&group->served, node);
-        if (!feed_deliver(feed, f, &group->range, revision)) {
+        if (!feed_deliver(feed, f, &group->range, batch->revision)) {
             live_leave(feed, f);
             list_push_back(&f->client->parked, &f->link);
         }
-        if (n % FOLLOWERS_BETWEEN_CLOCKS == 0 && is_over(feed, end_us))
+        if (feed_slice_spend(slice, feed_delivery_steps(batch)))
             return false;
     }
     return true;
 }
 
-static bool live_hand_out(struct feed *feed, uint64_t end_us)
+static void live_hand_out(struct feed *feed, struct feed_slice *slice)
 {
-    struct feed_live *live = &feed->live;
-    for (;;) {
-        if (!live->group) {
-            struct feed_range *range = feed_batch_take(&live->batch);
-            if (!range)
-                return true;
-            live->group = group_of(range);
-        }
-        if (!group_hand_out(feed, live->group, end_us))
-            return false;
-        group_served(feed, live->group);
-        live->group = NULL;
+    for (struct feed_group *group; (group = live_group(&feed->live));) {
+        if (!group_hand_out(feed, group, slice) || live_group_end(feed, slice))
+            return;
     }
+    live_end(feed, feed->live.batch.revision);
 }
 
 static void live_advance(struct feed *feed)
 {
     struct feed_live *live = &feed->live;
-    if (!live->is_active && !live_begin(feed))
+    if (live->phase == FEED_LIVE_IDLE && !live_begin(feed))
         return;
-    uint64_t end_us = feed->options.io->ops->now_us(feed->options.io) + FEED_SLICE_US;
-    if (!live->is_found)
-        live->is_found = live_find(feed, end_us);
-    if (live->is_found && live_hand_out(feed, end_us)) {
-        feed->revision = live->batch.revision;
-        live_end(feed);
-    }
-    if (live->is_active || feed->revision < node_machine_state(feed->options.node)->revision)
+    struct feed_slice slice = feed_slice_begin(feed);
+    if (live->phase == FEED_LIVE_FINDING)
+        live_find(feed, &slice);
+    if (live->phase == FEED_LIVE_HANDING_OUT)
+        live_hand_out(feed, &slice);
+    if (live->phase == FEED_LIVE_GIVING_UP)
+        live_give_up(feed, &slice);
+    if (live->phase != FEED_LIVE_IDLE ||
+        feed->revision < node_machine_state(feed->options.node)->revision)
         feed_want_turn(feed);
 }
 
 void feed_turn_end(struct feed *feed)
 {
     live_advance(feed);
-    feed_history_advance(feed);
+    /* Followers that caught up now would only be sent back to history. */
+    if (feed->live.phase != FEED_LIVE_GIVING_UP)
+        feed_history_advance(feed);
 }
 
 /* ---- for owners of followers ---- */
@@ -327,12 +354,16 @@ struct feed *feed_open(const struct feed_options *options)
     range_index_init(&feed->index, buckets, POINT_BUCKETS, hash_seed_random(options->io));
     feed_batch_init(&feed->live.batch,
                     &(struct feed_batch_options){ .records_max = LIVE_RECORDS_MAX,
+                                                  .matches_max = FEED_MATCHES_MAX,
                                                   .bytes_max = LIVE_BYTES_MAX,
                                                   .memory_max = options->memory_max,
                                                   .on_found = on_found });
     list_init(&feed->live_groups);
     list_init(&feed->near);
     list_init(&feed->far);
+    list_init(&feed->resumed);
+    list_init(&feed->ready);
+    feed->pass_followers_max = FEED_PASS_FOLLOWERS_MAX;
     timer_init(&feed->turn, on_turn, feed);
     return feed;
 }
@@ -342,7 +373,10 @@ void feed_close(struct feed *feed)
     if (!feed)
         return;
     ASSERT(feed->counters.followers == 0);
+    feed_history_close(feed);
     ASSERT(feed->pass_count == 0);
+    if (feed->live.phase != FEED_LIVE_IDLE)
+        live_give_up(feed, &(struct feed_slice){ .io = feed->options.io, .end_us = UINT64_MAX });
     io_timer_cancel(feed->options.io, &feed->turn);
     feed_batch_done(&feed->live.batch);
     free(feed->index.buckets);
@@ -385,13 +419,12 @@ void feed_remove(struct feed *feed, struct feed_follower *f)
     feed->counters.followers--;
     feed_group_unref(feed, f->group);
     /* When the server ends, nothing else would close the view. */
-    if (feed->live_count == 0 && feed->live.is_active)
-        live_end(feed);
+    if (feed->live_count == 0 && feed->live.phase == FEED_LIVE_FINDING)
+        live_find_end(&feed->live, FEED_LIVE_GIVING_UP);
 }
 
 void feed_resume(struct feed *feed, struct feed_client *client)
 {
-    struct list *node;
-    while ((node = list_pop_front(&client->parked)))
-        feed_place(feed, LIST_ENTRY(node, struct feed_follower, link));
+    list_splice_back(&feed->resumed, &client->parked);
+    feed_want_turn(feed);
 }

@@ -10,7 +10,8 @@
  *           or until on_lost has run.
  * Thread:   the loop's. Data that is not in memory is read by jobs.
  * Bounds:   followers_max; the number of jobs and the size of what each reads are constants of
- *           feed.c. A turn works for half a millisecond and then asks for another one (I10). */
+ *           feed.c. A turn works for half a millisecond on live events and as long on history,
+ *           however many ranges match, and then asks for another one (I10). */
 #ifndef SERVER_FEED_FEED_H
 #define SERVER_FEED_FEED_H
 

@@ -5,9 +5,26 @@
 #include "server/feed/feed.h"
 
 enum {
-    FEED_SLICE_US = 500, /* for live events in one turn (I10) */
-    FEED_PASSES_MAX = 4, /* jobs at a time */
+    FEED_SLICE_US = 500, /* in one turn, for live events and again for history (I10) */
+    FEED_PASSES_MAX = 4, /* being read or handed out */
+    FEED_PASS_FOLLOWERS_MAX = 256,
+    FEED_MATCHES_MAX = 1 << 21, /* of one batch: at most 64 MiB */
 };
+
+/* A time slice, which reads the clock only after every few steps. */
+struct feed_slice {
+    struct io *io;
+    uint64_t end_us;
+    uint64_t steps; /* since the clock was read */
+};
+
+struct feed_slice feed_slice_begin(const struct feed *feed);
+
+/* Counts steps that were just done (see feed_batch_fill). True: the slice is over. */
+bool feed_slice_spend(struct feed_slice *slice, uint64_t steps);
+
+/* The most steps that delivering events of this batch to one follower can take. */
+uint64_t feed_delivery_steps(const struct feed_batch *batch);
 
 struct feed_pass_range;
 
@@ -23,11 +40,17 @@ struct feed_group {
     uint8_t keys[];
 };
 
+enum feed_live_phase {
+    FEED_LIVE_IDLE,
+    FEED_LIVE_FINDING,
+    FEED_LIVE_HANDING_OUT,
+    FEED_LIVE_GIVING_UP, /* the events are dropped, and all live followers go to history */
+};
+
 /* The changes that were applied since the last time, on their way to live followers. This may take
  * several turns. */
 struct feed_live {
-    bool is_active;
-    bool is_found; /* all events are found, and are being handed out */
+    enum feed_live_phase phase;
     struct kv_view *view;
     struct feed_batch batch;
     struct feed_group *group; /* whose followers get events now; NULL: take the next group */
@@ -46,8 +69,10 @@ struct feed {
      * in each has waited longest. */
     struct list near;
     struct list far;
+    struct list resumed; /* followers that were parked, and are not placed yet */
+    struct list ready;   /* passes whose events are to be handed out */
     uint32_t pass_count;
-    bool one_at_a_time; /* a revision did not fit into a pass of several followers */
+    uint32_t pass_followers_max; /* shrinks while revisions do not fit into a pass */
     struct timer turn;
 };
 
@@ -68,5 +93,8 @@ void feed_place(struct feed *feed, struct feed_follower *follower);
 
 /* history.c: reads history for some of the followers that are behind. */
 void feed_history_advance(struct feed *feed);
+
+/* Frees the passes that are ready. No follower may be left. */
+void feed_history_close(struct feed *feed);
 
 #endif

@@ -142,17 +142,26 @@ static bool reaches(const struct range_node *node, struct slice key)
     return node->range.is_open || slice_compare(key, node->range.end) < 0;
 }
 
-static void tree_match(struct range_node *node, struct slice key,
-                       void (*fn)(void *owner, struct range_node *node), void *owner)
+struct search {
+    struct slice key;
+    bool (*fn)(void *owner, struct range_node *node);
+    void *owner;
+};
+
+static const struct range_node *tree_match(const struct search *s, struct range_node *node,
+                                           const struct range_node *after)
 {
-    while (node && reaches(node->farthest, key)) {
-        tree_match(node->left, key, fn, owner);
-        if (slice_compare(key, node->range.start) < 0)
-            return;
-        if (reaches(node, key))
-            fn(owner, node);
-        node = node->right;
+    for (; node && reaches(node->farthest, s->key); node = node->right) {
+        if (after && order(&after->range, after->kind, node) >= 0)
+            continue;
+        const struct range_node *stop = tree_match(s, node->left, after);
+        if (stop || slice_compare(s->key, node->range.start) < 0)
+            return stop;
+        if (reaches(node, s->key) && !s->fn(s->owner, node))
+            return node;
+        after = NULL;
     }
+    return NULL;
 }
 
 /* ---- both ---- */
@@ -199,13 +208,17 @@ void range_index_remove(struct range_index *index, struct range_node *node)
     index->root = tree_remove(index->root, node);
 }
 
-void range_index_match(const struct range_index *index, struct slice key,
-                       void (*fn)(void *owner, struct range_node *node), void *owner)
+const struct range_node *range_index_match(const struct range_index *index, struct slice key,
+                                           const struct range_node *after,
+                                           bool (*fn)(void *owner, struct range_node *node),
+                                           void *owner)
 {
-    uint64_t hash = hash_bytes(index->seed, key);
-    for (struct range_node *n = *bucket_of(index, hash); n; n = n->left) {
-        if (n->hash == hash && slice_equal(n->range.start, key))
-            fn(owner, n);
+    if (!after) {
+        uint64_t hash = hash_bytes(index->seed, key);
+        for (struct range_node *n = *bucket_of(index, hash); n; n = n->left) {
+            if (n->hash == hash && slice_equal(n->range.start, key))
+                fn(owner, n);
+        }
     }
-    tree_match(index->root, key, fn, owner);
+    return tree_match(&(struct search){ key, fn, owner }, index->root, after);
 }

@@ -45,8 +45,16 @@ struct range_node *range_index_find(const struct range_index *index, const struc
 void range_index_add(struct range_index *index, struct range_node *node);
 void range_index_remove(struct range_index *index, struct range_node *node);
 
-/* Runs fn for each node whose range contains the key. fn must not change the index. */
-void range_index_match(const struct range_index *index, struct slice key,
-                       void (*fn)(void *owner, struct range_node *node), void *owner);
+/* Runs fn for each node whose range contains the key: first for single keys, then for ranges in the
+ * order of the tree. fn must not change the index. If it returns false for a range, the search
+ * stops and returns that node; otherwise the result is NULL. The few nodes of a single key never
+ * stop it.
+ *
+ * after: NULL, or the range and kind of the node at which an earlier search stopped. The search
+ * continues after that position, even if the index has changed and the node is gone. */
+const struct range_node *range_index_match(const struct range_index *index, struct slice key,
+                                           const struct range_node *after,
+                                           bool (*fn)(void *owner, struct range_node *node),
+                                           void *owner);
 
 #endif

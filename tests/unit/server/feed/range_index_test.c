@@ -37,15 +37,20 @@ static void item_draw(struct item *item, struct prng *p)
     item->node.kind = (uint32_t)prng_below(p, KINDS);
 }
 
-static void on_match(void *owner, struct range_node *node)
+/* Stops the search at about every third range. */
+static bool on_match(void *owner, struct range_node *node)
 {
-    cr_assert_eq(owner, &on_match);
     ((struct item *)node)->matches++;
+    return prng_below(owner, 3) != 0;
 }
 
-static void check_key(const struct range_index *index, struct item *items, struct slice key)
+static void check_key(const struct range_index *index, struct item *items, struct prng *p,
+                      struct slice key)
 {
-    range_index_match(index, key, on_match, (void *)&on_match);
+    const struct range_node *after = NULL;
+    do
+        after = range_index_match(index, key, after, on_match, p);
+    while (after);
     for (int i = 0; i < NODES; i++) {
         bool has = items[i].is_in && key_range_has(&items[i].node.range, key);
         cr_assert_eq(items[i].matches, has);
@@ -79,7 +84,7 @@ Test(range_index, matches_what_a_list_would)
     for (int i = 0; i < 20000; i++) {
         uint8_t key[KEY_BYTES_MAX];
         step(&index, &items[prng_below(&p, NODES)], &p);
-        check_key(&index, items, any_key(&p, key));
+        check_key(&index, items, &p, any_key(&p, key));
     }
     free(items);
 }
