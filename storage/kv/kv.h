@@ -122,7 +122,7 @@ struct kv_range {
     bool end_is_open;
     int64_t revision;
     /* Among many deleted keys, the cursor returns one of KV_DELETED_APART, with its tombstone, so
-     * that the caller can count its steps. */
+     * that the caller can count its steps. Keys created after the revision count as deleted. */
     bool shows_deleted;
 };
 

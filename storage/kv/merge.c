@@ -2,7 +2,10 @@
  *
  * Each source stands at its next record. A step returns the first of them in order and remembers
  * which sources stand there. Only the next step moves these sources on, so the record's key stays
- * valid meanwhile. */
+ * valid meanwhile.
+ *
+ * With one version per key, a source whose records of a key are all too new offers a tombstone of
+ * revision 0 for it. So a step never passes more than one key, and callers can count their work. */
 #include "base/assert.h"
 #include "storage/kv/internal.h"
 
@@ -13,17 +16,25 @@ static bool same_key(const struct memtable_node *node, struct slice key)
     return slice_equal(memtable_key(node), key);
 }
 
-/* Skips nodes that are newer than the revision. The loop's thread goes on inserting into the active
- * memtable while a job reads. */
-static const struct memtable_node *node_settle(const struct kv_merge *m, size_t i,
-                                               const struct memtable_node *node)
+static bool is_too_new(const struct kv_merge *m, const struct memtable_node *node)
 {
-    int steps = 0;
-    while (node && memtable_revision(node) > m->revision) {
-        if (++steps % STEPS_BEFORE_SEEK == 0)
+    return memtable_revision(node) > m->revision;
+}
+
+/* Skips nodes that are newer than the revision. With one version per key, it stays at `first` if
+ * its key has no other nodes. The loop's thread goes on inserting into the active memtable while a
+ * job reads. */
+static const struct memtable_node *node_settle(const struct kv_merge *m, size_t i,
+                                               const struct memtable_node *first)
+{
+    const struct memtable_node *node = first;
+    for (int steps = 1; node && is_too_new(m, node); steps++) {
+        if (steps % STEPS_BEFORE_SEEK == 0)
             node = memtable_seek(m->view->memtables[i], memtable_key(node), m->revision);
         else
             node = memtable_next(node);
+        if (!m->every_version && !(node && same_key(node, memtable_key(first))))
+            return first;
     }
     return node;
 }
@@ -63,6 +74,8 @@ enum kv_err kv_merge_open(struct kv_merge *m, struct kv_view *view, struct slice
     else
         err = key_tree_cursor_open(view->txn, view->kv->trees.key, newest, every_version,
                                    &view->rows);
+    if (err == STORE_OK && !every_version)
+        key_tree_cursor_show_newer_keys(view->rows);
     if (err == STORE_OK)
         err = key_tree_cursor_seek(view->rows, start, &m->row, &m->row_found);
     if (err != STORE_OK)
@@ -153,7 +166,8 @@ enum kv_err kv_merge_next(struct kv_merge *m, struct kv_record *ret_record, bool
     for (size_t i = 0; i < count; i++) {
         const struct memtable_node *node = m->nodes[i];
         if (node)
-            first_offer(m, &f, i, memtable_key(node), memtable_revision(node));
+            first_offer(m, &f, i, memtable_key(node),
+                        is_too_new(m, node) ? 0 : memtable_revision(node));
     }
     if (m->row_found)
         first_offer(m, &f, count, m->row.key, m->row.mod.main);
@@ -162,6 +176,11 @@ enum kv_err kv_merge_next(struct kv_merge *m, struct kv_record *ret_record, bool
     if (!*ret_found)
         return KV_OK;
     *ret_has_value = f.source < count;
-    *ret_record = *ret_has_value ? memtable_record(m->nodes[f.source]) : m->row;
+    if (!*ret_has_value)
+        *ret_record = m->row;
+    else if (is_too_new(m, m->nodes[f.source]))
+        *ret_record = (struct kv_record){ .key = f.key, .tombstone = true };
+    else
+        *ret_record = memtable_record(m->nodes[f.source]);
     return KV_OK;
 }

@@ -85,6 +85,11 @@ enum store_err key_tree_cursor_open(MDB_txn *txn, MDB_dbi dbi, int64_t revision,
 enum store_err key_tree_cursor_renew(struct key_tree_cursor *c, MDB_txn *txn, int64_t revision,
                                      bool every_version) __attribute__((warn_unused_result));
 
+/* Until the next renewal, a key whose records are all newer than the revision is returned as a
+ * tombstone of revision 0. Otherwise one call may skip any number of such keys. Not for walks with
+ * every_version. */
+void key_tree_cursor_show_newer_keys(struct key_tree_cursor *c);
+
 /* Finds the first record whose key is at or after `key`. */
 enum store_err key_tree_cursor_seek(struct key_tree_cursor *c, struct slice key,
                                     struct kv_record *ret_record, bool *ret_found)

@@ -15,6 +15,8 @@ struct key_tree_cursor {
     MDB_cursor *rows;
     int64_t revision;
     bool every_version;
+    bool shows_newer_keys;
+    bool is_past_key; /* such a key was returned last, and the row is already the one after it */
     /* The position in the layers: layers[0] is the root, layers[depth] the current one. `key` holds
      * the `depth` full segments on the way, with room for one more. */
     uint64_t *layers;
@@ -86,8 +88,16 @@ enum store_err key_tree_cursor_renew(struct key_tree_cursor *c, MDB_txn *txn, in
     ASSERT(revision >= 0);
     c->revision = revision;
     c->every_version = every_version;
+    c->shows_newer_keys = false;
+    c->is_past_key = false;
     c->at_end = true;
     return store_err_of_mdb(mdb_cursor_renew(txn, c->rows));
+}
+
+void key_tree_cursor_show_newer_keys(struct key_tree_cursor *c)
+{
+    ASSERT(!c->every_version);
+    c->shows_newer_keys = true;
 }
 
 void key_tree_cursor_close(struct key_tree_cursor *c)
@@ -211,18 +221,29 @@ static enum store_err layer_leave(struct key_tree_cursor *c)
 
 /* ---- records ---- */
 
+/* The whole key that ends with this segment of the current layer. */
+static struct slice key_of(struct key_tree_cursor *c, struct slice segment)
+{
+    if (c->depth == 0)
+        return segment;
+    size_t above = c->depth * KEY_TREE_SEGMENT_BYTES;
+    if (segment.size > 0)
+        memcpy(c->key + above, segment.data, segment.size);
+    return slice_of(c->key, above + segment.size);
+}
+
+static bool row_is_record_of(const struct key_tree_cursor *c, struct slice segment)
+{
+    return row_is_in_layer(c) && c->place.kind == KEY_TREE_RECORD &&
+           slice_equal(c->place.segment, segment);
+}
+
 /* The record at run_at, with its key. */
 static struct kv_record record_here(struct key_tree_cursor *c)
 {
     struct kv_record record = c->run.records[c->run_at];
     key_tree_sum_show(mdb_cursor_txn(c->rows), &record);
-    record.key = c->place.segment;
-    if (c->depth > 0) {
-        size_t above = c->depth * KEY_TREE_SEGMENT_BYTES;
-        if (record.key.size > 0)
-            memcpy(c->key + above, record.key.data, record.key.size);
-        record.key = slice_of(c->key, above + record.key.size);
-    }
+    record.key = key_of(c, c->place.segment);
     return record;
 }
 
@@ -244,8 +265,7 @@ static enum store_err skip_newer(struct key_tree_cursor *c)
     struct slice segment = c->place.segment;
     for (int i = 0; i < STEPS_BEFORE_SEEK; i++) {
         enum store_err err = row_next(c);
-        if (err != STORE_OK || !row_is_in_layer(c) || c->place.kind != KEY_TREE_RECORD ||
-            c->place.revision <= c->revision || !slice_equal(c->place.segment, segment))
+        if (err != STORE_OK || !row_is_record_of(c, segment) || c->place.revision <= c->revision)
             return err;
     }
     return row_seek_record(c, segment, c->revision);
@@ -257,8 +277,7 @@ static enum store_err skip_older(struct key_tree_cursor *c)
     struct slice segment = c->place.segment;
     for (int i = 0; i < STEPS_BEFORE_SEEK; i++) {
         enum store_err err = row_next(c);
-        if (err != STORE_OK || !row_is_in_layer(c) || c->place.kind != KEY_TREE_RECORD ||
-            !slice_equal(c->place.segment, segment))
+        if (err != STORE_OK || !row_is_record_of(c, segment))
             return err;
     }
     return row_seek_past_records(c, segment);
@@ -289,7 +308,14 @@ static enum store_err settle(struct key_tree_cursor *c, struct kv_record *ret_re
             if (err == STORE_OK)
                 continue;
         } else if (c->place.revision > c->revision) {
+            struct slice segment = c->place.segment;
             err = skip_newer(c);
+            if (err == STORE_OK && c->shows_newer_keys && !row_is_record_of(c, segment)) {
+                c->is_past_key = true;
+                *ret_found = true;
+                *ret_record = (struct kv_record){ .key = key_of(c, segment), .tombstone = true };
+                return STORE_OK;
+            }
         } else {
             *ret_found = true;
             return run_take(c, ret_record);
@@ -319,6 +345,7 @@ enum store_err key_tree_cursor_seek(struct key_tree_cursor *c, struct slice key,
     struct key_tree_position p = key_tree_start(key);
     c->depth = 0;
     c->at_end = true;
+    c->is_past_key = false;
     while (!key_tree_is_last_segment(&p)) {
         bool found;
         enum store_err err = seek_layer(c, &p, &found);
@@ -340,6 +367,10 @@ enum store_err key_tree_cursor_seek(struct key_tree_cursor *c, struct slice key,
 enum store_err key_tree_cursor_next(struct key_tree_cursor *c, struct kv_record *ret_record,
                                     bool *ret_found)
 {
+    if (c->is_past_key) {
+        c->is_past_key = false;
+        return settle(c, ret_record, ret_found);
+    }
     if (c->at_end) {
         *ret_found = false;
         return STORE_OK;
