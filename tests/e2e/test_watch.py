@@ -305,3 +305,21 @@ def test_python_etcd3(cluster, prefix):
     client.delete(prefix + b"a")
     assert isinstance(next(events), etcd3.events.DeleteEvent)
     cancel()
+
+
+def test_more_matches_than_a_live_batch_holds():
+    """All watchers then read the revision from history, and none misses or repeats an event."""
+    ranges, keys = 1100, 2000  # their product is above FEED_MATCHES_MAX
+    names = [b"k%04d" % i for i in range(keys)]
+    with Cluster(1) as cluster:
+        cluster.start()
+        with Client(cluster.nodes[0].endpoint) as client:
+            for first in range(0, keys, 100):
+                client.send(txn(success=[Put(key=key) for key in names[first:first + 100]]))
+            with Stream(client) as unread, Stream(client) as watcher:
+                for i in range(ranges):
+                    unread.create(key=b"k", range_end=b"l%04d" % i)
+                watcher.create(key=b"k", range_end=b"l")
+                client.delete(b"k", range_end=b"l")
+                client.put(b"k")
+                assert [event[1] for event in watcher.events(keys + 1)] == names + [b"k"]
