@@ -76,6 +76,8 @@
       "holdfast: too many keys to delete in a transaction: use DeleteRange outside of it")        \
     X(ETCD_E_TXN_COMPARES, GRPC_INVALID_ARGUMENT,                                                 \
       "holdfast: too many keys to compare in a transaction that writes")                          \
+    X(ETCD_E_TXN_OVERLAP, GRPC_INVALID_ARGUMENT,                                                  \
+      "holdfast: too many overlapping ranges to compare or delete in a transaction that writes")  \
     X(ETCD_E_CORRUPT, GRPC_DATA_LOSS, "etcdserver: corrupt cluster")                              \
     X(ETCD_E_NO_AUDIT, GRPC_UNAVAILABLE, "etcdserver: the audit log cannot be written")           \
     X(ETCD_E_ROOT_USER_NOT_EXIST, GRPC_FAILED_PRECONDITION,                                       \

@@ -120,7 +120,7 @@ enum { PART_NONE = UINT32_MAX };
 
 /* Sorted as they take effect at the same key: a range does not include its end, a single key is
  * included. */
-enum edge_kind { EDGE_DELETE_ENDS_BEFORE, EDGE_DELETE_BEGINS, EDGE_PUT, EDGE_DELETE_ENDS_AFTER };
+enum edge_kind { EDGE_RANGE_ENDS_BEFORE, EDGE_RANGE_BEGINS, EDGE_PUT, EDGE_RANGE_ENDS_AFTER };
 
 struct edge {
     struct slice key;
@@ -176,18 +176,23 @@ static bool edge_add(struct changes *c, struct slice key, uint32_t branch, enum 
     return true;
 }
 
+static bool collect_range(struct changes *c, const struct key_range *range, uint32_t branch)
+{
+    if (key_range_is_empty(range))
+        return true;
+    if (!edge_add(c, range->start, branch, EDGE_RANGE_BEGINS))
+        return false;
+    if (range->is_open)
+        return true;
+    return edge_add(c, range->end, branch,
+                    range->is_point ? EDGE_RANGE_ENDS_AFTER : EDGE_RANGE_ENDS_BEFORE);
+}
+
 static bool collect_delete(struct changes *c, const Etcdserverpb__DeleteRangeRequest *r,
                            uint32_t branch)
 {
     struct key_range range = key_range_of(r->key, r->range_end);
-    if (key_range_is_empty(&range))
-        return true;
-    if (!edge_add(c, range.start, branch, EDGE_DELETE_BEGINS))
-        return false;
-    if (range.is_open)
-        return true;
-    return edge_add(c, range.end, branch,
-                    range.is_point ? EDGE_DELETE_ENDS_AFTER : EDGE_DELETE_ENDS_BEFORE);
+    return collect_range(c, &range, branch);
 }
 
 static bool collect_txn(struct changes *c, const Etcdserverpb__TxnRequest *r, uint32_t parent);
@@ -273,7 +278,7 @@ static bool changes_collide(struct changes *c)
             first_of_key = i;
         }
         switch (e->kind) {
-        case EDGE_DELETE_BEGINS:
+        case EDGE_RANGE_BEGINS:
             count_up(c, e->branch, 0, 1);
             break;
         case EDGE_PUT:
@@ -281,13 +286,59 @@ static bool changes_collide(struct changes *c)
                 return true;
             count_up(c, e->branch, 1, 0);
             break;
-        case EDGE_DELETE_ENDS_BEFORE:
-        case EDGE_DELETE_ENDS_AFTER:
+        case EDGE_RANGE_ENDS_BEFORE:
+        case EDGE_RANGE_ENDS_AFTER:
             count_up(c, e->branch, 0, UINT32_MAX);
             break;
         }
     }
     return false;
+}
+
+/* ---- overlapping ranges ---- */
+
+static bool collect_walk(struct changes *c, ProtobufCBinaryData key, ProtobufCBinaryData range_end)
+{
+    struct key_range range = key_range_of(key, range_end);
+    return range.is_point || collect_range(c, &range, PART_NONE);
+}
+
+static bool collect_walks(struct changes *c, const Etcdserverpb__TxnRequest *r);
+
+static bool collect_branch_walks(struct changes *c, Etcdserverpb__RequestOp **ops, size_t count)
+{
+    bool added = true;
+    for (size_t i = 0; i < count && added; i++) {
+        const Etcdserverpb__RequestOp *op = ops[i];
+        if (op->request_case == ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_DELETE_RANGE)
+            added =
+                collect_walk(c, op->request_delete_range->key, op->request_delete_range->range_end);
+        else if (op->request_case == ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_TXN)
+            added = collect_walks(c, op->request_txn);
+    }
+    return added;
+}
+
+/* Collects the ranges that apply may have to walk to their ends. False when the arena is full. */
+static bool collect_walks(struct changes *c, const Etcdserverpb__TxnRequest *r)
+{
+    for (size_t i = 0; i < r->n_compare; i++) {
+        if (!collect_walk(c, r->compare[i]->key, r->compare[i]->range_end))
+            return false;
+    }
+    return collect_branch_walks(c, r->success, r->n_success) &&
+           collect_branch_walks(c, r->failure, r->n_failure);
+}
+
+static bool walks_overlap_too_much(struct changes *c)
+{
+    if (c->edge_count <= CHECK_TXN_OVERLAP_MAX)
+        return false;
+    qsort(c->edges, c->edge_count, sizeof *c->edges, edge_compare);
+    int depth = 0;
+    for (uint32_t i = 0; i < c->edge_count && depth <= CHECK_TXN_OVERLAP_MAX; i++)
+        depth += c->edges[i].kind == EDGE_RANGE_BEGINS ? 1 : -1;
+    return depth > CHECK_TXN_OVERLAP_MAX;
 }
 
 enum etcd_error check_txn(const Etcdserverpb__TxnRequest *r, uint32_t txn_ops_max,
@@ -299,7 +350,14 @@ enum etcd_error check_txn(const Etcdserverpb__TxnRequest *r, uint32_t txn_ops_ma
     struct changes changes = { .arena = arena };
     if (!collect_txn(&changes, r, PART_NONE))
         return ETCD_E_REQUEST_TOO_LARGE;
-    return changes_collide(&changes) ? ETCD_E_DUPLICATE_KEY : ETCD_OK;
+    if (changes_collide(&changes))
+        return ETCD_E_DUPLICATE_KEY;
+    if (txn_is_read_only(r))
+        return ETCD_OK;
+    changes.edge_count = 0;
+    if (!collect_walks(&changes, r))
+        return ETCD_E_REQUEST_TOO_LARGE;
+    return walks_overlap_too_much(&changes) ? ETCD_E_TXN_OVERLAP : ETCD_OK;
 }
 
 enum etcd_error check_lease_grant(int64_t id, int64_t ttl_s)

@@ -13,6 +13,12 @@
 
 enum { CHECK_TXN_OPS_MAX = 1 << 16 }; /* upper limit of --max-txn-ops */
 
+/* How many range compares and range deletes of a transaction that writes may contain the same key,
+ * in all branches together. Each of them walks the deleted keys of its range, too. Members have
+ * different numbers of those, so apply cannot limit them (I5). With this limit it visits each one a
+ * bounded number of times, however many operations the transaction has. */
+enum { CHECK_TXN_OVERLAP_MAX = 16 };
+
 enum etcd_error check_range(const Etcdserverpb__RangeRequest *r);
 enum etcd_error check_range_stream(const Etcdserverpb__RangeRequest *r);
 enum etcd_error check_put(const Etcdserverpb__PutRequest *r);
@@ -21,7 +27,8 @@ enum etcd_error check_delete_range(const Etcdserverpb__DeleteRangeRequest *r);
 /* Also checks that no key is changed twice, since the store relies on one change per key and
  * revision. This is stricter than etcd's checkIntervals, which misses two cases: a delete with
  * range_end "\0" that covers a put, and a nested put that meets the delete of a later nested
- * transaction. The arena is scratch memory; when it is full the request is too large. */
+ * transaction. Enforces CHECK_TXN_OVERLAP_MAX. The arena is scratch memory; when it is full the
+ * request is too large. */
 enum etcd_error check_txn(const Etcdserverpb__TxnRequest *r, uint32_t txn_ops_max,
                           struct arena *arena);
 

@@ -3,16 +3,17 @@
  * The member that the user asked has checked that already. What apply adds: it checks again if
  * users, passwords or roles have changed since, and it looks at the keys of leases, which only here
  * are those that the entry will meet. */
+#include <stdlib.h>
+
 #include "server/machine/internal.h"
 #include "server/machine/lease_access.h"
 
-/* Attached keys that one slice looks at; this takes well under a millisecond (I10). */
-enum { SLICE_KEYS = 500 };
+/* One slice looks at so many leases, and at so many attached keys of each (I10). */
+enum { SLICE_LEASES = 16, SLICE_KEYS = 500 };
 
 struct lease_check {
     struct machine_write *w;
     const struct user *user;
-    uint32_t seen; /* leases of the entry so far */
     enum etcd_error error;
 };
 
@@ -39,8 +40,6 @@ static enum machine_err lease_check(struct lease_check *check, int64_t lease)
     struct machine_write *w = check->w;
     struct machine *m = w->m;
     uint64_t epoch = auth_epoch(&m->auth);
-    if (lease == 0 || check->error != ETCD_OK || check->seen++ < m->access.leases_done)
-        return MACHINE_OK;
     enum machine_err err = MACHINE_OK;
     if (!lease_writers_has(m->lease_writers, lease, w->user, epoch)) {
         uint64_t look = lease_writers_begin(m->lease_writers, lease, w->user, epoch);
@@ -48,52 +47,103 @@ static enum machine_err lease_check(struct lease_check *check, int64_t lease)
         if (err == MACHINE_OK && check->error == ETCD_OK)
             lease_writers_end(m->lease_writers, lease, look);
     }
-    if (err == MACHINE_OK) {
-        m->access.leases_done++;
-        m->access.resume = slice_of(NULL, 0);
-    }
     return err;
 }
 
-static enum machine_err txn_check(struct lease_check *check, const Etcdserverpb__TxnRequest *r);
+/* ---- the leases that an entry names ---- */
 
-static enum machine_err ops_check(struct lease_check *check, Etcdserverpb__RequestOp *const *ops,
-                                  size_t count)
+struct lease_list {
+    int64_t *ids; /* NULL: they are only counted */
+    size_t count;
+};
+
+static void list_lease(struct lease_list *list, int64_t lease)
 {
-    enum machine_err err = MACHINE_OK;
-    for (size_t i = 0; i < count && err == MACHINE_OK; i++) {
+    if (lease != 0 && list->ids)
+        list->ids[list->count] = lease;
+    list->count += lease != 0;
+}
+
+static void list_txn(struct lease_list *list, const Etcdserverpb__TxnRequest *r);
+
+static void list_ops(struct lease_list *list, Etcdserverpb__RequestOp *const *ops, size_t count)
+{
+    for (size_t i = 0; i < count; i++) {
         if (ops[i]->request_case == ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_PUT)
-            err = lease_check(check, ops[i]->request_put->lease);
+            list_lease(list, ops[i]->request_put->lease);
         else if (ops[i]->request_case == ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_TXN)
-            err = txn_check(check, ops[i]->request_txn);
+            list_txn(list, ops[i]->request_txn);
     }
-    return err;
 }
 
-static enum machine_err txn_check(struct lease_check *check, const Etcdserverpb__TxnRequest *r)
+static void list_txn(struct lease_list *list, const Etcdserverpb__TxnRequest *r)
 {
-    enum machine_err err = ops_check(check, r->success, r->n_success);
-    return err == MACHINE_OK ? ops_check(check, r->failure, r->n_failure) : err;
+    list_ops(list, r->success, r->n_success);
+    list_ops(list, r->failure, r->n_failure);
+}
+
+static void list_command(struct lease_list *list, const Holdfastpb__Command *command)
+{
+    if (command->command_case == HOLDFASTPB__COMMAND__COMMAND_PUT) {
+        list_lease(list, command->put->lease);
+    } else if (command->command_case == HOLDFASTPB__COMMAND__COMMAND_TXN) {
+        list_txn(list, command->txn);
+    } else if (command->command_case == HOLDFASTPB__COMMAND__COMMAND_LEASE_REVOKE) {
+        for (size_t i = 0; i < command->lease_revoke->n_ids; i++)
+            list_lease(list, command->lease_revoke->ids[i]);
+    }
+}
+
+static int id_compare(const void *a, const void *b)
+{
+    int64_t x = *(const int64_t *)a;
+    int64_t y = *(const int64_t *)b;
+    return (x > y) - (x < y);
+}
+
+/* Sorted, so that the keys of a lease are looked at once, however often the entry names it and
+ * whatever the cache of lease_writers.h forgets. False: no memory. */
+static bool leases_list(struct machine *m, const Holdfastpb__Command *command)
+{
+    struct lease_list list = { 0 };
+    list_command(&list, command);
+    if (list.count == 0)
+        return true;
+    list =
+        (struct lease_list){ .ids = arena_alloc(&m->command_arena, list.count * sizeof(int64_t)) };
+    if (!list.ids)
+        return false;
+    list_command(&list, command);
+    qsort(list.ids, list.count, sizeof(int64_t), id_compare);
+    m->access.leases = list.ids;
+    m->access.lease_count = list.count;
+    return true;
 }
 
 static enum machine_err leases_check(struct machine_write *w, const Holdfastpb__Command *command,
                                      enum etcd_error *ret_error)
 {
+    struct machine_access *a = &w->m->access;
     struct lease_check check = { .w = w };
     enum machine_err err =
         machine_err_of_kv(users_find(w->m->users, w->m->view, w->user, &check.user));
     if (err != MACHINE_OK || check.user->is_root)
         return err;
-    if (command->command_case == HOLDFASTPB__COMMAND__COMMAND_PUT)
-        err = lease_check(&check, command->put->lease);
-    else if (command->command_case == HOLDFASTPB__COMMAND__COMMAND_TXN)
-        err = txn_check(&check, command->txn);
-    for (size_t i = 0; command->command_case == HOLDFASTPB__COMMAND__COMMAND_LEASE_REVOKE &&
-                       i < command->lease_revoke->n_ids && err == MACHINE_OK;
-         i++)
-        err = lease_check(&check, command->lease_revoke->ids[i]);
+    if (!a->leases && !leases_list(w->m, command))
+        return MACHINE_E_NOMEM;
+    for (uint32_t looked_up = 0; a->leases_done < a->lease_count && check.error == ETCD_OK;) {
+        if (looked_up++ == SLICE_LEASES)
+            return MACHINE_MORE;
+        int64_t lease = a->leases[a->leases_done];
+        err = lease_check(&check, lease);
+        if (err != MACHINE_OK)
+            return err;
+        a->resume = slice_of(NULL, 0);
+        while (a->leases_done < a->lease_count && a->leases[a->leases_done] == lease)
+            a->leases_done++;
+    }
     *ret_error = check.error;
-    return err;
+    return MACHINE_OK;
 }
 
 enum machine_err machine_check_access(struct machine_write *w, const Holdfastpb__Command *command,
@@ -105,7 +155,8 @@ enum machine_err machine_check_access(struct machine_write *w, const Holdfastpb_
     if (!m->auth.is_enabled || is_ours || m->access.is_done)
         return MACHINE_OK;
     enum machine_err err = MACHINE_OK;
-    if (w->auth_epoch != auth_epoch(&m->auth)) {
+    /* An earlier slice that has listed the leases has passed this check. */
+    if (w->auth_epoch != auth_epoch(&m->auth) && !m->access.leases) {
         const struct access_who who = {
             .user = w->user,
             .auth_revision = m->auth.revision,

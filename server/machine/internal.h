@@ -40,7 +40,9 @@ struct machine_role_delete {
 /* The check of an entry's user that continues in the next slice (entry_access.c). */
 struct machine_access {
     bool is_done;
-    uint32_t leases_done;
+    int64_t *leases; /* that the entry names, sorted, in m->command_arena; NULL: not listed yet */
+    size_t lease_count;
+    size_t leases_done;
     struct slice resume; /* in m->resume: the lease's first key not yet looked at */
 };
 
@@ -58,6 +60,9 @@ struct machine {
     struct auth_status auth;
     struct users *users;
     struct lease_writers *lease_writers;
+    /* The entry being applied. It is unpacked once, however many slices it takes. */
+    const Holdfastpb__Command *command;
+    struct arena command_arena;
     struct arena scratch; /* of one slice of the entry being applied */
     struct arena resume;  /* where the next slice continues */
     struct machine_half half;

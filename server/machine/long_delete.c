@@ -26,13 +26,17 @@ static bool bytes_keep(struct arena *keep, ProtobufCBinaryData *bytes)
     return true;
 }
 
+/* A count cannot pause, and is slow among many deleted or very long keys. So it gives up after a
+ * few milliseconds (I10), and is tried again further on. */
+enum { COUNT_STEPS_MAX = 1 << 15 };
+
 static enum machine_err count_left(struct machine_write *w, const struct key_range *keys,
-                                   uint64_t *ret_count)
+                                   uint64_t *ret_count, bool *ret_known)
 {
     struct kv_range range = range_of_keys(keys, w->revision);
-    struct kv_counting counting = { .on_loop = true, .steps_max = UINT64_MAX };
-    bool is_known;
-    return machine_err_of_kv(kv_view_count(w->m->view, &range, &counting, ret_count, &is_known));
+    range.start = w->m->slice.resume;
+    struct kv_counting counting = { .on_loop = true, .steps_max = COUNT_STEPS_MAX };
+    return machine_err_of_kv(kv_view_count(w->m->view, &range, &counting, ret_count, ret_known));
 }
 
 /* Slices of a delete that later entries need not pass. One of few keys can take more: there may be
@@ -47,13 +51,16 @@ enum machine_err long_delete_find(struct machine_write *w,
     if (d->phase != LONG_DELETE_NONE || m->half.is_in_parts)
         return MACHINE_MORE;
     uint32_t slices = ++m->slice.slices;
-    if (slices != 1 && slices != SHORT_MAX)
+    if (slices != 1 && slices % SHORT_MAX != 0)
         return MACHINE_MORE;
     struct key_range keys = key_range_of(r->key, r->range_end);
     uint64_t left = 0;
-    enum machine_err err = count_left(w, &keys, &left);
+    bool is_known;
+    enum machine_err err = count_left(w, &keys, &left, &is_known);
     if (err != MACHINE_OK)
         return err;
+    if (!is_known)
+        return MACHINE_MORE;
     m->slice.is_over = left == 0;
     if (left == 0 || (left < m->slices.passed_keys_min && slices < SHORT_MAX))
         return MACHINE_MORE;

@@ -44,6 +44,7 @@ enum machine_err machine_open(struct machine **ret_m, struct kv *kv, struct memb
     m->state = *state;
     m->seen = &m->state;
     m->auth.revision = 1;
+    arena_init(&m->command_arena, SCRATCH_BYTES_MAX);
     arena_init(&m->scratch, SCRATCH_BYTES_MAX);
     arena_init(&m->resume, SCRATCH_BYTES_MAX);
     arena_init(&m->txn_arena, SCRATCH_BYTES_MAX);
@@ -70,6 +71,7 @@ void machine_close(struct machine *m)
     ASSERT(!m->view);
     users_close(m->users);
     lease_writers_free(m->lease_writers);
+    arena_done(&m->command_arena);
     arena_done(&m->scratch);
     arena_done(&m->resume);
     arena_done(&m->txn_arena);
@@ -381,18 +383,20 @@ static enum machine_err apply_command(struct machine_write *w, const Holdfastpb_
 
 static enum machine_err apply_payload(struct machine_write *w, struct machine_reply *reply)
 {
+    struct machine *m = w->m;
+    /* An entry that is half applied was unpacked and let past already. */
+    if (m->half.is_begun)
+        return apply_command(w, m->command, reply);
+    arena_reset(&m->command_arena);
     ProtobufCMessage *message;
-    enum pb_err err = pb_arena_decode(&w->m->scratch, &holdfastpb__command__descriptor, w->payload,
-                                      PB_LOG_DEPTH_MAX, &message);
+    enum pb_err err = pb_arena_decode(&m->command_arena, &holdfastpb__command__descriptor,
+                                      w->payload, PB_LOG_DEPTH_MAX, &message);
     /* The entry's checksum matched, so its bytes are what the leader proposed, and the leader
      * checked them. */
     if (err != PB_OK)
         return err == PB_E_NOMEM ? MACHINE_E_NOMEM : MACHINE_E_UNKNOWN;
-    const Holdfastpb__Command *command = (const Holdfastpb__Command *)message;
-    /* An entry that is half applied was let past already. */
-    if (!w->m->half.is_begun && long_delete_holds(w->m, command))
-        return MACHINE_WAITS;
-    return apply_command(w, command, reply);
+    m->command = (const Holdfastpb__Command *)message;
+    return long_delete_holds(m, m->command) ? MACHINE_WAITS : apply_command(w, m->command, reply);
 }
 
 static enum machine_err apply_entry(struct machine_write *w, const struct entry_header *header,
@@ -449,6 +453,7 @@ enum machine_err machine_apply(struct machine *m, const struct entry_header *hea
         return MACHINE_FLUSH;
     }
     m->half = (struct machine_half){ 0 };
+    arena_reset(&m->command_arena);
     return MACHINE_OK;
 }
 

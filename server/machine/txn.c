@@ -24,6 +24,10 @@ enum {
     TXN_SLICE_KEYS = 500,
     BYTES_A_KEY = 4096,     /* so much of a value takes as long as a key */
     COUNT_STEPS_A_KEY = 16, /* and so many steps of a count */
+    COUNT_STEPS_MAX = 2048, /* a count usually takes a hundred */
+    /* Each slice visits the whole request. So a slice of a huge request takes more keys, one for so
+     * many of its bytes, or the visits would cost more than the work. */
+    REQUEST_BYTES_A_KEY = 512,
 };
 
 /* Where a transaction runs: in the log (`write` is set), or read-only over a reader's view. */
@@ -42,9 +46,9 @@ struct txn_run {
     uint64_t copied_bytes; /* by its puts with ignore_value */
     bool is_too_long;      /* range.steps_max is used up */
     /* How far it is; for the next slice. */
-    size_t compare;            /* of the transaction behind the path's end */
-    struct slice compare_from; /* the first key of its range that is not compared yet */
-    bool compare_found;        /* keys before that */
+    size_t compare;         /* of the transaction behind the path's end */
+    struct slice walk_from; /* the next key of the range being compared or counted */
+    bool compare_found;     /* live keys before that */
     bool is_checked;
     size_t ops_checked;
     size_t ops_done;
@@ -118,14 +122,14 @@ static enum kv_err compare_point(struct txn_run *run, const Etcdserverpb__Compar
 }
 
 /* No steps are left: the next slice goes on with this key. */
-static enum kv_err compare_pause(struct txn_run *run, struct slice key, bool found)
+static enum kv_err walk_pause(struct txn_run *run, struct slice key)
 {
-    run->compare_found = found;
-    enum machine_err err = machine_resume_at(&run->write->m->resume, key, &run->compare_from);
+    enum machine_err err = machine_resume_at(&run->write->m->resume, key, &run->walk_from);
     return err == MACHINE_MORE ? KV_OK : KV_E_NOMEM;
 }
 
-/* Counts only live keys, of which all members have the same. */
+/* Counts only live keys, of which all members have the same. CHECK_TXN_OVERLAP_MAX bounds the work
+ * for deleted ones. */
 static bool compares_are_too_many(struct txn_run *run)
 {
     return run->write && run->write->m->state.feature_level >= MACHINE_LEVEL_TXN_DELETES &&
@@ -150,8 +154,10 @@ static enum kv_err compare_walk(struct txn_run *run, const Etcdserverpb__Compare
             *ret_holds = any || compare_absent(c);
             return KV_OK;
         }
-        if (run->is_too_long)
-            return compare_pause(run, record.key, any);
+        if (run->is_too_long) {
+            run->compare_found = any;
+            return walk_pause(run, record.key);
+        }
         if (record.tombstone)
             continue;
         if (compares_are_too_many(run)) {
@@ -181,8 +187,8 @@ static enum kv_err compare_range(struct txn_run *run, const Etcdserverpb__Compar
         return KV_OK;
     }
     struct kv_range range = range_of_keys(&keys, run->range.revision);
-    if (run->compare_from.size > 0)
-        range.start = run->compare_from;
+    if (run->walk_from.size > 0)
+        range.start = run->walk_from;
     struct kv_cursor *cursor;
     enum kv_err err = kv_cursor_open(run->range.view, &range, run->range.arena, &cursor);
     if (err != KV_OK)
@@ -193,7 +199,7 @@ static enum kv_err compare_range(struct txn_run *run, const Etcdserverpb__Compar
     arena_done(&values);
     kv_cursor_close(cursor);
     if (!run->is_too_long) {
-        run->compare_from = (struct slice){ 0 };
+        run->walk_from = (struct slice){ 0 };
         run->compare_found = false;
     }
     return err;
@@ -266,6 +272,51 @@ static enum etcd_error check_range_revision(const struct txn_run *run, int64_t r
     return revision < first ? ETCD_E_COMPACTED : ETCD_OK;
 }
 
+/* Counts live keys one by one, until the slice ends or they are too many. */
+static enum kv_err deletes_walk(struct txn_run *run, struct kv_cursor *cursor)
+{
+    run->walk_from = (struct slice){ 0 };
+    while (run->deletes <= MACHINE_TXN_DELETES_MAX) {
+        struct kv_record record;
+        bool found;
+        enum kv_err err = kv_cursor_next(cursor, &record, &found);
+        if (err != KV_OK || !found)
+            return err;
+        if (!step_take(run))
+            return walk_pause(run, record.key);
+        run->deletes += !record.tombstone;
+    }
+    return KV_OK;
+}
+
+/* The count tree is slow among many deleted or very long keys, and cannot pause. So a walk takes
+ * over then; both give the same number. */
+static enum kv_err deletes_count(struct txn_run *run, struct kv_range range)
+{
+    if (run->walk_from.size > 0) {
+        range.start = run->walk_from;
+    } else {
+        struct kv_counting counting = { .on_loop = true, .steps_max = COUNT_STEPS_MAX };
+        uint64_t count;
+        bool is_known;
+        enum kv_err err = kv_view_count(run->range.view, &range, &counting, &count, &is_known);
+        steps_use(run, (COUNT_STEPS_MAX - counting.steps_max) / COUNT_STEPS_A_KEY);
+        if (err != KV_OK)
+            return err;
+        if (is_known) {
+            run->deletes += count;
+            return KV_OK;
+        }
+    }
+    struct kv_cursor *cursor;
+    enum kv_err err = kv_cursor_open(run->range.view, &range, run->range.arena, &cursor);
+    if (err != KV_OK)
+        return err;
+    err = deletes_walk(run, cursor);
+    kv_cursor_close(cursor);
+    return err;
+}
+
 /* A huge delete is flushed in parts, but not inside a transaction, which reads what it has
  * changed. */
 static enum machine_err check_delete(struct txn_run *run, const Etcdserverpb__DeleteRangeRequest *r)
@@ -274,16 +325,10 @@ static enum machine_err check_delete(struct txn_run *run, const Etcdserverpb__De
     if (keys.is_point || key_range_is_empty(&keys) ||
         run->write->m->state.feature_level < MACHINE_LEVEL_TXN_DELETES)
         return MACHINE_OK;
-    struct kv_range range = range_of_keys(&keys, run->range.revision);
-    struct kv_counting counting = { .on_loop = true, .steps_max = UINT64_MAX };
-    uint64_t count = 0;
-    bool is_known;
-    enum kv_err err = kv_view_count(run->range.view, &range, &counting, &count, &is_known);
-    steps_use(run, (UINT64_MAX - counting.steps_max) / COUNT_STEPS_A_KEY);
-    run->deletes += count;
+    enum kv_err err = deletes_count(run, range_of_keys(&keys, run->range.revision));
     if (run->deletes > MACHINE_TXN_DELETES_MAX)
         run->error = ETCD_E_TXN_DELETES;
-    return machine_err_of_kv(err);
+    return err == KV_OK && run->is_too_long ? MACHINE_MORE : machine_err_of_kv(err);
 }
 
 static enum machine_err check_put_op(struct txn_run *run, const Etcdserverpb__PutRequest *r)
@@ -307,14 +352,15 @@ static enum machine_err check_next(struct txn_run *run, const Etcdserverpb__Requ
         return MACHINE_OK;
     if (run->write && !step_take(run))
         return MACHINE_MORE;
-    run->ops_checked++;
+    enum machine_err err = MACHINE_OK;
     if (op->request_case == ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_PUT)
-        return check_put_op(run, op->request_put);
-    if (op->request_case == ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_DELETE_RANGE)
-        return check_delete(run, op->request_delete_range);
-    if (op->request_case == ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_RANGE)
+        err = check_put_op(run, op->request_put);
+    else if (op->request_case == ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_DELETE_RANGE)
+        err = check_delete(run, op->request_delete_range);
+    else if (op->request_case == ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_RANGE)
         run->error = check_range_revision(run, op->request_range->revision);
-    return MACHINE_OK;
+    run->ops_checked += err == MACHINE_OK;
+    return err;
 }
 
 static enum machine_err check_ops(struct txn_run *run, const Etcdserverpb__TxnRequest *r)
@@ -584,8 +630,9 @@ enum machine_err machine_txn(struct machine_write *w, const Etcdserverpb__TxnReq
     run->write = w;
     run->range.view = m->view;
     run->range.arena = &m->scratch;
-    run->range.steps_max = TXN_SLICE_KEYS;
-    run->keys_left = TXN_SLICE_KEYS;
+    uint64_t keys = w->payload.size / REQUEST_BYTES_A_KEY;
+    run->keys_left = keys > TXN_SLICE_KEYS ? keys : TXN_SLICE_KEYS;
+    run->range.steps_max = run->keys_left;
     run->is_too_long = false;
     enum machine_err err = run_slice(run, r, reply ? reply->arena : NULL);
     run->sub = w->sub;

@@ -429,3 +429,42 @@ Test(check, kinds)
     THEN(outer, make_op_txn(&arena, TXN()));
     cr_assert_not(txn_is_read_only(outer), "as in etcd: IsTxnReadonly");
 }
+
+/* ---- overlapping ranges ---- */
+
+static void compare_range(make_txn *txn, const char *key, const char *end)
+{
+    make_if(&arena, txn, key, ETCDSERVERPB__COMPARE__COMPARE_TARGET__VERSION,
+            ETCDSERVERPB__COMPARE__COMPARE_RESULT__EQUAL)
+        ->range_end = make_bytes(end);
+}
+
+Test(check, overlapping_compares_and_deletes_count_together_at_any_depth)
+{
+    make_txn *txn = TXN();
+    for (int i = 0; i < CHECK_TXN_OVERLAP_MAX / 2; i++) {
+        make_txn *nested = TXN();
+        compare_range(nested, "a", "n");
+        ELSE(nested, DEL("m", MAKE_OPEN));
+        THEN(txn, make_op_txn(&arena, nested));
+    }
+    cr_assert_eq(check(txn), ETCD_OK);
+    compare_range(txn, "a", "m");
+    compare_range(txn, "n", "z");
+    THEN(txn, DEL("m", NULL));
+    THEN(txn, make_op_range(&arena, "a", "z"));
+    cr_assert_eq(check(txn), ETCD_OK, "adjacent ranges, single keys and reads add nothing");
+    compare_range(txn, "m1", "m2");
+    cr_assert_eq(check(txn), ETCD_E_TXN_OVERLAP);
+}
+
+Test(check, ranges_of_a_read_only_transaction_may_overlap)
+{
+    make_txn *txn = TXN();
+    for (int i = 0; i < OPS_MAX; i++)
+        compare_range(txn, "a", "z");
+    THEN(txn, GET("a"));
+    cr_assert_eq(check(txn), ETCD_OK);
+    THEN(txn, PUT("b"));
+    cr_assert_eq(check(txn), ETCD_E_TXN_OVERLAP);
+}
