@@ -192,7 +192,7 @@ bool caller_still_reads(const struct api_call *call, const struct key_range *ran
         return true;
     if (users_find(users, NULL, call->user, &user) != KV_OK ||
         access_login_has_ended(call->password_revision, user) ||
-        !(user->is_root || permits_allow(user->permits, user->role_count, PERMIT_READ, range)))
+        !(user->is_root || permits_allow(user->permits, PERMIT_READ, range)))
         return false;
     *epoch = auth_epoch(auth);
     return true;
@@ -212,20 +212,12 @@ enum etcd_error caller_keys_take(struct api_call *call, struct caller_keys *ret_
     if (err != KV_OK)
         return error_of(call->services, err);
     ret_keys->has_all = user->is_root;
-    if (user->role_count == 0)
-        return ETCD_OK;
-    ret_keys->sets = malloc(user->role_count * sizeof(struct permits *));
-    if (!ret_keys->sets)
-        return ETCD_E_TOO_MANY_REQUESTS;
-    for (; ret_keys->count < user->role_count; ret_keys->count++)
-        ret_keys->sets[ret_keys->count] = permits_ref(user->permits[ret_keys->count]);
+    ret_keys->permits = permits_ref(user->permits);
     return ETCD_OK;
 }
 
 void caller_keys_drop(struct caller_keys *keys)
 {
-    for (size_t i = 0; i < keys->count; i++)
-        permits_unref(keys->sets[i]);
-    free(keys->sets);
+    permits_unref(keys->permits);
     *keys = (struct caller_keys){ 0 };
 }

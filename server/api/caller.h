@@ -57,8 +57,7 @@ bool caller_still_reads(const struct api_call *call, const struct key_range *ran
 /* The keys that a caller may use, for a job. */
 struct caller_keys {
     bool has_all;
-    size_t count;
-    struct permits **sets;
+    struct permits *permits; /* may be NULL with has_all */
 };
 enum etcd_error caller_keys_take(struct api_call *call, struct caller_keys *ret_keys);
 void caller_keys_drop(struct caller_keys *keys); /* a zeroed struct is fine */

@@ -241,7 +241,7 @@ static void check_begin(struct renewal *renewal, struct caller_keys *keys, bool 
         api_call_abort(call, ETCD_E_TOO_MANY_REQUESTS);
         return;
     }
-    struct lease_access access = { .kind = PERMIT_WRITE, .sets = keys->sets, .count = keys->count };
+    struct lease_access access = { .kind = PERMIT_WRITE, .permits = keys->permits };
     renewal->look =
         lease_writers_begin(writers_of(s), renewal->ask.id, call->user, call->auth_epoch);
     if (as_job) {

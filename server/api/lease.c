@@ -78,9 +78,7 @@ void service_lease_revoke(struct api_call *call, const ProtobufCMessage *request
 /* Those who may not read a key may not know that a lease has it (etcd: checkLeaseLeases). */
 static enum machine_err keys_are_readable(struct lookup_job *job, int64_t lease)
 {
-    struct lease_access access = { .kind = PERMIT_READ,
-                                   .sets = job->keys.sets,
-                                   .count = job->keys.count };
+    struct lease_access access = { .kind = PERMIT_READ, .permits = job->keys.permits };
     bool is_allowed = true;
     enum machine_err err = MACHINE_OK;
     if (!job->keys.has_all)

@@ -9,7 +9,7 @@ static bool allows(const struct user *user, enum permit_kind kind, ProtobufCBina
                    ProtobufCBinaryData range_end)
 {
     struct key_range range = key_range_of(key, range_end);
-    return permits_allow(user->permits, user->role_count, kind, &range);
+    return permits_allow(user->permits, kind, &range);
 }
 
 /* A previous value is read, too. */
@@ -73,7 +73,7 @@ static bool allows_txn(const struct user *user, const Etcdserverpb__TxnRequest *
 static bool allows_watch(const struct user *user, const Etcdserverpb__WatchCreateRequest *r)
 {
     struct key_range range = key_range_of_watch(r->key, r->range_end);
-    return permits_allow(user->permits, user->role_count, PERMIT_READ, &range);
+    return permits_allow(user->permits, PERMIT_READ, &range);
 }
 
 static bool allows_request(const struct user *user, const ProtobufCMessage *request)

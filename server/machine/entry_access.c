@@ -21,11 +21,9 @@ struct lease_check {
 static enum machine_err keys_check(struct lease_check *check, int64_t lease)
 {
     struct machine *m = check->w->m;
-    struct lease_access access = { .kind = PERMIT_WRITE,
-                                   .sets = check->user->permits,
-                                   .count = check->user->role_count,
-                                   .passed = m,
-                                   .next = m->access.resume };
+    struct lease_access access = {
+        .kind = PERMIT_WRITE, .permits = check->user->permits, .passed = m, .next = m->access.resume
+    };
     bool is_allowed;
     enum machine_err err = lease_access_check(&access, m->view, lease, SLICE_KEYS, &is_allowed);
     if (err == MACHINE_MORE)

@@ -7,7 +7,7 @@ static bool key_is_allowed(const struct lease_access *a, struct slice key)
     if (key.size == 0 || (a->passed && long_delete_has_deleted(a->passed, key)))
         return true;
     struct key_range range = key_range_point(key);
-    return permits_allow(a->sets, a->count, a->kind, &range);
+    return permits_allow(a->permits, a->kind, &range);
 }
 
 enum machine_err lease_access_check(struct lease_access *a, struct kv_view *view, int64_t lease,

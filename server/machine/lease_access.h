@@ -9,8 +9,7 @@
 
 struct lease_access {
     enum permit_kind kind;
-    struct permits *const *sets;
-    size_t count;
+    const struct permits *permits;
     const struct machine *passed; /* keys of its long delete do not count; NULL: all do */
     struct slice next;            /* place of the first key not yet looked at; empty: all */
 };

@@ -87,6 +87,34 @@ struct permits *permits_make(const Authpb__Role *role)
     return p;
 }
 
+struct permits *permits_unite(struct permits *const *sets, size_t count)
+{
+    if (count == 1)
+        return permits_ref(sets[0]);
+    size_t spans = 0;
+    for (size_t i = 0; i < count; i++)
+        spans += sets[i]->counts[PERMIT_READ] + sets[i]->counts[PERMIT_WRITE];
+    size_t bytes = sizeof(struct permits) + count * sizeof(struct permits *) +
+                   spans * sizeof(struct permit_span);
+    struct permits *p = malloc(bytes);
+    if (!p)
+        return NULL;
+    *p = (struct permits){ .refs = 1, .bytes = bytes, .part_count = count };
+    p->parts = (struct permits **)(p + 1);
+    for (size_t i = 0; i < count; i++)
+        p->parts[i] = permits_ref(sets[i]);
+    struct permit_span *to = (struct permit_span *)(p->parts + count);
+    for (int kind = 0; kind < PERMIT_KINDS; kind++) {
+        p->spans[kind] = to;
+        for (size_t i = 0; i < count; i++) {
+            memcpy(to, sets[i]->spans[kind], sets[i]->counts[kind] * sizeof *to);
+            to += sets[i]->counts[kind];
+        }
+        p->counts[kind] = spans_merge(p->spans[kind], (uint32_t)(to - p->spans[kind]));
+    }
+    return p;
+}
+
 struct permits *permits_ref(struct permits *p)
 {
     p->refs++;
@@ -98,8 +126,11 @@ void permits_unref(struct permits *p)
     if (!p)
         return;
     ASSERT(p->refs > 0);
-    if (--p->refs == 0)
-        free(p);
+    if (--p->refs > 0)
+        return;
+    for (size_t i = 0; i < p->part_count; i++)
+        permits_unref(p->parts[i]);
+    free(p);
 }
 
 /* ---- asking ---- */
@@ -124,28 +155,12 @@ static const struct permit_span *span_find(const struct permits *p, enum permit_
     return span->is_open || slice_compare(key, span->end) < 0 ? span : NULL;
 }
 
-bool permits_allow(struct permits *const *sets, size_t count, enum permit_kind kind,
-                   const struct key_range *range)
+bool permits_allow(const struct permits *p, enum permit_kind kind, const struct key_range *range)
 {
-    bool is_point = range->is_point || key_range_is_empty(range);
-    struct slice from = range->start;
-    for (;;) {
-        struct slice reach = from;
-        bool is_found = false;
-        for (size_t i = 0; i < count; i++) {
-            const struct permit_span *span = span_find(sets[i], kind, from);
-            if (!span)
-                continue;
-            if (span->is_open || is_point)
-                return true;
-            is_found = true;
-            if (slice_compare(span->end, reach) > 0)
-                reach = span->end;
-        }
-        if (!is_found)
-            return false;
-        if (!range->is_open && slice_compare(reach, range->end) >= 0)
-            return true;
-        from = reach; /* another set may go on from there */
-    }
+    const struct permit_span *span = span_find(p, kind, range->start);
+    if (!span)
+        return false;
+    if (span->is_open || range->is_point || key_range_is_empty(range))
+        return true;
+    return !range->is_open && slice_compare(span->end, range->end) >= 0;
 }

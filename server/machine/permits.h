@@ -23,15 +23,21 @@ struct permits {
     size_t bytes; /* of memory */
     uint32_t counts[PERMIT_KINDS];
     struct permit_span *spans[PERMIT_KINDS]; /* in order; none touches another */
+    size_t part_count;
+    struct permits **parts; /* of a union: the sets that own its keys, with a reference each */
 };
 
 /* Returns one reference; NULL: no memory. */
 struct permits *permits_make(const Authpb__Role *role);
+
+/* What the sets allow together, so that the cost of a check does not grow with a user's roles.
+ * Returns one reference; NULL: no memory. */
+struct permits *permits_unite(struct permits *const *sets, size_t count);
+
 struct permits *permits_ref(struct permits *p);
 void permits_unref(struct permits *p); /* NULL is fine */
 
-/* Whether the sets allow the whole range together. An empty range needs its first key. */
-bool permits_allow(struct permits *const *sets, size_t count, enum permit_kind kind,
-                   const struct key_range *range);
+/* Whether the whole range is allowed; one binary search. An empty range needs its first key. */
+bool permits_allow(const struct permits *p, enum permit_kind kind, const struct key_range *range);
 
 #endif

@@ -19,8 +19,10 @@ struct known_user {
     uint64_t era;
     uint64_t role_changes;
     struct slice name;
+    size_t role_count;
     struct slice *role_names;
-    struct permits **permits;
+    struct permits **permits; /* of each role */
+    size_t union_bytes;       /* of user.permits, unless that is a role's own */
 };
 
 struct users {
@@ -56,12 +58,21 @@ static void role_remove(struct users *u, struct slice name)
     role_drop(u, map_remove(&u->roles, map_key_of(&u->roles, name)));
 }
 
+static void union_drop(struct users *u, struct known_user *known)
+{
+    u->bytes -= known->union_bytes;
+    known->union_bytes = 0;
+    permits_unref(known->user.permits);
+    known->user.permits = NULL;
+}
+
 static void user_drop(struct users *u, struct known_user *known)
 {
     if (!known)
         return;
+    union_drop(u, known);
     u->bytes -= known->bytes;
-    for (size_t i = 0; i < known->user.role_count; i++)
+    for (size_t i = 0; i < known->role_count; i++)
         permits_unref(known->permits[i]);
     free(known);
 }
@@ -151,16 +162,30 @@ static enum kv_err role_find(struct users *u, struct kv_view *view, struct slice
 
 /* ---- users ---- */
 
+static bool union_make(struct users *u, struct known_user *known)
+{
+    known->user.permits = permits_unite(known->permits, known->role_count);
+    if (known->user.permits && known->role_count != 1)
+        known->union_bytes = known->user.permits->bytes;
+    u->bytes += known->union_bytes;
+    return known->user.permits != NULL;
+}
+
+/* The union is built again only if one of this user's roles has changed. */
 static enum kv_err roles_renew(struct users *u, struct kv_view *view, struct known_user *known)
 {
-    for (size_t i = 0; i < known->user.role_count; i++) {
+    for (size_t i = 0; i < known->role_count; i++) {
         struct permits *permits;
         enum kv_err err = role_find(u, view, known->role_names[i], &permits);
         if (err != KV_OK)
             return err;
+        if (permits != known->permits[i])
+            union_drop(u, known);
         permits_unref(known->permits[i]);
         known->permits[i] = permits;
     }
+    if (!known->user.permits && !union_make(u, known))
+        return KV_E_NOMEM;
     known->role_changes = u->role_changes;
     return KV_OK;
 }
@@ -192,8 +217,7 @@ static struct known_user *user_make(struct slice name, const Authpb__User *row)
     known->name = name_keep(&to, name);
     known->user.exists = row != NULL;
     known->user.password_revision = row ? row->password_revision : 0;
-    known->user.role_count = roles;
-    known->user.permits = known->permits;
+    known->role_count = roles;
     for (size_t i = 0; i < roles; i++) {
         known->role_names[i] = name_keep(&to, slice_of_text(row->roles[i]));
         known->user.is_root |= strcmp(row->roles[i], AUTH_ROOT) == 0;

@@ -24,8 +24,7 @@ struct user {
     bool exists;
     bool is_root; /* has the role root: may do everything */
     uint64_t password_revision;
-    size_t role_count;
-    struct permits *const *permits; /* of each role */
+    struct permits *permits; /* of all roles together */
 };
 
 /* auth: the state machine's, which outlives them. NULL: no memory. */

@@ -169,9 +169,11 @@ Test(permits, what_roles_allow)
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         struct permits *sets[] = { make(rows[i].first), make(rows[i].second) };
         struct key_range range = key_range_of(pb(rows[i].key), pb(rows[i].end));
-        cr_expect_eq(permits_allow(sets, 2, rows[i].kind, &range), rows[i].is_allowed, "%s",
-                     rows[i].rule);
+        struct permits *both = permits_unite(sets, 2);
         permits_unref(sets[0]);
         permits_unref(sets[1]);
+        cr_expect_eq(permits_allow(both, rows[i].kind, &range), rows[i].is_allowed, "%s",
+                     rows[i].rule);
+        permits_unref(both);
     }
 }
