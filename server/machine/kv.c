@@ -1,7 +1,8 @@
-/* Commands on keys: put, delete, compaction. */
+/* Commands on keys: put, delete, transaction (see txn.c), compaction. */
 #include "base/assert.h"
 #include "base/checksum.h"
 #include "base/varint.h"
+#include "server/machine/check.h"
 #include "server/machine/internal.h"
 #include "server/machine/later.h"
 
@@ -309,6 +310,40 @@ enum machine_err machine_apply_delete_range(struct machine_write *w,
         reply->has_later = w->has_later;
     }
     return err;
+}
+
+static enum machine_err apply_txn(struct machine_write *w, const Etcdserverpb__TxnRequest *r,
+                                  struct machine_reply *reply)
+{
+    enum etcd_error error = ETCD_OK;
+    enum machine_err err = MACHINE_OK;
+    if (machine_alarm_is_on(&w->m->alarms, 0, MACHINE_ALARM_NOSPACE) && txn_has_put(r))
+        error = ETCD_E_NO_SPACE;
+    else
+        err = machine_txn(w, r, reply, &error);
+    if (err == MACHINE_MORE)
+        return err;
+    if (reply)
+        reply->error = error != ETCD_OK ? error : reply->txn ? ETCD_OK : ETCD_E_RESPONSE_TOO_LARGE;
+    return err;
+}
+
+enum machine_err machine_apply_txn(struct machine_write *w, const Holdfastpb__Command *command,
+                                   struct machine_reply *reply)
+{
+    return apply_txn(w, command->txn, reply);
+}
+
+enum machine_err machine_apply_replay(struct machine_write *w, const Holdfastpb__Command *command,
+                                      struct machine_reply *reply)
+{
+    const Holdfastpb__Replay *replay = command->replay;
+    w->is_copy = true;
+    if (replay->revision == w->revision && replay->txn)
+        return apply_txn(w, replay->txn, reply);
+    if (reply)
+        reply->error = ETCD_E_NOT_NEXT_REVISION;
+    return MACHINE_OK;
 }
 
 /* As in etcd, a compaction at revision 0 succeeds once although it removes nothing. The compact

@@ -6,7 +6,6 @@
  * In the log, a transaction may take several slices (I10). Each slice visits the whole request, and
  * passes over what earlier ones have done. */
 #include "base/assert.h"
-#include "server/machine/check.h"
 #include "server/machine/compare.h"
 #include "server/machine/internal.h"
 #include "server/machine/later.h"
@@ -680,38 +679,4 @@ enum range_outcome machine_read_txn(struct range_context *context,
         return run.is_too_long ? RANGE_TOO_LONG : RANGE_TOO_LARGE;
     (*ret_response)->header->revision = context->revision;
     return RANGE_DONE;
-}
-
-static enum machine_err apply_request(struct machine_write *w, const Etcdserverpb__TxnRequest *r,
-                                      struct machine_reply *reply)
-{
-    enum etcd_error error = ETCD_OK;
-    enum machine_err err = MACHINE_OK;
-    if (machine_alarm_is_on(&w->m->alarms, 0, MACHINE_ALARM_NOSPACE) && txn_has_put(r))
-        error = ETCD_E_NO_SPACE;
-    else
-        err = machine_txn(w, r, reply, &error);
-    if (err == MACHINE_MORE)
-        return err;
-    if (reply)
-        reply->error = error != ETCD_OK ? error : reply->txn ? ETCD_OK : ETCD_E_RESPONSE_TOO_LARGE;
-    return err;
-}
-
-enum machine_err machine_apply_txn(struct machine_write *w, const Holdfastpb__Command *command,
-                                   struct machine_reply *reply)
-{
-    return apply_request(w, command->txn, reply);
-}
-
-enum machine_err machine_apply_replay(struct machine_write *w, const Holdfastpb__Command *command,
-                                      struct machine_reply *reply)
-{
-    const Holdfastpb__Replay *replay = command->replay;
-    w->is_copy = true;
-    if (replay->revision == w->revision && replay->txn)
-        return apply_request(w, replay->txn, reply);
-    if (reply)
-        reply->error = ETCD_E_NOT_NEXT_REVISION;
-    return MACHINE_OK;
 }

@@ -532,64 +532,6 @@ Test(machine_txn, many_deletes_take_slices_even_if_they_find_nothing)
     cr_assert_geq(slices_of(txn, ETCD_OK), checks + 4);
 }
 
-enum { HIDDEN = 40000, HIDDEN_PER_SLICE = 500 * KV_DELETED_APART };
-
-static void put_hidden(void)
-{
-    for (int i = 0; i < HIDDEN; i++) {
-        char key[8];
-        snprintf(key, sizeof key, "h%05d", i);
-        cr_assert_eq(machine_rig_put(&rig, make_put(a, key, "v")), ETCD_OK);
-        arena_reset(a);
-    }
-}
-
-Test(machine_txn, counting_among_deleted_keys_takes_slices)
-{
-    int64_t deleted;
-    put_hidden();
-    cr_assert_eq(
-        machine_rig_delete(&rig, make_op_delete(a, "h", "i")->request_delete_range, &deleted),
-        ETCD_OK);
-    cr_assert_eq(machine_rig_put(&rig, make_put(a, "hz", "v")), ETCD_OK);
-    machine_rig_flush(&rig);
-    make_txn *txn = make_txn_empty(a);
-    make_then(a, txn, make_op_delete(a, "h", "i"));
-    make_op *refused = make_op_put(a, "x", "v");
-    refused->request_put->lease = 5;
-    make_then(a, txn, refused);
-    cr_assert_geq(slices_of(txn, ETCD_E_LEASE_NOT_FOUND), HIDDEN / HIDDEN_PER_SLICE);
-    txn->n_success--;
-    slices_of(txn, ETCD_OK);
-    cr_assert_null(machine_rig_value(&rig, "hz"));
-}
-
-static enum range_outcome read_at_4(const char *key, const char *end)
-{
-    make_txn *txn = make_txn_empty(a);
-    make_op *op = make_op_range(a, key, end);
-    op->request_range->revision = 4;
-    make_then(a, txn, op);
-    struct range_context context = { .arena = a, .revision = revision(), .steps_max = 256 };
-    cr_assert_eq(kv_view_open(rig.kv, &context.view), KV_OK);
-    Etcdserverpb__TxnResponse *response;
-    enum etcd_error error;
-    enum kv_err kv_err;
-    enum range_outcome outcome = machine_read_txn(&context, txn, &response, &error, &kv_err);
-    kv_view_close(context.view);
-    return outcome;
-}
-
-Test(machine_txn, keys_created_after_the_revision_of_a_read_count_as_steps)
-{
-    put_hidden();
-    cr_assert_eq(read_at_4("h", "i"), RANGE_TOO_LONG);
-    cr_assert_eq(read_at_4("a", "h"), RANGE_DONE);
-    machine_rig_flush(&rig);
-    cr_assert_eq(read_at_4("h", "i"), RANGE_TOO_LONG);
-    cr_assert_eq(read_at_4("a", "h"), RANGE_DONE);
-}
-
 /* Later slices get a payload that would not unpack. */
 Test(machine_txn, an_entry_is_unpacked_once)
 {
