@@ -29,6 +29,8 @@ static bool arena_grow(struct arena *a, size_t size)
         want = room;
     if (want < size)
         want = size;
+    if (a->meter && !a->meter->admits(a->meter, a->total_bytes + size))
+        return false;
     struct arena_chunk *c = malloc(sizeof *c + want);
     if (!c)
         return false;

@@ -12,17 +12,26 @@ enum { ARENA_KEPT_BYTES = 16384 };
 
 struct arena_chunk;
 
+/* Lets the owner account for an arena's memory, whoever allocates from it. */
+struct arena_meter {
+    /* Runs before the arena grows. needed_bytes: its chunks so far plus the allocation that does
+     * not fit; the new chunk may be larger, up to twice the last. False: the allocation fails. */
+    bool (*admits)(struct arena_meter *meter, size_t needed_bytes);
+};
+
 struct arena {
     struct arena_chunk *chunks; /* newest first */
     size_t used_bytes;          /* of the newest chunk */
     size_t total_bytes;         /* of all chunks */
     size_t bytes_max;
+    struct arena_meter *meter; /* borrowed; NULL: none. arena_done removes it */
 };
 
 /* Allocates nothing yet. */
 void arena_init(struct arena *a, size_t bytes_max);
 
-/* Aligned for any type, not zeroed. NULL when bytes_max or memory is exhausted. */
+/* Aligned for any type, not zeroed. NULL when bytes_max or memory is exhausted, or the meter
+ * refuses. */
 void *arena_alloc(struct arena *a, size_t size);
 
 /* The same, zeroed. */

@@ -8,6 +8,11 @@ struct arena *grpc_call_arena(struct grpc_call *call)
     return &call->arena;
 }
 
+bool grpc_call_is_over_budget(const struct grpc_call *call)
+{
+    return call->is_over_budget;
+}
+
 const struct grpc_metadata *grpc_call_metadata(const struct grpc_call *call)
 {
     return &call->metadata;

@@ -183,17 +183,12 @@ void grpc_server_close(struct grpc_server *s, uint32_t grace_ms, void (*fn)(void
 /* ---- a call ---- */
 
 /* Memory that is freed with the call, so when finish or on_gone ends it; limited to a few times
- * message_bytes_max. */
+ * message_bytes_max. It is charged to the caller as it grows (request_bytes_max), so any allocation
+ * can fail. */
 struct arena *grpc_call_arena(struct grpc_call *call);
 
-/* Call when the request of a unary call is decoded into the arena. If it takes far more memory than
- * its message, that counts for request_bytes_max. False: the call was refused, and on_gone ran. */
-bool grpc_call_count_decoded(struct grpc_call *call) __attribute__((warn_unused_result));
-
-/* Call before the handler of such a request copies parts of it for as long as the call waits. The
- * copies count for request_bytes_max, too. False: the call was refused, and on_gone ran. */
-bool grpc_call_count_copies(struct grpc_call *call, size_t bytes)
-    __attribute__((warn_unused_result));
+/* Whether an allocation has failed because the caller's share of request_bytes_max was used up. */
+bool grpc_call_is_over_budget(const struct grpc_call *call);
 
 const struct grpc_metadata *grpc_call_metadata(const struct grpc_call *call);
 

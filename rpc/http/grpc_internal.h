@@ -23,7 +23,7 @@ struct grpc_in {
     uint8_t *data;
     size_t size;
     size_t capacity;
-    uint64_t counted_bytes; /* charged as BUDGET_REQUEST_BYTES */
+    uint64_t counted_bytes; /* charged as BUDGET_REQUEST_BYTES, for this or for the arena */
 };
 
 struct grpc_call {
@@ -32,6 +32,8 @@ struct grpc_call {
     const struct grpc_method *method; /* NULL: unknown */
     struct list link;                 /* server->fresh while open, server->spare afterwards */
     struct arena arena;
+    struct arena_meter meter; /* charges the arena, from the end of the headers on */
+    bool is_over_budget;      /* the meter has refused */
     struct grpc_metadata metadata;
 
     uint64_t began_us;

@@ -102,10 +102,30 @@ static void in_free(struct grpc_call *call)
     }
 }
 
+/* Of an arena's bytes, those beyond the metadata are charged, unless they are few. */
+static uint64_t arena_charge(const struct grpc_call *call, size_t bytes)
+{
+    return bytes > call->header_bytes + DECODED_SMALL_BYTES ? bytes - call->header_bytes : 0;
+}
+
+/* The message is freed once it is decoded, so the larger of the two is charged. */
+static bool arena_admits(struct arena_meter *meter, size_t needed_bytes)
+{
+    struct grpc_call *call = LIST_ENTRY(meter, struct grpc_call, meter);
+    uint64_t bytes = arena_charge(call, needed_bytes);
+    if (bytes <= call->in.counted_bytes ||
+        budget_resize(grpc_account_of(call), BUDGET_REQUEST_BYTES, &call->in.counted_bytes, bytes))
+        return true;
+    call->server->counters.calls_refused += !call->is_over_budget;
+    call->is_over_budget = true;
+    return false;
+}
+
+/* Half of the arena stays charged: it grows by doubling, so that much is likely to be in use. */
 static void in_release(struct grpc_call *call)
 {
-    budget_release(grpc_account_of(call), BUDGET_REQUEST_BYTES, call->in.counted_bytes);
-    call->in.counted_bytes = 0;
+    budget_adjust(grpc_account_of(call), BUDGET_REQUEST_BYTES, &call->in.counted_bytes,
+                  call->arena.meter ? arena_charge(call, call->arena.total_bytes / 2) : 0);
     in_free(call);
 }
 
@@ -114,6 +134,7 @@ static void call_clear(struct grpc_call *call)
 {
     struct grpc_server *server = call->server;
     struct http2_out out = call->stream.out;
+    call->arena.meter = NULL;
     struct arena arena = call->arena;
     in_release(call);
     budget_release(grpc_account_of(call), BUDGET_HEADER_BYTES, call->header_bytes);
@@ -310,6 +331,8 @@ static bool headers_count(struct grpc_call *call)
     if (!budget_take(grpc_account_of(call), BUDGET_HEADER_BYTES, bytes))
         return false;
     call->header_bytes = bytes;
+    call->meter.admits = arena_admits;
+    call->arena.meter = &call->meter;
     return true;
 }
 
@@ -360,27 +383,11 @@ static void on_headers_end(struct http2_stream *s)
 
 static bool in_count(struct grpc_call *call, uint64_t bytes)
 {
-    if (budget_resize(grpc_account_of(call), BUDGET_REQUEST_BYTES, &call->in.counted_bytes, bytes))
+    if (bytes <= call->in.counted_bytes ||
+        budget_resize(grpc_account_of(call), BUDGET_REQUEST_BYTES, &call->in.counted_bytes, bytes))
         return true;
     refuse_for_room(call);
     return false;
-}
-
-/* An arena grows by doubling, so only half of it is sure to be in use. */
-static uint64_t decoded_bytes(const struct grpc_call *call)
-{
-    return (call->arena.total_bytes - call->header_bytes) / 2;
-}
-
-bool grpc_call_count_decoded(struct grpc_call *call)
-{
-    uint64_t bytes = decoded_bytes(call);
-    return bytes <= DECODED_SMALL_BYTES || bytes <= call->in.counted_bytes || in_count(call, bytes);
-}
-
-bool grpc_call_count_copies(struct grpc_call *call, size_t bytes)
-{
-    return bytes <= SMALL_BYTES || in_count(call, call->in.counted_bytes + bytes);
 }
 
 /* The buffer grows with the bytes that came, never with the announced size alone (I9). */
@@ -403,7 +410,7 @@ static bool in_append(struct grpc_call *call, struct slice bytes, size_t message
         }
         in->data = data;
         in->capacity = capacity;
-    } else if (in->counted_bytes == 0 && !in_count(call, in->capacity)) {
+    } else if (!in_count(call, in->capacity)) {
         return false;
     }
     if (bytes.size > 0)
@@ -465,7 +472,7 @@ static bool message_gunzip(struct grpc_call *call, struct slice *message)
     size_t size;
     switch (gunzip(*message, bytes_max, &bytes, &size)) {
     case GUNZIP_OK:
-        if (size > call->in.counted_bytes && !in_count(call, size)) {
+        if (!in_count(call, size)) {
             free(bytes);
             return false;
         }
@@ -586,11 +593,10 @@ static void on_request_end(struct http2_stream *s)
         call->message = slice_of(NULL, 0);
         call->message_borrowed = false;
         /* A message that came in one piece is not counted yet. */
-        if (message.size > SMALL_BYTES && message.size > call->in.counted_bytes &&
-            !in_count(call, message.size))
+        if (message.size > SMALL_BYTES && !in_count(call, message.size))
             return;
         call_dispatch(call, message);
-        if (s->finished && decoded_bytes(call) > DECODED_SMALL_BYTES)
+        if (s->finished && arena_charge(call, call->arena.total_bytes / 2) > 0)
             call_drop_arena(call);
         /* A request that waits has its own copy, decoded: so it stays counted until its stream
          * closes. Otherwise thousands of large writes could wait at once (I8). */

@@ -32,7 +32,8 @@ static uint64_t connection_share(enum budget_resource r, uint64_t available, uin
     /* One connection is often the only client of these. */
     case BUDGET_WRITES:
     case BUDGET_READS:
-    case BUDGET_RENEWALS:
+    case BUDGET_LEASE_RPCS:
+    case BUDGET_MEMBER_RPCS:
     case BUDGET_WATCHES:
     case BUDGET_WATCH_KEY_BYTES:
     case BUDGET_AUDIT_BYTES:

@@ -34,9 +34,10 @@ enum budget_resource {
     BUDGET_REQUEST_BYTES,  /* being received, or waiting for a response */
     BUDGET_RESPONSE_BYTES, /* buffers that the client has yet to read */
     /* The services set the limits of these, and charge them. */
-    BUDGET_WRITES,   /* waiting to be applied */
-    BUDGET_READS,    /* waiting for a ReadIndex */
-    BUDGET_RENEWALS, /* lease keepalives waiting for the leader */
+    BUDGET_WRITES,      /* waiting to be applied */
+    BUDGET_READS,       /* waiting for a ReadIndex */
+    BUDGET_LEASE_RPCS,  /* keepalives and TimeToLive requests waiting for the leader */
+    BUDGET_MEMBER_RPCS, /* requests for the statistics of another member */
     BUDGET_LONG_READS,
     BUDGET_LONG_READ_WAITS,
     BUDGET_WATCHES,

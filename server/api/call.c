@@ -76,8 +76,6 @@ static void on_message(void *owner, struct grpc_call *grpc, struct slice message
         call->request = request;
         call->request_bytes = message.size;
     }
-    if (!(call->method->traits & API_CLIENT_STREAMS) && !grpc_call_count_decoded(grpc))
-        return;
     if (grpc_call_metadata(grpc)->has_leader && !services_have_leader(call->services)) {
         api_call_abort(call, ETCD_E_NO_LEADER);
         return;
@@ -202,6 +200,9 @@ void api_call_reply_block(struct api_call *call, uint8_t *block, size_t size)
 
 void api_call_finish(struct api_call *call, enum etcd_error error)
 {
+    /* Handlers blame a failed allocation on the request, but it may succeed later. */
+    if (error == ETCD_E_REQUEST_TOO_LARGE && grpc_call_is_over_budget(call->grpc))
+        error = ETCD_E_TOO_MANY_REQUESTS;
     call_release(call);
     call->audit.error = error;
     if (error == ETCD_E_TOO_MANY_REQUESTS)

@@ -68,7 +68,7 @@ static void renewal_free(struct renewal *renewal)
         check_wait_end(renewal->stream->call->services, renewal);
     list_remove(&renewal->link);
     renewal->stream->count--;
-    budget_release(api_call_account(renewal->stream->call), BUDGET_RENEWALS, 1);
+    budget_release(api_call_account(renewal->stream->call), BUDGET_LEASE_RPCS, 1);
     free(renewal);
 }
 
@@ -307,7 +307,7 @@ void service_lease_keep_alive(struct api_call *call, const ProtobufCMessage *req
 {
     struct keep_alive *k = call->owner ? call->owner : keep_alive_open(call);
     struct renewal *renewal = k && k->count < RENEWALS_MAX ? calloc(1, sizeof *renewal) : NULL;
-    if (!renewal || !budget_take(api_call_account(call), BUDGET_RENEWALS, 1)) {
+    if (!renewal || !budget_take(api_call_account(call), BUDGET_LEASE_RPCS, 1)) {
         free(renewal);
         if (k)
             api_call_abort(call, ETCD_E_TOO_MANY_REQUESTS);

@@ -12,14 +12,19 @@
 /* What a DeleteRange deletes may be far larger than its request. */
 enum { DELETED_BYTES_MAX = 32 << 20, PACKED_ON_LOOP_MAX = 1 << 20 };
 
-/* A request may fill its call's arena, so the arena's cap grows for the answer. Keys and values end
- * at half of it (server/machine/later.h). The rest of a response is at most twice its request. */
-enum { ARENA_GROWTH = 4 };
+/* The cap of other responses, in multiples of the cap of the call's arena. Keys and values end at
+ * half of it (server/machine/later.h). The rest of a response is at most twice its request. */
+enum { REPLY_ARENAS = 4 };
+
+/* Such a Put and its response fit into the part of the call's arena that is never refused. */
+enum { SMALL_PUT_BYTES = 1024 };
 
 /* One write in flight, in its call's arena. */
 struct write_call {
     struct request request;
-    struct arena deleted; /* for the answer of a DeleteRange; of others it is empty */
+    /* Apply builds the response here. It is not charged, because a write that has taken effect must
+     * not fail for want of budget. So it must not outlive the response's packing. */
+    struct arena reply;
     struct api_call *call;
     void (*answer)(struct write_call *w);
     bool waits_for_disk; /* a physical compaction that has been applied */
@@ -54,7 +59,7 @@ static void on_gone(void *owner, struct api_call *call)
     ASSERT(w->call == call);
     node_cancel(w->call->services->options.node, &w->request);
     list_remove(&w->wait.link);
-    arena_done(&w->deleted);
+    arena_done(&w->reply);
 }
 
 static void on_done(struct request *request)
@@ -65,39 +70,53 @@ static void on_done(struct request *request)
         w->answer(w);
         return;
     }
-    arena_done(&w->deleted);
+    arena_done(&w->reply);
     api_call_finish(w->call, request->reply.error);
 }
 
-/* The deleted keys are read from history. */
-static void delete_range_complete(struct api_call *call, const ProtobufCMessage *response)
+/* The call may wait long for a job, so the partial response moves to memory that is charged. */
+static void complete_later(struct api_call *call, const ProtobufCMessage *response)
 {
     struct slice packed;
-    const ProtobufCMessage *copy = NULL;
+    call->arena->bytes_max *= 1 + REPLY_ARENAS;
     if (pb_arena_pack(call->arena, response, &packed))
-        copy = pb_arena_unpack(call->arena, response->descriptor, packed);
-    if (copy)
-        service_complete_write(call, copy);
+        service_complete_write(call, response->descriptor, packed);
     else
         api_call_finish(call, ETCD_E_RESPONSE_TOO_LARGE);
+}
+
+/* Ends the write, and frees the memory that the response was built in. */
+static void respond(struct write_call *w, const ProtobufCMessage *response,
+                    Etcdserverpb__ResponseHeader *header)
+{
+    struct api_call *call = w->call;
+    struct arena reply = w->reply; /* `w` ends with its call */
+    w->reply = (struct arena){ 0 };
+    if (w->request.reply.has_later) {
+        complete_later(call, response); /* the header may hold a mark; the job fills it in */
+    } else {
+        service_fill_header(call->services, header);
+        if (response->descriptor == &etcdserverpb__delete_range_response__descriptor &&
+            reply.total_bytes > PACKED_ON_LOOP_MAX && api_reply_large(call, response, &reply))
+            return;
+        api_call_reply(call, response);
+    }
+    if (reply.chunks)
+        arena_done(&reply);
 }
 
 static void delete_range_answer(struct write_call *w)
 {
     Etcdserverpb__DeleteRangeResponse *response = w->request.reply.delete_range;
-    struct arena deleted = w->deleted; /* `w` ends with its call */
-    w->deleted = (struct arena){ 0 };
     w->call->keys = (uint64_t)response->deleted;
-    if (w->request.reply.has_later) {
-        delete_range_complete(w->call, &response->base);
-    } else {
-        service_fill_header(w->call->services, response->header);
-        if (deleted.total_bytes > PACKED_ON_LOOP_MAX &&
-            api_reply_large(w->call, &response->base, &deleted))
-            return;
-        api_call_reply(w->call, &response->base);
-    }
-    arena_done(&deleted);
+    respond(w, &response->base, response->header);
+}
+
+/* Most writes are these, and they save an allocation by using their call's arena. */
+static bool is_small_put(const struct api_call *call, uint32_t field)
+{
+    return field == HOLDFASTPB__COMMAND__COMMAND_PUT && call->message.size <= SMALL_PUT_BYTES &&
+           !((const Etcdserverpb__PutRequest *)call->request)->prev_kv;
 }
 
 /* `field` is the request's field number in holdfastpb.Command. */
@@ -121,12 +140,10 @@ static void propose(struct api_call *call, uint32_t field, void (*answer)(struct
     w->call = call;
     w->answer = answer;
     caller_attribute(call, &w->request);
-    arena->bytes_max *= ARENA_GROWTH;
-    w->request.reply.arena = arena;
-    if (answer == delete_range_answer) {
-        arena_init(&w->deleted, DELETED_BYTES_MAX);
-        w->request.reply.arena = &w->deleted;
-    }
+    w->reply.bytes_max = field == HOLDFASTPB__COMMAND__COMMAND_DELETE_RANGE
+                             ? DELETED_BYTES_MAX
+                             : REPLY_ARENAS * arena->bytes_max;
+    w->request.reply.arena = is_small_put(call, field) ? arena : &w->reply;
     w->request.done = on_done;
     list_init(&w->wait.link);
     api_call_on_gone(call, on_gone, w);
@@ -137,8 +154,7 @@ static void propose(struct api_call *call, uint32_t field, void (*answer)(struct
 
 static void put_answer(struct write_call *w)
 {
-    service_fill_header(w->call->services, w->request.reply.put->header);
-    api_call_reply(w->call, &w->request.reply.put->base);
+    respond(w, &w->request.reply.put->base, w->request.reply.put->header);
 }
 
 void service_kv_put(struct api_call *call, const ProtobufCMessage *request)
@@ -167,12 +183,7 @@ void service_kv_delete_range(struct api_call *call, const ProtobufCMessage *requ
 
 static void txn_answer(struct write_call *w)
 {
-    const struct machine_reply *reply = &w->request.reply;
-    service_fill_header(w->call->services, reply->txn->header);
-    if (reply->has_later)
-        service_complete_write(w->call, &reply->txn->base);
-    else
-        api_call_reply(w->call, &reply->txn->base);
+    respond(w, &w->request.reply.txn->base, w->request.reply.txn->header);
 }
 
 void service_kv_txn(struct api_call *call, const ProtobufCMessage *request)
@@ -191,8 +202,7 @@ void service_kv_txn(struct api_call *call, const ProtobufCMessage *request)
 
 static void compact_reply(struct write_call *w)
 {
-    service_fill_header(w->call->services, w->request.reply.compaction->header);
-    api_call_reply(w->call, &w->request.reply.compaction->base);
+    respond(w, &w->request.reply.compaction->base, w->request.reply.compaction->header);
 }
 
 static void on_compacted(struct node_wait *wait)

@@ -190,6 +190,7 @@ static enum machine_err keys_list(struct lookup_job *job)
 static void on_time_to_live(struct lease_ask *ask, enum etcd_error error)
 {
     struct time_call *t = LIST_ENTRY(ask, struct time_call, ask);
+    service_wait_end(t->call);
     if (error == ETCD_OK)
         error = caller_check_again(t->call);
     if (error != ETCD_OK) {
@@ -228,5 +229,8 @@ void service_lease_time_to_live(struct api_call *call, const ProtobufCMessage *r
     t->ask.id = r->id;
     t->ask.done = on_time_to_live;
     api_call_on_gone(call, time_gone, t);
-    node_lease_ask(call->services->options.node, &t->ask);
+    if (service_wait_begin(call, BUDGET_LEASE_RPCS))
+        node_lease_ask(call->services->options.node, &t->ask);
+    else
+        api_call_finish(call, ETCD_E_TOO_MANY_REQUESTS);
 }

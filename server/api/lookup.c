@@ -8,6 +8,7 @@
 struct lookup_call {
     struct api_call *call;
     struct read read;
+    struct long_read long_read;
     lookup_fn *answer;
     struct slice question;
     struct lookup_job *job; /* NULL: none runs */
@@ -18,7 +19,8 @@ struct lookup_call {
 void lookup_pack(struct lookup_job *job, const ProtobufCMessage *response)
 {
     size_t size = api_message_size(response);
-    if (size <= job->services->options.response_bytes_max)
+    if (size <= job->services->options.response_bytes_max &&
+        job_memory_admits(&job->memory, job->arena.total_bytes + size))
         job->response = malloc(GRPC_BLOCK_BYTES_BEFORE + size);
     if (job->response)
         job->response_bytes = api_message_pack(response, job->response + GRPC_BLOCK_BYTES_BEFORE);
@@ -53,6 +55,7 @@ static void job_free(struct lookup_job *job)
     caller_keys_drop(&job->keys);
     arena_done(&job->arena);
     free(job->response);
+    job_memory_done(&job->memory);
     free(job);
 }
 
@@ -72,11 +75,19 @@ static void job_done(struct io_job *io_job)
 {
     struct lookup_job *job = LIST_ENTRY(io_job, struct lookup_job, job);
     service_job_end(job->services);
+    budget_detached_release(&job->slot, 1);
     if (job->err != MACHINE_OK)
         job->error = node_read_error(job->services->options.node, kv_view_kv(job->view),
                                      kv_err_of_machine(job->err));
-    if (job->call)
-        job_answer(job, job->call->call);
+    struct lookup_call *l = job->call;
+    if (l) {
+        l->job = NULL;
+        service_slot_give_back(l->call);
+        if (job->err != MACHINE_OK || !job->memory.was_denied)
+            job_answer(job, l->call);
+        else if (!service_slot_begin(&l->long_read))
+            api_call_finish(l->call, ETCD_E_TOO_MANY_REQUESTS);
+    }
     job_free(job);
 }
 
@@ -84,7 +95,7 @@ static void job_done(struct io_job *io_job)
 static struct lookup_job *job_new(struct lookup_call *l, enum etcd_error *ret_error)
 {
     struct services *s = l->call->services;
-    struct lookup_job *job = s->jobs_running < s->options.jobs_max ? calloc(1, sizeof *job) : NULL;
+    struct lookup_job *job = calloc(1, sizeof *job);
     *ret_error = ETCD_E_TOO_MANY_REQUESTS;
     if (!job)
         return NULL;
@@ -99,16 +110,18 @@ static struct lookup_job *job_new(struct lookup_call *l, enum etcd_error *ret_er
         return NULL;
     }
     job->question = question.data;
+    job_memory_init(&job->memory, l->call, &job->arena);
     return job;
 }
 
-static void on_confirmed(struct read *read, enum etcd_error error)
+static void on_slot(struct long_read *read)
 {
-    struct lookup_call *l = LIST_ENTRY(read, struct lookup_call, read);
+    struct lookup_call *l = LIST_ENTRY(read, struct lookup_call, long_read);
     struct services *s = l->call->services;
-    service_wait_end(l->call);
+    enum etcd_error error = caller_check_again(l->call);
     struct lookup_job *job = error == ETCD_OK ? job_new(l, &error) : NULL;
     if (!job) {
+        service_slot_give_back(l->call);
         s->jobs_refused += error == ETCD_E_TOO_MANY_REQUESTS;
         api_call_finish(l->call, error);
         return;
@@ -125,12 +138,25 @@ static void on_confirmed(struct read *read, enum etcd_error error)
     io_offload(s->options.io, &job->job);
 }
 
+static void on_confirmed(struct read *read, enum etcd_error error)
+{
+    struct lookup_call *l = LIST_ENTRY(read, struct lookup_call, read);
+    service_wait_end(l->call);
+    if (error != ETCD_OK)
+        api_call_finish(l->call, error);
+    else if (!service_slot_begin(&l->long_read))
+        api_call_finish(l->call, ETCD_E_TOO_MANY_REQUESTS);
+}
+
 static void on_gone(void *owner, struct api_call *call)
 {
     struct lookup_call *l = owner;
     node_cancel_read(call->services->options.node, &l->read);
-    if (l->job)
+    service_slot_wait_end(&l->long_read);
+    if (l->job) {
+        budget_detach(&l->job->slot, api_call_account(call), BUDGET_LONG_READS, 1);
         l->job->call = NULL;
+    }
 }
 
 void api_lookup(struct api_call *call, lookup_fn *answer, const void *question,
@@ -144,6 +170,8 @@ void api_lookup(struct api_call *call, lookup_fn *answer, const void *question,
     l->call = call;
     l->answer = answer;
     l->read.done = on_confirmed;
+    l->long_read = (struct long_read){ .call = call, .begin = on_slot };
+    list_init(&l->long_read.link);
     api_call_on_gone(call, on_gone, l);
     service_read(call, &l->read);
 }

@@ -4,11 +4,12 @@
  * the rows. It uses only its own memory, since the call may be gone before the job ends (I10).
  *
  * Thread:   the loop's; lookup_fn runs on another one.
- * Bounds:   services_options.jobs_max and response_bytes_max: RESOURCE_EXHAUSTED. */
+ * Bounds:   those of a long read (services.h): RESOURCE_EXHAUSTED. */
 #ifndef SERVER_API_LOOKUP_H
 #define SERVER_API_LOOKUP_H
 
 #include "server/api/caller.h"
+#include "server/api/job_memory.h"
 #include "server/api/services.h"
 
 struct lookup_call;
@@ -25,7 +26,9 @@ struct lookup_job {
     /* Internal. */
     struct io_job job;
     struct services *services;
-    struct lookup_call *call; /* NULL: the call is gone */
+    struct lookup_call *call;    /* NULL: the call is gone */
+    struct budget_detached slot; /* once the call is gone */
+    struct job_memory memory;
     enum machine_err (*answer)(struct lookup_job *job);
     enum machine_err err;
     uint8_t *response; /* packed, behind GRPC_BLOCK_BYTES_BEFORE; from malloc. NULL: too large */

@@ -21,6 +21,7 @@ enum {
     LOOP_STEPS_MAX = 64,
     CHUNK_BYTES = 512 << 10,    /* about */
     CHUNK_BYTES_MAX = 16 << 20, /* a larger chunk is cut, unless it is a single key */
+    SMALL_KEY_BYTES = 1024,     /* not charged, like a request of this size */
     STREAM_RESPONSE_RANGE = 1,  /* a field of RangeStreamResponse */
 };
 
@@ -33,6 +34,7 @@ struct range_stream {
     struct api_call *call;
     Etcdserverpb__RangeRequest request; /* of the next chunk */
     uint8_t *key;                       /* start of the next chunk; NULL: the client's start */
+    uint64_t key_charged_bytes;         /* as BUDGET_REQUEST_BYTES */
     int64_t left;                       /* keys left of the client's limit */
     int64_t sent;                       /* keys sent so far */
     int64_t revision;                   /* newest when the first chunk was made; 0: no chunk yet */
@@ -125,10 +127,16 @@ static void chunk_free(struct chunk *c)
     free(c);
 }
 
-static void stream_end(struct range_stream *s, enum etcd_error error)
+static void key_free(struct range_stream *s)
 {
+    budget_adjust(api_call_account(s->call), BUDGET_REQUEST_BYTES, &s->key_charged_bytes, 0);
     free(s->key);
     s->key = NULL;
+}
+
+static void stream_end(struct range_stream *s, enum etcd_error error)
+{
+    key_free(s);
     api_call_finish(s->call, error);
 }
 
@@ -144,6 +152,10 @@ static void on_drained(void *owner, struct api_call *call)
  * it, judging by the size of these. */
 static bool stream_move(struct range_stream *s, const struct chunk *c)
 {
+    size_t charge = c->last_key.size > SMALL_KEY_BYTES ? c->last_key.size : 0;
+    if (!budget_resize(api_call_account(s->call), BUDGET_REQUEST_BYTES, &s->key_charged_bytes,
+                       charge))
+        return false;
     uint8_t *key = malloc(c->last_key.size + 1);
     if (!key)
         return false;
@@ -253,7 +265,7 @@ static bool revision_pin(struct range_stream *s)
 {
     struct node *node = s->call->services->options.node;
     if (!passes(&s->read)) {
-        node_read_later(node, &s->read);
+        service_read_later(s->call, &s->read);
         return false;
     }
     s->revision = node_revision(node);
@@ -324,12 +336,8 @@ static void on_slot(struct long_read *read)
 
 static void chunk_begin(struct range_stream *s)
 {
-    if (service_slot_take(s->call)) {
-        on_slot(&s->long_read);
-    } else if (!service_slot_wait(&s->long_read)) {
-        s->call->services->jobs_refused++;
+    if (!service_slot_begin(&s->long_read))
         stream_end(s, ETCD_E_TOO_MANY_REQUESTS);
-    }
 }
 
 /* ---- the call ---- */
@@ -361,6 +369,7 @@ static void stream_begin(struct range_stream *s)
 static void on_confirmed(struct read *read, enum etcd_error error)
 {
     struct range_stream *s = LIST_ENTRY(read, struct range_stream, read);
+    service_wait_end(s->call);
     if (error != ETCD_OK)
         stream_end(s, error);
     else
@@ -377,7 +386,7 @@ static void on_gone(void *owner, struct api_call *call)
         budget_detach(&s->chunk->slot, api_call_account(call), BUDGET_LONG_READS, 1);
         s->chunk->stream = NULL;
     }
-    free(s->key);
+    key_free(s);
 }
 
 void service_kv_range_stream(struct api_call *call, const ProtobufCMessage *request)

@@ -8,6 +8,7 @@
 #include "proto/pb_arena.h"
 #include "server/api/caller.h"
 #include "server/api/hash.h"
+#include "server/api/job_memory.h"
 #include "server/api/services.h"
 #include "server/api/slow.h"
 #include "server/machine/check.h"
@@ -34,8 +35,9 @@ struct read_call {
     struct api_call *call;
     enum read_kind kind;
     const ProtobufCMessage *request;
-    const ProtobufCMessage *begun; /* READ_REST: its response so far */
-    struct read_job *job;          /* NULL: none runs */
+    const ProtobufCMessageDescriptor *begun_type;
+    struct slice begun;   /* READ_REST: its response so far, packed */
+    struct read_job *job; /* NULL: none runs */
     struct short_read short_read;
     struct long_read long_read;
 };
@@ -51,6 +53,7 @@ struct read_job {
     atomic_bool is_given_up; /* the call is gone */
     struct kv_view *view;
     struct arena arena;
+    struct job_memory memory;
     const ProtobufCMessageDescriptor *request_type;
     const ProtobufCMessageDescriptor *begun_type;
     struct slice request; /* packed */
@@ -137,8 +140,79 @@ static bool passes(const struct read *read)
 /* It begins again when the delete has taken effect. */
 static void read_later(struct read_call *r)
 {
-    slow_wait_begin(r->call);
-    node_read_later(r->call->services->options.node, &r->read);
+    service_read_later(r->call, &r->read);
+}
+
+/* ---- slots for long reads ---- */
+
+static bool slot_take(struct api_call *call)
+{
+    struct services *s = call->services;
+    return s->jobs_running < s->options.jobs_max && !api_call_is_congested(call) &&
+           budget_take(api_call_account(call), BUDGET_LONG_READS, 1);
+}
+
+void service_slot_give_back(struct api_call *call)
+{
+    budget_release(api_call_account(call), BUDGET_LONG_READS, 1);
+}
+
+static bool slot_wait(struct long_read *read)
+{
+    struct services *s = read->call->services;
+    if (!budget_take(api_call_account(read->call), BUDGET_LONG_READ_WAITS, 1))
+        return false;
+    s->read_wait_count++;
+    list_push_back(&s->read_waits, &read->link);
+    slow_queue_begin(read->call);
+    return true;
+}
+
+bool service_slot_begin(struct long_read *read)
+{
+    if (slot_take(read->call)) {
+        read->begin(read);
+        return true;
+    }
+    bool is_waiting = slot_wait(read);
+    read->call->services->jobs_refused += !is_waiting;
+    return is_waiting;
+}
+
+void service_slot_wait_end(struct long_read *read)
+{
+    struct api_call *call = read->call;
+    if (list_is_empty(&read->link))
+        return;
+    list_remove(&read->link);
+    slow_queue_end(call);
+    budget_release(api_call_account(call), BUDGET_LONG_READ_WAITS, 1);
+    call->services->read_wait_count--;
+}
+
+/* Begins waiting reads in the order in which they came, but skips those whose clients are slow. */
+static void waits_advance(struct services *s)
+{
+    for (struct list *at = s->read_waits.next; at != &s->read_waits;) {
+        struct long_read *read = LIST_ENTRY(at, struct long_read, link);
+        at = at->next;
+        if (s->jobs_running >= s->options.jobs_max)
+            return;
+        if (!slot_take(read->call))
+            continue;
+        service_slot_wait_end(read);
+        read->begin(read);
+    }
+}
+
+void service_reads_advance(struct services *s, uint64_t drains)
+{
+    if (drains != s->drains || s->has_job_ended)
+        waits_advance(s);
+    s->drains = drains;
+    s->has_job_ended = false;
+    cold_on_turn(&s->cold, node_page_waits(s->options.node));
+    short_reads_turn_end(&s->short_reads);
 }
 
 /* ---- as a job ---- */
@@ -147,7 +221,8 @@ static bool job_pack(struct read_job *job, const ProtobufCMessage *response)
 {
     size_t size = api_message_size(response);
     if (size > job->services->options.response_bytes_max ||
-        (job->is_cold && size > LOOP_RESPONSE_BYTES_MAX))
+        (job->is_cold && size > LOOP_RESPONSE_BYTES_MAX) ||
+        !job_memory_admits(&job->memory, job->arena.total_bytes + size))
         return false;
     job->response = malloc(GRPC_BLOCK_BYTES_BEFORE + size);
     if (!job->response)
@@ -239,6 +314,7 @@ static void job_free(struct read_job *job)
 {
     arena_done(&job->arena);
     free(job->response);
+    job_memory_done(&job->memory);
     free(job);
 }
 
@@ -265,7 +341,8 @@ static void job_done(struct io_job *io_job)
     kv_view_close(job->view);
     if (job->outcome == RANGE_FAILED)
         node_fail_store(s->options.node, kv, job->kv_err);
-    if (r && was_cold && (job->outcome == RANGE_TOO_LONG || job->outcome == RANGE_TOO_LARGE))
+    bool is_unfinished = job->outcome == RANGE_TOO_LONG || job->outcome == RANGE_TOO_LARGE;
+    if (r && is_unfinished && (was_cold || job->memory.was_denied))
         read_long_again(r);
     else if (r)
         job_answer(job, r->call);
@@ -281,16 +358,17 @@ static struct read_job *job_new(struct read_call *r, bool is_cold)
     arena_init(&job->arena, is_cold ? 2 * r->call->request_bytes + COLD_ARENA_BYTES
                                     : s->options.response_bytes_max);
     if (!pb_arena_pack(&job->arena, r->request, &job->request) ||
-        (r->begun && !pb_arena_pack(&job->arena, r->begun, &job->begun))) {
+        (r->kind == READ_REST && !arena_copy(&job->arena, r->begun, &job->begun))) {
         job_free(job);
         return NULL;
     }
     const struct machine_state *state = machine_newest(node_machine(s->options.node));
+    job_memory_init(&job->memory, r->call, &job->arena);
     job->services = s;
     job->read_call = r;
     job->kind = r->kind;
     job->request_type = r->request->descriptor;
-    job->begun_type = r->begun ? r->begun->descriptor : NULL;
+    job->begun_type = r->begun_type;
     job->revision = state->revision;
     job->compact_revision = state->compact_revision;
     etcdserverpb__response_header__init(&job->header);
@@ -318,7 +396,7 @@ static int64_t count_ahead(const struct read_job *job, const struct read_call *r
 static void refuse_busy(struct read_call *r)
 {
     r->call->services->jobs_refused++;
-    api_call_finish(r->call, r->begun ? ETCD_E_TIMEOUT : ETCD_E_TOO_MANY_REQUESTS);
+    api_call_finish(r->call, r->kind == READ_REST ? ETCD_E_TIMEOUT : ETCD_E_TOO_MANY_REQUESTS);
 }
 
 /* Takes over the view, and the slot of a long read. */
@@ -346,12 +424,12 @@ static void job_begin(struct read_call *r, struct kv_view *view, bool is_cold)
  * the time when it begins, which is no older than was asked for. */
 static void job_begin_or_wait(struct read_call *r, struct kv_view *view)
 {
-    if (service_slot_take(r->call)) {
+    if (slot_take(r->call)) {
         job_begin(r, view, false);
         return;
     }
     kv_view_close(view);
-    if (!service_slot_wait(&r->long_read))
+    if (!slot_wait(&r->long_read))
         refuse_busy(r);
 }
 
@@ -369,10 +447,16 @@ static void read_long(struct read_call *r)
         refuse_busy(r);
 }
 
-/* The user may have lost the permission since the last check. */
+/* The user may have lost the permission since the last check. A transaction was allowed when it was
+ * applied. */
+static enum etcd_error authorise_again(const struct read_call *r)
+{
+    return r->kind == READ_REST ? ETCD_OK : caller_check_again(r->call);
+}
+
 static void read_long_again(struct read_call *r)
 {
-    enum etcd_error refusal = caller_check_again(r->call);
+    enum etcd_error refusal = authorise_again(r);
     if (refusal == ETCD_OK)
         read_long(r);
     else
@@ -389,8 +473,7 @@ static void on_slot(struct long_read *read)
         read_later(r);
         return;
     }
-    /* A transaction was allowed when it was applied. */
-    enum etcd_error error = r->begun ? ETCD_OK : caller_check_again(r->call);
+    enum etcd_error error = authorise_again(r);
     if (error == ETCD_OK && kv_view_open(node_kv(s->options.node), &view) == KV_OK) {
         job_begin(r, view, false);
         return;
@@ -400,67 +483,6 @@ static void on_slot(struct long_read *read)
         api_call_finish(r->call, error);
     else
         refuse_busy(r);
-}
-
-/* ---- slots for long reads ---- */
-
-bool service_slot_take(struct api_call *call)
-{
-    struct services *s = call->services;
-    return s->jobs_running < s->options.jobs_max && !api_call_is_congested(call) &&
-           budget_take(api_call_account(call), BUDGET_LONG_READS, 1);
-}
-
-void service_slot_give_back(struct api_call *call)
-{
-    budget_release(api_call_account(call), BUDGET_LONG_READS, 1);
-}
-
-bool service_slot_wait(struct long_read *read)
-{
-    struct services *s = read->call->services;
-    if (!budget_take(api_call_account(read->call), BUDGET_LONG_READ_WAITS, 1))
-        return false;
-    s->read_wait_count++;
-    list_push_back(&s->read_waits, &read->link);
-    slow_queue_begin(read->call);
-    return true;
-}
-
-void service_slot_wait_end(struct long_read *read)
-{
-    struct api_call *call = read->call;
-    if (list_is_empty(&read->link))
-        return;
-    list_remove(&read->link);
-    slow_queue_end(call);
-    budget_release(api_call_account(call), BUDGET_LONG_READ_WAITS, 1);
-    call->services->read_wait_count--;
-}
-
-/* Begins waiting reads in the order in which they came, but skips those whose clients are slow. */
-static void waits_advance(struct services *s)
-{
-    for (struct list *at = s->read_waits.next; at != &s->read_waits;) {
-        struct long_read *read = LIST_ENTRY(at, struct long_read, link);
-        at = at->next;
-        if (s->jobs_running >= s->options.jobs_max)
-            return;
-        if (!service_slot_take(read->call))
-            continue;
-        service_slot_wait_end(read);
-        read->begin(read);
-    }
-}
-
-void service_reads_advance(struct services *s, uint64_t drains)
-{
-    if (drains != s->drains || s->has_job_ended)
-        waits_advance(s);
-    s->drains = drains;
-    s->has_job_ended = false;
-    cold_on_turn(&s->cold, node_page_waits(s->options.node));
-    short_reads_turn_end(&s->short_reads);
 }
 
 /* ---- on the loop ---- */
@@ -626,11 +648,13 @@ void service_read_txn(struct api_call *call, const Etcdserverpb__TxnRequest *req
     read_begin(call, READ_TXN, &request->base, txn_is_serializable(request));
 }
 
-void service_complete_write(struct api_call *call, const ProtobufCMessage *response)
+void service_complete_write(struct api_call *call, const ProtobufCMessageDescriptor *type,
+                            struct slice response)
 {
     struct read_call *r = read_new(call, READ_REST, call->request);
     if (!r)
         return;
+    r->begun_type = type;
     r->begun = response;
     read_long(r);
 }

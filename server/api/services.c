@@ -149,7 +149,9 @@ void services_set_limits(const struct services *s, struct budget *budget)
     struct budget_limit queue = { .max = queue_max, .anonymous_max = queue_max / 2 };
     budget_set_limit(budget, BUDGET_WRITES, queue);
     budget_set_limit(budget, BUDGET_READS, queue);
-    budget_set_limit(budget, BUDGET_RENEWALS, (struct budget_limit){ .max = queue_max });
+    budget_set_limit(budget, BUDGET_LEASE_RPCS, (struct budget_limit){ .max = queue_max });
+    /* The other half is for membership changes, which only root may request. */
+    budget_set_limit(budget, BUDGET_MEMBER_RPCS, (struct budget_limit){ .max = NODE_ASKS_MAX / 2 });
     budget_set_limit(budget, BUDGET_LONG_READS, (struct budget_limit){ .max = o->jobs_max });
     budget_set_limit(budget, BUDGET_LONG_READ_WAITS,
                      (struct budget_limit){ .max = o->read_waits_max });
@@ -195,6 +197,8 @@ bool service_wait_begin(struct api_call *call, enum budget_resource queue)
     slow_wait_begin(call);
     call->queue = queue;
     call->is_queued = budget_take(account, queue, 1);
+    if (queue == BUDGET_LEASE_RPCS)
+        return call->is_queued;
     struct node_waiting waiting = node_waiting(call->services->options.node);
     uint32_t queued = queue == BUDGET_WRITES ? waiting.writes : waiting.reads;
     if (queued >= waiting.max / 2 && budget_is_heavy(account, queue))
@@ -236,6 +240,14 @@ void service_read(struct api_call *call, struct read *read)
     read->caller = call;
     if (service_wait_begin(call, BUDGET_READS))
         node_read(call->services->options.node, read);
+    else
+        read->done(read, ETCD_E_TOO_MANY_REQUESTS);
+}
+
+void service_read_later(struct api_call *call, struct read *read)
+{
+    if (service_wait_begin(call, BUDGET_READS))
+        node_read_later(call->services->options.node, read);
     else
         read->done(read, ETCD_E_TOO_MANY_REQUESTS);
 }

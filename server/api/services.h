@@ -11,6 +11,8 @@
 #ifndef SERVER_API_SERVICES_H
 #define SERVER_API_SERVICES_H
 
+#include <stdatomic.h>
+
 #include "base/log_limit.h"
 #include "cluster.pb-c.h"
 #include "rpc.pb-c.h"
@@ -79,6 +81,7 @@ struct services {
     bool has_job_ended;     /* since the last turn */
     struct list read_waits; /* struct long_read; the first has waited longest */
     uint32_t read_wait_count;
+    atomic_bool job_permit_is_taken; /* job_memory.h */
     struct short_reads short_reads;
     struct cold cold;
     uint64_t cold_reads;
@@ -89,7 +92,7 @@ struct services {
     int health_told;        /* the status that all of them have been sent; 0: they differ */
     uint64_t drains;        /* as of the last turn */
     uint64_t packing_bytes; /* of large_answer.h */
-    uint64_t jobs_refused;  /* by read_waits_max, or by jobs_max for reads that do not wait */
+    uint64_t jobs_refused;  /* by read_waits_max */
     uint64_t views_refused; /* because all views were in use */
     struct list snapshots;  /* struct snapshot_call, oldest first */
     uint32_t snapshot_count;
@@ -137,9 +140,10 @@ void services_turn_end(struct services *s, struct grpc_server *grpc);
 
 /* ---- shared by the services ---- */
 
-/* Call when a call is about to wait in the node's queue of BUDGET_WRITES or BUDGET_READS. If half
- * of that queue is taken, the connections of the principals that hold most of it are not read for a
- * while. So requests that a client sends too fast wait at the client, where they cost nothing.
+/* Call when a call is about to wait in the node's queue of BUDGET_WRITES, BUDGET_READS or
+ * BUDGET_LEASE_RPCS. If one of the first two is half full, the connections of the principals that
+ * hold most of it are not read for a while. So requests that a client sends too fast wait at the
+ * client, where they cost nothing.
  * False: the principal's share is used up nevertheless; refuse with ETCD_E_TOO_MANY_REQUESTS. */
 bool service_wait_begin(struct api_call *call, enum budget_resource queue)
     __attribute__((warn_unused_result));
@@ -155,6 +159,9 @@ void service_submit(struct api_call *call, struct request *request);
 
 /* service_wait_begin, then node_read. The caller is authorised again before read->done runs. */
 void service_read(struct api_call *call, struct read *read);
+
+/* service_wait_begin, then node_read_later. */
+void service_read_later(struct api_call *call, struct read *read);
 
 /* Call when one of jobs_running has ended. Reads and streams that wait for that begin at the end of
  * the turn. */
@@ -246,20 +253,18 @@ void service_reflection_free(struct reflection *reflection);
 /* health.c: tells clients that watch the health about changes. */
 void service_health_turn_end(struct services *s);
 
-/* read.c: a read, or a chunk of a RangeStream, that needs a job. Long reads share a few slots. A
- * connection that keeps asking leaves some of them to the others. */
+/* read.c: a read, a lookup or a chunk of a RangeStream that needs a job. Long reads share a few
+ * slots. A connection that keeps asking leaves some of them to the others. */
 struct long_read {
     struct api_call *call;
-    void (*begin)(struct long_read *read); /* it has waited, and has a slot now */
+    void (*begin)(struct long_read *read); /* it has a slot now */
     struct list link;                      /* in services->read_waits */
 };
 
-/* False: no slot is free for this connection, or its client has to take earlier answers first. */
-bool service_slot_take(struct api_call *call);
+/* Runs read->begin with a slot: at once, or when one is free for this connection and its client has
+ * taken earlier responses. False: too many reads wait; this is counted in jobs_refused. */
+bool service_slot_begin(struct long_read *read) __attribute__((warn_unused_result));
 void service_slot_give_back(struct api_call *call);
-
-/* False: too many reads wait. */
-bool service_slot_wait(struct long_read *read);
 
 /* Does nothing unless the read waits. */
 void service_slot_wait_end(struct long_read *read);
@@ -270,7 +275,8 @@ void service_snapshots_end(struct services *s);
 /* read.c: runs a transaction that was checked and has only ranges. */
 void service_read_txn(struct api_call *call, const Etcdserverpb__TxnRequest *request);
 /* read.c: answers with the response of a write that was applied, when it has read the keys and
- * values that the response lacks. The response is in the call's arena. */
-void service_complete_write(struct api_call *call, const ProtobufCMessage *response);
+ * values that the response lacks. The response is packed, in the call's arena. */
+void service_complete_write(struct api_call *call, const ProtobufCMessageDescriptor *type,
+                            struct slice response);
 
 #endif

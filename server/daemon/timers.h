@@ -13,7 +13,8 @@ static inline uint32_t timers_needed(const struct daemon_sizes *sizes)
 {
     /* A call has a deadline, and a watch stream also its progress notifications. */
     uint32_t of_calls = 2 * (sizes->calls_max + GRPC_ANONYMOUS_CALLS_MAX);
-    return sizes->connections_max + of_calls + 2 * sizes->requests_max + TIMERS_OF_NODE;
+    /* A connection has a time-out, and a health probe on it another. */
+    return 2 * sizes->connections_max + of_calls + 2 * sizes->requests_max + TIMERS_OF_NODE;
 }
 
 #endif

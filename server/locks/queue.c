@@ -299,8 +299,6 @@ struct queue_place *queue_place_new(struct api_call *call, ProtobufCBinaryData n
 {
     size_t prefix_bytes = name.len + 1;
     size_t copied_bytes = 2 * prefix_bytes + LEASE_TEXT_BYTES;
-    if (!grpc_call_count_copies(call->grpc, copied_bytes))
-        return NULL;
     struct queue_place *p = arena_alloc(call->arena, sizeof *p + copied_bytes);
     if (!p) {
         api_call_finish(call, ETCD_E_REQUEST_TOO_LARGE);

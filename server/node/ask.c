@@ -11,7 +11,6 @@
 #include "server/replica/state.h"
 
 enum {
-    ASKED_MAX = 256, /* asked by clients of this member */
     TAKEN_MAX = 256, /* asked by all members, while this one leads */
     CHANGES_MAX = 16,
     QUESTION_BYTES_MAX = 256 << 10, /* memory for a decoded question */
@@ -96,7 +95,7 @@ static bool ask_begin(struct node *node, struct node_ask *ask)
         return false;
     }
     uint64_t deadline_ms = io_now_ms(node->io) + node->requests.timeout_ms;
-    if (asks->asked_count == ASKED_MAX || !io_timer_set(node->io, &ask->timer, deadline_ms)) {
+    if (asks->asked_count == NODE_ASKS_MAX || !io_timer_set(node->io, &ask->timer, deadline_ms)) {
         ask->done(ask, ETCD_E_TOO_MANY_REQUESTS, (struct slice){ 0 });
         return false;
     }

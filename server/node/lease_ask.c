@@ -23,6 +23,7 @@ struct node_lease_asks {
     struct node *node;
     struct map by_context;
     uint64_t next_context;
+    uint32_t remote_count; /* struct remote_ask */
     struct list gathered;
     struct list confirming;
     struct list held;
@@ -203,20 +204,23 @@ static void remote_done(struct lease_ask *ask, enum etcd_error error)
     };
     if (error != ETCD_E_STOPPED)
         peer_net_send_lease_answer(remote->node->peers, remote->member, &answer);
+    remote->node->lease_asks->remote_count--;
     free(remote);
 }
 
 void node_on_lease_ask(void *owner, uint64_t member, const struct peer_lease_ask *ask)
 {
     struct node *node = owner;
-    struct remote_ask *remote =
-        node->status.role == RAFT_LEADER && !node->is_leaving ? calloc(1, sizeof *remote) : NULL;
+    bool is_admitted = node->status.role == RAFT_LEADER && !node->is_leaving &&
+                       node->lease_asks->remote_count < node->options.requests_max;
+    struct remote_ask *remote = is_admitted ? calloc(1, sizeof *remote) : NULL;
     if (!remote) {
         struct peer_lease_answer refused = { .context = ask->context, .refused = true };
         peer_net_send_lease_answer(node->peers, member, &refused);
         return;
     }
     *remote = (struct remote_ask){ .node = node, .member = member, .context = ask->context };
+    node->lease_asks->remote_count++;
     remote->ask.id = ask->id;
     remote->ask.renews = ask->renews;
     remote->ask.done = remote_done;
@@ -285,7 +289,8 @@ static bool asks_open(struct node *node)
     if (!a)
         return false;
     a->node = node;
-    map_init(&a->by_context, hash_seed_random(node->io), node->options.requests_max);
+    /* Half for this member's clients, so that those of other members cannot crowd them out. */
+    map_init(&a->by_context, hash_seed_random(node->io), 2 * (size_t)node->options.requests_max);
     a->next_context = 1;
     list_init(&a->gathered);
     list_init(&a->confirming);

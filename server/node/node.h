@@ -199,8 +199,10 @@ struct node_ask {
     uint64_t sent_term; /* 0: not sent yet */
     uint64_t index;     /* answered; done when this is applied. 0: no answer yet */
 };
+enum { NODE_ASKS_MAX = 256 }; /* under way; further ones get ETCD_E_TOO_MANY_REQUESTS */
 void node_ask_leader(struct node *node, struct node_ask *ask);
-/* Asks one other member, which need not lead. ETCD_E_UNHEALTHY: it cannot be reached now. */
+/* Asks one other member, which need not lead. ETCD_E_UNHEALTHY: it cannot be reached now. The
+ * question is not needed after this call. */
 void node_ask_member(struct node *node, uint64_t member, struct node_ask *ask);
 void node_cancel_ask(struct node_ask *ask);
 

@@ -298,7 +298,9 @@ static struct node *node_new(const struct node_options *options)
     node->parts = parts;
     uint32_t timeout_ms = 5000 + 2 * options->election_timeout_ms; /* etcd: ReqTimeout */
     requests_init(&node->requests, node->io, options->requests_max, timeout_ms);
-    reads_init(&node->reads, node->io, options->requests_max, timeout_ms);
+    /* Clients are limited by their budgets, and probes to one for each connection. A common cap
+     * would let anonymous callers take the places that are reserved for root. */
+    reads_init(&node->reads, node->io, SIZE_MAX, timeout_ms);
     timer_init(&node->turn_timer, on_turn_timer, node);
     membership_init(&node->membership);
     if (parts_open(node))

@@ -129,11 +129,12 @@ void figures_end(struct pages *p)
 
 /* ---- for clients ---- */
 
-/* In its call's arena. */
+/* Outlives a cancelled call, because the other member does the work anyway. */
 struct question {
     struct node_ask ask;
-    struct api_call *call;
+    struct api_call *call; /* NULL: it is gone */
     uint64_t member;
+    struct budget_detached charge; /* of BUDGET_MEMBER_RPCS */
 };
 
 static void reply(struct api_call *call, Holdfastpb__MemberFiguresResponse *response)
@@ -170,9 +171,8 @@ static void reply_bytes(struct api_call *call, struct slice bytes)
     arena_done(&a);
 }
 
-static void on_answered(struct node_ask *ask, enum etcd_error error, struct slice bytes)
+static void reply_other(const struct question *q, enum etcd_error error, struct slice bytes)
 {
-    struct question *q = LIST_ENTRY(ask, struct question, ask);
     Holdfastpb__MemberFiguresResponse silent = HOLDFASTPB__MEMBER_FIGURES_RESPONSE__INIT;
     silent.id = q->member;
     silent.is_silent = true;
@@ -186,23 +186,40 @@ static void on_answered(struct node_ask *ask, enum etcd_error error, struct slic
         api_call_finish(q->call, error);
 }
 
+static void on_answered(struct node_ask *ask, enum etcd_error error, struct slice bytes)
+{
+    struct question *q = LIST_ENTRY(ask, struct question, ask);
+    budget_detached_release(&q->charge, 1);
+    if (q->call)
+        reply_other(q, error, bytes);
+    free(q);
+}
+
 static void on_gone(void *owner, struct api_call *call)
 {
     struct question *q = owner;
     ASSERT(q->call == call);
-    node_cancel_ask(&q->ask);
+    q->call = NULL;
 }
 
 static void ask_other(struct api_call *call, const Holdfastpb__MemberFiguresRequest *request)
 {
-    struct question *q = arena_zalloc(call->arena, sizeof *q);
+    /* A copy, so that a client cannot load the peer link with unknown fields. */
+    Holdfastpb__MemberFiguresRequest known = HOLDFASTPB__MEMBER_FIGURES_REQUEST__INIT;
+    known.id = request->id;
+    known.after_ms = request->after_ms;
     Holdfastpb__Question question = HOLDFASTPB__QUESTION__INIT;
     question.question_case = HOLDFASTPB__QUESTION__QUESTION_MEMBER_FIGURES;
-    question.member_figures = (Holdfastpb__MemberFiguresRequest *)(uintptr_t)request;
-    if (!q || !pb_arena_pack(call->arena, &question.base, &q->ask.question)) {
-        api_call_finish(call, ETCD_E_REQUEST_TOO_LARGE);
+    question.member_figures = &known;
+    struct budget_account *account = api_call_account(call);
+    struct question *q = calloc(1, sizeof *q);
+    if (!q || !pb_arena_pack(call->arena, &question.base, &q->ask.question) ||
+        !budget_take(account, BUDGET_MEMBER_RPCS, 1)) {
+        free(q);
+        api_call_finish(call, ETCD_E_TOO_MANY_REQUESTS);
         return;
     }
+    budget_detach(&q->charge, account, BUDGET_MEMBER_RPCS, 1);
     q->call = call;
     q->member = request->id;
     q->ask.done = on_answered;

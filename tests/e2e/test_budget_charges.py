@@ -3,6 +3,8 @@ Authentication is disabled, so each source address is a principal."""
 
 import contextlib
 import queue
+import re
+import signal
 import socket
 import struct
 
@@ -10,15 +12,16 @@ import grpc
 import pytest
 from etcd3 import etcdrpc as pb
 
-from cluster import WAIT_S, Cluster, wait_until
+from cluster import WAIT_S, Cluster, leader_of, status, wait_for_version, wait_until
 from faults import Rpc, cpu_seconds
 from rpc import DEADLINE_S
 from test_hostile import DATA, GRPC, HTTP, POST, RESET, WINDOW_UPDATE, Attacker, field, fields, message, metric
 from test_limits import frame
 from test_lock import Service, number_field
-from test_memory import MB
+from test_memory import MB, own_bytes
 
 LOCK = "/v3lockpb.Lock/Lock"
+FIGURES = POST + HTTP + field(b":path", b"/holdfastpb.Operations/MemberFigures") + GRPC
 
 
 @pytest.fixture
@@ -152,15 +155,90 @@ def test_closed_watches_are_charged_until_they_are_removed(node):
 
 
 def test_cancelled_long_reads_are_charged_until_their_jobs_end(node):
-    with contextlib.ExitStack() as stack:
-        connection = attacker(stack, node)
-        for _ in range(20):
+    def open_views():
+        connection.send(b"")
+        return re.search(rb"etcd_mvcc_db_open_read_transactions(?:\x10(.))?", connection.data, re.S)
+    for _ in range(20):
+        with contextlib.ExitStack() as stack:
+            connection = attacker(stack, node)
             reads = b"".join(connection.frames(fields("Maintenance/Hash"), bytes(5)) + cancel(connection)
                              for _ in range(16))
-            # LeaseLeases is refused if all 16 jobs are running.
-            connection.send(reads + connection.frames(fields("Lease/LeaseLeases"), bytes(5)))
-            wait_until(lambda: metric(node, "db_open_read_transactions", "etcd_mvcc_") == 0)
+            # MemberFigures is answered before any job has ended. Each of the 16 jobs would have a view.
+            connection.send(reads + connection.frames(FIGURES, bytes(5)))
+            wait_until(open_views)
+            assert ord(open_views().group(1) or b"\0") < 16
+        wait_until(lambda: metric(node, "db_open_read_transactions", "etcd_mvcc_") == 0)
+
+
+def test_lookups_wait_for_their_share_of_the_jobs(node):
+    with contextlib.ExitStack() as stack:
+        attacker(stack, node).ask(200, "Lease/LeaseLeases", pb.LeaseLeasesRequest())
+        wait_until(lambda: metric(node, "calls_open") == 0)
         assert metric(node, "read_jobs_refused_total") == 0
+
+
+def test_an_unread_response_to_a_write_takes_only_the_memory_that_is_charged(node):
+    count, ranges, value = 20, 20, b"v" * 400000
+    txn = pb.TxnRequest(success=[pb.RequestOp(request_range=pb.RangeRequest(key=b"v"))] * ranges +
+                        [pb.RequestOp(request_delete_range=pb.DeleteRangeRequest(key=b"none"))])
+    with contextlib.ExitStack() as stack:
+        stack.enter_context(Rpc(node)).put(b"v", value)
+        before = own_bytes(node)
+        attacker(stack, node).ask(count, "KV/Txn", txn)
+        wait_until(lambda: metric(node, "response_bytes") > count * ranges * len(value))
+        wait_until(lambda: own_bytes(node) - before < 1.5 * metric(node, "response_bytes"))
+
+
+def test_concurrent_huge_reads_take_turns(node):
+    """Each needs more memory than a job may use without the permit (server/api/job_memory.h)."""
+    read = pb.RequestOp(request_range=pb.RangeRequest(key=b"v"))
+    with Rpc(node) as rpc:
+        rpc.put(b"v", bytes(MB))
+    with grpc.insecure_channel(node.endpoint, [("grpc.max_receive_message_length", -1)]) as channel:
+        txn = pb.KVStub(channel).Txn
+        calls = [txn.future(pb.TxnRequest(success=[read] * 70), timeout=WAIT_S) for _ in range(3)]
+        assert [len(call.result().responses) for call in calls] == [70] * 3
+
+
+def test_a_range_stream_is_charged_for_the_key_that_it_resumes_at(node):
+    with contextlib.ExitStack() as stack:
+        rpc = stack.enter_context(Rpc(node))
+        for i in range(11):
+            rpc.put(b"k%02d" % i + bytes(100000), b"")
+        attacker(stack, node).ask(1, "KV/RangeStream", pb.RangeRequest(key=b"k", range_end=b"l"))
+        wait_until(lambda: metric(node, "response_bytes") > MB // 2)
+        assert metric(node, "request_bytes") >= 100000
+
+
+def test_requests_for_statistics_leave_places_for_membership_changes():
+    with Cluster(3) as cluster, contextlib.ExitStack() as stack:
+        leader = leader_of(cluster.start())
+        wait_for_version(leader)
+        hung = next(node for node in cluster.nodes if node is not leader)
+        request = number_field(1, status(hung)["header"]["member_id"])
+        rpc = stack.enter_context(Rpc(leader))
+        hung.signal(signal.SIGSTOP)
+        stack.callback(hung.signal, signal.SIGCONT)
+        attacker(stack, leader, "127.0.0.2").call(300, FIGURES, struct.pack(">BI", 0, len(request)) + request)
+        with pytest.raises(grpc.RpcError) as refused:
+            pb.ClusterStub(rpc.channel).MemberRemove(pb.MemberRemoveRequest(ID=1), timeout=WAIT_S)
+        assert refused.value.details() == "etcdserver: member not found"
+
+
+def test_time_to_live_requests_leave_places_for_other_clients():
+    request = pb.LeaseTimeToLiveRequest(ID=1)
+    with Cluster(3) as cluster, contextlib.ExitStack() as stack:
+        node, *others = cluster.start().nodes
+        rpc = stack.enter_context(Rpc(node))
+        rpc.put(b"k", b"")
+        for other in others:
+            other.kill()
+        for _ in range(9):  # the table holds 8,192
+            attacker(stack, node, "127.0.0.2").ask(1000, "Lease/LeaseTimeToLive", request)
+        assert 0 < metric(node, "calls_open") < 8192 * 15 / 16
+        with pytest.raises(grpc.RpcError) as waited:
+            pb.LeaseStub(rpc.channel).LeaseTimeToLive(request, timeout=0.2)
+        assert waited.value.code().name == "DEADLINE_EXCEEDED"
 
 
 def test_a_progress_request_does_not_visit_every_watch(node):

@@ -51,6 +51,7 @@ class Attacker:
         self.socket = socket
         self.stream = -1  # the newest
         self.resets = {}
+        self.data = b""  # of all streams
         self.send(PREFACE)
 
     def send(self, frames):
@@ -61,6 +62,8 @@ class Attacker:
             payload = read_exactly(self.socket, int.from_bytes(head[:3], "big"))
             if head[3] == RESET:
                 self.resets[int.from_bytes(head[5:], "big")] = int.from_bytes(payload, "big")
+            if head[3] == DATA:
+                self.data += payload
             if (head[3], head[4]) == (SETTINGS, ACK):
                 return
 

@@ -35,16 +35,16 @@ static void on_big(void *owner, struct grpc_call *call, struct slice message)
 
 static void on_at_once(void *owner, struct grpc_call *call, struct slice message)
 {
-    cr_assert(arena_alloc(grpc_call_arena(call), MESSAGE_BYTES));
-    if (grpc_call_count_decoded(call))
+    if (arena_alloc(grpc_call_arena(call), MESSAGE_BYTES))
         on_big(owner, call, message);
+    else
+        grpc_call_finish(call, GRPC_RESOURCE_EXHAUSTED, NULL);
 }
 
 static void on_decoded(void *owner, struct grpc_call *call, struct slice message)
 {
     (void)owner, (void)message;
-    cr_assert(arena_alloc(grpc_call_arena(call), 2 * MESSAGE_BYTES));
-    served += grpc_call_count_decoded(call);
+    served += arena_alloc(grpc_call_arena(call), MESSAGE_BYTES) != NULL;
 }
 
 static void on_piece(void *owner, struct grpc_call *call, struct slice message)
@@ -184,6 +184,23 @@ Test(grpc_hostile, an_answer_that_nobody_takes_does_not_keep_its_request)
     ask(&c, BYTES(FIELDS("A")), EMPTY);
     cr_assert_eq(counters->calls_refused, 1);
     cr_assert_eq(newest_arena_bytes(), 0);
+}
+
+Test(grpc_hostile, an_arena_is_charged_whenever_it_grows)
+{
+    struct client c = client_open();
+    ask(&c, BYTES(FIELDS("D")), EMPTY);
+    const struct http2 *session = LIST_ENTRY(server->conns.all.next, struct conn, link)->session;
+    struct grpc_call *call = (struct grpc_call *)session->current;
+    uint64_t before = grpc_server_usage(server).request_bytes;
+    grpc_call_arena(call)->bytes_max = grpc_call_arena(call)->total_bytes + 4096;
+    cr_assert(arena_alloc(grpc_call_arena(call), 1));
+    cr_assert_gt(grpc_server_usage(server).request_bytes, before);
+    cr_assert_not(grpc_call_is_over_budget(call));
+    grpc_call_arena(call)->bytes_max = SIZE_MAX;
+    cr_assert_null(
+        arena_alloc(grpc_call_arena(call), 2 * grpc_server_usage(server).request_bytes_max));
+    cr_assert(grpc_call_is_over_budget(call));
 }
 
 /* ---- headers ---- */

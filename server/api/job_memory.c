@@ -1,0 +1,40 @@
+#include "server/api/job_memory.h"
+
+#include "server/api/services.h"
+
+enum { ALLOWANCE_PARTS = 4 };
+
+bool job_memory_admits(struct job_memory *m, size_t total_bytes)
+{
+    if (total_bytes <= m->allowance_bytes || m->has_permit)
+        return true;
+    m->has_permit = !atomic_exchange(m->permit_is_taken, true);
+    m->was_denied |= !m->has_permit;
+    return m->has_permit;
+}
+
+/* The arena is about to double. */
+static bool arena_admits(struct arena_meter *meter, size_t needed_bytes)
+{
+    return job_memory_admits(LIST_ENTRY(meter, struct job_memory, meter), 2 * needed_bytes);
+}
+
+void job_memory_init(struct job_memory *m, struct api_call *call, struct arena *arena)
+{
+    struct services *s = call->services;
+    bool is_trusted = api_call_account(call)->principal->identity.tier >= BUDGET_ROOT;
+    *m = (struct job_memory){
+        .meter.admits = arena_admits,
+        .permit_is_taken = &s->job_permit_is_taken,
+        .allowance_bytes =
+            is_trusted ? UINT64_MAX : s->options.response_bytes_max / ALLOWANCE_PARTS,
+    };
+    arena->meter = &m->meter;
+}
+
+void job_memory_done(struct job_memory *m)
+{
+    if (m->has_permit)
+        atomic_store(m->permit_is_taken, false);
+    m->has_permit = false;
+}
