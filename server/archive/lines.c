@@ -4,34 +4,44 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-struct next {
-    struct place_line line;
-    bool is_found;
+#include "base/buffer.h"
+
+/* ---- folders ---- */
+
+/* Names are collected first, because a visitor may not use the repository's handle. */
+struct folders {
+    struct buffer names; /* each with its NUL */
+    size_t offset;       /* of the next one to take */
+    bool is_short;       /* of memory */
 };
 
-/* Takes one name and ends the list. */
-static bool on_name(void *owner, const struct repository_entry *entry)
+static bool on_folder(void *owner, const struct repository_entry *entry)
 {
-    struct next *next = owner;
-    next->is_found = place_read_line(entry->name, &next->line);
-    return !next->is_found;
+    struct folders *f = owner;
+    f->is_short = !buffer_add(&f->names, slice_of(entry->name, strlen(entry->name) + 1));
+    return !f->is_short;
 }
 
-/* Advances `line` to the next name in the repository; from the name "" to the first. */
-static enum repository_err lines_next(struct repository *r, struct place_line *line,
-                                      bool *ret_found)
+/* After a failure, *f holds the names that were listed. Free f->names in either case. */
+static bool folders_list(struct folders *f, struct repository *r, const char *prefix, char *detail)
 {
-    char cluster[32];
-    char after[LOG_SLOT_LINE_BYTES_MAX + 2] = "";
-    struct next next = { .is_found = false };
-    snprintf(cluster, sizeof cluster, "%016" PRIx64 "/", line->cluster_id);
-    if (line->name[0] != '\0') /* '0' follows '/': behind all names of the line */
-        snprintf(after, sizeof after, "%s0", place_line_text(line).text);
-    enum repository_err err = repository_list(r, cluster, after, on_name, &next);
-    *ret_found = err == REPOSITORY_OK && next.is_found;
-    if (*ret_found)
-        *line = next.line;
-    return err;
+    /* REPOSITORY_LIST_OBJECTS_MAX bounds the buffer. */
+    *f = (struct folders){ .names = buffer_growable(BUFFER_UNCAPPED) };
+    bool is_listed = repository_list_folders(r, prefix, on_folder, f) == REPOSITORY_OK;
+    if (!is_listed || f->is_short)
+        snprintf(detail, STORED_DETAIL_BYTES, "%s",
+                 is_listed ? "out of memory" : repository_detail(r));
+    return is_listed && !f->is_short;
+}
+
+/* NULL after the last one. */
+static const char *folders_next(struct folders *f)
+{
+    if (f->offset == f->names.size)
+        return NULL;
+    const char *name = (const char *)f->names.data + f->offset;
+    f->offset += strlen(name) + 1;
+    return name;
 }
 
 /* ---- incarnations ---- */
@@ -122,20 +132,18 @@ static void ancestors_mark(struct timelines *t)
 bool timelines_read(struct timelines *t, struct repository *r, uint64_t cluster_id,
                     char detail[STORED_DETAIL_BYTES])
 {
-    struct place_line place = { .cluster_id = cluster_id };
-    bool is_complete = true;
-    bool is_there = true;
+    char cluster[32];
+    struct folders folders;
+    snprintf(cluster, sizeof cluster, "%016" PRIx64 "/", cluster_id);
+    bool is_complete = folders_list(&folders, r, cluster, detail);
     *t = (struct timelines){ 0 };
-    while (is_there) {
+    for (const char *name; (name = folders_next(&folders)) != NULL;) {
+        struct place_line place;
         struct line line;
         char why[STORED_DETAIL_BYTES];
-        enum stored_err err = STORED_ABSENT;
-        if (lines_next(r, &place, &is_there) != REPOSITORY_OK) {
-            snprintf(why, sizeof why, "%s", repository_detail(r));
-            err = STORED_FAILED;
-        } else if (is_there) {
-            err = stored_line(r, &place, &line, why);
-        }
+        if (!place_read_line(name, &place))
+            continue;
+        enum stored_err err = stored_line(r, &place, &line, why);
         if (err == STORED_OK && !item_add(t, &line)) {
             snprintf(why, sizeof why, "out of memory");
             err = STORED_FAILED;
@@ -145,6 +153,7 @@ bool timelines_read(struct timelines *t, struct repository *r, uint64_t cluster_
             is_complete = false;
         }
     }
+    buffer_done(&folders.names);
     ancestors_mark(t);
     return is_complete;
 }
@@ -222,28 +231,38 @@ bool lines_find_successor(struct repository *r, const struct place_line *place,
 
 /* ---- other clusters ---- */
 
+static bool restored_find(struct repository *r, const char *cluster, uint64_t source_id,
+                          uint64_t after_ms, uint64_t *ret_id)
+{
+    char why[STORED_DETAIL_BYTES];
+    struct folders folders;
+    bool is_listed = folders_list(&folders, r, cluster, why);
+    for (const char *name; *ret_id == 0 && (name = folders_next(&folders)) != NULL;) {
+        struct place_line place, parent;
+        struct line line;
+        if (place_read_line(name, &place) && stored_line(r, &place, &line, why) == STORED_OK &&
+            line.began_ms > after_ms && place_parse_line(line.parent.text, &parent) &&
+            parent.cluster_id == source_id)
+            *ret_id = place.cluster_id;
+    }
+    buffer_done(&folders.names);
+    return is_listed;
+}
+
 enum repository_err lines_find_restored(struct repository *r, uint64_t cluster_id,
                                         uint64_t after_ms, uint64_t *ret_id)
 {
-    char after[LOG_SLOT_LINE_BYTES_MAX + 2] = "";
+    char own[32];
     char why[STORED_DETAIL_BYTES];
-    for (*ret_id = 0; *ret_id == 0;) {
-        struct next next = { .is_found = false };
-        struct line line;
-        struct place_line parent;
-        enum repository_err err = repository_list(r, "", after, on_name, &next);
-        if (err != REPOSITORY_OK || !next.is_found)
-            return err;
-        if (next.line.cluster_id == cluster_id) {
-            snprintf(after, sizeof after, "%016" PRIx64 "0", cluster_id);
-            continue;
-        }
-        snprintf(after, sizeof after, "%s0", place_line_text(&next.line).text);
-        if (stored_line(r, &next.line, &line, why) == STORED_OK && line.began_ms > after_ms &&
-            place_parse_line(line.parent.text, &parent) && parent.cluster_id == cluster_id)
-            *ret_id = next.line.cluster_id;
-    }
-    return REPOSITORY_OK;
+    struct folders clusters;
+    snprintf(own, sizeof own, "%016" PRIx64 "/", cluster_id);
+    bool ok = folders_list(&clusters, r, "", why);
+    *ret_id = 0;
+    for (const char *name; *ret_id == 0 && (name = folders_next(&clusters)) != NULL;)
+        if (strlen(name) == strlen(own) && strcmp(name, own) != 0)
+            ok &= restored_find(r, name, cluster_id, after_ms, ret_id);
+    buffer_done(&clusters.names);
+    return ok || *ret_id != 0 ? REPOSITORY_OK : REPOSITORY_E_IO;
 }
 
 /* ---- lines without anything ---- */

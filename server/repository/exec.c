@@ -203,29 +203,35 @@ static enum repository_err exec_get(struct repository *repository, const char *n
 
 /* ---- list ---- */
 
+enum { SKIPPED_BYTES_MAX = 1 << 28 }; /* ends a command that prints junk forever */
+
 struct listing {
     repository_visit_fn *visit;
     void *owner;
     char line[REPOSITORY_NAME_BYTES_MAX + 32];
-    struct buffer text; /* in line */
+    struct buffer text;   /* in line */
+    bool is_too_long;     /* the current line */
+    size_t skipped_bytes; /* which the limit of repository_list does not cover */
+    bool has_entry;       /* a line was well-formed */
+    bool has_other;       /* a line was not */
     bool is_over;
-    const char *trouble;
 };
 
-static bool trouble(struct listing *l, const char *what)
-{
-    l->trouble = what;
-    return false;
-}
-
+/* Anyone who can write to the repository can create a name that is too long or contains a newline.
+ * No object has such a name, so these lines are skipped. */
 static bool line_visit(struct listing *l)
 {
     char *name;
     uint64_t bytes = strtoull(l->line, &name, 10);
-    if (name == l->line || *name++ != ' ')
-        return trouble(l, "the command does not print lines like \"123 NAME\"");
-    const struct repository_entry entry = { .name = name, .bytes = bytes };
-    l->is_over = !l->visit(l->owner, &entry);
+    bool is_entry = name != l->line && *name++ == ' ';
+    l->has_entry |= is_entry;
+    l->has_other |= !is_entry;
+    if (is_entry && !l->is_too_long) {
+        l->is_over = !l->visit(l->owner, &(struct repository_entry){ name, bytes });
+        l->skipped_bytes -= l->text.size + 1;
+    }
+    buffer_truncate(&l->text, 0);
+    l->is_too_long = false;
     return !l->is_over;
 }
 
@@ -233,14 +239,12 @@ static bool on_list(void *owner, struct slice bytes)
 {
     struct listing *l = owner;
     for (size_t i = 0; i < bytes.size; i++) {
-        if (bytes.data[i] != '\n') {
-            if (!buffer_add_byte(&l->text, bytes.data[i]))
-                return trouble(l, "the command prints a line that is too long");
-            continue;
-        }
-        if (!line_visit(l))
+        if (++l->skipped_bytes > SKIPPED_BYTES_MAX)
             return false;
-        buffer_truncate(&l->text, 0);
+        if (bytes.data[i] != '\n')
+            l->is_too_long = l->is_too_long || !buffer_add_byte(&l->text, bytes.data[i]);
+        else if (!line_visit(l))
+            return false;
     }
     return true;
 }
@@ -253,10 +257,14 @@ static enum repository_err exec_list(struct repository *repository, const char *
     const char *const arguments[] = { "list", prefix, after, NULL };
     enum repository_err err =
         run((struct exec_repository *)repository, arguments, -1, on_list, &listing);
-    if (listing.trouble != NULL)
-        return repository_fail(repository, REPOSITORY_E_IO, "cannot list %s: %s", prefix,
-                               listing.trouble);
-    return listing.is_over ? REPOSITORY_OK : err;
+    if (listing.is_over)
+        return REPOSITORY_OK;
+    if (err == REPOSITORY_OK &&
+        (listing.text.size > 0 || (listing.has_other && !listing.has_entry)))
+        return repository_fail(repository, REPOSITORY_E_IO,
+                               "cannot list %s: the command does not print lines like \"123 NAME\"",
+                               prefix);
+    return err;
 }
 
 /* ---- remove ---- */

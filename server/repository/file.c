@@ -647,6 +647,25 @@ static enum repository_err file_list(struct repository *repository, const char *
     return err == REPOSITORY_OK ? folder_visit(&listing, folder) : err;
 }
 
+/* Opens none of the folders, so one that is unreadable does not hide the others. */
+static enum repository_err file_list_folders(struct repository *repository, const char *prefix,
+                                             repository_visit_fn *visit, void *owner)
+{
+    struct file_repository *r = (struct file_repository *)repository;
+    const struct listing listing = { .repository = r, .prefix = prefix, .after = "" };
+    struct names names = { .listing = &listing };
+    enum repository_err err = root_renew(r);
+    if (err == REPOSITORY_OK)
+        err = names_read(&listing, prefix, &names);
+    for (size_t i = 0; i < names.count && err == REPOSITORY_OK; i++) {
+        const struct repository_entry entry = { .name = names.names[i] };
+        if (entry.name[strlen(entry.name) - 1] == '/' && !visit(owner, &entry))
+            break;
+    }
+    names_done(&names);
+    return err;
+}
+
 /* ---- remove ---- */
 
 static enum repository_err file_remove(struct repository *repository, const char *name)
@@ -675,5 +694,6 @@ const struct repository_kind repository_file_kind = {
     .put_free = file_put_free,
     .get = file_get,
     .list = file_list,
+    .list_folders = file_list_folders,
     .remove = file_remove,
 };

@@ -46,6 +46,12 @@ struct repository_kind {
                                uint8_t *to, size_t size, struct repository_got *ret_got);
     enum repository_err (*list)(struct repository *repository, const char *prefix,
                                 const char *after, repository_visit_fn *visit, void *owner);
+    /* NULL: folders are derived from `list`. */
+    enum repository_err (*list_folders)(struct repository *repository, const char *prefix,
+                                        repository_visit_fn *visit, void *owner);
+    /* Objects that cost as much to list as it costs to begin a new listing at any name. 0: a new
+     * listing may cost as much as a whole one. */
+    size_t list_page_objects;
     enum repository_err (*remove)(struct repository *repository, const char *name);
     /* NULL: it locks nothing. */
     enum repository_err (*lock_days)(struct repository *repository, uint32_t *ret_days);

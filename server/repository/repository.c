@@ -315,6 +315,59 @@ enum repository_err repository_list(struct repository *repository, const char *p
     return err;
 }
 
+/* Derives folders from the names of their objects. */
+struct folder_list {
+    size_t prefix_bytes;
+    size_t objects_max; /* of one folder, before a new listing skips the rest; 0: no limit */
+    repository_visit_fn *visit;
+    void *owner;
+    char folder[REPOSITORY_NAME_BYTES_MAX]; /* the one that was visited last */
+    size_t objects;                         /* in that folder */
+    bool skips;
+};
+
+static bool on_folder_object(void *owner, const struct repository_entry *entry)
+{
+    struct folder_list *list = owner;
+    const char *slash = strchr(entry->name + list->prefix_bytes, '/');
+    if (slash == NULL)
+        return true;
+    size_t size = (size_t)(slash + 1 - entry->name);
+    if (strncmp(entry->name, list->folder, size) == 0) {
+        list->skips = ++list->objects == list->objects_max;
+        return !list->skips;
+    }
+    memcpy(list->folder, entry->name, size);
+    list->folder[size] = '\0';
+    list->objects = 1;
+    return list->visit(list->owner, &(struct repository_entry){ .name = list->folder });
+}
+
+enum repository_err repository_list_folders(struct repository *repository, const char *prefix,
+                                            repository_visit_fn *visit, void *owner)
+{
+    enum repository_err err = check(repository, "x");
+    if (err != REPOSITORY_OK)
+        return err;
+    ASSERT(is_prefix(prefix) && (prefix[0] == '\0' || prefix[strlen(prefix) - 1] == '/'));
+    if (repository->kind->list_folders != NULL)
+        return repository->kind->list_folders(repository, prefix, visit, owner);
+    struct folder_list list = { .prefix_bytes = strlen(prefix),
+                                .objects_max = repository->kind->list_page_objects,
+                                .visit = visit,
+                                .owner = owner };
+    char after[REPOSITORY_NAME_BYTES_MAX] = "";
+    for (size_t listed = 0; listed <= REPOSITORY_LIST_OBJECTS_MAX; listed += list.objects_max) {
+        list.skips = false;
+        err = repository_list(repository, prefix, after, on_folder_object, &list);
+        if (err != REPOSITORY_OK || !list.skips)
+            return err;
+        memcpy(after, list.folder, sizeof after);
+        after[strlen(after) - 1] = '0'; /* follows '/', and so all names in the folder */
+    }
+    return repository_fail_long_list(repository, prefix);
+}
+
 enum repository_err repository_remove(struct repository *repository, const char *name)
 {
     enum repository_err err = check(repository, name);

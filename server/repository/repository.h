@@ -132,6 +132,14 @@ enum repository_err repository_list(struct repository *repository, const char *p
                                     const char *after, repository_visit_fn *visit, void *owner)
     __attribute__((warn_unused_result));
 
+/* Visits the folders directly below `prefix`, which is "" or ends with a slash, in the same order
+ * and under the same limit. Their names include the prefix and end with a slash; empty folders may
+ * be among them. The cost is at most linear in the number of objects. After an error, the names
+ * that were visited are valid but incomplete. */
+enum repository_err repository_list_folders(struct repository *repository, const char *prefix,
+                                            repository_visit_fn *visit, void *owner)
+    __attribute__((warn_unused_result));
+
 /* Removing what is not there succeeds. After a power cut a removed object may be back. */
 enum repository_err repository_remove(struct repository *repository, const char *name)
     __attribute__((warn_unused_result));

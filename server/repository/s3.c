@@ -413,6 +413,7 @@ const struct repository_kind repository_s3_kind = {
     .put_free = s3_put_free,
     .get = s3_get,
     .list = s3_list,
+    .list_page_objects = 1000,
     .remove = s3_remove,
     .lock_days = s3_lock_days,
 };

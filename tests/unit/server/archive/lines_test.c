@@ -4,6 +4,7 @@
 #include <criterion/criterion.h>
 #include <stdio.h>
 
+#include "server/repository/kind.h"
 #include "server/standby/course.h"
 #include "tests/support/archive_rig.h"
 
@@ -162,4 +163,40 @@ Test(lines, a_promotion_without_a_base_backup_is_reported)
     cr_assert_str_eq(catalog.line.place.name, first.name);
     cr_assert_str_eq(catalog.newer.name, promoted.name);
     catalog_done(&catalog);
+}
+
+static const struct repository_kind *real_kind;
+static size_t listings;
+
+static enum repository_err counted_list(struct repository *r, const char *prefix, const char *after,
+                                        repository_visit_fn *visit, void *owner)
+{
+    listings++;
+    return real_kind->list(r, prefix, after, visit, owner);
+}
+
+/* Each listing may read the whole directory, so one per folder would be quadratic. */
+Test(lines, planted_folders_cost_no_listings)
+{
+    char name[REPOSITORY_NAME_BYTES_MAX];
+    struct place_line promoted = timeline_add(first, PROMOTED, FORK);
+    for (int i = 0; i < MANY; i++) {
+        snprintf(name, sizeof name, "%.16s/0-%d/x", place_line_text(&first).text, i);
+        cr_assert_eq(repository_put(rig.repository, name, REPOSITORY_REPLACE, slice_of_text("x")),
+                     REPOSITORY_OK);
+    }
+    real_kind = rig.repository->kind;
+    struct repository_kind counted = *real_kind;
+    counted.list = counted_list;
+    rig.repository->kind = &counted;
+    cr_expect(is_superseded(first));
+    cr_expect_eq(listings, 0);
+    counted.list_folders = NULL; /* as with exec: */
+    cr_expect(is_superseded(first));
+    cr_expect_eq(listings, 1);
+    counted.list_page_objects = 2; /* as with S3, which skips the rest of both timelines */
+    cr_expect(is_superseded(first));
+    cr_expect_eq(listings, 1 + 3);
+    rig.repository->kind = real_kind;
+    expect_successor(first, promoted);
 }

@@ -37,7 +37,8 @@ static const struct {
     { "kill -9 $$", REPOSITORY_E_IO, "cannot list the repository" },
     { "echo '1 b'; echo '1 a'", REPOSITORY_E_IO, "does not sort" },
     { "echo a", REPOSITORY_E_IO, "lines like" },
-    { "head -c 2000 /dev/zero", REPOSITORY_E_IO, "too long" },
+    { "head -c 2000 /dev/zero", REPOSITORY_E_IO, "lines like" },
+    { "echo '1 a'; printf '1 b'", REPOSITORY_E_IO, "lines like" },
 };
 
 Test(repository_exec, says_what_is_wrong)
@@ -50,6 +51,23 @@ Test(repository_exec, says_what_is_wrong)
                            rows[i].script, repository_detail(repository));
         repository_close(repository);
     }
+}
+
+static bool on_name(void *owner, const struct repository_entry *entry)
+{
+    size_t size = strlen(owner);
+    snprintf((char *)owner + size, 64 - size, "%s ", entry->name);
+    return true;
+}
+
+Test(repository_exec, skips_names_that_no_object_can_have)
+{
+    char names[64] = "";
+    struct repository *repository = command("printf 'junk\\n1 a\\n1 b%0900d\\n\\n1 c\\n' 0");
+    cr_assert_eq(repository_list(repository, "", "", on_name, names), REPOSITORY_OK, "%s",
+                 repository_detail(repository));
+    cr_assert_str_eq(names, "a c ");
+    repository_close(repository);
 }
 
 Test(repository_exec, refuses_more_than_it_asked_for)
