@@ -171,6 +171,8 @@ struct archive_status archive_status(const struct archive *a)
     status.behind_ms = now_ms > since_ms ? now_ms - since_ms : 0;
     if (a->ship.step == SHIP_GO && a->proved_ms > 0 && now_ms > a->proved_ms)
         status.proof_age_ms = now_ms - a->proved_ms;
+    status.fence_trouble = a->ship.fence.trouble;
+    status.failing_fence_checks = status.fence_trouble[0] != '\0';
     status.seen_ms = a->ship.sight.until_ms;
     status.suspicion = a->ship.step != SHIP_REST ? a->ship.sight.suspicion : "";
     if (a->ship.log)

@@ -53,7 +53,9 @@ struct archive_status {
     uint64_t base_age_ms;   /* of the newest complete state; 0: there is none */
     uint64_t proof_age_ms;  /* on the leader: since somebody last opened the backup */
     const char *trouble;    /* why the last call failed; "": it did not, or another member leads */
-    const char *suspicion;  /* on the leader: the guard's alarm (guard.h); "": there is none */
+    uint64_t failing_fence_checks; /* on the leader: at most one per repository */
+    const char *fence_trouble;     /* why the first of them fails; "": none does */
+    const char *suspicion; /* on the leader: the guard's alarm (guard.h); "": there is none */
 };
 
 struct archive;

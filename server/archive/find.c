@@ -72,6 +72,7 @@ bool find_line(struct errand *e, const struct place_line *place, const struct so
     /* The fence comes first, so that nothing else that is wrong with the timeline can hide it. */
     if (!lines_check_superseded(e->repository, place, &ret_found->is_superseded, e->detail))
         return false;
+    ret_found->is_checked = true;
     enum stored_err err = stored_line(e->repository, place, &line, ret_found->why);
     if (err == STORED_OK) {
         if (!proof_age_find(e, &line, &ret_found->proved_ms) ||

@@ -5,6 +5,7 @@
 #include "base/buffer.h"
 #include "server/archive/claim.h"
 #include "server/archive/errand.h"
+#include "server/archive/fence_check.h"
 #include "server/archive/guard.h"
 #include "server/feed/log.h"
 
@@ -79,6 +80,7 @@ struct found {
     struct base base;    /* the newest one, if so */
     uint64_t proved_ms;  /* when somebody last opened the backup, or the line began */
     bool is_superseded;  /* valid even if the job has failed */
+    bool is_checked;     /* likewise: the fence check has completed */
     bool knows_alarm;    /* the guard's marks could be read */
     struct guard_alarm alarm;
 };
@@ -110,6 +112,7 @@ struct ship {
     struct sought sought;
     struct found found;
     struct sight sight;
+    struct fence_check fence;
     uint64_t look_ms;        /* when the repository is looked at again */
     uint64_t claim_ms;       /* and when for a claim alone */
     bool asks_for_claim;     /* the job that puts a segment does */

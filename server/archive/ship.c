@@ -175,6 +175,23 @@ void ship_tell_moved(struct archive *a)
     node_submit(a->options.node, &a->moved_request);
 }
 
+/* Call before a job that checks the fence. The job does not run if the repository cannot be opened.
+ */
+static void fence_begin(struct ship *s, uint64_t now_ms)
+{
+    s->found.is_checked = false;
+    s->found.why[0] = '\0';
+    fence_check_expect(&s->fence, now_ms);
+}
+
+static void fence_end(struct archive *a, const char *why)
+{
+    if (a->ship.found.is_checked)
+        fence_check_succeed(&a->ship.fence, io_now_ms(a->options.io) + ARCHIVE_LOOK_MS);
+    else
+        fence_check_fail(&a->ship.fence, why);
+}
+
 /* ---- SHIP_FIND ---- */
 
 static bool find_run(struct errand *e)
@@ -212,6 +229,7 @@ static void on_found(struct errand *e, bool ok)
     struct archive *a = e->archive;
     struct ship *s = &a->ship;
     const struct machine_log_slot *slot = archive_slot(a);
+    fence_end(a, e->detail);
     if (s->found.is_superseded)
         ship_tell_moved(a);
     if (!ok || s->step != SHIP_FIND || !slot || strcmp(slot->line, a->wanted.line) != 0)
@@ -254,6 +272,7 @@ static void find_turn(struct archive *a, uint64_t now_ms)
     }
     a->wanted = *slot;
     s->sought.slot = *slot;
+    fence_begin(s, now_ms);
     errand_begin(&s->errand, find_run, on_found);
 }
 
@@ -293,14 +312,14 @@ static bool may_be_claimed(struct repository *r, struct place_line place)
 
 /* Each write here is lost once another cluster has taken over, so a cluster that writes does not
  * wait for its next look. A promotion begins with a claim, and ruling that out is cheaper than
- * reading all timeline records. The next look reports what fails. */
+ * reading all timeline records. */
 static bool is_superseded(struct errand *e)
 {
-    const struct place_line *line = &e->archive->ship.line;
+    struct ship *s = &e->archive->ship;
     bool is = false;
-    char ignored[STORED_DETAIL_BYTES];
-    return may_be_claimed(e->repository, *line) &&
-           lines_check_superseded(e->repository, line, &is, ignored) && is;
+    s->found.is_checked = !may_be_claimed(e->repository, s->line) ||
+                          lines_check_superseded(e->repository, &s->line, &is, s->found.why);
+    return is;
 }
 
 static bool put_run(struct errand *e)
@@ -350,6 +369,8 @@ static void on_put(struct errand *e, bool ok)
         log_close(s); /* leadership was lost meanwhile, or the archive ends */
         return;
     }
+    if (s->asks_for_claim)
+        fence_end(a, s->found.why[0] != '\0' ? s->found.why : e->detail);
     if (s->found.is_superseded)
         ship_tell_moved(a);
     bool is_put = ok && !s->is_taken && !s->is_behind_gap;
@@ -463,8 +484,10 @@ static void go_turn(struct archive *a, uint64_t now_ms)
             .state_hash = s->batch.mark.state_hash,
         };
         s->asks_for_claim = now_ms >= s->claim_ms;
-        if (s->asks_for_claim)
+        if (s->asks_for_claim) {
             s->claim_ms = now_ms + ARCHIVE_CLAIM_MS;
+            fence_begin(s, now_ms);
+        }
         errand_begin(&s->errand, put_run, on_put);
         break;
     case FEED_LOG_LATER:
@@ -560,6 +583,7 @@ static bool leads(struct archive *a)
     lead_forget(a);
     s->term = term;
     s->sight = (struct sight){ 0 };
+    s->fence = (struct fence_check){ .due_ms = leads ? io_now_ms(a->options.io) : 0 };
     s->sought = (struct sought){ .later = 0 };
     s->rest = (struct segment){ 0 };
     s->step = leads ? SHIP_FIND : SHIP_REST;
@@ -571,6 +595,7 @@ void ship_turn(struct archive *a, uint64_t now_ms)
 {
     if (!leads(a))
         return;
+    fence_check_turn(&a->ship.fence, now_ms);
     switch (a->ship.step) {
     case SHIP_REST:
         break;

@@ -412,8 +412,7 @@ static const struct metric metrics[] = {
 
     { "holdfast_standby", GAUGE, AT(is_standby), "1 on a standby, which follows another cluster." },
     { "holdfast_standby_behind_seconds", AGE, AT(standby_quiet_us),
-      "Since this standby last had everything that the archive or a member had, or since its "
-      "start; 0 on members." },
+      "Time since this standby last caught up with its source, or started; 0 on members." },
     { "holdfast_standby_follows_member", GAUGE, AT(standby_follows_member),
       "1 on a standby that reads the log from a member, and so is ahead of the archive." },
     { "holdfast_standby_sent_bytes_total", COUNTER, AT(relay.sent_bytes),
@@ -442,6 +441,8 @@ static const struct metric metrics[] = {
       "Complete states of this member that showed a mass deletion, rewrite or growth." },
     { "holdfast_archive_alarm", GAUGE, AT(archive_alarm),
       "1 on the leader while the backup shows a suspicious change that nobody has accepted." },
+    { "holdfast_archive_fence_check_failing", GAUGE, AT(archive.failing_fence_checks),
+      "On the leader: repositories whose check for a promoted standby fails or is overdue." },
     { "holdfast_archive_failures_total", COUNTER, AT(archive.counters.failures),
       "Calls of the backup repository that failed, and were repeated." },
     { "holdfast_archive_conflicts_total", COUNTER, AT(archive.counters.conflicts),

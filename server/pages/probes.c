@@ -133,6 +133,8 @@ static void write_backup(const struct archives *archive, struct buffer *out)
         buffer_add_format(out, "[+]backup seen in the repository until %s\n", time);
     if (status.suspicion[0] != '\0')
         buffer_add_format(out, "[!]backup alarm: %s\n", status.suspicion);
+    if (status.fence_trouble[0] != '\0')
+        buffer_add_format(out, "[!]fence check is failing: %s\n", status.fence_trouble);
 }
 
 /* /livez, /readyz: a line for each check when one failed, or on request. */
