@@ -85,20 +85,33 @@ static enum course_err gone(struct raft_pos at, char *detail)
     return COURSE_GONE;
 }
 
-/* A line may end before the next one forks off: its cluster was lost with entries that only those
- * had who went on. Then a follower needs the complete state of a later line, once there is one. */
-static bool is_behind_gap(struct repository *r, const struct course *course)
+/* A timeline may end before the next one forks off: its cluster was lost with entries that only the
+ * promoted standby had. A follower then needs a base backup of a later timeline, once there is one.
+ */
+static enum course_err gap_check(struct repository *r, const struct timelines *lines,
+                                 const struct line *current, const struct line *line,
+                                 struct raft_pos at, char *detail)
 {
-    struct catalog newest;
-    char cluster[17];
-    char ignored[BACKUP_DETAIL_BYTES];
-    if (course->last_index == UINT64_MAX)
-        return false;
-    snprintf(cluster, sizeof cluster, "%016" PRIx64, course->line.cluster_id);
-    bool has_state = catalog_open(&newest, r, cluster, "", ignored) &&
-                     strcmp(newest.line.place.name, course->line.name) > 0;
-    catalog_done(&newest);
-    return has_state;
+    for (const struct line *later = current; later != line;
+         later = timelines_parent(lines, later)) {
+        struct base base;
+        enum stored_err err = stored_base_newest(r, &later->place, UINT64_MAX, &base, detail);
+        if (err != STORED_ABSENT)
+            return err == STORED_OK ? gone(at, detail) : COURSE_FAILED;
+    }
+    return COURSE_OK;
+}
+
+/* Judges by name alone, and includes the files that the catalog passes over, so that the result
+ * does not depend on which of them could be read. */
+static struct place_log unreadable_find(const struct catalog *c)
+{
+    for (size_t i = 0; i < c->segment_count + c->spare_count; i++) {
+        struct place_log file = c->segments[i].file;
+        if (file.first_index > c->last.last.index || file.last_index > c->last.last.index)
+            return file;
+    }
+    return (struct place_log){ 0 };
 }
 
 static enum course_err file_find(struct repository *r, const struct line *line, struct raft_pos at,
@@ -118,7 +131,9 @@ static enum course_err file_find(struct repository *r, const struct line *line, 
                                       : (struct segment){ .line = line->place,
                                                           .last.index = line->begin_index,
                                                           .wall_max_ms = line->began_ms };
-    bool is_at_end = course->end.last.index < next;
+    course->listed_index = course->end.last.index;
+    course->unreadable = unreadable_find(&c);
+    bool is_at_end = course->listed_index < next;
     if (is_at_end &&
         course->end.last.index > 0) /* a follower may be ahead of the archive (tap.h) */
         course->file.first_index = course->end.last.index + 1;
@@ -128,7 +143,7 @@ static enum course_err file_find(struct repository *r, const struct line *line, 
     catalog_done(&c);
     if (err == STORED_FAILED)
         return COURSE_FAILED;
-    return has_it || (is_at_end && !is_behind_gap(r, course)) ? COURSE_OK : gone(at, detail);
+    return has_it || is_at_end ? COURSE_OK : gone(at, detail);
 }
 
 enum course_err course_find(struct repository *r, uint64_t cluster_id, struct raft_pos at,
@@ -145,7 +160,23 @@ enum course_err course_find(struct repository *r, uint64_t cluster_id, struct ra
         err = !line         ? gone(at, detail)
               : has_strayed ? COURSE_STRAYED
                             : file_find(r, line, at, ret_course, detail);
+        if (err == COURSE_OK && ret_course->listed_index <= at.index)
+            err = gap_check(r, &lines, current, line, at, detail);
     }
     timelines_done(&lines);
     return err;
+}
+
+enum course_end course_check_end(const struct course *course, uint64_t index,
+                                 char detail[BACKUP_DETAIL_BYTES])
+{
+    if (index < course->listed_index)
+        return COURSE_END_AHEAD;
+    if (course->unreadable.first_index == 0 && course->unreadable.last_index == 0)
+        return COURSE_END_REACHED;
+    snprintf(detail, BACKUP_DETAIL_BYTES,
+             "the end of the archive is unknown: %.300s cannot be read and may hold newer entries; "
+             "repair it, or remove it if the cluster did not write it",
+             place_log(&course->line, course->unreadable).text);
+    return COURSE_END_UNKNOWN;
 }

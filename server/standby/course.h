@@ -31,9 +31,11 @@ struct course {
     uint64_t first_term;   /* of the entry behind that; 0: not known */
     struct segment
         end; /* the last one of this line; without one, only where and when that begins */
-    uint64_t fork_hash;       /* of the state there; 0: not known */
-    bool takes_over;          /* there another cluster has taken over, */
-    struct place_text parent; /* from the one that writes this line */
+    uint64_t fork_hash;          /* of the state there; 0: not known */
+    bool takes_over;             /* there another cluster has taken over, */
+    struct place_text parent;    /* from the one that writes this line */
+    uint64_t listed_index;       /* the timeline's last readable entry when it was listed */
+    struct place_log unreadable; /* a listed file that may hold later entries; zero: none */
     /* Entries of this history. If the follower's log has one of them, it has all before it (Raft
      * §5.3), and need not read them. Set after any result but COURSE_FAILED. */
     uint32_t known_count;
@@ -45,5 +47,17 @@ struct course {
 enum course_err course_find(struct repository *r, uint64_t cluster_id, struct raft_pos at,
                             struct course *ret_course, char detail[BACKUP_DETAIL_BYTES])
     __attribute__((warn_unused_result));
+
+enum course_end {
+    COURSE_END_REACHED,
+    COURSE_END_AHEAD,   /* the listing showed later entries */
+    COURSE_END_UNKNOWN, /* a damaged file may hold some; `detail` names it */
+};
+
+/* Whether a follower at `index` has everything that the timeline held when course_find returned
+ * COURSE_OK. This is the only evidence of the end: the next segment's name is also absent when its
+ * entries are in a bundle, or after a gap. Does not use the repository. */
+enum course_end course_check_end(const struct course *course, uint64_t index,
+                                 char detail[BACKUP_DETAIL_BYTES]);
 
 #endif

@@ -162,11 +162,24 @@ static bool writes_have_stopped(const struct standby *s)
     return machine_alarm_is_on(node_alarms(s->options.node), 0, MACHINE_ALARM_MOVED);
 }
 
-/* The archive has nothing more. */
+/* A first copy has no minimum recovery point to expose a rolled-back repository, so it waits for a
+ * member if the operator has named any (tap.c). */
+static bool awaits_member(const struct standby *s)
+{
+    return s->options.member_count > 0 && !node_auth_state_has_ever_caught_up(s->options.node);
+}
+
+/* The standby has everything that a complete listing showed. If a later timeline forks off beyond
+ * that, it may be promoted, since the archive has nothing more that it could use, but it has not
+ * caught up. */
 static void on_end(struct standby *s, uint64_t now_ms)
 {
-    node_follow_on_caught_up(s->options.node);
-    if (!node_auth_is_known(s->options.node)) {
+    if (awaits_member(s) && s->at_end_ms == 0)
+        LOG_INFOF("this standby has read the archive, and serves clients once a member confirms "
+                  "that it has caught up");
+    if (!awaits_member(s) && s->course.last_index == UINT64_MAX)
+        node_follow_on_caught_up(s->options.node);
+    if (!node_auth_is_known(s->options.node) && !node_min_point_is_reached(s->options.node)) {
         standby_fail(s, "the archive ends before this standby's minimum recovery point, and may "
                         "have been rolled back: clients are not served");
         return;
@@ -188,6 +201,23 @@ static void on_end(struct standby *s, uint64_t now_ms)
     s->not_before_ms = now_ms + STANDBY_POLL_MS;
     s->at_end_ms = now_ms;
     s->trouble[0] = '\0';
+}
+
+static void on_absent(struct standby *s, uint64_t now_ms)
+{
+    switch (course_check_end(&s->course, s->at.index, s->detail)) {
+    case COURSE_END_REACHED:
+        on_end(s, now_ms);
+        break;
+    case COURSE_END_AHEAD:
+        if (s->looks_around) /* the file was listed a moment ago */
+            standby_fail(s, s->detail);
+        s->looks_around = true;
+        break;
+    case COURSE_END_UNKNOWN:
+        standby_fail(s, s->detail);
+        break;
+    }
 }
 
 static void segment_done(struct io_job *job)
@@ -217,7 +247,7 @@ static void segment_done(struct io_job *job)
     } else if (s->err == STORED_OK && !fork_check(s)) {
         parcel_drop(&s->parcel);
     } else if (s->err == STORED_ABSENT) {
-        on_end(s, now_ms);
+        on_absent(s, now_ms);
     } else if (s->err != STORED_OK) {
         parcel_drop(&s->parcel);
         standby_fail(s, s->detail);

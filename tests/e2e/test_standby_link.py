@@ -99,11 +99,12 @@ def test_a_standby_that_was_given_https_does_not_fall_back_to_plaintext(archived
     flags = ["--standby-of", "https://127.0.0.1:1", "--backup-repository", repository, "--peer-cert-file", cert,
              "--peer-key-file", key, "--peer-trusted-ca-file", authority.cert]
     with Cluster(1, flags, token="standbys") as group:
-        [standby] = group.start().nodes
+        standby = group.nodes[0].start()
         gave_up, follows = "no member gives this standby its log", "this standby follows a member"
         wait_until(lambda: gave_up in standby.log or follows in standby.log, "it asks no member")
         holdfastctl(archived.endpoints, "put", "key", "through the archive")
-        wait_value(group, "through the archive")
+        local = f"unix://{standby.data_dir}/control.sock"  # no member has confirmed its first copy
+        wait_until(lambda: b"through the archive" in holdfastctl(local, "get", "key", "--consistency=s").stdout)
         assert follows not in standby.log
 
 
@@ -122,10 +123,10 @@ def test_the_log_travels_as_it_is_archived(backup, tmp_path):  # noqa: F811
     with Cluster(1, flags(authority, backup.members), node_class=TlsMember) as first:
         of_first = ["--standby-of", first.start().peer_urls]
         with Cluster(1, flags(stranger, keys, "unknown") + of_first, token="a", node_class=TlsMember) as refused:
-            refused.start().nodes[0].wait_for("no member gives this standby its log")
+            refused.nodes[0].start().wait_for("no member gives this standby its log")
         of_a_client = flags(authority, keys, "client", "DNS:elsewhere")
         with Cluster(1, of_a_client + of_first, token="c", node_class=TlsMember) as client:
-            client.start().nodes[0].wait_for("is not for the host of its peer URL")
+            client.nodes[0].start().wait_for("is not for the host of its peer URL")
         with Cluster(1, flags(authority, keys, "standby") + of_first, token="b", node_class=TlsMember) as second:
             [standby] = second.start().nodes
             standby.wait_for("this standby follows a member")

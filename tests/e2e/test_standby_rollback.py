@@ -1,6 +1,7 @@
 """An attacker who can write to the repository, but has no key, cannot take a standby back in time."""
 import pathlib
 import shutil
+import subprocess
 
 import pytest
 
@@ -9,6 +10,7 @@ from test_recovery import ctl, metric, wait_archived
 
 RECIPIENT = "age1ql3z7hjy54pw3hyww5ayyfg7zqgvc7w3j2elw8zmrj2kg5sfn9aqmcac8p"
 ROLLED_BACK = "ends before this standby's minimum recovery point"
+AWAITS_MEMBER = "serves clients once a member confirms"
 
 
 class Site:
@@ -116,3 +118,57 @@ def test_a_standby_does_not_restart_without_its_keys(site):
     del site.standby.flags[-2:]
     site.standby.start().wait_for("has no key to verify it")
     assert site.standby.wait_exit() != 0
+
+
+def test_an_absent_segment_is_not_the_end_of_the_archive(site):
+    site.put("read")
+    site.put("lost")
+    gap = site.segments()[-1]
+    site.put("new")
+    site.cluster.nodes[0].kill()
+    gap.unlink()
+    site.standby.start().wait_for("the archive does not have the log")
+    assert "caught-up" not in site.standby.log
+    assert metric(site.standby, "holdfast_auth_state_known") == 0
+
+
+def test_a_first_copy_waits_for_a_named_member(site):
+    [member] = site.cluster.nodes
+    member.kill()
+    site.standby.flags[1] = member.peer_url
+    site.standby.start().wait_for(AWAITS_MEMBER)
+    assert metric(site.standby, "holdfast_auth_state_known") == 0
+    member.start()
+    wait_until(lambda: site.read() == "old", "it stays closed")
+
+
+def test_a_closed_first_copy_is_promoted_through_the_control_socket(site):
+    site.cluster.nodes[0].kill()
+    site.standby.flags[1] = site.cluster.nodes[0].peer_url
+    site.standby.start().wait_for(AWAITS_MEMBER)
+    holdfastctl(f"unix://{site.standby.data_dir}/control.sock", "standby", "promote")
+    wait_until(lambda: site.read() == "old", "it does not become a cluster")
+
+
+def test_a_failing_fence_check_is_reported(site):
+    [member], name = site.cluster.nodes, "holdfast_archive_fence_check_failing"
+    assert metric(member, name) == 0
+    planted = site.segments()[0].parents[2] / "z" / "line"
+    planted.parent.mkdir()
+    planted.symlink_to("nowhere")
+    member.kill()
+    member.start().wait_for("the fence check is failing")
+    assert metric(member, name) == 1
+    planted.unlink()
+    member.wait_for("the fence check works again")
+    assert metric(member, name) == 0
+
+
+def test_the_example_script_lists_only_valid_names(site):
+    store = pathlib.Path(__file__).parents[2] / "examples" / "backup" / "store"
+    segment = site.segments()[0]
+    for name in "x\njunk", "x\n1 twice\n1 twice":
+        (segment.parent / name).touch()
+    lines = subprocess.check_output([store, site.root, "list", "", ""], text=True).splitlines()
+    assert f"{segment.stat().st_size} {segment.relative_to(site.root)}" in lines
+    assert not any("junk" in line or "twice" in line for line in lines)

@@ -2,6 +2,8 @@
 #include "server/standby/course.h"
 
 #include <criterion/criterion.h>
+#include <stdio.h>
+#include <unistd.h>
 
 #include "tests/support/archive_rig.h"
 
@@ -122,4 +124,46 @@ Test(course, passes_a_line_that_its_leader_has_left)
     archive_rig_log(&rig, 10, 1); /* it was not left */
     cr_assert_eq(find((struct raft_pos){ NEW_TERM, 25 }, &course), COURSE_OK);
     cr_assert_str_eq(course.line.name, rig.line.name);
+}
+
+static enum course_end end_check(uint64_t index)
+{
+    struct course course;
+    char detail[BACKUP_DETAIL_BYTES];
+    if (find((struct raft_pos){ NEW_TERM, index }, &course) != COURSE_OK)
+        return COURSE_END_UNKNOWN;
+    return course_check_end(&course, index, detail);
+}
+
+static void plant(struct place_log file)
+{
+    cr_assert_eq(repository_put(rig.repository, place_log(&new, file).text, REPOSITORY_IF_ABSENT,
+                                slice_of_text("junk")),
+                 REPOSITORY_OK);
+}
+
+Test(course, the_end_is_unknown_while_a_damaged_file_may_lie_beyond_it)
+{
+    static const struct place_log files[] = { { 41, 0 }, { 99, 0 }, { 21, 99 }, { 0, 99 } };
+    plant((struct place_log){ .first_index = 25 });
+    cr_assert_eq(end_check(30), COURSE_END_AHEAD);
+    cr_assert_eq(end_check(40), COURSE_END_REACHED);
+    for (size_t i = 0; i < sizeof files / sizeof files[0]; i++) {
+        plant(files[i]);
+        cr_assert_eq(end_check(40), COURSE_END_UNKNOWN, "file %zu", i);
+        cr_assert_eq(repository_remove(rig.repository, place_log(&new, files[i]).text),
+                     REPOSITORY_OK);
+    }
+}
+
+Test(course, an_error_does_not_prove_that_a_later_timeline_has_no_base_backup)
+{
+    struct course course;
+    char link[1024];
+    for (uint64_t first = 11; first <= 21; first += 10)
+        cr_assert_eq(repository_remove(rig.repository, place_segment(&old, first).text),
+                     REPOSITORY_OK);
+    snprintf(link, sizeof link, "%s/%s/base", rig.root, place_line_text(&new).text);
+    cr_assert_eq(symlink("nowhere", link), 0);
+    cr_assert_eq(find((struct raft_pos){ 1, 10 }, &course), COURSE_FAILED);
 }
