@@ -31,8 +31,10 @@ bool archive_slot_lags(const struct archive *a)
 static void slot_turn(struct archive *a)
 {
     const struct machine_log_slot *slot = archive_slot(a);
-    if (a->slot_is_moving || !archive_slot_lags(a) || !node_leads(a->options.node))
+    bool is_due = archive_slot_lags(a) || (a->slot_needs_entry && a->wanted.line[0] != '\0');
+    if (a->slot_is_moving || !is_due || !node_leads(a->options.node))
         return;
+    a->slot_needs_entry = false;
     a->slot_request = (struct request){ .done = on_slot_moved };
     a->slot_request.command =
         machine_log_slot_command(&a->wanted, slot ? slot->line : "", a->slot_command);

@@ -171,10 +171,10 @@ static bool bases_list(struct catalog *c)
 static bool segment_add(struct catalog *c, struct place_log file, uint64_t bytes)
 {
     void *items = c->segments;
-    c->is_short = !room_make(&items, c->segment_count, sizeof *c->segments);
+    c->is_short |= !room_make(&items, c->segment_count, sizeof *c->segments);
     c->segments = items;
     if (!c->is_short)
-        c->segments[c->segment_count++] = (struct catalog_segment){ file, bytes };
+        c->segments[c->segment_count++] = (struct catalog_segment){ .file = file, .bytes = bytes };
     return !c->is_short;
 }
 
@@ -192,38 +192,61 @@ static bool on_hour_name(void *owner, const struct repository_entry *entry)
 }
 
 /* By the first entry; of two files with the same one, the larger comes first. */
-static int segment_compare(const void *a, const void *b)
+static int file_compare(const void *a, const void *b)
 {
-    const struct place_log *x = &((const struct catalog_segment *)a)->file;
-    const struct place_log *y = &((const struct catalog_segment *)b)->file;
+    const struct place_log *x = a, *y = b;
     if (x->first_index != y->first_index)
         return x->first_index < y->first_index ? -1 : 1;
     return x->last_index > y->last_index ? -1 : x->last_index < y->last_index;
 }
 
-static bool is_avoided(const struct catalog *c, struct place_log file)
+static int segment_compare(const void *a, const void *b)
 {
-    for (size_t i = 0; i < c->damaged_log_count; i++)
-        if (c->damaged_log[i].first_index == file.first_index &&
-            c->damaged_log[i].last_index == file.last_index)
-            return true;
-    return false;
+    return file_compare(&((const struct catalog_segment *)a)->file,
+                        &((const struct catalog_segment *)b)->file);
 }
 
-/* Whether the last valid file among the first `kept` ones contains the entry. Records the damaged
- * files that it passes. */
+static bool is_avoided(const struct catalog *c, struct place_log file)
+{
+    return c->damaged_log_count > 0 &&
+           bsearch(&file, c->damaged_log, c->damaged_log_count, sizeof file, file_compare) != NULL;
+}
+
+/* Fills in signed_index, or records the damage. A file is read at most once per listing. */
+static enum stored_err head_check(struct catalog *c, struct catalog_segment *segment)
+{
+    struct segment head;
+    char why[STORED_DETAIL_BYTES];
+    if (is_avoided(c, segment->file))
+        return STORED_DAMAGED;
+    if (segment->signed_index > 0)
+        return STORED_OK;
+    enum stored_err err = stored_log_head(c->repository, &c->line.place, segment->file, &head, why);
+    if (err == STORED_OK)
+        segment->signed_index = head.last.index;
+    if (err == STORED_DAMAGED)
+        catalog_log_avoid(c, segment->file);
+    return err;
+}
+
+/* Whether the last valid file among the first `kept` ones contains the entry. */
 static bool is_in_kept_file(struct catalog *c, size_t kept, uint64_t index)
 {
     enum stored_err err = STORED_DAMAGED;
-    struct segment head;
-    char why[STORED_DETAIL_BYTES];
-    while (kept > 0 && err == STORED_DAMAGED) {
-        struct place_log file = c->segments[--kept].file;
-        err = stored_log_head(c->repository, &c->line.place, file, &head, why);
-        if (err == STORED_DAMAGED)
-            catalog_log_avoid(c, file);
-    }
-    return err == STORED_OK && head.last.index >= index;
+    while (kept > 0 && err == STORED_DAMAGED && !c->has_too_much_damage)
+        err = head_check(c, &c->segments[--kept]);
+    return err == STORED_OK && c->segments[kept].signed_index >= index;
+}
+
+/* Bundles are large, so their names are trusted until any damage is found. From then on, one that
+ * hides another file is checked first; otherwise each nested name would cost a pass. */
+static bool is_damaged_file(struct catalog *c, size_t number)
+{
+    struct catalog_segment *segment = &c->segments[number];
+    bool hides_next =
+        number + 1 < c->segment_count && segment[1].file.first_index <= segment->file.last_index;
+    return hides_next && c->damaged_log_count > 0 ? head_check(c, segment) == STORED_DAMAGED
+                                                  : is_avoided(c, segment->file);
 }
 
 /* Whether a reader can do without a damaged file, because another file has its first entry. The
@@ -245,12 +268,13 @@ static void spares_part_once(struct catalog *c)
     c->segment_count += c->spare_count;
     if (c->segment_count > 0)
         qsort(c->segments, c->segment_count, sizeof *c->segments, segment_compare);
-    for (size_t i = 0; i < c->segment_count; i++) {
-        const struct catalog_segment segment = c->segments[i];
-        bool is_damaged = is_avoided(c, segment.file);
-        if ((segment.file.first_index <= covered && segment.file.last_index <= covered) ||
-            (is_damaged && is_replaced(c, i, kept)))
+    for (size_t i = 0; i < c->segment_count && !c->has_too_much_damage; i++) {
+        if (c->segments[i].file.first_index <= covered && c->segments[i].file.last_index <= covered)
             continue;
+        bool is_damaged = is_damaged_file(c, i);
+        if (is_damaged && is_replaced(c, i, kept))
+            continue;
+        const struct catalog_segment segment = c->segments[i];
         if (segment.file.last_index > 0 && !is_damaged)
             covered = segment.file.last_index;
         c->segments[i] = c->segments[kept];
@@ -261,13 +285,19 @@ static void spares_part_once(struct catalog *c)
 }
 
 /* A pass may find more damaged bundles, whose files then come back. */
-static void spares_part(struct catalog *c)
+static bool spares_part(struct catalog *c)
 {
     size_t known;
     do {
         known = c->damaged_log_count;
         spares_part_once(c);
     } while (c->damaged_log_count > known);
+    if (c->is_short)
+        return backup_fail(c->detail, "out of memory");
+    return !c->has_too_much_damage ||
+           backup_fail(c->detail,
+                       "the log has more than %d damaged or forged files: remove them, such as %s",
+                       DAMAGED_LOG_FILES_MAX, place_log(&c->line.place, c->damaged_log[0]).text);
 }
 
 /* The single segments come first: whoever merges some meanwhile removes them last. */
@@ -279,33 +309,44 @@ static bool files_list(struct catalog *c)
     if (repository_list(c->repository, folder.text, "", on_segment_name, c) != REPOSITORY_OK ||
         repository_list(c->repository, hours.text, "", on_hour_name, c) != REPOSITORY_OK)
         return repository_failed(c);
-    if (c->is_short)
-        return backup_fail(c->detail, "out of memory");
-    spares_part(c);
+    return spares_part(c);
+}
+
+/* Reads the last valid header into c->last. A damaged one hides what is after it, not before. */
+static bool last_find(struct catalog *c)
+{
+    enum stored_err err = STORED_ABSENT;
+    c->last = (struct segment){ 0 };
+    for (size_t i = c->segment_count; i > 0 && err != STORED_OK && !c->has_too_much_damage;) {
+        struct segment head;
+        struct place_log file = c->segments[--i].file;
+        err = stored_log_head(c->repository, &c->line.place, file, &head, c->detail);
+        if (err == STORED_FAILED)
+            return false;
+        if (err == STORED_OK)
+            c->last = head;
+        if (err == STORED_DAMAGED && file.last_index > 0)
+            catalog_log_avoid(c, file);
+    }
     return true;
 }
 
-/* A damaged head at the end hides what is behind it, not what is before. */
 bool catalog_log_list(struct catalog *c)
 {
     c->last = (struct segment){ 0 };
     if (!files_list(c))
         return false;
-    for (size_t i = c->segment_count; i > 0;) {
-        struct segment head;
-        struct place_log file = c->segments[--i].file;
-        enum stored_err err =
-            stored_log_head(c->repository, &c->line.place, file, &head, c->detail);
-        if (err == STORED_OK)
-            c->last = head;
-        if (err == STORED_OK || err == STORED_FAILED)
-            return err == STORED_OK;
-        if (err == STORED_DAMAGED && file.last_index > 0 && catalog_log_avoid(c, file)) {
-            spares_part(c);
-            i = c->segment_count;
-        }
+    for (;;) { /* each round but the last finds a damaged bundle, and their number is limited */
+        size_t known = c->damaged_log_count;
+        if (!last_find(c))
+            return false;
+        if (c->last.last.index > c->known_index)
+            c->known_index = c->last.last.index;
+        if (c->damaged_log_count == known && !c->has_too_much_damage && !c->is_short)
+            return true;
+        if (!spares_part(c))
+            return false;
     }
-    return true;
 }
 
 enum stored_err catalog_log_locate(struct catalog *c, uint64_t index, struct place_log *ret_file,
@@ -325,7 +366,8 @@ enum stored_err catalog_log_locate(struct catalog *c, uint64_t index, struct pla
             free(entries);
         if (err != STORED_DAMAGED || !catalog_log_avoid(c, *ret_file))
             return err;
-        spares_part(c);
+        if (!spares_part(c))
+            return STORED_FAILED;
     }
     return STORED_ABSENT;
 }
@@ -333,11 +375,17 @@ enum stored_err catalog_log_locate(struct catalog *c, uint64_t index, struct pla
 bool catalog_log_avoid(struct catalog *c, struct place_log file)
 {
     void *items = c->damaged_log;
-    if (c->damaged_log_count == DAMAGED_LOG_FILES_MAX || is_avoided(c, file) ||
-        !room_make(&items, c->damaged_log_count, sizeof *c->damaged_log))
+    if (is_avoided(c, file))
         return false;
+    c->has_too_much_damage = c->damaged_log_count == DAMAGED_LOG_FILES_MAX;
+    c->is_short |= !room_make(&items, c->damaged_log_count, sizeof *c->damaged_log);
     c->damaged_log = items;
-    c->damaged_log[c->damaged_log_count++] = file;
+    if (c->has_too_much_damage || c->is_short)
+        return true;
+    size_t at = c->damaged_log_count++;
+    for (; at > 0 && file_compare(&c->damaged_log[at - 1], &file) > 0; at--)
+        c->damaged_log[at] = c->damaged_log[at - 1];
+    c->damaged_log[at] = file;
     return true;
 }
 

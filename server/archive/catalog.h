@@ -3,7 +3,7 @@
  *
  * Owner:    the caller, in place; catalog_done frees what it holds.
  * Thread:   one at a time; blocking.
- * Bounds:   memory: 24 bytes for each object of the log.
+ * Bounds:   memory: 32 bytes for each object of the log.
  * Errors:   false, and `detail` names the object, or what to choose from. */
 #ifndef SERVER_ARCHIVE_CATALOG_H
 #define SERVER_ARCHIVE_CATALOG_H
@@ -13,7 +13,8 @@
 
 struct catalog_segment {
     struct place_log file;
-    uint64_t bytes; /* as it is stored */
+    uint64_t bytes;        /* as it is stored */
+    uint64_t signed_index; /* the last entry according to its header; 0: not read yet */
 };
 
 struct catalog {
@@ -32,9 +33,11 @@ struct catalog {
     size_t segment_count;
     size_t spare_count;            /* behind them: single ones that are also in a file of many */
     bool is_short;                 /* of memory, while it lists */
-    struct place_log *damaged_log; /* see catalog_log_avoid */
+    struct place_log *damaged_log; /* sorted; see catalog_log_avoid */
     size_t damaged_log_count;
-    struct segment last; /* the last segment; last.index 0: there is none */
+    bool has_too_much_damage; /* more than damaged_log can hold, so every listing fails */
+    uint64_t known_index;     /* the highest last.index that any listing has found */
+    struct segment last;      /* the last segment; last.index 0: there is none */
 };
 
 /* `cluster` is its id in hexadecimal digits, `line` a line's name. "": the only cluster that there
@@ -55,7 +58,8 @@ bool catalog_log_list(struct catalog *c) __attribute__((warn_unused_result));
 
 /* Records that a file of the log is damaged. From the next listing on it hides no other file, and
  * it is left out if another file has its first entry. Returns whether to list again: false the
- * second time, and after 1024 files. Does not use the repository. */
+ * second time. Beyond 1024 files that listing fails, as do all later ones: a partial answer would
+ * pass for the end of the log. Does not use the repository. */
 bool catalog_log_avoid(struct catalog *c, struct place_log file);
 
 /* Finds the last file that begins at or before an entry, passing over damaged files that others

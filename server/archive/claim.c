@@ -125,8 +125,8 @@ static bool claim_put(struct repository *r, const struct place_line *line,
     head.claim = &m;
     if (!object_pack(repository_keys(r), &head, NULL, 0, &bytes, &size))
         return backup_fail(detail, "out of memory");
-    enum repository_err err = repository_put(r, place_claim(line, claim->number).text,
-                                             REPOSITORY_IF_ABSENT, slice_of(bytes, size));
+    enum repository_err err =
+        repository_create(r, place_claim(line, claim->number).text, slice_of(bytes, size));
     free(bytes);
     *ret_is_put = err == REPOSITORY_OK;
     return err == REPOSITORY_OK || err == REPOSITORY_E_EXISTS ||

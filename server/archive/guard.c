@@ -86,31 +86,6 @@ static struct place_name profile_name(const struct place_line *line, uint64_t in
     return place_base_file(line, index, "profile");
 }
 
-static void profile_put(const struct profile *profile, struct repository *r,
-                        const struct backup_keys *keys, const struct base *base)
-{
-    Holdfastpb__ArchiveObject head = HOLDFASTPB__ARCHIVE_OBJECT__INIT;
-    Holdfastpb__ArchiveProfile m = HOLDFASTPB__ARCHIVE_PROFILE__INIT;
-    uint8_t *object, *bytes = malloc(PROFILE_BYTES_MAX);
-    size_t size;
-    if (bytes == NULL)
-        return;
-    m.cluster_id = base->line.cluster_id;
-    m.line = (char *)(uintptr_t)base->line.name; /* packing only reads it */
-    m.revision = base->revision;
-    m.index = base->pos.index;
-    head.object_case = HOLDFASTPB__ARCHIVE_OBJECT__OBJECT_PROFILE;
-    head.profile = &m;
-    const struct slice content = slice_of(bytes, profile_encode(profile, bytes));
-    if (object_pack(keys, &head, &content, 1, &object, &size)) {
-        IGNORE(repository_put(r, profile_name(&base->line, base->pos.index).text,
-                              REPOSITORY_IF_ABSENT, slice_of(object, size)),
-               "the next state is then compared with none");
-        free(object);
-    }
-    free(bytes);
-}
-
 static bool profile_get(struct repository *r, const struct backup_keys *keys,
                         const struct place_line *line, uint64_t index, struct profile *ret_profile,
                         int64_t *ret_revision)
@@ -137,6 +112,40 @@ static bool profile_get(struct repository *r, const struct backup_keys *keys,
     return ok;
 }
 
+/* False: something other than a valid profile has the name. */
+static bool profile_put(const struct profile *profile, struct repository *r,
+                        const struct backup_keys *keys, const struct base *base)
+{
+    Holdfastpb__ArchiveObject head = HOLDFASTPB__ARCHIVE_OBJECT__INIT;
+    Holdfastpb__ArchiveProfile m = HOLDFASTPB__ARCHIVE_PROFILE__INIT;
+    uint8_t *object, *bytes = malloc(PROFILE_BYTES_MAX);
+    size_t size;
+    if (bytes == NULL)
+        return true;
+    m.cluster_id = base->line.cluster_id;
+    m.line = (char *)(uintptr_t)base->line.name; /* packing only reads it */
+    m.revision = base->revision;
+    m.index = base->pos.index;
+    head.object_case = HOLDFASTPB__ARCHIVE_OBJECT__OBJECT_PROFILE;
+    head.profile = &m;
+    const struct slice content = slice_of(bytes, profile_encode(profile, bytes));
+    enum repository_err err = REPOSITORY_E_NOMEM;
+    if (object_pack(keys, &head, &content, 1, &object, &size)) {
+        err = repository_create(r, profile_name(&base->line, base->pos.index).text,
+                                slice_of(object, size));
+        free(object);
+    }
+    free(bytes);
+    if (err != REPOSITORY_E_EXISTS)
+        return err != REPOSITORY_E_OBSTRUCTED;
+    int64_t revision;
+    struct profile *found = malloc(sizeof *found);
+    bool is_valid =
+        found != NULL && profile_get(r, keys, &base->line, base->pos.index, found, &revision);
+    free(found);
+    return is_valid;
+}
+
 /* ---- comparing ---- */
 
 void guard_describe(const struct profile_finding *finding, char ret_text[MARK_REASON_BYTES])
@@ -156,21 +165,33 @@ void guard_describe(const struct profile_finding *finding, char ret_text[MARK_RE
                  finding->percent, finding->prefix, what[finding->verdict]);
 }
 
+static bool is_alarm(const struct mark *mark)
+{
+    return mark->is_genuine && mark->reason[0] != '\0';
+}
+
+/* A name that is occupied by anything but an alarm is passed over for the next one. */
 static void mark_before(struct guard *g, struct repository *r, const struct base *base,
                         int64_t revision)
 {
     char why[STORED_DETAIL_BYTES];
     struct mark mark = { .revision = revision, .made_ms = base->wall_ms };
-    snprintf(mark.name, sizeof mark.name, MARK_PREFIX "%" PRId64, base->revision);
     guard_describe(&g->finding, mark.reason);
-    IGNORE(mark_put(r, &base->line, &mark, why), "the log keeps the moment for the window");
     g->marked_revision = revision;
+    for (int64_t i = 0; i <= MARKS_MAX; i++) {
+        snprintf(mark.name, sizeof mark.name, MARK_PREFIX "%" PRId64, base->revision + i);
+        struct mark found = mark;
+        if (mark_put(r, &base->line, &mark, why) != STORED_DAMAGED ||
+            (mark_read(r, &base->line, &found, why) == STORED_OK && is_alarm(&found)))
+            return;
+    }
 }
 
-void guard_end(struct guard *g, struct repository *r, const struct base *base)
+bool guard_end(struct guard *g, struct repository *r, const struct base *base,
+               char detail[STORED_DETAIL_BYTES])
 {
     if (g->profile == NULL)
-        return;
+        return true;
     if (!g->has_ended)
         profile_end(g->profile);
     g->has_ended = true;
@@ -189,8 +210,12 @@ void guard_end(struct guard *g, struct repository *r, const struct base *base)
             mark_before(g, r, base, revision);
     }
     free(before);
-    profile_put(g->profile, r, &keys, base);
+    bool ok = profile_put(g->profile, r, &keys, base);
     explicit_bzero(&keys, sizeof keys);
+    if (!ok)
+        snprintf(detail, STORED_DETAIL_BYTES, "%s exists and is not a valid profile",
+                 profile_name(&base->line, base->pos.index).text);
+    return ok;
 }
 
 /* ---- the alarm ---- */
@@ -250,7 +275,7 @@ bool guard_alarm_find(struct repository *r, const struct place_line *line,
         enum stored_err err = mark_read(r, line, &mark, detail);
         if (err == STORED_FAILED)
             return false;
-        if (err == STORED_OK && mark.is_genuine && mark.reason[0] != '\0')
+        if (err == STORED_OK && is_alarm(&mark))
             *ret_alarm = (struct guard_alarm){ revision, mark };
     }
     return true;

@@ -8,7 +8,7 @@
  * Owner:    the upload, in place.
  * Thread:   one at a time; guard_read and guard_end are for jobs.
  * Bounds:   memory: two profiles, and a row that two chunks share.
- * Errors:   nothing here keeps a state from the archive. What fails is left out. */
+ * Errors:   what fails is left out; but see guard_end. */
 #ifndef SERVER_ARCHIVE_GUARD_H
 #define SERVER_ARCHIVE_GUARD_H
 
@@ -31,8 +31,11 @@ void guard_done(struct guard *guard); /* also without a begin */
 /* Reads the next chunks of a state, as snapshot/format.h has them. */
 void guard_read(struct guard *guard, struct slice chunks);
 
-/* Call it when all chunks were read, before the state becomes valid. It may be repeated. */
-void guard_end(struct guard *guard, struct repository *repository, const struct base *base);
+/* Call it when all chunks were read, before the state becomes valid. It may be repeated. False:
+ * the profile's name is occupied. The base backup must then be abandoned, because the next one
+ * could not be compared with it. */
+bool guard_end(struct guard *guard, struct repository *repository, const struct base *base,
+               char detail[STORED_DETAIL_BYTES]) __attribute__((warn_unused_result));
 
 /* One line for the operator, which names the prefix. */
 void guard_describe(const struct profile_finding *finding, char ret_text[MARK_REASON_BYTES]);

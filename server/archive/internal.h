@@ -36,7 +36,9 @@ struct upload {
     struct line line;
     bool begins_line;
     bool is_superseded; /* the line was not begun, because this cluster is fenced */
-    bool is_name_taken; /* nor if a planted file is in the place of its record */
+    bool is_name_taken; /* by something that this upload did not write */
+    uint8_t *object;    /* packed, and not yet known to be stored; owned */
+    size_t object_bytes;
     struct claim claim; /* if it takes over: the one that counts */
     bool has_next;      /* another one follows, with this line */
     struct line next_line;
@@ -144,6 +146,7 @@ struct archive {
     struct request slot_request;
     uint8_t slot_command[LOG_SLOT_COMMAND_BYTES_MAX];
     bool slot_is_moving;
+    bool slot_needs_entry; /* write it even if it is up to date, to advance the log */
     struct timer timer;
     uint64_t opened_ms; /* wall clock */
     struct request moved_request;

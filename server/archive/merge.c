@@ -72,8 +72,7 @@ static bool on_single(void *owner, size_t number, void *item)
     return !m->is_full;
 }
 
-/* Another run may have put it, or this one, if the answer was lost. What is there is what counts.
- */
+/* The bundle is built from verified segments, and read back before they go. */
 static bool file_put(struct merge *m)
 {
     uint8_t *bytes;
@@ -84,8 +83,8 @@ static bool file_put(struct merge *m)
     if (!hour_end(&m->hour))
         return backup_fail(m->detail, "out of memory");
     struct slice file = buffer_slice(&m->hour.file);
-    enum repository_err err = repository_put(r, name.text, REPOSITORY_IF_ABSENT, file);
-    if (err == REPOSITORY_OK || err == REPOSITORY_E_EXISTS)
+    enum repository_err err = repository_create(r, name.text, file);
+    if (err == REPOSITORY_OK)
         err = repository_get_whole(r, name.text, file.size, &bytes, &size);
     if (err != REPOSITORY_OK)
         return backup_fail(m->detail, "%s", repository_detail(r));
@@ -163,7 +162,7 @@ static void spares_find(struct merge *m, struct place_log log)
     }
 }
 
-/* Only what the file has, too, byte for byte, is removed. */
+/* Removes the segments that the bundle contains byte for byte, once all of it is verified. */
 static bool spares_remove(struct merge *m, struct place_log log)
 {
     uint8_t *bytes;
@@ -193,7 +192,8 @@ bool merge_run(const struct merge_options *options, struct merge_result *ret_res
     size_t room = options->segments_max + c->spare_count;
     m.numbers = calloc(room, sizeof *m.numbers);
     bool ok = m.numbers != NULL || backup_fail(detail, "out of memory");
-    for (size_t i = 0; i < c->segment_count && ok; i++)
+    /* The newest segments stay, even if somebody else has bundled them. */
+    for (size_t i = 0; i + options->segments_max < c->segment_count && ok; i++)
         if (c->segments[i].file.last_index > 0)
             ok = spares_remove(&m, c->segments[i].file);
     ok = ok && files_make(&m);

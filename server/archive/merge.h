@@ -5,6 +5,9 @@
  * is interrupted, each entry is in at least one of them, and the next run removes the rest. Whoever
  * reads meanwhile looks again when a segment is gone.
  *
+ * Segments are removed only for a bundle whose whole content stored_log_file has verified (the rule
+ * in prune.h).
+ *
  * The newest segments stay as they are: the leader looks for them (find.c).
  *
  * Thread:   one at a time; blocking. Runs the loop, which must have no other work.

@@ -6,6 +6,7 @@
 
 #include "base/assert.h"
 #include "rpc/loop/loop.h"
+#include "server/archive/lines.h"
 #include "server/backup/wait.h"
 #include "storage/kv/changes.h"
 
@@ -86,6 +87,29 @@ bool plan_make(const struct catalog *c, const struct moment *moment, struct plan
         plan.log_bytes += c->segments[i].bytes;
     *ret_plan = plan;
     return true;
+}
+
+bool plan_check_timeline(const struct catalog *c, const struct moment *moment,
+                         char detail[BACKUP_DETAIL_BYTES])
+{
+    char time[MOMENT_TEXT_BYTES];
+    struct line newer, present;
+    bool is_abandoned = false;
+    if (moment->kind == MOMENT_REVISION || c->newer.name[0] == '\0')
+        return true;
+    if (stored_line(c->repository, &c->newer, &newer, detail) != STORED_OK)
+        return false;
+    if ((moment->kind == MOMENT_TIME && moment->wall_ms < newer.began_ms) ||
+        (stored_line(c->repository, &c->line.place, &present, detail) == STORED_OK &&
+         lines_is_abandoned(c->repository, &newer, &present, &is_abandoned) == REPOSITORY_OK &&
+         is_abandoned))
+        return true;
+    return backup_fail(
+        detail,
+        "since %s the cluster goes on in another line, of which the archive has no "
+        "complete state yet: try again in some minutes, or add --line %s for what was "
+        "before (holdfastd: choose an earlier time)",
+        moment_time_text(newer.began_ms, time), c->line.place.name);
 }
 
 void plan_warn(const struct catalog *c, const struct plan *plan,
@@ -444,6 +468,24 @@ static bool log_play(struct play *p, struct reader *readers, size_t reader_count
     return ok;
 }
 
+/* A replay that has run out of files has not necessarily reached its target. */
+static bool end_check(struct play *p)
+{
+    char what[128];
+    const struct moment *moment = &p->options->moment;
+    const struct machine_state *state = replay_state(p->replay);
+    uint64_t known_index = p->options->catalog->known_index;
+    if (moment->kind == MOMENT_REVISION && state->revision < moment->revision)
+        return backup_fail(p->detail, "the archive ends at revision %" PRId64, state->revision);
+    if (p->is_over || moment_is_reached(p) || state->applied.index >= known_index)
+        return true;
+    snprintf(what, sizeof what,
+             "the entries from %" PRIu64 " to %" PRIu64
+             " were archived, but are missing or damaged",
+             state->applied.index + 1, known_index);
+    return fail_with_rest(p, what);
+}
+
 bool play_log(struct replay *replay, const struct play_options *options,
               struct play_result *ret_result, char detail[BACKUP_DETAIL_BYTES])
 {
@@ -453,12 +495,8 @@ bool play_log(struct replay *replay, const struct play_options *options,
     struct reader readers[PLAY_HANDLES_MAX];
     size_t reader_count = readers_init(readers, options);
     arena_init(&p.arena, CHANGES_ARENA_BYTES_MAX);
-    bool ok = log_play(&p, readers, reader_count);
+    bool ok = log_play(&p, readers, reader_count) && end_check(&p);
     arena_done(&p.arena);
-    if (ok && options->moment.kind == MOMENT_REVISION &&
-        replay_state(replay)->revision < options->moment.revision)
-        ok = backup_fail(detail, "the archive ends at revision %" PRId64,
-                         replay_state(replay)->revision);
     *ret_result = p.result;
     return ok;
 }

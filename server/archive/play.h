@@ -5,6 +5,10 @@
  * objects are read while the one before them is applied. Where it comes to another complete state,
  * it compares the state with that one's hash.
  *
+ * No reader succeeds with less than it was asked for. play_log fails if it stops short of its
+ * target and before the end that the catalog has ever seen, and a catalog fails at each of its
+ * limits.
+ *
  * Thread:   one at a time; blocking. Runs the loop, which must have no other work.
  * Bounds:   memory: a segment for each handle, and one more.
  * Errors:   false, and `detail` names the object that is missing or damaged, and what can still be
@@ -26,6 +30,11 @@ struct plan {
  * change: while nobody writes, the archive gets nothing. */
 bool plan_make(const struct catalog *catalog, const struct moment *moment, struct plan *ret_plan,
                char detail[BACKUP_DETAIL_BYTES]) __attribute__((warn_unused_result));
+
+/* Fails if the target lies in a newer timeline that has no base backup yet, so that this one would
+ * yield superseded data. Call it before making a cluster or a base backup from the archive. */
+bool plan_check_timeline(const struct catalog *catalog, const struct moment *moment,
+                         char detail[BACKUP_DETAIL_BYTES]) __attribute__((warn_unused_result));
 
 /* Calls `warn` for each reason why the result may be less than the operator expects. */
 void plan_warn(const struct catalog *catalog, const struct plan *plan,

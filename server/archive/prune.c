@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "server/archive/guard.h"
+#include "server/archive/verify.h"
 #include "server/backup/note.h"
 
 struct prune {
@@ -15,6 +16,8 @@ struct prune {
     size_t mark_count;
     uint64_t accepted; /* the revision of the alarm that this run ends; 0: none */
     bool has_new_window;
+    size_t *old_log; /* the files of the log that go, by their numbers in the catalog */
+    size_t old_log_count;
     char *detail;
 };
 
@@ -295,19 +298,40 @@ static struct catalog_removed log_count(const struct catalog *c, const size_t *n
     return removed;
 }
 
+/* Decides which files of the log go, and verifies the base backups that take the place of anything:
+ * each one that follows a removed one, and the one that begins the window. */
+static bool replacements_verify(struct prune *p)
+{
+    const struct catalog *c = p->catalog;
+    char why[BACKUP_DETAIL_BYTES];
+    p->old_log = old_log_find(p, &p->old_log_count);
+    if (p->old_log == NULL)
+        return backup_fail(p->detail, "out of memory");
+    bool removes_any = p->old_log_count > 0 || p->result.bases_removed > 0;
+    for (size_t i = 0; i < c->base_count && removes_any; i++) {
+        bool begins_window = p->bases[i].log_kept_until == UINT64_MAX &&
+                             (i == 0 || p->bases[i - 1].log_kept_until != UINT64_MAX);
+        bool follows_removed = i > 0 && p->bases[i].is_kept && !p->bases[i - 1].is_kept;
+        if ((begins_window || follows_removed) &&
+            !verify_base(&p->options->crew, &c->bases[i], why))
+            return backup_fail(
+                p->detail,
+                "nothing is removed: a base backup that would replace older files "
+                "cannot be verified: %.500s; --keys must be able to decrypt it; if it is "
+                "damaged, remove %.200s",
+                why, place_base_manifest(&c->line.place, c->bases[i].pos.index).text);
+    }
+    return true;
+}
+
 static bool log_remove(struct prune *p)
 {
-    size_t count;
-    size_t *numbers = old_log_find(p, &count);
-    if (numbers == NULL)
-        return backup_fail(p->detail, "out of memory");
-    struct catalog_removed removed = log_count(p->catalog, numbers, count);
-    bool ok = p->options->is_dry || catalog_log_remove(p->catalog, &p->options->crew, numbers,
-                                                       count, &removed, p->detail);
+    struct catalog_removed removed = log_count(p->catalog, p->old_log, p->old_log_count);
+    bool ok = p->options->is_dry || catalog_log_remove(p->catalog, &p->options->crew, p->old_log,
+                                                       p->old_log_count, &removed, p->detail);
     p->result.objects_removed += removed.files;
     p->result.bytes_removed += removed.bytes;
     p->result.objects_locked += removed.locked;
-    free(numbers);
     return ok;
 }
 
@@ -343,7 +367,9 @@ bool prune_run(const struct prune_options *options, struct prune_result *ret_res
 {
     struct prune p = { .options = options, .catalog = options->catalog, .detail = detail };
     bool ok = alarm_check(&p) && window_check(&p) && marks_find(&p) && judge(&p) &&
-              bases_remove(&p) && log_remove(&p) && proofs_remove(&p) && notes_put(&p);
+              replacements_verify(&p) && bases_remove(&p) && log_remove(&p) && proofs_remove(&p) &&
+              notes_put(&p);
+    free(p.old_log);
     free(p.bases);
     free(p.marks);
     *ret_result = p.result;

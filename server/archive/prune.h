@@ -1,5 +1,10 @@
 /* prune.h: removes what a line of the archive need not keep (server/backup/retention.h).
  *
+ * Nothing is removed because of another object unless that object's whole content was verified,
+ * signature and body, and shown to replace it. Base backups are verified here (verify_base), and
+ * segment bundles in merge.h. The signature of an encrypted body is inside the encryption, so the
+ * repository's keys must be able to decrypt.
+ *
  * First the manifest of a complete state goes, then its files: whoever restores meanwhile finds all
  * of it or nothing. An interrupted run leaves files that nobody needs; the next one removes them.
  *

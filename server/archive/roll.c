@@ -24,11 +24,9 @@ struct roll {
 static bool object_put(struct roll *r, struct place_name name, uint8_t *bytes, size_t size)
 {
     struct repository *repository = r->catalog->repository;
-    enum repository_err err =
-        repository_put(repository, name.text, REPOSITORY_IF_ABSENT, slice_of(bytes, size));
+    enum repository_err err = repository_create(repository, name.text, slice_of(bytes, size));
     free(bytes);
-    return err == REPOSITORY_OK || err == REPOSITORY_E_EXISTS ||
-           backup_fail(r->detail, "%s", repository_detail(repository));
+    return err == REPOSITORY_OK || backup_fail(r->detail, "%s", repository_detail(repository));
 }
 
 static bool file_put(struct roll *r)
@@ -60,7 +58,8 @@ static bool manifest_put(struct roll *r)
 {
     uint8_t *bytes;
     size_t size;
-    guard_end(&r->guard, r->catalog->repository, &r->base);
+    if (!guard_end(&r->guard, r->catalog->repository, &r->base, r->detail))
+        return false;
     return base_manifest_pack(repository_keys(r->catalog->repository), &r->base, &bytes, &size)
                ? object_put(r, place_base_manifest(&r->base.line, r->base.pos.index), bytes, size)
                : backup_fail(r->detail, "out of memory");
@@ -152,7 +151,7 @@ bool roll_run(const struct roll_options *options, struct roll_result *ret_result
     struct replay *replay;
     struct play_result played;
     *ret_result = (struct roll_result){ .base.file_count = 0 };
-    if (!state_open(&r, before, &replay))
+    if (!plan_check_timeline(c, &options->play->moment, detail) || !state_open(&r, before, &replay))
         return false;
     bool ok = play_log(replay, options->play, &played, detail);
     if (ok && replay_state(replay)->applied.index > before->pos.index)

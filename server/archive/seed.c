@@ -125,7 +125,8 @@ bool seed_fork(const struct seed_options *options, const char *text, uint64_t no
     struct moment moment;
     bool ok = repository_begin(&s) && catalog_begin(&s) && trust_check(s.handles[0], detail) &&
               moment_find(&s, text, now_ms, &moment) &&
-              plan_make(&s.catalog, &moment, &s.plan, detail) && directory_make(&s);
+              plan_make(&s.catalog, &moment, &s.plan, detail) &&
+              plan_check_timeline(&s.catalog, &moment, detail) && directory_make(&s);
     seed_done(&s);
     return ok;
 }

@@ -337,15 +337,16 @@ static bool put_run(struct errand *e)
         return false;
     }
     struct place_name name = place_segment(&s->line, s->segment.first_index);
-    enum repository_err err =
-        repository_put(e->repository, name.text, REPOSITORY_IF_ABSENT, slice_of(bytes, size));
+    enum repository_err err = repository_create(e->repository, name.text, slice_of(bytes, size));
     s->stored_bytes = size;
     free(bytes);
-    if (err != REPOSITORY_E_EXISTS)
+    if (err != REPOSITORY_E_EXISTS && err != REPOSITORY_E_OBSTRUCTED)
         return err == REPOSITORY_OK || errand_fail(e);
     s->is_taken = true;
-    enum stored_err read =
-        stored_segment_head(e->repository, &s->line, s->segment.first_index, &s->theirs, e->detail);
+    enum stored_err read = err == REPOSITORY_E_OBSTRUCTED
+                               ? STORED_DAMAGED
+                               : stored_segment_head(e->repository, &s->line,
+                                                     s->segment.first_index, &s->theirs, e->detail);
     if (read == STORED_DAMAGED) /* the line cannot be continued: no log has this last entry */
         s->theirs =
             (struct segment){ .first_index = s->segment.first_index, .last.index = UINT64_MAX };

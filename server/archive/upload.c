@@ -28,8 +28,15 @@ void upload_init(struct archive *a)
     list_init(&a->upload.export.link);
 }
 
+static void object_drop(struct upload *u)
+{
+    free(u->object);
+    u->object = NULL;
+}
+
 static void upload_end(struct upload *u)
 {
+    object_drop(u);
     node_export_end(&u->export);
     guard_done(&u->guard);
     buffer_done(&u->chunks);
@@ -103,7 +110,7 @@ static void export_begin(struct archive *a)
         return; /* tried again in the next turn */
     u->line = u->next_line;
     u->begins_line = u->next_begins_line;
-    u->has_next = u->is_dropped = u->has_last = false;
+    u->has_next = u->is_dropped = u->has_last = u->is_name_taken = false;
     guard_begin(&u->guard);
     u->next_seq = 0;
     u->pace_ms = 0;
@@ -121,14 +128,18 @@ static bool pack_failed(struct errand *e)
     return false;
 }
 
-/* Puts an object whose name nobody else uses. If it is there, an earlier try has succeeded although
- * its answer was lost. Frees the bytes. */
-static bool put_own(struct errand *e, const struct place_name *name, uint8_t *bytes, size_t size)
+/* Stores u->object. It is kept after a failure, so that the retry recognizes an earlier try whose
+ * response was lost. */
+static bool object_put(struct errand *e, const struct place_name *name)
 {
+    struct upload *u = &e->archive->upload;
     enum repository_err err =
-        repository_put(e->repository, name->text, REPOSITORY_IF_ABSENT, slice_of(bytes, size));
-    free(bytes);
-    return err == REPOSITORY_OK || err == REPOSITORY_E_EXISTS || errand_fail(e);
+        repository_create(e->repository, name->text, slice_of(u->object, u->object_bytes));
+    u->is_name_taken = err == REPOSITORY_E_EXISTS || err == REPOSITORY_E_OBSTRUCTED;
+    if (err != REPOSITORY_OK)
+        return errand_fail(e);
+    object_drop(u);
+    return true;
 }
 
 /* What a claim says, if this cluster has none yet (claim.h). */
@@ -172,28 +183,19 @@ static bool fence_check(struct errand *e)
            lines_check_superseded(e->repository, &parent, &u->is_superseded, e->detail);
 }
 
-/* The record is read back: a file planted in its place would pass for an earlier try, and a
- * promotion without a record fences nobody. */
 static bool record_put(struct errand *e)
 {
-    uint8_t *bytes;
-    size_t size;
-    struct line stored;
     struct upload *u = &e->archive->upload;
     struct place_name name = place_line_object(&u->line.place);
-    if (!line_pack(repository_keys(e->repository), &u->line, &bytes, &size))
+    if (!u->object &&
+        !line_pack(repository_keys(e->repository), &u->line, &u->object, &u->object_bytes))
         return pack_failed(e);
-    if (!put_own(e, &name, bytes, size))
-        return false;
-    enum stored_err err = stored_line(e->repository, &u->line.place, &stored, e->detail);
-    u->is_name_taken = err == STORED_DAMAGED;
-    return err == STORED_OK;
+    return object_put(e, &name);
 }
 
 static bool line_run(struct errand *e)
 {
     struct upload *u = &e->archive->upload;
-    u->is_name_taken = false;
     return fence_check(e) && (u->is_superseded || (line_claim(e) && record_put(e)));
 }
 
@@ -264,24 +266,33 @@ static void read_begin(struct upload *u)
 
 static bool file_run(struct errand *e)
 {
-    uint8_t *bytes;
-    size_t size;
     struct upload *u = &e->archive->upload;
     struct place_name name = base_file_name(&u->base, u->base.file_count);
-    if (!base_rows_pack(repository_keys(e->repository), &u->base, u->base.file_count,
-                        buffer_slice(&u->chunks), &bytes, &size))
+    if (!u->object && !base_rows_pack(repository_keys(e->repository), &u->base, u->base.file_count,
+                                      buffer_slice(&u->chunks), &u->object, &u->object_bytes))
         return pack_failed(e);
-    if (!put_own(e, &name, bytes, size))
+    if (!object_put(e, &name))
         return false;
     guard_read(&u->guard, buffer_slice(&u->chunks));
     u->base.file_count++;
-    u->base.file_bytes += size;
+    u->base.file_bytes += u->object_bytes;
     return true;
+}
+
+/* Abandons a base backup one of whose names is occupied. The folder is named after the applied
+ * index, so the next attempt needs a new log entry even in an idle cluster: rewriting the slot
+ * makes one. */
+static void attempt_abandon(struct archive *a)
+{
+    a->upload.is_dropped = true;
+    a->slot_needs_entry = true;
 }
 
 static void on_file(struct errand *e, bool ok)
 {
     struct upload *u = &e->archive->upload;
+    if (u->is_name_taken)
+        attempt_abandon(e->archive);
     if (!ok)
         return;
     u->pace_ms = io_now_ms(e->options->io) + u->chunks.size / BYTES_PER_MS;
@@ -319,18 +330,19 @@ static bool files_find(struct errand *e)
 
 static bool end_run(struct errand *e)
 {
-    uint8_t *bytes;
-    size_t size;
     struct upload *u = &e->archive->upload;
     struct place_name name = place_base_manifest(&u->base.line, u->base.pos.index);
     if (!files_find(e))
         return false;
-    guard_end(&u->guard, e->repository, &u->base);
+    u->is_name_taken = !guard_end(&u->guard, e->repository, &u->base, e->detail);
+    if (u->is_name_taken)
+        return false;
     if (proof_find(e->repository, &u->base.line, &u->proved_ms) != REPOSITORY_OK)
         return errand_fail(e);
-    return base_manifest_pack(repository_keys(e->repository), &u->base, &bytes, &size)
-               ? put_own(e, &name, bytes, size)
-               : pack_failed(e);
+    if (!u->object &&
+        !base_manifest_pack(repository_keys(e->repository), &u->base, &u->object, &u->object_bytes))
+        return pack_failed(e);
+    return object_put(e, &name);
 }
 
 static void finding_tell(struct archive *a, const struct guard *guard)
@@ -350,6 +362,8 @@ static void on_end(struct errand *e, bool ok)
     struct archive *a = e->archive;
     struct upload *u = &a->upload;
     u->is_dropped |= ok || u->has_lost_files; /* the next turn cleans up */
+    if (u->is_name_taken)
+        attempt_abandon(a);
     if (!ok)
         return;
     a->counters.bases++;

@@ -53,7 +53,8 @@ static void count(struct verify *v, uint64_t bytes)
     v->result.bytes += bytes;
     if (v->result.bytes > v->total) /* some was read instead of a damaged file */
         v->total = v->result.bytes;
-    v->options->progress(v->options->owner, v->result.bytes, v->total);
+    if (v->options->progress != NULL)
+        v->options->progress(v->options->owner, v->result.bytes, v->total);
 }
 
 /* False: the repository does not answer, so nothing can be said about the object. */
@@ -172,22 +173,41 @@ static bool base_look(struct verify *v, size_t number)
     return true;
 }
 
-static bool base_verify(struct verify *v, size_t number)
+static bool base_read(struct verify *v, const struct base *base, bool *ret_is_whole)
 {
-    const struct base *base = &v->catalog->bases[number];
-    if (!share_has_state(&v->options->share, base))
-        return base_look(v, number);
     v->base = base;
     v->chain = (struct chain){ .end = snapshot_chain_start(base->snapshot_id) };
     v->is_unreadable = false;
     if (!read_all(v, base->file_count, file_read, file_take))
         return false;
-    v->is_whole[number] = !v->is_unreadable && !v->chain.is_broken && v->chain.has_last &&
-                          v->chain.rows == base->row_count;
-    if (!v->is_whole[number] && !v->is_unreadable)
+    *ret_is_whole = !v->is_unreadable && !v->chain.is_broken && v->chain.has_last &&
+                    v->chain.rows == base->row_count;
+    if (!*ret_is_whole && !v->is_unreadable)
         problem(v, "%s: its files do not make a complete state",
                 place_base_manifest(&base->line, base->pos.index).text);
     return true;
+}
+
+static bool base_verify(struct verify *v, size_t number)
+{
+    const struct base *base = &v->catalog->bases[number];
+    return share_has_state(&v->options->share, base) ? base_read(v, base, &v->is_whole[number])
+                                                     : base_look(v, number);
+}
+
+static void on_base_problem(void *detail, const char *text)
+{
+    snprintf(detail, BACKUP_DETAIL_BYTES, "%s", text);
+}
+
+bool verify_base(const struct crew *crew, const struct base *base, char detail[BACKUP_DETAIL_BYTES])
+{
+    const struct verify_options options = { .crew = *crew,
+                                            .problem = on_base_problem,
+                                            .owner = detail };
+    struct verify v = { .options = &options, .detail = detail };
+    bool is_whole = false;
+    return base_read(&v, base, &is_whole) && is_whole;
 }
 
 /* ---- the log ---- */

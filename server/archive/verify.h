@@ -19,7 +19,7 @@ struct verify_options {
     struct share share;
     uint64_t window_ms; /* before the newest change */
     void (*problem)(void *owner, const char *text);
-    void (*progress)(void *owner, uint64_t bytes, uint64_t total);
+    void (*progress)(void *owner, uint64_t bytes, uint64_t total); /* may be NULL */
     void *owner;
 };
 
@@ -34,5 +34,9 @@ struct verify_result {
 
 bool verify_run(const struct verify_options *options, struct verify_result *ret_result,
                 char detail[BACKUP_DETAIL_BYTES]) __attribute__((warn_unused_result));
+
+/* Reads every file of one base backup. False unless all of it is authentic and complete. */
+bool verify_base(const struct crew *crew, const struct base *base, char detail[BACKUP_DETAIL_BYTES])
+    __attribute__((warn_unused_result));
 
 #endif

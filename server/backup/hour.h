@@ -1,7 +1,7 @@
 /* hour.h: many segments in one file, since a bucket takes its time for each, and a million of them
  * make a list too long. Mostly it is the log of an hour.
  *
- * It is a tar archive of the segments as they were put. So whoever makes it needs no key, and each
+ * It is a tar archive of the segments as they were put. So each
  * segment is still encrypted and signed: `tar -x` gives them back. Readers take it for one large
  * segment.
  *

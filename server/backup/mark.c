@@ -32,13 +32,14 @@ enum stored_err mark_put(struct repository *r, const struct place_line *line,
     head.mark = &m;
     if (!object_pack(repository_keys(r), &head, NULL, 0, &bytes, &size))
         return no_memory(detail);
-    enum repository_err err = repository_put(r, place_mark(line, mark->name).text,
-                                             REPOSITORY_IF_ABSENT, slice_of(bytes, size));
+    enum repository_err err =
+        repository_create(r, place_mark(line, mark->name).text, slice_of(bytes, size));
     free(bytes);
     if (err == REPOSITORY_OK)
         return STORED_OK;
     failed(r, detail);
-    return err == REPOSITORY_E_EXISTS ? STORED_DAMAGED : STORED_FAILED;
+    return err == REPOSITORY_E_EXISTS || err == REPOSITORY_E_OBSTRUCTED ? STORED_DAMAGED
+                                                                        : STORED_FAILED;
 }
 
 /* ---- reading ---- */

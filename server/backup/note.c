@@ -46,6 +46,5 @@ enum repository_err note_put(struct repository *r, const struct place_line *line
     if (err != REPOSITORY_OK)
         return err;
     snprintf(text, sizeof text, "%" PRIu64 "\n", value);
-    return repository_put(r, place_note(line, note, last.number + 1).text, REPOSITORY_IF_ABSENT,
-                          slice_of_text(text));
+    return repository_create(r, place_note(line, note, last.number + 1).text, slice_of_text(text));
 }

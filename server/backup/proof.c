@@ -12,9 +12,7 @@ enum repository_err proof_put(struct repository *r, const struct place_line *lin
     char text[NUMBER_BYTES_MAX] = "";
     if (restore_ms > 0)
         snprintf(text, sizeof text, "%" PRIu64 "\n", restore_ms);
-    enum repository_err err = repository_put(r, place_proof(line, wall_ms).text,
-                                             REPOSITORY_IF_ABSENT, slice_of_text(text));
-    return err == REPOSITORY_E_EXISTS ? REPOSITORY_OK : err;
+    return repository_create(r, place_proof(line, wall_ms).text, slice_of_text(text));
 }
 
 enum repository_err proof_read(struct repository *r, const struct place_line *line,

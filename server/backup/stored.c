@@ -119,10 +119,11 @@ static enum sealed_err hour_place_check(const struct segment *all, const struct 
                                              : SEALED_E_FOREIGN;
 }
 
-enum stored_err stored_log_file(struct repository *r, const struct place_line *line,
-                                struct place_log log, struct segment *ret_segment,
-                                uint8_t **ret_bytes, size_t *ret_size,
-                                char detail[STORED_DETAIL_BYTES])
+/* Reads a file of the log, and checks only its headers. */
+static enum stored_err log_file_get(struct repository *r, const struct place_line *line,
+                                    struct place_log log, struct segment *ret_segment,
+                                    uint8_t **ret_bytes, size_t *ret_size,
+                                    char detail[STORED_DETAIL_BYTES])
 {
     struct place_name name = place_log(line, log);
     const struct backup_keys *keys = repository_keys(r);
@@ -140,6 +141,27 @@ enum stored_err stored_log_file(struct repository *r, const struct place_line *l
     return judge(name.text, err, detail);
 }
 
+enum stored_err stored_log_file(struct repository *r, const struct place_line *line,
+                                struct place_log log, struct segment *ret_segment,
+                                uint8_t **ret_bytes, size_t *ret_size,
+                                char detail[STORED_DETAIL_BYTES])
+{
+    uint8_t *entries;
+    size_t size;
+    enum stored_err failed = log_file_get(r, line, log, ret_segment, ret_bytes, ret_size, detail);
+    if (failed != STORED_OK)
+        return failed;
+    const struct backup_keys *keys = repository_keys(r);
+    struct slice bytes = slice_of(*ret_bytes, *ret_size);
+    enum sealed_err err =
+        log.last_index == 0
+            ? segment_unpack(keys, bytes, OBJECT_CONTENT_BYTES_MAX, ret_segment, &entries, &size)
+            : hour_unpack(keys, bytes, ret_segment, &entries, &size);
+    free(err == SEALED_OK ? entries : *ret_bytes);
+    failed = judge(place_log(line, log).text, err, detail);
+    return err == SEALED_E_NO_KEY ? STORED_FAILED : failed;
+}
+
 enum stored_err stored_log_head(struct repository *r, const struct place_line *line,
                                 struct place_log log, struct segment *ret_segment,
                                 char detail[STORED_DETAIL_BYTES])
@@ -148,7 +170,7 @@ enum stored_err stored_log_head(struct repository *r, const struct place_line *l
     size_t size;
     if (log.last_index == 0)
         return stored_segment_head(r, line, log.first_index, ret_segment, detail);
-    enum stored_err err = stored_log_file(r, line, log, ret_segment, &bytes, &size, detail);
+    enum stored_err err = log_file_get(r, line, log, ret_segment, &bytes, &size, detail);
     if (err == STORED_OK)
         free(bytes);
     return err;

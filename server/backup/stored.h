@@ -50,7 +50,8 @@ bool stored_log_salvage(struct repository *r, const struct place_line *line, str
                         struct segment *ret_segment, uint8_t **ret_entries, size_t *ret_size)
     __attribute__((warn_unused_result));
 
-/* Reads the file as it is, for which no key is needed. The caller frees *ret_bytes. */
+/* Returns the file as it is stored, after verifying the signature and the whole content of each
+ * segment in it. STORED_FAILED without a key that decrypts it. The caller frees *ret_bytes. */
 enum stored_err stored_log_file(struct repository *r, const struct place_line *line,
                                 struct place_log log, struct segment *ret_segment,
                                 uint8_t **ret_bytes, size_t *ret_size,

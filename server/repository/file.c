@@ -49,36 +49,6 @@ struct file_put {
     char unfinished[UNFINISHED_NAME_BYTES]; /* empty: no longer there */
 };
 
-static enum repository_err err_of(int number)
-{
-    switch (number) {
-    case ENOENT:
-    case ENOTDIR:
-    case EISDIR:
-        return REPOSITORY_E_ABSENT;
-    case EEXIST:
-        return REPOSITORY_E_EXISTS;
-    case EACCES:
-    case EPERM:
-    case EROFS:
-        return REPOSITORY_E_DENIED;
-    case ENOSPC:
-    case EDQUOT:
-        return REPOSITORY_E_FULL;
-    case EWOULDBLOCK: /* a file server holds a lease on the file */
-    case ESTALE:
-    case ENOTCONN:
-    case ETIMEDOUT:
-    case EHOSTDOWN:
-    case EHOSTUNREACH:
-        return REPOSITORY_E_AWAY;
-    case ENOMEM:
-        return REPOSITORY_E_NOMEM;
-    default:
-        return REPOSITORY_E_IO;
-    }
-}
-
 static const char *advice(enum repository_err err)
 {
     if (err == REPOSITORY_E_DENIED)
@@ -91,7 +61,7 @@ static const char *advice(enum repository_err err)
 static enum repository_err fail(struct file_repository *r, const char *what, const char *name)
 {
     int number = errno;
-    enum repository_err err = err_of(number);
+    enum repository_err err = repository_err_of_errno(number);
     const char *reason = number == ELOOP ? "the path contains a symbolic link, which is not "
                                            "allowed inside a repository; remove the link"
                                          : strerror(number);
@@ -115,7 +85,7 @@ static enum repository_err file_open(struct repository **ret_repository, const c
         snprintf(detail, REPOSITORY_DETAIL_BYTES, "cannot open the repository %.200s: %s%s", place,
                  strerror(number),
                  number == ENOENT ? "; mount its disk, or make the folder with mkdir" : "");
-        return err_of(number);
+        return repository_err_of_errno(number);
     }
     struct file_repository *r = calloc(1, sizeof *r);
     if (r == NULL) {
@@ -289,16 +259,22 @@ static void unfinished_sweep(struct file_repository *r)
     closedir(folder);
 }
 
+/* Anyone may remove or replace the directory, so it is opened again unless a put is using it. */
 static enum repository_err unfinished_open(struct file_repository *r)
 {
-    if (r->unfinished_fd >= 0)
+    bool was_open = r->unfinished_fd >= 0;
+    if (r->put_count > 0)
         return REPOSITORY_OK;
+    if (was_open)
+        close(r->unfinished_fd);
+    r->unfinished_fd = -1;
     if (!folder_make(r, r->root_fd, UNFINISHED))
         return fail(r, "make", UNFINISHED);
     r->unfinished_fd = folder_open(r->root_fd, UNFINISHED);
     if (r->unfinished_fd < 0)
         return fail(r, "open", UNFINISHED);
-    unfinished_sweep(r);
+    if (!was_open)
+        unfinished_sweep(r);
     return REPOSITORY_OK;
 }
 
@@ -410,6 +386,10 @@ static enum repository_err file_put_commit(struct repository_put *base)
              base->name);
     bool is_durable = strcmp(folder, r->durable) == 0;
     int parent_fd = parent_open(r, folder, is_durable ? WALK_CREATE : WALK_CREATE_SYNC);
+    if (parent_fd < 0 && errno == ENOTDIR)
+        return repository_fail(&r->base, REPOSITORY_E_OBSTRUCTED,
+                               "cannot make %s/%s: a file is in the way; remove it", r->place,
+                               folder);
     if (parent_fd < 0)
         return fail(r, "make", folder);
     memcpy(r->durable, folder, strlen(folder) + 1);
@@ -562,7 +542,7 @@ static enum repository_err names_read(const struct listing *l, const char *path,
     struct file_repository *r = l->repository;
     DIR *folder = folder_read(parent_open(r, path, WALK_EXISTING));
     if (folder == NULL)
-        return errno == ENOENT ? REPOSITORY_OK : fail(r, "list", path);
+        return errno == ENOENT || errno == ENOTDIR ? REPOSITORY_OK : fail(r, "list", path);
     bool ok = true;
     errno = 0;
     for (struct dirent *entry = readdir(folder); entry != NULL && ok; entry = readdir(folder)) {

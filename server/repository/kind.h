@@ -72,4 +72,7 @@ enum repository_err repository_fail_long_list(struct repository *repository, con
  * with a dot. */
 bool repository_name_is_valid(const char *name);
 
+/* Classifies the errno of a file system call. */
+enum repository_err repository_err_of_errno(int number);
+
 #endif

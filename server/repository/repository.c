@@ -264,6 +264,56 @@ enum repository_err repository_get_whole(struct repository *repository, const ch
     return REPOSITORY_OK;
 }
 
+/* ---- create ---- */
+
+struct lookup {
+    const char *name;
+    bool is_listed;
+};
+
+static bool on_lookup_name(void *owner, const struct repository_entry *entry)
+{
+    struct lookup *lookup = owner;
+    lookup->is_listed = strcmp(entry->name, lookup->name) == 0;
+    return false;
+}
+
+/* Tells a lasting obstruction from a failure of the repository. Listings show only objects. */
+static enum repository_err unreadable_classify(struct repository *repository, const char *name,
+                                               enum repository_err read_err)
+{
+    struct lookup lookup = { .name = name };
+    if (read_err == REPOSITORY_E_IO) {
+        enum repository_err err = repository_list(repository, name, "", on_lookup_name, &lookup);
+        if (err != REPOSITORY_OK)
+            return err;
+        if (lookup.is_listed)
+            return read_err;
+    } else if (read_err != REPOSITORY_E_ABSENT && read_err != REPOSITORY_E_DENIED) {
+        return read_err;
+    }
+    return repository_fail(repository, REPOSITORY_E_OBSTRUCTED, "cannot create %s: %s; remove it",
+                           name, repository_strerror(REPOSITORY_E_OBSTRUCTED));
+}
+
+enum repository_err repository_create(struct repository *repository, const char *name,
+                                      struct slice bytes)
+{
+    uint8_t *found = NULL;
+    size_t size = 0;
+    enum repository_err err = repository_put(repository, name, REPOSITORY_IF_ABSENT, bytes);
+    if (err != REPOSITORY_E_EXISTS)
+        return err;
+    err = repository_get_whole(repository, name, bytes.size, &found, &size);
+    if (err != REPOSITORY_OK && err != REPOSITORY_E_TOO_LARGE)
+        return unreadable_classify(repository, name, err);
+    bool is_same = err == REPOSITORY_OK && slice_equal(slice_of(found, size), bytes);
+    free(found);
+    return is_same ? REPOSITORY_OK
+                   : repository_fail(repository, REPOSITORY_E_EXISTS,
+                                     "cannot create %s: it exists with other content", name);
+}
+
 /* ---- list and remove ---- */
 
 struct checked_list {

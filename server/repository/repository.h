@@ -30,6 +30,7 @@ enum {
     X(REPOSITORY_OK, "ok")                                                                        \
     X(REPOSITORY_E_ABSENT, "the repository has no such object")                                   \
     X(REPOSITORY_E_EXISTS, "the repository has an object of this name already")                   \
+    X(REPOSITORY_E_OBSTRUCTED, "the name is occupied by something that is not a readable object") \
     X(REPOSITORY_E_NAME, "this cannot be the name of an object")                                  \
     X(REPOSITORY_E_URL, "the URL of the repository is wrong")                                     \
     X(REPOSITORY_E_DENIED, "the repository denies access")                                        \
@@ -83,6 +84,16 @@ enum repository_mode {
 enum repository_err repository_put(struct repository *repository, const char *name,
                                    enum repository_mode mode, struct slice bytes)
     __attribute__((warn_unused_result));
+
+/* Stores a new object; every object of the archive is written with this function. "Already exists"
+ * is never success on a guess, so whatever has the name is read back:
+ *   REPOSITORY_OK            the name holds exactly these bytes, from this call or an earlier one
+ *   REPOSITORY_E_EXISTS      it holds another object, which counts only if the caller verifies it
+ *   REPOSITORY_E_OBSTRUCTED  it is occupied by a directory, a link or an unreadable file
+ * Retrying helps with neither error: the caller needs another name, or fails. Encryption is
+ * randomized, so a retry after any other error should pass the same bytes. */
+enum repository_err repository_create(struct repository *repository, const char *name,
+                                      struct slice bytes) __attribute__((warn_unused_result));
 
 /* For objects that do not fit in memory: begin, any number of writes, then commit or abort, both of
  * which free the put. After a failed write only abort may follow. Several puts may be open. */

@@ -3,6 +3,7 @@
 #include <stdlib.h>
 
 #include "server/archive/archive.h"
+#include "server/backup/stored.h"
 
 enum { SEGMENT_BYTES_MAX = 4 << 20 };
 
@@ -56,9 +57,10 @@ bool hand_in_put(struct repository *r, const struct segment *end,
     if (!segment_pack(repository_keys(r), &segment, batch->entries, batch->count, &bytes, &size))
         return backup_fail(detail, "out of memory");
     struct place_name name = place_segment(&segment.line, segment.first_index);
-    enum repository_err err =
-        repository_put(r, name.text, REPOSITORY_IF_ABSENT, slice_of(bytes, size));
+    enum repository_err err = repository_create(r, name.text, slice_of(bytes, size));
     free(bytes);
-    return err == REPOSITORY_OK || err == REPOSITORY_E_EXISTS ||
-           backup_fail(detail, "%s", repository_detail(r));
+    if (err == REPOSITORY_E_EXISTS) /* the leader or another standby may have been faster */
+        return stored_segment_head(r, &end->line, segment.first_index, &segment, detail) ==
+               STORED_OK;
+    return err == REPOSITORY_OK || backup_fail(detail, "%s", repository_detail(r));
 }

@@ -3,7 +3,6 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-#include "server/archive/lines.h"
 #include "server/archive/recovery.h"
 #include "server/backup/mark.h"
 #include "server/backup/restore.h"
@@ -128,43 +127,13 @@ static bool name_check(const struct source *s, struct ctl_error *ret_error)
                     name, name);
 }
 
-/* A line that the cluster goes on in, but that has no complete state yet. */
-static bool newer_find(const struct source *s, struct line *ret_newer)
-{
-    struct line present;
-    char why[STORED_DETAIL_BYTES];
-    bool is_abandoned = false;
-    const struct catalog *c = &s->catalog;
-    return c->newer.name[0] != '\0' &&
-           stored_line(s->repository, &c->newer, ret_newer, why) == STORED_OK &&
-           (stored_line(s->repository, &c->line.place, &present, why) != STORED_OK ||
-            lines_is_abandoned(s->repository, ret_newer, &present, &is_abandoned) !=
-                REPOSITORY_OK ||
-            !is_abandoned);
-}
-
-/* A cluster that was just promoted or restored has no complete state in the archive yet. Without
- * one, its log is worthless. */
-static bool newer_check(const struct source *s, const struct moment *moment,
-                        struct ctl_error *ret_error)
-{
-    char time[MOMENT_TEXT_BYTES];
-    struct line newer;
-    if (moment->kind == MOMENT_REVISION || !newer_find(s, &newer) ||
-        (moment->kind == MOMENT_TIME && moment->wall_ms < newer.began_ms))
-        return true;
-    return ctl_fail(ret_error, CTL_EXIT_ERROR,
-                    "since %s the cluster goes on in another line, of which the archive has no "
-                    "complete state yet: try again in some minutes, or add --line %s for what was "
-                    "before",
-                    moment_time_text(newer.began_ms, time), s->catalog.line.place.name);
-}
-
 static bool restore(struct source *s, struct ctl_error *ret_error)
 {
     struct plan plan;
-    if (!wanted_plan(s, &plan, ret_error) || !newer_check(s, &plan.moment, ret_error))
+    if (!wanted_plan(s, &plan, ret_error))
         return false;
+    if (!plan_check_timeline(&s->catalog, &plan.moment, s->detail))
+        return ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", s->detail);
     return source_text(s->ctl, CTL_FLAG_ARCHIVE_INTO)[0] != '\0'
                ? prefix_restore(s, &plan, ret_error)
                : directory_restore(s, &plan, ret_error);

@@ -12,6 +12,7 @@ enum { KEYS = 40, ROWS_BYTES = 64 << 10 };
 
 static struct archive_rig rig;
 static struct guard guard;
+static char detail[STORED_DETAIL_BYTES];
 
 static void setup(void)
 {
@@ -75,8 +76,8 @@ static void state_put(int deleted)
     guard_begin(&guard);
     guard_read(&guard, slice_of(chunks, first + second));
     cr_assert_not_null(guard.profile);
-    guard_end(&guard, rig.repository, &base);
-    archive_rig_base(&rig, 7000);
+    if (guard_end(&guard, rig.repository, &base, detail))
+        archive_rig_base(&rig, 7000);
 }
 
 Test(guard, marks_the_state_before_a_mass_deletion)
@@ -122,6 +123,23 @@ Test(guard, a_damaged_chunk_ends_it)
     guard_begin(&guard);
     guard_read(&guard, slice_of(chunk, sizeof chunk));
     cr_assert_null(guard.profile);
-    guard_end(&guard, rig.repository, &(struct base){ .line = rig.line, .pos.index = 1 });
+    cr_assert(guard_end(&guard, rig.repository, &(struct base){ .line = rig.line, .pos.index = 1 },
+                        detail));
     cr_assert_str_eq(archive_rig_names(&rig, "base"), "");
+}
+
+Test(guard, planted_files_do_not_suppress_an_alarm)
+{
+    struct guard_alarm alarm;
+    const struct slice junk = slice_of_text("junk");
+    state_put(0);
+    cr_assert_eq(
+        repository_create(rig.repository, place_base_file(&rig.line, 20, "profile").text, junk),
+        REPOSITORY_OK);
+    cr_assert_eq(repository_create(rig.repository, place_mark(&rig.line, "before-30").text, junk),
+                 REPOSITORY_OK);
+    state_put(0); /* abandoned */
+    state_put(KEYS);
+    cr_assert(guard_alarm_find(rig.repository, &rig.line, &alarm, detail), "%s", detail);
+    cr_assert_eq(alarm.mark.revision, 10);
 }

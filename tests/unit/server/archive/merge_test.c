@@ -4,9 +4,11 @@
 #include <criterion/criterion.h>
 #include <stdatomic.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <unistd.h>
 
 #include "server/archive/verify.h"
+#include "server/backup/hour.h"
 #include "server/repository/kind.h"
 #include "tests/support/archive_rig.h"
 
@@ -246,5 +248,51 @@ Test(merge, a_reader_finds_what_was_merged_meanwhile)
     cr_assert(merge(&catalog, &result));
     log_expect(&before, "with the list from before");
     catalog_done(&before);
+    catalog_done(&catalog);
+}
+
+/* Bundles copies of the segments from `first` to `last`, which needs no key. */
+static void bundle_plant(uint64_t first, uint64_t last, bool spoils_first_body)
+{
+    struct hour bundle = { 0 };
+    char why[STORED_DETAIL_BYTES];
+    for (uint64_t index = first; index < last; index += ENTRIES) {
+        struct segment segment;
+        uint8_t *bytes;
+        size_t size;
+        cr_assert_eq(stored_log_file(rig.repository, &rig.line, (struct place_log){ index, 0 },
+                                     &segment, &bytes, &size, why),
+                     STORED_OK);
+        bytes[size - 1] ^= spoils_first_body && index == first;
+        cr_assert(hour_add(&bundle, &segment, slice_of(bytes, size)));
+        free(bytes);
+    }
+    cr_assert(hour_end(&bundle));
+    cr_assert_eq(repository_create(rig.repository,
+                                   place_log(&rig.line, (struct place_log){ first, last }).text,
+                                   buffer_slice(&bundle.file)),
+                 REPOSITORY_OK);
+    hour_done(&bundle);
+}
+
+Test(merge, a_bundle_with_valid_headers_and_a_damaged_body_replaces_nothing)
+{
+    struct catalog catalog;
+    struct merge_result result;
+    bundle_plant(2, 10, true);
+    archive_rig_catalog(&rig, &catalog);
+    cr_assert_not(merge(&catalog, &result));
+    cr_assert_not_null(strstr(archive_rig_names(&rig, "log"), "1.seg 2.seg 5.seg 8.seg "));
+    catalog_done(&catalog);
+}
+
+Test(merge, a_planted_bundle_does_not_replace_the_newest_segments)
+{
+    struct catalog catalog;
+    struct merge_result result;
+    bundle_plant(35, 43, false);
+    archive_rig_catalog(&rig, &catalog);
+    cr_assert(merge(&catalog, &result));
+    cr_assert_not_null(strstr(archive_rig_names(&rig, "log"), "35.seg 38.seg 41.seg "));
     catalog_done(&catalog);
 }

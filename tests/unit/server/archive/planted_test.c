@@ -8,8 +8,10 @@
 #include "server/archive/guard.h"
 #include "server/archive/lines.h"
 #include "server/archive/moment.h"
+#include "server/archive/play.h"
 #include "server/backup/note.h"
 #include "server/backup/proof.h"
+#include "server/repository/kind.h"
 #include "tests/support/archive_rig.h"
 
 static struct archive_rig rig;
@@ -181,4 +183,82 @@ Test(planted, an_empty_timeline_stays_abandoned)
     plant(place_base_manifest(&empty.place, 1));
     cr_assert_eq(lines_is_abandoned(rig.repository, &empty, &used, &is_abandoned), REPOSITORY_OK);
     cr_assert(is_abandoned);
+}
+
+static void bundles_plant(uint64_t count)
+{
+    char path[1024];
+    plant(place_log(&rig.line, (struct place_log){ 1, 100 }));
+    for (uint64_t i = 1; i < count; i++) { /* without the repository's fsyncs */
+        snprintf(path, sizeof path, "%s/%s", rig.root,
+                 place_log(&rig.line, (struct place_log){ 1, 100 + i }).text);
+        cr_assert_eq(mknod(path, S_IFREG | 0600, 0), 0);
+    }
+}
+
+Test(planted, too_many_damaged_files_fail_the_listing)
+{
+    bundles_plant(1025);
+    cr_assert_not(catalog_open(&catalog, rig.repository, "", "", why));
+    cr_assert_not_null(strstr(why, "more than 1024 damaged"), "%s", why);
+}
+
+static size_t get_count;
+
+static enum repository_err counted_get(struct repository *r, const char *name, uint64_t offset,
+                                       uint8_t *to, size_t size, struct repository_got *ret_got)
+{
+    get_count++;
+    return repository_file_kind.get(r, name, offset, to, size, ret_got);
+}
+
+Test(planted, damaged_bundles_cost_a_linear_number_of_requests)
+{
+    static struct repository_kind counted;
+    counted = repository_file_kind;
+    counted.get = counted_get;
+    rig.repository->kind = &counted;
+    for (uint64_t i = 0; i < 30; i++)
+        plant(place_log(&rig.line, (struct place_log){ 2 + i, 100 + i }));
+    archive_rig_catalog(&rig, &catalog);
+    cr_assert_eq(catalog_end(&catalog).index, 40);
+    cr_assert_lt(get_count, 2 * 30 + 20); /* the last valid header is looked for, too */
+}
+
+Test(planted, an_occupied_name_is_success_only_with_the_same_bytes)
+{
+    char path[256];
+    struct repository *r = rig.repository;
+    const struct slice ours = slice_of_text("ours");
+    cr_assert_eq(repository_create(r, "a", ours), REPOSITORY_OK);
+    cr_assert_eq(repository_create(r, "a", ours), REPOSITORY_OK);
+    cr_assert_eq(repository_create(r, "a", slice_of_text("mine")), REPOSITORY_E_EXISTS);
+    cr_assert_eq(repository_create(r, "a", slice_of_text("our")), REPOSITORY_E_EXISTS);
+    cr_assert_eq(repository_create(r, "a/b", ours), REPOSITORY_E_OBSTRUCTED);
+    snprintf(path, sizeof path, "%s/directory", rig.root);
+    cr_assert_eq(mkdir(path, 0700), 0);
+    cr_assert_eq(repository_create(r, "directory", ours), REPOSITORY_E_OBSTRUCTED);
+    snprintf(path, sizeof path, "%s/link", rig.root);
+    cr_assert_eq(symlink("a", path), 0);
+    cr_assert_eq(repository_create(r, "link", ours), REPOSITORY_E_OBSTRUCTED);
+}
+
+Test(planted, a_replaced_staging_directory_does_not_stop_puts)
+{
+    char path[256];
+    snprintf(path, sizeof path, "%s/.unfinished", rig.root);
+    cr_assert_eq(rmdir(path), 0);
+    cr_assert_eq(mkdir(path, 0700), 0);
+    archive_rig_log(&rig, 1, 1000);
+}
+
+Test(planted, a_timeline_without_a_base_backup_makes_the_latest_point_unavailable)
+{
+    const struct moment latest = { .kind = MOMENT_LATEST };
+    const struct moment earlier = { .kind = MOMENT_TIME, .wall_ms = 2000 };
+    archive_rig_fork(&rig, (struct line){ .parent_index = 40, .began_ms = 5000 });
+    archive_rig_log(&rig, 1, 5000);
+    archive_rig_catalog(&rig, &catalog);
+    cr_assert_not(plan_check_timeline(&catalog, &latest, why));
+    cr_assert(plan_check_timeline(&catalog, &earlier, why), "%s", why);
 }

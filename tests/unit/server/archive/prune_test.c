@@ -259,3 +259,14 @@ Test(prune, a_planted_name_does_not_make_a_needed_segment_look_old)
     prune(DAY_MS, 99 * DAY_MS, false);
     expect("log", "102.seg 104.seg 112.seg ");
 }
+
+Test(prune, a_damaged_base_backup_replaces_nothing)
+{
+    struct place_name rows = place_base_file(&rig.line, 81, "rows-0000000000000439-000000");
+    cr_assert_eq(
+        repository_put(rig.repository, rows.text, REPOSITORY_REPLACE, slice_of_text("junk")),
+        REPOSITORY_OK);
+    cr_assert_not_null(strstr(attempt((struct prune_options){ .is_forced = true }), rows.text));
+    expect("base", BASES);
+    expect("log", "1.seg 2.seg 12.seg 22.seg 32.seg 42.seg 52.seg 62.seg 72.seg 82.seg 92.seg ");
+}

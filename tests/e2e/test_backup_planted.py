@@ -1,0 +1,79 @@
+"""A writer without keys occupies names in the repository, or plants bundles."""
+
+import io
+import tarfile
+
+from cluster import holdfastctl, status, wait_until
+from test_backup import backup, saved  # noqa: F401 (fixtures)
+from test_recovery import wait_archived
+
+
+def first_index(segment):
+    return int(segment.name[:20])
+
+
+def raft_index(cluster):
+    return status(cluster.nodes[0])["raftIndex"]
+
+
+def stop_with_segments(cluster, backup):
+    """Returns the segments that follow the base backup. The last one only marks their end."""
+    known = len(backup.segments())
+    for value in "1234":
+        holdfastctl(cluster.endpoints, "put", "k", value)
+        wait_archived(cluster)
+    cluster.nodes[0].kill()
+    return backup.segments()[known:]
+
+
+def test_a_restore_does_not_end_silently_before_a_damaged_bundle_does(saved, backup, tmp_path):
+    *bundled, last = stop_with_segments(saved, backup)
+    folder = last.parent.parent / "hours"
+    folder.mkdir()
+    name = f"{first_index(bundled[0]):020}-{first_index(last) - 1:020}.tar"
+    with tarfile.open(folder / name, "w", format=tarfile.USTAR_FORMAT) as bundle:
+        for segment in bundled:
+            content = bytearray(segment.read_bytes())
+            content[-1] ^= segment == bundled[0]
+            entry = tarfile.TarInfo(segment.name)
+            entry.size = len(content)
+            bundle.addfile(entry, io.BytesIO(content))
+    for segment in *bundled[1:], last:
+        segment.unlink()
+    said = backup.ctl("restore", "--data-dir", tmp_path / "restored", check=False)
+    assert "were archived, but are missing or damaged" in said
+
+
+def test_a_synthetic_backup_fails_if_its_manifest_is_taken(saved, backup):
+    last = stop_with_segments(saved, backup)[-1]
+    last.unlink()
+    folder = last.parent.parent / "base" / f"{first_index(last) - 1:020}"
+    folder.mkdir()
+    (folder / "manifest").write_text("junk")
+    said = backup.ctl("backup", "roll", keys=backup.all_keys(), check=False)
+    assert "manifest: it exists with other content" in said
+
+
+def test_a_directory_at_the_next_segment_begins_a_timeline(saved, backup):
+    log = backup.segments()[-1].parent
+    for index in range(first_index(backup.segments()[-1]), raft_index(saved) + 10):
+        try:
+            (log / f"{index:020}.seg").mkdir()
+        except FileExistsError:
+            pass
+    holdfastctl(saved.endpoints, "put", "k", "new")
+    wait_until(lambda: len(list(backup.root.glob("*/*/base/*/manifest"))) == 2, "a new timeline")
+
+
+def test_a_base_backup_whose_manifest_is_taken_is_made_again(saved, backup):
+    manifest, = backup.root.glob("*/*/base/*/manifest")
+    bases = manifest.parent.parent
+    end = raft_index(saved) + 6
+    saved.nodes[0].kill()
+    manifest.unlink()
+    for index in range(int(manifest.parent.name) + 1, end):
+        (bases / f"{index:020}").mkdir()
+        (bases / f"{index:020}" / "manifest").touch()
+    node = saved.nodes[0].start()
+    wait_until(lambda: any(m.stat().st_size for m in bases.glob("*/manifest")), "a base backup")
+    assert "manifest: it exists with other content" in node.log
