@@ -308,7 +308,8 @@ static uint64_t chunk_try_on_loop(struct range_stream *s)
     c->context.on_loop = true;
     c->context.steps_max = LOOP_STEPS_MAX;
     c->outcome = chunk_make(c);
-    uint64_t steps = LOOP_STEPS_MAX - c->context.steps_max + c->block_bytes / SHORT_READ_STEP_BYTES;
+    uint64_t steps = LOOP_STEPS_MAX - c->context.steps_max + c->context.steps_over +
+                     c->block_bytes / SHORT_READ_STEP_BYTES;
     if (c->outcome != RANGE_TOO_LONG) {
         chunk_end(c);
         return steps;

@@ -513,7 +513,8 @@ static uint64_t read_on_loop(struct read_call *r, struct kv_view *view)
         size = api_message_size(response);
     }
     size_t bytes = outcome == RANGE_DONE ? size : s->scratch.total_bytes;
-    uint64_t steps = LOOP_STEPS_MAX - context.steps_max + bytes / SHORT_READ_STEP_BYTES;
+    uint64_t steps =
+        LOOP_STEPS_MAX - context.steps_max + context.steps_over + bytes / SHORT_READ_STEP_BYTES;
     if (outcome == RANGE_TOO_LONG || outcome == RANGE_TOO_LARGE || size > LOOP_RESPONSE_BYTES_MAX) {
         job_begin_or_wait(r, view);
         return steps;

@@ -179,15 +179,21 @@ static enum machine_err delete_walk(struct machine_write *w, struct kv_cursor *c
                                     uint64_t keys_max, struct machine_delete *slice,
                                     struct arena *keep)
 {
-    for (uint64_t keys = 0;; keys++, slice->steps++) {
+    /* Finding the place again is not charged, or a long key ahead would leave each slice no steps.
+     */
+    if (slice->is_running)
+        kv_cursor_take_steps(cursor);
+    for (uint64_t first = slice->steps;; slice->steps++) {
         struct kv_record record;
         bool found;
+        bool is_slice_over = slice->steps - first >= keys_max;
         enum kv_err err = kv_cursor_next(cursor, &record, &found);
+        slice->steps += kv_cursor_take_steps(cursor);
         if (err != KV_OK)
             return machine_err_of_kv(err);
         if (!found)
             return MACHINE_OK;
-        if (keys >= keys_max)
+        if (is_slice_over)
             return machine_resume_at(w->is_long ? &w->m->long_delete.resume : &w->m->resume,
                                      record.key, &slice->resume);
         if (record.tombstone)

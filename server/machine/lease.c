@@ -178,7 +178,8 @@ static enum machine_err attached_delete_all(struct machine_write *w, int64_t lea
             err = machine_resume_at(&w->m->resume, attached.place, &slice->resume);
             break;
         }
-        (*budget)--;
+        uint64_t steps = 1 + kv_key_steps(attached.key.size);
+        *budget -= steps < *budget ? (uint32_t)steps : *budget;
         if (attached.key.size > 0 && !long_delete_has_deleted(w->m, attached.key))
             err = attached_delete(w, lease, attached.key);
     }

@@ -31,7 +31,7 @@ enum {
     MACHINE_LEVEL_COMPACTED_AT_0 = 3, /* a compaction at revision 0 is remembered */
     MACHINE_LEVEL_MOVED = 3,          /* the alarm MOVED */
     MACHINE_LEVEL_DELETE_COUNTS = 3,  /* the hash has how many keys of a range were deleted */
-    MACHINE_LEVEL_TXN_BYTES = 4,      /* MACHINE_TXN_COMPARED_ and _COPIED_BYTES_MAX hold */
+    MACHINE_LEVEL_TXN_BYTES = 4,      /* the caps MACHINE_TXN_*_BYTES_MAX hold */
     MACHINE_FEATURE_LEVEL_MAX = MACHINE_LEVEL_TXN_BYTES,
 };
 
@@ -60,6 +60,11 @@ enum { MACHINE_TXN_COMPARES_MAX = 100000 };
 /* Bytes of stored values that one transaction may compare, and that its puts with ignore_value may
  * copy. The copies stay in memory until its end. A single value may be larger. */
 enum { MACHINE_TXN_COMPARED_BYTES_MAX = 256 << 20, MACHINE_TXN_COPIED_BYTES_MAX = 32 << 20 };
+
+/* Bytes of keys in the ranges that one transaction compares or deletes. Visiting a key takes time
+ * in proportion to its length, and tombstones stay in memory until the transaction ends. Long keys
+ * that were deleted since the last compaction count, too. */
+enum { MACHINE_TXN_KEY_BYTES_MAX = 64 << 20 };
 
 /* The longest key that can be attached to a lease: the attachment is a row that holds the key. */
 enum { MACHINE_LEASE_KEY_BYTES_MAX = KV_ROW_BYTES_MAX };

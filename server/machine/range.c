@@ -220,6 +220,15 @@ bool range_step_take(struct range_context *c)
     return true;
 }
 
+void range_steps_use(struct range_context *c, uint64_t steps)
+{
+    if (c->steps_max == UINT64_MAX)
+        return;
+    uint64_t covered = steps < c->steps_max ? steps : c->steps_max;
+    c->steps_max -= covered;
+    c->steps_over += steps - covered;
+}
+
 static bool record_add(struct range_context *c, struct gathering *g, const struct kv_record *record)
 {
     Mvccpb__KeyValue *kv = range_key_value(c->arena, record);
@@ -239,6 +248,7 @@ static enum range_outcome gather_point(struct range_context *c, struct gathering
         kv_view_get(c->view, slice_of_pb(r->key), revision, want_value, c->arena, &record, &found);
     if (err != KV_OK)
         return fail(err, ret_kv_err);
+    range_steps_use(c, kv_key_steps(r->key.len));
     if (!found)
         return RANGE_DONE;
     g->total = 1;
@@ -288,6 +298,7 @@ static enum range_outcome walk(struct range_context *c, struct gathering *g,
         struct kv_record record;
         bool found;
         enum kv_err err = kv_cursor_next(cursor, &record, &found);
+        range_steps_use(c, kv_cursor_take_steps(cursor));
         if (err != KV_OK)
             return fail(err, ret_kv_err);
         if (!found)
@@ -324,9 +335,7 @@ static enum range_outcome count_range(struct range_context *c, struct gathering 
     enum kv_err err = kv_view_count(c->view, range, &counting, &count, &known);
     if (err != KV_OK)
         return fail(err, ret_kv_err);
-    uint64_t steps = (steps_max - counting.steps_max) / COUNT_STEPS_A_STEP;
-    if (c->steps_max != UINT64_MAX)
-        c->steps_max -= steps < c->steps_max ? steps : c->steps_max;
+    range_steps_use(c, (steps_max - counting.steps_max) / COUNT_STEPS_A_STEP);
     g->total = (int64_t)count;
     return known ? RANGE_DONE : RANGE_TOO_LONG;
 }
@@ -346,11 +355,11 @@ static enum range_outcome gather_range(struct range_context *c, struct gathering
                                        int64_t revision, enum kv_err *ret_kv_err)
 {
     struct key_range keys = key_range_of(g->request->key, g->request->range_end);
+    if (!range_step_take(c))
+        return RANGE_TOO_LONG;
     if (key_range_is_empty(&keys))
         return RANGE_DONE;
     struct kv_range range = range_of_keys(&keys, revision);
-    if (!range_step_take(c))
-        return RANGE_TOO_LONG;
     if (g->request->count_only)
         return count_range(c, g, &range, ret_kv_err);
     struct kv_batch batch;
@@ -391,6 +400,7 @@ static enum range_outcome walk_midway(struct range_context *c, struct gathering 
         bool found;
         int64_t visible = -1;
         enum kv_err err = kv_cursor_next(cursor, &record, &found);
+        range_steps_use(c, kv_cursor_take_steps(cursor));
         if (err == KV_OK && found && !record.tombstone)
             err = revision_of_key(c, record.key, &visible);
         if (err != KV_OK)

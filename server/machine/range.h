@@ -5,9 +5,9 @@
  * Owner:    the response and its arrays are in the arena; keys and values are views that live as
  *           long as both the kv_view and the arena do.
  * Thread:   the view's.
- * Bounds:   steps_max: each visited key and each range takes one step; counting the rest of a
- *           limited range may take as many again (RANGE_TOO_LONG: run it in a job). The arena
- *           bounds the answer (RANGE_TOO_LARGE). */
+ * Bounds:   steps_max: each visited key and each range takes one step, and long keys take more
+ *           (kv_cursor_take_steps); counting the rest of a limited range may take as many again
+ *           (RANGE_TOO_LONG: run it in a job). The arena bounds the answer (RANGE_TOO_LARGE). */
 #ifndef SERVER_MACHINE_RANGE_H
 #define SERVER_MACHINE_RANGE_H
 
@@ -30,7 +30,8 @@ struct range_context {
     struct arena *arena;
     int64_t revision; /* of the newest visible change */
     int64_t compact_revision;
-    uint64_t steps_max;             /* steps left; UINT64_MAX in a job */
+    uint64_t steps_max;  /* steps left; UINT64_MAX in a job */
+    uint64_t steps_over; /* work done beyond steps_max: a long key cannot be left halfway */
     const atomic_bool *is_given_up; /* in a job: set when nobody waits for the answer; or NULL */
     bool on_loop; /* runs on the loop's thread, where counting is faster (storage/kv/kv.h) */
     uint32_t first_changes; /* only so many changes of `revision` are visible; 0: all */
@@ -49,6 +50,9 @@ struct kv_range range_of_keys(const struct key_range *keys, int64_t revision);
 
 /* Takes one step. False: none is left, or nobody waits for the answer any more. */
 bool range_step_take(struct range_context *context);
+
+/* Charges work that has been done already. */
+void range_steps_use(struct range_context *context, uint64_t steps);
 
 /* Uses up context->steps_max. */
 enum range_outcome range_execute(struct range_context *context,

@@ -19,6 +19,11 @@ static bool takes_value(struct touch *t)
     return t->value_bytes < TOUCH_VALUE_BYTES_MAX;
 }
 
+static void steps_use(struct touch *t, uint64_t steps)
+{
+    t->keys_left -= steps < t->keys_left ? steps : t->keys_left;
+}
+
 /* Errors are not handled: apply meets them again, where they count. */
 static void touch_key(struct touch *t, ProtobufCBinaryData key, bool want_value)
 {
@@ -47,12 +52,13 @@ static void touch_keys(struct touch *t, ProtobufCBinaryData key, ProtobufCBinary
         .shows_deleted = true,
     };
     struct kv_cursor *cursor;
-    bool found = !key_range_is_empty(&keys);
+    bool found = t->keys_left > 0 && !key_range_is_empty(&keys);
     if (!found || kv_cursor_open(t->view, &range, t->scratch, &cursor) != KV_OK)
         return;
-    for (; found && t->keys_left > 0; t->keys_left--) {
+    while (found && t->keys_left > 0) {
         struct kv_record record;
         found = kv_cursor_next(cursor, &record, &found) == KV_OK && found;
+        steps_use(t, 1 + kv_cursor_take_steps(cursor));
         if (found && want_values && !record.tombstone && takes_value(t) &&
             kv_cursor_value(cursor, &t->value, &record) == KV_OK)
             t->value_bytes += record.value_bytes;
@@ -109,9 +115,10 @@ static void touch_attached(struct touch *t, int64_t lease)
     struct machine_rows walk;
     struct machine_lease_key attached;
     bool found = machine_lease_keys_open(&walk, t->view, lease, slice_of(NULL, 0)) == MACHINE_OK;
-    for (; found && t->keys_left > 0; t->keys_left--) {
+    while (found && t->keys_left > 0) {
         found = machine_lease_keys_next(&walk, &attached, &found) == MACHINE_OK && found;
         struct slice key = found ? attached.key : slice_of(NULL, 0);
+        steps_use(t, 1 + kv_key_steps(key.size));
         if (key.size > 0)
             touch_key(t, (ProtobufCBinaryData){ key.size, (uint8_t *)(uintptr_t)key.data }, false);
     }

@@ -1,9 +1,9 @@
 /* touch.h: reads in advance what applying a command will read, so that its pages are in memory when
  * the loop applies it (I10).
  *
- * Reads too much rather than too little, but stops after TOUCH_KEYS_MAX keys of ranges, and after
- * TOUCH_VALUE_BYTES_MAX of values. Changes nothing, and its result decides nothing: apply reads
- * everything again.
+ * Reads too much rather than too little, but stops after TOUCH_KEYS_MAX keys of ranges (an empty
+ * range counts as one, a long key as several), and after TOUCH_VALUE_BYTES_MAX of values. Changes
+ * nothing, and its result decides nothing: apply reads everything again.
  *
  * Thread:   the view's. */
 #ifndef SERVER_MACHINE_TOUCH_H

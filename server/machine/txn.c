@@ -21,9 +21,7 @@ enum {
     /* Keys that one slice compares, and keys that it changes; each takes well under a millisecond.
      * As many keys are read for all ranges of a transaction in the log. */
     TXN_SLICE_KEYS = 500,
-    BYTES_A_KEY = 4096,     /* so much of a value takes as long as a key */
-    COUNT_STEPS_A_KEY = 16, /* and so many steps of a count */
-    COUNT_STEPS_MAX = 2048, /* a count usually takes a hundred */
+    BYTES_A_KEY = 4096, /* so much of a value takes as long as a key */
     /* Each slice visits the whole request. So a slice of a huge request takes more keys, one for so
      * many of its bytes, or the visits would cost more than the work. */
     REQUEST_BYTES_A_KEY = 512,
@@ -42,6 +40,7 @@ struct txn_run {
     uint64_t deletes;  /* keys that its ranges to delete have now */
     uint64_t compares; /* keys that its ranges to compare had so far */
     uint64_t compared_bytes;
+    uint64_t key_bytes;    /* in its ranges to compare and delete */
     uint64_t copied_bytes; /* by its puts with ignore_value */
     bool is_too_long;      /* range.steps_max is used up */
     /* How far it is; for the next slice. */
@@ -77,14 +76,7 @@ static bool step_take(struct txn_run *run)
     return !run->is_too_long;
 }
 
-static void steps_use(struct txn_run *run, uint64_t steps)
-{
-    uint64_t *left = &run->range.steps_max;
-    if (*left != UINT64_MAX)
-        *left -= steps < *left ? steps : *left;
-}
-
-/* Adds the size of a value to a sum. False: the sum is above its cap. */
+/* Adds the size of a key or value to a sum. False: the sum is above its cap. */
 static bool bytes_fit(const struct txn_run *run, uint64_t *sum, uint32_t bytes, uint64_t max)
 {
     *sum += bytes;
@@ -97,7 +89,7 @@ static bool record_holds(struct txn_run *run, const Etcdserverpb__Compare *c,
 {
     if (!compare_is_on_value(c))
         return compare_holds(c, record);
-    steps_use(run, record->value_bytes / BYTES_A_KEY);
+    range_steps_use(&run->range, record->value_bytes / BYTES_A_KEY);
     if (bytes_fit(run, &run->compared_bytes, record->value_bytes, MACHINE_TXN_COMPARED_BYTES_MAX))
         return compare_holds(c, record);
     run->error = ETCD_E_TXN_COMPARES;
@@ -109,8 +101,6 @@ static enum kv_err compare_point(struct txn_run *run, const Etcdserverpb__Compar
 {
     struct kv_record record;
     bool found;
-    if (!step_take(run))
-        return KV_OK;
     struct arena value = { .bytes_max = run->range.arena->bytes_max };
     enum kv_err err = kv_view_get(run->range.view, slice_of_pb(c->key), run->range.revision,
                                   compare_is_on_value(c), &value, &record, &found);
@@ -120,11 +110,48 @@ static enum kv_err compare_point(struct txn_run *run, const Etcdserverpb__Compar
     return err;
 }
 
-/* No steps are left: the next slice goes on with this key. */
-static enum kv_err walk_pause(struct txn_run *run, struct slice key)
+/* Opens a cursor at the start of the range, or where the last slice has paused in it. */
+static enum kv_err walk_open(struct txn_run *run, const struct key_range *keys,
+                             struct kv_cursor **ret_cursor)
 {
-    enum machine_err err = machine_resume_at(&run->write->m->resume, key, &run->walk_from);
-    return err == MACHINE_MORE ? KV_OK : KV_E_NOMEM;
+    struct kv_range range = range_of_keys(keys, run->range.revision);
+    bool resumes = run->walk_from.size > 0;
+    if (resumes)
+        range.start = run->walk_from;
+    run->walk_from = (struct slice){ 0 };
+    enum kv_err err = kv_cursor_open(run->range.view, &range, run->range.arena, ret_cursor);
+    /* Finding the place again is not charged, or a long key ahead would leave each slice no steps.
+     */
+    if (err == KV_OK && resumes)
+        kv_cursor_take_steps(*ret_cursor);
+    return err;
+}
+
+/* *ret_found is false at the end of the range, and when the slice is over (is_too_long). The work
+ * is charged after that decision, so every slice gets past at least one key, however long. */
+static enum kv_err walk_next(struct txn_run *run, struct kv_cursor *cursor,
+                             struct kv_record *ret_record, bool *ret_found)
+{
+    enum kv_err err = kv_cursor_next(cursor, ret_record, ret_found);
+    if (err != KV_OK)
+        return err;
+    *ret_found = *ret_found && step_take(run);
+    range_steps_use(&run->range, kv_cursor_take_steps(cursor));
+    if (!run->is_too_long || !run->write)
+        return KV_OK;
+    struct arena *keep = &run->write->m->resume;
+    return machine_resume_at(keep, ret_record->key, &run->walk_from) == MACHINE_MORE ? KV_OK
+                                                                                     : KV_E_NOMEM;
+}
+
+/* Counts only what the cursor returns on every member (I5): live keys, and the tombstones of long
+ * keys that no compaction may have removed yet. */
+static bool key_fits(struct txn_run *run, const struct kv_record *record)
+{
+    if (record->tombstone &&
+        (record->key.size < KV_LONG_KEY_BYTES || record->mod.main <= run->range.compact_revision))
+        return true;
+    return bytes_fit(run, &run->key_bytes, (uint32_t)record->key.size, MACHINE_TXN_KEY_BYTES_MAX);
 }
 
 /* Counts only live keys, of which all members have the same. CHECK_TXN_OVERLAP_MAX bounds the work
@@ -140,31 +167,24 @@ static bool compares_are_too_many(struct txn_run *run)
 static enum kv_err compare_walk(struct txn_run *run, const Etcdserverpb__Compare *c,
                                 struct kv_cursor *cursor, struct arena *values, bool *ret_holds)
 {
-    for (bool any = run->compare_found;;) {
+    for (;;) {
         struct kv_record record;
         bool found;
-        if (!step_take(run) && !run->write)
-            return KV_OK;
-        enum kv_err err = kv_cursor_next(cursor, &record, &found);
-        if (err != KV_OK)
+        enum kv_err err = walk_next(run, cursor, &record, &found);
+        if (err != KV_OK || run->is_too_long)
             return err;
         if (!found) {
-            run->is_too_long = false;
-            *ret_holds = any || compare_absent(c);
+            *ret_holds = run->compare_found || compare_absent(c);
             return KV_OK;
         }
-        if (run->is_too_long) {
-            run->compare_found = any;
-            return walk_pause(run, record.key);
-        }
-        if (record.tombstone)
-            continue;
-        if (compares_are_too_many(run)) {
+        if (!key_fits(run, &record) || (!record.tombstone && compares_are_too_many(run))) {
             run->error = ETCD_E_TXN_COMPARES;
             *ret_holds = false;
             return KV_OK;
         }
-        any = true;
+        if (record.tombstone)
+            continue;
+        run->compare_found = true;
         arena_reset(values);
         if (compare_is_on_value(c))
             err = kv_cursor_value(cursor, values, &record);
@@ -185,11 +205,8 @@ static enum kv_err compare_range(struct txn_run *run, const Etcdserverpb__Compar
         *ret_holds = compare_absent(c);
         return KV_OK;
     }
-    struct kv_range range = range_of_keys(&keys, run->range.revision);
-    if (run->walk_from.size > 0)
-        range.start = run->walk_from;
     struct kv_cursor *cursor;
-    enum kv_err err = kv_cursor_open(run->range.view, &range, run->range.arena, &cursor);
+    enum kv_err err = walk_open(run, &keys, &cursor);
     if (err != KV_OK)
         return err;
     struct arena values;
@@ -197,10 +214,8 @@ static enum kv_err compare_range(struct txn_run *run, const Etcdserverpb__Compar
     err = compare_walk(run, c, cursor, &values, ret_holds);
     arena_done(&values);
     kv_cursor_close(cursor);
-    if (!run->is_too_long) {
-        run->walk_from = (struct slice){ 0 };
+    if (!run->is_too_long)
         run->compare_found = false;
-    }
     return err;
 }
 
@@ -233,6 +248,8 @@ static enum kv_err find_branch(struct txn_run *run, const Etcdserverpb__TxnReque
     bool taken = true;
     for (; run->compare < r->n_compare && taken && run->error == ETCD_OK; run->compare++) {
         const Etcdserverpb__Compare *c = r->compare[run->compare];
+        if (!step_take(run))
+            return KV_OK;
         enum kv_err err =
             c->range_end.len == 0 ? compare_point(run, c, &taken) : compare_range(run, c, &taken);
         if (err != KV_OK || run->is_too_long)
@@ -271,49 +288,22 @@ static enum etcd_error check_range_revision(const struct txn_run *run, int64_t r
     return revision < first ? ETCD_E_COMPACTED : ETCD_OK;
 }
 
-/* Counts live keys one by one, until the slice ends or they are too many. */
+/* Counts the keys and their bytes, until the slice ends or they are too many. */
 static enum kv_err deletes_walk(struct txn_run *run, struct kv_cursor *cursor)
 {
-    run->walk_from = (struct slice){ 0 };
-    while (run->deletes <= MACHINE_TXN_DELETES_MAX) {
+    while (run->error == ETCD_OK) {
         struct kv_record record;
         bool found;
-        enum kv_err err = kv_cursor_next(cursor, &record, &found);
+        enum kv_err err = walk_next(run, cursor, &record, &found);
         if (err != KV_OK || !found)
             return err;
-        if (!step_take(run))
-            return walk_pause(run, record.key);
         run->deletes += !record.tombstone;
+        if (run->deletes > MACHINE_TXN_DELETES_MAX)
+            run->error = ETCD_E_TXN_DELETES;
+        if (!key_fits(run, &record))
+            run->error = ETCD_E_TXN_DELETES;
     }
     return KV_OK;
-}
-
-/* The count tree is slow among many deleted or very long keys, and cannot pause. So a walk takes
- * over then; both give the same number. */
-static enum kv_err deletes_count(struct txn_run *run, struct kv_range range)
-{
-    if (run->walk_from.size > 0) {
-        range.start = run->walk_from;
-    } else {
-        struct kv_counting counting = { .on_loop = true, .steps_max = COUNT_STEPS_MAX };
-        uint64_t count;
-        bool is_known;
-        enum kv_err err = kv_view_count(run->range.view, &range, &counting, &count, &is_known);
-        steps_use(run, (COUNT_STEPS_MAX - counting.steps_max) / COUNT_STEPS_A_KEY);
-        if (err != KV_OK)
-            return err;
-        if (is_known) {
-            run->deletes += count;
-            return KV_OK;
-        }
-    }
-    struct kv_cursor *cursor;
-    enum kv_err err = kv_cursor_open(run->range.view, &range, run->range.arena, &cursor);
-    if (err != KV_OK)
-        return err;
-    err = deletes_walk(run, cursor);
-    kv_cursor_close(cursor);
-    return err;
 }
 
 /* A huge delete is flushed in parts, but not inside a transaction, which reads what it has
@@ -324,9 +314,12 @@ static enum machine_err check_delete(struct txn_run *run, const Etcdserverpb__De
     if (keys.is_point || key_range_is_empty(&keys) ||
         run->write->m->state.feature_level < MACHINE_LEVEL_TXN_DELETES)
         return MACHINE_OK;
-    enum kv_err err = deletes_count(run, range_of_keys(&keys, run->range.revision));
-    if (run->deletes > MACHINE_TXN_DELETES_MAX)
-        run->error = ETCD_E_TXN_DELETES;
+    struct kv_cursor *cursor;
+    enum kv_err err = walk_open(run, &keys, &cursor);
+    if (err != KV_OK)
+        return machine_err_of_kv(err);
+    err = deletes_walk(run, cursor);
+    kv_cursor_close(cursor);
     return err == KV_OK && run->is_too_long ? MACHINE_MORE : machine_err_of_kv(err);
 }
 
@@ -446,6 +439,7 @@ static enum machine_err run_range(struct txn_run *run, const Etcdserverpb__Range
     if (!run->wants_reply)
         return MACHINE_OK;
     op->response_case = ETCDSERVERPB__RESPONSE_OP__RESPONSE_RESPONSE_RANGE;
+    keys_take(run, 1);
     return run->write ? read_range_in_entry(run, r, op) : read_range(run, r, op);
 }
 
@@ -651,32 +645,42 @@ enum machine_err machine_txn(struct machine_write *w, const Etcdserverpb__TxnReq
     return err;
 }
 
+static enum range_outcome read_txn(struct txn_run *run, const Etcdserverpb__TxnRequest *request,
+                                   Etcdserverpb__TxnResponse **ret_response,
+                                   enum etcd_error *ret_error, enum kv_err *ret_kv_err)
+{
+    *ret_response = NULL;
+    *ret_kv_err = find_path(run, request);
+    if (*ret_kv_err != KV_OK)
+        return *ret_kv_err == KV_E_NOMEM ? RANGE_TOO_LARGE : RANGE_FAILED;
+    if (run->is_too_long)
+        return RANGE_TOO_LONG;
+    run->path_next = 0;
+    enum machine_err err = check_ops(run, request);
+    ASSERT(err == MACHINE_OK); /* it has only ranges, whose check reads nothing */
+    *ret_error = run->error;
+    if (run->error != ETCD_OK)
+        return RANGE_REFUSED;
+    run->path_next = 0;
+    run->op_next = 0;
+    err = run_txn(run, request, ret_response);
+    *ret_kv_err = run->kv_err;
+    if (err != MACHINE_OK)
+        return RANGE_FAILED;
+    if (!run->wants_reply)
+        return run->is_too_long ? RANGE_TOO_LONG : RANGE_TOO_LARGE;
+    (*ret_response)->header->revision = run->range.revision;
+    return RANGE_DONE;
+}
+
 enum range_outcome machine_read_txn(struct range_context *context,
                                     const Etcdserverpb__TxnRequest *request,
                                     Etcdserverpb__TxnResponse **ret_response,
                                     enum etcd_error *ret_error, enum kv_err *ret_kv_err)
 {
     struct txn_run run = { .range = *context, .keep = context->arena, .wants_reply = true };
-    *ret_response = NULL;
-    *ret_kv_err = find_path(&run, request);
-    if (*ret_kv_err != KV_OK)
-        return *ret_kv_err == KV_E_NOMEM ? RANGE_TOO_LARGE : RANGE_FAILED;
-    if (run.is_too_long)
-        return RANGE_TOO_LONG;
-    run.path_next = 0;
-    enum machine_err err = check_ops(&run, request);
-    ASSERT(err == MACHINE_OK); /* it has only ranges, whose check reads nothing */
-    *ret_error = run.error;
-    if (run.error != ETCD_OK)
-        return RANGE_REFUSED;
-    run.path_next = 0;
-    run.op_next = 0;
-    err = run_txn(&run, request, ret_response);
-    *ret_kv_err = run.kv_err;
-    if (err != MACHINE_OK)
-        return RANGE_FAILED;
-    if (!run.wants_reply)
-        return run.is_too_long ? RANGE_TOO_LONG : RANGE_TOO_LARGE;
-    (*ret_response)->header->revision = context->revision;
-    return RANGE_DONE;
+    enum range_outcome outcome = read_txn(&run, request, ret_response, ret_error, ret_kv_err);
+    context->steps_max = run.range.steps_max;
+    context->steps_over = run.range.steps_over;
+    return outcome;
 }

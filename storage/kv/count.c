@@ -15,6 +15,7 @@ enum {
                              * decoding */
     KEYS_A_CHANGE = 8,      /* keys that can be walked in the time of reading one change from
                              * `rev` */
+    BYTES_A_STEP = 256,     /* of a change that is read from `rev` */
     CHANGES_ALWAYS_MAX = 64 /* this many changes are always looked through, however few the keys */
 };
 
@@ -31,7 +32,7 @@ struct counting {
 static bool steps_take(struct counting *c, uint64_t steps)
 {
     c->is_known = c->is_known && c->steps_max >= steps;
-    c->steps_max -= c->is_known ? steps : 0;
+    c->steps_max -= c->is_known ? steps : c->steps_max;
     return c->is_known;
 }
 
@@ -137,6 +138,8 @@ static enum store_err published_take_back(struct counting *c, bool *ret_done)
             *ret_done = true;
             break;
         }
+        if (!steps_take(c, (record.key.size + record.value_bytes) / BYTES_A_STEP))
+            break;
         int change = record.tombstone ? -1 : record.version == 1;
         if (change != 0 && key_interval_has(&c->keys, record.key))
             c->count -= change;
@@ -153,11 +156,13 @@ static enum kv_err keys_walk(struct counting *c)
     bool has_value;
     bool found = true;
     c->count = 0;
-    enum kv_err err = kv_merge_open(&merge, c->view, c->keys.start, c->revision, false);
+    enum kv_err err = kv_merge_open(&merge, c->view, &c->keys, c->revision, false);
     if (err != KV_OK)
         return err;
     while (err == KV_OK && found && steps_take(c, 1)) {
         err = kv_merge_next(&merge, &record, &has_value, &found);
+        if (!steps_take(c, kv_merge_take_segments(&merge) * COUNT_TREE_LAYER_STEPS))
+            break;
         if (err != KV_OK || !found || !key_interval_reaches(&c->keys, record.key))
             break;
         c->count += !record.tombstone;

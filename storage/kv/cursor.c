@@ -2,10 +2,14 @@
 #include "base/assert.h"
 #include "storage/kv/internal.h"
 
+enum { SEGMENTS_A_STEP = 4 };
+
+_Static_assert(KV_LONG_KEY_BYTES >= SEGMENTS_A_STEP * KEY_TREE_SEGMENT_BYTES,
+               "a long key takes a step, so its tombstone is returned");
+
 struct kv_cursor {
     struct kv_merge merge;
-    struct slice end;
-    bool end_is_open;
+    uint64_t segments; /* work that kv_cursor_take_steps has not reported yet */
     bool shows_deleted;
     bool at_end;
     bool has_value;
@@ -18,15 +22,16 @@ enum kv_err kv_cursor_open(struct kv_view *view, const struct kv_range *range, s
     struct kv_cursor *c = arena_alloc(arena, sizeof *c);
     if (!c)
         return KV_E_NOMEM;
-    c->end = range->end;
-    c->end_is_open = range->end_is_open;
+    const struct key_interval keys = { range->start, range->end, range->end_is_open };
     c->shows_deleted = range->shows_deleted;
     c->at_end = false;
     c->last = (struct kv_record){ 0 };
-    enum kv_err err = kv_merge_open(&c->merge, view, range->start, range->revision, false);
-    if (err == KV_OK)
-        *ret_cursor = c;
-    return err;
+    enum kv_err err = kv_merge_open(&c->merge, view, &keys, range->revision, false);
+    if (err != KV_OK)
+        return err;
+    c->segments = kv_merge_take_segments(&c->merge);
+    *ret_cursor = c;
+    return KV_OK;
 }
 
 enum kv_err kv_cursor_next(struct kv_cursor *cursor, struct kv_record *ret_record, bool *ret_found)
@@ -37,9 +42,11 @@ enum kv_err kv_cursor_next(struct kv_cursor *cursor, struct kv_record *ret_recor
         enum kv_err err = kv_merge_next(&c->merge, &c->last, &c->has_value, &found);
         if (err != KV_OK)
             return err;
-        if (!found || (!c->end_is_open && slice_compare(c->last.key, c->end) >= 0))
+        c->segments += kv_merge_take_segments(&c->merge);
+        bool took_a_step = keys == KV_DELETED_APART || c->segments >= SEGMENTS_A_STEP;
+        if (!found || !key_interval_reaches(&c->merge.keys, c->last.key))
             c->at_end = true;
-        else if (!c->last.tombstone || (c->shows_deleted && keys == KV_DELETED_APART))
+        else if (!c->last.tombstone || (c->shows_deleted && took_a_step))
             break;
     }
     *ret_found = !c->at_end;
@@ -48,6 +55,18 @@ enum kv_err kv_cursor_next(struct kv_cursor *cursor, struct kv_record *ret_recor
     *ret_record = c->last;
     ret_record->value = slice_of(NULL, 0);
     return KV_OK;
+}
+
+uint64_t kv_cursor_take_steps(struct kv_cursor *cursor)
+{
+    uint64_t steps = cursor->segments / SEGMENTS_A_STEP;
+    cursor->segments %= SEGMENTS_A_STEP;
+    return steps;
+}
+
+uint64_t kv_key_steps(size_t key_bytes)
+{
+    return key_bytes / KEY_TREE_SEGMENT_BYTES / SEGMENTS_A_STEP;
 }
 
 enum kv_err kv_cursor_value(struct kv_cursor *cursor, struct arena *arena, struct kv_record *record)

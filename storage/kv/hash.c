@@ -74,7 +74,8 @@ enum kv_err kv_view_hash(struct kv_view *view, int64_t compact_revision, int64_t
 {
     ASSERT(compact_revision <= revision);
     struct kv_merge merge;
-    enum kv_err err = kv_merge_open(&merge, view, slice_of(NULL, 0), revision, true);
+    const struct key_interval all = { .end_is_open = true };
+    enum kv_err err = kv_merge_open(&merge, view, &all, revision, true);
     if (err != KV_OK)
         return err;
     struct hash h = { .compact_revision = compact_revision,

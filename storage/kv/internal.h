@@ -66,22 +66,30 @@ enum kv_err kv_view_values_open(struct kv_view *view) __attribute__((warn_unused
  * view at a time. */
 struct kv_merge {
     struct kv_view *view;
+    struct key_interval keys;
     int64_t revision;
     bool every_version;
     const struct memtable_node *nodes[KV_MEMTABLES_MAX]; /* NULL: this memtable is at its end */
     struct kv_record row;                                /* the tree's next record */
     bool row_found;
-    bool rows_alone; /* all memtables are at their ends: only the tree continues */
-    uint32_t given;  /* bit i: the last record came from source i; the tree is the last source */
+    bool rows_alone;   /* all memtables are at their ends: only the tree continues */
+    uint32_t given;    /* bit i: the last record came from source i; the tree is the last source */
+    uint64_t segments; /* of the keys returned since kv_merge_take_segments */
 };
 
-enum kv_err kv_merge_open(struct kv_merge *m, struct kv_view *view, struct slice start,
+/* The walk spends no time on long keys beyond the interval's end, but may return a key from there:
+ * the caller checks the end, too. */
+enum kv_err kv_merge_open(struct kv_merge *m, struct kv_view *view, const struct key_interval *keys,
                           int64_t revision, bool every_version) __attribute__((warn_unused_result));
 
 /* When *ret_has_value is false the record comes from the key tree and its value is not loaded. The
  * key stays valid until the next call. */
 enum kv_err kv_merge_next(struct kv_merge *m, struct kv_record *ret_record, bool *ret_has_value,
                           bool *ret_found) __attribute__((warn_unused_result));
+
+/* Returns the work on long keys since the last call, in segments (storage/tree/key.h): the layers
+ * entered or left, and the full segments of the keys returned, which are compared and copied. */
+uint64_t kv_merge_take_segments(struct kv_merge *m);
 
 void kv_merge_close(struct kv_merge *m);
 

@@ -122,11 +122,12 @@ struct kv_range {
     bool end_is_open;
     int64_t revision;
     /* Among many deleted keys, the cursor returns one of KV_DELETED_APART, with its tombstone, so
-     * that the caller can count its steps. Keys created after the revision count as deleted. */
+     * that the caller can count its steps. Keys created after the revision count as deleted.
+     * Every deleted key of at least KV_LONG_KEY_BYTES is returned. */
     bool shows_deleted;
 };
 
-enum { KV_DELETED_APART = 16 };
+enum { KV_DELETED_APART = 16, KV_LONG_KEY_BYTES = 2048 };
 
 struct kv_cursor;
 
@@ -138,6 +139,16 @@ enum kv_err kv_cursor_open(struct kv_view *view, const struct kv_range *range, s
  * until the next call. */
 enum kv_err kv_cursor_next(struct kv_cursor *cursor, struct kv_record *ret_record, bool *ret_found)
     __attribute__((warn_unused_result));
+
+/* Returns the work that long keys have caused since the last call, or since the cursor was opened.
+ * A step takes as long as visiting one short key; it comes on top of the step that the caller
+ * counts for each record. One call on the cursor does the work of a few keys at most, and none for
+ * keys beyond the range. The number differs between members, so it may only decide where work
+ * pauses (I5). */
+uint64_t kv_cursor_take_steps(struct kv_cursor *cursor);
+
+/* The same for looking up or writing one key of this size. */
+uint64_t kv_key_steps(size_t key_bytes);
 
 /* Loads the value of the record that kv_cursor_next returned last, as kv_view_get does. */
 enum kv_err kv_cursor_value(struct kv_cursor *cursor, struct arena *arena, struct kv_record *record)
@@ -214,7 +225,7 @@ struct kv_counting {
     /* True on the loop's thread: each memtable is then counted with two searches. On another thread
      * the memtables are walked: at most all records in the range that are not flushed yet. */
     bool on_loop;
-    uint64_t steps_max; /* steps left: about one per key or row of the store */
+    uint64_t steps_max; /* steps left: about one per row of the store; long keys take more */
 };
 
 /* The exact number of live keys of [start, end) at a revision that is not compacted. Published keys

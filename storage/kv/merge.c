@@ -27,6 +27,8 @@ static bool is_too_new(const struct kv_merge *m, const struct memtable_node *nod
 static const struct memtable_node *node_settle(const struct kv_merge *m, size_t i,
                                                const struct memtable_node *first)
 {
+    if (!first || !key_interval_reaches(&m->keys, memtable_key(first)))
+        return NULL;
     const struct memtable_node *node = first;
     for (int steps = 1; node && is_too_new(m, node); steps++) {
         if (steps % STEPS_BEFORE_SEEK == 0)
@@ -61,12 +63,14 @@ static bool nodes_are_at_ends(const struct kv_merge *m)
     return true;
 }
 
-enum kv_err kv_merge_open(struct kv_merge *m, struct kv_view *view, struct slice start,
+enum kv_err kv_merge_open(struct kv_merge *m, struct kv_view *view, const struct key_interval *keys,
                           int64_t revision, bool every_version)
 {
     ASSERT(!view->is_walking);
     ASSERT(revision >= 0);
-    *m = (struct kv_merge){ .view = view, .revision = revision, .every_version = every_version };
+    *m = (struct kv_merge){
+        .view = view, .keys = *keys, .revision = revision, .every_version = every_version
+    };
     int64_t newest = revision < view->published ? revision : view->published;
     enum store_err err;
     if (view->rows)
@@ -74,17 +78,26 @@ enum kv_err kv_merge_open(struct kv_merge *m, struct kv_view *view, struct slice
     else
         err = key_tree_cursor_open(view->txn, view->kv->trees.key, newest, every_version,
                                    &view->rows);
-    if (err == STORE_OK && !every_version)
+    if (err != STORE_OK)
+        return kv_err_of_store(err);
+    if (!every_version)
         key_tree_cursor_show_newer_keys(view->rows);
-    if (err == STORE_OK)
-        err = key_tree_cursor_seek(view->rows, start, &m->row, &m->row_found);
+    key_tree_cursor_end_at(view->rows, keys);
+    err = key_tree_cursor_seek(view->rows, keys->start, &m->row, &m->row_found);
     if (err != STORE_OK)
         return kv_err_of_store(err);
     for (size_t i = 0; i < view->memtable_count; i++)
-        m->nodes[i] = node_settle(m, i, memtable_seek(view->memtables[i], start, revision));
+        m->nodes[i] = node_settle(m, i, memtable_seek(view->memtables[i], keys->start, revision));
     m->rows_alone = nodes_are_at_ends(m);
     view->is_walking = true;
     return KV_OK;
+}
+
+uint64_t kv_merge_take_segments(struct kv_merge *m)
+{
+    uint64_t segments = m->segments + key_tree_cursor_take_layers(m->view->rows);
+    m->segments = 0;
+    return segments;
 }
 
 void kv_merge_close(struct kv_merge *m)
@@ -134,6 +147,42 @@ static void first_offer(const struct kv_merge *m, struct first *f, size_t source
     }
 }
 
+struct offer {
+    struct slice key;
+    int64_t revision;
+    size_t source;
+};
+
+/* Keeps the offers sorted by the length of their keys, and otherwise in the order of sources. */
+static void offer_insert(struct offer *offers, size_t count, struct offer offer)
+{
+    for (; count > 0 && offers[count - 1].key.size > offer.key.size; count--)
+        offers[count] = offers[count - 1];
+    offers[count] = offer;
+}
+
+/* Shorter keys are offered first, so no comparison reads more bytes than the winning key has.
+ * Otherwise two sources that wait at long keys would be compared in full at every step. */
+static struct first first_find(const struct kv_merge *m)
+{
+    struct offer offers[KV_MEMTABLES_MAX + 1];
+    size_t count = 0;
+    size_t tree = m->view->memtable_count;
+    for (size_t i = 0; i < tree; i++) {
+        const struct memtable_node *node = m->nodes[i];
+        if (!node)
+            continue;
+        int64_t revision = is_too_new(m, node) ? 0 : memtable_revision(node);
+        offer_insert(offers, count++, (struct offer){ memtable_key(node), revision, i });
+    }
+    if (m->row_found)
+        offer_insert(offers, count++, (struct offer){ m->row.key, m->row.mod.main, tree });
+    struct first f = { .given = 0 };
+    for (size_t i = 0; i < count; i++)
+        first_offer(m, &f, offers[i].source, offers[i].key, offers[i].revision);
+    return f;
+}
+
 /* The same when only the tree is left, which is the usual case: most records are in the store. */
 static enum kv_err row_next(struct kv_merge *m, struct kv_record *ret_record, bool *ret_has_value,
                             bool *ret_found)
@@ -148,6 +197,7 @@ static enum kv_err row_next(struct kv_merge *m, struct kv_record *ret_record, bo
     m->given = m->row_found ? row : 0;
     if (!m->row_found)
         return KV_OK;
+    m->segments += m->row.key.size / KEY_TREE_SEGMENT_BYTES;
     *ret_has_value = false;
     *ret_record = m->row;
     return KV_OK;
@@ -161,21 +211,13 @@ enum kv_err kv_merge_next(struct kv_merge *m, struct kv_record *ret_record, bool
     enum kv_err err = sources_move_on(m);
     if (err != KV_OK)
         return err;
-    struct first f = { .given = 0 };
-    size_t count = m->view->memtable_count;
-    for (size_t i = 0; i < count; i++) {
-        const struct memtable_node *node = m->nodes[i];
-        if (node)
-            first_offer(m, &f, i, memtable_key(node),
-                        is_too_new(m, node) ? 0 : memtable_revision(node));
-    }
-    if (m->row_found)
-        first_offer(m, &f, count, m->row.key, m->row.mod.main);
+    struct first f = first_find(m);
     m->given = f.given;
     *ret_found = f.given != 0;
     if (!*ret_found)
         return KV_OK;
-    *ret_has_value = f.source < count;
+    m->segments += f.key.size / KEY_TREE_SEGMENT_BYTES;
+    *ret_has_value = f.source < m->view->memtable_count;
     if (!*ret_has_value)
         *ret_record = m->row;
     else if (is_too_new(m, m->nodes[f.source]))

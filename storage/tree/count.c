@@ -11,11 +11,11 @@ struct counting {
     bool is_known; /* false: no steps are left */
 };
 
-static bool step_take(struct counting *c)
+static bool steps_take(struct counting *c, uint64_t steps)
 {
-    c->is_known = c->reader->steps_max > 0;
-    if (c->is_known)
-        c->reader->steps_max--;
+    uint64_t *left = &c->reader->steps_max;
+    c->is_known = *left >= steps;
+    *left -= c->is_known ? steps : *left;
     return c->is_known;
 }
 
@@ -32,10 +32,13 @@ static enum store_err keys_walk(struct counting *c, struct slice from,
     struct kv_record record;
     bool found;
     uint64_t live = 0;
+    key_tree_cursor_end_at(c->reader->keys, to);
     enum store_err err = key_tree_cursor_seek(c->reader->keys, from, &record, &found);
-    while (err == STORE_OK && found && live < most && key_interval_reaches(to, record.key)) {
-        if (!step_take(c))
-            return STORE_OK;
+    while (err == STORE_OK) {
+        bool counts = found && live < most && key_interval_reaches(to, record.key);
+        uint64_t layers = key_tree_cursor_take_layers(c->reader->keys);
+        if (!steps_take(c, counts + layers * COUNT_TREE_LAYER_STEPS) || !counts)
+            break;
         live += !record.tombstone;
         if (live < most)
             err = key_tree_cursor_next(c->reader->keys, &record, &found);
@@ -67,7 +70,7 @@ static enum store_err blocks_walk(struct counting *c)
             if (err != STORE_OK)
                 return err;
         }
-        if (!step_take(c))
+        if (!steps_take(c, 1))
             return STORE_OK;
         struct count_row next;
         bool has_next;

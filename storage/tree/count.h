@@ -51,6 +51,8 @@ int count_tree_level_of(struct hash_seed seed, struct slice key);
 
 /* ---- counting ---- */
 
+enum { COUNT_TREE_LAYER_STEPS = 4 }; /* for entering or leaving a layer of a long key */
+
 struct count_tree_reader {
     MDB_cursor *rows;
     struct key_tree_cursor *keys; /* opened at the published revision, one version per key */

@@ -21,6 +21,7 @@
 
 #include <lmdb.h>
 
+#include "storage/memory/key_interval.h"
 #include "storage/memory/record.h"
 #include "storage/tree/err.h"
 
@@ -89,6 +90,15 @@ enum store_err key_tree_cursor_renew(struct key_tree_cursor *c, MDB_txn *txn, in
  * tombstone of revision 0. Otherwise one call may skip any number of such keys. Not for walks with
  * every_version. */
 void key_tree_cursor_show_newer_keys(struct key_tree_cursor *c);
+
+/* From the next seek until the next renewal, the walk ends at a layer that lies wholly beyond the
+ * interval's end, without entering it. Other records beyond the end are still returned. The end is
+ * borrowed; the start is ignored. */
+void key_tree_cursor_end_at(struct key_tree_cursor *c, const struct key_interval *keys);
+
+/* Returns how many layers the cursor has entered or left since the last call or renewal. Each
+ * costs a search, and one long key has thousands. */
+uint64_t key_tree_cursor_take_layers(struct key_tree_cursor *c);
 
 /* Finds the first record whose key is at or after `key`. */
 enum store_err key_tree_cursor_seek(struct key_tree_cursor *c, struct slice key,

@@ -22,7 +22,10 @@ struct key_tree_cursor {
     uint64_t *layers;
     uint8_t *key;
     size_t depth;
-    size_t depth_max; /* capacity of both arrays */
+    size_t depth_max;         /* capacity of both arrays */
+    struct key_interval keys; /* only its end counts */
+    size_t end_depth;         /* leading segments of `key` that the end begins with, too */
+    uint64_t layers_moved;
     /* The row at the cursor; views into the map. */
     bool at_end;
     struct slice row_key;
@@ -68,6 +71,7 @@ enum store_err key_tree_cursor_open(MDB_txn *txn, MDB_dbi dbi, int64_t revision,
     c->revision = revision;
     c->every_version = every_version;
     c->at_end = true;
+    c->keys.end_is_open = true;
     enum store_err err = STORE_E_NOMEM;
     if (!cursor_grow(c))
         goto out;
@@ -91,6 +95,8 @@ enum store_err key_tree_cursor_renew(struct key_tree_cursor *c, MDB_txn *txn, in
     c->shows_newer_keys = false;
     c->is_past_key = false;
     c->at_end = true;
+    c->keys.end_is_open = true;
+    c->layers_moved = 0;
     return store_err_of_mdb(mdb_cursor_renew(txn, c->rows));
 }
 
@@ -98,6 +104,18 @@ void key_tree_cursor_show_newer_keys(struct key_tree_cursor *c)
 {
     ASSERT(!c->every_version);
     c->shows_newer_keys = true;
+}
+
+void key_tree_cursor_end_at(struct key_tree_cursor *c, const struct key_interval *keys)
+{
+    c->keys = *keys;
+}
+
+uint64_t key_tree_cursor_take_layers(struct key_tree_cursor *c)
+{
+    uint64_t layers = c->layers_moved;
+    c->layers_moved = 0;
+    return layers;
 }
 
 void key_tree_cursor_close(struct key_tree_cursor *c)
@@ -193,6 +211,24 @@ static bool layer_push(struct key_tree_cursor *c, uint64_t child, const uint8_t 
     return true;
 }
 
+/* The rest of the end below the current layer. False: the whole layer lies before the end. */
+static bool end_in_layer(const struct key_tree_cursor *c, struct slice *ret_rest)
+{
+    if (c->keys.end_is_open || c->end_depth < c->depth)
+        return false;
+    size_t above = c->depth * KEY_TREE_SEGMENT_BYTES;
+    *ret_rest =
+        above == 0 ? c->keys.end : slice_of(c->keys.end.data + above, c->keys.end.size - above);
+    return true;
+}
+
+/* The row names a layer. Compares one segment only, or a descent would take quadratic time. */
+static bool layer_is_beyond_end(const struct key_tree_cursor *c)
+{
+    struct slice rest;
+    return end_in_layer(c, &rest) && slice_compare(c->place.segment, rest) >= 0;
+}
+
 /* The row names a layer: moves into it, before its first row. */
 static enum store_err layer_enter(struct key_tree_cursor *c)
 {
@@ -200,8 +236,13 @@ static enum store_err layer_enter(struct key_tree_cursor *c)
     enum store_err err = key_tree_child(c->row_key, c->row, layer_now(c), &child);
     if (err != STORE_OK)
         return err;
+    struct slice rest;
+    bool follows_end = end_in_layer(c, &rest) && rest.size >= KEY_TREE_SEGMENT_BYTES &&
+                       memcmp(rest.data, c->place.segment.data, KEY_TREE_SEGMENT_BYTES) == 0;
     if (!layer_push(c, child, c->place.segment.data))
         return STORE_E_NOMEM;
+    c->end_depth += follows_end;
+    c->layers_moved++;
     return STORE_OK;
 }
 
@@ -210,6 +251,9 @@ static enum store_err layer_leave(struct key_tree_cursor *c)
 {
     ASSERT(c->depth > 0);
     c->depth--;
+    if (c->end_depth > c->depth)
+        c->end_depth = c->depth;
+    c->layers_moved++;
     struct key_tree_position p = { .layer = layer_now(c),
                                    .rest = slice_of(c->key + c->depth * KEY_TREE_SEGMENT_BYTES,
                                                     KEY_TREE_SEGMENT_BYTES + 1) };
@@ -301,6 +345,11 @@ static enum store_err settle(struct key_tree_cursor *c, struct kv_record *ret_re
             }
             err = layer_leave(c);
         } else if (c->place.kind == KEY_TREE_LAYER) {
+            if (layer_is_beyond_end(c)) {
+                *ret_found = false;
+                c->at_end = true;
+                return STORE_OK;
+            }
             err = layer_enter(c);
             if (err == STORE_OK)
                 err = row_seek_record(c, slice_of(NULL, 0), INT64_MAX);
@@ -344,6 +393,7 @@ enum store_err key_tree_cursor_seek(struct key_tree_cursor *c, struct slice key,
 {
     struct key_tree_position p = key_tree_start(key);
     c->depth = 0;
+    c->end_depth = 0;
     c->at_end = true;
     c->is_past_key = false;
     while (!key_tree_is_last_segment(&p)) {

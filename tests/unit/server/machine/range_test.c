@@ -292,6 +292,23 @@ Test(range, a_page_costs_a_page)
     }
 }
 
+/* What the model's long keys add to one step for the range and one for each live key. */
+static uint64_t steps_of_long_keys(const Etcdserverpb__RangeRequest *r)
+{
+    struct key_range keys = key_range_of(r->key, r->range_end);
+    struct kv_range range = range_of_keys(&keys, kv_model_revision(model));
+    struct kv_cursor *cursor;
+    uint64_t steps = 0;
+    cr_assert_eq(kv_cursor_open(view, &range, &arena, &cursor), KV_OK);
+    for (bool found = true; found;) {
+        struct kv_record record;
+        cr_assert_eq(kv_cursor_next(cursor, &record, &found), KV_OK);
+        steps += kv_cursor_take_steps(cursor) + (found && record.tombstone);
+    }
+    kv_cursor_close(cursor);
+    return steps;
+}
+
 Test(range, steps_and_memory_are_bounded)
 {
     Etcdserverpb__RangeRequest *r = make_range(&arena, "\x01", MAKE_OPEN);
@@ -300,12 +317,14 @@ Test(range, steps_and_memory_are_bounded)
     cr_assert_gt(total, 4);
     Etcdserverpb__RangeResponse *got;
     enum etcd_error error;
-    for (uint64_t steps = 0; steps <= total + 1; steps++) {
+    for (uint64_t steps = 0; steps <= total; steps++) {
         struct range_context c = context();
         c.steps_max = steps;
-        cr_assert_eq(run(c, r, &got, &error), steps <= total ? RANGE_TOO_LONG : RANGE_DONE);
+        cr_assert_eq(run(c, r, &got, &error), RANGE_TOO_LONG);
     }
     struct range_context c = context();
+    c.steps_max = total + 1 + steps_of_long_keys(r);
+    cr_assert_eq(run(c, r, &got, &error), RANGE_DONE);
     c.steps_max = 0;
     cr_assert_eq(run(c, make_range(&arena, "a", NULL), &got, &error), RANGE_TOO_LONG);
     for (size_t bytes = 0; bytes < 64 << 10; bytes += 500) {
