@@ -176,8 +176,11 @@ static enum audit_limit limit_at_end(const struct api_call *call, enum grpc_stat
     if (is_login(call->method))
         return call->audit.error == ETCD_E_AUTH_FAILED ? AUDIT_LIMIT_PASSWORD
                                                        : AUDIT_LIMIT_ANONYMOUS;
+    /* A lock may be denied after it has granted a lease, of which this is the only record. */
+    bool records_write = call->audit.may_have_written &&
+                         call->services->options.audit_level >= level_of(call->method);
     bool handler_denied =
-        (call->method->traits & API_CHECKS_ITSELF) &&
+        (call->method->traits & API_CHECKS_ITSELF) && !records_write &&
         (is_denied(call->method, status, call->audit.error) || caller_is_no_user(call));
     return call->audit.is_authorized && !handler_denied ? AUDIT_UNLIMITED
                                                         : limit_of(api_call_user(call));

@@ -61,6 +61,7 @@ struct api_call {
         enum etcd_error error;   /* that api_call_finish was given */
         bool is_authorized;      /* its handler ran, and not for an anonymous caller */
         bool was_proposed;       /* set by handlers whose requests nest puts or deletes */
+        bool may_have_written;   /* one of its inner calls has succeeded */
         uint64_t reserved_bytes; /* charged as BUDGET_AUDIT_BYTES */
     } audit;
 

@@ -21,14 +21,12 @@ void inner_close(struct inner_call *inner)
 }
 
 /* etcd's handlers pass on the error text of their client, without its code (v3lock/lock.go).
- * The audit log still needs the error, to rate-limit denials. It must not suppress the record of a
- * call that has already written. */
+ * The audit log still needs the error, to record and rate-limit denials. */
 static void fail(struct inner_call *inner, struct slice text)
 {
     char message[ERROR_TEXT_BYTES_MAX];
     snprintf(message, sizeof message, "%.*s", (int)text.size, (const char *)text.data);
-    if (!inner->has_answered)
-        inner->outer->audit.error = etcd_error_of_text(text);
+    inner->outer->audit.error = etcd_error_of_text(text);
     api_call_abort_unknown(inner->outer, message);
 }
 
@@ -52,7 +50,7 @@ static bool deliver(struct inner_call *inner, struct slice message)
     const ProtobufCMessage *answer = pb_arena_unpack(&arena, inner->method->response, message);
     const char *error = answer ? watch_refusal(answer) : etcd_error_text(ETCD_E_RESPONSE_TOO_LARGE);
     if (!error) {
-        inner->has_answered = true;
+        inner->outer->audit.may_have_written = true;
         if (!is_stream)
             grpc_local_close(&inner->local); /* the status that follows is OK */
         goes_on = inner->fn(inner->owner, answer) && is_stream;

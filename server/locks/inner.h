@@ -17,7 +17,6 @@ struct inner_call {
     struct grpc_local local;
     struct api_call *outer;
     const struct api_method *method;
-    bool has_answered; /* an inner call has succeeded, and may have written */
     bool (*fn)(void *owner, const ProtobufCMessage *answer);
     void *owner;
 };

@@ -67,7 +67,8 @@ def test_lines_name_the_user(tmp_path):
                 lock(b"\x0a\x04mine", timeout=DEADLINE_S, metadata=ann.metadata)
             wait_until(lambda: events(log, "/Lock"))
         node.stop()
-    assert events(log, "/Lock")[0]["user"] == "ann"
+    denied = events(log, "/Lock")[0]  # after its lease was granted
+    assert (denied["user"], denied["error"]) == ("ann", DENIED[1])
     refused = events(log, "/Txn")[0]
     assert (refused["user"], refused["code"]) == ("ann", "PermissionDenied")
 
