@@ -100,6 +100,7 @@ struct io_ops {
      * jump: use it only for people and logs. */
     uint64_t (*now_ms)(struct io *io);
     uint64_t (*now_us)(struct io *io); /* read anew at each call, for measuring */
+    uint64_t (*cpu_us)(struct io *io); /* the calling thread's CPU time; costs a system call */
     uint64_t (*wall_ms)(struct io *io);
     uint64_t (*page_waits)(struct io *io); /* how often the calling thread has waited for a disk
                                             * because a page that it touched was not in memory */

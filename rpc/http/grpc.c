@@ -33,11 +33,21 @@ bool grpc_call_is_inner(const struct grpc_call *call)
     return call->is_inner;
 }
 
+size_t grpc_call_data_step(const struct http2_stream *s)
+{
+    const struct grpc_call *call = (const struct grpc_call *)s;
+    if (s->finished || !call->type_is_ours || !call->method || !call->method->client_streams)
+        return SIZE_MAX;
+    if (call->prefix.count < GRPC_PREFIX_BYTES)
+        return (size_t)GRPC_PREFIX_BYTES - call->prefix.count;
+    size_t message_bytes = grpc_prefix_message_bytes(&call->prefix);
+    return message_bytes > call->in.size ? message_bytes - call->in.size : 1;
+}
+
 bool grpc_call_identify(struct grpc_call *call)
 {
     struct grpc_server *server = call->server;
-    enum grpc_caller caller =
-        grpc_identify(server, call->stream.session->conn, call->metadata.authorization);
+    enum grpc_caller caller = grpc_identify(server, call->stream.session->conn, &call->metadata);
     if (caller == GRPC_CALLER_KNOWN)
         call->anonymous_until_ms = 0;
     else if (call->anonymous_until_ms == 0)

@@ -53,6 +53,7 @@ struct http1_env;
 struct grpc_metadata {
     struct slice authorization; /* the token, from "token" or else "authorization"; or empty */
     bool has_leader;            /* "hasleader: true": refuse the call if there is no leader */
+    bool is_token_rejected;     /* it can never become valid, so it need not be verified again */
 };
 
 struct grpc_method {
@@ -70,9 +71,9 @@ struct grpc_options {
     size_t method_count;
     void *owner; /* the handlers' first argument */
     /* Returns the caller's tier, and in *ret_name the user, or nothing to budget by source address.
-     * token and cert_name are as in grpc_metadata and grpc_call_cert_name. This only decides who
-     * pays; it grants no access. NULL: everyone is BUDGET_USER. */
-    enum budget_tier (*identify)(void *owner, struct slice token, const char *cert_name,
+     * cert_name is as in grpc_call_cert_name. This only decides who pays; it grants no access. It
+     * may set metadata->is_token_rejected. NULL: everyone is BUDGET_USER. */
+    enum budget_tier (*identify)(void *owner, struct grpc_metadata *metadata, const char *cert_name,
                                  struct slice *ret_name);
     /* Runs when a call of one of the methods ends, however that comes; may be NULL.
      * grpc_call_owner still works. */

@@ -108,6 +108,9 @@ extern const struct http2_events grpc_stream_events;
 /* Ends a call from the server's side. If a handler holds the call, the handler is told. */
 void grpc_call_reject(struct grpc_call *call, const struct http2_refusal *refusal);
 
+/* As http2_events.data_step. */
+size_t grpc_call_data_step(const struct http2_stream *s);
+
 /* Count the begin and the end of the call for its method. */
 void grpc_call_count_begin(struct grpc_call *call);
 void grpc_call_count_end(struct grpc_call *call, enum grpc_status status);
@@ -127,7 +130,8 @@ enum grpc_caller {
 };
 
 /* Charges the connection to the principal whose credentials these are. */
-enum grpc_caller grpc_identify(struct grpc_server *server, struct conn *c, struct slice token);
+enum grpc_caller grpc_identify(struct grpc_server *server, struct conn *c,
+                               struct grpc_metadata *metadata);
 
 /* The same for a call, which gets a deadline if it is anonymous. False: over budget. */
 bool grpc_call_identify(struct grpc_call *call);

@@ -76,7 +76,8 @@ void grpc_local_half_close(struct grpc_local *l)
 
 bool grpc_local_identify(struct grpc_server *server, struct conn *c, struct slice token)
 {
-    bool fits = grpc_identify(server, c, token) != GRPC_CALLER_OVER_BUDGET;
+    struct grpc_metadata metadata = { .authorization = token };
+    bool fits = grpc_identify(server, c, &metadata) != GRPC_CALLER_OVER_BUDGET;
     server->counters.calls_refused += !fits;
     return fits;
 }

@@ -688,6 +688,7 @@ const struct http2_events grpc_stream_events = {
     .header = on_header,
     .headers_end = on_headers_end,
     .data = on_data,
+    .data_step = grpc_call_data_step,
     .request_end = on_request_end,
     .dropped = on_dropped,
     .settle = on_settle,

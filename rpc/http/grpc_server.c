@@ -84,14 +84,15 @@ static const struct conn_events conn_events = {
 
 /* ---- principals ---- */
 
-enum grpc_caller grpc_identify(struct grpc_server *server, struct conn *c, struct slice token)
+enum grpc_caller grpc_identify(struct grpc_server *server, struct conn *c,
+                               struct grpc_metadata *metadata)
 {
     const struct grpc_options *o = &server->options;
     struct slice name = slice_of(NULL, 0);
     if (c->kind & CONN_CONTROL)
         return GRPC_CALLER_KNOWN;
     enum budget_tier tier =
-        o->identify ? o->identify(o->owner, token, wire_user(&c->stream), &name) : BUDGET_USER;
+        o->identify ? o->identify(o->owner, metadata, wire_user(&c->stream), &name) : BUDGET_USER;
     if (tier == BUDGET_ANONYMOUS)
         return GRPC_CALLER_ANONYMOUS;
     uint64_t id = name.size > 0 ? budget_id_of(&server->conns.budget, name) : c->address;

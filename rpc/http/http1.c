@@ -315,10 +315,12 @@ static bool line_is_strict(struct session *s, struct slice line)
 /* Takes the next piece of the body, or the next line, or as much of either as has arrived. */
 static struct slice piece_take(const struct session *s, struct slice *bytes)
 {
-    size_t size = bytes->size;
+    const struct http1 *h = &s->http1;
+    size_t step = h->handler ? h->handler->message_bytes_min : 0;
+    size_t size = step > 0 && step < bytes->size ? step : bytes->size;
     if (s->body_bytes_left > 0) {
         size = s->body_bytes_left < size ? (size_t)s->body_bytes_left : size;
-    } else {
+    } else if (!h->websocket) {
         const uint8_t *end = memchr(bytes->data, '\n', size);
         size = end ? (size_t)(end - bytes->data) + 1 : size;
     }
@@ -331,13 +333,12 @@ static struct slice piece_take(const struct session *s, struct slice *bytes)
  * its own, acts on them, and llhttp never sees the next request before its turn. */
 static void parse(struct http1 *h, struct slice *bytes)
 {
-    if (h->websocket) {
-        websocket_recv(h->websocket, *bytes);
-        bytes->size = 0;
-        return;
-    }
     struct session *s = session_of(h);
     struct slice piece = piece_take(s, bytes);
+    if (h->websocket) {
+        websocket_recv(h->websocket, piece);
+        return;
+    }
     bool is_body = s->body_bytes_left > 0;
     s->body_bytes_left -= is_body ? piece.size : 0;
     s->line_bytes = is_body ? 0 : s->line_bytes + piece.size;
@@ -348,21 +349,33 @@ static void parse(struct http1 *h, struct slice *bytes)
         refuse_bytes(h, too_long);
 }
 
+static bool takes_bytes(const struct http1 *h)
+{
+    return !h->request_ended && !h->ends && !h->conn->ending;
+}
+
 size_t http1_recv(struct http1 *h, struct slice bytes)
 {
     size_t size = bytes.size;
-    h->step_bytes = h->is_open ? h->step_bytes + bytes.size : 0;
+    bool was_open = h->is_open;
+    while (bytes.size > 0 && takes_bytes(h)) {
+        parse(h, &bytes);
+        if (bytes.size > 0 && h->is_open && conn_must_yield(h->conn))
+            break;
+    }
+    size_t taken = size - bytes.size;
+    h->step_bytes = was_open ? h->step_bytes + taken : 0;
     if (h->step_bytes >= HTTP1_STEP_BYTES) {
         h->step_bytes = 0;
         h->since_ms = conn_now_ms(h->conn);
     }
-    while (bytes.size > 0 && !h->request_ended && !h->ends && !h->conn->ending)
-        parse(h, &bytes);
+    if (bytes.size == 0 || takes_bytes(h))
+        return taken;
     /* The next request waits in the connection's backlog, unless there is to be none. */
-    if (h->ends || h->is_last || bytes.size == 0)
+    if (h->ends || h->is_last)
         return size;
     conn_suspend_input(h->conn);
-    return size - bytes.size;
+    return taken;
 }
 
 /* ---- a session ---- */

@@ -52,6 +52,10 @@ struct http1_handler {
     void (*fill)(struct http1 *h, struct buffer *out);
     /* The answer was sent, or never will be. */
     void (*closed)(struct http1 *h);
+    /* If the body is a stream of messages: the length of the shortest. The body then comes in
+     * pieces of at most that size, so that the connection can yield after each message. Otherwise
+     * 0. */
+    size_t message_bytes_min;
 };
 
 /* What the sessions of one server share. */

@@ -1,6 +1,7 @@
 #include <stdlib.h>
 
 #include "base/assert.h"
+#include "base/bytes.h"
 #include "rpc/http/http2_internal.h"
 
 enum {
@@ -239,6 +240,7 @@ static bool is_after_end(const struct http2 *h, int32_t id)
 static int on_begin_frame(nghttp2_session *ng, const nghttp2_frame_hd *hd, void *owner)
 {
     struct http2 *h = owner;
+    h->data_id = hd->type == NGHTTP2_DATA ? hd->stream_id : 0;
     if (h->current && h->current->id == hd->stream_id)
         return 0;
     if (hd->type == NGHTTP2_HEADERS && is_after_end(h, hd->stream_id))
@@ -355,30 +357,62 @@ bool http2_charge_session(struct http2 *h)
     return false;
 }
 
-size_t http2_recv(struct http2 *h, struct slice bytes)
+static size_t data_step(struct http2 *h, int32_t id)
 {
-    /* A frame of nine bytes can complete a buffered request of megabytes. So while there are such
-     * requests, the connection gets to look at the clock after every frame. */
-    if (conn_account(h->conn)->held[BUDGET_REQUEST_BYTES] > CONN_PIECE_BYTES &&
-        bytes.size > http2_resets_one_frame(&h->resets))
-        bytes.size = http2_resets_one_frame(&h->resets);
-    size_t size = bytes.size;
+    const struct http2_stream *s = id != 0 ? stream_of(h, id) : NULL;
+    return s && !s->is_dropped ? h->env->options.events->data_step(s) : SIZE_MAX;
+}
+
+/* The length of the next step: it ends with the current frame, or earlier with a message. */
+static size_t step_size(struct http2 *h, struct slice bytes)
+{
+    enum { TYPE_AT = 3, STREAM_AT = 5 };
+    if (h->resets.left > 0) {
+        size_t step = data_step(h, h->data_id);
+        return step < h->resets.left ? step : h->resets.left;
+    }
+    if (!http2_resets_is_between_frames(&h->resets) || bytes.size < HTTP2_FRAME_HEAD_BYTES)
+        return 1;
+    size_t payload = get_be32(bytes.data) >> 8;
+    int32_t id = (int32_t)(get_be32(bytes.data + STREAM_AT) & INT32_MAX);
+    size_t step = bytes.data[TYPE_AT] == NGHTTP2_DATA ? data_step(h, id) : SIZE_MAX;
+    return HTTP2_FRAME_HEAD_BYTES + (step < payload ? step : payload);
+}
+
+/* Consumes one step of *bytes. Returns nghttp2's error if negative. */
+static ssize_t step_recv(struct http2 *h, struct slice *bytes)
+{
+    size_t size = step_size(h, *bytes);
+    struct slice step = slice_of(bytes->data, size < bytes->size ? size : bytes->size);
+    *bytes = slice_of(bytes->data + step.size, bytes->size - step.size);
     ssize_t taken = 0;
-    while (taken >= 0) {
+    while (taken >= 0 && step.size > 0) {
         int32_t last_id = nghttp2_session_get_last_proc_stream_id(h->ng);
-        struct slice part = http2_resets_next(&h->resets, &bytes, last_id);
+        struct slice part = http2_resets_next(&h->resets, &step, last_id);
         if (part.size == 0)
             break;
         taken = nghttp2_session_mem_recv(h->ng, part.data, part.size);
         if (taken >= 0)
             taken = on_passed_over(h);
     }
+    return taken;
+}
+
+size_t http2_recv(struct http2 *h, struct slice bytes)
+{
+    size_t size = bytes.size;
+    ssize_t taken = 0;
+    while (taken >= 0 && bytes.size > 0) {
+        taken = step_recv(h, &bytes);
+        if (bytes.size > 0 && conn_must_yield(h->conn))
+            break;
+    }
     h->env->options.events->settle(h->env->options.owner);
     if (taken < 0)
         conn_fail(h->conn, taken == NGHTTP2_ERR_NOMEM ? CONN_END_NOMEM : CONN_END_BROKEN);
     else
         IGNORE(http2_charge_session(h), "it has ended the connection");
-    return size;
+    return size - bytes.size;
 }
 
 void http2_shutdown(struct http2 *h)

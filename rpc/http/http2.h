@@ -92,6 +92,8 @@ struct http2_events {
     bool (*header)(struct http2_stream *s, struct slice name, struct slice value);
     void (*headers_end)(struct http2_stream *s);
     void (*data)(struct http2_stream *s, struct slice bytes);
+    /* How many more bytes of data complete at most one message; at least 1. */
+    size_t (*data_step)(const struct http2_stream *s);
     void (*request_end)(struct http2_stream *s);
     /* The stream is malformed. No more of its request follows. */
     void (*dropped)(struct http2_stream *s);
@@ -132,6 +134,7 @@ struct http2 {
     struct http2_env *env;
     void (*woken)(struct http2 *h); /* for grpc_local.h: there is an answer; or NULL */
     nghttp2_session *ng;
+    int32_t data_id; /* the stream of the DATA frame being received; 0: it is another frame */
     struct http2_resets resets;
     struct http2_memory memory;
     uint64_t memory_charged_bytes;

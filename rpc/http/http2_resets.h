@@ -33,10 +33,10 @@ static inline struct http2_resets http2_resets_begin(void)
     return (struct http2_resets){ .left = HTTP2_PREFACE_BYTES };
 }
 
-/* A number of the next bytes in which at most one frame ends. */
-static inline size_t http2_resets_one_frame(const struct http2_resets *r)
+/* Whether the next byte is the first of a frame. */
+static inline bool http2_resets_is_between_frames(const struct http2_resets *r)
 {
-    return r->left > 0 ? r->left : (size_t)HTTP2_FRAME_HEAD_BYTES;
+    return r->left == 0 && r->skip == 0 && r->filled == 0;
 }
 
 /* Takes the next bytes for the session off bytes; they are valid until the next call. Empty: there

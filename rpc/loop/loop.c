@@ -37,6 +37,12 @@ static uint64_t loop_now_ms(struct io *io)
     return l->now_ms;
 }
 
+static uint64_t loop_cpu_us(struct io *io)
+{
+    (void)io;
+    return clock_us(CLOCK_THREAD_CPUTIME_ID);
+}
+
 static uint64_t loop_now_us(struct io *io)
 {
     (void)io;
@@ -85,6 +91,7 @@ static uint64_t loop_page_waits(struct io *io)
 static const struct io_ops loop_ops = {
     .now_ms = loop_now_ms,
     .now_us = loop_now_us,
+    .cpu_us = loop_cpu_us,
     .page_waits = loop_page_waits,
     .wall_ms = loop_wall_ms,
     .random = loop_random,

@@ -5,7 +5,8 @@
  *
  * Input is processed at once while the turn has time left for the connection's pool (budget.h).
  * Otherwise it waits in the connection's backlog, and principals take turns, CONN_PIECE_BYTES at a
- * time. So however expensive a client's requests are, the loop soon gets to peers and to other
+ * time. Within such a piece, the session checks conn_must_yield after every request or message. So
+ * input overruns its time by at most one handler, and the loop soon gets to peers and to other
  * clients (I10).
  *
  * A connection is anonymous until its session identifies it. When anonymous connections hold more
@@ -47,7 +48,7 @@ enum {
     /* Each may take 200 KiB. Handshakes that wait for a thread do not count, so honest clients
      * only get there if a round trip takes as long as this many signatures. */
     CONN_HANDSHAKES_MAX = 1024,
-    CONN_PIECE_BYTES = 2048, /* of input, between two looks at the clock */
+    CONN_PIECE_BYTES = 2048, /* the most input that a connection processes at a time */
     /* The time per turn for input that has just arrived, and as much again for backlogs. */
     CONN_ANONYMOUS_US = 1000,
     CONN_AUTHENTICATED_US = 4000,
@@ -83,7 +84,7 @@ struct conn_events {
     /* The client's protocol is known: c->protocol is HTTP/2 or HTTP/1.1. False: no memory. */
     bool (*open)(struct conn *c);
     /* Returns how many bytes the session has consumed; the rest is offered again. It must consume
-     * some, unless it calls conn_suspend_input. */
+     * some, unless it calls conn_suspend_input, and must stop when conn_must_yield says so. */
     size_t (*bytes)(struct conn *c, struct slice bytes);
     /* There is room in the out buffer. False: the session has called conn_fail. */
     bool (*pump)(struct conn *c);
@@ -109,14 +110,18 @@ struct conn_spare;
 
 /* The time that one pool's input has taken. */
 struct conn_clock {
-    uint64_t spent_us;  /* in this turn */
-    uint64_t resume_ms; /* no input is processed before */
+    uint64_t spent_us;       /* in this turn */
+    uint64_t descheduled_us; /* the part of spent_us in which the process did not run */
+    uint64_t resume_ms;      /* no input is processed before */
 };
 
 struct conn_set {
     struct conn_options options;
     struct budget budget; /* the owner sets the limits of what its sessions charge */
     struct conn_clock clocks[BUDGET_POOL_COUNT];
+    uint64_t yield_us;    /* when the time for the current piece of input ends */
+    uint64_t cpu_us;      /* a recent reading of the loop's CPU time */
+    uint64_t cpu_read_us; /* when it was taken */
     struct timer backlog_timer;
     struct list resting;       /* authenticated principals with a backlog and a resume_ms */
     uint64_t resting_until_ms; /* the earliest of these */
@@ -197,6 +202,14 @@ void conn_set_release(struct conn_set *set, size_t count);
 /* Between these two calls the session gets no bytes; they wait in the backlog. */
 void conn_suspend_input(struct conn *c);
 void conn_resume_input(struct conn *c);
+
+/* Only during events->bytes: whether the time for this input is used up. The session checks this
+ * between steps, each of which completes at most one request head or message. */
+static inline bool conn_must_yield(const struct conn *c)
+{
+    struct io *io = c->set->options.io;
+    return io->ops->now_us(io) >= c->set->yield_us;
+}
 
 static inline struct budget_account *conn_account(struct conn *c)
 {

@@ -159,13 +159,32 @@ static bool takes_input(const struct conn *c)
     return !c->ending && !c->paused && !c->is_full;
 }
 
-/* One piece can complete a request that takes far longer than the quantum. Whoever caused that sits
- * out as long as it has run, and so gets at most half of the loop. */
-static uint64_t rest_until_ms(const struct conn_set *set, uint64_t spent_us)
+/* One handler can take far longer than the quantum. Whoever caused that rests for as long as it has
+ * run, and so gets at most half of the loop. io_now_ms still shows the start of the turn. */
+static uint64_t rest_until_ms(const struct conn_set *set, const struct conn_clock *clock)
 {
-    enum { REST_MS_MAX = 200 };             /* the process may merely have been descheduled */
-    uint64_t rest_ms = 2 * spent_us / 1000; /* the clock shows the start of the turn */
-    return io_now_ms(set->options.io) + (rest_ms < REST_MS_MAX ? rest_ms : REST_MS_MAX);
+    return io_now_ms(set->options.io) + (2 * clock->spent_us - clock->descheduled_us) / 1000;
+}
+
+/* Reading the CPU time is too slow to do for every piece, so it is only accurate to this much. */
+enum { CPU_SAMPLE_US = 100 * 1000 };
+
+static void cpu_sample(struct conn_set *set, uint64_t now_us)
+{
+    if (now_us - set->cpu_read_us < CPU_SAMPLE_US)
+        return;
+    set->cpu_us = set->options.io->ops->cpu_us(set->options.io);
+    set->cpu_read_us = now_us;
+}
+
+/* A client must not rest for a minute because the machine was paused during its request. */
+static uint64_t descheduled_us(const struct conn_set *set, uint64_t spent_us)
+{
+    if (spent_us <= CPU_SAMPLE_US)
+        return 0;
+    uint64_t ran_us = set->options.io->ops->cpu_us(set->options.io) - set->cpu_us;
+    ran_us = ran_us > CPU_SAMPLE_US ? ran_us : CPU_SAMPLE_US;
+    return spent_us > ran_us ? spent_us - ran_us : 0;
 }
 
 /* `pool` has granted the time. If the piece has identified the connection, its principal pays as
@@ -175,9 +194,10 @@ static void time_charge(struct conn *c, enum budget_pool_id pool, uint64_t spent
     struct budget_principal *p = conn_account(c)->principal;
     struct conn_clock *clock = &c->set->clocks[pool];
     clock->spent_us += spent_us;
+    clock->descheduled_us += descheduled_us(c->set, spent_us);
     if (spent_us > 2 * CONN_AUTHENTICATED_US && pool_of(c) == BUDGET_POOL_AUTHENTICATED &&
         p->pool->holders[BUDGET_CONNECTIONS] > 1)
-        p->resume_ms = rest_until_ms(c->set, clock->spent_us);
+        p->resume_ms = rest_until_ms(c->set, clock);
 }
 
 static bool is_resting(const struct conn *c)
@@ -186,12 +206,15 @@ static bool is_resting(const struct conn *c)
     return resume_ms != 0 && resume_ms > conn_now_ms(c);
 }
 
-/* Hands the start of `bytes` to the session, and returns how much it has consumed. */
-static size_t process_piece(struct conn *c, struct slice bytes)
+/* Hands the start of `bytes` to the session, and returns how much it has consumed. The session
+ * yields once its pool has spent `until_us` in this turn. */
+static size_t process_piece(struct conn *c, struct slice bytes, uint64_t until_us)
 {
     struct io *io = c->set->options.io;
     enum budget_pool_id pool = pool_of(c);
     uint64_t began_us = io->ops->now_us(io);
+    cpu_sample(c->set, began_us);
+    c->set->yield_us = began_us + until_us - c->set->clocks[pool].spent_us;
     if (bytes.size > CONN_PIECE_BYTES)
         bytes.size = CONN_PIECE_BYTES;
     size_t taken = bytes.size;
@@ -250,7 +273,7 @@ static void backlog_add(struct conn *c, struct slice bytes)
         backlog_wake(c->set);
 }
 
-static void backlog_process_piece(struct conn *c)
+static void backlog_process_piece(struct conn *c, uint64_t until_us)
 {
     struct budget_account *account = conn_account(c);
     if (!takes_input(c))
@@ -261,7 +284,7 @@ static void backlog_process_piece(struct conn *c)
             c->set->resting_until_ms = account->principal->resume_ms;
         return;
     }
-    c->backlog_done_bytes += process_piece(c, backlog_of(c));
+    c->backlog_done_bytes += process_piece(c, backlog_of(c), until_us);
     if (c->ending)
         return;
     if (backlog_of(c).size > 0) {
@@ -284,7 +307,7 @@ void conn_set_on_backlog_timer(void *owner)
         struct budget_account *account;
         while (has_time(set, pool, until_us) &&
                (account = budget_next(&set->budget, pool, BUDGET_QUEUE_INPUT)))
-            backlog_process_piece(LIST_ENTRY(account, struct conn, usage.account));
+            backlog_process_piece(LIST_ENTRY(account, struct conn, usage.account), until_us);
     }
 }
 
@@ -293,9 +316,9 @@ void conn_set_input_turn_end(struct conn_set *set)
 {
     struct conn_clock *anonymous = &set->clocks[BUDGET_POOL_ANONYMOUS];
     if (anonymous->spent_us >= CONN_ANONYMOUS_US)
-        anonymous->resume_ms = rest_until_ms(set, anonymous->spent_us);
+        anonymous->resume_ms = rest_until_ms(set, anonymous);
     for (size_t pool = 0; pool < BUDGET_POOL_COUNT; pool++)
-        set->clocks[pool].spent_us = 0;
+        set->clocks[pool].spent_us = set->clocks[pool].descheduled_us = 0;
     backlog_wake(set);
 }
 
@@ -313,7 +336,7 @@ static void conn_on_bytes(struct conn *c, struct slice bytes)
     c->received_ms = conn_now_ms(c);
     c->set->options.counters->received_bytes += bytes.size;
     while (bytes.size > 0 && takes_input(c) && may_process_now(c)) {
-        size_t taken = process_piece(c, bytes);
+        size_t taken = process_piece(c, bytes, quantum_us(pool_of(c)));
         bytes = slice_of(bytes.data + taken, bytes.size - taken);
     }
     if (bytes.size == 0 || c->ending)

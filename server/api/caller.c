@@ -39,19 +39,39 @@ static struct slice token_of(const struct api_call *call)
     return without_scheme(grpc_call_metadata(call->grpc)->authorization);
 }
 
-enum budget_tier caller_tier(void *services, struct slice token, const char *cert_name,
+/* The verdict stays with the call, so a client cannot make it expire by sending other tokens. */
+static void token_screen(struct services *s, struct grpc_metadata *metadata)
+{
+    struct slice token = without_scheme(metadata->authorization);
+    if (token.size > 0 && !metadata->is_token_rejected)
+        metadata->is_token_rejected = sessions_is_permanently_invalid(&s->sessions, token);
+}
+
+static const struct session *session_of(struct services *s, const struct auth_status *auth,
+                                        const struct grpc_metadata *metadata)
+{
+    struct slice token = without_scheme(metadata->authorization);
+    if (token.size == 0 || metadata->is_token_rejected)
+        return NULL;
+    return sessions_find(&s->sessions, auth, token);
+}
+
+enum budget_tier caller_tier(void *services, struct grpc_metadata *metadata, const char *cert_name,
                              struct slice *ret_name)
 {
     struct services *s = services;
-    if (!node_auth_is_known(s->options.node))
+    if (!node_auth_is_known(s->options.node)) {
+        /* Verify now, on the connection's time: the waiting calls will all resume in one turn. */
+        token_screen(s, metadata);
         return cert_name ? BUDGET_USER : BUDGET_ANONYMOUS;
+    }
     struct users *users = machine_users(node_machine(s->options.node));
     const struct auth_status *auth = users_auth(users);
     if (!auth->is_enabled)
         return BUDGET_USER;
-    token = without_scheme(token);
-    const struct session *session =
-        token.size > 0 ? sessions_find(&s->sessions, auth, token) : NULL;
+    const struct session *session = session_of(s, auth, metadata);
+    if (!session)
+        token_screen(s, metadata);
     if (!session && !cert_name)
         return BUDGET_ANONYMOUS;
     *ret_name = session ? session->user : slice_of_text(cert_name);
@@ -67,9 +87,9 @@ enum budget_tier caller_tier(void *services, struct slice token, const char *cer
 static enum etcd_error identify(struct api_call *call, const struct auth_status *auth,
                                 struct access_who *ret_who)
 {
-    struct slice token = token_of(call);
-    if (token.size > 0) {
-        const struct session *session = sessions_find(&call->services->sessions, auth, token);
+    if (token_of(call).size > 0) {
+        const struct session *session =
+            session_of(call->services, auth, grpc_call_metadata(call->grpc));
         if (!session)
             return ETCD_E_INVALID_AUTH_TOKEN;
         *ret_who = (struct access_who){ .user = session->user,

@@ -21,7 +21,7 @@
 
 /* Whose budget pays for a call with these credentials (grpc_options.identify). *ret_name is valid
  * until the next function of this header is called. */
-enum budget_tier caller_tier(void *services, struct slice token, const char *cert_name,
+enum budget_tier caller_tier(void *services, struct grpc_metadata *metadata, const char *cert_name,
                              struct slice *ret_name);
 
 /* Checks a request as the row of its method says. */

@@ -379,7 +379,8 @@ static const struct http1_handler streams_both = { .body = stream_on_body,
                                                    .request_end = stream_on_end,
                                                    .look = on_look,
                                                    .fill = stream_fill,
-                                                   .closed = on_closed };
+                                                   .closed = on_closed,
+                                                   .message_bytes_min = sizeof "{}" - 1 };
 
 /* ---- methods ---- */
 

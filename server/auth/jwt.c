@@ -364,7 +364,7 @@ size_t jwt_sign(const struct jwt *j, const char *user, uint64_t auth_revision, u
 /* ---- verifying ---- */
 
 static const ProtobufCMessage *part_read(struct slice text, const ProtobufCMessageDescriptor *type,
-                                         struct arena *arena)
+                                         struct arena *arena, struct slice *ret_wire)
 {
     char error[JSON_ERROR_BYTES];
     size_t json_bytes;
@@ -375,20 +375,33 @@ static const ProtobufCMessage *part_read(struct slice text, const ProtobufCMessa
     if (!json || !wire || !base64_get(text, json, &json_bytes) ||
         !json_read(type, slice_of(json, json_bytes), wire, capacity, &wire_bytes, error))
         return NULL;
-    return pb_arena_unpack(arena, type, slice_of(wire, wire_bytes));
+    *ret_wire = slice_of(wire, wire_bytes);
+    return pb_arena_unpack(arena, type, *ret_wire);
+}
+
+/* A name with a NUL would pass for the user whose name ends there. */
+static bool username_is_valid(struct slice claims_wire, struct arena *arena)
+{
+    const Holdfastpb__JwtUsername *m = (const Holdfastpb__JwtUsername *)pb_arena_unpack(
+        arena, &holdfastpb__jwt_username__descriptor, claims_wire);
+    return m && m->username.len > 0 && m->username.len <= AUTH_NAME_BYTES_MAX &&
+           !memchr(m->username.data, '\0', m->username.len);
 }
 
 static bool claims_read(const struct jwt *j, struct slice header, struct slice claims,
                         uint64_t wall_ms, struct jwt_claims *ret_claims, struct arena *arena)
 {
+    struct slice wire;
     const Holdfastpb__JwtHeader *h = (const Holdfastpb__JwtHeader *)part_read(
-        header, &holdfastpb__jwt_header__descriptor, arena);
+        header, &holdfastpb__jwt_header__descriptor, arena, &wire);
     const Holdfastpb__JwtClaims *c = (const Holdfastpb__JwtClaims *)part_read(
-        claims, &holdfastpb__jwt_claims__descriptor, arena);
+        claims, &holdfastpb__jwt_claims__descriptor, arena, &wire);
     int64_t now_s = (int64_t)(wall_ms / 1000);
-    if (!h || !c || strcmp(h->alg, j->method->name) != 0 || c->username[0] == '\0' ||
-        strlen(c->username) > AUTH_NAME_BYTES_MAX || (c->exp != 0 && now_s >= c->exp) ||
-        now_s < c->nbf)
+    if (!h || !c || strcmp(h->alg, j->method->name) != 0 || !username_is_valid(wire, arena) ||
+        (c->exp != 0 && now_s >= c->exp))
+        return false;
+    ret_claims->valid_from_s = c->nbf > 0 ? (uint64_t)c->nbf : 0;
+    if (now_s < c->nbf)
         return false;
     memcpy(ret_claims->user, c->username, strlen(c->username) + 1);
     ret_claims->auth_revision = c->revision;
@@ -404,6 +417,7 @@ bool jwt_verify(const struct jwt *j, struct slice token, uint64_t wall_ms,
     const uint8_t *end = token.data + token.size;
     const uint8_t *first = memchr(token.data, '.', token.size);
     const uint8_t *second = first ? memchr(first + 1, '.', (size_t)(end - first - 1)) : NULL;
+    ret_claims->valid_from_s = UINT64_MAX;
     if (!second || token.size > JWT_BYTES_MAX || (size_t)(end - second - 1) > SIGNATURE_BYTES_MAX)
         return false;
     struct slice text = slice_of(token.data, (size_t)(second - token.data));

@@ -26,6 +26,9 @@ struct jwt_claims {
     char user[AUTH_NAME_BYTES_MAX + 1];
     uint64_t auth_revision;
     uint64_t expires_s; /* Unix time; UINT64_MAX: never */
+    /* The only field that a failed jwt_verify sets: when the token may become valid. UINT64_MAX:
+     * never. */
+    uint64_t valid_from_s;
 };
 
 bool jwt_open(struct jwt **ret_jwt, const struct jwt_options *options,

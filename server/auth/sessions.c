@@ -95,11 +95,19 @@ static struct session *session_new(struct slice token, struct slice user)
     return session;
 }
 
-static struct session *verify_jwt(const struct sessions *s, struct slice text)
+static struct session *verify_jwt(struct sessions *s, struct slice text)
 {
-    struct jwt_claims claims;
-    if (!jwt_verify(s->jwt, text, s->io->ops->wall_ms(s->io), &claims))
+    uint64_t wall_ms = s->io->ops->wall_ms(s->io);
+    uint64_t key = map_key_of(&s->by_token, text);
+    struct rejected_token *rejected = &s->rejected[key % SESSIONS_REJECTED_MAX];
+    if (rejected->key == key && wall_ms / 1000 < rejected->until_s)
         return NULL;
+    struct jwt_claims claims;
+    s->jwt_verifications++;
+    if (!jwt_verify(s->jwt, text, wall_ms, &claims)) {
+        *rejected = (struct rejected_token){ .key = key, .until_s = claims.valid_from_s };
+        return NULL;
+    }
     struct session *session = session_new(text, slice_of_text(claims.user));
     if (session) {
         session->password_revision = claims.auth_revision;
@@ -138,7 +146,8 @@ static void room_make(struct sessions *s)
 
 static struct session *verify(struct sessions *s, const struct auth_status *auth, struct slice text)
 {
-    sessions_see_keys(s, auth); /* the key may have been applied in this very turn */
+    if (!s->jwt)
+        sessions_see_keys(s, auth); /* the key may have been applied in this very turn */
     room_make(s);
     struct session *session = s->jwt ? verify_jwt(s, text) : verify_simple(s, auth, text);
     if (!session || map_put(&s->by_token, map_key_of(&s->by_token, text), session))
@@ -168,4 +177,13 @@ const struct session *sessions_find(struct sessions *s, const struct auth_status
     list_remove(&session->link);
     list_push_back(&s->used, &session->link);
     return session;
+}
+
+bool sessions_is_permanently_invalid(struct sessions *s, struct slice token)
+{
+    if (!s->jwt || sessions_find(s, NULL, token))
+        return false;
+    uint64_t key = map_key_of(&s->by_token, token);
+    const struct rejected_token *rejected = &s->rejected[key % SESSIONS_REJECTED_MAX];
+    return rejected->key == key && rejected->until_s == UINT64_MAX;
 }

@@ -12,7 +12,8 @@
  * Owner:    struct services.
  * Thread:   the loop's.
  * Bounds:   SESSIONS_MAX; beyond it the session that was used longest ago is forgotten, and its
- *           token verified again. */
+ *           token verified again. Up to SESSIONS_REJECTED_MAX invalid JWTs are remembered, too;
+ *           they cannot displace a session. */
 #ifndef SERVER_AUTH_SESSIONS_H
 #define SERVER_AUTH_SESSIONS_H
 
@@ -21,7 +22,7 @@
 #include "server/auth/jwt.h"
 #include "server/auth/token.h"
 
-enum { SESSIONS_MAX = 100000 };
+enum { SESSIONS_MAX = 100000, SESSIONS_REJECTED_MAX = 1024 };
 
 struct session {
     struct slice user;
@@ -46,6 +47,11 @@ struct sessions {
         uint64_t seen_ms;
     } keys[AUTH_TOKEN_KEYS]; /* the newest first */
     bool has_seen_keys;
+    struct rejected_token {
+        uint64_t key;     /* map_key_of the token, which also selects the slot */
+        uint64_t until_s; /* jwt_claims.valid_from_s */
+    } rejected[SESSIONS_REJECTED_MAX];
+    uint64_t jwt_verifications;
 };
 
 void sessions_init(struct sessions *s, struct io *io, const struct jwt *jwt, uint64_t ttl_ms);
@@ -57,6 +63,11 @@ void sessions_see_keys(struct sessions *s, const struct auth_status *auth);
 /* NULL: the token is not valid (any more). The session is valid until the next call. */
 const struct session *sessions_find(struct sessions *s, const struct auth_status *auth,
                                     struct slice token);
+
+/* Whether the token is a JWT that will never be accepted, such as a forged one. Verifies it unless
+ * the result is remembered. Needs no auth state, and invalidates the last result of sessions_find.
+ */
+bool sessions_is_permanently_invalid(struct sessions *s, struct slice token);
 
 /* For a token that is signed with this key now. */
 uint32_t sessions_key_age_s(const struct sessions *s, const struct auth_token_key *key);

@@ -191,6 +191,7 @@ static void cancel(struct io *io, struct io_ref ref)
 static const struct io_ops ops = {
     .now_ms = now_ms,
     .now_us = now_us,
+    .cpu_us = now_us,
     .page_waits = io_no_page_waits,
     .wall_ms = now_ms,
     .random = random_none,

@@ -588,6 +588,7 @@ static int proc_file_write(struct io *io, int fd, struct slice bytes, uint64_t o
 const struct io_ops sim_proc_ops = {
     .now_ms = proc_now_ms,
     .now_us = proc_now_us,
+    .cpu_us = proc_now_us,
     .page_waits = proc_page_waits,
     .wall_ms = proc_wall_ms,
     .random = proc_random,

@@ -458,6 +458,7 @@ static void fake_shutdown(struct io *io, int fd)
 static const struct io_ops fake_ops = {
     .now_ms = fake_now_ms,
     .now_us = fake_now_us,
+    .cpu_us = fake_now_us,
     .page_waits = io_no_page_waits,
     .wall_ms = fake_wall_ms,
     .random = fake_random,

@@ -153,6 +153,7 @@ static void net_cancel(struct io *io, struct io_ref ref)
 static const struct io_ops ops = {
     .now_ms = now_ms,
     .now_us = now_us,
+    .cpu_us = now_us,
     .page_waits = io_no_page_waits,
     .wall_ms = wall_ms,
     .random = random_none,

@@ -345,12 +345,47 @@ Test(grpc_hostile, a_few_bytes_that_complete_many_buffered_requests_do_not_take_
     cr_assert_eq(served, REQUESTS);
 }
 
+/* Sends the frames at once. Each of their `count` messages takes longer than a turn may. */
+static void expect_one_message_at_a_time(int fd, struct slice frames, int count)
+{
+    static struct io_ops ops;
+    ops = *net.io.ops;
+    ops.now_us = slow_now_us;
+    net.io.ops = &ops;
+    cr_assert(fake_net_bytes(&net, fd, frames));
+    cr_assert_eq(served, 1);
+    for (int i = 1; i < count; i++)
+        advance(0);
+    cr_assert_eq(served, count);
+}
+
+Test(grpc_hostile, time_is_checked_between_the_messages_of_a_frame)
+{
+    struct client c = client_open();
+    begin(&c, BYTES(FIELDS("P")));
+    expect_one_message_at_a_time(c.fd,
+                                 BYTES("\0\0\x16\0\0\0\0\0\1"
+                                       "\0\0\0\0\0"
+                                       "\0\0\0\0\0"
+                                       "\0\0\0\0\2hi"
+                                       "\0\0\0\0\0"),
+                                 4);
+}
+
+Test(grpc_hostile, time_is_checked_between_small_requests)
+{
+#define REQUEST(id) "\0\0\x1b\1\4\0\0\0" id FIELDS("U") "\0\0\5\0\1\0\0\0" id "\0\0\0\0\0"
+    struct client c = client_open();
+    begin(&c, BYTES(FIELDS("P"))); /* identifies the connection */
+    expect_one_message_at_a_time(c.fd, BYTES(REQUEST("\3") REQUEST("\5") REQUEST("\7")), 3);
+}
+
 /* ---- anonymous callers ---- */
 
-static enum budget_tier nobody(void *owner, struct slice token, const char *cert_name,
+static enum budget_tier nobody(void *owner, struct grpc_metadata *metadata, const char *cert_name,
                                struct slice *ret_name)
 {
-    (void)owner, (void)token, (void)cert_name, (void)ret_name;
+    (void)owner, (void)metadata, (void)cert_name, (void)ret_name;
     return BUDGET_ANONYMOUS;
 }
 

@@ -4,7 +4,7 @@
 #include "rpc/wire/conn.h"
 #include "tests/support/fake_net.h"
 
-enum { FLOOD_BYTES = 5 * CONN_PIECE_BYTES };
+enum { FLOOD_BYTES = 5 * CONN_PIECE_BYTES, LONG_MS = 2000 };
 
 static struct fake_net net;
 static struct io_ops ops;
@@ -12,12 +12,19 @@ static struct conn_set conns;
 static struct conn_counters counters;
 static uint64_t processed_bytes;
 static uint64_t user_bytes;
+static uint64_t handler_us; /* on top of the bytes */
+static uint64_t paused_us;
 static uint8_t flood[FLOOD_BYTES] = "GET ";
+
+static uint64_t cpu_us(struct io *io)
+{
+    (void)io;
+    return processed_bytes + handler_us;
+}
 
 static uint64_t now_us(struct io *io)
 {
-    (void)io;
-    return processed_bytes;
+    return cpu_us(io) + paused_us;
 }
 
 static bool on_open(struct conn *c)
@@ -26,12 +33,15 @@ static bool on_open(struct conn *c)
     return true;
 }
 
-/* A request that begins with "PUT" comes from a user. */
+/* A request that begins with "PUT" comes from a user. One that ends with "!" runs for LONG_MS, and
+ * during one that ends with "?" the process is paused for as long. */
 static size_t on_bytes(struct conn *c, struct slice bytes)
 {
     if (bytes.data[0] == 'P')
         cr_assert(budget_move(conn_account(c), (struct budget_identity){ BUDGET_USER, 1 }));
     processed_bytes += bytes.size;
+    handler_us += bytes.data[bytes.size - 1] == '!' ? LONG_MS * 1000 : 0;
+    paused_us += bytes.data[bytes.size - 1] == '?' ? LONG_MS * 1000 : 0;
     user_bytes += budget_is_anonymous(conn_account(c)) ? 0 : bytes.size;
     return bytes.size;
 }
@@ -73,6 +83,7 @@ static void setup(void)
     fake_net_init(&net);
     ops = *net.io.ops;
     ops.now_us = now_us;
+    ops.cpu_us = cpu_us;
     net.io.ops = &ops;
     conn_set_init(&conns, &(struct conn_options){ .io = &net.io,
                                                   .events = &events,
@@ -135,4 +146,37 @@ Test(conn_input, a_user_gains_no_time_by_opening_new_connections)
     for (int i = 0; i < 8; i++)
         send_on(fake_net_connect(&net), slice_of(flood, CONN_PIECE_BYTES));
     cr_assert_eq(processed_bytes, CONN_PIECE_BYTES);
+}
+
+/* Sends a request that takes LONG_MS, and returns how long the next one waits after that. */
+static uint64_t rest_ms_after(const char *request)
+{
+    int fd = fake_net_connect(&net);
+    send_on(fd, slice_of_text(request));
+    uint64_t before = processed_bytes;
+    send_on(fd, slice_of_text("next"));
+    conn_set_flush(&conns);
+    turn(LONG_MS);
+    uint64_t rest_ms = 0;
+    for (; processed_bytes == before && rest_ms <= 2 * LONG_MS; rest_ms += 10)
+        turn(10);
+    return rest_ms;
+}
+
+Test(conn_input, anonymous_callers_rest_for_as_long_as_they_ran)
+{
+    cr_assert_eq(rest_ms_after("GET !"), LONG_MS);
+}
+
+Test(conn_input, a_user_rests_for_as_long_as_it_ran_if_there_are_others)
+{
+    send_on(fake_net_connect(&net), slice_of_text("GET "));
+    struct conn *other = LIST_ENTRY(conns.all.next, struct conn, link);
+    cr_assert(budget_move(conn_account(other), (struct budget_identity){ BUDGET_USER, 2 }));
+    cr_assert_eq(rest_ms_after("PUT !"), LONG_MS);
+}
+
+Test(conn_input, a_pause_of_the_process_causes_no_long_rest)
+{
+    cr_assert_eq(rest_ms_after("GET ?"), 100);
 }

@@ -12,6 +12,7 @@
 static struct fake_net net;
 static struct grpc_server *server;
 static struct grpc_call *held;
+static uint64_t streamed;
 static bool gone;
 static bool closed;
 
@@ -69,6 +70,7 @@ static void on_stream(void *owner, struct grpc_call *call, struct slice message)
     Etcdserverpb__PutRequest *r = (Etcdserverpb__PutRequest *)pb_arena_unpack(
         grpc_call_arena(call), &etcdserverpb__put_request__descriptor, message);
     cr_assert(r);
+    streamed++;
     if (slice_equal(slice_of(r->key.data, r->key.len), slice_of_text("end")))
         grpc_call_finish(call, GRPC_UNAVAILABLE, "it ends");
     else
@@ -342,4 +344,45 @@ Test(gateway, a_request_has_a_limit)
            "{\"code\":8,\"message\":\"grpc: received message larger than max (5247 vs. "
            "4096)\"}");
     client_close(fd);
+}
+
+/* Each message of a stream takes a second. */
+static uint64_t slow_now_us(struct io *io)
+{
+    (void)io;
+    return streamed * 1000000;
+}
+
+static void expect_one_message_at_a_time(const char *head, struct slice three_messages)
+{
+    static struct io_ops ops;
+    int fd = client_open();
+    ops = *net.io.ops;
+    ops.now_us = slow_now_us;
+    net.io.ops = &ops;
+    cr_assert(fake_net_bytes(&net, fd, slice_of_text(head)));
+    cr_assert(fake_net_bytes(&net, fd, three_messages));
+    for (uint64_t i = 1; i < 3; i++) {
+        cr_assert_eq(streamed, i);
+        turns();
+        fake_net_advance(&net, 0);
+    }
+    cr_assert_eq(streamed, 3);
+    client_close(fd);
+}
+
+Test(gateway, time_is_checked_between_the_messages_of_a_body)
+{
+    expect_one_message_at_a_time(
+        "POST /v3/stream HTTP/1.1\r\nConnection: close\r\nContent-Length: 6\r\n\r\n",
+        slice_of_text("{}{}{}"));
+}
+
+Test(gateway, time_is_checked_between_the_messages_of_a_websocket)
+{
+    static const char frame[] = "\x81\x86\0\0\0\0{}{}{}";
+    expect_one_message_at_a_time(
+        "GET /v3/stream HTTP/1.1\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n"
+        "Sec-WebSocket-Version: 13\r\nSec-WebSocket-Key: dGhlIHNhbXBsZSBub25jZQ==\r\n\r\n",
+        slice_of(frame, sizeof frame - 1));
 }

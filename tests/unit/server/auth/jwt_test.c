@@ -144,3 +144,35 @@ Test(jwt, a_public_key_verifies_alone)
     expect_claims(jwt, token_of("RS256", line), "RS256");
     jwt_close(jwt);
 }
+
+static bool hs256_verify(const char *token, uint64_t wall_ms, struct jwt_claims *ret_claims)
+{
+    size_t method = 0;
+    while (strcmp(methods[method].method, "HS256") != 0)
+        method++;
+    struct jwt *jwt = jwt_of(method);
+    bool is_valid = jwt_verify(jwt, slice_of_text(token), wall_ms, ret_claims);
+    jwt_close(jwt);
+    return is_valid;
+}
+
+Test(jwt, a_signed_name_with_a_nul_is_rejected)
+{
+    /* {"username":"root\u0000x"} */
+    static const char token[] = "eyJhbGciOiJIUzI1NiJ9.eyJ1c2VybmFtZSI6InJvb3RcdTAwMDB4In0."
+                                "jHrZTZCUCFMwVfVw2VVIUKEQwrRYOdVGFWsIp7ZBF18";
+    struct jwt_claims claims;
+    cr_assert_not(hs256_verify(token, NOW_MS, &claims));
+    cr_assert_eq(claims.valid_from_s, UINT64_MAX);
+}
+
+Test(jwt, a_token_that_is_not_valid_yet_says_when_it_will_be)
+{
+    /* {"username":"ann","nbf":1500} */
+    static const char token[] = "eyJhbGciOiJIUzI1NiJ9.eyJ1c2VybmFtZSI6ImFubiIsIm5iZiI6MTUwMH0."
+                                "wudT_RXNqxUYB5WdpY9sw4zlOGb01-LdYmLN_wSGLeI";
+    struct jwt_claims claims;
+    cr_assert_not(hs256_verify(token, NOW_MS, &claims));
+    cr_assert_eq(claims.valid_from_s, 1500);
+    cr_assert(hs256_verify(token, 1500 * 1000, &claims));
+}

@@ -127,3 +127,27 @@ Test(sessions, only_two_keys_count)
     key_make(4);
     cr_assert_not(is_good(unseen));
 }
+
+Test(sessions, a_jwt_is_verified_once_whether_it_is_valid_or_forged)
+{
+    char detail[JWT_DETAIL_BYTES];
+    char text[JWT_BYTES_MAX];
+    struct jwt *jwt;
+    const struct jwt_options options = { .sign_method = "ES512",
+                                         .public_key_file = "",
+                                         .private_key_file = "tests/fixtures/jwt/P-521.pem",
+                                         .ttl_ms = TTL_MS };
+    cr_assert(jwt_open(&jwt, &options, detail), "%s", detail);
+    sessions.jwt = jwt;
+    uint64_t wall_ms = fake_io_io(io)->ops->wall_ms(fake_io_io(io));
+    struct slice token = slice_of(text, jwt_sign(jwt, "ann", 3, wall_ms, text));
+    cr_assert_not(sessions_is_permanently_invalid(&sessions, token));
+    cr_assert(is_good(token));
+    cr_assert_eq(sessions.jwt_verifications, 1);
+    text[0]++;
+    for (int i = 0; i < 10; i++)
+        cr_assert_not(sessions_find(&sessions, &auth, token));
+    cr_assert(sessions_is_permanently_invalid(&sessions, token));
+    cr_assert_eq(sessions.jwt_verifications, 2);
+    jwt_close(jwt);
+}
