@@ -96,9 +96,14 @@ enum grpc_caller grpc_identify(struct grpc_server *server, struct conn *c,
     if (tier == BUDGET_ANONYMOUS)
         return GRPC_CALLER_ANONYMOUS;
     uint64_t id = name.size > 0 ? budget_id_of(&server->conns.budget, name) : c->address;
-    return budget_move(conn_account(c), (struct budget_identity){ tier, id })
+    return budget_move(conn_account(c), (struct budget_identity){ tier, id, name })
                ? GRPC_CALLER_KNOWN
                : GRPC_CALLER_OVER_BUDGET;
+}
+
+void grpc_server_demote(struct grpc_server *s, bool (*is_deleted)(void *owner, struct slice user))
+{
+    conn_set_demote(&s->conns, is_deleted, s->options.owner);
 }
 
 struct budget *grpc_server_budget(struct grpc_server *s)

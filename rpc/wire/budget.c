@@ -26,9 +26,11 @@ static uint64_t connection_share(enum budget_resource r, uint64_t available, uin
     case BUDGET_CALLS:
     case BUDGET_HEADER_BYTES:
     case BUDGET_REQUEST_BYTES:
-    case BUDGET_LONG_READS:
     case BUDGET_LONG_READ_WAITS:
         return threshold(available, held, PARTS_HALF);
+    /* There are too few threads to halve them again, so a connection leaves one. */
+    case BUDGET_LONG_READS:
+        return available > 0 ? available - 1 : 0;
     /* One connection is often the only client of these. */
     case BUDGET_WRITES:
     case BUDGET_READS:
@@ -82,8 +84,11 @@ void budget_set_limit(struct budget *b, enum budget_resource r, struct budget_li
     ASSERT(limit.max < UINT64_MAX / (2 * PARTS_MOST));
     ASSERT(limit.anonymous_max < UINT64_MAX / (2 * PARTS_MOST));
     b->ceilings[BUDGET_ANONYMOUS][r] = limit.anonymous_max;
-    b->ceilings[BUDGET_USER][r] = limit.max - limit.max / 16;
-    b->ceilings[BUDGET_ROOT][r] = limit.max - limit.max / 64;
+    /* A fraction of a few threads would be none, so root and the control socket get one each. */
+    bool is_threads = r == BUDGET_LONG_READS;
+    ASSERT(!is_threads || limit.max > 2);
+    b->ceilings[BUDGET_USER][r] = limit.max - (is_threads ? 2 : limit.max / 16);
+    b->ceilings[BUDGET_ROOT][r] = limit.max - (is_threads ? 1 : limit.max / 64);
     b->ceilings[BUDGET_CONTROL][r] = limit.max;
 }
 
@@ -97,13 +102,15 @@ static struct budget_principal *principal_ref(struct budget *b, struct budget_id
         p->account_count++;
         return p;
     }
-    p = calloc(1, sizeof *p);
+    p = calloc(1, sizeof *p + identity.name.size);
     if (!p || !map_put(&b->principals[identity.tier], identity.id, p)) {
         free(p);
         return NULL;
     }
     bool is_anonymous = identity.tier == BUDGET_ANONYMOUS;
     p->identity = identity;
+    if (identity.name.size > 0)
+        p->identity.name.data = memcpy(p + 1, identity.name.data, identity.name.size);
     p->pool = &b->pools[is_anonymous ? BUDGET_POOL_ANONYMOUS : BUDGET_POOL_AUTHENTICATED];
     p->ceilings = b->ceilings[identity.tier];
     p->account_count = 1;
@@ -131,7 +138,13 @@ static void principal_unref(struct budget *b, struct budget_principal *p)
 static uint64_t principal_available(const struct budget_principal *p, enum budget_resource r)
 {
     uint64_t used = p->pool->used[r];
-    return used < p->ceilings[r] ? threshold(p->ceilings[r] - used, p->held[r], PARTS_MOST) : 0;
+    if (used >= p->ceilings[r])
+        return 0;
+    uint64_t unused = p->ceilings[r] - used;
+    if (r != BUDGET_LONG_READS)
+        return threshold(unused, p->held[r], PARTS_MOST);
+    /* A thread may be held for minutes. The last ones go to principals that have none. */
+    return unused == 1 && p->held[r] == 0 ? 1 : threshold(unused, p->held[r], PARTS_HALF);
 }
 
 static void principal_charge(struct budget_principal *p, enum budget_resource r, uint64_t amount)

@@ -38,7 +38,7 @@ enum budget_resource {
     BUDGET_READS,       /* waiting for a ReadIndex */
     BUDGET_LEASE_RPCS,  /* keepalives and TimeToLive requests waiting for the leader */
     BUDGET_MEMBER_RPCS, /* requests for the statistics of another member */
-    BUDGET_LONG_READS,
+    BUDGET_LONG_READS,  /* threads: root and the control socket have one more each */
     BUDGET_LONG_READ_WAITS,
     BUDGET_WATCHES,
     BUDGET_WATCH_KEY_BYTES,
@@ -61,7 +61,8 @@ enum budget_queue { BUDGET_QUEUE_INPUT, BUDGET_QUEUE_READS, BUDGET_QUEUE_COUNT }
 
 struct budget_identity {
     enum budget_tier tier;
-    uint64_t id; /* unique within the tier */
+    uint64_t id;       /* unique within the tier */
+    struct slice name; /* of the user, or empty; the principal keeps a copy */
 };
 
 struct budget_limit {

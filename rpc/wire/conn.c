@@ -406,6 +406,22 @@ static struct budget_identity first_identity(const struct conn *c, unsigned kind
                                      .id = kind & CONN_ONLY_PAGES ? ~c->address : c->address };
 }
 
+void conn_set_demote(struct conn_set *set, bool (*is_deleted)(void *owner, struct slice user),
+                     void *owner)
+{
+    struct list *accounts = &set->budget.pools[BUDGET_POOL_AUTHENTICATED].accounts;
+    for (struct list *at = accounts->next; at != accounts;) {
+        struct conn *c = LIST_ENTRY(at, struct conn, usage.account.link);
+        at = at->next;
+        struct slice user = conn_account(c)->principal->identity.name;
+        const char *cert_name = wire_user(&c->stream);
+        if (user.size == 0 || (cert_name && slice_equal(user, slice_of_text(cert_name))))
+            continue;
+        if (is_deleted(owner, user) && !budget_move(conn_account(c), first_identity(c, c->kind)))
+            conn_fail(c, CONN_END_EVICTED);
+    }
+}
+
 static struct conn *conn_new(struct conn_set *set, int fd, struct wire_filter *filter,
                              unsigned kind)
 {

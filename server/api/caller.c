@@ -218,6 +218,20 @@ bool caller_still_reads(const struct api_call *call, const struct key_range *ran
     return true;
 }
 
+bool caller_user_is_deleted(void *services, struct slice name)
+{
+    struct services *s = services;
+    struct users *users = machine_users(node_machine(s->options.node));
+    const struct user *user;
+    return users_auth(users)->is_enabled && name.size > 0 &&
+           users_find(users, NULL, name, &user) == KV_OK && !user->exists;
+}
+
+bool caller_is_deleted(const struct api_call *call)
+{
+    return caller_user_is_deleted(call->services, call->user);
+}
+
 /* ---- for jobs ---- */
 
 enum etcd_error caller_keys_take(struct api_call *call, struct caller_keys *ret_keys)

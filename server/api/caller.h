@@ -54,6 +54,11 @@ void caller_attribute(const struct api_call *call, struct request *request);
 bool caller_still_reads(const struct api_call *call, const struct key_range *range,
                         uint64_t *epoch);
 
+/* Whether authentication is enabled and there is no such user. A call's user is the one of its last
+ * check. False for an empty name, and if the store cannot be read. */
+bool caller_user_is_deleted(void *services, struct slice name);
+bool caller_is_deleted(const struct api_call *call);
+
 /* The keys that a caller may use, for a job. */
 struct caller_keys {
     bool has_all;

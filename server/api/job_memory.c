@@ -2,7 +2,7 @@
 
 #include "server/api/services.h"
 
-enum { ALLOWANCE_PARTS = 4 };
+enum { ALLOWANCE_PARTS = 8 };
 
 bool job_memory_admits(struct job_memory *m, size_t total_bytes)
 {
@@ -19,8 +19,9 @@ static bool arena_admits(struct arena_meter *meter, size_t needed_bytes)
     return job_memory_admits(LIST_ENTRY(meter, struct job_memory, meter), 2 * needed_bytes);
 }
 
-void job_memory_init(struct job_memory *m, struct api_call *call, struct arena *arena)
+void job_memory_init(struct job_memory *m, const struct long_read *read, struct arena *arena)
 {
+    struct api_call *call = read->call;
     struct services *s = call->services;
     bool is_trusted = api_call_account(call)->principal->identity.tier >= BUDGET_ROOT;
     *m = (struct job_memory){
@@ -29,6 +30,7 @@ void job_memory_init(struct job_memory *m, struct api_call *call, struct arena *
         .allowance_bytes =
             is_trusted ? UINT64_MAX : s->options.response_bytes_max / ALLOWANCE_PARTS,
     };
+    m->has_permit = read->needs_permit && !atomic_exchange(m->permit_is_taken, true);
     arena->meter = &m->meter;
 }
 

@@ -1,9 +1,9 @@
 /* job_memory.h: bounds the memory in which read jobs build their responses.
  *
  * The size of a response is known only when it is built, and only then can it be charged. So every
- * job may use a quarter of response_bytes_max, and one job at a time holds a permit for more. A job
- * that is denied the permit fails, and its read queues for a slot again. Root and the control
- * socket need no permit.
+ * job may use an eighth of response_bytes_max, and one job at a time holds a permit for more. A job
+ * that is denied the permit fails, and its read waits without a thread until the permit is free.
+ * Root and the control socket need no permit.
  *
  * Owner:    the job, in place.
  * Thread:   job_memory_admits and the arena's meter run in the job; the rest on the loop. */
@@ -23,10 +23,10 @@ struct job_memory {
     bool was_denied; /* the job has failed for want of the permit */
 };
 
-struct api_call;
+struct long_read;
 
-/* Meters `arena` for a job of this call. */
-void job_memory_init(struct job_memory *m, struct api_call *call, struct arena *arena);
+/* Meters `arena` for a job of this read. If the read needs the permit, takes it in advance. */
+void job_memory_init(struct job_memory *m, const struct long_read *read, struct arena *arena);
 
 /* Whether the job may use this much in all. For memory outside of the arena. */
 bool job_memory_admits(struct job_memory *m, size_t total_bytes)

@@ -16,7 +16,6 @@ enum {
     RENEWALS_MAX = 4096,        /* unanswered requests of one stream */
     ANSWER_BYTES_MAX = 1 << 20, /* answers that its client has not taken */
     LOOP_KEYS_MAX = 500,        /* of a lease, checked in well under a millisecond (I10) */
-    CHECK_JOBS_MAX = 8,
 };
 
 struct check_job;
@@ -43,6 +42,7 @@ struct keep_alive {
 /* Checks a lease with many keys, or one whose keys may have to be read from the disk. */
 struct check_job {
     struct io_job job;
+    atomic_bool is_given_up; /* the renewal is gone */
     struct services *services;
     struct renewal *renewal; /* NULL: the stream is gone */
     struct kv_view *view;
@@ -62,8 +62,10 @@ static void check_wait_end(struct services *s, struct renewal *renewal)
 
 static void renewal_free(struct renewal *renewal)
 {
-    if (renewal->check)
+    if (renewal->check) {
+        atomic_store_explicit(&renewal->check->is_given_up, true, memory_order_relaxed);
         renewal->check->renewal = NULL;
+    }
     if (!list_is_empty(&renewal->wait_link))
         check_wait_end(renewal->stream->call->services, renewal);
     list_remove(&renewal->link);
@@ -224,6 +226,7 @@ static void check_begin_job(struct renewal *renewal, struct kv_view *view, struc
         .lease = renewal->ask.id,
     };
     list_init(&job->job.link);
+    job->access.is_given_up = &job->is_given_up;
     renewal->check = job;
     s->lease_checks_running++;
     io_offload(s->options.io, &job->job);
@@ -283,7 +286,8 @@ static void renewal_begin(struct renewal *renewal, bool as_job)
 
 static void checks_advance(struct services *s)
 {
-    while (s->lease_checks_running < CHECK_JOBS_MAX && !list_is_empty(&s->lease_check_waits)) {
+    while (s->lease_checks_running < SERVICE_LEASE_CHECKS_MAX &&
+           !list_is_empty(&s->lease_check_waits)) {
         struct renewal *renewal = LIST_ENTRY(s->lease_check_waits.next, struct renewal, wait_link);
         check_wait_end(s, renewal);
         renewal_begin(renewal, true);

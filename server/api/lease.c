@@ -78,7 +78,9 @@ void service_lease_revoke(struct api_call *call, const ProtobufCMessage *request
 /* Those who may not read a key may not know that a lease has it (etcd: checkLeaseLeases). */
 static enum machine_err keys_are_readable(struct lookup_job *job, int64_t lease)
 {
-    struct lease_access access = { .kind = PERMIT_READ, .permits = job->keys.permits };
+    struct lease_access access = { .kind = PERMIT_READ,
+                                   .permits = job->keys.permits,
+                                   .is_given_up = &job->is_given_up };
     bool is_allowed = true;
     enum machine_err err = MACHINE_OK;
     if (!job->keys.has_all)

@@ -29,6 +29,8 @@ void lookup_pack(struct lookup_job *job, const ProtobufCMessage *response)
 bool lookup_grow(struct lookup_job *job, void **items, size_t item_bytes, size_t count)
 {
     enum { FIRST = 64 };
+    if (atomic_load_explicit(&job->is_given_up, memory_order_relaxed))
+        return false;
     bool is_full = count == 0 || (count >= FIRST && (count & (count - 1)) == 0);
     if (!is_full)
         return true;
@@ -74,7 +76,7 @@ static void job_answer(struct lookup_job *job, struct api_call *call)
 static void job_done(struct io_job *io_job)
 {
     struct lookup_job *job = LIST_ENTRY(io_job, struct lookup_job, job);
-    service_job_end(job->services);
+    long_read_job_end(job->services, job->call ? &job->call->long_read : NULL);
     budget_detached_release(&job->slot, 1);
     if (job->err != MACHINE_OK)
         job->error = node_read_error(job->services->options.node, kv_view_kv(job->view),
@@ -82,10 +84,10 @@ static void job_done(struct io_job *io_job)
     struct lookup_call *l = job->call;
     if (l) {
         l->job = NULL;
-        service_slot_give_back(l->call);
+        l->long_read.needs_permit |= job->memory.was_denied;
         if (job->err != MACHINE_OK || !job->memory.was_denied)
             job_answer(job, l->call);
-        else if (!service_slot_begin(&l->long_read))
+        else if (!long_read_begin(&l->long_read))
             api_call_finish(l->call, ETCD_E_TOO_MANY_REQUESTS);
     }
     job_free(job);
@@ -110,7 +112,7 @@ static struct lookup_job *job_new(struct lookup_call *l, enum etcd_error *ret_er
         return NULL;
     }
     job->question = question.data;
-    job_memory_init(&job->memory, l->call, &job->arena);
+    job_memory_init(&job->memory, &l->long_read, &job->arena);
     return job;
 }
 
@@ -121,7 +123,7 @@ static void on_slot(struct long_read *read)
     enum etcd_error error = caller_check_again(l->call);
     struct lookup_job *job = error == ETCD_OK ? job_new(l, &error) : NULL;
     if (!job) {
-        service_slot_give_back(l->call);
+        long_read_release(l->call);
         s->jobs_refused += error == ETCD_E_TOO_MANY_REQUESTS;
         api_call_finish(l->call, error);
         return;
@@ -134,8 +136,7 @@ static void on_slot(struct long_read *read)
     etcdserverpb__response_header__init(&job->header);
     service_fill_header(s, &job->header);
     l->job = job;
-    s->jobs_running++;
-    io_offload(s->options.io, &job->job);
+    long_read_job_begin(read, &job->job);
 }
 
 static void on_confirmed(struct read *read, enum etcd_error error)
@@ -144,7 +145,7 @@ static void on_confirmed(struct read *read, enum etcd_error error)
     service_wait_end(l->call);
     if (error != ETCD_OK)
         api_call_finish(l->call, error);
-    else if (!service_slot_begin(&l->long_read))
+    else if (!long_read_begin(&l->long_read))
         api_call_finish(l->call, ETCD_E_TOO_MANY_REQUESTS);
 }
 
@@ -152,9 +153,10 @@ static void on_gone(void *owner, struct api_call *call)
 {
     struct lookup_call *l = owner;
     node_cancel_read(call->services->options.node, &l->read);
-    service_slot_wait_end(&l->long_read);
+    long_read_cancel(&l->long_read);
     if (l->job) {
         budget_detach(&l->job->slot, api_call_account(call), BUDGET_LONG_READS, 1);
+        atomic_store_explicit(&l->job->is_given_up, true, memory_order_relaxed);
         l->job->call = NULL;
     }
 }

@@ -4,7 +4,7 @@
  * the rows. It uses only its own memory, since the call may be gone before the job ends (I10).
  *
  * Thread:   the loop's; lookup_fn runs on another one.
- * Bounds:   those of a long read (services.h): RESOURCE_EXHAUSTED. */
+ * Bounds:   those of a long read (long_read.h): RESOURCE_EXHAUSTED. */
 #ifndef SERVER_API_LOOKUP_H
 #define SERVER_API_LOOKUP_H
 
@@ -22,7 +22,8 @@ struct lookup_job {
     Etcdserverpb__ResponseHeader header;
     struct slice user; /* who asks, and which keys this user may use */
     struct caller_keys keys;
-    enum etcd_error error; /* a refusal, if lookup_fn sets it */
+    enum etcd_error error;   /* a refusal, if lookup_fn sets it */
+    atomic_bool is_given_up; /* the call is gone, and the response will be discarded */
     /* Internal. */
     struct io_job job;
     struct services *services;
@@ -44,8 +45,8 @@ void api_lookup(struct api_call *call, lookup_fn *answer, const void *question,
 
 void lookup_pack(struct lookup_job *job, const ProtobufCMessage *response);
 
-/* Grows an array in the job's arena so that one more item fits behind `count`. False: it is full,
- * and the answer too large. */
+/* Grows an array in the job's arena so that one more item fits behind `count`. False: it is full
+ * and the response too large, or the call is gone. */
 bool lookup_grow(struct lookup_job *job, void **items, size_t item_bytes, size_t count);
 
 #endif

@@ -48,6 +48,7 @@ struct chunk {
     struct services *services;
     struct range_stream *stream; /* NULL: the stream is gone */
     struct budget_detached slot; /* once the stream is gone */
+    atomic_bool is_given_up;     /* the stream is gone */
     struct kv_view *view;
     struct arena arena;
     Etcdserverpb__RangeRequest request; /* keys are in the arena */
@@ -214,9 +215,7 @@ static void chunk_end(struct chunk *c)
 static void chunk_done(struct io_job *job)
 {
     struct chunk *c = LIST_ENTRY(job, struct chunk, job);
-    service_job_end(c->services);
-    if (c->stream)
-        service_slot_give_back(c->stream->call);
+    long_read_job_end(c->services, c->stream ? &c->stream->long_read : NULL);
     budget_detached_release(&c->slot, 1);
     chunk_end(c);
 }
@@ -246,6 +245,7 @@ static struct chunk *chunk_new(struct range_stream *s)
     c->request.range_end.data = (uint8_t *)(uintptr_t)end.data;
     c->context = (struct range_context){ .view = c->view,
                                          .arena = &c->arena,
+                                         .is_given_up = &c->is_given_up,
                                          .revision = state->revision,
                                          .compact_revision = state->compact_revision };
     c->job = (struct io_job){ .run = chunk_run, .done = chunk_done, .lane = IO_LANE_READ };
@@ -323,7 +323,6 @@ static uint64_t chunk_try_on_loop(struct range_stream *s)
 static void on_slot(struct long_read *read)
 {
     struct range_stream *s = LIST_ENTRY(read, struct range_stream, long_read);
-    struct services *services = s->call->services;
     struct budget_account *account = api_call_account(s->call); /* it outlives the call */
     struct chunk *c = chunk_next(s);
     if (!c) {
@@ -331,13 +330,12 @@ static void on_slot(struct long_read *read)
         return;
     }
     c->context.steps_max = UINT64_MAX;
-    services->jobs_running++;
-    io_offload(services->options.io, &c->job);
+    long_read_job_begin(read, &c->job);
 }
 
 static void chunk_begin(struct range_stream *s)
 {
-    if (!service_slot_begin(&s->long_read))
+    if (!long_read_begin(&s->long_read))
         stream_end(s, ETCD_E_TOO_MANY_REQUESTS);
 }
 
@@ -382,9 +380,10 @@ static void on_gone(void *owner, struct api_call *call)
     struct range_stream *s = owner;
     node_cancel_read(call->services->options.node, &s->read);
     short_reads_cancel(&s->call->services->short_reads, &s->first);
-    service_slot_wait_end(&s->long_read);
+    long_read_cancel(&s->long_read);
     if (s->chunk) {
         budget_detach(&s->chunk->slot, api_call_account(call), BUDGET_LONG_READS, 1);
+        atomic_store_explicit(&s->chunk->is_given_up, true, memory_order_relaxed);
         s->chunk->stream = NULL;
     }
     key_free(s);

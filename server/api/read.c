@@ -143,78 +143,6 @@ static void read_later(struct read_call *r)
     service_read_later(r->call, &r->read);
 }
 
-/* ---- slots for long reads ---- */
-
-static bool slot_take(struct api_call *call)
-{
-    struct services *s = call->services;
-    return s->jobs_running < s->options.jobs_max && !api_call_is_congested(call) &&
-           budget_take(api_call_account(call), BUDGET_LONG_READS, 1);
-}
-
-void service_slot_give_back(struct api_call *call)
-{
-    budget_release(api_call_account(call), BUDGET_LONG_READS, 1);
-}
-
-static bool slot_wait(struct long_read *read)
-{
-    struct services *s = read->call->services;
-    if (!budget_take(api_call_account(read->call), BUDGET_LONG_READ_WAITS, 1))
-        return false;
-    s->read_wait_count++;
-    list_push_back(&s->read_waits, &read->link);
-    slow_queue_begin(read->call);
-    return true;
-}
-
-bool service_slot_begin(struct long_read *read)
-{
-    if (slot_take(read->call)) {
-        read->begin(read);
-        return true;
-    }
-    bool is_waiting = slot_wait(read);
-    read->call->services->jobs_refused += !is_waiting;
-    return is_waiting;
-}
-
-void service_slot_wait_end(struct long_read *read)
-{
-    struct api_call *call = read->call;
-    if (list_is_empty(&read->link))
-        return;
-    list_remove(&read->link);
-    slow_queue_end(call);
-    budget_release(api_call_account(call), BUDGET_LONG_READ_WAITS, 1);
-    call->services->read_wait_count--;
-}
-
-/* Begins waiting reads in the order in which they came, but skips those whose clients are slow. */
-static void waits_advance(struct services *s)
-{
-    for (struct list *at = s->read_waits.next; at != &s->read_waits;) {
-        struct long_read *read = LIST_ENTRY(at, struct long_read, link);
-        at = at->next;
-        if (s->jobs_running >= s->options.jobs_max)
-            return;
-        if (!slot_take(read->call))
-            continue;
-        service_slot_wait_end(read);
-        read->begin(read);
-    }
-}
-
-void service_reads_advance(struct services *s, uint64_t drains)
-{
-    if (drains != s->drains || s->has_job_ended)
-        waits_advance(s);
-    s->drains = drains;
-    s->has_job_ended = false;
-    cold_on_turn(&s->cold, node_page_waits(s->options.node));
-    short_reads_turn_end(&s->short_reads);
-}
-
 /* ---- as a job ---- */
 
 static bool job_pack(struct read_job *job, const ProtobufCMessage *response)
@@ -330,14 +258,15 @@ static void job_done(struct io_job *io_job)
     if (was_cold) {
         s->short_reads.cold_running--;
         cold_on_reads(&s->cold, 1, job->has_waited);
+        s->has_job_ended |= job->memory.has_permit;
     } else {
-        service_job_end(s);
+        long_read_job_end(s, r ? &r->long_read : NULL);
     }
-    if (r && !was_cold)
-        service_slot_give_back(r->call);
     budget_detached_release(&job->slot, 1);
-    if (r)
+    if (r) {
         r->job = NULL;
+        r->long_read.needs_permit |= job->memory.was_denied;
+    }
     kv_view_close(job->view);
     if (job->outcome == RANGE_FAILED)
         node_fail_store(s->options.node, kv, job->kv_err);
@@ -363,7 +292,7 @@ static struct read_job *job_new(struct read_call *r, bool is_cold)
         return NULL;
     }
     const struct machine_state *state = machine_newest(node_machine(s->options.node));
-    job_memory_init(&job->memory, r->call, &job->arena);
+    job_memory_init(&job->memory, &r->long_read, &job->arena);
     job->services = s;
     job->read_call = r;
     job->kind = r->kind;
@@ -406,7 +335,7 @@ static void job_begin(struct read_call *r, struct kv_view *view, bool is_cold)
     struct read_job *job = job_new(r, is_cold);
     if (!job) {
         if (!is_cold)
-            service_slot_give_back(r->call);
+            long_read_release(r->call);
         kv_view_close(view);
         refuse_busy(r);
         return;
@@ -416,20 +345,24 @@ static void job_begin(struct read_call *r, struct kv_view *view, bool is_cold)
     job->job.lane = is_cold ? IO_LANE_COLD : IO_LANE_READ;
     job->count_ahead = s->cold.is_cold ? -1 : count_ahead(job, r);
     r->job = job;
-    (*(is_cold ? &s->short_reads.cold_running : &s->jobs_running))++;
-    io_offload(s->options.io, &job->job);
+    if (is_cold) {
+        s->short_reads.cold_running++;
+        io_offload(s->options.io, &job->job);
+    } else {
+        long_read_job_begin(&r->long_read, &job->job);
+    }
 }
 
 /* A long read that may not begin yet waits without a view, so it pins nothing. It sees the state at
  * the time when it begins, which is no older than was asked for. */
 static void job_begin_or_wait(struct read_call *r, struct kv_view *view)
 {
-    if (slot_take(r->call)) {
+    if (long_read_try(&r->long_read)) {
         job_begin(r, view, false);
         return;
     }
     kv_view_close(view);
-    if (!slot_wait(&r->long_read))
+    if (!long_read_wait(&r->long_read))
         refuse_busy(r);
 }
 
@@ -447,16 +380,9 @@ static void read_long(struct read_call *r)
         refuse_busy(r);
 }
 
-/* The user may have lost the permission since the last check. A transaction was allowed when it was
- * applied. */
-static enum etcd_error authorise_again(const struct read_call *r)
-{
-    return r->kind == READ_REST ? ETCD_OK : caller_check_again(r->call);
-}
-
 static void read_long_again(struct read_call *r)
 {
-    enum etcd_error refusal = authorise_again(r);
+    enum etcd_error refusal = long_read_authorise(&r->long_read);
     if (refusal == ETCD_OK)
         read_long(r);
     else
@@ -469,16 +395,16 @@ static void on_slot(struct long_read *read)
     struct services *s = r->call->services;
     struct kv_view *view;
     if (is_hidden(r)) {
-        service_slot_give_back(r->call);
+        long_read_release(r->call);
         read_later(r);
         return;
     }
-    enum etcd_error error = authorise_again(r);
+    enum etcd_error error = long_read_authorise(&r->long_read);
     if (error == ETCD_OK && kv_view_open(node_kv(s->options.node), &view) == KV_OK) {
         job_begin(r, view, false);
         return;
     }
-    service_slot_give_back(r->call);
+    long_read_release(r->call);
     if (error != ETCD_OK)
         api_call_finish(r->call, error);
     else
@@ -597,7 +523,7 @@ static void on_gone(void *owner, struct api_call *call)
         atomic_store_explicit(&r->job->is_given_up, true, memory_order_relaxed);
         r->job->read_call = NULL;
     }
-    service_slot_wait_end(&r->long_read);
+    long_read_cancel(&r->long_read);
 }
 
 /* NULL: the call is finished, since its arena is full. */
@@ -615,7 +541,8 @@ static struct read_call *read_new(struct api_call *call, enum read_kind kind,
     r->request = request;
     r->read.done = on_confirmed;
     r->read.passes = passes;
-    r->long_read = (struct long_read){ .call = call, .begin = on_slot };
+    r->long_read =
+        (struct long_read){ .call = call, .begin = on_slot, .is_applied = kind == READ_REST };
     list_init(&r->long_read.link);
     api_call_on_gone(call, on_gone, r);
     return r;

@@ -15,8 +15,9 @@ enum { STREAM_REQUEST_MESSAGES = 4, STREAM_REQUEST_BYTES_MIN = 64 << 10 };
 /* ---- streams ---- */
 
 /* The end of a stream also ends the streams that it began itself (inner.h), which are often next in
- * the list. */
-static void streams_abort(struct services *s, bool all, enum etcd_error error)
+ * the list. With must_end NULL, all streams end. */
+static void streams_abort(struct services *s, bool (*must_end)(const struct api_call *call),
+                          enum etcd_error error)
 {
     struct list left;
     struct list *node;
@@ -25,7 +26,7 @@ static void streams_abort(struct services *s, bool all, enum etcd_error error)
     while ((node = list_pop_front(&left))) {
         struct api_call *call = LIST_ENTRY(node, struct api_call, link);
         list_push_back(&s->streams, node);
-        if (all || grpc_call_metadata(call->grpc)->has_leader)
+        if (!must_end || must_end(call))
             api_call_abort(call, error);
     }
 }
@@ -34,7 +35,7 @@ void services_end_streams(struct services *s)
 {
     s->is_ending = true;
     service_snapshots_end(s);
-    streams_abort(s, true, ETCD_E_STOPPED);
+    streams_abort(s, NULL, ETCD_E_STOPPED);
     watches_end(&s->watches, s);
 }
 
@@ -45,6 +46,11 @@ static void leader_check_set(struct services *s)
            "without a place for it the next stream tries again");
 }
 
+static bool requires_leader(const struct api_call *call)
+{
+    return grpc_call_metadata(call->grpc)->has_leader;
+}
+
 /* Clients of a member that is cut off would wait in vain. So streams that asked for a leader are
  * ended, and their clients look for another member (etcd: monitorLeader). */
 static void on_leader_check(void *owner)
@@ -53,7 +59,7 @@ static void on_leader_check(void *owner)
     struct services *s = owner;
     s->leader_misses = services_have_leader(s) ? 0 : s->leader_misses + 1;
     if (s->leader_misses >= MISSES_MAX)
-        streams_abort(s, false, ETCD_E_NO_LEADER);
+        streams_abort(s, requires_leader, ETCD_E_NO_LEADER);
     if (!list_is_empty(&s->streams))
         leader_check_set(s);
 }
@@ -61,7 +67,7 @@ static void on_leader_check(void *owner)
 void services_add_stream(struct services *s, struct api_call *call)
 {
     list_push_back(&s->streams, &call->link);
-    if (grpc_call_metadata(call->grpc)->has_leader && s->leader_check.heap_i == 0)
+    if (requires_leader(call) && s->leader_check.heap_i == 0)
         leader_check_set(s);
 }
 
@@ -84,6 +90,7 @@ bool services_open(struct services *s, const struct services_options *options)
     arena_init(&s->stream_request, (size_t)options->request_bytes_max * STREAM_REQUEST_MESSAGES +
                                        STREAM_REQUEST_BYTES_MIN);
     list_init(&s->read_waits);
+    list_init(&s->reads_running);
     short_reads_init(&s->short_reads, options->io, &s->cold);
     list_init(&s->lease_check_waits);
     list_init(&s->snapshots);
@@ -180,12 +187,28 @@ static void take_more(struct services *s, struct grpc_server *grpc)
         grpc_server_take_more(grpc, 1 + room / REQUESTS_EACH);
 }
 
+/* Running jobs, idle streams and idle connections reach no permission check on their own. */
+static void enforce_auth_changes(struct services *s, struct grpc_server *grpc)
+{
+    uint64_t epoch = auth_epoch(services_auth(s));
+    if (epoch == s->auth_epoch)
+        return;
+    s->auth_epoch = epoch;
+    streams_abort(s, caller_is_deleted, ETCD_E_PERMISSION_DENIED);
+    long_reads_end_revoked(s);
+    grpc_server_demote(grpc, caller_user_is_deleted);
+}
+
 void services_turn_end(struct services *s, struct grpc_server *grpc)
 {
-    if (node_auth_is_known(s->options.node))
+    if (node_auth_is_known(s->options.node)) {
         sessions_see_keys(&s->sessions, services_auth(s));
+        enforce_auth_changes(s, grpc);
+    }
     take_more(s, grpc);
-    service_reads_advance(s, grpc_server_drains(grpc));
+    long_reads_turn_end(s, grpc_server_drains(grpc));
+    cold_on_turn(&s->cold, node_page_waits(s->options.node));
+    short_reads_turn_end(&s->short_reads);
     watches_turn_end(&s->watches, s);
     service_health_turn_end(s);
 }
@@ -250,12 +273,6 @@ void service_read_later(struct api_call *call, struct read *read)
         node_read_later(call->services->options.node, read);
     else
         read->done(read, ETCD_E_TOO_MANY_REQUESTS);
-}
-
-void service_job_end(struct services *s)
-{
-    s->jobs_running--;
-    s->has_job_ended = true;
 }
 
 const struct auth_status *services_auth(const struct services *s)

@@ -17,6 +17,7 @@
 #include "cluster.pb-c.h"
 #include "rpc.pb-c.h"
 #include "server/api/audit.h"
+#include "server/api/long_read.h"
 #include "server/api/methods.h"
 #include "server/api/slow.h"
 #include "server/api/watch.h"
@@ -36,7 +37,7 @@ struct services_options {
     struct node *node;
     uint32_t request_bytes_max; /* --max-request-bytes */
     uint32_t txn_ops_max;       /* --max-txn-ops */
-    uint32_t jobs_max;
+    uint32_t jobs_max;          /* as many as IO_LANE_READ has threads; at least 3 */
     uint32_t read_waits_max;
     uint64_t response_bytes_max;
     uint64_t snapshot_bytes_per_s; /* for one client */
@@ -68,6 +69,7 @@ struct services {
     uint32_t leader_misses; /* successive checks that found no leader */
     struct watches watches;
     uint64_t auth_unknown_refused; /* requests that failed with ETCD_E_AUTH_UNKNOWN */
+    uint64_t auth_epoch;           /* at which open calls were last checked */
     struct sessions sessions;
     struct verifier verifier;
     uint32_t hashes_running;     /* of new passwords; see SERVICE_HASHES_MAX */
@@ -77,9 +79,10 @@ struct services {
     uint64_t logins_failed;
     uint64_t logins_refused; /* by a rate limit */
     struct log_limit login_lines;
-    uint32_t jobs_running;  /* service_job_end takes one away */
-    bool has_job_ended;     /* since the last turn */
-    struct list read_waits; /* struct long_read; the first has waited longest */
+    uint32_t jobs_running;     /* of long reads */
+    bool has_job_ended;        /* since the last turn */
+    struct list read_waits;    /* struct long_read, in the order of their turns */
+    struct list reads_running; /* struct long_read */
     uint32_t read_wait_count;
     atomic_bool job_permit_is_taken; /* job_memory.h */
     struct short_reads short_reads;
@@ -110,6 +113,7 @@ struct services {
 
 enum {
     SERVICE_SNAPSHOTS_MAX = 4,
+    SERVICE_LEASE_CHECKS_MAX = 8, /* jobs that check whether a user may renew a lease */
     /* Two threads hash them in a few seconds; clients wait no longer. */
     SERVICE_HASHES_MAX = 128,
     SERVICE_HASHES_RESERVED = 8, /* in addition, for the control socket */
@@ -162,10 +166,6 @@ void service_read(struct api_call *call, struct read *read);
 
 /* service_wait_begin, then node_read_later. */
 void service_read_later(struct api_call *call, struct read *read);
-
-/* Call when one of jobs_running has ended. Reads and streams that wait for that begin at the end of
- * the turn. */
-void service_job_end(struct services *s);
 
 bool services_have_leader(const struct services *s);
 
@@ -243,31 +243,11 @@ void service_reflection_end(struct api_call *call);
 void service_health_check(struct api_call *call, const ProtobufCMessage *request);
 void service_health_watch(struct api_call *call, const ProtobufCMessage *request);
 
-/* read.c: called with grpc_server_drains; begins reads that have waited for their turn, for another
- * job to end, or for their clients to take earlier answers. */
-void service_reads_advance(struct services *s, uint64_t drains);
-
 /* reflection.c: frees the cached descriptors. NULL is fine. */
 void service_reflection_free(struct reflection *reflection);
 
 /* health.c: tells clients that watch the health about changes. */
 void service_health_turn_end(struct services *s);
-
-/* read.c: a read, a lookup or a chunk of a RangeStream that needs a job. Long reads share a few
- * slots. A connection that keeps asking leaves some of them to the others. */
-struct long_read {
-    struct api_call *call;
-    void (*begin)(struct long_read *read); /* it has a slot now */
-    struct list link;                      /* in services->read_waits */
-};
-
-/* Runs read->begin with a slot: at once, or when one is free for this connection and its client has
- * taken earlier responses. False: too many reads wait; this is counted in jobs_refused. */
-bool service_slot_begin(struct long_read *read) __attribute__((warn_unused_result));
-void service_slot_give_back(struct api_call *call);
-
-/* Does nothing unless the read waits. */
-void service_slot_wait_end(struct long_read *read);
 
 /* snapshot.c: drops the snapshots, since no client will return for the rest of a file. */
 void service_snapshots_end(struct services *s);

@@ -17,6 +17,7 @@
 #include "base/assert.h"
 #include "base/log.h"
 #include "rpc/loop/loop.h"
+#include "server/api/services.h"
 #include "server/archive/seed.h"
 #include "server/daemon/backup_keys.h"
 #include "server/daemon/daemon.h"
@@ -29,6 +30,7 @@
 #include "server/daemon/standby_data.h"
 #include "server/daemon/start_anew.h"
 #include "server/daemon/timers.h"
+#include "server/flow/touched.h"
 #include "server/node/removal.h"
 #include "server/pages/metrics.h"
 #include "storage/disk/keyring_owner.h"
@@ -36,9 +38,10 @@
 
 enum {
     WORK_THREADS = 4,
-    READ_THREADS = 3,
     PIECE_THREADS = 2,
-    COLD_THREADS = 32, /* each waits for the disk: none of them needs a core */
+    /* These wait for the disk and need no core. Clients cannot start enough jobs to occupy the last
+     * four, so flushes, the audit log and reads for peers never queue behind them. */
+    COLD_THREADS = COLD_JOBS_MAX + SERVICE_LEASE_CHECKS_MAX + TOUCHED_JOBS_MAX + 4,
     GREET_THREADS = 2,
     AWAY_THREADS = 2, /* an archive's log, and its base */
     PASSWORD_THREADS = 2,
@@ -322,7 +325,7 @@ static enum exit_code open_loop(struct main *m)
         .recv_buffer_count = RECV_BUFFERS,
         .recv_buffer_bytes = RECV_BUFFER_BYTES,
         .thread_counts = { [IO_LANE_WORK] = WORK_THREADS,
-                           [IO_LANE_READ] = READ_THREADS,
+                           [IO_LANE_READ] = sizes->read_jobs_max,
                            [IO_LANE_PIECE] = PIECE_THREADS,
                            [IO_LANE_COLD] = COLD_THREADS,
                            [IO_LANE_GREET] = GREET_THREADS,

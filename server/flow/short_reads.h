@@ -25,7 +25,7 @@ enum {
     SHORT_READ_STEP_BYTES = 2048,
     /* Of each read. They take no longer than receiving it did, which the loop limits itself. */
     SHORT_READ_FREE_STEPS = 3,
-    COLD_JOBS_MAX = 64, /* at a time; more would use up the views of other reads */
+    COLD_JOBS_MAX = 32, /* at a time; IO_LANE_COLD has a thread for each */
 };
 
 struct short_read {

@@ -27,7 +27,9 @@ enum machine_err lease_access_check(struct lease_access *a, struct kv_view *view
             err = MACHINE_MORE;
             break;
         }
-        *ret_is_allowed = key_is_allowed(a, attached.key);
+        bool is_given_up =
+            a->is_given_up && atomic_load_explicit(a->is_given_up, memory_order_relaxed);
+        *ret_is_allowed = !is_given_up && key_is_allowed(a, attached.key);
     }
     machine_rows_close(&walk);
     return err;

@@ -4,14 +4,17 @@
 #ifndef SERVER_MACHINE_LEASE_ACCESS_H
 #define SERVER_MACHINE_LEASE_ACCESS_H
 
+#include <stdatomic.h>
+
 #include "server/machine/lease.h"
 #include "server/machine/permits.h"
 
 struct lease_access {
     enum permit_kind kind;
     const struct permits *permits;
-    const struct machine *passed; /* keys of its long delete do not count; NULL: all do */
-    struct slice next;            /* place of the first key not yet looked at; empty: all */
+    const struct machine *passed;   /* keys of its long delete do not count; NULL: all do */
+    struct slice next;              /* place of the first key not yet looked at; empty: all */
+    const atomic_bool *is_given_up; /* or NULL; once it is set, the check ends with a denial */
 };
 
 /* Looks at keys_max keys at most. MACHINE_MORE: others are left, from a->next on, which lives as

@@ -107,7 +107,9 @@ static void pack_begin(struct query *q)
     q->segment.state_hash = q->batch.mark.state_hash;
     q->is_level = is_newest(o->node, q->after.index + q->batch.count);
     q->relay->packing = q;
-    q->job = (struct io_job){ .run = pack_run, .done = pack_done, .lane = IO_LANE_PIECE };
+    q->job = (struct io_job){
+        .run = pack_run, .done = pack_done, .lane = IO_LANE_PIECE, .is_first = true
+    };
     list_init(&q->job.link);
     io_offload(o->io, &q->job);
 }

@@ -187,7 +187,9 @@ static void on_answer(struct peer_log_ask *ask, const struct peer_log_answer *an
         t->block = block_ref(answer->block);
         t->sealed = answer->segment;
         t->is_running = true;
-        t->job = (struct io_job){ .run = open_run, .done = open_done, .lane = IO_LANE_PIECE };
+        t->job = (struct io_job){
+            .run = open_run, .done = open_done, .lane = IO_LANE_PIECE, .is_first = true
+        };
         list_init(&t->job.link);
         io_offload(t->options.io, &t->job);
     }

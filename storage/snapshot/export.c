@@ -392,7 +392,9 @@ void snapshot_export_read(struct snapshot_export *e, struct snapshot_export_read
     read->last = false;
     read->remaining_bytes = 0;
     /* Behind long reads (IO_LANE_READ), each piece could wait for a minute. */
-    read->job = (struct io_job){ .run = read_run, .done = read_done, .lane = IO_LANE_PIECE };
+    read->job = (struct io_job){
+        .run = read_run, .done = read_done, .lane = IO_LANE_PIECE, .is_first = true
+    };
     list_init(&read->job.link);
     io_offload(e->store->io, &read->job);
 }

@@ -24,8 +24,8 @@ READ, WRITE, READWRITE = 0, 1, 2
 class User(Client):
     """A client that sends a token with each call."""
 
-    def __init__(self, endpoint, name=None, password=None):
-        super().__init__(endpoint)
+    def __init__(self, endpoint, name=None, password=None, options=()):
+        super().__init__(endpoint, options)
         self.auth = pb.AuthStub(self.channel)
         self.lease = pb.LeaseStub(self.channel)
         self.watch = pb.WatchStub(self.channel)

@@ -247,7 +247,8 @@ static struct scene_op *begin_long_txn(struct scene *s, uint32_t node)
 }
 
 /* A transaction is applied, and its long ranges wait for other jobs. Meanwhile its user loses the
- * permission. The client must not hear that the transaction was refused. */
+ * permission. The ranges are not read then, but the client must not hear that the transaction was
+ * refused. */
 static void play_late_answer(struct scene *s)
 {
     enum { JOBS = 8 }; /* read_jobs_max */
@@ -269,7 +270,8 @@ static void play_late_answer(struct scene *s)
     scene_end(s, scene_begin(s, node, forbid_path, &end.base));
     const struct scene_answer *a = scene_end(s, op);
     bool is_done = scene_get(s, node, GUESTS_PREFIX).count == 1;
-    scene_expect(s, is_done && a->is_ok, "what was done counts as refused: %s", a->text);
+    scene_expect(s, is_done && (a->is_ok || strcmp(a->text, etcd_error_text(ETCD_E_TIMEOUT)) == 0),
+                 "what was done counts as refused: %s", a->text);
 }
 
 /* False: no such job was seen. */

@@ -31,7 +31,7 @@ TestSuite(budget, .init = setup, .fini = teardown);
 static struct budget_account *account(enum budget_tier tier, uint64_t id)
 {
     struct budget_account *a = &accounts[account_count++];
-    cr_assert(budget_open(a, &budget, (struct budget_identity){ tier, id }));
+    cr_assert(budget_open(a, &budget, (struct budget_identity){ .tier = tier, .id = id }));
     return a;
 }
 
@@ -74,10 +74,10 @@ Test(budget, a_connection_moves_with_all_that_it_holds_or_not_at_all)
     cr_assert(budget_take(a, BUDGET_CALLS, 100));
     for (int i = 0; i < 20; i++)
         exhaust(account(BUDGET_USER, 1));
-    cr_assert_not(budget_move(a, (struct budget_identity){ BUDGET_USER, 1 }));
+    cr_assert_not(budget_move(a, (struct budget_identity){ .tier = BUDGET_USER, .id = 1 }));
     cr_assert_eq(budget.pools[BUDGET_POOL_ANONYMOUS].used[BUDGET_CALLS], 100);
     budget_enqueue(a, BUDGET_QUEUE_INPUT, BUDGET_BACK);
-    cr_assert(budget_move(a, (struct budget_identity){ BUDGET_USER, 2 }));
+    cr_assert(budget_move(a, (struct budget_identity){ .tier = BUDGET_USER, .id = 2 }));
     cr_assert_eq(budget.pools[BUDGET_POOL_ANONYMOUS].used[BUDGET_CALLS], 0);
     cr_assert_null(budget_victim(&budget, BUDGET_CONNECTIONS));
     cr_assert_eq(budget_next(&budget, BUDGET_POOL_AUTHENTICATED, BUDGET_QUEUE_INPUT), a);
@@ -112,7 +112,8 @@ Test(budget, a_detached_charge_stays_with_its_principal_across_connections)
 {
     struct budget_account closed;
     struct budget_detached detached = { 0 };
-    cr_assert(budget_open(&closed, &budget, (struct budget_identity){ BUDGET_USER, 1 }));
+    cr_assert(
+        budget_open(&closed, &budget, (struct budget_identity){ .tier = BUDGET_USER, .id = 1 }));
     uint64_t share = budget_available(&closed, BUDGET_CALLS);
     cr_assert(budget_take(&closed, BUDGET_CALLS, share));
     budget_detach(&detached, &closed, BUDGET_CALLS, share);
@@ -129,11 +130,36 @@ Test(budget, a_detached_charge_may_outlive_the_budget)
 {
     struct budget_account closed;
     struct budget_detached detached = { 0 };
-    cr_assert(budget_open(&closed, &budget, (struct budget_identity){ BUDGET_USER, 1 }));
+    cr_assert(
+        budget_open(&closed, &budget, (struct budget_identity){ .tier = BUDGET_USER, .id = 1 }));
     cr_assert(budget_take(&closed, BUDGET_CALLS, 1));
     budget_detach(&detached, &closed, BUDGET_CALLS, 1);
     budget_close(&closed);
     budget_done(&budget);
     setup();
     budget_detached_release(&detached, 1);
+}
+
+static uint64_t take_threads(enum budget_tier tier, uint64_t id)
+{
+    struct budget_account *a = account(tier, id);
+    while (budget_take(a, BUDGET_LONG_READS, 1))
+        continue;
+    return a->held[BUDGET_LONG_READS];
+}
+
+Test(budget, threads_are_left_for_other_users_root_and_the_control_socket)
+{
+    budget_set_limit(&budget, BUDGET_LONG_READS, (struct budget_limit){ .max = 8 });
+    cr_assert_eq(take_threads(BUDGET_USER, 1), 2);
+    cr_assert_eq(take_threads(BUDGET_USER, 1), 1);
+    cr_assert_eq(take_threads(BUDGET_USER, 1), 0);
+    for (uint64_t id = 2; id <= 4; id++)
+        cr_assert_eq(take_threads(BUDGET_USER, id), 1);
+    cr_assert_eq(take_threads(BUDGET_USER, 5), 0);
+    cr_assert_eq(take_threads(BUDGET_ROOT, 1), 1);
+    cr_assert_eq(take_threads(BUDGET_ROOT, 2), 0);
+    cr_assert_eq(take_threads(BUDGET_CONTROL, 0), 1);
+    for (size_t i = 0; i < account_count; i++)
+        budget_release(&accounts[i], BUDGET_LONG_READS, accounts[i].held[BUDGET_LONG_READS]);
 }

@@ -38,7 +38,8 @@ static bool on_open(struct conn *c)
 static size_t on_bytes(struct conn *c, struct slice bytes)
 {
     if (bytes.data[0] == 'P')
-        cr_assert(budget_move(conn_account(c), (struct budget_identity){ BUDGET_USER, 1 }));
+        cr_assert(
+            budget_move(conn_account(c), (struct budget_identity){ .tier = BUDGET_USER, .id = 1 }));
     processed_bytes += bytes.size;
     handler_us += bytes.data[bytes.size - 1] == '!' ? LONG_MS * 1000 : 0;
     paused_us += bytes.data[bytes.size - 1] == '?' ? LONG_MS * 1000 : 0;
@@ -172,7 +173,8 @@ Test(conn_input, a_user_rests_for_as_long_as_it_ran_if_there_are_others)
 {
     send_on(fake_net_connect(&net), slice_of_text("GET "));
     struct conn *other = LIST_ENTRY(conns.all.next, struct conn, link);
-    cr_assert(budget_move(conn_account(other), (struct budget_identity){ BUDGET_USER, 2 }));
+    cr_assert(
+        budget_move(conn_account(other), (struct budget_identity){ .tier = BUDGET_USER, .id = 2 }));
     cr_assert_eq(rest_ms_after("PUT !"), LONG_MS);
 }
 

@@ -81,7 +81,7 @@ static void setup(void)
     budget_set_limit(&budget, BUDGET_CONNECTIONS, (struct budget_limit){ .max = CLIENTS });
     for (int i = 0; i < CLIENTS; i++)
         cr_assert(budget_open(&clients[i].conn.account, &budget,
-                              (struct budget_identity){ BUDGET_USER, 1 }));
+                              (struct budget_identity){ .tier = BUDGET_USER, .id = 1 }));
     short_reads_init(&set, &net.io, &cold);
 }
 
@@ -126,7 +126,8 @@ Test(short_reads, many_connections_take_turns)
 Test(short_reads, a_principal_does_not_wait_for_all_connections_of_another)
 {
     struct client *root = &clients[CLIENTS - 1];
-    cr_assert(budget_move(&root->conn.account, (struct budget_identity){ BUDGET_ROOT, 1 }));
+    cr_assert(
+        budget_move(&root->conn.account, (struct budget_identity){ .tier = BUDGET_ROOT, .id = 1 }));
     for (int i = 0; i < CLIENTS; i++)
         ask(&clients[i], 100, RANGE_STEPS);
     cr_assert(turn());

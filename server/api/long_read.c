@@ -1,0 +1,166 @@
+#include "server/api/long_read.h"
+
+#include "server/api/caller.h"
+#include "server/api/services.h"
+
+static struct long_read *read_of(struct list *link)
+{
+    return LIST_ENTRY(link, struct long_read, link);
+}
+
+static bool slot_take(struct long_read *read)
+{
+    struct api_call *call = read->call;
+    if (read->needs_permit && atomic_load(&call->services->job_permit_is_taken))
+        return false;
+    return !api_call_is_congested(call) &&
+           budget_take(api_call_account(call), BUDGET_LONG_READS, 1);
+}
+
+bool long_read_try(struct long_read *read)
+{
+    const struct services *s = read->call->services;
+    /* A slot that has become free in this turn belongs to the reads that wait. */
+    return !(s->has_job_ended && s->read_wait_count > 0) && slot_take(read);
+}
+
+bool long_read_wait(struct long_read *read)
+{
+    struct services *s = read->call->services;
+    if (!budget_take(api_call_account(read->call), BUDGET_LONG_READ_WAITS, 1))
+        return false;
+    read->is_waiting = true;
+    s->read_wait_count++;
+    list_push_back(&s->read_waits, &read->link);
+    slow_queue_begin(read->call);
+    return true;
+}
+
+bool long_read_begin(struct long_read *read)
+{
+    if (long_read_try(read)) {
+        read->begin(read);
+        return true;
+    }
+    bool is_waiting = long_read_wait(read);
+    read->call->services->jobs_refused += !is_waiting;
+    return is_waiting;
+}
+
+void long_read_release(struct api_call *call)
+{
+    budget_release(api_call_account(call), BUDGET_LONG_READS, 1);
+}
+
+void long_read_job_begin(struct long_read *read, struct io_job *job)
+{
+    struct services *s = read->call->services;
+    s->jobs_running++;
+    list_push_back(&s->reads_running, &read->link);
+    io_offload(s->options.io, job);
+}
+
+void long_read_job_end(struct services *s, struct long_read *read)
+{
+    s->jobs_running--;
+    s->has_job_ended = true;
+    if (!read)
+        return;
+    list_remove(&read->link);
+    long_read_release(read->call);
+}
+
+void long_read_cancel(struct long_read *read)
+{
+    struct api_call *call = read->call;
+    list_remove(&read->link);
+    if (!read->is_waiting)
+        return;
+    read->is_waiting = false;
+    slow_queue_end(call);
+    budget_release(api_call_account(call), BUDGET_LONG_READ_WAITS, 1);
+    call->services->read_wait_count--;
+}
+
+/* ---- revocation ---- */
+
+enum etcd_error long_read_authorise(const struct long_read *read)
+{
+    enum etcd_error error = caller_check_again(read->call);
+    return error != ETCD_OK && read->is_applied ? ETCD_E_TIMEOUT : error;
+}
+
+/* Checking the keys of thousands of waiting reads at once would stall the loop, and each is checked
+ * when it begins. Aborting one call may end others in the list. */
+static void abort_revoked(struct list *reads)
+{
+    struct list left;
+    struct list *link;
+    list_init(&left);
+    list_move_all(&left, reads);
+    while ((link = list_pop_front(&left))) {
+        struct long_read *read = read_of(link);
+        list_push_back(reads, link);
+        if (read->is_waiting && !caller_is_deleted(read->call))
+            continue;
+        enum etcd_error error = long_read_authorise(read);
+        if (error != ETCD_OK)
+            api_call_abort(read->call, error);
+    }
+}
+
+void long_reads_end_revoked(struct services *s)
+{
+    abort_revoked(&s->reads_running);
+    abort_revoked(&s->read_waits);
+}
+
+/* ---- taking turns ---- */
+
+/* Moves the reads of the account's principal to the end, and those of the account itself last. */
+static void waits_rotate(struct services *s, const struct budget_account *served)
+{
+    struct list of_principal, of_account;
+    list_init(&of_principal);
+    list_init(&of_account);
+    for (struct list *at = s->read_waits.next; at != &s->read_waits;) {
+        struct list *link = at;
+        at = at->next;
+        const struct budget_account *account = api_call_account(read_of(link)->call);
+        if (account->principal != served->principal)
+            continue;
+        list_remove(link);
+        list_push_back(account == served ? &of_account : &of_principal, link);
+    }
+    list_splice_back(&s->read_waits, &of_principal);
+    list_splice_back(&s->read_waits, &of_account);
+}
+
+/* A read that is refused when it begins frees its slot again, and does not use up a turn. */
+static void waits_advance(struct services *s)
+{
+    struct list *at = s->read_waits.next;
+    while (at != &s->read_waits && s->jobs_running < s->options.jobs_max) {
+        struct long_read *read = read_of(at);
+        at = at->next;
+        if (!slot_take(read))
+            continue;
+        const struct budget_account *account = api_call_account(read->call);
+        uint32_t running = s->jobs_running;
+        long_read_cancel(read);
+        read->begin(read);
+        if (s->jobs_running > running) {
+            waits_rotate(s, account);
+            at = s->read_waits.next;
+        }
+    }
+}
+
+void long_reads_turn_end(struct services *s, uint64_t drains)
+{
+    bool may_advance = drains != s->drains || s->has_job_ended;
+    s->drains = drains;
+    s->has_job_ended = false;
+    if (may_advance)
+        waits_advance(s);
+}

@@ -1,0 +1,134 @@
+"""Long reads leave threads to other callers, and stop when nobody may have their results (docs/limits.md,
+"Threads"). The attackers' reads would run for minutes, so no test depends on how fast they are."""
+
+import contextlib
+import queue
+
+import grpc
+import pytest
+from etcd3 import etcdrpc as pb
+
+from cluster import HOLDFASTCTL, WAIT_S, Cluster, run, wait_until
+from test_auth import DENIED, FLAGS, READWRITE, User, permit, users_make
+from test_budget_charges import attacker
+from test_hostile import field, fields, message, metric
+from test_memory import MB
+
+KEYS = 100000
+# They visit every key 12,000 times, and match none.
+SCANS = [pb.RequestOp(request_range=pb.RangeRequest(key=b"m", range_end=b"n", max_mod_revision=1))] * 12000
+ENDLESS_READ = pb.TxnRequest(success=SCANS)
+ENDLESS_WRITE = pb.TxnRequest(success=[pb.RequestOp(request_put=pb.PutRequest(key=b"m")), *SCANS])
+LONG_RANGE = pb.RangeRequest(key=b"m", range_end=b"n", limit=600)
+
+
+class Member(contextlib.ExitStack):
+    def __init__(self, node):
+        super().__init__()
+        self.node = node
+        self.root = self.login("root", "root's")
+
+    def login(self, name, password="1"):
+        """On a connection of its own."""
+        return self.enter_context(User(self.node.endpoint, name, password, [("grpc.use_local_subchannel_pool", 1)]))
+
+    def add_user(self, name):
+        root = self.root
+        root.call(root.auth.UserAdd, pb.AuthUserAddRequest(name=name, password="1"))
+        root.call(root.auth.UserGrantRole, pb.AuthUserGrantRoleRequest(user=name, role="m"))
+        return self.login(name)
+
+    def delete_user(self, name):
+        self.root.call(self.root.auth.UserDelete, pb.AuthUserDeleteRequest(name=name))
+
+    def start(self, user, txn):
+        call = user.kv.Txn.future(txn, metadata=user.metadata)
+        self.callback(call.cancel)
+        return call
+
+    def wait_for_jobs(self, count):
+        wait_until(lambda: metric(self.node, "read_jobs_running") == count)
+
+
+@pytest.fixture(scope="module")
+def node():
+    with Cluster(1, FLAGS + ["--max-txn-ops", "20000"]) as cluster:
+        node = cluster.start().nodes[0]
+        users_make(node.endpoint).channel.close()
+        with User(node.endpoint, "root", "root's") as root:
+            root.call(root.auth.RoleAdd, pb.AuthRoleAddRequest(name="m"))
+            permit(root, "m", READWRITE, b"m", b"n")
+            for first in range(0, KEYS, 1000):
+                root.call(root.kv.Txn, pb.TxnRequest(success=[
+                    pb.RequestOp(request_put=pb.PutRequest(key=b"m%d" % i)) for i in range(first, first + 1000)]))
+        yield node
+
+
+@pytest.fixture
+def member(node):
+    with Member(node) as member:
+        yield member
+    member.wait_for_jobs(0)
+
+
+def error_of(call):
+    error = call.exception(WAIT_S)
+    return error.code().name, error.details()
+
+
+def test_users_cannot_occupy_all_read_threads(member):
+    member.add_user("greedy")
+    for _ in range(4):
+        member.start(member.login("greedy"), ENDLESS_READ)
+    wait_until(lambda: metric(member.node, "read_jobs_running") >= 3)
+    for i in range(3):
+        user = member.add_user(f"user{i}")
+        assert len(user.call(user.kv.Range, LONG_RANGE).kvs) == 600
+        member.start(user, ENDLESS_READ)
+        member.wait_for_jobs(4 + i)
+    root = member.root
+    assert "greedy" in root.call(root.auth.UserList, pb.AuthUserListRequest()).users
+    member.start(root, ENDLESS_READ)
+    member.wait_for_jobs(7)
+    assert b"greedy" in run([HOLDFASTCTL, "--socket", member.node.data_dir, "user", "list"]).stdout
+
+
+@pytest.mark.parametrize("name, txn, error", [
+    ("reader", ENDLESS_READ, DENIED),
+    ("writer", ENDLESS_WRITE, ("UNAVAILABLE", "etcdserver: request timed out")),
+], ids=["read", "write"])
+def test_a_running_read_ends_with_its_permission(member, name, txn, error):
+    call = member.start(member.add_user(name), txn)
+    member.wait_for_jobs(1)
+    member.root.call(member.root.auth.UserRevokeRole, pb.AuthUserRevokeRoleRequest(name=name, role="m"))
+    assert error_of(call) == error
+    member.wait_for_jobs(0)
+
+
+def test_deleting_a_user_ends_reads_and_idle_watches(member):
+    user = member.add_user("leaver")
+    requests = queue.Queue()
+    member.callback(requests.put, None)
+    requests.put(pb.WatchRequest(create_request=pb.WatchCreateRequest(key=b"m-idle")))
+    watch = user.watch.Watch(iter(requests.get, None), timeout=WAIT_S, metadata=user.metadata)
+    assert next(watch).created
+    call = member.start(user, ENDLESS_READ)
+    member.wait_for_jobs(1)
+    member.delete_user("leaver")
+    assert error_of(call)[0] == "UNAUTHENTICATED"
+    with pytest.raises(grpc.RpcError) as ended:
+        next(watch)
+    assert (ended.value.code().name, ended.value.details()) == DENIED
+    member.wait_for_jobs(0)
+    wait_until(lambda: metric(member.node, "mvcc_watcher_total", "etcd_debugging_") == 0)
+
+
+def test_deleting_a_user_releases_unread_responses(member):
+    token = member.add_user("hoarder").metadata[0][1]
+    member.root.put(b"m-large", bytes(MB))
+    connection = attacker(member, member.node)
+    connection.call(1, fields("KV/Txn") + field(b"token", token.encode()), message(pb.TxnRequest(success=[
+        pb.RequestOp(request_range=pb.RangeRequest(key=b"m-large"))] * 40)))
+    wait_until(lambda: metric(member.node, "response_bytes") >= 40 * MB)
+    member.delete_user("hoarder")
+    wait_until(lambda: metric(member.node, "response_bytes") < MB)
