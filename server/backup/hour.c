@@ -58,6 +58,13 @@ bool hour_has(struct slice file, struct slice object)
 typedef enum sealed_err part_read_fn(const struct backup_keys *keys, struct slice part,
                                      struct segment *ret_segment, struct buffer *entries);
 
+/* The caller checks only the first part's timeline against the bundle's path. */
+static bool part_follows(const struct segment *part, const struct segment *before)
+{
+    return part->line.cluster_id == before->line.cluster_id &&
+           strcmp(part->line.name, before->line.name) == 0 && segment_continues(part, before);
+}
+
 static enum sealed_err parts_read(const struct backup_keys *keys, struct slice file,
                                   part_read_fn *read, struct segment *ret_all,
                                   struct buffer *entries)
@@ -69,7 +76,7 @@ static enum sealed_err parts_read(const struct backup_keys *keys, struct slice f
     enum tar_found found;
     while ((found = tar_next(&file, &part)) == TAR_FILE) {
         err = read(keys, part, &segment, entries);
-        if (err == SEALED_OK && count > 0 && !segment_continues(&segment, ret_all))
+        if (err == SEALED_OK && count > 0 && !part_follows(&segment, ret_all))
             err = SEALED_E_DAMAGED;
         if (err != SEALED_OK)
             return err;
@@ -137,7 +144,7 @@ bool hour_salvage(const struct backup_keys *keys, struct slice file, struct segm
     bool ok = true;
     while (ok && tar_next(&file, &part) == TAR_FILE &&
            segment_unpack(keys, part, HOUR_ENTRY_BYTES_MAX, &segment, &bytes, &size) == SEALED_OK) {
-        ok = (count == 0 || segment_continues(&segment, ret_all)) &&
+        ok = (count == 0 || part_follows(&segment, ret_all)) &&
              buffer_add(&entries, slice_of(bytes, size));
         free(bytes);
         if (ok && count++ == 0)

@@ -140,52 +140,68 @@ bool place_read_line(const char *name, struct place_line *ret_line)
     return end != NULL && *end == '/';
 }
 
-static const char *after_folder(const char *name, const char *folder)
+static const char *after_folder(const char *name, const char *folder, struct place_line *ret_line)
 {
-    struct place_line line;
-    const char *at = line_read(name, &line);
+    const char *at = line_read(name, ret_line);
     size_t size = strlen(folder);
     return at != NULL && strncmp(at, folder, size) == 0 ? at + size : NULL;
 }
 
+/* Every parser ends with this comparison, so no two names stand for the same object. */
+static bool is_canonical(const char *name, struct place_name formatted)
+{
+    return strcmp(name, formatted.text) == 0;
+}
+
 bool place_read_segment(const char *name, uint64_t *ret_first_index)
 {
-    const char *at = after_folder(name, "/log/");
+    struct place_line line;
+    const char *at = after_folder(name, "/log/", &line);
     at = at != NULL ? number_read(at, NUMBER_DIGITS, 10, ".seg", ret_first_index) : NULL;
-    return at != NULL && *at == '\0';
+    return at != NULL && is_canonical(name, place_segment(&line, *ret_first_index));
 }
 
 bool place_read_hour(const char *name, struct place_log *ret_log)
 {
-    const char *at = after_folder(name, "/hours/");
+    struct place_line line;
+    const char *at = after_folder(name, "/hours/", &line);
     at = at != NULL ? number_read(at, NUMBER_DIGITS, 10, "-", &ret_log->first_index) : NULL;
     at = at != NULL ? number_read(at, NUMBER_DIGITS, 10, ".tar", &ret_log->last_index) : NULL;
-    return at != NULL && *at == '\0' && ret_log->last_index >= ret_log->first_index;
+    return at != NULL && ret_log->last_index >= ret_log->first_index &&
+           is_canonical(name, place_log(&line, *ret_log));
 }
 
 bool place_read_base_file(const char *name, uint64_t *ret_index)
 {
-    const char *at = after_folder(name, "/base/");
-    return at != NULL && number_read(at, NUMBER_DIGITS, 10, "/", ret_index) != NULL;
+    struct place_line line;
+    const char *at = after_folder(name, "/base/", &line);
+    at = at != NULL ? number_read(at, NUMBER_DIGITS, 10, "/", ret_index) : NULL;
+    return at != NULL && strlen(name) < REPOSITORY_NAME_BYTES_MAX &&
+           is_canonical(name, place_base_file(&line, *ret_index, strrchr(name, '/') + 1));
 }
 
 bool place_read_base(const char *name, uint64_t *ret_index)
 {
-    return place_read_base_file(name, ret_index) && strcmp(strrchr(name, '/'), "/manifest") == 0;
+    struct place_line line;
+    return place_read_line(name, &line) && place_read_base_file(name, ret_index) &&
+           is_canonical(name, place_base_manifest(&line, *ret_index));
 }
 
 bool place_read_claim(const char *name, uint32_t *ret_number)
 {
+    struct place_line line;
     uint64_t number = 0;
-    const char *at = after_folder(name, "/claim/");
+    const char *at = after_folder(name, "/claim/", &line);
     at = at != NULL ? number_read(at, CLAIM_DIGITS, 10, "", &number) : NULL;
     *ret_number = (uint32_t)number;
-    return at != NULL && *at == '\0';
+    return at != NULL && is_canonical(name, place_claim(&line, *ret_number));
 }
 
 bool place_read_numbered(const char *name, const char *folder, uint64_t *ret_number)
 {
-    const char *at = after_folder(name, name_of("/%s/", folder).text);
+    struct place_line line;
+    const char *at = after_folder(name, name_of("/%s/", folder).text, &line);
     at = at != NULL ? number_read(at, NUMBER_DIGITS, 10, "", ret_number) : NULL;
-    return at != NULL && *at == '\0' && *ret_number <= INT64_MAX;
+    return at != NULL && *ret_number <= INT64_MAX &&
+           is_canonical(name, place_note(&line, folder, *ret_number));
 }

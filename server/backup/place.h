@@ -13,6 +13,9 @@
  * one. The cluster's id has 16 hexadecimal digits, an index 20 decimal ones. So names sort like
  * what they stand for.
  *
+ * A parser accepts a name only if formatting its result yields exactly that name. Otherwise a
+ * planted alias would list an object twice, or list one that does not exist.
+ *
  * Thread:   any; no state. */
 #ifndef SERVER_BACKUP_PLACE_H
 #define SERVER_BACKUP_PLACE_H

@@ -145,3 +145,21 @@ Test(hour, the_program_tar_reads_it)
     unlink(path);
     hour_done(&hour);
 }
+
+Test(hour, all_parts_belong_to_one_timeline)
+{
+    struct segment all;
+    uint8_t *object;
+    size_t size;
+    const struct raft_entry entry = { .pos = segments[1].last,
+                                      .type = RAFT_ENTRY_COMMAND,
+                                      .bytes = slice_of(bytes[1], segments[1].entry_bytes) };
+    segments[1] = (struct segment){ .line = { 0xabc, "20261221T040102Z-00000002" },
+                                    .sum_before = segments[0].sum };
+    free((void *)(uintptr_t)objects[1].data);
+    cr_assert(segment_pack(&members, &segments[1], &entry, 1, &object, &objects[1].size));
+    objects[1].data = object;
+    struct hour hour = hour_of((const size_t[]){ 0, 1 }, 2);
+    cr_assert_eq(unpack(&recovery, &hour, &all, &size), SEALED_E_DAMAGED);
+    hour_done(&hour);
+}

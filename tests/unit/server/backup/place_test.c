@@ -52,3 +52,18 @@ Test(place, names_of_others_are_no_names)
         cr_assert_not(place_read_base(names[i], &index), "%s", names[i]);
     }
 }
+
+Test(place, only_canonical_names_are_accepted)
+{
+    uint64_t index;
+    struct place_log log;
+    cr_assert_not(place_read_base(LINE "/base/00000000000000000099/x/manifest", &index));
+    cr_assert_not(place_read_base(LINE "/base/99999999999999999999/manifest", &index));
+    cr_assert_not(place_read_base_file(LINE "/base/00000000000000000099/x/rows", &index));
+    cr_assert_not(place_read_segment(LINE "/log/18446744073709551616.seg", &index));
+    cr_assert_not(
+        place_read_hour(LINE "/hours/00000000000000000001-99999999999999999999.tar", &log));
+    cr_assert_not(
+        place_read_hour(LINE "/hours/00000000000000000000-00000000000000000000.tar", &log));
+    cr_assert(place_read_hour(LINE "/hours/00000000000000000001-18446744073709551615.tar", &log));
+}
