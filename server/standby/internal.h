@@ -34,6 +34,7 @@ struct standby {
     uint8_t promoter_name[ENTRY_USER_BYTES_MAX];
     char instead_of[CLAIM_NAME_BYTES];
     char refusal[BACKUP_DETAIL_BYTES];
+    uint64_t progress_ms;  /* like answered_ms, but not for answers that leave the end unknown */
     uint64_t answered_ms;  /* when the archive last did, or another one of the group has called */
     uint64_t patience_ms;  /* if it is silent for longer, a promotion goes on without it */
     struct role next_role; /* ROLE_MEMBER: none */

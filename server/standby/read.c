@@ -220,6 +220,15 @@ static void on_absent(struct standby *s, uint64_t now_ms)
     }
 }
 
+/* A retry that fails in the same way must not restart a promotion's timeout. */
+static bool has_progressed(const struct standby *s)
+{
+    char why[BACKUP_DETAIL_BYTES];
+    return s->err == STORED_OK ||
+           (s->err == STORED_ABSENT &&
+            course_check_end(&s->course, s->at.index, why) == COURSE_END_REACHED);
+}
+
 static void segment_done(struct io_job *job)
 {
     struct standby *s = LIST_ENTRY(job, struct standby, job);
@@ -236,6 +245,8 @@ static void segment_done(struct io_job *job)
     }
     if (s->err == STORED_OK || s->err == STORED_ABSENT)
         s->answered_ms = now_ms;
+    if (has_progressed(s))
+        s->progress_ms = now_ms;
     if (s->looks_around && s->course_err != COURSE_FAILED && known_take(s)) {
         parcel_drop(&s->parcel); /* the next one comes from behind that */
     } else if (s->course_err == COURSE_GONE && has_moved(s)) {

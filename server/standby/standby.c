@@ -131,7 +131,7 @@ static void call_take(struct standby *s)
         standby_promote(
             s, &(struct standby_promotion){ .keeps_revisions = !call.raises, .instead_of = "" });
     s->next_role.first_term = call.first_term;
-    s->answered_ms = io_now_ms(s->options.io);
+    s->progress_ms = s->answered_ms = io_now_ms(s->options.io);
     if (s->patience_ms > founding_patience_ms(&s->founding))
         s->patience_ms = founding_patience_ms(&s->founding);
 }
@@ -141,7 +141,7 @@ static void call_take(struct standby *s)
 static bool promotion_is_due(const struct standby *s, uint64_t now_ms)
 {
     return s->is_promoted && ((s->ends_seen > 1 && s->polls_in_vain > 0) ||
-                              (s->trouble[0] != '\0' && now_ms - s->answered_ms >= s->patience_ms));
+                              (s->trouble[0] != '\0' && now_ms - s->progress_ms >= s->patience_ms));
 }
 
 /* The group became a cluster while this standby was away: the log has its place, which nobody has
@@ -406,7 +406,7 @@ struct standby *standby_open(const struct standby_options *options)
         return NULL;
     s->options = *options;
     s->looks_around = true;
-    s->opened_ms = s->answered_ms = io_now_ms(options->io);
+    s->opened_ms = s->progress_ms = s->answered_ms = io_now_ms(options->io);
     s->founding =
         (struct founding){ .options = { .io = options->io,
                                         .node = options->node,

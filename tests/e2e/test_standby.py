@@ -193,6 +193,18 @@ def test_another_standby_goes_on(archived, standby, other):  # noqa: F811
     assert "begins again with a new copy" not in other.log
 
 
+def test_a_planted_segment_does_not_block_a_group(archived, standbys, repository):  # noqa: F811
+    for node in standbys.nodes:
+        wait_until(lambda n=node: has_value(n, "key019", "text 19"), "it does not follow")
+    for node in archived.nodes:
+        node.kill()
+    log = max(pathlib.Path(repository[7:]).glob("*/*/log"))
+    (log / f"{10**6:020}.seg").touch()
+    first = standbys.nodes[0]
+    holdfastctl(first.endpoint, "standby", "promote", "--without-archive")
+    wait_until(lambda: takes_writes(first.endpoint), "it takes no writes")
+
+
 def test_one_of_the_group_is_ahead(archived, standbys, repository):  # noqa: F811
     """It has more of the old cluster's changes on its disk than the others, who found the new cluster
     without it. The archive is lost, so it cannot have a copy from there."""
