@@ -515,7 +515,7 @@ bool catalog_open(struct catalog *c, struct repository *repository, const char *
     return ok;
 }
 
-bool catalog_go_back(struct catalog *c, uint64_t *ret_index, bool *ret_found)
+bool catalog_go_back_any(struct catalog *c, uint64_t *ret_index, bool *ret_found)
 {
     struct line line;
     struct place_line parent;
@@ -532,9 +532,39 @@ bool catalog_go_back(struct catalog *c, uint64_t *ret_index, bool *ret_found)
     snprintf(cluster, sizeof cluster, "%016" PRIx64, parent.cluster_id);
     catalog_done(c);
     *ret_index = line.parent_index;
+    *c = (struct catalog){ .repository = repository, .detail = detail };
+    if (!line_read(c, &parent))
+        return false;
+    *ret_found = c->base_count == 0 &&
+                 stored_line(repository, &parent, &line, detail) == STORED_OK &&
+                 line.parent.text[0] != '\0';
+    if (*ret_found)
+        return true;
+    catalog_done(c);
     *ret_found = catalog_open(c, repository, cluster, parent.name, detail);
     c->is_chosen = false;
     return *ret_found;
+}
+
+bool catalog_go_back(struct catalog *c, uint64_t *ret_index, bool *ret_found)
+{
+    return catalog_go_back_any(c, ret_index, ret_found) &&
+           (c->base_count > 0 ||
+            backup_fail(
+                c->detail,
+                "timeline %s has no readable base backup: choose an earlier one with --line",
+                c->line.place.name));
+}
+
+bool catalog_is_ordered(const struct catalog *c)
+{
+    for (size_t i = 1; i < c->base_count; i++)
+        if (c->bases[i - 1].pos.index >= c->bases[i].pos.index)
+            return false;
+    for (size_t i = 1; i < c->segment_count; i++)
+        if (segment_compare(&c->segments[i - 1], &c->segments[i]) >= 0)
+            return false;
+    return true;
 }
 
 void catalog_done(struct catalog *c)

@@ -53,6 +53,15 @@ void catalog_done(struct catalog *c);
 bool catalog_go_back(struct catalog *c, uint64_t *ret_index, bool *ret_found)
     __attribute__((warn_unused_result));
 
+/* Like catalog_go_back, but also stops at an intermediate timeline that has no base backup, where
+ * base_count is 0 and the log is not listed. For searches that can tell that their target is not on
+ * that timeline; any other would silently miss its changes. */
+bool catalog_go_back_any(struct catalog *c, uint64_t *ret_index, bool *ret_found)
+    __attribute__((warn_unused_result));
+
+/* Whether the base backups and the files of the log are sorted and free of duplicates. */
+bool catalog_is_ordered(const struct catalog *c);
+
 /* Reads again which files the log has: `backup prune` may have put some together (merge.h). */
 bool catalog_log_list(struct catalog *c) __attribute__((warn_unused_result));
 

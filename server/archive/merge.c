@@ -9,7 +9,9 @@ struct merge {
     const struct merge_options *options;
     struct catalog *catalog;
     struct merge_result result;
-    size_t *numbers; /* in the catalog: the single segments at work */
+    size_t old_count;    /* the files of the catalog that may be replaced: all but the newest */
+    size_t newest_count; /* valid files after those */
+    size_t *numbers;     /* in the catalog: the single segments at work */
     size_t count;
     struct hour hour;  /* being made */
     bool is_full;      /* the next segment does not fit, or cannot be read */
@@ -53,6 +55,45 @@ static bool singles_remove(struct merge *m, size_t count)
     struct catalog_removed removed;
     return catalog_log_remove(m->catalog, &m->options->crew, m->numbers, count, &removed,
                               m->detail);
+}
+
+/* ---- which files stay ---- */
+
+/* Numbers count back from the end of the log. */
+static void head_read(void *owner, struct repository *r, size_t number, void *item)
+{
+    const struct catalog *c = ((const struct merge *)owner)->catalog;
+    struct single *single = item;
+    single->err =
+        stored_log_head(r, &c->line.place, c->segments[c->segment_count - 1 - number].file,
+                        &single->segment, single->why);
+}
+
+static bool on_head(void *owner, size_t number, void *item)
+{
+    struct merge *m = owner;
+    const struct single *single = item;
+    if (!m->is_read || m->newest_count == m->options->segments_max)
+        return false;
+    if (single->err == STORED_FAILED)
+        m->is_read = backup_fail(m->detail, "%s", single->why);
+    if (single->err == STORED_OK && ++m->newest_count == m->options->segments_max)
+        m->old_count = m->catalog->segment_count - 1 - number;
+    return m->is_read;
+}
+
+/* Anyone can add names, so only files with a valid header count among the newest. */
+static bool old_count_find(struct merge *m)
+{
+    const struct crew_task task = { .count = m->catalog->segment_count,
+                                    .item_bytes = sizeof(struct single),
+                                    .run = head_read,
+                                    .take = on_head,
+                                    .owner = m };
+    m->is_read = true;
+    return task.count <= m->options->segments_max ||
+           crew_run(&m->options->crew, &task, m->detail) ||
+           m->newest_count == m->options->segments_max;
 }
 
 /* ---- making a file ---- */
@@ -127,7 +168,7 @@ static bool files_make(struct merge *m)
 {
     size_t at = 0;
     bool ok = true;
-    while (ok && at + 2 * m->options->segments_max <= m->catalog->segment_count) {
+    while (ok && at + m->options->segments_max <= m->old_count) {
         singles_find(m, at);
         ok = m->count == 0 || file_make(m);
         at += m->count > 0 ? m->count : 1;
@@ -192,8 +233,9 @@ bool merge_run(const struct merge_options *options, struct merge_result *ret_res
     size_t room = options->segments_max + c->spare_count;
     m.numbers = calloc(room, sizeof *m.numbers);
     bool ok = m.numbers != NULL || backup_fail(detail, "out of memory");
+    ok = ok && old_count_find(&m);
     /* The newest segments stay, even if somebody else has bundled them. */
-    for (size_t i = 0; i + options->segments_max < c->segment_count && ok; i++)
+    for (size_t i = 0; i < m.old_count && ok; i++)
         if (c->segments[i].file.last_index > 0)
             ok = spares_remove(&m, c->segments[i].file);
     ok = ok && files_make(&m);

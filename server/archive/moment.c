@@ -90,8 +90,12 @@ bool moment_mark_find(const char *name, struct catalog *c, struct moment *ret_mo
     *ret_moment = (struct moment){ .kind = MOMENT_REVISION };
     while (found && ret_moment->revision == 0)
         if (!mark_look(name, c, &ret_moment->revision) ||
-            (ret_moment->revision == 0 && !catalog_go_back(c, &index, &found)))
+            (ret_moment->revision == 0 && !catalog_go_back_any(c, &index, &found)))
             return false;
+    if (found && c->base_count == 0)
+        return backup_fail(c->detail,
+                           "mark %.64s is on timeline %s, which has no readable base backup", name,
+                           c->line.place.name);
     return found ||
            backup_fail(c->detail, "there is no mark %.64s; `holdfastctl backup status` prints all",
                        name);

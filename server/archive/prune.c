@@ -31,6 +31,15 @@ static bool remember(struct prune *p, const char *note, uint64_t value)
            backup_fail(p->detail, "%s", repository_detail(r));
 }
 
+/* Retention and removal both go by position, so a duplicate could be kept and removed at once. */
+static bool order_check(struct prune *p)
+{
+    return catalog_is_ordered(p->catalog) ||
+           backup_fail(p->detail,
+                       "nothing is removed: the listing of %s has duplicates or is not sorted",
+                       place_folder(&p->catalog->line.place, "").text);
+}
+
 static bool alarm_check(struct prune *p)
 {
     struct guard_alarm alarm;
@@ -366,9 +375,9 @@ bool prune_run(const struct prune_options *options, struct prune_result *ret_res
                char detail[BACKUP_DETAIL_BYTES])
 {
     struct prune p = { .options = options, .catalog = options->catalog, .detail = detail };
-    bool ok = alarm_check(&p) && window_check(&p) && marks_find(&p) && judge(&p) &&
-              replacements_verify(&p) && bases_remove(&p) && log_remove(&p) && proofs_remove(&p) &&
-              notes_put(&p);
+    bool ok = order_check(&p) && alarm_check(&p) && window_check(&p) && marks_find(&p) &&
+              judge(&p) && replacements_verify(&p) && bases_remove(&p) && log_remove(&p) &&
+              proofs_remove(&p) && notes_put(&p);
     free(p.old_log);
     free(p.bases);
     free(p.marks);

@@ -346,11 +346,17 @@ static enum repository_err file_put_write(struct repository_put *base, struct sl
 }
 
 /* The answer of a file server may be lost. It then does the link again, and reports that the name
- * exists; the number of links tells that it is ours (open(2), O_EXCL). */
-static bool is_linked(const struct file_put *put)
+ * exists. The inode tells whether it is ours; the link count does not, since any writer can raise
+ * it. Preserves errno. */
+static bool is_linked(const struct file_put *put, int parent_fd, const char *component)
 {
-    struct stat st;
-    return fstat(put->fd, &st) == 0 && st.st_nlink == 2;
+    struct stat ours, named;
+    int link_errno = errno;
+    bool is_same = fstat(put->fd, &ours) == 0 &&
+                   fstatat(parent_fd, component, &named, AT_SYMLINK_NOFOLLOW) == 0 &&
+                   ours.st_dev == named.st_dev && ours.st_ino == named.st_ino;
+    errno = link_errno;
+    return is_same;
 }
 
 static enum repository_err name_give(struct file_repository *r, struct file_put *put, int parent_fd)
@@ -363,7 +369,8 @@ static enum repository_err name_give(struct file_repository *r, struct file_put 
         put->unfinished[0] = '\0';
         return REPOSITORY_OK;
     }
-    if (linkat(r->unfinished_fd, put->unfinished, parent_fd, component, 0) == 0 || is_linked(put))
+    if (linkat(r->unfinished_fd, put->unfinished, parent_fd, component, 0) == 0 ||
+        is_linked(put, parent_fd, component))
         return REPOSITORY_OK;
     if (errno == EPERM || errno == EOPNOTSUPP || errno == ENOSYS)
         return repository_fail(&r->base, REPOSITORY_E_UNSUITED,

@@ -296,3 +296,20 @@ Test(merge, a_planted_bundle_does_not_replace_the_newest_segments)
     cr_assert_not_null(strstr(archive_rig_names(&rig, "log"), "35.seg 38.seg 41.seg "));
     catalog_done(&catalog);
 }
+
+Test(merge, planted_names_do_not_count_among_the_newest)
+{
+    static const uint64_t indexes[] = { 39, 40, 1000, 1001, 1002 };
+    struct catalog catalog;
+    struct merge_result result;
+    bundle_plant(35, 43, false);
+    for (size_t i = 0; i < sizeof indexes / sizeof indexes[0]; i++)
+        cr_assert_eq(repository_put(rig.repository, place_segment(&rig.line, indexes[i]).text,
+                                    REPOSITORY_IF_ABSENT, slice_of_text("junk")),
+                     REPOSITORY_OK);
+    archive_rig_catalog(&rig, &catalog);
+    cr_assert(merge(&catalog, &result));
+    const char *names = archive_rig_names(&rig, "log");
+    cr_assert_not_null(strstr(names, "32.seg 35.seg 38.seg 39.seg 40.seg 41.seg "), "%s", names);
+    catalog_done(&catalog);
+}

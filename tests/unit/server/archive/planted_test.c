@@ -1,5 +1,6 @@
 /* Files that an attacker plants in a repository must not hide or outrank valid ones. */
 #include <criterion/criterion.h>
+#include <glob.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/stat.h>
@@ -261,4 +262,55 @@ Test(planted, a_timeline_without_a_base_backup_makes_the_latest_point_unavailabl
     archive_rig_catalog(&rig, &catalog);
     cr_assert_not(plan_check_timeline(&catalog, &latest, why));
     cr_assert(plan_check_timeline(&catalog, &earlier, why), "%s", why);
+}
+
+Test(planted, a_bundle_name_that_overflows_hides_nothing)
+{
+    struct place_name name = place_folder(&rig.line, "hours");
+    strcat(name.text, "00000000000000000011-99999999999999999999.tar");
+    plant(name);
+    archive_rig_catalog(&rig, &catalog);
+    cr_assert_eq(catalog_end(&catalog).index, 40);
+}
+
+Test(planted, a_hard_link_does_not_make_an_occupied_name_ours)
+{
+    struct repository_put *put;
+    char pattern[128], other[128];
+    glob_t found;
+    struct place_name name = place_segment(&rig.line, 41);
+    plant(name);
+    cr_assert_eq(repository_put_begin(rig.repository, name.text, REPOSITORY_IF_ABSENT, &put),
+                 REPOSITORY_OK);
+    snprintf(pattern, sizeof pattern, "%s/.unfinished/*", rig.root);
+    snprintf(other, sizeof other, "%s/other", rig.root);
+    cr_assert_eq(glob(pattern, 0, NULL, &found), 0);
+    cr_assert_eq(link(found.gl_pathv[0], other), 0);
+    globfree(&found);
+    cr_assert_eq(repository_put_commit(put), REPOSITORY_E_EXISTS);
+}
+
+Test(planted, a_timeline_without_a_base_backup_does_not_hide_older_marks)
+{
+    struct moment moment;
+    uint64_t index;
+    bool found;
+    const struct mark before = { .name = "before", .revision = 20 };
+    const struct mark between = { .name = "between", .revision = 45 };
+    cr_assert_eq(mark_put(rig.repository, &rig.line, &before, why), STORED_OK);
+    archive_rig_fork(&rig, (struct line){ .parent_index = 40, .began_ms = 1900000000000 });
+    archive_rig_log(&rig, 10, 2000);
+    cr_assert_eq(mark_put(rig.repository, &rig.line, &between, why), STORED_OK);
+    archive_rig_fork(&rig, (struct line){ .parent_index = 50, .began_ms = 1900000001000 });
+    archive_rig_base(&rig, 3000);
+    archive_rig_catalog(&rig, &catalog);
+    cr_assert(moment_mark_find("before", &catalog, &moment), "%s", catalog.detail);
+    cr_assert_str_eq(catalog.line.place.name, base.line.name);
+    catalog_done(&catalog);
+    archive_rig_catalog(&rig, &catalog);
+    cr_assert_not(moment_mark_find("between", &catalog, &moment));
+    catalog_done(&catalog);
+    archive_rig_catalog(&rig, &catalog);
+    cr_assert_not(catalog_go_back(&catalog, &index, &found));
+    cr_assert_not_null(strstr(catalog.detail, "--line"), "%s", catalog.detail);
 }

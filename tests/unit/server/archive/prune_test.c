@@ -270,3 +270,34 @@ Test(prune, a_damaged_base_backup_replaces_nothing)
     expect("base", BASES);
     expect("log", "1.seg 2.seg 12.seg 22.seg 32.seg 42.seg 52.seg 62.seg 72.seg 82.seg 92.seg ");
 }
+
+Test(prune, an_alias_of_a_manifest_does_not_remove_its_base_backup)
+{
+    struct place_name alias = place_base_file(&rig.line, 61, "x/manifest");
+    cr_assert_eq(
+        repository_put(rig.repository, alias.text, REPOSITORY_IF_ABSENT, slice_of_text("x")),
+        REPOSITORY_OK);
+    prune(DAY_MS, 99 * DAY_MS, false);
+    expect("base", BASE("61", "0000000000000425") "61/x/manifest " BASE("81", "0000000000000439"));
+}
+
+Test(prune, refuses_a_catalog_with_duplicates_or_out_of_order)
+{
+    for (size_t fault = 0; fault < 4; fault++) {
+        struct catalog catalog;
+        struct prune_result result;
+        char detail[BACKUP_DETAIL_BYTES] = "";
+        archive_rig_catalog(&rig, &catalog);
+        if (fault < 2)
+            catalog.bases[2] = catalog.bases[3 + fault];
+        else
+            catalog.segments[1] = catalog.segments[fault];
+        const struct prune_options options = { .catalog = &catalog,
+                                               .crew = rig.crew,
+                                               .now_ms = 99 * DAY_MS };
+        cr_assert_not(prune_run(&options, &result, detail));
+        cr_assert_not_null(strstr(detail, "not sorted"), "%s", detail);
+        expect("base", BASES);
+        catalog_done(&catalog);
+    }
+}
