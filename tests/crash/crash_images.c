@@ -6,7 +6,8 @@
  * the other), and a flush that overlaps a journal write (they share no file, and a crash between
  * two steps of one is a crash while the other one waits).
  *
- * usage: crash_images [SEEDS [CUTS]]    SEEDS per scenario, CUTS of each kind at each point
+ * usage: crash_images [SEEDS [CUTS [SCENARIO]]]
+ * SEEDS runs of each scenario, or of the named one, with CUTS cuts of each kind at each point.
  *
  * Each scenario runs in a process of its own, so a scenario that dies counts as one failure.
  * Scenarios that break the disk on purpose must find the fault: a test that cannot fail is no
@@ -148,14 +149,17 @@ int main(int argc, char **argv)
 {
     uint64_t seeds = argc > 1 ? strtoull(argv[1], NULL, 10) : 1;
     uint32_t cuts = argc > 2 ? (uint32_t)strtoul(argv[2], NULL, 10) : 1;
+    const char *only = argc > 3 ? argv[3] : NULL;
     /* Keep freed memory in the process: buffers of hundreds of kilobytes come and go thousands of
      * times. */
     IGNORE(mallopt(M_MMAP_THRESHOLD, 64 << 20) + mallopt(M_TRIM_THRESHOLD, 256 << 20) != 2,
            "a sanitizer has its own");
     unsigned passed = 0;
     unsigned failed = 0;
-    for (size_t i = 0; i < sizeof scenarios / sizeof scenarios[0]; i++)
-        *(scenario_passes(&scenarios[i], seeds, cuts) ? &passed : &failed) += 1;
+    for (size_t i = 0; i < sizeof scenarios / sizeof scenarios[0]; i++) {
+        if (!only || strcmp(only, scenarios[i].name) == 0)
+            *(scenario_passes(&scenarios[i], seeds, cuts) ? &passed : &failed) += 1;
+    }
     printf("%u passed, %u failed\n", passed, failed);
-    return failed > 0;
+    return failed > 0 || passed == 0;
 }

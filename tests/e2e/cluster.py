@@ -175,7 +175,7 @@ class Node:
 
 class Etcd(Node):
     """Debian's etcd, which has the same flags and says the same when it is ready."""
-    program = "/usr/bin/etcd"
+    program = os.path.abspath(os.path.join("build", "debian", "usr", "bin", "etcd"))
 
 
 class Cluster:

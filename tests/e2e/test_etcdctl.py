@@ -37,6 +37,7 @@ def refused(endpoint, *arguments):
     return result.stderr.decode().splitlines()[-1]
 
 
+@pytest.mark.smoke
 @pytest.mark.sanitized
 def test_put_get_del(seeded):
     assert out(seeded, "put", "etcdctl/k", "v") == "OK\n"
@@ -73,6 +74,7 @@ def test_range_flags(seeded):
         "Error: etcdserver: mvcc: required revision is a future revision")
 
 
+@pytest.mark.smoke
 @pytest.mark.sanitized
 def test_txn(seeded):
     request = b'value("k/b") = "vb"\nversion("k/a") > "1"\n\nput etcdctl/t "1 2"\nget k/b\n\nget q\n\n'

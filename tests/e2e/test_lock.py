@@ -117,6 +117,7 @@ def test_one_after_the_other(client, service, prefix):
     assert len(owners) == 5 and owners == sorted(owners)
 
 
+@pytest.mark.smoke
 @pytest.mark.sanitized
 def test_lock_of_an_ended_lease(client, service, prefix):
     lease = service.lease()
@@ -139,6 +140,7 @@ def test_who_gives_up_leaves_the_queue(client, service, prefix):
     assert client.prefix(prefix + b"/").kvs[0].key == key
 
 
+@pytest.mark.smoke
 @pytest.mark.sanitized
 def test_election(client, service, prefix):
     election = "/v3electionpb.Election/"

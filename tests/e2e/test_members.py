@@ -46,6 +46,7 @@ def test_every_kind_of_write_on_every_member(clients):
         writer.compact(writer.revision())
 
 
+@pytest.mark.smoke
 @pytest.mark.sanitized
 def test_counter_with_writers_on_every_member(clients):
     """Compare and put from all members at once: no increment is lost, none counts twice."""

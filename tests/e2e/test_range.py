@@ -101,6 +101,7 @@ def test_which_keys(client, base):
     assert found(b"range/bb", b"\0") == b"cde"
 
 
+@pytest.mark.smoke
 @pytest.mark.sanitized
 def test_history(client, base):
     def at(offset):

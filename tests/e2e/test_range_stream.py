@@ -41,6 +41,7 @@ def filled(client):
     return client
 
 
+@pytest.mark.smoke
 @pytest.mark.sanitized
 def test_equals_range(filled):
     for options in [dict(), dict(limit=7), dict(limit=2999), dict(limit=3000), dict(keys_only=True),

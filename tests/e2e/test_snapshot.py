@@ -65,6 +65,7 @@ def etcd_snapshot(tmp_path_factory):
     return path, str(directory / "data"), keys, revision
 
 
+@pytest.mark.smoke
 @pytest.mark.sanitized
 def test_five_members_from_one_snapshot_of_etcd(etcd_snapshot):
     path, _, keys, revision = etcd_snapshot

@@ -50,6 +50,7 @@ def test_move_leader_refuses_as_etcd_does(trio):
     assert leader_of(trio) is leader
 
 
+@pytest.mark.smoke
 @pytest.mark.sanitized
 def test_sigterm_of_the_leader_hands_over():
     """Another member leads before the old leader's port is closed: nobody has to notice a death,

@@ -227,6 +227,7 @@ def test_progress_at_intervals():
                     break
 
 
+@pytest.mark.smoke
 @pytest.mark.sanitized
 def test_over_a_failover():
     """A watch on a follower goes on when the leader dies. On a member that is alone it ends, when

@@ -66,7 +66,7 @@ static struct harness {
     bool has_stopped;
 } harness;
 
-/* ---- what would leave the process, or take hours (FUZZ_WRAP in the Makefile) ---- */
+/* ---- what would leave the process, or take hours (see tools/make/test.mk) ---- */
 
 __typeof__(getaddrinfo) __real_getaddrinfo, __wrap_getaddrinfo;
 char *__wrap_crypt_rn(const char *password, const char *setting, void *data, int size);

@@ -5,7 +5,9 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <sys/resource.h>
+#include <sys/syscall.h>
 #include <time.h>
+#include <unistd.h>
 
 #include "storage/disk/whole_file.h"
 #include "storage/snapshot/switch.h"
@@ -19,9 +21,10 @@ static struct rlimit few;
 /* Takes the place of the C library's function: each pause allows one more descriptor. */
 int(nanosleep)(const struct timespec *wanted, struct timespec *left)
 {
-    (void)wanted, (void)left;
+    if (few.rlim_max == 0) /* another suite of this program is running */
+        return (int)syscall(SYS_nanosleep, wanted, left);
     few.rlim_cur++;
-    return few.rlim_max > 0 ? setrlimit(RLIMIT_NOFILE, &few) : 0;
+    return setrlimit(RLIMIT_NOFILE, &few);
 }
 
 static void descriptors_take(void)
@@ -53,7 +56,7 @@ Test(shortage, the_store_and_small_files_wait_for_descriptors)
     loop_close(loop);
 }
 
-Test(shortage, the_wait_has_an_end_and_is_not_for_other_errors)
+Test(shortage, slow_the_wait_has_an_end_and_is_not_for_other_errors)
 {
     struct shortage shortage = { 0 };
     cr_assert_not(shortage_wait(&shortage, EIO));

@@ -387,12 +387,12 @@ static void run_seeds(uint64_t first, uint64_t count)
     cr_assert_gt(t.transfers, count / 4);
 }
 
-Test(raft_random, keeps_its_promises_a)
+Test(raft_random, slow_keeps_its_promises_a)
 {
     run_seeds(1, 300);
 }
 
-Test(raft_random, keeps_its_promises_b)
+Test(raft_random, slow_keeps_its_promises_b)
 {
     run_seeds(1000001, 300);
 }

@@ -274,7 +274,7 @@ Test(raft_trace, dead_leader_is_replaced_at_once)
 }
 
 /* Fail-over after a crash, over many seeds: the worst stays within tens of milliseconds. */
-Test(raft_trace, dead_leader_fail_over_times)
+Test(raft_trace, slow_dead_leader_fail_over_times)
 {
     uint64_t sum_ms = 0;
     uint64_t worst_ms = 0;

@@ -14,7 +14,7 @@ static struct run_options options_of(uint64_t seed, const char *profile)
                                  .profile = sim_profile_find(profile) };
 }
 
-Test(run, one_seed_is_one_run)
+Test(run, slow_one_seed_is_one_run)
 {
     struct run_options options = options_of(7, "usual");
     struct run_result first = run(&options);
@@ -28,7 +28,7 @@ Test(run, one_seed_is_one_run)
     cr_assert_neq(run(&options).hash, first.hash);
 }
 
-Test(run, what_is_looked_at_changes_nothing)
+Test(run, slow_what_is_looked_at_changes_nothing)
 {
     struct run_options options = options_of(7, "crash");
     uint64_t hash = run(&options).hash;
@@ -57,7 +57,7 @@ Test(run, a_plan_without_one_fault_has_the_others)
         cr_assert_eq(shorter.faults[i].at_us, whole.faults[i].at_us);
 }
 
-Test(run, every_profile_runs)
+Test(run, slow_every_profile_runs)
 {
     static const char *const names[] = { "calm", "usual",   "crash",  "net",      "disk", "damage",
                                          "wan",  "members", "repair", "snapshot", "zones" };
@@ -67,7 +67,7 @@ Test(run, every_profile_runs)
     }
 }
 
-Test(run, members_come_and_go)
+Test(run, slow_members_come_and_go)
 {
     struct run_options options = options_of(3, "members");
     options.seconds = 30;

@@ -123,7 +123,7 @@ static void expect_valid(const struct run *r)
     cr_assert_eq(judge_written(r, &report), CHECK_VALID, "%s: %s", report.rule, report.text);
 }
 
-Test(workload, sound_store)
+Test(workload, slow_sound_store)
 {
     struct run r;
     run_open(&r, (struct etcd_fake_options){ .seed = 1 }, 3000);
@@ -137,7 +137,7 @@ Test(workload, sound_store)
     run_close(&r);
 }
 
-Test(workload, store_with_trouble)
+Test(workload, slow_store_with_trouble)
 {
     for (uint64_t seed = 1; seed <= 3; seed++) {
         struct run r;
@@ -154,7 +154,7 @@ Test(workload, store_with_trouble)
     }
 }
 
-Test(workload, every_bug_is_seen)
+Test(workload, slow_every_bug_is_seen)
 {
     for (enum etcd_fake_bug bug = ETCD_FAKE_SOUND + 1; bug < ETCD_FAKE_BUGS; bug++) {
         struct run r;
@@ -187,7 +187,7 @@ Test(workload, closed_in_flight)
     run_close(&r);
 }
 
-Test(workload, stops_and_goes_on)
+Test(workload, slow_stops_and_goes_on)
 {
     struct run r;
     run_open(&r, (struct etcd_fake_options){ .seed = 4 }, 1000);

@@ -163,7 +163,7 @@ static void expect_large_response(const char *path)
     h2_client_close(small);
 }
 
-Test(grpc_call, response_larger_than_every_window_and_buffer)
+Test(grpc_call, slow_response_larger_than_every_window_and_buffer)
 {
     expect_large_response("/test.Echo/Repeat");
     expect_large_response("/test.Echo/Block");
@@ -424,7 +424,7 @@ Test(grpc_call, stream_in)
     expect_body(r, message_of("0"));
 }
 
-Test(grpc_call, deadline)
+Test(grpc_call, slow_deadline)
 {
     struct h2_request q = { .path = "/test.Echo/Hold", .timeout = "20m" };
     const struct h2_reply *r = ask(&q, message_of(""));

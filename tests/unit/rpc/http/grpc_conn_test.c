@@ -108,7 +108,7 @@ Test(grpc_conn, http1_is_told_what_this_port_speaks)
     cr_assert_eq(grpc_fixture_close(server, NULL).connections.broken, 1);
 }
 
-Test(grpc_conn, garbage_after_the_preface)
+Test(grpc_conn, slow_garbage_after_the_preface)
 {
     struct grpc_fixture *server = grpc_fixture_open(NULL);
     int fd = h2_client_socket(grpc_fixture_addr(server));
@@ -274,7 +274,7 @@ static void await_full_socket(struct grpc_fixture *server)
 
 /* The socket is full, and so nothing more is read of a client for whom so much waits: but what it
  * says next opens its windows. */
-Test(grpc_conn, what_a_paused_client_says_is_read_when_it_takes_again)
+Test(grpc_conn, slow_what_a_paused_client_says_is_read_when_it_takes_again)
 {
     struct grpc_options o = grpc_fixture_options();
     o.connection_out_bytes_max = 100 * 1000;
@@ -322,7 +322,7 @@ Test(grpc_conn, small_answers_pass_a_large_one)
 }
 
 /* nghttp2 would otherwise send each answer to its end. */
-Test(grpc_conn, small_answers_go_in_the_middle_of_large_ones)
+Test(grpc_conn, slow_small_answers_go_in_the_middle_of_large_ones)
 {
     enum { COUNT = 4, SIZE = 20 << 20 };
     struct grpc_fixture *server = grpc_fixture_open(NULL);
@@ -347,7 +347,7 @@ Test(grpc_conn, small_answers_go_in_the_middle_of_large_ones)
 }
 
 /* All of a client's calls time out at once when the cluster stands still. */
-Test(grpc_conn, many_cancelled_calls_are_no_flood)
+Test(grpc_conn, slow_many_cancelled_calls_are_no_flood)
 {
     enum { COUNT = 100, ROUNDS = 80 };
     struct grpc_fixture *server = grpc_fixture_open(NULL);
@@ -404,7 +404,7 @@ Test(grpc_conn, who_is_refused_for_want_of_room_is_held)
 }
 
 /* Whatever becomes of the room: what it has to say may be a lease's keepalive. */
-Test(grpc_conn, nobody_is_held_for_long)
+Test(grpc_conn, slow_nobody_is_held_for_long)
 {
     struct grpc_fixture *server = grpc_fixture_open(NULL);
     struct h2_client *c = client_of(server);
@@ -531,7 +531,7 @@ Test(grpc_conn, one_slow_stream_is_not_a_stall)
 
 /* ---- keepalive ---- */
 
-Test(grpc_conn, too_many_pings)
+Test(grpc_conn, slow_too_many_pings)
 {
     struct grpc_fixture *server = grpc_fixture_open(NULL);
     struct h2_client *c = client_of(server);
@@ -625,7 +625,7 @@ static bool one_call_open(const struct grpc_counters *c)
     return c->calls_open == 1;
 }
 
-Test(grpc_conn, closing_lets_open_calls_finish)
+Test(grpc_conn, slow_closing_lets_open_calls_finish)
 {
     struct grpc_fixture *server = grpc_fixture_open(NULL);
     struct h2_client *c = client_of(server);

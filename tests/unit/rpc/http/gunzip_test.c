@@ -26,7 +26,7 @@ static struct slice pack(size_t size, uint8_t values, struct prng *p)
     return result;
 }
 
-Test(gunzip, gives_back_what_was_packed)
+Test(gunzip, slow_gives_back_what_was_packed)
 {
     struct prng p = prng_seeded(3);
     for (int i = 0; i < 300; i++) {

@@ -654,7 +654,7 @@ Test(peer_link, a_heartbeat_passes_a_large_entry, .init = pair_up, .fini = rig_d
 }
 
 /* Without the second connection everything takes the first one, and the second comes back. */
-Test(peer_link, the_second_connection_may_be_lost, .init = pair_up, .fini = rig_done)
+Test(peer_link, slow_the_second_connection_may_be_lost, .init = pair_up, .fini = rig_done)
 {
     peer_rig_run(&rig, both_lanes_are_up);
     peer_conn_lose(peer_net_find(a->net, b->id)->urgent);

@@ -13,16 +13,20 @@
 
 enum { HOUR_S = 3600, ROUNDS = 3 };
 
-/* Replaces the C library's clock for OpenSSL, so that a test can let certificates expire. */
-static time_t now_s = 1800000000;
+/* Replaces the C library's clock for OpenSSL, so that a test can let certificates expire. It is 0,
+ * for the real time, in the other suites of this program. */
+static time_t now_s;
 
 time_t fake_time(time_t *ret_s) __asm__("time");
 
 time_t fake_time(time_t *ret_s)
 {
+    struct timespec now = { .tv_sec = now_s };
+    if (now_s == 0)
+        clock_gettime(CLOCK_REALTIME, &now);
     if (ret_s)
-        *ret_s = now_s;
-    return now_s;
+        *ret_s = now.tv_sec;
+    return now.tv_sec;
 }
 
 static struct loop *loop;
@@ -63,6 +67,7 @@ static void server_open(void)
 
 static void begin(void)
 {
+    now_s = 1800000000;
     loop = loop_fixture_open(NULL);
     key = EVP_EC_gen("P-256");
     ca = cert_of("ca", NULL, 100 * HOUR_S);

@@ -67,7 +67,7 @@ Test(age_header, a_note_is_read_without_a_key)
 }
 
 /* But for the nonce at the end, which the first chunk answers for. */
-Test(age_header, every_changed_bit_and_every_missing_end_is_refused)
+Test(age_header, slow_every_changed_bit_and_every_missing_end_is_refused)
 {
     struct age_payload_key key;
     struct slice header = header_make(2, slice_of("clear", 5), &key);

@@ -85,7 +85,7 @@ static void expect_current(struct place_line expected)
     cr_assert_str_eq(course.line.name, expected.name, "a standby");
 }
 
-Test(lines, a_promotion_supersedes_continuations_at_any_index)
+Test(lines, slow_a_promotion_supersedes_continuations_at_any_index)
 {
     struct place_line promoted = timeline_add(first, PROMOTED, FORK);
     for (uint64_t index = FORK - 1; index <= FORK + 1; index++) {
@@ -94,7 +94,7 @@ Test(lines, a_promotion_supersedes_continuations_at_any_index)
     }
 }
 
-Test(lines, many_continuations_do_not_hide_a_promotion)
+Test(lines, slow_many_continuations_do_not_hide_a_promotion)
 {
     struct place_line promoted = timeline_add(first, PROMOTED, FORK);
     struct place_line last = first;
@@ -133,7 +133,7 @@ Test(lines, a_promoted_cluster_continues_and_fails_back)
     expect_current(back);
 }
 
-Test(lines, a_restore_of_a_superseded_timeline_becomes_current)
+Test(lines, slow_a_restore_of_a_superseded_timeline_becomes_current)
 {
     timeline_add(first, PROMOTED, FORK);
     for (uint64_t index = FORK - 1; index <= FORK + 1; index++) {

@@ -126,7 +126,7 @@ Test(merge, the_newest_segments_stay_single)
 }
 
 /* The next run does the rest. */
-Test(merge, an_interrupted_run_leaves_a_whole_log)
+Test(merge, slow_an_interrupted_run_leaves_a_whole_log)
 {
     bool is_done = false;
     for (int changes = 0; !is_done; changes++) {

@@ -109,7 +109,7 @@ Test(planted, files_inside_the_log_displace_nothing)
     expect_log_is_whole();
 }
 
-Test(planted, folders_do_not_hide_a_timeline)
+Test(planted, slow_folders_do_not_hide_a_timeline)
 {
     char path[256];
     for (int i = 0; i < 1030; i++) { /* without the repository's fsyncs */

@@ -37,6 +37,7 @@ static void base_make(void)
     uint8_t *bytes;
     size_t size;
     cr_assert(base_rows_pack(NULL, &base, 0, read.chunk, &bytes, &size));
+    base.file_bytes = size;
     cr_assert_eq(repository_put(archive.repository, base_file_name(&base, 0).text,
                                 REPOSITORY_IF_ABSENT, slice_of(bytes, size)),
                  REPOSITORY_OK);

@@ -285,7 +285,7 @@ Test(audit, a_flood_of_reads_does_not_displace_a_change)
     cr_assert_eq(audit_counters(audit)->lost, 1);
 }
 
-Test(audit, admitted_calls_have_reserved_their_space)
+Test(audit, slow_admitted_calls_have_reserved_their_space)
 {
     const struct audit_call call = { .from = "", .method = "/a", .is_change = true };
     size_t reserved_bytes = 0;
@@ -303,7 +303,7 @@ Test(audit, admitted_calls_have_reserved_their_space)
     cr_assert_eq(audit_counters(audit)->lost, 0);
 }
 
-Test(audit, a_healthy_log_refuses_a_change_instead_of_losing_its_record)
+Test(audit, slow_a_healthy_log_refuses_a_change_instead_of_losing_its_record)
 {
     const struct audit_call call = { .from = "", .method = "/a", .is_change = true };
     size_t reserved_bytes = 0;

@@ -248,7 +248,7 @@ Test(verifier, a_crowd_with_the_same_password_shares_one_check)
     cr_assert_eq(bcrypt_runs, VERIFIER_SLOTS);
 }
 
-Test(verifier, correct_passwords_are_not_charged)
+Test(verifier, slow_correct_passwords_are_not_charged)
 {
     submit_many(2 * LOGIN_SOURCE_BURST, "balancer", "#", "right");
     advance(0);

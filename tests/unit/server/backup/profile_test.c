@@ -74,7 +74,7 @@ static const struct {
     { SOME_ENCRYPTED, PROFILE_ORDINARY, "" },
 };
 
-Test(profile, tells_a_disaster_from_a_busy_day)
+Test(profile, slow_tells_a_disaster_from_a_busy_day)
 {
     static const int sizes[] = { 60, 3000, 100000 };
     struct profile *before = malloc(sizeof *before), *after = malloc(sizeof *after);
@@ -117,7 +117,7 @@ Test(profile, does_not_depend_on_the_order_of_the_keys)
     free(down);
 }
 
-Test(profile, comes_back_from_its_bytes)
+Test(profile, slow_comes_back_from_its_bytes)
 {
     static const uint8_t golden[] = {
         2, 0, 0, 0, 1, 0, 0, 0, 255, 255, 255, 255, 255, 255, 255, 255, /* one of all keys */
@@ -212,7 +212,7 @@ static const struct {
     { "hosts/", { 900, 900, 0 }, OWN_PREFIX, 0, PROFILE_DELETED },
 };
 
-Test(profile, judges_each_prefix_by_its_habits)
+Test(profile, slow_judges_each_prefix_by_its_habits)
 {
     static uint8_t bytes[PROFILE_BYTES_MAX];
     for (size_t i = 0; i < sizeof stories / sizeof stories[0]; i++) {

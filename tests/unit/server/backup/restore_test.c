@@ -16,7 +16,7 @@ static int entry_remove(const char *path, const struct stat *st, int kind, struc
 }
 
 /* As a shell completes it. */
-Test(restore, takes_a_data_directory_with_a_slash_at_its_end)
+Test(restore, slow_takes_a_data_directory_with_a_slash_at_its_end)
 {
     char parent[] = "/tmp/holdfast-restore-XXXXXX";
     char data_dir[64];

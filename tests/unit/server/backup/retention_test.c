@@ -34,7 +34,7 @@ static const struct {
     { "a window longer than the backup keeps all of it", { 99 * DAY_MS, 0, 0, 0 }, 0, NULL },
 };
 
-Test(retention, keeps_what_the_rules_say)
+Test(backup_retention, keeps_what_the_rules_say)
 {
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         struct retention_base bases[DAYS];
@@ -56,7 +56,7 @@ Test(retention, keeps_what_the_rules_say)
     }
 }
 
-Test(retention, keeps_the_log_of_the_window_and_up_to_each_mark)
+Test(backup_retention, keeps_the_log_of_the_window_and_up_to_each_mark)
 {
     static const struct {
         uint64_t first, last;
@@ -76,7 +76,7 @@ Test(retention, keeps_the_log_of_the_window_and_up_to_each_mark)
                      parts[i].is_kept, "%zu", i);
 }
 
-Test(retention, a_wrong_clock_deletes_nothing_of_the_window)
+Test(backup_retention, a_wrong_clock_deletes_nothing_of_the_window)
 {
     struct retention_base bases[] = { { .index = 10, .wall_ms = 500 * DAY_MS },
                                       { .index = 20, .wall_ms = 9000 * DAY_MS }, /* wrong */
@@ -86,7 +86,7 @@ Test(retention, a_wrong_clock_deletes_nothing_of_the_window)
     cr_assert(bases[0].is_kept && bases[1].is_kept && bases[2].is_kept);
 }
 
-Test(retention, a_clock_in_the_past_deletes_nothing_of_the_window)
+Test(backup_retention, a_clock_in_the_past_deletes_nothing_of_the_window)
 {
     const struct retention_rules rules = { .window_ms = 14 * DAY_MS };
     for (size_t wrong = 86; wrong < DAYS - 1; wrong++) {

@@ -100,7 +100,7 @@ static uint8_t *noise(size_t size)
     return bytes;
 }
 
-Test(sealed, every_form_and_size_is_read_again)
+Test(sealed, slow_every_form_and_size_is_read_again)
 {
     static const size_t sizes[] = {
         0, 1, 65536, SEALED_FRAME_BYTES, SEALED_FRAME_BYTES + 1, 3 * SEALED_FRAME_BYTES - 1
@@ -207,7 +207,7 @@ Test(sealed, only_the_right_keys_open_it)
 static const struct sealed_keys all_keys = { identities, 2, NULL, 0 };
 
 /* All bits of the layout; of the encryption, whose header has its own test, one of each byte. */
-Test(sealed, every_changed_bit_is_refused)
+Test(sealed, slow_every_changed_bit_is_refused)
 {
     struct slice content = slice_of_text("a content, a content, a content");
     for (enum form form = PLAIN; form < FORM_COUNT; form++) {
@@ -223,7 +223,7 @@ Test(sealed, every_changed_bit_is_refused)
     }
 }
 
-Test(sealed, every_missing_or_added_end_is_refused)
+Test(sealed, slow_every_missing_or_added_end_is_refused)
 {
     size_t size = 2 * SEALED_FRAME_BYTES;
     uint8_t *bytes = noise(size);

@@ -547,7 +547,7 @@ static void run(uint64_t seed)
     arena_done(&commands);
 }
 
-Test(long_delete, leaves_the_same_state_whatever_passes_it)
+Test(long_delete, slow_leaves_the_same_state_whatever_passes_it)
 {
     for (uint64_t seed = 1; seed <= 20; seed++) {
         run(seed);

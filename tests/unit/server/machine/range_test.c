@@ -216,7 +216,7 @@ static Etcdserverpb__RangeRequest *any_range(struct prng *prng)
     return r;
 }
 
-Test(range, options_agree_with_the_model)
+Test(range, slow_options_agree_with_the_model)
 {
     struct prng prng = prng_seeded(3);
     size_t kvs = 0;

@@ -496,7 +496,7 @@ Test(machine_txn, compared_values_take_slices_and_have_a_cap)
     cr_assert_geq(slices_of(txn, ETCD_OK), 100);
 }
 
-Test(machine_txn, copied_values_take_slices_and_have_a_cap)
+Test(machine_txn, slow_copied_values_take_slices_and_have_a_cap)
 {
     make_txn *txn = make_txn_empty(a);
     for (int i = 0; i <= MACHINE_TXN_COPIED_BYTES_MAX / MIB; i++) {

@@ -541,7 +541,7 @@ static void run(uint64_t seed, uint32_t count, uint32_t joiners, bool wipes, str
     free(w);
 }
 
-Test(formation_sim, one_set_whatever_happens)
+Test(formation_sim, slow_one_set_whatever_happens)
 {
     struct coverage cover = { 0 };
     for (uint64_t seed = 1; seed <= RUNS; seed++)
@@ -551,7 +551,7 @@ Test(formation_sim, one_set_whatever_happens)
     cr_assert_lt(cover.formed_runs, RUNS - 100, "%u runs formed early", cover.formed_runs);
 }
 
-Test(formation_sim, nobody_gives_up_when_nobody_is_wiped)
+Test(formation_sim, slow_nobody_gives_up_when_nobody_is_wiped)
 {
     struct coverage cover = { 0 };
     for (uint64_t seed = 1; seed <= RUNS / 4; seed++)
@@ -561,7 +561,7 @@ Test(formation_sim, nobody_gives_up_when_nobody_is_wiped)
 
 /* Disks of added members are wiped at any time; those of initial members that have formed are not,
  * since with them the log would be gone. */
-Test(formation_sim, added_members_have_one_disk_each)
+Test(formation_sim, slow_added_members_have_one_disk_each)
 {
     struct coverage cover = { 0 };
     for (uint64_t seed = 1; seed <= RUNS; seed++)

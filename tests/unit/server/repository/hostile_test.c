@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/file.h>
+#include <sys/syscall.h>
 #include <unistd.h>
 
 #include "server/repository/kind.h"
@@ -55,7 +56,7 @@ Test(repository_hostile, a_repeated_name_fails_the_listing)
     cr_assert_str_eq(visited, "p/1 ");
 }
 
-Test(repository_hostile, an_endless_listing_fails)
+Test(repository_hostile, slow_an_endless_listing_fails)
 {
     cr_assert_eq(repository_list(&hostile, "p/", "", on_entry, NULL), REPOSITORY_E_TOO_LARGE);
 }
@@ -73,10 +74,13 @@ Test(repository_hostile, error_text_is_printable)
     cr_assert_str_eq(repository_detail(&hostile), "a?[2J????");
 }
 
-/* Replaces libc's: another writer is always first to lock a new file. */
+static bool other_writer_locks_first;
+
+/* Replaces libc's. */
 int flock(int fd, int operation)
 {
-    (void)fd;
+    if (!other_writer_locks_first)
+        return (int)syscall(SYS_flock, fd, operation);
     cr_assert(operation & LOCK_NB, "this would block forever");
     errno = EWOULDBLOCK;
     return -1;
@@ -86,6 +90,7 @@ Test(repository_hostile, a_put_does_not_wait_for_a_lock)
 {
     struct repository *r;
     char root[] = "/tmp/holdfast-hostile-XXXXXX", text[64], detail[REPOSITORY_DETAIL_BYTES];
+    other_writer_locks_first = true;
     cr_assert_not_null(mkdtemp(root));
     snprintf(text, sizeof text, "file://%s", root);
     cr_assert_eq(repository_open(&r, text, detail), REPOSITORY_OK);

@@ -28,14 +28,14 @@ static enum repository_err probe(const char *changes, char detail[REPOSITORY_DET
     return err;
 }
 
-Test(probe, accepts_what_keeps_its_promises)
+Test(probe, slow_accepts_what_keeps_its_promises)
 {
     char detail[REPOSITORY_DETAIL_BYTES] = "";
     cr_assert_eq(probe("", detail), REPOSITORY_OK, "%s", detail);
     cr_assert_eq(probe("test $1 != remove || return 42;", detail), REPOSITORY_OK, "%s", detail);
 }
 
-Test(probe, finds_out_what_does_not)
+Test(probe, slow_finds_out_what_does_not)
 {
     static const struct {
         const char *changes, *says;

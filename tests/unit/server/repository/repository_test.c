@@ -189,7 +189,7 @@ Test(repository, reads_whole_objects_up_to_a_size)
 }
 
 /* Larger than what any kind keeps in memory. */
-Test(repository, large_objects_are_put_in_pieces_and_appear_as_a_whole)
+Test(repository, slow_large_objects_are_put_in_pieces_and_appear_as_a_whole)
 {
     enum { PIECE_BYTES = 3 << 20, PIECES = 6 };
     uint8_t *piece = malloc(PIECE_BYTES), *got;
@@ -235,7 +235,7 @@ static bool join(void *owner, const struct repository_entry *entry)
     return --joined->left > 0;
 }
 
-Test(repository, lists_in_the_order_of_bytes)
+Test(repository, slow_lists_in_the_order_of_bytes)
 {
     while (next_kind()) {
         static const char *const names[] = { "b/2", "b/10", "b-1", "b.1", "b0", "a/x/y", "c/1" };

@@ -52,7 +52,7 @@ Test(repository_s3, puts_in_one_signed_request)
     end();
 }
 
-Test(repository_s3, tries_again_while_the_server_is_busy)
+Test(repository_s3, slow_tries_again_while_the_server_is_busy)
 {
     static const struct http_step steps[] = {
         { .expected = { "PUT" }, .answer = "503 Busy", .body = ERROR("SlowDown") },
@@ -87,7 +87,7 @@ Test(repository_s3, knows_its_own_object_by_the_mark)
     }
 }
 
-Test(repository_s3, says_what_to_do)
+Test(repository_s3, slow_says_what_to_do)
 {
     static const struct {
         const char *answer, *body;

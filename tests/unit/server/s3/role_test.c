@@ -32,7 +32,7 @@ static void expect_keys(void)
     "{\"Code\" : \"Success\", \"AccessKeyId\" : \"id\",\n \"SecretAccessKey\" : " \
     "\"a\\/secret+\", \"Token\":\"token==\"}"
 
-Test(role, of_a_machine)
+Test(s3_role, of_a_machine)
 {
     static const struct http_step steps[] = {
         { .expected = { "PUT /latest/api/token", "ttl-seconds:300" },
@@ -51,7 +51,7 @@ Test(role, of_a_machine)
     expect_keys();
 }
 
-Test(role, of_a_container)
+Test(s3_role, of_a_container)
 {
     static const struct http_step steps[] = {
         { .expected = { "GET /v1/credentials HTTP", "authorization:who I am\r\n" },
@@ -64,7 +64,7 @@ Test(role, of_a_container)
     expect_keys();
 }
 
-Test(role, of_a_pod)
+Test(s3_role, of_a_pod)
 {
     static const struct http_step steps[] = {
         { .expected = { "POST / HTTP", "Action=AssumeRoleWithWebIdentity&",
@@ -86,7 +86,7 @@ Test(role, of_a_pod)
     unlink(path);
 }
 
-Test(role, says_who_refuses)
+Test(s3_role, says_who_refuses)
 {
     static const struct http_step steps[] = { { .expected = { "GET" }, .answer = "403 Forbidden" },
                                               { .expected = { 0 } } };

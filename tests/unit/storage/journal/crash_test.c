@@ -169,22 +169,22 @@ static void runs(uint64_t first_seed)
     }
 }
 
-Test(journal_crash, keeps_what_completed_1)
+Test(journal_crash, slow_keeps_what_completed_1)
 {
     runs(1);
 }
 
-Test(journal_crash, keeps_what_completed_2)
+Test(journal_crash, slow_keeps_what_completed_2)
 {
     runs(100001);
 }
 
-Test(journal_crash, keeps_what_completed_3)
+Test(journal_crash, slow_keeps_what_completed_3)
 {
     runs(200001);
 }
 
-Test(journal_crash, keeps_what_completed_4)
+Test(journal_crash, slow_keeps_what_completed_4)
 {
     runs(300001);
 }

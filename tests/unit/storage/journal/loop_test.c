@@ -126,7 +126,7 @@ static void in_a_directory(bool direct)
         cr_skip_test("the file system of /tmp takes no direct I/O");
 }
 
-LOOP_TEST(journal_loop, through_the_page_cache)
+LOOP_TEST(journal_loop, slow_through_the_page_cache)
 {
     in_a_directory(false);
 }

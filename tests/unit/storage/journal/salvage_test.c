@@ -312,7 +312,7 @@ Test(journal_salvage, keeps_as_much_as_one_batch_holds)
 
 /* ---- crashes and failures on the way ---- */
 
-Test(journal_salvage, a_crash_at_any_step_loses_no_vote)
+Test(journal_salvage, slow_a_crash_at_any_step_loses_no_vote)
 {
     static const enum fake_crash kinds[] = { FAKE_CRASH_PROCESS, FAKE_CRASH_POWER };
     for (uint64_t nth = 1; nth <= 400; nth++) {
@@ -332,7 +332,7 @@ Test(journal_salvage, a_crash_at_any_step_loses_no_vote)
     }
 }
 
-Test(journal_salvage, a_failure_at_any_step_is_told)
+Test(journal_salvage, slow_a_failure_at_any_step_is_told)
 {
     static const enum fake_io_kind kinds[] = { FAKE_IO_WRITE, FAKE_IO_SYNC, FAKE_IO_NAME };
     int told = 0;
@@ -356,7 +356,7 @@ Test(journal_salvage, a_failure_at_any_step_is_told)
 }
 
 /* Hostile bytes: open ends with an answer, and with the vote when it ends well. */
-Test(journal_salvage, random_damage_never_trips_an_assert)
+Test(journal_salvage, slow_random_damage_never_trips_an_assert)
 {
     int saved = 0;
     for (uint64_t seed = 1; seed <= 300; seed++) {

@@ -66,7 +66,7 @@ static int64_t insert_round(struct kv_rig *r, int64_t main, uint32_t round)
     return main;
 }
 
-Test(kv_concurrent, a_job_reads_its_revision_while_the_loop_goes_on)
+Test(kv_concurrent, slow_a_job_reads_its_revision_while_the_loop_goes_on)
 {
     struct kv_rig r;
     kv_rig_init(&r);

@@ -272,7 +272,7 @@ static void run_seed(uint64_t seed)
     kv_model_free(m);
 }
 
-Test(kv, agrees_with_a_model_over_random_steps)
+Test(kv, slow_agrees_with_a_model_over_random_steps)
 {
     for (uint64_t seed = 1; seed <= 3; seed++)
         run_seed(seed);

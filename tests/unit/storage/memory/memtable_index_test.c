@@ -256,7 +256,7 @@ static size_t bytes_taken(const struct rig *r)
 enum { PUT_BYTES_MAX = 3 * (SEGMENT_SLOTS * 8 + 64) + (8 << DEPTH_MAX) + 64 };
 
 /* All share the bits that the directory may look at, so one half of each split has them all. */
-Test(memtable_index, gives_up_where_a_segment_cannot_be_split_any_more)
+Test(memtable_index, slow_gives_up_where_a_segment_cannot_be_split_any_more)
 {
     struct rig r;
     rig_init(&r);
@@ -286,7 +286,7 @@ Test(memtable_index, gives_up_where_a_segment_cannot_be_split_any_more)
     rig_done(&r);
 }
 
-Test(memtable_index, grows_in_small_steps)
+Test(memtable_index, slow_grows_in_small_steps)
 {
     struct rig r;
     rig_init(&r);
@@ -307,7 +307,7 @@ Test(memtable_index, grows_in_small_steps)
     rig_done(&r);
 }
 
-Test(memtable_index, gives_up_above_a_million_keys)
+Test(memtable_index, slow_gives_up_above_a_million_keys)
 {
     struct rig r;
     rig_init(&r);
@@ -362,7 +362,7 @@ static void *race_reader_run(void *arg)
     return NULL;
 }
 
-Test(memtable_index, readers_on_other_threads_miss_nothing_while_it_splits)
+Test(memtable_index, slow_readers_on_other_threads_miss_nothing_while_it_splits)
 {
     static struct race race;
     rig_init(&race.rig);

@@ -413,7 +413,7 @@ static bool write_is_found(struct shared *s, int64_t main, int64_t complete)
            !memtable_get(s->m, slice_of(key, 8), main - 1);
 }
 
-Test(memtable, readers_on_other_threads_see_all_that_was_inserted)
+Test(memtable, slow_readers_on_other_threads_see_all_that_was_inserted)
 {
     struct shared s = { .key_of = key_of_write, .is_sound = write_is_found, .walks = true };
     write_beside_readers(&s);

@@ -161,7 +161,7 @@ static enum bolt_err file_walk(uint64_t file_bytes)
     return err;
 }
 
-Test(bolt, believes_no_byte)
+Test(bolt, slow_believes_no_byte)
 {
     const struct rows rows = { .seed = 6, .counts = { 2, 300, 20, 5 }, .value_bytes_max = 200 };
     uint64_t pages = rows_write(&rows, 0);

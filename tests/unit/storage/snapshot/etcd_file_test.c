@@ -167,7 +167,7 @@ static void file_read(void)
     snapshot_import_close(import);
 }
 
-Test(etcd_file, survives_any_flipped_bit)
+Test(etcd_file, slow_survives_any_flipped_bit)
 {
     uint64_t size = fixture_load("tests/fixtures/etcd-3.7.db");
     struct prng chance = prng_seeded(9);

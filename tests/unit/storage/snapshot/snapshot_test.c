@@ -86,7 +86,7 @@ static void install_and_expect(const struct store_model *wanted, const struct st
     store_model_expect(wanted, &to);
 }
 
-Test(snapshot, arrives_whole_whatever_the_sizes)
+Test(snapshot, slow_arrives_whole_whatever_the_sizes)
 {
     static const uint32_t row_bytes[] = { SNAPSHOT_ROW_BYTES_MIN, 4096, 100000,
                                           SNAPSHOT_ROW_BYTES_MAX };
@@ -105,7 +105,7 @@ Test(snapshot, arrives_whole_whatever_the_sizes)
     }
 }
 
-Test(snapshot, values_of_many_chunks_arrive)
+Test(snapshot, slow_values_of_many_chunks_arrive)
 {
     model.value_bytes_max = 3 << 20;
     for (int i = 0; i < 4; i++)
@@ -244,7 +244,7 @@ static void compaction_run(uint64_t seed)
                  "without a hold compaction gets there");
 }
 
-Test(snapshot, is_whole_whatever_is_compacted_meanwhile)
+Test(snapshot, slow_is_whole_whatever_is_compacted_meanwhile)
 {
     teardown();
     for (uint64_t seed = 1; seed <= 60; seed++) {

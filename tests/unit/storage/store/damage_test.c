@@ -228,19 +228,19 @@ static void runs(uint64_t seed, bool writes, bool anywhere)
     cr_assert_gt(seen[CORRUPT - SOUND], RUNS / 20);
 }
 
-Test(store_damage, nothing_wrong_is_read)
+Test(store_damage, slow_nothing_wrong_is_read)
 {
     file_put();
     cr_assert_eq(outcome_of(true), SOUND);
     runs(1, false, true);
 }
 
-Test(store_damage, nor_where_pages_make_no_sense)
+Test(store_damage, slow_nor_where_pages_make_no_sense)
 {
     runs(2, false, false);
 }
 
-Test(store_damage, a_write_finds_it_or_marks_it)
+Test(store_damage, slow_a_write_finds_it_or_marks_it)
 {
     runs(3, true, false);
 }

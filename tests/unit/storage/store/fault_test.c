@@ -200,17 +200,17 @@ static void failures_expect(int code, enum store_err err)
     }
 }
 
-Test(store_fault, a_failed_write_or_sync_is_final)
+Test(store_fault, slow_a_failed_write_or_sync_is_final)
 {
     failures_expect(EIO, STORE_E_IO);
 }
 
-Test(store_fault, a_full_disk_is_final)
+Test(store_fault, slow_a_full_disk_is_final)
 {
     failures_expect(ENOSPC, STORE_E_NOSPACE);
 }
 
-Test(store_fault, a_killed_process_leaves_the_old_or_the_new)
+Test(store_fault, slow_a_killed_process_leaves_the_old_or_the_new)
 {
     uint64_t calls = calls_count();
     unsigned seen[2] = { 0 };

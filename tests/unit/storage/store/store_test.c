@@ -249,7 +249,7 @@ Test(store, refuses_a_newer_format)
     cr_assert_not_null(strstr(rig.detail, "newer"), "%s", rig.detail);
 }
 
-Test(store, sees_each_flipped_bit_of_its_meta_row)
+Test(store, slow_sees_each_flipped_bit_of_its_meta_row)
 {
     store_make();
     uint8_t row[256];

@@ -259,7 +259,7 @@ static void random_flushes(int flushes)
     }
 }
 
-Test(count_tree, counts_what_lives_whatever_is_flushed)
+Test(count_tree, slow_counts_what_lives_whatever_is_flushed)
 {
     cr_assert_eq(store_rig_open(&rig), STORE_OK);
     char why[COUNTS_CHECK_WHY_BYTES];
@@ -269,7 +269,7 @@ Test(count_tree, counts_what_lives_whatever_is_flushed)
 }
 
 /* Each flush takes many transactions. */
-Test(count_tree, counts_with_small_transactions)
+Test(count_tree, slow_counts_with_small_transactions)
 {
     rig.options.dirty_bytes_max = 64 << 10;
     cr_assert_eq(store_rig_open(&rig), STORE_OK);

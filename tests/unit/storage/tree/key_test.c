@@ -232,7 +232,7 @@ static void run_seed(uint64_t seed)
     tree_env_done(&t);
 }
 
-Test(key_tree, agrees_with_a_sorted_array_over_random_steps)
+Test(key_tree, slow_agrees_with_a_sorted_array_over_random_steps)
 {
     for (uint64_t seed = 1; seed <= 6; seed++)
         run_seed(seed);

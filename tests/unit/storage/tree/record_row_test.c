@@ -16,7 +16,7 @@ static uint64_t number_draw(struct prng *p)
     return prng_next(p) >> prng_below(p, 64);
 }
 
-Test(record_row, any_numbers_come_back)
+Test(record_row, slow_any_numbers_come_back)
 {
     struct prng p = prng_seeded(1);
     for (int i = 0; i < 100000; i++) {

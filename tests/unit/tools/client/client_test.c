@@ -350,7 +350,7 @@ Test(client, the_cause_is_not_hidden_by_the_attempt_that_the_deadline_ends)
     close(fd);
 }
 
-Test(client, nor_by_a_last_attempt_that_gets_as_far_as_the_call)
+Test(client, slow_nor_by_a_last_attempt_that_gets_as_far_as_the_call)
 {
     struct server server;
     struct client_error error;

@@ -238,7 +238,7 @@ Test(flags, every_flag_of_the_table_is_reachable)
 
 /* ---- requests from flags ---- */
 
-Test(requests, get_ranges)
+Test(ctl_requests, get_ranges)
 {
     static const struct {
         const char *line, *key, *end;
@@ -265,7 +265,7 @@ Test(requests, get_ranges)
     }
 }
 
-Test(requests, mistakes_keep_etcdctl_texts_and_codes)
+Test(ctl_requests, mistakes_keep_etcdctl_texts_and_codes)
 {
     static const struct {
         const char *line, *text;
@@ -299,7 +299,7 @@ Test(requests, mistakes_keep_etcdctl_texts_and_codes)
     }
 }
 
-Test(requests, put_takes_a_value_or_asks_for_input)
+Test(ctl_requests, put_takes_a_value_or_asks_for_input)
 {
     static struct ctl_args args;
     struct ctl_error error;
@@ -320,7 +320,7 @@ Test(requests, put_takes_a_value_or_asks_for_input)
     cr_assert_eq(error.code, CTL_EXIT_BAD_ARGS);
 }
 
-Test(requests, ascending_keys_are_not_sorted_again)
+Test(ctl_requests, ascending_keys_are_not_sorted_again)
 {
     static struct ctl_args args;
     struct ctl_error error;

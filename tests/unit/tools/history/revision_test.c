@@ -370,7 +370,7 @@ static const struct history_options mixes[] = {
     { .process_count = 8, .op_count = 400, .info_percent = 60 },
 };
 
-Test(check_revision, lawful_histories_pass)
+Test(check_revision, slow_lawful_histories_pass)
 {
     for (uint64_t seed = 1; seed <= 500; seed++) {
         struct check_history made = history_make(seed, &mixes[seed % 5]);

@@ -172,7 +172,7 @@ Test(check_wgl, exchanged_answers)
     cr_assert_gt(refused, changed * 3 / 4, "%u of %u", refused, changed);
 }
 
-Test(check_wgl, long_history)
+Test(check_wgl, slow_long_history)
 {
     const struct history_options many = { .process_count = 16,
                                           .op_count = 50000,

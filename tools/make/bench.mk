@@ -1,0 +1,46 @@
+##@ Benchmarks (docs/performance.md)
+
+.PHONY: bench bench-compare perf-check measure crowds full-size
+
+bench: all ## the main workloads on three local members; about two minutes
+	@tests/perf/bench $(B)
+
+# The two servers alternate on the same cores. Besides the defaults below:
+#   WORKLOADS='put-64 get-1000', short or long    ONLY=holdfast    ETCD=another reference
+#   CORES=0,1    BASE_PORT=    TLS=1    WRITE=docs/performance.md updates the table in that file
+# SCALE= multiplies the data of the long workloads. DIR= should be on a real disk; it receives
+# results.json.
+bench-compare: PAIRS   := 5
+bench-compare: SECONDS := 10
+bench-compare: SCALE   := 1
+bench-compare: TARGET  := leader
+bench-compare: DIR     := build/perf
+bench-compare: all ## compare throughput, latency and CPU time with etcd
+	+@$(if $(ETCD)$(filter holdfast,$(ONLY)),,$(BUILD) peers)
+	@tests/perf/compare --build $(B) --pairs $(PAIRS) --seconds $(SECONDS) --scale $(SCALE) \
+		--target $(TARGET) --dir $(DIR) $(if $(ETCD),--etcd $(ETCD)) \
+		$(if $(WORKLOADS),--workloads '$(WORKLOADS)') $(if $(ONLY),--only $(ONLY)) \
+		$(if $(CORES),--cores $(CORES)) $(if $(BASE_PORT),--base-port $(BASE_PORT)) \
+		$(if $(WRITE),--write $(WRITE)) $(if $(TLS),--tls)
+
+# It measures whole members in the simulator.
+$(B)/tests/perf/operations: private LDFLAGS += $(SIM_WRAP)
+$(B)/tests/perf/operations: private LDLIBS += -lcriterion
+$(B)/tests/perf/operations: $(call objects,tests/perf) $(call without_main,$(SIM_O)) \
+		$(B)/tests/libsupport.a $(LIB)
+	$(LINK)
+
+perf-check: deps ## compare instruction counts with the baseline (needs valgrind); UPDATE=1 rewrites it
+	+@$(BUILD) $(B)/tests/perf/operations
+	@CC='$(CC)' tests/perf/check $(B) $(if $(UPDATE),--update)
+
+measure: SECONDS := 30
+measure: KEYS    := 1000000
+measure: e2e-tools ## the cost of an idle cluster, and startup time with KEYS=1000000
+	@HOLDFAST_BUILD=$(B) $(PYTHON) tests/e2e/measure.py $(SECONDS) $(KEYS)
+
+crowds: e2e-tools ## a million watches, 100,000 expiring leases, 500 logins a second: T=NAME
+	@HOLDFAST_BUILD=$(B) $(PYTHON) tests/e2e/crowds.py $(T)
+
+full-size: e2e-tools ## replace, snapshot, restore and migrate 1 GB under load: T=NAME
+	@HOLDFAST_BUILD=$(B) $(PYTHON) tests/e2e/full_size.py $(T)

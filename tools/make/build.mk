@@ -1,0 +1,116 @@
+# How sources are compiled, and the product's programs. Every object depends on this file, and on no
+# other makefile.
+
+VERSION := 0.9.0
+
+ifeq ($(origin CC),default)
+CC := gcc
+endif
+
+# Each variant has its own directory, $(B).
+ifdef LIBFUZZER
+# For `make fuzz`, with line coverage.
+override CC := clang
+B      := build/fuzz
+OPT    := -O1 -g1 -fsanitize=fuzzer-no-link,address,undefined -fno-sanitize-recover=all \
+          -fno-omit-frame-pointer -fprofile-instr-generate -fcoverage-mapping
+NOWARN := -w
+else ifdef SAN
+B      := build/san
+# -g1 is enough for line numbers in reports, and halves the size of objects.
+OPT    := -O1 -g1 -fsanitize=address,undefined -fno-sanitize-recover=all -fno-omit-frame-pointer
+# Instrumentation hides value ranges from gcc, which then reports truncations that cannot happen.
+NOWARN := -Wno-format-truncation
+else
+B      := build
+OPT    := -O2 -g
+# Every release build is hardened, not only the package. The sanitizers have checks of their own,
+# which FORTIFY_SOURCE would bypass.
+HARDEN := -U_FORTIFY_SOURCE -D_FORTIFY_SOURCE=2 -fstack-clash-protection \
+          $(if $(filter x86_64-%,$(shell $(CC) -dumpmachine 2>/dev/null)),-fcf-protection)
+endif
+
+WARN     := -Wall -Wextra -Wconversion -Wsign-conversion -Wshadow -Wswitch-enum -Wstrict-prototypes \
+            -Wmissing-prototypes -Wjump-misses-init -Wvla -Werror $(NOWARN)
+CPPFLAGS := -D_GNU_SOURCE -DHOLDFAST_VERSION='"$(VERSION)"' -I. -I$(B)/gen
+CFLAGS   := -std=gnu17 $(OPT) $(HARDEN) -fstack-protector-strong -pthread $(WARN)
+# Generated and third-party code is not held to our warnings.
+GEN_CFLAGS := -std=gnu17 $(OPT) $(HARDEN) -fstack-protector-strong -w
+LDFLAGS  := $(OPT) -pthread -Wl,-z,relro,-z,now
+
+# llhttp is the system's library where there is one. Debian 12 has only its source, in node-llhttp.
+ifeq ($(shell pkg-config --exists libllhttp 2>/dev/null && echo found),found)
+LLHTTP_CPPFLAGS := $(shell pkg-config --cflags libllhttp)
+LLHTTP_LIBS     := $(shell pkg-config --libs libllhttp)
+else
+LLHTTP_CPPFLAGS := -isystem /usr/share/include/llhttp -DLLHTTP_STRICT_MODE=1
+LLHTTP_O        := $(addprefix $(B)/llhttp/,api.o http.o llhttp.o)
+endif
+LDLIBS := -lresolv -luring -llmdb -lprotobuf-c -lnghttp2 $(LLHTTP_LIBS) -lwslay -lyaml -lxxhash -lz \
+          -lzstd -lssl -lcrypto -lcrypt -lm
+
+# V=1 shows the commands.
+Q := $(if $(V),,@)
+
+# $(call objects,PATH...): an object for each C file that is named, or is below a named directory.
+objects = $(patsubst %.c,$(B)/obj/%.o,$(sort $(shell find $(1) -name '*.c')))
+
+define LINK
+@mkdir -p $(@D)
+$(Q)$(CC) $(LDFLAGS) -o $@ $^ $(LDLIBS)
+endef
+
+PROTOS   := $(wildcard proto/*.proto)
+GEN_H    := $(PROTOS:proto/%.proto=$(B)/gen/%.pb-c.h)
+GEN_O    := $(GEN_H:.h=.o)
+DAEMON_O := $(call objects,server/daemon/main.c storage/store/lmdb_calls.c)
+LIB_O    := $(filter-out $(DAEMON_O),$(call objects,base proto raft storage rpc server))
+LIB      := $(B)/libholdfast.a
+CLIENT_O := $(call objects,tools/client)
+CTL_O    := $(call objects,tools/ctl tools/cli tools/operate tools/recover tools/backup)
+BENCH_O  := $(call objects,tools/bench)
+CHECK_O  := $(call objects,tools/history)
+
+$(B)/gen/%.pb-c.c $(B)/gen/%.pb-c.h: proto/%.proto
+	@mkdir -p $(@D)
+	$(Q)protoc-c -I proto --c_out=$(B)/gen $(notdir $<)
+
+$(B)/gen/%.pb-c.o: $(B)/gen/%.pb-c.c $(GEN_H) tools/make/build.mk
+	$(Q)$(CC) -I$(B)/gen $(GEN_CFLAGS) -c -o $@ $<
+
+$(B)/llhttp/%.o: /usr/share/llhttp/%.c /usr/share/include/llhttp/llhttp.h tools/make/build.mk
+	@mkdir -p $(@D)
+	$(Q)$(CC) $(LLHTTP_CPPFLAGS) $(GEN_CFLAGS) -c -o $@ $<
+
+$(B)/obj/%.o: %.c tools/make/build.mk | $(GEN_H)
+	@mkdir -p $(@D)
+	$(Q)$(CC) $(CPPFLAGS) $(CFLAGS) -MMD -MP -c -o $@ $<
+
+# The assembler embeds these files, so the compiler does not list them as dependencies.
+$(B)/obj/server/console/console.o: docs/runbook.md $(filter-out %.c %.h,$(wildcard server/console/*))
+
+$(B)/obj/rpc/http/http1.o: private CPPFLAGS += $(LLHTTP_CPPFLAGS)
+
+$(LIB): $(LIB_O) $(GEN_O) $(LLHTTP_O)
+	@rm -f $@
+	$(Q)ar qcs $@ $^
+
+$(B)/holdfastd: $(DAEMON_O) $(LIB)
+	$(LINK)
+
+$(B)/holdfastctl: $(CTL_O) $(CLIENT_O) $(LIB)
+	$(LINK)
+
+# holdfastctl has etcdutl's commands, too. Scripts call it by this name.
+$(B)/etcdutl: $(B)/holdfastctl
+	$(Q)ln -sf holdfastctl $@
+
+$(B)/holdfast-bench: $(BENCH_O) $(call objects,tools/cli/text.c tools/cli/utf8.c) $(CLIENT_O) $(LIB)
+	$(LINK)
+
+$(B)/holdfast-check: $(CHECK_O) $(LIB)
+	$(LINK)
+
+.PHONY: binaries
+binaries: $(B)/holdfastd $(B)/holdfastctl $(B)/etcdutl $(B)/holdfast-check $(B)/holdfast-bench
+	@:

@@ -1,0 +1,116 @@
+##@ Long tests of real clusters
+
+.PHONY: e2e-tools crash-loop disaster netns small test-upgrade test-browser test-forum
+
+e2e-tools: deps
+	+@$(BUILD) e2e-bin
+
+crash-loop: ROUNDS := 100
+crash-loop: NODES  := 3
+crash-loop: SEED   := 1
+crash-loop: e2e-tools ## kill all members at once under load: ROUNDS=100 NODES=3
+	@HOLDFAST_BUILD=$(B) $(PYTHON) tests/e2e/crash_loop.py $(ROUNDS) $(NODES) $(SEED)
+
+disaster: e2e-tools ## lose all disks under load, and restore from the archive
+	@HOLDFAST_BUILD=$(B) $(PYTHON) tests/e2e/disaster.py
+
+netns: ZONES := aabbc
+netns: e2e-tools ## measure failover when a zone, a host or a link fails: ZONES=aabbc T=NAME
+	@HOLDFAST_BUILD=$(B) jepsen/scenes --zones $(ZONES) $(T)
+
+small: e2e-tools ## end-to-end tests on one core with little memory and disk: T=test_watch.py
+	@HOLDFAST_BUILD=$(B) tools/make/small env $(PYTEST) tests/e2e/$(T)
+
+test-upgrade jepsen-upgrade: FROM := d074ce4
+test-upgrade: e2e-tools ## rolling upgrade, rollback and upgrade again, under load
+	@tests/upgrade/run $(B) $(FROM)
+
+test-browser: ## the console in headless Chromium
+	@tools/make/deps build test browser
+	+@$(BUILD) binaries
+	@$(PYTEST) tests/browser
+
+test-forum: ## the example application in headless Chromium
+	@tools/make/deps build test browser
+	+@$(BUILD) binaries
+	@$(PYTHON) examples/forum/test_forum.py
+
+# ---- jepsen/README.md ----
+
+.PHONY: jepsen-bin jepsen jepsen-etcd jepsen-upgrade jepsen-mutants
+
+JEPSEN_GO := $(addprefix $(B)/jepsen/,porcupine load-go)
+$(JEPSEN_GO): $(B)/jepsen/%: $(wildcard jepsen/porcupine/* jepsen/load-go/*)
+	@mkdir -p $(@D)
+	$(Q)cd jepsen/$* && export CGO_ENABLED=0 GOTOOLCHAIN=local GOFLAGS=-mod=readonly && \
+		go test . >/dev/null && go build -trimpath -o $(abspath $@) .
+
+jepsen-bin: e2e-tools
+	+@$(BUILD) $(JEPSEN_GO) || \
+		echo 'jepsen: running without Porcupine and the Go client, which need Go 1.26'
+
+JEPSEN_RUN = HOLDFAST_BUILD=$(B) jepsen/run --seed $(or $(SEED),1) --faults '$(FAULTS)' \
+	--workloads '$(WORKLOADS)' --minutes $(if $(HOURS),$$((60 * $(HOURS))),10)
+
+jepsen: jepsen-bin ## inject faults and check histories for 10 minutes: HOURS= FAULTS= WORKLOADS=
+	@$(JEPSEN_RUN)
+
+jepsen-etcd: jepsen-bin peers ## the same with etcd, as a control
+	@$(JEPSEN_RUN) --etcd build/peers/etcd
+
+jepsen-upgrade: jepsen-bin ## the same with members of two versions
+	@tests/upgrade/build $(B) $(FROM)
+	@$(JEPSEN_RUN) --old $(B)/upgrade/build/holdfastd
+
+jepsen-mutants: deps ## check that these tests catch deliberate defects; half an hour
+	@tests/mutants/run --jepsen
+
+##@ Conformance (docs/testing.md); most of it needs Go 1.26
+
+SUITES := common cli clients gateway compatibility fuzz patroni vitess kubernetes programs age s3 \
+	tls h2spec
+.PHONY: peers compatibility conformance $(SUITES:%=conformance-%)
+
+peers: deps ## build etcd 3.7 and etcdctl into build/peers
+	@tests/peers/build build/peers
+
+compatibility: all ## regenerate the pages that list flags, methods, metrics and commands
+	@tests/peers/compatibility/table --build $(B)
+	@tests/peers/compatibility/flags --build $(B)
+
+conformance: deps all ## test with other projects' suites and clients: all, or SUITE=common
+	+@$(MAKE) --no-print-directory -j1 $(addprefix conformance-,$(or $(SUITE),$(SUITES)))
+
+conformance-common:
+	@tests/peers/build build/peers tests
+	@tests/peers/common/run $(B)/holdfastd $(if $(PATTERN),--pattern '$(PATTERN)')
+
+conformance-cli: peers
+	@tests/peers/cli/run $(B)/holdfastctl
+
+conformance-clients:
+	@tests/peers/clients/run $(B)/holdfastd $(if $(PATTERN),--pattern '$(PATTERN)')
+
+conformance-gateway: peers
+	@tests/peers/gateway/run $(B)/holdfastd
+
+conformance-compatibility: peers
+	@tests/peers/compatibility/record --check
+	@tests/peers/compatibility/table --build $(B) --check
+
+conformance-fuzz: SEQUENCES := 2000
+conformance-fuzz: SEED      := 1
+conformance-fuzz: peers
+	@tests/peers/fuzz/run $(B)/holdfastd -sequences $(SEQUENCES) -seed $(SEED)
+
+$(B)/tests/peers/age/open: $(call objects,tests/peers/age) $(LIB)
+	$(LINK)
+
+conformance-age: $(B)/tests/peers/age/open
+	@tests/peers/age/run $<
+
+conformance-s3: $(B)/tests/unit/library
+	@tests/peers/s3/run $<
+
+$(addprefix conformance-,patroni vitess kubernetes programs tls h2spec): conformance-%:
+	@tests/peers/$*/run $(B)/holdfastd
