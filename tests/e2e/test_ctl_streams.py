@@ -70,9 +70,12 @@ def test_a_watch_goes_on_when_its_member_is_killed():
         with Running(node.endpoint, "watch", "k", "--rev=1") as watch:
             assert watch.lines(3) == ["PUT", "k", "1"]
             for value in "2", "3":
+                # Like etcdctl, it would exit if it reconnected before the member had a leader.
+                watch.process.send_signal(signal.SIGSTOP)
                 node.kill()
                 node.start().wait_ready()
                 holdfastctl(node.endpoint, "put", "k", value)
+                watch.process.send_signal(signal.SIGCONT)
                 assert watch.lines(3) == ["PUT", "k", value]
 
 
