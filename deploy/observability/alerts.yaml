@@ -199,6 +199,14 @@ groups:
           summary: "the backup repository was away for too long: some moments cannot be restored"
           runbook: docs/runbook.md#holdfastarchivegap
 
+      - alert: HoldfastFenceCheckFailing
+        expr: max by (job) (holdfast_archive_fence_check_failing{job="holdfast"}) > 0
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "the leader cannot tell whether a standby has been promoted"
+          runbook: docs/runbook.md#holdfastfencecheckfailing
+
       - alert: HoldfastArchiveSuspicion
         expr: holdfast_archive_alarm{job="holdfast"} > 0 or increase(holdfast_archive_suspicions_total{job="holdfast"}[1h]) > 0
         labels: {severity: critical}

@@ -267,7 +267,9 @@ Test(planted, a_timeline_without_a_base_backup_makes_the_latest_point_unavailabl
 Test(planted, a_bundle_name_that_overflows_hides_nothing)
 {
     struct place_name name = place_folder(&rig.line, "hours");
-    strcat(name.text, "00000000000000000011-99999999999999999999.tar");
+    size_t size = strlen(name.text);
+    snprintf(name.text + size, sizeof name.text - size,
+             "00000000000000000011-99999999999999999999.tar");
     plant(name);
     archive_rig_catalog(&rig, &catalog);
     cr_assert_eq(catalog_end(&catalog).index, 40);
