@@ -475,8 +475,12 @@ static bool current_read(struct catalog *c, struct lines *lines)
     for (size_t i = count; i > 0 && ok && c->base_count == 0; i--) {
         const struct place_line *place = &lines->items[i - 1];
         ok = line_read(c, place);
-        if (c->base_count == 0 && c->newer.name[0] == '\0' && timelines_find(&records, place))
+        const struct line *record = timelines_find(&records, place);
+        if (c->base_count > 0 || !record)
+            continue;
+        if (c->newer.name[0] == '\0')
             c->newer = *place;
+        c->first_newer = *record;
     }
     timelines_done(&records);
     return ok;

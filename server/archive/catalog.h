@@ -24,6 +24,7 @@ struct catalog {
     bool is_chosen;          /* the caller has named it */
     bool is_ambiguous;       /* there are several clusters, and the caller has named none */
     struct place_line newer; /* a newer line without a complete state; name "": there is none */
+    struct line first_newer; /* the earliest one, if there are several like `newer` */
     struct base *bases;      /* complete ones, by index, ascending; > 0 */
     size_t base_count;
     char

@@ -57,13 +57,29 @@ bool moment_follows(const struct moment *moment, const struct base *base)
     return false;
 }
 
-bool moment_line_find(const struct moment *moment, struct catalog *c)
+/* What a restore undid was the cluster's real state until then, and its revisions are never reused,
+ * so it remains a valid target. */
+static void fork_note(struct moment *moment, const struct line *child)
+{
+    bool is_restore = !child->continues && !child->takes_over && !child->gives_way;
+    bool is_earlier = moment->kind != MOMENT_TIME || moment->wall_ms < child->began_ms;
+    moment->fork_index = is_restore && is_earlier ? 0 : child->parent_index;
+}
+
+bool moment_line_find(struct moment *moment, struct catalog *c)
 {
     uint64_t index;
     bool found = true;
-    while (found && !moment_follows(moment, &c->bases[0]))
-        if (!catalog_go_back(c, &index, &found))
+    if (moment->kind != MOMENT_LATEST &&
+        strcmp(c->first_newer.parent.text, place_line_text(&c->line.place).text) == 0)
+        fork_note(moment, &c->first_newer);
+    while (found && !c->is_chosen && !moment_follows(moment, &c->bases[0])) {
+        struct line child;
+        if (stored_line(c->repository, &c->line.place, &child, c->detail) != STORED_OK ||
+            !catalog_go_back(c, &index, &found))
             return false;
+        fork_note(moment, &child);
+    }
     return true;
 }
 

@@ -15,6 +15,9 @@ struct moment {
     uint64_t wall_ms; /* everything that was proposed up to this time */
     int64_t revision;
     uint64_t index; /* of the log's entry */
+    /* Nonzero: a child timeline takes over after this entry, so a replay of the parent fails
+     * unless it reaches the target by then (play.h). */
+    uint64_t fork_index;
 };
 
 enum { MOMENT_TEXT_BYTES = LOG_TIME_BYTES };
@@ -29,9 +32,8 @@ bool moment_parse(const char *text, uint64_t now_ms, struct moment *ret_moment,
 bool moment_follows(const struct moment *moment, const struct base *base);
 
 /* Makes the catalog that of the line that has the moment: an older one, if the newest began later.
- */
-bool moment_line_find(const struct moment *moment, struct catalog *c)
-    __attribute__((warn_unused_result));
+ * Sets moment->fork_index if that line ends in a fork. */
+bool moment_line_find(struct moment *moment, struct catalog *c) __attribute__((warn_unused_result));
 
 /* The same for the moment with this mark. */
 bool moment_mark_find(const char *name, struct catalog *c, struct moment *ret_moment)

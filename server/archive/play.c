@@ -78,7 +78,8 @@ bool plan_make(const struct catalog *c, const struct moment *moment, struct plan
     char window[WINDOW_TEXT_BYTES];
     struct plan plan = { .moment = *moment, .end = catalog_end(c) };
     for (size_t i = 0; i < c->base_count && moment_follows(moment, &c->bases[i]); i++)
-        plan.base = &c->bases[i];
+        if (moment->fork_index == 0 || c->bases[i].pos.index <= moment->fork_index)
+            plan.base = &c->bases[i];
     if (plan.base == NULL || (moment->kind == MOMENT_REVISION && plan.end.revision > 0 &&
                               moment->revision > plan.end.revision))
         return backup_fail(detail, "the archive does not reach there: %s", window_text(c, window));
@@ -99,7 +100,7 @@ bool plan_check_timeline(const struct catalog *c, const struct moment *moment,
         return true;
     if (stored_line(c->repository, &c->newer, &newer, detail) != STORED_OK)
         return false;
-    if ((moment->kind == MOMENT_TIME && moment->wall_ms < newer.began_ms) ||
+    if ((moment->kind == MOMENT_TIME && moment->wall_ms < c->first_newer.began_ms) ||
         (stored_line(c->repository, &c->line.place, &present, detail) == STORED_OK &&
          lines_is_abandoned(c->repository, &newer, &present, &is_abandoned) == REPOSITORY_OK &&
          is_abandoned))
@@ -109,7 +110,7 @@ bool plan_check_timeline(const struct catalog *c, const struct moment *moment,
         "since %s the cluster goes on in another line, of which the archive has no "
         "complete state yet: try again in some minutes, or add --line %s for what was "
         "before (holdfastd: choose an earlier time)",
-        moment_time_text(newer.began_ms, time), c->line.place.name);
+        moment_time_text(c->first_newer.began_ms, time), c->line.place.name);
 }
 
 void plan_warn(const struct catalog *c, const struct plan *plan,
@@ -274,7 +275,8 @@ static bool entry_play(struct play *p, const struct entry_header *header, struct
 {
     if (header->pos.index <= replay_state(p->replay)->applied.index)
         return true; /* the base has it */
-    p->is_over = is_behind_moment(p, header);
+    uint64_t fork_index = p->options->moment.fork_index;
+    p->is_over = is_behind_moment(p, header) || (fork_index > 0 && header->pos.index > fork_index);
     if (p->is_over)
         return true;
     int64_t before = replay_state(p->replay)->revision;
@@ -486,6 +488,22 @@ static bool end_check(struct play *p)
     return fail_with_rest(p, what);
 }
 
+/* Only a later entry before the fork proves that a time precedes every change of the child. */
+static bool fork_check(struct play *p)
+{
+    const struct moment *moment = &p->options->moment;
+    const struct machine_state *state = replay_state(p->replay);
+    if (moment->fork_index == 0 || moment_is_reached(p) ||
+        (p->is_over && state->applied.index < moment->fork_index))
+        return true;
+    const char *name = p->options->catalog->line.place.name;
+    return backup_fail(p->detail,
+                       "cannot restore a point between revision %" PRId64 " of timeline %s and the "
+                       "first base backup of the next timeline: use --revision %" PRId64
+                       ", choose a later point, or read only the old timeline with --line %s",
+                       state->revision, name, state->revision, name);
+}
+
 bool play_log(struct replay *replay, const struct play_options *options,
               struct play_result *ret_result, char detail[BACKUP_DETAIL_BYTES])
 {
@@ -495,7 +513,7 @@ bool play_log(struct replay *replay, const struct play_options *options,
     struct reader readers[PLAY_HANDLES_MAX];
     size_t reader_count = readers_init(readers, options);
     arena_init(&p.arena, CHANGES_ARENA_BYTES_MAX);
-    bool ok = log_play(&p, readers, reader_count) && end_check(&p);
+    bool ok = log_play(&p, readers, reader_count) && fork_check(&p) && end_check(&p);
     arena_done(&p.arena);
     *ret_result = p.result;
     return ok;

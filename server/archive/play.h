@@ -7,7 +7,7 @@
  *
  * No reader succeeds with less than it was asked for. play_log fails if it stops short of its
  * target and before the end that the catalog has ever seen, and a catalog fails at each of its
- * limits.
+ * limits. play_log also fails if the target may lie after moment.fork_index.
  *
  * Thread:   one at a time; blocking. Runs the loop, which must have no other work.
  * Bounds:   memory: a segment for each handle, and one more.

@@ -1,7 +1,9 @@
 """A writer without keys occupies names in the repository, or plants bundles."""
 
 import io
+import re
 import tarfile
+from datetime import datetime, timedelta
 
 from cluster import holdfastctl, status, wait_until
 from test_backup import backup, saved  # noqa: F401 (fixtures)
@@ -54,15 +56,41 @@ def test_a_synthetic_backup_fails_if_its_manifest_is_taken(saved, backup):
     assert "manifest: it exists with other content" in said
 
 
-def test_a_directory_at_the_next_segment_begins_a_timeline(saved, backup):
-    log = backup.segments()[-1].parent
-    for index in range(first_index(backup.segments()[-1]), raft_index(saved) + 10):
+def obstruct_log(timeline, node):
+    """Plants a directory at every name that the next segment can have."""
+    for index in range(1, status(node)["raftIndex"] + 10):
         try:
-            (log / f"{index:020}.seg").mkdir()
+            (timeline / "log" / f"{index:020}.seg").mkdir(parents=True)
         except FileExistsError:
             pass
-    holdfastctl(saved.endpoints, "put", "k", "new")
+
+
+def test_changes_at_the_start_of_a_provoked_timeline_are_not_skipped_silently(saved, backup):
+    for words in ["put", "k", "old"], ["del", "k"], ["put", "k", "current"]:
+        holdfastctl(saved.endpoints, *words)
+    wait_archived(saved)
+    old = backup.segments()[-1].parent.parent
+    obstruct_log(old, saved.nodes[0])
+    holdfastctl(saved.endpoints, "del", "k")
+    revision = status(saved.nodes[0])["header"]["revision"]
     wait_until(lambda: len(list(backup.root.glob("*/*/base/*/manifest"))) == 2, "a new timeline")
+    gap = f"cannot read revisions {revision} to {revision}"
+    into = ["--prefix", "k", "--into", saved.endpoints]
+    assert gap in backup.ctl("restore", "--before-delete-of", "k", *into, check=False)
+    assert gap in backup.ctl("history", "k")
+    assert gap in backup.ctl("blame", "k")
+    plan = backup.ctl("restore", *into, "--time", "latest", "--dry-run")
+    base_time = datetime.strptime(re.search(r"the state of (\S+),", plan)[1], "%Y-%m-%dT%H:%M:%S.%fZ")
+    time = (base_time - timedelta(milliseconds=1)).isoformat(timespec="milliseconds") + "Z"
+    said = backup.ctl("restore", "--time", time, *into, check=False)
+    assert f"cannot restore a point between revision {revision - 1} " in said
+    assert "Restored  1 of 1" in backup.ctl("restore", "--revision", str(revision - 1), *into)
+
+    manifest, = (m for m in backup.root.glob("*/*/base/*/manifest") if old not in m.parents)
+    manifest.unlink()
+    for words in (["backup", "mark", "m", "--revision", "2"], ["history", "k"], ["diff", "2", "latest"],
+                  ["restore", "--before-delete-of", "k", *into]):
+        assert "goes on in another line" in backup.ctl(*words, check=False)
 
 
 def test_a_base_backup_whose_manifest_is_taken_is_made_again(saved, backup):

@@ -10,8 +10,9 @@ import urllib.request
 import pytest
 
 from bench import Bench
-from cluster import HOLDFASTCTL, Cluster, Node, free_ports, holdfastctl, status, wait_until
+from cluster import HOLDFASTCTL, Cluster, Node, free_ports, holdfastctl, run, status, wait_until
 from faults import Rpc, Writers, error_of
+from test_backup_planted import obstruct_log
 from test_recovery import (BUMP, archived, ctl, fill, metric, repository, restore_member,  # noqa: F401
                            revision_of, wait_archived)
 
@@ -434,6 +435,23 @@ def test_an_old_cluster_that_comes_back(archived, standby, repository):  # noqa:
     lost = ctl("standby", "lost", "--repository", repository, "--values")
     assert "  key001\nunheard\n" in lost and "key019" not in lost
     assert has_value(standby, "key001", "text 1")
+
+    # While the promoted timeline has no base backup, a restore still stops at the fork.
+    change = json.loads(run([HOLDFASTCTL, "standby", "lost", "--repository", repository, "-w",
+                             "json"]).stdout)[0]
+    manifest = max(root.glob("*/*/base/*/manifest"))
+    hidden = manifest.rename(root.with_name("manifest"))
+    said = ctl("restore", "--repository", repository, "--revision", str(change["revision"]),
+               "--data-dir", str(root.with_name("restored")), check=False)
+    assert "cannot restore a point between" in said
+    hidden.rename(manifest)
+
+    # A later timeline of the promoted cluster does not hide the lost write.
+    promoted = max(root.glob("*/*/line")).parent
+    obstruct_log(promoted, standby)
+    holdfastctl(standby.endpoint, "put", "other", "1")
+    wait_until(lambda: len(list(root.glob("*/*/base/*/manifest"))) == 3, "a new timeline")
+    assert "  key001\n" in ctl("standby", "lost", "--repository", repository)
 
 
 def test_a_restart_before_the_first_complete_state(archived, standby, repository):  # noqa: F811

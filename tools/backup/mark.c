@@ -41,6 +41,14 @@ static bool name_take(const struct ctl *ctl, struct mark *ret_mark, struct ctl_e
     return true;
 }
 
+/* While the current timeline has no base backup, the catalog is that of an older one. */
+static bool timeline_check(struct source *s, struct ctl_error *ret_error)
+{
+    const struct moment latest = { .kind = MOMENT_LATEST };
+    return plan_check_timeline(&s->catalog, &latest, s->detail) ||
+           ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", s->detail);
+}
+
 static bool fail_taken(const struct mark *mark, struct ctl_error *ret_error)
 {
     return ctl_fail(ret_error, CTL_EXIT_ERROR, "there is a mark %s already; choose another name",
@@ -91,8 +99,8 @@ enum ctl_exit ctl_backup_mark_run(struct ctl *ctl)
     struct source s = { 0 };
     struct mark made;
     bool ok = name_take(ctl, &made, &error) && source_open(&s, ctl, &error) &&
-              services_mark(&s, &made, &error) && moment_take(&s, &made, &error) &&
-              mark(&s, &made, &error);
+              timeline_check(&s, &error) && services_mark(&s, &made, &error) &&
+              moment_take(&s, &made, &error) && mark(&s, &made, &error);
     source_close(&s);
     if (ok)
         fprintf(ctl->out, "Marked revision %" PRId64 " as %s\n", made.revision, made.name);

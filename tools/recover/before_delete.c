@@ -19,11 +19,13 @@ static bool on_change(void *owner, const struct kv_record *change, const struct 
 }
 
 /* Plays the log behind each complete state of the line, the newest first, until it has one. */
-static bool line_search(struct source *s, struct search *search, struct ctl_error *ret_error)
+static bool line_search(struct source *s, struct search *search, struct moment until,
+                        struct ctl_error *ret_error)
 {
     const struct catalog *c = &s->catalog;
-    struct moment until = { .kind = MOMENT_LATEST };
     for (size_t i = c->base_count; i > 0 && search->revision == 0; i--) {
+        if (!moment_follows(&until, &c->bases[i - 1]))
+            continue; /* taken after the fork */
         const struct plan plan = { .moment = until, .base = &c->bases[i - 1] };
         struct replay *replay;
         s->played.is_broken = false;
@@ -46,11 +48,19 @@ bool before_delete(struct source *s, struct slice key, struct moment *ret_moment
 {
     struct search search = { .key = key };
     bool has_line = true;
+    struct moment until = { .kind = MOMENT_LATEST };
+    if (!plan_check_timeline(&s->catalog, &until, s->detail))
+        return ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", s->detail);
     while (has_line && search.revision == 0) {
-        uint64_t index;
-        if (!line_search(s, &search, ret_error) ||
-            (search.revision == 0 && !source_go_back(s, &index, &has_line, ret_error)))
+        if (!line_search(s, &search, until, ret_error) ||
+            (search.revision == 0 && !source_go_back(s, &until.index, &has_line, ret_error)))
             return false;
+        if (s->gap[0] != '\0')
+            return ctl_fail(ret_error, CTL_EXIT_ERROR,
+                            "%s; the last deletion may be among them: use --revision, or search "
+                            "only the older timeline with --line %s",
+                            s->gap, s->catalog.line.place.name);
+        until.kind = MOMENT_ENTRY;
     }
     if (search.revision == 0)
         return ctl_fail(ret_error, CTL_EXIT_ERROR,

@@ -123,7 +123,8 @@ static bool run(struct source *s, struct ctl_error *ret_error)
     if (!moments_read(ctl, &from, &to, ret_error))
         return false;
     if (!plan_make(&s->catalog, &from, &plan, s->detail) ||
-        !plan_make(&s->catalog, &to, &last, s->detail))
+        !plan_make(&s->catalog, &to, &last, s->detail) ||
+        !plan_check_timeline(&s->catalog, &to, s->detail))
         return ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", s->detail);
     if (!source_replay(s, &plan, NULL, NULL, &replay, ret_error))
         return false;

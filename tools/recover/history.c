@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "base/arena.h"
+#include "server/archive/lines.h"
 #include "tools/cli/show.h"
 #include "tools/cli/text.h"
 #include "tools/recover/commands.h"
@@ -33,9 +34,16 @@ struct history {
     size_t capacity;
     struct arena arena;
     bool is_full;
+    bool is_incomplete; /* a warning has named changes that are missing */
 };
 
 /* ---- gathering ---- */
+
+static void missing_warn(struct history *h, const char *why)
+{
+    fprintf(h->ctl->errors, "Warning: changes are missing: %s\n", why);
+    h->is_incomplete = true;
+}
 
 static bool is_wanted(const struct history *h, struct slice key)
 {
@@ -119,7 +127,7 @@ static bool line_gather(struct history *h, struct source *s, const struct moment
         }
         if (!s->played.is_broken)
             return false;
-        fprintf(h->ctl->errors, "Warning: changes are missing: %s\n", s->detail);
+        missing_warn(h, s->detail);
         plan.base = next_base(s);
     }
     return !h->is_full ||
@@ -136,28 +144,69 @@ static bool changes_gather(struct history *h, struct source *s, struct ctl_error
     if (time[0] != '\0' && !source_moment(time, &since, ret_error))
         return false;
     h->last_index = UINT64_MAX;
+    if (!plan_check_timeline(&s->catalog, &(struct moment){ .kind = MOMENT_LATEST }, s->detail))
+        missing_warn(h, s->detail);
     while (has_line) {
         if (!line_gather(h, s, &since, ret_error))
             return false;
         has_line = !moment_follows(&since, &s->catalog.bases[0]);
         if (has_line && !source_go_back(s, &h->last_index, &has_line, ret_error))
             return false;
+        if (has_line && s->gap[0] != '\0')
+            missing_warn(h, s->gap);
     }
     if (h->count > 1)
         qsort(h->changes, h->count, sizeof *h->changes, change_compare);
     return true;
 }
 
+/* Moves the catalog to the timeline from which the current incarnation was promoted. */
+static bool promotion_find(struct catalog *c, uint64_t *ret_fork_index)
+{
+    struct line line = { .continues = true };
+    bool found = true;
+    if (!plan_check_timeline(c, &(struct moment){ .kind = MOMENT_LATEST }, c->detail))
+        return false;
+    while (found && line.continues && !line.takes_over)
+        if (stored_line(c->repository, &c->line.place, &line, c->detail) != STORED_OK ||
+            !catalog_go_back_any(c, ret_fork_index, &found))
+            return false;
+    if (!found || !line.takes_over)
+        return backup_fail(c->detail,
+                           "the cluster in this repository has not taken over from another one");
+    return c->base_count > 0 ||
+           backup_fail(c->detail, "timeline %s of the old cluster has no readable base backup",
+                       c->line.place.name);
+}
+
+/* The old cluster may have moved on to further timelines, which are not listed. */
+static void continuations_warn(struct history *h, struct source *s)
+{
+    const struct place_line *old = &s->catalog.line.place;
+    struct timelines all;
+    if (!timelines_read(&all, s->repository, old->cluster_id, s->detail))
+        missing_warn(h, s->detail);
+    for (size_t i = 0; i < all.count; i++) {
+        const struct line *line = &all.items[i].line;
+        if (!line->continues || line->takes_over ||
+            strcmp(line->parent.text, place_line_text(old).text) != 0)
+            continue;
+        snprintf(s->detail, sizeof s->detail,
+                 "after entry %" PRIu64 " the old cluster wrote to timeline %s; read it with "
+                 "`holdfastctl blame \"\" --line %s`",
+                 line->parent_index, line->place.name, line->place.name);
+        missing_warn(h, s->detail);
+    }
+    timelines_done(&all);
+}
+
 /* The old cluster went on with its line, which the newest one continues up to the fork. */
 static bool lost_gather(struct history *h, struct source *s, struct ctl_error *ret_error)
 {
-    bool has_line;
     struct moment fork = { .kind = MOMENT_REVISION };
-    if (!source_go_back(s, &h->first_index, &has_line, ret_error))
-        return false;
-    if (!has_line)
-        return ctl_fail(ret_error, CTL_EXIT_ERROR,
-                        "the cluster in this repository has not taken over from another one");
+    if (!promotion_find(&s->catalog, &h->first_index))
+        return ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", s->detail);
+    continuations_warn(h, s);
     for (size_t i = 0; i < s->catalog.base_count; i++)
         if (i == 0 || s->catalog.bases[i].pos.index <= h->first_index)
             fork.revision = s->catalog.bases[i].revision;
@@ -276,7 +325,7 @@ static enum ctl_exit run(struct ctl *ctl, enum question question)
         changes_reduce(&h);
     if (ok)
         changes_print(&h);
-    if (ok && question == ASK_LOST && h.count == 0)
+    if (ok && question == ASK_LOST && h.count == 0 && !h.is_incomplete)
         fputs("Nothing was written to the old cluster after the take-over\n", ctl->errors);
     arena_done(&h.arena);
     free(h.changes);

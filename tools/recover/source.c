@@ -12,6 +12,7 @@
 #include "server/archive/trust.h"
 #include "server/backup/directory.h"
 #include "server/backup/proof.h"
+#include "server/backup/restore.h"
 
 const char *source_text(const struct ctl *ctl, enum ctl_flag_id id)
 {
@@ -90,11 +91,44 @@ void source_close(struct source *s)
         directory_remove(s->scratch);
 }
 
+/* The revision at an entry or, if the log ends earlier, at its end. 0: it cannot be replayed. */
+static int64_t revision_at(struct source *s, uint64_t index)
+{
+    const struct moment moment = { .kind = MOMENT_ENTRY, .index = index };
+    struct plan plan;
+    struct replay *replay;
+    struct ctl_error error;
+    if (!plan_make(&s->catalog, &moment, &plan, s->detail) ||
+        !source_replay(s, &plan, NULL, NULL, &replay, &error))
+        return 0;
+    int64_t revision = replay_state(replay)->revision;
+    replay_close(replay);
+    return revision;
+}
+
 bool source_go_back(struct source *s, uint64_t *ret_index, bool *ret_found,
                     struct ctl_error *ret_error)
 {
+    const struct base first = s->catalog.bases[0];
     fallback_tell(s);
-    return catalog_go_back(&s->catalog, ret_index, ret_found) || fail(s, ret_error);
+    s->gap[0] = '\0';
+    if (!catalog_go_back(&s->catalog, ret_index, ret_found))
+        return fail(s, ret_error);
+    if (!*ret_found || first.pos.index <= *ret_index)
+        return true;
+    /* No key changed if the revision is the same, apart from the whole steps that a restore adds.
+     */
+    int64_t revision = revision_at(s, *ret_index);
+    if (revision == 0)
+        snprintf(s->gap, sizeof s->gap,
+                 "cannot read the changes that precede revision %" PRId64 " of timeline %s: %.600s",
+                 first.revision, first.line.name, s->detail);
+    else if ((first.revision - revision) % (int64_t)RESTORE_BUMP_REVISIONS != 0)
+        snprintf(s->gap, sizeof s->gap,
+                 "cannot read revisions %" PRId64 " to %" PRId64
+                 ", between timeline %s and the first base backup of timeline %s",
+                 revision + 1, first.revision, s->catalog.line.place.name, first.line.name);
+    return true;
 }
 
 bool source_cluster_check(const struct source *s, const Etcdserverpb__ResponseHeader *header,

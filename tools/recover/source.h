@@ -27,6 +27,7 @@ struct source {
     struct play_result played;       /* by the last replay */
     uint64_t played_index;           /* up to this entry */
     char scratch[SOURCE_PATH_BYTES]; /* a directory for replayed states; "": not made */
+    char gap[BACKUP_DETAIL_BYTES];   /* the changes that source_go_back skipped; "": none */
     char detail[BACKUP_DETAIL_BYTES];
 };
 
@@ -52,7 +53,8 @@ void source_close(struct source *s);
 
 /* Goes on with the line that the present one continues: what was before a restore. *ret_index is
  * the last entry that both have. *ret_found is false if there is no such line, or if --line names
- * one. */
+ * one. No replay covers the entries between the fork and the child's first base backup: if they
+ * may have changed keys, s->gap names them, and the caller must fail or warn. */
 bool source_go_back(struct source *s, uint64_t *ret_index, bool *ret_found,
                     struct ctl_error *ret_error) __attribute__((warn_unused_result));
 

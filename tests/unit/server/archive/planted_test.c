@@ -264,6 +264,16 @@ Test(planted, a_timeline_without_a_base_backup_makes_the_latest_point_unavailabl
     cr_assert(plan_check_timeline(&catalog, &earlier, why), "%s", why);
 }
 
+Test(planted, a_time_in_the_first_of_two_timelines_without_a_base_backup_is_unavailable)
+{
+    const struct moment moment = { .kind = MOMENT_TIME, .wall_ms = 1900000000500 };
+    archive_rig_fork(&rig, (struct line){ .parent_index = 40, .began_ms = 1900000000000 });
+    archive_rig_log(&rig, 10, 1900000000000);
+    archive_rig_fork(&rig, (struct line){ .parent_index = 50, .began_ms = 1900000001000 });
+    archive_rig_catalog(&rig, &catalog);
+    cr_assert_not(plan_check_timeline(&catalog, &moment, why));
+}
+
 Test(planted, a_bundle_name_that_overflows_hides_nothing)
 {
     struct place_name name = place_folder(&rig.line, "hours");
