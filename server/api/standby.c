@@ -22,6 +22,9 @@ void service_operations_standby(struct api_call *call, const ProtobufCMessage *r
                                                          .without_archive = r->without_archive,
                                                          .instead_of = r->instead_of,
                                                          .caller = caller_identity(call) });
+        if (r->checks_claim)
+            standby_check_claim(s->options.standby, r->instead_of);
+        response.is_cancelled = r->cancels && standby_cancel_promotion(s->options.standby);
         struct standby_status status = standby_status(s->options.standby);
         response.is_standby = true;
         response.is_promoted = status.is_promoted;
@@ -32,6 +35,8 @@ void service_operations_standby(struct api_call *call, const ProtobufCMessage *r
         response.member = (char *)(uintptr_t)status.member;
         response.members_trouble = (char *)(uintptr_t)status.members_trouble;
         response.refusal = (char *)(uintptr_t)status.refusal;
+        response.is_checking = status.is_checking;
+        response.obstacle = (char *)(uintptr_t)status.obstacle;
         response.has_stopped =
             machine_alarm_is_on(node_alarms(s->options.node), 0, MACHINE_ALARM_MOVED);
     }

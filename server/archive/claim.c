@@ -133,6 +133,34 @@ static bool claim_put(struct repository *r, const struct place_line *line,
            backup_fail(detail, "%s", repository_detail(r));
 }
 
+static bool claim_stands(const struct claim *claim, const char *instead_of)
+{
+    return claim->number > 0 && (instead_of[0] == '\0' || strcmp(claim->name, instead_of) != 0);
+}
+
+static bool number_check(const struct place_line *line, uint32_t number, char *detail)
+{
+    return number <= PLACE_CLAIM_MAX ||
+           backup_fail(
+               detail,
+               "%s has no free number for another claim: remove the files that no standby wrote",
+               place_folder(line, "claim").text);
+}
+
+bool claim_check(struct repository *r, const struct place_line *line, uint64_t standby_id,
+                 const char *instead_of, char detail[BACKUP_DETAIL_BYTES])
+{
+    struct claim claim;
+    uint32_t number;
+    if (!claims_scan(r, line, &claim, &number, detail))
+        return false;
+    if (!claim_stands(&claim, instead_of))
+        return number_check(line, number, detail);
+    if (claim.standby_id != standby_id)
+        claim_explain(&claim, false, detail);
+    return claim.standby_id == standby_id;
+}
+
 bool claim_take(struct repository *r, const struct place_line *line, const struct claim *ours,
                 const char *instead_of, struct claim *ret_claim, char detail[BACKUP_DETAIL_BYTES])
 {
@@ -141,14 +169,10 @@ bool claim_take(struct repository *r, const struct place_line *line, const struc
         uint32_t number;
         if (!claims_scan(r, line, ret_claim, &number, detail))
             return false;
-        bool is_replaced = instead_of[0] != '\0' && strcmp(ret_claim->name, instead_of) == 0;
-        if (ret_claim->number > 0 && !is_replaced)
+        if (claim_stands(ret_claim, instead_of))
             return true;
-        if (number > PLACE_CLAIM_MAX)
-            return backup_fail(
-                detail,
-                "%s has no free number for another claim: remove the files that no standby wrote",
-                place_folder(line, "claim").text);
+        if (!number_check(line, number, detail))
+            return false;
         struct claim next = *ours;
         uint64_t behind = ret_claim->number > 0 ? era_next(ret_claim->first_term) : 0;
         next.number = number;

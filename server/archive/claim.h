@@ -58,4 +58,10 @@ bool claim_take(struct repository *r, const struct place_line *line, const struc
                 const char *instead_of, struct claim *ret_claim, char detail[BACKUP_DETAIL_BYTES])
     __attribute__((warn_unused_result));
 
+/* Fails if claim_take would fail now, or would return another standby's claim. It writes nothing,
+ * so it cannot detect an error that only a write provokes. */
+bool claim_check(struct repository *r, const struct place_line *line, uint64_t standby_id,
+                 const char *instead_of, char detail[BACKUP_DETAIL_BYTES])
+    __attribute__((warn_unused_result));
+
 #endif

@@ -47,6 +47,10 @@ struct standby {
     bool has_followed;    /* since the start */
     const char *why_copy; /* static; not NULL: it is about to replace its data */
     bool is_trusted;      /* the repository has passed trust_check; for jobs only */
+    bool wants_check;     /* standby_check_claim was called, and its job has not begun */
+    bool is_checking;     /* that job is running */
+    char obstacle[BACKUP_DETAIL_BYTES]; /* what it found */
+    char check_instead_of[CLAIM_NAME_BYTES];
     atomic_bool is_stopped;
     void (*closed)(void *owner);
     void *closed_owner;
@@ -66,6 +70,7 @@ struct standby {
     enum course_err course_err;
     enum stored_err err;
     char detail[BACKUP_DETAIL_BYTES];
+    struct raft_pos checked_at;      /* the applied entry whose timeline is checked */
     struct claim ours;               /* the one that is wanted, */
     char replaced[CLAIM_NAME_BYTES]; /* instead of that of this standby */
     struct claim claim;              /* the one that counts */

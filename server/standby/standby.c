@@ -239,6 +239,40 @@ static void claim_begin(struct standby *s)
     standby_job_begin(s, claim_run, claim_done);
 }
 
+/* `course` may be out of date while the standby follows a member, so the timeline is looked up. */
+static void check_run(struct io_job *job)
+{
+    struct standby *s = LIST_ENTRY(job, struct standby, job);
+    struct course course;
+    snprintf(s->detail, sizeof s->detail, "its log has diverged from the current timeline");
+    bool ok =
+        standby_repository_is_open(s) &&
+        course_find(s->repository, s->cluster_id, s->checked_at, &course, s->detail) == COURSE_OK &&
+        course_check_end(&course, UINT64_MAX, s->detail) == COURSE_END_REACHED &&
+        claim_check(s->repository, &course.line, s->ours.standby_id, s->replaced, s->detail);
+    s->err = ok ? STORED_OK : STORED_FAILED;
+}
+
+static void check_done(struct io_job *job)
+{
+    struct standby *s = LIST_ENTRY(job, struct standby, job);
+    s->is_running = s->is_checking = false;
+    snprintf(s->obstacle, sizeof s->obstacle, "%s", s->err == STORED_OK ? "" : s->detail);
+    standby_close_if_quiet(s);
+}
+
+static void check_begin(struct standby *s)
+{
+    struct node_status status = node_status(s->options.node);
+    s->wants_check = false;
+    s->is_checking = true;
+    s->cluster_id = status.cluster_id;
+    s->ours.standby_id = status.member_id;
+    s->checked_at = node_machine_state(s->options.node)->applied;
+    memcpy(s->replaced, s->check_instead_of, sizeof s->replaced);
+    standby_job_begin(s, check_run, check_done);
+}
+
 /* All of the group choose the same one. */
 static uint64_t term_without_claim(const struct standby *s)
 {
@@ -357,6 +391,8 @@ static void follower_turn_end(struct standby *s, uint64_t now_ms)
     call_take(s);
     if (s->parcel.block)
         standby_read_feed(s);
+    else if (s->wants_check)
+        check_begin(s);
     else if (now_ms >= s->not_before_ms && node_follow_is_applied(s->options.node))
         follower_step(s, now_ms);
     bool is_due = s->parcel.block || s->not_before_ms < now_ms;
@@ -476,7 +512,15 @@ struct standby_status standby_status(const struct standby *s)
         .is_promoted = s->is_promoted && !s->is_wrong,
         .trouble = s->trouble,
         .refusal = s->is_promoted && s->is_wrong ? STANDBY_DIFFERS_TEXT : s->refusal,
+        .is_checking = s->wants_check || s->is_checking,
+        .obstacle = s->obstacle,
     };
+}
+
+void standby_check_claim(struct standby *s, const char *instead_of)
+{
+    s->wants_check = true;
+    snprintf(s->check_instead_of, sizeof s->check_instead_of, "%s", instead_of);
 }
 
 /* No user has a name that does not fit, so such a caller counts as anonymous. */
@@ -503,4 +547,16 @@ void standby_promote(struct standby *s, const struct standby_promotion *promotio
     s->patience_ms = promotion->without_archive ? 0 : UINT64_MAX;
     s->next_role.kind = ROLE_FOUNDER; /* others may have called: then it has their first term */
     s->next_role.raises = !promotion->keeps_revisions;
+}
+
+/* A founder has its first term before it saves its role or calls its group, and a running job may
+ * be about to obtain one. A joiner is about to enter a cluster that has already taken over. */
+bool standby_cancel_promotion(struct standby *s)
+{
+    if (!s->is_promoted || s->is_running || s->next_role.kind != ROLE_FOUNDER ||
+        s->next_role.first_term != 0 || is_overtaken(s))
+        return false;
+    LOG_WARNF("the promotion is cancelled: this standby keeps following");
+    promotion_give_up(s);
+    return true;
 }

@@ -58,8 +58,14 @@ struct standby_status {
     const char *members_trouble; /* why it follows none; "": it does, or does not try */
     const char *trouble;         /* with the archive; "": none */
     const char *refusal;         /* why its last promotion was given up; "": it was not */
+    bool is_checking;            /* standby_check_claim has no result yet */
+    const char *obstacle;        /* its last result; "": it found nothing */
 };
 struct standby_status standby_status(const struct standby *s);
+
+/* Starts looking for what would keep a promotion from taking its claim (claim_check), without
+ * changing anything. standby_status has the result. */
+void standby_check_claim(struct standby *s, const char *instead_of);
 
 struct standby_promotion {
     bool keeps_revisions;   /* otherwise they begin 1,000,000,000 higher: clients may have seen some
@@ -75,5 +81,9 @@ struct standby_promotion {
  * of the group. If another standby was promoted before (claim.h), this one goes on following.
  * One whose state differs from the cluster's refuses. */
 void standby_promote(struct standby *s, const struct standby_promotion *promotion);
+
+/* Withdraws a pending promotion. After true, only a new promotion can make this standby a cluster.
+ * False proves nothing: none was pending, it is too late, or a job is running (try again). */
+bool standby_cancel_promotion(struct standby *s) __attribute__((warn_unused_result));
 
 #endif

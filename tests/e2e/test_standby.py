@@ -167,6 +167,55 @@ def test_a_planned_switch_loses_nothing(archived, standby):  # noqa: F811
     assert revision_of(standby.endpoint) == before + 1
 
 
+def failed_switch(archived, standby):  # noqa: F811
+    said = holdfastctl(standby.endpoint, "standby", "switch", "--from", archived.endpoints, check=False)
+    assert said.returncode != 0
+    return (said.stdout + said.stderr).decode()
+
+
+def claim_folder(repository):  # noqa: F811
+    return max(pathlib.Path(repository[7:]).glob("*/*/base")).with_name("claim")
+
+
+def test_a_switch_checks_the_claim_before_it_stops_writes(archived, standby, repository):  # noqa: F811
+    standby.start().wait_ready()
+    claim_folder(repository).mkdir()
+    (claim_folder(repository) / "0001").touch()
+    said = failed_switch(archived, standby)
+    assert "nothing was stopped" in said and "claim/0001" in said
+    assert takes_writes(archived.endpoints)
+
+
+def test_a_switch_that_cannot_store_its_claim_is_rolled_back(archived, standby, repository):  # noqa: F811
+    """Only a write notices the directory. Removing it must not revive the promotion."""
+    standby.start().wait_ready()
+    obstacle = claim_folder(repository) / "0001"
+    obstacle.mkdir(parents=True)
+    said = failed_switch(archived, standby)
+    assert "rolled back" in said and "claim/0001" in said
+    obstacle.rmdir()
+    assert takes_writes(archived.endpoints)
+    wait_until(lambda: has_value(standby, "key001", "here"), "it does not follow")
+    assert not takes_writes(standby.endpoint)
+    holdfastctl(standby.endpoint, "standby", "switch", "--from", archived.endpoints)
+    assert takes_writes(standby.endpoint) and not takes_writes(archived.endpoints)
+
+
+def test_a_rollback_keeps_the_alarm_of_an_earlier_switch(archived, standby, repository):  # noqa: F811
+    standby.start().wait_ready()
+    (claim_folder(repository) / "0001").mkdir(parents=True)
+    command = [HOLDFASTCTL, "--endpoints", standby.endpoint, "standby", "switch", "--from", archived.endpoints]
+    with subprocess.Popen(command, stdout=subprocess.PIPE) as first:
+        while b"takes over now" not in first.stdout.readline():
+            assert first.poll() is None
+        first.kill()
+    standby.kill()
+    standby.start().wait_ready()
+    said = failed_switch(archived, standby)
+    assert "may still refuse writes" in said and "rolled back" not in said
+    assert not takes_writes(archived.endpoints)
+
+
 def test_a_promotion_does_not_wait_until_the_old_cluster_pauses(archived, standby):  # noqa: F811
     """Nobody reaches the old cluster to stop it, and each poll finds a new segment."""
     standby.start().wait_ready()

@@ -17,7 +17,8 @@ enum {
     LOOK_MS = 50,
     PATIENCE_MS = 60000,
     SOURCE_MS_MAX = 5000,
-    EXPLAIN_MS = 5000
+    EXPLAIN_MS = 5000,
+    STUCK_MS = 5000 /* a standby retries twice in this time */
 };
 
 static const struct client_method standby = {
@@ -35,18 +36,29 @@ static const char *text_of_member(const Holdfastpb__StandbyResponse *r)
     return r->awaits_group ? text_of_waiting : "this is a member of a cluster, not a standby";
 }
 
-enum standby_wish { STANDBY_LOOK, STANDBY_PROMOTE, STANDBY_PROMOTE_AS_IS };
+enum standby_wish {
+    STANDBY_LOOK,
+    STANDBY_PROMOTE,
+    STANDBY_PROMOTE_AS_IS,
+    STANDBY_CHECK,
+    STANDBY_SWITCH, /* as is, and never repeated: a second request could outlive a cancellation */
+    STANDBY_CANCEL,
+};
 
 static bool ask(const struct ctl *ctl, enum standby_wish wish,
                 Holdfastpb__StandbyResponse **ret_response, struct ctl_error *ret_error)
 {
     Holdfastpb__StandbyRequest request = HOLDFASTPB__STANDBY_REQUEST__INIT;
     ProtobufCMessage *response = NULL;
-    request.promotes = wish != STANDBY_LOOK;
-    request.keeps_revisions = wish == STANDBY_PROMOTE_AS_IS;
+    struct client_method method = standby;
+    method.reads_only = wish != STANDBY_SWITCH;
+    request.keeps_revisions = wish == STANDBY_PROMOTE_AS_IS || wish == STANDBY_SWITCH;
+    request.promotes = wish == STANDBY_PROMOTE || request.keeps_revisions;
+    request.checks_claim = wish == STANDBY_CHECK;
+    request.cancels = wish == STANDBY_CANCEL;
     request.without_archive = ctl->args.values[CTL_FLAG_STANDBY_WITHOUT_ARCHIVE].is_true;
     request.instead_of = (char *)(uintptr_t)ctl->args.values[CTL_FLAG_STANDBY_INSTEAD_OF].text.data;
-    if (!ctl_call(ctl, &standby, &request.base, &response, ret_error))
+    if (!ctl_call(ctl, &method, &request.base, &response, ret_error))
         return false;
     *ret_response = (Holdfastpb__StandbyResponse *)response;
     if ((*ret_response)->is_standby)
@@ -411,6 +423,27 @@ static bool wait_for_level(const struct ctl *ctl, struct ctl_error *ret_error)
     return ok;
 }
 
+static bool promotion_check(const struct ctl *ctl, struct ctl_error *ret_error)
+{
+    uint64_t end_ms = client_now_ms() + PATIENCE_MS;
+    bool ok = true;
+    bool is_checking = true;
+    for (enum standby_wish wish = STANDBY_CHECK; ok && is_checking; wish = STANDBY_LOOK) {
+        Holdfastpb__StandbyResponse *response;
+        if (!ask(ctl, wish, &response, ret_error))
+            return false;
+        is_checking = response->is_checking;
+        if (is_checking ? client_now_ms() > end_ms : response->obstacle[0] != '\0')
+            ok = ctl_fail(ret_error, CTL_EXIT_ERROR,
+                          "nothing was stopped, since the standby cannot be promoted: %s",
+                          is_checking ? "checking the repository timed out" : response->obstacle);
+        else if (is_checking)
+            rest();
+        protobuf_c_message_free_unpacked(&response->base, NULL);
+    }
+    return ok;
+}
+
 /* Until the standby has everything that was written to the other cluster. A lease or a user makes
  * no revision, so the end of the writes has to be there, too. */
 static bool wait_for_all(const struct ctl *ctl, int64_t revision, struct ctl_error *ret_error)
@@ -428,37 +461,145 @@ static bool wait_for_all(const struct ctl *ctl, int64_t revision, struct ctl_err
         if ((reached < revision || !has_stopped) && client_now_ms() > end_ms)
             return ctl_fail(ret_error, CTL_EXIT_ERROR,
                             "the standby does not get the last changes: it has revision %" PRId64
-                            " of %" PRId64
-                            ". Writes are still stopped: disarm the alarm, as printed above",
+                            " of %" PRId64,
                             reached, revision);
         rest();
     }
     return true;
 }
 
+/* Whether the standby confirms that no promotion is pending. */
+static bool is_unpromoted(const struct ctl *ctl)
+{
+    struct ctl_error ignored;
+    Holdfastpb__StandbyResponse *response;
+    if (!ask(ctl, STANDBY_LOOK, &response, &ignored))
+        return false;
+    bool is_promoted = response->is_promoted;
+    protobuf_c_message_free_unpacked(&response->base, NULL);
+    return !is_promoted;
+}
+
+/* Watches the promotion of the standby `id`, and cancels it if it is stuck. Returns true only if
+ * that standby confirms the cancellation; *ret_error then says why the switch failed. */
+static bool promotion_cancel_if_stuck(const struct ctl *ctl, uint64_t id,
+                                      struct ctl_error *ret_error)
+{
+    struct ctl_error ignored;
+    Holdfastpb__StandbyResponse *r;
+    uint64_t healthy_ms = client_now_ms();
+    uint64_t end_ms = healthy_ms + PATIENCE_MS;
+    enum standby_wish wish = STANDBY_LOOK;
+    bool is_pending = true;
+    bool is_cancelled = false;
+    while (is_pending && ask(ctl, wish, &r, &ignored)) {
+        uint64_t now_ms = client_now_ms();
+        is_pending = r->is_promoted && now_ms < end_ms + STUCK_MS;
+        is_cancelled = r->is_cancelled && r->header->member_id == id;
+        if (is_cancelled)
+            ctl_fail(ret_error, CTL_EXIT_ERROR, "the promotion was cancelled: %s",
+                     r->trouble[0] != '\0' ? r->trouble : "it timed out");
+        if (r->trouble[0] == '\0')
+            healthy_ms = now_ms;
+        wish = now_ms > healthy_ms + STUCK_MS || now_ms > end_ms ? STANDBY_CANCEL : STANDBY_LOOK;
+        protobuf_c_message_free_unpacked(&r->base, NULL);
+        rest();
+    }
+    return is_cancelled;
+}
+
+/* After a failure, *ret_may_resume says whether it is certain that the standby will not take over
+ * because of this command. */
+static bool cut_over(const struct ctl *ctl, int64_t *revision, bool *ret_may_resume,
+                     struct ctl_error *ret_error)
+{
+    Holdfastpb__StandbyResponse *response;
+    struct received last = { 0 };
+    *ret_may_resume = false;
+    if (!wait_for_all(ctl, *revision, ret_error)) {
+        *ret_may_resume = is_unpromoted(ctl);
+        return false;
+    }
+    puts("The standby takes over now. From here on, writes to the old cluster must not go on.");
+    fflush(stdout);
+    if (!ask(ctl, STANDBY_SWITCH, &response, ret_error))
+        return false;
+    uint64_t id = response->header->member_id;
+    protobuf_c_message_free_unpacked(&response->base, NULL);
+    *ret_may_resume = promotion_cancel_if_stuck(ctl, id, ret_error);
+    return !*ret_may_resume && wait_for_claim(ctl, &last, ret_error) &&
+           wait_for_cluster(ctl, revision, ret_error);
+}
+
+/* Counts the MOVED alarms of the old cluster, and disarms them if asked to. Other alarms stay. */
+static bool moved_alarms_visit(struct client *source, bool disarms, size_t *ret_count,
+                               struct client_error *ret_error)
+{
+    Etcdserverpb__AlarmRequest request = ETCDSERVERPB__ALARM_REQUEST__INIT;
+    ProtobufCMessage *message = NULL;
+    struct client_method list = client_maintenance_alarm;
+    list.reads_only = true;
+    if (!client_call(source, &list, &request.base, &message, ret_error))
+        return false;
+    const Etcdserverpb__AlarmResponse *r = (const Etcdserverpb__AlarmResponse *)message;
+    request.action = ETCDSERVERPB__ALARM_REQUEST__ALARM_ACTION__DEACTIVATE;
+    request.alarm = ETCDSERVERPB__ALARM_TYPE__MOVED;
+    bool ok = true;
+    *ret_count = 0;
+    for (size_t i = 0; i < r->n_alarms && ok; i++) {
+        ProtobufCMessage *reply = NULL;
+        if (r->alarms[i]->alarm != request.alarm)
+            continue;
+        ++*ret_count;
+        request.memberid = r->alarms[i]->memberid;
+        ok = !disarms ||
+             client_call(source, &client_maintenance_alarm, &request.base, &reply, ret_error);
+        protobuf_c_message_free_unpacked(reply, NULL);
+    }
+    protobuf_c_message_free_unpacked(message, NULL);
+    return ok;
+}
+
+static void roll_back(const struct ctl *ctl, struct client *source, bool may_resume)
+{
+    size_t count;
+    struct client_error why;
+    struct slice from = ctl->args.values[CTL_FLAG_MIGRATE_FROM].text;
+    if (may_resume && moved_alarms_visit(source, true, &count, &why)) {
+        puts("The switch was rolled back: the old cluster accepts writes again.");
+        return;
+    }
+    fprintf(ctl->errors,
+            "Warning: the old cluster may still refuse writes, and a standby may yet take over.\n"
+            "To abandon the switch, restart the standbys, which discards a pending promotion.\n"
+            "Only if `standby status` then shows that every one is still a standby, run:\n"
+            "    holdfastctl --endpoints %.*s alarm disarm\n",
+            (int)from.size, (const char *)from.data);
+}
+
 static bool switch_over(struct ctl *ctl, struct client *source, struct ctl_error *ret_error)
 {
     int64_t revision;
     struct client_error why;
-    Holdfastpb__StandbyResponse *response;
-    struct received last = { 0 };
-    if (!follows_source(ctl, source, ret_error) || !wait_for_level(ctl, ret_error))
+    size_t earlier_alarms; /* of another switch or a failover, which this command must not undo */
+    bool may_resume;
+    if (!follows_source(ctl, source, ret_error) || !wait_for_level(ctl, ret_error) ||
+        !promotion_check(ctl, ret_error))
         return false;
+    if (!moved_alarms_visit(source, false, &earlier_alarms, &why)) {
+        ctl_error_of_call(&why, ret_error);
+        return false;
+    }
     uint64_t began_ms = client_now_ms();
     ctl_writes_stop_announce(ctl);
     if (!ctl_writes_stop(source, ETCDSERVERPB__ALARM_TYPE__MOVED, &revision, &why)) {
         ctl_error_of_call(&why, ret_error);
         return false;
     }
-    if (!wait_for_all(ctl, revision, ret_error))
+    if (!cut_over(ctl, &revision, &may_resume, ret_error)) {
+        roll_back(ctl, source, may_resume && earlier_alarms == 0);
         return false;
-    puts("The standby takes over now. From here on, writes to the old cluster must not go on.");
-    fflush(stdout);
-    if (!ask(ctl, STANDBY_PROMOTE_AS_IS, &response, ret_error))
-        return false;
-    protobuf_c_message_free_unpacked(&response->base, NULL);
-    if (!wait_for_claim(ctl, &last, ret_error) || !wait_for_cluster(ctl, &revision, ret_error))
-        return false;
+    }
     printf(
         "Switched at revision %" PRId64 ". Writers stood still for %" PRIu64 " ms.\n"
         "Give clients the new addresses. The old cluster refuses writes. Its members follow this\n"

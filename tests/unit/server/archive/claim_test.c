@@ -61,6 +61,17 @@ Test(claim, the_newest_one_counts)
     }
 }
 
+Test(claim, a_check_predicts_the_outcome_and_takes_nothing)
+{
+    char detail[BACKUP_DETAIL_BYTES] = "";
+    cr_assert(claim_check(rig.repository, &rig.line, 2, "", detail), "%s", detail);
+    cr_assert_eq(take(1, "").standby_id, 1);
+    cr_assert(claim_check(rig.repository, &rig.line, 1, "", detail), "%s", detail);
+    cr_assert(claim_check(rig.repository, &rig.line, 2, "s1", detail), "%s", detail);
+    cr_assert_not(claim_check(rig.repository, &rig.line, 2, "", detail));
+    cr_assert_not_null(strstr(detail, "--instead-of=s1"), "%s", detail);
+}
+
 /* A member has no name until it has started. */
 Test(claim, needs_no_name_to_count)
 {
