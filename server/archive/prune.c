@@ -307,8 +307,20 @@ static struct catalog_removed log_count(const struct catalog *c, const size_t *n
     return removed;
 }
 
+/* Whether any log between base backup `number` and its predecessor is about to be removed. */
+static bool removes_log_before(const struct prune *p, size_t number)
+{
+    const struct catalog *c = p->catalog;
+    for (size_t i = 0; i < p->old_log_count; i++)
+        if (c->segments[p->old_log[i]].file.first_index <= p->bases[number].index &&
+            c->segments[p->old_log[i] + 1].file.first_index - 1 > p->bases[number - 1].index)
+            return true;
+    return false;
+}
+
 /* Decides which files of the log go, and verifies the base backups that take the place of anything:
- * each one that follows a removed one, and the one that begins the window. */
+ * each one that follows a removed base backup or removed log, and the one that begins the window.
+ */
 static bool replacements_verify(struct prune *p)
 {
     const struct catalog *c = p->catalog;
@@ -320,7 +332,8 @@ static bool replacements_verify(struct prune *p)
     for (size_t i = 0; i < c->base_count && removes_any; i++) {
         bool begins_window = p->bases[i].log_kept_until == UINT64_MAX &&
                              (i == 0 || p->bases[i - 1].log_kept_until != UINT64_MAX);
-        bool follows_removed = i > 0 && p->bases[i].is_kept && !p->bases[i - 1].is_kept;
+        bool follows_removed =
+            i > 0 && p->bases[i].is_kept && (!p->bases[i - 1].is_kept || removes_log_before(p, i));
         if ((begins_window || follows_removed) &&
             !verify_base(&p->options->crew, &c->bases[i], why))
             return backup_fail(

@@ -271,6 +271,17 @@ Test(prune, a_damaged_base_backup_replaces_nothing)
     expect("log", "1.seg 2.seg 12.seg 22.seg 32.seg 42.seg 52.seg 62.seg 72.seg 82.seg 92.seg ");
 }
 
+/* The older base backup stays too, but is no substitute once the log between them is gone. */
+Test(prune, keeps_the_log_that_leads_to_a_damaged_base_backup)
+{
+    mark("older", 21);
+    mark("damaged", 41);
+    struct place_name rows = place_base_file(&rig.line, 41, "rows-0000000000000411-000000");
+    cr_assert_eq(repository_remove(rig.repository, rows.text), REPOSITORY_OK);
+    cr_assert_not_null(strstr(attempt((struct prune_options){ .is_forced = true }), "41/manifest"));
+    expect("log", "1.seg 2.seg 12.seg 22.seg 32.seg 42.seg 52.seg 62.seg 72.seg 82.seg 92.seg ");
+}
+
 Test(prune, an_alias_of_a_manifest_does_not_remove_its_base_backup)
 {
     struct place_name alias = place_base_file(&rig.line, 61, "x/manifest");
