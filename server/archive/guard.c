@@ -273,7 +273,7 @@ bool guard_alarm_find(struct repository *r, const struct place_line *line,
             continue;
         snprintf(mark.name, sizeof mark.name, MARK_PREFIX "%" PRIu64, revision);
         enum stored_err err = mark_read(r, line, &mark, detail);
-        if (err == STORED_FAILED)
+        if (err == STORED_FAILED || err == STORED_ABSENT)
             return false;
         if (err == STORED_OK && is_alarm(&mark))
             *ret_alarm = (struct guard_alarm){ revision, mark };

@@ -83,20 +83,21 @@ bool moment_line_find(struct moment *moment, struct catalog *c)
     return true;
 }
 
+/* Reads only the named mark, so that a damaged one with another name does no harm. */
 static bool mark_look(const char *name, const struct catalog *c, int64_t *ret_revision)
 {
-    struct mark *marks;
-    size_t count;
+    struct mark mark = { .is_genuine = false };
     char why[STORED_DETAIL_BYTES];
     *ret_revision = 0;
-    if (marks_read(c->repository, &c->line.place, &marks, &count, why) != STORED_OK)
-        return backup_fail(c->detail, "%s", why);
-    for (size_t i = 0; i < count; i++)
-        if (strcmp(marks[i].name, name) == 0 &&
-            !mark_is_overridden(c->repository, &c->line.place, &marks[i]))
-            *ret_revision = marks[i].revision;
-    free(marks);
-    return true;
+    if (strlen(name) >= sizeof mark.name)
+        return true;
+    memcpy(mark.name, name, strlen(name) + 1);
+    enum stored_err err = mark_read(c->repository, &c->line.place, &mark, why);
+    if (err == STORED_ABSENT ||
+        (err == STORED_OK && mark_is_overridden(c->repository, &c->line.place, &mark)))
+        return true;
+    *ret_revision = mark.revision;
+    return err == STORED_OK || backup_fail(c->detail, "%s", why);
 }
 
 bool moment_mark_find(const char *name, struct catalog *c, struct moment *ret_moment)

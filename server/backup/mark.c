@@ -70,8 +70,11 @@ enum stored_err mark_read(struct repository *r, const struct place_line *line, s
     struct repository_got got;
     Holdfastpb__ArchiveObject *head;
     struct place_name name = place_mark(line, mark->name);
-    if (repository_get(r, name.text, 0, bytes, sizeof bytes, &got) != REPOSITORY_OK)
-        return failed(r, detail);
+    enum repository_err get_err = repository_get(r, name.text, 0, bytes, sizeof bytes, &got);
+    if (get_err != REPOSITORY_OK) {
+        failed(r, detail);
+        return get_err == REPOSITORY_E_ABSENT ? STORED_ABSENT : STORED_FAILED;
+    }
     const object_kind kind = HOLDFASTPB__ARCHIVE_OBJECT__OBJECT_MARK;
     enum sealed_err err = object_head(repository_keys(r), slice_of(bytes, got.size), kind, &head);
     bool is_signed = err == SEALED_OK;
@@ -132,7 +135,8 @@ static bool history_has_mark(struct repository *r, const struct place_line *line
         char why[STORED_DETAIL_BYTES];
         snprintf(mark.name, sizeof mark.name, "%s", name);
         enum stored_err err = mark_read(r, &place, &mark, why);
-        if (must_be_genuine ? err == STORED_OK && mark.is_genuine : err != STORED_FAILED)
+        if (must_be_genuine ? err == STORED_OK && mark.is_genuine
+                            : err == STORED_OK || err == STORED_DAMAGED)
             return true;
         if (stored_line(r, &place, &read, why) != STORED_OK ||
             !place_parse_line(read.parent.text, &place))

@@ -25,7 +25,7 @@ enum stored_err mark_put(struct repository *r, const struct place_line *line,
                          const struct mark *mark, char detail[STORED_DETAIL_BYTES])
     __attribute__((warn_unused_result));
 
-/* Reads the mark that has mark->name. */
+/* Reads the mark that has mark->name; STORED_ABSENT if the timeline has none. */
 enum stored_err mark_read(struct repository *r, const struct place_line *line, struct mark *mark,
                           char detail[STORED_DETAIL_BYTES]) __attribute__((warn_unused_result));
 

@@ -302,6 +302,21 @@ Test(planted, a_hard_link_does_not_make_an_occupied_name_ours)
     cr_assert_eq(repository_put_commit(put), REPOSITORY_E_EXISTS);
 }
 
+Test(planted, a_damaged_mark_does_not_hide_the_others)
+{
+    struct moment moment;
+    const struct mark keep = { .name = "keep", .revision = 20 };
+    cr_assert_eq(mark_put(rig.repository, &rig.line, &keep, why), STORED_OK);
+    cr_assert_eq(repository_put(rig.repository, place_mark(&rig.line, "x").text,
+                                REPOSITORY_IF_ABSENT, slice_of_text("junk")),
+                 REPOSITORY_OK);
+    archive_rig_catalog(&rig, &catalog);
+    cr_assert(moment_mark_find("keep", &catalog, &moment), "%s", catalog.detail);
+    cr_assert_eq(moment.revision, 20);
+    cr_assert_not(moment_mark_find("x", &catalog, &moment));
+    cr_assert_not_null(strstr(catalog.detail, "mark/x"), "%s", catalog.detail);
+}
+
 Test(planted, a_timeline_without_a_base_backup_does_not_hide_older_marks)
 {
     struct moment moment;
