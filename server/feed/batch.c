@@ -126,8 +126,6 @@ static bool events_grow(struct feed_batch *b, struct feed_range *range)
 /* False: the batch is full. */
 static bool event_add(struct feed_batch *b, struct feed_range *range)
 {
-    if (++b->matches > b->options.matches_max && b->found && b->found->next)
-        return false;
     struct feed_event *event = event_for(b, range->node.kind);
     if (!event || (range->event_count == range->event_capacity && !events_grow(b, range)))
         return false;
@@ -141,12 +139,21 @@ static bool event_add(struct feed_batch *b, struct feed_range *range)
     return true;
 }
 
+/* Counts a match whether or not its event is filtered out, since finding it is the work. A single
+ * range has no limit: it matches each change at most once, and cannot be split. */
+static bool match_fits(struct feed_batch *b)
+{
+    b->matches++;
+    bool has_several_ranges = b->matches > b->records || (b->found && b->found->next);
+    return b->matches <= b->options.matches_max || !has_several_ranges;
+}
+
 static bool on_match(void *owner, struct range_node *node)
 {
     struct feed_batch *b = owner;
     step_take(b, b->record.key.size);
     bool is_wanted = !(node->kind & (b->record.tombstone ? FEED_NO_DELETES : FEED_NO_PUTS));
-    if (is_wanted && !event_add(b, (struct feed_range *)node))
+    if (!match_fits(b) || (is_wanted && !event_add(b, (struct feed_range *)node)))
         b->is_full = true;
     return b->steps_left > 0 && !b->is_full && b->kv_err == KV_OK;
 }

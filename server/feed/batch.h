@@ -38,8 +38,8 @@ struct feed_range {
 
 struct feed_batch_options {
     uint64_t records_max;
-    /* Pairs of an event and a range that wants it, each of which takes up to 32 bytes. A batch that
-     * finds only one range has no such limit. */
+    /* Pairs of a change and a range that contains its key, even if the range filters it out. Each
+     * takes up to 32 bytes. A batch that matches only one range has no such limit. */
     uint64_t matches_max;
     size_t bytes_max;                           /* of events */
     size_t memory_max;                          /* of events and the data stored with them */

@@ -99,6 +99,19 @@ Test(feed_batch, matches_have_a_limit)
     cr_assert_eq(batch.matches, RANGES + 1);
 }
 
+Test(feed_batch, filtered_matches_count_toward_the_limit)
+{
+    begin(RANGES, FEED_NO_PUTS, RANGES);
+    cr_assert_eq(feed_batch_fill(&batch, UINT64_MAX), FEED_BATCH_FULL);
+    cr_assert_eq(batch.matches, RANGES + 1);
+}
+
+Test(feed_batch, a_single_range_filters_any_number_of_events)
+{
+    begin(1, FEED_NO_PUTS, 1);
+    fills_until_done();
+}
+
 Test(feed_batch, a_single_range_gets_any_number_of_events)
 {
     begin(1, 0, 1);
