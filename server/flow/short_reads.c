@@ -51,12 +51,17 @@ static void look_for_cold(struct short_reads *set, uint64_t steps)
     cold_on_turn(set->cold, set->io->ops->page_waits(set->io));
 }
 
-/* Returns the steps that count, but at least one. */
+/* Charges the steps that the read reports, or the microseconds that it took if those are more, so
+ * that miscounted work cannot repeat within a round. Returns the charge, but at least one. */
 static uint64_t run(struct short_reads *set, struct short_read *read)
 {
     struct conn_usage *conn = read->conn;
+    uint64_t began_us = set->io->ops->now_us(set->io);
     uint64_t steps = read->run(read);
+    uint64_t elapsed_us = set->io->ops->now_us(set->io) - began_us;
     look_for_cold(set, steps);
+    if (steps < elapsed_us)
+        steps = elapsed_us;
     if (steps <= SHORT_READ_FREE_STEPS)
         return 1;
     steps -= SHORT_READ_FREE_STEPS;

@@ -9,6 +9,9 @@
  * step. */
 enum { COUNT_STEPS_MAX = 2048, COUNT_STEPS_A_STEP = 16 };
 
+/* Loading, decrypting, copying or comparing this much of a value takes about one step. */
+enum { VALUE_BYTES_PER_STEP = 4096 };
+
 static ProtobufCBinaryData pb_of_slice(struct slice bytes)
 {
     return (ProtobufCBinaryData){ .len = bytes.size, .data = (uint8_t *)bytes.data };
@@ -188,14 +191,34 @@ static int compare_sorted(const void *a, const void *b, void *owner)
     return sorting->descends ? -order : order;
 }
 
-static void gathering_sort(struct gathering *g)
+/* A merge sort compares each value about log2(count) times, to its end if the values are equal. */
+static uint64_t sort_steps(const struct gathering *g)
 {
+    if (g->request->sort_target != ETCDSERVERPB__RANGE_REQUEST__SORT_TARGET__VALUE)
+        return 0;
+    uint64_t bytes = 0;
+    for (size_t i = 0; i < g->count; i++)
+        bytes += g->kvs[i]->value.len;
+    uint64_t steps = 0;
+    for (size_t sorted = 1; sorted < g->count; sorted *= 2)
+        steps += bytes / VALUE_BYTES_PER_STEP;
+    return steps;
+}
+
+/* A sort cannot pause, so it is charged in advance. False: too few steps are left. */
+static bool gathering_sort(struct range_context *c, struct gathering *g)
+{
+    uint64_t steps = sort_steps(g);
+    if (steps > c->steps_max)
+        return false;
+    range_steps_use(c, steps);
     struct sorting sorting = {
         .target = g->request->sort_target,
         .descends = g->request->sort_order == ETCDSERVERPB__RANGE_REQUEST__SORT_ORDER__DESCEND,
     };
     if (g->count > 1)
         qsort_r(g->kvs, g->count, sizeof(Mvccpb__KeyValue *), compare_sorted, &sorting);
+    return true;
 }
 
 /* ---- gathering ---- */
@@ -243,7 +266,7 @@ static enum range_outcome gather_point(struct range_context *c, struct gathering
     const Etcdserverpb__RangeRequest *r = g->request;
     struct kv_record record;
     bool found;
-    bool want_value = request_needs_values(r) && !r->count_only;
+    bool want_value = !r->keys_only && !r->count_only; /* one record needs no sorting */
     enum kv_err err =
         kv_view_get(c->view, slice_of_pb(r->key), revision, want_value, c->arena, &record, &found);
     if (err != KV_OK)
@@ -251,6 +274,8 @@ static enum range_outcome gather_point(struct range_context *c, struct gathering
     range_steps_use(c, kv_key_steps(r->key.len));
     if (!found)
         return RANGE_DONE;
+    if (want_value)
+        range_steps_use(c, record.value_bytes / VALUE_BYTES_PER_STEP);
     g->total = 1;
     if (r->count_only || !request_takes(r, &record))
         return RANGE_DONE;
@@ -285,6 +310,8 @@ static inline enum range_outcome gather_record(struct range_context *c, struct g
         bool added = arena_copy(c->arena, record->key, &record->key) && record_add(c, g, record);
         return added ? RANGE_DONE : RANGE_TOO_LARGE;
     }
+    /* Charged before the batch is loaded, so that the walk ends before it has too many values. */
+    range_steps_use(c, record->value_bytes / VALUE_BYTES_PER_STEP);
     enum kv_err err = kv_cursor_value_later(cursor, c->arena, g->batch);
     if (err != KV_OK)
         return fail(err, ret_kv_err);
@@ -519,8 +546,8 @@ enum range_outcome range_execute(struct range_context *context,
                                      : gather_range(context, &g, revision, ret_kv_err);
     if (outcome != RANGE_DONE)
         return outcome;
-    if (!request_is_in_walk_order(request))
-        gathering_sort(&g);
+    if (!request_is_in_walk_order(request) && !gathering_sort(context, &g))
+        return RANGE_TOO_LONG;
     *ret_response = assemble(context, &g);
     return *ret_response ? RANGE_DONE : RANGE_TOO_LARGE;
 }

@@ -12,7 +12,7 @@
 #include "server/replica/state.h"
 #include "server/replica/touch.h"
 
-enum { ENTRIES_BETWEEN_CLOCKS = 16, SLICE_COPIED_BYTES_MAX = 1 << 20 };
+enum { SLICE_COPIED_BYTES_MAX = 1 << 20 };
 
 struct node_apply {
     uint64_t to_index; /* committed, and durable here: may be applied */
@@ -194,6 +194,8 @@ static void prefetch(const struct node *node, uint64_t index, uint64_t last)
         machine_prefetch(node->machine, payloads, count);
 }
 
+/* Reads the clock after every entry, and ends the turn after a slice of a long one. So work that
+ * the state machine miscounts delays the loop by one slice at most (I10). */
 static void apply_slice(struct node *node, uint64_t last)
 {
     uint64_t end_us = node->io->ops->now_us(node->io) + NODE_APPLY_SLICE_US;
@@ -211,8 +213,7 @@ static void apply_slice(struct node *node, uint64_t last)
             fail_machine(node, err);
             return;
         }
-        if (counts->copied_bytes > copied_bytes_max ||
-            (n % ENTRIES_BETWEEN_CLOCKS == 0 && node->io->ops->now_us(node->io) >= end_us)) {
+        if (counts->copied_bytes > copied_bytes_max || node->io->ops->now_us(node->io) >= end_us) {
             index++;
             break;
         }

@@ -13,7 +13,7 @@ enum {
     TURN_US = 2,
     SEND_US = 3,
     FILE_US = 4,
-    CLOCK_US = 20, /* work between two looks at the clock: 16 entries applied */
+    CLOCK_US = 20, /* work between two readings of the clock */
     JOB_RUN_MIN_US = 20,
     JOB_RUN_MAX_US = 200,
     JOB_DONE_MIN_US = 50,

@@ -15,6 +15,7 @@ enum {
 struct client {
     struct conn_usage conn; /* must be first */
     uint64_t steps;         /* of each read */
+    uint64_t duration_us;   /* of each read */
     int served;
     bool is_blocked;
 };
@@ -29,6 +30,13 @@ static struct short_read reads[READS_MAX];
 static size_t read_count;
 static int on_loop;
 static bool is_on_disk;
+static uint64_t clock_us;
+
+static uint64_t now_us(struct io *io)
+{
+    (void)io;
+    return clock_us;
+}
 
 static uint64_t page_waits(struct io *io)
 {
@@ -45,6 +53,7 @@ static uint64_t run(struct short_read *read)
         return 0;
     }
     on_loop++;
+    clock_us += c->duration_us;
     return c->steps;
 }
 
@@ -76,6 +85,7 @@ static void setup(void)
     fake_net_init(&net);
     ops = *net.io.ops;
     ops.page_waits = page_waits;
+    ops.now_us = now_us;
     net.io.ops = &ops;
     budget_init(&budget, hash_seed_random(&net.io));
     budget_set_limit(&budget, BUDGET_CONNECTIONS, (struct budget_limit){ .max = CLIENTS });
@@ -183,4 +193,13 @@ Test(short_reads, connections_take_turns_for_cold_jobs)
     cr_assert_eq(clients[0].served, COLD_JOBS_MAX + 1);
     cr_assert_eq(clients[1].served, 1);
     cr_assert_eq(clients[2].served, 0, "it came last");
+}
+
+Test(short_reads, a_read_that_reports_too_few_steps_is_charged_its_time)
+{
+    clients[0].duration_us = 2 * (uint64_t)SHORT_READS_ROUND_STEPS;
+    ask(&clients[0], 100, 1);
+    cr_assert_eq(clients[0].served, 1);
+    cr_assert(turn());
+    cr_assert_eq(clients[0].served, 2);
 }
