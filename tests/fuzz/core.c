@@ -323,7 +323,8 @@ static void event_of(struct core *c, uint8_t kind, uint8_t argument)
         flushed(c, argument);
         return;
     case CORE_PROPOSE:
-        propose(c, RAFT_ENTRY_COMMAND, 1 + argument);
+        if (!c->noop_is_due) /* the NOOP has to come first in a term */
+            propose(c, RAFT_ENTRY_COMMAND, 1 + argument);
         return;
     case CORE_FETCHED:
         fetched(c, argument);
