@@ -228,6 +228,9 @@ static void live_end(struct feed *feed, int64_t revision)
     feed->revision = revision;
 }
 
+/* So many watches of each stream catch up first, ahead of the rest of a stream with thousands. */
+enum { PRIORITY_WATCHES_MAX = 16 };
+
 /* The applied changes are no longer in memory (a snapshot replaced the state), or there are too
  * many. So all live followers read them as history, each at its own pace. */
 static void live_give_up(struct feed *feed, struct feed_slice *slice)
@@ -244,7 +247,10 @@ static void live_give_up(struct feed *feed, struct feed_slice *slice)
         live_leave(feed, f);
         if (f->next_revision <= feed->revision)
             f->next_revision = feed->revision + 1;
-        list_push_back(&feed->far, &f->link);
+        if (f->client->behind_count <= PRIORITY_WATCHES_MAX)
+            list_push_front(&feed->far, &f->link);
+        else
+            list_push_back(&feed->far, &f->link);
     }
     live_end(feed, feed->live.batch.changes.last);
 }
