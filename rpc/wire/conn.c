@@ -406,6 +406,17 @@ static struct budget_identity first_identity(const struct conn *c, unsigned kind
                                      .id = kind & CONN_ONLY_PAGES ? ~c->address : c->address };
 }
 
+/* Input is discarded from now on, but responses get a moment to go out: one of them may confirm the
+ * password change that causes the eviction. */
+static void conn_evict_soon(struct conn *c)
+{
+    if (c->ending || c->linger_ms != 0)
+        return;
+    conn_count(c->set->options.counters, CONN_END_EVICTED);
+    c->linger_ms = conn_now_ms(c) + CONN_LINGER_MS;
+    conn_wake_by(c, c->linger_ms);
+}
+
 void conn_set_demote(struct conn_set *set, bool (*is_deleted)(void *owner, struct slice user),
                      void *owner)
 {
@@ -418,7 +429,7 @@ void conn_set_demote(struct conn_set *set, bool (*is_deleted)(void *owner, struc
         if (user.size == 0 || (cert_name && slice_equal(user, slice_of_text(cert_name))))
             continue;
         if (is_deleted(owner, user) && !budget_move(conn_account(c), first_identity(c, c->kind)))
-            conn_fail(c, CONN_END_EVICTED);
+            conn_evict_soon(c);
     }
 }
 

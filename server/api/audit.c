@@ -5,6 +5,7 @@
 #include "auth.pb-c.h"
 #include "base/varint.h"
 #include "rpc/wire/addr.h"
+#include "server/api/caller.h"
 #include "server/api/services.h"
 
 static enum audit_level level_of(const struct api_method *method)
@@ -50,17 +51,11 @@ static struct audit_call record_of(const struct services *s, const struct grpc_c
     };
 }
 
-/* Methods that are open, or check permissions themselves, also serve anonymous callers. */
-static bool is_anonymous(const struct api_call *call)
+/* For a call that was not authorized. A name alone proves nothing: its login may have ended. */
+static enum audit_limit limit_of(const struct api_call *call)
 {
-    return services_auth(call->services)->is_enabled && api_call_user(call).size == 0 &&
-           !grpc_call_is_control(call->grpc);
-}
-
-/* For a call that was not authorized. */
-static enum audit_limit limit_of(struct slice user)
-{
-    return user.size > 0 ? AUDIT_LIMIT_DENIED : AUDIT_LIMIT_ANONYMOUS;
+    return api_call_user(call).size > 0 && caller_is_authenticated(call) ? AUDIT_LIMIT_DENIED
+                                                                         : AUDIT_LIMIT_ANONYMOUS;
 }
 
 void api_audit_request(const struct api_call *call, const ProtobufCMessage *request,
@@ -74,8 +69,8 @@ void api_audit_request(const struct api_call *call, const ProtobufCMessage *requ
     struct audit_call record = record_of(s, call->grpc, call, from);
     record.event = AUDIT_REQUEST;
     record.request = request;
-    if (refusal != ETCD_OK || is_anonymous(call))
-        record.limit = limit_of(record.user);
+    if (refusal != ETCD_OK || !caller_is_authenticated(call))
+        record.limit = limit_of(call);
     audit_add(s->options.audit, &record);
 }
 
@@ -91,7 +86,7 @@ void api_audit_denial(const struct api_call *call, enum audit_event event,
     record.request = request;
     record.status = etcd_error_status(error);
     record.error = etcd_error_text(error);
-    record.limit = limit_of(record.user);
+    record.limit = limit_of(call);
     audit_add(s->options.audit, &record);
 }
 
@@ -128,7 +123,8 @@ bool api_audit_admits(struct api_call *call, const ProtobufCMessage *request)
 {
     const struct services *s = call->services;
     char from[ADDR_TEXT_BYTES_MAX];
-    call->audit.is_authorized = !is_anonymous(call);
+    /* Methods that are open, or check permissions themselves, get here with any caller. */
+    call->audit.is_authorized = caller_is_authenticated(call);
     if (!call->audit.is_authorized || !is_audited_change(call))
         return true;
     struct audit_call record = record_of(s, call->grpc, call, from);
@@ -182,8 +178,9 @@ static enum audit_limit limit_at_end(const struct api_call *call, enum grpc_stat
     bool handler_denied =
         (call->method->traits & API_CHECKS_ITSELF) && !records_write &&
         (is_denied(call->method, status, call->audit.error) || caller_is_no_user(call));
-    return call->audit.is_authorized && !handler_denied ? AUDIT_UNLIMITED
-                                                        : limit_of(api_call_user(call));
+    /* An inner call that succeeded proves a login that a lagging member did not know at first. */
+    bool is_authorized = call->audit.is_authorized || call->audit.may_have_written;
+    return is_authorized && !handler_denied ? AUDIT_UNLIMITED : limit_of(call);
 }
 
 void api_audit_end(struct services *s, const struct grpc_call *grpc, enum grpc_status status,

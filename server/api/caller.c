@@ -56,6 +56,20 @@ static const struct session *session_of(struct services *s, const struct auth_st
     return sessions_find(&s->sessions, auth, token);
 }
 
+enum login_state { LOGIN_VALID, LOGIN_ENDED, LOGIN_UNKNOWN /* the store cannot be read */ };
+
+/* A certificate has the password revision UINT64_MAX. With LOGIN_VALID, *ret_user is as from
+ * users_find. */
+static enum login_state login_state_of(struct services *s, struct slice name,
+                                       uint64_t password_revision, const struct user **ret_user)
+{
+    if (users_find(machine_users(node_machine(s->options.node)), NULL, name, ret_user) != KV_OK)
+        return LOGIN_UNKNOWN;
+    return (*ret_user)->exists && !access_login_has_ended(password_revision, *ret_user)
+               ? LOGIN_VALID
+               : LOGIN_ENDED;
+}
+
 enum budget_tier caller_tier(void *services, struct grpc_metadata *metadata, const char *cert_name,
                              struct slice *ret_name)
 {
@@ -65,8 +79,7 @@ enum budget_tier caller_tier(void *services, struct grpc_metadata *metadata, con
         token_screen(s, metadata);
         return cert_name ? BUDGET_USER : BUDGET_ANONYMOUS;
     }
-    struct users *users = machine_users(node_machine(s->options.node));
-    const struct auth_status *auth = users_auth(users);
+    const struct auth_status *auth = services_auth(s);
     if (!auth->is_enabled)
         return BUDGET_USER;
     const struct session *session = session_of(s, auth, metadata);
@@ -76,9 +89,8 @@ enum budget_tier caller_tier(void *services, struct grpc_metadata *metadata, con
         return BUDGET_ANONYMOUS;
     *ret_name = session ? session->user : slice_of_text(cert_name);
     const struct user *user;
-    if (users_find(users, NULL, *ret_name, &user) != KV_OK)
-        return BUDGET_USER; /* the permission check reports the error */
-    if (session && access_login_has_ended(session->password_revision, user))
+    uint64_t password_revision = session ? session->password_revision : UINT64_MAX;
+    if (login_state_of(s, *ret_name, password_revision, &user) != LOGIN_VALID)
         return BUDGET_ANONYMOUS;
     return user->is_root && (session || s->options.client_cert_auth) ? BUDGET_ROOT : BUDGET_USER;
 }
@@ -105,11 +117,14 @@ static enum etcd_error identify(struct api_call *call, const struct auth_status 
     return ETCD_OK;
 }
 
-/* The name stays with the call, for the log and for its entry. The messages of a stream nearly
+/* The login stays with the call, for the log and for its entry. The messages of a stream nearly
  * always come from the same user. */
-static bool user_keep(struct api_call *call, struct slice user)
+static bool login_keep(struct api_call *call, const struct access_who *who)
 {
-    return slice_equal(call->user, user) || arena_copy(call->arena, user, &call->user);
+    if (!slice_equal(call->user, who->user) && !arena_copy(call->arena, who->user, &call->user))
+        return false;
+    call->password_revision = who->password_revision;
+    return true;
 }
 
 /* ---- what the caller may do ---- */
@@ -130,9 +145,8 @@ static enum etcd_error authorise(struct api_call *call, enum access_need need,
     enum etcd_error error = identify(call, auth, &who);
     if (error != ETCD_OK)
         return error;
-    if (!user_keep(call, who.user))
+    if (!login_keep(call, &who))
         return ETCD_E_REQUEST_TOO_LARGE;
-    call->password_revision = who.password_revision;
     enum kv_err err = access_check(users, NULL, &who, need, request, &error);
     return err == KV_OK ? error : error_of(call->services, err);
 }
@@ -163,7 +177,7 @@ static void caller_note(struct api_call *call)
     const struct auth_status *auth = users_auth(users_of(call));
     struct access_who who;
     if (auth->is_enabled && !is_operator(call) && identify(call, auth, &who) == ETCD_OK)
-        IGNORE(!user_keep(call, who.user), "the logs then have no name");
+        IGNORE(!login_keep(call, &who), "the call then counts as anonymous");
 }
 
 enum etcd_error caller_check_method(struct api_call *call, const ProtobufCMessage *request)
@@ -218,18 +232,31 @@ bool caller_still_reads(const struct api_call *call, const struct key_range *ran
     return true;
 }
 
-bool caller_user_is_deleted(void *services, struct slice name)
+/* ---- whether the login lasts ---- */
+
+bool caller_is_authenticated(const struct api_call *call)
 {
-    struct services *s = services;
-    struct users *users = machine_users(node_machine(s->options.node));
     const struct user *user;
-    return users_auth(users)->is_enabled && name.size > 0 &&
-           users_find(users, NULL, name, &user) == KV_OK && !user->exists;
+    if (!services_auth(call->services)->is_enabled || is_operator(call))
+        return true;
+    /* The token of an open method is not checked, and a certificate does not stand in for it. */
+    bool has_token = token_of(call).size > 0;
+    struct slice name = has_token ? call->user : api_call_user(call);
+    uint64_t password_revision = has_token ? call->password_revision : UINT64_MAX;
+    return name.size > 0 &&
+           login_state_of(call->services, name, password_revision, &user) == LOGIN_VALID;
 }
 
-bool caller_is_deleted(const struct api_call *call)
+bool caller_login_has_ended(struct services *s, struct slice name, uint64_t password_revision)
 {
-    return caller_user_is_deleted(call->services, call->user);
+    const struct user *user;
+    return services_auth(s)->is_enabled && name.size > 0 &&
+           login_state_of(s, name, password_revision, &user) == LOGIN_ENDED;
+}
+
+bool caller_is_logged_out(const struct api_call *call)
+{
+    return caller_login_has_ended(call->services, call->user, call->password_revision);
 }
 
 /* ---- for jobs ---- */

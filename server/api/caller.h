@@ -54,10 +54,16 @@ void caller_attribute(const struct api_call *call, struct request *request);
 bool caller_still_reads(const struct api_call *call, const struct key_range *range,
                         uint64_t *epoch);
 
-/* Whether authentication is enabled and there is no such user. A call's user is the one of its last
- * check. False for an empty name, and if the store cannot be read. */
-bool caller_user_is_deleted(void *services, struct slice name);
-bool caller_is_deleted(const struct api_call *call);
+/* Whether the call's login is valid now: the user exists, and the password has not changed since
+ * the token was issued. Also true on the control socket and while authentication is disabled. False
+ * if the store cannot be read. */
+bool caller_is_authenticated(const struct api_call *call);
+
+/* Whether authentication is enabled, and the user was deleted or got a new password after that auth
+ * revision. A call's login is the one of its last check. False for an empty name, and if the store
+ * cannot be read. */
+bool caller_login_has_ended(struct services *s, struct slice name, uint64_t password_revision);
+bool caller_is_logged_out(const struct api_call *call);
 
 /* The keys that a caller may use, for a job. */
 struct caller_keys {

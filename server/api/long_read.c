@@ -101,7 +101,7 @@ static void abort_revoked(struct list *reads)
     while ((link = list_pop_front(&left))) {
         struct long_read *read = read_of(link);
         list_push_back(reads, link);
-        if (read->is_waiting && !caller_is_deleted(read->call))
+        if (read->is_waiting && !caller_is_logged_out(read->call))
             continue;
         enum etcd_error error = long_read_authorise(read);
         if (error != ETCD_OK)

@@ -187,16 +187,25 @@ static void take_more(struct services *s, struct grpc_server *grpc)
         grpc_server_take_more(grpc, 1 + room / REQUESTS_EACH);
 }
 
+/* A connection is charged to a name, so every login from before the last check is taken to be its
+ * own. One that has a newer token is charged to the user again with its next call. */
+static bool must_demote(void *services, struct slice user)
+{
+    struct services *s = services;
+    uint64_t checked_revision = s->auth_epoch > 0 ? s->auth_epoch / 2 : UINT64_MAX; /* auth_epoch */
+    return caller_login_has_ended(s, user, checked_revision);
+}
+
 /* Running jobs, idle streams and idle connections reach no permission check on their own. */
 static void enforce_auth_changes(struct services *s, struct grpc_server *grpc)
 {
     uint64_t epoch = auth_epoch(services_auth(s));
     if (epoch == s->auth_epoch)
         return;
-    s->auth_epoch = epoch;
-    streams_abort(s, caller_is_deleted, ETCD_E_PERMISSION_DENIED);
+    streams_abort(s, caller_is_logged_out, ETCD_E_PERMISSION_DENIED);
     long_reads_end_revoked(s);
-    grpc_server_demote(grpc, caller_user_is_deleted);
+    grpc_server_demote(grpc, must_demote);
+    s->auth_epoch = epoch;
 }
 
 void services_turn_end(struct services *s, struct grpc_server *grpc)

@@ -15,6 +15,7 @@ from certs import Authority
 from cluster import HOLDFASTCTL, WAIT_S, Cluster, etcdctl, free_ports, run, wait_until
 from rpc import DEADLINE_S, Put, Range
 from test_auth import DENIED, EMPTY, FLAGS, User, users_make
+from test_hostile import metric
 
 
 def verify(*files):
@@ -156,6 +157,31 @@ def test_denied_lock_calls_are_rate_limited(tmp_path):
     assert all(line["error"] == DENIED[1] for line in lines)
 
 
+@pytest.mark.parametrize("ending, method", [("UserDelete", "Proclaim"), ("UserChangePassword", "Resign")])
+def test_a_login_that_has_ended_is_rate_limited(tmp_path, ending, method):
+    """Without a leader key these calls fail before any permission check, so they are never denied."""
+    log = str(tmp_path / "audit.log")
+    name = "\x01" * 250  # six bytes each in the log
+    with Cluster(size=1, flags=["--audit-log", log, *FLAGS]) as cluster:
+        node = cluster.start().nodes[0]
+        users_make(node.endpoint).channel.close()
+        with User(node.endpoint, "root", "root's") as root:
+            root.call(root.auth.UserAdd, pb.AuthUserAddRequest(name=name, password="1"))
+            with User(node.endpoint, name, "1") as stale:
+                if ending == "UserDelete":
+                    root.call(root.auth.UserDelete, pb.AuthUserDeleteRequest(name=name))
+                else:
+                    root.call(root.auth.UserChangePassword, pb.AuthUserChangePasswordRequest(name=name, password="2"))
+                call = stale.channel.unary_unary(f"/v3electionpb.Election/{method}")
+
+                def is_suppressing():
+                    calls = [call.future(b"", timeout=DEADLINE_S, metadata=stale.metadata) for _ in range(500)]
+                    assert all(each.exception() for each in calls)
+                    return metric(node, "audit_lines_suppressed_total") > 0
+                wait_until(is_suppressing)
+        node.stop()
+
+
 def test_a_certificate_that_names_no_user_is_rate_limited(tmp_path):
     log = str(tmp_path / "audit.log")
     authority = Authority(str(tmp_path))
@@ -182,6 +208,18 @@ def test_a_certificate_that_names_no_user_is_rate_limited(tmp_path):
                 return '"event":"suppressed"' in text.read()
         deny("/v3/maintenance/alarm", {"action": 1})
         wait_until(is_suppressing)
+
+        def is_suppressing_proclaims():
+            """They fail before any permission check, and have a line each unless they are limited."""
+            before = metric(node, "audit_lines_suppressed_total")
+            ghost.sock.sendall(b"POST /v3/election/proclaim HTTP/1.1\r\nHost: x\r\nContent-Length: 2\r\n\r\n{}" * 200)
+            received = b""
+            while received.count(b"HTTP/1.1 ") < 200:
+                chunk = ghost.sock.recv(65536)
+                assert chunk
+                received += chunk
+            return metric(node, "audit_lines_suppressed_total") > before
+        wait_until(is_suppressing_proclaims)
         ghost.close()
         node.stop()
     for method in "/Alarm", "/UserGet":

@@ -211,9 +211,9 @@ def test_a_watch_ends_with_its_log_in(root, secured):
         assert next(stream).created and next(stream).created
         root.call(root.auth.UserChangePassword,
                   pb.AuthUserChangePasswordRequest(name="eve", password="2"))
-        root.put(b"r-eve", b"1")
-        for last in next(stream), next(stream):
-            assert last.canceled and not last.events
+        with pytest.raises(grpc.RpcError) as ended:  # although it is idle
+            next(stream)
+        assert (ended.value.code().name, ended.value.details()) == DENIED
         requests.put(None)
 
 

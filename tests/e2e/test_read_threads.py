@@ -41,6 +41,10 @@ class Member(contextlib.ExitStack):
     def delete_user(self, name):
         self.root.call(self.root.auth.UserDelete, pb.AuthUserDeleteRequest(name=name))
 
+    def change_password(self, name, by=None):
+        user = by or self.root
+        user.call(user.auth.UserChangePassword, pb.AuthUserChangePasswordRequest(name=name, password="2"))
+
     def start(self, user, txn):
         call = user.kv.Txn.future(txn, metadata=user.metadata)
         self.callback(call.cancel)
@@ -105,8 +109,10 @@ def test_a_running_read_ends_with_its_permission(member, name, txn, error):
     member.wait_for_jobs(0)
 
 
-def test_deleting_a_user_ends_reads_and_idle_watches(member):
-    user = member.add_user("leaver")
+@pytest.mark.parametrize("end_login", [Member.delete_user, Member.change_password])
+def test_the_end_of_a_login_ends_reads_and_idle_watches(member, end_login):
+    name = f"leaver-{end_login.__name__}"
+    user = member.add_user(name)
     requests = queue.Queue()
     member.callback(requests.put, None)
     requests.put(pb.WatchRequest(create_request=pb.WatchCreateRequest(key=b"m-idle")))
@@ -114,7 +120,7 @@ def test_deleting_a_user_ends_reads_and_idle_watches(member):
     assert next(watch).created
     call = member.start(user, ENDLESS_READ)
     member.wait_for_jobs(1)
-    member.delete_user("leaver")
+    end_login(member, name)
     assert error_of(call)[0] == "UNAUTHENTICATED"
     with pytest.raises(grpc.RpcError) as ended:
         next(watch)
@@ -123,12 +129,29 @@ def test_deleting_a_user_ends_reads_and_idle_watches(member):
     wait_until(lambda: metric(member.node, "mvcc_watcher_total", "etcd_debugging_") == 0)
 
 
-def test_deleting_a_user_releases_unread_responses(member):
-    token = member.add_user("hoarder").metadata[0][1]
+def test_changing_the_own_password_is_answered_before_the_connection_closes(member):
+    """Root's watch stays on the connection, which therefore does not fit into the anonymous pool."""
+    user = member.add_user("admin")
+    member.root.call(member.root.auth.UserGrantRole, pb.AuthUserGrantRoleRequest(user="admin", role="root"))
+    requests = queue.Queue()
+    member.callback(requests.put, None)
+    requests.put(pb.WatchRequest(create_request=pb.WatchCreateRequest(key=b"m-idle")))
+    watch = user.watch.Watch(iter(requests.get, None), timeout=WAIT_S, metadata=member.root.metadata)
+    assert next(watch).created
+    member.change_password("admin", by=user)
+    with pytest.raises(grpc.RpcError) as ended:
+        next(watch)
+    assert ended.value.code().name == "UNAVAILABLE"
+
+
+@pytest.mark.parametrize("end_login", [Member.delete_user, Member.change_password])
+def test_the_end_of_a_login_releases_unread_responses(member, end_login):
+    name = f"hoarder-{end_login.__name__}"
+    token = member.add_user(name).metadata[0][1]
     member.root.put(b"m-large", bytes(MB))
     connection = attacker(member, member.node)
     connection.call(1, fields("KV/Txn") + field(b"token", token.encode()), message(pb.TxnRequest(success=[
         pb.RequestOp(request_range=pb.RangeRequest(key=b"m-large"))] * 40)))
     wait_until(lambda: metric(member.node, "response_bytes") >= 40 * MB)
-    member.delete_user("hoarder")
+    end_login(member, name)
     wait_until(lambda: metric(member.node, "response_bytes") < MB)
