@@ -220,6 +220,9 @@ static void base_note(struct archive *a)
     const struct found *found = &a->ship.found;
     if (!found->has_base || found->base.pos.index <= a->wanted.base_index)
         return;
+    /* A base backup is owed after a gap or a loss, and the log may not continue an older one. */
+    if (a->wanted.base_index == 0 && found->base.pos.index < a->wanted.index)
+        return;
     a->wanted.base_index = found->base.pos.index;
     a->wanted.base_ms = found->base.wall_ms;
 }
