@@ -102,7 +102,11 @@ static void promote(struct takeover_play *t, bool keeps)
     while (!scene_has_failed(&t->scene) && leader_there(t) == SIM_DAEMONS_MAX) {
         scene_expect(&t->scene, !is_too_late(t), "take-over: no cluster is founded");
         if (t->sim->now_us >= again_us) {
-            standby_call(t, any_standby(t), true, keeps, &t->revision);
+            int64_t revision = t->revision;
+            standby_call(t, any_standby(t), true, keeps, &revision);
+            /* A repeated request may reach the new cluster, which has raised its revision. */
+            if (leader_there(t) == SIM_DAEMONS_MAX || t->revision == 0)
+                t->revision = revision;
             again_us = t->sim->now_us + AGAIN_MS * 1000;
         }
         step(t);
