@@ -178,7 +178,9 @@ def test_lookups_wait_for_their_share_of_the_jobs(node):
 
 
 def test_an_unread_response_to_a_write_takes_only_the_memory_that_is_charged(node):
-    count, ranges, value = 20, 20, b"v" * 400000
+    """Each response is small enough for apply to build it. Larger ones are left to read jobs, which wait
+    while the connection is congested."""
+    count, ranges, value = 100, 4, b"v" * 400000
     txn = pb.TxnRequest(success=[pb.RequestOp(request_range=pb.RangeRequest(key=b"v"))] * ranges +
                         [pb.RequestOp(request_delete_range=pb.DeleteRangeRequest(key=b"none"))])
     with contextlib.ExitStack() as stack:
