@@ -234,7 +234,7 @@ bool merge_run(const struct merge_options *options, struct merge_result *ret_res
     m.numbers = calloc(room, sizeof *m.numbers);
     bool ok = m.numbers != NULL || backup_fail(detail, "out of memory");
     ok = ok && old_count_find(&m);
-    /* The newest segments stay, even if somebody else has bundled them. */
+    /* The newest segments stay, even if another writer has bundled them. */
     for (size_t i = 0; i < m.old_count && ok; i++)
         if (c->segments[i].file.last_index > 0)
             ok = spares_remove(&m, c->segments[i].file);

@@ -88,7 +88,7 @@ struct machine_write {
     struct raft_pos pos;     /* of the entry */
     struct slice payload;    /* of the entry */
     struct slice user;       /* for whom it was proposed; empty: nobody logged in */
-    uint64_t auth_epoch;     /* at which the user was checked; 0: a member proposed it by itself */
+    uint64_t auth_epoch;     /* at which the user was checked; 0: proposed by a member */
     uint64_t password_epoch; /* of the user's token; 0: no token */
     bool is_copy;            /* another cluster's change */
     bool is_long;            /* of the long delete: the changes go to the lower memtable */

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Prints what many watches, leases and log-ins cost, and what they do to other clients.
 
-    make crowds                SCENES='watches leases log-ins' by default
+    make crowds                T='watches leases log-ins' by default
 """
 
 import json

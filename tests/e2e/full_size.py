@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Prints how long operations and recoveries take with much data or load, and what writers notice.
 
-    make full-size             SCENES= names some of them
+    make full-size             T= names some of them
 """
 
 import contextlib
