@@ -154,7 +154,8 @@ void grpc_server_flush(struct grpc_server *s);
 const struct grpc_counters *grpc_server_counters(const struct grpc_server *s);
 
 /* conn_set_demote, with the owner in grpc_options. */
-void grpc_server_demote(struct grpc_server *s, bool (*is_deleted)(void *owner, struct slice user));
+void grpc_server_demote(struct grpc_server *s,
+                        bool (*is_logged_out)(void *owner, struct slice user));
 
 /* For the limits of the resources that the services charge. Valid as long as the server. */
 struct budget *grpc_server_budget(struct grpc_server *s);

@@ -101,9 +101,10 @@ enum grpc_caller grpc_identify(struct grpc_server *server, struct conn *c,
                : GRPC_CALLER_OVER_BUDGET;
 }
 
-void grpc_server_demote(struct grpc_server *s, bool (*is_deleted)(void *owner, struct slice user))
+void grpc_server_demote(struct grpc_server *s,
+                        bool (*is_logged_out)(void *owner, struct slice user))
 {
-    conn_set_demote(&s->conns, is_deleted, s->options.owner);
+    conn_set_demote(&s->conns, is_logged_out, s->options.owner);
 }
 
 struct budget *grpc_server_budget(struct grpc_server *s)

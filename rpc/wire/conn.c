@@ -417,7 +417,7 @@ static void conn_evict_soon(struct conn *c)
     conn_wake_by(c, c->linger_ms);
 }
 
-void conn_set_demote(struct conn_set *set, bool (*is_deleted)(void *owner, struct slice user),
+void conn_set_demote(struct conn_set *set, bool (*is_logged_out)(void *owner, struct slice user),
                      void *owner)
 {
     struct list *accounts = &set->budget.pools[BUDGET_POOL_AUTHENTICATED].accounts;
@@ -428,7 +428,7 @@ void conn_set_demote(struct conn_set *set, bool (*is_deleted)(void *owner, struc
         const char *cert_name = wire_user(&c->stream);
         if (user.size == 0 || (cert_name && slice_equal(user, slice_of_text(cert_name))))
             continue;
-        if (is_deleted(owner, user) && !budget_move(conn_account(c), first_identity(c, c->kind)))
+        if (is_logged_out(owner, user) && !budget_move(conn_account(c), first_identity(c, c->kind)))
             conn_evict_soon(c);
     }
 }

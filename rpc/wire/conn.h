@@ -189,10 +189,10 @@ void conn_set_accept(struct conn_set *set, int fd, struct wire_filter *filter, u
 /* Ends the turn: sends the gathered output, and tears down connections that have failed. */
 void conn_set_flush(struct conn_set *set);
 
-/* Makes the connections that are charged to deleted users anonymous again, and evicts those that
+/* Makes the connections of users whose login has ended anonymous again, and evicts those that
  * hold more than an anonymous one may. A name that the client's certificate bears keeps its budget,
  * whether or not it is a user. */
-void conn_set_demote(struct conn_set *set, bool (*is_deleted)(void *owner, struct slice user),
+void conn_set_demote(struct conn_set *set, bool (*is_logged_out)(void *owner, struct slice user),
                      void *owner);
 
 /* Ends the connection; its session is told at the next flush. A second call does nothing. */

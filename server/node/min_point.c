@@ -3,6 +3,7 @@
 #include <errno.h>
 #include <stdlib.h>
 
+#include "base/bytes.h"
 #include "base/log.h"
 #include "server/replica/part.h"
 #include "server/replica/state.h"
@@ -10,11 +11,8 @@
 
 enum { RETRY_MS = 2000 };
 
-/* The file's content, in host byte order. */
-struct record {
-    struct raft_pos pos;
-    uint64_t check;
-};
+/* The file's content, little-endian. */
+enum { TERM_AT = 0, INDEX_AT = 8, CHECK_AT = 16, RECORD_BYTES = 24 };
 
 struct node_min_point {
     struct node *node;
@@ -23,7 +21,7 @@ struct node_min_point {
     uint64_t retry_ms;
     bool is_saving;
     struct io_job save;
-    struct record record; /* of the job while it runs, like save_err */
+    struct raft_pos saving; /* the job's while it runs, like save_err */
     int save_err;
 };
 
@@ -34,12 +32,14 @@ static uint64_t check_of(struct raft_pos pos)
 
 static struct raft_pos load(const struct node *node)
 {
-    struct record record;
-    int64_t got = whole_file_load(node->io, node->dir_fd, MIN_POINT_FILE, &record, sizeof record);
+    uint8_t record[RECORD_BYTES] = { 0 };
+    int64_t got = whole_file_load(node->io, node->dir_fd, MIN_POINT_FILE, record, sizeof record);
     if (got == -ENOENT)
         return (struct raft_pos){ 0 };
-    if (got == sizeof record && record.check == check_of(record.pos))
-        return record.pos;
+    struct raft_pos pos = { .term = get_le64(record + TERM_AT),
+                            .index = get_le64(record + INDEX_AT) };
+    if (got == sizeof record && get_le64(record + CHECK_AT) == check_of(pos))
+        return pos;
     LOG_ERRORF("cannot read the file \"" MIN_POINT_FILE "\": this standby will not serve clients");
     return (struct raft_pos){ UINT64_MAX, UINT64_MAX };
 }
@@ -47,9 +47,12 @@ static struct raft_pos load(const struct node *node)
 static void save_run(struct io_job *job)
 {
     struct node_min_point *m = LIST_ENTRY(job, struct node_min_point, save);
-    m->save_err =
-        whole_file_replace(m->node->io, m->node->dir_fd, MIN_POINT_FILE, MIN_POINT_FILE ".new",
-                           slice_of((const uint8_t *)&m->record, sizeof m->record));
+    uint8_t record[RECORD_BYTES];
+    put_le64(record + TERM_AT, m->saving.term);
+    put_le64(record + INDEX_AT, m->saving.index);
+    put_le64(record + CHECK_AT, check_of(m->saving));
+    m->save_err = whole_file_replace(m->node->io, m->node->dir_fd, MIN_POINT_FILE,
+                                     MIN_POINT_FILE ".new", slice_of(record, sizeof record));
 }
 
 static void save_done(struct io_job *job)
@@ -57,7 +60,7 @@ static void save_done(struct io_job *job)
     struct node_min_point *m = LIST_ENTRY(job, struct node_min_point, save);
     m->is_saving = false;
     if (m->save_err == 0) {
-        m->durable = m->record.pos;
+        m->durable = m->saving;
     } else {
         m->retry_ms = io_now_ms(m->node->io) + RETRY_MS;
         LOG_WARNF("cannot write the file \"" MIN_POINT_FILE "\"; retrying",
@@ -102,7 +105,7 @@ static void min_point_on_turn(struct node *node)
         io_now_ms(node->io) < m->retry_ms)
         return;
     m->is_saving = true;
-    m->record = (struct record){ m->pos, check_of(m->pos) };
+    m->saving = m->pos;
     node_job_begin(node, &m->save, save_run, save_done);
 }
 
