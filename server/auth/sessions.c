@@ -25,30 +25,41 @@ void sessions_done(struct sessions *s)
 
 /* ---- how old a key is ---- */
 
+/* A key may arrive long after it was made: on a standby, or after a partition. Only the wall clocks
+ * can tell, and they may differ, so a small delay is not counted. At the start all of it counts,
+ * or a restart would revive tokens. */
+static uint64_t arrival_age_ms(const struct sessions *s, const struct auth_token_key *key)
+{
+    uint64_t wall_ms = s->io->ops->wall_ms(s->io);
+    uint64_t age_ms = wall_ms > key->made_ms ? wall_ms - key->made_ms : 0;
+    uint64_t skew_ms = s->ttl_ms / 2 < SESSIONS_SKEW_MS_MAX ? s->ttl_ms / 2 : SESSIONS_SKEW_MS_MAX;
+    if (!s->has_seen_keys)
+        return age_ms;
+    return age_ms > skew_ms ? age_ms - skew_ms : 0;
+}
+
 void sessions_see_keys(struct sessions *s, const struct auth_status *auth)
 {
-    uint64_t now_ms = io_now_ms(s->io);
-    uint64_t wall_ms = s->io->ops->wall_ms(s->io);
     if (s->has_seen_keys && auth->token_keys[0].id == s->keys[0].id)
         return;
     for (size_t i = AUTH_TOKEN_KEYS; i-- > 0;) {
         const struct auth_token_key *key = &auth->token_keys[i];
         if (key->id <= s->keys[0].id)
             continue;
-        uint64_t age_ms = !s->has_seen_keys && wall_ms > key->made_ms ? wall_ms - key->made_ms : 0;
         s->keys[1] = s->keys[0];
         s->keys[0].id = key->id;
-        s->keys[0].seen_ms = now_ms > age_ms ? now_ms - age_ms : 0;
+        s->keys[0].seen_ms = io_now_ms(s->io);
+        s->keys[0].arrival_age_ms = arrival_age_ms(s, key);
     }
     s->has_seen_keys = true;
 }
 
-/* How long ago this member first saw the key; UINT64_MAX: it has not. */
+/* UINT64_MAX: this member has not seen the key. */
 static uint64_t key_age_ms(const struct sessions *s, uint64_t id)
 {
     for (size_t i = 0; i < AUTH_TOKEN_KEYS; i++) {
         if (id != 0 && s->keys[i].id == id)
-            return io_now_ms(s->io) - s->keys[i].seen_ms;
+            return io_now_ms(s->io) - s->keys[i].seen_ms + s->keys[i].arrival_age_ms;
     }
     return UINT64_MAX;
 }

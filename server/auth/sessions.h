@@ -5,9 +5,10 @@
  * counts for itself.
  *
  * A simple token that a member sees for the first time must have been issued within that time. The
- * token records how old its key was at the login, and the member knows how old the key is now, so
- * the members' clocks need not agree. A key signs for one TTL and is accepted for two at most. A
- * key that was there at the start counts as old as its maker's clock says.
+ * token records how old its key was at the login, and the member knows how old the key is now. A
+ * key signs for one TTL and is accepted for two at most. Its age on arrival is the difference
+ * between this member's wall clock and its maker's, less an allowance for skew of
+ * SESSIONS_SKEW_MS_MAX or half a TTL. From then on the monotonic clock counts.
  *
  * Owner:    struct services.
  * Thread:   the loop's.
@@ -22,7 +23,7 @@
 #include "server/auth/jwt.h"
 #include "server/auth/token.h"
 
-enum { SESSIONS_MAX = 100000, SESSIONS_REJECTED_MAX = 1024 };
+enum { SESSIONS_MAX = 100000, SESSIONS_REJECTED_MAX = 1024, SESSIONS_SKEW_MS_MAX = 30000 };
 
 struct session {
     struct slice user;
@@ -45,6 +46,7 @@ struct sessions {
     struct {
         uint64_t id;
         uint64_t seen_ms;
+        uint64_t arrival_age_ms;
     } keys[AUTH_TOKEN_KEYS]; /* the newest first */
     bool has_seen_keys;
     struct rejected_token {

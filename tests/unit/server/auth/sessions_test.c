@@ -25,6 +25,11 @@ static void done(void)
 
 TestSuite(sessions, .init = setup, .fini = done);
 
+static uint64_t wall_ms(void)
+{
+    return fake_io_io(io)->ops->wall_ms(fake_io_io(io));
+}
+
 /* A member makes a key, and all see it. */
 static void key_make(uint64_t id)
 {
@@ -98,8 +103,44 @@ Test(sessions, a_key_is_accepted_as_soon_as_it_is_applied)
 {
     char text[TOKEN_TEXT_BYTES_MAX];
     sessions_see_keys(&sessions, &auth);
-    auth.token_keys[0] = (struct auth_token_key){ .id = 1 };
+    auth.token_keys[0] = (struct auth_token_key){ .id = 1, .made_ms = wall_ms() };
     cr_assert(is_good(login("ann", text)));
+}
+
+/* Whether a token from the moment at which its key was made is accepted when the key arrives. */
+static bool is_good_after(uint64_t delay_ms)
+{
+    char text[TOKEN_TEXT_BYTES_MAX];
+    const struct token token = { .key_id = auth.token_keys[0].id + 1,
+                                 .password_revision = 3,
+                                 .user = slice_of_text("ann") };
+    auth.token_keys[0] =
+        (struct auth_token_key){ .id = token.key_id, .made_ms = wall_ms() - delay_ms };
+    return is_good(slice_of(text, token_sign(&token, &auth.token_keys[0], text)));
+}
+
+Test(sessions, a_delayed_key_does_not_revive_its_tokens)
+{
+    fake_io_advance(io, 4 * TTL_MS);
+    sessions_see_keys(&sessions, &auth);
+    cr_assert_not(is_good_after(4 * TTL_MS));
+    cr_assert(sessions_need_key(&sessions, &auth));
+    cr_assert_not(is_good_after(TTL_MS + TTL_MS / 2));
+}
+
+Test(sessions, skewed_clocks_do_not_reject_a_new_token)
+{
+    sessions_see_keys(&sessions, &auth);
+    cr_assert(is_good_after(TTL_MS + TTL_MS / 2 - 1));
+    cr_assert(is_good_after((uint64_t)-100 * TTL_MS)); /* its maker's clock is ahead */
+}
+
+/* The monotonic clock begins at the boot. */
+Test(sessions, a_key_may_be_older_than_the_uptime)
+{
+    sessions_done(&sessions);
+    sessions_init(&sessions, fake_io_io(io), NULL, io_now_ms(fake_io_io(io)) + TTL_MS);
+    cr_assert_not(is_good_after(2 * sessions.ttl_ms));
 }
 
 /* Otherwise a restart would bring tokens back to life. */
