@@ -7,7 +7,12 @@
 #include "base/buffer.h"
 #include "server/archive/lines.h"
 
-enum { LINES_MAX = 1024, CLUSTERS_SHOWN = 8, DAMAGED_LOG_FILES_MAX = 1024 };
+enum {
+    LINES_MAX = 1024,
+    CLUSTERS_SHOWN = 8,
+    DAMAGED_LOG_FILES_MAX = 1024,
+    MANIFESTS_MAX = 1 << 16,
+};
 
 static bool repository_failed(const struct catalog *c)
 {
@@ -129,6 +134,8 @@ static bool on_base_name(void *owner, const struct repository_entry *entry)
     uint64_t index;
     if (!place_read_base(entry->name, &index))
         return true;
+    if (found->count == MANIFESTS_MAX)
+        return false;
     void *items = found->items;
     found->is_short = !room_make(&items, found->count, sizeof *found->items);
     found->items = items;
@@ -163,13 +170,54 @@ static bool bases_list(struct catalog *c)
     enum repository_err err = repository_list(c->repository, folder.text, "", on_base_name, &found);
     bool ok = err == REPOSITORY_OK ? !found.is_short || backup_fail(c->detail, "out of memory")
                                    : repository_failed(c);
+    if (ok && found.count == MANIFESTS_MAX)
+        ok = backup_fail(c->detail, "%s has %d manifests or more: remove foreign and old ones",
+                         folder.text, MANIFESTS_MAX);
     ok = ok && bases_read(c, &found);
     free(found.items);
     return ok;
 }
 
+/* By the first entry; of two files with the same one, the larger comes first. */
+static int file_compare(const void *a, const void *b)
+{
+    const struct place_log *x = a, *y = b;
+    if (x->first_index != y->first_index)
+        return x->first_index < y->first_index ? -1 : 1;
+    return x->last_index > y->last_index ? -1 : x->last_index < y->last_index;
+}
+
+static int segment_compare(const void *a, const void *b)
+{
+    return file_compare(&((const struct catalog_segment *)a)->file,
+                        &((const struct catalog_segment *)b)->file);
+}
+
+static size_t log_files_max(const struct catalog *c)
+{
+    return c->window.files_max > 0 ? c->window.files_max : REPOSITORY_LIST_OBJECTS_MAX;
+}
+
+/* Makes space by forgetting files that begin long before the window. Enough of them stay to include
+ * a bundle that reaches into it, with all its segments. False: too little would be gained. */
+static bool history_drop(struct catalog *c)
+{
+    size_t kept = log_files_max(c) / 16, before = 0;
+    for (size_t i = 0; i < c->segment_count; i++)
+        before += c->segments[i].file.first_index < c->window.from_index;
+    if (before < 4 * kept)
+        return false;
+    qsort(c->segments, c->segment_count, sizeof *c->segments, segment_compare);
+    c->segment_count -= before - kept;
+    memmove(c->segments, c->segments + before - kept, c->segment_count * sizeof *c->segments);
+    return true;
+}
+
 static bool segment_add(struct catalog *c, struct place_log file, uint64_t bytes)
 {
+    c->has_too_many_files |= c->segment_count == log_files_max(c) && !history_drop(c);
+    if (c->has_too_many_files)
+        return false;
     void *items = c->segments;
     c->is_short |= !room_make(&items, c->segment_count, sizeof *c->segments);
     c->segments = items;
@@ -189,21 +237,6 @@ static bool on_hour_name(void *owner, const struct repository_entry *entry)
 {
     struct place_log file;
     return !place_read_hour(entry->name, &file) || segment_add(owner, file, entry->bytes);
-}
-
-/* By the first entry; of two files with the same one, the larger comes first. */
-static int file_compare(const void *a, const void *b)
-{
-    const struct place_log *x = a, *y = b;
-    if (x->first_index != y->first_index)
-        return x->first_index < y->first_index ? -1 : 1;
-    return x->last_index > y->last_index ? -1 : x->last_index < y->last_index;
-}
-
-static int segment_compare(const void *a, const void *b)
-{
-    return file_compare(&((const struct catalog_segment *)a)->file,
-                        &((const struct catalog_segment *)b)->file);
 }
 
 static bool is_avoided(const struct catalog *c, struct place_log file)
@@ -309,6 +342,11 @@ static bool files_list(struct catalog *c)
     if (repository_list(c->repository, folder.text, "", on_segment_name, c) != REPOSITORY_OK ||
         repository_list(c->repository, hours.text, "", on_hour_name, c) != REPOSITORY_OK)
         return repository_failed(c);
+    if (c->has_too_many_files)
+        return backup_fail(c->detail,
+                           "%s has too many files: remove foreign ones, or run `holdfastctl backup "
+                           "prune`",
+                           folder.text);
     return spares_part(c);
 }
 
@@ -389,59 +427,6 @@ bool catalog_log_avoid(struct catalog *c, struct place_log file)
     return true;
 }
 
-/* ---- removing ---- */
-
-struct removals {
-    const struct catalog *catalog;
-    const size_t *numbers;
-    struct catalog_removed removed;
-    char *detail;
-};
-
-struct removal {
-    enum repository_err err;
-    char why[REPOSITORY_DETAIL_BYTES];
-};
-
-static void file_remove(void *owner, struct repository *r, size_t number, void *item)
-{
-    const struct removals *removals = owner;
-    const struct catalog *c = removals->catalog;
-    struct removal *removal = item;
-    struct place_log file = c->segments[removals->numbers[number]].file;
-    removal->err = repository_remove(r, place_log(&c->line.place, file).text);
-    if (removal->err != REPOSITORY_OK)
-        snprintf(removal->why, sizeof removal->why, "%s", repository_detail(r));
-}
-
-static bool on_removed(void *owner, size_t number, void *item)
-{
-    struct removals *removals = owner;
-    const struct removal *removal = item;
-    if (removal->err == REPOSITORY_OK) {
-        removals->removed.files++;
-        removals->removed.bytes += removals->catalog->segments[removals->numbers[number]].bytes;
-    }
-    removals->removed.locked += removal->err == REPOSITORY_E_LOCKED;
-    return removal->err == REPOSITORY_OK || removal->err == REPOSITORY_E_LOCKED ||
-           backup_fail(removals->detail, "%s", removal->why);
-}
-
-bool catalog_log_remove(const struct catalog *c, const struct crew *crew, const size_t *numbers,
-                        size_t count, struct catalog_removed *ret_removed,
-                        char detail[BACKUP_DETAIL_BYTES])
-{
-    struct removals removals = { .catalog = c, .numbers = numbers, .detail = detail };
-    const struct crew_task task = { .count = count,
-                                    .item_bytes = sizeof(struct removal),
-                                    .run = file_remove,
-                                    .take = on_removed,
-                                    .owner = &removals };
-    bool ok = crew_run(crew, &task, detail);
-    *ret_removed = removals.removed;
-    return ok;
-}
-
 /* ---- choosing a line ---- */
 
 static bool line_read(struct catalog *c, const struct place_line *place)
@@ -504,8 +489,8 @@ static bool line_choose(struct catalog *c, struct lines *lines, const char *line
 
 /* ---- life ---- */
 
-bool catalog_open(struct catalog *c, struct repository *repository, const char *cluster,
-                  const char *line, char detail[BACKUP_DETAIL_BYTES])
+static bool bases_open(struct catalog *c, struct repository *repository, const char *cluster,
+                       const char *line, char *detail)
 {
     *c = (struct catalog){ .repository = repository,
                            .detail = detail,
@@ -513,10 +498,25 @@ bool catalog_open(struct catalog *c, struct repository *repository, const char *
     struct lines *lines = calloc(1, sizeof *lines);
     if (lines == NULL)
         return backup_fail(detail, "out of memory");
-    bool ok = lines_list(c, lines) && cluster_choose(c, lines, cluster) &&
-              line_choose(c, lines, line) && catalog_log_list(c);
+    bool ok =
+        lines_list(c, lines) && cluster_choose(c, lines, cluster) && line_choose(c, lines, line);
     free(lines);
     return ok;
+}
+
+bool catalog_open(struct catalog *c, struct repository *repository, const char *cluster,
+                  const char *line, char detail[BACKUP_DETAIL_BYTES])
+{
+    return bases_open(c, repository, cluster, line, detail) && catalog_log_list(c);
+}
+
+bool catalog_open_newest(struct catalog *c, struct repository *repository, const char *cluster,
+                         char detail[BACKUP_DETAIL_BYTES])
+{
+    if (!bases_open(c, repository, cluster, "", detail))
+        return false;
+    c->window = catalog_window_from(c->bases[c->base_count - 1].pos.index + 1);
+    return catalog_log_list(c);
 }
 
 bool catalog_go_back_any(struct catalog *c, uint64_t *ret_index, bool *ret_found)

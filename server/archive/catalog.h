@@ -3,7 +3,8 @@
  *
  * Owner:    the caller, in place; catalog_done frees what it holds.
  * Thread:   one at a time; blocking.
- * Bounds:   memory: 32 bytes for each object of the log.
+ * Bounds:   memory: 32 bytes for each file of the log, and as much again while they are sorted.
+ *           Members and standbys set a window, which limits that to 128 MiB in all.
  * Errors:   false, and `detail` names the object, or what to choose from. */
 #ifndef SERVER_ARCHIVE_CATALOG_H
 #define SERVER_ARCHIVE_CATALOG_H
@@ -17,10 +18,24 @@ struct catalog_segment {
     uint64_t signed_index; /* the last entry according to its header; 0: not read yet */
 };
 
+/* For a reader that needs no entries before from_index. Once files_max files are listed, the
+ * catalog forgets older ones, and fails if that does not help. Zeroed: the whole log, up to
+ * REPOSITORY_LIST_OBJECTS_MAX files. */
+struct catalog_window {
+    uint64_t from_index;
+    size_t files_max; /* a power of two, at least 16 */
+};
+
+static inline struct catalog_window catalog_window_from(uint64_t index)
+{
+    return (struct catalog_window){ .from_index = index, .files_max = 1 << 21 };
+}
+
 struct catalog {
     struct repository *repository;
     char *detail;
     struct line line;
+    struct catalog_window window;
     bool is_chosen;          /* the caller has named it */
     bool is_ambiguous;       /* there are several clusters, and the caller has named none */
     struct place_line newer; /* a newer line without a complete state; name "": there is none */
@@ -37,6 +52,7 @@ struct catalog {
     struct place_log *damaged_log; /* sorted; see catalog_log_avoid */
     size_t damaged_log_count;
     bool has_too_much_damage; /* more than damaged_log can hold, so every listing fails */
+    bool has_too_many_files;  /* likewise for the window */
     uint64_t known_index;     /* the highest last.index that any listing has found */
     struct segment last;      /* the last segment; last.index 0: there is none */
 };
@@ -46,6 +62,9 @@ struct catalog {
 bool catalog_open(struct catalog *c, struct repository *repository, const char *cluster,
                   const char *line, char detail[BACKUP_DETAIL_BYTES])
     __attribute__((warn_unused_result));
+/* The same for the current timeline, with a window that begins after its newest base backup. */
+bool catalog_open_newest(struct catalog *c, struct repository *repository, const char *cluster,
+                         char detail[BACKUP_DETAIL_BYTES]) __attribute__((warn_unused_result));
 void catalog_done(struct catalog *c);
 
 /* Goes on with the line that the present one continues: what was before a restore. *ret_index is

@@ -8,40 +8,77 @@
 
 /* ---- folders ---- */
 
-/* Names are collected first, because a visitor may not use the repository's handle. */
+enum { FOLDERS_PAGE_BYTES = 4 << 20 };
+
+/* Names are collected a page at a time, because a visitor may not use the repository's handle. */
 struct folders {
+    struct repository *repository;
+    const char *prefix;
     struct buffer names; /* each with its NUL */
     size_t offset;       /* of the next one to take */
-    bool is_short;       /* of memory */
+    size_t count;        /* on all pages */
+    char last[REPOSITORY_NAME_BYTES_MAX];
+    bool has_more;
+    bool is_short;                       /* of memory */
+    char error[REPOSITORY_DETAIL_BYTES]; /* why the names are incomplete; "": they are not */
 };
 
 static bool on_folder(void *owner, const struct repository_entry *entry)
 {
     struct folders *f = owner;
-    f->is_short = !buffer_add(&f->names, slice_of(entry->name, strlen(entry->name) + 1));
+    size_t size = strlen(entry->name) + 1;
+    f->has_more = size > buffer_space(&f->names);
+    if (f->has_more)
+        return false;
+    memcpy(f->last, entry->name, size);
+    f->count++;
+    if (size <= sizeof(struct place_text) + 1) /* no cluster or timeline has a longer name */
+        f->is_short = !buffer_add(&f->names, slice_of(entry->name, size));
     return !f->is_short;
 }
 
-/* After a failure, *f holds the names that were listed. Free f->names in either case. */
-static bool folders_list(struct folders *f, struct repository *r, const char *prefix, char *detail)
+static struct folders folders_begin(struct repository *r, const char *prefix)
 {
-    /* REPOSITORY_LIST_OBJECTS_MAX bounds the buffer. */
-    *f = (struct folders){ .names = buffer_growable(BUFFER_UNCAPPED) };
-    bool is_listed = repository_list_folders(r, prefix, on_folder, f) == REPOSITORY_OK;
-    if (!is_listed || f->is_short)
-        snprintf(detail, STORED_DETAIL_BYTES, "%s",
-                 is_listed ? "out of memory" : repository_detail(r));
-    return is_listed && !f->is_short;
+    return (struct folders){ .repository = r,
+                             .prefix = prefix,
+                             .names = buffer_growable(FOLDERS_PAGE_BYTES),
+                             .has_more = true };
 }
 
-/* NULL after the last one. */
+static void page_list(struct folders *f)
+{
+    char after[REPOSITORY_NAME_BYTES_MAX];
+    memcpy(after, f->last, sizeof after);
+    buffer_truncate(&f->names, 0);
+    f->offset = 0;
+    f->has_more = false;
+    if (repository_list_folders(f->repository, f->prefix, after, on_folder, f) != REPOSITORY_OK)
+        snprintf(f->error, sizeof f->error, "%s", repository_detail(f->repository));
+    else if (f->is_short)
+        snprintf(f->error, sizeof f->error, "out of memory");
+    else if (f->count > REPOSITORY_LIST_OBJECTS_MAX)
+        snprintf(f->error, sizeof f->error, "\"%s\" has more than %d folders: remove foreign ones",
+                 f->prefix, REPOSITORY_LIST_OBJECTS_MAX);
+    f->has_more &= f->error[0] == '\0';
+}
+
+/* Valid until the next call. NULL after the last one that could be listed. */
 static const char *folders_next(struct folders *f)
 {
+    if (f->offset == f->names.size && f->has_more)
+        page_list(f);
     if (f->offset == f->names.size)
         return NULL;
     const char *name = (const char *)f->names.data + f->offset;
     f->offset += strlen(name) + 1;
     return name;
+}
+
+/* False: a listing has failed. */
+static bool folders_end(struct folders *f)
+{
+    buffer_done(&f->names);
+    return f->error[0] == '\0';
 }
 
 /* ---- incarnations ---- */
@@ -133,9 +170,9 @@ bool timelines_read(struct timelines *t, struct repository *r, uint64_t cluster_
                     char detail[STORED_DETAIL_BYTES])
 {
     char cluster[32];
-    struct folders folders;
     snprintf(cluster, sizeof cluster, "%016" PRIx64 "/", cluster_id);
-    bool is_complete = folders_list(&folders, r, cluster, detail);
+    struct folders folders = folders_begin(r, cluster);
+    bool is_complete = true;
     *t = (struct timelines){ 0 };
     for (const char *name; (name = folders_next(&folders)) != NULL;) {
         struct place_line place;
@@ -144,6 +181,13 @@ bool timelines_read(struct timelines *t, struct repository *r, uint64_t cluster_
         if (!place_read_line(name, &place))
             continue;
         enum stored_err err = stored_line(r, &place, &line, why);
+        if (err == STORED_OK && t->count == TIMELINES_MAX) {
+            snprintf(detail, STORED_DETAIL_BYTES,
+                     "%s has more than %d timelines: remove the folders of old ones", cluster,
+                     TIMELINES_MAX);
+            is_complete = false;
+            break;
+        }
         if (err == STORED_OK && !item_add(t, &line)) {
             snprintf(why, sizeof why, "out of memory");
             err = STORED_FAILED;
@@ -153,7 +197,10 @@ bool timelines_read(struct timelines *t, struct repository *r, uint64_t cluster_
             is_complete = false;
         }
     }
-    buffer_done(&folders.names);
+    if (!folders_end(&folders)) {
+        snprintf(detail, STORED_DETAIL_BYTES, "%s", folders.error);
+        is_complete = false;
+    }
     ancestors_mark(t);
     return is_complete;
 }
@@ -235,8 +282,7 @@ static bool restored_find(struct repository *r, const char *cluster, uint64_t so
                           uint64_t after_ms, uint64_t *ret_id)
 {
     char why[STORED_DETAIL_BYTES];
-    struct folders folders;
-    bool is_listed = folders_list(&folders, r, cluster, why);
+    struct folders folders = folders_begin(r, cluster);
     for (const char *name; *ret_id == 0 && (name = folders_next(&folders)) != NULL;) {
         struct place_line place, parent;
         struct line line;
@@ -245,23 +291,21 @@ static bool restored_find(struct repository *r, const char *cluster, uint64_t so
             parent.cluster_id == source_id)
             *ret_id = place.cluster_id;
     }
-    buffer_done(&folders.names);
-    return is_listed;
+    return folders_end(&folders);
 }
 
 enum repository_err lines_find_restored(struct repository *r, uint64_t cluster_id,
                                         uint64_t after_ms, uint64_t *ret_id)
 {
     char own[32];
-    char why[STORED_DETAIL_BYTES];
-    struct folders clusters;
+    struct folders clusters = folders_begin(r, "");
     snprintf(own, sizeof own, "%016" PRIx64 "/", cluster_id);
-    bool ok = folders_list(&clusters, r, "", why);
+    bool ok = true;
     *ret_id = 0;
     for (const char *name; *ret_id == 0 && (name = folders_next(&clusters)) != NULL;)
         if (strlen(name) == strlen(own) && strcmp(name, own) != 0)
             ok &= restored_find(r, name, cluster_id, after_ms, ret_id);
-    buffer_done(&clusters.names);
+    ok &= folders_end(&clusters);
     return ok || *ret_id != 0 ? REPOSITORY_OK : REPOSITORY_E_IO;
 }
 

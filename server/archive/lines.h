@@ -30,8 +30,10 @@ struct timeline {
     bool precedes_live;       /* it is an ancestor of a timeline that is not superseded */
 };
 
-/* The valid timeline records of one cluster. There is no limit past which a record would be
- * ignored. Owned by the caller; timelines_done frees the items. */
+enum { TIMELINES_MAX = 4096 };
+
+/* The valid timeline records of one cluster. More than TIMELINES_MAX are an error, so that none is
+ * ignored silently. Owned by the caller; timelines_done frees the items. */
 struct timelines {
     struct timeline *items; /* by name, so parents come before their children */
     size_t count;

@@ -21,6 +21,7 @@
 #include <unistd.h>
 
 #include "server/repository/kind.h"
+#include "server/repository/name_batch.h"
 
 #define UNFINISHED ".unfinished"
 
@@ -28,6 +29,10 @@ enum {
     PLACE_BYTES_MAX = 256,      /* of the path in messages */
     UNFINISHED_NAME_BYTES = 17, /* 16 hexadecimal digits */
     UNFINISHED_TRIES_MAX = 16,  /* an honest sweep rarely wins the race even once */
+    /* For the names of a listing. Each level of directories may take half of what is left. */
+    LIST_BYTES_MAX = 32 << 20,
+    /* Directory entries that a listing reads, in all passes. The largest log takes 800 million. */
+    LIST_READS_MAX = 1 << 30,
     /* The umask decides about the group. Other users never have access. */
     FILE_MODE = 0660,
     FOLDER_MODE = 0770,
@@ -247,6 +252,8 @@ static void unfinished_sweep(struct file_repository *r)
     if (folder == NULL)
         return;
     for (struct dirent *entry = readdir(folder); entry != NULL; entry = readdir(folder)) {
+        if (atomic_load(&r->base.is_cancelled))
+            break;
         if (!is_unfinished_name(entry->d_name))
             continue;
         int fd = existing_open(r->unfinished_fd, entry->d_name, O_RDWR);
@@ -479,59 +486,26 @@ struct listing {
     const char *after;
     repository_visit_fn *visit;
     void *owner;
-    int parent_fd; /* of the objects being visited, or -1; just one, however deep the tree is */
+    bool lists_folders; /* those directly below the prefix, instead of objects */
+    int parent_fd;     /* of the objects being visited, or -1; just one, however deep the tree is */
+    size_t read_count; /* of directory entries */
     bool is_over;
+    /* Of the current entry. That of a folder ends with a slash, which gives it its place in the
+     * order. */
+    char path[REPOSITORY_NAME_BYTES_MAX];
 };
-
-struct names {
-    const struct listing *listing;
-    char **names; /* those of folders end with a slash, which gives them their place in the order */
-    size_t count;
-    size_t room;
-};
-
-static int names_compare(const void *a, const void *b)
-{
-    return strcmp(*(char *const *)a, *(char *const *)b);
-}
-
-static void names_done(struct names *names)
-{
-    for (size_t i = 0; i < names->count; i++)
-        free(names->names[i]);
-    free(names->names);
-}
 
 /* Whether an object at or below `path` is asked for. */
 static bool is_wanted(const struct listing *l, const char *path)
 {
     size_t path_bytes = strlen(path);
     size_t prefix_bytes = strlen(l->prefix);
+    if (l->lists_folders)
+        return path[path_bytes - 1] == '/' && strcmp(path, l->after) > 0;
     if (path[path_bytes - 1] != '/')
         return strncmp(path, l->prefix, prefix_bytes) == 0 && strcmp(path, l->after) > 0;
     size_t common = path_bytes < prefix_bytes ? path_bytes : prefix_bytes;
     return strncmp(path, l->prefix, common) == 0 && strncmp(path, l->after, path_bytes) >= 0;
-}
-
-/* Keeps a name only if it is asked for: the log's folder may have a million. */
-static bool names_add(struct names *names, const char *path, const char *name, bool is_folder)
-{
-    if (names->count == names->room) {
-        size_t room = names->room == 0 ? 64 : 2 * names->room;
-        char **larger = realloc(names->names, room * sizeof *larger);
-        if (larger == NULL)
-            return false;
-        names->names = larger;
-        names->room = room;
-    }
-    char **added = &names->names[names->count];
-    if (asprintf(added, "%s%s%s", path, name, is_folder ? "/" : "") < 0)
-        return false;
-    if (is_wanted(names->listing, *added))
-        names->count++;
-    else
-        free(*added);
-    return true;
 }
 
 static bool is_folder(int fd, const struct dirent *entry)
@@ -542,32 +516,53 @@ static bool is_folder(int fd, const struct dirent *entry)
     return fstatat(fd, entry->d_name, &st, AT_SYMLINK_NOFOLLOW) == 0 && S_ISDIR(st.st_mode);
 }
 
-/* `path` is "" or ends with a slash. */
-static enum repository_err names_read(const struct listing *l, const char *path,
-                                      struct names *ret_names)
+/* Makes l->path that of an entry in the folder that its first folder_bytes name. False: the entry
+ * is not asked for, or cannot be an object's. */
+static bool entry_select(struct listing *l, size_t folder_bytes, int fd, const struct dirent *entry)
+{
+    size_t size = strlen(entry->d_name);
+    if (size > NAME_MAX || !repository_name_is_valid(entry->d_name))
+        return false;
+    size_t slash_bytes = is_folder(fd, entry);
+    if (folder_bytes + size + slash_bytes >= sizeof l->path)
+        return false;
+    memcpy(l->path + folder_bytes, entry->d_name, size);
+    memcpy(l->path + folder_bytes + size, slash_bytes > 0 ? "/" : "", slash_bytes + 1);
+    return is_wanted(l, l->path);
+}
+
+/* One pass over the folder l->path, which selects the smallest names from `from` on. */
+static enum repository_err batch_read(struct listing *l, const char *from, struct name_batch *batch)
 {
     struct file_repository *r = l->repository;
-    DIR *folder = folder_read(parent_open(r, path, WALK_EXISTING));
+    DIR *folder = folder_read(parent_open(r, l->path, WALK_EXISTING));
     if (folder == NULL)
-        return errno == ENOENT || errno == ENOTDIR ? REPOSITORY_OK : fail(r, "list", path);
-    bool ok = true;
-    errno = 0;
-    for (struct dirent *entry = readdir(folder); entry != NULL && ok; entry = readdir(folder)) {
-        if (repository_name_is_valid(entry->d_name))
-            ok = names_add(ret_names, path, entry->d_name, is_folder(dirfd(folder), entry));
-        ok = ok && ret_names->count <= REPOSITORY_LIST_OBJECTS_MAX;
-        errno = 0;
-    }
+        return errno == ENOENT || errno == ENOTDIR ? REPOSITORY_OK : fail(r, "list", l->path);
+    size_t folder_bytes = strlen(l->path);
+    size_t wanted = 0;
+    const char *name = l->path + folder_bytes;
     enum repository_err err = REPOSITORY_OK;
-    if (ret_names->count > REPOSITORY_LIST_OBJECTS_MAX)
-        err = repository_fail_long_list(&r->base, path);
-    else if (!ok)
-        err = repository_fail(&r->base, REPOSITORY_E_NOMEM, "out of memory for a list");
-    else if (errno != 0)
-        err = fail(r, "list", path);
+    bool ok = true;
+    while (ok && (err = repository_check_cancelled(&r->base)) == REPOSITORY_OK) {
+        errno = 0;
+        const struct dirent *entry = readdir(folder);
+        if (entry == NULL && errno != 0)
+            err = fail(r, "list", l->path);
+        if (entry == NULL)
+            break;
+        if (entry_select(l, folder_bytes, dirfd(folder), entry) && strcmp(name, from) >= 0) {
+            ok = name_batch_add(batch, name);
+            wanted++;
+        }
+        l->path[folder_bytes] = '\0';
+        if (++l->read_count > LIST_READS_MAX || wanted > REPOSITORY_LIST_OBJECTS_MAX) {
+            err = repository_fail_long_list(&r->base, l->path);
+            break;
+        }
+    }
     closedir(folder);
-    if (err == REPOSITORY_OK && ret_names->count > 0)
-        qsort(ret_names->names, ret_names->count, sizeof *ret_names->names, names_compare);
+    if (err == REPOSITORY_OK && !(ok && name_batch_sort(batch)))
+        err = repository_fail(&r->base, REPOSITORY_E_NOMEM, "out of memory for a list");
     return err;
 }
 
@@ -594,63 +589,70 @@ static void listing_parent_close(struct listing *l)
     l->parent_fd = -1;
 }
 
-/* Recursion ends with the length of a name. */
-static enum repository_err folder_visit(struct listing *l, const char *path)
+static enum repository_err folder_visit(struct listing *l, size_t free_bytes);
+
+/* Listing folders opens none of them, so one that is unreadable does not hide the others. */
+static enum repository_err entry_visit(struct listing *l, size_t free_bytes)
 {
-    if (strlen(path) >= REPOSITORY_NAME_BYTES_MAX)
-        return REPOSITORY_OK;
-    if (atomic_load(&l->repository->base.is_cancelled))
-        return repository_fail(&l->repository->base, REPOSITORY_E_CANCELLED, "%s",
-                               repository_strerror(REPOSITORY_E_CANCELLED));
+    enum repository_err err = repository_check_cancelled(&l->repository->base);
+    if (err != REPOSITORY_OK)
+        return err;
+    if (l->path[strlen(l->path) - 1] != '/')
+        return object_visit(l, l->path);
+    if (!l->lists_folders)
+        return folder_visit(l, free_bytes);
+    l->is_over = !l->visit(l->owner, &(struct repository_entry){ .name = l->path });
+    return REPOSITORY_OK;
+}
+
+/* Visits the folder l->path. Recursion ends with the length of a name. */
+static enum repository_err folder_visit(struct listing *l, size_t free_bytes)
+{
+    char from[NAME_BATCH_NAME_BYTES] = "";
+    size_t folder_bytes = strlen(l->path);
+    enum repository_err err;
     listing_parent_close(l);
-    struct names names = { .listing = l };
-    enum repository_err err = names_read(l, path, &names);
-    for (size_t i = 0; i < names.count && err == REPOSITORY_OK && !l->is_over; i++) {
-        const char *name = names.names[i];
-        err = name[strlen(name) - 1] == '/' ? folder_visit(l, name) : object_visit(l, name);
-    }
+    do {
+        struct name_batch batch = name_batch_begin(free_bytes / 2);
+        l->path[folder_bytes] = '\0';
+        err = batch_read(l, from, &batch);
+        size_t used = batch.next[0] != '\0' ? free_bytes / 2 : name_batch_bytes(&batch);
+        for (size_t i = 0; i < batch.count && err == REPOSITORY_OK && !l->is_over; i++) {
+            memcpy(l->path + folder_bytes, batch.sorted[i], strlen(batch.sorted[i]) + 1);
+            err = entry_visit(l, free_bytes > used ? free_bytes - used : 0);
+        }
+        memcpy(from, batch.next, sizeof from);
+        name_batch_done(&batch);
+    } while (err == REPOSITORY_OK && !l->is_over && from[0] != '\0');
     listing_parent_close(l);
-    names_done(&names);
     return err;
+}
+
+static enum repository_err listing_run(struct repository *repository, struct listing l)
+{
+    const char *slash = strrchr(l.prefix, '/');
+    memcpy(l.path, l.prefix, slash == NULL ? 0 : (size_t)(slash - l.prefix) + 1);
+    l.repository = (struct file_repository *)repository;
+    l.parent_fd = -1;
+    enum repository_err err = root_renew(l.repository);
+    return err == REPOSITORY_OK ? folder_visit(&l, LIST_BYTES_MAX) : err;
 }
 
 static enum repository_err file_list(struct repository *repository, const char *prefix,
                                      const char *after, repository_visit_fn *visit, void *owner)
 {
-    struct listing listing = {
-        .repository = (struct file_repository *)repository,
-        .prefix = prefix,
-        .after = after,
-        .visit = visit,
-        .owner = owner,
-        .parent_fd = -1,
-    };
-    char folder[REPOSITORY_NAME_BYTES_MAX];
-    const char *slash = strrchr(prefix, '/');
-    size_t size = slash == NULL ? 0 : (size_t)(slash - prefix) + 1;
-    memcpy(folder, prefix, size);
-    folder[size] = '\0';
-    enum repository_err err = root_renew(listing.repository);
-    return err == REPOSITORY_OK ? folder_visit(&listing, folder) : err;
+    const struct listing l = { .prefix = prefix, .after = after, .visit = visit, .owner = owner };
+    return listing_run(repository, l);
 }
 
-/* Opens none of the folders, so one that is unreadable does not hide the others. */
 static enum repository_err file_list_folders(struct repository *repository, const char *prefix,
-                                             repository_visit_fn *visit, void *owner)
+                                             const char *after, repository_visit_fn *visit,
+                                             void *owner)
 {
-    struct file_repository *r = (struct file_repository *)repository;
-    const struct listing listing = { .repository = r, .prefix = prefix, .after = "" };
-    struct names names = { .listing = &listing };
-    enum repository_err err = root_renew(r);
-    if (err == REPOSITORY_OK)
-        err = names_read(&listing, prefix, &names);
-    for (size_t i = 0; i < names.count && err == REPOSITORY_OK; i++) {
-        const struct repository_entry entry = { .name = names.names[i] };
-        if (entry.name[strlen(entry.name) - 1] == '/' && !visit(owner, &entry))
-            break;
-    }
-    names_done(&names);
-    return err;
+    const struct listing l = {
+        .prefix = prefix, .after = after, .visit = visit, .owner = owner, .lists_folders = true
+    };
+    return listing_run(repository, l);
 }
 
 /* ---- remove ---- */

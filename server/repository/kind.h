@@ -48,7 +48,7 @@ struct repository_kind {
                                 const char *after, repository_visit_fn *visit, void *owner);
     /* NULL: folders are derived from `list`. */
     enum repository_err (*list_folders)(struct repository *repository, const char *prefix,
-                                        repository_visit_fn *visit, void *owner);
+                                        const char *after, repository_visit_fn *visit, void *owner);
     /* Objects that cost as much to list as it costs to begin a new listing at any name. 0: a new
      * listing may cost as much as a whole one. */
     size_t list_page_objects;
@@ -67,6 +67,9 @@ enum repository_err repository_fail(struct repository *repository, enum reposito
 
 /* The same for a listing that exceeds REPOSITORY_LIST_OBJECTS_MAX. */
 enum repository_err repository_fail_long_list(struct repository *repository, const char *prefix);
+
+/* For long loops: fails with REPOSITORY_E_CANCELLED after repository_cancel. */
+enum repository_err repository_check_cancelled(struct repository *repository);
 
 /* Whether an object may have this name: segments of letters, digits and -_.+=, none of which begins
  * with a dot. */

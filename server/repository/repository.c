@@ -56,6 +56,14 @@ enum repository_err repository_fail_long_list(struct repository *repository, con
                            prefix, REPOSITORY_LIST_OBJECTS_MAX);
 }
 
+enum repository_err repository_check_cancelled(struct repository *repository)
+{
+    return atomic_load(&repository->is_cancelled)
+               ? repository_fail(repository, REPOSITORY_E_CANCELLED, "%s",
+                                 repository_strerror(REPOSITORY_E_CANCELLED))
+               : REPOSITORY_OK;
+}
+
 static bool is_name_byte(char c)
 {
     return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9') ||
@@ -137,9 +145,9 @@ void repository_cancel(struct repository *repository)
 
 static enum repository_err check(struct repository *repository, const char *name)
 {
-    if (atomic_load(&repository->is_cancelled))
-        return repository_fail(repository, REPOSITORY_E_CANCELLED, "%s",
-                               repository_strerror(REPOSITORY_E_CANCELLED));
+    enum repository_err err = repository_check_cancelled(repository);
+    if (err != REPOSITORY_OK)
+        return err;
     if (!repository_name_is_valid(name))
         return repository_fail(repository, REPOSITORY_E_NAME,
                                "\"%.200s\" cannot be the name of an object", name);
@@ -394,26 +402,29 @@ static bool on_folder_object(void *owner, const struct repository_entry *entry)
 }
 
 enum repository_err repository_list_folders(struct repository *repository, const char *prefix,
-                                            repository_visit_fn *visit, void *owner)
+                                            const char *after, repository_visit_fn *visit,
+                                            void *owner)
 {
     enum repository_err err = check(repository, "x");
     if (err != REPOSITORY_OK)
         return err;
     ASSERT(is_prefix(prefix) && (prefix[0] == '\0' || prefix[strlen(prefix) - 1] == '/'));
     if (repository->kind->list_folders != NULL)
-        return repository->kind->list_folders(repository, prefix, visit, owner);
+        return repository->kind->list_folders(repository, prefix, after, visit, owner);
     struct folder_list list = { .prefix_bytes = strlen(prefix),
                                 .objects_max = repository->kind->list_page_objects,
                                 .visit = visit,
                                 .owner = owner };
-    char after[REPOSITORY_NAME_BYTES_MAX] = "";
+    snprintf(list.folder, sizeof list.folder, "%s", after);
     for (size_t listed = 0; listed <= REPOSITORY_LIST_OBJECTS_MAX; listed += list.objects_max) {
+        char from[REPOSITORY_NAME_BYTES_MAX];
+        memcpy(from, list.folder, sizeof from);
+        if (from[0] != '\0')
+            from[strlen(from) - 1] = '0'; /* follows '/', and so all names in the folder */
         list.skips = false;
-        err = repository_list(repository, prefix, after, on_folder_object, &list);
+        err = repository_list(repository, prefix, from, on_folder_object, &list);
         if (err != REPOSITORY_OK || !list.skips)
             return err;
-        memcpy(after, list.folder, sizeof after);
-        after[strlen(after) - 1] = '0'; /* follows '/', and so all names in the folder */
     }
     return repository_fail_long_list(repository, prefix);
 }

@@ -11,9 +11,9 @@
  * Lifetime: open .. close; every put has ended before the close.
  * Thread:   one at a time per handle; several handles of one place may be in use at once. Every
  * call blocks, so the event loop uses them in jobs only. repository_cancel is for any thread.
- * Bounds:   memory is that of the caller's buffers, a few MiB for a put, and the names of one
- * folder or page for a list. Errors:   an enum, and repository_detail: one line that names the
- * object and says what to do. */
+ * Bounds:   memory is that of the caller's buffers, a few MiB for a put, and at most 33 MiB for
+ *           a list, whatever the repository holds.
+ * Errors:   an enum, and repository_detail: one line that names the object and says what to do. */
 #ifndef SERVER_REPOSITORY_REPOSITORY_H
 #define SERVER_REPOSITORY_REPOSITORY_H
 
@@ -146,10 +146,10 @@ enum repository_err repository_list(struct repository *repository, const char *p
 /* Visits the folders directly below `prefix`, which is "" or ends with a slash, in the same order
  * and under the same limit. Their names include the prefix and end with a slash; empty folders may
  * be among them. The cost is at most linear in the number of objects. After an error, the names
- * that were visited are valid but incomplete. */
+ * that were visited are valid but incomplete. `after` is "" or the name of such a folder. */
 enum repository_err repository_list_folders(struct repository *repository, const char *prefix,
-                                            repository_visit_fn *visit, void *owner)
-    __attribute__((warn_unused_result));
+                                            const char *after, repository_visit_fn *visit,
+                                            void *owner) __attribute__((warn_unused_result));
 
 /* Removing what is not there succeeds. After a power cut a removed object may be back. */
 enum repository_err repository_remove(struct repository *repository, const char *name)

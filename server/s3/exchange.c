@@ -5,7 +5,7 @@
 #include "base/buffer.h"
 #include "server/s3/curl.h"
 
-enum { CONNECT_MS = 10000, STALL_S = 15 };
+enum { CONNECT_MS = 10000, STALL_S = 15, HEADER_BYTES_MAX = 64 << 10 };
 
 struct exchange {
     const struct curl_library *curl;
@@ -14,6 +14,7 @@ struct exchange {
     char detail[CURL_ERROR_SIZE];
     /* During a run. */
     const struct exchange_request *request;
+    size_t header_bytes;
     struct buffer body;
     struct buffer error; /* in error_storage */
     uint8_t error_storage[EXCHANGE_ERROR_BYTES];
@@ -32,6 +33,15 @@ static size_t on_body(char *data, size_t one, size_t size, void *owner)
         return buffer_add(&e->body, bytes) ? size : 0;
     buffer_fill(&e->error, &bytes);
     return size;
+}
+
+/* libcurl keeps all headers of a response, and older versions have no limit (CVE-2023-38039). */
+static size_t on_header(char *data, size_t one, size_t size, void *owner)
+{
+    (void)data, (void)one;
+    struct exchange *e = owner;
+    e->header_bytes += size;
+    return e->header_bytes <= HEADER_BYTES_MAX ? size : 0;
 }
 
 /* Called at least once a second. Anything but 0 ends the transfer. */
@@ -59,6 +69,8 @@ static bool options_set(struct exchange *e, const struct exchange_options *optio
            curl->easy_setopt(handle, CURLOPT_LOW_SPEED_TIME, (long)STALL_S) == CURLE_OK &&
            curl->easy_setopt(handle, CURLOPT_WRITEFUNCTION, on_body) == CURLE_OK &&
            curl->easy_setopt(handle, CURLOPT_WRITEDATA, e) == CURLE_OK &&
+           curl->easy_setopt(handle, CURLOPT_HEADERFUNCTION, on_header) == CURLE_OK &&
+           curl->easy_setopt(handle, CURLOPT_HEADERDATA, e) == CURLE_OK &&
            curl->easy_setopt(handle, CURLOPT_NOPROGRESS, 0L) == CURLE_OK &&
            curl->easy_setopt(handle, CURLOPT_XFERINFOFUNCTION, on_progress) == CURLE_OK &&
            curl->easy_setopt(handle, CURLOPT_XFERINFODATA, e) == CURLE_OK &&
@@ -139,7 +151,7 @@ static enum exchange_err judge(const struct exchange *e, CURLcode result)
 {
     if (result == CURLE_OK)
         return EXCHANGE_OK;
-    if (e->body.has_overflowed)
+    if (e->body.has_overflowed || e->header_bytes > HEADER_BYTES_MAX)
         return EXCHANGE_E_TOO_LARGE;
     if (atomic_load(e->is_cancelled))
         return EXCHANGE_E_CANCELLED;
@@ -156,6 +168,7 @@ enum exchange_err exchange_run(struct exchange *e, const struct exchange_request
                                struct exchange_answer *ret_answer)
 {
     e->request = request;
+    e->header_bytes = 0;
     e->body = buffer_fixed(request->to, request->room);
     e->error = buffer_fixed(e->error_storage, sizeof e->error_storage);
     e->detail[0] = '\0';

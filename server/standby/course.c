@@ -117,7 +117,10 @@ static struct place_log unreadable_find(const struct catalog *c)
 static enum course_err file_find(struct repository *r, const struct line *line, struct raft_pos at,
                                  struct course *course, char *detail)
 {
-    struct catalog c = { .repository = r, .detail = detail, .line = *line };
+    struct catalog c = { .repository = r,
+                         .detail = detail,
+                         .line = *line,
+                         .window = catalog_window_from(at.index + 1) };
     struct segment head = { 0 };
     if (!catalog_log_list(&c)) {
         catalog_done(&c);

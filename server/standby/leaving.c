@@ -91,7 +91,10 @@ bool leaving_end(struct leaving *l, uint64_t now_ms)
 /* Others of this cluster may put the same entries at the same time. */
 static bool rest_save(struct leaving *l, struct repository *r, char *detail)
 {
-    struct catalog c = { .repository = r, .detail = detail, .line = { .place = l->line } };
+    struct catalog c = { .repository = r,
+                         .detail = detail,
+                         .line = { .place = l->line },
+                         .window = catalog_window_from(l->next_index) };
     bool ok = catalog_log_list(&c);
     struct segment last = c.last;
     last.line = l->line;

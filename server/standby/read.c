@@ -40,7 +40,7 @@ static struct raft_pos newest_base_find(const struct standby *s)
     char cluster[17];
     char ignored[BACKUP_DETAIL_BYTES];
     snprintf(cluster, sizeof cluster, "%016" PRIx64, s->cluster_id);
-    if (catalog_open(&c, s->repository, cluster, "", ignored))
+    if (catalog_open_newest(&c, s->repository, cluster, ignored))
         pos = c.bases[c.base_count - 1].pos;
     catalog_done(&c);
     return pos;

@@ -47,7 +47,7 @@ static void echo_note(const char *request)
 
 static void answer_write(int fd, const struct http_step *step)
 {
-    char head[1024];
+    static char head[128 << 10];
     const char *body = step->body != NULL ? step->body : "";
     if (step->answer == NULL)
         return;

@@ -6,6 +6,7 @@
 #include <dirent.h>
 #include <fcntl.h>
 #include <ftw.h>
+#include <malloc.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/stat.h>
@@ -456,4 +457,79 @@ Test(repository, reading_a_fifo_does_not_block, .timeout = 30)
     cr_assert_eq(mkfifo("inside/fifo", 0600), 0);
     cr_assert_eq(repository_get(repository, "fifo", 0, &byte, 1, &got), REPOSITORY_E_ABSENT);
     cr_assert_eq(repository_get(repository, "fifo/x", 0, &byte, 1, &got), REPOSITORY_E_ABSENT);
+}
+
+enum { CROWD = 100000 };
+
+struct crowd {
+    size_t count;
+    size_t heap_bytes; /* at the first name */
+    bool cancels;
+};
+
+static size_t heap_bytes(void)
+{
+    struct mallinfo2 heap = mallinfo2();
+    return heap.uordblks + heap.hblkhd;
+}
+
+static bool on_crowd(void *owner, const struct repository_entry *entry)
+{
+    struct crowd *crowd = owner;
+    (void)entry;
+    if (crowd->count++ == 0)
+        crowd->heap_bytes = heap_bytes();
+    if (crowd->cancels)
+        repository_cancel(repository);
+    return true;
+}
+
+Test(repository, slow_a_huge_folder_is_listed_in_bounded_memory)
+{
+    char path[512], name[256], first[256];
+    struct crowd all = { 0 }, cancelled = { .cancels = true };
+    snprintf(url, sizeof url, "file://%s", root);
+    repository = repository_again();
+    snprintf(path, sizeof path, "%s/%0250d", root, 0);
+    cr_assert_eq(mkdir(path, 0700), 0);
+    int fd = open(path, O_RDONLY | O_DIRECTORY);
+    bool ok = true;
+    for (int i = 0; i < CROWD && ok; i++) {
+        snprintf(name, sizeof name, "%0250d", i);
+        if (i % 1000 == 0)
+            memcpy(first, name, sizeof first);
+        ok = (i % 1000 == 0 ? mknodat(fd, name, S_IFREG | 0600, 0)
+                            : linkat(fd, first, fd, name, 0)) == 0;
+    }
+    cr_assert(ok);
+    close(fd);
+    size_t before = heap_bytes();
+    cr_assert_eq(repository_list(repository, "", "", on_crowd, &all), REPOSITORY_OK);
+    cr_assert_eq(all.count, CROWD);
+    cr_assert_leq(all.heap_bytes, before + (33 << 20));
+    cr_assert_eq(repository_list(repository, "", "", on_crowd, &cancelled), REPOSITORY_E_CANCELLED);
+    cr_assert_eq(cancelled.count, 1);
+}
+
+static bool on_first_folder(void *owner, const struct repository_entry *entry)
+{
+    memcpy(owner, entry->name, strlen(entry->name) + 1);
+    return false;
+}
+
+Test(repository, a_listing_of_folders_can_be_resumed)
+{
+    static const char *const folders[] = { "", "p/a-/", "p/a/", "p/a0/", "" };
+    while (next_kind()) {
+        cr_assert_eq(put("p/a-/x", REPOSITORY_IF_ABSENT, "x"), REPOSITORY_OK);
+        cr_assert_eq(put("p/a/x", REPOSITORY_IF_ABSENT, "x"), REPOSITORY_OK);
+        cr_assert_eq(put("p/a0/x", REPOSITORY_IF_ABSENT, "x"), REPOSITORY_OK);
+        for (size_t i = 0; i < 4; i++) {
+            char name[REPOSITORY_NAME_BYTES_MAX] = "";
+            cr_assert_eq(
+                repository_list_folders(repository, "p/", folders[i], on_first_folder, name),
+                REPOSITORY_OK);
+            cr_assert_str_eq(name, folders[i + 1]);
+        }
+    }
 }

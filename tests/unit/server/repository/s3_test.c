@@ -268,3 +268,15 @@ Test(repository_s3, says_that_an_object_is_locked)
         end();
     }
 }
+
+Test(repository_s3, the_headers_of_a_response_are_limited)
+{
+    static char head[70 << 10] = "200 OK";
+    for (size_t at = strlen(head); at + 1024 < sizeof head;)
+        at += (size_t)snprintf(head + at, sizeof head - at, "\r\nx: %01000d", 0);
+    static const struct http_step steps[] = { { .expected = { "PUT" }, .answer = head },
+                                              { .expected = { 0 } } };
+    begin(steps);
+    cr_assert_eq(put(), REPOSITORY_E_IO, "%s", repository_detail(repository));
+    end();
+}
