@@ -43,6 +43,8 @@ enum {
      * four, so flushes, the audit log and reads for peers never queue behind them. */
     COLD_THREADS = COLD_JOBS_MAX + SERVICE_LEASE_CHECKS_MAX + TOUCHED_JOBS_MAX + 4,
     GREET_THREADS = 2,
+    STANDBY_THREADS =
+        2,            /* a standby's repository job, and its calls to the other initial members */
     AWAY_THREADS = 2, /* an archive's log, and its base */
     PASSWORD_THREADS = 2,
     RECV_BUFFERS = 512,
@@ -308,11 +310,12 @@ static enum loop_engine_choice engine_of(const char *name)
     return strcmp(name, "epoll") == 0 ? LOOP_ENGINE_EPOLL : LOOP_ENGINE_AUTO;
 }
 
-/* A repository that does not answer must not hold up another. */
+/* A repository that does not answer must not hold up another, nor a promotion. */
 static uint32_t away_threads(const struct options *o)
 {
     uint32_t archives = (uint32_t)o->backup_repositories.count;
-    return archives > 1 ? archives * AWAY_THREADS : AWAY_THREADS;
+    return (archives > 1 ? archives : 1) * AWAY_THREADS +
+           (o->standby_of[0] != '\0' ? STANDBY_THREADS : 0);
 }
 
 static enum exit_code open_loop(struct main *m)
@@ -387,13 +390,44 @@ static void forbid_dumps(const struct options *o)
         IGNORE(prctl(PR_SET_DUMPABLE, 0, 0, 0, 0) != 0, "it takes 0 everywhere");
 }
 
+static void on_stop_while_seeding(int signal_number)
+{
+    (void)signal_number;
+    _exit(EXIT_CODE_OK);
+}
+
+/* The repository decides how long a copy takes, and no event loop reads signals meanwhile. So they
+ * end the process at once; the next start removes the unfinished copy (directory.h). */
+static void seed_signals_allow(bool is_allowed)
+{
+    static const int numbers[] = { SIGTERM, SIGINT };
+    sigset_t set;
+    sigemptyset(&set);
+    for (size_t i = 0; i < sizeof numbers / sizeof numbers[0]; i++) {
+        sigaddset(&set, numbers[i]);
+        IGNORE(signal(numbers[i], on_stop_while_seeding) == SIG_ERR, "the number is valid");
+    }
+    IGNORE(sigprocmask(is_allowed ? SIG_UNBLOCK : SIG_BLOCK, &set, NULL) != 0, "so is the set");
+}
+
+static bool fork_prepare(struct main *m, const struct seed_options *seed, char *why)
+{
+    struct io *io = loop_io(m->loop);
+    seed_signals_allow(true);
+    bool ok = seed_fork(seed, m->options.fork_at, io->ops->wall_ms(io), why);
+    seed_signals_allow(false);
+    return ok;
+}
+
 /* Waits while there is nothing to follow yet. */
 static bool seed_standby_wait(struct main *m, const struct seed_options *seed, char *why)
 {
     bool ok = false;
     bool is_early = true;
     for (bool is_first = true; is_early && !m->is_stopping; is_first = false) {
+        seed_signals_allow(true);
         ok = seed_standby(seed, &is_early, why);
+        seed_signals_allow(false);
         if (is_early && is_first)
             LOG_WARNF("there is nothing to follow yet; this standby waits", log_text("why", why));
         m->is_stopping = is_early && !rest(m, SEED_AGAIN_MS);
@@ -414,7 +448,6 @@ static enum exit_code seed_copy(struct main *m, char *detail)
     const struct options *flags = &m->options;
     char why[BACKUP_DETAIL_BYTES] = "";
     struct backup_keys keys = { 0 };
-    struct io *io = loop_io(m->loop);
     bool is_fork = flags->fork_of[0] != '\0';
     bool has_keys = flags->backup_keys[0] != '\0';
     if (!is_fork && flags->standby_of[0] == '\0')
@@ -425,8 +458,7 @@ static enum exit_code seed_copy(struct main *m, char *detail)
                                        .data_dir = flags->data_dir,
                                        .encryption_key = flags->encryption_key };
     if (backup_keys_load(&keys, flags, why) &&
-        (is_fork ? seed_fork(&seed, flags->fork_at, io->ops->wall_ms(io), why)
-                 : standby_prepare(m, &seed, why)))
+        (is_fork ? fork_prepare(m, &seed, why) : standby_prepare(m, &seed, why)))
         return EXIT_CODE_OK;
     snprintf(detail, DAEMON_DETAIL_BYTES, "%s: %.480s", is_fork ? "--fork-of" : "--standby-of",
              why);
