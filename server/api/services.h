@@ -215,6 +215,7 @@ void service_cluster_member_update(struct api_call *call, const ProtobufCMessage
 void service_cluster_member_promote(struct api_call *call, const ProtobufCMessage *request);
 void service_operations_member_replace(struct api_call *call, const ProtobufCMessage *request);
 void service_operations_replay(struct api_call *call, const ProtobufCMessage *request);
+void service_operations_log_position(struct api_call *call, const ProtobufCMessage *request);
 void service_operations_maintenance(struct api_call *call, const ProtobufCMessage *request);
 void service_operations_standby(struct api_call *call, const ProtobufCMessage *request);
 void service_operations_finish_upgrade(struct api_call *call, const ProtobufCMessage *request);

@@ -172,10 +172,10 @@ static bool is_alarm(const struct mark *mark)
 
 /* A name that is occupied by anything but an alarm is passed over for the next one. */
 static void mark_before(struct guard *g, struct repository *r, const struct base *base,
-                        int64_t revision)
+                        int64_t revision, uint64_t index)
 {
     char why[STORED_DETAIL_BYTES];
-    struct mark mark = { .revision = revision, .made_ms = base->wall_ms };
+    struct mark mark = { .revision = revision, .index = index, .made_ms = base->wall_ms };
     guard_describe(&g->finding, mark.reason);
     g->marked_revision = revision;
     for (int64_t i = 0; i <= MARKS_MAX; i++) {
@@ -207,7 +207,7 @@ bool guard_end(struct guard *g, struct repository *r, const struct base *base,
         g->finding = profile_compare(before, g->profile);
         profile_learn(before, g->profile);
         if (g->finding.verdict != PROFILE_ORDINARY)
-            mark_before(g, r, base, revision);
+            mark_before(g, r, base, revision, previous.pos.index);
     }
     free(before);
     bool ok = profile_put(g->profile, r, &keys, base);

@@ -52,6 +52,7 @@ bool moment_follows(const struct moment *moment, const struct base *base)
     case MOMENT_REVISION:
         return base->revision <= moment->revision;
     case MOMENT_ENTRY:
+    case MOMENT_RESTORE_POINT:
         return base->pos.index <= moment->index;
     }
     return false;
@@ -73,6 +74,8 @@ bool moment_line_find(struct moment *moment, struct catalog *c)
     if (moment->kind != MOMENT_LATEST &&
         strcmp(c->first_newer.parent.text, place_line_text(&c->line.place).text) == 0)
         fork_note(moment, &c->first_newer);
+    if (moment->kind == MOMENT_RESTORE_POINT)
+        return true; /* on another timeline, its index would name another entry */
     while (found && !c->is_chosen && !moment_follows(moment, &c->bases[0])) {
         struct line child;
         if (stored_line(c->repository, &c->line.place, &child, c->detail) != STORED_OK ||
@@ -84,11 +87,10 @@ bool moment_line_find(struct moment *moment, struct catalog *c)
 }
 
 /* Reads only the named mark, so that a damaged one with another name does no harm. */
-static bool mark_look(const char *name, const struct catalog *c, int64_t *ret_revision)
+static bool mark_look(const char *name, const struct catalog *c, struct moment *moment)
 {
     struct mark mark = { .is_genuine = false };
     char why[STORED_DETAIL_BYTES];
-    *ret_revision = 0;
     if (strlen(name) >= sizeof mark.name)
         return true;
     memcpy(mark.name, name, strlen(name) + 1);
@@ -96,7 +98,10 @@ static bool mark_look(const char *name, const struct catalog *c, int64_t *ret_re
     if (err == STORED_ABSENT ||
         (err == STORED_OK && mark_is_overridden(c->repository, &c->line.place, &mark)))
         return true;
-    *ret_revision = mark.revision;
+    *moment = (struct moment){ .kind = mark.index > 0 ? MOMENT_RESTORE_POINT : MOMENT_REVISION,
+                               .revision = mark.revision,
+                               .index = mark.index,
+                               .is_unsigned = !mark.is_genuine };
     return err == STORED_OK || backup_fail(c->detail, "%s", why);
 }
 
@@ -106,7 +111,7 @@ bool moment_mark_find(const char *name, struct catalog *c, struct moment *ret_mo
     bool found = true;
     *ret_moment = (struct moment){ .kind = MOMENT_REVISION };
     while (found && ret_moment->revision == 0)
-        if (!mark_look(name, c, &ret_moment->revision) ||
+        if (!mark_look(name, c, ret_moment) ||
             (ret_moment->revision == 0 && !catalog_go_back_any(c, &index, &found)))
             return false;
     if (found && c->base_count == 0)

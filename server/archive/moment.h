@@ -8,7 +8,15 @@
 #include "base/log.h"
 #include "server/archive/catalog.h"
 
-enum moment_kind { MOMENT_LATEST, MOMENT_TIME, MOMENT_REVISION, MOMENT_ENTRY };
+enum moment_kind {
+    MOMENT_LATEST,
+    MOMENT_TIME,
+    MOMENT_REVISION,
+    MOMENT_ENTRY,
+    /* An entry of the catalog's timeline. A replay fails unless it reaches the entry, and has the
+     * revision there. */
+    MOMENT_RESTORE_POINT,
+};
 
 struct moment {
     enum moment_kind kind;
@@ -18,6 +26,7 @@ struct moment {
     /* Nonzero: a child timeline takes over after this entry, so a replay of the parent fails
      * unless it reaches the target by then (play.h). */
     uint64_t fork_index;
+    bool is_unsigned; /* it comes from a restore point that is not genuine (mark.h) */
 };
 
 enum { MOMENT_TEXT_BYTES = LOG_TIME_BYTES };

@@ -72,6 +72,13 @@ static const char *window_text(const struct catalog *c, char text[WINDOW_TEXT_BY
     return text;
 }
 
+static bool is_after_end(const struct moment *moment, const struct catalog_end *end)
+{
+    if (moment->kind == MOMENT_RESTORE_POINT)
+        return moment->index > end->index;
+    return moment->kind == MOMENT_REVISION && end->revision > 0 && moment->revision > end->revision;
+}
+
 bool plan_make(const struct catalog *c, const struct moment *moment, struct plan *ret_plan,
                char detail[BACKUP_DETAIL_BYTES])
 {
@@ -80,8 +87,7 @@ bool plan_make(const struct catalog *c, const struct moment *moment, struct plan
     for (size_t i = 0; i < c->base_count && moment_follows(moment, &c->bases[i]); i++)
         if (moment->fork_index == 0 || c->bases[i].pos.index <= moment->fork_index)
             plan.base = &c->bases[i];
-    if (plan.base == NULL || (moment->kind == MOMENT_REVISION && plan.end.revision > 0 &&
-                              moment->revision > plan.end.revision))
+    if (plan.base == NULL || is_after_end(moment, &plan.end))
         return backup_fail(detail, "the archive does not reach there: %s", window_text(c, window));
     size_t i = catalog_find(c, plan.base->pos.index + 1);
     for (i = i < c->segment_count ? i : 0; i < c->segment_count; i++)
@@ -96,7 +102,8 @@ bool plan_check_timeline(const struct catalog *c, const struct moment *moment,
     char time[MOMENT_TEXT_BYTES];
     struct line newer, present;
     bool is_abandoned = false;
-    if (moment->kind == MOMENT_REVISION || c->newer.name[0] == '\0')
+    if (moment->kind == MOMENT_REVISION || moment->kind == MOMENT_RESTORE_POINT ||
+        c->newer.name[0] == '\0')
         return true;
     if (stored_line(c->repository, &c->newer, &newer, detail) != STORED_OK)
         return false;
@@ -253,6 +260,7 @@ static bool is_behind_moment(const struct play *p, const struct entry_header *he
     case MOMENT_REVISION:
         return replay_state(p->replay)->revision >= moment->revision;
     case MOMENT_ENTRY:
+    case MOMENT_RESTORE_POINT:
         return header->pos.index > moment->index;
     }
     return true;
@@ -363,7 +371,8 @@ static bool moment_is_reached(const struct play *p)
     const struct moment *moment = &p->options->moment;
     const struct machine_state *state = replay_state(p->replay);
     return (moment->kind == MOMENT_REVISION && state->revision >= moment->revision) ||
-           (moment->kind == MOMENT_ENTRY && state->applied.index >= moment->index);
+           ((moment->kind == MOMENT_ENTRY || moment->kind == MOMENT_RESTORE_POINT) &&
+            state->applied.index >= moment->index);
 }
 
 static bool segment_play(struct play *p, const struct segment *segment, struct slice entries)
@@ -479,6 +488,14 @@ static bool end_check(struct play *p)
     uint64_t known_index = p->options->catalog->known_index;
     if (moment->kind == MOMENT_REVISION && state->revision < moment->revision)
         return backup_fail(p->detail, "the archive ends at revision %" PRId64, state->revision);
+    if (moment->kind == MOMENT_RESTORE_POINT && !moment_is_reached(p) && !p->is_over)
+        return fail_with_rest(p, "the log ends before the restore point");
+    if (moment->kind == MOMENT_RESTORE_POINT && moment_is_reached(p) &&
+        state->revision != moment->revision)
+        return backup_fail(p->detail,
+                           "the restore point was made on another timeline: it has revision "
+                           "%" PRId64 ", but the archive has revision %" PRId64 " at its entry",
+                           moment->revision, state->revision);
     if (p->is_over || moment_is_reached(p) || state->applied.index >= known_index)
         return true;
     snprintf(what, sizeof what,

@@ -112,6 +112,9 @@ static bool mark_place(struct prune *p, const struct mark *mark, uint64_t *ret_i
 {
     const struct catalog *c = p->catalog;
     size_t i = c->base_count;
+    *ret_index = mark->index;
+    if (mark->index > 0)
+        return true;
     while (i > 0 && c->bases[i - 1].revision > mark->revision)
         i--;
     *ret_index = i > 0 ? c->bases[i - 1].pos.index : 0;

@@ -1,5 +1,7 @@
 #include "server/archive/seed.h"
 
+#include <inttypes.h>
+
 #include "rpc/loop/loop.h"
 #include "server/archive/crew.h"
 #include "server/archive/fallback.h"
@@ -29,7 +31,9 @@ static bool repository_begin(struct seed *s)
 
 static bool catalog_begin(struct seed *s)
 {
-    return catalog_open(&s->catalog, s->handles[0], s->options->cluster, "", s->detail);
+    const char *cluster = s->options->cluster;
+    return s->is_fork ? catalog_open(&s->catalog, s->handles[0], cluster, "", s->detail)
+                      : catalog_open_newest(&s->catalog, s->handles[0], cluster, s->detail);
 }
 
 static void on_warning(void *owner, const char *text)
@@ -107,15 +111,21 @@ bool seed_standby(const struct seed_options *options, bool *ret_is_early,
     return ok;
 }
 
-/* What is no moment may be the name of a mark. */
+/* Text that is not a recovery target may name a restore point. A fork enforces the users and roles
+ * of its target and starts unattended, so the repository's writer must not be able to choose it. */
 static bool moment_find(struct seed *s, const char *text, uint64_t now_ms,
                         struct moment *ret_moment)
 {
     char why[BACKUP_DETAIL_BYTES];
-    return moment_parse(text, now_ms, ret_moment, why)
-               ? moment_line_find(ret_moment, &s->catalog)
-               : moment_mark_find(text, &s->catalog, ret_moment) ||
-                     backup_fail(s->detail, "%s", why);
+    if (moment_parse(text, now_ms, ret_moment, why))
+        return moment_line_find(ret_moment, &s->catalog);
+    if (!moment_mark_find(text, &s->catalog, ret_moment))
+        return backup_fail(s->detail, "%s", why);
+    return !ret_moment->is_unsigned ||
+           backup_fail(s->detail,
+                       "restore point %.64s is not signed by this cluster: if you mean revision "
+                       "%" PRId64 ", pass that number to --fork-at",
+                       text, ret_moment->revision);
 }
 
 bool seed_fork(const struct seed_options *options, const char *text, uint64_t now_ms,

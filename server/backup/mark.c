@@ -26,6 +26,7 @@ enum stored_err mark_put(struct repository *r, const struct place_line *line,
     m.line = (char *)(uintptr_t)line->name; /* packing only reads the texts */
     m.name = (char *)(uintptr_t)mark->name;
     m.revision = mark->revision;
+    m.index = mark->index;
     m.made_ms = mark->made_ms;
     m.reason = (char *)(uintptr_t)mark->reason;
     head.object_case = HOLDFASTPB__ARCHIVE_OBJECT__OBJECT_MARK;
@@ -88,6 +89,7 @@ enum stored_err mark_read(struct repository *r, const struct place_line *line, s
                        head->mark->cluster_id == line->cluster_id &&
                        strcmp(head->mark->line, line->name) == 0;
     mark->revision = head->mark->revision;
+    mark->index = head->mark->index;
     mark->made_ms = head->mark->made_ms;
     snprintf(mark->reason, sizeof mark->reason, "%s", head->mark->reason);
     repository_text_sanitize(mark->reason);

@@ -1,7 +1,7 @@
 /* mark.h: a moment with a name, which stays restorable after the log around it has been removed.
  *
  * Anybody who may write to the repository may set one: a mark only makes more stay. So marks count
- * without a signature, too. A restore to such a mark warns.
+ * without a signature, too. A restore to such a mark warns, and a fork refuses it.
  *
  * Thread:   that of the repository's handle; blocks.
  * Errors:   as in stored.h, and one line in `detail`. */
@@ -18,6 +18,9 @@ struct mark {
     uint64_t made_ms;
     char reason[MARK_REASON_BYTES]; /* only the guard gives one */
     bool is_genuine; /* when read: made for this place, and signed if the keys know a signer */
+    /* Of the last log entry that it includes. A revision alone leaves out later changes of users,
+     * roles and leases. 0: the operator has named a revision. */
+    uint64_t index;
 };
 
 /* STORED_DAMAGED: the line has another mark of this name. */

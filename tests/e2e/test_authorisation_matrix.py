@@ -107,6 +107,7 @@ CASES = {
     "ServerReflection/ServerReflectionInfo": [({"list_services": "*"}, ANYBODY)],
     "Operations/ClusterState": FOR_ROOT,
     "Operations/FinishUpgrade": FOR_ROOT,
+    "Operations/LogPosition": FOR_USERS,
     "Operations/Maintenance": [({"id": 1}, ROOT)],
     "Operations/MemberFigures": FOR_USERS,
     "Operations/MemberReplace": FOR_ROOT,

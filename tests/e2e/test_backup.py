@@ -385,6 +385,50 @@ def test_marks_of_strangers(saved, backup):
         assert ("is not signed by this cluster" in said) == (name != "signed")
 
 
+def fork_at(saved, backup, target):
+    return Node("fork", saved.directory, *free_ports(2),
+                ["--fork-of", backup.url, "--backup-keys", str(backup.recovery), "--fork-at", target])
+
+
+def test_a_restore_point_includes_changes_of_users(saved, backup):
+    for words in ["user add root:secret", "user grant-role root root", "auth enable"]:
+        holdfastctl(saved.endpoints, *words.split())
+    backup.ctl("backup", "mark", "m", "--endpoints", saved.endpoints, "--user", "root:secret",
+               keys=backup.members)
+    wait_until(lambda: "Works" in backup.ctl("backup", "drill", "--mark", "m", check=False))
+    fork = fork_at(saved, backup, "m")
+    try:
+        read = holdfastctl(fork.start().wait_ready().endpoint, "get", "app/name", check=False)
+        assert b"user name is empty" in read.stderr
+    finally:
+        fork.kill()
+
+
+def test_a_fork_refuses_an_unsigned_restore_point(saved, backup):
+    backup.ctl("backup", "mark", "unsigned", "--revision", "2")
+    fork = fork_at(saved, backup, "unsigned").start()
+    try:
+        assert fork.process.wait(60) != 0
+    finally:
+        fork.kill()
+    assert "restore point unsigned is not signed by this cluster" in fork.log
+
+
+@pytest.mark.parametrize("flag", ["--fork-of", "--standby-of"])
+def test_a_slow_repository_does_not_delay_stopping_the_first_copy(tmp_path, flag):
+    script, called = tmp_path / "store", tmp_path / "called"
+    script.write_text(f"touch {called}; while echo waiting >&2; do sleep 0.1; done")
+    url = f"exec:sh {script}"
+    archive = ["--backup-repository", url] if flag == "--standby-of" else []
+    node = Node("copy", str(tmp_path), *free_ports(2), [flag, url, *archive]).start()
+    try:
+        wait_until(called.exists)
+        node.process.terminate()
+        assert node.process.wait(60) == 0
+    finally:
+        node.kill()
+
+
 def test_a_forged_backup_is_not_accepted(saved, backup, tmp_path):
     """The forger knows the public key to which the backup is encrypted, and signs with another key."""
     def keys_file(name, *lines):

@@ -4,24 +4,32 @@
 #include <inttypes.h>
 #include <sys/time.h>
 
+#include "operations.pb-c.h"
 #include "server/archive/guard.h"
 #include "tools/backup/commands.h"
 #include "tools/recover/services.h"
 #include "tools/recover/source.h"
 
-/* The revision that the cluster has now. */
-static bool revision_ask(const struct source *s, int64_t *ret_revision, struct ctl_error *ret_error)
+static const struct client_method log_position = {
+    .path = "/holdfastpb.Operations/LogPosition",
+    .response = &holdfastpb__log_position_response__descriptor,
+    .reads_only = true,
+};
+
+/* Sets the restore point to the cluster's current position. */
+static bool position_fetch(const struct source *s, struct mark *mark, struct ctl_error *ret_error)
 {
-    Etcdserverpb__RangeRequest request = ETCDSERVERPB__RANGE_REQUEST__INIT;
+    Holdfastpb__LogPositionRequest request = HOLDFASTPB__LOG_POSITION_REQUEST__INIT;
     ProtobufCMessage *message;
-    request.key = ctl_pb_of_slice(slice_of("\0", 1));
-    request.count_only = true;
-    if (!ctl_call(s->ctl, &client_kv_range, &request.base, &message, ret_error))
+    if (!ctl_call(s->ctl, &log_position, &request.base, &message, ret_error))
         return false;
-    const Etcdserverpb__RangeResponse *response = (const Etcdserverpb__RangeResponse *)message;
+    const Holdfastpb__LogPositionResponse *response =
+        (const Holdfastpb__LogPositionResponse *)message;
     bool ok = source_cluster_check(s, response->header, ret_error);
-    if (ok)
-        *ret_revision = response->header->revision;
+    if (ok) {
+        mark->revision = response->header->revision;
+        mark->index = response->index;
+    }
     protobuf_c_message_free_unpacked(message, NULL);
     return ok;
 }
@@ -81,7 +89,7 @@ static bool moment_take(const struct source *s, struct mark *mark, struct ctl_er
     if (gettimeofday(&now, NULL) != 0)
         return ctl_fail(ret_error, CTL_EXIT_ERROR, "this machine has no clock");
     mark->made_ms = (uint64_t)now.tv_sec * 1000;
-    return mark->revision > 0 || revision_ask(s, &mark->revision, ret_error);
+    return mark->revision > 0 || position_fetch(s, mark, ret_error);
 }
 
 static bool mark(struct source *s, const struct mark *mark, struct ctl_error *ret_error)

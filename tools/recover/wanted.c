@@ -4,7 +4,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "server/backup/mark.h"
 #include "tools/cli/text.h"
 #include "tools/recover/before_delete.h"
 
@@ -27,17 +26,13 @@ bool wanted_is_named(const struct ctl *ctl)
 static bool mark_find(struct source *s, const char *name, struct moment *ret_moment,
                       struct ctl_error *ret_error)
 {
-    struct mark mark;
-    snprintf(mark.name, sizeof mark.name, "%s", name);
-    if (!moment_mark_find(name, &s->catalog, ret_moment) ||
-        mark_read(s->repository, &s->catalog.line.place, &mark, s->detail) != STORED_OK)
+    if (!moment_mark_find(name, &s->catalog, ret_moment))
         return ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", s->detail);
-    ret_moment->revision = mark.revision;
-    if (!mark.is_genuine)
+    if (ret_moment->is_unsigned)
         fprintf(s->ctl->errors,
                 "Warning: the mark %s is not signed by this cluster: check that you mean revision "
                 "%" PRId64 "\n",
-                name, mark.revision);
+                name, ret_moment->revision);
     return true;
 }
 
@@ -70,7 +65,7 @@ static void moment_print(FILE *out, const struct plan *plan)
 {
     char time[MOMENT_TEXT_BYTES];
     const struct moment *moment = &plan->moment;
-    if (moment->kind == MOMENT_REVISION)
+    if (moment->kind == MOMENT_REVISION || moment->kind == MOMENT_RESTORE_POINT)
         fprintf(out, "Until     revision %" PRId64 "\n", moment->revision);
     else if (moment->kind == MOMENT_TIME && moment->wall_ms < plan->end.wall_ms)
         fprintf(out, "Until     %s\n", moment_time_text(moment->wall_ms, time));

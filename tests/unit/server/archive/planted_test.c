@@ -341,3 +341,33 @@ Test(planted, a_timeline_without_a_base_backup_does_not_hide_older_marks)
     cr_assert_not(catalog_go_back(&catalog, &index, &found));
     cr_assert_not_null(strstr(catalog.detail, "--line"), "%s", catalog.detail);
 }
+
+Test(planted, a_restore_point_is_not_restored_without_its_last_entries)
+{
+    struct moment moment;
+    struct plan plan;
+    const struct mark mark = { .name = "m", .revision = 40, .index = 41 };
+    cr_assert_eq(mark_put(rig.repository, &rig.line, &mark, why), STORED_OK);
+    archive_rig_catalog(&rig, &catalog);
+    cr_assert(moment_mark_find("m", &catalog, &moment));
+    cr_assert_not(plan_make(&catalog, &moment, &plan, why));
+}
+
+Test(planted, a_window_bounds_the_catalog_of_a_long_log)
+{
+    struct place_log file;
+    struct segment head;
+    for (int i = 0; i < 40; i++)
+        archive_rig_log(&rig, 1, 1000);
+    archive_rig_catalog(&rig, &catalog);
+    catalog.window = (struct catalog_window){ .from_index = 75, .files_max = 16 };
+    cr_assert(catalog_log_list(&catalog), "%s", catalog.detail);
+    cr_assert_leq(catalog.segment_count, 16);
+    cr_assert_eq(catalog.last.last.index, 80);
+    cr_assert_eq(catalog_log_locate(&catalog, 75, &file, &head), STORED_OK);
+    cr_assert_eq(file.first_index, 75);
+    for (uint64_t index = 100; index < 116; index++)
+        plant(place_segment(&rig.line, index));
+    cr_assert_not(catalog_log_list(&catalog));
+    cr_assert_not_null(strstr(catalog.detail, "too many files"), "%s", catalog.detail);
+}

@@ -89,6 +89,16 @@ Test(prune, keeps_what_restores_a_mark)
     expect("log", "22.seg 82.seg 92.seg ");
 }
 
+Test(prune, keeps_the_entries_between_a_marks_revision_and_its_index)
+{
+    const struct mark mark = { .name = "users", .revision = 21, .index = 35 };
+    char detail[STORED_DETAIL_BYTES] = "";
+    cr_assert_eq(mark_put(rig.repository, &rig.line, &mark, detail), STORED_OK, "%s", detail);
+    prune(0, 99 * DAY_MS, false);
+    expect("base", BASE("21", "00000000000003fd") BASE("81", "0000000000000439"));
+    expect("log", "22.seg 32.seg 82.seg 92.seg ");
+}
+
 /* Then the mark may be anywhere before the next state. */
 Test(prune, keeps_what_restores_a_mark_in_a_log_without_revisions)
 {
@@ -186,8 +196,8 @@ static const char *attempt(struct prune_options options)
 
 Test(prune, an_alarm_stops_it_until_somebody_accepts_it)
 {
-    static const struct mark found[] = { { "before-41", 21, 0, "app/ is gone", false },
-                                         { "before-101", 81, 0, "web/ is gone", false } };
+    static const struct mark found[] = { { "before-41", 21, 0, "app/ is gone", false, 0 },
+                                         { "before-101", 81, 0, "web/ is gone", false, 0 } };
     const struct prune_options usual = { .is_forced = false };
     char why[STORED_DETAIL_BYTES];
     mark("before-2027", 81); /* an operator's */
