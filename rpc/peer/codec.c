@@ -387,6 +387,7 @@ struct peer_out *peer_encode_log_query(const struct peer_log_query *query)
     pb.cluster_id = query->cluster_id;
     pb.after = &after;
     pb.peer_url = pb_text(query->peer_url);
+    pb.needs_read_index = query->needs_read_index;
     Holdfastpb__PeerMessage message = HOLDFASTPB__PEER_MESSAGE__INIT;
     message.message_case = HOLDFASTPB__PEER_MESSAGE__MESSAGE_LOG_QUERY;
     message.log_query = &pb;
@@ -397,9 +398,9 @@ bool peer_decode_log_query(const Holdfastpb__LogQuery *pb, struct peer_log_query
 {
     if (!pb->after)
         return false;
-    *ret_query = (struct peer_log_query){ pb->cluster_id,
-                                          { pb->after->term, pb->after->index },
-                                          pb->peer_url };
+    *ret_query = (struct peer_log_query){
+        pb->cluster_id, { pb->after->term, pb->after->index }, pb->peer_url, pb->needs_read_index
+    };
     return true;
 }
 

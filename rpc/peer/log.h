@@ -20,11 +20,12 @@ struct peer_log_query {
     uint64_t cluster_id;
     struct raft_pos after; /* the newest entry that the reader has */
     const char *peer_url;  /* the reader's; peer_log_ask takes that of its net */
+    bool needs_read_index; /* is_level only after a ReadIndex that began after this query */
 };
 
 struct peer_log_answer {
     const char *refusal;  /* why there are no entries; "": there is no such reason */
-    bool is_level;        /* the member has a leader, and has applied nothing more */
+    bool is_level;        /* the member serves clients, has a leader, and applied nothing more */
     struct slice segment; /* the next entries; empty: none */
     struct block *block;  /* received: holds the segment, may be referenced; sent: unused */
 };

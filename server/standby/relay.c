@@ -13,7 +13,10 @@ struct query {
     uint64_t reader; /* 0: this place is free */
     struct raft_pos after;
     uint64_t deadline_ms;
-    struct feed_log *log; /* NULL: there is no entry for it yet */
+    uint64_t read_deadline_ms;
+    struct read read_index;
+    bool lacks_read_index; /* the standby needs one, and none has completed */
+    struct feed_log *log;  /* NULL: there is no entry for it yet */
     /* Of the job while it runs. */
     struct io_job job;
     bool is_level;
@@ -37,8 +40,15 @@ struct relay {
 
 /* ---- answers ---- */
 
+static void read_index_cancel(struct query *q)
+{
+    if (q->read_index.is_waiting)
+        node_cancel_read(q->relay->options.node, &q->read_index);
+}
+
 static void query_drop(struct query *q)
 {
+    read_index_cancel(q);
     feed_log_close(q->log);
     free(q->bytes);
     *q = (struct query){ .reader = 0 };
@@ -55,10 +65,15 @@ static void query_refuse(struct query *q, const char *why)
     query_end(q, &(struct peer_log_answer){ .refusal = why });
 }
 
-/* Without a leader, others may have committed more. */
-static bool is_newest(const struct node *node, uint64_t index)
+/* NULL: a standby that has all that is applied here may be told that it has caught up. */
+static const char *why_unconfirmed(const struct query *q)
 {
-    return node_status(node).raft.leader != 0 && index == node_machine_state(node)->applied.index;
+    const struct node *node = q->relay->options.node;
+    if (node_status(node).raft.leader == 0)
+        return "it has no leader";
+    if (!node_auth_is_known(node))
+        return "it is still catching up";
+    return q->lacks_read_index ? "it cannot confirm that it is up to date" : NULL;
 }
 
 /* ---- segments ---- */
@@ -105,7 +120,8 @@ static void pack_begin(struct query *q)
     const struct relay_options *o = &q->relay->options;
     q->segment.revision = q->batch.mark.revision;
     q->segment.state_hash = q->batch.mark.state_hash;
-    q->is_level = is_newest(o->node, q->after.index + q->batch.count);
+    q->is_level = !why_unconfirmed(q) &&
+                  q->after.index + q->batch.count == node_machine_state(o->node)->applied.index;
     q->relay->packing = q;
     q->job = (struct io_job){
         .run = pack_run, .done = pack_done, .lane = IO_LANE_PIECE, .is_first = true
@@ -132,8 +148,8 @@ static void query_wait_end(struct query *q)
     const struct node *node = q->relay->options.node;
     if (q->after.index > node_machine_state(node)->applied.index)
         query_refuse(q, "it has less of the log than this standby");
-    else if (!is_newest(node, q->after.index))
-        query_refuse(q, "it has no leader");
+    else if (why_unconfirmed(q))
+        query_refuse(q, why_unconfirmed(q));
     else if (!node_follow_is_applied(node))
         query_refuse(q, "it is behind its leader");
     else
@@ -154,6 +170,9 @@ static const char *log_open(struct query *q)
 static void query_turn(struct query *q, uint64_t now_ms)
 {
     const struct node *node = q->relay->options.node;
+    if (q->read_index.is_waiting && now_ms < q->read_deadline_ms)
+        return;
+    read_index_cancel(q);
     uint64_t applied = node_machine_state(node)->applied.index;
     const char *why = q->after.index <= applied ? why_not_behind(node, q->after) : NULL;
     if (!why && !q->log && q->after.index < applied)
@@ -178,6 +197,11 @@ static void query_turn(struct query *q, uint64_t now_ms)
     }
 }
 
+static void on_read_index(struct read *read, enum etcd_error error)
+{
+    LIST_ENTRY(read, struct query, read_index)->lacks_read_index = error != ETCD_OK;
+}
+
 static void on_query(void *owner, uint64_t reader, const struct peer_log_query *query)
 {
     struct relay *r = owner;
@@ -193,9 +217,14 @@ static void on_query(void *owner, uint64_t reader, const struct peer_log_query *
     *q = (struct query){ .relay = r,
                          .reader = reader,
                          .after = query->after,
-                         .deadline_ms = io_now_ms(r->options.io) + RELAY_WAIT_MS };
+                         .deadline_ms = io_now_ms(r->options.io) + RELAY_WAIT_MS,
+                         .read_deadline_ms = io_now_ms(r->options.io) + RELAY_READ_INDEX_MS,
+                         .read_index = { .done = on_read_index },
+                         .lacks_read_index = query->needs_read_index };
     if (query->cluster_id != node_status(r->options.node).cluster_id)
         query_refuse(q, "it belongs to another cluster");
+    else if (q->lacks_read_index && node_status(r->options.node).raft.leader != 0)
+        node_read(r->options.node, &q->read_index);
 }
 
 void relay_turn_end(struct relay *r)
@@ -205,8 +234,9 @@ void relay_turn_end(struct relay *r)
         struct query *q = &r->queries[(r->first + i) % RELAY_QUERIES_MAX];
         if (q->reader != 0 && q != r->packing)
             query_turn(q, io_now_ms(r->options.io));
-        if (q->reader != 0 && !q->log && q->deadline_ms < wake_ms)
-            wake_ms = q->deadline_ms;
+        uint64_t due_ms = q->read_index.is_waiting ? q->read_deadline_ms : q->deadline_ms;
+        if (q->reader != 0 && !q->log && due_ms < wake_ms)
+            wake_ms = due_ms;
     }
     if (wake_ms != UINT64_MAX)
         IGNORE(!io_timer_set(r->options.io, &r->timer, wake_ms), "any other turn will do");

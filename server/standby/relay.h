@@ -5,6 +5,9 @@
  * answers, from memory or from its log store. It keeps no log for standbys: what it has let
  * go of is in the archive.
  *
+ * "You have caught up" opens a closed standby to clients, and a member's own progress says nothing
+ * about the cluster's. Such a standby therefore asks for a ReadIndex; later queries cost none.
+ *
  * Owner:    the daemon.
  * Lifetime: relay_open, relay_stop before the node closes, relay_close after that. NULL is fine.
  * Thread:   the loop's. Segments are made in jobs.
@@ -20,7 +23,8 @@
 enum {
     RELAY_QUERIES_MAX = 8,
     RELAY_SEGMENT_BYTES_MAX = 2 << 20,
-    RELAY_WAIT_MS = 250, /* for a new entry; then the answer is that there is none */
+    RELAY_WAIT_MS = 250,        /* for a new entry; then the answer is that there is none */
+    RELAY_READ_INDEX_MS = 1500, /* then the standby gets entries, but no confirmation */
 };
 
 struct relay_options {

@@ -203,7 +203,8 @@ static void ask(struct tap *t)
     t->ask = (struct peer_log_ask){
         .url = t->url,
         .query = { .cluster_id = node_status(node).cluster_id,
-                   .after = node_machine_state(node)->applied },
+                   .after = node_machine_state(node)->applied,
+                   .needs_read_index = !node_auth_is_known(node) },
         .done = on_answer,
     };
     enum peer_err err = node_log_ask(node, &t->ask);
