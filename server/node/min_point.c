@@ -40,7 +40,8 @@ static struct raft_pos load(const struct node *node)
                             .index = get_le64(record + INDEX_AT) };
     if (got == sizeof record && get_le64(record + CHECK_AT) == check_of(pos))
         return pos;
-    LOG_ERRORF("cannot read the file \"" MIN_POINT_FILE "\": this standby will not serve clients");
+    LOG_ERRORF("cannot read the file \"" MIN_POINT_FILE
+               "\": as a standby, this node will not serve clients");
     return (struct raft_pos){ UINT64_MAX, UINT64_MAX };
 }
 
@@ -71,10 +72,11 @@ static void save_done(struct io_job *job)
 
 void node_min_point_begin(struct node *node)
 {
-    if (!node->options.is_standby || node->options.is_fork)
+    if (node->options.is_fork)
         return;
     node->min_point->pos = node->min_point->durable = load(node);
-    node_min_point_raise(node, node_machine_state(node)->applied);
+    if (node->options.is_standby)
+        node_min_point_raise(node, node_machine_state(node)->applied);
 }
 
 struct raft_pos node_min_point(const struct node *node)
@@ -84,6 +86,8 @@ struct raft_pos node_min_point(const struct node *node)
 
 bool node_min_point_is_reached(const struct node *node)
 {
+    if (!node->options.is_standby)
+        return true;
     return !position_is_newer(node->min_point->pos, node_machine_state(node)->applied);
 }
 

@@ -3,9 +3,10 @@
  *
  * A standby's sources can be rolled back: deleting the newest files of a repository leaves a valid,
  * signed, but outdated history. The standby therefore records the last change of users or roles
- * that it has received, and the base backup for which it replaces its data. The point only moves
- * forward, and it outlives the data directory (server/daemon/standby_data.h). For members and forks
- * it is always zero.
+ * that it has received, and the base backup for which it replaces its data. A member that is
+ * demoted records the first term of the cluster that superseded it. The point only moves forward,
+ * is durable before any change of role, and outlives the data directory
+ * (server/daemon/standby_data.h). Members keep it without being bound by it; for forks it is zero.
  *
  * Thread:   the loop's; node_min_point_begin blocks.
  * Errors:   an unreadable file counts as a point that is never reached. A failed write is logged,

@@ -120,6 +120,7 @@ bool leaving_look(struct leaving *l, struct repository *r, char detail[BACKUP_DE
         return false;
     if (!has_one || l->last_term >= successor.first_term)
         return true;
+    l->successor_term = successor.first_term;
     l->is_superseded = rest_save(l, r, detail);
     return l->is_superseded;
 }

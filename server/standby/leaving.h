@@ -37,8 +37,9 @@ struct leaving {
     bool has_rest;       /* and there are more behind them */
     uint64_t next_index; /* the archive has those before this one */
     /* What the job has found. */
-    bool is_superseded; /* false after a failure, so that the next look waits */
-    bool is_saved;      /* the archive has these entries */
+    bool is_superseded;      /* false after a failure, so that the next look waits */
+    uint64_t successor_term; /* the first term of the cluster that has taken over */
+    bool is_saved;           /* the archive has these entries */
 };
 
 /* Whether to look now. Otherwise *ret_wake_ms is when to ask again. */

@@ -169,6 +169,16 @@ static bool awaits_member(const struct standby *s)
     return s->options.member_count > 0 && !node_auth_state_has_ever_caught_up(s->options.node);
 }
 
+/* A demoted member may find the successor's timeline before its first segment. It stays closed, but
+ * that is no sign of a rollback. */
+static bool is_rolled_back(const struct standby *s)
+{
+    const struct node *node = s->options.node;
+    struct raft_pos timeline_start = { .term = s->course.first_term };
+    return !node_auth_is_known(node) && !node_min_point_is_reached(node) &&
+           position_is_newer(node_min_point(node), timeline_start);
+}
+
 /* The standby has everything that a complete listing showed. If a later timeline forks off beyond
  * that, it may be promoted, since the archive has nothing more that it could use, but it has not
  * caught up. */
@@ -179,7 +189,7 @@ static void on_end(struct standby *s, uint64_t now_ms)
                   "that it has caught up");
     if (!awaits_member(s) && s->course.last_index == UINT64_MAX)
         node_follow_on_caught_up(s->options.node);
-    if (!node_auth_is_known(s->options.node) && !node_min_point_is_reached(s->options.node)) {
+    if (is_rolled_back(s)) {
         standby_fail(s, "the archive ends before this standby's minimum recovery point, and may "
                         "have been rolled back: clients are not served");
         return;

@@ -115,8 +115,21 @@ static void role_done(struct io_job *job)
     standby_close_if_quiet(s);
 }
 
+/* The minimum recovery point must be on disk before the role changes or the data is replaced.
+ * Returns false, and arranges for another turn, while it is not. */
+static bool min_point_await(struct standby *s)
+{
+    if (node_min_point_is_durable(s->options.node))
+        return true;
+    IGNORE(!io_timer_set(s->options.io, &s->timer, io_now_ms(s->options.io) + STANDBY_POLL_MS),
+           "any other turn will do");
+    return false;
+}
+
 static void role_begin(struct standby *s)
 {
+    if (!min_point_await(s))
+        return;
     s->new_role = s->next_role;
     standby_job_begin(s, role_run, role_done);
 }
@@ -340,6 +353,14 @@ static void leaving_run(struct io_job *job)
         s->err = STORED_OK;
 }
 
+/* A standby restarts from its last flush. Requiring it to reach the successor's timeline covers
+ * every change of users and roles since then, even those that this member has lost or never had. */
+static void demote(struct standby *s)
+{
+    node_min_point_raise(s->options.node, (struct raft_pos){ .term = s->leaving.successor_term });
+    s->next_role = (struct role){ .kind = ROLE_STANDBY };
+}
+
 static void leaving_done(struct io_job *job)
 {
     struct standby *s = LIST_ENTRY(job, struct standby, job);
@@ -348,7 +369,7 @@ static void leaving_done(struct io_job *job)
     if (s->err != STORED_OK)
         standby_fail(s, s->detail);
     else if (leaves && !s->is_stopped)
-        s->next_role = (struct role){ .kind = ROLE_STANDBY };
+        demote(s);
     standby_close_if_quiet(s);
 }
 
@@ -375,15 +396,6 @@ static void follower_step(struct standby *s, uint64_t now_ms)
         role_take(s, now_ms);
     else
         standby_read_begin(s, now_ms);
-}
-
-static void copy_turn_end(struct standby *s, uint64_t now_ms)
-{
-    if (node_min_point_is_durable(s->options.node))
-        s->options.restart(s->options.owner, EXIT_CODE_STRAYED, s->why_copy);
-    else
-        IGNORE(!io_timer_set(s->options.io, &s->timer, now_ms + STANDBY_POLL_MS),
-               "any other turn will do");
 }
 
 static void follower_turn_end(struct standby *s, uint64_t now_ms)
@@ -413,7 +425,8 @@ void standby_turn_end(struct standby *s)
     if (s->is_running || s->is_wrong)
         return;
     if (s->why_copy) {
-        copy_turn_end(s, now_ms);
+        if (min_point_await(s))
+            s->options.restart(s->options.owner, EXIT_CODE_STRAYED, s->why_copy);
     } else if (s->role_err < 0 && now_ms < s->not_before_ms) {
         IGNORE(!io_timer_set(s->options.io, &s->timer, s->not_before_ms), "any other turn will do");
     } else if (s->options.is_member) { /* one that is told to go on alone does that first */

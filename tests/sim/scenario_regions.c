@@ -2,6 +2,7 @@
 #include "operations.pb-c.h"
 #include "rpc.pb-c.h"
 #include "server/node/follow.h"
+#include "server/node/min_point.h"
 #include "server/pages/pages.h"
 #include "server/standby/relay.h"
 #include "server/standby/standby.h"
@@ -337,18 +338,16 @@ static void play_return_after_a_rest(struct scene *s)
     region_free(t.region);
 }
 
+/* As on the control socket: this standby serves no clients. */
 static void expect_no_promotion(struct scene *s, uint32_t node)
 {
-    Holdfastpb__StandbyRequest request = HOLDFASTPB__STANDBY_REQUEST__INIT;
-    request.promotes = true;
-    struct scene_op *op = scene_begin(s, node, "/holdfastpb.Operations/Standby", &request.base);
-    if (!scene_expect(s, scene_end(s, op)->is_ok, "the standby does not answer"))
+    if (scene_has_failed(s))
         return;
-    Holdfastpb__StandbyResponse *r =
-        holdfastpb__standby_response__unpack(NULL, op->call.response.size, op->call.response.data);
-    scene_expect(s, r && !r->is_promoted && strstr(r->refusal, "differs"),
+    struct standby *standby = daemon_pages(scene_host(s, node)->daemon)->services->options.standby;
+    standby_promote(standby, &(struct standby_promotion){ .instead_of = "" });
+    struct standby_status status = standby_status(standby);
+    scene_expect(s, !status.is_promoted && strstr(status.refusal, "differs"),
                  "a standby with another state accepts a promotion");
-    holdfastpb__standby_response__free_unpacked(r, NULL);
 }
 
 /* Members of the first region had another state at the fork than the new cluster, which nothing but
@@ -368,9 +367,11 @@ static void play_another_state(struct scene *s)
         step(&t);
     scene_reconnect(s);
     for (uint32_t i = 0; i < NODES && !scene_has_failed(s); i++) {
-        struct scene_answer answer = scene_get_serializable(s, i, "key");
-        scene_expect(s, strcmp(answer.value, "before") == 0, "%s goes on, and has: %s",
-                     scene_host(s, i)->name, answer.value);
+        const struct node *node = sim_host_node(scene_host(s, i));
+        scene_expect(s,
+                     node_machine_state(node)->applied.term < node_min_point(node).term &&
+                         !node_auth_is_known(node),
+                     "%s goes on, or serves clients", scene_host(s, i)->name);
     }
     expect_no_promotion(s, 0);
     region_free(t.region);
@@ -645,6 +646,37 @@ static void play_sources_differ(struct scene *s)
     region_free(t.region);
 }
 
+static bool first_standby_is_open(struct scene *s)
+{
+    struct sim_host *h = scene_host(s, NODES);
+    return sim_host_window(h) && node_auth_is_known(sim_host_node(h));
+}
+
+/* A first copy reaches only a follower that still hears its leader, but gets no ReadIndex. */
+static void play_unconfirmed(struct scene *s)
+{
+    struct story t = { .scene = s };
+    members_are_followed(&t);
+    struct sim_host *h = scene_host(s, NODES);
+    uint32_t leader = scene_leader(s);
+    uint32_t follower = scene_other(s, leader, leader);
+    if (!scene_has_failed(s))
+        sim_host_cut_power(h);
+    scene_run(s, STEP_MS);
+    h->lacks_copy = true;
+    scene_block(s, h->index, leader);
+    scene_block(s, h->index, scene_other(s, leader, follower));
+    scene_block(s, follower, leader);
+    sim_host_give_power(h);
+    for (uint32_t ms = 0; ms < LAG_MS && !scene_has_failed(s); ms += STEP_MS) {
+        step(&t);
+        scene_expect(s, !first_standby_is_open(s), "a member without a quorum opened a first copy");
+    }
+    scene_join(s);
+    wait_until(&t, first_standby_is_open, "the standby stays closed");
+    region_free(t.region);
+}
+
 const struct scenario scenarios_of_taps[] = {
     { "tap-without-archive",
       "standbys follow any member that has a leader while the archive is away",
@@ -657,5 +689,6 @@ const struct scenario scenarios_of_taps[] = {
       play_old_members_go_on, 0 },
     { "tap-of-another-history", "a standby does not mix what two sources give it",
       play_sources_differ, 0 },
+    { "tap-needs-read-index", "only a ReadIndex opens a first copy", play_unconfirmed, 0 },
     { NULL, NULL, NULL, 0 },
 };
