@@ -64,6 +64,10 @@
       "holdfast: this is a standby: it answers only serializable reads and watches")              \
     X(ETCD_E_AUTH_UNKNOWN, GRPC_UNAVAILABLE,                                                      \
       "holdfast: this member has not loaded the cluster's authentication state yet")              \
+    X(ETCD_E_NO_AUTH, GRPC_FAILED_PRECONDITION,                                                   \
+      "holdfast: this standby or fork serves no clients, because authentication is disabled in "  \
+      "its data and the backup may have been rolled back: enable authentication on the cluster, " \
+      "restart with --standby-allow-no-auth, or use the control socket")                          \
     X(ETCD_E_MOVED, GRPC_UNAVAILABLE,                                                             \
       "holdfast: another cluster has taken over from this one, which refuses writes")             \
     X(ETCD_E_FORK, GRPC_FAILED_PRECONDITION,                                                      \

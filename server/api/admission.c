@@ -42,10 +42,10 @@ static struct deferred *defer(struct api_call *call, const ProtobufCMessage *req
 
 /* ---- waiting for the auth state ---- */
 
-static void refuse_unknown(struct api_call *call)
+static void refuse(struct api_call *call, enum etcd_error refusal)
 {
     call->services->auth_unknown_refused++;
-    api_call_abort(call, ETCD_E_AUTH_UNKNOWN);
+    api_call_abort(call, refusal);
 }
 
 static void on_auth_known(struct read *read, enum etcd_error error)
@@ -61,7 +61,7 @@ static void on_auth_known(struct read *read, enum etcd_error error)
         else
             api_call_abort(d->call, ETCD_E_TOO_MANY_REQUESTS);
     } else if (error == ETCD_E_TIMEOUT) {
-        refuse_unknown(d->call);
+        refuse(d->call, ETCD_E_AUTH_UNKNOWN);
     } else {
         api_call_abort(d->call, error);
     }
@@ -76,7 +76,7 @@ static void await_gone(void *owner, struct api_call *call)
 static void await_auth(struct api_call *call, const ProtobufCMessage *request)
 {
     if (call->method->traits & API_CLIENT_STREAMS) {
-        refuse_unknown(call);
+        refuse(call, ETCD_E_AUTH_UNKNOWN);
         return;
     }
     struct deferred *d = defer(call, request, on_auth_known);
@@ -145,6 +145,10 @@ void api_admit(struct api_call *call, const ProtobufCMessage *request)
     enum etcd_error error = caller_check_method(call, request);
     if (error == ETCD_E_AUTH_UNKNOWN) {
         await_auth(call, request);
+        return;
+    }
+    if (error == ETCD_E_NO_AUTH) {
+        refuse(call, error);
         return;
     }
     if (concerns_keys(call->method) && node_is_out(call->services->options.node)) {

@@ -74,7 +74,7 @@ enum budget_tier caller_tier(void *services, struct grpc_metadata *metadata, con
                              struct slice *ret_name)
 {
     struct services *s = services;
-    if (!node_auth_is_known(s->options.node)) {
+    if (node_auth_refusal(s->options.node) != ETCD_OK) {
         /* Verify now, on the connection's time: the waiting calls will all resume in one turn. */
         token_screen(s, metadata);
         return cert_name ? BUDGET_USER : BUDGET_ANONYMOUS;
@@ -129,6 +129,16 @@ static bool login_keep(struct api_call *call, const struct access_who *who)
 
 /* ---- what the caller may do ---- */
 
+static bool is_exempt(const struct api_call *call)
+{
+    return is_operator(call) || (call->method->traits & API_HEALTH_CHECK);
+}
+
+bool caller_is_shut_out(const struct api_call *call)
+{
+    return !is_exempt(call) && node_auth_refusal(call->services->options.node) != ETCD_OK;
+}
+
 static enum etcd_error authorise(struct api_call *call, enum access_need need,
                                  const ProtobufCMessage *request)
 {
@@ -136,11 +146,9 @@ static enum etcd_error authorise(struct api_call *call, enum access_need need,
     const struct auth_status *auth = users_auth(users);
     struct access_who who;
     call->auth_epoch = is_operator(call) ? 0 : auth_epoch(auth);
-    if (is_operator(call) || (call->method->traits & API_HEALTH_CHECK))
-        return ETCD_OK;
-    if (!node_auth_is_known(call->services->options.node))
-        return ETCD_E_AUTH_UNKNOWN;
-    if (!auth->is_enabled || need == ACCESS_NONE)
+    if (caller_is_shut_out(call))
+        return node_auth_refusal(call->services->options.node);
+    if (is_exempt(call) || !auth->is_enabled || need == ACCESS_NONE)
         return ETCD_OK;
     enum etcd_error error = identify(call, auth, &who);
     if (error != ETCD_OK)
@@ -222,8 +230,10 @@ bool caller_still_reads(const struct api_call *call, const struct key_range *ran
     struct users *users = users_of(call);
     const struct auth_status *auth = users_auth(users);
     const struct user *user;
-    if (*epoch == auth_epoch(auth) || !auth->is_enabled || is_operator(call))
+    if (*epoch == auth_epoch(auth) || is_operator(call))
         return true;
+    if (!auth->is_enabled)
+        return !caller_is_shut_out(call);
     if (users_find(users, NULL, call->user, &user) != KV_OK ||
         access_login_has_ended(call->password_revision, user) ||
         !(user->is_root || permits_allow(user->permits, PERMIT_READ, range)))

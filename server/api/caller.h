@@ -1,9 +1,9 @@
 /* caller.h: who makes a call, and whether the caller may.
  *
  * While authentication is enabled, each request is checked before its handler runs, by what its row
- * in methods.c says. Handlers of methods with API_CHECKS_ITSELF call caller_check. Until the
- * auth state is known (node_auth_is_known), every check fails with ETCD_E_AUTH_UNKNOWN, except on
- * the control socket.
+ * in methods.c says. Handlers of methods with API_CHECKS_ITSELF call caller_check. While the
+ * process serves no clients, every check fails with node_auth_refusal, except for health checks and
+ * on the control socket.
  *
  * Users and roles may change while a request waits, so it is authorised again where it continues:
  *   - after a ReadIndex, by service_read;
@@ -23,6 +23,9 @@
  * until the next function of this header is called. */
 enum budget_tier caller_tier(void *services, struct grpc_metadata *metadata, const char *cert_name,
                              struct slice *ret_name);
+
+/* Whether node_auth_refusal applies to this call. */
+bool caller_is_shut_out(const struct api_call *call);
 
 /* Checks a request as the row of its method says. */
 enum etcd_error caller_check_method(struct api_call *call, const ProtobufCMessage *request);

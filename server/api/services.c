@@ -202,6 +202,7 @@ static void enforce_auth_changes(struct services *s, struct grpc_server *grpc)
     uint64_t epoch = auth_epoch(services_auth(s));
     if (epoch == s->auth_epoch)
         return;
+    streams_abort(s, caller_is_shut_out, node_auth_refusal(s->options.node));
     streams_abort(s, caller_is_logged_out, ETCD_E_PERMISSION_DENIED);
     long_reads_end_revoked(s);
     grpc_server_demote(grpc, must_demote);

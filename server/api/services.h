@@ -68,7 +68,7 @@ struct services {
     struct timer leader_check;
     uint32_t leader_misses; /* successive checks that found no leader */
     struct watches watches;
-    uint64_t auth_unknown_refused; /* requests that failed with ETCD_E_AUTH_UNKNOWN */
+    uint64_t auth_unknown_refused; /* requests that failed with node_auth_refusal */
     uint64_t auth_epoch;           /* at which open calls were last checked */
     struct sessions sessions;
     struct verifier verifier;

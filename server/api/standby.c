@@ -37,6 +37,8 @@ void service_operations_standby(struct api_call *call, const ProtobufCMessage *r
         response.refusal = (char *)(uintptr_t)status.refusal;
         response.is_checking = status.is_checking;
         response.obstacle = (char *)(uintptr_t)status.obstacle;
+        response.requires_auth = node_requires_auth(s->options.node);
+        response.lacks_auth = response.requires_auth && !services_auth(s)->is_enabled;
         response.has_stopped =
             machine_alarm_is_on(node_alarms(s->options.node), 0, MACHINE_ALARM_MOVED);
     }

@@ -236,6 +236,7 @@ static struct node_options node_options_of(const struct daemon *d)
         .zone = o->zone,
         .leader_priority = (uint32_t)o->leader_priority,
         .force_new_cluster = o->force_new_cluster,
+        .requires_auth = o->backup_keys[0] != '\0' && !o->standby_allow_no_auth,
         .replace_after_ms = o->replace_after_ms,
         .learners_max = (uint32_t)o->max_learners,
         .on_fatal = d->options.on_fatal,

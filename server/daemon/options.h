@@ -90,9 +90,10 @@ struct options {
     uint64_t compaction_retention;       /* revisions, or ms; 0: no automatic compaction */
     const char *standby_of;              /* the URL of the archive that it follows; "": none */
     struct options_urls standby_members; /* if --standby-of has named peer URLs instead */
-    const char *fork_of;                 /* a URL; "": none */
-    const char *fork_at;                 /* a moment, or the name of a mark */
-    const char *archive_cluster;         /* "": the only one */
+    bool standby_allow_no_auth;
+    const char *fork_of;         /* a URL; "": none */
+    const char *fork_at;         /* a moment, or the name of a mark */
+    const char *archive_cluster; /* "": the only one */
     struct options_urls backup_repositories;
     const char *backup_keys; /* a file; "": nothing is encrypted or signed */
     uint64_t backup_base_interval_ms;

@@ -5,6 +5,7 @@
 #include "base/assert.h"
 #include "base/log.h"
 #include "server/machine/access.h"
+#include "server/machine/users.h"
 #include "server/node/min_point.h"
 #include "server/replica/state.h"
 #include "storage/disk/whole_file.h"
@@ -13,16 +14,17 @@
 static const char name_of_file[] = CAUGHT_UP_FILE;
 static const char name_of_next[] = CAUGHT_UP_FILE ".new";
 
-#define AUTH_STATE_ROW(constant, name, is_known) [constant] = { name, is_known },
+#define AUTH_STATE_ROW(constant, name, refusal) [constant] = { name, refusal },
 static const struct {
     const char *name;
-    bool is_known;
+    enum etcd_error refusal;
 } states[] = { AUTH_STATES(AUTH_STATE_ROW) };
 #undef AUTH_STATE_ROW
 
 struct node_auth_state {
     struct node *node;
-    enum auth_state state;
+    enum auth_state state; /* never AUTH_STATE_NO_AUTH: see current_state */
+    enum auth_state logged;
     bool has_file;
     bool is_saving;
     bool has_waited_for_leader; /* for an election timeout since the start */
@@ -64,10 +66,26 @@ static void save_done(struct io_job *job)
 
 /* ---- becoming known ---- */
 
+/* Derived on every call, so that it changes with the very entry that disables authentication. */
+static enum auth_state current_state(const struct node *node)
+{
+    bool lacks_auth = node_requires_auth(node) && node_auth_is_known(node) &&
+                      !users_auth(machine_users(node->machine))->is_enabled;
+    return lacks_auth ? AUTH_STATE_NO_AUTH : node->auth_state->state;
+}
+
+static void state_log(struct node_auth_state *a)
+{
+    a->logged = current_state(a->node);
+    LOG_INFOF("authentication state changed", log_text("state", states[a->logged].name));
+    if (a->logged == AUTH_STATE_NO_AUTH)
+        LOG_WARNF(etcd_error_text(ETCD_E_NO_AUTH));
+}
+
 static void state_enter(struct node_auth_state *a, enum auth_state state)
 {
     a->state = state;
-    LOG_INFOF("authentication state changed", log_text("state", states[state].name));
+    state_log(a);
 }
 
 /* Applied entries are durable here (I3), so the file never claims more than the disk has. */
@@ -149,6 +167,9 @@ void node_auth_state_begin(struct node *node)
     a->has_file = file_is_ours(node);
     state_enter(a, initial_state(node));
     a->last_change_index = last_change_index(node);
+    /* A standby may have enforced that change, and crashed before it had recorded it. */
+    if (node->options.is_standby && !node->options.is_fork && a->last_change_index > 0)
+        node_min_point_raise(node, raft_entry_at(node->raft, a->last_change_index)->pos);
     uint64_t until_ms = io_now_ms(node->io) + node->options.election_timeout_ms;
     IGNORE(!io_timer_set(node->io, &a->leader_wait, until_ms), "then it waits for a leader");
 }
@@ -160,14 +181,24 @@ bool node_auth_state_has_ever_caught_up(const struct node *node)
 
 bool node_auth_state_is_settled(const struct node *node)
 {
-    return node_auth_is_known(node) && !node->auth_state->is_saving;
+    return node_auth_refusal(node) == ETCD_OK && !node->auth_state->is_saving;
 }
 
 /* ---- for services ---- */
 
 bool node_auth_is_known(const struct node *node)
 {
-    return states[node->auth_state->state].is_known;
+    return states[node->auth_state->state].refusal == ETCD_OK;
+}
+
+enum etcd_error node_auth_refusal(const struct node *node)
+{
+    return states[current_state(node)].refusal;
+}
+
+bool node_requires_auth(const struct node *node)
+{
+    return node->options.is_standby && node->options.requires_auth;
 }
 
 void node_await_auth(struct node *node, struct read *read)
@@ -187,12 +218,12 @@ enum etcd_error node_authorise_admin(struct node *node, const struct node_caller
 {
     if (!caller->is_client)
         return ETCD_OK;
-    if (!node_auth_is_known(node))
-        return ETCD_E_AUTH_UNKNOWN;
+    enum etcd_error error = node_auth_refusal(node);
+    if (error != ETCD_OK)
+        return error;
     struct users *users = machine_users(node->machine);
     const struct access_who who = { .user = caller->user,
                                     .password_revision = caller->password_revision };
-    enum etcd_error error;
     enum kv_err err = access_check(users, NULL, &who, ACCESS_ADMIN, NULL, &error);
     return err == KV_OK ? error : node_read_error(node, node->kv, err);
 }
@@ -214,6 +245,8 @@ static void auth_state_on_turn(struct node *node)
         state_enter(a, AUTH_STATE_LOCAL);
         LOG_WARNF("no leader is reachable: serving with the locally stored users and roles");
     }
+    if (a->logged != current_state(node))
+        state_log(a);
     catch_up(node);
     if (node_auth_is_known(node) && a->deferred.count > 0) {
         reads_on_applied(&a->deferred, 0);

@@ -12,6 +12,10 @@
  * In the first two cases, a standby must also have reached its minimum recovery point
  * (min_point.h).
  *
+ * "Authentication is disabled" is the absence of data, which a repository's writer can bring about
+ * without a key. With node_options.requires_auth, a standby or fork therefore refuses clients for
+ * as long as its applied state says so (node_auth_refusal), even though that state is known.
+ *
  * Thread:   the loop's; node_auth_state_begin blocks.
  * Errors:   a missing, unreadable or foreign `caught-up` file only rules out the second way. */
 #ifndef SERVER_NODE_AUTH_STATE_H
@@ -21,18 +25,19 @@
 
 #define CAUGHT_UP_FILE "caught-up"
 
-/* The lifecycle states that decide admission: the constant, its name in the log, and whether
- * clients are served. tests/e2e/test_authorisation_matrix.py reads this table, and fails unless it
- * can bring a process into each state and has the expected responses for it. */
-#define AUTH_STATES(X)                                                                 \
-    X(AUTH_STATE_NEW, "new", false)             /* has never caught up */              \
-    X(AUTH_STATE_REPAIRING, "repairing", false) /* has lost data */                    \
-    X(AUTH_STATE_RESTARTED, "restarted", false) /* intact, and waits for way 1 or 2 */ \
-    X(AUTH_STATE_CAUGHT_UP, "caught-up", true)  /* way 1 */                            \
-    X(AUTH_STATE_LOCAL, "local", true)          /* way 2 */                            \
-    X(AUTH_STATE_FORK, "fork", true)            /* way 3 */
+/* The lifecycle states that decide admission: the constant, its name in the log, and the error that
+ * clients get. tests/e2e/test_authorisation_matrix.py reads this table, and fails unless it can
+ * bring a process into each state and has the expected responses for it. */
+#define AUTH_STATES(X)                                                                   \
+    X(AUTH_STATE_NEW, "new", ETCD_E_AUTH_UNKNOWN)             /* has never caught up */  \
+    X(AUTH_STATE_REPAIRING, "repairing", ETCD_E_AUTH_UNKNOWN) /* has lost data */        \
+    X(AUTH_STATE_RESTARTED, "restarted", ETCD_E_AUTH_UNKNOWN) /* waits for way 1 or 2 */ \
+    X(AUTH_STATE_CAUGHT_UP, "caught-up", ETCD_OK)             /* way 1 */                \
+    X(AUTH_STATE_LOCAL, "local", ETCD_OK)                     /* way 2 */                \
+    X(AUTH_STATE_FORK, "fork", ETCD_OK)                       /* way 3 */                \
+    X(AUTH_STATE_NO_AUTH, "no-auth", ETCD_E_NO_AUTH)          /* overrides the last three */
 
-#define AUTH_STATE_CONSTANT(constant, name, is_known) constant,
+#define AUTH_STATE_CONSTANT(constant, name, refusal) constant,
 enum auth_state { AUTH_STATES(AUTH_STATE_CONSTANT) };
 #undef AUTH_STATE_CONSTANT
 
@@ -47,7 +52,7 @@ void node_auth_state_on_caught_up(struct node *node);
 /* Whether this data directory has caught up, in this process or an earlier one. */
 bool node_auth_state_has_ever_caught_up(const struct node *node);
 
-/* The state is known, and the `caught-up` file is not being written. */
+/* Clients are served, and the `caught-up` file is not being written. */
 bool node_auth_state_is_settled(const struct node *node);
 
 #endif

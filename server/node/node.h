@@ -50,6 +50,7 @@ struct node_options {
     bool awaits_voice;                 /* with takes_id: until the cluster has recorded its disk */
     bool is_standby;                   /* follow.h: no member, and clients cannot write */
     bool is_fork;                   /* a standby that shows one moment: all reads are the latest */
+    bool requires_auth;             /* as a standby or fork, to serve clients (auth_state.h) */
     uint64_t replace_after_ms;      /* a spare replaces a voter silent for this long; 0: never */
     uint32_t learners_max;          /* no more are added */
     const char *const *client_urls; /* announced to other members and clients */
@@ -115,6 +116,13 @@ void node_close(struct node *node, void (*fn)(void *owner), void *owner);
 /* Whether the applied users and roles may be used to authorise requests (auth_state.h). While this
  * is false, "authentication is disabled" means nothing. Once true, it stays true. */
 bool node_auth_is_known(const struct node *node);
+
+/* ETCD_OK if clients may be served now, and otherwise the error that they get. Unlike
+ * node_auth_is_known, this can change back, but only together with the auth epoch. */
+enum etcd_error node_auth_refusal(const struct node *node);
+
+/* Whether this is a standby or fork that refuses clients while authentication is disabled. */
+bool node_requires_auth(const struct node *node);
 
 /* Runs read->done in a turn in which node_auth_is_known, or with ETCD_E_TIMEOUT after the request
  * timeout. Over the limit of requests_max it fails at once, through done. */

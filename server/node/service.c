@@ -117,7 +117,7 @@ struct node_status node_status(const struct node *node)
         .db_in_use_bytes = usage.in_use_bytes,
         .quota_bytes = node->options.quota_bytes,
         .is_corrupt = node->is_corrupt,
-        .is_serving = node->is_serving,
+        .is_serving = node->is_serving && node_auth_refusal(node) == ETCD_OK,
         .is_forced = node->is_forced,
     };
 }

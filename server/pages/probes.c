@@ -62,6 +62,12 @@ static const char *check_serializable_read(struct services *s)
     return err == KV_OK || err == KV_E_BUSY ? NULL : kv_strerror(err);
 }
 
+/* A restart does not help, so this is no matter of liveness. */
+static bool lacks_auth(const struct services *s)
+{
+    return node_auth_refusal(s->options.node) == ETCD_E_NO_AUTH;
+}
+
 static bool is_learner(const struct services *s)
 {
     const struct node *node = s->options.node;
@@ -77,7 +83,8 @@ static const char *check_run(const struct probe *p, enum probe_check check,
     struct services *s = p->probes->services;
     switch (check) {
     case PROBE_SERIALIZABLE_READ:
-        return check_serializable_read(s);
+        return p->page == PROBE_READYZ && lacks_auth(s) ? etcd_error_text(ETCD_E_NO_AUTH)
+                                                        : check_serializable_read(s);
     case PROBE_DATA_CORRUPTION:
         return node_is_out(s->options.node) ? "alarm activated: CORRUPT" : NULL;
     case PROBE_LINEARIZABLE_READ:
@@ -228,6 +235,8 @@ static void ask_health(struct probe *p, struct slice query)
         answer_health(p, "ALARM NOSPACE", NULL);
     else if (is_corrupt)
         answer_health(p, "ALARM CORRUPT", NULL);
+    else if (!serializable && lacks_auth(p->probes->services))
+        answer_health(p, "RANGE ERROR:", etcd_error_text(ETCD_E_NO_AUTH));
     else if (!serializable && status.raft.leader == 0)
         answer_health(p, "RAFT NO LEADER", NULL);
     else if (!serializable)

@@ -22,14 +22,15 @@ from certs import Authority
 from cluster import HOLDFASTCTL, WAIT_S, Cluster, Node, free_ports, holdfastctl, run, wait_until
 from rpc import Client, Range
 from test_auth import EMPTY, User, users_make
-from test_recovery import metric
+from test_recovery import metric, wait_archived
 from test_reflection import field, file_of
+from test_standby_rollback import RECIPIENT
 
 # ---- what is expected ----
 
 ALLOWED, NO_USER, BAD_TOKEN, DENIED = "allowed", "user name is empty", "invalid auth token", "permission denied"
 CLOSED, TIMED_OUT = "has not loaded the cluster's authentication state", "request timed out"
-STANDBY = "this is a standby"
+STANDBY, NO_AUTH = "this is a standby", "serves no clients, because authentication is disabled"
 
 # Who may make a request: a health check, anybody, anybody without a bad token, any user, root.
 PROBE, ANYBODY, NO_BAD_TOKEN, USER, ROOT = range(5)
@@ -142,6 +143,12 @@ def closed(caller, level):
     if caller == "control socket":
         return {ALLOWED, TIMED_OUT, STANDBY}
     return {ALLOWED if level == PROBE else CLOSED}
+
+
+def without_auth(caller, level):
+    if caller == "control socket":
+        return {ALLOWED, STANDBY}
+    return {ALLOWED if level == PROBE else NO_AUTH}
 
 
 # ---- the method table ----
@@ -352,6 +359,26 @@ def fork(world):
     return world.another("fork", "--fork-of", world.repository).start().wait_ready()
 
 
+def copy_without_auth(world, flag):
+    """The signed repository ends before `auth enable`."""
+    members, standbys = (str(world.archive.parent / name) for name in ("members.keys", "standbys.keys"))
+    run([HOLDFASTCTL, "backup", "init", "--repository", world.repository, "--keys", members,
+         "--standby-keys", standbys, "--recipient", RECIPIENT])
+    node, = world.start(1, "--backup-repository", world.repository, "--backup-keys", members)
+    control(node, "put", "secret/leader", "for Election/Observe")
+    node.wait_for("a complete state is in the archive")
+    wait_archived(world.cluster)
+    return listening(world.another("copy", flag, world.repository, "--backup-keys", standbys)).wait_for(NO_AUTH)
+
+
+def standby_without_auth(world):
+    return copy_without_auth(world, "--standby-of")
+
+
+def fork_without_auth(world):
+    return copy_without_auth(world, "--fork-of")
+
+
 # For each state of AUTH_STATES, the ways to reach it and the expected responses.
 STATES = {
     "new": {bootstrapping: closed, joining: closed, restarted_while_joining: closed,
@@ -361,6 +388,7 @@ STATES = {
     "caught-up": {leader: enforcing, follower: enforcing, learner: enforcing, standby: following},
     "local": {restarted_without_quorum: without_quorum},
     "fork": {fork: enforcing},
+    "no-auth": {standby_without_auth: without_auth, fork_without_auth: without_auth},
 }
 
 
@@ -436,7 +464,7 @@ def result_of(send, response):
     text = response()
     while "too many requests" in text:  # lookups and snapshots have few slots
         text = send()()
-    return next((r for r in (NO_USER, BAD_TOKEN, DENIED, CLOSED, TIMED_OUT, STANDBY) if r in text), ALLOWED)
+    return next((r for r in (NO_USER, BAD_TOKEN, DENIED, CLOSED, TIMED_OUT, STANDBY, NO_AUTH) if r in text), ALLOWED)
 
 
 def calls_of(world, node, encode, caller, channel, methods):
@@ -478,7 +506,7 @@ def test_matrix(world, encode, state, reach):
         world.log_in()
     assert not wrong, "\n".join(wrong)
     assert state_of(node) == state
-    assert metric(node, "holdfast_auth_state_known") == (expected is not closed)
+    assert metric(node, "holdfast_auth_state_known") == (expected not in (closed, without_auth))
 
 
 def test_a_member_restarted_without_quorum_serves_what_it_has(world):

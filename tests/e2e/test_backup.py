@@ -130,7 +130,8 @@ def test_a_standby_has_a_key_of_its_own(backup, tmp_path):
     flags = ["--backup-repository", backup.url, "--backup-keys"]
     with Cluster(1, flags=[*flags, str(backup.members)]) as first:
         holdfastctl(first.start().endpoints, "put", "app/name", "a secret")
-        with Cluster(1, token="standby", flags=[*flags, str(keys), "--standby-of", backup.url]) as second:
+        with Cluster(1, token="standby", flags=[*flags, str(keys), "--standby-of", backup.url,
+                                                "--standby-allow-no-auth"]) as second:
             holdfastctl(second.start().endpoints, "standby", "switch", "--from", first.endpoints)
             assert b"a secret" in holdfastctl(second.endpoints, "get", "app/name").stdout
             holdfastctl(second.endpoints, "put", "app/name", "another one")
@@ -244,7 +245,7 @@ def test_a_machine_with_all_keys_makes_the_next_state(saved, backup, tmp_path):
 
 def test_a_standby_writes_the_backup_as_the_members_did(saved, backup, tmp_path):
     node = Node("standby", saved.directory, *free_ports(2), ["--backup-repository", backup.url,
-                "--standby-of", backup.url, "--backup-keys", str(backup.recovery)])
+                "--standby-of", backup.url, "--backup-keys", str(backup.recovery), "--standby-allow-no-auth"])
     node.flags += ["--initial-cluster", f"standby={node.peer_url}"]
     assert node.start().wait_exit() == 2 and "cat recovery.key members.keys" in node.log
     both = tmp_path / "both.keys"

@@ -121,7 +121,7 @@ def test_the_log_travels_as_it_is_archived(backup, tmp_path):  # noqa: F811
                 "--peer-client-cert-auth", "--peer-trusted-ca-file", authority.cert]
 
     with Cluster(1, flags(authority, backup.members), node_class=TlsMember) as first:
-        of_first = ["--standby-of", first.start().peer_urls]
+        of_first = ["--standby-of", first.start().peer_urls, "--standby-allow-no-auth"]
         with Cluster(1, flags(stranger, keys, "unknown") + of_first, token="a", node_class=TlsMember) as refused:
             refused.nodes[0].start().wait_for("no member gives this standby its log")
         of_a_client = flags(authority, keys, "client", "DNS:elsewhere")

@@ -1,16 +1,22 @@
 """An attacker who can write to the repository, but has no key, cannot take a standby back in time."""
+import http.client
 import pathlib
 import shutil
 import subprocess
 
+import grpc
 import pytest
+from etcd3 import etcdrpc as pb
 
-from cluster import Cluster, Node, free_ports, holdfastctl, wait_until
+from cluster import WAIT_S, Cluster, Node, free_ports, holdfastctl, wait_until
+from test_auth import User
 from test_recovery import ctl, metric, wait_archived
 
 RECIPIENT = "age1ql3z7hjy54pw3hyww5ayyfg7zqgvc7w3j2elw8zmrj2kg5sfn9aqmcac8p"
 ROLLED_BACK = "ends before this standby's minimum recovery point"
 AWAITS_MEMBER = "serves clients once a member confirms"
+ALLOW = "--standby-allow-no-auth"
+NO_AUTH = "serves no clients, because authentication is disabled"
 
 
 class Site:
@@ -19,7 +25,12 @@ class Site:
     def __init__(self, cluster, root, keys):
         self.cluster, self.root, self.keys, self.url = cluster, root, keys, f"file://{root}"
         self.standby = Node("standby", cluster.directory, *free_ports(2), [
-            "--standby-of", self.url, "--backup-repository", self.url, "--backup-keys", str(keys)])
+            "--standby-of", self.url, "--backup-repository", self.url, ALLOW, "--backup-keys", str(keys)])
+
+    def strict(self):
+        """The standby, without the operator's word that authentication may be disabled."""
+        self.standby.flags.remove(ALLOW)
+        return self.standby
 
     def put(self, value):
         """Each value ends up in a segment of its own."""
@@ -148,6 +159,117 @@ def test_a_closed_first_copy_is_promoted_through_the_control_socket(site):
     site.standby.start().wait_for(AWAITS_MEMBER)
     holdfastctl(f"unix://{site.standby.data_dir}/control.sock", "standby", "promote")
     wait_until(lambda: site.read() == "old", "it does not become a cluster")
+
+
+def control(node, *words, **options):
+    return holdfastctl(f"unix://{node.data_dir}/control.sock", *words, **options)
+
+
+def probe(node, path):
+    connection = http.client.HTTPConnection(node.address, node.client_port, timeout=WAIT_S)
+    connection.request("GET", path)
+    with connection.getresponse() as response:
+        return response.status, response.read().decode()
+
+
+def test_a_standby_serves_only_while_authentication_is_enabled(site):
+    [member], standby = site.cluster.nodes, site.strict().start().wait_for(NO_AUTH)
+    readyz = "/readyz?exclude=linearizable_read"
+    assert NO_AUTH.encode() in holdfastctl(standby.endpoint, "get", "--consistency=s", "key", check=False).stderr
+    assert ALLOW.encode() in control(standby, "standby", "status").stdout
+    status, text = probe(standby, readyz)
+    assert status == 503 and NO_AUTH in text and probe(standby, "/livez")[0] == 200
+
+    site.enable_auth()
+    standby.wait_ready()
+    assert site.demands_a_user() and probe(standby, readyz)[0] == 200
+    with User(member.endpoint, "root", "secret") as root, grpc.insecure_channel(standby.endpoint) as channel:
+        token = root.metadata
+        control(member, "put", "key", "after the login")
+        wait_until(lambda: b"after the login" in control(standby, "get", "--consistency=s", "key").stdout)
+        watch = pb.WatchStub(channel).Watch(
+            iter([pb.WatchRequest(create_request=pb.WatchCreateRequest(key=b"key"))]), WAIT_S, token)
+        created = next(watch)
+        assert created.created and not created.canceled
+        control(member, "auth", "disable")
+        control(member, "put", "key", "after auth disable")
+        with pytest.raises(grpc.RpcError, match=NO_AUTH):
+            next(watch)
+    standby.wait_for(NO_AUTH, count=2)
+    assert probe(standby, readyz)[0] == 503
+
+    control(member, "auth", "enable")
+    wait_until(site.demands_a_user, "it stays closed")
+
+
+def test_a_waiting_promotion_does_not_outlive_authentication(site):
+    site.enable_auth()
+    [member], standby = site.cluster.nodes, site.strict().start().wait_ready()
+    with User(member.endpoint, "root", "secret") as root:
+        token = root.metadata[0][1]
+    control(member, "put", "key", "after the login")
+    wait_until(lambda: b"after the login" in control(standby, "get", "--consistency=s", "key").stdout)
+    obstacle = site.segments()[0].parents[2] / "z" / "line"
+    obstacle.parent.mkdir()
+    obstacle.symlink_to("nowhere")
+    connection = http.client.HTTPConnection(standby.address, standby.client_port, timeout=WAIT_S)
+    connection.request("POST", "/v3/holdfast/standby", '{"promotes": true}', {"Authorization": token})
+    with connection.getresponse() as response:
+        assert response.status == 200
+    control(member, "auth", "disable")
+    wait_archived(site.cluster)
+    shutil.rmtree(obstacle.parent)
+    standby.wait_for("the caller may not promote this standby")
+    assert pathlib.Path(standby.data_dir, "role").read_text() == "follows\n"
+
+
+def test_a_switch_to_a_closed_standby_stops_no_writes(site):
+    standby = site.strict().start().wait_for(NO_AUTH)
+    for endpoint in standby.endpoint, f"unix://{standby.data_dir}/control.sock":
+        refused = holdfastctl(endpoint, "standby", "switch", "--from", site.cluster.endpoints, check=False)
+        assert refused.returncode != 0 and ALLOW.encode() in refused.stderr
+        site.put("still accepted")
+    site.cluster.nodes[0].kill()
+    assert b"will serve anonymous clients" in control(standby, "standby", "promote").stderr
+
+
+def test_a_demoted_member_stays_closed_until_it_reaches_the_new_timeline(site, tmp_path):
+    [member], old = site.cluster.nodes, site.segments()[0].parents[1]
+    site.standby.flags += ["--initial-cluster", f"standby={site.standby.peer_url}"]
+    site.standby.start().wait_ready()
+    member.kill()
+    control(site.standby, "standby", "promote")
+    site.standby.wait_for("a complete state is in the archive").kill()
+    [new] = {line.parent for line in old.parent.glob("*/line")} - {old}
+    hidden = new.rename(tmp_path / "hidden")
+
+    # Without its keys, the restart as a standby fails, which leaves time to hide the timeline again.
+    member.flags += ["--backup-keys", str(site.keys), "--standby-of", site.url, ALLOW]
+    member.start().wait_ready()
+    keys = site.keys.rename(tmp_path / "away")
+    hidden.rename(new)
+    member.wait_for("restarts as its standby").wait_exit()
+    keys.rename(site.keys)
+    new.rename(hidden)
+
+    member.start().wait_for(ROLLED_BACK)
+    assert metric(member, "holdfast_auth_state_known") == 0
+    hidden.rename(new)
+    member.wait_ready()
+
+
+def test_a_standby_recovers_its_minimum_recovery_point_from_its_journal(site, tmp_path):
+    before = shutil.copytree(site.root, tmp_path / "before")
+    site.standby.start().wait_ready()
+    site.enable_auth()
+    wait_until(site.demands_a_user, "it does not follow")
+    site.standby.kill()
+    site.cluster.nodes[0].kill()
+    pathlib.Path(site.standby.data_dir, "min-recovery-point").unlink()  # the crash came before the write
+    shutil.rmtree(site.root)
+    before.rename(site.root)
+    site.standby.start().wait_for(ROLLED_BACK)
+    assert metric(site.standby, "holdfast_auth_state_known") == 0
 
 
 def test_a_failing_fence_check_is_reported(site):

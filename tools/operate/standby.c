@@ -31,6 +31,10 @@ static const char text_of_waiting[] =
     "it has taken over, and waits for a majority of its group: start the others that its "
     "--initial-cluster names";
 
+static const char text_of_no_auth[] =
+    "it serves no clients while authentication is disabled: enable authentication on the cluster, "
+    "or restart the standby with --standby-allow-no-auth";
+
 static const char *text_of_member(const Holdfastpb__StandbyResponse *r)
 {
     return r->awaits_group ? text_of_waiting : "this is a member of a cluster, not a standby";
@@ -108,6 +112,8 @@ static void print_state(const Holdfastpb__StandbyResponse *r)
     else
         printf("it has everything that %s has\n",
                r->member[0] != '\0' ? "this member" : "the archive");
+    if (r->lacks_auth)
+        puts(text_of_no_auth);
     if (r->refusal[0] != '\0')
         printf("it was not promoted: %s\n", r->refusal);
 }
@@ -343,6 +349,12 @@ static bool promote(const struct ctl *ctl, struct ctl_error *ret_error)
     struct received last = received_of(response);
     if (response->trouble[0] != '\0')
         printf("It cannot follow: %s\n", response->trouble);
+    if (response->lacks_auth)
+        fputs(
+            "Warning: authentication is disabled in this standby's data. Unless the rest of the "
+            "archive enables it, the new cluster will serve anonymous clients. If the old cluster "
+            "required users, the backup was rolled back.\n",
+            ctl->errors);
     protobuf_c_message_free_unpacked(&response->base, NULL);
     puts("It takes the rest of the archive, and calls the other standbys of its group.");
     fflush(stdout);
@@ -421,6 +433,31 @@ static bool wait_for_level(const struct ctl *ctl, struct ctl_error *ret_error)
         protobuf_c_message_free_unpacked(&response->base, NULL);
     }
     return ok;
+}
+
+/* The cluster is asked too: if `auth disable` is still on its way to the standby, that would shut
+ * this command out after it has stopped the writes. */
+static bool auth_check(const struct ctl *ctl, struct client *source, struct ctl_error *ret_error)
+{
+    Holdfastpb__StandbyResponse *response;
+    if (!ask(ctl, STANDBY_LOOK, &response, ret_error))
+        return false;
+    bool requires_auth = response->requires_auth;
+    protobuf_c_message_free_unpacked(&response->base, NULL);
+    if (!requires_auth)
+        return true;
+    Etcdserverpb__AuthStatusRequest request = ETCDSERVERPB__AUTH_STATUS_REQUEST__INIT;
+    ProtobufCMessage *status = NULL;
+    struct client_error why;
+    if (!client_call(source, &client_auth_status, &request.base, &status, &why)) {
+        ctl_error_of_call(&why, ret_error);
+        return false;
+    }
+    bool is_enabled = ((const Etcdserverpb__AuthStatusResponse *)status)->enabled;
+    protobuf_c_message_free_unpacked(status, NULL);
+    return is_enabled ||
+           ctl_fail(ret_error, CTL_EXIT_ERROR,
+                    "nothing was stopped, since the standby is not ready: %s", text_of_no_auth);
 }
 
 static bool promotion_check(const struct ctl *ctl, struct ctl_error *ret_error)
@@ -584,7 +621,7 @@ static bool switch_over(struct ctl *ctl, struct client *source, struct ctl_error
     size_t earlier_alarms; /* of another switch or a failover, which this command must not undo */
     bool may_resume;
     if (!follows_source(ctl, source, ret_error) || !wait_for_level(ctl, ret_error) ||
-        !promotion_check(ctl, ret_error))
+        !promotion_check(ctl, ret_error) || !auth_check(ctl, source, ret_error))
         return false;
     if (!moved_alarms_visit(source, false, &earlier_alarms, &why)) {
         ctl_error_of_call(&why, ret_error);
