@@ -1,6 +1,7 @@
 #include "proto/pb_arena.h"
 
 #include "base/assert.h"
+#include "proto/pb_pack.h"
 
 /* ---- depth ---- */
 
@@ -186,6 +187,7 @@ bool pb_arena_pack(struct arena *a, const ProtobufCMessage *message, struct slic
     uint8_t *to = arena_alloc(a, size);
     if (!to)
         return false;
-    *ret_bytes = slice_of(to, protobuf_c_message_pack(message, to));
+    pb_pack(message, size, to);
+    *ret_bytes = slice_of(to, size);
     return true;
 }

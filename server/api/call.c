@@ -1,6 +1,7 @@
 #include "server/api/call.h"
 
 #include "proto/pb_arena.h"
+#include "proto/pb_pack.h"
 #include "proto/range_response.h"
 #include "rpc/wire/conn_usage.h"
 #include "server/api/admission.h"
@@ -147,10 +148,12 @@ size_t api_message_size(const ProtobufCMessage *message)
                              : protobuf_c_message_get_packed_size(message);
 }
 
-size_t api_message_pack(const ProtobufCMessage *message, uint8_t *to)
+size_t api_message_pack(const ProtobufCMessage *message, size_t size, uint8_t *to)
 {
-    return is_range(message) ? range_response_pack((const Etcdserverpb__RangeResponse *)message, to)
-                             : protobuf_c_message_pack(message, to);
+    if (is_range(message))
+        return range_response_pack((const Etcdserverpb__RangeResponse *)message, to);
+    pb_pack(message, size, to);
+    return size;
 }
 
 uint8_t *api_call_room(struct api_call *call, size_t size)
@@ -165,7 +168,7 @@ bool api_call_send(struct api_call *call, const ProtobufCMessage *response)
     uint8_t *to = api_call_room(call, size);
     if (!to)
         return false;
-    api_message_pack(response, to);
+    api_message_pack(response, size, to);
     api_audit_answer(call, slice_of(to, size));
     return true;
 }

@@ -134,8 +134,9 @@ bool api_call_is_congested(const struct api_call *call);
 /* Stops reading from this client for a while. */
 void api_call_hold(struct api_call *call);
 
-/* Packs like protobuf-c, but is faster for a long range. */
+/* Packs like protobuf-c, but is faster for a long range or a nested transaction. `size` is the
+ * result of api_message_size, and is returned. */
 size_t api_message_size(const ProtobufCMessage *message);
-size_t api_message_pack(const ProtobufCMessage *message, uint8_t *to);
+size_t api_message_pack(const ProtobufCMessage *message, size_t size, uint8_t *to);
 
 #endif

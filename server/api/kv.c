@@ -96,7 +96,7 @@ static void respond(struct write_call *w, const ProtobufCMessage *response,
         complete_later(call, response); /* the header may hold a mark; the job fills it in */
     } else {
         service_fill_header(call->services, header);
-        if (response->descriptor == &etcdserverpb__delete_range_response__descriptor &&
+        if (response->descriptor != &etcdserverpb__put_response__descriptor &&
             reply.total_bytes > PACKED_ON_LOOP_MAX && api_reply_large(call, response, &reply))
             return;
         api_call_reply(call, response);

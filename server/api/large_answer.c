@@ -21,7 +21,7 @@ static void pack_run(struct io_job *job)
     size_t size = api_message_size(p->response);
     p->block = malloc(GRPC_BLOCK_BYTES_BEFORE + size);
     if (p->block)
-        p->bytes = api_message_pack(p->response, p->block + GRPC_BLOCK_BYTES_BEFORE);
+        p->bytes = api_message_pack(p->response, size, p->block + GRPC_BLOCK_BYTES_BEFORE);
     arena_done(&p->arena);
 }
 

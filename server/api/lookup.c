@@ -23,7 +23,8 @@ void lookup_pack(struct lookup_job *job, const ProtobufCMessage *response)
         job_memory_admits(&job->memory, job->arena.total_bytes + size))
         job->response = malloc(GRPC_BLOCK_BYTES_BEFORE + size);
     if (job->response)
-        job->response_bytes = api_message_pack(response, job->response + GRPC_BLOCK_BYTES_BEFORE);
+        job->response_bytes =
+            api_message_pack(response, size, job->response + GRPC_BLOCK_BYTES_BEFORE);
 }
 
 bool lookup_grow(struct lookup_job *job, void **items, size_t item_bytes, size_t count)

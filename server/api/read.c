@@ -155,7 +155,7 @@ static bool job_pack(struct read_job *job, const ProtobufCMessage *response)
     job->response = malloc(GRPC_BLOCK_BYTES_BEFORE + size);
     if (!job->response)
         return false;
-    job->response_bytes = api_message_pack(response, job->response + GRPC_BLOCK_BYTES_BEFORE);
+    job->response_bytes = api_message_pack(response, size, job->response + GRPC_BLOCK_BYTES_BEFORE);
     return true;
 }
 
