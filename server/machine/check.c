@@ -155,8 +155,13 @@ static void *grown(struct arena *arena, void *items, uint32_t count, uint32_t *c
     return larger;
 }
 
+/* The sweep walks up the tree for every change, so the tree is kept flat: a part within one of the
+ * same kind is merged into it, and the callers add none that would have only one child. */
 static bool part_add(struct changes *c, uint32_t parent, bool is_choice, uint32_t *ret_part)
 {
+    *ret_part = parent;
+    if (parent != PART_NONE && c->parts[parent].is_choice == is_choice)
+        return true;
     struct part *parts = grown(c->arena, c->parts, c->part_count, &c->part_capacity, sizeof *parts);
     if (!parts)
         return false;
@@ -201,8 +206,8 @@ static bool collect_txn(struct changes *c, const Etcdserverpb__TxnRequest *r, ui
 static bool collect_branch(struct changes *c, Etcdserverpb__RequestOp **ops, size_t count,
                            uint32_t choice)
 {
-    uint32_t branch;
-    bool added = count == 0 || part_add(c, choice, false, &branch);
+    uint32_t branch = choice;
+    bool added = count < 2 || part_add(c, choice, false, &branch);
     for (size_t i = 0; i < count && added; i++) {
         const Etcdserverpb__RequestOp *op = ops[i];
         if (op->request_case == ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_PUT)
@@ -217,8 +222,9 @@ static bool collect_branch(struct changes *c, Etcdserverpb__RequestOp **ops, siz
 
 static bool collect_txn(struct changes *c, const Etcdserverpb__TxnRequest *r, uint32_t parent)
 {
-    uint32_t choice;
-    return part_add(c, parent, true, &choice) &&
+    uint32_t choice = parent;
+    bool has_both = r->n_success > 0 && r->n_failure > 0;
+    return (!has_both || part_add(c, parent, true, &choice)) &&
            collect_branch(c, r->success, r->n_success, choice) &&
            collect_branch(c, r->failure, r->n_failure, choice);
 }
