@@ -34,6 +34,7 @@ void json_scan_begin(struct json_scan *s)
 {
     s->state = VALUE;
     s->depth = 0;
+    s->steps = 0;
     s->in_key = false;
     s->error[0] = '\0';
 }
@@ -268,6 +269,10 @@ enum json_scan_result json_scan(struct json_scan *s, struct slice *bytes)
         if (plain > 0) {
             *bytes = slice_of(bytes->data + plain, bytes->size - plain);
             continue;
+        }
+        if (++s->steps > JSON_STEPS_MAX) {
+            snprintf(s->error, sizeof s->error, "etcdserver: request is too large");
+            return JSON_SCAN_BAD;
         }
         result = on_byte(s, bytes->data[0], &taken);
         if (taken && result != JSON_SCAN_BAD)

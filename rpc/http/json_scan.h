@@ -24,7 +24,12 @@ enum json_scan_result {
     JSON_SCAN_BAD,  /* json_scan.error says why */
 };
 
+/* The most bytes of a value that are not plain characters of strings. Each costs dozens of times as
+ * much as a plain one, and a request is converted in one turn (I10). */
+enum { JSON_STEPS_MAX = 384 << 10 };
+
 struct json_scan {
+    uint32_t steps;
     int state;
     uint32_t depth;
     bool in_key;                             /* the string is an object's key */

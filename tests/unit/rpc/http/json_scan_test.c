@@ -114,3 +114,17 @@ Test(json_scan, depth_has_a_limit)
     cr_assert_eq(json_scan(&s, &bytes), JSON_SCAN_BAD);
     cr_assert_str_eq(s.error, "exceeded max depth");
 }
+
+Test(json_scan, only_plain_characters_of_strings_are_unlimited)
+{
+    static char text[2 * JSON_STEPS_MAX];
+    struct json_scan scan;
+    for (int is_string = 0; is_string < 2; is_string++) {
+        memset(text, ' ', sizeof text);
+        text[0] = is_string ? '"' : '[';
+        text[sizeof text - 1] = is_string ? '"' : ']';
+        struct slice rest = slice_of(text, sizeof text);
+        json_scan_begin(&scan);
+        cr_assert_eq(json_scan(&scan, &rest), is_string ? JSON_SCAN_END : JSON_SCAN_BAD);
+    }
+}
