@@ -193,6 +193,29 @@ uint8_t *grpc_call_send(struct grpc_call *call, size_t size)
     return room + GRPC_PREFIX_BYTES;
 }
 
+bool grpc_call_reserve(struct grpc_call *call, size_t count, size_t size)
+{
+    ASSERT(call->stream.held_bytes == 0);
+    if (!admits_response(call, size, grpc_call_is_blocked(call)) ||
+        !http2_stream_room(&call->stream, size)) {
+        call->server->counters.responses_refused++;
+        return false;
+    }
+    counters_of(call)->sent += count;
+    call->stream.held_bytes = size;
+    return true;
+}
+
+uint8_t *grpc_call_reserved(struct grpc_call *call)
+{
+    return call->stream.out.data + call->stream.out.size - call->stream.held_bytes;
+}
+
+void grpc_call_commit(struct grpc_call *call)
+{
+    http2_stream_commit(&call->stream);
+}
+
 /* From here on only the bytes that wait to be sent are needed of the call. */
 static void call_release(struct grpc_call *call)
 {
@@ -275,9 +298,23 @@ static void on_anonymous_deadline(struct grpc_call *call)
                            });
 }
 
+/* A client can give all its calls the same deadline. Those that do not fit into this turn's slice
+ * end in a later one (I10). */
+static bool deadline_is_postponed(struct grpc_call *call)
+{
+    struct grpc_server *server = call->server;
+    struct io *io = server->options.io;
+    uint64_t now_us = io->ops->now_us(io);
+    if (server->deadlines_end_us == 0)
+        server->deadlines_end_us = now_us + CONN_FLUSH_US;
+    return now_us >= server->deadlines_end_us && io_timer_set(io, &call->timer, io_now_ms(io) + 1);
+}
+
 void grpc_call_on_deadline(void *owner)
 {
     struct grpc_call *call = owner;
+    if (deadline_is_postponed(call))
+        return;
     if (io_now_ms(call->server->options.io) < client_deadline_ms(call)) {
         on_anonymous_deadline(call);
         return;

@@ -241,6 +241,14 @@ void *grpc_call_owner(const struct grpc_call *call);
  * an error. */
 uint8_t *grpc_call_send(struct grpc_call *call, size_t size);
 
+/* Adds `count` messages that take several turns to write. `size` includes their prefixes
+ * (grpc_codec.h), which the caller writes too. Neither they nor later messages are sent before
+ * grpc_call_commit, and all are dropped if the call ends first. False: as for grpc_call_send. */
+bool grpc_call_reserve(struct grpc_call *call, size_t count, size_t size)
+    __attribute__((warn_unused_result));
+uint8_t *grpc_call_reserved(struct grpc_call *call); /* may move when a message is added */
+void grpc_call_commit(struct grpc_call *call);
+
 /* So many bytes wait for this client to read them that a large response should be delayed until
  * grpc_server_drains changes. */
 bool grpc_call_is_congested(const struct grpc_call *call);

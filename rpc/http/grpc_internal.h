@@ -96,6 +96,7 @@ struct grpc_server {
     size_t spare_count;
     struct list uploads; /* ordered by the last progress, oldest first */
     struct timer upload_timer;
+    uint64_t deadlines_end_us; /* of this turn's slice for expired calls; 0: none has expired */
 
     bool closing;
     struct timer grace;

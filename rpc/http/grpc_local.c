@@ -129,7 +129,7 @@ bool grpc_local_next(struct grpc_local *l, struct slice *ret_message)
     if (left_bytes(&l->taken, l->tail_bytes) == 0) {
         if (l->tail_bytes == 0 && l->taken.data)
             taken_done(l); /* an idle stream holds no buffer */
-        if (left_bytes(&l->stream->out, l->stream->tail_bytes) == 0)
+        if (left_bytes(&l->stream->out, l->stream->tail_bytes) == 0 || l->stream->held_bytes > 0)
             return false;
         take(l);
     }

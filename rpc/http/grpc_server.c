@@ -55,6 +55,11 @@ static uint64_t on_conn_time(struct conn *c, uint64_t now_ms)
     return is_http1(c) ? http1_time(c->session, now_ms) : http2_time(c->session, now_ms);
 }
 
+static bool on_conn_close_call(struct conn *c)
+{
+    return !is_http1(c) && http2_close_stream(c->session);
+}
+
 static void on_conn_close(struct conn *c)
 {
     if (is_http1(c))
@@ -80,6 +85,7 @@ static const struct conn_events conn_events = {
     .waiting_bytes = on_conn_waiting,
     .time = on_conn_time,
     .close = on_conn_close,
+    .close_call = on_conn_close_call,
 };
 
 /* ---- principals ---- */
@@ -380,21 +386,27 @@ static void run_drained(struct grpc_server *s)
     }
 }
 
-/* Work that these callbacks begin is left for the next turn, which has to come soon. */
+/* Work that these callbacks begin is left for the next turn, which has to come soon. So are the
+ * callbacks that do not fit into a slice (I10). */
 static void run_news(struct grpc_server *s)
 {
+    struct io *io = s->options.io;
     struct list *node;
-    if (!list_is_empty(&s->news))
-        IGNORE(io_timer_set(s->options.io, &s->again, io_now_ms(s->options.io)),
-               "another turn will come then");
+    if (list_is_empty(&s->news))
+        return;
+    IGNORE(io_timer_set(io, &s->again, io_now_ms(io)), "another turn will come then");
+    uint64_t end_us = io->ops->now_us(io) + CONN_FLUSH_US;
     while ((node = list_pop_front(&s->news))) {
         struct grpc_local *l = LIST_ENTRY(node, struct grpc_local, news);
         l->on_answer(l->owner);
+        if (io->ops->now_us(io) >= end_us)
+            return;
     }
 }
 
 void grpc_server_flush(struct grpc_server *s)
 {
+    s->deadlines_end_us = 0;
     run_drained(s);
     run_news(s);
     conn_set_flush(&s->conns);

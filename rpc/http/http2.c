@@ -426,13 +426,20 @@ void http2_shutdown(struct http2 *h)
     conn_mark(h->conn);
 }
 
+bool http2_close_stream(struct http2 *h)
+{
+    if (list_is_empty(&h->streams))
+        return false;
+    struct http2_stream *s = LIST_ENTRY(h->streams.next, struct http2_stream, link);
+    http2_stream_forget(s);
+    h->env->options.events->closed(s);
+    return true;
+}
+
 void http2_close(struct http2 *h)
 {
     /* nghttp2 does not report streams that end with their session. */
-    while (!list_is_empty(&h->streams)) {
-        struct http2_stream *s = LIST_ENTRY(h->streams.next, struct http2_stream, link);
-        http2_stream_forget(s);
-        h->env->options.events->closed(s);
+    while (http2_close_stream(h)) {
     }
     nghttp2_session_del(h->ng);
     budget_release(conn_account(h->conn), BUDGET_SESSION_BYTES, h->memory_charged_bytes);

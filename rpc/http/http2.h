@@ -72,6 +72,7 @@ struct http2_stream {
     bool is_dropped; /* malformed: it is being reset, and the rest of it is ignored */
     uint8_t status;
     size_t tail_bytes; /* the status text, at the end of out */
+    size_t held_bytes; /* at the end of out, not to be sent before http2_stream_commit */
     struct http2_out out;
     struct http2_fields fields;
 };
@@ -163,6 +164,7 @@ bool http2_open(struct http2_env *env, struct conn *c);
 size_t http2_recv(struct http2 *h, struct slice bytes); /* returns how many it has consumed */
 bool http2_pump(struct http2 *h);
 uint64_t http2_time(struct http2 *h, uint64_t now_ms);
+bool http2_close_stream(struct http2 *h); /* one of a failed connection; false: none is left */
 void http2_close(struct http2 *h);
 
 /* Sends GOAWAY: no new streams; the connection ends with the last open one. */
@@ -185,6 +187,9 @@ static inline uint64_t http2_copied_bytes(const struct http2 *h)
 /* Returns room for size more bytes to send, which must be filled before anything else happens.
  * NULL: no memory, over budget, or past HTTP2's 2 GiB for one stream. */
 uint8_t *http2_stream_room(struct http2_stream *s, size_t size);
+
+/* Lets the stream send its held_bytes. */
+void http2_stream_commit(struct http2_stream *s);
 
 /* The same for bytes that are already in a block from malloc, which belongs to the stream from here
  * on. Nothing else may wait in the stream. False: over budget, or too large; the block is freed. */

@@ -12,6 +12,7 @@
 
 #include "base/assert.h"
 #include "base/bytes.h"
+#include "base/reclaim.h"
 #include "rpc/http/grpc_codec.h"
 #include "rpc/http/http2_internal.h"
 
@@ -57,7 +58,7 @@ static uint64_t out_charge(size_t capacity)
 void http2_out_free(struct http2 *h, struct http2_out *out)
 {
     budget_release(conn_account(h->conn), BUDGET_RESPONSE_BYTES, out_charge(out->capacity));
-    free(out->data);
+    reclaim_block(h->conn->set->options.io, out->data, out->capacity);
     *out = (struct http2_out){ 0 };
 }
 
@@ -103,6 +104,8 @@ static uint8_t *out_room(struct http2_stream *s, size_t size)
         return NULL;
     if (s->is_given)
         s->session->given_bytes += size;
+    if (s->held_bytes > 0)
+        s->held_bytes += size;
     out_count(s->session, size);
     uint8_t *room = s->out.data + s->out.size;
     s->out.size += size;
@@ -184,7 +187,7 @@ static ssize_t on_read(nghttp2_session *ng, int32_t id, uint8_t *buf, size_t siz
     (void)buf;
     struct http2 *h = owner;
     struct http2_stream *s = source->ptr;
-    size_t left = s->out.size - s->tail_bytes - s->out.sent;
+    size_t left = s->out.size - s->tail_bytes - s->held_bytes - s->out.sent;
     if (left == 0 && !s->finished) {
         s->deferred = true;
         return NGHTTP2_ERR_DEFERRED;
@@ -393,6 +396,12 @@ uint8_t *http2_stream_room(struct http2_stream *s, size_t size)
     return room && stream_wake_or_fail(s) ? room : NULL;
 }
 
+void http2_stream_commit(struct http2_stream *s)
+{
+    s->held_bytes = 0;
+    IGNORE(stream_wake_or_fail(s), "the connection is lost then");
+}
+
 bool http2_stream_give(struct http2_stream *s, uint8_t *block, size_t size)
 {
     ASSERT(!s->finished);
@@ -415,6 +424,11 @@ bool http2_stream_give(struct http2_stream *s, uint8_t *block, size_t size)
  * process, as it was given. */
 static void stream_end(struct http2_stream *s, uint32_t status, struct slice text)
 {
+    if (s->held_bytes > 0) { /* they were never completed */
+        s->out.size -= s->held_bytes;
+        http2_count_sent(s->session, s->held_bytes, s->is_given);
+        s->held_bytes = 0;
+    }
     uint8_t *room = text.size > 0 ? out_room(s, text.size) : NULL;
     if (room) {
         memcpy(room, text.data, text.size);

@@ -272,18 +272,57 @@ static bool evict_one(struct conn_set *set)
     return false;
 }
 
+/* The first call begins the slice, so a turn with a single connection never reads the clock. */
+static bool slice_is_over(const struct conn_set *set, uint64_t *end_us)
+{
+    uint64_t now_us = set->options.io->ops->now_us(set->options.io);
+    if (*end_us == 0)
+        *end_us = now_us + CONN_FLUSH_US;
+    return now_us >= *end_us;
+}
+
+/* False: the slice is over. */
+static bool dirty_flush(struct conn_set *set, uint64_t *end_us)
+{
+    struct list *node;
+    while ((node = list_pop_front(&set->dirty))) {
+        conn_flush(LIST_ENTRY(node, struct conn, dirty_link));
+        if (!list_is_empty(&set->dirty) && slice_is_over(set, end_us))
+            return false;
+    }
+    return true;
+}
+
+/* A connection stays on the list until its last call has ended. False: the slice is over. */
+static bool dead_bury(struct conn_set *set, uint64_t *end_us)
+{
+    bool (*close_call)(struct conn * c) = set->options.events->close_call;
+    while (!list_is_empty(&set->dead) || evict_one(set)) {
+        struct conn *c = LIST_ENTRY(set->dead.next, struct conn, link);
+        if (!c->session || !close_call || !close_call(c)) {
+            list_remove(&c->link);
+            conn_bury(c);
+        }
+        if (slice_is_over(set, end_us))
+            return false;
+    }
+    return true;
+}
+
 void conn_set_flush(struct conn_set *set)
 {
+    struct io *io = set->options.io;
+    uint64_t flush_end_us = 0;
+    uint64_t bury_end_us = 0;
+    bool is_in_time;
     /* A teardown may end calls of other connections, which marks those connections. */
-    while (!list_is_empty(&set->dirty) || !list_is_empty(&set->dead) || evict_one(set)) {
-        struct list *node = list_pop_front(&set->dirty);
-        if (node)
-            conn_flush(LIST_ENTRY(node, struct conn, dirty_link));
-        node = list_pop_front(&set->dead);
-        if (node)
-            conn_bury(LIST_ENTRY(node, struct conn, link));
-    }
+    do {
+        is_in_time = dirty_flush(set, &flush_end_us);
+        is_in_time &= dead_bury(set, &bury_end_us);
+    } while (is_in_time && !list_is_empty(&set->dirty));
     conn_set_input_turn_end(set);
+    if (!is_in_time)
+        IGNORE(io_timer_set(io, &set->backlog_timer, io_now_ms(io)), "the next tick is a turn");
 }
 
 /* ---- time ---- */

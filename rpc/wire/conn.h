@@ -52,6 +52,7 @@ enum {
     /* The time per turn for input that has just arrived, and as much again for backlogs. */
     CONN_ANONYMOUS_US = 1000,
     CONN_AUTHENTICATED_US = 4000,
+    CONN_FLUSH_US = 8000, /* of a turn, for output, and as much again for teardown */
 };
 
 /* What a listener knows about its connections: bits. */
@@ -94,6 +95,8 @@ struct conn_events {
     uint64_t (*time)(struct conn *c, uint64_t now_ms);
     /* Frees the session; only called after open has returned true. */
     void (*close)(struct conn *c);
+    /* Ends one call of a failed connection, ahead of `close`. False: none is left. May be NULL. */
+    bool (*close_call)(struct conn *c);
 };
 
 struct conn_options {
@@ -186,7 +189,8 @@ void conn_set_done(struct conn_set *set);
  * wire_open. kind: bits of enum conn_kind. */
 void conn_set_accept(struct conn_set *set, int fd, struct wire_filter *filter, unsigned kind);
 
-/* Ends the turn: sends the gathered output, and tears down connections that have failed. */
+/* Ends the turn: sends the gathered output, and tears down connections that have failed. What
+ * does not fit into CONN_FLUSH_US is left for the next turn, which then begins at once (I10). */
 void conn_set_flush(struct conn_set *set);
 
 /* Makes the connections of users whose login has ended anonymous again, and evicts those that

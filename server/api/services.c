@@ -14,20 +14,39 @@ enum { STREAM_REQUEST_MESSAGES = 4, STREAM_REQUEST_BYTES_MIN = 64 << 10 };
 
 /* ---- streams ---- */
 
-/* The end of a stream also ends the streams that it began itself (inner.h), which are often next in
- * the list. With must_end NULL, all streams end. */
-static void streams_abort(struct services *s, bool (*must_end)(const struct api_call *call),
-                          enum etcd_error error)
+enum { LEADER_MISSES_MAX = 3, STREAMS_SLICE_US = 4000 };
+
+static bool requires_leader(const struct api_call *call)
 {
-    struct list left;
+    return grpc_call_metadata(call->grpc)->has_leader;
+}
+
+static void streams_check_later(struct services *s)
+{
+    list_splice_back(&s->streams_to_check, &s->streams);
+    feed_want_turn(s->watches.feed);
+}
+
+/* Ends a slice of the streams whose login or leader is gone (I10). The end of a stream also ends
+ * the streams that it began itself (inner.h), which are often next in the list. */
+static void streams_check(struct services *s)
+{
+    struct io *io = s->options.io;
     struct list *node;
-    list_init(&left);
-    list_move_all(&left, &s->streams);
-    while ((node = list_pop_front(&left))) {
+    if (list_is_empty(&s->streams_to_check))
+        return;
+    uint64_t end_us = io->ops->now_us(io) + STREAMS_SLICE_US;
+    while ((node = list_pop_front(&s->streams_to_check))) {
         struct api_call *call = LIST_ENTRY(node, struct api_call, link);
         list_push_back(&s->streams, node);
-        if (!must_end || must_end(call))
-            api_call_abort(call, error);
+        if (node_auth_is_known(s->options.node) && caller_is_logged_out(call))
+            api_call_abort(call, ETCD_E_PERMISSION_DENIED);
+        else if (s->leader_misses >= LEADER_MISSES_MAX && requires_leader(call))
+            api_call_abort(call, ETCD_E_NO_LEADER);
+        if (io->ops->now_us(io) >= end_us) {
+            feed_want_turn(s->watches.feed);
+            return;
+        }
     }
 }
 
@@ -35,7 +54,9 @@ void services_end_streams(struct services *s)
 {
     s->is_ending = true;
     service_snapshots_end(s);
-    streams_abort(s, NULL, ETCD_E_STOPPED);
+    list_splice_back(&s->streams, &s->streams_to_check);
+    while (!list_is_empty(&s->streams))
+        api_call_abort(LIST_ENTRY(s->streams.next, struct api_call, link), ETCD_E_STOPPED);
     watches_end(&s->watches, s);
 }
 
@@ -46,21 +67,15 @@ static void leader_check_set(struct services *s)
            "without a place for it the next stream tries again");
 }
 
-static bool requires_leader(const struct api_call *call)
-{
-    return grpc_call_metadata(call->grpc)->has_leader;
-}
-
 /* Clients of a member that is cut off would wait in vain. So streams that asked for a leader are
  * ended, and their clients look for another member (etcd: monitorLeader). */
 static void on_leader_check(void *owner)
 {
-    enum { MISSES_MAX = 3 };
     struct services *s = owner;
     s->leader_misses = services_have_leader(s) ? 0 : s->leader_misses + 1;
-    if (s->leader_misses >= MISSES_MAX)
-        streams_abort(s, requires_leader, ETCD_E_NO_LEADER);
-    if (!list_is_empty(&s->streams))
+    if (s->leader_misses >= LEADER_MISSES_MAX)
+        streams_check_later(s);
+    if (!list_is_empty(&s->streams) || !list_is_empty(&s->streams_to_check))
         leader_check_set(s);
 }
 
@@ -96,6 +111,7 @@ bool services_open(struct services *s, const struct services_options *options)
     list_init(&s->snapshots);
     list_init(&s->health_watches);
     list_init(&s->streams);
+    list_init(&s->streams_to_check);
     timer_init(&s->leader_check, on_leader_check, s);
     list_init(&s->signature_waits);
     bool has_verifier = verifier_open(
@@ -138,7 +154,7 @@ void services_close(struct services *s)
     sessions_done(&s->sessions);
     service_reflection_free(s->reflection);
     verifier_close(&s->verifier);
-    ASSERT(list_is_empty(&s->streams));
+    ASSERT(list_is_empty(&s->streams) && list_is_empty(&s->streams_to_check));
     ASSERT(s->jobs_running + s->short_reads.cold_running + auth_jobs_running(s) == 0);
     ASSERT(s->lease_checks_running == 0);
     ASSERT(s->packing_bytes == 0);
@@ -202,7 +218,7 @@ static void enforce_auth_changes(struct services *s, struct grpc_server *grpc)
     uint64_t epoch = auth_epoch(services_auth(s));
     if (epoch == s->auth_epoch)
         return;
-    streams_abort(s, caller_is_logged_out, ETCD_E_PERMISSION_DENIED);
+    streams_check_later(s);
     long_reads_end_revoked(s);
     grpc_server_demote(grpc, must_demote);
     s->auth_epoch = epoch;
@@ -214,6 +230,7 @@ void services_turn_end(struct services *s, struct grpc_server *grpc)
         sessions_see_keys(&s->sessions, services_auth(s));
         enforce_auth_changes(s, grpc);
     }
+    streams_check(s);
     take_more(s, grpc);
     long_reads_turn_end(s, grpc_server_drains(grpc));
     cold_on_turn(&s->cold, node_page_waits(s->options.node));

@@ -64,7 +64,8 @@ struct services {
     struct arena stream_request; /* for one message of a stream of requests */
     const struct api_method *methods;
     struct grpc_method grpc_methods[API_METHODS_MAX]; /* one for each of the methods */
-    struct list streams; /* struct api_call: calls that may go on for long */
+    struct list streams;          /* struct api_call: calls that may go on for long */
+    struct list streams_to_check; /* the same: those that may have lost their login or leader */
     struct timer leader_check;
     uint32_t leader_misses; /* successive checks that found no leader */
     struct watches watches;

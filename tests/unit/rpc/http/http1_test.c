@@ -151,8 +151,9 @@ static void conn_on_close(struct conn *c)
     http1_close(c->session);
 }
 
-static const struct conn_events conn_events = { conn_on_open,    conn_on_bytes, conn_on_pump,
-                                                conn_on_waiting, conn_on_time,  conn_on_close };
+static const struct conn_events conn_events = {
+    conn_on_open, conn_on_bytes, conn_on_pump, conn_on_waiting, conn_on_time, conn_on_close, NULL
+};
 
 static void on_accept(void *owner, int fd)
 {

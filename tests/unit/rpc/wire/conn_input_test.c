@@ -14,6 +14,9 @@ static uint64_t processed_bytes;
 static uint64_t user_bytes;
 static uint64_t handler_us; /* on top of the bytes */
 static uint64_t paused_us;
+static uint64_t pump_us;
+static uint32_t pumps;
+static uint32_t open_calls; /* each takes a millisecond to close */
 static uint8_t flood[FLOOD_BYTES] = "GET ";
 
 static uint64_t cpu_us(struct io *io)
@@ -49,6 +52,8 @@ static size_t on_bytes(struct conn *c, struct slice bytes)
 
 static bool on_pump(struct conn *c)
 {
+    pumps++;
+    handler_us += pump_us;
     return c != NULL;
 }
 
@@ -61,6 +66,16 @@ static uint64_t on_time(struct conn *c, uint64_t now_ms)
 static void on_close(struct conn *c)
 {
     (void)c;
+}
+
+static bool on_close_call(struct conn *c)
+{
+    (void)c;
+    if (open_calls == 0)
+        return false;
+    open_calls--;
+    handler_us += 1000;
+    return true;
 }
 
 static void on_accept(void *owner, int fd)
@@ -79,7 +94,12 @@ static void turn(uint64_t ms)
 static void setup(void)
 {
     static const struct conn_events events = {
-        .open = on_open, .bytes = on_bytes, .pump = on_pump, .time = on_time, .close = on_close
+        .open = on_open,
+        .bytes = on_bytes,
+        .pump = on_pump,
+        .time = on_time,
+        .close = on_close,
+        .close_call = on_close_call,
     };
     fake_net_init(&net);
     ops = *net.io.ops;
@@ -181,4 +201,30 @@ Test(conn_input, a_user_rests_for_as_long_as_it_ran_if_there_are_others)
 Test(conn_input, a_pause_of_the_process_causes_no_long_rest)
 {
     cr_assert_eq(rest_ms_after("GET ?"), 100);
+}
+
+Test(conn_input, output_that_exceeds_a_slice_is_left_for_the_next_turn)
+{
+    for (int i = 0; i < 4; i++)
+        send_on(fake_net_connect(&net), slice_of_text("GET "));
+    pump_us = CONN_FLUSH_US;
+    conn_set_flush(&conns);
+    cr_assert_eq(pumps, 2);
+    cr_assert_neq(conns.backlog_timer.heap_i, 0, "the next turn begins at once");
+    conn_set_flush(&conns);
+    cr_assert_eq(pumps, 4);
+}
+
+Test(conn_input, the_calls_of_a_failed_connection_end_in_slices)
+{
+    enum { CALLS = 100, PER_TURN = CONN_FLUSH_US / 1000 + 1 };
+    send_on(fake_net_connect(&net), slice_of_text("GET "));
+    open_calls = CALLS;
+    conn_fail(LIST_ENTRY(conns.all.next, struct conn, link), CONN_END_CLOSED);
+    turn(0);
+    cr_assert_eq(open_calls, CALLS - PER_TURN);
+    for (int i = 0; i < CALLS / PER_TURN + 1; i++)
+        turn(0);
+    cr_assert_eq(open_calls, 0);
+    cr_assert_eq(conns.count, 0);
 }
