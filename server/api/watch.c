@@ -9,7 +9,7 @@
 #include <stdlib.h>
 
 #include "base/assert.h"
-#include "base/map.h"
+#include "base/large_map.h"
 #include "proto/watch_response.h"
 #include "server/api/audit.h"
 #include "server/api/caller.h"
@@ -22,8 +22,10 @@ enum {
     /* Answers to the requests of a client that sends requests but does not take the answers. */
     ANSWER_BYTES_MAX = 1 << 20,
     GRPC_OVERHEAD_BYTES = 512 << 10, /* etcd: grpcOverheadBytes, on top of --max-request-bytes */
-    REMOVAL_SLICE_US = 250,
-    REMOVALS_BETWEEN_CLOCKS = 32,
+    SLICE_US = 250,                  /* for removing watches, and again for notifying them */
+    STEPS_BETWEEN_CLOCKS = 32,
+    KEY_BYTES_PER_STEP = 1024,
+    ID_PROBES_MAX = 4096,
     WATCH_ID_INVALID = -1,
     REFUSAL_BYTES = 256,
 };
@@ -33,7 +35,7 @@ struct watch_stream;
 struct watch {
     struct feed_follower follower; /* must be first */
     struct watch_stream *stream;
-    struct list link; /* in stream->all */
+    struct list link; /* in stream->all or stream->unvisited */
     int64_t id;
     int64_t start_revision;
     uint64_t key_bytes;
@@ -52,7 +54,7 @@ struct watch_stream {
     struct watches *watches;
     struct api_call *call; /* NULL: it is gone */
     struct list link;      /* in watches->due or watches->gone */
-    struct map by_id;
+    struct large_map by_id;
     struct list all; /* in order of creation; the order of by_id would reveal its hashes */
     int64_t id_next;
     uint64_t sent_bytes;
@@ -67,6 +69,8 @@ struct watch_stream {
     struct list inactive;    /* watches that are lost, or may begin after feed_revision */
     struct list forbidden;   /* watches whose permission is gone; they end with the turn */
     struct timer notify;
+    struct list unvisited;   /* watches that this round of notifications has not reached yet */
+    struct list notify_link; /* in watches->notifying */
 };
 
 /* ---- responses ---- */
@@ -110,57 +114,29 @@ static int64_t revision_now(const struct watch_stream *s)
     return node_revision(s->call->services->options.node);
 }
 
-/* Sends one response of whole events. */
-static bool send_events(struct watch *w, struct feed_event *const *events, size_t count,
-                        int64_t revision, bool is_fragment)
+static bool send_revisions(struct watch *w, struct feed_event *const *events, size_t count,
+                           int64_t revision)
 {
     struct watch_stream *s = w->stream;
-    Etcdserverpb__ResponseHeader header;
-    header_fill(s, &header, revision);
-    Etcdserverpb__WatchResponse response = ETCDSERVERPB__WATCH_RESPONSE__INIT;
-    response.header = &header;
-    response.watch_id = w->id;
-    response.fragment = is_fragment;
-    size_t size = watch_head_size(&response);
-    for (size_t i = 0; i < count; i++)
-        size += events[i]->bytes.size;
-    uint8_t *to = api_call_room(s->call, size);
-    if (!to)
+    struct watches *watches = s->watches;
+    struct watch_batch batch = {
+        .call = s->call,
+        .header = watches->header,
+        .watch_id = w->id,
+        .events = events,
+        .count = count,
+        .fragment_bytes = w->fragments ? watches->fragment_bytes : SIZE_MAX,
+    };
+    batch.header.revision = revision;
+    size_t size = watch_send(&batch, &watches->copy);
+    if (size == 0)
         return false;
-    to += watch_head_pack(&response, to);
-    for (size_t i = 0; i < count; i++) {
-        memcpy(to, events[i]->bytes.data, events[i]->bytes.size);
-        to += events[i]->bytes.size;
-    }
+    if (watches->copy.batch.call)
+        feed_pause(watches->feed);
     s->sent_bytes += size;
     if (revision > s->newest_revision)
         s->newest_revision = revision;
     return true;
-}
-
-/* As many events as one of etcd's responses would hold, and at least one. */
-static size_t fragment_count(const struct watch *w, struct feed_event *const *events, size_t count)
-{
-    size_t bytes_max = w->stream->watches->fragment_bytes;
-    size_t bytes = 0;
-    for (size_t i = 0; i < count; i++) {
-        bytes += events[i]->bytes.size;
-        if (i > 0 && bytes >= bytes_max)
-            return i;
-    }
-    return count;
-}
-
-static bool send_revisions(struct watch *w, struct feed_event *const *events, size_t count,
-                           int64_t revision)
-{
-    for (size_t sent = 0; w->fragments && sent < count;) {
-        size_t next = fragment_count(w, events + sent, count - sent);
-        if (!send_events(w, events + sent, next, revision, sent + next < count))
-            return false;
-        sent += next;
-    }
-    return w->fragments || send_events(w, events, count, revision, false);
 }
 
 /* ---- from the feed ---- */
@@ -319,15 +295,35 @@ static void progress_settle(struct watch_stream *s)
 static void on_notify(void *owner)
 {
     struct watch_stream *s = owner;
-    for (struct list *at = s->all.next; at != &s->all; at = at->next) {
-        struct watch *w = LIST_ENTRY(at, struct watch, link);
-        if (w->notifies && w->was_quiet && watch_is_current(w))
-            progress_send(s, w->id);
-        w->was_quiet = true;
-    }
+    list_splice_back(&s->unvisited, &s->all);
+    if (list_is_empty(&s->notify_link))
+        list_push_back(&s->watches->notifying, &s->notify_link);
     struct io *io = s->call->services->options.io;
     IGNORE(io_timer_set(io, &s->notify, io_now_ms(io) + s->watches->notify_ms),
            "it has just had a place");
+}
+
+/* A stream may have a million watches, so streams take turns in slices (I10). False: there are
+ * more. */
+static bool notify_advance(struct watches *watches, struct io *io)
+{
+    struct list *node;
+    if (list_is_empty(&watches->notifying))
+        return true;
+    uint64_t end_us = io->ops->now_us(io) + SLICE_US;
+    while (io->ops->now_us(io) < end_us && (node = list_pop_front(&watches->notifying))) {
+        struct watch_stream *s = LIST_ENTRY(node, struct watch_stream, notify_link);
+        for (int i = 0; i < STEPS_BETWEEN_CLOCKS && (node = list_pop_front(&s->unvisited)); i++) {
+            struct watch *w = LIST_ENTRY(node, struct watch, link);
+            list_push_back(&s->all, node);
+            if (w->notifies && w->was_quiet && watch_is_current(w))
+                progress_send(s, w->id);
+            w->was_quiet = true;
+        }
+        if (!list_is_empty(&s->unvisited))
+            list_push_back(&watches->notifying, &s->notify_link);
+    }
+    return list_is_empty(&watches->notifying);
 }
 
 /* Starts the timer for the next notification. As in etcd, up to a tenth is added at random, so that
@@ -386,12 +382,15 @@ static uint32_t kind_of(const Etcdserverpb__WatchCreateRequest *r)
     return kind;
 }
 
+/* Takes the next free ID, as etcd does. But the client may have chosen the next million itself, so
+ * a long search continues at a random place. */
 static int64_t id_choose(struct watch_stream *s, int64_t wanted)
 {
+    struct io *io = s->call->services->options.io;
     if (wanted != 0)
         return wanted;
-    while (map_get(&s->by_id, (uint64_t)s->id_next))
-        s->id_next++;
+    for (uint32_t probes = 1; large_map_get(&s->by_id, (uint64_t)s->id_next); probes++)
+        s->id_next = probes % ID_PROBES_MAX ? s->id_next + 1 : (int64_t)(io->ops->random(io) >> 12);
     return s->id_next++;
 }
 
@@ -428,7 +427,7 @@ static const char *watch_begin(struct watch_stream *s, const Etcdserverpb__Watch
     list_init(&w->forbidden);
     list_init(&w->inactive);
     bool has_place = !r->progress_notify || notify_begin(s);
-    if (!has_place || !map_put(&s->by_id, (uint64_t)id, w)) {
+    if (!has_place || !large_map_put(&s->by_id, (uint64_t)id, w)) {
         free(w);
         return etcd_error_text(ETCD_E_TOO_MANY_REQUESTS);
     }
@@ -442,7 +441,7 @@ static const char *watch_begin(struct watch_stream *s, const Etcdserverpb__Watch
         stream_charge(s, s->charged_count + 1, s->charged_key_bytes + key_bytes);
         return NULL;
     }
-    map_remove(&s->by_id, (uint64_t)id);
+    large_map_remove(&s->by_id, (uint64_t)id);
     free(w);
     return etcd_error_text(ETCD_E_TOO_MANY_REQUESTS);
 }
@@ -465,7 +464,7 @@ static void on_create(struct watch_stream *s, const Etcdserverpb__WatchCreateReq
         return;
     }
     int64_t id = id_choose(s, r->watch_id);
-    if (map_get(&s->by_id, (uint64_t)id)) {
+    if (large_map_get(&s->by_id, (uint64_t)id)) {
         answer_created(s, 0, "mvcc: duplicate watch ID provided on the WatchStream");
         return;
     }
@@ -491,7 +490,7 @@ static void watch_free(struct watch_stream *s, struct watch *w)
 
 static void on_cancel(struct watch_stream *s, int64_t id)
 {
-    struct watch *w = map_remove(&s->by_id, (uint64_t)id);
+    struct watch *w = large_map_remove(&s->by_id, (uint64_t)id);
     if (!w)
         return;
     watch_free(s, w);
@@ -513,7 +512,7 @@ static void forbidden_cancel(struct watch_stream *s)
         response.watch_id = w->id;
         response.canceled = true;
         response.cancel_reason = text;
-        map_remove(&s->by_id, (uint64_t)w->id);
+        large_map_remove(&s->by_id, (uint64_t)w->id);
         watch_free(s, w);
         answer(s, &response, revision_now(s));
     }
@@ -526,17 +525,22 @@ static void forbidden_cancel(struct watch_stream *s)
 static bool gone_remove(struct watches *watches, struct io *io, uint64_t end_us)
 {
     struct list *node;
-    uint32_t removed = 0; /* of all streams, since each may have only a few */
+    uint64_t steps = 0; /* of all streams, since each may have only a few */
     while ((node = list_pop_front(&watches->gone))) {
         struct watch_stream *s = LIST_ENTRY(node, struct watch_stream, link);
         while (!list_is_empty(&s->all)) {
-            watch_free(s, LIST_ENTRY(s->all.next, struct watch, link));
-            if (++removed % REMOVALS_BETWEEN_CLOCKS == 0 && io->ops->now_us(io) >= end_us) {
+            struct watch *w = LIST_ENTRY(s->all.next, struct watch, link);
+            steps += 1 + w->key_bytes / KEY_BYTES_PER_STEP;
+            watch_free(s, w);
+            if (steps < STEPS_BETWEEN_CLOCKS)
+                continue;
+            steps = 0;
+            if (io->ops->now_us(io) >= end_us) {
                 list_push_back(&watches->gone, &s->link);
                 return false;
             }
         }
-        map_done(&s->by_id);
+        large_map_done(&s->by_id);
         free(s);
     }
     return true;
@@ -555,7 +559,13 @@ static void on_gone(void *owner, struct api_call *call)
     struct budget_account *account = api_call_account(call);
     budget_detach(&s->gone_count, account, BUDGET_WATCHES, s->charged_count);
     budget_detach(&s->gone_key_bytes, account, BUDGET_WATCH_KEY_BYTES, s->charged_key_bytes);
+    if (s->watches->copy.batch.call == call) {
+        s->watches->copy.batch.call = NULL;
+        feed_unpause(s->watches->feed);
+    }
     s->call = NULL;
+    list_splice_back(&s->all, &s->unvisited);
+    list_remove(&s->notify_link);
     list_remove(&s->link);
     list_push_back(&s->watches->gone, &s->link);
     if (call->services->is_ending)
@@ -574,7 +584,9 @@ static struct watch_stream *stream_new(struct api_call *call)
     list_init(&s->forbidden);
     list_init(&s->inactive);
     list_init(&s->all);
-    map_init(&s->by_id, hash_seed_random(call->services->options.io), SIZE_MAX);
+    list_init(&s->unvisited);
+    list_init(&s->notify_link);
+    large_map_init(&s->by_id, hash_seed_random(call->services->options.io));
     timer_init(&s->notify, on_notify, s);
     api_call_on_gone(call, on_gone, s);
     return s;
@@ -626,6 +638,7 @@ bool watches_open(struct watches *watches, const struct watches_options *options
     };
     list_init(&watches->due);
     list_init(&watches->gone);
+    list_init(&watches->notifying);
     return watches->feed != NULL;
 }
 
@@ -637,9 +650,12 @@ void watches_close(struct watches *watches)
 void watches_turn_end(struct watches *watches, const struct services *services)
 {
     watches_refresh(watches, services);
+    if (watches->copy.batch.call && watch_copy_advance(&watches->copy))
+        feed_unpause(watches->feed);
     feed_turn_end(watches->feed);
     struct io *io = services->options.io;
-    if (!gone_remove(watches, io, io->ops->now_us(io) + REMOVAL_SLICE_US))
+    bool is_done = gone_remove(watches, io, io->ops->now_us(io) + SLICE_US);
+    if (!notify_advance(watches, io) || !is_done || watches->copy.batch.call)
         feed_want_turn(watches->feed);
     struct list waiting;
     struct list *node;

@@ -6,6 +6,7 @@
 #ifndef SERVER_API_WATCH_H
 #define SERVER_API_WATCH_H
 
+#include "server/api/watch_send.h"
 #include "server/feed/feed.h"
 
 struct services;
@@ -25,8 +26,10 @@ struct watches {
     uint64_t notify_ms;
     uint32_t waiting_bytes;
     size_t fragment_bytes;
-    struct list due;                     /* struct watch_stream: those with work left to do */
-    struct list gone;                    /* those whose watches are being removed */
+    struct list due;        /* struct watch_stream: those with work left to do */
+    struct list gone;       /* those whose watches are being removed */
+    struct list notifying;  /* those with a round of progress notifications under way */
+    struct watch_copy copy; /* the feed is paused while it is under way */
     Etcdserverpb__ResponseHeader header; /* which member answers, as of this turn */
 };
 

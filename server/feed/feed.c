@@ -3,6 +3,7 @@
 #include <stdlib.h>
 
 #include "base/assert.h"
+#include "base/reclaim.h"
 
 enum {
     POINT_BUCKETS = 1 << 18,  /* those that are never used take no memory */
@@ -46,6 +47,17 @@ void feed_want_turn(struct feed *feed)
 {
     struct io *io = feed->options.io;
     IGNORE(io_timer_set(io, &feed->turn, io_now_ms(io)), "another turn will come then");
+}
+
+void feed_pause(struct feed *feed)
+{
+    feed->is_paused = true;
+}
+
+void feed_unpause(struct feed *feed)
+{
+    feed->is_paused = false;
+    feed_want_turn(feed);
 }
 
 /* ---- time slices ---- */
@@ -223,6 +235,7 @@ static void live_find_end(struct feed_live *live, enum feed_live_phase next)
 
 static void live_end(struct feed *feed, int64_t revision)
 {
+    reclaim_arena_if_large(feed->options.io, &feed->live.batch.events);
     feed_batch_end(&feed->live.batch);
     feed->live.phase = FEED_LIVE_IDLE;
     feed->revision = revision;
@@ -304,7 +317,7 @@ static bool group_hand_out(struct feed *feed, struct feed_group *group, struct f
             live_leave(feed, f);
             list_push_back(&f->client->parked, &f->link);
         }
-        if (feed_slice_spend(slice, feed_delivery_steps(batch)))
+        if (feed_slice_spend(slice, feed_delivery_steps(batch)) || feed->is_paused)
             return false;
     }
     return true;
@@ -338,9 +351,10 @@ static void live_advance(struct feed *feed)
 
 void feed_turn_end(struct feed *feed)
 {
-    live_advance(feed);
+    if (!feed->is_paused)
+        live_advance(feed);
     /* Followers that caught up now would only be sent back to history. */
-    if (feed->live.phase != FEED_LIVE_GIVING_UP)
+    if (feed->live.phase != FEED_LIVE_GIVING_UP && !feed->is_paused)
         feed_history_advance(feed);
 }
 

@@ -85,6 +85,10 @@ const struct key_range *feed_range_of(const struct feed_follower *follower);
 /* Call when the client takes events again. */
 void feed_resume(struct feed *feed, struct feed_client *client);
 
+/* Call from on_events to keep its events valid: the feed does nothing more until feed_unpause. */
+void feed_pause(struct feed *feed);
+void feed_unpause(struct feed *feed);
+
 /* Asks for another turn, right after this one. */
 void feed_want_turn(struct feed *feed);
 

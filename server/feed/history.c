@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "base/assert.h"
+#include "base/reclaim.h"
 #include "server/feed/internal.h"
 
 enum {
@@ -123,6 +124,7 @@ static void pass_free(struct feed_pass *pass)
     kv_view_close(pass->view);
     for (struct feed_pass_range *r = pass->ranges; r; r = r->next)
         feed_group_unref(pass->feed, r->group);
+    reclaim_arena_if_large(pass->feed->options.io, &pass->batch.events);
     feed_batch_done(&pass->batch);
     arena_done(&pass->arena);
     free(pass);
@@ -147,7 +149,7 @@ static bool pass_hand_out(struct feed_pass *pass, struct feed_slice *slice)
         struct list *node;
         while ((node = list_pop_front(&pass->unserved->followers))) {
             hand_out(pass, pass->unserved, LIST_ENTRY(node, struct feed_follower, link));
-            if (feed_slice_spend(slice, feed_delivery_steps(&pass->batch)))
+            if (feed_slice_spend(slice, feed_delivery_steps(&pass->batch)) || pass->feed->is_paused)
                 return false;
         }
     }

@@ -73,6 +73,7 @@ struct feed {
     struct list ready;   /* passes whose events are to be handed out */
     uint32_t pass_count;
     uint32_t pass_followers_max; /* shrinks while revisions do not fit into a pass */
+    bool is_paused;
     struct timer turn;
 };
 

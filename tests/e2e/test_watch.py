@@ -201,6 +201,32 @@ def test_large_transaction_in_fragments(client, stream, prefix):
     assert counts[whole] == [40] and len(counts[cut]) == 2
 
 
+def test_large_revision_over_json(cluster, client, prefix):
+    """It is copied over several turns, and the gateway must not take it before it is complete."""
+    values = [b"%d" % i * 1_000_000 for i in range(8)]
+    for i, value in enumerate(values):
+        client.put(prefix + b"%d" % i, value)
+    revision = client.delete(prefix, range_end=prefix_end(prefix)).header.revision
+    create = {"key": base64.b64encode(prefix).decode(), "prev_kv": True, "start_revision": revision,
+              "range_end": base64.b64encode(prefix_end(prefix)).decode()}
+    with urllib.request.urlopen(cluster.nodes[0].client_url + "/v3/watch", timeout=DEADLINE_S,
+                                data=json.dumps({"create_request": create}).encode()) as answer:
+        assert json.loads(answer.readline())["result"]["created"]
+        events = json.loads(answer.readline())["result"]["events"]
+    assert [base64.b64decode(e["prev_kv"]["value"]) for e in events] == values
+
+
+def test_search_for_a_free_watch_id_is_bounded(stream, prefix):
+    taken = 5000
+    for watch_id in range(1, taken + 1):
+        request = pb.WatchCreateRequest(key=prefix)
+        request.MergeFromString(b"\x38" + bytes([watch_id & 127 | 128, watch_id >> 7]))
+        stream.requests.put(pb.WatchRequest(create_request=request))
+    assert [stream.next().watch_id for _ in range(taken)] == list(range(1, taken + 1))
+    assert stream.create(key=prefix).watch_id == 0
+    assert stream.create(key=prefix).watch_id > taken + 1
+
+
 def test_progress_of_a_stream(client, stream, prefix):
     """What kube-apiserver asks for: nothing earlier is still to come, on any watch of the stream."""
     stream.create(key=prefix)

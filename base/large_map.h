@@ -1,0 +1,31 @@
+/* large_map.h: a map (map.h) that can grow to millions of entries without a long pause (I10).
+ *
+ * A map moves all its entries at once when it is resized. So only the first LARGE_MAP_FIRST_MAX
+ * entries share one map here, and the others are spread over LARGE_MAP_SHARDS more.
+ * Owner:    the caller, of the values too.
+ * Thread:   one at a time. */
+#ifndef BASE_LARGE_MAP_H
+#define BASE_LARGE_MAP_H
+
+#include "base/map.h"
+
+enum { LARGE_MAP_FIRST_MAX = 1 << 16, LARGE_MAP_SHARDS = 64 };
+
+struct large_map {
+    struct map first;
+    struct map *shards; /* NULL while they are all empty */
+    size_t count;
+};
+
+void large_map_init(struct large_map *m, struct hash_seed seed);
+void large_map_done(struct large_map *m);
+
+void *large_map_get(const struct large_map *m, uint64_t key); /* NULL: absent */
+
+/* The key must be absent, and the value not NULL. False: no memory. */
+bool large_map_put(struct large_map *m, uint64_t key, void *value)
+    __attribute__((warn_unused_result));
+
+void *large_map_remove(struct large_map *m, uint64_t key); /* returns the value; NULL: absent */
+
+#endif
