@@ -4,7 +4,8 @@
 
 #include "base/assert.h"
 
-enum { SLOTS_MIN = 16 };
+/* A table is at most half full, so one that was just resized is far from both thresholds. */
+enum { SLOTS_MIN = 16, SLOTS_PER_ENTRY_MAX = 8 };
 
 void map_init(struct map *m, struct hash_seed seed, size_t count_max)
 {
@@ -32,10 +33,9 @@ void *map_get(const struct map *m, uint64_t key)
     return m->slot_count == 0 ? NULL : m->slots[map_find(m, key)].value;
 }
 
-static bool map_grow(struct map *m)
+static bool map_resize(struct map *m, size_t slot_count)
 {
     struct map old = *m;
-    size_t slot_count = old.slot_count ? old.slot_count * 2 : SLOTS_MIN;
     struct map_slot *slots = calloc(slot_count, sizeof *slots);
     if (!slots)
         return false;
@@ -61,7 +61,8 @@ bool map_put(struct map *m, uint64_t key, void *value)
     }
     if (m->count >= m->count_max)
         return false;
-    if ((m->count + 1) * 2 > m->slot_count && !map_grow(m))
+    if ((m->count + 1) * 2 > m->slot_count &&
+        !map_resize(m, m->slot_count ? m->slot_count * 2 : SLOTS_MIN))
         return false;
     m->slots[map_find(m, key)] = (struct map_slot){ key, value };
     m->count++;
@@ -87,6 +88,8 @@ void *map_remove(struct map *m, uint64_t key)
         }
     }
     m->slots[hole].value = NULL;
+    if (m->slot_count > SLOTS_MIN && m->slot_count > m->count * SLOTS_PER_ENTRY_MAX)
+        IGNORE(!map_resize(m, m->slot_count / 2), "the next removal tries again");
     return removed;
 }
 

@@ -4,6 +4,7 @@
  *
  * Owner:  the caller of map_init; the values stay the caller's.
  * Thread: the owner's. Bounds: count_max, fixed at map_init; past it map_put says false (I8).
+ *         The table shrinks as it empties: beyond 256 bytes, it takes at most 128 for each entry.
  */
 #ifndef BASE_MAP_H
 #define BASE_MAP_H

@@ -536,7 +536,6 @@ static bool gone_remove(struct watches *watches, struct io *io, uint64_t end_us)
                 return false;
             }
         }
-        map_done(&s->by_id);
         free(s);
     }
     return true;
@@ -555,6 +554,7 @@ static void on_gone(void *owner, struct api_call *call)
     struct budget_account *account = api_call_account(call);
     budget_detach(&s->gone_count, account, BUDGET_WATCHES, s->charged_count);
     budget_detach(&s->gone_key_bytes, account, BUDGET_WATCH_KEY_BYTES, s->charged_key_bytes);
+    map_done(&s->by_id);
     s->call = NULL;
     list_remove(&s->link);
     list_push_back(&s->watches->gone, &s->link);

@@ -80,3 +80,18 @@ Test(map, needs_a_seed, .signal = SIGABRT)
     struct map m;
     map_init(&m, (struct hash_seed){ 0 }, 1);
 }
+
+Test(map, shrinks_as_it_empties)
+{
+    enum { COUNT = 5000 };
+    struct map m;
+    map_init(&m, hash_seed_fixed(1), COUNT);
+    for (uint64_t key = 0; key < COUNT; key++)
+        cr_assert(map_put(&m, key, &m));
+    for (uint64_t key = 0; key < COUNT; key++) {
+        cr_assert_eq(map_remove(&m, key), &m);
+        size_t bytes = m.slot_count * sizeof *m.slots;
+        cr_assert(bytes <= 256 || bytes <= 128 * m.count, "%zu bytes for %zu", bytes, m.count);
+    }
+    map_done(&m);
+}
