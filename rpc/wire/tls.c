@@ -172,6 +172,15 @@ static void keep_user(struct tls_state *s)
         s->user[0] = '\0';
 }
 
+/* A client may send 100 KiB of arbitrary certificates after its own, and OpenSSL would keep them
+ * parsed. Its own certificate and the verified chain are stored separately. */
+static void drop_client_chain(struct tls_state *s)
+{
+    STACK_OF(X509) *chain = SSL_is_server(s->ssl) ? SSL_get_peer_cert_chain(s->ssl) : NULL;
+    while (sk_X509_num(chain) > 0)
+        X509_free(sk_X509_pop(chain));
+}
+
 static void keep_reason(struct tls_state *s, const char *text, const char *otherwise)
 {
     snprintf(s->reason, sizeof s->reason, "%s", text ? text : otherwise);
@@ -190,6 +199,7 @@ static enum wire_greeting state_greet(void *state)
         return WIRE_GREETING_DONE;
     ERR_clear_error();
     int rc = SSL_do_handshake(s->ssl);
+    drop_client_chain(s);
     if (rc == 1) {
         keep_user(s);
         return WIRE_GREETING_DONE;

@@ -359,6 +359,28 @@ static SSL_TICKET_RETURN ticket_check(SSL *ssl, SSL_SESSION *session, const unsi
     return status == SSL_TICKET_SUCCESS ? SSL_TICKET_RETURN_USE : SSL_TICKET_RETURN_USE_RENEW;
 }
 
+/* OpenSSL keeps these lists of a ClientHello, several times their size once parsed, for as long as
+ * the connection lasts. Each may have 64 KiB; those of real clients have a few dozen entries. */
+static int hello_check(SSL *ssl, int *ret_alert, void *arg)
+{
+    enum { LIST_BYTES_MAX = 512 };
+    static const unsigned kept[] = {
+        TLSEXT_TYPE_status_request,          TLSEXT_TYPE_supported_groups,
+        TLSEXT_TYPE_signature_algorithms,    TLSEXT_TYPE_signature_algorithms_cert,
+        TLSEXT_TYPE_certificate_authorities, TLSEXT_TYPE_application_layer_protocol_negotiation,
+    };
+    (void)arg;
+    const unsigned char *list;
+    size_t size = SSL_client_hello_get0_ciphers(ssl, &list);
+    bool fits = size <= LIST_BYTES_MAX;
+    for (size_t i = 0; fits && i < sizeof kept / sizeof kept[0]; i++)
+        fits = !SSL_client_hello_get0_ext(ssl, kept[i], &list, &size) || size <= LIST_BYTES_MAX;
+    if (fits)
+        return SSL_CLIENT_HELLO_SUCCESS;
+    *ret_alert = SSL_AD_HANDSHAKE_FAILURE;
+    return SSL_CLIENT_HELLO_ERROR;
+}
+
 static bool accepted_set(SSL_CTX *ctx, const struct tls_settings *s, char *detail)
 {
     /* Sessions are resumed by tickets, whose key belongs to the context. So a client that a new
@@ -369,6 +391,7 @@ static bool accepted_set(SSL_CTX *ctx, const struct tls_settings *s, char *detai
         SSL_CTX_set_session_ticket_cb(ctx, ticket_issue, ticket_check, NULL) != 1)
         return blame(detail, "cannot prepare", "TLS");
     SSL_CTX_set_session_cache_mode(ctx, SSL_SESS_CACHE_OFF);
+    SSL_CTX_set_client_hello_cb(ctx, hello_check, NULL);
     if (s->speaks_http)
         SSL_CTX_set_alpn_select_cb(ctx, choose_protocol, NULL);
     if (is_given(s->ca_file) || s->must_show_cert)

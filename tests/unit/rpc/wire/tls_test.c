@@ -290,3 +290,27 @@ Test(tls, a_client_that_only_changes_keys_is_ended, .timeout = 600)
     tls_close(t);
     loop_close(r.loop);
 }
+
+Test(tls, a_hello_with_a_huge_list_is_refused, .timeout = 600)
+{
+    static uint8_t protocols[60000];
+    memset(protocols, 1, sizeof protocols); /* names of one byte */
+    struct rig r;
+    struct tls_settings settings = rig_make(&r);
+    struct tls *t = tls_new(&r, &settings);
+    const struct wire_filter_ops *ops = tls_filter(t)->ops;
+    void *state = ops->open(tls_filter(t), WIRE_ACCEPTED, NULL);
+    SSL_CTX *ctx = SSL_CTX_new(TLS_client_method());
+    SSL *client = SSL_new(ctx);
+    SSL_set_bio(client, BIO_new(BIO_s_mem()), BIO_new(BIO_s_mem()));
+    cr_assert_eq(SSL_set_alpn_protos(client, protocols, sizeof protocols), 0);
+    cr_assert_eq(SSL_get_error(client, SSL_connect(client)), SSL_ERROR_WANT_READ);
+    while (BIO_ctrl_pending(SSL_get_wbio(client)) > 0)
+        cr_assert(pass_on(ops, state, SSL_get_wbio(client)));
+    cr_expect_eq(ops->greet(state), WIRE_GREETING_FAILED);
+    SSL_free(client);
+    SSL_CTX_free(ctx);
+    ops->close(state);
+    tls_close(t);
+    loop_close(r.loop);
+}
