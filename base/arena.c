@@ -5,7 +5,7 @@
 
 #include "base/assert.h"
 
-enum { CHUNK_BYTES_MIN = 2048 };
+enum { CHUNK_BYTES_MIN = 2048, METERED_GROWTH_PARTS = 16 };
 
 struct arena_chunk {
     struct arena_chunk *older;
@@ -18,10 +18,21 @@ void arena_init(struct arena *a, size_t bytes_max)
     *a = (struct arena){ .bytes_max = bytes_max };
 }
 
+/* Geometric growth keeps the number of chunks logarithmic in the size of the request. A metered
+ * arena grows in smaller steps, because its owner pays for the unused space, too. */
+static size_t next_chunk_bytes(const struct arena *a)
+{
+    if (!a->chunks)
+        return CHUNK_BYTES_MIN;
+    if (!a->meter)
+        return a->chunks->size * 2;
+    size_t part = a->total_bytes / METERED_GROWTH_PARTS;
+    return part > 2 * CHUNK_BYTES_MIN ? part : 2 * CHUNK_BYTES_MIN;
+}
+
 static bool arena_grow(struct arena *a, size_t size)
 {
-    /* Doubling keeps the number of chunks logarithmic in the size of the request. */
-    size_t want = a->chunks ? a->chunks->size * 2 : CHUNK_BYTES_MIN;
+    size_t want = next_chunk_bytes(a);
     size_t room = a->bytes_max - a->total_bytes;
     if (size > room)
         return false;
@@ -29,7 +40,7 @@ static bool arena_grow(struct arena *a, size_t size)
         want = room;
     if (want < size)
         want = size;
-    if (a->meter && !a->meter->admits(a->meter, a->total_bytes + size))
+    if (a->meter && !a->meter->admits(a->meter, a->total_bytes + want))
         return false;
     struct arena_chunk *c = malloc(sizeof *c + want);
     if (!c)

@@ -14,9 +14,8 @@ struct arena_chunk;
 
 /* Lets the owner account for an arena's memory, whoever allocates from it. */
 struct arena_meter {
-    /* Runs before the arena grows. needed_bytes: its chunks so far plus the allocation that does
-     * not fit; the new chunk may be larger, up to twice the last. False: the allocation fails. */
-    bool (*admits)(struct arena_meter *meter, size_t needed_bytes);
+    /* Runs before the arena grows to total_bytes. False: the allocation fails. */
+    bool (*admits)(struct arena_meter *meter, size_t total_bytes);
 };
 
 struct arena {

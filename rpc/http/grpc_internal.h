@@ -9,7 +9,6 @@
 #include "rpc/http/http2.h"
 
 enum {
-    GRPC_IN_KEPT_BYTES = 4096, /* request buffers up to this size are reused */
     GRPC_SPARE_CALLS_MAX = 1024,
     GRPC_ARENA_BYTES_MIN = 64 * 1024,
     GRPC_ARENA_MESSAGES = 4, /* a call's arena has room for this many messages */

@@ -15,7 +15,7 @@ enum {
     IN_BYTES_MIN = 1024,
     ARENA_SMALL_BYTES = 2048, /* one chunk */
     SMALL_BYTES = 1024,       /* not counted: as many requests as may wait take a few MiB */
-    DECODED_SMALL_BYTES = 4 * SMALL_BYTES,
+    DECODED_SMALL_BYTES = 3 * ARENA_SMALL_BYTES, /* the first two chunks */
 };
 
 static struct grpc_call *call_of(struct http2_stream *s)
@@ -94,12 +94,8 @@ static struct http2_stream *on_open(void *owner, struct conn *c)
 
 static void in_free(struct grpc_call *call)
 {
-    call->in.size = 0;
-    if (call->in.capacity > GRPC_IN_KEPT_BYTES) {
-        free(call->in.data);
-        call->in.data = NULL;
-        call->in.capacity = 0;
-    }
+    free(call->in.data);
+    call->in = (struct grpc_in){ .counted_bytes = call->in.counted_bytes };
 }
 
 /* Of an arena's bytes, those beyond the metadata are charged, unless they are few. */
@@ -109,10 +105,10 @@ static uint64_t arena_charge(const struct grpc_call *call, size_t bytes)
 }
 
 /* The message is freed once it is decoded, so the larger of the two is charged. */
-static bool arena_admits(struct arena_meter *meter, size_t needed_bytes)
+static bool arena_admits(struct arena_meter *meter, size_t total_bytes)
 {
     struct grpc_call *call = LIST_ENTRY(meter, struct grpc_call, meter);
-    uint64_t bytes = arena_charge(call, needed_bytes);
+    uint64_t bytes = arena_charge(call, total_bytes);
     if (bytes <= call->in.counted_bytes ||
         budget_resize(grpc_account_of(call), BUDGET_REQUEST_BYTES, &call->in.counted_bytes, bytes))
         return true;
@@ -121,11 +117,11 @@ static bool arena_admits(struct arena_meter *meter, size_t needed_bytes)
     return false;
 }
 
-/* Half of the arena stays charged: it grows by doubling, so that much is likely to be in use. */
+/* Frees the message. The arena stays charged. */
 static void in_release(struct grpc_call *call)
 {
     budget_adjust(grpc_account_of(call), BUDGET_REQUEST_BYTES, &call->in.counted_bytes,
-                  call->arena.meter ? arena_charge(call, call->arena.total_bytes / 2) : 0);
+                  call->arena.meter ? arena_charge(call, call->arena.total_bytes) : 0);
     in_free(call);
 }
 
@@ -139,11 +135,9 @@ static void call_clear(struct grpc_call *call)
     in_release(call);
     budget_release(grpc_account_of(call), BUDGET_HEADER_BYTES, call->header_bytes);
     budget_release(grpc_account_of(call), BUDGET_CALLS, 1);
-    struct grpc_in in = call->in;
     memset(call, 0, sizeof *call);
     call->server = server;
     call->stream.out = out;
-    call->in = in;
     call->arena = arena;
     arena_reset(&call->arena);
     call->arena.bytes_max = arena_bytes_max(server); /* a handler may have raised it */
@@ -410,8 +404,6 @@ static bool in_append(struct grpc_call *call, struct slice bytes, size_t message
         }
         in->data = data;
         in->capacity = capacity;
-    } else if (!in_count(call, in->capacity)) {
-        return false;
     }
     if (bytes.size > 0)
         memcpy(in->data + in->size, bytes.data, bytes.size);
@@ -596,7 +588,7 @@ static void on_request_end(struct http2_stream *s)
         if (message.size > SMALL_BYTES && !in_count(call, message.size))
             return;
         call_dispatch(call, message);
-        if (s->finished && arena_charge(call, call->arena.total_bytes / 2) > 0)
+        if (s->finished && arena_charge(call, call->arena.total_bytes) > 0)
             call_drop_arena(call);
         /* A request that waits has its own copy, decoded: so it stays counted until its stream
          * closes. Otherwise thousands of large writes could wait at once (I8). */

@@ -13,10 +13,9 @@ bool job_memory_admits(struct job_memory *m, size_t total_bytes)
     return m->has_permit;
 }
 
-/* The arena is about to double. */
-static bool arena_admits(struct arena_meter *meter, size_t needed_bytes)
+static bool arena_admits(struct arena_meter *meter, size_t total_bytes)
 {
-    return job_memory_admits(LIST_ENTRY(meter, struct job_memory, meter), 2 * needed_bytes);
+    return job_memory_admits(LIST_ENTRY(meter, struct job_memory, meter), total_bytes);
 }
 
 void job_memory_init(struct job_memory *m, const struct long_read *read, struct arena *arena)

@@ -30,7 +30,7 @@ enum {
     READ_WAITS_MAX = 4096,
     WATCHES_MAX = 2 << 20,           /* under a KiB each, except with long keys */
     GRPC_OVERHEAD_BYTES = 512 << 10, /* etcd: grpcOverheadBytes */
-    REQUESTS_AT_ONCE_MIN = 4,        /* of the largest size that a request may have */
+    REQUESTS_AT_ONCE_MIN = 12,       /* of the largest size: one connection can fill an arena */
     PATH_BYTES_MAX = 4096,
 };
 #define CONNECTION_OUT_BYTES_MAX ((uint64_t)4 << 20)

@@ -247,12 +247,23 @@ struct departure {
     struct request request;
     struct arena arena;
     struct budget_detached charge; /* of BUDGET_WRITES */
+    struct budget_detached memory; /* of BUDGET_REQUEST_BYTES */
 };
+
+/* The overdraft is bounded: the command has two copies of the name, and the call that is ending
+ * releases three. */
+static void departure_charge_memory(struct departure *d, struct budget_account *account)
+{
+    uint64_t bytes = 0;
+    budget_adjust(account, BUDGET_REQUEST_BYTES, &bytes, d->arena.total_bytes);
+    budget_detach(&d->memory, account, BUDGET_REQUEST_BYTES, bytes);
+}
 
 static void on_departed(struct request *request)
 {
     struct departure *d = LIST_ENTRY(request, struct departure, request);
     budget_detached_release(&d->charge, 1);
+    budget_detached_release(&d->memory, d->memory.amount);
     arena_done(&d->arena); /* if this failed, the key is deleted with its lease */
     free(d);
 }
@@ -288,6 +299,7 @@ static void on_gone(void *owner, struct api_call *call)
         on_departed(&d->request);
         return;
     }
+    departure_charge_memory(d, account);
     d->request.reply.arena = &d->arena;
     d->request.done = on_departed;
     node_submit(s->options.node, &d->request);

@@ -134,6 +134,23 @@ def test_cancelled_locks_do_not_fill_the_write_queue(node):
         assert metric(node, "lock_cleanups_refused_total") > 0
 
 
+def test_the_cleanup_of_a_cancelled_lock_is_charged_for_its_key():
+    name = bytes(MB // 4)
+    with Cluster(3) as cluster:
+        node, *others = cluster.start().nodes
+        with Rpc(node) as rpc:
+            service = Service(rpc)
+            service.call(LOCK, lock_request(name, service.lease(600)))
+            waiter = rpc.channel.unary_unary(LOCK).future(lock_request(name, service.lease(600)))
+            wait_until(lambda: watches(node) == 1)
+            for other in others:
+                other.kill()
+            waiter.cancel()
+            wait_until(lambda: metric(node, "calls_open") == 0)
+            assert metric(node, "request_bytes") >= 2 * len(name)
+            wait_until(lambda: metric(node, "request_bytes") == 0)
+
+
 def cancel(connection):
     """The frame that cancels its newest call."""
     return frame(RESET, struct.pack(">I", 8), 0, connection.stream)
