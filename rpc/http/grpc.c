@@ -57,7 +57,8 @@ bool grpc_call_identify(struct grpc_call *call)
 
 bool grpc_call_identify_again(struct grpc_call *call)
 {
-    return call->anonymous_until_ms == 0 || grpc_call_identify(call);
+    bool has_user = grpc_account_of(call)->principal->identity.name.size > 0;
+    return (call->anonymous_until_ms == 0 && has_user) || grpc_call_identify(call);
 }
 
 void grpc_call_remote(const struct grpc_call *call, struct io_remote *ret_remote)
@@ -292,6 +293,5 @@ void grpc_call_free(struct grpc_call *call)
 {
     http2_stream_done(&call->stream);
     arena_done(&call->arena);
-    free(call->in.data);
     free(call);
 }

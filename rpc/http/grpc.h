@@ -153,9 +153,11 @@ void grpc_server_flush(struct grpc_server *s);
 
 const struct grpc_counters *grpc_server_counters(const struct grpc_server *s);
 
-/* conn_set_demote, with the owner in grpc_options. */
-void grpc_server_demote(struct grpc_server *s,
-                        bool (*is_logged_out)(void *owner, struct slice user));
+/* Call this whenever grpc_options.identify may answer differently than before. A connection that is
+ * charged to a user keeps at most the tier that login_tier returns. If that is BUDGET_ANONYMOUS, or
+ * there is no user, it is identified again as if by a call without a token. */
+void grpc_server_reassign(struct grpc_server *s,
+                          enum budget_tier (*login_tier)(void *owner, struct slice user));
 
 /* For the limits of the resources that the services charge. Valid as long as the server. */
 struct budget *grpc_server_budget(struct grpc_server *s);
@@ -207,8 +209,8 @@ bool grpc_call_is_control(const struct grpc_call *call);
 /* Whether another call makes this one (grpc_local_open_within). */
 bool grpc_call_is_inner(const struct grpc_call *call);
 
-/* Checks the credentials of a call again that was anonymous so far. False: the caller's principal
- * has no capacity for this connection, and the call must be refused. */
+/* Checks the credentials of a call again, unless it is charged to a user. False: the caller's
+ * principal has no capacity for this connection, and the call must be refused. */
 bool grpc_call_identify_again(struct grpc_call *call) __attribute__((warn_unused_result));
 
 /* Where the caller is. Costs a system call. */

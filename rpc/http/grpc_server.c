@@ -84,27 +84,51 @@ static const struct conn_events conn_events = {
 
 /* ---- principals ---- */
 
-enum grpc_caller grpc_identify(struct grpc_server *server, struct conn *c,
-                               struct grpc_metadata *metadata)
+static struct budget_identity identity_of(struct grpc_server *server, struct conn *c,
+                                          struct grpc_metadata *metadata)
 {
     const struct grpc_options *o = &server->options;
     struct slice name = slice_of(NULL, 0);
-    if (c->kind & CONN_CONTROL)
-        return GRPC_CALLER_KNOWN;
     enum budget_tier tier =
         o->identify ? o->identify(o->owner, metadata, wire_user(&c->stream), &name) : BUDGET_USER;
-    if (tier == BUDGET_ANONYMOUS)
-        return GRPC_CALLER_ANONYMOUS;
     uint64_t id = name.size > 0 ? budget_id_of(&server->conns.budget, name) : c->address;
-    return budget_move(conn_account(c), (struct budget_identity){ tier, id, name })
-               ? GRPC_CALLER_KNOWN
-               : GRPC_CALLER_OVER_BUDGET;
+    return (struct budget_identity){ tier, id, name };
 }
 
-void grpc_server_demote(struct grpc_server *s,
-                        bool (*is_logged_out)(void *owner, struct slice user))
+enum grpc_caller grpc_identify(struct grpc_server *server, struct conn *c,
+                               struct grpc_metadata *metadata)
 {
-    conn_set_demote(&s->conns, is_logged_out, s->options.owner);
+    if (c->kind & CONN_CONTROL)
+        return GRPC_CALLER_KNOWN;
+    struct budget_identity identity = identity_of(server, c, metadata);
+    if (identity.tier == BUDGET_ANONYMOUS)
+        return GRPC_CALLER_ANONYMOUS;
+    return budget_move(conn_account(c), identity) ? GRPC_CALLER_KNOWN : GRPC_CALLER_OVER_BUDGET;
+}
+
+struct reassignment {
+    enum budget_tier (*login_tier)(void *owner, struct slice user);
+};
+
+static struct budget_identity current_identity(void *owner, struct conn *c)
+{
+    const struct reassignment *r = owner;
+    struct grpc_server *server = server_of(c);
+    struct budget_identity identity = conn_account(c)->principal->identity;
+    enum budget_tier tier = identity.name.size > 0
+                                ? r->login_tier(server->options.owner, identity.name)
+                                : BUDGET_ANONYMOUS;
+    if (tier == BUDGET_ANONYMOUS)
+        return identity_of(server, c, &(struct grpc_metadata){ 0 });
+    if (tier < identity.tier)
+        identity.tier = tier;
+    return identity;
+}
+
+void grpc_server_reassign(struct grpc_server *s,
+                          enum budget_tier (*login_tier)(void *owner, struct slice user))
+{
+    conn_set_reassign(&s->conns, current_identity, &(struct reassignment){ login_tier });
 }
 
 struct budget *grpc_server_budget(struct grpc_server *s)

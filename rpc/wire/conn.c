@@ -417,18 +417,20 @@ static void conn_evict_soon(struct conn *c)
     conn_wake_by(c, c->linger_ms);
 }
 
-void conn_set_demote(struct conn_set *set, bool (*is_logged_out)(void *owner, struct slice user),
-                     void *owner)
+void conn_set_reassign(struct conn_set *set,
+                       struct budget_identity (*identity_of)(void *owner, struct conn *c),
+                       void *owner)
 {
     struct list *accounts = &set->budget.pools[BUDGET_POOL_AUTHENTICATED].accounts;
     for (struct list *at = accounts->next; at != accounts;) {
         struct conn *c = LIST_ENTRY(at, struct conn, usage.account.link);
         at = at->next;
-        struct slice user = conn_account(c)->principal->identity.name;
-        const char *cert_name = wire_user(&c->stream);
-        if (user.size == 0 || (cert_name && slice_equal(user, slice_of_text(cert_name))))
+        if (c->kind & CONN_CONTROL)
             continue;
-        if (is_logged_out(owner, user) && !budget_move(conn_account(c), first_identity(c, c->kind)))
+        struct budget_identity identity = identity_of(owner, c);
+        if (identity.tier == BUDGET_ANONYMOUS)
+            identity = first_identity(c, c->kind);
+        if (!budget_move(conn_account(c), identity))
             conn_evict_soon(c);
     }
 }

@@ -189,11 +189,12 @@ void conn_set_accept(struct conn_set *set, int fd, struct wire_filter *filter, u
 /* Ends the turn: sends the gathered output, and tears down connections that have failed. */
 void conn_set_flush(struct conn_set *set);
 
-/* Makes the connections of users whose login has ended anonymous again, and evicts those that
- * hold more than an anonymous one may. A name that the client's certificate bears keeps its budget,
- * whether or not it is a user. */
-void conn_set_demote(struct conn_set *set, bool (*is_logged_out)(void *owner, struct slice user),
-                     void *owner);
+/* Moves every authenticated connection to the principal that identity_of returns, and evicts those
+ * that do not fit there. With the tier BUDGET_ANONYMOUS, the rest of the identity is ignored. A
+ * connection that has moved may be visited again, and must then get the same identity. */
+void conn_set_reassign(struct conn_set *set,
+                       struct budget_identity (*identity_of)(void *owner, struct conn *c),
+                       void *owner);
 
 /* Ends the connection; its session is told at the next flush. A second call does nothing. */
 void conn_fail(struct conn *c, enum conn_end end);

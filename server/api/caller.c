@@ -70,11 +70,40 @@ static enum login_state login_state_of(struct services *s, struct slice name,
                : LOGIN_ENDED;
 }
 
+static bool can_identify(const struct services *s)
+{
+    return node_auth_is_known(s->options.node);
+}
+
+uint64_t caller_tier_epoch(const struct services *s)
+{
+    return can_identify(s) ? 1 + auth_epoch(services_auth(s)) : 0;
+}
+
+enum budget_tier caller_login_tier(struct services *s, struct slice name,
+                                   uint64_t password_revision)
+{
+    const struct user *user;
+    if (!can_identify(s))
+        return BUDGET_ANONYMOUS;
+    if (!services_auth(s)->is_enabled)
+        return BUDGET_USER;
+    switch (login_state_of(s, name, password_revision, &user)) {
+    case LOGIN_VALID:
+        return user->is_root ? BUDGET_ROOT : BUDGET_USER;
+    case LOGIN_ENDED:
+        return BUDGET_ANONYMOUS;
+    case LOGIN_UNKNOWN:
+        break;
+    }
+    return BUDGET_ROOT; /* no reason to lower it */
+}
+
 enum budget_tier caller_tier(void *services, struct grpc_metadata *metadata, const char *cert_name,
                              struct slice *ret_name)
 {
     struct services *s = services;
-    if (!node_auth_is_known(s->options.node)) {
+    if (!can_identify(s)) {
         /* Verify now, on the connection's time: the waiting calls will all resume in one turn. */
         token_screen(s, metadata);
         return cert_name ? BUDGET_USER : BUDGET_ANONYMOUS;
@@ -247,16 +276,12 @@ bool caller_is_authenticated(const struct api_call *call)
            login_state_of(call->services, name, password_revision, &user) == LOGIN_VALID;
 }
 
-bool caller_login_has_ended(struct services *s, struct slice name, uint64_t password_revision)
-{
-    const struct user *user;
-    return services_auth(s)->is_enabled && name.size > 0 &&
-           login_state_of(s, name, password_revision, &user) == LOGIN_ENDED;
-}
-
 bool caller_is_logged_out(const struct api_call *call)
 {
-    return caller_login_has_ended(call->services, call->user, call->password_revision);
+    const struct user *user;
+    return services_auth(call->services)->is_enabled && call->user.size > 0 &&
+           login_state_of(call->services, call->user, call->password_revision, &user) ==
+               LOGIN_ENDED;
 }
 
 /* ---- for jobs ---- */

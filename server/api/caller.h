@@ -24,6 +24,13 @@
 enum budget_tier caller_tier(void *services, struct grpc_metadata *metadata, const char *cert_name,
                              struct slice *ret_name);
 
+/* The highest tier that a login of this user is still entitled to. */
+enum budget_tier caller_login_tier(struct services *s, struct slice name,
+                                   uint64_t password_revision);
+
+/* Changes whenever these two functions may answer differently. */
+uint64_t caller_tier_epoch(const struct services *s);
+
 /* Checks a request as the row of its method says. */
 enum etcd_error caller_check_method(struct api_call *call, const ProtobufCMessage *request);
 
@@ -59,10 +66,8 @@ bool caller_still_reads(const struct api_call *call, const struct key_range *ran
  * if the store cannot be read. */
 bool caller_is_authenticated(const struct api_call *call);
 
-/* Whether authentication is enabled, and the user was deleted or got a new password after that auth
- * revision. A call's login is the one of its last check. False for an empty name, and if the store
- * cannot be read. */
-bool caller_login_has_ended(struct services *s, struct slice name, uint64_t password_revision);
+/* Whether authentication is enabled, and the user of the call's last check was deleted or got a new
+ * password since the login. False without a user, and if the store cannot be read. */
 bool caller_is_logged_out(const struct api_call *call);
 
 /* The keys that a caller may use, for a job. */

@@ -189,31 +189,33 @@ static void take_more(struct services *s, struct grpc_server *grpc)
 
 /* A connection is charged to a name, so every login from before the last check is taken to be its
  * own. One that has a newer token is charged to the user again with its next call. */
-static bool must_demote(void *services, struct slice user)
+static enum budget_tier login_tier(void *services, struct slice user)
 {
     struct services *s = services;
     uint64_t checked_revision = s->auth_epoch > 0 ? s->auth_epoch / 2 : UINT64_MAX; /* auth_epoch */
-    return caller_login_has_ended(s, user, checked_revision);
+    return caller_login_tier(s, user, checked_revision);
 }
 
 /* Running jobs, idle streams and idle connections reach no permission check on their own. */
 static void enforce_auth_changes(struct services *s, struct grpc_server *grpc)
 {
-    uint64_t epoch = auth_epoch(services_auth(s));
-    if (epoch == s->auth_epoch)
-        return;
-    streams_abort(s, caller_is_logged_out, ETCD_E_PERMISSION_DENIED);
-    long_reads_end_revoked(s);
-    grpc_server_demote(grpc, must_demote);
+    bool is_known = node_auth_is_known(s->options.node);
+    uint64_t epoch = is_known ? auth_epoch(services_auth(s)) : s->auth_epoch;
+    if (epoch != s->auth_epoch) {
+        streams_abort(s, caller_is_logged_out, ETCD_E_PERMISSION_DENIED);
+        long_reads_end_revoked(s);
+    }
+    if (caller_tier_epoch(s) != s->tier_epoch)
+        grpc_server_reassign(grpc, login_tier);
+    s->tier_epoch = caller_tier_epoch(s);
     s->auth_epoch = epoch;
 }
 
 void services_turn_end(struct services *s, struct grpc_server *grpc)
 {
-    if (node_auth_is_known(s->options.node)) {
+    if (node_auth_is_known(s->options.node))
         sessions_see_keys(&s->sessions, services_auth(s));
-        enforce_auth_changes(s, grpc);
-    }
+    enforce_auth_changes(s, grpc);
     take_more(s, grpc);
     long_reads_turn_end(s, grpc_server_drains(grpc));
     cold_on_turn(&s->cold, node_page_waits(s->options.node));

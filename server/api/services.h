@@ -70,6 +70,7 @@ struct services {
     struct watches watches;
     uint64_t auth_unknown_refused; /* requests that failed with ETCD_E_AUTH_UNKNOWN */
     uint64_t auth_epoch;           /* at which open calls were last checked */
+    uint64_t tier_epoch;           /* at which connections were last assigned to budgets */
     struct sessions sessions;
     struct verifier verifier;
     uint32_t hashes_running;     /* of new passwords; see SERVICE_HASHES_MAX */

@@ -203,6 +203,19 @@ Test(grpc_hostile, an_arena_is_charged_whenever_it_grows)
     cr_assert(grpc_call_is_over_budget(call));
 }
 
+Test(grpc_hostile, the_unused_space_of_an_arena_is_small_and_charged)
+{
+    struct client c = client_open();
+    ask(&c, BYTES(FIELDS("D")), EMPTY);
+    const struct http2 *session = LIST_ENTRY(server->conns.all.next, struct conn, link)->session;
+    struct arena *arena = grpc_call_arena((struct grpc_call *)session->current);
+    for (size_t used = MESSAGE_BYTES; used < MESSAGE_BYTES * 3 / 2; used += 1024) {
+        cr_assert(arena_alloc(arena, 1024));
+        cr_assert_eq(grpc_server_usage(server).request_bytes, arena->total_bytes);
+        cr_assert_lt(arena->total_bytes, used + used / 8);
+    }
+}
+
 /* ---- headers ---- */
 
 #define TOKEN      "\xbe" /* the newest field of the header table */
@@ -300,6 +313,17 @@ Test(grpc_hostile, a_small_message_of_a_stream_is_progress)
     send_slowly(&c, EMPTY); /* each ends one message, and begins the next */
     cr_assert_eq(served, 3);
     cr_assert_eq(counters->calls_stalled, 0);
+}
+
+Test(grpc_hostile, an_idle_stream_does_not_keep_the_buffer_of_its_last_message)
+{
+    struct client c = client_open();
+    begin(&c, BYTES(FIELDS("P")));
+    send_frame(&c, NGHTTP2_DATA, 0, BYTES("\0\0\0\x10\0"));
+    send_frame(&c, NGHTTP2_DATA, 0, slice_of(zeros, 0x1000));
+    cr_assert_eq(served, 1);
+    const struct http2 *session = LIST_ENTRY(server->conns.all.next, struct conn, link)->session;
+    cr_assert_eq(((struct grpc_call *)session->current)->in.capacity, 0);
 }
 
 Test(grpc_hostile, a_small_request_that_is_large_when_decoded_counts)
@@ -415,4 +439,52 @@ Test(grpc_hostile, anonymous_calls_cost_the_heaviest_connection_and_refuse_no_ot
     cr_assert_eq(counters->connections.evicted, 1);
     cr_assert_eq(counters->calls_refused, 0);
     cr_assert_eq(counters->calls_open, 5);
+}
+
+/* ---- when the auth state changes ---- */
+
+static enum budget_tier ann_tier;
+
+static enum budget_tier ann(void *owner, struct grpc_metadata *metadata, const char *cert_name,
+                            struct slice *ret_name)
+{
+    (void)owner, (void)metadata, (void)cert_name;
+    *ret_name = BYTES("ann");
+    return ann_tier;
+}
+
+static enum budget_tier login_tier(void *owner, struct slice user)
+{
+    (void)owner, (void)user;
+    return ann_tier;
+}
+
+static enum budget_tier tier_after_change(enum budget_tier tier)
+{
+    ann_tier = tier;
+    grpc_server_reassign(server, login_tier);
+    struct conn *c = LIST_ENTRY(server->conns.all.next, struct conn, link);
+    return conn_account(c)->principal->identity.tier;
+}
+
+Test(grpc_hostile, a_connection_without_a_user_follows_the_auth_state)
+{
+    struct client c = client_open();
+    ask(&c, BYTES(FIELDS("U")), EMPTY);
+    cr_assert_eq(tier_after_change(BUDGET_ANONYMOUS), BUDGET_USER);
+    server->options.identify = nobody;
+    cr_assert_eq(tier_after_change(BUDGET_ANONYMOUS), BUDGET_ANONYMOUS);
+    cr_assert_eq(counters->connections.evicted, 0);
+}
+
+Test(grpc_hostile, a_connection_loses_its_tier_with_its_user)
+{
+    server->options.identify = ann;
+    ann_tier = BUDGET_ROOT;
+    struct client c = client_open();
+    ask(&c, BYTES(FIELDS("U")), EMPTY);
+    cr_assert_eq(tier_after_change(BUDGET_ROOT), BUDGET_ROOT);
+    cr_assert_eq(tier_after_change(BUDGET_USER), BUDGET_USER);
+    cr_assert_eq(tier_after_change(BUDGET_ROOT), BUDGET_USER, "only a call raises it");
+    cr_assert_eq(tier_after_change(BUDGET_ANONYMOUS), BUDGET_ANONYMOUS);
 }
