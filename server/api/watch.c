@@ -540,7 +540,6 @@ static bool gone_remove(struct watches *watches, struct io *io, uint64_t end_us)
                 return false;
             }
         }
-        large_map_done(&s->by_id);
         free(s);
     }
     return true;
@@ -563,6 +562,7 @@ static void on_gone(void *owner, struct api_call *call)
         s->watches->copy.batch.call = NULL;
         feed_unpause(s->watches->feed);
     }
+    large_map_done(&s->by_id);
     s->call = NULL;
     list_splice_back(&s->all, &s->unvisited);
     list_remove(&s->notify_link);
