@@ -132,7 +132,7 @@ Test(peer_strangers, of_one_host_do_not_push_out_those_of_another, .fini = end)
 
 Test(peer_strangers, of_many_hosts_do_not_push_out_a_member_or_a_standby, .fini = end)
 {
-    const struct peer_log_query query = { 7, { 3, 1 }, "http://127.0.0.1:1" };
+    const struct peer_log_query query = { 7, { 3, 1 }, "http://127.0.0.1:1", false };
     begin(false);
     struct peer_rig_raw *member = flood_from(htonl(INADDR_LOOPBACK));
     struct peer_rig_raw *standby = flood_from(1);
