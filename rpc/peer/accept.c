@@ -84,7 +84,8 @@ static bool pool_admits(const struct peer_net *net, enum peer_pool pool, struct 
 }
 
 /* Peers' TLS handshakes overtake those of clients, or a crowd of clients could partition the
- * cluster. The budget keeps a flood at this port from starving the clients in turn. */
+ * cluster. Limits on their number and on their CPU time (struct wire_priority) keep a flood at
+ * this port from starving the clients in turn. */
 static bool pool_has_priority(struct peer_net *net, enum peer_pool pool)
 {
     struct peer_priority *p = &net->priority[pool];
@@ -128,7 +129,7 @@ static bool accept_conn(struct peer_net *net, int fd, struct wire_filter *filter
     c->host = host;
     c->pool = pool;
     if (pool_has_priority(net, pool))
-        wire_prioritize(&c->stream);
+        wire_prioritize(&c->stream, &net->priority_time[pool]);
     return true;
 }
 

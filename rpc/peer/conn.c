@@ -126,7 +126,7 @@ struct peer_conn *peer_conn_new(struct peer_net *net, int fd, struct wire_filter
     list_init(&c->dirty);
     timer_init(&c->timer, conn_on_timer, c);
     if (c->is_dialled)
-        wire_prioritize(&c->stream);
+        wire_prioritize(&c->stream, NULL);
     if (!conn_timer_set(c, net->options.handshake_timeout_ms))
         goto fail;
     if (wire_recv(&c->stream, conn_on_recv, c) < 0) {

@@ -195,6 +195,7 @@ struct peer_net {
     struct list removed;
     struct list conns;
     struct peer_priority priority[PEER_POOL_COUNT];
+    struct wire_priority priority_time[PEER_POOL_COUNT];
     struct list dirty;
     bool timer_refused; /* a link waits without a timer: the flush tries again */
     struct arena arena; /* for the message that is being handled */

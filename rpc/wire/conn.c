@@ -455,6 +455,7 @@ static struct conn *conn_new(struct conn_set *set, int fd, struct wire_filter *f
         return NULL;
     }
     c->stream.on_handshake = on_handshake;
+    c->stream.on_read_time = conn_on_read_time;
     c->backlog = buffer_growable(BUFFER_UNCAPPED); /* backlog_add charges it to the budget */
     c->set = set;
     c->kind = kind;

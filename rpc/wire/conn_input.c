@@ -59,9 +59,14 @@ void conn_backlog_free(struct conn *c)
     budget_adjust(conn_account(c), BUDGET_BACKLOG_BYTES, &c->backlog_charged_bytes, 0);
 }
 
+/* Input is decrypted as it arrives, and a full backlog could take 16,384 records. So an anonymous
+ * TLS connection stops receiving as soon as it has to wait. */
 static bool shall_read(const struct conn *c)
 {
-    return !c->paused && c->backlog.size < CONN_BACKLOG_BYTES && list_is_empty(&c->hold_link);
+    bool is_strict = c->backlog.size > 0 && budget_is_anonymous(&c->usage.account) &&
+                     wire_is_encrypted(&c->stream);
+    return !c->paused && !is_strict && c->backlog.size < CONN_BACKLOG_BYTES &&
+           list_is_empty(&c->hold_link);
 }
 
 bool conn_read(struct conn *c)
@@ -198,6 +203,13 @@ static void time_charge(struct conn *c, enum budget_pool_id pool, uint64_t spent
     if (spent_us > 2 * CONN_AUTHENTICATED_US && pool_of(c) == BUDGET_POOL_AUTHENTICATED &&
         p->pool->holders[BUDGET_CONNECTIONS] > 1)
         p->resume_ms = rest_until_ms(c->set, clock);
+}
+
+void conn_on_read_time(struct wire_stream *s, uint64_t spent_us)
+{
+    struct conn *c = LIST_ENTRY(s, struct conn, stream);
+    if (!c->ending)
+        time_charge(c, pool_of(c), spent_us);
 }
 
 static bool is_resting(const struct conn *c)

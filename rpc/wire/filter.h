@@ -35,6 +35,9 @@ struct wire_filter_ops {
     enum wire_greeting (*greet)(void *state);
     const char *(*why)(const void *state);      /* why it failed, in words; "" if it did not */
     void (*greeted)(void *state, bool is_good); /* runs on the loop, to count and log */
+    /* Optional; after a good greeting. `on_revoked` is called at most once, if the other side's
+     * credentials are revoked later, and must not close a state. False: they already are. */
+    bool (*watch)(void *state, void (*on_revoked)(void *owner), void *owner);
     bool (*take)(void *state, struct slice bytes);
     /* Writes plain bytes to `to` and returns how many: 0 when there are none for now, or -errno
      * when no more will come. -ESHUTDOWN: the other side has ended the stream in order. */

@@ -21,6 +21,8 @@ struct wire_filtered {
 
     struct io_job job; /* runs the greeting */
     bool has_priority;
+    struct wire_priority *priority_budget; /* NULL: no limit */
+    uint64_t job_cpu_us;
     bool is_greeting;
     atomic_bool is_given_up; /* shut down: nobody needs the greeting any more */
     enum wire_greeting greeting;
@@ -143,12 +145,23 @@ static void on_raw_sent(void *owner, int32_t result)
 
 static void greet_begin(struct wire_filtered *f);
 
+static int64_t read_timed(struct wire_filtered *f, uint8_t *to, size_t size)
+{
+    struct wire_stream *s = f->stream;
+    if (!s->on_read_time)
+        return f->filter->ops->read(f->state, to, size);
+    uint64_t began_us = s->io->ops->now_us(s->io);
+    int64_t got = f->filter->ops->read(f->state, to, size);
+    s->on_read_time(s, s->io->ops->now_us(s->io) - began_us);
+    return got;
+}
+
 /* The owner may cancel in the meantime, but bytes that were received are still delivered. */
 static void deliver(struct wire_filtered *f)
 {
     uint8_t plain[16 * 1024]; /* the largest TLS record */
     int64_t size;
-    while ((size = f->filter->ops->read(f->state, plain, sizeof plain)) > 0)
+    while ((size = read_timed(f, plain, sizeof plain)) > 0)
         f->recv_fn(f->recv_owner, slice_of(plain, (size_t)size), (int32_t)size);
     if (size == -ESHUTDOWN) {
         f->has_ended = true;
@@ -229,16 +242,44 @@ static void on_raw_recv(void *owner, struct slice bytes, int32_t result)
 
 /* ---- greeting ---- */
 
+enum { US_PER_S = 1000 * 1000 };
+
+static bool priority_is_left(const struct wire_filtered *f)
+{
+    const struct wire_priority *p = f->priority_budget;
+    return f->has_priority && (!p || p->full_at_us < io_now_ms(f->stream->io) * 1000 + US_PER_S);
+}
+
+static void priority_charge(struct wire_filtered *f)
+{
+    struct wire_priority *p = f->priority_budget;
+    if (!p || !f->job.is_first)
+        return;
+    uint64_t now_us = io_now_ms(f->stream->io) * 1000;
+    p->full_at_us = (p->full_at_us > now_us ? p->full_at_us : now_us) +
+                    f->job_cpu_us * US_PER_S / WIRE_PRIORITY_US_PER_S;
+}
+
 static void greet_run(struct io_job *job)
 {
     struct wire_filtered *f = LIST_ENTRY(job, struct wire_filtered, job);
+    struct io *io = f->stream->io;
+    uint64_t began_us = f->priority_budget ? io->ops->cpu_us(io) : 0;
     f->greeting =
         atomic_load(&f->is_given_up) ? WIRE_GREETING_GOES_ON : f->filter->ops->greet(f->state);
+    f->job_cpu_us = f->priority_budget ? io->ops->cpu_us(io) - began_us : 0;
+}
+
+static void on_revoked(void *owner)
+{
+    fail(owner, -EPROTO);
 }
 
 static void greet_done(struct io_job *job)
 {
     struct wire_filtered *f = LIST_ENTRY(job, struct wire_filtered, job);
+    const struct wire_filter_ops *ops = f->filter->ops;
+    priority_charge(f);
     f->is_greeting = false;
     f->has_begun = true;
     f->has_greeted = f->greeting == WIRE_GREETING_DONE;
@@ -246,8 +287,9 @@ static void greet_done(struct io_job *job)
     f->held = buffer_growable(BUFFER_UNCAPPED);
     report_handshake(f);
     if (f->greeting != WIRE_GREETING_GOES_ON)
-        f->filter->ops->greeted(f->state, f->has_greeted);
-    if (f->greeting == WIRE_GREETING_FAILED)
+        ops->greeted(f->state, f->has_greeted);
+    if (f->greeting == WIRE_GREETING_FAILED ||
+        (f->has_greeted && ops->watch && !ops->watch(f->state, on_revoked, f)))
         fail(f, -EPROTO);
     else if (f->has_greeted)
         deliver(f); /* bytes that came with the last part of the greeting */
@@ -263,7 +305,7 @@ static void greet_begin(struct wire_filtered *f)
 {
     f->is_greeting = true;
     f->job = (struct io_job){
-        .run = greet_run, .done = greet_done, .lane = IO_LANE_GREET, .is_first = f->has_priority
+        .run = greet_run, .done = greet_done, .lane = IO_LANE_GREET, .is_first = priority_is_left(f)
     };
     list_init(&f->job.link);
     io_offload(f->stream->io, &f->job);
@@ -293,10 +335,12 @@ bool wire_open(struct wire_stream *s, struct io *io, int fd, struct wire_filter 
     return true;
 }
 
-void wire_prioritize(struct wire_stream *s)
+void wire_prioritize(struct wire_stream *s, struct wire_priority *budget)
 {
-    if (s->filtered)
-        s->filtered->has_priority = true;
+    if (!s->filtered)
+        return;
+    s->filtered->has_priority = true;
+    s->filtered->priority_budget = budget;
 }
 
 int wire_recv(struct wire_stream *s, io_recv_fn *fn, void *owner)

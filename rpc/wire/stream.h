@@ -9,7 +9,8 @@
  * Thread:   the loop's. Greetings (handshakes) run as jobs.
  * Bounds:   with a filter: WIRE_PIECE_BYTES being sent, and about WIRE_HELD_BYTES received during a
  *           greeting; more bytes wait in the kernel. Idle streams hold no buffer.
- * Errors:   a failed greeting and invalid bytes end both operations with -EPROTO. */
+ * Errors:   a failed greeting, invalid bytes and revoked credentials end both operations with
+ * -EPROTO. */
 #ifndef RPC_WIRE_STREAM_H
 #define RPC_WIRE_STREAM_H
 
@@ -19,6 +20,13 @@
 enum {
     WIRE_PIECE_BYTES = 128 * 1024,
     WIRE_HELD_BYTES = 64 * 1024,
+    WIRE_PRIORITY_US_PER_S = 200 * 1000,
+};
+
+/* The CPU time for which the handshakes of a group of streams may overtake others: a token bucket
+ * that gains WIRE_PRIORITY_US_PER_S each second and holds as much. All zeros: full. */
+struct wire_priority {
+    uint64_t full_at_us;
 };
 
 struct wire_filtered;
@@ -32,6 +40,8 @@ struct wire_stream {
     /* Lets the owner account for the memory of a handshake; may be set after wire_open.
      * has_begun: the filter has state for an unfinished handshake. held_bytes: buffered input. */
     void (*on_handshake)(struct wire_stream *s, bool has_begun, size_t held_bytes);
+    /* Lets the owner account for the time that the filter takes on the loop to read input. */
+    void (*on_read_time)(struct wire_stream *s, uint64_t spent_us);
 };
 
 /* filter: NULL for none, else it must outlive the stream. False: no memory; fd still belongs to the
@@ -39,8 +49,9 @@ struct wire_stream {
 bool wire_open(struct wire_stream *s, struct io *io, int fd, struct wire_filter *filter,
                enum wire_side side, const char *host) __attribute__((warn_unused_result));
 
-/* From now on, this stream's handshake jobs overtake those of other streams. */
-void wire_prioritize(struct wire_stream *s);
+/* From now on, this stream's handshake jobs overtake those of other streams while `budget` lasts.
+ * It must outlive the stream; NULL: no limit. */
+void wire_prioritize(struct wire_stream *s, struct wire_priority *budget);
 
 int wire_recv(struct wire_stream *s, io_recv_fn *fn, void *owner);
 int wire_send(struct wire_stream *s, struct slice bytes, io_done_fn *fn, void *owner);

@@ -12,16 +12,20 @@
 #include "base/buffer.h"
 #include "base/log.h"
 #include "rpc/wire/tls_internal.h"
+#include "rpc/wire/tls_screen.h"
 
 enum {
     REASON_BYTES = 200,
     /* Several times what a handshake or a piece of plain bytes (stream.h) takes. A client that asks
      * for new keys again and again, and reads nothing, gets there. */
     OUT_BYTES_MAX = 512 << 10,
-    /* A key update is 27 bytes on the wire, and derives keys on the event loop. Beyond a few free
-     * ones, each has to be earned with plain bytes in either direction. */
-    KEY_UPDATES_FREE = 32,
-    KEY_UPDATE_COST_BYTES = 1024,
+    /* Two ClientHellos, or a server's list of CAs, and a chain. */
+    HANDSHAKE_BYTES_MAX = 128 << 10,
+    HANDSHAKE_RECORDS_MAX = 512, /* enough for the smallest fragment length, of 512 bytes */
+    /* Key updates, tickets, alerts and empty records are tiny, and cost time on the event loop.
+     * Beyond a few free ones, each has to be earned with plain bytes in either direction. */
+    OVERHEAD_FREE = 32,
+    OVERHEAD_COST_BYTES = 1024,
 };
 
 struct tls_state {
@@ -33,7 +37,14 @@ struct tls_state {
     bool may_be_plain;    /* until the first byte has come */
     bool is_plain;        /* bytes pass unchanged */
     uint64_t plain_bytes; /* read and written */
-    uint64_t key_updates; /* received */
+    bool is_established;  /* the handshake is complete */
+    size_t handshake_bytes;
+    uint64_t idle_records;  /* received without plain bytes, in the handshake or since */
+    uint64_t late_messages; /* handshake messages received since the handshake */
+    const char *refusal;    /* the limit that the other side has exceeded, or NULL */
+    struct list link;       /* tls->watched */
+    void (*on_revoked)(void *owner);
+    void *owner;
     char user[TLS_NAME_BYTES];
     char reason[REASON_BYTES]; /* why the handshake failed */
 };
@@ -60,9 +71,12 @@ static int bio_read(BIO *bio, char *to, int size)
 {
     struct tls_state *s = BIO_get_data(bio);
     BIO_clear_retry_flags(bio);
-    if (s->key_updates > KEY_UPDATES_FREE + s->plain_bytes / KEY_UPDATE_COST_BYTES)
+    if (s->handshake_bytes > HANDSHAKE_BYTES_MAX)
+        s->refusal = "the handshake is too large";
+    if (s->refusal)
         return -1;
     size_t taken = in_read(s, to, (size_t)size);
+    s->handshake_bytes += s->is_established ? 0 : taken;
     if (taken > 0)
         return (int)taken;
     BIO_set_retry_read(bio);
@@ -113,18 +127,54 @@ static bool expect_host(SSL *ssl, const char *host)
     return SSL_set_tlsext_host_name(ssl, host) == 1 && SSL_set1_host(ssl, host) == 1;
 }
 
+static uint64_t overhead_max(const struct tls_state *s)
+{
+    return OVERHEAD_FREE + s->plain_bytes / OVERHEAD_COST_BYTES;
+}
+
+/* Every record counts as idle until state_read gets plain bytes from it. TLS 1.3 disguises its
+ * later handshake messages as data, so a handshake record then means renegotiation. */
+static const char *record_screen(struct tls_state *s, uint8_t type)
+{
+    if (s->is_established && type == SSL3_RT_HANDSHAKE)
+        return "renegotiation is not supported";
+    uint64_t max = s->is_established ? overhead_max(s) : HANDSHAKE_RECORDS_MAX;
+    return s->idle_records++ > max ? "too many records without data" : NULL;
+}
+
+static const char *message_screen(struct tls_state *s, struct slice message)
+{
+    if (s->is_established && ++s->late_messages > overhead_max(s))
+        return "too many key updates or session tickets";
+    return tls_screen(message, SSL_version(s->ssl) == TLS1_3_VERSION);
+}
+
+/* OpenSSL shows each record header before it reads the body, which bio_read then withholds. It
+ * shows each handshake message before it decodes it, and has no other hook between decrypting
+ * certificates and decoding them. This callback cannot fail, so it overwrites a refused message in
+ * OpenSSL's buffer: the first length in it is then out of range, which is a fatal error. */
 static void on_tls_message(int is_sent, int version, int type, const void *bytes, size_t size,
                            SSL *ssl, void *state)
 {
     struct tls_state *s = state;
     (void)version, (void)ssl;
-    s->key_updates += !is_sent && type == SSL3_RT_HANDSHAKE && size > 0 &&
-                      *(const uint8_t *)bytes == SSL3_MT_KEY_UPDATE;
+    if (is_sent || size == 0)
+        return;
+    if (type == SSL3_RT_HEADER && !s->refusal)
+        s->refusal = record_screen(s, *(const uint8_t *)bytes);
+    /* A ClientHello in the format of SSL 2 has no type, and would bypass the screen. */
+    if (type == 0)
+        s->refusal = "SSL 2 is not supported";
+    if (type == SSL3_RT_HANDSHAKE && !s->refusal)
+        s->refusal = message_screen(s, slice_of(bytes, size));
+    if (s->refusal && (type == SSL3_RT_HANDSHAKE || type == 0))
+        memset((void *)(uintptr_t)bytes, 0xff, size);
 }
 
 static void state_close(void *state)
 {
     struct tls_state *s = state;
+    list_remove(&s->link);
     SSL_free(s->ssl);
     buffer_done(&s->in);
     buffer_done(&s->out);
@@ -138,6 +188,7 @@ static void *state_open(struct wire_filter *filter, enum wire_side side, const c
     if (!s)
         return NULL;
     s->tls = t;
+    list_init(&s->link);
     s->in = buffer_growable(BUFFER_UNCAPPED); /* the stream bounds what it passes in */
     s->out = buffer_growable(OUT_BYTES_MAX);
     s->may_be_plain = side == WIRE_ACCEPTED_MIXED;
@@ -174,8 +225,27 @@ static void keep_user(struct tls_state *s)
 
 static void keep_reason(struct tls_state *s, const char *text, const char *otherwise)
 {
+    text = s->refusal ? s->refusal : text;
     snprintf(s->reason, sizeof s->reason, "%s", text ? text : otherwise);
     ERR_clear_error();
+}
+
+static void certs_drop(STACK_OF(X509) * certs)
+{
+    while (sk_X509_num(certs) > 0)
+        X509_free(sk_X509_pop(certs));
+}
+
+/* OpenSSL would keep all that the other side has sent until SSL_free, which runs on the event loop.
+ * Only the other side's own certificate and a verified chain outlive a step of the handshake. */
+static void unverified_drop(SSL *ssl)
+{
+    STACK_OF(X509_NAME) *names = (STACK_OF(X509_NAME) *)(uintptr_t)SSL_get0_peer_CA_list(ssl);
+    while (sk_X509_NAME_num(names) > 0)
+        X509_NAME_free(sk_X509_NAME_pop(names));
+    certs_drop(SSL_get_peer_cert_chain(ssl));
+    if (SSL_get_verify_result(ssl) != X509_V_OK)
+        certs_drop(SSL_get0_verified_chain(ssl));
 }
 
 /* Every handshake begins with this byte, and no request of HTTP does. */
@@ -190,11 +260,14 @@ static enum wire_greeting state_greet(void *state)
         return WIRE_GREETING_DONE;
     ERR_clear_error();
     int rc = SSL_do_handshake(s->ssl);
-    if (rc == 1) {
+    unverified_drop(s->ssl);
+    if (rc == 1 && !s->refusal) {
+        s->is_established = true;
+        s->idle_records = 0;
         keep_user(s);
         return WIRE_GREETING_DONE;
     }
-    if (SSL_get_error(s->ssl, rc) == SSL_ERROR_WANT_READ)
+    if (!s->refusal && SSL_get_error(s->ssl, rc) == SSL_ERROR_WANT_READ)
         return WIRE_GREETING_GOES_ON;
     long verified = SSL_get_verify_result(s->ssl);
     keep_reason(s,
@@ -242,10 +315,14 @@ static int64_t state_read(void *state, uint8_t *to, size_t size)
     int got = SSL_read(s->ssl, to, (int)size);
     if (got > 0) {
         s->plain_bytes += (uint64_t)got;
+        s->idle_records -= s->idle_records > 0;
         return got;
     }
     int error = SSL_get_error(s->ssl, got);
-    if (error == SSL_ERROR_WANT_READ)
+    /* A client can only update its keys, in 5 bytes. Half a message would pin a 21 KiB buffer. */
+    if (error == SSL_ERROR_WANT_READ && SSL_is_server(s->ssl) && SSL_in_init(s->ssl))
+        s->refusal = "a key update is fragmented";
+    if (error == SSL_ERROR_WANT_READ && !s->refusal)
         return 0;
     if (error == SSL_ERROR_ZERO_RETURN)
         return -ESHUTDOWN;
@@ -313,12 +390,51 @@ static bool state_is_encrypted(const void *state)
     return !s->is_plain;
 }
 
+/* ---- revocation ---- */
+
+static bool is_revoked(const struct tls_state *s)
+{
+    if (!tls_contexts_revoke(&s->tls->contexts, s->ssl))
+        return false;
+    if (log_limit_passes(&s->tls->complaints, slice_of_text("revoked"), io_now_ms(s->tls->io)))
+        LOG_WARNF("closing a connection whose certificate was revoked",
+                  log_text("with", s->tls->settings.name), log_text("common-name", s->user));
+    return true;
+}
+
+/* The handshake used the lists that were loaded when the connection was opened. */
+static bool state_watch(void *state, void (*on_revoked)(void *owner), void *owner)
+{
+    struct tls_state *s = state;
+    if (s->is_plain || !s->tls->io || SSL_get_verify_mode(s->ssl) == SSL_VERIFY_NONE)
+        return true;
+    if (is_revoked(s))
+        return false;
+    s->on_revoked = on_revoked;
+    s->owner = owner;
+    list_push_back(&s->tls->watched, &s->link);
+    return true;
+}
+
+void tls_end_revoked(struct tls *t)
+{
+    for (struct list *at = t->watched.next; at != &t->watched;) {
+        struct tls_state *s = LIST_ENTRY(at, struct tls_state, link);
+        at = at->next;
+        if (is_revoked(s)) {
+            list_remove(&s->link);
+            s->on_revoked(s->owner);
+        }
+    }
+}
+
 static const struct wire_filter_ops tls_ops = {
     .open = state_open,
     .close = state_close,
     .greet = state_greet,
     .why = state_why,
     .greeted = state_greeted,
+    .watch = state_watch,
     .take = state_take,
     .read = state_read,
     .write = state_write,
@@ -365,6 +481,7 @@ bool tls_open(struct tls **ret_tls, struct io *io, const struct tls_settings *se
         return false;
     t->filter = (struct wire_filter){ &tls_ops };
     t->io = io;
+    list_init(&t->watched);
     t->settings = *settings;
     pthread_once(&bio_method_once, bio_method_make);
     if (!settings_keep(&t->settings) || !bio_method) {

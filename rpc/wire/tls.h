@@ -1,9 +1,9 @@
 /* tls.h: TLS as a filter of streams, from etcd's settings.
  *
  * The files are checked every TLS_REFRESH_MS and read again when they change: new connections get
- * the new certificate, old ones go on. If the new files cannot be used, that is logged and the old
- * ones stay in use. An expired certificate is still used, with a warning; there are also warnings
- * 30, 7 and 1 days before it expires.
+ * the new certificate, old ones go on unless a new list revokes theirs. If the new files cannot be
+ * used, that is logged and the old ones stay in use. An expired certificate is still used, with a
+ * warning; there are also warnings 30, 7 and 1 days before it expires.
  *
  * Owner:    the caller. Streams may outlive neither the filter nor its io.
  * Thread:   the loop's; handshakes and reading files are jobs. tls_open blocks, at start.

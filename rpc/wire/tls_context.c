@@ -8,6 +8,7 @@
 #include "base/assert.h"
 #include "base/buffer.h"
 #include "rpc/wire/tls_internal.h"
+#include "rpc/wire/tls_screen.h"
 
 /* What the other side's certificate is checked against, besides its authority. Each SSL_CTX has its
  * own rules, and frees them. */
@@ -89,15 +90,21 @@ static bool matches_any(X509 *cert, const char *names, matches_fn *matches)
     return false;
 }
 
-static bool is_revoked(const struct rules *rules, STACK_OF(X509) * chain)
+static bool is_revoked(const struct rules *rules, X509 *cert)
 {
     for (int i = 0; i < sk_X509_CRL_num(rules->crls); i++) {
-        X509_CRL *crl = sk_X509_CRL_value(rules->crls, i);
-        for (int j = 0; j < sk_X509_num(chain); j++) {
-            X509_REVOKED *revoked;
-            if (X509_CRL_get0_by_cert(crl, &revoked, sk_X509_value(chain, j)) == 1)
-                return true;
-        }
+        X509_REVOKED *revoked;
+        if (X509_CRL_get0_by_cert(sk_X509_CRL_value(rules->crls, i), &revoked, cert) == 1)
+            return true;
+    }
+    return false;
+}
+
+static bool is_any_revoked(const struct rules *rules, STACK_OF(X509) * chain)
+{
+    for (int i = 0; i < sk_X509_num(chain); i++) {
+        if (is_revoked(rules, sk_X509_value(chain, i)))
+            return true;
     }
     return false;
 }
@@ -111,7 +118,7 @@ static int verify(X509_STORE_CTX *store, void *arg)
         return 0;
     X509 *cert = X509_STORE_CTX_get0_cert(store);
     int error = X509_V_OK;
-    if (is_revoked(rules, X509_STORE_CTX_get0_chain(store)))
+    if (is_any_revoked(rules, X509_STORE_CTX_get0_chain(store)))
         error = X509_V_ERR_CERT_REVOKED;
     else if (is_given(rules->allowed_cns) && !matches_any(cert, rules->allowed_cns, matches_cn))
         error = X509_V_ERR_APPLICATION_VERIFICATION;
@@ -209,6 +216,13 @@ static bool rules_set(SSL_CTX *ctx, const struct tls_settings *s, char *detail)
     return !is_given(s->crl_file) || crls_read(rules, s->crl_file, detail);
 }
 
+bool tls_contexts_revoke(const struct tls_contexts *c, const SSL *ssl)
+{
+    const struct rules *rules = SSL_CTX_get_ex_data(c->dialled, rules_index);
+    X509 *cert = SSL_get0_peer_certificate(ssl);
+    return cert && (is_revoked(rules, cert) || is_any_revoked(rules, SSL_get0_verified_chain(ssl)));
+}
+
 /* ---- settings of both sides ---- */
 
 static int version_of(const char *name)
@@ -272,6 +286,18 @@ static bool authorities_set(SSL_CTX *ctx, const char *ca_file, char *detail)
            blame(detail, "cannot use the authorities in", ca_file);
 }
 
+/* The same groups as in Go, and X448. OpenSSL's default includes finite-field groups, with which a
+ * client can make a handshake 100 times as expensive. The first list needs OpenSSL 3.5. */
+static bool groups_set(SSL_CTX *ctx, char *detail)
+{
+    if (SSL_CTX_set1_groups_list(ctx, "*X25519MLKEM768/*X25519:P-256:X448:P-384:P-521") == 1)
+        return true;
+    ERR_clear_error();
+    return SSL_CTX_set1_groups_list(ctx, "X25519:P-256:X448:P-384:P-521") == 1 ||
+           SSL_CTX_set1_groups_list(ctx, "P-256:P-384:P-521") == 1 || /* FIPS */
+           blame(detail, "cannot prepare", "TLS");
+}
+
 static SSL_CTX *context_new(const SSL_METHOD *method, const struct tls_settings *s, char *detail)
 {
     SSL_CTX *ctx = SSL_CTX_new(method);
@@ -288,7 +314,7 @@ static SSL_CTX *context_new(const SSL_METHOD *method, const struct tls_settings 
         SSL_CTX_set_min_proto_version(ctx, version_min ? version_min : TLS1_2_VERSION) == 1 &&
         SSL_CTX_set_max_proto_version(ctx, version_of(s->version_max)) == 1 &&
         ciphers_set(ctx, s->cipher_suites, detail) && authorities_set(ctx, s->ca_file, detail) &&
-        rules_set(ctx, s, detail);
+        groups_set(ctx, detail) && rules_set(ctx, s, detail);
     if (is_good)
         return ctx;
     SSL_CTX_free(ctx);
@@ -369,6 +395,7 @@ static bool accepted_set(SSL_CTX *ctx, const struct tls_settings *s, char *detai
         SSL_CTX_set_session_ticket_cb(ctx, ticket_issue, ticket_check, NULL) != 1)
         return blame(detail, "cannot prepare", "TLS");
     SSL_CTX_set_session_cache_mode(ctx, SSL_SESS_CACHE_OFF);
+    SSL_CTX_set_max_cert_list(ctx, TLS_CHAIN_BYTES_MAX);
     if (s->speaks_http)
         SSL_CTX_set_alpn_select_cb(ctx, choose_protocol, NULL);
     if (is_given(s->ca_file) || s->must_show_cert)

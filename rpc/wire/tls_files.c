@@ -75,6 +75,7 @@ static void refresh_use(struct tls *t)
     t->counters.reloads++;
     t->warned_days = INT64_MAX;
     LOG_INFOF("changed TLS files are in use", log_text("for", t->settings.name));
+    tls_end_revoked(t);
 }
 
 static void refresh_later(struct tls *t)

@@ -28,6 +28,10 @@ bool tls_contexts_read(struct tls_contexts *c, const struct tls_settings *settin
                        char detail[TLS_DETAIL_BYTES]) __attribute__((warn_unused_result));
 void tls_contexts_free(struct tls_contexts *c);
 
+/* Whether these lists revoke a certificate of the other side of an established connection. A
+ * resumed session has no chain, so only its own certificate is checked. */
+bool tls_contexts_revoke(const struct tls_contexts *c, const SSL *ssl);
+
 /* Writes the common name in UTF-8. False, and nothing is written: there is none, or it contains a
  * NUL or is too long, so that a C string would name somebody else. */
 bool tls_cert_common_name(X509 *cert, char ret_name[TLS_NAME_BYTES]);
@@ -61,6 +65,7 @@ struct tls {
     struct tls_counters counters;
     struct tls_refresh refresh;
     struct log_limit complaints;
+    struct list watched; /* established connections with a verified certificate */
     int64_t warned_days; /* the lowest threshold that was warned about */
     bool is_closed;      /* closed, but waits for the refresh under way */
 };
@@ -73,5 +78,8 @@ void tls_refresh_start(struct tls *t);
 /* ---- tls.c ---- */
 
 void tls_free(struct tls *t);
+
+/* Ends the connections whose certificates the current lists revoke. */
+void tls_end_revoked(struct tls *t);
 
 #endif

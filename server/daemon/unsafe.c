@@ -32,6 +32,16 @@ static struct reach reach_of(const struct addr_listen *at, size_t count)
     return reach;
 }
 
+/* Even on loopback: an operator who asks for certificates expects them from local users, too. */
+static bool has_plain_port(const struct addr_listen *at, size_t count)
+{
+    for (size_t i = 0; i < count; i++) {
+        if (!at[i].is_tls && at[i].addr.sa.ss_family != AF_UNIX)
+            return true;
+    }
+    return false;
+}
+
 /* Without a CA file, certificates are verified against the system's trust store, as in etcd. */
 static bool trusts_system_cas(const struct options_tls *tls)
 {
@@ -47,6 +57,11 @@ void unsafe_find(const struct options *options, const struct addr_listen *client
     size_t count = 0;
     if (of_clients.is_plain)
         ret_texts[count++] = "clients on other machines connect without TLS: see --cert-file";
+    if (options->client_tls.client_cert_auth &&
+        has_plain_port(clients, options->listen_client_urls.count))
+        ret_texts[count++] =
+            "plaintext clients bypass --client-cert-auth, even on a port that also "
+            "serves TLS: remove the http URLs from --listen-client-urls";
     if (of_clients.is_reached && !options->client_tls.client_cert_auth)
         ret_texts[count++] =
             "clients on other machines need no certificate: see --client-cert-auth";

@@ -7,7 +7,7 @@
 #include "rpc/wire/addr.h"
 #include "server/daemon/options.h"
 
-enum { UNSAFE_COUNT_MAX = 5 };
+enum { UNSAFE_COUNT_MAX = 6 };
 
 /* `clients` and `members` are the addresses of --listen-client-urls and --listen-peer-urls. The
  * texts are constants, and a NULL follows the last one. */

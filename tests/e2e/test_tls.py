@@ -1,13 +1,13 @@
 """TLS between clients and members, and among members, with clients that nobody here wrote."""
 
+import http.client
 import os
+import ssl
 
-import grpc
 import pytest
 
 from certs import Authority
 from cluster import BUILD, WAIT_S, Cluster, Node, free_ports, holdfastctl, run
-from rpc import Range
 
 
 class TlsNode(Node):
@@ -190,8 +190,8 @@ def test_files_are_read_again_when_they_change(authority):
         assert refused(node, f"--cacert={authority.cert}")
 
 
-def test_a_revoked_certificate_opens_no_more_connections(authority):
-    """What is open stays open, also for others: a new list breaks no connection."""
+def test_a_revoked_certificate_loses_its_connections(authority):
+    """A new list closes the connections of the certificates that it revokes, and no others."""
     flags = server_flags(authority, "--client-cert-auth", "--trusted-ca-file", authority.cert,
                          "--client-crl-file", authority.revoke())
     lost, other = authority.sign("lost"), authority.sign("other")
@@ -200,14 +200,23 @@ def test_a_revoked_certificate_opens_no_more_connections(authority):
         return [f"--cacert={authority.cert}", f"--cert={pair[0]}", f"--key={pair[1]}"]
     with Cluster(size=1, flags=flags, node_class=TlsNode) as cluster:
         node = cluster.start().nodes[0]
-        with open(authority.cert, "rb") as ca, open(lost[0], "rb") as cert, open(lost[1], "rb") as key:
-            credentials = grpc.ssl_channel_credentials(ca.read(), key.read(), cert.read())
-        with grpc.secure_channel(node.endpoint, credentials) as channel:
-            get = channel.unary_unary("/etcdserverpb.KV/Range")
-            get(Range(key=b"a").SerializeToString(), timeout=WAIT_S)
-            authority.revoke("lost")
-            node.wait_for("changed TLS files are in use")
-            get(Range(key=b"a").SerializeToString(), timeout=WAIT_S)
+
+        def connect(pair):
+            context = ssl.create_default_context(cafile=authority.cert)
+            context.load_cert_chain(*pair)
+            return http.client.HTTPSConnection(node.endpoint, context=context, timeout=WAIT_S)
+
+        def version(connection):
+            connection.request("GET", "/version")
+            return connection.getresponse().read()
+        revoked, kept = connect(lost), connect(other)
+        assert version(revoked) == version(kept)
+        authority.revoke("lost")
+        node.wait_for("closing a connection whose certificate was revoked")
+        assert revoked.sock.recv(1) == b""
+        assert version(kept)
+        revoked.close()
+        kept.close()
         assert refused(node, *shown(lost))
         ctl(node, *shown(other), "put", "a", "b")
 

@@ -132,7 +132,7 @@ Test(peer_strangers, of_one_host_do_not_push_out_those_of_another, .fini = end)
 
 Test(peer_strangers, of_many_hosts_do_not_push_out_a_member_or_a_standby, .fini = end)
 {
-    const struct peer_log_query query = { 7, { 3, 1 }, "http://127.0.0.1:1" };
+    const struct peer_log_query query = { 7, { 3, 1 }, "http://127.0.0.1:1", false };
     begin(false);
     struct peer_rig_raw *member = flood_from(htonl(INADDR_LOOPBACK));
     struct peer_rig_raw *standby = flood_from(1);
@@ -195,4 +195,36 @@ Test(peer_strangers, overtake_the_handshakes_of_clients_only_within_a_budget, .f
     for (uint32_t i = 0; i < PEER_PRIORITY_HANDSHAKES_PER_S + FLOOD; i++)
         flood_with_handshake(1 + i);
     cr_assert_eq(priority_jobs, PEER_PRIORITY_HANDSHAKES_PER_S);
+}
+
+/* By this clock, each step of a handshake takes half of a second's budget. */
+static uint64_t costly_cpu_us(struct io *io)
+{
+    static _Thread_local uint64_t us;
+    (void)io;
+    return us += WIRE_PRIORITY_US_PER_S / 2;
+}
+
+static void flood_and_finish(uint32_t from)
+{
+    holds_jobs = true;
+    flood_with_handshake(from);
+    struct io_job *job = held_jobs[--held_count];
+    job->run(job);
+    job->done(job);
+}
+
+Test(peer_strangers, lose_their_priority_when_their_handshakes_are_expensive, .fini = end)
+{
+    begin(true);
+    peer_net_remove(b->net, a->id); /* its timers would fire again and again */
+    frozen_ms = io_now_ms(rig.io);
+    ops.now_ms = frozen_now_ms;
+    ops.cpu_us = costly_cpu_us;
+    for (uint32_t i = 0; i < 5; i++)
+        flood_and_finish(1 + i);
+    cr_assert_eq(priority_jobs, 2);
+    frozen_ms += 1;
+    flood_and_finish(6);
+    cr_assert_eq(priority_jobs, 3);
 }

@@ -3,6 +3,7 @@
 
 #include "rpc/wire/conn.h"
 #include "tests/support/fake_net.h"
+#include "tests/support/split_filter.h"
 
 enum { FLOOD_BYTES = 5 * CONN_PIECE_BYTES, LONG_MS = 2000 };
 
@@ -14,6 +15,7 @@ static uint64_t processed_bytes;
 static uint64_t user_bytes;
 static uint64_t handler_us; /* on top of the bytes */
 static uint64_t paused_us;
+static struct wire_filter *filter;
 static uint8_t flood[FLOOD_BYTES] = "GET ";
 
 static uint64_t cpu_us(struct io *io)
@@ -66,7 +68,7 @@ static void on_close(struct conn *c)
 static void on_accept(void *owner, int fd)
 {
     (void)owner;
-    conn_set_accept(&conns, fd, NULL, 0);
+    conn_set_accept(&conns, fd, filter, 0);
 }
 
 static void turn(uint64_t ms)
@@ -181,4 +183,36 @@ Test(conn_input, a_user_rests_for_as_long_as_it_ran_if_there_are_others)
 Test(conn_input, a_pause_of_the_process_causes_no_long_rest)
 {
     cr_assert_eq(rest_ms_after("GET ?"), 100);
+}
+
+static int64_t slow_read(void *state, uint8_t *to, size_t size)
+{
+    (void)state, (void)size;
+    *to = 0;
+    handler_us += CONN_ANONYMOUS_US;
+    return 0;
+}
+
+static void offload_at_once(struct io *io, struct io_job *job)
+{
+    (void)io;
+    job->run(job);
+    job->done(job);
+}
+
+Test(conn_input, a_filter_is_charged_for_input_that_yields_no_bytes)
+{
+    static struct split_filter split;
+    static struct wire_filter_ops slow_ops;
+    split = split_filter_new();
+    slow_ops = *split.filter.ops;
+    slow_ops.read = slow_read;
+    split.filter.ops = &slow_ops;
+    filter = &split.filter;
+    ops.offload = offload_at_once;
+    uint8_t greeting[] = SPLIT_FILTER_GREETING;
+    for (size_t i = 0; i < sizeof greeting; i++)
+        greeting[i] ^= SPLIT_FILTER_MASK;
+    send_on(fake_net_connect(&net), slice_of(greeting, sizeof greeting - 1));
+    cr_assert_eq(conns.clocks[BUDGET_POOL_ANONYMOUS].spent_us, CONN_ANONYMOUS_US);
 }

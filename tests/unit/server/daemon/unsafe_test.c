@@ -82,3 +82,16 @@ Test(unsafe, warns_of_certificate_authentication_without_a_ca_file)
     unsafe_find(&options, NULL, NULL, texts);
     cr_assert_null(texts[0]);
 }
+
+Test(unsafe, warns_that_plaintext_bypasses_certificate_authentication)
+{
+    const char *texts[UNSAFE_COUNT_MAX + 1];
+    struct options options = { .standby_of = "",
+                               .fork_of = "",
+                               .listen_client_urls.count = 2,
+                               .client_tls = { .client_cert_auth = true, .ca_file = "ca.crt" } };
+    struct addr_listen clients[] = { listen_at("https://127.0.0.1:2379"),
+                                     listen_at("http://127.0.0.1:2379") };
+    unsafe_find(&options, clients, NULL, texts);
+    cr_assert(texts[0] && strstr(texts[0], "bypass --client-cert-auth"));
+}
