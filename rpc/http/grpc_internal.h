@@ -9,7 +9,6 @@
 #include "rpc/http/http2.h"
 
 enum {
-    GRPC_IN_KEPT_BYTES = 4096, /* request buffers up to this size are reused */
     GRPC_SPARE_CALLS_MAX = 1024,
     GRPC_ARENA_BYTES_MIN = 64 * 1024,
     GRPC_ARENA_MESSAGES = 4, /* a call's arena has room for this many messages */
@@ -96,6 +95,7 @@ struct grpc_server {
     size_t spare_count;
     struct list uploads; /* ordered by the last progress, oldest first */
     struct timer upload_timer;
+    uint64_t deadlines_end_us; /* of this turn's slice for expired calls; 0: none has expired */
 
     bool closing;
     struct timer grace;

@@ -45,13 +45,14 @@ enum {
     CONN_SPARE_BYTES = 16 * 1024, /* buffers up to this size are reused */
     CONN_SPARE_COUNT_MAX = 256,
     CONN_BACKLOG_BYTES = 16 * 1024, /* receiving pauses when this much waits */
-    /* Each may take 200 KiB. Handshakes that wait for a thread do not count, so honest clients
+    /* Each may take 256 KiB. Handshakes that wait for a thread do not count, so honest clients
      * only get there if a round trip takes as long as this many signatures. */
     CONN_HANDSHAKES_MAX = 1024,
     CONN_PIECE_BYTES = 2048, /* the most input that a connection processes at a time */
     /* The time per turn for input that has just arrived, and as much again for backlogs. */
     CONN_ANONYMOUS_US = 1000,
     CONN_AUTHENTICATED_US = 4000,
+    CONN_FLUSH_US = 8000, /* of a turn, for output, and as much again for teardown */
 };
 
 /* What a listener knows about its connections: bits. */
@@ -94,6 +95,8 @@ struct conn_events {
     uint64_t (*time)(struct conn *c, uint64_t now_ms);
     /* Frees the session; only called after open has returned true. */
     void (*close)(struct conn *c);
+    /* Ends one call of a failed connection, ahead of `close`. False: none is left. May be NULL. */
+    bool (*close_call)(struct conn *c);
 };
 
 struct conn_options {
@@ -186,14 +189,16 @@ void conn_set_done(struct conn_set *set);
  * wire_open. kind: bits of enum conn_kind. */
 void conn_set_accept(struct conn_set *set, int fd, struct wire_filter *filter, unsigned kind);
 
-/* Ends the turn: sends the gathered output, and tears down connections that have failed. */
+/* Ends the turn: sends the gathered output, and tears down connections that have failed. What
+ * does not fit into CONN_FLUSH_US is left for the next turn, which then begins at once (I10). */
 void conn_set_flush(struct conn_set *set);
 
-/* Makes the connections of users whose login has ended anonymous again, and evicts those that
- * hold more than an anonymous one may. A name that the client's certificate bears keeps its budget,
- * whether or not it is a user. */
-void conn_set_demote(struct conn_set *set, bool (*is_logged_out)(void *owner, struct slice user),
-                     void *owner);
+/* Moves every authenticated connection to the principal that identity_of returns, and evicts those
+ * that do not fit there. With the tier BUDGET_ANONYMOUS, the rest of the identity is ignored. A
+ * connection that has moved may be visited again, and must then get the same identity. */
+void conn_set_reassign(struct conn_set *set,
+                       struct budget_identity (*identity_of)(void *owner, struct conn *c),
+                       void *owner);
 
 /* Ends the connection; its session is told at the next flush. A second call does nothing. */
 void conn_fail(struct conn *c, enum conn_end end);

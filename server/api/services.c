@@ -14,20 +14,42 @@ enum { STREAM_REQUEST_MESSAGES = 4, STREAM_REQUEST_BYTES_MIN = 64 << 10 };
 
 /* ---- streams ---- */
 
-/* The end of a stream also ends the streams that it began itself (inner.h), which are often next in
- * the list. With must_end NULL, all streams end. */
-static void streams_abort(struct services *s, bool (*must_end)(const struct api_call *call),
-                          enum etcd_error error)
+enum { LEADER_MISSES_MAX = 3, STREAMS_SLICE_US = 4000 };
+
+static bool requires_leader(const struct api_call *call)
 {
-    struct list left;
+    return grpc_call_metadata(call->grpc)->has_leader;
+}
+
+static void streams_check_later(struct services *s)
+{
+    list_splice_back(&s->streams_to_check, &s->streams);
+    feed_want_turn(s->watches.feed);
+}
+
+/* Ends a slice of the streams whose login or leader is gone (I10). The end of a stream also ends
+ * the streams that it began itself (inner.h), which are often next in the list. */
+static void streams_check(struct services *s)
+{
+    struct io *io = s->options.io;
     struct list *node;
-    list_init(&left);
-    list_move_all(&left, &s->streams);
-    while ((node = list_pop_front(&left))) {
+    if (list_is_empty(&s->streams_to_check))
+        return;
+    uint64_t end_us = io->ops->now_us(io) + STREAMS_SLICE_US;
+    while ((node = list_pop_front(&s->streams_to_check))) {
         struct api_call *call = LIST_ENTRY(node, struct api_call, link);
         list_push_back(&s->streams, node);
-        if (!must_end || must_end(call))
-            api_call_abort(call, error);
+        bool is_known = node_auth_is_known(s->options.node);
+        if (is_known && caller_is_shut_out(call))
+            api_call_abort(call, node_auth_refusal(s->options.node));
+        else if (is_known && caller_is_logged_out(call))
+            api_call_abort(call, ETCD_E_PERMISSION_DENIED);
+        else if (s->leader_misses >= LEADER_MISSES_MAX && requires_leader(call))
+            api_call_abort(call, ETCD_E_NO_LEADER);
+        if (io->ops->now_us(io) >= end_us) {
+            feed_want_turn(s->watches.feed);
+            return;
+        }
     }
 }
 
@@ -35,7 +57,9 @@ void services_end_streams(struct services *s)
 {
     s->is_ending = true;
     service_snapshots_end(s);
-    streams_abort(s, NULL, ETCD_E_STOPPED);
+    list_splice_back(&s->streams, &s->streams_to_check);
+    while (!list_is_empty(&s->streams))
+        api_call_abort(LIST_ENTRY(s->streams.next, struct api_call, link), ETCD_E_STOPPED);
     watches_end(&s->watches, s);
 }
 
@@ -46,21 +70,15 @@ static void leader_check_set(struct services *s)
            "without a place for it the next stream tries again");
 }
 
-static bool requires_leader(const struct api_call *call)
-{
-    return grpc_call_metadata(call->grpc)->has_leader;
-}
-
 /* Clients of a member that is cut off would wait in vain. So streams that asked for a leader are
  * ended, and their clients look for another member (etcd: monitorLeader). */
 static void on_leader_check(void *owner)
 {
-    enum { MISSES_MAX = 3 };
     struct services *s = owner;
     s->leader_misses = services_have_leader(s) ? 0 : s->leader_misses + 1;
-    if (s->leader_misses >= MISSES_MAX)
-        streams_abort(s, requires_leader, ETCD_E_NO_LEADER);
-    if (!list_is_empty(&s->streams))
+    if (s->leader_misses >= LEADER_MISSES_MAX)
+        streams_check_later(s);
+    if (!list_is_empty(&s->streams) || !list_is_empty(&s->streams_to_check))
         leader_check_set(s);
 }
 
@@ -96,6 +114,7 @@ bool services_open(struct services *s, const struct services_options *options)
     list_init(&s->snapshots);
     list_init(&s->health_watches);
     list_init(&s->streams);
+    list_init(&s->streams_to_check);
     timer_init(&s->leader_check, on_leader_check, s);
     list_init(&s->signature_waits);
     bool has_verifier = verifier_open(
@@ -138,7 +157,7 @@ void services_close(struct services *s)
     sessions_done(&s->sessions);
     service_reflection_free(s->reflection);
     verifier_close(&s->verifier);
-    ASSERT(list_is_empty(&s->streams));
+    ASSERT(list_is_empty(&s->streams) && list_is_empty(&s->streams_to_check));
     ASSERT(s->jobs_running + s->short_reads.cold_running + auth_jobs_running(s) == 0);
     ASSERT(s->lease_checks_running == 0);
     ASSERT(s->packing_bytes == 0);
@@ -189,32 +208,34 @@ static void take_more(struct services *s, struct grpc_server *grpc)
 
 /* A connection is charged to a name, so every login from before the last check is taken to be its
  * own. One that has a newer token is charged to the user again with its next call. */
-static bool must_demote(void *services, struct slice user)
+static enum budget_tier login_tier(void *services, struct slice user)
 {
     struct services *s = services;
     uint64_t checked_revision = s->auth_epoch > 0 ? s->auth_epoch / 2 : UINT64_MAX; /* auth_epoch */
-    return caller_login_has_ended(s, user, checked_revision);
+    return caller_login_tier(s, user, checked_revision);
 }
 
 /* Running jobs, idle streams and idle connections reach no permission check on their own. */
 static void enforce_auth_changes(struct services *s, struct grpc_server *grpc)
 {
-    uint64_t epoch = auth_epoch(services_auth(s));
-    if (epoch == s->auth_epoch)
-        return;
-    streams_abort(s, caller_is_shut_out, node_auth_refusal(s->options.node));
-    streams_abort(s, caller_is_logged_out, ETCD_E_PERMISSION_DENIED);
-    long_reads_end_revoked(s);
-    grpc_server_demote(grpc, must_demote);
+    bool is_known = node_auth_is_known(s->options.node);
+    uint64_t epoch = is_known ? auth_epoch(services_auth(s)) : s->auth_epoch;
+    if (epoch != s->auth_epoch) {
+        streams_check_later(s);
+        long_reads_end_revoked(s);
+    }
+    if (caller_tier_epoch(s) != s->tier_epoch)
+        grpc_server_reassign(grpc, login_tier);
+    s->tier_epoch = caller_tier_epoch(s);
     s->auth_epoch = epoch;
 }
 
 void services_turn_end(struct services *s, struct grpc_server *grpc)
 {
-    if (node_auth_is_known(s->options.node)) {
+    if (node_auth_is_known(s->options.node))
         sessions_see_keys(&s->sessions, services_auth(s));
-        enforce_auth_changes(s, grpc);
-    }
+    enforce_auth_changes(s, grpc);
+    streams_check(s);
     take_more(s, grpc);
     long_reads_turn_end(s, grpc_server_drains(grpc));
     cold_on_turn(&s->cold, node_page_waits(s->options.node));

@@ -64,12 +64,14 @@ struct services {
     struct arena stream_request; /* for one message of a stream of requests */
     const struct api_method *methods;
     struct grpc_method grpc_methods[API_METHODS_MAX]; /* one for each of the methods */
-    struct list streams; /* struct api_call: calls that may go on for long */
+    struct list streams;          /* struct api_call: calls that may go on for long */
+    struct list streams_to_check; /* the same: those that may have lost their login or leader */
     struct timer leader_check;
     uint32_t leader_misses; /* successive checks that found no leader */
     struct watches watches;
     uint64_t auth_unknown_refused; /* requests that failed with node_auth_refusal */
     uint64_t auth_epoch;           /* at which open calls were last checked */
+    uint64_t tier_epoch;           /* at which connections were last assigned to budgets */
     struct sessions sessions;
     struct verifier verifier;
     uint32_t hashes_running;     /* of new passwords; see SERVICE_HASHES_MAX */

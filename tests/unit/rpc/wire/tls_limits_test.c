@@ -12,7 +12,7 @@
 #include "rpc/wire/tls_screen.h"
 
 /* The figures of docs/limits.md. */
-enum { OPEN_BYTES = 80 << 10, UNFINISHED_BYTES = 256 << 10, STEP_BYTES = 2 << 20 };
+enum { OPEN_BYTES = 56 << 10, UNFINISHED_BYTES = 256 << 10, STEP_BYTES = 1 << 20 };
 
 /* ---- a counting allocator ---- */
 
