@@ -151,7 +151,7 @@ Test(peer_log, needs_a_url_that_can_be_dialled)
 Test(peer_log, a_reader_may_only_wait_for_its_answer)
 {
     struct peer_hello hello = standby->options.self;
-    const struct peer_log_query first = { 7, { 3, 1 }, own_url };
+    const struct peer_log_query first = { 7, { 3, 1 }, own_url, false };
     hello.to_member_id = member->id;
     peer_rig_add(member, standby);
     struct peer_out *seconds[] = { peer_encode_log_query(&first), peer_encode_ping(),
