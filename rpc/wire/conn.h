@@ -45,7 +45,7 @@ enum {
     CONN_SPARE_BYTES = 16 * 1024, /* buffers up to this size are reused */
     CONN_SPARE_COUNT_MAX = 256,
     CONN_BACKLOG_BYTES = 16 * 1024, /* receiving pauses when this much waits */
-    /* Each may take 200 KiB. Handshakes that wait for a thread do not count, so honest clients
+    /* Each may take 256 KiB. Handshakes that wait for a thread do not count, so honest clients
      * only get there if a round trip takes as long as this many signatures. */
     CONN_HANDSHAKES_MAX = 1024,
     CONN_PIECE_BYTES = 2048, /* the most input that a connection processes at a time */
