@@ -128,6 +128,12 @@ static const char *line_read(const char *name, struct place_line *ret_line)
     return at + size;
 }
 
+bool place_read_cluster(const char *folder, uint64_t *ret_cluster_id)
+{
+    const char *end = number_read(folder, CLUSTER_DIGITS, 16, "/", ret_cluster_id);
+    return end != NULL && *end == '\0';
+}
+
 bool place_parse_line(const char *text, struct place_line *ret_line)
 {
     const char *end = line_read(text, ret_line);

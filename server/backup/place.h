@@ -63,6 +63,8 @@ struct place_name place_proof(const struct place_line *line, uint64_t wall_ms);
 struct place_name place_note(const struct place_line *line, const char *note, uint64_t number);
 struct place_name place_claim(const struct place_line *line, uint32_t number);
 
+/* False: it is not the folder of a cluster. */
+bool place_read_cluster(const char *folder, uint64_t *ret_cluster_id);
 /* The name's line. False: it is in no line. */
 bool place_read_line(const char *name, struct place_line *ret_line);
 /* False: it is no segment's, no file's of many segments, no file's of a complete state, no

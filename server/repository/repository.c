@@ -70,7 +70,8 @@ static bool is_name_byte(char c)
            (c != '\0' && strchr("-_.+=", c) != NULL);
 }
 
-/* A prefix may end anywhere in a name. */
+/* A prefix may end anywhere in a name. Neither begins with '-', which a command would take for an
+ * option. */
 static bool is_prefix(const char *text)
 {
     bool begins = true; /* a segment */
@@ -79,7 +80,7 @@ static bool is_prefix(const char *text)
             return false;
         begins = *at == '/';
     }
-    return strlen(text) < REPOSITORY_NAME_BYTES_MAX;
+    return text[0] != '-' && strlen(text) < REPOSITORY_NAME_BYTES_MAX;
 }
 
 bool repository_name_is_valid(const char *name)
@@ -358,9 +359,10 @@ enum repository_err repository_list(struct repository *repository, const char *p
     enum repository_err err = check(repository, "x");
     if (err != REPOSITORY_OK)
         return err;
-    if (!is_prefix(prefix))
+    if (!is_prefix(prefix) || !is_prefix(after))
         return repository_fail(repository, REPOSITORY_E_NAME,
-                               "no name of an object begins with \"%.200s\"", prefix);
+                               "no name of an object begins with \"%.200s\"",
+                               is_prefix(prefix) ? after : prefix);
     struct checked_list list = { .prefix = prefix, .after = after, .visit = visit, .owner = owner };
     err = repository->kind->list(repository, prefix, after, on_unchecked_entry, &list);
     if (list.count > REPOSITORY_LIST_OBJECTS_MAX)

@@ -280,7 +280,9 @@ Test(repository, refuses_names_that_lead_elsewhere)
 {
     while (next_kind()) {
         static const char *const names[] = { "",   "/a",  "a/",  "a//b",     "../a", "a/./b",
-                                             ".a", "a b", "a\n", "\xc3\xa4", "a\\b" };
+                                             ".a", "a b", "a\n", "\xc3\xa4", "a\\b", "-a/b" };
+        cr_assert_eq(repository_list(repository, "--a=b/", "", NULL, NULL), REPOSITORY_E_NAME);
+        cr_assert_eq(repository_list(repository, "", "--a=b0", NULL, NULL), REPOSITORY_E_NAME);
         for (size_t i = 0; i < sizeof names / sizeof names[0]; i++)
             cr_assert_eq(put(names[i], REPOSITORY_REPLACE, "x"), REPOSITORY_E_NAME, "%s", names[i]);
     }
