@@ -26,6 +26,7 @@ struct archive_options {
     struct node *node;
     const char *url;                /* borrowed */
     const char *slot;               /* in the log; borrowed */
+    uint32_t position;              /* among the cluster's archives, from 0 */
     const struct backup_keys *keys; /* borrowed; NULL: nothing is encrypted or signed */
     uint64_t base_interval_ms;      /* between complete states */
     bool begins_line;               /* the cluster it was may go on with the present one */

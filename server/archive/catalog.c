@@ -467,6 +467,8 @@ static bool current_read(struct catalog *c, struct lines *lines)
             c->newer = *place;
         c->first_newer = *record;
     }
+    if (ok && c->base_count > 0)
+        ok = timelines_check_choice(&records, c->repository, &c->line.place, c->detail);
     timelines_done(&records);
     return ok;
 }

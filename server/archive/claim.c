@@ -174,12 +174,31 @@ bool claim_take(struct repository *r, const struct place_line *line, const struc
         if (!number_check(line, number, detail))
             return false;
         struct claim next = *ours;
-        uint64_t behind = ret_claim->number > 0 ? era_next(ret_claim->first_term) : 0;
+        uint64_t behind = ret_claim->number > 0 ? era_next_claimed(ret_claim->first_term) : 0;
         next.number = number;
         next.first_term = next.first_term > behind ? next.first_term : behind;
         if (!claim_put(r, line, &next, &is_put, detail))
             return false;
         *ret_claim = next;
     }
+    return true;
+}
+
+uint64_t claim_first_term(uint64_t term, const char *instead_of)
+{
+    return instead_of[0] == '\0' ? era_agreed(term) : era_next_claimed(era_agreed(term));
+}
+
+bool claim_confirm(struct repository *r, const struct place_line *line, const struct claim *ours,
+                   struct claim *ret_claim, bool *ret_gives_way, char detail[BACKUP_DETAIL_BYTES])
+{
+    if (!claim_take(r, line, ours, "", ret_claim, detail))
+        return false;
+    const struct claim found = *ret_claim;
+    if (era_overrules(ours->first_term, found.first_term) &&
+        !claim_take(r, line, ours, found.name, ret_claim, detail))
+        return false;
+    *ret_gives_way = era_of(ret_claim->first_term) != era_of(ours->first_term) &&
+                     !era_overrules(ours->first_term, ret_claim->first_term);
     return true;
 }

@@ -21,6 +21,7 @@
  *   number. Anything else in the folder is skipped, so planted or copied files fence nobody.
  * Each claim also begins an era (server/replica/era.h), and so does a cluster without one. So
  * entries of two such clusters are not taken for the same, and a cluster knows its own claim.
+ * A cluster that won its claim before it began never gives way to an earlier era.
  *
  * Thread:   that of the repository's handle; blocks.
  * Errors:   false, and one line in `detail`. */
@@ -56,6 +57,16 @@ bool claim_find(struct repository *r, const struct place_line *line, struct clai
  * counts then. */
 bool claim_take(struct repository *r, const struct place_line *line, const struct claim *ours,
                 const char *instead_of, struct claim *ret_claim, char detail[BACKUP_DETAIL_BYTES])
+    __attribute__((warn_unused_result));
+
+/* The first term for a standby that has applied `term`. One that replaces another gets a later era
+ * even if the other's claim is hidden from it. */
+uint64_t claim_first_term(uint64_t term, const char *instead_of);
+
+/* For a promoted cluster that begins its timeline. It puts its claim if that is missing, and gives
+ * way to *ret_claim unless that is its own or one that it overrules (era_overrules). */
+bool claim_confirm(struct repository *r, const struct place_line *line, const struct claim *ours,
+                   struct claim *ret_claim, bool *ret_gives_way, char detail[BACKUP_DETAIL_BYTES])
     __attribute__((warn_unused_result));
 
 /* Fails if claim_take would fail now, or would return another standby's claim. It writes nothing,

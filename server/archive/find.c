@@ -1,4 +1,6 @@
 /* Finds out what the repository has of a line, since it may have lost something. */
+#include <stdio.h>
+
 #include "server/archive/internal.h"
 #include "server/archive/lines.h"
 #include "server/backup/proof.h"
@@ -63,6 +65,33 @@ static bool proof_age_find(struct errand *e, const struct line *line, uint64_t *
     return true;
 }
 
+static void current_check(struct errand *e, const struct timelines *t,
+                          const struct place_line *place, char why[STORED_DETAIL_BYTES])
+{
+    char detail[BACKUP_DETAIL_BYTES];
+    const struct line *current = timelines_current(t, e->repository, place->cluster_id, detail);
+    if (!current)
+        snprintf(why, STORED_DETAIL_BYTES, "standbys and restores find no current timeline: %.500s",
+                 detail);
+    else if (strcmp(current->place.name, place->name) != 0)
+        snprintf(why, STORED_DETAIL_BYTES,
+                 "this cluster writes timeline %s, but standbys and restores use %s", place->name,
+                 current->place.name);
+}
+
+/* An unreadable record is an error only if the others do not prove a promotion. */
+static bool fence_find(struct errand *e, const struct place_line *place, struct found *found)
+{
+    struct timelines t;
+    bool is_complete = timelines_read(&t, e->repository, place->cluster_id, e->detail);
+    found->is_superseded = timelines_is_superseded(&t, place);
+    found->is_checked = is_complete || found->is_superseded;
+    if (is_complete && !found->is_superseded && timelines_find(&t, place))
+        current_check(e, &t, place, found->why_not_current);
+    timelines_done(&t);
+    return found->is_checked;
+}
+
 bool find_line(struct errand *e, const struct place_line *place, const struct sought *sought,
                struct found *ret_found)
 {
@@ -70,9 +99,8 @@ bool find_line(struct errand *e, const struct place_line *place, const struct so
     struct last_segment last;
     *ret_found = (struct found){ .has_line = false };
     /* The fence comes first, so that nothing else that is wrong with the timeline can hide it. */
-    if (!lines_check_superseded(e->repository, place, &ret_found->is_superseded, e->detail))
+    if (!fence_find(e, place, ret_found))
         return false;
-    ret_found->is_checked = true;
     enum stored_err err = stored_line(e->repository, place, &line, ret_found->why);
     if (err == STORED_OK) {
         if (!proof_age_find(e, &line, &ret_found->proved_ms) ||

@@ -85,6 +85,7 @@ struct found {
     bool is_checked;     /* likewise: the fence check has completed */
     bool knows_alarm;    /* the guard's marks could be read */
     struct guard_alarm alarm;
+    char why_not_current[STORED_DETAIL_BYTES]; /* "": readers choose this timeline */
 };
 
 /* What this leader has seen in the repository. Unlike `found`, no job writes it. */

@@ -5,6 +5,9 @@
 #include <stdlib.h>
 
 #include "base/buffer.h"
+#include "server/archive/catalog.h"
+#include "server/node/min_point.h"
+#include "server/replica/era.h"
 
 /* ---- folders ---- */
 
@@ -114,17 +117,30 @@ static struct timeline item_or_default(const struct timelines *t, const struct p
     return item ? *item : (struct timeline){ .line.place = *place, .origin = *place };
 }
 
-/* The first promotion from an incarnation, or NULL. */
-static const struct line *promotion_find(const struct timelines *t, const struct place_line *origin)
+static bool is_child_of(const struct timelines *t, const struct line *line,
+                        const struct place_line *origin)
 {
-    for (size_t i = 0; i < t->count; i++)
-        if (t->items[i].line.takes_over && strcmp(t->items[i].source.name, origin->name) == 0)
-            return &t->items[i].line;
-    return NULL;
+    struct place_line parent;
+    return parent_parse(line, &parent) &&
+           strcmp(item_or_default(t, &parent).origin.name, origin->name) == 0;
 }
 
-/* Claims decide between promotions from the same timeline (claim.h). Between promotions from
- * different timelines of one incarnation, the first name wins. */
+/* The first promotion from an incarnation that no other one overrules, or NULL. */
+static const struct line *promotion_find(const struct timelines *t, const struct place_line *origin)
+{
+    const struct line *found = NULL;
+    for (size_t i = 0; i < t->count; i++) {
+        const struct line *line = &t->items[i].line;
+        if (line->takes_over && strcmp(t->items[i].source.name, origin->name) == 0 &&
+            (!found ||
+             (era_overrules(line->first_term, found->first_term) && is_child_of(t, line, origin))))
+            found = line;
+    }
+    return found;
+}
+
+/* A promotion that is overruled has lost. Otherwise claims decide between promotions from the same
+ * timeline (claim.h), and the first name between those from different ones of an incarnation. */
 static struct timeline item_derive(const struct timelines *t, const struct line *line)
 {
     struct timeline item = { .line = *line, .origin = line->place };
@@ -140,7 +156,8 @@ static struct timeline item_derive(const struct timelines *t, const struct line 
         const struct line *first = promotion_find(t, &parent.origin);
         item.source = parent.has_lost ? parent.source : parent.origin;
         item.has_lost = line->gives_way || parent.has_lost ||
-                        (first && strcmp(first->parent.text, line->parent.text) != 0);
+                        (first && (strcmp(first->parent.text, line->parent.text) != 0 ||
+                                   era_overrules(first->first_term, line->first_term)));
     }
     return item;
 }
@@ -201,6 +218,8 @@ bool timelines_read(struct timelines *t, struct repository *r, uint64_t cluster_
         snprintf(detail, STORED_DETAIL_BYTES, "%s", folders.error);
         is_complete = false;
     }
+    for (size_t i = 0; i < t->count; i++) /* a later record may have overruled an earlier one */
+        t->items[i] = item_derive(t, &t->items[i].line);
     ancestors_mark(t);
     return is_complete;
 }
@@ -229,23 +248,42 @@ bool timelines_is_superseded(const struct timelines *t, const struct place_line 
     return item.has_lost || promotion_find(t, &item.origin) != NULL;
 }
 
-static bool ranks_higher(const struct timelines *t, const struct place_line *a,
+/* The archive that began a timeline here last. It changes when the list of repositories does. */
+static uint32_t newest_archive(const struct timelines *t)
+{
+    for (size_t i = t->count; i > 0; i--)
+        if (!timelines_is_superseded(t, &t->items[i - 1].line.place))
+            return t->items[i - 1].line.archive;
+    return 0;
+}
+
+static bool is_of_other_archive(const struct timelines *t, const struct place_line *place,
+                                uint32_t archive)
+{
+    const struct timeline *item = item_find(t, place);
+    return item && item->line.archive != archive;
+}
+
+static bool ranks_higher(const struct timelines *t, uint32_t archive, const struct place_line *a,
                          const struct place_line *b)
 {
     const struct timeline x = item_or_default(t, a), y = item_or_default(t, b);
+    if (is_of_other_archive(t, a, archive) != is_of_other_archive(t, b, archive))
+        return is_of_other_archive(t, b, archive);
     int order = strcmp(x.origin.name, y.origin.name);
     return (order != 0 ? order : strcmp(a->name, b->name)) > 0;
 }
 
 size_t timelines_rank(const struct timelines *t, struct place_line *places, size_t count)
 {
+    const uint32_t archive = newest_archive(t);
     size_t kept = 0;
     for (size_t i = 0; i < count; i++) {
         const struct place_line place = places[i];
         if (timelines_is_superseded(t, &place) && !item_or_default(t, &place).precedes_live)
             continue;
         size_t at = kept++;
-        for (; at > 0 && ranks_higher(t, &places[at - 1], &place); at--)
+        for (; at > 0 && ranks_higher(t, archive, &places[at - 1], &place); at--)
             places[at] = places[at - 1];
         places[at] = place;
     }
@@ -297,13 +335,12 @@ static bool restored_find(struct repository *r, const char *cluster, uint64_t so
 enum repository_err lines_find_restored(struct repository *r, uint64_t cluster_id,
                                         uint64_t after_ms, uint64_t *ret_id)
 {
-    char own[32];
+    uint64_t id;
     struct folders clusters = folders_begin(r, "");
-    snprintf(own, sizeof own, "%016" PRIx64 "/", cluster_id);
     bool ok = true;
     *ret_id = 0;
     for (const char *name; *ret_id == 0 && (name = folders_next(&clusters)) != NULL;)
-        if (strlen(name) == strlen(own) && strcmp(name, own) != 0)
+        if (place_read_cluster(name, &id) && id != cluster_id)
             ok &= restored_find(r, name, cluster_id, after_ms, ret_id);
     ok &= folders_end(&clusters);
     return ok || *ret_id != 0 ? REPOSITORY_OK : REPOSITORY_E_IO;
@@ -365,4 +402,101 @@ enum repository_err lines_is_abandoned(struct repository *r, const struct line *
         err = content_find(r, &other->place, &has_other);
     *ret_is = err == REPOSITORY_OK && has_other;
     return err;
+}
+
+/* ---- the current timeline ---- */
+
+static void position_raise(struct raft_pos *pos, struct raft_pos to)
+{
+    if (position_is_newer(to, *pos))
+        *pos = to;
+}
+
+/* The newest log position that signed objects prove for a timeline. */
+static bool end_find(struct repository *r, const struct line *line, struct raft_pos *ret_end,
+                     char *detail)
+{
+    struct base base;
+    struct catalog c = {
+        .repository = r, .detail = detail, .line = *line, .window = catalog_window_from(UINT64_MAX)
+    };
+    enum stored_err err = catalog_log_list(&c)
+                              ? stored_base_newest(r, &line->place, UINT64_MAX, &base, detail)
+                              : STORED_FAILED;
+    *ret_end = (struct raft_pos){ line->parent_term, line->parent_index };
+    position_raise(ret_end, c.last.last);
+    if (err == STORED_OK)
+        position_raise(ret_end, base.pos);
+    catalog_done(&c);
+    return err != STORED_FAILED;
+}
+
+/* The chosen timeline is read last, because it may be growing. */
+bool timelines_check_choice(const struct timelines *t, struct repository *r,
+                            const struct place_line *place, char detail[BACKUP_DETAIL_BYTES])
+{
+    const struct timeline chosen = item_or_default(t, place);
+    const bool has_record = item_find(t, place) != NULL;
+    const struct line *rival = NULL;
+    struct raft_pos end, rival_end = { 0 };
+    for (size_t i = 0; i < t->count; i++) {
+        const struct line *line = &t->items[i].line;
+        if ((has_record && line->archive == chosen.line.archive) ||
+            timelines_is_superseded(t, &line->place))
+            continue;
+        if (!end_find(r, line, &end, detail))
+            return false;
+        if (position_is_newer(end, rival_end)) {
+            rival = line;
+            rival_end = end;
+        }
+    }
+    if (!rival)
+        return true;
+    if (!end_find(r, &chosen.line, &end, detail))
+        return false;
+    return !position_is_newer(rival_end, end) ||
+           backup_fail(detail,
+                       "timeline %s would be current, but %s has later changes and may belong to "
+                       "another archive of this cluster: remove the folder that was copied from "
+                       "another repository, or choose a timeline with --line",
+                       place->name, rival->place.name);
+}
+
+/* Skips the highest-ranking timelines that leaders have begun and left. */
+static bool abandoned_skip(struct repository *r, const struct timelines *lines,
+                           const struct place_line *ranked, size_t *count, char *detail)
+{
+    bool is_abandoned = true;
+    while (is_abandoned && *count > 1) {
+        const struct line *last = timelines_find(lines, &ranked[*count - 1]);
+        is_abandoned = false;
+        for (size_t i = 0; i < *count - 1 && !is_abandoned; i++)
+            if (lines_is_abandoned(r, last, timelines_find(lines, &ranked[i]), &is_abandoned) !=
+                REPOSITORY_OK)
+                return backup_fail(detail, "%s", repository_detail(r));
+        *count -= is_abandoned;
+    }
+    return true;
+}
+
+const struct line *timelines_current(const struct timelines *lines, struct repository *r,
+                                     uint64_t cluster_id, char detail[BACKUP_DETAIL_BYTES])
+{
+    const struct line *current = NULL;
+    struct place_line *ranked = calloc(lines->count + 1, sizeof *ranked);
+    if (!ranked) {
+        backup_fail(detail, "out of memory");
+        return NULL;
+    }
+    for (size_t i = 0; i < lines->count; i++)
+        ranked[i] = lines->items[i].line.place;
+    size_t count = timelines_rank(lines, ranked, lines->count);
+    if (count == 0)
+        backup_fail(detail, "the archive has nothing of cluster %016" PRIx64, cluster_id);
+    else if (abandoned_skip(r, lines, ranked, &count, detail) &&
+             timelines_check_choice(lines, r, &ranked[count - 1], detail))
+        current = timelines_find(lines, &ranked[count - 1]);
+    free(ranked);
+    return current;
 }

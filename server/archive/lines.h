@@ -16,10 +16,15 @@
  *   B        |     +-------...    promoted; current until R begins
  *   R        +--------------...   restored by the operator to a point before the promotion
  *
+ * Each of a cluster's archives has timelines of its own. A repository holds those of several if
+ * the operator has reordered --backup-repository, or if files were copied from another one. The
+ * archive that began a timeline last then counts, but only if no other one has later changes.
+ *
  * Thread:   that of the repository's handle; blocking. */
 #ifndef SERVER_ARCHIVE_LINES_H
 #define SERVER_ARCHIVE_LINES_H
 
+#include "server/backup/fail.h"
 #include "server/backup/stored.h"
 
 struct timeline {
@@ -56,6 +61,17 @@ bool timelines_is_superseded(const struct timelines *t, const struct place_line 
 /* Sorts `places` so that the current timeline is last, and returns how many remain. Superseded ones
  * are removed, unless they hold the earlier history of one that is not. */
 size_t timelines_rank(const struct timelines *t, struct place_line *places, size_t count);
+
+/* Call before using a timeline that timelines_rank chose. Fails if a timeline of another archive
+ * has later changes. A timeline without a valid record could be of any archive. */
+bool timelines_check_choice(const struct timelines *t, struct repository *r,
+                            const struct place_line *place, char detail[BACKUP_DETAIL_BYTES])
+    __attribute__((warn_unused_result));
+
+/* The timeline that standbys follow, borrowed from `lines`. NULL: `detail` says why there is none.
+ */
+const struct line *timelines_current(const struct timelines *lines, struct repository *r,
+                                     uint64_t cluster_id, char detail[BACKUP_DETAIL_BYTES]);
 
 /* For the fence: reads the records and applies timelines_is_superseded. An unreadable record is an
  * error only if the others do not settle the question, so a planted one cannot hide a promotion. */

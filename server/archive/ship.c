@@ -88,6 +88,7 @@ static void begin_line(struct archive *a, const char *parent, uint64_t parent_in
     const struct machine_log_slot *slot = archive_slot(a);
     struct line line =
         line_begin(cluster_id, parent ? parent : "", io->ops->wall_ms(io), io->ops->random(io));
+    line.archive = a->options.position;
     line.continues = slot && !slot->has_ended;
     if (line.continues && is_fenced(a)) {
         pause_fenced(a);
@@ -184,12 +185,17 @@ static void fence_begin(struct ship *s, uint64_t now_ms)
     fence_check_expect(&s->fence, now_ms);
 }
 
+/* A promotion from another timeline would not fence this cluster, so the check also fails for as
+ * long as readers do not choose this one. */
 static void fence_end(struct archive *a, const char *why)
 {
-    if (a->ship.found.is_checked)
-        fence_check_succeed(&a->ship.fence, io_now_ms(a->options.io) + ARCHIVE_LOOK_MS);
-    else
+    const struct found *found = &a->ship.found;
+    if (!found->is_checked)
         fence_check_fail(&a->ship.fence, why);
+    else if (found->why_not_current[0] != '\0')
+        fence_check_fail(&a->ship.fence, found->why_not_current);
+    else
+        fence_check_succeed(&a->ship.fence, io_now_ms(a->options.io) + ARCHIVE_LOOK_MS);
 }
 
 /* ---- SHIP_FIND ---- */

@@ -10,7 +10,6 @@
 #include "server/archive/internal.h"
 #include "server/archive/lines.h"
 #include "server/backup/proof.h"
-#include "server/replica/era.h"
 
 enum {
     CHUNK_BYTES = 256 << 10,
@@ -164,12 +163,11 @@ static bool line_claim(struct errand *e)
     if (!u->line.takes_over || strcmp(e->options->slot, ARCHIVE_SLOT) != 0 ||
         !place_parse_line(u->line.parent.text, &parent))
         return true;
-    if (!claim_take(e->repository, &parent, &ours, "", &u->claim, why)) {
+    if (!claim_confirm(e->repository, &parent, &ours, &u->claim, &u->line.gives_way, why)) {
         snprintf(e->detail, sizeof e->detail, "%.600s", why);
         return false;
     }
-    u->line.takes_over = era_of(u->claim.first_term) == era_of(ours.first_term);
-    u->line.gives_way = !u->line.takes_over;
+    u->line.takes_over = !u->line.gives_way;
     return true;
 }
 

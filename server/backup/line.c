@@ -54,6 +54,7 @@ bool line_pack(const struct backup_keys *keys, const struct line *line, uint8_t 
     m.takes_over = line->takes_over;
     m.gives_way = line->gives_way;
     m.continues = line->continues;
+    m.archive = line->archive;
     m.first_term = line->first_term;
     m.parent_hash = line->parent_hash;
     m.parent_term = line->parent_term;
@@ -77,6 +78,7 @@ enum sealed_err line_unpack(const struct backup_keys *keys, struct slice bytes,
                                .takes_over = m->takes_over,
                                .gives_way = m->gives_way,
                                .continues = m->continues,
+                               .archive = m->archive,
                                .first_term = m->first_term,
                                .parent_hash = m->parent_hash };
     size_t parent_bytes = strlen(m->parent);

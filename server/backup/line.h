@@ -24,6 +24,7 @@ struct line {
     bool continues;       /* begun by the parent's own cluster, not by a restore or a promotion */
     uint64_t first_term;  /* of the entry behind parent_index; 0: not known */
     uint64_t parent_hash; /* of the state at parent_index; 0: not known */
+    uint32_t archive;     /* the position of its repository among the cluster's, from 0 */
 };
 
 /* Begins a line at this time, as the successor of `parent`, which may be "". The name is unique and

@@ -10,6 +10,7 @@
 #ifndef SERVER_REPLICA_ERA_H
 #define SERVER_REPLICA_ERA_H
 
+#include <stdbool.h>
 #include <stdint.h>
 
 /* More elections than a cluster holds in years. */
@@ -31,15 +32,36 @@ static inline uint64_t era_next(uint64_t term)
  * who founds them. */
 #define ERAS_APART ((uint64_t)1000000)
 
-static inline uint64_t era_alone(uint64_t term, uint64_t founder)
+/* Multiples of ERAS_APART are reserved for clusters that won a claim before they began
+ * (server/archive/claim.h). Every entry of such a cluster thus records that, and nobody who can
+ * write to the repository can take it back. */
+static inline bool era_is_claimed(uint64_t term)
 {
-    return (era_of(term) + 1 + founder % ERAS_APART) * ERA_TERMS;
+    return era_of(term) > 0 && era_of(term) % ERAS_APART == 0;
 }
 
-/* Behind all of those: for a cluster that others know of (server/archive/claim.h). */
+static inline uint64_t era_next_claimed(uint64_t term)
+{
+    return (era_of(term) / ERAS_APART + 1) * ERAS_APART * ERA_TERMS;
+}
+
+/* Whether the promotion with the first term prevails over the one with the second, whatever the
+ * repository says. */
+static inline bool era_overrules(uint64_t term, uint64_t other)
+{
+    return era_is_claimed(term) && era_of(term) > era_of(other);
+}
+
+static inline uint64_t era_alone(uint64_t term, uint64_t founder)
+{
+    uint64_t first = (era_of(term) + 1 + founder % ERAS_APART) * ERA_TERMS;
+    return era_is_claimed(first) ? era_next(first) : first;
+}
+
+/* After all of those: for a cluster that others know of. */
 static inline uint64_t era_agreed(uint64_t term)
 {
-    return (era_of(term) + 1 + ERAS_APART) * ERA_TERMS;
+    return era_next_claimed(era_next_claimed(term));
 }
 
 #endif

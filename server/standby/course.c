@@ -7,47 +7,7 @@
 #include "server/archive/catalog.h"
 #include "server/archive/lines.h"
 
-/* ---- which line counts ---- */
-
-/* Skips the highest-ranking timelines that leaders have begun and left. */
-static bool abandoned_skip(struct repository *r, const struct timelines *lines,
-                           const struct place_line *ranked, size_t *count, char *detail)
-{
-    bool is_abandoned = true;
-    while (is_abandoned && *count > 1) {
-        const struct line *last = timelines_find(lines, &ranked[*count - 1]);
-        is_abandoned = false;
-        for (size_t i = 0; i < *count - 1 && !is_abandoned; i++)
-            if (lines_is_abandoned(r, last, timelines_find(lines, &ranked[i]), &is_abandoned) !=
-                REPOSITORY_OK)
-                return backup_fail(detail, "%s", repository_detail(r));
-        *count -= is_abandoned;
-    }
-    return true;
-}
-
-/* NULL: `detail` says why there is none. */
-static const struct line *current_find(struct repository *r, const struct timelines *lines,
-                                       uint64_t cluster_id, char *detail)
-{
-    const struct line *current = NULL;
-    struct place_line *ranked = calloc(lines->count + 1, sizeof *ranked);
-    if (!ranked) {
-        backup_fail(detail, "out of memory");
-        return NULL;
-    }
-    for (size_t i = 0; i < lines->count; i++)
-        ranked[i] = lines->items[i].line.place;
-    size_t count = timelines_rank(lines, ranked, lines->count);
-    if (count == 0)
-        backup_fail(detail, "the archive has nothing of cluster %016" PRIx64, cluster_id);
-    else if (abandoned_skip(r, lines, ranked, &count, detail))
-        current = timelines_find(lines, &ranked[count - 1]);
-    free(ranked);
-    return current;
-}
-
-/* ---- where in it ---- */
+/* ---- where in the current timeline ---- */
 
 static void known_add(struct course *course, struct raft_pos pos)
 {
@@ -156,7 +116,7 @@ enum course_err course_find(struct repository *r, uint64_t cluster_id, struct ra
     enum course_err err = COURSE_FAILED;
     bool has_strayed = false;
     const struct line *current = timelines_read(&lines, r, cluster_id, detail)
-                                     ? current_find(r, &lines, cluster_id, detail)
+                                     ? timelines_current(&lines, r, cluster_id, detail)
                                      : NULL;
     if (current) {
         const struct line *line = line_at(&lines, current, at, ret_course, &has_strayed);

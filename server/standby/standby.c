@@ -231,7 +231,7 @@ static void claim_begin(struct standby *s)
     struct io *io = s->options.io;
     uint64_t term = node_machine_state(s->options.node)->applied.term;
     s->ours = (struct claim){ .standby_id = node_status(s->options.node).member_id,
-                              .first_term = era_agreed(term),
+                              .first_term = claim_first_term(term, s->instead_of),
                               .claimed_ms = io->ops->wall_ms(io) };
     claim_sign(&s->ours, s->options.name, self && self->peer.count > 0 ? self->peer.urls[0] : "");
     memcpy(s->replaced, s->instead_of, sizeof s->replaced);

@@ -241,3 +241,23 @@ def test_two_repositories(tmp_path):
         (tmp_path / "away").rename(roots[1])
         wait_archived(made)
         assert " put " in ctl("history", "key", "--repository", flags[3])
+
+
+def test_repositories_are_reordered_and_removed(tmp_path):
+    """Each keeps the timelines of its former position, and restores still find the newest write."""
+    urls = []
+    for name in ["here", "there"]:
+        (tmp_path / name).mkdir()
+        urls.append(f"file://{tmp_path / name}")
+    with Cluster(1) as made:
+        node = made.nodes[0]
+        flags = list(node.flags)
+        for step, order in enumerate([urls[:1], urls, urls[::-1], urls[:1]]):
+            node.flags = flags + [word for url in order for word in ["--backup-repository", url]]
+            node.start().wait_ready()
+            holdfastctl(made.endpoints, "put", f"key{step}", "value")
+            for url in order:
+                command = [HOLDFASTCTL, "history", f"key{step}", "--repository", url]
+                wait_until(lambda c=command: b" put " in run(c, check=False).stdout,
+                           f"{url} lacks the write of step {step}")
+            node.stop()

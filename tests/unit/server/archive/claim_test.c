@@ -49,9 +49,9 @@ Test(claim, the_newest_one_counts)
         { "and nobody else", 2, "", 1, 1, 2 },
         { "it finds it again", 1, "", 1, 1, 2 },
         { "who names another one does not know who has it", 2, "s3", 1, 1, 2 },
-        { "the operator puts one in the place of a lost one", 2, "s1", 2, 2, 3 },
-        { "which that hears when it is back", 1, "", 2, 2, 3 },
-        { "a repeated call changes nothing", 2, "s1", 2, 2, 3 },
+        { "the operator puts one in the place of a lost one", 2, "s1", 2, 2, ERAS_APART },
+        { "which that hears when it is back", 1, "", 2, 2, ERAS_APART },
+        { "a repeated call changes nothing", 2, "s1", 2, 2, ERAS_APART },
     };
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         struct claim claim = take(rows[i].standby_id, rows[i].instead_of);
@@ -211,4 +211,29 @@ Test(claim, a_planted_successor_does_not_stop_a_cluster_that_signs)
     keys_use(1);
     cr_assert(lines_find_successor(rig.repository, &live, &successor, &has_one, detail));
     cr_assert_not(has_one);
+}
+
+static bool gives_way(uint64_t first_term)
+{
+    char detail[BACKUP_DETAIL_BYTES] = "";
+    struct claim claim, ours = { .standby_id = 9, .first_term = first_term };
+    bool does;
+    cr_assert(claim_confirm(rig.repository, &rig.line, &ours, &claim, &does, detail), "%s", detail);
+    return does;
+}
+
+Test(claim, deleting_a_claim_does_not_revive_the_one_that_it_replaced)
+{
+    const struct claim lost = take(1, ""), winner = take(2, "s1");
+    cr_assert_eq(repository_remove(rig.repository, place_claim(&rig.line, winner.number).text),
+                 REPOSITORY_OK);
+    cr_assert_not(gives_way(winner.first_term));
+    cr_assert(gives_way(lost.first_term), "the winner has put its claim again");
+}
+
+Test(claim, a_cluster_without_a_claim_gives_way_to_any)
+{
+    take(1, "");
+    cr_assert(gives_way(era_alone(1, 7)));
+    cr_assert(gives_way(era_alone(1, ERAS_APART - 1)));
 }

@@ -4,6 +4,8 @@
 #include <criterion/criterion.h>
 #include <stdio.h>
 
+#include "server/archive/claim.h"
+#include "server/archive/internal.h"
 #include "server/repository/kind.h"
 #include "server/standby/course.h"
 #include "tests/support/archive_rig.h"
@@ -163,6 +165,98 @@ Test(lines, a_promotion_without_a_base_backup_is_reported)
     cr_assert_str_eq(catalog.line.place.name, first.name);
     cr_assert_str_eq(catalog.newer.name, promoted.name);
     catalog_done(&catalog);
+}
+
+static struct place_line promotion_add(struct place_line parent, const char *instead_of)
+{
+    now_ms += 10000;
+    rig.line = parent;
+    archive_rig_fork(&rig, (struct line){ .began_ms = now_ms,
+                                          .parent_index = FORK,
+                                          .takes_over = true,
+                                          .first_term = claim_first_term(1, instead_of) });
+    return rig.line;
+}
+
+Test(lines, an_overruled_promotion_loses_whenever_its_record_appears)
+{
+    struct place_line continued = record_add(first, CONTINUED, FORK);
+    struct place_line before = promotion_add(first, "");
+    struct place_line winner = promotion_add(continued, "s1");
+    struct place_line after = promotion_add(continued, "");
+    cr_assert_not(is_superseded(winner));
+    expect_successor(before, winner);
+    expect_successor(after, winner);
+}
+
+/* A timeline of the second archive, which begins at entry FORK + 10, where `first` ends. */
+static struct place_line other_archive_add(struct place_line parent, bool continues)
+{
+    rig.line = parent;
+    archive_rig_fork(&rig, (struct line){ .began_ms = 50000,
+                                          .parent_index = FORK + 10,
+                                          .continues = continues,
+                                          .archive = 1 });
+    archive_rig_log(&rig, 1, 50000);
+    archive_rig_base(&rig, 50000);
+    return rig.line;
+}
+
+static void first_extend(void)
+{
+    rig.line = first;
+    rig.index = FORK + 10;
+    archive_rig_log(&rig, 5, 60000);
+}
+
+static void expect_restore_refused(struct place_line copied)
+{
+    char detail[BACKUP_DETAIL_BYTES] = "";
+    struct catalog catalog;
+    cr_assert_not(catalog_open(&catalog, rig.repository, "", "", detail));
+    cr_assert(strstr(detail, copied.name) && strstr(detail, "--line"), "%s", detail);
+    catalog_done(&catalog);
+    cr_assert(catalog_open(&catalog, rig.repository, "", first.name, detail), "%s", detail);
+    catalog_done(&catalog);
+}
+
+static bool leader_warns(struct place_line place)
+{
+    struct errand errand = { .repository = rig.repository };
+    struct found found;
+    cr_assert(find_line(&errand, &place, &(struct sought){ .later = 0 }, &found));
+    return found.why_not_current[0] != '\0';
+}
+
+Test(lines, a_copy_from_another_archive_is_refused)
+{
+    char detail[BACKUP_DETAIL_BYTES];
+    struct course course;
+    cr_assert_not(leader_warns(first));
+    struct place_line copied =
+        other_archive_add((struct place_line){ first.cluster_id, "0" }, false);
+    first_extend();
+    expect_restore_refused(copied);
+    cr_assert_eq(
+        course_find(rig.repository, first.cluster_id, (struct raft_pos){ 1, 100 }, &course, detail),
+        COURSE_FAILED);
+    cr_assert(leader_warns(first));
+    cr_assert_eq(repository_remove(rig.repository, place_line_object(&copied).text), REPOSITORY_OK);
+    expect_restore_refused(copied);
+}
+
+/* The new timeline's parent is in another repository, and is older than `first`. */
+Test(lines, a_repository_changes_its_position)
+{
+    struct place_line moved = other_archive_add((struct place_line){ first.cluster_id, "0" }, true);
+    expect_current(moved);
+    cr_assert_not(leader_warns(moved));
+}
+
+Test(lines, the_leader_warns_of_a_restore_that_has_become_current)
+{
+    timeline_add(first, RESTORED, FORK);
+    cr_assert(leader_warns(first));
 }
 
 static const struct repository_kind *real_kind;
