@@ -257,7 +257,8 @@ def test_repositories_are_reordered_and_removed(tmp_path):
             node.start().wait_ready()
             holdfastctl(made.endpoints, "put", f"key{step}", "value")
             for url in order:
-                command = [HOLDFASTCTL, "history", f"key{step}", "--repository", url]
-                wait_until(lambda c=command: b" put " in run(c, check=False).stdout,
+                command = [HOLDFASTCTL, "backup", "drill", "--repository", url]
+                wanted = f"revision {step + 2}".encode()
+                wait_until(lambda c=command, w=wanted: w in run(c, check=False).stdout,
                            f"{url} lacks the write of step {step}")
             node.stop()
