@@ -327,6 +327,7 @@ struct peer_out *peer_encode_join_query(const struct peer_join_query *query)
     pb.zone = pb_text(query->zone);
     pb.wish = (Holdfastpb__JoinQuery__Wish)query->wish;
     pb.first_term = query->first_term;
+    pb.fence_index = query->fence_index;
     pb.n_peer_urls = query->peer_url_count;
     pb.peer_urls = urls;
     for (uint32_t i = 0; i < query->peer_url_count; i++)
@@ -348,6 +349,7 @@ bool peer_decode_join_query(const Holdfastpb__JoinQuery *pb, struct peer_join_qu
         .peer_url_count = (uint32_t)pb->n_peer_urls,
         .wish = (enum peer_wish)pb->wish,
         .first_term = pb->first_term,
+        .fence_index = pb->fence_index,
     };
     for (size_t i = 0; i < pb->n_peer_urls; i++) {
         if (strlen(pb->peer_urls[i]) > PEER_URL_BYTES_MAX)

@@ -16,9 +16,11 @@ void service_operations_standby(struct api_call *call, const ProtobufCMessage *r
     response.header = &header;
     response.awaits_group = node_status(s->options.node).is_forced;
     if (s->options.standby) {
+        const struct raft_pos fence = { .term = r->fence_term, .index = r->fence_index };
         if (r->promotes)
             standby_promote(s->options.standby,
-                            &(struct standby_promotion){ .keeps_revisions = r->keeps_revisions,
+                            &(struct standby_promotion){ .fence = fence,
+                                                         .keeps_revisions = r->keeps_revisions,
                                                          .without_archive = r->without_archive,
                                                          .instead_of = r->instead_of,
                                                          .caller = caller_identity(call) });
@@ -37,8 +39,7 @@ void service_operations_standby(struct api_call *call, const ProtobufCMessage *r
         response.refusal = (char *)(uintptr_t)status.refusal;
         response.is_checking = status.is_checking;
         response.obstacle = (char *)(uintptr_t)status.obstacle;
-        response.has_stopped =
-            machine_alarm_is_on(node_alarms(s->options.node), 0, MACHINE_ALARM_MOVED);
+        response.has_fence = standby_has_fence(s->options.standby, fence);
     }
     api_call_reply(call, &response.base);
 }

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "base/assert.h"
+#include "command.pb-c.h"
 #include "rpc/loop/loop.h"
 #include "server/archive/lines.h"
 #include "server/backup/wait.h"
@@ -279,6 +280,26 @@ static bool state_check(struct play *p)
     return replay_check(p->replay, c->bases[p->state].state_hash);
 }
 
+static bool is_expiry(struct slice payload)
+{
+    Holdfastpb__Command *command = holdfastpb__command__unpack(NULL, payload.size, payload.data);
+    bool is = command && command->command_case == HOLDFASTPB__COMMAND__COMMAND_LEASE_REVOKE &&
+              command->lease_revoke->expired_in_term != 0;
+    holdfastpb__command__free_unpacked(command, NULL);
+    return is;
+}
+
+/* For a command that has changed the data. */
+static void change_note(struct play *p, uint64_t index, struct slice payload)
+{
+    uint64_t kind = machine_command_case(payload);
+    if (kind == HOLDFASTPB__COMMAND__COMMAND_AUTH)
+        p->result.auth_index = index;
+    else if (kind == HOLDFASTPB__COMMAND__COMMAND_LEASE_GRANT ||
+             (kind == HOLDFASTPB__COMMAND__COMMAND_LEASE_REVOKE && !is_expiry(payload)))
+        p->result.lease_index = index;
+}
+
 static bool entry_play(struct play *p, const struct entry_header *header, struct slice payload)
 {
     if (header->pos.index <= replay_state(p->replay)->applied.index)
@@ -288,8 +309,11 @@ static bool entry_play(struct play *p, const struct entry_header *header, struct
     if (p->is_over)
         return true;
     int64_t before = replay_state(p->replay)->revision;
+    uint64_t hash_before = replay_state(p->replay)->state_hash;
     if (!replay_apply(p->replay, header, payload) || !state_check(p))
         return false;
+    if (replay_state(p->replay)->state_hash != hash_before)
+        change_note(p, header->pos.index, payload);
     p->result.entries++;
     p->result.wall_ms = header->wall_ms;
     if (p->makers != NULL && replay_state(p->replay)->revision > before)

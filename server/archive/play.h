@@ -63,7 +63,10 @@ struct play_result {
     size_t states;  /* complete ones that it came to, and found equal */
     bool is_broken; /* the log has a gap or a damaged segment; what is before it was played */
     uint64_t entries;
-    uint64_t wall_ms; /* of the last one; 0: none was applied */
+    /* The last entries of two kinds that need not make a revision; 0: there was none. */
+    uint64_t auth_index;  /* changed users, roles, or whether authentication is enabled */
+    uint64_t lease_index; /* granted or revoked a lease for a client */
+    uint64_t wall_ms;     /* of the last one; 0: none was applied */
 };
 
 bool play_log(struct replay *replay, const struct play_options *options,

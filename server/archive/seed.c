@@ -7,6 +7,7 @@
 #include "server/archive/fallback.h"
 #include "server/archive/trust.h"
 #include "server/backup/directory.h"
+#include "server/node/min_point.h"
 
 enum { MEMTABLE_BYTES = 32 << 20 }; /* no more than the process needs later */
 
@@ -105,7 +106,9 @@ bool seed_standby(const struct seed_options *options, bool *ret_is_early,
     ok = ok && trust_check(s.handles[0], detail);
     if (ok) {
         s.plan.base = &s.catalog.bases[s.catalog.base_count - 1];
-        ok = directory_make(&s);
+        ok = position_is_newer(options->min_pos, s.plan.base->pos)
+                 ? backup_fail(detail, "the newest base backup is no longer in the repository")
+                 : directory_make(&s);
     }
     seed_done(&s);
     return ok;

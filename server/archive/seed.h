@@ -14,6 +14,7 @@ struct seed_options {
     const char *cluster;            /* "": the only one in the repository */
     const char *data_dir;
     const char *encryption_key; /* of the data directory, as for keyring_owner_read; "": none */
+    struct raft_pos min_pos;    /* a standby refuses an older base backup */
 };
 
 /* The newest complete state, from which a standby goes on. *ret_is_early: there is none yet, or the

@@ -464,6 +464,7 @@ static bool open_standby(struct daemon *d)
         .keys = flags->backup_keys[0] != '\0' ? &d->backup_keys : NULL,
         .open = d->options.open_repository,
         .restart = d->options.on_fatal,
+        .copy = d->options.copy,
         .owner = d->options.owner,
     };
     bool is_fork = flags->fork_of[0] != '\0';

@@ -15,7 +15,7 @@
 #include "server/daemon/options.h"
 #include "server/node/node.h"
 #include "server/pages/pages.h"
-#include "server/standby/founding.h"
+#include "server/standby/standby.h"
 
 /* The version that Status reports to clients: the etcd release whose API this is. */
 #define DAEMON_API_VERSION "3.7.1"
@@ -74,6 +74,7 @@ struct daemon_options {
     uint64_t (*old_data)(const char *data_dir); /* old_data_bytes; NULL: not measured */
     archive_open_fn *open_repository;           /* for --backup-repository */
     founding_ask_fn *ask;                       /* other standbys of a group */
+    standby_copy_fn *copy;                      /* a standby's new data; may be NULL */
     void (*on_fatal)(void *owner, enum exit_code code, const char *text);
     void (*on_serving)(void *owner);
     void *owner;

@@ -27,6 +27,7 @@
 #include "server/daemon/notify.h"
 #include "server/daemon/old_data.h"
 #include "server/daemon/sandbox.h"
+#include "server/daemon/standby_copy.h"
 #include "server/daemon/standby_data.h"
 #include "server/daemon/start_anew.h"
 #include "server/daemon/timers.h"
@@ -53,6 +54,7 @@ enum {
     OPERATIONS_OF_NODE = 4096,
     CLOSE_GRACE_MS = 1000,
     SEED_AGAIN_MS = 1000,
+    COPY_AGAIN_MS = 5000,
     PATH_BYTES_MAX = 4096,
 };
 
@@ -62,6 +64,7 @@ struct main {
     rlim_t few_files; /* the descriptor limit if lower than wanted; else 0 */
     struct loop *loop;
     struct join join;
+    struct standby_copy copy;
     struct keyring_owner encryption;
     struct daemon *daemon; /* NULL: not open yet, or closed */
     struct notify notify;
@@ -80,16 +83,17 @@ static void fail(const char *text)
 /* ---- the end ---- */
 
 /* The old data is kept next to the new, in case somebody still needs something from it. */
-static bool data_set_aside(const struct options *flags, const char *why, const char *text)
+static bool data_set_aside(const struct options *flags)
 {
     char aside[PATH_BYTES_MAX];
     struct timespec now = { 0 };
     clock_gettime(CLOCK_REALTIME, &now);
     int n =
-        snprintf(aside, sizeof aside, "%s.%s-%lld", flags->data_dir, why, (long long)now.tv_sec);
+        snprintf(aside, sizeof aside, "%s.removed-%lld", flags->data_dir, (long long)now.tv_sec);
     if (n < 0 || (size_t)n >= sizeof aside || rename(flags->data_dir, aside) != 0)
         return false;
-    LOG_WARNF(text, log_text("old-data", aside));
+    LOG_WARNF("this member was removed from the cluster: restarting as a spare",
+              log_text("old-data", aside));
     return true;
 }
 
@@ -97,26 +101,24 @@ static bool data_set_aside(const struct options *flags, const char *why, const c
  * spare. Returns only if that fails. */
 static void begin_as_spare(const struct options *flags)
 {
-    if (data_set_aside(flags, "removed",
-                       "this member was removed from the cluster: restarting as a spare") &&
-        join_mark_spare(flags->data_dir))
+    if (data_set_aside(flags) && join_mark_spare(flags->data_dir))
         start_anew();
 }
 
-/* Returns only if that fails. */
+/* The new copy is ready. Returns only if that fails. */
 static void begin_with_copy(const struct options *flags, const char *why)
 {
     char detail[BACKUP_DETAIL_BYTES];
     LOG_WARNF(why);
-    if (!standby_data_detach(flags->data_dir, detail)) {
-        fail(detail);
-        return;
-    }
-    if (!data_set_aside(flags, "strayed",
-                        "the old data may be deleted when this standby has everything again"))
-        return;
-    old_data_prune(flags->data_dir);
-    start_anew();
+    if (standby_copy_commit(flags->data_dir, detail))
+        start_anew();
+    fail(detail);
+}
+
+static bool on_copy_wanted(void *owner, uint64_t cluster_id, struct raft_pos pos)
+{
+    struct main *m = owner;
+    return standby_copy_poll(&m->copy, cluster_id, pos, io_now_ms(loop_io(m->loop)));
 }
 
 /* Fail-stop: nothing may be sent any more, so the process ends at once, without any cleaning up
@@ -465,6 +467,41 @@ static enum exit_code seed_copy(struct main *m, char *detail)
     return EXIT_CODE_USAGE;
 }
 
+/* A standby with damaged data has nothing to serve, so it waits for its new copy. Returns only if
+ * that cannot be made, or after a signal. */
+static enum exit_code damaged_data_replace(struct main *m, const char *why)
+{
+    char detail[BACKUP_DETAIL_BYTES];
+    uint64_t cluster_id;
+    if (!standby_copy_find_cluster(loop_io(m->loop), &m->options, &cluster_id, detail)) {
+        fail(detail);
+        return EXIT_CODE_STRAYED;
+    }
+    do {
+        seed_signals_allow(true);
+        bool ok = standby_copy_build(&m->options, cluster_id, (struct raft_pos){ 0 }, detail);
+        seed_signals_allow(false);
+        if (ok) {
+            begin_with_copy(&m->options, why);
+            return EXIT_CODE_STRAYED;
+        }
+        LOG_WARNF("cannot replace the damaged data of this standby; retrying",
+                  log_text("why", detail));
+    } while (rest(m, COPY_AGAIN_MS));
+    m->is_stopping = true;
+    return EXIT_CODE_OK;
+}
+
+static enum exit_code swap_copy(struct main *m)
+{
+    char detail[BACKUP_DETAIL_BYTES];
+    m->copy.flags = &m->options;
+    if (standby_copy_swap(m->options.data_dir, detail))
+        return EXIT_CODE_OK;
+    fail(detail);
+    return EXIT_CODE_IO;
+}
+
 static enum exit_code open_daemon(struct main *m)
 {
     char detail[DAEMON_DETAIL_BYTES] = "";
@@ -494,6 +531,7 @@ static enum exit_code open_daemon(struct main *m)
         .old_data = old_data_bytes,
         .open_repository = repository_open,
         .ask = peer_join_ask,
+        .copy = on_copy_wanted,
         .on_fatal = on_fatal,
         .on_serving = on_serving,
         .owner = m,
@@ -504,7 +542,9 @@ static enum exit_code open_daemon(struct main *m)
     if (code == EXIT_CODE_REMOVED && m->options.spare.count > 0)
         begin_as_spare(&m->options);
     if (code == EXIT_CODE_STRAYED)
-        begin_with_copy(&m->options, detail);
+        return damaged_data_replace(m, detail);
+    if (code == EXIT_CODE_OK && m->options.standby_of[0] != '\0')
+        standby_copy_discard(m->options.data_dir);
     if (code != EXIT_CODE_OK)
         fail(detail);
     guard_store(m);
@@ -536,6 +576,8 @@ static enum exit_code start(struct main *m)
         code = open_loop(m);
     if (code == EXIT_CODE_OK)
         code = open_log(m);
+    if (code == EXIT_CODE_OK)
+        code = swap_copy(m);
     if (code != EXIT_CODE_OK)
         return code;
     tell_of_few_files(m);
@@ -568,6 +610,8 @@ static enum exit_code serve(struct main *m)
         fail("the event loop failed");
         return EXIT_CODE_FAILURE;
     }
+    if (m->copy.has_thread) /* it may still use what the rest would free */
+        _exit(EXIT_CODE_OK);
     notify_close(&m->notify);
     memory_end(&m->memory);
     loop_close(m->loop);

@@ -335,13 +335,18 @@ static const struct {
 enum { COMMANDS = sizeof commands / sizeof commands[0] };
 
 /* A command is a single field, so the payload begins with that field's number. */
-uint32_t machine_command_level(struct slice payload)
+uint64_t machine_command_case(struct slice payload)
 {
     enum { WIRE_TYPE_BITS = 3 };
     uint64_t tag;
     if (payload.size == 0 || !varint_get(payload.data, payload.data + payload.size, &tag))
-        return UINT32_MAX;
-    uint64_t field = tag >> WIRE_TYPE_BITS;
+        return 0;
+    return tag >> WIRE_TYPE_BITS;
+}
+
+uint32_t machine_command_level(struct slice payload)
+{
+    uint64_t field = machine_command_case(payload);
     return field < COMMANDS && commands[field].level > 0 ? commands[field].level : UINT32_MAX;
 }
 

@@ -178,6 +178,9 @@ struct lease_writers *machine_lease_writers(const struct machine *m);
  * payload may be any bytes. */
 uint32_t machine_command_level(struct slice payload);
 
+/* The command_case of an encoded command, without decoding it; 0: there is none. */
+uint64_t machine_command_case(struct slice payload);
+
 /* How often the membership has changed since open. */
 uint64_t machine_membership_changes(const struct machine *m);
 

@@ -160,6 +160,7 @@ static void answer_founder(struct node *node, const struct peer_join_query *quer
         !member_of(node->options.initial, query))
         return;
     node->admit->call = (struct node_call){ .first_term = query->first_term,
+                                            .fence_index = query->fence_index,
                                             .raises = query->wish == PEER_WISH_FOUND_HIGHER };
     node_want_turn(node);
 }

@@ -214,8 +214,9 @@ void node_tell_figures(struct node *node, node_figures_fn *fn, void *owner); /* 
 
 /* Another standby of this group founds a cluster, and calls this one to it. */
 struct node_call {
-    uint64_t first_term; /* 0: nobody has called */
-    bool raises;         /* revisions begin higher */
+    uint64_t first_term;  /* 0: nobody has called */
+    uint64_t fence_index; /* as in struct role */
+    bool raises;          /* revisions begin higher */
 };
 struct node_call node_call(const struct node *node);
 

@@ -19,6 +19,7 @@ static void call(struct founding *f, const struct membership_member *self,
         .zone = "",
         .wish = o->raises ? PEER_WISH_FOUND_HIGHER : PEER_WISH_FOUND,
         .first_term = o->first_term,
+        .fence_index = o->fence_index,
     };
     struct peer_join_answer answer;
     char why[PEER_JOIN_WHY_BYTES];

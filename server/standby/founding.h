@@ -24,6 +24,7 @@ struct founding_options {
     const char *name; /* of this member; borrowed, like the rest */
     const struct membership *founders;
     uint64_t first_term;
+    uint64_t fence_index;
     bool raises;
     uint64_t election_timeout_ms;
     struct wire_filter *filter;

@@ -30,6 +30,7 @@ struct standby {
     uint32_t ends_seen;     /* polls in vain since the promotion */
     bool is_promoted;
     uint64_t promoted_index;     /* what was applied then */
+    uint64_t fence_term;         /* with next_role.fence_index */
     struct node_caller promoter; /* its name is in promoter_name */
     uint8_t promoter_name[ENTRY_USER_BYTES_MAX];
     char instead_of[CLAIM_NAME_BYTES];
@@ -103,6 +104,11 @@ bool standby_read_rests(const struct standby *s, uint64_t now_ms);
 
 /* It reads no more, and refuses a promotion. */
 void standby_state_differs(struct standby *s);
+
+/* As far as the standby knows: the fence may have been lifted since. */
+bool standby_is_fenced(const struct standby *s);
+/* It is promoted by a planned switch, and lacks entries that precede the fence. */
+bool standby_awaits_fence(const struct standby *s);
 
 bool standby_may_tap(const struct standby *s);
 /* At the end of the archive, when no member answers. Returns whether there is something to do. */

@@ -4,6 +4,7 @@
 
 #include "base/assert.h"
 #include "base/block.h"
+#include "command.pb-c.h"
 #include "proto/entry.h"
 #include "server/node/follow.h"
 
@@ -40,6 +41,16 @@ void parcel_drop(struct parcel *p)
     block_unref(p->block);
     free(p->entries);
     *p = (struct parcel){ .segment = p->segment };
+}
+
+bool parcel_changes_alarms(const struct parcel *p)
+{
+    for (uint32_t i = 0; i < p->entry_count; i++)
+        if (p->entries[i].type == RAFT_ENTRY_COMMAND &&
+            machine_command_case(entry_payload(p->entries[i].bytes)) ==
+                HOLDFASTPB__COMMAND__COMMAND_ALARM)
+            return true;
+    return false;
 }
 
 enum parcel_outcome parcel_feed(struct parcel *p, struct node *node)

@@ -23,6 +23,9 @@ bool parcel_fill(struct parcel *p, struct slice content, uint64_t last_index)
 
 void parcel_drop(struct parcel *p); /* p->segment stays */
 
+/* Whether an entry raises or disarms an alarm. */
+bool parcel_changes_alarms(const struct parcel *p);
+
 enum parcel_outcome {
     PARCEL_LATER, /* not all is applied yet: call again in a later turn */
     PARCEL_APPLIED,

@@ -88,10 +88,13 @@ static bool newest_base_justifies_copy(const struct standby *s)
             position_is_newer(s->newest_base, node_min_point(node)));
 }
 
-/* standby_turn_end restarts the process once the new minimum recovery point is durable. */
+/* Called at each retry. Nothing changes until the new copy is ready; standby_turn_end then restarts
+ * the process once the new minimum recovery point is durable. */
 static void copy_request(struct standby *s, const char *why)
 {
     if (!newest_base_justifies_copy(s))
+        return;
+    if (s->options.copy && !s->options.copy(s->options.owner, s->cluster_id, s->newest_base))
         return;
     node_min_point_raise(s->options.node, s->newest_base);
     s->why_copy = why;
@@ -101,7 +104,8 @@ static void copy_request(struct standby *s, const char *why)
 static void on_log_gone(struct standby *s)
 {
     standby_fail(s, s->detail);
-    if (s->options.member_count == 0 || !standby_may_tap(s) || s->tap.trouble[0] != '\0')
+    if (s->options.member_count == 0 || !standby_may_tap(s) || standby_is_fenced(s) ||
+        s->tap.trouble[0] != '\0')
         copy_request(s, "the archive no longer has the log that this standby needs: it begins "
                         "again with a new copy");
 }
@@ -157,9 +161,14 @@ static bool has_moved(const struct standby *s)
     return node_machine_state(s->options.node)->applied.index != s->at.index;
 }
 
-static bool writes_have_stopped(const struct standby *s)
+bool standby_is_fenced(const struct standby *s)
 {
     return machine_alarm_is_on(node_alarms(s->options.node), 0, MACHINE_ALARM_MOVED);
+}
+
+bool standby_awaits_fence(const struct standby *s)
+{
+    return node_machine_state(s->options.node)->applied.index < s->next_role.fence_index;
 }
 
 /* A first copy has no minimum recovery point to expose a rolled-back repository, so it waits for a
@@ -194,7 +203,7 @@ static void on_end(struct standby *s, uint64_t now_ms)
         standby_fail(s, why);
         return;
     }
-    uint32_t polls = writes_have_stopped(s) ? MOVED_POLLS : LOOK_AROUND_POLLS;
+    uint32_t polls = standby_is_fenced(s) ? MOVED_POLLS : LOOK_AROUND_POLLS;
     s->polls_in_vain++;
     s->ends_seen++;
     s->looks_around = s->is_promoted || s->polls_in_vain % polls == 0;
@@ -323,8 +332,8 @@ void standby_read_feed(struct standby *s)
 bool standby_may_tap(const struct standby *s)
 {
     const struct node *node = s->options.node;
-    if (s->is_promoted || s->is_wrong || s->why_copy || s->next_role.kind != ROLE_MEMBER ||
-        writes_have_stopped(s))
+    bool changes_role = s->is_promoted || s->next_role.kind != ROLE_MEMBER;
+    if (s->is_wrong || s->why_copy || (changes_role && !standby_awaits_fence(s)))
         return false;
     if (s->looked_ms == 0)
         return s->trouble[0] != '\0';
@@ -333,8 +342,8 @@ bool standby_may_tap(const struct standby *s)
 
 bool standby_read_rests(const struct standby *s, uint64_t now_ms)
 {
-    return tap_is_level(&s->tap) && s->polls_in_vain > 0 && s->trouble[0] == '\0' &&
-           now_ms < s->looked_ms + LOOK_AROUND_MS;
+    return tap_is_level(&s->tap) && !standby_is_fenced(s) && s->polls_in_vain > 0 &&
+           s->trouble[0] == '\0' && now_ms < s->looked_ms + LOOK_AROUND_MS;
 }
 
 static void hand_in_run(struct io_job *job)

@@ -131,6 +131,10 @@ static void call_take(struct standby *s)
         standby_promote(
             s, &(struct standby_promotion){ .keeps_revisions = !call.raises, .instead_of = "" });
     s->next_role.first_term = call.first_term;
+    s->next_role.fence_index = call.fence_index;
+    if (standby_awaits_fence(s))
+        LOG_WARNF("this standby joins only once it has the log up to the fence of the switch",
+                  log_number("index", call.fence_index));
     s->progress_ms = s->answered_ms = io_now_ms(s->options.io);
     if (s->patience_ms > founding_patience_ms(&s->founding))
         s->patience_ms = founding_patience_ms(&s->founding);
@@ -140,8 +144,9 @@ static void call_take(struct standby *s)
  * the old cluster may still write, and never pause. */
 static bool promotion_is_due(const struct standby *s, uint64_t now_ms)
 {
-    return s->is_promoted && ((s->ends_seen > 1 && s->polls_in_vain > 0) ||
-                              (s->trouble[0] != '\0' && now_ms - s->progress_ms >= s->patience_ms));
+    return s->is_promoted && !standby_awaits_fence(s) &&
+           ((s->ends_seen > 1 && s->polls_in_vain > 0) ||
+            (s->trouble[0] != '\0' && now_ms - s->progress_ms >= s->patience_ms));
 }
 
 /* The group became a cluster while this standby was away: the log has its place, which nobody has
@@ -207,6 +212,21 @@ static bool promotion_is_authorised(struct standby *s)
         return true;
     snprintf(s->refusal, sizeof s->refusal, "the caller may not promote this standby: %s",
              etcd_error_text(denial));
+    LOG_WARNF("this standby is not promoted", log_text("why", s->refusal));
+    promotion_give_up(s);
+    return false;
+}
+
+/* If the fence was lifted, the old cluster may have acknowledged writes that are still on their
+ * way. */
+static bool fence_holds(struct standby *s)
+{
+    struct raft_pos fence = { .term = s->fence_term, .index = s->next_role.fence_index };
+    if (fence.index == 0 || standby_has_fence(s, fence))
+        return true;
+    snprintf(s->refusal, sizeof s->refusal,
+             "the fence of this switch no longer holds: the old cluster accepts writes again, or "
+             "another cluster has taken over");
     LOG_WARNF("this standby is not promoted", log_text("why", s->refusal));
     promotion_give_up(s);
     return false;
@@ -285,7 +305,8 @@ static void role_take(struct standby *s, uint64_t now_ms)
 {
     struct role *next = &s->next_role;
     bool is_silent = s->trouble[0] != '\0' && now_ms - s->answered_ms >= s->patience_ms;
-    if (next->kind == ROLE_FOUNDER && next->first_term == 0 && !promotion_is_authorised(s))
+    if (next->kind == ROLE_FOUNDER && next->first_term == 0 &&
+        (!promotion_is_authorised(s) || !fence_holds(s)))
         return;
     if (next->kind == ROLE_FOUNDER && next->first_term == 0 && !is_silent) {
         claim_begin(s);
@@ -407,7 +428,7 @@ void standby_turn_end(struct standby *s)
     uint64_t now_ms = io_now_ms(s->options.io);
     if (s->is_stopped)
         return;
-    tap_turn_end(&s->tap, standby_may_tap(s));
+    tap_turn_end(&s->tap, standby_may_tap(s), standby_is_fenced(s));
     if (s->tap.differs && !s->is_wrong && !s->is_running)
         standby_state_differs(s);
     if (s->is_running || s->is_wrong)
@@ -449,6 +470,7 @@ struct standby *standby_open(const struct standby_options *options)
                                         .name = options->name,
                                         .founders = options->group,
                                         .first_term = options->role.first_term,
+                                        .fence_index = options->role.fence_index,
                                         .raises = options->role.raises,
                                         .election_timeout_ms = options->election_timeout_ms,
                                         .filter = options->filter,
@@ -517,6 +539,13 @@ struct standby_status standby_status(const struct standby *s)
     };
 }
 
+bool standby_has_fence(const struct standby *s, struct raft_pos fence)
+{
+    struct raft_pos applied = node_machine_state(s->options.node)->applied;
+    return fence.index > 0 && applied.index >= fence.index &&
+           era_of(applied.term) == era_of(fence.term) && standby_is_fenced(s);
+}
+
 void standby_check_claim(struct standby *s, const char *instead_of)
 {
     s->wants_check = true;
@@ -547,6 +576,12 @@ void standby_promote(struct standby *s, const struct standby_promotion *promotio
     s->patience_ms = promotion->without_archive ? 0 : UINT64_MAX;
     s->next_role.kind = ROLE_FOUNDER; /* others may have called: then it has their first term */
     s->next_role.raises = !promotion->keeps_revisions;
+    /* Only an operator who accepts a loss waives the fence of a pending switch. */
+    if (promotion->fence.index > s->next_role.fence_index ||
+        (promotion->fence.index == 0 && promotion->without_archive)) {
+        s->next_role.fence_index = promotion->fence.index;
+        s->fence_term = promotion->fence.term;
+    }
 }
 
 /* A founder has its first term before it saves its role or calls its group, and a running job may

@@ -19,6 +19,11 @@
 #include "server/standby/founding.h"
 #include "storage/disk/role.h"
 
+/* Builds a new copy of the cluster beside the data directory, in the background, and is called
+ * repeatedly. True: a verified copy that is at least as new as `pos` is ready, and a restart with
+ * EXIT_CODE_STRAYED swaps it in. */
+typedef bool standby_copy_fn(void *owner, uint64_t cluster_id, struct raft_pos pos);
+
 struct standby_options {
     struct io *io;
     struct node *node;
@@ -36,6 +41,7 @@ struct standby_options {
     const struct backup_keys *keys; /* borrowed; NULL: the archive is not encrypted */
     archive_open_fn *open;
     void (*restart)(void *owner, enum exit_code code, const char *text); /* after a promotion */
+    standby_copy_fn *copy; /* NULL: the owner makes the copy after the restart */
     void *owner;
 };
 
@@ -67,7 +73,12 @@ struct standby_status standby_status(const struct standby *s);
  * changing anything. standby_status has the result. */
 void standby_check_claim(struct standby *s, const char *instead_of);
 
+/* Whether the standby has applied the log up to `fence`, the position at which a planned switch
+ * stopped writes, and they are still stopped. The term only identifies the cluster (era.h). */
+bool standby_has_fence(const struct standby *s, struct raft_pos fence);
+
 struct standby_promotion {
+    struct raft_pos fence;  /* of a planned switch; required of the whole group. Zero: none */
     bool keeps_revisions;   /* otherwise they begin 1,000,000,000 higher: clients may have seen some
                              * that are lost */
     bool without_archive;   /* it does not wait for one that does not answer: what only that has is

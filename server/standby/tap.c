@@ -14,6 +14,7 @@ enum {
     GATHER_MS = 50, /* behind a member's newest entry, so that a segment has many */
     NEXT_MS = 20,   /* before the next member is asked */
     RETRY_MS = 1000,
+    FENCED_MS = 500,              /* between two checks whether a fence was lifted */
     ROOM_MS = 10,                 /* while the log has no room for the rest of a segment */
     CONTENT_BYTES_MAX = 32 << 20, /* a larger entry comes through the archive */
     RECENT_MS = 1500,             /* longer than an election */
@@ -106,6 +107,19 @@ static void succeed(struct tap *t)
     node_follow_on_caught_up(t->options.node);
 }
 
+/* A fenced cluster is about to be superseded, and what it still logs would lead the standby past
+ * the fork. Nor can it confirm that the standby has caught up. The standby keeps asking each member
+ * in turn, though, because the fence may be lifted. */
+static void stay_at_fence(struct tap *t)
+{
+    parcel_drop(&t->parcel);
+    t->trouble[0] = '\0';
+    t->failures = 0;
+    t->answered_ms = 0;
+    t->not_before_ms = now_ms(t) + FENCED_MS;
+    place_take(t, t->place + 1);
+}
+
 /* ---- a segment ---- */
 
 static void open_run(struct io_job *job)
@@ -148,6 +162,8 @@ static void open_done(struct io_job *job)
         parcel_drop(&t->parcel);
     if (why && !t->is_stopped) /* otherwise the node may be gone */
         fail(t, why);
+    else if (!t->is_stopped && t->is_fenced && t->is_level && !parcel_changes_alarms(&t->parcel))
+        stay_at_fence(t);
     t->options.on_job_end(t->options.owner);
 }
 
@@ -181,6 +197,8 @@ static void on_answer(struct peer_log_ask *ask, const struct peer_log_answer *an
         fail(t, answer->refusal);
     } else if (answer->segment.size == 0 && !answer->is_level) {
         fail(t, "its answer is empty");
+    } else if (answer->segment.size == 0 && t->is_fenced) {
+        stay_at_fence(t);
     } else if (answer->segment.size == 0) {
         succeed(t);
     } else {
@@ -222,8 +240,9 @@ static void hang_up(struct tap *t)
         parcel_drop(&t->parcel);
 }
 
-void tap_turn_end(struct tap *t, bool may_follow)
+void tap_turn_end(struct tap *t, bool may_follow, bool is_fenced)
 {
+    t->is_fenced = is_fenced;
     if (t->options.url_count == 0 || t->is_stopped)
         return;
     if (!may_follow || t->differs) {

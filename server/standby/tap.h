@@ -43,6 +43,7 @@ struct tap {
     uint64_t answered_ms; /* when a member last did; 0: none does */
     uint32_t place;       /* of `url` among those that may be asked */
     char why_not_first[BACKUP_DETAIL_BYTES];
+    bool is_fenced; /* by a MOVED alarm: it applies only segments that may lift or renew that */
     bool is_asking;
     bool is_level; /* says the answer that is being taken */
     bool is_stopped;
@@ -58,7 +59,7 @@ struct tap {
 void tap_init(struct tap *t, const struct tap_options *options);
 
 /* After node_turn_end. Without may_follow it appends nothing more, and lets go of what it holds. */
-void tap_turn_end(struct tap *t, bool may_follow);
+void tap_turn_end(struct tap *t, bool may_follow, bool is_fenced);
 
 void tap_stop(struct tap *t);
 

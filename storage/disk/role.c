@@ -20,7 +20,8 @@ struct role role_load_at(struct io *io, int dir_fd)
     text[got > 0 ? got : 0] = '\0';
     if (strcmp(text, "follows\n") == 0)
         role.kind = ROLE_STANDBY;
-    else if (sscanf(text, "founds %c%" SCNu64, &sign, &role.first_term) == 2)
+    else if (sscanf(text, "founds %c%" SCNu64 " %" SCNu64, &sign, &role.first_term,
+                    &role.fence_index) >= 2)
         role.kind = ROLE_FOUNDER, role.raises = sign == '+';
     else if (sscanf(text, "joins %" SCNx64, &role.member_id) == 1)
         role.kind = ROLE_JOINER;
@@ -47,8 +48,8 @@ int role_save_at(struct io *io, int dir_fd, const struct role *role)
         snprintf(text, sizeof text, "follows\n");
         break;
     case ROLE_FOUNDER:
-        snprintf(text, sizeof text, "founds %c%" PRIu64 "\n", role->raises ? '+' : '=',
-                 role->first_term);
+        snprintf(text, sizeof text, "founds %c%" PRIu64 " %" PRIu64 "\n", role->raises ? '+' : '=',
+                 role->first_term, role->fence_index);
         break;
     case ROLE_JOINER:
         snprintf(text, sizeof text, "joins %" PRIx64 "\n", role->member_id);

@@ -113,6 +113,62 @@ def test_a_new_copy_stays_closed_until_it_has_the_old_users(site, tmp_path):
     wait_until(site.demands_a_user, "it does not recover")
 
 
+def need_a_new_copy(site):
+    site.standby.start()
+    wait_until(lambda: site.read() == "old", "it does not follow")
+    gap = site.fall_behind_a_gap()
+    site.cluster.nodes[0].stop()
+    ctl("backup", "roll", "--repository", site.url, "--keys", site.keys)
+    gap.unlink()
+
+
+def test_data_is_kept_until_its_replacement_is_verified(site):
+    need_a_new_copy(site)
+    rows = {path: path.read_bytes() for path in site.root.glob("*/*/base/*/*") if path.name != "manifest"}
+    for path in rows:
+        path.unlink()
+    site.standby.start().wait_for("cannot make a new copy")
+    wait_until(lambda: site.read() == "old", "it does not serve its data")
+    assert not site.copies()
+    for path, content in rows.items():
+        path.write_bytes(content)
+    wait_until(lambda: site.read() == "new", "it does not retry")
+    assert len(site.copies()) == 1
+
+
+def test_damaged_data_is_not_replaced_by_another_cluster(site, tmp_path):
+    site.standby.start().wait_ready().stop()
+    site.cluster.nodes[0].kill()
+    ours = site.root.rename(tmp_path / "ours")
+    site.root.mkdir()
+    with Cluster(1, token="other", flags=["--backup-repository", site.url,
+                                         "--backup-keys", str(tmp_path / "members")]) as other:
+        other.start()
+        wait_until(lambda: list(site.root.glob("*/*/base/*/manifest")), "no base backup")
+    with open(pathlib.Path(site.standby.data_dir, "store", "data.mdb"), "r+b") as store:
+        store.write(b"x" * 16384)
+    site.standby.start().wait_for("cannot replace the damaged data")
+    site.standby.kill()
+    assert not site.copies()
+    shutil.copytree(ours, site.root, dirs_exist_ok=True)
+    site.standby.start()
+    wait_until(lambda: site.read() == "old", "it does not recover")
+
+
+@pytest.mark.parametrize("is_set_aside", [False, True])
+def test_an_interrupted_swap_is_completed(site, is_set_aside):
+    site.standby.start()
+    wait_until(lambda: site.read() == "old", "it does not follow")
+    site.standby.stop()
+    data = pathlib.Path(site.standby.data_dir)
+    shutil.copytree(data, f"{data}.replacement", ignore=shutil.ignore_patterns("*.sock"))
+    pathlib.Path(f"{data}.replacement", "witness").touch()
+    if is_set_aside:
+        data.rename(f"{data}.strayed-1700000000")
+    site.standby.start().wait_ready()
+    assert (data / "witness").exists() and len(site.copies()) == 1
+
+
 def test_a_standby_does_not_restart_without_its_keys(site):
     site.standby.start().wait_ready().stop()
     del site.standby.flags[-2:]

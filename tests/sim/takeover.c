@@ -24,8 +24,9 @@ struct takeover_play {
     struct region *region;
     uint64_t heals_us;
     bool is_healed;
-    uint64_t kept_index; /* the new cluster has to have the log up to here */
-    int64_t revision;    /* that the first cluster or the promotion has named */
+    uint64_t kept_index;   /* the new cluster has to have the log up to here */
+    struct raft_pos fence; /* of a planned switch */
+    int64_t revision;      /* that the first cluster or the promotion has named */
 };
 
 /* ---- time ---- */
@@ -78,6 +79,8 @@ static void standby_call(struct takeover_play *t, uint32_t node, bool promotes, 
     Holdfastpb__StandbyRequest request = HOLDFASTPB__STANDBY_REQUEST__INIT;
     request.promotes = promotes;
     request.keeps_revisions = keeps;
+    request.fence_index = t->fence.index;
+    request.fence_term = t->fence.term;
     call(t, node, "/holdfastpb.Operations/Standby", &request.base, revision);
 }
 
@@ -105,7 +108,7 @@ static void promote(struct takeover_play *t, bool keeps)
             int64_t revision = t->revision;
             standby_call(t, any_standby(t), true, keeps, &revision);
             /* A repeated request may reach the new cluster, which has raised its revision. */
-            if (leader_there(t) == SIM_DAEMONS_MAX || t->revision == 0)
+            if (t->fence.index == 0 && (leader_there(t) == SIM_DAEMONS_MAX || t->revision == 0))
                 t->revision = revision;
             again_us = t->sim->now_us + AGAIN_MS * 1000;
         }
@@ -130,27 +133,12 @@ static void writes_stop(struct takeover_play *t)
         scene_expect(&t->scene, !is_too_late(t), "take-over: writes cannot be stopped");
         step(t);
     }
-    if (!scene_has_failed(&t->scene))
-        t->kept_index = node_log_news(sim_host_node(scene_host(&t->scene, node))).index;
-}
-
-/* The standby knows that the writes have stopped. */
-static bool has_stopped(struct takeover_play *t, uint32_t standby)
-{
-    const struct node *node = sim_host_node(scene_host(&t->scene, standby));
-    return node && machine_alarm_is_on(node_alarms(node), 0, MACHINE_ALARM_MOVED);
-}
-
-static void all_await(struct takeover_play *t)
-{
-    uint32_t node = any_standby(t);
-    int64_t reached = 0;
-    while (!scene_has_failed(&t->scene) && (reached < t->revision || !has_stopped(t, node))) {
-        scene_expect(&t->scene, !is_too_late(t), "take-over: a standby has revision %ld of %ld",
-                     (long)reached, (long)t->revision);
-        standby_call(t, node, false, false, &reached);
-        step(t);
-    }
+    if (scene_has_failed(&t->scene))
+        return;
+    const struct node *leader = sim_host_node(scene_host(&t->scene, node));
+    t->kept_index = node_log_news(leader).index;
+    t->fence = (struct raft_pos){ .term = node_machine_state(leader)->applied.term,
+                                  .index = t->kept_index };
 }
 
 static void write_there(struct takeover_play *t, int64_t least)
@@ -215,10 +203,8 @@ void takeover_play(struct sim *sim, struct region *region, enum takeover how)
     for (uint32_t i = 0; i < sim->options.node_count; i++)
         sim->hosts[i].changes_role = true;
     t.kept_index = vault_end(sim);
-    if (how == TAKEOVER_SWITCH) {
+    if (how == TAKEOVER_SWITCH) /* the standbys themselves have to wait for the fence */
         writes_stop(&t);
-        all_await(&t);
-    }
     sim_check_may_lose(sim, t.kept_index);
     promote(&t, how == TAKEOVER_SWITCH);
     /* The standby that was asked may have had more than those who found the cluster. */

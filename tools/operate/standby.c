@@ -27,6 +27,12 @@ static const struct client_method standby = {
     .reads_only = true, /* repeating the call changes nothing */
 };
 
+static const struct client_method log_position = {
+    .path = "/holdfastpb.Operations/LogPosition",
+    .response = &holdfastpb__log_position_response__descriptor,
+    .reads_only = true,
+};
+
 static const char text_of_waiting[] =
     "it has taken over, and waits for a majority of its group: start the others that its "
     "--initial-cluster names";
@@ -45,8 +51,8 @@ enum standby_wish {
     STANDBY_CANCEL,
 };
 
-static bool ask(const struct ctl *ctl, enum standby_wish wish,
-                Holdfastpb__StandbyResponse **ret_response, struct ctl_error *ret_error)
+static bool ask_with_fence(const struct ctl *ctl, enum standby_wish wish, struct raft_pos fence,
+                           Holdfastpb__StandbyResponse **ret_response, struct ctl_error *ret_error)
 {
     Holdfastpb__StandbyRequest request = HOLDFASTPB__STANDBY_REQUEST__INIT;
     ProtobufCMessage *response = NULL;
@@ -54,6 +60,8 @@ static bool ask(const struct ctl *ctl, enum standby_wish wish,
     method.reads_only = wish != STANDBY_SWITCH;
     request.keeps_revisions = wish == STANDBY_PROMOTE_AS_IS || wish == STANDBY_SWITCH;
     request.promotes = wish == STANDBY_PROMOTE || request.keeps_revisions;
+    request.fence_index = fence.index;
+    request.fence_term = fence.term;
     request.checks_claim = wish == STANDBY_CHECK;
     request.cancels = wish == STANDBY_CANCEL;
     request.without_archive = ctl->args.values[CTL_FLAG_STANDBY_WITHOUT_ARCHIVE].is_true;
@@ -66,6 +74,12 @@ static bool ask(const struct ctl *ctl, enum standby_wish wish,
     ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", text_of_member(*ret_response));
     protobuf_c_message_free_unpacked(response, NULL);
     return false;
+}
+
+static bool ask(const struct ctl *ctl, enum standby_wish wish,
+                Holdfastpb__StandbyResponse **ret_response, struct ctl_error *ret_error)
+{
+    return ask_with_fence(ctl, wish, (struct raft_pos){ 0 }, ret_response, ret_error);
 }
 
 /* The newest change that a standby has. */
@@ -444,28 +458,54 @@ static bool promotion_check(const struct ctl *ctl, struct ctl_error *ret_error)
     return ok;
 }
 
-/* Until the standby has everything that was written to the other cluster. A lease or a user makes
- * no revision, so the end of the writes has to be there, too. */
-static bool wait_for_all(const struct ctl *ctl, int64_t revision, struct ctl_error *ret_error)
+/* Where this command has stopped writes. A revision would miss users, roles and leases, and the
+ * alarm on a standby may be that of an earlier switch. */
+static bool fence_get(struct client *source, struct raft_pos *ret_fence,
+                      struct ctl_error *ret_error)
 {
-    uint64_t end_ms = client_now_ms() + PATIENCE_MS;
-    int64_t reached = 0;
-    bool has_stopped = false;
-    while (reached < revision || !has_stopped) {
-        Holdfastpb__StandbyResponse *response;
-        if (!ask(ctl, STANDBY_LOOK, &response, ret_error))
-            return false;
-        reached = response->header->revision;
-        has_stopped = response->has_stopped;
-        protobuf_c_message_free_unpacked(&response->base, NULL);
-        if ((reached < revision || !has_stopped) && client_now_ms() > end_ms)
-            return ctl_fail(ret_error, CTL_EXIT_ERROR,
-                            "the standby does not get the last changes: it has revision %" PRId64
-                            " of %" PRId64,
-                            reached, revision);
-        rest();
+    Holdfastpb__LogPositionRequest request = HOLDFASTPB__LOG_POSITION_REQUEST__INIT;
+    ProtobufCMessage *message;
+    struct client_error why;
+    if (!client_call(source, &log_position, &request.base, &message, &why)) {
+        ctl_error_of_call(&why, ret_error);
+        return false;
     }
+    const Holdfastpb__LogPositionResponse *r = (const Holdfastpb__LogPositionResponse *)message;
+    *ret_fence = (struct raft_pos){ .term = r->header->raft_term, .index = r->index };
+    protobuf_c_message_free_unpacked(message, NULL);
     return true;
+}
+
+/* Asks all of --endpoints. Each standby checks the fence itself before it joins the new cluster,
+ * which covers those that are down or not named. */
+static bool wait_for_fence(const struct ctl *ctl, struct raft_pos fence,
+                           struct ctl_error *ret_error)
+{
+    Holdfastpb__StandbyRequest request = HOLDFASTPB__STANDBY_REQUEST__INIT;
+    const struct ctl_probe shape = { .method = &standby, .request = &request.base };
+    uint64_t end_ms = client_now_ms() + PATIENCE_MS;
+    request.fence_index = fence.index;
+    request.fence_term = fence.term;
+    for (; client_now_ms() <= end_ms; rest()) {
+        struct ctl_probes probes =
+            ctl_probes_run(ctl, ctl->args.endpoints, ctl->args.endpoint_count, &shape);
+        size_t standbys = 0;
+        size_t fenced = 0;
+        for (size_t i = 0; i < probes.count && probes.items; i++) {
+            const Holdfastpb__StandbyResponse *r =
+                (const Holdfastpb__StandbyResponse *)probes.items[i].response;
+            standbys += r && r->is_standby;
+            fenced += r && r->has_fence;
+        }
+        ctl_probes_done(&probes);
+        if (standbys == 0)
+            return ctl_fail(ret_error, CTL_EXIT_ERROR, "no standby responds any more");
+        if (fenced == standbys)
+            return true;
+    }
+    return ctl_fail(ret_error, CTL_EXIT_ERROR,
+                    "a standby does not get the last changes: writes stopped at log index %" PRIu64,
+                    fence.index);
 }
 
 /* Whether the standby confirms that no promotion is pending. */
@@ -510,19 +550,20 @@ static bool promotion_cancel_if_stuck(const struct ctl *ctl, uint64_t id,
 
 /* After a failure, *ret_may_resume says whether it is certain that the standby will not take over
  * because of this command. */
-static bool cut_over(const struct ctl *ctl, int64_t *revision, bool *ret_may_resume,
-                     struct ctl_error *ret_error)
+static bool cut_over(const struct ctl *ctl, struct client *source, int64_t *revision,
+                     bool *ret_may_resume, struct ctl_error *ret_error)
 {
     Holdfastpb__StandbyResponse *response;
     struct received last = { 0 };
+    struct raft_pos fence;
     *ret_may_resume = false;
-    if (!wait_for_all(ctl, *revision, ret_error)) {
+    if (!fence_get(source, &fence, ret_error) || !wait_for_fence(ctl, fence, ret_error)) {
         *ret_may_resume = is_unpromoted(ctl);
         return false;
     }
     puts("The standby takes over now. From here on, writes to the old cluster must not go on.");
     fflush(stdout);
-    if (!ask(ctl, STANDBY_SWITCH, &response, ret_error))
+    if (!ask_with_fence(ctl, STANDBY_SWITCH, fence, &response, ret_error))
         return false;
     uint64_t id = response->header->member_id;
     protobuf_c_message_free_unpacked(&response->base, NULL);
@@ -596,7 +637,7 @@ static bool switch_over(struct ctl *ctl, struct client *source, struct ctl_error
         ctl_error_of_call(&why, ret_error);
         return false;
     }
-    if (!cut_over(ctl, &revision, &may_resume, ret_error)) {
+    if (!cut_over(ctl, source, &revision, &may_resume, ret_error)) {
         roll_back(ctl, source, may_resume && earlier_alarms == 0);
         return false;
     }

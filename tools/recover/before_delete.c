@@ -6,14 +6,22 @@ struct search {
     struct slice key;
     int64_t revision; /* of the last deletion so far; 0: none */
     uint64_t wall_ms;
+    uint64_t index;         /* of its entry; 0: that entry made earlier revisions, too */
+    uint64_t entry_index;   /* of the entry that is being visited, */
+    int64_t entry_revision; /* and its first revision */
 };
 
 static bool on_change(void *owner, const struct kv_record *change, const struct entry_header *entry)
 {
     struct search *search = owner;
+    if (entry->pos.index != search->entry_index) {
+        search->entry_index = entry->pos.index;
+        search->entry_revision = change->mod.main;
+    }
     if (change->tombstone && slice_equal(change->key, search->key)) {
         search->revision = change->mod.main;
         search->wall_ms = entry->wall_ms;
+        search->index = change->mod.main == search->entry_revision ? entry->pos.index : 0;
     }
     return true;
 }
@@ -71,5 +79,9 @@ bool before_delete(struct source *s, struct slice key, struct moment *ret_moment
     fprintf(s->ctl->out, "Deleted   at revision %" PRId64 ", %s\n", search.revision,
             moment_time_text(search.wall_ms, time));
     *ret_moment = (struct moment){ .kind = MOMENT_REVISION, .revision = search.revision - 1 };
+    if (search.index > 0) { /* includes users, roles and leases since the previous revision */
+        ret_moment->kind = MOMENT_RESTORE_POINT;
+        ret_moment->index = search.index - 1;
+    }
     return true;
 }

@@ -29,6 +29,8 @@ struct history {
     bool is_prefix;
     uint64_t first_index; /* of the present line: entries up to this one are left out */
     uint64_t last_index;  /* as are those behind this one */
+    uint64_t auth_index;  /* as in struct play_result */
+    uint64_t lease_index;
     struct change *changes;
     size_t count;
     size_t capacity;
@@ -113,15 +115,18 @@ static bool line_gather(struct history *h, struct source *s, const struct moment
                         struct ctl_error *ret_error)
 {
     const struct base *base = &s->catalog.bases[0];
-    const struct moment first = { .kind = MOMENT_REVISION, .revision = base->revision };
+    const struct moment first = { .kind = MOMENT_ENTRY, .index = base->pos.index };
     struct plan plan;
     if (!plan_make(&s->catalog, moment_follows(since, base) ? since : &first, &plan, s->detail))
         return ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", s->detail);
     plan.moment = (struct moment){ .kind = MOMENT_LATEST };
     while (plan.base != NULL && !h->is_full) {
         struct replay *replay;
-        s->played.is_broken = false;
-        if (source_replay(s, &plan, on_change, h, &replay, ret_error)) {
+        s->played = (struct play_result){ 0 };
+        bool ok = source_replay(s, &plan, on_change, h, &replay, ret_error);
+        h->auth_index = s->played.auth_index > 0 ? s->played.auth_index : h->auth_index;
+        h->lease_index = s->played.lease_index > 0 ? s->played.lease_index : h->lease_index;
+        if (ok) {
             replay_close(replay);
             break;
         }
@@ -203,15 +208,22 @@ static void continuations_warn(struct history *h, struct source *s)
 /* The old cluster went on with its line, which the newest one continues up to the fork. */
 static bool lost_gather(struct history *h, struct source *s, struct ctl_error *ret_error)
 {
-    struct moment fork = { .kind = MOMENT_REVISION };
     if (!promotion_find(&s->catalog, &h->first_index))
         return ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", s->detail);
     continuations_warn(h, s);
-    for (size_t i = 0; i < s->catalog.base_count; i++)
-        if (i == 0 || s->catalog.bases[i].pos.index <= h->first_index)
-            fork.revision = s->catalog.bases[i].revision;
+    const struct moment fork = { .kind = MOMENT_ENTRY, .index = h->first_index };
+    if (!moment_follows(&fork, &s->catalog.bases[0]))
+        missing_warn(h, "the old cluster's first base backup is newer than the promotion");
     h->last_index = UINT64_MAX;
-    return line_gather(h, s, &fork, ret_error);
+    if (!line_gather(h, s, &fork, ret_error))
+        return false;
+    if (h->auth_index > h->first_index)
+        missing_warn(h, "users, roles or authentication were changed on the old cluster after the "
+                        "promotion; only keys are listed");
+    if (h->lease_index > h->first_index)
+        missing_warn(h, "leases were granted or revoked on the old cluster after the promotion; "
+                        "only keys are listed");
+    return true;
 }
 
 /* ---- printing ---- */

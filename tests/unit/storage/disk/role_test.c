@@ -25,8 +25,8 @@ static const struct {
 } rows[] = {
     { "", { .kind = ROLE_MEMBER } },
     { "follows\n", { .kind = ROLE_STANDBY } },
-    { "founds +1000000\n", { .kind = ROLE_FOUNDER, .first_term = 1000000, .raises = true } },
-    { "founds =2000000\n", { .kind = ROLE_FOUNDER, .first_term = 2000000 } },
+    { "founds +1000000 0\n", { .kind = ROLE_FOUNDER, .first_term = 1000000, .raises = true } },
+    { "founds =2000000 47\n", { .kind = ROLE_FOUNDER, .fence_index = 47, .first_term = 2000000 } },
     { "joins 4f2a\n", { .kind = ROLE_JOINER, .member_id = 0x4f2a } },
 };
 
@@ -40,6 +40,7 @@ Test(role, is_a_line_of_text)
         cr_assert_str_eq(text, rows[i].text);
         struct role role = role_load_at(io, fake_io_root(fake));
         cr_assert_eq(role.kind, rows[i].role.kind);
+        cr_assert_eq(role.fence_index, rows[i].role.fence_index);
         cr_assert_eq(role.first_term, rows[i].role.first_term);
         cr_assert_eq(role.raises, rows[i].role.raises);
         cr_assert_eq(role.member_id, rows[i].role.member_id);

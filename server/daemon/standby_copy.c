@@ -1,0 +1,192 @@
+#include "server/daemon/standby_copy.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <inttypes.h>
+#include <limits.h>
+#include <openssl/crypto.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <time.h>
+#include <unistd.h>
+
+#include "base/log.h"
+#include "server/archive/seed.h"
+#include "server/backup/directory.h"
+#include "server/daemon/backup_keys.h"
+#include "server/daemon/old_data.h"
+#include "server/daemon/standby_data.h"
+#include "server/node/min_point.h"
+#include "storage/disk/identity.h"
+
+enum { BACKOFF_MS_MIN = 1000, BACKOFF_MS_MAX = 60000, SUFFIX_BYTES_MAX = 64 };
+
+struct paths {
+    char data[PATH_MAX - SUFFIX_BYTES_MAX]; /* without a trailing slash */
+    char copy[PATH_MAX];
+    char unfinished[PATH_MAX]; /* directory.h */
+    char replacement[PATH_MAX];
+};
+
+static bool paths_make(struct paths *p, const char *data_dir, char *detail)
+{
+    size_t size = strlen(data_dir);
+    while (size > 1 && data_dir[size - 1] == '/')
+        size--;
+    if (size >= sizeof p->data)
+        return backup_fail(detail, "the path of --data-dir is too long");
+    memcpy(p->data, data_dir, size);
+    p->data[size] = '\0';
+    snprintf(p->copy, PATH_MAX, "%s.copy", p->data);
+    snprintf(p->unfinished, PATH_MAX, "%s.copy.restoring", p->data);
+    snprintf(p->replacement, PATH_MAX, "%s.replacement", p->data);
+    return true;
+}
+
+/* ---- building ---- */
+
+void standby_copy_discard(const char *data_dir)
+{
+    struct paths p;
+    char ignored[BACKUP_DETAIL_BYTES];
+    if (!paths_make(&p, data_dir, ignored))
+        return;
+    directory_remove(p.copy);
+    directory_remove(p.unfinished);
+}
+
+bool standby_copy_find_cluster(struct io *io, const struct options *flags, uint64_t *ret_cluster_id,
+                               char detail[BACKUP_DETAIL_BYTES])
+{
+    static struct identity identity; /* 64 KiB */
+    int fd = io->ops->dir_open(io, AT_FDCWD, flags->data_dir, 0);
+    bool is_known = fd >= 0 && identity_load(io, fd, &identity) == IDENTITY_OK;
+    if (fd >= 0)
+        io->ops->file_close(io, fd);
+    *ret_cluster_id = is_known ? identity.cluster_id : strtoull(flags->archive_cluster, NULL, 16);
+    return *ret_cluster_id != 0 ||
+           backup_fail(detail, "the identity file of this standby is damaged: name its cluster "
+                               "with --archive-cluster to make a new copy");
+}
+
+bool standby_copy_build(const struct options *flags, uint64_t cluster_id, struct raft_pos pos,
+                        char detail[BACKUP_DETAIL_BYTES])
+{
+    struct paths p;
+    struct backup_keys keys = { 0 };
+    char cluster[17];
+    bool is_early;
+    bool has_keys = flags->backup_keys[0] != '\0';
+    if (!paths_make(&p, flags->data_dir, detail))
+        return false;
+    snprintf(cluster, sizeof cluster, "%016" PRIx64, cluster_id);
+    directory_remove(p.copy);
+    const struct seed_options seed = { .url = flags->standby_of,
+                                       .keys = has_keys ? &keys : NULL,
+                                       .cluster = cluster,
+                                       .data_dir = p.copy,
+                                       .encryption_key = flags->encryption_key,
+                                       .min_pos = pos };
+    bool ok = backup_keys_load(&keys, flags, detail) && seed_standby(&seed, &is_early, detail) &&
+              standby_data_attach(p.copy, has_keys, detail);
+    OPENSSL_cleanse(&keys, sizeof keys);
+    return ok;
+}
+
+static void *build_run(void *owner)
+{
+    struct standby_copy *c = owner;
+    c->is_ready = standby_copy_build(c->flags, c->cluster_id, c->pos, c->detail);
+    c->is_building = false;
+    return NULL;
+}
+
+/* An attempt may download a whole base backup, so the pauses grow. */
+static void build_fail(struct standby_copy *c, const char *why, uint64_t now_ms)
+{
+    c->backoff_ms = c->backoff_ms == 0 ? BACKOFF_MS_MIN : 2 * c->backoff_ms;
+    if (c->backoff_ms > BACKOFF_MS_MAX)
+        c->backoff_ms = BACKOFF_MS_MAX;
+    c->retry_ms = now_ms + c->backoff_ms;
+    LOG_WARNF("cannot make a new copy: this standby keeps its data, and will retry",
+              log_text("why", why));
+}
+
+bool standby_copy_poll(struct standby_copy *c, uint64_t cluster_id, struct raft_pos pos,
+                       uint64_t now_ms)
+{
+    if (c->is_building)
+        return false;
+    if (c->has_thread) {
+        pthread_join(c->thread, NULL);
+        c->has_thread = false;
+        if (!c->is_ready)
+            build_fail(c, c->detail, now_ms);
+    }
+    if (c->is_ready && !position_is_newer(pos, c->pos))
+        return true;
+    if (now_ms < c->retry_ms)
+        return false;
+    LOG_INFOF("this standby is making a new copy beside its data");
+    c->cluster_id = cluster_id;
+    c->pos = pos;
+    c->is_ready = false;
+    c->is_building = true;
+    int err = pthread_create(&c->thread, NULL, build_run, c);
+    c->has_thread = err == 0;
+    if (err != 0) {
+        c->is_building = false;
+        build_fail(c, strerror(err), now_ms);
+    }
+    return false;
+}
+
+/* ---- swapping ---- */
+
+static bool rename_durably(const char *from, const char *to, char *detail)
+{
+    char parent[PATH_MAX + sizeof "/.."];
+    snprintf(parent, sizeof parent, "%s/..", to);
+    int fd = rename(from, to) == 0 ? open(parent, O_RDONLY | O_DIRECTORY | O_CLOEXEC) : -1;
+    bool ok = (fd >= 0 && fsync(fd) == 0) ||
+              backup_fail(detail, "cannot rename %.300s to %.300s: %s", from, to, strerror(errno));
+    if (fd >= 0)
+        close(fd);
+    return ok;
+}
+
+bool standby_copy_commit(const char *data_dir, char detail[BACKUP_DETAIL_BYTES])
+{
+    struct paths p;
+    return paths_make(&p, data_dir, detail) && rename_durably(p.copy, p.replacement, detail);
+}
+
+static bool old_data_set_aside(const struct paths *p, char *detail)
+{
+    char aside[PATH_MAX];
+    long long stamp = time(NULL);
+    do
+        snprintf(aside, sizeof aside, "%s.strayed-%lld", p->data, stamp++);
+    while (access(aside, F_OK) == 0);
+    if (!standby_data_detach(p->data, detail) || !rename_durably(p->data, aside, detail))
+        return false;
+    LOG_WARNF("the old data may be deleted when this standby has everything again",
+              log_text("old-data", aside));
+    return true;
+}
+
+bool standby_copy_swap(const char *data_dir, char detail[BACKUP_DETAIL_BYTES])
+{
+    struct paths p;
+    if (!paths_make(&p, data_dir, detail))
+        return false;
+    if (access(p.replacement, F_OK) != 0)
+        return true;
+    if (access(p.data, F_OK) == 0 && !old_data_set_aside(&p, detail))
+        return false;
+    if (!rename_durably(p.replacement, p.data, detail))
+        return false;
+    old_data_prune(p.data);
+    return true;
+}

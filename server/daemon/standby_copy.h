@@ -1,0 +1,61 @@
+/* standby_copy.h: replaces a standby's data with a new copy of the same cluster.
+ *
+ * The old data stays in place until the new copy is complete and verified:
+ *   1. the copy is built as DATA_DIR.copy; until step 2, a crash or a failure only discards it
+ *   2. renaming it to DATA_DIR.replacement commits the replacement, and the process restarts
+ *   3. the start renames DATA_DIR to DATA_DIR.strayed-TIME, and the replacement to DATA_DIR.
+ * Every start completes step 3 first, so a standby never finds itself without a data directory,
+ * which would make it copy whichever cluster the repository offers.
+ *
+ * Owner:    main, in place. Set `flags`; the rest begins as zeros.
+ * Thread:   the main one. standby_copy_poll builds in a thread of its own, which cannot be
+ *           cancelled: the process ends without waiting for it.
+ * Errors:   false, and one line in `detail`. */
+#ifndef SERVER_DAEMON_STANDBY_COPY_H
+#define SERVER_DAEMON_STANDBY_COPY_H
+
+#include <pthread.h>
+#include <stdatomic.h>
+
+#include "raft/types.h"
+#include "server/backup/fail.h"
+#include "server/daemon/options.h"
+
+struct standby_copy {
+    const struct options *flags; /* borrowed */
+    pthread_t thread;
+    bool has_thread;
+    atomic_bool is_building;
+    uint64_t retry_ms; /* no attempt begins before this time */
+    uint32_t backoff_ms;
+    /* The thread's while is_building. */
+    uint64_t cluster_id;
+    struct raft_pos pos;
+    bool is_ready;
+    char detail[BACKUP_DETAIL_BYTES];
+};
+
+/* Step 1 in the background, as standby_copy_fn describes it. Failures are logged and retried. */
+bool standby_copy_poll(struct standby_copy *c, uint64_t cluster_id, struct raft_pos pos,
+                       uint64_t now_ms);
+
+/* The cluster of a data directory that is too damaged to be opened. */
+bool standby_copy_find_cluster(struct io *io, const struct options *flags, uint64_t *ret_cluster_id,
+                               char detail[BACKUP_DETAIL_BYTES]) __attribute__((warn_unused_result));
+
+/* Step 1, blocking. The copy is at least as new as `pos`. */
+bool standby_copy_build(const struct options *flags, uint64_t cluster_id, struct raft_pos pos,
+                        char detail[BACKUP_DETAIL_BYTES]) __attribute__((warn_unused_result));
+
+/* Step 2. */
+bool standby_copy_commit(const char *data_dir, char detail[BACKUP_DETAIL_BYTES])
+    __attribute__((warn_unused_result));
+
+/* Step 3, if a replacement was committed. Call at each start, before the directory is read. */
+bool standby_copy_swap(const char *data_dir, char detail[BACKUP_DETAIL_BYTES])
+    __attribute__((warn_unused_result));
+
+/* Removes a copy that was never committed. Call while the data directory is locked. */
+void standby_copy_discard(const char *data_dir);
+
+#endif

@@ -1,0 +1,110 @@
+"""Users, roles and leases make no revision, so a switch and its tools go by log positions."""
+import pathlib
+import shutil
+import subprocess
+
+from cluster import HOLDFASTCTL, Cluster, holdfastctl, wait_until
+from test_recovery import archived, ctl, repository, restore_member, wait_archived  # noqa: F401
+from test_standby import claim_folder, has_value, standby  # noqa: F401
+from test_standby_link import away, standbys_of, wait_linked, wait_value
+
+
+def users(node):
+    return holdfastctl(node.endpoint, "user", "list").stdout.decode().split()
+
+
+def mirror_of(repository, path):  # noqa: F811
+    """A standby that reads this copy receives the log only when it is copied again."""
+    shutil.copytree(repository[7:], path, dirs_exist_ok=True, ignore=shutil.ignore_patterns(".*"))
+    return f"file://{path}"
+
+
+def test_a_switch_does_not_accept_an_earlier_fence(archived, standby, repository, tmp_path_factory):  # noqa: F811
+    holdfastctl(archived.endpoints, "user", "add", "eve:secret")
+    standby.start().wait_ready()
+    obstacle = claim_folder(repository) / "0001"
+    obstacle.mkdir(parents=True)
+    command = [HOLDFASTCTL, "--endpoints", standby.endpoint, "standby", "switch", "--from", archived.endpoints]
+    with subprocess.Popen(command, stdout=subprocess.PIPE) as first:
+        while b"takes over now" not in first.stdout.readline():
+            assert first.poll() is None
+        first.kill()
+    standby.kill()
+    obstacle.rmdir()
+    mirror = tmp_path_factory.mktemp("mirror")
+    standby.flags[1] = standby.flags[3] = mirror_of(repository, mirror)
+    standby.start().wait_ready()
+    holdfastctl(archived.endpoints, "alarm", "disarm")
+    holdfastctl(archived.endpoints, "user", "delete", "eve")
+    with subprocess.Popen(command, stdout=subprocess.PIPE) as second:
+        wait_until(lambda: b"MOVED" in holdfastctl(archived.endpoints, "alarm", "list").stdout, "no fence")
+        wait_archived(archived)
+        wait_until(lambda: mirror_of(repository, mirror) and second.poll() is not None, "it does not end")
+    assert second.returncode == 0 and users(standby) == []
+
+
+def test_a_fenced_standby_learns_from_a_member_that_the_fence_is_lifted(archived, repository):  # noqa: F811
+    with standbys_of(archived.peer_urls, repository) as group:
+        wait_linked(group.start())
+        (claim_folder(repository) / "0001").mkdir(parents=True)
+        command = [HOLDFASTCTL, "--endpoints", group.endpoints, "standby", "switch", "--from", archived.endpoints]
+        with subprocess.Popen(command, stdout=subprocess.PIPE) as switch:
+            while b"takes over now" not in switch.stdout.readline():
+                assert switch.poll() is None
+            with away(claim_folder(repository).parents[1]):
+                assert b"rolled back" in switch.stdout.read()
+                holdfastctl(archived.endpoints, "put", "key", "after the rollback")
+                wait_value(group, "after the rollback")
+
+
+def test_every_standby_of_the_group_requires_the_fence(archived, repository, tmp_path_factory):  # noqa: F811
+    wait_until(lambda: list(pathlib.Path(repository[7:]).glob("*/*/base/*/manifest")), "no base backup")
+    mirror = tmp_path_factory.mktemp("mirror")
+    with standbys_of(repository, repository, size=3) as group:
+        first, *lagging = group.nodes
+        for node in lagging:
+            node.flags[node.flags.index("--standby-of") + 1] = mirror_of(repository, mirror)
+        group.start()
+        holdfastctl(archived.endpoints, "user", "add", "late:secret")
+        command = [HOLDFASTCTL, "--endpoints", first.endpoint, "standby", "switch", "--from", archived.endpoints]
+        with subprocess.Popen(command, stdout=subprocess.PIPE) as switch:
+            for node in lagging:
+                node.wait_for("joins only once it has the log up to the fence")
+            wait_until(lambda: mirror_of(repository, mirror) and switch.poll() is not None, "it does not end")
+        assert switch.returncode == 0 and users(first) == ["late"]
+
+
+def test_lost_users_and_leases_are_reported(archived, standby, repository):  # noqa: F811
+    standby.start().wait_ready()
+    wait_until(lambda: has_value(standby, "key019", "text 19"), "it does not follow")
+    standby.stop()
+    root = pathlib.Path(repository[7:])
+    holdfastctl(archived.endpoints, "user", "add", "kept:secret")
+    wait_archived(archived)
+    before = set(root.glob("*/*/log/*.seg"))
+    holdfastctl(archived.endpoints, "user", "delete", "kept")
+    holdfastctl(archived.endpoints, "lease", "grant", "600")
+    wait_archived(archived)
+    for node in archived.nodes:
+        node.kill()
+    late = {path: path.read_bytes() for path in set(root.glob("*/*/log/*.seg")) - before}
+    for path in late:
+        path.unlink()
+    holdfastctl(standby.start().wait_ready().endpoint, "standby", "promote")
+    standby.wait_for("a complete state is in the archive")
+    for path, content in late.items():
+        path.write_bytes(content)
+    said = ctl("standby", "lost", "--repository", repository)
+    assert "users, roles" in said and "leases were granted" in said and "Nothing was written" not in said
+
+
+def test_a_restore_before_a_deletion_has_the_users_of_that_time(archived, repository):  # noqa: F811
+    holdfastctl(archived.endpoints, "put", "key", "value")
+    holdfastctl(archived.endpoints, "user", "add", "late:secret")
+    holdfastctl(archived.endpoints, "del", "key")
+    wait_archived(archived)
+    with Cluster(1) as restored:
+        [node] = restored.nodes
+        restore_member(node, repository, "--before-delete-of", "key")
+        restored.start()
+        assert users(node) == ["late"]
