@@ -208,6 +208,12 @@ static bool history_drop(struct catalog *c)
     if (before < 4 * kept)
         return false;
     qsort(c->segments, c->segment_count, sizeof *c->segments, segment_compare);
+    for (size_t i = 0; i < before - kept; i++) {
+        const struct place_log file = c->segments[i].file;
+        uint64_t index = file.last_index > file.first_index ? file.last_index : file.first_index;
+        if (index > c->dropped_index)
+            c->dropped_index = index;
+    }
     c->segment_count -= before - kept;
     memmove(c->segments, c->segments + before - kept, c->segment_count * sizeof *c->segments);
     return true;
@@ -269,6 +275,17 @@ static bool is_in_kept_file(struct catalog *c, size_t kept, uint64_t index)
     while (kept > 0 && err == STORED_DAMAGED && !c->has_too_much_damage)
         err = head_check(c, &c->segments[--kept]);
     return err == STORED_OK && c->segments[kept].signed_index >= index;
+}
+
+/* history_drop goes by names, which anyone can plant. The files that it dropped were unnecessary
+ * only if a signed header shows that the log reaches past them by the start of the window. */
+static bool is_drop_justified(struct catalog *c)
+{
+    if (c->dropped_index == 0)
+        return true;
+    qsort(c->segments, c->segment_count, sizeof *c->segments, segment_compare);
+    size_t first = catalog_find(c, c->window.from_index);
+    return first < c->segment_count && is_in_kept_file(c, first + 1, c->dropped_index);
 }
 
 /* Bundles are large, so their names are trusted until any damage is found. From then on, one that
@@ -339,10 +356,11 @@ static bool files_list(struct catalog *c)
     struct place_name folder = place_folder(&c->line.place, "log");
     struct place_name hours = place_folder(&c->line.place, "hours");
     c->segment_count = c->spare_count = 0;
+    c->dropped_index = 0;
     if (repository_list(c->repository, folder.text, "", on_segment_name, c) != REPOSITORY_OK ||
         repository_list(c->repository, hours.text, "", on_hour_name, c) != REPOSITORY_OK)
         return repository_failed(c);
-    if (c->has_too_many_files)
+    if (c->has_too_many_files || !is_drop_justified(c))
         return backup_fail(c->detail,
                            "%s has too many files: remove foreign ones, or run `holdfastctl backup "
                            "prune`",

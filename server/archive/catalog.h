@@ -19,8 +19,8 @@ struct catalog_segment {
 };
 
 /* For a reader that needs no entries before from_index. Once files_max files are listed, the
- * catalog forgets older ones, and fails if that does not help. Zeroed: the whole log, up to
- * REPOSITORY_LIST_OBJECTS_MAX files. */
+ * catalog forgets older ones. It fails if that does not help, or if no signed file takes their
+ * place. Zeroed: the whole log, up to REPOSITORY_LIST_OBJECTS_MAX files. */
 struct catalog_window {
     uint64_t from_index;
     size_t files_max; /* a power of two, at least 16 */
@@ -53,6 +53,7 @@ struct catalog {
     size_t damaged_log_count;
     bool has_too_much_damage; /* more than damaged_log can hold, so every listing fails */
     bool has_too_many_files;  /* likewise for the window */
+    uint64_t dropped_index;   /* the highest entry in the name of a file that the window dropped */
     uint64_t known_index;     /* the highest last.index that any listing has found */
     struct segment last;      /* the last segment; last.index 0: there is none */
 };

@@ -431,7 +431,18 @@ static bool end_find(struct repository *r, const struct line *line, struct raft_
     return err != STORED_FAILED;
 }
 
-/* The chosen timeline is read last, because it may be growing. */
+static bool choice_refuse(const struct place_line *place, const struct line *rival,
+                          const char *reason, char *detail)
+{
+    return backup_fail(detail,
+                       "timeline %s would be current, but %s %s and may belong to another archive "
+                       "of this cluster: remove the folders that were copied from another "
+                       "repository, or choose a timeline with --line",
+                       place->name, rival->place.name, reason);
+}
+
+/* Log positions do not order incarnations, so a rival that began later counts whatever it holds,
+ * even nothing. The chosen timeline is read last, because it may be growing. */
 bool timelines_check_choice(const struct timelines *t, struct repository *r,
                             const struct place_line *place, char detail[BACKUP_DETAIL_BYTES])
 {
@@ -444,6 +455,8 @@ bool timelines_check_choice(const struct timelines *t, struct repository *r,
         if ((has_record && line->archive == chosen.line.archive) ||
             timelines_is_superseded(t, &line->place))
             continue;
+        if (strcmp(line->place.name, place->name) > 0)
+            return choice_refuse(place, line, "began later", detail);
         if (!end_find(r, line, &end, detail))
             return false;
         if (position_is_newer(end, rival_end)) {
@@ -456,11 +469,7 @@ bool timelines_check_choice(const struct timelines *t, struct repository *r,
     if (!end_find(r, &chosen.line, &end, detail))
         return false;
     return !position_is_newer(rival_end, end) ||
-           backup_fail(detail,
-                       "timeline %s would be current, but %s has later changes and may belong to "
-                       "another archive of this cluster: remove the folder that was copied from "
-                       "another repository, or choose a timeline with --line",
-                       place->name, rival->place.name);
+           choice_refuse(place, rival, "has later changes", detail);
 }
 
 /* Skips the highest-ranking timelines that leaders have begun and left. */

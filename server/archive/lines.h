@@ -18,7 +18,8 @@
  *
  * Each of a cluster's archives has timelines of its own. A repository holds those of several if
  * the operator has reordered --backup-repository, or if files were copied from another one. The
- * archive that began a timeline last then counts, but only if no other one has later changes.
+ * chosen timeline must then have begun after all those of other archives, and none of them may have
+ * later changes. Otherwise readers refuse to choose.
  *
  * Thread:   that of the repository's handle; blocking. */
 #ifndef SERVER_ARCHIVE_LINES_H
@@ -63,7 +64,7 @@ bool timelines_is_superseded(const struct timelines *t, const struct place_line 
 size_t timelines_rank(const struct timelines *t, struct place_line *places, size_t count);
 
 /* Call before using a timeline that timelines_rank chose. Fails if a timeline of another archive
- * has later changes. A timeline without a valid record could be of any archive. */
+ * began later or has later changes. A timeline without a valid record could be of any archive. */
 bool timelines_check_choice(const struct timelines *t, struct repository *r,
                             const struct place_line *place, char detail[BACKUP_DETAIL_BYTES])
     __attribute__((warn_unused_result));

@@ -245,6 +245,32 @@ Test(lines, a_copy_from_another_archive_is_refused)
     expect_restore_refused(copied);
 }
 
+static struct place_line restore_add(uint32_t archive)
+{
+    now_ms += 10000;
+    rig.line = first;
+    archive_rig_fork(&rig,
+                     (struct line){ .began_ms = now_ms, .parent_index = FORK, .archive = archive });
+    return rig.line;
+}
+
+/* The second restore undoes the first, whose log is longer. Each has a timeline in both archives.
+ */
+Test(lines, an_empty_copy_does_not_bring_back_an_undone_restore)
+{
+    char detail[BACKUP_DETAIL_BYTES];
+    struct course course;
+    struct place_line undone = restore_add(1);
+    archive_rig_base(&rig, now_ms);
+    archive_rig_log(&rig, 30, now_ms);
+    timeline_add(first, RESTORED, FORK);
+    restore_add(1);
+    expect_restore_refused(undone);
+    cr_assert_eq(
+        course_find(rig.repository, first.cluster_id, (struct raft_pos){ 1, 5 }, &course, detail),
+        COURSE_FAILED);
+}
+
 /* The new timeline's parent is in another repository, and is older than `first`. */
 Test(lines, a_repository_changes_its_position)
 {

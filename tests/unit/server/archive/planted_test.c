@@ -371,3 +371,27 @@ Test(planted, a_window_bounds_the_catalog_of_a_long_log)
     cr_assert_not(catalog_log_list(&catalog));
     cr_assert_not_null(strstr(catalog.detail, "too many files"), "%s", catalog.detail);
 }
+
+static void expect_window_fails(uint64_t from_index)
+{
+    archive_rig_catalog(&rig, &catalog);
+    catalog.window = (struct catalog_window){ .from_index = from_index, .files_max = 16 };
+    cr_assert_not(catalog_log_list(&catalog));
+    cr_assert_not_null(strstr(catalog.detail, "too many files"), "%s", catalog.detail);
+}
+
+Test(planted, names_do_not_evict_the_end_of_the_log_from_a_window)
+{
+    for (uint64_t index = 100; index < 116; index++)
+        plant(place_segment(&rig.line, index));
+    expect_window_fails(UINT64_MAX);
+}
+
+Test(planted, names_do_not_evict_the_segment_in_which_a_window_begins)
+{
+    archive_rig_log(&rig, 20, 1000);
+    archive_rig_log(&rig, 10, 1000);
+    for (uint64_t index = 42; index < 58; index++)
+        plant(place_segment(&rig.line, index));
+    expect_window_fails(60);
+}
