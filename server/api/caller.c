@@ -56,18 +56,24 @@ static const struct session *session_of(struct services *s, const struct auth_st
     return sessions_find(&s->sessions, auth, token);
 }
 
-enum login_state { LOGIN_VALID, LOGIN_ENDED, LOGIN_UNKNOWN /* the store cannot be read */ };
+enum login_state {
+    LOGIN_VALID,
+    LOGIN_ENDED,
+    LOGIN_FOREIGN, /* access_login_is_foreign */
+    LOGIN_UNKNOWN, /* the store cannot be read */
+};
 
-/* A certificate has the password revision UINT64_MAX. With LOGIN_VALID, *ret_user is as from
- * users_find. */
+/* A certificate has the password revision UINT64_MAX. Except with LOGIN_UNKNOWN, *ret_user is as
+ * from users_find. */
 static enum login_state login_state_of(struct services *s, struct slice name,
                                        uint64_t password_revision, const struct user **ret_user)
 {
     if (users_find(machine_users(node_machine(s->options.node)), NULL, name, ret_user) != KV_OK)
         return LOGIN_UNKNOWN;
-    return (*ret_user)->exists && !access_login_has_ended(password_revision, *ret_user)
-               ? LOGIN_VALID
-               : LOGIN_ENDED;
+    if (!(*ret_user)->exists || access_login_has_ended(password_revision, *ret_user))
+        return LOGIN_ENDED;
+    return access_login_is_foreign(password_revision, *ret_user, services_auth(s)) ? LOGIN_FOREIGN
+                                                                                   : LOGIN_VALID;
 }
 
 static bool can_identify(const struct services *s)
@@ -90,6 +96,7 @@ enum budget_tier caller_login_tier(struct services *s, struct slice name,
         return BUDGET_USER;
     switch (login_state_of(s, name, password_revision, &user)) {
     case LOGIN_VALID:
+    case LOGIN_FOREIGN: /* the login was accepted before a new range of revisions began */
         return user->is_root ? BUDGET_ROOT : BUDGET_USER;
     case LOGIN_ENDED:
         return BUDGET_ANONYMOUS;
@@ -205,7 +212,11 @@ enum etcd_error caller_check_token(struct api_call *call)
 
 bool caller_token_is_ahead(const struct api_call *call)
 {
-    return token_key_id(token_of(call)) > users_auth(users_of(call))->token_keys[0].id;
+    const struct auth_status *auth = users_auth(users_of(call));
+    const struct session *session =
+        session_of(call->services, auth, grpc_call_metadata(call->grpc));
+    return session ? session->password_revision > auth->revision
+                   : token_key_id(token_of(call)) > auth->token_keys[0].id;
 }
 
 /* For the logs. The calls of which such a method is made check the same caller. */

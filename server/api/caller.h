@@ -41,7 +41,8 @@ enum etcd_error caller_check_method(struct api_call *call, const ProtobufCMessag
  * so that clients find out here that theirs is not. */
 enum etcd_error caller_check_token(struct api_call *call);
 
-/* Whether the token names a signing key that this member has not applied yet. */
+/* Whether the token names a signing key or an auth revision that this member has not applied yet.
+ */
 bool caller_token_is_ahead(const struct api_call *call);
 
 /* Finds out who calls, and checks what is asked for. `request` matters only for ACCESS_KEYS. */

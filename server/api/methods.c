@@ -138,7 +138,7 @@ static const struct api_method methods[] = {
     { "/holdfastpb.Operations/FinishUpgrade", "/v3/holdfast/cluster/upgrade",
       HOLDFAST(finish_upgrade_), API_ADMIN, 0, .handle = service_operations_finish_upgrade },
     { "/holdfastpb.Operations/LogPosition", NULL,
-      HOLDFAST(log_position_), API_USER, API_ROUTINE, .handle = service_operations_log_position },
+      HOLDFAST(log_position_), API_ADMIN, API_ROUTINE, .handle = service_operations_log_position },
     { "/holdfastpb.Operations/Maintenance", "/v3/holdfast/member/maintenance",
       HOLDFAST(maintenance_), API_ADMIN, 0, .handle = service_operations_maintenance },
     { "/holdfastpb.Operations/MemberFigures", "/v3/holdfast/member/figures",

@@ -400,6 +400,8 @@ static bool claims_read(const struct jwt *j, struct slice header, struct slice c
     if (!h || !c || strcmp(h->alg, j->method->name) != 0 || !username_is_valid(wire, arena) ||
         (c->exp != 0 && now_s >= c->exp))
         return false;
+    if (c->revision == UINT64_MAX)
+        return false; /* it would pass for a certificate, which no password change ends */
     ret_claims->valid_from_s = c->nbf > 0 ? (uint64_t)c->nbf : 0;
     if (now_s < c->nbf)
         return false;

@@ -2,17 +2,71 @@
 
 #include <stdlib.h>
 
+/* The sessions of one user. It exists only while there are any. */
+struct session_owner {
+    uint64_t key;
+    uint32_t count;
+    struct list used; /* the least recently used first */
+    struct list link; /* in owners_by_size */
+};
+
+_Static_assert(SESSIONS_MAX + 1 < 1 << (SESSIONS_SIZE_CLASSES - 1), "every count has a class");
+
 void sessions_init(struct sessions *s, struct io *io, const struct jwt *jwt, uint64_t ttl_ms)
 {
     *s = (struct sessions){ .io = io, .jwt = jwt, .ttl_ms = ttl_ms };
     map_init(&s->by_token, hash_seed_random(io), SIZE_MAX);
+    map_init(&s->owners, s->by_token.seed, SIZE_MAX);
     list_init(&s->used);
+    for (size_t i = 0; i < SESSIONS_SIZE_CLASSES; i++)
+        list_init(&s->owners_by_size[i]);
+}
+
+static size_t size_class_of(uint32_t count)
+{
+    return count == 0 ? 0 : 32 - (size_t)__builtin_clz(count);
+}
+
+/* Frees the owner at 0. */
+static void owner_set_count(struct sessions *s, struct session_owner *owner, uint32_t count)
+{
+    owner->count = count;
+    list_remove(&owner->link);
+    if (count > 0) {
+        list_push_back(&s->owners_by_size[size_class_of(count)], &owner->link);
+        return;
+    }
+    map_remove(&s->owners, owner->key);
+    free(owner);
+}
+
+/* Names that share a key, which only chance can cause, share an owner. False: out of memory. */
+static bool owner_join(struct sessions *s, struct session *session)
+{
+    uint64_t key = map_key_of(&s->owners, session->user);
+    struct session_owner *owner = map_get(&s->owners, key);
+    if (!owner) {
+        owner = calloc(1, sizeof *owner);
+        if (!owner || !map_put(&s->owners, key, owner)) {
+            free(owner);
+            return false;
+        }
+        owner->key = key;
+        list_init(&owner->used);
+        list_init(&owner->link);
+    }
+    session->owner = owner;
+    list_push_back(&owner->used, &session->owner_link);
+    owner_set_count(s, owner, owner->count + 1);
+    return true;
 }
 
 static void session_forget(struct sessions *s, struct session *session)
 {
     map_remove(&s->by_token, map_key_of(&s->by_token, session->token));
     list_remove(&session->link);
+    list_remove(&session->owner_link);
+    owner_set_count(s, session->owner, session->owner->count - 1);
     free(session);
 }
 
@@ -21,6 +75,7 @@ void sessions_done(struct sessions *s)
     while (s->io && !list_is_empty(&s->used))
         session_forget(s, LIST_ENTRY(s->used.next, struct session, link));
     map_done(&s->by_token);
+    map_done(&s->owners);
 }
 
 /* ---- how old a key is ---- */
@@ -103,6 +158,7 @@ static struct session *session_new(struct slice token, struct slice user)
     session->user = slice_of(bytes + token.size, user.size);
     session->expires_s = UINT64_MAX;
     list_init(&session->link);
+    list_init(&session->owner_link);
     return session;
 }
 
@@ -145,25 +201,43 @@ static struct session *verify_simple(const struct sessions *s, const struct auth
 }
 
 /* A token that was not used for a while stays known as such until its key has ended, too. */
-static void room_make(struct sessions *s)
+static void expired_forget(struct sessions *s)
 {
     while (!list_is_empty(&s->used)) {
         struct session *oldest = LIST_ENTRY(s->used.next, struct session, link);
-        if (s->by_token.count < SESSIONS_MAX && io_now_ms(s->io) - oldest->used_ms < 3 * s->ttl_ms)
+        if (io_now_ms(s->io) - oldest->used_ms < 3 * s->ttl_ms)
             return;
         session_forget(s, oldest);
     }
+}
+
+/* Evicts from the largest size class, and from the new session's user if that user is in it. */
+static void evict_for(struct sessions *s, const struct session *added)
+{
+    size_t largest = SESSIONS_SIZE_CLASSES - 1;
+    while (list_is_empty(&s->owners_by_size[largest]))
+        largest--;
+    struct session_owner *owner = added->owner;
+    if (owner->count == 1 || size_class_of(owner->count) < largest)
+        owner = LIST_ENTRY(s->owners_by_size[largest].next, struct session_owner, link);
+    session_forget(s, LIST_ENTRY(owner->used.next, struct session, owner_link));
 }
 
 static struct session *verify(struct sessions *s, const struct auth_status *auth, struct slice text)
 {
     if (!s->jwt)
         sessions_see_keys(s, auth); /* the key may have been applied in this very turn */
-    room_make(s);
+    expired_forget(s);
     struct session *session = s->jwt ? verify_jwt(s, text) : verify_simple(s, auth, text);
-    if (!session || map_put(&s->by_token, map_key_of(&s->by_token, text), session))
+    if (!session || !owner_join(s, session)) {
+        free(session);
+        return NULL;
+    }
+    if (s->by_token.count >= SESSIONS_MAX)
+        evict_for(s, session);
+    if (map_put(&s->by_token, map_key_of(&s->by_token, text), session))
         return session;
-    free(session);
+    session_forget(s, session);
     return NULL;
 }
 
@@ -187,6 +261,8 @@ const struct session *sessions_find(struct sessions *s, const struct auth_status
     session->used_ms = now_ms;
     list_remove(&session->link);
     list_push_back(&s->used, &session->link);
+    list_remove(&session->owner_link);
+    list_push_back(&session->owner->used, &session->owner_link);
     return session;
 }
 

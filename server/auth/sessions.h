@@ -12,9 +12,10 @@
  *
  * Owner:    struct services.
  * Thread:   the loop's.
- * Bounds:   SESSIONS_MAX; beyond it the session that was used longest ago is forgotten, and its
- *           token verified again. Up to SESSIONS_REJECTED_MAX invalid JWTs are remembered, too;
- *           they cannot displace a session. */
+ * Bounds:   SESSIONS_MAX; beyond it a new session replaces the least recently used one of the same
+ *           user, unless another user has more sessions. An evicted token is verified again, which
+ *           a simple token passes only within a TTL of its login. Up to SESSIONS_REJECTED_MAX
+ * invalid JWTs are remembered, too; they cannot displace a session. */
 #ifndef SERVER_AUTH_SESSIONS_H
 #define SERVER_AUTH_SESSIONS_H
 
@@ -25,6 +26,9 @@
 
 enum { SESSIONS_MAX = 100000, SESSIONS_REJECTED_MAX = 1024, SESSIONS_SKEW_MS_MAX = 30000 };
 
+/* Users are grouped by the number of bits in their count of sessions. */
+enum { SESSIONS_SIZE_CLASSES = 18 };
+
 struct session {
     struct slice user;
     /* When the password was set with which the user logged in; for a JWT: at the latest. */
@@ -32,6 +36,8 @@ struct session {
     uint64_t auth_revision; /* that the token names; UINT64_MAX: none */
     /* Internal. */
     struct list link;
+    struct session_owner *owner;
+    struct list owner_link;
     uint64_t used_ms;
     uint64_t expires_s;
     struct slice token;
@@ -43,6 +49,8 @@ struct sessions {
     uint64_t ttl_ms;
     struct map by_token; /* by map_key_of the token */
     struct list used;    /* the one used longest ago first */
+    struct map owners;   /* by map_key_of the user name */
+    struct list owners_by_size[SESSIONS_SIZE_CLASSES];
     struct {
         uint64_t id;
         uint64_t seen_ms;

@@ -2,6 +2,7 @@
 
 #include <stdio.h>
 
+#include "base/bytes.h"
 #include "proto/pb_arena.h"
 #include "server/machine/auth.h"
 #include "server/machine/lease_rows.h"
@@ -10,6 +11,7 @@ struct parts {
     struct etcd_file *file;
     struct memtable *rows;
     int64_t row_count;
+    uint64_t auth_revision;
     struct memtable *keys; /* keys that ever had a lease, each with its present lease */
 };
 
@@ -145,6 +147,9 @@ static enum bolt_err bucket_copy(struct parts *p, const struct etcd_part *part)
                      "a row of the bucket %s makes no sense, or its name is too long",
                      part->bucket);
             err = BOLT_E_DAMAGED;
+        } else if (part->part == MACHINE_PART_AUTH && value.size == sizeof p->auth_revision &&
+                   slice_equal(key, slice_of_text(AUTH_REVISION_KEY))) {
+            p->auth_revision = get_be64(value.data);
         } else if (!row_add(p, (enum machine_part_id)part->part, key, value)) {
             err = BOLT_E_NOMEM;
         }
@@ -161,6 +166,12 @@ static enum bolt_err users_copy(struct parts *p)
         if (part->to_etcd == auth_row_to_etcd)
             err = bucket_copy(p, part);
     }
+    /* The restored cluster must not reuse the auth revisions that followed the snapshot. */
+    uint8_t row[sizeof p->auth_revision];
+    put_be64(row, p->auth_revision | AUTH_RANGE_ENDED);
+    if (err == BOLT_OK &&
+        !row_add(p, MACHINE_PART_AUTH, slice_of_text(AUTH_REVISION_KEY), slice_of(row, sizeof row)))
+        err = BOLT_E_NOMEM;
     return err;
 }
 

@@ -114,6 +114,15 @@ bool access_login_has_ended(uint64_t password_revision, const struct user *user)
            (!user->exists || password_revision < user->password_revision);
 }
 
+bool access_login_is_foreign(uint64_t password_revision, const struct user *user,
+                             const struct auth_status *auth)
+{
+    if (password_revision == UINT64_MAX || password_revision == user->password_revision)
+        return false;
+    return password_revision > auth->revision ||
+           password_revision / AUTH_RANGE_ENDED != auth->revision / AUTH_RANGE_ENDED;
+}
+
 enum kv_err access_check(struct users *users, struct kv_view *view, const struct access_who *who,
                          enum access_need need, const ProtobufCMessage *request,
                          enum etcd_error *ret_error)
@@ -133,7 +142,8 @@ enum kv_err access_check(struct users *users, struct kv_view *view, const struct
     }
     enum kv_err err = users_find(users, view, who->user, &user);
     if (err == KV_OK)
-        *ret_error = access_login_has_ended(who->password_revision, user)
+        *ret_error = access_login_has_ended(who->password_revision, user) ||
+                             access_login_is_foreign(who->password_revision, user, auth)
                          ? ETCD_E_INVALID_AUTH_TOKEN
                          : judge(user, need, request);
     return err;

@@ -43,6 +43,12 @@ static inline uint64_t access_password_revision(uint64_t password_epoch)
 /* Log-ins end when the user is deleted, or gets another password. */
 bool access_login_has_ended(uint64_t password_revision, const struct user *user);
 
+/* Whether a token's revision is not known to be of this history: it is ahead, or in the range of
+ * another history (auth.h). The revision of the user's current password is always known. A login
+ * that has passed this check once stays bound to its user, so open streams need not repeat it. */
+bool access_login_is_foreign(uint64_t password_revision, const struct user *user,
+                             const struct auth_status *auth);
+
 /* request: a message of etcd's KV service, or a WatchCreateRequest; others name no keys. */
 enum kv_err access_check(struct users *users, struct kv_view *view, const struct access_who *who,
                          enum access_need need, const ProtobufCMessage *request,

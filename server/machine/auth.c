@@ -7,8 +7,7 @@
 #include "server/machine/users.h"
 
 /* Rows of MACHINE_PART_AUTH: one byte, and a number of 8 bytes (BE). */
-#define ENABLED_KEY  "authEnabled"
-#define REVISION_KEY "authRevision"
+#define ENABLED_KEY "authEnabled"
 
 /* A row of MACHINE_PART_TOKEN_KEYS: key id (8, BE); row made_ms (8) | secret. */
 enum { TOKEN_KEY_BYTES = 8, AT_SECRET = 8, TOKEN_ROW_BYTES = AT_SECRET + AUTH_SECRET_BYTES };
@@ -94,7 +93,7 @@ enum machine_err machine_auth_load(struct machine *m, struct slice key, struct s
 {
     if (slice_equal(key, slice_of_text(ENABLED_KEY)) && row.size == 1)
         m->auth.is_enabled = row.data[0] == 1;
-    else if (slice_equal(key, slice_of_text(REVISION_KEY)) && row.size == 8)
+    else if (slice_equal(key, slice_of_text(AUTH_REVISION_KEY)) && row.size == 8)
         m->auth.revision = get_be64(row.data);
     else
         return MACHINE_E_CORRUPT;
@@ -141,11 +140,26 @@ static enum machine_err enabled_put(struct auth_run *run, bool is_enabled)
     return status_put(run, ENABLED_KEY, slice_of(&row, 1));
 }
 
-static enum machine_err revision_rise(struct auth_run *run)
+static enum machine_err revision_put(struct machine_write *w, uint64_t revision)
 {
     uint8_t row[8];
-    put_be64(row, ++run->w->m->auth.revision);
-    return status_put(run, REVISION_KEY, slice_of(row, sizeof row));
+    w->m->auth.revision = revision;
+    put_be64(row, revision);
+    return machine_row_put(w, MACHINE_PART_AUTH, slice_of_text(AUTH_REVISION_KEY),
+                           slice_of(row, sizeof row));
+}
+
+enum machine_err machine_auth_range_end(struct machine_write *w)
+{
+    if (w->m->state.feature_level < MACHINE_LEVEL_USERS)
+        return MACHINE_OK;
+    return revision_put(w, w->m->auth.revision | AUTH_RANGE_ENDED);
+}
+
+enum machine_err machine_auth_range_begin(struct machine_write *w, uint64_t random)
+{
+    uint64_t range = w->m->auth.revision / AUTH_RANGE_SIZE + 1 + random % AUTH_RANGE_STEPS_MAX;
+    return revision_put(w, range * AUTH_RANGE_SIZE);
 }
 
 /* Refuses what is too large. */
@@ -515,7 +529,7 @@ enum machine_err machine_apply_auth(struct machine_write *w, const Holdfastpb__C
     enum machine_err err = run.error == ETCD_OK ? changes[which](&run, change) : MACHINE_OK;
     auth_reader_done(&run.reader);
     if (err == MACHINE_OK && run.is_changed)
-        err = revision_rise(&run);
+        err = revision_put(w, w->m->auth.revision + 1);
     if (reply)
         reply->error = run.error;
     return err;

@@ -16,6 +16,8 @@
 
 #define AUTH_ROOT "root" /* the user and the role that may do everything */
 
+#define AUTH_REVISION_KEY "authRevision" /* a row of MACHINE_PART_AUTH: 8 bytes (BE) */
+
 enum {
     AUTH_NAME_BYTES_MAX = 256,
     /* The permissions of a role, and the roles of a user. Parsing so much takes about half a
@@ -45,6 +47,15 @@ static inline uint64_t auth_epoch(const struct auth_status *status)
 {
     return 2 * status->revision + status->is_enabled;
 }
+
+/* Tokens name an auth revision, so histories that have diverged must never use the same one. Each
+ * history therefore counts in a range of its own, which its first leader picks at random, above the
+ * previous one. A restore cannot pick it, because every member must compute the same state. It sets
+ * AUTH_RANGE_ENDED instead, and a leader that finds this bit picks a range before it accepts any
+ * write. A history that uses up its range sets the bit by counting.
+ *
+ * The steps keep revisions below 2^53, which JWT libraries read exactly, for 500 histories. */
+enum { AUTH_RANGE_ENDED = 1 << 20, AUTH_RANGE_SIZE = 1 << 21, AUTH_RANGE_STEPS_MAX = 1 << 23 };
 
 /* Whether an entry changes users, roles or whether authentication is enabled. The payload may be
  * any bytes. */

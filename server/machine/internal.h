@@ -158,6 +158,12 @@ machine_apply_fn machine_apply_log_slot; /* log_slot.c */
 machine_apply_fn machine_apply_auth;     /* auth.c */
 machine_apply_fn machine_apply_token_key;
 
+/* The ranges of auth revisions (auth.h). */
+enum machine_err machine_auth_range_end(struct machine_write *w)
+    __attribute__((warn_unused_result));
+enum machine_err machine_auth_range_begin(struct machine_write *w, uint64_t random)
+    __attribute__((warn_unused_result));
+
 /* Whether the entry's user may do what it says. MACHINE_MORE: to be continued. */
 enum machine_err machine_check_access(struct machine_write *w, const Holdfastpb__Command *command,
                                       enum access_need need, enum etcd_error *ret_error)

@@ -295,7 +295,9 @@ static enum machine_err apply_raise_revision(struct machine_write *w,
     (void)reply;
     enum machine_err err = revision_raise(state, command->raise_revision->by);
     state->state_hash = checksum_u64(state->state_hash, (uint64_t)state->revision);
-    return err;
+    if (err != MACHINE_OK)
+        return err;
+    return machine_auth_range_begin(w, command->raise_revision->auth_random);
 }
 
 static const struct {
@@ -473,6 +475,8 @@ enum machine_err machine_begin_anew(struct machine *m, uint64_t bump_revisions)
     enum machine_err err = machine_alarms_end(&w);
     if (err == MACHINE_OK)
         err = machine_log_slots_end(&w, m->state.applied.index); /* it was made from all of it */
+    if (err == MACHINE_OK)
+        err = machine_auth_range_end(&w);
     if (err == MACHINE_OK)
         err = revision_raise(&m->state, bump_revisions);
     m->state.applied.index++;

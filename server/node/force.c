@@ -9,7 +9,10 @@
  *
  * Standbys that become a cluster do the same together: the founders are the only members for Raft.
  * A majority of them elects a leader, whose log counts, and it records them all. So however many
- * of them are told to found a cluster, there is one. */
+ * of them are told to found a cluster, there is one.
+ *
+ * Either way a new history begins, so the leader first moves the auth revision to a new range
+ * (server/machine/auth.h). The leader of a restored cluster does only that. */
 #include "server/node/force.h"
 
 #include <errno.h>
@@ -19,6 +22,8 @@
 #include "base/assert.h"
 #include "base/log.h"
 #include "rpc/peer/join.h"
+#include "server/machine/auth.h"
+#include "server/machine/users.h"
 #include "server/node/join.h"
 #include "server/replica/config.h"
 #include "server/replica/propose.h"
@@ -34,7 +39,7 @@ static const char name_of_next[] = "forced.new";
 
 struct node_force {
     struct node *node;
-    bool is_raised; /* the revision, if that is wanted */
+    uint64_t raised_term; /* in which this member last proposed to raise the revisions */
     bool is_proposed;
     uint64_t config_index; /* of the membership before that */
     struct io_job job;
@@ -179,14 +184,28 @@ static bool founders_of(const struct node *node, struct membership *next)
     return err == MEMBERSHIP_OK;
 }
 
+static bool is_idle_leader(struct node *node)
+{
+    return node->status.role == RAFT_LEADER && node_propose_has_begun(node) &&
+           machine_state(node->machine)->applied.index == raft_last_pos(node->raft).index;
+}
+
+static bool needs_auth_range(struct node *node)
+{
+    return (users_auth(machine_users(node->machine))->revision & AUTH_RANGE_ENDED) &&
+           machine_state(node->machine)->feature_level >= MACHINE_LEVEL_USERS;
+}
+
 static void propose(struct node *node)
 {
     struct node_force *f = node->force;
-    if (f->is_proposed || node->status.role != RAFT_LEADER || !node_propose_has_begun(node) ||
-        machine_state(node->machine)->applied.index != raft_last_pos(node->raft).index)
+    if (f->is_proposed || !is_idle_leader(node))
         return;
-    if (!f->is_raised && node->options.raises_revision > 0) {
-        f->is_raised = node_propose_raise(node, node->options.raises_revision);
+    /* A proposal from an earlier term may have been lost. */
+    if (f->raised_term != node->status.term &&
+        machine_state(node->machine)->feature_level >= MACHINE_LEVEL_USERS) {
+        if (node_propose_raise(node, node->options.raises_revision))
+            f->raised_term = node->status.term;
         return;
     }
     struct membership next;
@@ -231,8 +250,11 @@ static bool is_carried_out(const struct node *node)
 static void force_on_turn(struct node *node)
 {
     struct node_force *f = node->force;
-    if (!node->is_forced)
+    if (!node->is_forced) {
+        if (needs_auth_range(node) && is_idle_leader(node))
+            IGNORE(!node_propose_raise(node, 0), "the next turn tries again");
         return;
+    }
     if (!is_carried_out(node)) {
         propose(node);
         return;
@@ -251,7 +273,8 @@ static void force_on_turn(struct node *node)
 
 bool node_force_holds(struct node *node)
 {
-    return node->is_forced && node->status.role == RAFT_LEADER && node_propose_has_begun(node);
+    return (node->is_forced || needs_auth_range(node)) && node->status.role == RAFT_LEADER &&
+           node_propose_has_begun(node);
 }
 
 static bool force_open(struct node *node)

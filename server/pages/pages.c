@@ -210,7 +210,7 @@ static void on_request(struct http1 *h)
     struct pages *p = h->env->owner;
     bool has_all = !(h->conn->kind & CONN_ONLY_PAGES);
     h->is_bare = !list_has(p->origins, http1_header(h, "origin"));
-    if (has_all && !(host_is_allowed(p, h) && origin_is_allowed(p, h)))
+    if ((has_all && !host_is_allowed(p, h)) || !origin_is_allowed(p, h))
         return;
     if (has_all && http1_method(h) == HTTP1_OPTIONS)
         http1_answer_text(h, 200, NULL, NULL, slice_of("", 0));

@@ -187,6 +187,7 @@ bool node_propose_raise(struct node *node, uint64_t by)
 {
     Holdfastpb__RaiseRevision raise = HOLDFASTPB__RAISE_REVISION__INIT;
     raise.by = by;
+    raise.auth_random = node->io->ops->random(node->io);
     Holdfastpb__Command command = HOLDFASTPB__COMMAND__INIT;
     command.command_case = HOLDFASTPB__COMMAND__COMMAND_RAISE_REVISION;
     command.raise_revision = &raise;

@@ -14,7 +14,7 @@ void node_propose_gathered(struct node *node, bool is_held);
 bool node_propose_has_begun(struct node *node);
 /* Both return false if Raft does not take the entry now. */
 bool node_propose_level(struct node *node, uint32_t level);
-bool node_propose_raise(struct node *node, uint64_t by); /* of the revision */
+bool node_propose_raise(struct node *node, uint64_t by); /* also begins an auth range */
 bool node_propose_config(struct node *node, const struct membership *next);
 
 /* Requests that other members forward, and their answers to forwarded ones: see peer_handlers. */

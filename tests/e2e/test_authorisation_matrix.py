@@ -108,7 +108,7 @@ CASES = {
     "ServerReflection/ServerReflectionInfo": [({"list_services": "*"}, ANYBODY)],
     "Operations/ClusterState": FOR_ROOT,
     "Operations/FinishUpgrade": FOR_ROOT,
-    "Operations/LogPosition": FOR_USERS,
+    "Operations/LogPosition": FOR_ROOT,
     "Operations/Maintenance": [({"id": 1}, ROOT)],
     "Operations/MemberFigures": FOR_USERS,
     "Operations/MemberReplace": FOR_ROOT,

@@ -116,6 +116,22 @@ def test_an_authority_below_another_is_trusted_by_itself(authority, tmp_path):
         ctl(node, f"--cacert={authority.cert}", f"--cert={cert}", f"--key={key}", "put", "a", "b")
 
 
+def test_the_metrics_port_refuses_cross_origin_reads_with_a_certificate(authority):
+    port, = free_ports(1)
+    flags = server_flags(authority, "--client-cert-auth", "--trusted-ca-file", authority.cert,
+                         "--listen-metrics-urls", f"https://127.0.0.1:{port}")
+    context = ssl.create_default_context(cafile=authority.cert)
+    context.load_cert_chain(*authority.sign("browser"))
+    with Cluster(size=1, flags=flags, node_class=TlsNode) as cluster:
+        cluster.start()
+        for headers, status in ({}, 200), ({"Origin": "https://evil.example"}, 403):
+            connection = http.client.HTTPSConnection("127.0.0.1", port, context=context,
+                                                     timeout=WAIT_S)
+            connection.request("GET", "/metrics", headers=headers)
+            assert connection.getresponse().status == status
+            connection.close()
+
+
 def test_a_certificate_names_a_user(authority):
     ca = authority.cert
     flags = server_flags(authority, "--client-cert-auth", "--trusted-ca-file", ca,

@@ -192,3 +192,26 @@ Test(sessions, a_jwt_is_verified_once_whether_it_is_valid_or_forged)
     cr_assert_eq(sessions.jwt_verifications, 2);
     jwt_close(jwt);
 }
+
+Test(sessions, a_flood_of_logins_evicts_only_that_users_tokens)
+{
+    char text[TOKEN_TEXT_BYTES_MAX];
+    char flood[TOKEN_TEXT_BYTES_MAX];
+    key_make(1);
+    struct slice old = login("ann", text);
+    cr_assert(is_good(old));
+    fake_io_advance(io, TTL_MS - 1);
+    cr_assert(is_good(old));
+    fake_io_advance(io, 2); /* it would not be verified again */
+    key_make(2);
+    struct token token = { .key_id = 2, .user = slice_of_text("eve") };
+    bool all_valid = true;
+    for (; token.random <= SESSIONS_MAX; token.random++) {
+        size_t size = token_sign(&token, &auth.token_keys[0], flood);
+        all_valid &= sessions_find(&sessions, &auth, slice_of(flood, size)) != NULL;
+    }
+    cr_assert(all_valid);
+    cr_assert(is_good(login("ann", flood)));
+    cr_assert(is_good(old));
+    cr_assert_eq(sessions.by_token.count, SESSIONS_MAX);
+}

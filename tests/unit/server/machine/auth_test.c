@@ -347,6 +347,41 @@ Test(machine_auth, a_token_is_checked_again_after_a_password_change)
     cr_assert_eq(password("root", "stolen"), ETCD_E_INVALID_AUTH_TOKEN);
 }
 
+static bool accepts_token(uint64_t revision)
+{
+    const struct access_who who = { slice_of_text("ann"), UINT64_MAX, revision };
+    enum etcd_error error;
+    cr_assert_eq(access_check(machine_users(rig.machine), NULL, &who, ACCESS_USER, NULL, &error),
+                 KV_OK);
+    cr_assert(error == ETCD_OK || error == ETCD_E_INVALID_AUTH_TOKEN);
+    return error == ETCD_OK;
+}
+
+Test(machine_auth, a_token_from_another_history_is_refused)
+{
+    begin();
+    uint64_t shared = access_password_revision(token_of("ann"));
+    uint64_t lost = status()->revision + 1;
+    cr_assert(accepts_token(lost - 1));
+    cr_assert_not(accepts_token(lost), "ahead, as on a fork");
+    Holdfastpb__RaiseRevision raise = HOLDFASTPB__RAISE_REVISION__INIT;
+    raise.auth_random = 5;
+    Holdfastpb__Command command = HOLDFASTPB__COMMAND__INIT;
+    command.command_case = HOLDFASTPB__COMMAND__COMMAND_RAISE_REVISION;
+    command.raise_revision = &raise;
+    cr_assert_eq(apply(&command), ETCD_OK);
+    machine_rig_restart(&rig);
+    cr_assert_eq(status()->revision, 6 * (uint64_t)AUTH_RANGE_SIZE);
+    cr_assert(accepts_token(shared));
+    cr_assert(accepts_token(status()->revision));
+    cr_assert_not(accepts_token(lost));
+    cr_assert_not(accepts_token(status()->revision - AUTH_RANGE_SIZE), "a sibling history");
+    cr_assert_eq(password("ann", "new"), ETCD_OK);
+    cr_assert_not(accepts_token(shared));
+    cr_assert_not(accepts_token(lost));
+    cr_assert_not(accepts_token(status()->revision + AUTH_RANGE_SIZE), "a sibling history");
+}
+
 static enum etcd_error asks(const char *user, const ProtobufCMessage *request)
 {
     const struct access_who who = { slice_of_text(user), status()->revision, UINT64_MAX };
