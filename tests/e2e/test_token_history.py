@@ -46,7 +46,7 @@ def test_a_forced_cluster_refuses_tokens_from_the_lost_log(tmp_path):
         node = cluster.start().nodes[0]
         users_make(node.endpoint).channel.close()
         node.stop()
-        shutil.copytree(node.data_dir, tmp_path / "copy")
+        shutil.copytree(node.data_dir, tmp_path / "copy", ignore=shutil.ignore_patterns("*.sock"))
         lost = change_password(node.start().wait_ready(), [])
         node.stop()
         shutil.rmtree(node.data_dir)
