@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "server/archive/lines.h"
 #include "server/archive/moment.h"
 #include "server/backup/object.h"
 #include "server/replica/era.h"
@@ -78,9 +79,13 @@ static bool claim_read(struct repository *r, const struct place_line *line, uint
     return true;
 }
 
+/* A standby signs its claim before its cluster exists, and may never found it. Only a cluster that
+ * is already running signs one for an era that is not reserved. */
+enum claims { CLAIMS_ALL, CLAIMS_OF_RUNNING_CLUSTERS };
+
 /* *ret_next is the first free number after the newest claim. Standbys that race choose the same
  * one, so only one of them succeeds. It exceeds PLACE_CLAIM_MAX if none is free. */
-static bool claims_scan(struct repository *r, const struct place_line *line,
+static bool claims_scan(struct repository *r, const struct place_line *line, enum claims which,
                         struct claim *ret_claim, uint32_t *ret_next, char *detail)
 {
     struct numbers numbers = { 0 };
@@ -94,6 +99,8 @@ static bool claims_scan(struct repository *r, const struct place_line *line,
             *ret_next = number;
         else if (!claim_read(r, line, number, ret_claim, detail))
             return false;
+        if (which == CLAIMS_OF_RUNNING_CLUSTERS && era_is_claimed(ret_claim->first_term))
+            *ret_claim = (struct claim){ .number = 0 };
     }
     return true;
 }
@@ -102,7 +109,7 @@ bool claim_find(struct repository *r, const struct place_line *line, struct clai
                 char detail[BACKUP_DETAIL_BYTES])
 {
     uint32_t next;
-    return claims_scan(r, line, ret_claim, &next, detail);
+    return claims_scan(r, line, CLAIMS_ALL, ret_claim, &next, detail);
 }
 
 /* *ret_is_put is false if somebody else was faster. */
@@ -152,7 +159,7 @@ bool claim_check(struct repository *r, const struct place_line *line, uint64_t s
 {
     struct claim claim;
     uint32_t number;
-    if (!claims_scan(r, line, &claim, &number, detail))
+    if (!claims_scan(r, line, CLAIMS_ALL, &claim, &number, detail))
         return false;
     if (!claim_stands(&claim, instead_of))
         return number_check(line, number, detail);
@@ -167,7 +174,7 @@ bool claim_take(struct repository *r, const struct place_line *line, const struc
     bool is_put = false;
     while (!is_put) {
         uint32_t number;
-        if (!claims_scan(r, line, ret_claim, &number, detail))
+        if (!claims_scan(r, line, CLAIMS_ALL, ret_claim, &number, detail))
             return false;
         if (claim_stands(ret_claim, instead_of))
             return true;
@@ -189,16 +196,47 @@ uint64_t claim_first_term(uint64_t term, const char *instead_of)
     return instead_of[0] == '\0' ? era_agreed(term) : era_next_claimed(era_agreed(term));
 }
 
-bool claim_confirm(struct repository *r, const struct place_line *line, const struct claim *ours,
-                   struct claim *ret_claim, bool *ret_gives_way, char detail[BACKUP_DETAIL_BYTES])
+static bool is_rival(uint64_t first_term, const struct claim *ours)
 {
-    if (!claim_take(r, line, ours, "", ret_claim, detail))
-        return false;
-    const struct claim found = *ret_claim;
-    if (era_overrules(ours->first_term, found.first_term) &&
-        !claim_take(r, line, ours, found.name, ret_claim, detail))
-        return false;
-    *ret_gives_way = era_of(ret_claim->first_term) != era_of(ours->first_term) &&
-                     !era_overrules(ours->first_term, ret_claim->first_term);
+    return era_of(first_term) != era_of(ours->first_term) &&
+           !era_overrules(ours->first_term, first_term);
+}
+
+/* The number is chosen before the search for a rival, so of two clusters that race, one either
+ * finds the other's claim or fails to put its own. */
+static bool claim_secure(struct repository *r, const struct place_line *line,
+                         const struct claim *ours, char *detail)
+{
+    for (bool is_put = false; !is_put;) {
+        struct claim newest, running, next = *ours;
+        uint32_t ignored;
+        if (!claims_scan(r, line, CLAIMS_ALL, &newest, &next.number, detail) ||
+            !claims_scan(r, line, CLAIMS_OF_RUNNING_CLUSTERS, &running, &ignored, detail))
+            return false;
+        if (running.number > 0 && is_rival(running.first_term, ours))
+            return backup_fail(detail,
+                               "%s (%s) was promoted, too, but has not begun its timeline: if that "
+                               "cluster is lost, remove %.300s",
+                               running.name, running.peer_url,
+                               place_claim(line, running.number).text);
+        /* Later standbys derive their era from the newest claim, so a reserved one never drops. */
+        if (newest.number > 0 &&
+            (era_of(newest.first_term) == era_of(ours->first_term) ||
+             (era_is_claimed(ours->first_term) && is_rival(newest.first_term, ours))))
+            return true;
+        if (!number_check(line, next.number, detail) || !claim_put(r, line, &next, &is_put, detail))
+            return false;
+    }
     return true;
+}
+
+bool claim_confirm(struct repository *r, const struct place_line *line, const struct claim *ours,
+                   bool *ret_gives_way, char detail[BACKUP_DETAIL_BYTES])
+{
+    struct line successor;
+    bool has_one;
+    if (!lines_find_successor(r, line, &successor, &has_one, detail))
+        return false;
+    *ret_gives_way = has_one && is_rival(successor.first_term, ours);
+    return *ret_gives_way || claim_secure(r, line, ours, detail);
 }

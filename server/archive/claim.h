@@ -12,9 +12,11 @@
  * - A standby that dies after its claim finds it again when it is promoted once more.
  * - If the one that has the claim never comes up, only the operator can know that. He names it
  *   (`standby promote --instead-of`), and the next claim takes its place.
- * - A standby that is promoted without the archive has no claim. Its cluster looks for one when it
- *   begins its own line (upload.c). If there is none, it puts its own; if another cluster has one,
- *   it refuses writes from then on.
+ * - A standby that is promoted without the archive has no claim. Its cluster puts one when it
+ *   begins its own line (upload.c). If another such cluster was faster, it waits for that one's
+ *   timeline record.
+ * - A claim is only an intent, and may turn up long after it was cancelled or its write failed. It
+ *   can hold up a promotion or archiving, but only a timeline record fences a running cluster.
  * - Each repository has claims of its own. Those of the first --backup-repository count, so all
  *   standbys have to follow that one.
  * - In a signed repository, a claim counts only if the cluster's key signed it for this line and
@@ -63,10 +65,11 @@ bool claim_take(struct repository *r, const struct place_line *line, const struc
  * even if the other's claim is hidden from it. */
 uint64_t claim_first_term(uint64_t term, const char *instead_of);
 
-/* For a promoted cluster that begins its timeline. It puts its claim if that is missing, and gives
- * way to *ret_claim unless that is its own or one that it overrules (era_overrules). */
+/* For a promoted cluster that begins its timeline. It gives way to the timeline record of another
+ * promotion that it does not overrule (era_overrules). Otherwise it puts its claim if that is
+ * missing, and fails while another running cluster has one. */
 bool claim_confirm(struct repository *r, const struct place_line *line, const struct claim *ours,
-                   struct claim *ret_claim, bool *ret_gives_way, char detail[BACKUP_DETAIL_BYTES])
+                   bool *ret_gives_way, char detail[BACKUP_DETAIL_BYTES])
     __attribute__((warn_unused_result));
 
 /* Fails if claim_take would fail now, or would return another standby's claim. It writes nothing,

@@ -39,7 +39,7 @@ struct upload {
     bool is_name_taken; /* by something that this upload did not write */
     uint8_t *object;    /* packed, and not yet known to be stored; owned */
     size_t object_bytes;
-    struct claim claim; /* if it takes over: the one that counts */
+    struct claim claim; /* its own, if it takes over */
     bool has_next;      /* another one follows, with this line */
     struct line next_line;
     bool next_begins_line;

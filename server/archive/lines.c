@@ -463,6 +463,22 @@ bool timelines_check_choice(const struct timelines *t, struct repository *r,
                        place->name, rival->place.name);
 }
 
+/* A continuation gets content only after the cluster's log has named it. Until then its record is
+ * only an intent, of which the next leader knows nothing: that one may go on in the parent. */
+static bool parent_went_on(struct repository *r, const struct timelines *lines,
+                           const struct line *line, bool *ret_did, char *detail)
+{
+    const struct line *parent = timelines_parent(lines, line);
+    struct raft_pos end = { 0 };
+    bool has_content = true;
+    if (line->continues && parent && content_find(r, &line->place, &has_content) != REPOSITORY_OK)
+        return backup_fail(detail, "%s", repository_detail(r));
+    if (!has_content && !end_find(r, parent, &end, detail))
+        return false;
+    *ret_did = end.index > line->parent_index;
+    return true;
+}
+
 /* Skips the highest-ranking timelines that leaders have begun and left. */
 static bool abandoned_skip(struct repository *r, const struct timelines *lines,
                            const struct place_line *ranked, size_t *count, char *detail)
@@ -470,7 +486,8 @@ static bool abandoned_skip(struct repository *r, const struct timelines *lines,
     bool is_abandoned = true;
     while (is_abandoned && *count > 1) {
         const struct line *last = timelines_find(lines, &ranked[*count - 1]);
-        is_abandoned = false;
+        if (!parent_went_on(r, lines, last, &is_abandoned, detail))
+            return false;
         for (size_t i = 0; i < *count - 1 && !is_abandoned; i++)
             if (lines_is_abandoned(r, last, timelines_find(lines, &ranked[i]), &is_abandoned) !=
                 REPOSITORY_OK)

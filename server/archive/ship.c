@@ -128,14 +128,25 @@ static void on_gap(struct archive *a)
     begin_with_base(a, &line, false);
 }
 
+/* There was no snapshot, or the record was not stored. A record that was signed may still appear,
+ * so the leader does not return to the timeline that it continues. */
+static void begin_again(struct archive *a)
+{
+    const struct upload *u = &a->upload;
+    if (u->begins_line && u->line.continues && !u->is_superseded)
+        begin_line(a, u->line.parent.text, u->line.parent_index);
+    else
+        a->ship.step = SHIP_FIND;
+}
+
 /* The snapshot of the base is taken: the log goes on behind it, or behind the fork. */
 static void begin_turn(struct archive *a)
 {
     struct ship *s = &a->ship;
     const struct upload *u = &a->upload;
     if (!upload_has_position(u)) {
-        if (upload_is_over(u)) /* this member could not make a snapshot */
-            s->step = SHIP_FIND;
+        if (upload_is_over(u))
+            begin_again(a);
         return;
     }
     uint64_t begin = u->line.begin_index;
@@ -302,6 +313,16 @@ static bool gap_find(struct errand *e)
     return err != STORED_FAILED;
 }
 
+/* Whether a rival of the promotion that began this timeline may yet store its record. */
+static bool is_contested(struct repository *r, const struct line *line)
+{
+    struct claim claim;
+    struct place_line parent;
+    char ignored[BACKUP_DETAIL_BYTES];
+    return line->takes_over && place_parse_line(line->parent.text, &parent) &&
+           (!claim_find(r, &parent, &claim, ignored) || claim.number > 1);
+}
+
 /* Whether a claim on this timeline, or on an ancestor that this cluster wrote, cannot be ruled out.
  * The walk ends because a parent's name sorts before its child's. */
 static bool may_be_claimed(struct repository *r, struct place_line place)
@@ -312,7 +333,7 @@ static bool may_be_claimed(struct repository *r, struct place_line place)
     while (claim_find(r, &place, &claim, ignored) && claim.number == 0 &&
            stored_line(r, &place, &line, ignored) == STORED_OK) {
         if (!line.continues)
-            return false;
+            return is_contested(r, &line);
         if (!place_parse_line(line.parent.text, &place) || strcmp(place.name, line.place.name) >= 0)
             break;
     }

@@ -157,13 +157,12 @@ static void claim_prepare(struct upload *u)
 static bool line_claim(struct errand *e)
 {
     struct upload *u = &e->archive->upload;
-    const struct claim ours = u->claim;
     struct place_line parent;
     char why[BACKUP_DETAIL_BYTES];
     if (!u->line.takes_over || strcmp(e->options->slot, ARCHIVE_SLOT) != 0 ||
         !place_parse_line(u->line.parent.text, &parent))
         return true;
-    if (!claim_confirm(e->repository, &parent, &ours, &u->claim, &u->line.gives_way, why)) {
+    if (!claim_confirm(e->repository, &parent, &u->claim, &u->line.gives_way, why)) {
         snprintf(e->detail, sizeof e->detail, "%.600s", why);
         return false;
     }
@@ -208,8 +207,8 @@ static void on_line(struct errand *e, bool ok)
     u->step = UPLOAD_READ;
     if (!u->line.gives_way)
         return;
-    LOG_WARNF("another standby was promoted, too, and has the claim: this cluster gives way to it",
-              log_text("to", u->claim.name), log_text("peer-url", u->claim.peer_url));
+    LOG_WARNF(
+        "another standby was promoted, too, and has taken over: this cluster gives way to it");
     ship_tell_moved(e->archive);
 }
 

@@ -80,6 +80,31 @@ static void play_two_are_promoted(struct scene *s)
     scene_put(s, late, "key", "after");
 }
 
+/* The leader has signed the record of a new timeline, and cannot store it. Then the reason for that
+ * timeline goes away. */
+static void play_record_is_not_stored(struct scene *s)
+{
+    struct vault *vault = s->sim->vault;
+    vault_heal(vault);
+    scene_start(s);
+    scene_put(s, scene_leader(s), "key", "before");
+    wait_archived(s);
+    size_t objects = vault_objects(vault);
+    vault_plant_segments(s->sim);
+    size_t planted = vault_objects(vault) - objects;
+    vault_trap(vault, VAULT_TAKEN, "/line");
+    scene_put(s, scene_leader(s), "key", "after");
+    for (uint32_t ms = 0; !scene_has_failed(s) && vault_trapped(vault) == 0; ms++) {
+        scene_expect(s, ms < PATIENCE_MS, "no new timeline begins");
+        scene_run(s, 1);
+    }
+    for (size_t i = 0; i < planted; i++)
+        vault_remove(vault, vault_name(vault, "/log/", 0).text);
+    vault_trap(vault, VAULT_WELL, "");
+    wait_archived(s);
+    scene_expect(s, vault_lines(vault) == 2, "the leader has returned to the old timeline");
+}
+
 /* A member that may also become a standby goes on alone, and begins a new line in the archive. It
  * dies before its state says so. Then it must not take that line for another cluster's. */
 static void play_own_line(struct scene *s)
@@ -247,6 +272,8 @@ static void play_stop(struct scene *s)
 const struct scenario scenarios_of_standbys[] = {
     { "line-left-by-its-leader", "the archive is restored from the line in which the log goes on",
       play_line_is_left, 0 },
+    { "timeline-record-not-stored", "a leader does not return to a timeline that it has left",
+      play_record_is_not_stored, 0 },
     { "gap-while-quiet", "one complete state closes a gap in the archive", play_gap_while_quiet,
       0 },
     { "own-line-after-a-crash", "a member does not take its own line for another cluster's",

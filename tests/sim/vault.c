@@ -208,7 +208,7 @@ static enum repository_err kind_put_commit(struct repository_put *put)
         return repository_fail(put->repository, REPOSITORY_E_FULL, "the vault is full");
     const struct object *there = object_find(v, put->name);
     v->races += there && there->writer != host;
-    if (there)
+    if (there || harm == VAULT_TAKEN)
         return repository_fail(put->repository, REPOSITORY_E_EXISTS, "%s exists", put->name);
     struct object object = {
         .number = v->put_count++, .writer = host, .bytes = p->bytes, .size = p->size

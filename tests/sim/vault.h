@@ -42,6 +42,7 @@ enum vault_harm {
     VAULT_AWAY,        /* this call of a member fails, and so do all later ones */
     VAULT_SLOW,        /* this put and all later ones are answered after seconds */
     VAULT_FULL,        /* this put and all later ones are refused */
+    VAULT_TAKEN,       /* this put and all later ones find their names occupied */
 };
 
 /* The harm begins when a member puts an object whose name contains `part`, which is borrowed. It

@@ -213,27 +213,80 @@ Test(claim, a_planted_successor_does_not_stop_a_cluster_that_signs)
     cr_assert_not(has_one);
 }
 
+static bool confirm(uint64_t first_term, bool *ret_gives_way, char detail[BACKUP_DETAIL_BYTES])
+{
+    const struct claim ours = { .standby_id = 9, .first_term = first_term };
+    return claim_confirm(rig.repository, &rig.line, &ours, ret_gives_way, detail);
+}
+
 static bool gives_way(uint64_t first_term)
 {
     char detail[BACKUP_DETAIL_BYTES] = "";
-    struct claim claim, ours = { .standby_id = 9, .first_term = first_term };
     bool does;
-    cr_assert(claim_confirm(rig.repository, &rig.line, &ours, &claim, &does, detail), "%s", detail);
+    cr_assert(confirm(first_term, &does, detail), "%s", detail);
     return does;
+}
+
+static void record_add(uint64_t first_term)
+{
+    static uint64_t now_ms = 2000000;
+    const struct place_line old = rig.line;
+    now_ms += 10000;
+    archive_rig_fork(
+        &rig, (struct line){ .began_ms = now_ms, .takes_over = true, .first_term = first_term });
+    rig.line = old;
+}
+
+static struct claim take_reserved(const char *instead_of)
+{
+    char detail[BACKUP_DETAIL_BYTES] = "";
+    struct claim claim, ours = { .standby_id = 1, .first_term = claim_first_term(1, instead_of) };
+    cr_assert(claim_take(rig.repository, &rig.line, &ours, instead_of, &claim, detail), "%s",
+              detail);
+    return claim;
 }
 
 Test(claim, deleting_a_claim_does_not_revive_the_one_that_it_replaced)
 {
     const struct claim lost = take(1, ""), winner = take(2, "s1");
+    record_add(lost.first_term);
     cr_assert_eq(repository_remove(rig.repository, place_claim(&rig.line, winner.number).text),
                  REPOSITORY_OK);
     cr_assert_not(gives_way(winner.first_term));
-    cr_assert(gives_way(lost.first_term), "the winner has put its claim again");
+    cr_assert_eq(take(3, "").first_term, winner.first_term, "the winner has put its claim again");
+    record_add(winner.first_term);
+    cr_assert(gives_way(lost.first_term));
 }
 
-Test(claim, a_cluster_without_a_claim_gives_way_to_any)
+Test(claim, a_cluster_without_a_claim_gives_way_to_any_that_has_begun)
 {
-    take(1, "");
+    record_add(take_reserved("").first_term);
     cr_assert(gives_way(era_alone(1, 7)));
     cr_assert(gives_way(era_alone(1, ERAS_APART - 1)));
+}
+
+Test(claim, a_cancelled_one_fences_nobody)
+{
+    take_reserved("s7");
+    cr_assert_not(gives_way(claim_first_term(1, "")));
+    cr_assert_not(gives_way(era_alone(1, 7)));
+}
+
+Test(claim, a_cluster_does_not_give_way_to_its_own_record)
+{
+    record_add(era_alone(1, 7));
+    cr_assert_not(gives_way(era_alone(1, 7)));
+}
+
+Test(claim, of_two_clusters_without_one_the_second_waits_for_the_record_of_the_first)
+{
+    char detail[BACKUP_DETAIL_BYTES] = "";
+    bool does;
+    take_reserved("");
+    cr_assert_not(gives_way(era_alone(1, 7)));
+    cr_assert_not(confirm(era_alone(1, 8), &does, detail));
+    cr_assert_not_null(strstr(detail, place_claim(&rig.line, 2).text), "%s", detail);
+    record_add(era_alone(1, 7));
+    cr_assert(gives_way(era_alone(1, 8)));
+    cr_assert_not(gives_way(era_alone(1, 7)));
 }

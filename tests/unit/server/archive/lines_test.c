@@ -167,6 +167,20 @@ Test(lines, a_promotion_without_a_base_backup_is_reported)
     catalog_done(&catalog);
 }
 
+Test(lines, an_empty_continuation_does_not_hide_the_later_log_of_its_parent)
+{
+    char detail[BACKUP_DETAIL_BYTES] = "";
+    struct course course;
+    record_add(first, CONTINUED, FORK);
+    record_add(first, CONTINUED, FORK);
+    cr_assert_eq(course_find(rig.repository, first.cluster_id, (struct raft_pos){ 1, FORK },
+                             &course, detail),
+                 COURSE_OK, "%s", detail);
+    cr_assert_str_eq(course.line.name, first.name);
+    cr_assert_eq(course_check_end(&course, FORK, detail), COURSE_END_AHEAD);
+    expect_current(timeline_add(first, CONTINUED, FORK));
+}
+
 static struct place_line promotion_add(struct place_line parent, const char *instead_of)
 {
     now_ms += 10000;
