@@ -156,22 +156,11 @@ static struct list *after_first(struct loop_lane *lane)
     return at;
 }
 
-/* The newest handshake goes first. Clients wait for one for some seconds, and then begin a new one.
- * If so many come at once that the queue is longer than that, and they are served in order:
- *   1. whoever's turn it is has left, so the work is in vain
- *   2. all come again, so the queue stays as long, even if it was a moment's crowd that filled it.
- */
-static struct list *place_of(struct loop_jobs *j, struct loop_lane *lane, const struct io_job *job)
-{
-    bool passes = job->is_first || lane == &j->lanes[IO_LANE_GREET];
-    return passes ? after_first(lane) : &lane->queued;
-}
-
 static void job_queue(struct loop_jobs *j, struct loop_lane *lane, struct io_job *job)
 {
     j->unfinished++;
     pthread_mutex_lock(&j->lock);
-    list_push_back(place_of(j, lane, job), &job->link);
+    list_push_back(job->is_first ? after_first(lane) : &lane->queued, &job->link);
     pthread_cond_signal(&lane->wanted);
     pthread_mutex_unlock(&j->lock);
 }

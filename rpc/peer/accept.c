@@ -41,7 +41,8 @@ static bool is_member_host(const struct peer_net *net, struct in6_addr host)
 /* ---- pools ---- */
 
 /* If `max` connections of the pool are open, closes the oldest one of the host that has the most. A
- * member sends its Hello at once, so neither silent connections nor many quick ones displace it. */
+ * member sends its Hello at once, so neither silent connections nor many quick ones displace it.
+ * Among equal hosts, it takes the one whose handshakes have used the most CPU time. */
 static void pool_make_space(struct peer_net *net, enum peer_pool pool, uint32_t max)
 {
     struct peer_conn *open[PEER_HANDSHAKES_MAX];
@@ -56,11 +57,14 @@ static void pool_make_space(struct peer_net *net, enum peer_pool pool, uint32_t 
         return;
     struct peer_conn *oldest = NULL;
     uint32_t most = 0;
-    for (uint32_t i = 0; i + most < count; i++) {
+    unsigned highest = 0;
+    for (uint32_t i = 0; i + most <= count && i < count; i++) {
         uint32_t same = 0;
         for (uint32_t k = i; k < count; k++)
             same += is_same_host(open[i]->host, open[k]->host);
-        if (same > most) {
+        unsigned level = handshake_queue_level(&net->pool_time[pool].handshakes, open[i]->source);
+        if (same > most || (same == most && level > highest)) {
+            highest = level;
             most = same;
             oldest = open[i];
         }
@@ -83,18 +87,6 @@ static bool pool_admits(const struct peer_net *net, enum peer_pool pool, struct 
     return all < PEER_POOL_CONNS_MAX && of_host < PEER_POOL_CONNS_MAX / 2;
 }
 
-/* Peers' TLS handshakes overtake those of clients, or a crowd of clients could partition the
- * cluster. Limits on their number and on their CPU time (struct wire_priority) keep a flood at
- * this port from starving the clients in turn. */
-static bool pool_has_priority(struct peer_net *net, enum peer_pool pool)
-{
-    struct peer_priority *p = &net->priority[pool];
-    uint64_t second = io_now_ms(net->options.io) / 1000;
-    if (p->second != second)
-        *p = (struct peer_priority){ .second = second };
-    return p->handshakes++ < PEER_PRIORITY_HANDSHAKES_PER_S;
-}
-
 void peer_accept_on_up(struct peer_conn *c)
 {
     c->pool = PEER_POOL_NONE;
@@ -104,6 +96,107 @@ void peer_accept_on_up(struct peer_conn *c)
     }
     pool_make_space(c->net, PEER_POOL_READERS, PEER_READERS_MAX);
     c->pool = PEER_POOL_READERS;
+}
+
+/* ---- time for decryption ---- */
+
+static bool is_trusted(const struct peer_conn *c)
+{
+    return c->state == PEER_CONN_UP && c->pool == PEER_POOL_NONE;
+}
+
+static void decrypt_all(struct peer_conn *c)
+{
+    while (wire_has_ciphertext(&c->stream))
+        wire_decrypt(&c->stream);
+}
+
+static void defer(struct peer_conn *c)
+{
+    if (wire_has_ciphertext(&c->stream) && list_is_empty(&c->deferred_link))
+        list_push_back(&c->net->pool_time[c->pool].deferred, &c->deferred_link);
+}
+
+/* A token bucket: a piece costs four times as long as it took. The cap is for a paused machine. */
+static void decrypt_charged(struct peer_pool_time *t, struct peer_conn *c)
+{
+    enum { FACTOR = 4, SPENT_US_MAX = 10 * 1000 };
+    struct io *io = t->net->options.io;
+    uint64_t began_us = io->ops->now_us(io);
+    wire_decrypt(&c->stream);
+    uint64_t spent_us = io->ops->now_us(io) - began_us;
+    if (t->resume_us + FACTOR * PEER_DECRYPT_BURST_US < began_us)
+        t->resume_us = began_us - FACTOR * PEER_DECRYPT_BURST_US;
+    t->resume_us += FACTOR * (spent_us < SPENT_US_MAX ? spent_us : SPENT_US_MAX);
+}
+
+static void decrypt_deferred(struct peer_pool_time *t)
+{
+    struct io *io = t->net->options.io;
+    uint64_t now_us = io->ops->now_us(io);
+    while (!list_is_empty(&t->deferred) && t->resume_us <= now_us) {
+        struct peer_conn *c =
+            LIST_ENTRY(list_pop_front(&t->deferred), struct peer_conn, deferred_link);
+        if (wire_has_ciphertext(&c->stream))
+            decrypt_charged(t, c);
+        if (is_trusted(c))
+            decrypt_all(c);
+        defer(c);
+    }
+}
+
+/* A connection that has become a reader may have moved to the list of another pool. */
+static void timers_set(struct peer_net *net)
+{
+    struct io *io = net->options.io;
+    for (struct peer_pool_time *t = net->pool_time; t < net->pool_time + PEER_POOL_COUNT; t++) {
+        if (!list_is_empty(&t->deferred) && t->timer.heap_i == 0)
+            IGNORE(io_timer_set(io, &t->timer, io_now_ms(io) + 1), "the connections time out");
+    }
+}
+
+static void on_decrypt_timer(void *owner)
+{
+    struct peer_pool_time *t = owner;
+    struct peer_net *net = t->net;
+    peer_net_enter(net);
+    decrypt_deferred(t);
+    timers_set(net);
+    peer_net_leave(net);
+}
+
+void peer_accept_on_ciphertext(struct wire_stream *s)
+{
+    struct peer_conn *c = LIST_ENTRY(s, struct peer_conn, stream);
+    struct peer_net *net = c->net;
+    if (is_trusted(c)) {
+        decrypt_all(c);
+        return;
+    }
+    peer_net_enter(net);
+    defer(c);
+    decrypt_deferred(&net->pool_time[c->pool]);
+    timers_set(net);
+    peer_net_leave(net);
+}
+
+void peer_accept_init(struct peer_net *net)
+{
+    struct io *io = net->options.io;
+    for (struct peer_pool_time *t = net->pool_time; t < net->pool_time + PEER_POOL_COUNT; t++) {
+        t->net = net;
+        handshake_queue_init(&t->handshakes, io, net->by_id.seed);
+        list_init(&t->deferred);
+        timer_init(&t->timer, on_decrypt_timer, t);
+    }
+}
+
+void peer_accept_done(struct peer_net *net)
+{
+    for (struct peer_pool_time *t = net->pool_time; t < net->pool_time + PEER_POOL_COUNT; t++) {
+        io_timer_cancel(net->options.io, &t->timer);
+        handshake_queue_done(&t->handshakes);
+    }
 }
 
 /* ---- listeners ---- */
@@ -128,8 +221,8 @@ static bool accept_conn(struct peer_net *net, int fd, struct wire_filter *filter
     c->from = remote.addr;
     c->host = host;
     c->pool = pool;
-    if (pool_has_priority(net, pool))
-        wire_prioritize(&c->stream, &net->priority_time[pool]);
+    c->source = addr_source_of(&remote);
+    wire_schedule(&c->stream, &net->pool_time[pool].handshakes, c->source);
     return true;
 }
 

@@ -125,8 +125,8 @@ struct peer_conn *peer_conn_new(struct peer_net *net, int fd, struct wire_filter
     list_init(&c->bulk);
     list_init(&c->dirty);
     timer_init(&c->timer, conn_on_timer, c);
-    if (c->is_dialled)
-        wire_prioritize(&c->stream, NULL);
+    list_init(&c->deferred_link);
+    c->stream.on_ciphertext = peer_accept_on_ciphertext;
     if (!conn_timer_set(c, net->options.handshake_timeout_ms))
         goto fail;
     if (wire_recv(&c->stream, conn_on_recv, c) < 0) {
@@ -167,6 +167,7 @@ void peer_conn_close(struct peer_conn *c)
     c->state = PEER_CONN_CLOSED;
     io_timer_cancel(io, &c->timer);
     queue_clear(c);
+    list_remove(&c->deferred_link);
     wire_shutdown(&c->stream);
     if (c->receiving)
         wire_recv_cancel(&c->stream);

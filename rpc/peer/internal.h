@@ -27,9 +27,9 @@ enum {
     PEER_SEND_TICKS_MAX = 10,    /* ticks that one send may take */
     PEER_GATHER_BYTES = 1 << 17, /* small frames are sent together */
     PEER_LISTENERS_MAX = 16,
-    PEER_HANDSHAKES_MAX = 32, /* open connections in each of the two pools of handshakes */
-    PEER_POOL_CONNS_MAX = 96, /* the same, with those that are closed but not yet freed */
-    PEER_PRIORITY_HANDSHAKES_PER_S = 64, /* per pool: two connections of each member, twice */
+    PEER_HANDSHAKES_MAX = 32,     /* open connections in each of the two pools of handshakes */
+    PEER_POOL_CONNS_MAX = 96,     /* the same, with those that are closed but not yet freed */
+    PEER_DECRYPT_BURST_US = 1000, /* per pool; beyond it, decryption gets a quarter of the time */
     PEER_READERS_MAX = 16,
     PEER_FIRST_FRAME_BYTES_MAX = 16 << 10, /* the largest Hello has less than 6 KiB */
     PEER_CONNS_PER_MEMBER = 5,
@@ -52,15 +52,21 @@ enum peer_pool {
     PEER_POOL_COUNT,
 };
 
-struct peer_priority {
-    uint64_t second;
-    uint32_t handshakes; /* that began in this second */
+/* Divides CPU time among the connections of one pool, until they belong to a member. */
+struct peer_pool_time {
+    struct peer_net *net;
+    struct handshake_queue handshakes;
+    struct list deferred; /* connections with ciphertext, in round-robin order */
+    uint64_t resume_us;   /* none is decrypted before */
+    struct timer timer;
 };
 
 struct peer_member;
 
 struct peer_conn {
     struct peer_net *net;
+    struct list deferred_link; /* peer_pool_time.deferred */
+    struct addr_source source;
     struct list link;           /* net->conns */
     struct peer_member *member; /* NULL: not introduced yet, or closed */
     struct io_addr from;        /* of an accepted connection: the other end */
@@ -194,8 +200,7 @@ struct peer_net {
     struct list members;
     struct list removed;
     struct list conns;
-    struct peer_priority priority[PEER_POOL_COUNT];
-    struct wire_priority priority_time[PEER_POOL_COUNT];
+    struct peer_pool_time pool_time[PEER_POOL_COUNT];
     struct list dirty;
     bool timer_refused; /* a link waits without a timer: the flush tries again */
     struct arena arena; /* for the message that is being handled */
@@ -291,6 +296,9 @@ void peer_link_on_lost(struct peer_member *m, bool was_up);
 
 /* The accepted connection has become a member's or a reader's. */
 void peer_accept_on_up(struct peer_conn *c);
+void peer_accept_init(struct peer_net *net);
+void peer_accept_done(struct peer_net *net);
+void peer_accept_on_ciphertext(struct wire_stream *s);
 void peer_accept_stop(struct peer_net *net);
 bool peer_accept_is_idle(const struct peer_net *net);
 

@@ -95,6 +95,7 @@ enum peer_err peer_net_open(struct peer_net **ret_net, const struct peer_options
     list_init(&net->members);
     list_init(&net->removed);
     list_init(&net->conns);
+    peer_accept_init(net);
     list_init(&net->dirty);
     /* Room for an unpacked head, and for an array of the smallest entries that a frame can hold. */
     _Static_assert(sizeof(struct raft_entry) <= 2 * ENTRY_HEADER_BYTES_MIN, "of each");
@@ -113,6 +114,7 @@ static void net_free(struct peer_net *net)
         io->ops->close(io, net->listeners[i].fd);
     map_done(&net->by_id);
     arena_done(&net->arena);
+    peer_accept_done(net);
     free(net);
     fn(owner);
 }

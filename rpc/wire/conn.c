@@ -138,9 +138,10 @@ static void conn_bury(struct conn *c)
     conn_backlog_free(c);
     budget_adjust(conn_account(c), BUDGET_RESPONSE_BYTES, &c->out_charged_bytes, 0);
     budget_adjust(conn_account(c), BUDGET_HANDSHAKES, &c->handshake_charged, 0);
+    budget_adjust(conn_account(c), BUDGET_BACKLOG_BYTES, &c->ciphertext_charged_bytes, 0);
     budget_close(conn_account(c));
     io_timer_cancel(io, &c->timer);
-    wire_shutdown(&c->stream);
+    wire_shutdown(&c->stream); /* frees the handshake and the ciphertext */
     if (c->reading)
         wire_recv_cancel(&c->stream);
     if (c->sending)
@@ -263,8 +264,10 @@ static bool evict_one(struct conn_set *set)
     if (set->budget.pools[BUDGET_POOL_ANONYMOUS].used[BUDGET_CONNECTIONS] == 0)
         return false;
     for (enum budget_resource r = 0; r <= BUDGET_RESPONSE_BYTES; r++) {
-        if (is_anonymous_excess(set, r)) {
-            struct budget_account *victim = budget_victim(&set->budget, r);
+        /* There is no victim if the excess belongs to work that has outlived its connection. */
+        struct budget_account *victim =
+            is_anonymous_excess(set, r) ? budget_victim(&set->budget, r) : NULL;
+        if (victim) {
             conn_fail(LIST_ENTRY(victim, struct conn, usage.account), CONN_END_EVICTED);
             return true;
         }
@@ -401,7 +404,9 @@ void conn_set_init(struct conn_set *set, const struct conn_options *options)
     list_init(&set->held);
     list_init(&set->resting);
     timer_init(&set->backlog_timer, conn_set_on_backlog_timer, set);
-    budget_init(&set->budget, hash_seed_random(options->io));
+    struct hash_seed seed = hash_seed_random(options->io);
+    handshake_queue_init(&set->handshakes, options->io, seed);
+    budget_init(&set->budget, seed);
     budget_set_limit(&set->budget, BUDGET_HANDSHAKES,
                      (struct budget_limit){ .anonymous_max = 2 * CONN_HANDSHAKES_MAX });
     budget_set_limit(
@@ -417,6 +422,7 @@ void conn_set_done(struct conn_set *set)
 {
     ASSERT(set->count == 0);
     io_timer_cancel(set->options.io, &set->backlog_timer);
+    handshake_queue_done(&set->handshakes);
     budget_done(&set->budget);
     while (set->spare) {
         struct conn_spare *next = set->spare->next;
@@ -426,14 +432,19 @@ void conn_set_done(struct conn_set *set)
     set->spare_count = 0;
 }
 
-/* No bytes reach the backlog before the handshake is done, so the two share one charge. */
-static void on_handshake(struct wire_stream *s, bool has_begun, size_t held_bytes)
+/* An anonymous connection is not refused: evict_one finds the one that is to blame. */
+static void on_memory(struct wire_stream *s, bool in_handshake, size_t held_bytes)
 {
     struct conn *c = LIST_ENTRY(s, struct conn, stream);
     if (c->ending)
         return;
-    budget_adjust(conn_account(c), BUDGET_HANDSHAKES, &c->handshake_charged, has_begun);
-    budget_adjust(conn_account(c), BUDGET_BACKLOG_BYTES, &c->backlog_charged_bytes, held_bytes);
+    struct budget_account *a = conn_account(c);
+    uint64_t charge = conn_chargeable_bytes(c, held_bytes);
+    budget_adjust(a, BUDGET_HANDSHAKES, &c->handshake_charged, in_handshake);
+    if (budget_is_anonymous(a))
+        budget_adjust(a, BUDGET_BACKLOG_BYTES, &c->ciphertext_charged_bytes, charge);
+    else if (!budget_resize(a, BUDGET_BACKLOG_BYTES, &c->ciphertext_charged_bytes, charge))
+        conn_fail(c, CONN_END_EVICTED);
 }
 
 /* Probes on the metrics port do not share a principal with the clients at the same address. */
@@ -495,7 +506,9 @@ static struct conn *conn_new(struct conn_set *set, int fd, struct wire_filter *f
         free(c);
         return NULL;
     }
-    c->stream.on_handshake = on_handshake;
+    wire_schedule(&c->stream, &set->handshakes, source);
+    c->stream.on_memory = on_memory;
+    c->stream.on_ciphertext = conn_on_ciphertext;
     c->stream.on_read_time = conn_on_read_time;
     c->backlog = buffer_growable(BUFFER_UNCAPPED); /* backlog_add charges it to the budget */
     c->set = set;

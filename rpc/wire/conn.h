@@ -9,6 +9,9 @@
  * input overruns its time by at most one handler, and the loop soon gets to peers and to other
  * clients (I10).
  *
+ * TLS input waits as ciphertext, and is decrypted under the same rule, a piece at a time and only
+ * when all earlier plaintext is processed. So it does not matter what the records contain.
+ *
  * A connection is anonymous until its session identifies it. When anonymous connections hold more
  * than half of one of their limits, or fill the set, conn_set_flush closes the heaviest ones.
  *
@@ -121,6 +124,7 @@ struct conn_clock {
 struct conn_set {
     struct conn_options options;
     struct budget budget; /* the owner sets the limits of what its sessions charge */
+    struct handshake_queue handshakes;
     struct conn_clock clocks[BUDGET_POOL_COUNT];
     uint64_t yield_us;    /* when the time for the current piece of input ends */
     uint64_t cpu_us;      /* a recent reading of the loop's CPU time */
@@ -163,6 +167,8 @@ struct conn {
     uint8_t first[CONN_FIRST_BYTES_MAX];
     uint64_t address; /* the client's source address, as a principal's ID */
     uint64_t handshake_charged;
+    uint64_t ciphertext_charged_bytes;
+    uint64_t decrypt_us; /* in total */
     uint64_t processed_bytes;
     struct buffer backlog;
     size_t backlog_done_bytes;

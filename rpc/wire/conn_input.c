@@ -59,13 +59,15 @@ void conn_backlog_free(struct conn *c)
     budget_adjust(conn_account(c), BUDGET_BACKLOG_BYTES, &c->backlog_charged_bytes, 0);
 }
 
-/* Input is decrypted as it arrives, and a full backlog could take 16,384 records. So an anonymous
- * TLS connection stops receiving as soon as it has to wait. */
+static bool has_backlog(const struct conn *c)
+{
+    return c->backlog.size > 0 || wire_has_ciphertext(&c->stream);
+}
+
+/* A stream with a filter pauses when its own backlog, of ciphertext, is full. */
 static bool shall_read(const struct conn *c)
 {
-    bool is_strict = c->backlog.size > 0 && budget_is_anonymous(&c->usage.account) &&
-                     wire_is_encrypted(&c->stream);
-    return !c->paused && !is_strict && c->backlog.size < CONN_BACKLOG_BYTES &&
+    return !c->paused && (c->stream.filtered || c->backlog.size < CONN_BACKLOG_BYTES) &&
            list_is_empty(&c->hold_link);
 }
 
@@ -208,6 +210,7 @@ static void time_charge(struct conn *c, enum budget_pool_id pool, uint64_t spent
 void conn_on_read_time(struct wire_stream *s, uint64_t spent_us)
 {
     struct conn *c = LIST_ENTRY(s, struct conn, stream);
+    c->decrypt_us += spent_us;
     if (!c->ending)
         time_charge(c, pool_of(c), spent_us);
 }
@@ -244,9 +247,9 @@ static size_t process_piece(struct conn *c, struct slice bytes, uint64_t until_u
  * is, and must not wait behind thousands of busy connections from the same address. */
 static void backlog_enqueue(struct conn *c)
 {
-    if (c->backlog.size == 0 || !takes_input(c))
+    if (!has_backlog(c) || !takes_input(c))
         return;
-    bool is_new = c->processed_bytes < CONN_PIECE_BYTES;
+    bool is_new = c->processed_bytes < CONN_PIECE_BYTES && c->decrypt_us < CONN_ANONYMOUS_US;
     budget_enqueue(conn_account(c), BUDGET_QUEUE_INPUT, is_new ? BUDGET_FRONT : BUDGET_BACK);
 }
 
@@ -266,6 +269,13 @@ static void backlog_wake(struct conn_set *set)
            "the next flush tries again");
 }
 
+static void backlog_schedule(struct conn *c)
+{
+    backlog_enqueue(c);
+    if (c->set->backlog_timer.heap_i == 0 || pool_of(c) == BUDGET_POOL_AUTHENTICATED)
+        backlog_wake(c->set);
+}
+
 /* Receiving pauses at CONN_BACKLOG_BYTES, but what the kernel has already delivered still arrives.
  */
 static void backlog_add(struct conn *c, struct slice bytes)
@@ -280,9 +290,21 @@ static void backlog_add(struct conn *c, struct slice bytes)
     }
     if (!shall_read(c))
         read_stop(c);
-    backlog_enqueue(c);
-    if (c->set->backlog_timer.heap_i == 0 || pool_of(c) == BUDGET_POOL_AUTHENTICATED)
-        backlog_wake(c->set);
+    backlog_schedule(c);
+}
+
+/* Decrypts up to one record of the largest size. Returns whether plaintext is left, and time. */
+static bool backlog_decrypt(struct conn *c, uint64_t until_us)
+{
+    enum { RECORD_PIECES = 16 * 1024 / WIRE_DECRYPT_BYTES + 1 };
+    enum budget_pool_id pool = pool_of(c);
+    for (int i = 0; i < RECORD_PIECES && c->backlog.size == 0 && has_backlog(c); i++) {
+        wire_decrypt(&c->stream);
+        if (!takes_input(c) || pool_of(c) != pool || !has_time(c->set, pool, until_us) ||
+            is_resting(c))
+            return false;
+    }
+    return c->backlog.size > 0;
 }
 
 static void backlog_process_piece(struct conn *c, uint64_t until_us)
@@ -296,15 +318,17 @@ static void backlog_process_piece(struct conn *c, uint64_t until_us)
             c->set->resting_until_ms = account->principal->resume_ms;
         return;
     }
-    c->backlog_done_bytes += process_piece(c, backlog_of(c), until_us);
+    if (backlog_decrypt(c, until_us))
+        c->backlog_done_bytes += process_piece(c, backlog_of(c), until_us);
     if (c->ending)
         return;
-    if (backlog_of(c).size > 0) {
+    if (backlog_of(c).size == 0)
+        conn_backlog_free(c);
+    if (has_backlog(c)) {
         backlog_enqueue(c);
         return;
     }
     budget_dequeue(conn_account(c), BUDGET_QUEUE_INPUT);
-    conn_backlog_free(c);
     read_go_on(c);
 }
 
@@ -339,6 +363,20 @@ static bool may_process_now(const struct conn *c)
     enum budget_pool_id pool = pool_of(c);
     return c->backlog.size == 0 && has_time(c->set, pool, quantum_us(pool)) && !is_resting(c) &&
            !budget_principal_is_queued(&c->usage.account, BUDGET_QUEUE_INPUT);
+}
+
+void conn_on_ciphertext(struct wire_stream *s)
+{
+    struct conn *c = LIST_ENTRY(s, struct conn, stream);
+    if (c->ending)
+        return;
+    while (wire_has_ciphertext(s) && takes_input(c) && may_process_now(c))
+        wire_decrypt(s);
+    if (!wire_has_ciphertext(s) || !takes_input(c))
+        return;
+    c->set->options.counters->deferred +=
+        list_is_empty(&conn_account(c)->queue_links[BUDGET_QUEUE_INPUT]);
+    backlog_schedule(c);
 }
 
 static void conn_on_bytes(struct conn *c, struct slice bytes)

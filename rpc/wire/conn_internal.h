@@ -23,6 +23,7 @@ void conn_resume(struct conn *c);
 /* Undoes conn_hold. */
 void conn_release(struct conn *c);
 
+void conn_on_ciphertext(struct wire_stream *s);
 void conn_on_read_time(struct wire_stream *s, uint64_t spent_us);
 void conn_backlog_free(struct conn *c);
 void conn_set_on_backlog_timer(void *owner);

@@ -12,26 +12,36 @@
 struct wire_filtered {
     struct wire_stream *stream;
     struct wire_filter *filter;
-    void *state;
+    void *state;    /* NULL: the handshake was given up */
     bool begins;    /* starts the greeting, as the dialling side does */
     bool has_begun; /* a step of the greeting has run */
     bool has_greeted;
     bool has_ended; /* the other side will send no more */
     int32_t failed; /* -errno once the stream can no longer be used */
 
-    struct io_job job; /* runs the greeting */
-    bool has_priority;
-    struct wire_priority *priority_budget; /* NULL: no limit */
+    struct handshake_queue *queue; /* NULL: steps start at once */
+    struct addr_source from;
+    struct handshake_step step;
+    struct io_job job;
+    bool is_queued;          /* the step waits in the queue */
+    bool has_job;            /* the job owns `state` and the next four fields */
+    struct buffer job_input; /* consumed up to job_done_bytes */
+    size_t job_done_bytes;
     uint64_t job_cpu_us;
-    bool is_greeting;
-    atomic_bool is_given_up; /* shut down: nobody needs the greeting any more */
     enum wire_greeting greeting;
-    struct buffer held; /* received during the greeting */
+    atomic_bool is_given_up; /* shut down: nobody needs the input any more */
+
+    struct buffer held; /* ciphertext, consumed up to held_done_bytes */
+    size_t held_done_bytes;
+    struct slice fresh; /* during `offer`: ciphertext that is still in the receive buffer */
+    bool has_leftover;  /* the filter may have input that came with the end of the greeting */
+    bool is_offering;
 
     io_recv_fn *recv_fn; /* the owner's; NULL: the owner does not receive */
     void *recv_owner;
     bool is_receiving;  /* a receive on the socket is in flight */
-    bool is_held_back;  /* do not receive until the greeting is over */
+    bool is_cancelled;  /* that receive */
+    bool is_held_back;  /* do not receive until `held` is consumed */
     int32_t recv_ended; /* how the socket's last receive ended */
 
     io_done_fn *send_fn; /* the owner's; NULL: the owner does not send */
@@ -42,13 +52,47 @@ struct wire_filtered {
     struct buffer out;
 };
 
+/* ---- held ciphertext ---- */
+
+static struct slice piece_of(const struct buffer *b, size_t done_bytes)
+{
+    size_t left = b->size - done_bytes;
+    if (left == 0)
+        return slice_of(NULL, 0);
+    return slice_of(b->data + done_bytes, left < WIRE_DECRYPT_BYTES ? left : WIRE_DECRYPT_BYTES);
+}
+
+static bool has_ciphertext(const struct wire_filtered *f)
+{
+    return f->has_greeted && (f->held.size > 0 || f->fresh.size > 0 || f->has_leftover);
+}
+
+static void report_memory(struct wire_filtered *f)
+{
+    if (f->stream->on_memory)
+        f->stream->on_memory(f->stream, f->has_begun && !f->has_greeted,
+                             f->held.capacity + f->job_input.capacity);
+}
+
+static void input_drop(struct wire_filtered *f)
+{
+    bool had_buffer = f->held.capacity > 0;
+    buffer_done(&f->held);
+    f->held_done_bytes = 0;
+    f->fresh.size = 0;
+    f->has_leftover = false;
+    if (had_buffer)
+        report_memory(f);
+}
+
 /* ---- ends ---- */
 
 static void receive_no_more(struct wire_filtered *f)
 {
     f->is_held_back = false;
-    if (f->is_receiving)
+    if (f->is_receiving && !f->is_cancelled)
         io_cancel(f->stream->io, f->stream->recv_ref);
+    f->is_cancelled = true;
 }
 
 /* Bytes that the filter still has to send, perhaps with the reason, are sent all the same. */
@@ -71,8 +115,10 @@ static int32_t recv_result(const struct wire_filtered *f)
  * the owner cannot free it. */
 static void settle(struct wire_filtered *f)
 {
-    if (f->is_greeting)
+    if (f->is_queued || f->has_job || f->is_offering)
         return;
+    if (f->failed != 0 || f->has_ended || (!f->is_receiving && f->recv_ended != -ECANCELED))
+        input_drop(f);
     bool is_sent = f->failed == 0 && f->has_greeted && f->plain_done_bytes == f->plain.size &&
                    f->out.size == 0;
     bool is_over = !f->is_receiving && (f->failed != 0 || !f->has_greeted);
@@ -82,10 +128,11 @@ static void settle(struct wire_filtered *f)
         f->send_fn = NULL;
         int32_t error = f->failed != 0 ? f->failed : -ECANCELED;
         fn(f->send_owner, is_sent ? (int32_t)f->plain.size : error);
-        if (was_last)
+        if (was_last || f->has_job) /* the owner has shut the stream down */
             return;
     }
-    if (f->recv_fn && !f->is_receiving && !f->is_held_back && (f->send_fn || !f->is_sending)) {
+    if (f->recv_fn && !f->is_receiving && !f->is_held_back && !has_ciphertext(f) &&
+        (f->send_fn || !f->is_sending)) {
         io_recv_fn *fn = f->recv_fn;
         f->recv_fn = NULL;
         fn(f->recv_owner, (struct slice){ 0 }, recv_result(f));
@@ -115,7 +162,7 @@ static bool out_load(struct wire_filtered *f)
 static void send_more(struct wire_filtered *f)
 {
     struct wire_stream *s = f->stream;
-    if (f->is_sending || f->is_greeting)
+    if (f->is_sending || f->has_job || !f->state)
         return;
     if (!out_load(f)) {
         fail(f, -EPROTO);
@@ -171,40 +218,69 @@ static void deliver(struct wire_filtered *f)
     }
 }
 
-static void hold_back(struct wire_filtered *f)
+/* What the kernel has already delivered still arrives after the pause. */
+static void hold(struct wire_filtered *f, struct slice bytes)
 {
-    if (f->is_receiving && !f->is_held_back)
-        io_cancel(f->stream->io, f->stream->recv_ref);
-    f->is_held_back = true;
+    if (!buffer_add(&f->held, bytes)) {
+        fail(f, -ENOMEM);
+    } else if (f->held.size >= WIRE_HELD_BYTES && f->is_receiving && !f->is_cancelled) {
+        receive_no_more(f);
+        f->is_held_back = true;
+    }
+    report_memory(f);
 }
 
-static void report_handshake(struct wire_filtered *f)
+static void decrypt_piece(struct wire_filtered *f)
 {
-    if (f->stream->on_handshake)
-        f->stream->on_handshake(f->stream, f->has_begun && !f->has_greeted, f->held.capacity);
+    struct slice piece = piece_of(&f->held, f->held_done_bytes);
+    if (piece.size > 0) {
+        f->held_done_bytes += piece.size;
+    } else if (f->fresh.size > 0) {
+        piece = f->fresh;
+        piece.size = piece.size < WIRE_DECRYPT_BYTES ? piece.size : WIRE_DECRYPT_BYTES;
+        f->fresh = slice_of(f->fresh.data + piece.size, f->fresh.size - piece.size);
+    }
+    f->has_leftover = false;
+    if (piece.size > 0 && !f->filter->ops->take(f->state, piece))
+        fail(f, -EPROTO);
+    if (f->held.size > 0 && f->held_done_bytes == f->held.size)
+        input_drop(f);
+    if (f->failed == 0)
+        deliver(f);
+    if (f->failed != 0 || f->has_ended)
+        input_drop(f);
+    send_more(f);
+}
+
+/* Bytes that the owner decrypts at once are not copied. */
+static void offer(struct wire_filtered *f, struct slice bytes)
+{
+    if (f->held.size > 0 && bytes.size > 0)
+        hold(f, bytes);
+    else
+        f->fresh = bytes;
+    f->is_offering = true;
+    if (f->stream->on_ciphertext)
+        f->stream->on_ciphertext(f->stream);
+    while (!f->stream->on_ciphertext && has_ciphertext(f))
+        decrypt_piece(f);
+    f->is_offering = false;
+    if (f->fresh.size > 0)
+        hold(f, f->fresh);
+    f->fresh.size = 0;
 }
 
 static void take(struct wire_filtered *f, struct slice bytes)
 {
     if (f->failed != 0 || f->has_ended || atomic_load(&f->is_given_up))
         return;
-    if (f->is_greeting) {
-        if (!buffer_add(&f->held, bytes))
-            fail(f, -ENOMEM);
-        else if (f->held.size >= WIRE_HELD_BYTES)
-            hold_back(f);
-        report_handshake(f);
+    if (f->has_greeted) {
+        offer(f, bytes);
         return;
     }
-    if (!f->filter->ops->take(f->state, bytes)) {
-        fail(f, -EPROTO);
-        return;
-    }
-    if (f->has_greeted)
-        deliver(f);
-    else
+    hold(f, bytes);
+    if (!f->is_queued && !f->has_job && f->failed == 0)
         greet_begin(f);
-    send_more(f);
 }
 
 static void on_raw_recv(void *owner, struct slice bytes, int32_t result);
@@ -214,16 +290,20 @@ static int raw_recv(struct wire_filtered *f)
     struct wire_stream *s = f->stream;
     int err = s->io->ops->recv(s->io, s->fd, on_raw_recv, f, &s->recv_ref);
     f->is_receiving = err == 0;
+    f->is_cancelled = false;
     return err;
 }
 
-/* Resumes a paused receive once both the greeting and the old receive are over. */
+/* Resumes a paused receive once the old one is over and the ciphertext is consumed. */
 static void receive_again(struct wire_filtered *f)
 {
-    if (!f->is_held_back || f->is_receiving || f->is_greeting)
+    if (!f->is_held_back || f->is_receiving)
+        return;
+    bool was_paused = f->recv_ended == -ECANCELED;
+    if (was_paused && (f->held.size > 0 || f->has_job))
         return;
     f->is_held_back = false;
-    if (f->recv_ended == -ECANCELED)
+    if (was_paused)
         f->recv_ended = raw_recv(f);
 }
 
@@ -242,32 +322,23 @@ static void on_raw_recv(void *owner, struct slice bytes, int32_t result)
 
 /* ---- greeting ---- */
 
-enum { US_PER_S = 1000 * 1000 };
-
-static bool priority_is_left(const struct wire_filtered *f)
-{
-    const struct wire_priority *p = f->priority_budget;
-    return f->has_priority && (!p || p->full_at_us < io_now_ms(f->stream->io) * 1000 + US_PER_S);
-}
-
-static void priority_charge(struct wire_filtered *f)
-{
-    struct wire_priority *p = f->priority_budget;
-    if (!p || !f->job.is_first)
-        return;
-    uint64_t now_us = io_now_ms(f->stream->io) * 1000;
-    p->full_at_us = (p->full_at_us > now_us ? p->full_at_us : now_us) +
-                    f->job_cpu_us * US_PER_S / WIRE_PRIORITY_US_PER_S;
-}
-
+/* The input goes in pieces, so that what follows the greeting stays outside the filter. */
 static void greet_run(struct io_job *job)
 {
     struct wire_filtered *f = LIST_ENTRY(job, struct wire_filtered, job);
+    const struct wire_filter_ops *ops = f->filter->ops;
     struct io *io = f->stream->io;
-    uint64_t began_us = f->priority_budget ? io->ops->cpu_us(io) : 0;
-    f->greeting =
-        atomic_load(&f->is_given_up) ? WIRE_GREETING_GOES_ON : f->filter->ops->greet(f->state);
-    f->job_cpu_us = f->priority_budget ? io->ops->cpu_us(io) - began_us : 0;
+    uint64_t began_us = f->queue ? io->ops->cpu_us(io) : 0;
+    f->greeting = WIRE_GREETING_GOES_ON;
+    while (f->greeting == WIRE_GREETING_GOES_ON && !atomic_load(&f->is_given_up)) {
+        struct slice piece = piece_of(&f->job_input, f->job_done_bytes);
+        f->job_done_bytes += piece.size;
+        bool is_taken = piece.size == 0 || ops->take(f->state, piece);
+        f->greeting = is_taken ? ops->greet(f->state) : WIRE_GREETING_FAILED;
+        if (f->job_done_bytes == f->job_input.size)
+            break;
+    }
+    f->job_cpu_us = f->queue ? io->ops->cpu_us(io) - began_us : 0;
 }
 
 static void on_revoked(void *owner)
@@ -275,40 +346,90 @@ static void on_revoked(void *owner)
     fail(owner, -EPROTO);
 }
 
+/* Puts what the step has left of its input back in front of what has arrived since. */
+static void job_input_return(struct wire_filtered *f)
+{
+    if (f->job_done_bytes < f->job_input.size && !atomic_load(&f->is_given_up)) {
+        if (f->held.size > 0 && !buffer_add(&f->job_input, buffer_slice(&f->held)))
+            fail(f, -ENOMEM);
+        buffer_done(&f->held);
+        f->held = f->job_input;
+        f->held_done_bytes = f->job_done_bytes;
+        f->job_input = buffer_growable(BUFFER_UNCAPPED);
+    }
+    buffer_done(&f->job_input);
+}
+
 static void greet_done(struct io_job *job)
 {
     struct wire_filtered *f = LIST_ENTRY(job, struct wire_filtered, job);
     const struct wire_filter_ops *ops = f->filter->ops;
-    priority_charge(f);
-    f->is_greeting = false;
+    f->has_job = false;
     f->has_begun = true;
     f->has_greeted = f->greeting == WIRE_GREETING_DONE;
-    struct buffer held = f->held;
-    f->held = buffer_growable(BUFFER_UNCAPPED);
-    report_handshake(f);
+    if (f->queue)
+        handshake_queue_finish(f->queue, &f->step, f->job_cpu_us, f->has_greeted);
+    job_input_return(f);
+    report_memory(f);
     if (f->greeting != WIRE_GREETING_GOES_ON)
         ops->greeted(f->state, f->has_greeted);
     if (f->greeting == WIRE_GREETING_FAILED ||
         (f->has_greeted && ops->watch && !ops->watch(f->state, on_revoked, f)))
         fail(f, -EPROTO);
-    else if (f->has_greeted)
-        deliver(f); /* bytes that came with the last part of the greeting */
     send_more(f);
-    if (held.size > 0)
-        take(f, buffer_slice(&held));
-    buffer_done(&held);
+    bool is_wanted = f->failed == 0 && !atomic_load(&f->is_given_up);
+    f->has_leftover = is_wanted && f->has_greeted;
+    if (f->has_leftover)
+        offer(f, slice_of(NULL, 0));
+    else if (is_wanted && f->held.size > 0)
+        greet_begin(f);
     receive_again(f);
     settle(f);
 }
 
-static void greet_begin(struct wire_filtered *f)
+static void job_start(struct wire_filtered *f, void (*run)(struct io_job *job),
+                      void (*done)(struct io_job *job))
 {
-    f->is_greeting = true;
-    f->job = (struct io_job){
-        .run = greet_run, .done = greet_done, .lane = IO_LANE_GREET, .is_first = priority_is_left(f)
-    };
+    f->has_job = true;
+    f->job = (struct io_job){ .run = run, .done = done, .lane = IO_LANE_GREET };
     list_init(&f->job.link);
     io_offload(f->stream->io, &f->job);
+}
+
+static void greet_start(struct handshake_step *step)
+{
+    struct wire_filtered *f = LIST_ENTRY(step, struct wire_filtered, step);
+    f->is_queued = false;
+    f->job_input = f->held;
+    f->job_done_bytes = 0;
+    f->held = buffer_growable(BUFFER_UNCAPPED);
+    job_start(f, greet_run, greet_done);
+}
+
+static void greet_begin(struct wire_filtered *f)
+{
+    enum handshake_stage stage = f->has_begun ? HANDSHAKE_BEGUN : HANDSHAKE_NEW;
+    f->step.start = greet_start;
+    f->is_queued = true;
+    if (!f->queue) {
+        greet_start(&f->step);
+    } else if (!handshake_queue_add(f->queue, &f->step, f->from, stage)) {
+        f->is_queued = false;
+        fail(f, -ENOMEM);
+    }
+}
+
+/* An empty job completes a receive for which no operation on the socket is in flight. */
+static void wake_run(struct io_job *job)
+{
+    (void)job;
+}
+
+static void wake_done(struct io_job *job)
+{
+    struct wire_filtered *f = LIST_ENTRY(job, struct wire_filtered, job);
+    f->has_job = false;
+    settle(f);
 }
 
 /* ---- the owner's side ---- */
@@ -335,12 +456,28 @@ bool wire_open(struct wire_stream *s, struct io *io, int fd, struct wire_filter 
     return true;
 }
 
-void wire_prioritize(struct wire_stream *s, struct wire_priority *budget)
+void wire_schedule(struct wire_stream *s, struct handshake_queue *queue, struct addr_source from)
 {
     if (!s->filtered)
         return;
-    s->filtered->has_priority = true;
-    s->filtered->priority_budget = budget;
+    s->filtered->queue = queue;
+    s->filtered->from = from;
+}
+
+bool wire_has_ciphertext(const struct wire_stream *s)
+{
+    return s->filtered && has_ciphertext(s->filtered);
+}
+
+void wire_decrypt(struct wire_stream *s)
+{
+    struct wire_filtered *f = s->filtered;
+    ASSERT(has_ciphertext(f));
+    decrypt_piece(f);
+    if (f->is_offering)
+        return;
+    receive_again(f);
+    settle(f);
 }
 
 int wire_recv(struct wire_stream *s, io_recv_fn *fn, void *owner)
@@ -406,19 +543,32 @@ void wire_end(struct wire_stream *s)
 
 void wire_shutdown(struct wire_stream *s)
 {
-    if (s->filtered) {
-        atomic_store(&s->filtered->is_given_up, true);
-        buffer_done(&s->filtered->held); /* its job may wait in the queue for long */
-    }
+    struct wire_filtered *f = s->filtered;
     s->io->ops->shutdown(s->io, s->fd);
+    if (!f || atomic_exchange(&f->is_given_up, true))
+        return;
+    f->is_held_back = false;
+    input_drop(f);
+    if (f->has_job)
+        return;
+    if (f->is_queued)
+        handshake_queue_withdraw(f->queue, &f->step);
+    f->is_queued = false;
+    if (!f->has_greeted) {
+        f->filter->ops->close(f->state);
+        f->state = NULL;
+    }
+    if (f->recv_fn && !f->is_receiving)
+        job_start(f, wake_run, wake_done);
 }
 
 void wire_close(struct wire_stream *s)
 {
     struct wire_filtered *f = s->filtered;
     if (f) {
-        ASSERT(!f->is_receiving && !f->is_sending && !f->is_greeting);
-        f->filter->ops->close(f->state);
+        ASSERT(!f->is_receiving && !f->is_sending && !f->is_queued && !f->has_job);
+        if (f->state)
+            f->filter->ops->close(f->state);
         buffer_done(&f->held);
         buffer_done(&f->out);
         free(f);
@@ -442,5 +592,5 @@ const char *wire_user(const struct wire_stream *s)
 bool wire_proves_host(const struct wire_stream *s, const char *host)
 {
     const struct wire_filtered *f = s->filtered;
-    return !f || f->filter->ops->proves_host(f->state, host);
+    return !f || (f->state && f->filter->ops->proves_host(f->state, host));
 }

@@ -7,8 +7,8 @@
  * Owner:    the struct that embeds it; it takes over the descriptor. wire_close comes after both
  *           operations have completed.
  * Thread:   the loop's. Greetings (handshakes) run as jobs.
- * Bounds:   with a filter: WIRE_PIECE_BYTES being sent, and about WIRE_HELD_BYTES received during a
- *           greeting; more bytes wait in the kernel. Idle streams hold no buffer.
+ * Bounds:   with a filter: WIRE_PIECE_BYTES being sent. Receiving pauses while WIRE_HELD_BYTES of
+ *           ciphertext wait for the handshake or for wire_decrypt. Idle streams hold no buffer.
  * Errors:   a failed greeting, invalid bytes and revoked credentials end both operations with
  * -EPROTO. */
 #ifndef RPC_WIRE_STREAM_H
@@ -16,17 +16,12 @@
 
 #include "base/io.h"
 #include "rpc/wire/filter.h"
+#include "rpc/wire/handshake_queue.h"
 
 enum {
     WIRE_PIECE_BYTES = 128 * 1024,
-    WIRE_HELD_BYTES = 64 * 1024,
-    WIRE_PRIORITY_US_PER_S = 200 * 1000,
-};
-
-/* The CPU time for which the handshakes of a group of streams may overtake others: a token bucket
- * that gains WIRE_PRIORITY_US_PER_S each second and holds as much. All zeros: full. */
-struct wire_priority {
-    uint64_t full_at_us;
+    WIRE_HELD_BYTES = 16 * 1024,
+    WIRE_DECRYPT_BYTES = 2048, /* the most ciphertext that the filter gets at a time */
 };
 
 struct wire_filtered;
@@ -37,9 +32,13 @@ struct wire_stream {
     struct io_ref recv_ref;
     struct io_ref send_ref;
     struct wire_filtered *filtered; /* NULL: bytes pass unchanged */
-    /* Lets the owner account for the memory of a handshake; may be set after wire_open.
-     * has_begun: the filter has state for an unfinished handshake. held_bytes: buffered input. */
-    void (*on_handshake)(struct wire_stream *s, bool has_begun, size_t held_bytes);
+    /* The hooks are optional, and may be set after wire_open.
+     * Lets the owner account for memory. in_handshake: the filter has state for an unfinished
+     * handshake. held_bytes: buffered ciphertext. */
+    void (*on_memory)(struct wire_stream *s, bool in_handshake, size_t held_bytes);
+    /* Ciphertext has arrived. The owner calls wire_decrypt, now or when it has time. Without this
+     * hook, all of it is decrypted at once. */
+    void (*on_ciphertext)(struct wire_stream *s);
     /* Lets the owner account for the time that the filter takes on the loop to read input. */
     void (*on_read_time)(struct wire_stream *s, uint64_t spent_us);
 };
@@ -49,9 +48,15 @@ struct wire_stream {
 bool wire_open(struct wire_stream *s, struct io *io, int fd, struct wire_filter *filter,
                enum wire_side side, const char *host) __attribute__((warn_unused_result));
 
-/* From now on, this stream's handshake jobs overtake those of other streams while `budget` lasts.
- * It must outlive the stream; NULL: no limit. */
-void wire_prioritize(struct wire_stream *s, struct wire_priority *budget);
+/* From now on, the steps of the handshake wait in `queue`, which must outlive the stream. */
+void wire_schedule(struct wire_stream *s, struct handshake_queue *queue, struct addr_source from);
+
+/* Whether wire_decrypt has work. A cancelled receive completes only when it has none, whereas the
+ * end of the stream, an error and wire_shutdown discard the ciphertext. */
+bool wire_has_ciphertext(const struct wire_stream *s);
+
+/* Decrypts one piece, and passes its plaintext, if any, to the receive. That may then complete. */
+void wire_decrypt(struct wire_stream *s);
 
 int wire_recv(struct wire_stream *s, io_recv_fn *fn, void *owner);
 int wire_send(struct wire_stream *s, struct slice bytes, io_done_fn *fn, void *owner);
@@ -64,6 +69,7 @@ void wire_send_cancel(struct wire_stream *s);
  * tell an orderly end from a broken connection. */
 void wire_end(struct wire_stream *s);
 
+/* Also withdraws a handshake, and frees its state unless a step is running. */
 void wire_shutdown(struct wire_stream *s);
 void wire_close(struct wire_stream *s);
 

@@ -16,16 +16,11 @@
 
 enum {
     REASON_BYTES = 200,
-    /* Several times what a handshake or a piece of plain bytes (stream.h) takes. A client that asks
-     * for new keys again and again, and reads nothing, gets there. */
-    OUT_BYTES_MAX = 512 << 10,
+    OUT_BYTES_MAX = 512 << 10, /* several times what a handshake or a piece (stream.h) takes */
+    REPLY_BYTES_MAX = 1024,    /* unsent replies to records, such as key updates */
     /* Two ClientHellos, or a server's list of CAs, and a chain. */
     HANDSHAKE_BYTES_MAX = 128 << 10,
     HANDSHAKE_RECORDS_MAX = 512, /* enough for the smallest fragment length, of 512 bytes */
-    /* Key updates, tickets, alerts and empty records are tiny, and cost time on the event loop.
-     * Beyond a few free ones, each has to be earned with plain bytes in either direction. */
-    OVERHEAD_FREE = 32,
-    OVERHEAD_COST_BYTES = 1024,
 };
 
 struct tls_state {
@@ -33,16 +28,15 @@ struct tls_state {
     SSL *ssl;
     struct buffer in; /* from the socket, consumed up to in_done */
     size_t in_done;
-    struct buffer out;    /* for the socket */
-    bool may_be_plain;    /* until the first byte has come */
-    bool is_plain;        /* bytes pass unchanged */
-    uint64_t plain_bytes; /* read and written */
-    bool is_established;  /* the handshake is complete */
+    struct buffer out;   /* for the socket */
+    bool may_be_plain;   /* until the first byte has come */
+    bool is_plain;       /* bytes pass unchanged */
+    bool is_established; /* the handshake is complete */
     size_t handshake_bytes;
-    uint64_t idle_records;  /* received without plain bytes, in the handshake or since */
-    uint64_t late_messages; /* handshake messages received since the handshake */
-    const char *refusal;    /* the limit that the other side has exceeded, or NULL */
-    struct list link;       /* tls->watched */
+    size_t handshake_records;
+    struct tls_framing framing;
+    const char *refusal; /* the limit that the other side has exceeded, or NULL */
+    struct list link;    /* tls->watched */
     void (*on_revoked)(void *owner);
     void *owner;
     char user[TLS_NAME_BYTES];
@@ -77,6 +71,11 @@ static int bio_read(BIO *bio, char *to, int size)
         return -1;
     size_t taken = in_read(s, to, (size_t)size);
     s->handshake_bytes += s->is_established ? 0 : taken;
+    if (!s->is_established && SSL_is_server(s->ssl))
+        s->refusal = tls_screen_framing(&s->framing, slice_of(to, taken),
+                                        SSL_version(s->ssl) == TLS1_3_VERSION);
+    if (s->refusal)
+        return -1;
     if (taken > 0)
         return (int)taken;
     BIO_set_retry_read(bio);
@@ -127,26 +126,14 @@ static bool expect_host(SSL *ssl, const char *host)
     return SSL_set_tlsext_host_name(ssl, host) == 1 && SSL_set1_host(ssl, host) == 1;
 }
 
-static uint64_t overhead_max(const struct tls_state *s)
-{
-    return OVERHEAD_FREE + s->plain_bytes / OVERHEAD_COST_BYTES;
-}
-
-/* Every record counts as idle until state_read gets plain bytes from it. TLS 1.3 disguises its
- * later handshake messages as data, so a handshake record then means renegotiation. */
+/* TLS 1.3 disguises its later handshake messages as data, so a handshake record then means
+ * renegotiation. */
 static const char *record_screen(struct tls_state *s, uint8_t type)
 {
-    if (s->is_established && type == SSL3_RT_HANDSHAKE)
-        return "renegotiation is not supported";
-    uint64_t max = s->is_established ? overhead_max(s) : HANDSHAKE_RECORDS_MAX;
-    return s->idle_records++ > max ? "too many records without data" : NULL;
-}
-
-static const char *message_screen(struct tls_state *s, struct slice message)
-{
-    if (s->is_established && ++s->late_messages > overhead_max(s))
-        return "too many key updates or session tickets";
-    return tls_screen(message, SSL_version(s->ssl) == TLS1_3_VERSION);
+    if (s->is_established)
+        return type == SSL3_RT_HANDSHAKE ? "renegotiation is not supported" : NULL;
+    return ++s->handshake_records > HANDSHAKE_RECORDS_MAX ? "the handshake has too many records"
+                                                          : NULL;
 }
 
 /* OpenSSL shows each record header before it reads the body, which bio_read then withholds. It
@@ -157,7 +144,7 @@ static void on_tls_message(int is_sent, int version, int type, const void *bytes
                            SSL *ssl, void *state)
 {
     struct tls_state *s = state;
-    (void)version, (void)ssl;
+    (void)version;
     if (is_sent || size == 0)
         return;
     if (type == SSL3_RT_HEADER && !s->refusal)
@@ -166,7 +153,7 @@ static void on_tls_message(int is_sent, int version, int type, const void *bytes
     if (type == 0)
         s->refusal = "SSL 2 is not supported";
     if (type == SSL3_RT_HANDSHAKE && !s->refusal)
-        s->refusal = message_screen(s, slice_of(bytes, size));
+        s->refusal = tls_screen(slice_of(bytes, size), SSL_version(ssl) == TLS1_3_VERSION);
     if (s->refusal && (type == SSL3_RT_HANDSHAKE || type == 0))
         memset((void *)(uintptr_t)bytes, 0xff, size);
 }
@@ -263,7 +250,6 @@ static enum wire_greeting state_greet(void *state)
     unverified_drop(s->ssl);
     if (rc == 1 && !s->refusal) {
         s->is_established = true;
-        s->idle_records = 0;
         keep_user(s);
         return WIRE_GREETING_DONE;
     }
@@ -312,12 +298,12 @@ static int64_t state_read(void *state, uint8_t *to, size_t size)
     if (s->is_plain)
         return (int64_t)in_read(s, to, size);
     ERR_clear_error();
+    size_t out_bytes = s->out.size;
     int got = SSL_read(s->ssl, to, (int)size);
-    if (got > 0) {
-        s->plain_bytes += (uint64_t)got;
-        s->idle_records -= s->idle_records > 0;
+    if (s->out.size > out_bytes && s->out.size > REPLY_BYTES_MAX)
+        s->refusal = "too many replies are unread";
+    if (got > 0)
         return got;
-    }
     int error = SSL_get_error(s->ssl, got);
     /* A client can only update its keys, in 5 bytes. Half a message would pin a 21 KiB buffer. */
     if (error == SSL_ERROR_WANT_READ && SSL_is_server(s->ssl) && SSL_in_init(s->ssl))
@@ -337,7 +323,6 @@ static bool state_write(void *state, struct slice plain)
     ASSERT(plain.size > 0 && plain.size <= INT32_MAX);
     if (s->is_plain)
         return buffer_add(&s->out, plain);
-    s->plain_bytes += plain.size;
     ERR_clear_error();
     bool is_written = SSL_write(s->ssl, plain.data, (int)plain.size) == (int)plain.size;
     ERR_clear_error();

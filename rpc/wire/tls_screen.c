@@ -1,5 +1,6 @@
 #include "rpc/wire/tls_screen.h"
 
+#include <openssl/ec.h>
 #include <openssl/ssl.h>
 
 /* A read past the end yields an empty slice and consumes the rest. OpenSSL rejects the message when
@@ -32,6 +33,40 @@ static struct slice take_vector(struct slice *from, size_t width)
 
 /* ---- ClientHello ---- */
 
+static const char HELLO_TOO_LARGE[] = "the ClientHello is too large";
+
+/* Advances *at by one byte in a header and its body. The header ends with the body's length, in
+ * `width` bytes. Returns that length, or 0 while the header is incomplete. */
+static size_t frame_advance(uint8_t *header, size_t size, size_t width, size_t *at, uint8_t byte)
+{
+    if (*at < size)
+        header[*at] = byte;
+    if (++*at < size)
+        return 0;
+    struct slice field = slice_of(header + size - width, width);
+    size_t length = take_number(&field, width);
+    if (*at == size + length)
+        *at = 0;
+    return length;
+}
+
+const char *tls_screen_framing(struct tls_framing *f, struct slice bytes, bool is_tls13)
+{
+    for (size_t i = 0; i < bytes.size && !f->is_encrypted; i++) {
+        bool is_body = f->record_at >= sizeof f->record_header;
+        frame_advance(f->record_header, sizeof f->record_header, 2, &f->record_at, bytes.data[i]);
+        uint8_t type = f->record_header[0];
+        f->is_encrypted = type == SSL3_RT_CHANGE_CIPHER_SPEC && !is_tls13;
+        if (!is_body || type != SSL3_RT_HANDSHAKE)
+            continue;
+        size_t length = frame_advance(f->message_header, sizeof f->message_header, 3,
+                                      &f->message_at, bytes.data[i]);
+        if (f->message_header[0] == SSL3_MT_CLIENT_HELLO && length > TLS_HELLO_BYTES_MAX)
+            return HELLO_TOO_LARGE;
+    }
+    return NULL;
+}
+
 static bool extension_fits(unsigned type, struct slice data)
 {
     switch (type) {
@@ -56,7 +91,7 @@ static bool extension_fits(unsigned type, struct slice data)
 static const char *hello_screen(struct slice body)
 {
     if (body.size > TLS_HELLO_BYTES_MAX)
-        return "the ClientHello is too large";
+        return HELLO_TOO_LARGE;
     take(&body, 2 + SSL3_RANDOM_SIZE);
     take_vector(&body, 1); /* session ID */
     if (take_vector(&body, 2).size > TLS_HELLO_LIST_BYTES_MAX)
@@ -73,6 +108,7 @@ static const char *hello_screen(struct slice body)
 /* ---- certificates ---- */
 
 enum {
+    DER_BITS = 0x03,
     DER_OCTETS = 0x04,
     DER_OID = 0x06,
     DER_SEQUENCE = 0x10,
@@ -127,6 +163,31 @@ static const char *element_screen(size_t tag, struct slice content, bool is_in_e
     return NULL;
 }
 
+/* OpenSSL ignores the constructed bit of an IMPLICIT SEQUENCE OF, so a primitive element with a
+ * context tag may be a list of names or sequences. If it begins like one, it counts as the longest
+ * list that would fit. */
+static size_t hidden_count(size_t tag, struct slice content)
+{
+    if (!(tag & DER_CONTEXT) || (tag & DER_CONSTRUCTED) || content.size == 0)
+        return 0;
+    uint8_t first = content.data[0];
+    bool may_be_list = (first & DER_CONTEXT) || (first & ~DER_CONSTRUCTED) == DER_SEQUENCE ||
+                       (first & ~DER_CONSTRUCTED) == DER_LONG_TAG;
+    return may_be_list ? content.size / 2 : 0;
+}
+
+/* Decompressing a point can take ten times as long as the rest of a handshake. Go, and therefore
+ * etcd, refuses such keys as well. *is_ec_key: the next bit string is a point. */
+static bool is_compressed_key(size_t tag, struct slice content, bool *is_ec_key)
+{
+    if (tag == DER_OID && oid_is_below(content, "\x2a\x86\x48\xce\x3d\x02"))
+        *is_ec_key = true;
+    if (!*is_ec_key || (tag & ~(size_t)DER_CONSTRUCTED) != DER_BITS)
+        return false;
+    *is_ec_key = false;
+    return tag != DER_BITS || content.size < 2 || content.data[1] != POINT_CONVERSION_UNCOMPRESSED;
+}
+
 static const char *cert_screen(struct slice cert, size_t *element_count)
 {
     struct level {
@@ -134,6 +195,7 @@ static const char *cert_screen(struct slice cert, size_t *element_count)
         bool is_in_extension;
         bool has_extension_oid;
     } levels[DER_DEPTH_MAX] = { { .rest = cert } };
+    bool is_ec_key = false;
     for (size_t depth = 1; depth > 0;) {
         struct level *at = &levels[depth - 1];
         size_t tag;
@@ -144,7 +206,10 @@ static const char *cert_screen(struct slice cert, size_t *element_count)
         }
         if (depth == DER_DEPTH_MAX || !der_take(&at->rest, &tag, &content))
             return NOT_DER;
-        if (++*element_count > TLS_CHAIN_ELEMENTS_MAX)
+        if (is_compressed_key(tag, content, &is_ec_key))
+            return "a certificate has a compressed elliptic curve key";
+        *element_count += 1 + hidden_count(tag, content);
+        if (*element_count > TLS_CHAIN_ELEMENTS_MAX)
             return "the certificate chain has too many names or extensions";
         const char *why = element_screen(tag, content, at->is_in_extension);
         if (why)

@@ -22,6 +22,20 @@ enum {
     TLS_HELLO_CA_NAMES_MAX = 256,
 };
 
+/* The position in a client's unencrypted records, and in the messages inside. Starts as zeros. */
+struct tls_framing {
+    uint8_t record_header[5];
+    uint8_t message_header[4];
+    size_t record_at;
+    size_t message_at;
+    bool is_encrypted;
+};
+
+/* Follows the bytes of a client's handshake, and refuses a ClientHello by the length in its header,
+ * for which OpenSSL would allocate up to 128 KiB. Its limits for all other messages are at most
+ * TLS_CHAIN_BYTES_MAX. Returns as tls_screen does. */
+const char *tls_screen_framing(struct tls_framing *f, struct slice bytes, bool is_tls13);
+
 /* message: with its 4-byte header. Returns why it is refused, as a constant, or NULL. */
 const char *tls_screen(struct slice message, bool is_tls13);
 

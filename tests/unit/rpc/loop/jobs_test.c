@@ -166,27 +166,6 @@ LOOP_TEST(loop_jobs, who_is_first_does_not_wait_for_others, .timeout = 600)
     free(b);
 }
 
-LOOP_TEST(loop_jobs, the_newest_handshake_is_next, .timeout = 600)
-{
-    struct bench *b = bench_open(1);
-    for (unsigned i = 0; i < JOBS; i++)
-        b->tasks[i].job.lane = IO_LANE_GREET;
-    b->tasks[0].job.run = wait_for_others;
-    b->tasks[1].job.is_first = true;
-    io_offload(loop_io(b->loop), &b->tasks[0].job);
-    while (atomic_load(&b->started) == 0)
-        sched_yield();
-    for (unsigned i = 1; i < JOBS; i++)
-        io_offload(loop_io(b->loop), &b->tasks[i].job);
-    atomic_store(&all_are_queued, true);
-    loop_fixture_run(b->loop);
-    cr_expect_eq(b->tasks[1].ran_as, 1, "but for those of members");
-    cr_expect_eq(b->tasks[JOBS - 1].ran_as, 2);
-    cr_expect_eq(b->tasks[2].ran_as, JOBS - 1);
-    loop_close(b->loop);
-    free(b);
-}
-
 static atomic_bool read_ran;
 
 static void wait_for_read(struct io_job *job)

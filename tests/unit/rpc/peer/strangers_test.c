@@ -45,8 +45,6 @@ static struct peer_rig_node *const b = &rig.nodes[1];
 static struct peer_rig_raw flood[PEER_POOL_CONNS_MAX + FLOOD];
 static int flood_count;
 static struct split_filter filter;
-static int priority_jobs;
-static int other_jobs;
 
 /* Handshakes that wait until the test ends. A real worker thread could start late, find that its
  * connection has been closed meanwhile, and finish at once. */
@@ -54,10 +52,8 @@ static bool holds_jobs;
 static struct io_job *held_jobs[PEER_POOL_CONNS_MAX + FLOOD];
 static int held_count;
 
-static void counting_offload(struct io *io, struct io_job *job)
+static void holding_offload(struct io *io, struct io_job *job)
 {
-    if (job->lane == IO_LANE_GREET)
-        ++*(job->is_first ? &priority_jobs : &other_jobs);
     if (job->lane == IO_LANE_GREET && holds_jobs)
         held_jobs[held_count++] = job;
     else
@@ -78,7 +74,7 @@ static void begin(bool is_tls)
     real_ops = rig.io->ops;
     ops = *real_ops;
     ops.remote = fake_remote;
-    ops.offload = counting_offload;
+    ops.offload = holding_offload;
     rig.io->ops = &ops;
     filter = split_filter_new();
     b->options.filter = is_tls ? &filter.filter : NULL;
@@ -90,6 +86,7 @@ static void begin(bool is_tls)
 
 static void end(void)
 {
+    holds_jobs = false;
     for (int i = 0; i < held_count; i++)
         real_ops->offload(rig.io, held_jobs[i]);
     for (int i = 0; i < flood_count; i++)
@@ -144,87 +141,86 @@ Test(peer_strangers, of_many_hosts_do_not_push_out_a_member_or_a_standby, .fini 
     expect_answer(standby, peer_encode_log_query(&query));
 }
 
-static bool has_all_jobs(struct peer_rig *r)
+static unsigned takes;
+
+static bool has_queued_all(struct peer_rig *r)
 {
     (void)r;
-    return priority_jobs + other_jobs >= flood_count;
+    return takes == (unsigned)flood_count;
+}
+
+static void count_take(struct wire_stream *s, bool in_handshake, size_t held_bytes)
+{
+    (void)in_handshake, (void)held_bytes;
+    s->on_memory = NULL;
+    takes++;
+}
+
+static struct peer_conn *newest_conn(void)
+{
+    return LIST_ENTRY(b->net->conns.prev, struct peer_conn, link);
 }
 
 static void flood_with_handshake(uint32_t from)
 {
-    peer_rig_raw_send(flood_from(from), slice_of_text("x"));
-    peer_rig_run(&rig, has_all_jobs);
+    struct peer_rig_raw *raw = flood_from(from);
+    newest_conn()->stream.on_memory = count_take;
+    peer_rig_raw_send(raw, slice_of_text("x"));
+    peer_rig_run(&rig, has_queued_all);
 }
 
-/* While their TLS jobs wait, connections cannot be freed. */
 Test(peer_strangers, whose_handshakes_pile_up_are_bounded_and_leave_space, .fini = end)
 {
     begin(true);
     holds_jobs = true;
-    for (uint32_t i = 0; i < PEER_POOL_CONNS_MAX / 2; i++)
-        flood_with_handshake(1);
-    struct peer_rig_raw refused;
-    connect_from(1, &refused, b);
-    peer_rig_raw_wait_end(&refused);
-    peer_rig_raw_close(&refused);
-    for (uint32_t i = 0; i < PEER_POOL_CONNS_MAX / 2; i++)
-        flood_with_handshake(2 + i);
-    connect_from(1000, &refused, b);
-    peer_rig_raw_wait_end(&refused);
-    peer_rig_raw_close(&refused);
-    cr_assert_eq(filter.open, PEER_POOL_CONNS_MAX);
-    int before = priority_jobs;
+    for (uint32_t i = 0; i < PEER_POOL_CONNS_MAX; i++)
+        flood_with_handshake(1 + i / 2);
+    cr_assert_eq(filter.open, PEER_HANDSHAKES_MAX + HANDSHAKE_RUNNING_MAX);
+    cr_assert_eq(held_count, HANDSHAKE_RUNNING_MAX);
     flood_with_handshake(htonl(INADDR_LOOPBACK));
-    cr_assert_eq(priority_jobs, before + 1);
+    cr_assert_eq(held_count, HANDSHAKE_RUNNING_MAX + 1, "a member does not wait for them");
 }
 
-static uint64_t frozen_ms;
+static uint64_t clock_us = 1000 * 1000;
+static unsigned reads;
 
-static uint64_t frozen_now_ms(struct io *io)
+static uint64_t manual_now_us(struct io *io)
 {
     (void)io;
-    return frozen_ms;
+    return clock_us;
 }
 
-Test(peer_strangers, overtake_the_handshakes_of_clients_only_within_a_budget, .fini = end)
+static int64_t slow_read(void *state, uint8_t *to, size_t size)
 {
+    (void)state, (void)size;
+    *to = 0;
+    clock_us += 2 * PEER_DECRYPT_BURST_US;
+    reads++;
+    return 0;
+}
+
+static bool has_read(struct peer_rig *r)
+{
+    (void)r;
+    return reads > 0;
+}
+
+Test(peer_strangers, get_only_a_share_of_the_time_for_decryption, .fini = end)
+{
+    static struct wire_filter_ops slow_ops;
+    static uint8_t bytes[5 * WIRE_DECRYPT_BYTES] = SPLIT_FILTER_GREETING;
     begin(true);
-    peer_net_remove(b->net, a->id); /* its timers would fire again and again */
-    frozen_ms = io_now_ms(rig.io);
-    ops.now_ms = frozen_now_ms;
-    for (uint32_t i = 0; i < PEER_PRIORITY_HANDSHAKES_PER_S + FLOOD; i++)
-        flood_with_handshake(1 + i);
-    cr_assert_eq(priority_jobs, PEER_PRIORITY_HANDSHAKES_PER_S);
-}
-
-/* By this clock, each step of a handshake takes half of a second's budget. */
-static uint64_t costly_cpu_us(struct io *io)
-{
-    static _Thread_local uint64_t us;
-    (void)io;
-    return us += WIRE_PRIORITY_US_PER_S / 2;
-}
-
-static void flood_and_finish(uint32_t from)
-{
-    holds_jobs = true;
-    flood_with_handshake(from);
-    struct io_job *job = held_jobs[--held_count];
-    job->run(job);
-    job->done(job);
-}
-
-Test(peer_strangers, lose_their_priority_when_their_handshakes_are_expensive, .fini = end)
-{
-    begin(true);
-    peer_net_remove(b->net, a->id); /* its timers would fire again and again */
-    frozen_ms = io_now_ms(rig.io);
-    ops.now_ms = frozen_now_ms;
-    ops.cpu_us = costly_cpu_us;
-    for (uint32_t i = 0; i < 5; i++)
-        flood_and_finish(1 + i);
-    cr_assert_eq(priority_jobs, 2);
-    frozen_ms += 1;
-    flood_and_finish(6);
-    cr_assert_eq(priority_jobs, 3);
+    slow_ops = *filter.filter.ops;
+    slow_ops.read = slow_read;
+    filter.filter.ops = &slow_ops;
+    ops.now_us = manual_now_us;
+    for (size_t i = 0; i < sizeof bytes; i++)
+        bytes[i] ^= SPLIT_FILTER_MASK;
+    peer_rig_raw_send(flood_from(1), slice_of(bytes, sizeof bytes));
+    peer_rig_run(&rig, has_read);
+    cr_assert_eq(reads, 1);
+    reads = 0;
+    clock_us += 6 * PEER_DECRYPT_BURST_US;
+    peer_rig_run(&rig, has_read);
+    cr_assert_eq(reads, 1);
 }

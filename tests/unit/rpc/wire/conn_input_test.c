@@ -213,28 +213,101 @@ static int64_t slow_read(void *state, uint8_t *to, size_t size)
     return 0;
 }
 
-static void offload_at_once(struct io *io, struct io_job *job)
+static struct split_filter split;
+static struct list jobs;
+
+static void offload_later(struct io *io, struct io_job *job)
 {
     (void)io;
-    job->run(job);
-    job->done(job);
+    list_push_back(&jobs, &job->link);
 }
 
-Test(conn_input, a_filter_is_charged_for_input_that_yields_no_bytes)
+static void jobs_run(void)
 {
-    static struct split_filter split;
+    for (struct list *link; (link = list_pop_front(&jobs));) {
+        struct io_job *job = LIST_ENTRY(link, struct io_job, link);
+        job->run(job);
+        job->done(job);
+    }
+}
+
+static void use_slow_filter(void)
+{
     static struct wire_filter_ops slow_ops;
     split = split_filter_new();
     slow_ops = *split.filter.ops;
     slow_ops.read = slow_read;
     split.filter.ops = &slow_ops;
     filter = &split.filter;
-    ops.offload = offload_at_once;
+    list_init(&jobs);
+    ops.offload = offload_later;
+}
+
+static int connect_and_greet(void)
+{
     uint8_t greeting[] = SPLIT_FILTER_GREETING;
     for (size_t i = 0; i < sizeof greeting; i++)
         greeting[i] ^= SPLIT_FILTER_MASK;
-    send_on(fake_net_connect(&net), slice_of(greeting, sizeof greeting - 1));
+    int fd = fake_net_connect(&net);
+    send_on(fd, slice_of(greeting, sizeof greeting - 1));
+    return fd;
+}
+
+Test(conn_input, a_filter_is_charged_for_input_that_yields_no_bytes)
+{
+    use_slow_filter();
+    connect_and_greet();
+    jobs_run();
     cr_assert_eq(conns.clocks[BUDGET_POOL_ANONYMOUS].spent_us, CONN_ANONYMOUS_US);
+}
+
+Test(conn_input, ciphertext_is_charged_and_waits_for_time)
+{
+    use_slow_filter();
+    int fd = connect_and_greet();
+    send_on(fd, slice_of(flood, sizeof flood)); /* during the handshake */
+    jobs_run();
+    send_on(fd, slice_of(flood, sizeof flood));
+    cr_assert_eq(handler_us, CONN_ANONYMOUS_US);
+    cr_assert_geq(budget_used(&conns.budget, BUDGET_BACKLOG_BYTES), 2 * sizeof flood);
+    for (int i = 0; i < 100; i++) {
+        uint64_t before_us = handler_us;
+        turn(1);
+        cr_assert_leq(handler_us - before_us, CONN_ANONYMOUS_US);
+    }
+    cr_assert_eq(handler_us, 2 * sizeof flood / WIRE_DECRYPT_BYTES * CONN_ANONYMOUS_US);
+    cr_assert_eq(budget_used(&conns.budget, BUDGET_BACKLOG_BYTES), 0);
+    send_on(fd, slice_of_text("it receives again"));
+}
+
+Test(conn_input, a_closed_connection_frees_its_waiting_handshake_at_once)
+{
+    static const uint8_t pausing[WIRE_HELD_BYTES];
+    use_slow_filter();
+    for (int i = 0; i < HANDSHAKE_RUNNING_MAX; i++)
+        connect_and_greet();
+    connect_and_greet();
+    send_on(connect_and_greet(), slice_of(pausing, sizeof pausing));
+    turn(0);
+    while (!list_is_empty(&conns.all))
+        conn_fail(LIST_ENTRY(conns.all.next, struct conn, link), CONN_END_CLOSED);
+    turn(0);
+    cr_assert_eq(split.open, HANDSHAKE_RUNNING_MAX);
+    jobs_run();
+    cr_assert_eq(conns.count, 0);
+}
+
+Test(conn_input, an_excess_that_no_connection_holds_evicts_none)
+{
+    struct budget_detached detached = { 0 };
+    uint64_t charged = 0;
+    send_on(fake_net_connect(&net), slice_of_text("GET "));
+    struct conn *c = LIST_ENTRY(conns.all.next, struct conn, link);
+    budget_adjust(conn_account(c), BUDGET_REQUEST_BYTES, &charged, 1);
+    budget_detach(&detached, conn_account(c), BUDGET_REQUEST_BYTES, 1);
+    turn(0);
+    cr_assert_eq(counters.evicted, 0);
+    budget_detached_release(&detached, 1);
 }
 
 Test(conn_input, output_that_exceeds_a_slice_is_left_for_the_next_turn)

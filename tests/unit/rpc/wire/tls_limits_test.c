@@ -316,14 +316,48 @@ Test(tls_limits, an_unfinished_handshake_stays_within_its_documented_memory)
         cr_assert_eq(step(1), WIRE_GREETING_GOES_ON);
         expect_memory("stalled", UNFINISHED_BYTES, STEP_BYTES);
     }
-    /* OpenSSL allocates as much as the header of a ClientHello announces, up to 128 KiB. */
-    reset(TLS1_3_VERSION);
-    connect_as(WIRE_ACCEPTED);
-    cr_assert(ops->take(state, slice_of("\x16\3\1\0\4\1\2\1\x44\x16\3\1\x40\0x", 15)));
+}
+
+static void expect_announcement_refused(void)
+{
+    /* The header of the message is split between two records. */
+    cr_assert(ops->take(state, slice_of("\x16\3\3\0\2\1\2\x16\3\3\0\3\1\x44x", 15)));
     is_counting = true;
-    cr_assert_eq(ops->greet(state), WIRE_GREETING_GOES_ON);
+    cr_expect_eq(ops->greet(state), WIRE_GREETING_FAILED);
     is_counting = false;
-    expect_memory("announced", UNFINISHED_BYTES, STEP_BYTES);
+    cr_expect_str_eq(ops->why(state), "the ClientHello is too large");
+    expect_memory("announced", 100 << 10, 100 << 10);
+}
+
+Test(tls_limits, the_announced_size_of_a_client_hello_is_not_allocated)
+{
+    connect_as(WIRE_ACCEPTED);
+    expect_announcement_refused();
+    reset(TLS1_3_VERSION);
+    cr_assert(SSL_CTX_set1_groups_list(ctx, "ffdhe2048:P-256")); /* causes a HelloRetryRequest */
+    cr_assert_str_eq(handshake(WIRE_ACCEPTED), "");
+    reset(TLS1_3_VERSION);
+    cr_assert(SSL_CTX_set1_groups_list(ctx, "ffdhe2048:P-256"));
+    connect_as(WIRE_ACCEPTED);
+    cr_assert_eq(step(0), WIRE_GREETING_GOES_ON);
+    cr_assert(ops->take(state, slice_of("\x14\3\3\0\1\1", 6))); /* ChangeCipherSpec */
+    expect_announcement_refused();
+}
+
+Test(tls_limits, names_cannot_hide_in_a_primitive_element)
+{
+    static char value[16000] = "DER:30:82:12:c4:81:82:12:c0";
+    for (size_t i = 0, at = strlen(value); i < 0x12c0 / 4; i++, at += 12)
+        memcpy(value + at, ":a4:02:30:00", 12);
+    cr_assert(SSL_CTX_add0_chain_cert(ctx, cert_new(1, NID_authority_key_identifier, value)));
+    cr_expect(strstr(handshake(WIRE_ACCEPTED), "too many names"), "%s", ops->why(state));
+}
+
+Test(tls_limits, compressed_keys_are_refused)
+{
+    cr_assert(EVP_PKEY_set_utf8_string_param(key, "point-format", "compressed"));
+    add_certs(1, 1);
+    cr_expect(strstr(handshake(WIRE_ACCEPTED), "compressed"), "%s", ops->why(state));
 }
 
 /* ---- after the handshake ---- */
@@ -340,11 +374,12 @@ Test(tls_limits, renegotiation_ends_the_connection)
     }
 }
 
-Test(tls_limits, a_flood_of_tickets_ends_the_connection)
+Test(tls_limits, a_flood_of_tickets_takes_no_memory)
 {
     cr_assert(SSL_CTX_set_num_tickets(ctx, 100));
     cr_assert_str_eq(handshake(WIRE_DIALLED), "");
-    cr_expect_eq(receive(0), -EPROTO);
+    cr_expect_eq(receive(0), 0);
+    expect_memory("tickets", OPEN_BYTES, STEP_BYTES);
 }
 
 Test(tls_limits, small_records_with_data_are_not_limited)

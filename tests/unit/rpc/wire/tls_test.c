@@ -260,8 +260,8 @@ static void shake_hands(const struct wire_filter_ops *ops, void *state, SSL *cli
     }
 }
 
-/* Each new key of the client costs time on the event loop, and is answered with one of ours. */
-Test(tls, a_client_that_only_changes_keys_is_ended, .timeout = 600)
+/* Their time is bounded by whoever passes the bytes in. Replies must not pile up, either. */
+Test(tls, key_updates_of_a_client_that_does_not_read_take_no_memory, .timeout = 600)
 {
     struct rig r;
     struct tls_settings settings = rig_make(&r);
@@ -276,14 +276,17 @@ Test(tls, a_client_that_only_changes_keys_is_ended, .timeout = 600)
     shake_hands(ops, state, client);
     int changes = 0;
     int64_t got = 0;
-    for (; got == 0 && changes < 100; changes++) {
+    for (; got == 0 && changes < 1000; changes++) {
         uint8_t plain[16];
         cr_assert_eq(SSL_key_update(client, SSL_KEY_UPDATE_REQUESTED), 1);
         cr_assert_eq(SSL_do_handshake(client), 1);
         cr_assert(pass_on(ops, state, SSL_get_wbio(client)));
         got = ops->read(state, plain, sizeof plain);
     }
-    cr_expect_eq(got, -EPROTO, "after %d", changes);
+    struct buffer out = buffer_growable(BUFFER_UNCAPPED);
+    cr_assert(ops->drain(state, &out));
+    cr_expect_leq(out.size, 2048, "after %d", changes);
+    buffer_done(&out);
     SSL_free(client);
     SSL_CTX_free(ctx);
     ops->close(state);
