@@ -62,7 +62,7 @@ enum io_lane {
     IO_LANE_READ,     /* takes long */
     IO_LANE_PIECE,    /* one of many pieces of a long read: some milliseconds */
     IO_LANE_COLD,     /* short, but waits for the disk: many at a time */
-    IO_LANE_GREET,    /* handshakes: short, but they need a core; the newest one is next */
+    IO_LANE_GREET,    /* handshakes: short, but they need a core */
     IO_LANE_AWAY,     /* wait for a service elsewhere, perhaps for minutes */
     IO_LANE_PASSWORD, /* each takes a core for tens of milliseconds */
     IO_LANE_COUNT
