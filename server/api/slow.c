@@ -101,8 +101,11 @@ void slow_report(struct services *s, const struct grpc_call *grpc, enum grpc_sta
     };
     if (call->wait_began_ms != 0)
         slow.waited_ms += now_ms - call->wait_began_ms;
-    keep(s, &slow);
+    /* Waits are measured from the start of a turn, which can precede the start of the call. */
     uint64_t took_ms = took_us / 1000;
+    if (slow.waited_ms > took_ms)
+        slow.waited_ms = took_ms;
+    keep(s, &slow);
     uint64_t waited_ms = slow.waited_ms + call->queued_ms;
     uint64_t work_ms = took_ms > waited_ms ? took_ms - waited_ms : 0;
     if (!is_over(took_ms, s->options.slow_request_ms) && !is_over(work_ms, s->options.slow_work_ms))
