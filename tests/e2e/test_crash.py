@@ -87,12 +87,12 @@ def test_stopped_leader_comes_back_as_follower():
     with Cluster(3, FAST) as cluster:
         cluster.start()
         old = leader_of(cluster)
+        followed = old.log.count(FOLLOWS)
         others = [n for n in cluster.nodes if n is not old]
         with Rpc(old) as rpc:
             rpc.put(b"k", b"before")
             with Writers(others, timeout_ms=15000) as writers:
                 writers.run().wait(PIECE)
-                followed = old.log.count(FOLLOWS)
                 old.signal(signal.SIGSTOP)
                 # Asked while it stands still: answered from what it knows afterwards, or not.
                 stale = rpc.kv.Range.future(_get(b"k"), timeout=WAIT_S)

@@ -79,7 +79,7 @@ def test_idle_connections_that_sent_needless_certificates(tmp_path):
     authority = Authority(str(tmp_path))
     cert, key = authority.sign("client")
     with open(cert, "ab") as chain, open(Authority(str(tmp_path), "other").cert, "rb") as other:
-        chain.write(other.read() * 200)
+        chain.write(other.read() * 9)  # with its own, the longest chain that is accepted
     context = ssl.create_default_context(cafile=authority.cert)
     context.load_cert_chain(cert, key)
     flags = server_flags(authority, "--trusted-ca-file", authority.cert)

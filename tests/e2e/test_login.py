@@ -114,7 +114,7 @@ def test_a_login_that_fills_its_arena_does_not_stop_the_member(node):
                 assert error.details() == "etcdserver: request is too large"
                 return False
 
-        request += b"\x78\x00" * 65000
+        request += b"\x78\x00" * 70000
         for high in (1_900_000, 200_000):
             low = 0
             assert not fits(request + unknown_field(high))
