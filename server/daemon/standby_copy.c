@@ -165,7 +165,9 @@ bool standby_copy_commit(const char *data_dir, char detail[BACKUP_DETAIL_BYTES])
 static bool old_data_set_aside(const struct paths *p, char *detail)
 {
     char aside[PATH_MAX];
-    long long stamp = time(NULL);
+    struct timespec now = { 0 };
+    clock_gettime(CLOCK_REALTIME, &now);
+    long long stamp = now.tv_sec;
     do
         snprintf(aside, sizeof aside, "%s.strayed-%lld", p->data, stamp++);
     while (access(aside, F_OK) == 0);

@@ -41,7 +41,8 @@ bool standby_copy_poll(struct standby_copy *c, uint64_t cluster_id, struct raft_
 
 /* The cluster of a data directory that is too damaged to be opened. */
 bool standby_copy_find_cluster(struct io *io, const struct options *flags, uint64_t *ret_cluster_id,
-                               char detail[BACKUP_DETAIL_BYTES]) __attribute__((warn_unused_result));
+                               char detail[BACKUP_DETAIL_BYTES])
+    __attribute__((warn_unused_result));
 
 /* Step 1, blocking. The copy is at least as new as `pos`. */
 bool standby_copy_build(const struct options *flags, uint64_t cluster_id, struct raft_pos pos,
