@@ -67,7 +67,7 @@ struct watch_stream {
     bool owes_progress;
     int64_t newest_revision; /* that a watch has been sent, or was created after */
     struct list inactive;    /* watches that are lost, or may begin after feed_revision */
-    struct list forbidden;   /* watches whose permission is gone; they end with the turn */
+    struct list forbidden;   /* watches whose permission is gone; they are about to end */
     struct timer notify;
     struct list unvisited;   /* watches that this round of notifications has not reached yet */
     struct list notify_link; /* in watches->notifying */
@@ -203,13 +203,12 @@ static int64_t on_events(struct feed_follower *follower, const struct feed_event
 {
     struct watch *w = (struct watch *)follower;
     struct watch_stream *s = w->stream;
-    if (!s->call || s->is_failed)
+    /* A forbidden watch has missed events, so it gets no more even if the permission returns. */
+    if (!s->call || s->is_failed || !list_is_empty(&w->forbidden))
         return events->revision + 1;
     if (!caller_still_reads(s->call, feed_range_of(follower), &w->auth_epoch)) {
-        if (list_is_empty(&w->forbidden)) {
-            audit_revoked(w);
-            list_push_back(&s->forbidden, &w->forbidden);
-        }
+        audit_revoked(w);
+        list_push_back(&s->forbidden, &w->forbidden);
         stream_is_due(s);
         return events->revision + 1;
     }
@@ -261,7 +260,7 @@ static void progress_send(struct watch_stream *s, int64_t id)
  * events sent, the notification would take the client back. */
 static bool watch_is_current(const struct watch *w)
 {
-    return !w->is_lost && w->follower.is_live &&
+    return !w->is_lost && list_is_empty(&w->forbidden) && w->follower.is_live &&
            w->follower.next_revision <= feed_revision(w->stream->watches->feed) + 1;
 }
 
@@ -500,42 +499,60 @@ static void on_cancel(struct watch_stream *s, int64_t id)
     answer(s, &response, revision_now(s));
 }
 
-/* Ends the watches whose permission was taken away. */
-static void forbidden_cancel(struct watch_stream *s)
+/* The time for removing watches in one turn. It covers all streams, since each may have few. */
+struct removal_slice {
+    struct io *io;
+    uint64_t end_us;
+    uint64_t steps; /* since the clock was read */
+    bool is_over;
+};
+
+static struct removal_slice removal_slice_begin(struct io *io)
+{
+    return (struct removal_slice){ .io = io, .end_us = io->ops->now_us(io) + SLICE_US };
+}
+
+static void watch_free_in(struct removal_slice *slice, struct watch_stream *s, struct watch *w)
+{
+    slice->steps += 1 + w->key_bytes / KEY_BYTES_PER_STEP;
+    watch_free(s, w);
+    if (slice->steps < STEPS_BETWEEN_CLOCKS)
+        return;
+    slice->steps = 0;
+    slice->is_over = slice->io->ops->now_us(slice->io) >= slice->end_us;
+}
+
+/* Ends the watches whose permission was taken away. False: there are more. */
+static bool forbidden_cancel(struct watch_stream *s, struct removal_slice *slice)
 {
     char text[REFUSAL_BYTES];
     struct list *node;
-    refusal_print(text, ETCD_E_PERMISSION_DENIED);
-    while ((node = list_pop_front(&s->forbidden))) {
+    while (!slice->is_over && (node = list_pop_front(&s->forbidden))) {
         struct watch *w = LIST_ENTRY(node, struct watch, forbidden);
+        refusal_print(text, ETCD_E_PERMISSION_DENIED);
         Etcdserverpb__WatchResponse response = ETCDSERVERPB__WATCH_RESPONSE__INIT;
         response.watch_id = w->id;
         response.canceled = true;
         response.cancel_reason = text;
         large_map_remove(&s->by_id, (uint64_t)w->id);
-        watch_free(s, w);
+        watch_free_in(slice, s, w);
         answer(s, &response, revision_now(s));
     }
+    return list_is_empty(&s->forbidden);
 }
 
 /* ---- streams ---- */
 
 /* A million clients' watches may go at once, with a load balancer. So they are removed in slices
  * (I10). False: there are more. */
-static bool gone_remove(struct watches *watches, struct io *io, uint64_t end_us)
+static bool gone_remove(struct watches *watches, struct removal_slice slice)
 {
     struct list *node;
-    uint64_t steps = 0; /* of all streams, since each may have only a few */
     while ((node = list_pop_front(&watches->gone))) {
         struct watch_stream *s = LIST_ENTRY(node, struct watch_stream, link);
         while (!list_is_empty(&s->all)) {
-            struct watch *w = LIST_ENTRY(s->all.next, struct watch, link);
-            steps += 1 + w->key_bytes / KEY_BYTES_PER_STEP;
-            watch_free(s, w);
-            if (steps < STEPS_BETWEEN_CLOCKS)
-                continue;
-            steps = 0;
-            if (io->ops->now_us(io) >= end_us) {
+            watch_free_in(&slice, s, LIST_ENTRY(s->all.next, struct watch, link));
+            if (slice.is_over) {
                 list_push_back(&watches->gone, &s->link);
                 return false;
             }
@@ -547,7 +564,8 @@ static bool gone_remove(struct watches *watches, struct io *io, uint64_t end_us)
 
 void watches_end(struct watches *watches, const struct services *services)
 {
-    bool is_done = gone_remove(watches, services->options.io, UINT64_MAX);
+    struct removal_slice unlimited = { .io = services->options.io, .end_us = UINT64_MAX };
+    bool is_done = gone_remove(watches, unlimited);
     ASSERT(is_done);
 }
 
@@ -654,19 +672,23 @@ void watches_turn_end(struct watches *watches, const struct services *services)
         feed_unpause(watches->feed);
     feed_turn_end(watches->feed);
     struct io *io = services->options.io;
-    bool is_done = gone_remove(watches, io, io->ops->now_us(io) + SLICE_US);
+    bool is_done = gone_remove(watches, removal_slice_begin(io));
     if (!notify_advance(watches, io) || !is_done || watches->copy.batch.call)
         feed_want_turn(watches->feed);
     struct list waiting;
     struct list *node;
     list_init(&waiting);
+    struct removal_slice slice = removal_slice_begin(io);
     while ((node = list_pop_front(&watches->due))) {
         struct watch_stream *s = LIST_ENTRY(node, struct watch_stream, link);
-        forbidden_cancel(s);
-        progress_settle(s);
+        bool has_forbidden = !forbidden_cancel(s, &slice);
+        if (has_forbidden)
+            feed_want_turn(watches->feed);
+        else
+            progress_settle(s);
         if (s->is_failed)
             api_call_abort(s->call, ETCD_E_TOO_MANY_REQUESTS);
-        else if (s->owes_progress)
+        else if (s->owes_progress || has_forbidden)
             list_push_back(&waiting, &s->link);
     }
     while ((node = list_pop_front(&waiting)))

@@ -148,11 +148,12 @@ static bool match_fits(struct feed_batch *b)
     return b->matches <= b->options.matches_max || !has_several_ranges;
 }
 
-static bool on_match(void *owner, struct range_node *node)
+static bool on_match(void *owner, struct range_node *node, bool has_key)
 {
     struct feed_batch *b = owner;
     step_take(b, b->record.key.size);
-    bool is_wanted = !(node->kind & (b->record.tombstone ? FEED_NO_DELETES : FEED_NO_PUTS));
+    bool is_wanted =
+        has_key && !(node->kind & (b->record.tombstone ? FEED_NO_DELETES : FEED_NO_PUTS));
     if (!match_fits(b) || (is_wanted && !event_add(b, (struct feed_range *)node)))
         b->is_full = true;
     return b->steps_left > 0 && !b->is_full && b->kv_err == KV_OK;
@@ -167,7 +168,8 @@ static void match(struct feed_batch *b)
     if (!stop)
         return;
     struct key_range *range = &b->paused_at.range;
-    b->paused_at = (struct range_node){ .range = stop->range, .kind = stop->kind };
+    b->paused_at =
+        (struct range_node){ .range = stop->range, .kind = stop->kind, .tiebreak = stop->tiebreak };
     arena_reset(&b->pause_keys);
     if (!arena_copy(&b->pause_keys, range->start, &range->start) ||
         !arena_copy(&b->pause_keys, range->end, &range->end))

@@ -77,9 +77,14 @@ bool feed_slice_spend(struct feed_slice *slice, uint64_t steps)
     return slice->io->ops->now_us(slice->io) >= slice->end_us;
 }
 
-uint64_t feed_delivery_steps(const struct feed_batch *batch)
+uint64_t feed_group_steps(const struct feed_group *group)
 {
-    return STEPS_PER_DELIVERY + batch->bytes / FEED_BYTES_PER_STEP;
+    return 1 + group->keys_bytes / FEED_BYTES_PER_STEP;
+}
+
+uint64_t feed_delivery_steps(const struct feed_batch *batch, const struct feed_group *group)
+{
+    return STEPS_PER_DELIVERY + (batch->bytes + group->keys_bytes) / FEED_BYTES_PER_STEP;
 }
 
 /* ---- groups ---- */
@@ -219,7 +224,7 @@ static struct feed_group *live_group(struct feed_live *live)
 /* Releases the current group. True: the slice is over. */
 static bool live_group_end(struct feed *feed, struct feed_slice *slice)
 {
-    uint64_t steps = 1 + feed->live.group->keys_bytes / FEED_BYTES_PER_STEP;
+    uint64_t steps = feed_group_steps(feed->live.group);
     group_served(feed, feed->live.group);
     feed->live.group = NULL;
     return feed_slice_spend(slice, steps);
@@ -317,7 +322,7 @@ static bool group_hand_out(struct feed *feed, struct feed_group *group, struct f
             live_leave(feed, f);
             list_push_back(&f->client->parked, &f->link);
         }
-        if (feed_slice_spend(slice, feed_delivery_steps(batch)) || feed->is_paused)
+        if (feed_slice_spend(slice, feed_delivery_steps(batch, group)) || feed->is_paused)
             return false;
     }
     return true;

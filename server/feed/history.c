@@ -96,8 +96,9 @@ static bool has_capacity(const struct feed_pass *pass)
 }
 
 /* Chooses followers from the front of the queue, which have waited longest. Those that do not fit
- * go to its end. */
-static void choose(struct feed_pass *pass, struct list *queue)
+ * go to its end. has_capacity bounds the work for those that are taken, and the slice for those
+ * that are lost. */
+static void choose(struct feed_pass *pass, struct list *queue, struct feed_slice *slice)
 {
     struct feed *feed = pass->feed;
     int64_t compact_revision = node_machine_state(feed->options.node)->compact_revision;
@@ -106,12 +107,16 @@ static void choose(struct feed_pass *pass, struct list *queue)
         if (!node)
             break;
         struct feed_follower *f = LIST_ENTRY(node, struct feed_follower, link);
-        if (f->next_revision < compact_revision)
+        if (f->next_revision < compact_revision) {
+            uint64_t steps = feed_group_steps(f->group);
             lose(feed, f, compact_revision);
-        else if (f->next_revision > feed_live_to(feed))
+            if (feed_slice_spend(slice, steps))
+                break;
+        } else if (f->next_revision > feed_live_to(feed)) {
             feed_place(feed, f);
-        else if (!take(pass, f))
+        } else if (!take(pass, f)) {
             list_push_back(queue, &f->link);
+        }
     }
     for (struct feed_pass_range *r = pass->ranges; r; r = r->next)
         r->group->chosen = NULL;
@@ -119,6 +124,7 @@ static void choose(struct feed_pass *pass, struct list *queue)
 
 /* ---- the end of a pass ---- */
 
+/* Needs no slice: has_capacity has bounded the number of groups and the bytes of their keys. */
 static void pass_free(struct feed_pass *pass)
 {
     kv_view_close(pass->view);
@@ -149,7 +155,8 @@ static bool pass_hand_out(struct feed_pass *pass, struct feed_slice *slice)
         struct list *node;
         while ((node = list_pop_front(&pass->unserved->followers))) {
             hand_out(pass, pass->unserved, LIST_ENTRY(node, struct feed_follower, link));
-            if (feed_slice_spend(slice, feed_delivery_steps(&pass->batch)) || pass->feed->is_paused)
+            uint64_t steps = feed_delivery_steps(&pass->batch, pass->unserved->group);
+            if (feed_slice_spend(slice, steps) || pass->feed->is_paused)
                 return false;
         }
     }
@@ -234,12 +241,12 @@ static void pass_give_back(struct feed_pass *pass, struct list *queue)
     pass_free(pass);
 }
 
-static void pass_begin(struct feed *feed, struct list *queue)
+static void pass_begin(struct feed *feed, struct list *queue, struct feed_slice *slice)
 {
     struct feed_pass *pass = pass_new(feed);
     if (!pass)
         return;
-    choose(pass, queue);
+    choose(pass, queue, slice);
     if (pass->follower_count == 0 ||
         kv_view_open(node_kv(feed->options.node), &pass->view) != KV_OK) {
         pass_give_back(pass, queue);
@@ -284,7 +291,7 @@ void feed_history_advance(struct feed *feed)
     size_t first = feed->counters.history_reads % 2; /* they take turns at the last free pass */
     for (size_t i = first; i < first + 2; i++) {
         if (may_begin(feed, queues[i % 2]))
-            pass_begin(feed, queues[i % 2]);
+            pass_begin(feed, queues[i % 2], &slice);
     }
     if (!ready_hand_out(feed, &slice) || !is_placed || may_begin(feed, &feed->near) ||
         may_begin(feed, &feed->far))

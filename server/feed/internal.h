@@ -23,8 +23,11 @@ struct feed_slice feed_slice_begin(const struct feed *feed);
 /* Counts steps that were just done (see feed_batch_fill). True: the slice is over. */
 bool feed_slice_spend(struct feed_slice *slice, uint64_t steps);
 
-/* The most steps that delivering events of this batch to one follower can take. */
-uint64_t feed_delivery_steps(const struct feed_batch *batch);
+/* The steps of hashing, checking or freeing the group's keys. */
+uint64_t feed_group_steps(const struct feed_group *group);
+
+/* The most steps that delivering events of this batch to one follower of the group can take. */
+uint64_t feed_delivery_steps(const struct feed_batch *batch, const struct feed_group *group);
 
 struct feed_pass_range;
 

@@ -51,19 +51,46 @@ static struct range_node **point_link(const struct range_index *index, uint64_t 
 
 /* ---- ranges ---- */
 
+static struct slice prefix_of(struct slice key)
+{
+    return slice_of(key.data,
+                    key.size < RANGE_INDEX_PREFIX_BYTES ? key.size : RANGE_INDEX_PREFIX_BYTES);
+}
+
+static int prefix_compare(struct slice a, struct slice b)
+{
+    return slice_compare(prefix_of(a), prefix_of(b));
+}
+
 static int end_compare(const struct key_range *a, const struct key_range *b)
 {
     if (a->is_open || b->is_open)
         return a->is_open - b->is_open;
-    return slice_compare(a->end, b->end);
+    return prefix_compare(a->end, b->end);
 }
 
-static int order(const struct key_range *range, uint32_t kind, const struct range_node *node)
+static uint64_t tiebreak_of(const struct range_index *index, const struct key_range *range,
+                            uint32_t kind)
 {
-    int by = slice_compare(range->start, node->range.start);
+    uint64_t hash = hash_u64(index->seed, hash_bytes(index->seed, range->start) + kind);
+    return range->is_open ? hash
+                          : hash_u64(index->seed, hash ^ hash_bytes(index->seed, range->end));
+}
+
+/* Whole keys are compared only if the hashes are equal, which a client can arrange only by naming
+ * the same range. */
+static int order(const struct range_node *a, const struct range_node *b)
+{
+    int by = prefix_compare(a->range.start, b->range.start);
     if (by == 0)
-        by = end_compare(range, &node->range);
-    return by != 0 ? by : (kind > node->kind) - (kind < node->kind);
+        by = end_compare(&a->range, &b->range);
+    if (by == 0)
+        by = (a->kind > b->kind) - (a->kind < b->kind);
+    if (by == 0)
+        by = (a->tiebreak > b->tiebreak) - (a->tiebreak < b->tiebreak);
+    if (by == 0)
+        by = slice_compare(a->range.start, b->range.start);
+    return by != 0 || a->range.is_open ? by : slice_compare(a->range.end, b->range.end);
 }
 
 static void farthest_update(struct range_node *node)
@@ -85,7 +112,7 @@ static void split(struct range_node *tree, const struct range_node *pivot,
         *ret_behind = NULL;
         return;
     }
-    if (order(&pivot->range, pivot->kind, tree) < 0) {
+    if (order(pivot, tree) < 0) {
         split(tree->left, pivot, ret_before, &tree->left);
         *ret_behind = tree;
     } else {
@@ -116,7 +143,7 @@ static struct range_node *tree_add(struct range_node *tree, struct range_node *n
         farthest_update(node);
         return node;
     }
-    if (order(&node->range, node->kind, tree) < 0)
+    if (order(node, tree) < 0)
         tree->left = tree_add(tree->left, node);
     else
         tree->right = tree_add(tree->right, node);
@@ -129,7 +156,7 @@ static struct range_node *tree_remove(struct range_node *tree, const struct rang
     ASSERT(tree);
     if (tree == node)
         return merge(tree->left, tree->right);
-    if (order(&node->range, node->kind, tree) < 0)
+    if (order(node, tree) < 0)
         tree->left = tree_remove(tree->left, node);
     else
         tree->right = tree_remove(tree->right, node);
@@ -137,27 +164,35 @@ static struct range_node *tree_remove(struct range_node *tree, const struct rang
     return tree;
 }
 
-static bool reaches(const struct range_node *node, struct slice key)
+/* False only if the range ends at or before the key. */
+static bool may_reach(const struct range_node *node, struct slice key)
 {
-    return node->range.is_open || slice_compare(key, node->range.end) < 0;
+    int by = node->range.is_open ? -1 : prefix_compare(key, node->range.end);
+    return by < 0 || (by == 0 && key.size >= RANGE_INDEX_PREFIX_BYTES);
+}
+
+/* The prefixes allow that the range contains the key. For a short key, that is exact. */
+static bool candidate_has(const struct range_node *node, struct slice key)
+{
+    return key.size < RANGE_INDEX_PREFIX_BYTES || key_range_has(&node->range, key);
 }
 
 struct search {
     struct slice key;
-    bool (*fn)(void *owner, struct range_node *node);
+    range_match_fn *fn;
     void *owner;
 };
 
 static const struct range_node *tree_match(const struct search *s, struct range_node *node,
                                            const struct range_node *after)
 {
-    for (; node && reaches(node->farthest, s->key); node = node->right) {
-        if (after && order(&after->range, after->kind, node) >= 0)
+    for (; node && may_reach(node->farthest, s->key); node = node->right) {
+        if (after && order(after, node) >= 0)
             continue;
         const struct range_node *stop = tree_match(s, node->left, after);
-        if (stop || slice_compare(s->key, node->range.start) < 0)
+        if (stop || prefix_compare(s->key, node->range.start) < 0)
             return stop;
-        if (reaches(node, s->key) && !s->fn(s->owner, node))
+        if (may_reach(node, s->key) && !s->fn(s->owner, node, candidate_has(node, s->key)))
             return node;
         after = NULL;
     }
@@ -171,8 +206,11 @@ struct range_node *range_index_find(const struct range_index *index, const struc
 {
     if (range->is_point)
         return *point_link(index, hash_bytes(index->seed, range->start), range->start, kind);
+    const struct range_node wanted = { .range = *range,
+                                       .kind = kind,
+                                       .tiebreak = tiebreak_of(index, range, kind) };
     struct range_node *node = index->root;
-    for (int by; node && (by = order(range, kind, node)) != 0;)
+    for (int by; node && (by = order(&wanted, node)) != 0;)
         node = by < 0 ? node->left : node->right;
     return node;
 }
@@ -180,8 +218,8 @@ struct range_node *range_index_find(const struct range_index *index, const struc
 void range_index_add(struct range_index *index, struct range_node *node)
 {
     ASSERT(!key_range_is_empty(&node->range));
-    node->hash = hash_bytes(index->seed, node->range.start);
     if (node->range.is_point) {
+        node->hash = hash_bytes(index->seed, node->range.start);
         struct range_node **bucket = bucket_of(index, node->hash);
         node->left = *bucket;
         *bucket = node;
@@ -189,10 +227,9 @@ void range_index_add(struct range_index *index, struct range_node *node)
             bucket_add(index);
         return;
     }
-    /* A treap is balanced only if its hashes look random. So ranges with equal starts must get
-     * different hashes, too. */
-    node->hash =
-        hash_u64(index->seed, node->hash + node->kind) ^ hash_bytes(index->seed, node->range.end);
+    /* A treap is balanced only if its priorities are independent of its order. */
+    node->tiebreak = tiebreak_of(index, &node->range, node->kind);
+    node->hash = hash_u64(index->seed, node->tiebreak);
     index->root = tree_add(index->root, node);
 }
 
@@ -209,15 +246,14 @@ void range_index_remove(struct range_index *index, struct range_node *node)
 }
 
 const struct range_node *range_index_match(const struct range_index *index, struct slice key,
-                                           const struct range_node *after,
-                                           bool (*fn)(void *owner, struct range_node *node),
+                                           const struct range_node *after, range_match_fn *fn,
                                            void *owner)
 {
     if (!after) {
         uint64_t hash = hash_bytes(index->seed, key);
         for (struct range_node *n = *bucket_of(index, hash); n; n = n->left) {
             if (n->hash == hash && slice_equal(n->range.start, key))
-                fn(owner, n);
+                fn(owner, n, true);
         }
     }
     return tree_match(&(struct search){ key, fn, owner }, index->root, after);

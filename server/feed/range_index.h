@@ -4,6 +4,9 @@
  * 1980), so that no addition takes long. Ranges are in a tree, sorted by their start, in which each
  * node knows how far its subtree reaches (an interval tree, balanced as a treap).
  *
+ * The tree orders ranges by the first RANGE_INDEX_PREFIX_BYTES of their bounds, and then by a hash.
+ * So the cost of adding or removing a range does not depend on the length of other ranges' keys.
+ *
  * Owner:    the nodes, and the bytes of their ranges, are in their owners' objects; both must not
  *           change while the node is in an index.
  * Thread:   one at a time. Nothing is allocated after the start, so nothing fails. */
@@ -13,10 +16,13 @@
 #include "base/hash.h"
 #include "server/machine/key_range.h"
 
+enum { RANGE_INDEX_PREFIX_BYTES = 1024 };
+
 struct range_node {
     struct key_range range; /* must not be empty */
     uint32_t kind;          /* distinguishes nodes with the same range */
     uint64_t hash;
+    uint64_t tiebreak;       /* orders ranges whose bounds have the same prefixes */
     struct range_node *left; /* for a single key: the next node in its bucket */
     struct range_node *right;
     const struct range_node *farthest; /* the node in this subtree whose range ends last */
@@ -45,16 +51,20 @@ struct range_node *range_index_find(const struct range_index *index, const struc
 void range_index_add(struct range_index *index, struct range_node *node);
 void range_index_remove(struct range_index *index, struct range_node *node);
 
+typedef bool range_match_fn(void *owner, struct range_node *node, bool has_key);
+
 /* Runs fn for each node whose range contains the key: first for single keys, then for ranges in the
  * order of the tree. fn must not change the index. If it returns false for a range, the search
  * stops and returns that node; otherwise the result is NULL. The few nodes of a single key never
  * stop it.
  *
- * after: NULL, or the range and kind of the node at which an earlier search stopped. The search
- * continues after that position, even if the index has changed and the node is gone. */
+ * If the prefixes cannot tell, the whole key is compared. fn then runs even if the range does not
+ * contain the key, with has_key false, so that the caller can count the work and stop.
+ *
+ * after: NULL, or the range, kind and tiebreak of the node at which an earlier search stopped. The
+ * search continues after that position, even if the index has changed and the node is gone. */
 const struct range_node *range_index_match(const struct range_index *index, struct slice key,
-                                           const struct range_node *after,
-                                           bool (*fn)(void *owner, struct range_node *node),
+                                           const struct range_node *after, range_match_fn *fn,
                                            void *owner);
 
 #endif

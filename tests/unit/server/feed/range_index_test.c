@@ -1,11 +1,16 @@
 #include <criterion/criterion.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/mman.h>
+#include <unistd.h>
 
 #include "base/prng.h"
 #include "server/feed/range_index.h"
 
-enum { NODES = 400, BUCKETS = 100, KEY_BYTES_MAX = 4, KINDS = 2 };
+enum { NODES = 400, BUCKETS = 100, TAIL_BYTES_MAX = 4, KINDS = 2 };
+enum { KEY_BYTES_MAX = RANGE_INDEX_PREFIX_BYTES + TAIL_BYTES_MAX };
+
+static size_t shared_bytes; /* with which all keys begin */
 
 /* ---- beside a list of all ranges ---- */
 
@@ -19,8 +24,9 @@ struct item {
 
 static struct slice any_key(struct prng *p, uint8_t to[KEY_BYTES_MAX])
 {
-    size_t size = prng_below(p, KEY_BYTES_MAX + 1);
-    for (size_t i = 0; i < size; i++)
+    size_t size = shared_bytes + prng_below(p, TAIL_BYTES_MAX + 1);
+    memset(to, 'a', shared_bytes);
+    for (size_t i = shared_bytes; i < size; i++)
         to[i] = (uint8_t)('a' + prng_below(p, 4));
     return slice_of(to, size);
 }
@@ -38,9 +44,9 @@ static void item_draw(struct item *item, struct prng *p)
 }
 
 /* Stops the search at about every third range. */
-static bool on_match(void *owner, struct range_node *node)
+static bool on_match(void *owner, struct range_node *node, bool has_key)
 {
-    ((struct item *)node)->matches++;
+    ((struct item *)node)->matches += has_key;
     return prng_below(owner, 3) != 0;
 }
 
@@ -74,19 +80,31 @@ static void step(struct range_index *index, struct item *item, struct prng *p)
     item->is_in = true;
 }
 
-Test(range_index, matches_what_a_list_would)
+static void compare_with_a_list(size_t shared, int steps)
 {
+    shared_bytes = shared;
     struct prng p = prng_seeded(1);
     struct item *items = calloc(NODES, sizeof *items);
     struct range_node *buckets[BUCKETS] = { 0 };
     struct range_index index;
     range_index_init(&index, buckets, BUCKETS, hash_seed_fixed(42));
-    for (int i = 0; i < 20000; i++) {
+    for (int i = 0; i < steps; i++) {
         uint8_t key[KEY_BYTES_MAX];
         step(&index, &items[prng_below(&p, NODES)], &p);
         check_key(&index, items, &p, any_key(&p, key));
     }
     free(items);
+}
+
+Test(range_index, matches_what_a_list_would)
+{
+    compare_with_a_list(0, 20000);
+}
+
+Test(range_index, matches_keys_that_differ_around_the_end_of_the_prefix)
+{
+    for (size_t short_by = 0; short_by <= TAIL_BYTES_MAX; short_by++)
+        compare_with_a_list(RANGE_INDEX_PREFIX_BYTES - short_by, 1000);
 }
 
 /* ---- the cost ---- */
@@ -118,6 +136,35 @@ Test(range_index, stays_flat)
         range_index_add(&index, &nodes[i]);
     }
     cr_assert_lt(height(index.root), 60);
+}
+
+/* All ends begin with the same page, and the rest is unreadable while the index changes. */
+Test(range_index, never_reads_the_rest_of_other_ranges)
+{
+    enum { LONG = 1000 };
+    static struct range_node nodes[LONG];
+    size_t page = (size_t)sysconf(_SC_PAGESIZE);
+    uint8_t *end = mmap(NULL, 2 * page, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
+    cr_assert_neq(end, MAP_FAILED);
+    memset(end, 'x', 2 * page);
+    struct range_node *buckets[BUCKETS] = { 0 };
+    struct range_index index;
+    range_index_init(&index, buckets, BUCKETS, hash_seed_fixed(42));
+    for (size_t i = 0; i < LONG; i++) {
+        nodes[i].range =
+            (struct key_range){ .start = slice_of_text("a"), .end = slice_of(end, 2 * page - i) };
+        range_index_add(&index, &nodes[i]);
+    }
+    cr_assert_lt(height(index.root), 60);
+    cr_assert_eq(mprotect(end + page, page, PROT_NONE), 0);
+    struct range_node other = { .range = { .start = slice_of_text("a"),
+                                           .end = slice_of_text("z") } };
+    range_index_add(&index, &other);
+    range_index_remove(&index, &other);
+    for (size_t i = 0; i < LONG; i++)
+        range_index_remove(&index, &nodes[i]);
+    cr_assert_null(index.root);
+    munmap(end, 2 * page);
 }
 
 /* However many keys there are, a bucket has only a few. */
