@@ -145,10 +145,13 @@ static void wait_for_older(struct queue_place *p)
 static bool on_value_put(void *owner, const ProtobufCMessage *answer)
 {
     struct queue_place *p = owner;
-    if (((const Etcdserverpb__TxnResponse *)answer)->succeeded)
-        wait_for_older(p);
-    else
+    const Etcdserverpb__TxnResponse *r = (const Etcdserverpb__TxnResponse *)answer;
+    if (!r->succeeded) {
         api_call_abort_unknown(p->inner.outer, "election: not leader");
+        return false;
+    }
+    p->owned_revision = r->header->revision;
+    wait_for_older(p);
     return false;
 }
 
@@ -189,9 +192,11 @@ static bool on_joined(void *owner, const ProtobufCMessage *answer)
     const Etcdserverpb__TxnResponse *r = (const Etcdserverpb__TxnResponse *)answer;
     p->header = *r->header;
     p->revision = r->header->revision;
+    p->owned_revision = r->header->revision;
     if (!r->succeeded) {
         const Mvccpb__KeyValue *kv = r->responses[0]->response_range->kvs[0];
         p->revision = kv->create_revision;
+        p->owned_revision = kv->lease == p->lease ? kv->mod_revision : 0;
         if (!slice_equal(slice_of_pb(kv->value), p->value)) {
             value_put(p);
             return false;
@@ -273,12 +278,23 @@ void queue_done(struct queue_place *p)
     inner_close(&p->inner);
 }
 
+/* The member submits this without a permission check, so it must not delete anything that was
+ * written after the caller's last one. */
+static void cleanup_txn_init(struct queue_txn *t, const struct queue_place *p)
+{
+    queue_txn_init(t, pb_of(p->key), 0);
+    t->compare.target = ETCDSERVERPB__COMPARE__COMPARE_TARGET__MOD;
+    t->compare.target_union_case = ETCDSERVERPB__COMPARE__TARGET_UNION_MOD_REVISION;
+    t->compare.mod_revision = p->owned_revision;
+    queue_txn_delete(t);
+}
+
 static void on_gone(void *owner, struct api_call *call)
 {
     struct queue_place *p = owner;
     struct services *s = call->services;
     inner_close(&p->inner);
-    struct departure *d = p->revision > 0 ? calloc(1, sizeof *d) : NULL;
+    struct departure *d = p->owned_revision > 0 ? calloc(1, sizeof *d) : NULL;
     if (!d)
         return;
     struct budget_account *account = api_call_account(call);
@@ -289,8 +305,7 @@ static void on_gone(void *owner, struct api_call *call)
     }
     budget_detach(&d->charge, account, BUDGET_WRITES, 1);
     struct queue_txn txn;
-    queue_txn_init(&txn, pb_of(p->key), p->revision);
-    queue_txn_delete(&txn);
+    cleanup_txn_init(&txn, p);
     Holdfastpb__Command command = HOLDFASTPB__COMMAND__INIT;
     command.command_case = HOLDFASTPB__COMMAND__COMMAND_TXN;
     command.txn = &txn.request;

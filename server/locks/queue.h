@@ -5,7 +5,8 @@
  * those of etcd's client library (client/v3/concurrency), so that clients of both kinds can wait in
  * one queue.
  *
- * Owner:    the call, in its arena. If the call is lost or aborted, its key, if any, is deleted.
+ * Owner:    the call, in its arena. If the call is lost or aborted, its key is deleted, provided
+ *           that it has the call's lease and is unchanged since the call's last authorised write.
  *           That counts as a write of the caller; if it is refused, the key ends with its lease.
  * Thread:   the loop's. */
 #ifndef SERVER_LOCKS_QUEUE_H
@@ -23,7 +24,10 @@ struct queue_place {
     int64_t lease;
     int64_t revision;                    /* that created the key; 0: the key does not exist yet */
     Etcdserverpb__ResponseHeader header; /* of the answer that contained this revision */
-    bool has_waited;                     /* for older keys; its own key may be gone since */
+    /* The key's mod revision when a write of this call was last authorised and left it attached to
+     * the call's lease; 0: never. The cleanup may delete only this version of the key. */
+    int64_t owned_revision;
+    bool has_waited; /* for older keys; its own key may be gone since */
     void (*reached)(struct queue_place *place);
     uint8_t storage[]; /* `end`, then `key`, which begins with `prefix` */
 };

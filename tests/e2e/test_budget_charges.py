@@ -134,6 +134,29 @@ def test_cancelled_locks_do_not_fill_the_write_queue(node):
         assert metric(node, "lock_cleanups_refused_total") > 0
 
 
+@pytest.mark.parametrize("has_lease, value, is_modified, is_deleted", [
+    (None, b"", False, True), (None, b"", True, False),  # the call creates the key
+    (True, b"", False, True), (True, b"", True, False),
+    (True, b"old", False, True), (True, b"old", True, False),  # the call replaces the value
+    (False, b"", False, False)])
+def test_a_cancelled_lock_deletes_only_its_own_unmodified_key(node, has_lease, value, is_modified, is_deleted):
+    with Rpc(node) as rpc:
+        service, kv = Service(rpc), pb.KVStub(rpc.channel)
+        service.lock(b"name", service.lease(600))
+        lease = service.lease(600)
+        key = b"name/%x" % lease
+        if has_lease is not None:
+            kv.Put(pb.PutRequest(key=key, value=value, lease=lease if has_lease else 0), DEADLINE_S)
+        waiter = rpc.channel.unary_unary(LOCK).future(lock_request(b"name", lease))
+        wait_until(lambda: watches(node) == 1)
+        if is_modified:
+            kv.Put(pb.PutRequest(key=key, value=b"new", lease=lease), DEADLINE_S)
+        waiter.cancel()
+        wait_until(lambda: watches(node) == 0)
+        kv.Put(pb.PutRequest(key=b"after the cleanup"), DEADLINE_S)
+        assert kv.Range(pb.RangeRequest(key=key), DEADLINE_S).count == (0 if is_deleted else 1)
+
+
 def test_the_cleanup_of_a_cancelled_lock_is_charged_for_its_key():
     name = bytes(MB // 4)
     with Cluster(3) as cluster:
