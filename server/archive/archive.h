@@ -38,10 +38,11 @@ struct archive_counters {
     uint64_t segment_bytes; /* as they are stored */
     uint64_t bases;
     uint64_t base_bytes;
-    uint64_t conflicts;  /* segments that another leader had put */
-    uint64_t gaps;       /* times that the log was trimmed before it was archived */
-    uint64_t suspicions; /* complete states that look like after a disaster (guard.h) */
-    uint64_t failures;   /* of calls of the repository */
+    uint64_t bases_abandoned; /* to release the store */
+    uint64_t conflicts;       /* segments that another leader had put */
+    uint64_t gaps;            /* times that the log was trimmed before it was archived */
+    uint64_t suspicions;      /* complete states that look like after a disaster (guard.h) */
+    uint64_t failures;        /* of calls of the repository */
 };
 
 struct archive_status {

@@ -85,6 +85,7 @@ static void counters_add(struct archive_counters *to, const struct archive_count
     to->segment_bytes += from->segment_bytes;
     to->bases += from->bases;
     to->base_bytes += from->base_bytes;
+    to->bases_abandoned += from->bases_abandoned;
     to->conflicts += from->conflicts;
     to->gaps += from->gaps;
     to->suspicions += from->suspicions;

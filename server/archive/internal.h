@@ -54,6 +54,10 @@ struct upload {
     struct guard guard;
     uint64_t proved_ms;  /* 0: no proof was found */
     bool has_lost_files; /* the repository has: another state has to follow */
+    uint64_t exported_ms;
+    uint32_t abandoned; /* attempts since the last complete one */
+    bool has_yielded;   /* one of them to a request to reclaim space */
+    uint64_t retry_ms;  /* no base backup is due before */
 };
 
 /* ---- ship.c: the log ---- */

@@ -10,6 +10,7 @@
 #include "server/archive/internal.h"
 #include "server/archive/lines.h"
 #include "server/backup/proof.h"
+#include "server/replica/export_limit.h"
 
 enum {
     CHUNK_BYTES = 256 << 10,
@@ -17,6 +18,9 @@ enum {
     BYTES_PER_MS = 32 << 10, /* clients need the disk and the cores, too */
     HOLD_MS = 120000,        /* on the rows; must outlast the longest pause between two tries */
     FAILURES_MAX = 40,       /* in a row, about three minutes: then the rows are let go */
+    GRACE_MS = 2000,         /* a request to reclaim space does not end a younger attempt */
+    RETRY_MS_MIN = 5000,     /* after an abandoned attempt; doubles */
+    RETRY_DOUBLINGS_MAX = 7,
 };
 
 /* ---- life ---- */
@@ -97,6 +101,7 @@ static void on_exported(struct node_export *x)
         .wall_ms = io->ops->wall_ms(io),
         .state_hash = machine_state_hash(&x->state),
     };
+    u->exported_ms = io_now_ms(io);
     u->line.begin_index = log_begin(u, x->state.applied.index);
     u->step = u->begins_line ? UPLOAD_LINE : UPLOAD_READ;
 }
@@ -230,7 +235,77 @@ static bool line_is_given_up(const struct archive *a)
            strcmp(a->wanted.line, place_line_text(&u->line.place).text) != 0;
 }
 
+/* ---- the hold on the store ---- */
+
+/* Repository jobs use only what was read, so this need not wait for one. A timeline that is being
+ * recorded still begins, and gets its base backup from the next attempt. */
+static void hold_abandon(struct archive *a, const char *why, uint64_t now_ms)
+{
+    struct upload *u = &a->upload;
+    uint32_t doublings = u->abandoned < RETRY_DOUBLINGS_MAX ? u->abandoned : RETRY_DOUBLINGS_MAX;
+    node_export_end(&u->export);
+    u->abandoned++;
+    u->retry_ms = now_ms + ((uint64_t)RETRY_MS_MIN << doublings);
+    a->counters.bases_abandoned++;
+    a->wake_ms = now_ms; /* for the compaction that has waited */
+    LOG_WARNF("a base backup was abandoned and will be retried", log_text("why", why),
+              log_number("retry-in-ms", u->retry_ms - now_ms));
+}
+
+/* Runs in every turn, also while a repository job hangs. Requests end only one attempt per base
+ * backup, or a periodic physical compaction would keep a slow upload from ever completing. */
+static void hold_review(struct archive *a, uint64_t now_ms)
+{
+    struct upload *u = &a->upload;
+    if (!u->export.source || u->is_reading)
+        return;
+    switch (node_export_pressure(a->options.node, &u->export)) {
+    case EXPORT_PRESSURE_NONE:
+        break;
+    case EXPORT_PRESSURE_REQUEST:
+        if (u->has_yielded)
+            break;
+        u->has_yielded = now_ms >= u->exported_ms + GRACE_MS;
+        if (u->has_yielded)
+            hold_abandon(a, "it delays a compaction or defragmentation request", now_ms);
+        else if (u->exported_ms + GRACE_MS < a->wake_ms)
+            a->wake_ms = u->exported_ms + GRACE_MS;
+        break;
+    case EXPORT_PRESSURE_SPACE:
+        hold_abandon(a, "it delays compaction, and the store is using up its quota or disk",
+                     now_ms);
+        break;
+    case EXPORT_PRESSURE_REPLACED:
+        hold_abandon(a, "a snapshot replaces this member's store", now_ms);
+        break;
+    }
+}
+
+/* False: the attempt cannot go on. */
+static bool hold_extend(struct archive *a, uint64_t now_ms)
+{
+    struct upload *u = &a->upload;
+    if (u->step < UPLOAD_READ)
+        return true;
+    if (u->errand.failures > FAILURES_MAX) {
+        u->errand.failures = 1; /* still failing, but the next attempt gets its own tries */
+        hold_abandon(a, "the repository keeps failing", now_ms);
+        return false;
+    }
+    return u->has_last ||
+           (u->export.source && snapshot_source_hold(u->export.source, now_ms + HOLD_MS));
+}
+
 /* ---- rows ---- */
+
+/* The rest of the upload does not need the store. */
+static void rows_end(struct upload *u)
+{
+    struct snapshot_progress progress = snapshot_source_progress(u->export.source);
+    u->base.row_count = progress.rows;
+    u->base.row_bytes = progress.bytes;
+    node_export_end(&u->export);
+}
 
 static void on_read(struct snapshot_read *read)
 {
@@ -243,6 +318,8 @@ static void on_read(struct snapshot_read *read)
         u->has_last = read->last;
         bool is_acked = snapshot_source_ack(u->export.source, ++u->next_seq);
         ASSERT(is_acked);
+        if (u->has_last)
+            rows_end(u);
         if (u->has_last || u->chunks.size >= BASE_FILE_BYTES)
             u->step = UPLOAD_FILE;
     } else {
@@ -363,6 +440,8 @@ static void on_end(struct errand *e, bool ok)
         attempt_abandon(a);
     if (!ok)
         return;
+    u->abandoned = 0;
+    u->has_yielded = false;
     a->counters.bases++;
     a->counters.base_bytes += u->base.file_bytes;
     finding_tell(a, &u->guard);
@@ -392,24 +471,19 @@ static bool is_due(const struct archive *a)
             wall_ms >= a->wanted.base_ms + a->options.base_interval_ms);
 }
 
-static void rest_turn(struct archive *a)
+static void rest_turn(struct archive *a, uint64_t now_ms)
 {
     const struct line line = { .place = a->ship.line };
     if (!node_leads(a->options.node))
         a->upload.has_next = false;
-    if (!a->upload.has_next && is_due(a))
-        upload_begin(a, &line, false);
+    if (!a->upload.has_next && is_due(a)) {
+        if (now_ms >= a->upload.retry_ms)
+            upload_begin(a, &line, false);
+        else if (a->upload.retry_ms < a->wake_ms)
+            a->wake_ms = a->upload.retry_ms;
+    }
     if (a->upload.has_next)
         export_begin(a);
-}
-
-/* False: the rows are gone, or were held for too long. */
-static bool hold_extend(struct upload *u, uint64_t now_ms)
-{
-    if (u->step < UPLOAD_READ)
-        return true;
-    return u->errand.failures <= FAILURES_MAX &&
-           snapshot_source_hold(u->export.source, now_ms + HOLD_MS);
 }
 
 static void file_turn(struct archive *a, uint64_t now_ms)
@@ -424,13 +498,14 @@ static void file_turn(struct archive *a, uint64_t now_ms)
 void upload_turn(struct archive *a, uint64_t now_ms)
 {
     struct upload *u = &a->upload;
+    hold_review(a, now_ms);
     if (is_busy(u) || !errand_may_begin(&u->errand, now_ms, &a->wake_ms))
         return;
-    if (u->step != UPLOAD_REST && (u->is_dropped || line_is_given_up(a) || !hold_extend(u, now_ms)))
+    if (u->step != UPLOAD_REST && (u->is_dropped || line_is_given_up(a) || !hold_extend(a, now_ms)))
         upload_end(u);
     switch (u->step) {
     case UPLOAD_REST:
-        rest_turn(a);
+        rest_turn(a, now_ms);
         break;
     case UPLOAD_EXPORT:
         break;
@@ -446,13 +521,9 @@ void upload_turn(struct archive *a, uint64_t now_ms)
     case UPLOAD_FILE:
         file_turn(a, now_ms);
         break;
-    case UPLOAD_END: {
-        struct snapshot_progress progress = snapshot_source_progress(u->export.source);
-        u->base.row_count = progress.rows;
-        u->base.row_bytes = progress.bytes;
+    case UPLOAD_END:
         errand_begin(&u->errand, end_run, on_end);
         break;
-    }
     }
 }
 

@@ -165,8 +165,6 @@ static void read_values(const struct pages *p, struct values *v)
     v->process = process_usage();
 }
 
-/* ---- rows ---- */
-
 enum metric_type {
     COUNTER,
     GAUGE,
@@ -437,6 +435,8 @@ static const struct metric metrics[] = {
       "Complete states put into the backup repository." },
     { "holdfast_archive_base_bytes_total", COUNTER, AT(archive.counters.base_bytes),
       "Their bytes." },
+    { "holdfast_archive_bases_abandoned_total", COUNTER, AT(archive.counters.bases_abandoned),
+      "Base backups that were abandoned so that the store could reclaim space." },
     { "holdfast_archive_suspicions_total", COUNTER, AT(archive.counters.suspicions),
       "Complete states of this member that showed a mass deletion, rewrite or growth." },
     { "holdfast_archive_alarm", GAUGE, AT(archive_alarm),

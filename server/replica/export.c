@@ -3,12 +3,15 @@
 #include <stdlib.h>
 
 #include "server/machine/lease_rows.h"
+#include "server/replica/export_limit.h"
+#include "server/replica/flush.h"
 #include "server/replica/state.h"
 
 enum { HOLD_MS = 60000 }; /* by then the file's reader has extended the deadline */
 
 struct node_exports {
     struct list waiting; /* struct node_export */
+    struct export_limit limit;
 };
 
 void node_export_begin(struct node *node, struct node_export *x)
@@ -45,8 +48,31 @@ bool node_export_wants_flush(const struct node *node)
     return false;
 }
 
+static struct export_space space_of(const struct node *node)
+{
+    return (struct export_space){
+        .used_bytes = node_used_bytes(node),
+        .quota_bytes = node->options.quota_bytes,
+        .disk_room_bytes = node_flush_disk_room(node),
+        .has_alarm = machine_alarm_is_on(node_alarms(node), 0, MACHINE_ALARM_NOSPACE),
+        .is_awaited = node_flush_has_reclaim_requests(node),
+        .compact_revision = machine_state(node->machine)->compact_revision,
+        .compacted_revision = store_published(node->store)->compacted_revision,
+    };
+}
+
+enum export_pressure node_export_pressure(struct node *node, const struct node_export *x)
+{
+    if (x->kv != node->kv || gate_is_busy(&node->gate, GATE_INSTALL_WAITS))
+        return EXPORT_PRESSURE_REPLACED;
+    const struct export_space space = space_of(node);
+    return export_limit_check(&node->exports->limit, &space);
+}
+
 static enum snapshot_err source_open(struct node *node, struct node_export *x, uint64_t until_ms)
 {
+    const struct export_space space = space_of(node);
+    export_limit_begin(&node->exports->limit, &space);
     x->source_id = node->io->ops->random(node->io);
     const struct snapshot_source_options options = { .id = x->source_id,
                                                      .row_bytes_max = x->chunk_bytes,

@@ -31,6 +31,8 @@ struct node_flush {
     struct retention slot_retention; /* for consumers of the log */
     struct list waits;               /* struct node_wait: requests that wait for a compaction */
     struct list give_backs;          /* struct node_wait: requests to give back free pages */
+    bool knows_disk_room;
+    uint64_t disk_room_bytes;
     bool had_memtable;
     struct store_flush flush;
     struct raft_entry *entries; /* each with a block reference */
@@ -110,16 +112,12 @@ static bool writes_await_flush(const struct node *node)
            journal_is_short(node);
 }
 
-static bool clients_await_flush(const struct node *node)
-{
-    return !list_is_empty(&node->flush->waits) || !list_is_empty(&node->flush->give_backs);
-}
-
 /* The threads of IO_LANE_WORK have a low priority: on a busy machine they hardly get on. A flush
  * must not wait for long reads either (IO_LANE_READ): meanwhile memory fills, and writes stop. */
 static enum io_lane flush_lane(const struct node *node)
 {
-    return writes_await_flush(node) || clients_await_flush(node) ? IO_LANE_COLD : IO_LANE_WORK;
+    return writes_await_flush(node) || node_flush_has_reclaim_requests(node) ? IO_LANE_COLD
+                                                                             : IO_LANE_WORK;
 }
 
 static void flush_free(struct node_flush *f)
@@ -176,6 +174,15 @@ static void hold_end(struct node *node)
     store_flush_begin(node->store, &f->flush);
 }
 
+/* A flush that waits delays compaction while memory fills, and both count against the quota. */
+static bool quota_is_near(const struct node *node)
+{
+    enum { MARGIN_MEMTABLES = 4 };
+    const struct node_options *o = &node->options;
+    return o->quota_bytes > 0 &&
+           node_used_bytes(node) + MARGIN_MEMTABLES * o->memtable_bytes_max > o->quota_bytes;
+}
+
 /* Returns whether the flush still waits. */
 static bool hold_review(struct node *node, bool is_awaited, uint32_t fill)
 {
@@ -185,7 +192,8 @@ static bool hold_review(struct node *node, bool is_awaited, uint32_t fill)
         return false;
     bool is_moved = machine_alarm_is_on(machine_alarms(node->machine), 0, MACHINE_ALARM_MOVED);
     bool waits = is_moved ? has_slot(node) /* what comes now is this cluster's alone */
-                          : held_us < (uint64_t)HOLD_MS * 1000 && !is_archived(node, f->news_index);
+                          : held_us < (uint64_t)HOLD_MS * 1000 &&
+                                !is_archived(node, f->news_index) && !quota_is_near(node);
     /* Without room, not even the entry that says how far the archive is can be proposed. */
     bool lacks_room = fill >= HOLD_FILL || f->fill + fill >= FLUSH_ROOM_WHOLE ||
                       (node->status.role == RAFT_LEADER && node_flush_room(node) == 0);
@@ -203,8 +211,8 @@ void node_flush_pace(struct node *node)
     if (!gate_is_busy(&node->gate, GATE_FLUSH))
         return;
     bool is_awaited = node->is_closing || node->has_failed || writes_await_flush(node) ||
-                      gate_is_busy(&node->gate, GATE_INSTALL_WAITS) || clients_await_flush(node) ||
-                      node_parts_await_flush(node);
+                      gate_is_busy(&node->gate, GATE_INSTALL_WAITS) ||
+                      node_flush_has_reclaim_requests(node) || node_parts_await_flush(node);
     uint32_t fill = memory_fill(node, node->flush->flush.state.applied.index);
     if (!hold_review(node, is_awaited, fill))
         store_flush_demand(node->store, is_awaited ? 1000 : fill);
@@ -346,8 +354,20 @@ static void on_flushed(struct store_flush *flush)
         node_parts_on_flushed(node);
 }
 
+bool node_flush_has_reclaim_requests(const struct node *node)
+{
+    return !list_is_empty(&node->flush->waits) || !list_is_empty(&node->flush->give_backs);
+}
+
+uint64_t node_flush_disk_room(const struct node *node)
+{
+    return node->flush->knows_disk_room ? node->flush->disk_room_bytes : UINT64_MAX;
+}
+
 void node_flush_on_disk_room(struct node *node, uint64_t room_bytes)
 {
+    node->flush->knows_disk_room = true;
+    node->flush->disk_room_bytes = room_bytes;
     uint64_t most = node->options.log_slot_bytes_max;
     uint64_t least = most / SLOT_SHARE_MIN;
     node->flush->slot_retention.bytes_max = room_bytes > most    ? most

@@ -1,0 +1,57 @@
+"""A base backup that the repository obstructs must not keep the store from reclaiming space."""
+
+import os
+import shutil
+
+import pytest
+from cluster import Cluster, holdfastctl, status, wait_until
+from test_backup import backup  # noqa: F401 (fixture)
+from test_recovery import metric, wait_archived
+
+MIB = 1 << 20
+QUOTA_MIB = 64
+ABANDONED = "holdfast_archive_bases_abandoned_total"
+
+
+def put(node, key):
+    """Writes 1 MiB and returns the revision."""
+    holdfastctl(node.endpoint, "put", key, stdin=os.urandom(MIB // 2).hex().encode())
+    return str(status(node)["header"]["revision"])
+
+
+@pytest.fixture
+def obstructed(backup):
+    """A leader that cannot store the first of a base backup's two files, and the obstacle."""
+    assert backup.init()[0] == 0
+    flags = ["--backup-repository", backup.url, "--backup-keys", str(backup.members),
+             "--quota-backend-bytes", str(QUOTA_MIB * MIB)]
+    with Cluster(1, flags=flags) as cluster:
+        cluster.start()
+        node = cluster.nodes[0]
+        for i in range(12):
+            put(node, f"k{i}")
+        wait_archived(cluster)
+        node.kill()
+        shutil.rmtree(*backup.root.glob("*/*/base"))
+        obstacle = backup.root / ".unfinished"
+        shutil.rmtree(obstacle)
+        obstacle.touch()
+        node.start().wait_ready()
+        wait_until(lambda: '"what":"a complete state"' in node.log, "a failing upload")
+        yield node, obstacle
+
+
+def test_writes_go_on_and_the_base_backup_is_retried(obstructed, backup):
+    node, obstacle = obstructed
+    for _ in range(QUOTA_MIB + 16):
+        holdfastctl(node.endpoint, "compact", put(node, "hot"))
+    assert metric(node, ABANDONED) > 0
+    obstacle.unlink()
+    wait_until(lambda: list(backup.root.glob("*/*/base/*/manifest")), "a base backup")
+
+
+def test_a_physical_compaction_completes(obstructed):
+    node, _ = obstructed
+    put(node, "hot")
+    holdfastctl(node.endpoint, "compact", put(node, "hot"), "--physical")
+    assert metric(node, ABANDONED) == 1
