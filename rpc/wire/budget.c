@@ -60,11 +60,25 @@ void budget_init(struct budget *b, struct hash_seed seed)
     list_init(&b->detached);
     for (size_t i = 0; i < BUDGET_POOL_COUNT; i++) {
         list_init(&b->pools[i].accounts);
-        for (size_t q = 0; q < BUDGET_QUEUE_COUNT; q++)
-            list_init(&b->pools[i].queues[q]);
+        list_init(&b->pools[i].idle);
+        for (size_t q = 0; q < BUDGET_QUEUE_COUNT; q++) {
+            list_init(&b->pools[i].queues[q].round_robin);
+            for (size_t level = 0; level < RECENT_TIME_LEVEL_COUNT; level++)
+                list_init(&b->pools[i].queues[q].levels[level]);
+        }
     }
     for (size_t tier = 0; tier < BUDGET_TIER_COUNT; tier++)
         map_init(&b->principals[tier], seed, SIZE_MAX);
+}
+
+static void forget_idle(struct budget *b, struct budget_pool *pool, size_t keep_count)
+{
+    for (; pool->idle_count > keep_count; pool->idle_count--) {
+        struct budget_principal *p =
+            LIST_ENTRY(list_pop_front(&pool->idle), struct budget_principal, idle_link);
+        map_remove(&b->principals[p->identity.tier], p->identity.id);
+        free(p);
+    }
 }
 
 void budget_done(struct budget *b)
@@ -73,6 +87,8 @@ void budget_done(struct budget *b)
         struct budget_detached *d = LIST_ENTRY(b->detached.next, struct budget_detached, link);
         budget_detached_release(d, d->amount);
     }
+    for (size_t i = 0; i < BUDGET_POOL_COUNT; i++)
+        forget_idle(b, &b->pools[i], 0);
     for (size_t tier = 0; tier < BUDGET_TIER_COUNT; tier++) {
         ASSERT(b->principals[tier].count == 0);
         map_done(&b->principals[tier]);
@@ -99,6 +115,8 @@ static struct budget_principal *principal_ref(struct budget *b, struct budget_id
 {
     struct budget_principal *p = map_get(&b->principals[identity.tier], identity.id);
     if (p) {
+        p->pool->idle_count -= !list_is_empty(&p->idle_link);
+        list_remove(&p->idle_link);
         p->account_count++;
         return p;
     }
@@ -114,25 +132,28 @@ static struct budget_principal *principal_ref(struct budget *b, struct budget_id
     p->pool = &b->pools[is_anonymous ? BUDGET_POOL_ANONYMOUS : BUDGET_POOL_AUTHENTICATED];
     p->ceilings = b->ceilings[identity.tier];
     p->account_count = 1;
+    list_init(&p->idle_link);
     for (size_t q = 0; q < BUDGET_QUEUE_COUNT; q++) {
         list_init(&p->queues[q]);
         list_init(&p->queue_links[q]);
+        list_init(&p->level_links[q]);
     }
     return p;
 }
 
-static void principal_free_if_unused(struct budget *b, struct budget_principal *p)
+static void principal_retire_if_unused(struct budget *b, struct budget_principal *p)
 {
     if (p->account_count > 0 || p->detached_count > 0)
         return;
-    map_remove(&b->principals[p->identity.tier], p->identity.id);
-    free(p);
+    list_push_back(&p->pool->idle, &p->idle_link);
+    p->pool->idle_count++;
+    forget_idle(b, p->pool, BUDGET_IDLE_MAX);
 }
 
 static void principal_unref(struct budget *b, struct budget_principal *p)
 {
     p->account_count--;
-    principal_free_if_unused(b, p);
+    principal_retire_if_unused(b, p);
 }
 
 static uint64_t principal_available(const struct budget_principal *p, enum budget_resource r)
@@ -325,7 +346,7 @@ void budget_detached_release(struct budget_detached *d, uint64_t amount)
     list_remove(&d->link);
     d->principal = NULL;
     p->detached_count--;
-    principal_free_if_unused(d->budget, p);
+    principal_retire_if_unused(d->budget, p);
 }
 
 /* ---- eviction ---- */
@@ -346,6 +367,8 @@ static bool is_better_victim(const struct budget_account *a, const struct budget
         return a->principal->held[r] > than->principal->held[r];
     if (a->held[r] != than->held[r])
         return a->held[r] > than->held[r];
+    if (a->has_input != than->has_input)
+        return than->has_input;
     return a->serial < than->serial;
 }
 
@@ -371,16 +394,68 @@ struct budget_account *budget_victim(struct budget *b, enum budget_resource r)
 
 /* ---- queues ---- */
 
+static struct list *level_of(const struct budget *b, struct budget_principal *p,
+                             enum budget_queue q)
+{
+    return &p->pool->queues[q].levels[recent_time_level(p->used, b->epoch, BUDGET_LIGHT_US)];
+}
+
+static void principal_dequeue(struct budget_principal *p, enum budget_queue q)
+{
+    list_remove(&p->queue_links[q]);
+    list_remove(&p->level_links[q]);
+}
+
+static void principal_enqueue(struct budget *b, struct budget_principal *p, enum budget_queue q)
+{
+    struct budget_waiting *w = &p->pool->queues[q];
+    if (list_is_empty(&w->round_robin))
+        w->lead_us = 0;
+    list_push_back(&w->round_robin, &p->queue_links[q]);
+    list_push_back(level_of(b, p, q), &p->level_links[q]);
+}
+
+static void age(struct budget *b, uint64_t epoch)
+{
+    for (uint64_t i = 0; i < epoch - b->epoch && i < RECENT_TIME_LEVEL_COUNT; i++) {
+        for (size_t pool = 0; pool < BUDGET_POOL_COUNT; pool++) {
+            for (size_t q = 0; q < BUDGET_QUEUE_COUNT; q++) {
+                struct list *levels = b->pools[pool].queues[q].levels;
+                for (size_t level = 1; level < RECENT_TIME_LEVEL_COUNT; level++)
+                    list_splice_back(&levels[level - 1], &levels[level]);
+            }
+        }
+    }
+    b->epoch = epoch;
+}
+
+void budget_spend(struct budget *b, struct budget_identity identity, enum budget_queue q,
+                  uint64_t spent_us, uint64_t now_ms)
+{
+    struct budget_principal *p = map_get(&b->principals[identity.tier], identity.id);
+    if (!p)
+        return;
+    age(b, now_ms / BUDGET_HALF_LIFE_MS);
+    recent_time_add(&p->used, b->epoch, spent_us);
+    struct budget_waiting *w = &p->pool->queues[q];
+    w->lead_us += w->is_by_level ? -(int64_t)spent_us : (int64_t)spent_us;
+    if (list_is_empty(&p->level_links[q]))
+        return;
+    list_remove(&p->level_links[q]);
+    list_push_back(level_of(b, p, q), &p->level_links[q]);
+}
+
 void budget_enqueue(struct budget_account *a, enum budget_queue q, enum budget_position position)
 {
     struct budget_principal *p = a->principal;
     if (!list_is_empty(&a->queue_links[q]))
         return;
-    void (*push)(struct list *, struct list *) =
-        position == BUDGET_FRONT ? list_push_front : list_push_back;
     if (list_is_empty(&p->queues[q]))
-        push(&p->pool->queues[q], &p->queue_links[q]);
-    push(&p->queues[q], &a->queue_links[q]);
+        principal_enqueue(a->budget, p, q);
+    if (position == BUDGET_FRONT)
+        list_push_front(&p->queues[q], &a->queue_links[q]);
+    else
+        list_push_back(&p->queues[q], &a->queue_links[q]);
 }
 
 void budget_dequeue(struct budget_account *a, enum budget_queue q)
@@ -388,17 +463,27 @@ void budget_dequeue(struct budget_account *a, enum budget_queue q)
     struct budget_principal *p = a->principal;
     list_remove(&a->queue_links[q]);
     if (list_is_empty(&p->queues[q]))
-        list_remove(&p->queue_links[q]);
+        principal_dequeue(p, q);
+}
+
+static struct budget_principal *principal_next(struct budget_waiting *w, enum budget_queue q)
+{
+    w->is_by_level = w->lead_us > 0;
+    if (!w->is_by_level)
+        return LIST_ENTRY(w->round_robin.next - q, struct budget_principal, queue_links);
+    struct list *level = w->levels;
+    while (list_is_empty(level))
+        level++;
+    return LIST_ENTRY(level->next - q, struct budget_principal, level_links);
 }
 
 struct budget_account *budget_next(struct budget *b, enum budget_pool_id pool, enum budget_queue q)
 {
-    struct list *principals = &b->pools[pool].queues[q];
-    struct list *link = list_pop_front(principals);
-    if (!link)
+    if (!budget_has_queued(b, pool, q))
         return NULL;
-    list_push_back(principals, link);
-    struct budget_principal *p = LIST_ENTRY(link - q, struct budget_principal, queue_links);
+    struct budget_principal *p = principal_next(&b->pools[pool].queues[q], q);
+    principal_dequeue(p, q);
+    principal_enqueue(b, p, q);
     struct budget_account *a =
         LIST_ENTRY(p->queues[q].next - q, struct budget_account, queue_links);
     budget_dequeue(a, q);
@@ -408,12 +493,12 @@ struct budget_account *budget_next(struct budget *b, enum budget_pool_id pool, e
 void budget_skip(struct budget_account *a, enum budget_queue q, struct list *skipped)
 {
     budget_enqueue(a, q, BUDGET_FRONT);
-    list_remove(&a->principal->queue_links[q]);
+    principal_dequeue(a->principal, q);
     list_push_back(skipped, &a->principal->queue_links[q]);
 }
 
-void budget_unskip(struct budget *b, enum budget_pool_id pool, enum budget_queue q,
-                   struct list *skipped)
+void budget_unskip(struct budget *b, enum budget_queue q, struct list *skipped)
 {
-    list_splice_back(&b->pools[pool].queues[q], skipped);
+    for (struct list *link; (link = list_pop_front(skipped));)
+        principal_enqueue(b, LIST_ENTRY(link - q, struct budget_principal, queue_links), q);
 }

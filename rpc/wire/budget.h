@@ -13,16 +13,24 @@
  * an attacker keep everyone from logging in, so the owner closes connections instead
  * (budget_victim).
  *
- * Owner:    the caller, in place, of the budget and the accounts. A principal exists while it has
- *           accounts or detached charges.
+ * Owner:    the caller, in place, of the budget and the accounts. A principal without accounts or
+ *           detached charges is idle. It is kept, so that reconnecting does not clear its record.
  * Thread:   the loop's.
  * Bounds:   struct budget_limit. There are at most as many principals as accounts and detached
- *           charges. */
+ *           charges, plus the BUDGET_IDLE_MAX most recent idle ones of each pool. */
 #ifndef RPC_WIRE_BUDGET_H
 #define RPC_WIRE_BUDGET_H
 
 #include "base/list.h"
 #include "base/map.h"
+#include "rpc/wire/recent_time.h"
+
+enum {
+    BUDGET_IDLE_MAX = 8192,
+    /* Longer than it takes to serve a few hundred expensive requests. */
+    BUDGET_HALF_LIFE_MS = 60 * 1000,
+    BUDGET_LIGHT_US = 1000, /* level 0 */
+};
 
 enum budget_resource {
     BUDGET_CONNECTIONS,
@@ -70,11 +78,21 @@ struct budget_limit {
     uint64_t anonymous_max; /* in addition */
 };
 
+/* Every waiting principal is on two of these lists. */
+struct budget_waiting {
+    struct list round_robin;
+    struct list levels[RECENT_TIME_LEVEL_COUNT];
+    int64_t lead_us;  /* how much more time round-robin order has had than the levels */
+    bool is_by_level; /* how the last principal was chosen */
+};
+
 struct budget_pool {
     uint64_t used[BUDGET_RESOURCE_COUNT];
     uint32_t holders[BUDGET_RESOURCE_COUNT]; /* principals that hold any */
     struct list accounts;
-    struct list queues[BUDGET_QUEUE_COUNT]; /* of principals */
+    struct budget_waiting queues[BUDGET_QUEUE_COUNT];
+    struct list idle; /* principals, the oldest first */
+    size_t idle_count;
 };
 
 struct budget {
@@ -83,6 +101,7 @@ struct budget {
     struct map principals[BUDGET_TIER_COUNT];
     struct list detached; /* struct budget_detached */
     uint64_t accounts_opened;
+    uint64_t epoch; /* in half-lives */
 };
 
 struct budget_principal {
@@ -95,12 +114,16 @@ struct budget_principal {
     uint64_t held[BUDGET_RESOURCE_COUNT];
     struct list queues[BUDGET_QUEUE_COUNT]; /* of accounts */
     struct list queue_links[BUDGET_QUEUE_COUNT];
+    struct list level_links[BUDGET_QUEUE_COUNT];
+    struct list idle_link;
+    struct recent_time used; /* on the loop */
 };
 
 struct budget_account {
     struct budget *budget;
     struct budget_principal *principal; /* NULL: closed */
     uint64_t serial;                    /* lower is older */
+    bool has_input;                     /* the owner sets it when the client has sent something */
     uint64_t held[BUDGET_RESOURCE_COUNT];
     struct list link; /* in the pool's accounts */
     struct list queue_links[BUDGET_QUEUE_COUNT];
@@ -173,8 +196,9 @@ void budget_adjust(struct budget_account *a, enum budget_resource r, uint64_t *c
 bool budget_is_heavy(const struct budget_account *a, enum budget_resource r);
 
 /* The anonymous account to close in order to reclaim the resource: of a sample of the accounts at
- * the heavier addresses, the one that holds most, and of equals the oldest. NULL: none holds any.
- * Sampling, as in Redis' eviction, keeps the cost independent of the number of connections. */
+ * the heavier addresses, the one that holds most, and of equals a silent one, then the oldest.
+ * NULL: none holds any. Sampling, as in Redis' eviction, keeps the cost independent of the number
+ * of connections. */
 struct budget_account *budget_victim(struct budget *b, enum budget_resource r);
 
 /* ---- detached charges ---- */
@@ -188,12 +212,21 @@ void budget_detach(struct budget_detached *d, struct budget_account *a, enum bud
  * after budget_done. */
 void budget_detached_release(struct budget_detached *d, uint64_t amount);
 
-/* ---- fair queues: round-robin among principals, then among the accounts of each ---- */
+/* ---- fair queues ----
+ *
+ * Half of a queue's time goes to the principal that has recently used the least, so a light one
+ * does not wait for heavy ones. The other half goes round-robin, so a busy one is never starved by
+ * lighter ones. A queue whose time is not reported to budget_spend is purely round-robin. The
+ * accounts of a principal take turns. */
+
+/* Records time that was used for work of the queue's kind, whether or not it had to wait. */
+void budget_spend(struct budget *b, struct budget_identity identity, enum budget_queue q,
+                  uint64_t spent_us, uint64_t now_ms);
 
 enum budget_position { BUDGET_BACK, BUDGET_FRONT };
 
-/* The position also applies to the principal, unless it is queued already. Does nothing if the
- * account is. */
+/* The position is among the accounts of the same principal. Does nothing if the account is queued.
+ */
 void budget_enqueue(struct budget_account *a, enum budget_queue q, enum budget_position position);
 
 /* Does nothing unless it is queued. */
@@ -205,13 +238,12 @@ struct budget_account *budget_next(struct budget *b, enum budget_pool_id pool, e
 /* Puts back an account that budget_next has returned, and moves its principal from the queue to the
  * caller's list `skipped`. budget_unskip returns those principals to the queue. */
 void budget_skip(struct budget_account *a, enum budget_queue q, struct list *skipped);
-void budget_unskip(struct budget *b, enum budget_pool_id pool, enum budget_queue q,
-                   struct list *skipped);
+void budget_unskip(struct budget *b, enum budget_queue q, struct list *skipped);
 
 static inline bool budget_has_queued(const struct budget *b, enum budget_pool_id pool,
                                      enum budget_queue q)
 {
-    return !list_is_empty(&b->pools[pool].queues[q]);
+    return !list_is_empty(&b->pools[pool].queues[q].round_robin);
 }
 
 /* Whether any account of the same principal is queued. */

@@ -268,7 +268,9 @@ static bool evict_one(struct conn_set *set)
         struct budget_account *victim =
             is_anonymous_excess(set, r) ? budget_victim(&set->budget, r) : NULL;
         if (victim) {
-            conn_fail(LIST_ENTRY(victim, struct conn, usage.account), CONN_END_EVICTED);
+            struct conn *c = LIST_ENTRY(victim, struct conn, usage.account);
+            wire_refund(&c->stream);
+            conn_fail(c, CONN_END_EVICTED);
             return true;
         }
     }
@@ -440,6 +442,7 @@ static void on_memory(struct wire_stream *s, bool in_handshake, size_t held_byte
         return;
     struct budget_account *a = conn_account(c);
     uint64_t charge = conn_chargeable_bytes(c, held_bytes);
+    a->has_input |= wire_has_begun(s);
     budget_adjust(a, BUDGET_HANDSHAKES, &c->handshake_charged, in_handshake);
     if (budget_is_anonymous(a))
         budget_adjust(a, BUDGET_BACKLOG_BYTES, &c->ciphertext_charged_bytes, charge);

@@ -194,14 +194,21 @@ static uint64_t descheduled_us(const struct conn_set *set, uint64_t spent_us)
     return spent_us > ran_us ? spent_us - ran_us : 0;
 }
 
-/* `pool` has granted the time. If the piece has identified the connection, its principal pays as
- * well, or a user could get around every limit by opening new connections. */
-static void time_charge(struct conn *c, enum budget_pool_id pool, uint64_t spent_us)
+/* The time was granted to `payer`. If the piece has identified the connection, its new principal
+ * pays as well, or a user could get around every limit by opening new connections. */
+static void time_charge(struct conn *c, struct budget_identity payer, uint64_t spent_us)
 {
+    struct budget *b = &c->set->budget;
     struct budget_principal *p = conn_account(c)->principal;
-    struct conn_clock *clock = &c->set->clocks[pool];
+    bool is_anonymous = payer.tier == BUDGET_ANONYMOUS;
+    struct conn_clock *clock =
+        &c->set->clocks[is_anonymous ? BUDGET_POOL_ANONYMOUS : BUDGET_POOL_AUTHENTICATED];
+    uint64_t ran_us = spent_us - descheduled_us(c->set, spent_us);
     clock->spent_us += spent_us;
-    clock->descheduled_us += descheduled_us(c->set, spent_us);
+    clock->descheduled_us += spent_us - ran_us;
+    budget_spend(b, payer, BUDGET_QUEUE_INPUT, ran_us, conn_now_ms(c));
+    if (p->identity.tier != payer.tier || p->identity.id != payer.id)
+        budget_spend(b, p->identity, BUDGET_QUEUE_INPUT, ran_us, conn_now_ms(c));
     if (spent_us > 2 * CONN_AUTHENTICATED_US && pool_of(c) == BUDGET_POOL_AUTHENTICATED &&
         p->pool->holders[BUDGET_CONNECTIONS] > 1)
         p->resume_ms = rest_until_ms(c->set, clock);
@@ -212,7 +219,7 @@ void conn_on_read_time(struct wire_stream *s, uint64_t spent_us)
     struct conn *c = LIST_ENTRY(s, struct conn, stream);
     c->decrypt_us += spent_us;
     if (!c->ending)
-        time_charge(c, pool_of(c), spent_us);
+        time_charge(c, conn_account(c)->principal->identity, spent_us);
 }
 
 static bool is_resting(const struct conn *c)
@@ -227,6 +234,7 @@ static size_t process_piece(struct conn *c, struct slice bytes, uint64_t until_u
 {
     struct io *io = c->set->options.io;
     enum budget_pool_id pool = pool_of(c);
+    struct budget_identity payer = conn_account(c)->principal->identity;
     uint64_t began_us = io->ops->now_us(io);
     cpu_sample(c->set, began_us);
     c->set->yield_us = began_us + until_us - c->set->clocks[pool].spent_us;
@@ -238,13 +246,14 @@ static size_t process_piece(struct conn *c, struct slice bytes, uint64_t until_u
     if (c->session && !c->ending && c->linger_ms == 0)
         taken = c->set->options.events->bytes(c, bytes);
     c->processed_bytes += taken;
-    time_charge(c, pool, io->ops->now_us(io) - began_us);
+    time_charge(c, payer, io->ops->now_us(io) - began_us);
     conn_mark(c);
     return taken;
 }
 
-/* A connection's first bytes go to the front, as new flows do in RFC 8290. They say who the client
- * is, and must not wait behind thousands of busy connections from the same address. */
+/* A connection's first bytes go to the front, but only within its principal, since reconnecting is
+ * free. They say who the client is, and must not wait for thousands of busy connections from the
+ * same address. */
 static void backlog_enqueue(struct conn *c)
 {
     if (!has_backlog(c) || !takes_input(c))
@@ -336,7 +345,7 @@ static void backlog_process_piece(struct conn *c, uint64_t until_us)
 void conn_set_on_backlog_timer(void *owner)
 {
     struct conn_set *set = owner;
-    budget_unskip(&set->budget, BUDGET_POOL_AUTHENTICATED, BUDGET_QUEUE_INPUT, &set->resting);
+    budget_unskip(&set->budget, BUDGET_QUEUE_INPUT, &set->resting);
     set->resting_until_ms = UINT64_MAX;
     for (enum budget_pool_id pool = 0; pool < BUDGET_POOL_COUNT; pool++) {
         uint64_t until_us = set->clocks[pool].spent_us + quantum_us(pool);
@@ -358,9 +367,13 @@ void conn_set_input_turn_end(struct conn_set *set)
     backlog_wake(set);
 }
 
+/* Anonymous input never overtakes the queue: it would make those who wait rest for it. */
 static bool may_process_now(const struct conn *c)
 {
     enum budget_pool_id pool = pool_of(c);
+    if (pool == BUDGET_POOL_ANONYMOUS &&
+        budget_has_queued(&c->set->budget, pool, BUDGET_QUEUE_INPUT))
+        return false;
     return c->backlog.size == 0 && has_time(c->set, pool, quantum_us(pool)) && !is_resting(c) &&
            !budget_principal_is_queued(&c->usage.account, BUDGET_QUEUE_INPUT);
 }
@@ -384,6 +397,7 @@ static void conn_on_bytes(struct conn *c, struct slice bytes)
     if (c->ending)
         return;
     c->received_ms = conn_now_ms(c);
+    conn_account(c)->has_input = true;
     c->set->options.counters->received_bytes += bytes.size;
     while (bytes.size > 0 && takes_input(c) && may_process_now(c)) {
         size_t taken = process_piece(c, bytes, quantum_us(pool_of(c)));

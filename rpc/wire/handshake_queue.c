@@ -6,8 +6,7 @@
 
 struct handshake_source {
     uint64_t key;
-    uint64_t used_us; /* as of `epoch` */
-    uint64_t epoch;
+    struct recent_time used;
     uint32_t waivers;
     uint32_t step_count; /* waiting or running */
     struct list steps[HANDSHAKE_STAGE_COUNT];
@@ -18,8 +17,8 @@ struct handshake_source {
 static void age(struct handshake_queue *q)
 {
     uint64_t epoch = io_now_ms(q->io) / HANDSHAKE_HALF_LIFE_MS;
-    for (uint64_t i = 0; i < epoch - q->epoch && i < HANDSHAKE_LEVEL_COUNT; i++) {
-        for (size_t level = 1; level < HANDSHAKE_LEVEL_COUNT; level++) {
+    for (uint64_t i = 0; i < epoch - q->epoch && i < RECENT_TIME_LEVEL_COUNT; i++) {
+        for (size_t level = 1; level < RECENT_TIME_LEVEL_COUNT; level++) {
             for (size_t stage = 0; stage < HANDSHAKE_STAGE_COUNT; stage++)
                 list_splice_back(&q->levels[level - 1][stage], &q->levels[level][stage]);
         }
@@ -27,23 +26,21 @@ static void age(struct handshake_queue *q)
     q->epoch = epoch;
 }
 
-static uint64_t decayed_us(const struct handshake_queue *q, uint64_t us, uint64_t epoch)
-{
-    return q->epoch - epoch < 64 ? us >> (q->epoch - epoch) : 0;
-}
-
-static void charge(const struct handshake_queue *q, struct handshake_source *s, uint64_t us)
-{
-    s->used_us = decayed_us(q, s->used_us, s->epoch) + us;
-    s->epoch = q->epoch;
-}
-
 static unsigned level_of(const struct handshake_queue *q, const struct handshake_source *s)
 {
-    unsigned level = 0;
-    for (uint64_t n = decayed_us(q, s->used_us, s->epoch) / HANDSHAKE_LIGHT_US; n > 0; n /= 2)
-        level++;
-    return level < HANDSHAKE_LEVEL_COUNT ? level : HANDSHAKE_LEVEL_COUNT - 1;
+    return recent_time_level(s->used, q->epoch, HANDSHAKE_LIGHT_US);
+}
+
+static void refund(const struct handshake_queue *q, struct handshake_source *s,
+                   struct handshake_step *step, uint32_t waivers)
+{
+    uint64_t used_us = recent_time_us(s->used, q->epoch);
+    uint64_t refund_us = recent_time_us(step->deposit, q->epoch);
+    s->used = (struct recent_time){ used_us > refund_us ? used_us - refund_us : 0, q->epoch };
+    s->waivers += waivers;
+    s->waivers = s->waivers < HANDSHAKE_WAIVERS_MAX ? s->waivers : HANDSHAKE_WAIVERS_MAX;
+    step->deposit.us = 0;
+    step->is_waived = false;
 }
 
 static enum handshake_stage stage_of(const struct handshake_source *s)
@@ -75,7 +72,7 @@ static void requeue(struct handshake_queue *q, struct handshake_source *s)
 
 static struct handshake_source *source_next(struct handshake_queue *q)
 {
-    for (size_t level = 0; level < HANDSHAKE_LEVEL_COUNT; level++) {
+    for (size_t level = 0; level < RECENT_TIME_LEVEL_COUNT; level++) {
         for (size_t stage = 0; stage < HANDSHAKE_STAGE_COUNT; stage++) {
             if (!list_is_empty(&q->levels[level][stage]))
                 return LIST_ENTRY(q->levels[level][stage].next, struct handshake_source, link);
@@ -116,7 +113,7 @@ static struct handshake_source *source_take(struct handshake_queue *q, uint64_t 
         free(s);
         return NULL;
     }
-    *s = (struct handshake_source){ .key = key, .epoch = q->epoch };
+    *s = (struct handshake_source){ .key = key };
     list_init(&s->link);
     for (size_t stage = 0; stage < HANDSHAKE_STAGE_COUNT; stage++)
         list_init(&s->steps[stage]);
@@ -128,7 +125,7 @@ void handshake_queue_init(struct handshake_queue *q, struct io *io, struct hash_
     *q = (struct handshake_queue){ .io = io };
     map_init(&q->sources, seed, UINT32_MAX); /* the owner bounds its connections */
     list_init(&q->idle);
-    for (size_t level = 0; level < HANDSHAKE_LEVEL_COUNT; level++) {
+    for (size_t level = 0; level < RECENT_TIME_LEVEL_COUNT; level++) {
         for (size_t stage = 0; stage < HANDSHAKE_STAGE_COUNT; stage++)
             list_init(&q->levels[level][stage]);
     }
@@ -156,10 +153,11 @@ bool handshake_queue_add(struct handshake_queue *q, struct handshake_step *step,
     unsigned level = level_of(q, s);
     bool had_begun = stage_of(s) == HANDSHAKE_BEGUN;
     if (stage == HANDSHAKE_NEW) {
-        step->deposit_epoch = q->epoch;
-        step->deposit_us = s->waivers > 0 ? 0 : HANDSHAKE_DEPOSIT_US;
-        s->waivers -= s->waivers > 0;
-        charge(q, s, step->deposit_us);
+        step->is_waived = s->waivers > 0;
+        step->deposit =
+            (struct recent_time){ step->is_waived ? 0 : HANDSHAKE_DEPOSIT_US, q->epoch };
+        s->waivers -= step->is_waived;
+        recent_time_add(&s->used, q->epoch, step->deposit.us);
         list_push_front(&s->steps[stage], &step->link);
     } else {
         list_push_back(&s->steps[stage], &step->link);
@@ -189,17 +187,27 @@ void handshake_queue_finish(struct handshake_queue *q, struct handshake_step *st
 {
     struct handshake_source *s = step->source;
     age(q);
-    charge(q, s, cpu_us > HANDSHAKE_STEP_US_MIN ? cpu_us : HANDSHAKE_STEP_US_MIN);
-    if (has_succeeded) {
-        uint64_t refund_us = decayed_us(q, step->deposit_us, step->deposit_epoch);
-        s->used_us -= refund_us < s->used_us ? refund_us : s->used_us;
-        s->waivers += HANDSHAKE_WAIVERS_EARNED;
-        s->waivers = s->waivers < HANDSHAKE_WAIVERS_MAX ? s->waivers : HANDSHAKE_WAIVERS_MAX;
-    }
+    recent_time_add(&s->used, q->epoch,
+                    cpu_us > HANDSHAKE_STEP_US_MIN ? cpu_us : HANDSHAKE_STEP_US_MIN);
+    if (has_succeeded)
+        refund(q, s, step, HANDSHAKE_WAIVERS_EARNED);
     s->step_count--;
     q->running_count--;
     requeue(q, s);
     start_steps(q);
+}
+
+void handshake_queue_refund(struct handshake_queue *q, struct handshake_step *step,
+                            struct addr_source from)
+{
+    age(q);
+    struct handshake_source *s = map_get(&q->sources, key_of(q, from));
+    if (!s)
+        return;
+    unsigned level = level_of(q, s);
+    refund(q, s, step, step->is_waived);
+    if (s->step_count > 0 && level_of(q, s) != level)
+        requeue(q, s);
 }
 
 unsigned handshake_queue_level(struct handshake_queue *q, struct addr_source from)

@@ -21,6 +21,7 @@
 #include "base/io.h"
 #include "base/map.h"
 #include "rpc/wire/addr.h"
+#include "rpc/wire/recent_time.h"
 
 enum {
     HANDSHAKE_RUNNING_MAX = 4, /* twice the threads, so that they do not wait for the loop */
@@ -30,7 +31,6 @@ enum {
     HANDSHAKE_WAIVERS_EARNED = 4,
     HANDSHAKE_WAIVERS_MAX = 8,
     HANDSHAKE_STEP_US_MIN = 100, /* what a step costs the loop */
-    HANDSHAKE_LEVEL_COUNT = 16,
     HANDSHAKE_IDLE_SOURCES_MAX = 8192,
 };
 
@@ -41,16 +41,16 @@ struct handshake_source;
 struct handshake_step {
     void (*start)(struct handshake_step *step); /* must lead to handshake_queue_finish */
     struct handshake_source *source;
-    uint64_t deposit_epoch;
-    uint64_t deposit_us; /* all steps of a handshake use the same struct */
+    struct recent_time deposit; /* all steps of a handshake use the same struct */
+    bool is_waived;
     struct list link;
 };
 
 struct handshake_queue {
     struct io *io;
     struct map sources;
-    struct list levels[HANDSHAKE_LEVEL_COUNT][HANDSHAKE_STAGE_COUNT]; /* of waiting sources */
-    struct list idle;                                                 /* the oldest first */
+    struct list levels[RECENT_TIME_LEVEL_COUNT][HANDSHAKE_STAGE_COUNT]; /* of waiting sources */
+    struct list idle;                                                   /* the oldest first */
     size_t idle_count;
     uint64_t epoch; /* in half-lives */
     uint32_t running_count;
@@ -70,6 +70,11 @@ void handshake_queue_withdraw(struct handshake_queue *q, struct handshake_step *
 /* Charges a step that has run, and starts the next. */
 void handshake_queue_finish(struct handshake_queue *q, struct handshake_step *step, uint64_t cpu_us,
                             bool has_succeeded);
+
+/* Returns the deposit, or the waiver, of a handshake that the member itself ends to make space.
+ * Otherwise each eviction would make the next one more likely. */
+void handshake_queue_refund(struct handshake_queue *q, struct handshake_step *step,
+                            struct addr_source from);
 
 unsigned handshake_queue_level(struct handshake_queue *q, struct addr_source from);
 

@@ -163,3 +163,65 @@ Test(budget, threads_are_left_for_other_users_root_and_the_control_socket)
     for (size_t i = 0; i < account_count; i++)
         budget_release(&accounts[i], BUDGET_LONG_READS, accounts[i].held[BUDGET_LONG_READS]);
 }
+
+static void spend(uint64_t address, uint64_t us)
+{
+    budget_spend(&budget, (struct budget_identity){ .id = address }, BUDGET_QUEUE_INPUT, us, 0);
+}
+
+/* Serves the next account, and returns its address. */
+static uint64_t serve(uint64_t us)
+{
+    struct budget_account *a = budget_next(&budget, BUDGET_POOL_ANONYMOUS, BUDGET_QUEUE_INPUT);
+    spend(a->principal->identity.id, us);
+    return a->principal->identity.id;
+}
+
+Test(budget, a_light_address_passes_heavy_ones_that_have_reconnected)
+{
+    enum { ATTACKERS = 200, COSTLY_US = 40 * 1000 };
+    for (uint64_t id = 1; id <= ATTACKERS; id++) {
+        struct budget_account closed;
+        cr_assert(budget_open(&closed, &budget, (struct budget_identity){ .id = id }));
+        spend(id, COSTLY_US);
+        budget_close(&closed);
+    }
+    for (uint64_t id = 1; id <= ATTACKERS; id++) {
+        budget_enqueue(account(BUDGET_ANONYMOUS, id), BUDGET_QUEUE_INPUT, BUDGET_FRONT);
+        for (int i = 0; id == ATTACKERS / 2 && i < 10; i++)
+            budget_enqueue(account(BUDGET_ANONYMOUS, 0), BUDGET_QUEUE_INPUT, BUDGET_BACK);
+    }
+    cr_assert_eq(serve(COSTLY_US), 1);
+    for (int i = 0; i < 10; i++)
+        cr_assert_eq(serve(100), 0);
+}
+
+Test(budget, a_busy_address_is_not_starved_by_fresh_ones)
+{
+    struct budget_account *busy = account(BUDGET_ANONYMOUS, 0);
+    spend(0, 1000 * 1000);
+    budget_enqueue(account(BUDGET_ANONYMOUS, 1), BUDGET_QUEUE_INPUT, BUDGET_BACK);
+    budget_enqueue(busy, BUDGET_QUEUE_INPUT, BUDGET_BACK);
+    for (uint64_t id = 2; id < 100; id++)
+        budget_enqueue(account(BUDGET_ANONYMOUS, id), BUDGET_QUEUE_INPUT, BUDGET_FRONT);
+    cr_assert_eq(serve(1000), 1);
+    cr_assert_eq(serve(1000), 2);
+    cr_assert_eq(serve(1000), 0);
+}
+
+Test(budget, idle_principals_are_bounded)
+{
+    for (uint64_t id = 0; id < 2 * BUDGET_IDLE_MAX; id++) {
+        struct budget_account closed;
+        cr_assert(budget_open(&closed, &budget, (struct budget_identity){ .id = id }));
+        budget_close(&closed);
+    }
+    cr_assert_eq(budget.principals[BUDGET_ANONYMOUS].count, BUDGET_IDLE_MAX);
+}
+
+Test(budget, a_silent_connection_is_evicted_before_an_older_one_with_input)
+{
+    account(BUDGET_ANONYMOUS, 1)->has_input = true;
+    struct budget_account *silent = account(BUDGET_ANONYMOUS, 2);
+    cr_assert_eq(budget_victim(&budget, BUDGET_CONNECTIONS), silent);
+}

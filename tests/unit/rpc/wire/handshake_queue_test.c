@@ -134,3 +134,13 @@ Test(handshake_queue, past_use_fades_and_idle_sources_are_bounded)
     }
     cr_assert_eq(queue.sources.count, HANDSHAKE_IDLE_SOURCES_MAX);
 }
+
+Test(handshake_queue, evicted_handshakes_cost_no_deposit)
+{
+    for (uint32_t i = 0; i < 10; i++) {
+        struct handshake_step *step = add(ROOT, HANDSHAKE_NEW);
+        finish(0);
+        handshake_queue_refund(&queue, step, source(ROOT));
+    }
+    cr_assert_eq(handshake_queue_level(&queue, source(ROOT)), 0);
+}
