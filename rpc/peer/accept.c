@@ -1,38 +1,27 @@
 /* The listeners, and the limits on accepted connections that do not belong to a member.
  *
  * Such connections are in one of three pools (enum peer_pool), which do not compete. So a flood
- * from other hosts can displace neither a member that reconnects nor a standby that reads the log.
+ * from other sources can displace neither a member that reconnects nor a standby that reads the
+ * log. A source is an IPv4 address or an IPv6 /64 (addr_source_of).
  */
 #include <errno.h>
 
 #include "base/assert.h"
 #include "rpc/peer/internal.h"
 
-/* ---- hosts ---- */
+/* ---- sources ---- */
 
-/* IPv4 addresses are mapped, as a dual-stack listener reports them. Unknown: all zeros. */
-static struct in6_addr host_of(const struct io_addr *addr)
+static bool is_same_source(struct addr_source a, struct addr_source b)
 {
-    struct in6_addr host = { 0 };
-    if (addr->sa.ss_family == AF_INET6)
-        return ((const struct sockaddr_in6 *)&addr->sa)->sin6_addr;
-    if (addr->sa.ss_family == AF_INET) {
-        host.s6_addr[10] = host.s6_addr[11] = 0xff;
-        memcpy(&host.s6_addr[12], &((const struct sockaddr_in *)&addr->sa)->sin_addr, 4);
-    }
-    return host;
+    return memcmp(a.bytes, b.bytes, sizeof a.bytes) == 0;
 }
 
-static bool is_same_host(struct in6_addr a, struct in6_addr b)
-{
-    return memcmp(&a, &b, sizeof a) == 0;
-}
-
-static bool is_member_host(const struct peer_net *net, struct in6_addr host)
+static bool is_member_source(const struct peer_net *net, struct addr_source source)
 {
     for (const struct list *at = net->members.next; at != &net->members; at = at->next) {
         const struct peer_member *m = LIST_ENTRY(at, struct peer_member, link);
-        if (is_same_host(host_of(&m->dial.addr), host) || is_same_host(m->source_host, host))
+        struct addr_source dialled = addr_source_of(&(struct io_remote){ .addr = m->dial.addr });
+        if (is_same_source(dialled, source) || is_same_source(m->source, source))
             return true;
     }
     return false;
@@ -40,9 +29,18 @@ static bool is_member_host(const struct peer_net *net, struct in6_addr host)
 
 /* ---- pools ---- */
 
-/* If `max` connections of the pool are open, closes the oldest one of the host that has the most. A
- * member sends its Hello at once, so neither silent connections nor many quick ones displace it.
- * Among equal hosts, it takes the one whose handshakes have used the most CPU time. */
+/* The highest is evicted first: silent connections, then those of the sources whose handshakes have
+ * used the most CPU time. */
+static unsigned eviction_rank(struct peer_conn *c)
+{
+    if (c->state == PEER_CONN_HELLO && !c->heard && !wire_has_begun(&c->stream))
+        return RECENT_TIME_LEVEL_COUNT;
+    return handshake_queue_level(&c->net->pool_time[c->pool].handshakes, c->source);
+}
+
+/* If `max` connections of the pool are open, closes one of the source that has the most: by rank,
+ * and then the oldest. Only the older half of the pool is ranked. Every connection is silent at
+ * first, and no rank may let the very next arrival evict it. */
 static void pool_make_space(struct peer_net *net, enum peer_pool pool, uint32_t max)
 {
     struct peer_conn *open[PEER_HANDSHAKES_MAX];
@@ -55,43 +53,44 @@ static void pool_make_space(struct peer_net *net, enum peer_pool pool, uint32_t 
     }
     if (count < max)
         return;
-    struct peer_conn *oldest = NULL;
+    struct peer_conn *victim = NULL;
     uint32_t most = 0;
     unsigned highest = 0;
-    for (uint32_t i = 0; i + most <= count && i < count; i++) {
+    for (uint32_t i = 0; i < count; i++) {
         uint32_t same = 0;
-        for (uint32_t k = i; k < count; k++)
-            same += is_same_host(open[i]->host, open[k]->host);
-        unsigned level = handshake_queue_level(&net->pool_time[pool].handshakes, open[i]->source);
-        if (same > most || (same == most && level > highest)) {
-            highest = level;
+        for (uint32_t k = 0; k < count; k++)
+            same += is_same_source(open[i]->source, open[k]->source);
+        unsigned rank = i < count / 2 ? eviction_rank(open[i]) : 0;
+        if (same > most || (same == most && rank > highest)) {
+            highest = rank;
             most = same;
-            oldest = open[i];
+            victim = open[i];
         }
     }
     net->counters.accepts_refused++;
-    peer_conn_close(oldest);
+    wire_refund(&victim->stream);
+    peer_conn_close(victim);
 }
 
 /* A closed connection keeps its memory and descriptor until its operations and its TLS job have
- * ended, so those count too. One host may take only half. */
-static bool pool_admits(const struct peer_net *net, enum peer_pool pool, struct in6_addr host)
+ * ended, so those count too. One source may take only half. */
+static bool pool_admits(const struct peer_net *net, enum peer_pool pool, struct addr_source source)
 {
     uint32_t all = 0;
-    uint32_t of_host = 0;
+    uint32_t of_source = 0;
     for (const struct list *at = net->conns.next; at != &net->conns; at = at->next) {
         const struct peer_conn *c = LIST_ENTRY(at, struct peer_conn, link);
         all += c->pool == pool;
-        of_host += c->pool == pool && is_same_host(c->host, host);
+        of_source += c->pool == pool && is_same_source(c->source, source);
     }
-    return all < PEER_POOL_CONNS_MAX && of_host < PEER_POOL_CONNS_MAX / 2;
+    return all < PEER_POOL_CONNS_MAX && of_source < PEER_POOL_CONNS_MAX / 2;
 }
 
 void peer_accept_on_up(struct peer_conn *c)
 {
     c->pool = PEER_POOL_NONE;
     if (c->member) {
-        c->member->source_host = c->host;
+        c->member->source = c->source;
         return;
     }
     pool_make_space(c->net, PEER_POOL_READERS, PEER_READERS_MAX);
@@ -207,10 +206,10 @@ static bool accept_conn(struct peer_net *net, int fd, struct wire_filter *filter
     struct io *io = net->options.io;
     struct io_remote remote;
     io->ops->remote(io, fd, &remote);
-    struct in6_addr host = host_of(&remote.addr);
+    struct addr_source source = addr_source_of(&remote);
     enum peer_pool pool =
-        is_member_host(net, host) ? PEER_POOL_MEMBER_HOSTS : PEER_POOL_OTHER_HOSTS;
-    if (net->closing || !pool_admits(net, pool, host)) {
+        is_member_source(net, source) ? PEER_POOL_MEMBER_HOSTS : PEER_POOL_OTHER_HOSTS;
+    if (net->closing || !pool_admits(net, pool, source)) {
         io->ops->close(io, fd);
         return false;
     }
@@ -219,9 +218,8 @@ static bool accept_conn(struct peer_net *net, int fd, struct wire_filter *filter
     if (!c)
         return false;
     c->from = remote.addr;
-    c->host = host;
     c->pool = pool;
-    c->source = addr_source_of(&remote);
+    c->source = source;
     wire_schedule(&c->stream, &net->pool_time[pool].handshakes, c->source);
     return true;
 }

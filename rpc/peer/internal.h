@@ -70,7 +70,6 @@ struct peer_conn {
     struct list link;           /* net->conns */
     struct peer_member *member; /* NULL: not introduced yet, or closed */
     struct io_addr from;        /* of an accepted connection: the other end */
-    struct in6_addr host;       /* the same without the port */
     enum peer_pool pool;
     bool is_dialled;
     bool is_urgent;  /* the second connection of the member */
@@ -150,8 +149,8 @@ struct peer_member {
     bool process_known;
     uint8_t process[PEER_INCARNATION_BYTES];
     struct peer_link dial;
-    struct in6_addr source_host; /* of its last accepted connection */
-    struct peer_conn *accepted;  /* NULL: none that has introduced itself */
+    struct addr_source source;  /* of its last accepted connection */
+    struct peer_conn *accepted; /* NULL: none that has introduced itself */
     /* The second connections, one beside each of the two above and never outliving it. On a slow
      * link a large entry takes seconds; heartbeats, votes and read rounds overtake it here.
      * Messages that are lost with such a connection are sent again, so its end is not reported. */

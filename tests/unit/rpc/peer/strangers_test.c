@@ -14,6 +14,7 @@ static struct io_ops ops;
 
 /* Hosts as the net sees them: all connections of this test come from one. */
 static uint32_t host;
+static bool is_ipv6; /* then `host` is the end of an address in one /64 */
 static int seen;
 static int expected;
 
@@ -23,6 +24,12 @@ static void fake_remote(struct io *io, int fd, struct io_remote *ret_remote)
     (void)io, (void)fd;
     *ret_remote = (struct io_remote){ .addr.sa_size = sizeof addr };
     memcpy(&ret_remote->addr.sa, &addr, sizeof addr);
+    if (is_ipv6) {
+        struct sockaddr_in6 addr6 = { .sin6_family = AF_INET6, .sin6_addr.s6_addr = { 0xfd } };
+        memcpy(&addr6.sin6_addr.s6_addr[12], &host, sizeof host);
+        memcpy(&ret_remote->addr.sa, &addr6, sizeof addr6);
+        ret_remote->addr.sa_size = sizeof addr6;
+    }
     seen++;
 }
 
@@ -141,6 +148,17 @@ Test(peer_strangers, of_many_hosts_do_not_push_out_a_member_or_a_standby, .fini 
     expect_answer(standby, peer_encode_log_query(&query));
 }
 
+Test(peer_strangers, of_one_ipv6_prefix_count_as_one_source, .fini = end)
+{
+    begin(false);
+    struct peer_rig_raw *member = flood_from(1);
+    is_ipv6 = true;
+    for (uint32_t i = 0; i < FLOOD; i++)
+        flood_from(2 + i);
+    peer_rig_raw_wait_end(&flood[1]);
+    expect_member_gets_in(member);
+}
+
 static unsigned takes;
 
 static bool has_queued_all(struct peer_rig *r)
@@ -179,6 +197,29 @@ Test(peer_strangers, whose_handshakes_pile_up_are_bounded_and_leave_space, .fini
     cr_assert_eq(held_count, HANDSHAKE_RUNNING_MAX);
     flood_with_handshake(htonl(INADDR_LOOPBACK));
     cr_assert_eq(held_count, HANDSHAKE_RUNNING_MAX + 1, "a member does not wait for them");
+}
+
+Test(peer_strangers, that_are_silent_are_evicted_before_a_handshake, .fini = end)
+{
+    begin(true);
+    holds_jobs = true;
+    flood_with_handshake(1);
+    const struct peer_conn *standby = newest_conn();
+    for (uint32_t i = 0; i < FLOOD; i++)
+        flood_from(2 + i);
+    cr_assert_eq(standby->state, PEER_CONN_HELLO);
+}
+
+Test(peer_strangers, with_handshakes_do_not_evict_one_that_has_just_arrived, .fini = end)
+{
+    begin(true);
+    holds_jobs = true;
+    for (uint32_t i = 0; i < PEER_HANDSHAKES_MAX; i++)
+        flood_with_handshake(2 + i);
+    flood_from(1);
+    const struct peer_conn *standby = newest_conn();
+    flood_from(2 + PEER_HANDSHAKES_MAX);
+    cr_assert_eq(standby->state, PEER_CONN_HELLO);
 }
 
 static uint64_t clock_us = 1000 * 1000;
