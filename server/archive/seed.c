@@ -8,6 +8,7 @@
 #include "server/archive/trust.h"
 #include "server/backup/directory.h"
 #include "server/node/min_point.h"
+#include "storage/disk/timeline_file.h"
 
 enum { MEMTABLE_BYTES = 32 << 20 }; /* no more than the process needs later */
 
@@ -72,6 +73,12 @@ static bool store_make(struct seed *s, const struct directory *d, struct raft_po
     return ok;
 }
 
+static bool timeline_save(struct seed *s, const struct directory *d)
+{
+    int err = timeline_file_save(d->io, d->dir_fd, place_line_text(&s->catalog.line.place).text);
+    return err == 0 || backup_fail(s->detail, "cannot write %.200s: %s", d->path, strerror(-err));
+}
+
 static bool directory_make(struct seed *s)
 {
     const struct directory_options options = {
@@ -82,7 +89,8 @@ static bool directory_make(struct seed *s)
     struct directory d;
     struct raft_pos applied;
     directory_open_copy(&d, &options, s->catalog.line.place.cluster_id, s->detail);
-    bool ok = directory_begin(&d) && store_make(s, &d, &applied) && directory_finish(&d, applied);
+    bool ok = directory_begin(&d) && store_make(s, &d, &applied) && timeline_save(s, &d) &&
+              directory_finish(&d, applied);
     directory_done(&d);
     return ok;
 }

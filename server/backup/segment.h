@@ -21,7 +21,8 @@ struct segment {
     int64_t revision;        /* and after the last one */
     uint64_t wall_min_ms;    /* when the entries were proposed */
     uint64_t wall_max_ms;
-    uint64_t sum_before; /* the `sum` of the segment before; 0: none */
+    uint64_t sum_before; /* the `sum` of the segment before; 0: none. From a member to a standby:
+                            the state hash before the first entry, if known */
     uint64_t sum;
     uint64_t state_hash; /* after the last entry; 0: not known */
     uint64_t entry_bytes;

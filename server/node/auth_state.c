@@ -69,6 +69,8 @@ static void save_done(struct io_job *job)
 /* Derived on every call, so that it changes with the very entry that disables authentication. */
 static enum auth_state current_state(const struct node *node)
 {
+    if (node_min_point_is_invalidated(node))
+        return AUTH_STATE_REPAIRING;
     bool lacks_auth = node_requires_auth(node) && node_auth_is_known(node) &&
                       !users_auth(machine_users(node->machine))->is_enabled;
     return lacks_auth ? AUTH_STATE_NO_AUTH : node->auth_state->state;

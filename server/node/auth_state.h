@@ -10,7 +10,7 @@
  *      roles. It then enforces what it enforced before the restart, like a partitioned follower.
  *   3. The node is a fork, whose state is complete before the process opens it.
  * In the first two cases, a standby must also have reached its minimum recovery point
- * (min_point.h).
+ * (min_point.h). Once that is invalidated, it refuses clients as if it had lost data.
  *
  * "Authentication is disabled" is the absence of data, which a repository's writer can bring about
  * without a key. With node_options.requires_auth, a standby or fork therefore refuses clients for

@@ -112,6 +112,11 @@ bool node_follow_known(struct node *node, struct raft_pos pos)
     return node_step_message(node, &msg) && raft_commit_index(node->raft) > before;
 }
 
+uint64_t node_follow_last_term(const struct node *node)
+{
+    return raft_last_pos(node->raft).term;
+}
+
 bool node_follow_is_applied(const struct node *node)
 {
     struct node_status status = node_status(node);

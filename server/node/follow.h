@@ -34,4 +34,7 @@ enum peer_err node_log_ask(struct node *node, struct peer_log_ask *ask)
     __attribute__((warn_unused_result));
 void node_log_hang_up(struct node *node);
 
+/* The term of the log's last entry, which may not be committed. */
+uint64_t node_follow_last_term(const struct node *node);
+
 #endif

@@ -14,6 +14,8 @@ enum { RETRY_MS = 2000 };
 /* The file's content, little-endian. */
 enum { TERM_AT = 0, INDEX_AT = 8, CHECK_AT = 16, RECORD_BYTES = 24 };
 
+static const struct raft_pos invalidated = { .term = UINT64_MAX, .index = 0 };
+
 struct node_min_point {
     struct node *node;
     struct raft_pos pos;
@@ -100,6 +102,19 @@ void node_min_point_raise(struct node *node, struct raft_pos pos)
 bool node_min_point_is_durable(const struct node *node)
 {
     return !position_is_newer(node->min_point->pos, node->min_point->durable);
+}
+
+void node_min_point_invalidate(struct node *node)
+{
+    node_min_point_raise(node, invalidated);
+    node_want_turn(node);
+}
+
+bool node_min_point_is_invalidated(const struct node *node)
+{
+    struct raft_pos pos = node->min_point->pos;
+    return node->options.is_standby && pos.term == invalidated.term &&
+           pos.index == invalidated.index;
 }
 
 static void min_point_on_turn(struct node *node)

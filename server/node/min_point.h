@@ -37,4 +37,9 @@ bool node_min_point_is_reached(const struct node *node);
 void node_min_point_raise(struct node *node, struct raft_pos pos);
 bool node_min_point_is_durable(const struct node *node);
 
+/* For a standby whose state is not the cluster's: raises the point beyond every log, so that
+ * clients are refused from now on, and after any restart, until the data directory is deleted. */
+void node_min_point_invalidate(struct node *node);
+bool node_min_point_is_invalidated(const struct node *node);
+
 #endif

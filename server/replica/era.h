@@ -1,4 +1,4 @@
-/* era.h: entries of two histories never have the same term.
+/* era.h: a new history never reuses the terms of the one that it forks from.
  *
  * Terms are unique among members that vote with each other. A cluster that begins without the old
  * members (force.c) has no vote of theirs, and they may still run. So both could use the next term:
@@ -6,7 +6,10 @@
  *   2. both elect a leader in term 6, and each has its own entry 101 of term 6
  *   3. whoever compares the two logs by index and term (Raft §5.3) takes them for the same.
  * So a new cluster begins an era, and so does a restored one: it jumps to a term that the old
- * members do not reach. The entries then show where a history forks off. */
+ * members do not reach. The entries then show where a history forks off.
+ *
+ * Two restores or forced restarts from the same point can still share an era. A standby tells those
+ * apart by their timelines (server/standby/lineage.h). */
 #ifndef SERVER_REPLICA_ERA_H
 #define SERVER_REPLICA_ERA_H
 

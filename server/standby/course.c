@@ -15,7 +15,8 @@ static void known_add(struct course *course, struct raft_pos pos)
         course->known[course->known_count++] = pos;
 }
 
-/* Terms tell whose entries the follower has (server/replica/era.h). */
+/* Terms tell a timeline from its ancestors (server/replica/era.h), but not from its siblings
+ * (lineage.h). */
 static const struct line *line_at(const struct timelines *lines, const struct line *line,
                                   struct raft_pos at, struct course *course, bool *ret_strayed)
 {

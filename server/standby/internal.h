@@ -10,6 +10,7 @@
 #include "server/standby/course.h"
 #include "server/standby/hand_in.h"
 #include "server/standby/leaving.h"
+#include "server/standby/lineage.h"
 #include "server/standby/standby.h"
 #include "server/standby/tap.h"
 
@@ -62,6 +63,7 @@ struct standby {
     uint64_t cluster_id;                   /* of the node, which the job must not touch */
     struct raft_pos at;                    /* the entry behind this one is wanted */
     struct course course;                  /* where that is */
+    struct lineage lineage;                /* whether that continues its data */
     bool looks_around;                     /* that has to be found out again */
     uint64_t looked_ms;
     bool seeks_restored;         /* at the end of the archive: */
@@ -102,7 +104,7 @@ void standby_read_feed(struct standby *s);
 /* The archive has nothing that the members have not given already. */
 bool standby_read_rests(const struct standby *s, uint64_t now_ms);
 
-/* It reads no more, and refuses a promotion. */
+/* It stops reading, and refuses clients and promotions until its data directory is deleted. */
 void standby_state_differs(struct standby *s);
 
 /* As far as the standby knows: the fence may have been lifted since. */

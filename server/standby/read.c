@@ -46,6 +46,22 @@ static struct raft_pos newest_base_find(const struct standby *s)
     return pos;
 }
 
+/* Positions in another history say nothing about the standby's log. */
+static enum course_err timeline_find(struct standby *s)
+{
+    enum course_err err = course_find(s->repository, s->cluster_id, s->at, &s->course, s->detail);
+    if (err == COURSE_FAILED || (s->course.known_count == 0 && err != COURSE_OK))
+        return err;
+    char why[BACKUP_DETAIL_BYTES];
+    enum course_err verdict = lineage_check(&s->lineage, s->repository, &s->course, why);
+    if (verdict != COURSE_OK)
+        s->course.known_count = 0;
+    if (verdict == COURSE_OK || err != COURSE_OK)
+        return err;
+    memcpy(s->detail, why, sizeof why);
+    return verdict;
+}
+
 static void segment_run(struct io_job *job)
 {
     struct standby *s = LIST_ENTRY(job, struct standby, job);
@@ -57,7 +73,7 @@ static void segment_run(struct io_job *job)
         return;
     s->course_err = s->is_contradicted ? COURSE_STRAYED : COURSE_OK;
     if (s->looks_around && !s->is_contradicted)
-        s->course_err = course_find(s->repository, s->cluster_id, s->at, &s->course, s->detail);
+        s->course_err = timeline_find(s);
     if (s->course_err == COURSE_STRAYED || s->course_err == COURSE_GONE)
         s->newest_base = newest_base_find(s);
     if (s->course_err != COURSE_OK)
@@ -141,6 +157,7 @@ static bool known_take(struct standby *s)
 void standby_state_differs(struct standby *s)
 {
     s->is_wrong = true;
+    node_min_point_invalidate(s->options.node);
     standby_fail(s, STANDBY_DIFFERS_TEXT);
 }
 
@@ -298,6 +315,7 @@ void standby_read_begin(struct standby *s, uint64_t now_ms)
     bool has_jumped = has_moved(s) && at.index + 1 != s->course.file.first_index;
     s->cluster_id = node_status(s->options.node).cluster_id;
     s->at = at;
+    lineage_capture(&s->lineage, s->options.node);
     s->looks_around |=
         has_jumped || at.index >= s->course.last_index || now_ms >= s->looked_ms + LOOK_AROUND_MS;
     s->seeks_restored = s->looks_around && !s->is_promoted && !tap_follows(&s->tap);

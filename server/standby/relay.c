@@ -118,6 +118,8 @@ static void pack_done(struct io_job *job)
 static void pack_begin(struct query *q)
 {
     const struct relay_options *o = &q->relay->options;
+    struct node_mark before;
+    q->segment.sum_before = node_mark_at(o->node, q->after.index, &before) ? before.state_hash : 0;
     q->segment.revision = q->batch.mark.revision;
     q->segment.state_hash = q->batch.mark.state_hash;
     q->is_level = !why_unconfirmed(q) &&
@@ -134,7 +136,7 @@ static void pack_begin(struct query *q)
 
 static const char text_of_gone[] = "its log no longer has what this standby needs";
 
-/* If the entry is the same here, so are all before it (Raft §5.3). NULL: it is. */
+/* NULL: the terms agree. The standby checks the history itself (tap.c). */
 static const char *why_not_behind(const struct node *node, struct raft_pos pos)
 {
     uint64_t term = node_log_term(node, pos.index);

@@ -475,6 +475,7 @@ struct standby *standby_open(const struct standby_options *options)
     if (!s)
         return NULL;
     s->options = *options;
+    s->lineage = (struct lineage){ .io = options->io, .data_dir = options->data_dir };
     s->looks_around = true;
     s->opened_ms = s->progress_ms = s->answered_ms = io_now_ms(options->io);
     s->founding =
@@ -500,6 +501,8 @@ struct standby *standby_open(const struct standby_options *options)
                                              .keys = options->keys,
                                              .on_job_end = on_tap_job_end,
                                              .owner = s });
+    if (node_min_point_is_invalidated(options->node))
+        standby_state_differs(s);
     timer_init(&s->timer, on_timer, s);
     if (io_timer_set(options->io, &s->timer, io_now_ms(options->io)))
         return s;

@@ -9,6 +9,7 @@
 #include "rpc/wire/addr.h"
 #include "server/node/follow.h"
 #include "server/replica/era.h"
+#include "server/standby/lineage.h"
 
 enum {
     GATHER_MS = 50, /* behind a member's newest entry, so that a segment has many */
@@ -136,6 +137,16 @@ static void open_run(struct io_job *job)
     free(content);
 }
 
+/* Equal terms do not prove that (lineage.h). A member remembers only recent state hashes; further
+ * back, it must be on the standby's own timeline, or the standby has to read the archive. */
+static bool continues_state(const struct tap *t)
+{
+    const struct segment *segment = &t->parcel.segment;
+    if (segment->sum_before != 0)
+        return segment->sum_before == t->state_hash;
+    return lineage_slots_name(node_log_slots(t->options.node), &segment->line);
+}
+
 /* NULL: it is what was asked for. */
 static const char *why_unfit(const struct tap *t)
 {
@@ -148,19 +159,21 @@ static const char *why_unfit(const struct tap *t)
         return "it sends other entries than were asked for";
     if (era_of(segment->last.term) != era_of(query->after.term))
         return "it is of a cluster that has taken over, which the archive has to confirm";
+    if (!continues_state(t))
+        return "its log is not known to continue this standby's data";
     return NULL;
 }
 
 static void open_done(struct io_job *job)
 {
     struct tap *t = LIST_ENTRY(job, struct tap, job);
-    const char *why = why_unfit(t);
+    const char *why = t->is_stopped ? NULL : why_unfit(t); /* the node may be gone */
     t->is_running = false;
     block_unref(t->block);
     t->block = NULL;
     if (why || t->is_stopped)
         parcel_drop(&t->parcel);
-    if (why && !t->is_stopped) /* otherwise the node may be gone */
+    if (why)
         fail(t, why);
     else if (!t->is_stopped && t->is_fenced && t->is_level && !parcel_changes_alarms(&t->parcel))
         stay_at_fence(t);
@@ -218,6 +231,7 @@ static void ask(struct tap *t)
     struct node *node = t->options.node;
     if (tap_follows(t)) /* so that readiness depends on the source */
         IGNORE(!node_follow(node, NULL, 0), "there is nothing to refuse");
+    t->state_hash = machine_state_hash(node_machine_state(node));
     t->ask = (struct peer_log_ask){
         .url = t->url,
         .query = { .cluster_id = node_status(node).cluster_id,

@@ -350,3 +350,49 @@ def test_the_example_script_lists_only_valid_names(site):
     lines = subprocess.check_output([store, site.root, "list", "", ""], text=True).splitlines()
     assert f"{segment.stat().st_size} {segment.relative_to(site.root)}" in lines
     assert not any("junk" in line or "twice" in line for line in lines)
+
+
+@pytest.mark.parametrize("source", ["archive", "member"])
+def test_the_log_of_another_restore_is_not_applied(site, source):
+    """Both restores have the same terms, and the abandoned one has the longer log."""
+    node, first = site.cluster.nodes[0], next(site.root.glob("*/*/line")).parent
+
+    def restore():
+        def timelines():
+            return {path.parents[2] for path in site.root.glob("*/*/base/*/manifest")}
+        before = timelines()
+        node.kill()
+        shutil.rmtree(node.data_dir)
+        ctl("restore", "--repository", site.url, "--keys", site.keys, "--line", first.name,
+            "--data-dir", node.data_dir, "--name", node.name, "--initial-advertise-peer-urls", node.peer_url,
+            "--initial-cluster", f"{node.name}={node.peer_url}", "--initial-cluster-token", "test")
+        node.start().wait_ready()
+        wait_until(lambda: timelines() - before, "no base backup")
+        return (timelines() - before).pop()
+
+    restore()
+    for _ in range(20):
+        holdfastctl(node.endpoint, "put", "key", "abandoned")
+    site.put("abandoned")
+    node.kill()
+    abandoned = shutil.copytree(node.data_dir, f"{node.data_dir}.abandoned",
+                                ignore=shutil.ignore_patterns("*.sock"))
+    current = restore()
+    site.put("current")
+    if source == "member":
+        site.standby.flags[1] = node.peer_url
+    site.standby.start()
+    wait_until(lambda: site.read() == "current", "it does not follow")
+    site.standby.stop()
+    node.kill()
+    (current / "line").unlink()
+    if source == "member":
+        shutil.rmtree(node.data_dir)
+        shutil.move(abandoned, node.data_dir)
+        node.start().wait_ready()
+    site.standby.start().wait_for("does not continue this standby's data")
+    if source == "member":
+        wait_until(lambda: "not known to continue" in site.standby.log or "another history" in site.standby.log,
+                   "it does not refuse the member")
+    wait_until(lambda: site.read() == "current", "it does not keep its data")
+    assert not site.copies()

@@ -1,0 +1,40 @@
+/* lineage.h: whether a timeline continues a standby's data, checked before anything is applied.
+ *
+ * Two restores or forced restarts from the same point share their terms (server/replica/era.h), so
+ * a log position does not identify a history. Timeline names do, and a standby knows two kinds:
+ *   - its replication slots name the timelines that the cluster was writing;
+ *   - the file `timeline` names the one that it was copied from or last read. This covers the first
+ *     entries of a new timeline, during which the slots still name the parent.
+ * One of these must be in the incarnation (server/archive/lines.h) that is about to be read, or
+ * descend from it. A descendant has a later era, so there the terms do show where it forks off.
+ *
+ * Thread:   lineage_capture the loop's; lineage_check blocks, in a job. */
+#ifndef SERVER_STANDBY_LINEAGE_H
+#define SERVER_STANDBY_LINEAGE_H
+
+#include "server/node/node.h"
+#include "server/standby/course.h"
+
+struct lineage {
+    struct io *io;
+    const char *data_dir;
+    struct machine_log_slots slots;
+    uint64_t applied_index;
+    uint64_t last_term;      /* in the log, which may go beyond applied_index */
+    struct place_text saved; /* the file's content; "": not read yet, or there is no file */
+};
+
+/* Copies what the job needs from the node. */
+void lineage_capture(struct lineage *l, const struct node *node);
+
+/* Call before anything that course_find has found is used. On COURSE_OK, the file covers
+ * course->line. COURSE_STRAYED: the data is from another history in this repository. COURSE_FAILED:
+ * `detail` says why that is unknown; in particular, a deleted timeline record is no reason for a
+ * new copy. */
+enum course_err lineage_check(struct lineage *l, struct repository *r, const struct course *course,
+                              char detail[BACKUP_DETAIL_BYTES]) __attribute__((warn_unused_result));
+
+/* Whether one of the slots is on this timeline. */
+bool lineage_slots_name(const struct machine_log_slots *slots, const struct place_line *line);
+
+#endif
