@@ -3,6 +3,7 @@
 #include <fcntl.h>
 #include <stdio.h>
 
+#include "server/archive/archive.h"
 #include "server/archive/lines.h"
 #include "server/node/follow.h"
 #include "server/replica/era.h"
@@ -90,7 +91,7 @@ static enum course_err judge(const struct lineage *l, const struct timelines *t,
 /* ---- the file ---- */
 
 /* Saves `name`, or loads the file if that is NULL. */
-static bool file_sync(struct lineage *l, const struct place_text *name, char *detail)
+static int file_access(struct lineage *l, const struct place_text *name)
 {
     int dir_fd = l->io->ops->dir_open(l->io, AT_FDCWD, l->data_dir, 0);
     int err = dir_fd;
@@ -101,6 +102,22 @@ static bool file_sync(struct lineage *l, const struct place_text *name, char *de
     }
     if (name) /* after a failure, the file may hold either name */
         l->saved = err == 0 ? *name : (struct place_text){ 0 };
+    return err;
+}
+
+int lineage_save_own(struct lineage *l)
+{
+    const struct machine_log_slot *slot = machine_log_slot_find(&l->slots, ARCHIVE_SLOT);
+    struct place_text name;
+    if (!slot)
+        return 0;
+    memcpy(name.text, slot->line, sizeof name.text);
+    return file_access(l, &name);
+}
+
+static bool file_sync(struct lineage *l, const struct place_text *name, char *detail)
+{
+    int err = file_access(l, name);
     return err == 0 || backup_fail(detail, "cannot %s %.300s/timeline: %s", name ? "write" : "read",
                                    l->data_dir, strerror(-err));
 }

@@ -3,8 +3,8 @@
  * Two restores or forced restarts from the same point share their terms (server/replica/era.h), so
  * a log position does not identify a history. Timeline names do, and a standby knows two kinds:
  *   - its replication slots name the timelines that the cluster was writing;
- *   - the file `timeline` names the one that it was copied from or last read. This covers the first
- *     entries of a new timeline, during which the slots still name the parent.
+ *   - the file `timeline` names the one that it was copied from, last read, or wrote as a member.
+ * This covers the first entries of a new timeline, during which the slots still name the parent.
  * One of these must be in the incarnation (server/archive/lines.h) that is about to be read, or
  * descend from it. A descendant has a later era, so there the terms do show where it forks off.
  *
@@ -33,6 +33,10 @@ void lineage_capture(struct lineage *l, const struct node *node);
  * new copy. */
 enum course_err lineage_check(struct lineage *l, struct repository *r, const struct course *course,
                               char detail[BACKUP_DETAIL_BYTES]) __attribute__((warn_unused_result));
+
+/* Call before a member becomes a standby: it may restart from a state whose slots still name the
+ * parent of its timeline. Blocks. Returns 0 or -errno. */
+int lineage_save_own(struct lineage *l);
 
 /* Whether one of the slots is on this timeline. */
 bool lineage_slots_name(const struct machine_log_slots *slots, const struct place_line *line);

@@ -75,7 +75,9 @@ static void on_timer(void *owner)
 static void role_run(struct io_job *job)
 {
     struct standby *s = LIST_ENTRY(job, struct standby, job);
-    s->role_err = role_save(s->options.io, s->options.data_dir, &s->new_role);
+    s->role_err = s->options.is_member ? lineage_save_own(&s->lineage) : 0;
+    if (s->role_err == 0)
+        s->role_err = role_save(s->options.io, s->options.data_dir, &s->new_role);
 }
 
 static const char *text_of_role(enum role_kind kind)
@@ -131,6 +133,7 @@ static void role_begin(struct standby *s)
     if (!min_point_await(s))
         return;
     s->new_role = s->next_role;
+    lineage_capture(&s->lineage, s->options.node);
     standby_job_begin(s, role_run, role_done);
 }
 
