@@ -37,7 +37,8 @@ void node_export_end(struct node_export *x)
     x->kv = NULL;
 }
 
-bool node_export_wants_flush(const struct node *node)
+/* An export waits for data that is not flushed yet. */
+static bool export_wants_flush(const struct node *node)
 {
     const struct list *waiting = &node->exports->waiting;
     uint64_t flushed = store_published(node->store)->applied.index;
@@ -141,6 +142,7 @@ static void export_done(struct node *node)
 const struct node_part node_export_part = {
     .open = export_open,
     .on_turn = export_on_turn,
+    .wants_flush = export_wants_flush,
     .awaits_flush = export_awaits_flush,
     .done = export_done,
 };

@@ -5,9 +5,6 @@
 
 #include "server/replica/part.h"
 
-/* An export waits for data that is not flushed yet. */
-bool node_export_wants_flush(const struct node *node);
-
 extern const struct node_part node_export_part;
 
 #endif

@@ -10,7 +10,6 @@
 #include "server/flow/retention.h"
 #include "server/replica/apply.h"
 #include "server/replica/core.h"
-#include "server/replica/export.h"
 #include "server/replica/persist.h"
 #include "server/replica/repair.h"
 #include "server/replica/state.h"
@@ -518,7 +517,7 @@ void node_flush_if_due(struct node *node)
         relieve_journal(node);
     if (!memory_is_due(node, unflushed) && !memory_is_old(node) && !half_is_due(node) &&
         !compaction_is_due(node) && list_is_empty(&node->flush->give_backs) &&
-        !node_export_wants_flush(node))
+        !node_parts_want_flush(node))
         return;
     flush_begin(node);
 }

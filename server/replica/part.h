@@ -27,6 +27,7 @@ struct node_part {
     void (*on_flushed)(struct node *node);
     void (*on_turn)(struct node *node);              /* after committed entries were applied */
     uint64_t (*keep_index)(const struct node *node); /* log index it needs; UINT64_MAX: none */
+    bool (*wants_flush)(const struct node *node);    /* a flush has to begin */
     bool (*awaits_flush)(const struct node *node);   /* the flush under way has to hurry */
     void (*leave)(struct node *node); /* node_close began; leadership is being handed over */
     void (*stop)(

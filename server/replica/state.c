@@ -145,6 +145,14 @@ uint64_t node_parts_keep_index(const struct node *node)
     return keep;
 }
 
+bool node_parts_want_flush(const struct node *node)
+{
+    for (const struct node_part *const *part = node->parts; *part; part++)
+        if ((*part)->wants_flush && (*part)->wants_flush(node))
+            return true;
+    return false;
+}
+
 bool node_parts_await_flush(const struct node *node)
 {
     for (const struct node_part *const *part = node->parts; *part; part++)

@@ -133,6 +133,7 @@ void node_parts_on_turn(struct node *node);
 void node_parts_leave(struct node *node);
 void node_parts_stop(struct node *node);
 uint64_t node_parts_keep_index(const struct node *node);
+bool node_parts_want_flush(const struct node *node);
 bool node_parts_await_flush(const struct node *node);
 
 #endif
