@@ -338,6 +338,7 @@ def test_one_that_took_over_without_the_archive(archived, standby, other, reposi
     away.rename(root)
     holdfastctl(other.endpoint, "standby", "promote")
     holdfastctl(other.endpoint, "put", "key002", "new")
+    other.wait_for("a complete state is in the archive")  # only its timeline record fences a rival
     follows = standby.flags[:2]
     standby.flags = standby.flags[2:]
     standby.start().wait_for("this cluster gives way to it")
