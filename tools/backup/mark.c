@@ -10,18 +10,12 @@
 #include "tools/recover/services.h"
 #include "tools/recover/source.h"
 
-static const struct client_method log_position = {
-    .path = "/holdfastpb.Operations/LogPosition",
-    .response = &holdfastpb__log_position_response__descriptor,
-    .reads_only = true,
-};
-
 /* Sets the restore point to the cluster's current position. */
 static bool position_fetch(const struct source *s, struct mark *mark, struct ctl_error *ret_error)
 {
     Holdfastpb__LogPositionRequest request = HOLDFASTPB__LOG_POSITION_REQUEST__INIT;
     ProtobufCMessage *message;
-    if (!ctl_call(s->ctl, &log_position, &request.base, &message, ret_error))
+    if (!ctl_call(s->ctl, &client_log_position, &request.base, &message, ret_error))
         return false;
     const Holdfastpb__LogPositionResponse *response =
         (const Holdfastpb__LogPositionResponse *)message;

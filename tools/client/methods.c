@@ -6,6 +6,7 @@
 #include "lease.pb-c.h"
 #include "lock.pb-c.h"
 #include "maintenance.pb-c.h"
+#include "operations.pb-c.h"
 #include "rpc.pb-c.h"
 #include "watch.pb-c.h"
 

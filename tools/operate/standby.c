@@ -27,12 +27,6 @@ static const struct client_method standby = {
     .reads_only = true, /* repeating the call changes nothing */
 };
 
-static const struct client_method log_position = {
-    .path = "/holdfastpb.Operations/LogPosition",
-    .response = &holdfastpb__log_position_response__descriptor,
-    .reads_only = true,
-};
-
 static const char text_of_waiting[] =
     "it has taken over, and waits for a majority of its group: start the others that its "
     "--initial-cluster names";
@@ -406,7 +400,7 @@ static bool fence_get(struct client *source, struct raft_pos *ret_fence,
     Holdfastpb__LogPositionRequest request = HOLDFASTPB__LOG_POSITION_REQUEST__INIT;
     ProtobufCMessage *message;
     struct client_error why;
-    if (!client_call(source, &log_position, &request.base, &message, &why)) {
+    if (!client_call(source, &client_log_position, &request.base, &message, &why)) {
         ctl_error_of_call(&why, ret_error);
         return false;
     }
