@@ -61,6 +61,14 @@ bool grpc_call_identify_again(struct grpc_call *call)
     return (call->anonymous_until_ms == 0 && has_user) || grpc_call_identify(call);
 }
 
+void grpc_call_refuse_anonymous(struct grpc_call *call)
+{
+    struct grpc_server *server = call->server;
+    server->counters.calls_too_large++;
+    server->options.refuse_anonymous(server->options.owner, call);
+    ASSERT(call->stream.finished);
+}
+
 void grpc_call_remote(const struct grpc_call *call, struct io_remote *ret_remote)
 {
     const struct conn *c = call->stream.session->conn;

@@ -38,6 +38,9 @@ enum {
     GRPC_BLOCK_BYTES_BEFORE = 5, /* the prefix of each message on the wire */
     /* A call without valid credentials ends after this long: enough for a login under load. */
     GRPC_ANONYMOUS_CALL_MS = 30 * 1000,
+    /* A larger message of such a call is not read, let alone decompressed or decoded. The scheduler
+     * learns that an address is heavy only by serving it, so its first request must be cheap. */
+    GRPC_ANONYMOUS_MESSAGE_BYTES_MAX = 16 << 10,
     /* What anonymous connections may hold together, on top of the limits in the options. They are
      * evicted from half of this on. */
     GRPC_ANONYMOUS_CALLS_MAX = 16384,    /* after a failover, thousands of clients log in at once */
@@ -54,6 +57,12 @@ struct grpc_metadata {
     struct slice authorization; /* the token, from "token" or else "authorization"; or empty */
     bool has_leader;            /* "hasleader: true": refuse the call if there is no leader */
     bool is_token_rejected;     /* it can never become valid, so it need not be verified again */
+};
+
+enum grpc_caller {
+    GRPC_CALLER_KNOWN,
+    GRPC_CALLER_ANONYMOUS,  /* the connection stays with its principal */
+    GRPC_CALLER_OVER_BUDGET /* the caller's principal cannot take on this connection */
 };
 
 struct grpc_method {
@@ -75,6 +84,9 @@ struct grpc_options {
      * may set metadata->is_token_rejected. NULL: everyone is BUDGET_USER. */
     enum budget_tier (*identify)(void *owner, struct grpc_metadata *metadata, const char *cert_name,
                                  struct slice *ret_name);
+    /* Must finish a call that exceeds GRPC_ANONYMOUS_MESSAGE_BYTES_MAX, with a status that tells
+     * the client what is wrong with its credentials. Required with identify. */
+    void (*refuse_anonymous)(void *owner, struct grpc_call *call);
     /* Runs when a call of one of the methods ends, however that comes; may be NULL.
      * grpc_call_owner still works. */
     void (*on_end)(void *owner, const struct grpc_call *call, enum grpc_status status,

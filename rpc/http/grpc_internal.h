@@ -123,18 +123,15 @@ static inline struct budget_account *grpc_account_of(const struct grpc_call *cal
     return conn_account(call->stream.session->conn);
 }
 
-enum grpc_caller {
-    GRPC_CALLER_KNOWN,
-    GRPC_CALLER_ANONYMOUS,  /* the connection stays with its principal */
-    GRPC_CALLER_OVER_BUDGET /* the caller's principal cannot take on this connection */
-};
-
 /* Charges the connection to the principal whose credentials these are. */
 enum grpc_caller grpc_identify(struct grpc_server *server, struct conn *c,
                                struct grpc_metadata *metadata);
 
 /* The same for a call, which gets a deadline if it is anonymous. False: over budget. */
 bool grpc_call_identify(struct grpc_call *call);
+
+/* Ends a call whose message exceeds GRPC_ANONYMOUS_MESSAGE_BYTES_MAX. */
+void grpc_call_refuse_anonymous(struct grpc_call *call);
 
 /* Sets the timer for the earlier of the call's deadlines. False: the loop has no timer left. */
 bool grpc_call_set_timer(struct grpc_call *call);

@@ -74,12 +74,18 @@ void grpc_local_half_close(struct grpc_local *l)
     events_of(l)->settle(l->session.env->options.owner);
 }
 
-bool grpc_local_identify(struct grpc_server *server, struct conn *c, struct slice token)
+enum grpc_caller grpc_local_identify(struct grpc_server *server, struct conn *c, struct slice token)
 {
     struct grpc_metadata metadata = { .authorization = token };
-    bool fits = grpc_identify(server, c, &metadata) != GRPC_CALLER_OVER_BUDGET;
-    server->counters.calls_refused += !fits;
-    return fits;
+    enum grpc_caller caller = grpc_identify(server, c, &metadata);
+    server->counters.calls_refused += caller == GRPC_CALLER_OVER_BUDGET;
+    return caller;
+}
+
+void grpc_local_refuse_anonymous(struct grpc_local *l)
+{
+    if (!l->stream->finished)
+        grpc_call_refuse_anonymous((struct grpc_call *)l->stream);
 }
 
 bool grpc_local_reserve(struct grpc_server *server, struct conn *c, size_t bytes)

@@ -47,8 +47,13 @@ void grpc_local_send(struct grpc_local *l, struct slice message);
 void grpc_local_half_close(struct grpc_local *l);
 
 /* Charges the connection to the token's principal before there is a call, so that the request is
- * gathered at that principal's expense. False: it is over budget. */
-bool grpc_local_identify(struct grpc_server *server, struct conn *c, struct slice token);
+ * gathered at that principal's expense. */
+enum grpc_caller grpc_local_identify(struct grpc_server *server, struct conn *c,
+                                     struct slice token);
+
+/* Ends a call, unless it has ended, because an anonymous caller has sent more than
+ * GRPC_ANONYMOUS_MESSAGE_BYTES_MAX in another encoding. */
+void grpc_local_refuse_anonymous(struct grpc_local *l);
 
 /* Counts requests that gather before they are sent, like those over HTTP/2. False: too many. */
 bool grpc_local_reserve(struct grpc_server *server, struct conn *c, size_t bytes);

@@ -144,20 +144,16 @@ struct budget *grpc_server_budget(struct grpc_server *s)
 
 static void limits_set(struct grpc_server *s)
 {
-    enum { SESSION_BYTES_PER_CALL = 2048, ANONYMOUS_MESSAGES_MIN = 8 };
+    enum { SESSION_BYTES_PER_CALL = 2048 };
     const struct grpc_options *o = &s->options;
     struct budget *b = &s->conns.budget;
-    /* A client whose token has expired has to get its largest request through to be told so. */
-    uint64_t messages_bytes = (uint64_t)ANONYMOUS_MESSAGES_MIN * o->message_bytes_max;
     uint64_t bytes = GRPC_ANONYMOUS_BYTES_MAX;
     uint64_t session_bytes = bytes + (uint64_t)o->call_count_max * SESSION_BYTES_PER_CALL;
     budget_set_limit(b, BUDGET_CALLS,
                      (struct budget_limit){ o->call_count_max, GRPC_ANONYMOUS_CALLS_MAX });
     budget_set_limit(b, BUDGET_SESSION_BYTES, (struct budget_limit){ session_bytes, bytes });
     budget_set_limit(b, BUDGET_HEADER_BYTES, (struct budget_limit){ o->header_bytes_max, bytes });
-    budget_set_limit(b, BUDGET_REQUEST_BYTES,
-                     (struct budget_limit){ o->request_bytes_max,
-                                            messages_bytes > bytes ? messages_bytes : bytes });
+    budget_set_limit(b, BUDGET_REQUEST_BYTES, (struct budget_limit){ o->request_bytes_max, bytes });
     budget_set_limit(b, BUDGET_RESPONSE_BYTES,
                      (struct budget_limit){ o->response_bytes_max, bytes });
 }

@@ -93,6 +93,22 @@ static void on_half_close(void *owner, struct grpc_call *grpc)
         call->method->handle_end(call);
 }
 
+/* The client has to learn that its token has expired, even from a request that is not read. */
+static void refuse_anonymous(void *owner, struct grpc_call *grpc)
+{
+    struct api_call *call = grpc_call_owner(grpc);
+    if (!call)
+        call = call_begin(owner, grpc);
+    if (!call)
+        return;
+    enum etcd_error error = caller_check(call, ACCESS_USER, NULL);
+    if (call->method->access == API_OPEN && !(call->method->traits & API_CHECKS_ITSELF))
+        error = ETCD_E_REQUEST_TOO_LARGE;
+    else if (error == ETCD_OK) /* the auth state has changed since the call began */
+        error = ETCD_E_AUTH_UNKNOWN;
+    api_call_abort(call, error);
+}
+
 static void on_end(void *owner, const struct grpc_call *grpc, enum grpc_status status,
                    uint64_t took_us)
 {
@@ -116,6 +132,7 @@ void api_serve(struct services *services, struct grpc_options *options)
     options->methods = services->grpc_methods;
     options->owner = services;
     options->identify = caller_tier;
+    options->refuse_anonymous = refuse_anonymous;
     options->on_end = on_end;
 }
 

