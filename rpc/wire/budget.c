@@ -60,10 +60,11 @@ void budget_init(struct budget *b, struct hash_seed seed)
     list_init(&b->detached);
     for (size_t i = 0; i < BUDGET_POOL_COUNT; i++) {
         list_init(&b->pools[i].accounts);
-        list_init(&b->pools[i].idle);
+        list_init(&b->pools[i].idle[false].principals);
+        list_init(&b->pools[i].idle[true].principals);
         for (size_t q = 0; q < BUDGET_QUEUE_COUNT; q++) {
             list_init(&b->pools[i].queues[q].round_robin);
-            for (size_t level = 0; level < RECENT_TIME_LEVEL_COUNT; level++)
+            for (size_t level = 0; level <= RECENT_TIME_LEVEL_COUNT; level++)
                 list_init(&b->pools[i].queues[q].levels[level]);
         }
     }
@@ -71,11 +72,11 @@ void budget_init(struct budget *b, struct hash_seed seed)
         map_init(&b->principals[tier], seed, SIZE_MAX);
 }
 
-static void forget_idle(struct budget *b, struct budget_pool *pool, size_t keep_count)
+static void forget_idle(struct budget *b, struct budget_idle *idle, size_t keep_count)
 {
-    for (; pool->idle_count > keep_count; pool->idle_count--) {
+    for (; idle->count > keep_count; idle->count--) {
         struct budget_principal *p =
-            LIST_ENTRY(list_pop_front(&pool->idle), struct budget_principal, idle_link);
+            LIST_ENTRY(list_pop_front(&idle->principals), struct budget_principal, idle_link);
         map_remove(&b->principals[p->identity.tier], p->identity.id);
         free(p);
     }
@@ -87,8 +88,10 @@ void budget_done(struct budget *b)
         struct budget_detached *d = LIST_ENTRY(b->detached.next, struct budget_detached, link);
         budget_detached_release(d, d->amount);
     }
-    for (size_t i = 0; i < BUDGET_POOL_COUNT; i++)
-        forget_idle(b, &b->pools[i], 0);
+    for (size_t i = 0; i < BUDGET_POOL_COUNT; i++) {
+        forget_idle(b, &b->pools[i].idle[false], 0);
+        forget_idle(b, &b->pools[i].idle[true], 0);
+    }
     for (size_t tier = 0; tier < BUDGET_TIER_COUNT; tier++) {
         ASSERT(b->principals[tier].count == 0);
         map_done(&b->principals[tier]);
@@ -115,7 +118,7 @@ static struct budget_principal *principal_ref(struct budget *b, struct budget_id
 {
     struct budget_principal *p = map_get(&b->principals[identity.tier], identity.id);
     if (p) {
-        p->pool->idle_count -= !list_is_empty(&p->idle_link);
+        p->pool->idle[p->is_familiar].count -= !list_is_empty(&p->idle_link);
         list_remove(&p->idle_link);
         p->account_count++;
         return p;
@@ -145,9 +148,10 @@ static void principal_retire_if_unused(struct budget *b, struct budget_principal
 {
     if (p->account_count > 0 || p->detached_count > 0)
         return;
-    list_push_back(&p->pool->idle, &p->idle_link);
-    p->pool->idle_count++;
-    forget_idle(b, p->pool, BUDGET_IDLE_MAX);
+    struct budget_idle *idle = &p->pool->idle[p->is_familiar];
+    list_push_back(&idle->principals, &p->idle_link);
+    idle->count++;
+    forget_idle(b, idle, BUDGET_IDLE_MAX);
 }
 
 static void principal_unref(struct budget *b, struct budget_principal *p)
@@ -246,6 +250,8 @@ bool budget_move(struct budget_account *a, struct budget_identity identity)
     struct budget_principal *from = a->principal;
     if (from->identity.tier == identity.tier && from->identity.id == identity.id)
         return true;
+    from->is_familiar |=
+        from->identity.tier == BUDGET_ANONYMOUS && identity.tier != BUDGET_ANONYMOUS;
     struct budget_principal *to = principal_ref(a->budget, identity);
     if (!to)
         return false;
@@ -394,10 +400,13 @@ struct budget_account *budget_victim(struct budget *b, enum budget_resource r)
 
 /* ---- queues ---- */
 
+/* Level 0 is reserved for familiar addresses. */
 static struct list *level_of(const struct budget *b, struct budget_principal *p,
                              enum budget_queue q)
 {
-    return &p->pool->queues[q].levels[recent_time_level(p->used, b->epoch, BUDGET_LIGHT_US)];
+    uint64_t light_us = (uint64_t)BUDGET_LIGHT_US << (p->is_familiar ? BUDGET_FAMILIAR_LEVELS : 0);
+    unsigned level = recent_time_level(p->used, b->epoch, light_us);
+    return &p->pool->queues[q].levels[p->is_familiar && level == 0 ? 0 : 1 + level];
 }
 
 static void principal_dequeue(struct budget_principal *p, enum budget_queue q)
@@ -421,7 +430,7 @@ static void age(struct budget *b, uint64_t epoch)
         for (size_t pool = 0; pool < BUDGET_POOL_COUNT; pool++) {
             for (size_t q = 0; q < BUDGET_QUEUE_COUNT; q++) {
                 struct list *levels = b->pools[pool].queues[q].levels;
-                for (size_t level = 1; level < RECENT_TIME_LEVEL_COUNT; level++)
+                for (size_t level = 2; level <= RECENT_TIME_LEVEL_COUNT; level++)
                     list_splice_back(&levels[level - 1], &levels[level]);
             }
         }

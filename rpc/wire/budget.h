@@ -17,7 +17,8 @@
  *           detached charges is idle. It is kept, so that reconnecting does not clear its record.
  * Thread:   the loop's.
  * Bounds:   struct budget_limit. There are at most as many principals as accounts and detached
- *           charges, plus the BUDGET_IDLE_MAX most recent idle ones of each pool. */
+ *           charges, plus the BUDGET_IDLE_MAX most recent idle ones of each pool, and as many
+ *           familiar ones. */
 #ifndef RPC_WIRE_BUDGET_H
 #define RPC_WIRE_BUDGET_H
 
@@ -29,7 +30,9 @@ enum {
     BUDGET_IDLE_MAX = 8192,
     /* Longer than it takes to serve a few hundred expensive requests. */
     BUDGET_HALF_LIFE_MS = 60 * 1000,
-    BUDGET_LIGHT_US = 1000, /* level 0 */
+    BUDGET_LIGHT_US = 1000,
+    /* A familiar address precedes all others until it has used 2^this times as much. */
+    BUDGET_FAMILIAR_LEVELS = 12,
 };
 
 enum budget_resource {
@@ -81,9 +84,14 @@ struct budget_limit {
 /* Every waiting principal is on two of these lists. */
 struct budget_waiting {
     struct list round_robin;
-    struct list levels[RECENT_TIME_LEVEL_COUNT];
+    struct list levels[1 + RECENT_TIME_LEVEL_COUNT];
     int64_t lead_us;  /* how much more time round-robin order has had than the levels */
     bool is_by_level; /* how the last principal was chosen */
+};
+
+struct budget_idle {
+    struct list principals; /* the oldest first */
+    size_t count;
 };
 
 struct budget_pool {
@@ -91,8 +99,7 @@ struct budget_pool {
     uint32_t holders[BUDGET_RESOURCE_COUNT]; /* principals that hold any */
     struct list accounts;
     struct budget_waiting queues[BUDGET_QUEUE_COUNT];
-    struct list idle; /* principals, the oldest first */
-    size_t idle_count;
+    struct budget_idle idle[2]; /* by is_familiar, so that a flood cannot displace those */
 };
 
 struct budget {
@@ -110,6 +117,7 @@ struct budget_principal {
     const uint64_t *ceilings;
     uint32_t account_count;
     uint32_t detached_count;
+    bool is_familiar;   /* an anonymous address from which a connection has authenticated */
     uint64_t resume_ms; /* its input waits until then (conn_input.c) */
     uint64_t held[BUDGET_RESOURCE_COUNT];
     struct list queues[BUDGET_QUEUE_COUNT]; /* of accounts */
@@ -217,7 +225,10 @@ void budget_detached_release(struct budget_detached *d, uint64_t amount);
  * Half of a queue's time goes to the principal that has recently used the least, so a light one
  * does not wait for heavy ones. The other half goes round-robin, so a busy one is never starved by
  * lighter ones. A queue whose time is not reported to budget_spend is purely round-robin. The
- * accounts of a principal take turns. */
+ * accounts of a principal take turns.
+ *
+ * An attacker's fresh address has used no time either. Familiar addresses therefore come first,
+ * since only valid credentials make an address familiar. */
 
 /* Records time that was used for work of the queue's kind, whether or not it had to wait. */
 void budget_spend(struct budget *b, struct budget_identity identity, enum budget_queue q,

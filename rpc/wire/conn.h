@@ -209,6 +209,9 @@ void conn_set_reassign(struct conn_set *set,
 /* Ends the connection; its session is told at the next flush. A second call does nothing. */
 void conn_fail(struct conn *c, enum conn_end end);
 
+/* Whether the connection is anonymous, and other anonymous input waits in the backlog. */
+bool conn_is_contended(const struct conn *c);
+
 /* Stops reading from the connection until it is released, or until CONN_HOLD_MS have passed. Its
  * requests wait with the client, where they cost the server nothing. A second call does nothing. */
 void conn_hold(struct conn *c);

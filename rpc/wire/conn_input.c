@@ -161,6 +161,12 @@ static bool has_time(const struct conn_set *set, enum budget_pool_id pool, uint6
            (clock->resume_ms == 0 || clock->resume_ms <= io_now_ms(set->options.io));
 }
 
+bool conn_is_contended(const struct conn *c)
+{
+    return pool_of(c) == BUDGET_POOL_ANONYMOUS &&
+           budget_has_queued(&c->set->budget, BUDGET_POOL_ANONYMOUS, BUDGET_QUEUE_INPUT);
+}
+
 static bool takes_input(const struct conn *c)
 {
     return !c->ending && !c->paused && !c->is_full;
@@ -228,16 +234,24 @@ static bool is_resting(const struct conn *c)
     return resume_ms != 0 && resume_ms > conn_now_ms(c);
 }
 
+/* A newcomer may have to wait for one slice of every anonymous address, and there can be thousands
+ * of those, so their slices are short while anyone waits. */
+static uint64_t slice_us(const struct conn *c, uint64_t until_us)
+{
+    enum { CONTENDED_US = 50 };
+    uint64_t left_us = until_us - c->set->clocks[pool_of(c)].spent_us;
+    return conn_is_contended(c) && left_us > CONTENDED_US ? CONTENDED_US : left_us;
+}
+
 /* Hands the start of `bytes` to the session, and returns how much it has consumed. The session
- * yields once its pool has spent `until_us` in this turn. */
+ * yields at the latest when its pool has spent `until_us` in this turn. */
 static size_t process_piece(struct conn *c, struct slice bytes, uint64_t until_us)
 {
     struct io *io = c->set->options.io;
-    enum budget_pool_id pool = pool_of(c);
     struct budget_identity payer = conn_account(c)->principal->identity;
     uint64_t began_us = io->ops->now_us(io);
     cpu_sample(c->set, began_us);
-    c->set->yield_us = began_us + until_us - c->set->clocks[pool].spent_us;
+    c->set->yield_us = began_us + slice_us(c, until_us);
     if (bytes.size > CONN_PIECE_BYTES)
         bytes.size = CONN_PIECE_BYTES;
     size_t taken = bytes.size;
@@ -371,10 +385,8 @@ void conn_set_input_turn_end(struct conn_set *set)
 static bool may_process_now(const struct conn *c)
 {
     enum budget_pool_id pool = pool_of(c);
-    if (pool == BUDGET_POOL_ANONYMOUS &&
-        budget_has_queued(&c->set->budget, pool, BUDGET_QUEUE_INPUT))
-        return false;
-    return c->backlog.size == 0 && has_time(c->set, pool, quantum_us(pool)) && !is_resting(c) &&
+    return !conn_is_contended(c) && c->backlog.size == 0 &&
+           has_time(c->set, pool, quantum_us(pool)) && !is_resting(c) &&
            !budget_principal_is_queued(&c->usage.account, BUDGET_QUEUE_INPUT);
 }
 

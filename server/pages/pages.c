@@ -57,16 +57,31 @@ static void answer_not_found(struct http1 *h)
 
 /* ---- written as a whole, however long ---- */
 
-static void answer_written(struct pages *p, struct http1 *h, const char *type,
-                           void (*write)(const struct pages *p, FILE *out))
+static void render(const struct pages *p, struct rendering *r,
+                   void (*write)(const struct pages *p, FILE *out))
 {
-    char *text = NULL;
-    size_t size = 0;
-    FILE *out = open_memstream(&text, &size);
+    free(r->text);
+    *r = (struct rendering){ .rendered_ms = io_now_ms(p->services->options.io) };
+    FILE *out = open_memstream(&r->text, &r->size);
     if (out)
         write(p, out);
-    if (out && fclose(out) == 0)
-        http1_answer(h, 200, type, NULL, (uint8_t *)text, size);
+    if (!out || fclose(out) != 0) {
+        free(r->text);
+        r->text = NULL;
+    }
+}
+
+/* Rendering takes about a millisecond, far more than any other anonymous request. While anonymous
+ * callers queue up, they therefore share one rendering. */
+static void answer_written(struct pages *p, struct http1 *h, const char *type, struct rendering *r,
+                           void (*write)(const struct pages *p, FILE *out))
+{
+    enum { REUSE_MS = 100 };
+    if (!r->text || !conn_is_contended(h->conn) ||
+        io_now_ms(p->services->options.io) - r->rendered_ms >= REUSE_MS)
+        render(p, r, write);
+    if (r->text)
+        http1_answer_text(h, 200, type, NULL, slice_of(r->text, r->size));
     else
         http1_answer_text(h, 503, text_type, NULL, slice_of_text("out of memory\n"));
 }
@@ -223,9 +238,10 @@ static void on_request(struct http1 *h)
     else if (has_all && path_is(h, "/version"))
         answer_version(p, h);
     else if (has_all && path_is(h, "/debug/vars") && is_get(h))
-        answer_written(p, h, "application/json; charset=utf-8", metrics_write_json);
+        answer_written(p, h, "application/json; charset=utf-8", &p->vars, metrics_write_json);
     else if (path_is(h, "/metrics"))
-        answer_written(p, h, "text/plain; version=0.0.4; charset=utf-8", metrics_write);
+        answer_written(p, h, "text/plain; version=0.0.4; charset=utf-8", &p->metrics,
+                       metrics_write);
     else if (h->status == 0 && !probes_on_request(&p->probes, h))
         answer_not_found(h);
 }
@@ -262,4 +278,7 @@ void pages_stop(struct pages *p)
     figures_end(p);
     history_free(p->history);
     p->history = NULL;
+    free(p->metrics.text);
+    free(p->vars.text);
+    p->metrics = p->vars = (struct rendering){ 0 };
 }

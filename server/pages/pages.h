@@ -20,6 +20,13 @@ struct history;
 struct loop_counters;
 struct tls;
 
+/* The last response of an endpoint that is expensive to render. */
+struct rendering {
+    char *text; /* from malloc; NULL: none */
+    size_t size;
+    uint64_t rendered_ms;
+};
+
 struct pages {
     struct http1_env http1;
     struct gateway gateway;
@@ -38,6 +45,8 @@ struct pages {
     const int64_t *disk_free_bytes; /* NULL: not measured; below 0: unknown */
     const uint64_t *old_data_bytes; /* set with the one before */
     struct history *history;
+    struct rendering metrics;
+    struct rendering vars;
 };
 
 /* Create the server with &p->http1, and pass the server to pages_serve before it listens. False: no

@@ -196,6 +196,23 @@ Test(budget, a_light_address_passes_heavy_ones_that_have_reconnected)
         cr_assert_eq(serve(100), 0);
 }
 
+Test(budget, a_familiar_address_passes_any_number_of_fresh_ones)
+{
+    struct budget_identity user = { .tier = BUDGET_USER, .id = 1 };
+    cr_assert(budget_move(account(BUDGET_ANONYMOUS, 0), user));
+    spend(0, 100 * 1000);
+    for (uint64_t id = 1000; id < 1000 + 2 * BUDGET_IDLE_MAX; id++) {
+        struct budget_account closed;
+        cr_assert(budget_open(&closed, &budget, (struct budget_identity){ .id = id }));
+        budget_close(&closed);
+    }
+    for (uint64_t id = 1; id <= 200; id++)
+        budget_enqueue(account(BUDGET_ANONYMOUS, id), BUDGET_QUEUE_INPUT, BUDGET_FRONT);
+    budget_enqueue(account(BUDGET_ANONYMOUS, 0), BUDGET_QUEUE_INPUT, BUDGET_FRONT);
+    cr_assert_eq(serve(100), 1);
+    cr_assert_eq(serve(100), 0);
+}
+
 Test(budget, a_busy_address_is_not_starved_by_fresh_ones)
 {
     struct budget_account *busy = account(BUDGET_ANONYMOUS, 0);
