@@ -126,7 +126,8 @@ struct conn_set {
     struct budget budget; /* the owner sets the limits of what its sessions charge */
     struct handshake_queue handshakes;
     struct conn_clock clocks[BUDGET_POOL_COUNT];
-    uint64_t yield_us;    /* when the time for the current piece of input ends */
+    uint64_t yield_us; /* when the time for the current piece of input ends */
+    bool is_piece_anonymous;
     uint64_t cpu_us;      /* a recent reading of the loop's CPU time */
     uint64_t cpu_read_us; /* when it was taken */
     struct timer backlog_timer;
@@ -228,7 +229,9 @@ void conn_resume_input(struct conn *c);
 static inline bool conn_must_yield(const struct conn *c)
 {
     struct io *io = c->set->options.io;
-    return io->ops->now_us(io) >= c->set->yield_us;
+    /* Once a user is known, the rest is processed on that user's time. */
+    return (c->set->is_piece_anonymous && !budget_is_anonymous(&c->usage.account)) ||
+           io->ops->now_us(io) >= c->set->yield_us;
 }
 
 static inline struct budget_account *conn_account(struct conn *c)

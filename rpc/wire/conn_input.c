@@ -220,12 +220,18 @@ static void time_charge(struct conn *c, struct budget_identity payer, uint64_t s
         p->resume_ms = rest_until_ms(c->set, clock);
 }
 
+void conn_usage_charge_time(struct conn_usage *usage, uint64_t spent_us)
+{
+    struct conn *c = LIST_ENTRY(usage, struct conn, usage);
+    if (!c->ending)
+        time_charge(c, usage->account.principal->identity, spent_us);
+}
+
 void conn_on_read_time(struct wire_stream *s, uint64_t spent_us)
 {
     struct conn *c = LIST_ENTRY(s, struct conn, stream);
     c->decrypt_us += spent_us;
-    if (!c->ending)
-        time_charge(c, conn_account(c)->principal->identity, spent_us);
+    conn_usage_charge_time(&c->usage, spent_us);
 }
 
 static bool is_resting(const struct conn *c)
@@ -252,6 +258,7 @@ static size_t process_piece(struct conn *c, struct slice bytes, uint64_t until_u
     uint64_t began_us = io->ops->now_us(io);
     cpu_sample(c->set, began_us);
     c->set->yield_us = began_us + slice_us(c, until_us);
+    c->set->is_piece_anonymous = payer.tier == BUDGET_ANONYMOUS;
     if (bytes.size > CONN_PIECE_BYTES)
         bytes.size = CONN_PIECE_BYTES;
     size_t taken = bytes.size;

@@ -17,4 +17,7 @@ struct conn_usage {
     uint64_t steps;
 };
 
+/* Counts time on the loop like input, for a request's work that runs in a later turn. */
+void conn_usage_charge_time(struct conn_usage *usage, uint64_t spent_us);
+
 #endif

@@ -170,9 +170,10 @@ void services_close(struct services *s)
 void services_set_limits(const struct services *s, struct budget *budget)
 {
     const struct services_options *o = &s->options;
-    /* Of the anonymous calls, only logins get as far as the node's queues. */
+    /* Of the anonymous calls, only logins get as far as the node's queues. The eviction of calls
+     * bounds them; a lower limit here would let a flood refuse everybody's logins. */
     uint32_t queue_max = node_waiting(o->node).max;
-    struct budget_limit queue = { .max = queue_max, .anonymous_max = queue_max / 2 };
+    struct budget_limit queue = { .max = queue_max, .anonymous_max = GRPC_ANONYMOUS_CALLS_MAX };
     budget_set_limit(budget, BUDGET_WRITES, queue);
     budget_set_limit(budget, BUDGET_READS, queue);
     budget_set_limit(budget, BUDGET_LEASE_RPCS, (struct budget_limit){ .max = queue_max });
@@ -189,21 +190,26 @@ void services_set_limits(const struct services *s, struct budget *budget)
         (struct budget_limit){ .max = AUDIT_LATE_BYTES, .anonymous_max = AUDIT_LATE_BYTES / 64 });
 }
 
-/* How many more requests may wait before half of the room is taken; 0 when it is taken. */
-static uint32_t room_left(const struct services *s)
+/* How many more requests may wait before half of the capacity is taken; 0 when it is taken. Logins
+ * do not count, or a flood of them would hold back authenticated clients. */
+static uint64_t capacity_left(const struct services *s, const struct budget *budget,
+                              enum budget_resource queue)
 {
     struct node_waiting waiting = node_waiting(s->options.node);
-    uint32_t most = waiting.writes > waiting.reads ? waiting.writes : waiting.reads;
-    return most < waiting.max / 2 ? waiting.max / 2 - most : 0;
+    uint64_t queued = queue == BUDGET_WRITES ? waiting.writes : waiting.reads;
+    uint64_t limit = budget->pools[BUDGET_POOL_ANONYMOUS].used[queue] + waiting.max / 2;
+    return queued < limit ? limit - queued : 0;
 }
 
 /* Resumes held connections a few at a time: all at once they would fill the remaining room. */
 static void take_more(struct services *s, struct grpc_server *grpc)
 {
     enum { REQUESTS_EACH = 32 }; /* small requests that one receive buffer may hold */
-    uint32_t room = room_left(s);
-    if (room > 0)
-        grpc_server_take_more(grpc, 1 + room / REQUESTS_EACH);
+    uint64_t writes = capacity_left(s, grpc_server_budget(grpc), BUDGET_WRITES);
+    uint64_t reads = capacity_left(s, grpc_server_budget(grpc), BUDGET_READS);
+    uint64_t left = writes < reads ? writes : reads;
+    if (left > 0)
+        grpc_server_take_more(grpc, 1 + left / REQUESTS_EACH);
 }
 
 /* A connection is charged to a name, so every login from before the last check is taken to be its
@@ -253,9 +259,8 @@ bool service_wait_begin(struct api_call *call, enum budget_resource queue)
     call->is_queued = budget_take(account, queue, 1);
     if (queue == BUDGET_LEASE_RPCS)
         return call->is_queued;
-    struct node_waiting waiting = node_waiting(call->services->options.node);
-    uint32_t queued = queue == BUDGET_WRITES ? waiting.writes : waiting.reads;
-    if (queued >= waiting.max / 2 && budget_is_heavy(account, queue))
+    if (capacity_left(call->services, account->budget, queue) == 0 &&
+        budget_is_heavy(account, queue))
         api_call_hold(call);
     return call->is_queued;
 }

@@ -10,6 +10,7 @@
 #include "command.pb-c.h"
 #include "proto/pb_arena.h"
 #include "rpc/wire/addr.h"
+#include "rpc/wire/conn_usage.h"
 #include "server/api/services.h"
 #include "server/api/slow.h"
 
@@ -277,11 +278,15 @@ static void login_begin(struct login *l)
 static void on_confirmed(struct read *read, enum etcd_error error)
 {
     struct login *l = LIST_ENTRY(read, struct login, read);
+    struct io *io = l->call->services->options.io;
+    struct conn_usage *usage = api_call_usage(l->call); /* outlives the call */
+    uint64_t began_us = io->ops->now_us(io);
     service_wait_end(l->call);
     if (error != ETCD_OK)
         api_call_finish(l->call, error);
     else
         login_begin(l);
+    conn_usage_charge_time(usage, io->ops->now_us(io) - began_us);
 }
 
 static void on_gone(void *owner, struct api_call *call)

@@ -116,6 +116,8 @@ ATTACKS = {
         1, fields("Lease/LeaseKeepAlive") + t, message(pb.LeaseKeepAliveRequest(ID=1)) * 4000, end=False)),
     "watches": (100, lambda t, _: calls(20, fields("Watch/Watch") + t, message(WATCH) * 3, end=False)),
     "reads": (200, lambda t, _: calls(300, fields("Auth/AuthStatus") + t, bytes(5))),
+    "logins": (200, lambda t, _: calls(
+        300, fields("Auth/Authenticate") + t, message(pb.AuthenticateRequest(name="x", password="y")))),
     "unread metrics": (400, lambda _, token: http1(b"GET /metrics", token, b"\r\n") * 100),
     "JSON uploads": (400, lambda _, token: http1(
         b"POST /v3/kv/put", token, b"Content-Length: 2000000\r\n\r\n" + b" " * 900000)),
