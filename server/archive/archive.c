@@ -176,7 +176,7 @@ struct archive_status archive_status(const struct archive *a)
     status.fence_trouble = a->ship.fence.trouble;
     status.failing_fence_checks = status.fence_trouble[0] != '\0';
     status.seen_ms = a->ship.sight.until_ms;
-    status.suspicion = a->ship.step != SHIP_REST ? a->ship.sight.suspicion : "";
+    status.has_alarm = a->ship.step != SHIP_REST && a->ship.sight.has_alarm;
     if (a->ship.log)
         status.waiting_bytes = feed_log_waiting(a->ship.log).bytes;
     if (a->ship.errand.trouble[0] != '\0')

@@ -57,7 +57,7 @@ struct archive_status {
     const char *trouble;    /* why the last call failed; "": it did not, or another member leads */
     uint64_t failing_fence_checks; /* on the leader: at most one per repository */
     const char *fence_trouble;     /* why the first of them fails; "": none does */
-    const char *suspicion; /* on the leader: the guard's alarm (guard.h); "": there is none */
+    bool has_alarm; /* on the leader (guard.h). No reason: it names keys, and probes are public */
 };
 
 struct archive;

@@ -96,14 +96,13 @@ struct archive_status archives_status(const struct archives *all)
 {
     struct archive_status worst = archive_status(all->items[0]);
     struct archive_counters counters = worst.counters;
-    const char *suspicion = worst.suspicion;
+    bool has_alarm = worst.has_alarm;
     const char *fence_trouble = worst.fence_trouble;
     uint64_t failing_fence_checks = worst.failing_fence_checks;
     for (size_t i = 1; i < all->count; i++) {
         struct archive_status status = archive_status(all->items[i]);
         counters_add(&counters, &status.counters);
-        if (suspicion[0] == '\0')
-            suspicion = status.suspicion;
+        has_alarm = has_alarm || status.has_alarm;
         failing_fence_checks += status.failing_fence_checks;
         if (fence_trouble[0] == '\0')
             fence_trouble = status.fence_trouble;
@@ -112,7 +111,7 @@ struct archive_status archives_status(const struct archives *all)
             worst = status;
     }
     worst.counters = counters;
-    worst.suspicion = suspicion;
+    worst.has_alarm = has_alarm;
     worst.fence_trouble = fence_trouble;
     worst.failing_fence_checks = failing_fence_checks;
     return worst;

@@ -137,7 +137,7 @@ void sight_take(struct sight *sight, const struct sought *sought, const struct f
     if (has_base && !sight->has_loss && index > base_index)
         sight->until_ms = found->last.wall_max_ms;
     if (found->knows_alarm)
-        memcpy(sight->suspicion, found->alarm.mark.reason, sizeof sight->suspicion);
+        sight->has_alarm = found->alarm.revision > 0;
 }
 
 bool sight_lacks(const struct sight *sight, uint64_t put_index)

@@ -98,7 +98,7 @@ struct sight {
     uint64_t base_index; /* of its newest complete state */
     uint64_t due_index;  /* its log ended before this entry, which it once had; 0: it did not */
     bool has_loss;       /* that only a new complete state makes up for */
-    char suspicion[MARK_REASON_BYTES]; /* of the guard's alarm; "": there is none */
+    bool has_alarm;      /* of anomaly detection (guard.h) */
 };
 
 void sight_take(struct sight *sight, const struct sought *sought, const struct found *found);

@@ -424,7 +424,8 @@ static void finding_tell(struct archive *a, const struct guard *guard)
     if (guard->finding.verdict == PROFILE_ORDINARY)
         return;
     a->counters.suspicions++;
-    char *what = a->ship.sight.suspicion;
+    a->ship.sight.has_alarm = true;
+    char what[MARK_REASON_BYTES];
     guard_describe(&guard->finding, what);
     LOG_WARNF("the keys have changed suspiciously since the complete state before, which is marked",
               log_text("prefix", guard->finding.prefix), log_text("what", what),

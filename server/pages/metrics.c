@@ -99,7 +99,7 @@ static void read_archive(struct values *v, const struct archives *archive)
     if (!archive)
         return;
     v->archive = archives_status(archive);
-    v->archive_alarm = v->archive.suspicion[0] != '\0';
+    v->archive_alarm = v->archive.has_alarm;
     v->archive_seen_s = v->archive.seen_ms / 1000;
     v->archive_behind_us = v->archive.behind_ms * 1000;
     v->archive_base_age_us = v->archive.base_age_ms * 1000;

@@ -138,8 +138,9 @@ static void write_backup(const struct archives *archive, struct buffer *out)
     log_time_format(status.seen_ms, time);
     if (status.seen_ms > 0)
         buffer_add_format(out, "[+]backup seen in the repository until %s\n", time);
-    if (status.suspicion[0] != '\0')
-        buffer_add_format(out, "[!]backup alarm: %s\n", status.suspicion);
+    if (status.has_alarm)
+        buffer_add_text(
+            out, "[!]backup alarm: an anomaly was detected; run `holdfastctl backup status`\n");
     if (status.fence_trouble[0] != '\0')
         buffer_add_format(out, "[!]fence check is failing: %s\n", status.fence_trouble);
 }

@@ -55,8 +55,7 @@ static void report_difference(struct node *node, uint64_t member, struct raft_st
 {
     if (!node->is_corrupt)
         LOG_ERRORF("state differs from another member's at the same index: one of them is corrupt",
-                   log_id("member", member), log_number("index", ours.index),
-                   log_id("our-hash", ours.hash));
+                   log_id("member", member), log_number("index", ours.index));
     node->is_corrupt = true;
 }
 
