@@ -274,7 +274,8 @@ static bool state_check(struct play *p)
     uint64_t index = replay_state(p->replay)->applied.index;
     while (p->state < c->base_count && c->bases[p->state].pos.index < index)
         p->state++;
-    if (p->state == c->base_count || c->bases[p->state].pos.index > index)
+    if (p->state == c->base_count || c->bases[p->state].pos.index > index ||
+        c->bases[p->state].state_hash == 0)
         return true;
     p->result.states++;
     return replay_check(p->replay, c->bases[p->state].state_hash);

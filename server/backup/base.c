@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "base/assert.h"
+#include "server/backup/private.h"
 
 struct place_name base_file_name(const struct base *base, uint32_t number)
 {
@@ -64,13 +65,15 @@ bool base_manifest_pack(const struct backup_keys *keys, const struct base *base,
     m.term = base->pos.term;
     m.revision = base->revision;
     m.wall_ms = base->wall_ms;
-    m.state_hash = base->state_hash;
     m.row_count = base->row_count;
     m.row_bytes = base->row_bytes;
     m.file_bytes = base->file_bytes;
     head.object_case = HOLDFASTPB__ARCHIVE_OBJECT__OBJECT_MANIFEST;
     head.manifest = &m;
-    return object_pack(keys, &head, NULL, 0, ret_bytes, ret_size);
+    bool ok = private_hash_pack(keys, base->state_hash, &m.private_state_hash) &&
+              object_pack(keys, &head, NULL, 0, ret_bytes, ret_size);
+    free(m.private_state_hash.data);
+    return ok;
 }
 
 static enum sealed_err manifest_read(const Holdfastpb__ArchiveBase *m, struct base *ret_base)
@@ -81,7 +84,6 @@ static enum sealed_err manifest_read(const Holdfastpb__ArchiveBase *m, struct ba
         .pos = { .term = m->term, .index = m->index },
         .revision = m->revision,
         .wall_ms = m->wall_ms,
-        .state_hash = m->state_hash,
         .row_count = m->row_count,
         .row_bytes = m->row_bytes,
         .file_bytes = m->file_bytes,
@@ -100,6 +102,8 @@ enum sealed_err base_manifest_unpack(const struct backup_keys *keys, struct slic
     if (err != SEALED_OK)
         return err;
     err = manifest_read(head->manifest, ret_base);
+    if (err == SEALED_OK)
+        err = private_hash_unpack(keys, head->manifest->private_state_hash, &ret_base->state_hash);
     object_head_free(head);
     return err;
 }

@@ -22,7 +22,7 @@ struct base {
     struct raft_pos pos; /* the entry after which the snapshot was taken */
     int64_t revision;
     uint64_t wall_ms;    /* when it was taken: no change in it is newer */
-    uint64_t state_hash; /* machine_state_hash */
+    uint64_t state_hash; /* machine_state_hash; 0 if the reader's keys cannot decrypt it */
     uint64_t row_count;
     uint64_t row_bytes;
     uint64_t file_bytes; /* of all files, as they are stored */

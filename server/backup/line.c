@@ -6,6 +6,7 @@
 #include <time.h>
 
 #include "base/assert.h"
+#include "server/backup/private.h"
 
 /* The time in the name of a line. 0: there is none. */
 static time_t seconds_of(const char *text)
@@ -56,11 +57,13 @@ bool line_pack(const struct backup_keys *keys, const struct line *line, uint8_t 
     m.continues = line->continues;
     m.archive = line->archive;
     m.first_term = line->first_term;
-    m.parent_hash = line->parent_hash;
     m.parent_term = line->parent_term;
     head.object_case = HOLDFASTPB__ARCHIVE_OBJECT__OBJECT_LINE;
     head.line = &m;
-    return object_pack(keys, &head, NULL, 0, ret_bytes, ret_size);
+    bool ok = private_hash_pack(keys, line->parent_hash, &m.private_parent_hash) &&
+              object_pack(keys, &head, NULL, 0, ret_bytes, ret_size);
+    free(m.private_parent_hash.data);
+    return ok;
 }
 
 enum sealed_err line_unpack(const struct backup_keys *keys, struct slice bytes,
@@ -79,13 +82,13 @@ enum sealed_err line_unpack(const struct backup_keys *keys, struct slice bytes,
                                .gives_way = m->gives_way,
                                .continues = m->continues,
                                .archive = m->archive,
-                               .first_term = m->first_term,
-                               .parent_hash = m->parent_hash };
+                               .first_term = m->first_term };
+    err = private_hash_unpack(keys, m->private_parent_hash, &ret_line->parent_hash);
     size_t parent_bytes = strlen(m->parent);
     bool ok = place_line_of(m->cluster_id, m->name, &ret_line->place) &&
               parent_bytes < sizeof ret_line->parent.text;
     if (ok)
         memcpy(ret_line->parent.text, m->parent, parent_bytes + 1);
     object_head_free(head);
-    return ok ? SEALED_OK : SEALED_E_DAMAGED;
+    return ok ? err : SEALED_E_DAMAGED;
 }

@@ -23,7 +23,7 @@ struct line {
     bool gives_way;       /* and this one, too: another one has taken over from the parent */
     bool continues;       /* begun by the parent's own cluster, not by a restore or a promotion */
     uint64_t first_term;  /* of the entry behind parent_index; 0: not known */
-    uint64_t parent_hash; /* of the state at parent_index; 0: not known */
+    uint64_t parent_hash; /* of the state at parent_index; 0: not known, or not readable */
     uint32_t archive;     /* the position of its repository among the cluster's, from 0 */
 };
 

@@ -3,6 +3,8 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "server/backup/private.h"
+
 static enum stored_err failed(const struct repository *r, char *detail)
 {
     snprintf(detail, STORED_DETAIL_BYTES, "%s", repository_detail(r));
@@ -13,6 +15,15 @@ static enum stored_err no_memory(char *detail)
 {
     snprintf(detail, STORED_DETAIL_BYTES, "out of memory");
     return STORED_FAILED;
+}
+
+/* The reason names a key prefix. The padding hides its length. */
+static bool reason_pack(const struct backup_keys *keys, const struct mark *mark,
+                        ProtobufCBinaryData *ret_field)
+{
+    uint8_t padded[MARK_REASON_BYTES] = { 0 };
+    memcpy(padded, mark->reason, strnlen(mark->reason, sizeof padded));
+    return padded[0] == 0 || private_pack(keys, slice_of(padded, sizeof padded), ret_field);
 }
 
 enum stored_err mark_put(struct repository *r, const struct place_line *line,
@@ -28,10 +39,12 @@ enum stored_err mark_put(struct repository *r, const struct place_line *line,
     m.revision = mark->revision;
     m.index = mark->index;
     m.made_ms = mark->made_ms;
-    m.reason = (char *)(uintptr_t)mark->reason;
     head.object_case = HOLDFASTPB__ARCHIVE_OBJECT__OBJECT_MARK;
     head.mark = &m;
-    if (!object_pack(repository_keys(r), &head, NULL, 0, &bytes, &size))
+    bool ok = reason_pack(repository_keys(r), mark, &m.private_reason) &&
+              object_pack(repository_keys(r), &head, NULL, 0, &bytes, &size);
+    free(m.private_reason.data);
+    if (!ok)
         return no_memory(detail);
     enum repository_err err =
         repository_create(r, place_mark(line, mark->name).text, slice_of(bytes, size));
@@ -64,6 +77,19 @@ static bool on_name(void *owner, const struct repository_entry *entry)
     return !names->are_too_many;
 }
 
+/* An alarm counts whether or not its reason can be read. */
+static void reason_unpack(const struct backup_keys *keys, ProtobufCBinaryData field,
+                          struct mark *mark)
+{
+    mark->reason[0] = '\0';
+    if (field.len > 0 &&
+        private_unpack(keys, field, (uint8_t *)mark->reason, sizeof mark->reason) != SEALED_OK)
+        snprintf(mark->reason, sizeof mark->reason,
+                 "an anomaly was detected (the details need the recovery key)");
+    mark->reason[sizeof mark->reason - 1] = '\0';
+    repository_text_sanitize(mark->reason);
+}
+
 enum stored_err mark_read(struct repository *r, const struct place_line *line, struct mark *mark,
                           char detail[STORED_DETAIL_BYTES])
 {
@@ -91,8 +117,7 @@ enum stored_err mark_read(struct repository *r, const struct place_line *line, s
     mark->revision = head->mark->revision;
     mark->index = head->mark->index;
     mark->made_ms = head->mark->made_ms;
-    snprintf(mark->reason, sizeof mark->reason, "%s", head->mark->reason);
-    repository_text_sanitize(mark->reason);
+    reason_unpack(repository_keys(r), head->mark->private_reason, mark);
     object_head_free(head);
     return STORED_OK;
 }

@@ -16,7 +16,7 @@ struct mark {
     char name[MARK_NAME_BYTES];
     int64_t revision;
     uint64_t made_ms;
-    char reason[MARK_REASON_BYTES]; /* only the guard gives one */
+    char reason[MARK_REASON_BYTES]; /* only the guard gives one; stored encrypted */
     bool is_genuine; /* when read: made for this place, and signed if the keys know a signer */
     /* Of the last log entry that it includes. A revision alone leaves out later changes of users,
      * roles and leases. 0: the operator has named a revision. */

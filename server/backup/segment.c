@@ -3,15 +3,40 @@
 #include <stdlib.h>
 
 #include "base/assert.h"
+#include "base/bytes.h"
 #include "base/checksum.h"
 #include "proto/entry.h"
 
+enum { TRAILER_AT_HASH_BEFORE = 0, TRAILER_AT_HASH = 8, TRAILER_BYTES = 16 };
+
 /* ---- writing ---- */
+
+static struct entry_header header_of(const struct raft_entry *entry)
+{
+    struct entry_header header;
+    struct slice payload;
+    size_t size;
+    enum entry_err err = entry_decode(entry->bytes, &header, &payload, &size);
+    ASSERT(err == ENTRY_OK); /* it was verified before it was applied */
+    return header;
+}
+
+static uint64_t sum_extend(uint64_t sum, const struct entry_header *header)
+{
+    uint8_t identity[32];
+    put_le64(identity, header->pos.index);
+    put_le64(identity + 8, header->pos.term);
+    put_le64(identity + 16, header->request_id);
+    put_le64(identity + 24, header->wall_ms);
+    return checksum(slice_of(identity, sizeof identity), sum);
+}
 
 uint64_t segment_sum(uint64_t sum, const struct raft_entry *entries, size_t count)
 {
-    for (size_t i = 0; i < count; i++)
-        sum = checksum(entries[i].bytes, sum);
+    for (size_t i = 0; i < count; i++) {
+        struct entry_header header = header_of(&entries[i]);
+        sum = sum_extend(sum, &header);
+    }
     return sum;
 }
 
@@ -27,7 +52,7 @@ static uint64_t sum_at(const struct segment *segment, struct slice entries, uint
         ASSERT(err == ENTRY_OK); /* segment_unpack has checked it */
         if (header.pos.index > index)
             break;
-        sum = checksum(slice_of(entries.data, size), sum);
+        sum = sum_extend(sum, &header);
         entries = slice_of(entries.data + size, entries.size - size);
     }
     return sum;
@@ -69,29 +94,20 @@ void segment_join(struct segment *before, const struct segment *segment)
     before->entry_bytes += segment->entry_bytes;
 }
 
-static uint64_t wall_of(const struct raft_entry *entry)
-{
-    struct entry_header header;
-    struct slice payload;
-    size_t size;
-    enum entry_err err = entry_decode(entry->bytes, &header, &payload, &size);
-    ASSERT(err == ENTRY_OK); /* it was verified before it was applied */
-    return header.wall_ms;
-}
-
 static void segment_fill(struct segment *segment, const struct raft_entry *entries, size_t count)
 {
     segment->first_index = entries[0].pos.index;
     segment->last = entries[count - 1].pos;
     ASSERT(segment->last.index - segment->first_index == count - 1);
-    segment->sum = segment_sum(segment->sum_before, entries, count);
+    segment->sum = segment->sum_before;
     segment->wall_min_ms = UINT64_MAX;
     segment->wall_max_ms = 0;
     segment->entry_bytes = 0;
     for (size_t i = 0; i < count; i++) {
-        uint64_t wall_ms = wall_of(&entries[i]);
-        segment->wall_min_ms = smaller(segment->wall_min_ms, wall_ms);
-        segment->wall_max_ms = larger(segment->wall_max_ms, wall_ms);
+        struct entry_header header = header_of(&entries[i]);
+        segment->sum = sum_extend(segment->sum, &header);
+        segment->wall_min_ms = smaller(segment->wall_min_ms, header.wall_ms);
+        segment->wall_max_ms = larger(segment->wall_max_ms, header.wall_ms);
         segment->entry_bytes += entries[i].bytes.size;
     }
 }
@@ -110,7 +126,6 @@ static Holdfastpb__ArchiveSegment head_of(const struct segment *segment)
     m.wall_max_ms = segment->wall_max_ms;
     m.sum_before = segment->sum_before;
     m.sum = segment->sum;
-    m.state_hash = segment->state_hash;
     m.entry_bytes = segment->entry_bytes;
     return m;
 }
@@ -125,12 +140,16 @@ bool segment_pack(const struct backup_keys *keys, struct segment *segment,
     Holdfastpb__ArchiveObject head = HOLDFASTPB__ARCHIVE_OBJECT__INIT;
     head.object_case = HOLDFASTPB__ARCHIVE_OBJECT__OBJECT_SEGMENT;
     head.segment = &m;
-    struct slice *parts = calloc(count, sizeof *parts);
+    struct slice *parts = calloc(count + 1, sizeof *parts);
     if (parts == NULL)
         return false;
     for (size_t i = 0; i < count; i++)
         parts[i] = entries[i].bytes;
-    bool ok = object_pack(keys, &head, parts, count, ret_bytes, ret_size);
+    uint8_t trailer[TRAILER_BYTES];
+    put_le64(trailer + TRAILER_AT_HASH_BEFORE, segment->state_hash_before);
+    put_le64(trailer + TRAILER_AT_HASH, segment->state_hash);
+    parts[count] = slice_of(trailer, sizeof trailer);
+    bool ok = object_pack(keys, &head, parts, count + 1, ret_bytes, ret_size);
     free(parts);
     return ok;
 }
@@ -148,7 +167,6 @@ static enum sealed_err head_read(const Holdfastpb__ArchiveSegment *m, struct seg
         .wall_max_ms = m->wall_max_ms,
         .sum_before = m->sum_before,
         .sum = m->sum,
-        .state_hash = m->state_hash,
         .entry_bytes = m->entry_bytes,
     };
     bool is_whole = m->first_index > 0 && m->last_index >= m->first_index &&
@@ -184,7 +202,7 @@ static enum sealed_err entries_check(const struct segment *segment, struct slice
             return SEALED_E_VERSION;
         if (err != ENTRY_OK || header.pos.index != index++)
             return SEALED_E_DAMAGED;
-        sum = checksum(slice_of(content.data, size), sum);
+        sum = sum_extend(sum, &header);
         content = slice_of(content.data + size, content.size - size);
         last = header.pos;
     }
@@ -194,17 +212,30 @@ static enum sealed_err entries_check(const struct segment *segment, struct slice
                : SEALED_E_DAMAGED;
 }
 
+/* Reduces *size to that of the entries. */
+static enum sealed_err trailer_take(struct segment *segment, const uint8_t *content, size_t *size)
+{
+    if (*size < TRAILER_BYTES)
+        return SEALED_E_DAMAGED;
+    *size -= TRAILER_BYTES;
+    segment->state_hash_before = get_le64(content + *size + TRAILER_AT_HASH_BEFORE);
+    segment->state_hash = get_le64(content + *size + TRAILER_AT_HASH);
+    return SEALED_OK;
+}
+
 enum sealed_err segment_unpack(const struct backup_keys *keys, struct slice bytes,
                                uint64_t size_max, struct segment *ret_segment,
                                uint8_t **ret_entries, size_t *ret_size)
 {
     Holdfastpb__ArchiveObject *head;
     enum sealed_err err = object_unpack(keys, bytes, HOLDFASTPB__ARCHIVE_OBJECT__OBJECT_SEGMENT,
-                                        size_max, &head, ret_entries, ret_size);
+                                        size_max + TRAILER_BYTES, &head, ret_entries, ret_size);
     if (err != SEALED_OK)
         return err;
     err = head_read(head->segment, ret_segment);
     object_head_free(head);
+    if (err == SEALED_OK)
+        err = trailer_take(ret_segment, *ret_entries, ret_size);
     if (err == SEALED_OK)
         err = entries_check(ret_segment, slice_of(*ret_entries, *ret_size));
     if (err != SEALED_OK)

@@ -1,8 +1,13 @@
 /* segment.h: a run of log entries as an object of the archive.
  *
- * The content is the entries as they stand in the log (proto/entry.h), one after the other. The
- * head says which they are, and holds a sum that continues the segment before. So two members make
- * equal sums exactly if their logs are equal from the line's beginning on.
+ * The content is the entries as they stand in the log (proto/entry.h), one after the other,
+ * followed by state_hash_before and state_hash (8 bytes each, little-endian). The head says which
+ * entries they are, and holds a sum that continues the segment before. So two members make equal
+ * sums exactly if they have the same history from the line's beginning on.
+ *
+ * The sum is in clear, because members and tools compare it without being able to decrypt. It
+ * therefore covers only what identifies an entry: its position, its random request ID and the
+ * leader's clock. The payload is protected by the entry's checksums and the file's signature.
  *
  * Thread:   any; no state.
  * Errors:   as in sealed.h. */
@@ -21,11 +26,12 @@ struct segment {
     int64_t revision;        /* and after the last one */
     uint64_t wall_min_ms;    /* when the entries were proposed */
     uint64_t wall_max_ms;
-    uint64_t sum_before; /* the `sum` of the segment before; 0: none. From a member to a standby:
-                            the state hash before the first entry, if known */
+    uint64_t sum_before; /* the `sum` of the segment before; 0: none */
     uint64_t sum;
-    uint64_t state_hash; /* after the last entry; 0: not known */
     uint64_t entry_bytes;
+    /* In the content, so segment_head leaves them 0, which means "not known". */
+    uint64_t state_hash_before; /* the first entry; only from a member to a standby */
+    uint64_t state_hash;        /* after the last entry */
 };
 
 /* Continues the sum of a line over more entries. */

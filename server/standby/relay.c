@@ -119,7 +119,8 @@ static void pack_begin(struct query *q)
 {
     const struct relay_options *o = &q->relay->options;
     struct node_mark before;
-    q->segment.sum_before = node_mark_at(o->node, q->after.index, &before) ? before.state_hash : 0;
+    q->segment.state_hash_before =
+        node_mark_at(o->node, q->after.index, &before) ? before.state_hash : 0;
     q->segment.revision = q->batch.mark.revision;
     q->segment.state_hash = q->batch.mark.state_hash;
     q->is_level = !why_unconfirmed(q) &&

@@ -142,8 +142,8 @@ static void open_run(struct io_job *job)
 static bool continues_state(const struct tap *t)
 {
     const struct segment *segment = &t->parcel.segment;
-    if (segment->sum_before != 0)
-        return segment->sum_before == t->state_hash;
+    if (segment->state_hash_before != 0)
+        return segment->state_hash_before == t->state_hash;
     return lineage_slots_name(node_log_slots(t->options.node), &segment->line);
 }
 

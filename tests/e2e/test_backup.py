@@ -338,7 +338,9 @@ def test_a_mass_deletion_raises_an_alarm(saved, backup):
     wait_until(lambda: metric(node, "holdfast_archive_alarm") == 1)
     assert metric(node, "holdfast_archive_seen_timestamp_seconds") > 0
     with urllib.request.urlopen(node.client_url + "/readyz?verbose") as page:
-        assert f"[!]backup alarm: {what}\n" in page.read().decode()
+        public = page.read().decode()
+    assert "[!]backup alarm: an anomaly was detected" in public and "board/" not in public
+    assert re.search("Alarm .*need the recovery key", backup.ctl("backup", "status", keys=backup.members))
     backup.ctl("backup", "prune", "--force")
     assert "Alarm" not in backup.ctl("backup", "status")
 

@@ -117,6 +117,23 @@ Test(guard, compares_with_what_members_have_encrypted)
     cr_assert_eq(guard.marked_revision, 30);
 }
 
+Test(guard, only_a_recipient_can_read_the_reason_of_an_alarm)
+{
+    struct backup_keys keys = { .can_sign = true, .recipient_count = 1 };
+    struct guard_alarm alarm;
+    cr_assert(signing_key_make(&keys.signing_key) && age_identity_make(&keys.identities[0]));
+    cr_assert(age_identity_recipient(&keys.identities[0], &keys.recipients[0]));
+    repository_keys_set(rig.repository, &keys);
+    state_put(0);
+    state_put(KEYS);
+    for (keys.identity_count = 0; keys.identity_count < 2; keys.identity_count++) {
+        cr_assert(guard_alarm_find(rig.repository, &rig.line, &alarm, detail), "%s", detail);
+        cr_assert_gt(alarm.revision, 0);
+        cr_assert_eq(strstr(alarm.mark.reason, "prefix") != NULL, keys.identity_count > 0, "%s",
+                     alarm.mark.reason);
+    }
+}
+
 Test(guard, a_damaged_chunk_ends_it)
 {
     static const uint8_t chunk[100] = { 1, 2, 3 };
