@@ -1,100 +1,218 @@
 /* The listeners, and the limits on accepted connections that do not belong to a member.
  *
- * Such connections are in one of three pools (enum peer_pool), which do not compete. So a flood
- * from other sources can displace neither a member that reconnects nor a standby that reads the
- * log. A source is an IPv4 address or an IPv6 /64 (addr_source_of).
+ * Such connections are in one of three pools (enum peer_pool), which compete neither for space nor
+ * for CPU time. Nothing that a connection sends before it has authenticated affects its place,
+ * since an attacker could send the same.
+ *
+ * A familiar host is a member's, or one from which a connection has authenticated. It is matched by
+ * its full address, and has slots that are never evicted. All other handshakes are strangers, which
+ * are evicted by age alone. One source (addr_source_of) may fill half of their pool, so a stranger
+ * survives at least that many arrivals, and a single source cannot evict another.
  */
 #include <errno.h>
+#include <stdlib.h>
 
 #include "base/assert.h"
 #include "rpc/peer/internal.h"
 
-/* ---- sources ---- */
+/* ---- familiar hosts ---- */
 
-static bool is_same_source(struct addr_source a, struct addr_source b)
+static bool is_same_host(struct addr_host a, struct addr_host b)
 {
-    return memcmp(a.bytes, b.bytes, sizeof a.bytes) == 0;
+    return memcmp(&a, &b, sizeof a) == 0;
 }
 
-static bool is_member_source(const struct peer_net *net, struct addr_source source)
+static bool is_member_host(const struct peer_net *net, struct addr_host host)
 {
     for (const struct list *at = net->members.next; at != &net->members; at = at->next) {
         const struct peer_member *m = LIST_ENTRY(at, struct peer_member, link);
-        struct addr_source dialled = addr_source_of(&(struct io_remote){ .addr = m->dial.addr });
-        if (is_same_source(dialled, source) || is_same_source(m->source, source))
+        struct addr_host dialled = addr_host_of(&(struct io_remote){ .addr = m->dial.addr });
+        if (is_same_host(dialled, host) || is_same_host(m->host, host))
             return true;
     }
     return false;
 }
 
+static struct peer_familiar *familiar_find(struct peer_net *net, struct addr_host host)
+{
+    for (size_t i = 0; i < PEER_FAMILIAR_HOSTS_MAX; i++) {
+        struct peer_familiar *f = &net->familiars.hosts[i];
+        if (f->serial != 0 && is_same_host(f->host, host))
+            return f;
+    }
+    return NULL;
+}
+
+/* The least recent entry that is not a member's. NULL: there is none. */
+static struct peer_familiar *familiar_to_replace(struct peer_net *net)
+{
+    struct peer_familiar *oldest = NULL;
+    for (size_t i = 0; i < PEER_FAMILIAR_HOSTS_MAX; i++) {
+        struct peer_familiar *f = &net->familiars.hosts[i];
+        if (f->serial == 0)
+            return f;
+        if ((!oldest || f->serial < oldest->serial) && !is_member_host(net, f->host))
+            oldest = f;
+    }
+    return oldest;
+}
+
+static void familiar_remember(struct peer_net *net, struct addr_host host)
+{
+    struct peer_familiar *f = familiar_find(net, host);
+    if (!f && !(f = familiar_to_replace(net)))
+        return;
+    f->host = host;
+    f->serial = ++net->familiars.last_serial;
+}
+
+/* NULL: the host is not familiar, or its slots are taken. */
+static struct peer_familiar *familiar_with_slot(struct peer_net *net, struct addr_host host)
+{
+    if (is_member_host(net, host))
+        familiar_remember(net, host);
+    struct peer_familiar *f = familiar_find(net, host);
+    return f && f->slots_used < PEER_HOST_SLOTS ? f : NULL;
+}
+
+void peer_accept_on_authenticated(struct peer_conn *c)
+{
+    familiar_remember(c->net, c->host);
+}
+
+/* ---- strangers ---- */
+
+static uint64_t source_key(const struct peer_net *net, struct addr_source source)
+{
+    return map_key_of(&net->strangers_by_source, slice_of(source.bytes, sizeof source.bytes));
+}
+
+static void evict(struct peer_conn *c)
+{
+    c->net->counters.accepts_refused++;
+    peer_conn_close(c);
+}
+
+/* False: too many evicted connections still have their descriptors. */
+static bool strangers_make_space(struct peer_net *net, struct addr_source source)
+{
+    uint32_t max = net->options.strangers_max;
+    uint32_t files = peer_stranger_files(max);
+    struct peer_strangers *same = map_get(&net->strangers_by_source, source_key(net, source));
+    if (net->strangers.count >= files || (same && same->count >= files / 2))
+        return false;
+    if (same && same->open_count >= max / 2)
+        evict(LIST_ENTRY(same->open.next, struct peer_conn, source_link));
+    else if (net->strangers.open_count >= max)
+        evict(LIST_ENTRY(net->strangers.open.next, struct peer_conn, pool_link));
+    return true;
+}
+
+static void strangers_push(struct peer_strangers *s, struct list *link)
+{
+    list_push_back(&s->open, link);
+    s->open_count++;
+    s->count++;
+}
+
+/* False: out of memory. */
+static bool stranger_add(struct peer_conn *c)
+{
+    struct peer_net *net = c->net;
+    uint64_t key = source_key(net, c->host.source);
+    struct peer_strangers *same = map_get(&net->strangers_by_source, key);
+    if (!same) {
+        same = calloc(1, sizeof *same);
+        if (!same || !map_put(&net->strangers_by_source, key, same)) {
+            free(same);
+            return false;
+        }
+        list_init(&same->open);
+    }
+    c->same_source = same;
+    strangers_push(same, &c->source_link);
+    strangers_push(&net->strangers, &c->pool_link);
+    return true;
+}
+
 /* ---- pools ---- */
 
-/* The highest is evicted first: silent connections, then those of the sources whose handshakes have
- * used the most CPU time. */
-static unsigned eviction_rank(struct peer_conn *c)
+/* The connection can no longer be evicted. */
+static void pool_unlink(struct peer_conn *c)
 {
-    if (c->state == PEER_CONN_HELLO && !c->heard && !wire_has_begun(&c->stream))
-        return RECENT_TIME_LEVEL_COUNT;
-    return handshake_queue_level(&c->net->pool_time[c->pool].handshakes, c->source);
+    if (!list_is_empty(&c->source_link)) {
+        c->same_source->open_count--;
+        c->net->strangers.open_count--;
+    }
+    list_remove(&c->source_link);
+    list_remove(&c->pool_link);
 }
 
-/* If `max` connections of the pool are open, closes one of the source that has the most: by rank,
- * and then the oldest. Only the older half of the pool is ranked. Every connection is silent at
- * first, and no rank may let the very next arrival evict it. */
-static void pool_make_space(struct peer_net *net, enum peer_pool pool, uint32_t max)
+static void pool_leave(struct peer_conn *c)
 {
-    struct peer_conn *open[PEER_HANDSHAKES_MAX];
-    uint32_t count = 0;
-    ASSERT(max <= PEER_HANDSHAKES_MAX);
-    for (struct list *at = net->conns.next; at != &net->conns && count < max; at = at->next) {
-        struct peer_conn *c = LIST_ENTRY(at, struct peer_conn, link);
-        if (c->pool == pool && c->state != PEER_CONN_CLOSED)
-            open[count++] = c;
+    struct peer_net *net = c->net;
+    pool_unlink(c);
+    if (c->familiar)
+        c->familiar->slots_used--;
+    if (c->same_source) {
+        net->strangers.count--;
+        if (--c->same_source->count == 0)
+            free(map_remove(&net->strangers_by_source, source_key(net, c->host.source)));
     }
-    if (count < max)
-        return;
+    c->familiar = NULL;
+    c->same_source = NULL;
+    c->pool = PEER_POOL_NONE;
+}
+
+static uint32_t readers_from(const struct peer_net *net, struct addr_source source)
+{
+    uint32_t count = 0;
+    for (const struct list *at = net->readers.next; at != &net->readers; at = at->next) {
+        const struct peer_conn *c = LIST_ENTRY(at, struct peer_conn, pool_link);
+        count += memcmp(&c->host.source, &source, sizeof source) == 0;
+    }
+    return count;
+}
+
+/* At the cap, closes the oldest reader of the source that has the most. */
+static void readers_make_space(struct peer_net *net)
+{
     struct peer_conn *victim = NULL;
+    uint32_t count = 0;
     uint32_t most = 0;
-    unsigned highest = 0;
-    for (uint32_t i = 0; i < count; i++) {
-        uint32_t same = 0;
-        for (uint32_t k = 0; k < count; k++)
-            same += is_same_source(open[i]->source, open[k]->source);
-        unsigned rank = i < count / 2 ? eviction_rank(open[i]) : 0;
-        if (same > most || (same == most && rank > highest)) {
-            highest = rank;
+    for (struct list *at = net->readers.next; at != &net->readers; at = at->next, count++) {
+        struct peer_conn *c = LIST_ENTRY(at, struct peer_conn, pool_link);
+        uint32_t same = readers_from(net, c->host.source);
+        if (same > most) {
             most = same;
-            victim = open[i];
+            victim = c;
         }
     }
-    net->counters.accepts_refused++;
-    wire_refund(&victim->stream);
-    peer_conn_close(victim);
-}
-
-/* A closed connection keeps its memory and descriptor until its operations and its TLS job have
- * ended, so those count too. One source may take only half. */
-static bool pool_admits(const struct peer_net *net, enum peer_pool pool, struct addr_source source)
-{
-    uint32_t all = 0;
-    uint32_t of_source = 0;
-    for (const struct list *at = net->conns.next; at != &net->conns; at = at->next) {
-        const struct peer_conn *c = LIST_ENTRY(at, struct peer_conn, link);
-        all += c->pool == pool;
-        of_source += c->pool == pool && is_same_source(c->source, source);
-    }
-    return all < PEER_POOL_CONNS_MAX && of_source < PEER_POOL_CONNS_MAX / 2;
+    if (count >= PEER_READERS_MAX)
+        evict(victim);
 }
 
 void peer_accept_on_up(struct peer_conn *c)
 {
-    c->pool = PEER_POOL_NONE;
+    pool_leave(c);
     if (c->member) {
-        c->member->source = c->source;
+        c->member->host = c->host;
         return;
     }
-    pool_make_space(c->net, PEER_POOL_READERS, PEER_READERS_MAX);
+    readers_make_space(c->net);
     c->pool = PEER_POOL_READERS;
+    list_push_back(&c->net->readers, &c->pool_link);
+}
+
+void peer_accept_on_close(struct peer_conn *c)
+{
+    list_remove(&c->deferred_link);
+    pool_unlink(c);
+}
+
+void peer_accept_on_free(struct peer_conn *c)
+{
+    pool_leave(c);
 }
 
 /* ---- time for decryption ---- */
@@ -182,6 +300,10 @@ void peer_accept_on_ciphertext(struct wire_stream *s)
 void peer_accept_init(struct peer_net *net)
 {
     struct io *io = net->options.io;
+    list_init(&net->readers);
+    list_init(&net->strangers.open);
+    map_init(&net->strangers_by_source, net->by_id.seed,
+             peer_stranger_files(net->options.strangers_max));
     for (struct peer_pool_time *t = net->pool_time; t < net->pool_time + PEER_POOL_COUNT; t++) {
         t->net = net;
         handshake_queue_init(&t->handshakes, io, net->by_id.seed);
@@ -192,6 +314,8 @@ void peer_accept_init(struct peer_net *net)
 
 void peer_accept_done(struct peer_net *net)
 {
+    ASSERT(net->strangers.count == 0);
+    map_done(&net->strangers_by_source);
     for (struct peer_pool_time *t = net->pool_time; t < net->pool_time + PEER_POOL_COUNT; t++) {
         io_timer_cancel(net->options.io, &t->timer);
         handshake_queue_done(&t->handshakes);
@@ -206,21 +330,26 @@ static bool accept_conn(struct peer_net *net, int fd, struct wire_filter *filter
     struct io *io = net->options.io;
     struct io_remote remote;
     io->ops->remote(io, fd, &remote);
-    struct addr_source source = addr_source_of(&remote);
-    enum peer_pool pool =
-        is_member_source(net, source) ? PEER_POOL_MEMBER_HOSTS : PEER_POOL_OTHER_HOSTS;
-    if (net->closing || !pool_admits(net, pool, source)) {
+    struct addr_host host = addr_host_of(&remote);
+    struct peer_familiar *familiar = familiar_with_slot(net, host);
+    if (net->closing || (!familiar && !strangers_make_space(net, host.source))) {
         io->ops->close(io, fd);
         return false;
     }
-    pool_make_space(net, pool, PEER_HANDSHAKES_MAX);
     struct peer_conn *c = peer_conn_new(net, fd, filter, NULL, NULL);
     if (!c)
         return false;
     c->from = remote.addr;
-    c->pool = pool;
-    c->source = source;
-    wire_schedule(&c->stream, &net->pool_time[pool].handshakes, c->source);
+    c->host = host;
+    c->familiar = familiar;
+    c->pool = familiar ? PEER_POOL_FAMILIAR : PEER_POOL_STRANGERS;
+    if (familiar) {
+        familiar->slots_used++;
+    } else if (!stranger_add(c)) {
+        peer_conn_close(c);
+        return false;
+    }
+    wire_schedule(&c->stream, &net->pool_time[c->pool].handshakes, host.source);
     return true;
 }
 

@@ -126,6 +126,9 @@ struct peer_conn *peer_conn_new(struct peer_net *net, int fd, struct wire_filter
     list_init(&c->dirty);
     timer_init(&c->timer, conn_on_timer, c);
     list_init(&c->deferred_link);
+    list_init(&c->pool_link);
+    list_init(&c->source_link);
+    list_init(&c->done_link);
     c->stream.on_ciphertext = peer_accept_on_ciphertext;
     if (!conn_timer_set(c, net->options.handshake_timeout_ms))
         goto fail;
@@ -159,6 +162,17 @@ static void queue_clear(struct peer_conn *c)
     list_remove(&c->dirty);
 }
 
+static bool conn_is_done(const struct peer_conn *c)
+{
+    return c->state == PEER_CONN_CLOSED && !c->receiving && !c->sending;
+}
+
+static void conn_retire_if_done(struct peer_conn *c)
+{
+    if (conn_is_done(c) && list_is_empty(&c->done_link))
+        list_push_back(&c->net->done, &c->done_link);
+}
+
 void peer_conn_close(struct peer_conn *c)
 {
     if (c->state == PEER_CONN_CLOSED)
@@ -167,12 +181,13 @@ void peer_conn_close(struct peer_conn *c)
     c->state = PEER_CONN_CLOSED;
     io_timer_cancel(io, &c->timer);
     queue_clear(c);
-    list_remove(&c->deferred_link);
+    peer_accept_on_close(c);
     wire_shutdown(&c->stream);
     if (c->receiving)
         wire_recv_cancel(&c->stream);
     if (c->sending)
         wire_send_cancel(&c->stream);
+    conn_retire_if_done(c);
     struct peer_member *m = c->member;
     c->member = NULL;
     if (!m)
@@ -205,14 +220,11 @@ void peer_conn_lose(struct peer_conn *c)
         peer_link_on_lost(m, was_up);
 }
 
-bool peer_conn_is_done(const struct peer_conn *c)
-{
-    return c->state == PEER_CONN_CLOSED && !c->receiving && !c->sending;
-}
-
 void peer_conn_free(struct peer_conn *c)
 {
-    ASSERT(peer_conn_is_done(c));
+    ASSERT(conn_is_done(c));
+    peer_accept_on_free(c);
+    list_remove(&c->done_link);
     wire_close(&c->stream);
     list_remove(&c->link);
     block_unref(c->body);
@@ -356,6 +368,7 @@ static void conn_on_sent(void *owner, int32_t result)
         else
             out_sent(c, (size_t)result);
     }
+    conn_retire_if_done(c);
     peer_net_leave(net);
 }
 
@@ -568,5 +581,6 @@ static void conn_on_recv(void *owner, struct slice bytes, int32_t result)
         if (!conn_feed(c, bytes))
             conn_spoilt(c);
     }
+    conn_retire_if_done(c);
     peer_net_leave(net);
 }

@@ -264,11 +264,14 @@ static bool answer_reader(struct peer_conn *c, const struct request *request)
 static bool serve(struct peer_conn *c, const struct request *request)
 {
     const char *refusal = authenticate(c, request);
-    if (refusal)
+    if (refusal) {
         reject(c, request, refusal);
-    else if (request->type == REQUEST_LOG)
+        return true;
+    }
+    peer_accept_on_authenticated(c);
+    if (request->type == REQUEST_LOG)
         return answer_reader(c, request);
-    else if (request->type == REQUEST_JOIN)
+    if (request->type == REQUEST_JOIN)
         answer_join(c, request);
     else if (request->hello.lane == PEER_LANE_URGENT)
         accept_urgent(c, &request->hello);

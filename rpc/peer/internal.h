@@ -27,8 +27,8 @@ enum {
     PEER_SEND_TICKS_MAX = 10,    /* ticks that one send may take */
     PEER_GATHER_BYTES = 1 << 17, /* small frames are sent together */
     PEER_LISTENERS_MAX = 16,
-    PEER_HANDSHAKES_MAX = 32,     /* open connections in each of the two pools of handshakes */
-    PEER_POOL_CONNS_MAX = 96,     /* the same, with those that are closed but not yet freed */
+    PEER_FAMILIAR_HOSTS_MAX = 64,
+    PEER_HOST_SLOTS = 4,          /* handshakes that are reserved for each familiar host */
     PEER_DECRYPT_BURST_US = 1000, /* per pool; beyond it, decryption gets a quarter of the time */
     PEER_READERS_MAX = 16,
     PEER_FIRST_FRAME_BYTES_MAX = 16 << 10, /* the largest Hello has less than 6 KiB */
@@ -45,10 +45,10 @@ enum peer_conn_state {
 
 /* Which limit an accepted connection counts against. */
 enum peer_pool {
-    PEER_POOL_NONE,         /* dialled, or a member's */
-    PEER_POOL_MEMBER_HOSTS, /* in its handshake, from an address that a member is known to have */
-    PEER_POOL_OTHER_HOSTS,  /* in its handshake, from any other address */
-    PEER_POOL_READERS,      /* an authenticated standby that reads the log */
+    PEER_POOL_NONE,      /* dialled, or a member's */
+    PEER_POOL_FAMILIAR,  /* in its handshake, in a slot that is reserved for its host */
+    PEER_POOL_STRANGERS, /* in its handshake, without such a slot */
+    PEER_POOL_READERS,   /* an authenticated standby that reads the log */
     PEER_POOL_COUNT,
 };
 
@@ -61,12 +61,36 @@ struct peer_pool_time {
     struct timer timer;
 };
 
+/* A member's host, or one from which a connection has authenticated. */
+struct peer_familiar {
+    struct addr_host host;
+    uint32_t slots_used; /* until freed; a host that replaces this one inherits them */
+    uint64_t serial;     /* lower is less recent; 0: the entry is empty */
+};
+
+struct peer_familiars {
+    struct peer_familiar hosts[PEER_FAMILIAR_HOSTS_MAX];
+    uint64_t last_serial;
+};
+
+/* The strangers of all sources, or of one. */
+struct peer_strangers {
+    struct list open; /* the oldest first */
+    uint32_t open_count;
+    uint32_t count; /* with those that are closed but not yet freed */
+};
+
 struct peer_member;
 
 struct peer_conn {
     struct peer_net *net;
-    struct list deferred_link; /* peer_pool_time.deferred */
-    struct addr_source source;
+    struct list deferred_link;          /* peer_pool_time.deferred */
+    struct list pool_link;              /* net->strangers.open or net->readers */
+    struct list source_link;            /* same_source->open */
+    struct peer_strangers *same_source; /* in PEER_POOL_STRANGERS */
+    struct peer_familiar *familiar;     /* in PEER_POOL_FAMILIAR */
+    struct addr_host host;
+    struct list done_link;      /* net->done */
     struct list link;           /* net->conns */
     struct peer_member *member; /* NULL: not introduced yet, or closed */
     struct io_addr from;        /* of an accepted connection: the other end */
@@ -149,7 +173,7 @@ struct peer_member {
     bool process_known;
     uint8_t process[PEER_INCARNATION_BYTES];
     struct peer_link dial;
-    struct addr_source source;  /* of its last accepted connection */
+    struct addr_host host;      /* of its last accepted connection */
     struct peer_conn *accepted; /* NULL: none that has introduced itself */
     /* The second connections, one beside each of the two above and never outliving it. On a slow
      * link a large entry takes seconds; heartbeats, votes and read rounds overtake it here.
@@ -199,6 +223,11 @@ struct peer_net {
     struct list members;
     struct list removed;
     struct list conns;
+    struct list done;    /* connections that peer_net_leave will free */
+    struct list readers; /* open ones, the oldest first */
+    struct peer_familiars familiars;
+    struct peer_strangers strangers;
+    struct map strangers_by_source; /* struct peer_strangers */
     struct peer_pool_time pool_time[PEER_POOL_COUNT];
     struct list dirty;
     bool timer_refused; /* a link waits without a timer: the flush tries again */
@@ -271,7 +300,6 @@ void peer_conn_close(struct peer_conn *c);
 /* Closes, and tells the link if it dialled this connection. */
 void peer_conn_lose(struct peer_conn *c);
 
-bool peer_conn_is_done(const struct peer_conn *c);
 void peer_conn_free(struct peer_conn *c);
 
 /* ---- link.c ---- */
@@ -293,8 +321,12 @@ void peer_link_on_lost(struct peer_member *m, bool was_up);
 
 /* ---- accept.c ---- */
 
+/* The sender has proven who it is, which makes its host familiar. */
+void peer_accept_on_authenticated(struct peer_conn *c);
 /* The accepted connection has become a member's or a reader's. */
 void peer_accept_on_up(struct peer_conn *c);
+void peer_accept_on_close(struct peer_conn *c);
+void peer_accept_on_free(struct peer_conn *c);
 void peer_accept_init(struct peer_net *net);
 void peer_accept_done(struct peer_net *net);
 void peer_accept_on_ciphertext(struct wire_stream *s);

@@ -15,8 +15,8 @@ void peer_log_serve(struct peer_net *net, peer_log_query_fn *fn, void *owner)
 
 static struct peer_conn *reader_find(const struct peer_net *net, uint64_t reader)
 {
-    for (const struct list *at = net->conns.next; at != &net->conns; at = at->next) {
-        struct peer_conn *c = LIST_ENTRY(at, struct peer_conn, link);
+    for (const struct list *at = net->readers.next; at != &net->readers; at = at->next) {
+        struct peer_conn *c = LIST_ENTRY(at, struct peer_conn, pool_link);
         if (c->reader == reader && c->state == PEER_CONN_UP)
             return c;
     }

@@ -65,7 +65,7 @@ void peer_observe(const struct peer_conn *c, const Holdfastpb__PeerMessage *mess
     struct peer_event event = { .from = &c->from, .user = user ? user : "", .outcome = outcome };
     /* The random process ID seeds the hash, so that a sender cannot prepare collisions. */
     uint64_t hash = checksum(slice_of(net->options.self.process, PEER_INCARNATION_BYTES), outcome);
-    hash = checksum(slice_of(c->source.bytes, sizeof c->source.bytes), hash);
+    hash = checksum(slice_of(c->host.source.bytes, sizeof c->host.source.bytes), hash);
     hash = describe(message, checksum(slice_of_text(event.user), hash), &event);
     hash = checksum(slice_of_text(event.method), hash);
     if (!is_repeated(o, hash, io_now_ms(net->options.io)))

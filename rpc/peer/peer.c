@@ -63,7 +63,9 @@ static size_t arena_bytes_max(const struct peer_options *options)
 uint64_t peer_memory_bytes(const struct peer_options *options)
 {
     uint64_t members = options->members_max;
-    uint64_t conns = members * PEER_CONNS_PER_MEMBER + 2 * PEER_POOL_CONNS_MAX + PEER_READERS_MAX;
+    uint64_t conns = members * PEER_CONNS_PER_MEMBER + PEER_READERS_MAX;
+    uint64_t handshakes =
+        PEER_FAMILIAR_HOSTS_MAX * PEER_HOST_SLOTS + peer_stranger_files(options->strangers_max);
     /* A member's accepted connection receives one frame at a time; its link has a queue, and one
      * frame being sent. */
     uint64_t member_bytes = sizeof(struct peer_member) + options->out_bytes_max +
@@ -72,7 +74,8 @@ uint64_t peer_memory_bytes(const struct peer_options *options)
     /* An answer to each reader of the log, and one from the source. */
     uint64_t log_bytes = (PEER_READERS_MAX + 1) * (uint64_t)options->frame_bytes_max;
     return sizeof(struct peer_net) + arena_bytes_max(options) + members * member_bytes + log_bytes +
-           conns * (sizeof(struct peer_conn) + PEER_FRAME_BYTES_MIN);
+           conns * (sizeof(struct peer_conn) + PEER_FRAME_BYTES_MIN) +
+           handshakes * PEER_HANDSHAKE_BYTES_MAX;
 }
 
 enum peer_err peer_net_open(struct peer_net **ret_net, const struct peer_options *options)
@@ -80,7 +83,7 @@ enum peer_err peer_net_open(struct peer_net **ret_net, const struct peer_options
     if (options->members_max == 0 || options->frame_bytes_max < PEER_FRAME_BYTES_MIN ||
         options->frame_bytes_max > INT32_MAX || options->out_bytes_max < options->frame_bytes_max ||
         options->backoff_min_ms == 0 || options->backoff_max_ms < options->backoff_min_ms ||
-        options->handshake_timeout_ms == 0)
+        options->handshake_timeout_ms == 0 || options->strangers_max < PEER_STRANGERS_MIN)
         return PEER_E_OPTIONS;
     struct peer_net *net = calloc(1, sizeof *net);
     if (!net)
@@ -95,6 +98,7 @@ enum peer_err peer_net_open(struct peer_net **ret_net, const struct peer_options
     list_init(&net->members);
     list_init(&net->removed);
     list_init(&net->conns);
+    list_init(&net->done);
     peer_accept_init(net);
     list_init(&net->dirty);
     /* Room for an unpacked head, and for an array of the smallest entries that a frame can hold. */
@@ -126,12 +130,8 @@ void peer_net_enter(struct peer_net *net)
 
 static void conns_reap(struct peer_net *net)
 {
-    for (struct list *at = net->conns.next; at != &net->conns;) {
-        struct peer_conn *c = LIST_ENTRY(at, struct peer_conn, link);
-        at = at->next;
-        if (peer_conn_is_done(c))
-            peer_conn_free(c);
-    }
+    while (!list_is_empty(&net->done))
+        peer_conn_free(LIST_ENTRY(net->done.next, struct peer_conn, done_link));
 }
 
 static void members_reap(struct peer_net *net)
@@ -146,8 +146,7 @@ static void members_reap(struct peer_net *net)
     }
 }
 
-/* There are few connections and members, so walking over them in each callback is cheap beside the
- * callback's system call. */
+/* Few members are ever waiting to be freed, so walking over them in each callback is cheap. */
 void peer_net_leave(struct peer_net *net)
 {
     if (--net->depth > 0)

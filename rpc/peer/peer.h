@@ -23,18 +23,16 @@
  *           frame_bytes_max per frame. The back-off between reconnects is backoff_min_ms ..
  *           backoff_max_ms, doubled each time, with jitter; the first dial after an established
  *           link was lost goes out at once, though not more than once in backoff_max_ms.
- *           Connections: four per member. Those that have not introduced themselves yet have one
- *           cap for the hosts of members and another for all other hosts. At a cap, the oldest
- *           connection of the host that has the most is closed.
- * Silence:  the dialling side pings each second. It gives the connection up when three seconds pass
- *           without an answer, or when a send takes longer than ten; the accepting side does when
- *           five seconds pass without a byte. So a partition or a dead host shows as a lost link.
- * Disks:    formation (I7a) relies on this: a member has at most one accepted connection, the
- *           newest; a Hello of another process closes all connections with the previous one; and
- *           nothing but the Hello is sent on a dialled connection before it was answered.
- * Errors:   anything malformed, impossible, or of another cluster or version is dropped, counted
- *           and reported once (on_complaint), and the connection is closed. The side that dialled
- *           dials again after a back-off. */
+ *           Connections: four per member. Until it has authenticated, a connection takes a slot
+ * that is reserved for its host, or else one of strangers_max (rpc/peer/accept.c). Silence:  the
+ * dialling side pings each second. It gives the connection up when three seconds pass without an
+ * answer, or when a send takes longer than ten; the accepting side does when five seconds pass
+ * without a byte. So a partition or a dead host shows as a lost link. Disks:    formation (I7a)
+ * relies on this: a member has at most one accepted connection, the newest; a Hello of another
+ * process closes all connections with the previous one; and nothing but the Hello is sent on a
+ * dialled connection before it was answered. Errors:   anything malformed, impossible, or of
+ * another cluster or version is dropped, counted and reported once (on_complaint), and the
+ * connection is closed. The side that dialled dials again after a back-off. */
 #ifndef RPC_PEER_PEER_H
 #define RPC_PEER_PEER_H
 
@@ -51,6 +49,8 @@ enum {
     PEER_URL_BYTES_MAX = 300,
     PEER_BULK_BYTES_MAX = 8 << 20, /* of snapshot frames waiting for a member */
     PEER_FRAME_BYTES_MIN = 1 << 17,
+    PEER_STRANGERS_MIN = 32,
+    PEER_HANDSHAKE_BYTES_MAX = 336 << 10, /* TLS state and buffers, and the first frame */
 };
 
 struct peer_net;
@@ -245,12 +245,19 @@ struct peer_options {
     struct peer_hello self;        /* to_member_id is filled in per member; all is copied */
     struct peer_handlers handlers; /* all but owner must be set */
     uint32_t members_max;
+    uint32_t strangers_max;   /* handshakes without a reserved slot; at least PEER_STRANGERS_MIN */
     uint64_t out_bytes_max;   /* per member; at least frame_bytes_max */
     uint32_t frame_bytes_max; /* at least PEER_FRAME_BYTES_MIN */
     uint32_t backoff_min_ms;  /* > 0 */
     uint32_t backoff_max_ms;
     uint32_t handshake_timeout_ms; /* includes the connect before it */
 };
+
+/* An evicted connection keeps its descriptor until its operations have ended. */
+static inline uint32_t peer_stranger_files(uint32_t strangers_max)
+{
+    return strangers_max + strangers_max / 4;
+}
 
 struct peer_counters {
     uint64_t frames_sent;

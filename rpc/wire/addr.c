@@ -281,6 +281,16 @@ struct addr_source addr_source_of(const struct io_remote *remote)
     return (struct addr_source){ { AF_UNSPEC } };
 }
 
+struct addr_host addr_host_of(const struct io_remote *remote)
+{
+    struct addr_host host = { .source = addr_source_of(remote) };
+    struct sockaddr_in6 ipv6;
+    memcpy(&ipv6, &remote->addr.sa, sizeof ipv6);
+    if (host.source.bytes[0] == AF_INET6)
+        memcpy(host.interface_id, ipv6.sin6_addr.s6_addr + 8, sizeof host.interface_id);
+    return host;
+}
+
 char *addr_format(const struct io_addr *addr, char text[ADDR_TEXT_BYTES_MAX])
 {
     if (addr->sa.ss_family == AF_UNIX) {

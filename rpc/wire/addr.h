@@ -50,4 +50,13 @@ struct addr_source {
  * the user ID of a process on a unix socket. All unknown remotes share one source. */
 struct addr_source addr_source_of(const struct io_remote *remote);
 
+/* Identifies a single host. A source groups hosts to limit them together, so a privilege that is
+ * granted to a source would extend to the whole /64. Compare it as bytes. */
+struct addr_host {
+    struct addr_source source;
+    uint8_t interface_id[8]; /* the rest of an IPv6 address */
+};
+
+struct addr_host addr_host_of(const struct io_remote *remote);
+
 #endif

@@ -176,6 +176,7 @@ static void principal_charge(struct budget_principal *p, enum budget_resource r,
 {
     p->pool->holders[r] += p->held[r] == 0 && amount > 0;
     p->pool->used[r] += amount;
+    p->pool->familiar_used[r] += p->is_familiar ? amount : 0;
     p->held[r] += amount;
 }
 
@@ -183,7 +184,15 @@ static void principal_release(struct budget_principal *p, enum budget_resource r
 {
     p->held[r] -= amount;
     p->pool->used[r] -= amount;
+    p->pool->familiar_used[r] -= p->is_familiar ? amount : 0;
     p->pool->holders[r] -= p->held[r] == 0 && amount > 0;
+}
+
+static void principal_make_familiar(struct budget_principal *p)
+{
+    for (size_t r = 0; r < BUDGET_RESOURCE_COUNT && !p->is_familiar; r++)
+        p->pool->familiar_used[r] += p->held[r];
+    p->is_familiar = true;
 }
 
 static void principal_charge_all(struct budget_principal *p, const struct budget_account *a)
@@ -250,8 +259,8 @@ bool budget_move(struct budget_account *a, struct budget_identity identity)
     struct budget_principal *from = a->principal;
     if (from->identity.tier == identity.tier && from->identity.id == identity.id)
         return true;
-    from->is_familiar |=
-        from->identity.tier == BUDGET_ANONYMOUS && identity.tier != BUDGET_ANONYMOUS;
+    if (from->identity.tier == BUDGET_ANONYMOUS && identity.tier != BUDGET_ANONYMOUS)
+        principal_make_familiar(from);
     struct budget_principal *to = principal_ref(a->budget, identity);
     if (!to)
         return false;
@@ -362,6 +371,8 @@ void budget_detached_release(struct budget_detached *d, uint64_t amount)
 static bool is_candidate(const struct budget_account *a, enum budget_resource r)
 {
     const struct budget_principal *p = a->principal;
+    if (p->is_familiar && 2 * p->pool->familiar_used[r] < p->pool->used[r])
+        return false;
     return a->held[r] > 0 && 2 * p->held[r] * p->pool->holders[r] >= p->pool->used[r] &&
            2 * a->held[r] * p->account_count >= p->held[r];
 }
@@ -373,8 +384,6 @@ static bool is_better_victim(const struct budget_account *a, const struct budget
         return a->principal->held[r] > than->principal->held[r];
     if (a->held[r] != than->held[r])
         return a->held[r] > than->held[r];
-    if (a->has_input != than->has_input)
-        return than->has_input;
     return a->serial < than->serial;
 }
 

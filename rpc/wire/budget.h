@@ -96,7 +96,8 @@ struct budget_idle {
 
 struct budget_pool {
     uint64_t used[BUDGET_RESOURCE_COUNT];
-    uint32_t holders[BUDGET_RESOURCE_COUNT]; /* principals that hold any */
+    uint64_t familiar_used[BUDGET_RESOURCE_COUNT]; /* the part that familiar addresses hold */
+    uint32_t holders[BUDGET_RESOURCE_COUNT];       /* principals that hold any */
     struct list accounts;
     struct budget_waiting queues[BUDGET_QUEUE_COUNT];
     struct budget_idle idle[2]; /* by is_familiar, so that a flood cannot displace those */
@@ -131,7 +132,6 @@ struct budget_account {
     struct budget *budget;
     struct budget_principal *principal; /* NULL: closed */
     uint64_t serial;                    /* lower is older */
-    bool has_input;                     /* the owner sets it when the client has sent something */
     uint64_t held[BUDGET_RESOURCE_COUNT];
     struct list link; /* in the pool's accounts */
     struct list queue_links[BUDGET_QUEUE_COUNT];
@@ -204,9 +204,9 @@ void budget_adjust(struct budget_account *a, enum budget_resource r, uint64_t *c
 bool budget_is_heavy(const struct budget_account *a, enum budget_resource r);
 
 /* The anonymous account to close in order to reclaim the resource: of a sample of the accounts at
- * the heavier addresses, the one that holds most, and of equals a silent one, then the oldest.
- * NULL: none holds any. Sampling, as in Redis' eviction, keeps the cost independent of the number
- * of connections. */
+ * the heavier addresses, the one that holds most, and of equals the oldest. Familiar addresses are
+ * exempt while together they hold less than half. NULL: none holds any. Sampling, as in Redis'
+ * eviction, keeps the cost independent of the number of connections. */
 struct budget_account *budget_victim(struct budget *b, enum budget_resource r);
 
 /* ---- detached charges ---- */

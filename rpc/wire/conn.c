@@ -268,9 +268,7 @@ static bool evict_one(struct conn_set *set)
         struct budget_account *victim =
             is_anonymous_excess(set, r) ? budget_victim(&set->budget, r) : NULL;
         if (victim) {
-            struct conn *c = LIST_ENTRY(victim, struct conn, usage.account);
-            wire_refund(&c->stream);
-            conn_fail(c, CONN_END_EVICTED);
+            conn_fail(LIST_ENTRY(victim, struct conn, usage.account), CONN_END_EVICTED);
             return true;
         }
     }
@@ -407,7 +405,8 @@ void conn_set_init(struct conn_set *set, const struct conn_options *options)
     list_init(&set->resting);
     timer_init(&set->backlog_timer, conn_set_on_backlog_timer, set);
     struct hash_seed seed = hash_seed_random(options->io);
-    handshake_queue_init(&set->handshakes, options->io, seed);
+    handshake_queue_init(&set->handshakes[false], options->io, seed);
+    handshake_queue_init(&set->handshakes[true], options->io, seed);
     budget_init(&set->budget, seed);
     budget_set_limit(&set->budget, BUDGET_HANDSHAKES,
                      (struct budget_limit){ .anonymous_max = 2 * CONN_HANDSHAKES_MAX });
@@ -424,7 +423,8 @@ void conn_set_done(struct conn_set *set)
 {
     ASSERT(set->count == 0);
     io_timer_cancel(set->options.io, &set->backlog_timer);
-    handshake_queue_done(&set->handshakes);
+    handshake_queue_done(&set->handshakes[false]);
+    handshake_queue_done(&set->handshakes[true]);
     budget_done(&set->budget);
     while (set->spare) {
         struct conn_spare *next = set->spare->next;
@@ -442,7 +442,6 @@ static void on_memory(struct wire_stream *s, bool in_handshake, size_t held_byte
         return;
     struct budget_account *a = conn_account(c);
     uint64_t charge = conn_chargeable_bytes(c, held_bytes);
-    a->has_input |= wire_has_begun(s);
     budget_adjust(a, BUDGET_HANDSHAKES, &c->handshake_charged, in_handshake);
     if (budget_is_anonymous(a))
         budget_adjust(a, BUDGET_BACKLOG_BYTES, &c->ciphertext_charged_bytes, charge);
@@ -509,7 +508,7 @@ static struct conn *conn_new(struct conn_set *set, int fd, struct wire_filter *f
         free(c);
         return NULL;
     }
-    wire_schedule(&c->stream, &set->handshakes, source);
+    wire_schedule(&c->stream, &set->handshakes[conn_account(c)->principal->is_familiar], source);
     c->stream.on_memory = on_memory;
     c->stream.on_ciphertext = conn_on_ciphertext;
     c->stream.on_read_time = conn_on_read_time;

@@ -124,7 +124,7 @@ struct conn_clock {
 struct conn_set {
     struct conn_options options;
     struct budget budget; /* the owner sets the limits of what its sessions charge */
-    struct handshake_queue handshakes;
+    struct handshake_queue handshakes[2]; /* by budget_principal.is_familiar */
     struct conn_clock clocks[BUDGET_POOL_COUNT];
     uint64_t yield_us;    /* when the time for the current piece of input ends */
     uint64_t cpu_us;      /* a recent reading of the loop's CPU time */

@@ -409,7 +409,6 @@ static void conn_on_bytes(struct conn *c, struct slice bytes)
     if (c->ending)
         return;
     c->received_ms = conn_now_ms(c);
-    conn_account(c)->has_input = true;
     c->set->options.counters->received_bytes += bytes.size;
     while (bytes.size > 0 && takes_input(c) && may_process_now(c)) {
         size_t taken = process_piece(c, bytes, quantum_us(pool_of(c)));

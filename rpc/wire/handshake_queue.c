@@ -7,7 +7,6 @@
 struct handshake_source {
     uint64_t key;
     struct recent_time used;
-    uint32_t waivers;
     uint32_t step_count; /* waiting or running */
     struct list steps[HANDSHAKE_STAGE_COUNT];
     struct list link; /* in a level while a step waits; in `idle` while it has none */
@@ -32,15 +31,11 @@ static unsigned level_of(const struct handshake_queue *q, const struct handshake
 }
 
 static void refund(const struct handshake_queue *q, struct handshake_source *s,
-                   struct handshake_step *step, uint32_t waivers)
+                   const struct handshake_step *step)
 {
     uint64_t used_us = recent_time_us(s->used, q->epoch);
     uint64_t refund_us = recent_time_us(step->deposit, q->epoch);
     s->used = (struct recent_time){ used_us > refund_us ? used_us - refund_us : 0, q->epoch };
-    s->waivers += waivers;
-    s->waivers = s->waivers < HANDSHAKE_WAIVERS_MAX ? s->waivers : HANDSHAKE_WAIVERS_MAX;
-    step->deposit.us = 0;
-    step->is_waived = false;
 }
 
 static enum handshake_stage stage_of(const struct handshake_source *s)
@@ -153,10 +148,7 @@ bool handshake_queue_add(struct handshake_queue *q, struct handshake_step *step,
     unsigned level = level_of(q, s);
     bool had_begun = stage_of(s) == HANDSHAKE_BEGUN;
     if (stage == HANDSHAKE_NEW) {
-        step->is_waived = s->waivers > 0;
-        step->deposit =
-            (struct recent_time){ step->is_waived ? 0 : HANDSHAKE_DEPOSIT_US, q->epoch };
-        s->waivers -= step->is_waived;
+        step->deposit = (struct recent_time){ HANDSHAKE_DEPOSIT_US, q->epoch };
         recent_time_add(&s->used, q->epoch, step->deposit.us);
         list_push_front(&s->steps[stage], &step->link);
     } else {
@@ -190,29 +182,9 @@ void handshake_queue_finish(struct handshake_queue *q, struct handshake_step *st
     recent_time_add(&s->used, q->epoch,
                     cpu_us > HANDSHAKE_STEP_US_MIN ? cpu_us : HANDSHAKE_STEP_US_MIN);
     if (has_succeeded)
-        refund(q, s, step, HANDSHAKE_WAIVERS_EARNED);
+        refund(q, s, step);
     s->step_count--;
     q->running_count--;
     requeue(q, s);
     start_steps(q);
-}
-
-void handshake_queue_refund(struct handshake_queue *q, struct handshake_step *step,
-                            struct addr_source from)
-{
-    age(q);
-    struct handshake_source *s = map_get(&q->sources, key_of(q, from));
-    if (!s)
-        return;
-    unsigned level = level_of(q, s);
-    refund(q, s, step, step->is_waived);
-    if (s->step_count > 0 && level_of(q, s) != level)
-        requeue(q, s);
-}
-
-unsigned handshake_queue_level(struct handshake_queue *q, struct addr_source from)
-{
-    age(q);
-    const struct handshake_source *s = map_get(&q->sources, key_of(q, from));
-    return s ? level_of(q, s) : 0;
 }

@@ -6,11 +6,13 @@
  * Within a level and within a source, handshakes that have begun go before new ones.
  *
  * A new handshake is also charged a deposit, which is refunded when it succeeds. So a source that
- * piles up, fails or abandons handshakes rises even if the threads never get to them. Each success
- * also waives a few deposits, so that a client may open several connections at once.
+ * piles up, fails or abandons handshakes rises even if the threads never get to them.
  *
  * Only HANDSHAKE_RUNNING_MAX steps of a queue are jobs at a time. Queues therefore share the
  * threads evenly, and all other steps can be withdrawn.
+ *
+ * A fresh address has used no time, so one queue cannot protect a source from a distributed flood.
+ * Every port therefore has a second queue for familiar sources, which only credentials can enter.
  *
  * Owner:  the caller, in place, of the queue and the steps.
  * Thread: the loop's.
@@ -28,9 +30,7 @@ enum {
     HANDSHAKE_HALF_LIFE_MS = 10 * 1000,
     HANDSHAKE_DEPOSIT_US = 16 * 1000,
     HANDSHAKE_LIGHT_US = 24 * 1000, /* level 0: one deposit and a few ordinary handshakes */
-    HANDSHAKE_WAIVERS_EARNED = 4,
-    HANDSHAKE_WAIVERS_MAX = 8,
-    HANDSHAKE_STEP_US_MIN = 100, /* what a step costs the loop */
+    HANDSHAKE_STEP_US_MIN = 100,    /* what a step costs the loop */
     HANDSHAKE_IDLE_SOURCES_MAX = 8192,
 };
 
@@ -42,7 +42,6 @@ struct handshake_step {
     void (*start)(struct handshake_step *step); /* must lead to handshake_queue_finish */
     struct handshake_source *source;
     struct recent_time deposit; /* all steps of a handshake use the same struct */
-    bool is_waived;
     struct list link;
 };
 
@@ -70,12 +69,5 @@ void handshake_queue_withdraw(struct handshake_queue *q, struct handshake_step *
 /* Charges a step that has run, and starts the next. */
 void handshake_queue_finish(struct handshake_queue *q, struct handshake_step *step, uint64_t cpu_us,
                             bool has_succeeded);
-
-/* Returns the deposit, or the waiver, of a handshake that the member itself ends to make space.
- * Otherwise each eviction would make the next one more likely. */
-void handshake_queue_refund(struct handshake_queue *q, struct handshake_step *step,
-                            struct addr_source from);
-
-unsigned handshake_queue_level(struct handshake_queue *q, struct addr_source from);
 
 #endif

@@ -464,19 +464,6 @@ void wire_schedule(struct wire_stream *s, struct handshake_queue *queue, struct 
     s->filtered->from = from;
 }
 
-bool wire_has_begun(const struct wire_stream *s)
-{
-    const struct wire_filtered *f = s->filtered;
-    return f && (f->is_queued || f->has_job || f->has_begun);
-}
-
-void wire_refund(struct wire_stream *s)
-{
-    struct wire_filtered *f = s->filtered;
-    if (f && f->queue)
-        handshake_queue_refund(f->queue, &f->step, f->from);
-}
-
 bool wire_has_ciphertext(const struct wire_stream *s)
 {
     return s->filtered && has_ciphertext(s->filtered);

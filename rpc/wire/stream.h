@@ -51,12 +51,6 @@ bool wire_open(struct wire_stream *s, struct io *io, int fd, struct wire_filter 
 /* From now on, the steps of the handshake wait in `queue`, which must outlive the stream. */
 void wire_schedule(struct wire_stream *s, struct handshake_queue *queue, struct addr_source from);
 
-/* Whether the stream has a filter, and its handshake has begun or is over. */
-bool wire_has_begun(const struct wire_stream *s);
-
-/* The owner is about to close the stream to make space, which is not the other side's fault. */
-void wire_refund(struct wire_stream *s);
-
 /* Whether wire_decrypt has work. A cancelled receive completes only when it has none, whereas the
  * end of the stream, an error and wire_shutdown discard the ciphertext. */
 bool wire_has_ciphertext(const struct wire_stream *s);

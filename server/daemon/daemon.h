@@ -23,8 +23,9 @@
 /* Limits on a member's memory and disk that have no flag. */
 struct daemon_sizes {
     uint32_t connections_max;
-    uint32_t calls_max;         /* of clients, open at once */
-    uint64_t headers_bytes_max; /* of their metadata */
+    uint32_t peer_strangers_max; /* handshakes of unfamiliar hosts at the peer port */
+    uint32_t calls_max;          /* of clients, open at once */
+    uint64_t headers_bytes_max;  /* of their metadata */
     uint32_t requests_max;
     uint32_t window_entries_max;
     uint32_t views_max;

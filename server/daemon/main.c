@@ -258,21 +258,31 @@ static enum exit_code open_log(struct main *m)
     return EXIT_CODE_OK;
 }
 
+static void limit_strangers(struct main *m, uint64_t max)
+{
+    if (max < m->sizes.peer_strangers_max)
+        m->sizes.peer_strangers_max = max > PEER_STRANGERS_MIN ? (uint32_t)max : PEER_STRANGERS_MIN;
+}
+
 /* 10,000 clients need as many descriptors, so the limit is raised as far as the hard limit allows.
- * When that is too low, fewer clients may connect, and the node keeps the descriptors that it needs
- * for its files and its peers. */
+ * When that is too low, fewer clients and strangers may connect, and the node keeps the descriptors
+ * that it needs for its files and its peers. */
 static void limit_connections(struct main *m)
 {
+    enum { STRANGERS_SHARE = 16 };
     struct rlimit limit;
     m->sizes = daemon_sizes_default();
     if (getrlimit(RLIMIT_NOFILE, &limit) != 0)
         return;
-    rlim_t wanted = m->sizes.connections_max + FILES_BESIDE_CONNECTIONS;
+    rlim_t wanted = m->sizes.connections_max + FILES_BESIDE_CONNECTIONS +
+                    peer_stranger_files(m->sizes.peer_strangers_max);
     limit.rlim_cur = limit.rlim_max < wanted ? limit.rlim_max : wanted;
     if (setrlimit(RLIMIT_NOFILE, &limit) != 0 || limit.rlim_cur >= wanted)
         return;
     rlim_t reserve = limit.rlim_cur / 2 < FILES_BESIDE_CONNECTIONS ? limit.rlim_cur / 2
                                                                    : FILES_BESIDE_CONNECTIONS;
+    limit_strangers(m, (limit.rlim_cur - reserve) / STRANGERS_SHARE);
+    reserve += peer_stranger_files(m->sizes.peer_strangers_max);
     m->sizes.connections_max = (uint32_t)(limit.rlim_cur - reserve);
     m->few_files = limit.rlim_cur;
 }
@@ -281,8 +291,9 @@ static void limit_connections(struct main *m)
  * Otherwise a burst of them would end the process. */
 static void limit_memory(struct main *m)
 {
-    enum { REQUESTS_SHARE = 32, RESPONSES_SHARE = 4, MEMTABLE_SHARE = 24 };
+    enum { REQUESTS_SHARE = 32, RESPONSES_SHARE = 4, MEMTABLE_SHARE = 24, STRANGERS_SHARE = 4 };
     uint64_t limit = memory_limit("/proc/self/cgroup", "/sys/fs/cgroup");
+    limit_strangers(m, limit / STRANGERS_SHARE / PEER_HANDSHAKE_BYTES_MAX);
     if (limit / REQUESTS_SHARE < m->sizes.requests_bytes_max)
         m->sizes.requests_bytes_max = limit / REQUESTS_SHARE;
     if (limit / RESPONSES_SHARE < m->sizes.responses_bytes_max)
@@ -325,7 +336,9 @@ static enum exit_code open_loop(struct main *m)
     const struct daemon_sizes *sizes = &m->sizes;
     struct loop_options options = {
         .engine = engine_of(m->options.io_engine),
-        .op_count_max = 4 * sizes->connections_max + OPERATIONS_OF_NODE,
+        .op_count_max =
+            4 * (sizes->connections_max + peer_stranger_files(sizes->peer_strangers_max)) +
+            OPERATIONS_OF_NODE,
         .timer_count_max = timers_needed(sizes),
         .recv_buffer_count = RECV_BUFFERS,
         .recv_buffer_bytes = RECV_BUFFER_BYTES,

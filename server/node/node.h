@@ -58,7 +58,8 @@ struct node_options {
     const struct addr_listen *peer_addrs;
     struct wire_filter *peer_filter; /* TLS between members; NULL: none has an https URL */
     size_t peer_addr_count;
-    bool must_match_initial; /* refuse a data directory of another cluster */
+    uint32_t peer_strangers_max; /* peer_options.strangers_max */
+    bool must_match_initial;     /* refuse a data directory of another cluster */
     uint32_t heartbeat_ms;
     uint32_t election_timeout_ms;
     uint64_t quota_bytes;         /* limit for the store; 0: none */

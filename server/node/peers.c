@@ -147,6 +147,7 @@ static struct peer_options peer_options_of(struct node *node)
                       .on_lease_ask = node_on_lease_ask,
                       .on_lease_answer = node_on_lease_answer },
         .members_max = NODE_LINKS_MAX,
+        .strangers_max = node->options.peer_strangers_max,
         .out_bytes_max = PEER_OUT_BYTES_MAX + 4ull * node->options.request_bytes_max,
         .frame_bytes_max = (4u << 20) + 2 * node->options.request_bytes_max,
         .backoff_min_ms = PEER_BACKOFF_MIN_MS,

@@ -19,6 +19,13 @@ class Member(Node):
         return f"https://127.0.0.1:{self.peer_port}"
 
 
+class MemberOfFewFiles(Member):
+    """Its pool of strangers is small enough for `flood` to overflow."""
+
+    def command(self):
+        return ["prlimit", "--nofile=1024"] + super().command()
+
+
 def peer_flags(authority, name, **more):
     cert, key = authority.sign(name, **more)
     return ["--peer-cert-file", cert, "--peer-key-file", key, "--peer-client-cert-auth",
@@ -76,7 +83,7 @@ def flood(nodes, is_over):
 def test_a_member_reconnects_during_a_flood(tmp_path):
     flags = peer_flags(Authority(str(tmp_path)), "member")
     is_over = threading.Event()
-    with Cluster(flags=flags, node_class=Member) as cluster, concurrent.futures.ThreadPoolExecutor() as pool:
+    with Cluster(flags=flags, node_class=MemberOfFewFiles) as cluster, concurrent.futures.ThreadPoolExecutor() as pool:
         leader = leader_of(cluster.start())
         follower = next(node for node in cluster.nodes if node is not leader)
         follower.stop()

@@ -248,6 +248,7 @@ static void node_make(uint8_t start)
             .on_lease_answer = on_lease_answer,
         },
         .members_max = 4,
+        .strangers_max = PEER_STRANGERS_MIN,
         .out_bytes_max = 1 << 20,
         .frame_bytes_max = FRAME_BYTES_MAX,
         .backoff_min_ms = 10,

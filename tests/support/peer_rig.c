@@ -262,6 +262,7 @@ void peer_rig_open(struct peer_rig *rig)
                           on_forward_reach, on_join, on_ask, on_answer, on_snapshot_chunk,
                           on_snapshot_ack, on_lease_ask, on_lease_answer },
             .members_max = 4,
+            .strangers_max = PEER_STRANGERS_MIN,
             .out_bytes_max = 1 << 20,
             .frame_bytes_max = 1 << 20,
             .backoff_min_ms = 2,

@@ -6,7 +6,7 @@
 #include "tests/support/peer_rig.h"
 #include "tests/support/split_filter.h"
 
-enum { FLOOD = 40, PATIENCE_MS = 60000 };
+enum { FLOOD = 40, CONNS_MAX = 160, PATIENCE_MS = 60000 };
 
 static struct peer_rig rig;
 static const struct io_ops *real_ops;
@@ -49,14 +49,14 @@ static void connect_from(uint32_t from, struct peer_rig_raw *raw, struct peer_ri
 
 static struct peer_rig_node *const a = &rig.nodes[0];
 static struct peer_rig_node *const b = &rig.nodes[1];
-static struct peer_rig_raw flood[PEER_POOL_CONNS_MAX + FLOOD];
+static struct peer_rig_raw flood[CONNS_MAX];
 static int flood_count;
 static struct split_filter filter;
 
 /* Handshakes that wait until the test ends. A real worker thread could start late, find that its
  * connection has been closed meanwhile, and finish at once. */
 static bool holds_jobs;
-static struct io_job *held_jobs[PEER_POOL_CONNS_MAX + FLOOD];
+static struct io_job *held_jobs[CONNS_MAX];
 static int held_count;
 
 static void holding_offload(struct io *io, struct io_job *job)
@@ -124,6 +124,16 @@ static void expect_member_gets_in(struct peer_rig_raw *raw)
     expect_answer(raw, peer_encode_hello(&hello, NULL, PEER_UNWELCOME_NOW));
 }
 
+static const struct peer_log_query log_query = { 7, { 3, 1 }, "http://127.0.0.1:1", false };
+
+/* Returns the connection, which has become a reader. */
+static struct peer_rig_raw *authenticate_from(uint32_t from)
+{
+    struct peer_rig_raw *raw = flood_from(from);
+    expect_answer(raw, peer_encode_log_query(&log_query));
+    return raw;
+}
+
 Test(peer_strangers, of_one_host_do_not_push_out_those_of_another, .fini = end)
 {
     begin(false);
@@ -136,16 +146,14 @@ Test(peer_strangers, of_one_host_do_not_push_out_those_of_another, .fini = end)
 
 Test(peer_strangers, of_many_hosts_do_not_push_out_a_member_or_a_standby, .fini = end)
 {
-    const struct peer_log_query query = { 7, { 3, 1 }, "http://127.0.0.1:1", false };
     begin(false);
     struct peer_rig_raw *member = flood_from(htonl(INADDR_LOOPBACK));
-    struct peer_rig_raw *standby = flood_from(1);
-    expect_answer(standby, peer_encode_log_query(&query));
+    struct peer_rig_raw *standby = authenticate_from(1);
     for (uint32_t i = 0; i < FLOOD; i++)
         flood_from(2 + i);
     peer_rig_raw_wait_end(&flood[2]);
     expect_member_gets_in(member);
-    expect_answer(standby, peer_encode_log_query(&query));
+    expect_answer(standby, peer_encode_log_query(&log_query));
 }
 
 Test(peer_strangers, of_one_ipv6_prefix_count_as_one_source, .fini = end)
@@ -156,6 +164,59 @@ Test(peer_strangers, of_one_ipv6_prefix_count_as_one_source, .fini = end)
     for (uint32_t i = 0; i < FLOOD; i++)
         flood_from(2 + i);
     peer_rig_raw_wait_end(&flood[1]);
+    expect_member_gets_in(member);
+}
+
+/* Floods from many hosts, until the first of these connections has been evicted. */
+static void overflow_strangers(void)
+{
+    struct peer_rig_raw *first = &flood[flood_count];
+    for (uint32_t i = 0; i < FLOOD; i++)
+        flood_from(1000 + i);
+    peer_rig_raw_wait_end(first);
+}
+
+Test(peer_strangers, in_the_prefix_of_a_member_do_not_push_it_out, .fini = end)
+{
+    begin(false);
+    is_ipv6 = true;
+    expect_member_gets_in(flood_from(1));
+    struct peer_rig_raw *member = flood_from(1);
+    overflow_strangers();
+    expect_member_gets_in(member);
+}
+
+Test(peer_strangers, do_not_push_out_a_host_that_has_authenticated, .fini = end)
+{
+    begin(false);
+    authenticate_from(1);
+    struct peer_rig_raw *standby = flood_from(1);
+    overflow_strangers();
+    expect_answer(standby, peer_encode_log_query(&log_query));
+}
+
+Test(peer_strangers, include_a_familiar_host_beyond_its_slots, .fini = end)
+{
+    begin(false);
+    authenticate_from(1);
+    for (int i = 0; i < PEER_HOST_SLOTS; i++)
+        flood_from(1);
+    struct peer_rig_raw *excess = flood_from(1);
+    overflow_strangers();
+    peer_rig_raw_wait_end(excess);
+    expect_member_gets_in(&flood[1]);
+}
+
+Test(peer_strangers, include_a_forgotten_host_but_never_a_member, .fini = end)
+{
+    begin(false);
+    expect_member_gets_in(flood_from(1));
+    for (uint32_t i = 0; i < PEER_FAMILIAR_HOSTS_MAX; i++)
+        authenticate_from(2 + i);
+    struct peer_rig_raw *member = flood_from(1);
+    struct peer_rig_raw *forgotten = flood_from(2);
+    overflow_strangers();
+    peer_rig_raw_wait_end(forgotten);
     expect_member_gets_in(member);
 }
 
@@ -191,35 +252,26 @@ Test(peer_strangers, whose_handshakes_pile_up_are_bounded_and_leave_space, .fini
 {
     begin(true);
     holds_jobs = true;
-    for (uint32_t i = 0; i < PEER_POOL_CONNS_MAX; i++)
+    for (uint32_t i = 0; i < 3 * PEER_STRANGERS_MIN; i++)
         flood_with_handshake(1 + i / 2);
-    cr_assert_eq(filter.open, PEER_HANDSHAKES_MAX + HANDSHAKE_RUNNING_MAX);
+    cr_assert_eq(filter.open, PEER_STRANGERS_MIN + HANDSHAKE_RUNNING_MAX);
     cr_assert_eq(held_count, HANDSHAKE_RUNNING_MAX);
     flood_with_handshake(htonl(INADDR_LOOPBACK));
     cr_assert_eq(held_count, HANDSHAKE_RUNNING_MAX + 1, "a member does not wait for them");
 }
 
-Test(peer_strangers, that_are_silent_are_evicted_before_a_handshake, .fini = end)
+Test(peer_strangers, are_evicted_by_age_whatever_they_send, .fini = end)
 {
     begin(true);
     holds_jobs = true;
     flood_with_handshake(1);
+    flood_with_handshake(1);
     const struct peer_conn *standby = newest_conn();
-    for (uint32_t i = 0; i < FLOOD; i++)
-        flood_from(2 + i);
-    cr_assert_eq(standby->state, PEER_CONN_HELLO);
-}
-
-Test(peer_strangers, with_handshakes_do_not_evict_one_that_has_just_arrived, .fini = end)
-{
-    begin(true);
-    holds_jobs = true;
-    for (uint32_t i = 0; i < PEER_HANDSHAKES_MAX; i++)
+    for (uint32_t i = 1; i < PEER_STRANGERS_MIN; i++)
         flood_with_handshake(2 + i);
-    flood_from(1);
-    const struct peer_conn *standby = newest_conn();
-    flood_from(2 + PEER_HANDSHAKES_MAX);
     cr_assert_eq(standby->state, PEER_CONN_HELLO);
+    flood_from(2);
+    peer_rig_raw_wait_end(&flood[1]);
 }
 
 static uint64_t clock_us = 1000 * 1000;

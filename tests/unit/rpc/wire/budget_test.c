@@ -236,9 +236,19 @@ Test(budget, idle_principals_are_bounded)
     cr_assert_eq(budget.principals[BUDGET_ANONYMOUS].count, BUDGET_IDLE_MAX);
 }
 
-Test(budget, a_silent_connection_is_evicted_before_an_older_one_with_input)
+Test(budget, a_familiar_address_is_evicted_last_unless_it_holds_half)
 {
-    account(BUDGET_ANONYMOUS, 1)->has_input = true;
-    struct budget_account *silent = account(BUDGET_ANONYMOUS, 2);
-    cr_assert_eq(budget_victim(&budget, BUDGET_CONNECTIONS), silent);
+    enum { OWN = 20 };
+    struct budget_principal *familiar = account(BUDGET_ANONYMOUS, 0)->principal;
+    for (int i = 1; i < OWN; i++)
+        account(BUDGET_ANONYMOUS, 0);
+    struct budget_identity user = { .tier = BUDGET_USER, .id = 1 };
+    cr_assert(budget_move(account(BUDGET_ANONYMOUS, 0), user));
+    for (uint64_t id = 1; id <= OWN + 1; id++)
+        account(BUDGET_ANONYMOUS, id);
+    for (int i = 0; i < 100; i++)
+        cr_assert_neq(budget_victim(&budget, BUDGET_CONNECTIONS)->principal, familiar);
+    for (int i = 0; i < 4 * OWN; i++)
+        account(BUDGET_ANONYMOUS, 0);
+    cr_assert_eq(budget_victim(&budget, BUDGET_CONNECTIONS)->principal, familiar);
 }

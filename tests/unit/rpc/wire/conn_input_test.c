@@ -261,6 +261,27 @@ Test(conn_input, a_filter_is_charged_for_input_that_yields_no_bytes)
     cr_assert_eq(conns.clocks[BUDGET_POOL_ANONYMOUS].spent_us, CONN_ANONYMOUS_US);
 }
 
+static size_t jobs_count(void)
+{
+    size_t count = 0;
+    for (const struct list *at = jobs.next; at != &jobs; at = at->next)
+        count++;
+    return count;
+}
+
+Test(conn_input, the_handshake_of_a_familiar_address_passes_those_that_wait)
+{
+    int user = fake_net_connect(&net);
+    use_slow_filter();
+    for (int i = 0; i < 2 * HANDSHAKE_RUNNING_MAX; i++)
+        connect_and_greet();
+    cr_assert_eq(jobs_count(), HANDSHAKE_RUNNING_MAX);
+    send_on(user, slice_of_text("PUT "));
+    connect_and_greet();
+    cr_assert_eq(jobs_count(), HANDSHAKE_RUNNING_MAX + 1);
+    jobs_run();
+}
+
 Test(conn_input, ciphertext_is_charged_and_waits_for_time)
 {
     use_slow_filter();

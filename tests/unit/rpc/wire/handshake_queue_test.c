@@ -103,9 +103,7 @@ Test(handshake_queue, only_handshakes_that_have_not_succeeded_cost_a_deposit)
     }
     for (uint32_t i = 0; i < ATTACKERS; i++)
         add(i, HANDSHAKE_NEW);
-    struct handshake_step *root = NULL;
-    for (int i = 0; i < HANDSHAKE_WAIVERS_MAX; i++)
-        root = add(ROOT, HANDSHAKE_NEW);
+    struct handshake_step *root = add(ROOT, HANDSHAKE_NEW);
     for (uint32_t i = 0; i < ATTACKERS; i++)
         add(i, HANDSHAKE_NEW);
     cr_assert_eq(finish(0), root);
@@ -125,22 +123,16 @@ Test(handshake_queue, past_use_fades_and_idle_sources_are_bounded)
 {
     add(ROOT, HANDSHAKE_NEW);
     finish(COSTLY_US);
-    cr_assert_eq(handshake_queue_level(&queue, source(ROOT)), 1);
-    clock_ms += 2 * HANDSHAKE_HALF_LIFE_MS;
-    cr_assert_eq(handshake_queue_level(&queue, source(ROOT)), 0);
+    clock_ms += 3 * HANDSHAKE_HALF_LIFE_MS;
+    for (uint32_t i = 0; i <= HANDSHAKE_RUNNING_MAX; i++)
+        add(i, HANDSHAKE_NEW);
+    struct handshake_step *root = add(ROOT, HANDSHAKE_NEW);
+    cr_assert_eq(finish(0), root);
+    while (finish(0))
+        continue;
     for (uint32_t i = 0; i < 2 * HANDSHAKE_IDLE_SOURCES_MAX; i++) {
         add(i, HANDSHAKE_NEW);
         finish(0);
     }
     cr_assert_eq(queue.sources.count, HANDSHAKE_IDLE_SOURCES_MAX);
-}
-
-Test(handshake_queue, evicted_handshakes_cost_no_deposit)
-{
-    for (uint32_t i = 0; i < 10; i++) {
-        struct handshake_step *step = add(ROOT, HANDSHAKE_NEW);
-        finish(0);
-        handshake_queue_refund(&queue, step, source(ROOT));
-    }
-    cr_assert_eq(handshake_queue_level(&queue, source(ROOT)), 0);
 }
