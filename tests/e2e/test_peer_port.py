@@ -89,10 +89,10 @@ def test_a_member_reconnects_during_a_flood(tmp_path):
         follower.stop()
         flooding = pool.submit(flood, cluster.nodes, is_over)
         try:
+            wait_until(lambda: b"holdfast_peer_accepts_refused_total 0\n" not in
+                       run(["curl", "-sf", f"{leader.client_url}/metrics"]).stdout)
             follower.start().wait_ready()
             etcdctl(follower.endpoint, "put", "a", "b")
         finally:
             is_over.set()
         flooding.result()
-        metrics = run(["curl", "-sf", f"{leader.client_url}/metrics"]).stdout
-        assert b"holdfast_peer_accepts_refused_total 0\n" not in metrics
