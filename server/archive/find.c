@@ -111,6 +111,7 @@ bool find_line(struct errand *e, const struct place_line *place, const struct so
         ret_found->knows_alarm = guard_alarm_find(e->repository, place, &ret_found->alarm, why);
         ret_found->has_all =
             (sought->since.first_index == 0 || last.has_since) && last.later >= sought->later;
+        ret_found->history = line.history;
         ret_found->last.last.index = line.begin_index;
         if (last.first_index > 0)
             err = stored_segment_head(e->repository, place, last.first_index, &ret_found->last,

@@ -80,14 +80,15 @@ struct sought {
 struct found {
     bool has_line; /* and it can be continued; otherwise `why` not */
     char why[STORED_DETAIL_BYTES];
-    struct segment last; /* the newest one, up to the wanted index; or the line's beginning */
-    bool has_all;        /* segments that it had at the last look, and that came since */
-    bool has_base;       /* a complete state, as new as the wanted one */
-    struct base base;    /* the newest one, if so */
-    uint64_t proved_ms;  /* when somebody last opened the backup, or the line began */
-    bool is_superseded;  /* valid even if the job has failed */
-    bool is_checked;     /* likewise: the fence check has completed */
-    bool knows_alarm;    /* the guard's marks could be read */
+    struct history_id history; /* in the timeline's record */
+    struct segment last;       /* the newest one, up to the wanted index; or the line's beginning */
+    bool has_all;              /* segments that it had at the last look, and that came since */
+    bool has_base;             /* a complete state, as new as the wanted one */
+    struct base base;          /* the newest one, if so */
+    uint64_t proved_ms;        /* when somebody last opened the backup, or the line began */
+    bool is_superseded;        /* valid even if the job has failed */
+    bool is_checked;           /* likewise: the fence check has completed */
+    bool knows_alarm;          /* the guard's marks could be read */
     struct guard_alarm alarm;
     char why_not_current[STORED_DETAIL_BYTES]; /* "": readers choose this timeline */
 };

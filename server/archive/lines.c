@@ -6,7 +6,6 @@
 
 #include "base/buffer.h"
 #include "server/archive/catalog.h"
-#include "server/node/min_point.h"
 #include "server/replica/era.h"
 
 /* ---- folders ---- */
@@ -396,7 +395,8 @@ enum repository_err lines_is_abandoned(struct repository *r, const struct line *
     bool has_content = true;
     bool has_other = false;
     enum repository_err err = REPOSITORY_OK;
-    if (strcmp(line->parent.text, other->parent.text) == 0)
+    if (strcmp(line->parent.text, other->parent.text) == 0 &&
+        history_compare(&line->history, &other->history) == HISTORY_SAME)
         err = content_find(r, &line->place, &has_content);
     if (err == REPOSITORY_OK && !has_content)
         err = content_find(r, &other->place, &has_other);

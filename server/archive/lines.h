@@ -92,7 +92,8 @@ enum repository_err lines_find_restored(struct repository *r, uint64_t cluster_i
 
 /* A leader that dies right after it has begun a line leaves an empty one, and the next leader
  * begins another. Which of the two has the later name depends on their clocks. *ret_is: this line
- * is the empty one, and `other` is the one that counts. */
+ * is the empty one, and `other` is the one that counts. Anyone can empty a timeline, so both
+ * must be of the same history. */
 enum repository_err lines_is_abandoned(struct repository *r, const struct line *line,
                                        const struct line *other, bool *ret_is)
     __attribute__((warn_unused_result));

@@ -409,6 +409,11 @@ static bool segment_play(struct play *p, const struct segment *segment, struct s
         snprintf(what, sizeof what, "%s: it is missing", place_segment(&segment->line, next).text);
         return fail_with_rest(p, what);
     }
+    if (p->options->needs_committed && segment->may_be_uncommitted)
+        return backup_fail(p->detail,
+                           "timeline %s was superseded, and its end may hold uncommitted writes: "
+                           "find out why its successor is missing from the repository",
+                           segment->line.name);
     if (!chain_check(p, segment, entries))
         return false;
     if (p->options->on_change != NULL) {

@@ -7,7 +7,6 @@
 #include "server/archive/fallback.h"
 #include "server/archive/trust.h"
 #include "server/backup/directory.h"
-#include "server/node/min_point.h"
 #include "storage/disk/timeline_file.h"
 
 enum { MEMTABLE_BYTES = 32 << 20 }; /* no more than the process needs later */
@@ -103,8 +102,28 @@ static void seed_done(struct seed *s)
     crew_handles_close(s->handles);
 }
 
-bool seed_standby(const struct seed_options *options, bool *ret_is_early,
-                  char detail[BACKUP_DETAIL_BYTES])
+struct history_pos seed_newest_base(const struct catalog *c)
+{
+    struct line line;
+    char ignored[STORED_DETAIL_BYTES];
+    struct history_pos base = { .pos = c->bases[c->base_count - 1].pos };
+    if (stored_line(c->repository, &c->line.place, &line, ignored) == STORED_OK)
+        base.id = line_history(&line);
+    return base;
+}
+
+static bool base_check(struct seed *s, struct history_pos *ret_base)
+{
+    *ret_base = seed_newest_base(&s->catalog);
+    return history_pos_is_later(ret_base, &s->options->replaces) ||
+           backup_fail(s->detail,
+                       "the newest base backup, of timeline %s, is not later than this standby's "
+                       "data: repair the repository, or delete the data directory to accept it",
+                       s->catalog.line.place.name);
+}
+
+bool seed_standby(const struct seed_options *options, struct history_pos *ret_made,
+                  bool *ret_is_early, char detail[BACKUP_DETAIL_BYTES])
 {
     struct seed s = { .options = options, .detail = detail };
     *ret_is_early = false;
@@ -114,9 +133,7 @@ bool seed_standby(const struct seed_options *options, bool *ret_is_early,
     ok = ok && trust_check(s.handles[0], detail);
     if (ok) {
         s.plan.base = &s.catalog.bases[s.catalog.base_count - 1];
-        ok = position_is_newer(options->min_pos, s.plan.base->pos)
-                 ? backup_fail(detail, "the newest base backup is no longer in the repository")
-                 : directory_make(&s);
+        ok = base_check(&s, ret_made) && directory_make(&s);
     }
     seed_done(&s);
     return ok;

@@ -13,14 +13,19 @@ struct seed_options {
     const struct backup_keys *keys; /* NULL: the archive is not encrypted */
     const char *cluster;            /* "": the only one in the repository */
     const char *data_dir;
-    const char *encryption_key; /* of the data directory, as for keyring_owner_read; "": none */
-    struct raft_pos min_pos;    /* a standby refuses an older base backup */
+    const char *encryption_key;  /* of the data directory, as for keyring_owner_read; "": none */
+    struct history_pos replaces; /* a standby's copy must be later than this; zero: a first copy */
 };
+
+/* The base backup that seed_standby would copy. Without a readable timeline record its history is
+ * zero, which replaces nothing. */
+struct history_pos seed_newest_base(const struct catalog *c);
 
 /* The newest complete state, from which a standby goes on. *ret_is_early: there is none yet, or the
  * repository does not answer. */
-bool seed_standby(const struct seed_options *options, bool *ret_is_early,
-                  char detail[BACKUP_DETAIL_BYTES]) __attribute__((warn_unused_result));
+bool seed_standby(const struct seed_options *options, struct history_pos *ret_made,
+                  bool *ret_is_early, char detail[BACKUP_DETAIL_BYTES])
+    __attribute__((warn_unused_result));
 
 /* A moment (moment.h), or the name of a mark. The history since the complete state before it can be
  * read, too. */

@@ -89,6 +89,7 @@ static void begin_line(struct archive *a, const char *parent, uint64_t parent_in
     struct line line =
         line_begin(cluster_id, parent ? parent : "", io->ops->wall_ms(io), io->ops->random(io));
     line.archive = a->options.position;
+    line.history = node_log_slots(a->options.node)->history;
     line.continues = slot && !slot->has_ended;
     if (line.continues && is_fenced(a)) {
         pause_fenced(a);
@@ -261,6 +262,12 @@ static void on_found(struct errand *e, bool ok)
         begin_line(a, slot->line, slot->index);
         return;
     }
+    /* A forced cluster may have restarted before it began its timeline. */
+    if (history_compare(&s->found.history, &node_log_slots(a->options.node)->history) !=
+        HISTORY_SAME) {
+        begin_line(a, slot->line, node_log_fork(a->options.node, slot->index));
+        return;
+    }
     s->before = s->found.last;
     s->begin_index = 0;
     s->known_index = slot->index;
@@ -277,6 +284,8 @@ static void find_turn(struct archive *a, uint64_t now_ms)
 {
     struct ship *s = &a->ship;
     const struct machine_log_slot *slot = archive_slot(a);
+    if (node_machine_state(a->options.node)->applied.term != s->term)
+        return; /* the history ID may be about to change */
     if (now_ms < s->resume_ms && is_fenced(a)) {
         if (s->resume_ms < a->wake_ms)
             a->wake_ms = s->resume_ms;

@@ -45,6 +45,9 @@ bool line_pack(const struct backup_keys *keys, const struct line *line, uint8_t 
 {
     Holdfastpb__ArchiveObject head = HOLDFASTPB__ARCHIVE_OBJECT__INIT;
     Holdfastpb__ArchiveLine m = HOLDFASTPB__ARCHIVE_LINE__INIT;
+    uint8_t history[HISTORY_ID_BYTES];
+    history_id_encode(&line->history, history);
+    m.history = (ProtobufCBinaryData){ .len = sizeof history, .data = history };
     m.cluster_id = line->place.cluster_id;
     m.name = (char *)(uintptr_t)line->place.name; /* packing only reads the texts */
     m.parent = (char *)(uintptr_t)line->parent.text;
@@ -81,6 +84,8 @@ enum sealed_err line_unpack(const struct backup_keys *keys, struct slice bytes,
                                .archive = m->archive,
                                .first_term = m->first_term,
                                .parent_hash = m->parent_hash };
+    if (m->history.len == HISTORY_ID_BYTES)
+        ret_line->history = history_id_decode(m->history.data);
     size_t parent_bytes = strlen(m->parent);
     bool ok = place_line_of(m->cluster_id, m->name, &ret_line->place) &&
               parent_bytes < sizeof ret_line->parent.text;

@@ -25,7 +25,15 @@ struct line {
     uint64_t first_term;  /* of the entry behind parent_index; 0: not known */
     uint64_t parent_hash; /* of the state at parent_index; 0: not known */
     uint32_t archive;     /* the position of its repository among the cluster's, from 0 */
+    struct history_id history;
 };
+
+/* The history that a reader would enter with this timeline. A cluster that gave way succeeds
+ * nothing, so it has none. */
+static inline struct history_id line_history(const struct line *line)
+{
+    return line->gives_way ? (struct history_id){ 0 } : line->history;
+}
 
 /* Begins a line at this time, as the successor of `parent`, which may be "". The name is unique and
  * sorts by time: "20261221T040102Z-1c5e9a07". It always sorts behind the parent's, since the newest

@@ -26,6 +26,7 @@ struct segment {
     uint64_t sum;
     uint64_t state_hash; /* after the last entry; 0: not known */
     uint64_t entry_bytes;
+    bool may_be_uncommitted; /* it has entries from the log tail of a demoted member */
 };
 
 /* Continues the sum of a line over more entries. */

@@ -115,10 +115,10 @@ static void begin_with_copy(const struct options *flags, const char *why)
     fail(detail);
 }
 
-static bool on_copy_wanted(void *owner, uint64_t cluster_id, struct raft_pos pos)
+static bool on_copy_wanted(void *owner, uint64_t cluster_id, const struct history_pos *own)
 {
     struct main *m = owner;
-    return standby_copy_poll(&m->copy, cluster_id, pos, io_now_ms(loop_io(m->loop)));
+    return standby_copy_poll(&m->copy, cluster_id, own, io_now_ms(loop_io(m->loop)));
 }
 
 /* Fail-stop: nothing may be sent any more, so the process ends at once, without any cleaning up
@@ -426,9 +426,10 @@ static bool seed_standby_wait(struct main *m, const struct seed_options *seed, c
 {
     bool ok = false;
     bool is_early = true;
+    struct history_pos made;
     for (bool is_first = true; is_early && !m->is_stopping; is_first = false) {
         seed_signals_allow(true);
-        ok = seed_standby(seed, &is_early, why);
+        ok = seed_standby(seed, &made, &is_early, why);
         seed_signals_allow(false);
         if (is_early && is_first)
             LOG_WARNF("there is nothing to follow yet; this standby waits", log_text("why", why));
@@ -473,13 +474,14 @@ static enum exit_code damaged_data_replace(struct main *m, const char *why)
 {
     char detail[BACKUP_DETAIL_BYTES];
     uint64_t cluster_id;
-    if (!standby_copy_find_cluster(loop_io(m->loop), &m->options, &cluster_id, detail)) {
+    struct history_pos own, made;
+    if (!standby_copy_find_origin(loop_io(m->loop), &m->options, &cluster_id, &own, detail)) {
         fail(detail);
         return EXIT_CODE_STRAYED;
     }
     do {
         seed_signals_allow(true);
-        bool ok = standby_copy_build(&m->options, cluster_id, (struct raft_pos){ 0 }, detail);
+        bool ok = standby_copy_build(&m->options, cluster_id, &own, &made, detail);
         seed_signals_allow(false);
         if (ok) {
             begin_with_copy(&m->options, why);

@@ -56,21 +56,27 @@ void standby_copy_discard(const char *data_dir)
     directory_remove(p.unfinished);
 }
 
-bool standby_copy_find_cluster(struct io *io, const struct options *flags, uint64_t *ret_cluster_id,
-                               char detail[BACKUP_DETAIL_BYTES])
+bool standby_copy_find_origin(struct io *io, const struct options *flags, uint64_t *ret_cluster_id,
+                              struct history_pos *ret_own, char detail[BACKUP_DETAIL_BYTES])
 {
     static struct identity identity; /* 64 KiB */
     int fd = io->ops->dir_open(io, AT_FDCWD, flags->data_dir, 0);
     bool is_known = fd >= 0 && identity_load(io, fd, &identity) == IDENTITY_OK;
+    bool has_point = fd >= 0 && min_point_load(io, fd, ret_own);
     if (fd >= 0)
         io->ops->file_close(io, fd);
+    if (!has_point)
+        return backup_fail(detail, "the file \"" MIN_POINT_FILE "\" of this standby is damaged, "
+                                   "too: delete the data directory to make a new copy");
+    ret_own->pos = (struct raft_pos){ 0 };
     *ret_cluster_id = is_known ? identity.cluster_id : strtoull(flags->archive_cluster, NULL, 16);
     return *ret_cluster_id != 0 ||
            backup_fail(detail, "the identity file of this standby is damaged: name its cluster "
                                "with --archive-cluster to make a new copy");
 }
 
-bool standby_copy_build(const struct options *flags, uint64_t cluster_id, struct raft_pos pos,
+bool standby_copy_build(const struct options *flags, uint64_t cluster_id,
+                        const struct history_pos *own, struct history_pos *ret_made,
                         char detail[BACKUP_DETAIL_BYTES])
 {
     struct paths p;
@@ -87,8 +93,9 @@ bool standby_copy_build(const struct options *flags, uint64_t cluster_id, struct
                                        .cluster = cluster,
                                        .data_dir = p.copy,
                                        .encryption_key = flags->encryption_key,
-                                       .min_pos = pos };
-    bool ok = backup_keys_load(&keys, flags, detail) && seed_standby(&seed, &is_early, detail) &&
+                                       .replaces = *own };
+    bool ok = backup_keys_load(&keys, flags, detail) &&
+              seed_standby(&seed, ret_made, &is_early, detail) &&
               standby_data_attach(p.copy, has_keys, detail);
     OPENSSL_cleanse(&keys, sizeof keys);
     return ok;
@@ -97,7 +104,7 @@ bool standby_copy_build(const struct options *flags, uint64_t cluster_id, struct
 static void *build_run(void *owner)
 {
     struct standby_copy *c = owner;
-    c->is_ready = standby_copy_build(c->flags, c->cluster_id, c->pos, c->detail);
+    c->is_ready = standby_copy_build(c->flags, c->cluster_id, &c->own, &c->made, c->detail);
     c->is_building = false;
     return NULL;
 }
@@ -113,7 +120,7 @@ static void build_fail(struct standby_copy *c, const char *why, uint64_t now_ms)
               log_text("why", why));
 }
 
-bool standby_copy_poll(struct standby_copy *c, uint64_t cluster_id, struct raft_pos pos,
+bool standby_copy_poll(struct standby_copy *c, uint64_t cluster_id, const struct history_pos *own,
                        uint64_t now_ms)
 {
     if (c->is_building)
@@ -124,13 +131,13 @@ bool standby_copy_poll(struct standby_copy *c, uint64_t cluster_id, struct raft_
         if (!c->is_ready)
             build_fail(c, c->detail, now_ms);
     }
-    if (c->is_ready && !position_is_newer(pos, c->pos))
+    if (c->is_ready && history_pos_is_later(&c->made, own)) /* `own` may have moved on */
         return true;
     if (now_ms < c->retry_ms)
         return false;
     LOG_INFOF("this standby is making a new copy beside its data");
     c->cluster_id = cluster_id;
-    c->pos = pos;
+    c->own = *own;
     c->is_ready = false;
     c->is_building = true;
     int err = pthread_create(&c->thread, NULL, build_run, c);

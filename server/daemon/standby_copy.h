@@ -17,9 +17,9 @@
 #include <pthread.h>
 #include <stdatomic.h>
 
-#include "raft/types.h"
 #include "server/backup/fail.h"
 #include "server/daemon/options.h"
+#include "server/machine/history_id.h"
 
 struct standby_copy {
     const struct options *flags; /* borrowed */
@@ -30,22 +30,25 @@ struct standby_copy {
     uint32_t backoff_ms;
     /* The thread's while is_building. */
     uint64_t cluster_id;
-    struct raft_pos pos;
+    struct history_pos own;
+    struct history_pos made;
     bool is_ready;
     char detail[BACKUP_DETAIL_BYTES];
 };
 
 /* Step 1 in the background, as standby_copy_fn describes it. Failures are logged and retried. */
-bool standby_copy_poll(struct standby_copy *c, uint64_t cluster_id, struct raft_pos pos,
+bool standby_copy_poll(struct standby_copy *c, uint64_t cluster_id, const struct history_pos *own,
                        uint64_t now_ms);
 
-/* The cluster of a data directory that is too damaged to be opened. */
-bool standby_copy_find_cluster(struct io *io, const struct options *flags, uint64_t *ret_cluster_id,
-                               char detail[BACKUP_DETAIL_BYTES])
+/* The cluster and the history of a data directory that is too damaged to be opened. Its position is
+ * zero, because nothing of it can be used. */
+bool standby_copy_find_origin(struct io *io, const struct options *flags, uint64_t *ret_cluster_id,
+                              struct history_pos *ret_own, char detail[BACKUP_DETAIL_BYTES])
     __attribute__((warn_unused_result));
 
-/* Step 1, blocking. The copy is at least as new as `pos`. */
-bool standby_copy_build(const struct options *flags, uint64_t cluster_id, struct raft_pos pos,
+/* Step 1, blocking. The copy is later than `own`. */
+bool standby_copy_build(const struct options *flags, uint64_t cluster_id,
+                        const struct history_pos *own, struct history_pos *ret_made,
                         char detail[BACKUP_DETAIL_BYTES]) __attribute__((warn_unused_result));
 
 /* Step 2. */

@@ -192,6 +192,11 @@ enum machine_err machine_alarms_end(struct machine_write *w) __attribute__((warn
 enum machine_err machine_log_slots_end(struct machine_write *w, uint64_t restored_index)
     __attribute__((warn_unused_result));
 
+/* Call after each entry that may begin a history: a leader's first, a configuration, or a new
+ * feature level. `wall_ms` is when it was proposed. */
+enum machine_err machine_history_review(struct machine_write *w, uint64_t wall_ms)
+    __attribute__((warn_unused_result));
+
 enum machine_err machine_auth_load(struct machine *m, struct slice key, struct slice row)
     __attribute__((warn_unused_result));
 enum machine_err machine_token_key_load(struct machine *m, struct slice key, struct slice row)

@@ -3,6 +3,7 @@
 #include "base/assert.h"
 #include "base/bytes.h"
 #include "server/machine/internal.h"
+#include "server/replica/era.h"
 
 /* A slot's row: key name; row index (8) | time (8) | base's index (8) | its time (8) | flags (1) |
  * line. */
@@ -16,6 +17,9 @@ enum {
     ROW_BYTES_MAX = AT_LINE + LOG_SLOT_LINE_BYTES_MAX,
 };
 enum { FLAG_ENDED = 1, FLAG_TAKES_OVER = 2 };
+
+/* The key of the history ID's row is one NUL, which no slot's name contains. */
+static const uint8_t history_key[1] = { 0 };
 
 /* slots->count: there is none of this name. */
 static uint32_t slot_position(const struct machine_log_slots *slots, const char *name)
@@ -69,6 +73,12 @@ static struct machine_log_slot *slot_insert(struct machine_log_slots *slots, str
 enum machine_err machine_log_slot_load(struct machine *m, struct slice key, struct slice row)
 {
     struct machine_log_slots *slots = &m->log_slots;
+    if (key.size == sizeof history_key && key.data[0] == history_key[0]) {
+        if (row.size != HISTORY_ID_BYTES)
+            return MACHINE_E_CORRUPT;
+        slots->history = history_id_decode(row.data);
+        return MACHINE_OK;
+    }
     if (slots->count == LOG_SLOTS_MAX || key.size > LOG_SLOT_NAME_BYTES_MAX || row.size < AT_LINE ||
         row.size > ROW_BYTES_MAX)
         return MACHINE_E_CORRUPT;
@@ -145,6 +155,44 @@ enum machine_err machine_log_slots_end(struct machine_write *w, uint64_t restore
         err = slot_write(w, &slots->items[i]);
     }
     return err;
+}
+
+static bool have_all_ended(const struct machine_log_slots *slots)
+{
+    for (uint32_t i = 0; i < slots->count; i++)
+        if (!slots->items[i].has_ended)
+            return false;
+    return true;
+}
+
+static uint64_t time_after(uint64_t before_ms, uint64_t wall_ms)
+{
+    return wall_ms > before_ms ? wall_ms : before_ms + 1;
+}
+
+/* Restores, promotions and forced restarts all begin an era, and the first two also end the slots.
+ * A promotion does that only with its second entry, and looks like a forced restart until then. */
+enum machine_err machine_history_review(struct machine_write *w, uint64_t wall_ms)
+{
+    struct machine_log_slots *slots = &w->m->log_slots;
+    struct history_id *id = &slots->history;
+    uint64_t era = era_of(w->pos.term);
+    uint64_t newest_ms = id->forced_ms != 0 ? id->forced_ms : id->began_ms;
+    uint8_t row[HISTORY_ID_BYTES];
+    if (w->m->state.feature_level < MACHINE_LEVEL_LOG_SLOTS)
+        return MACHINE_OK;
+    if (id->began_ms == 0 || (era != era_of(id->first_term) && have_all_ended(slots)))
+        *id = (struct history_id){ .began_ms = time_after(newest_ms, wall_ms),
+                                   .source_ms = id->began_ms,
+                                   .first_term = w->pos.term,
+                                   .is_promoted = slots->count > 0 && slots->items[0].takes_over };
+    else if (era != era_of(w->m->state.applied.term))
+        id->forced_ms = time_after(newest_ms, wall_ms);
+    else
+        return MACHINE_OK;
+    history_id_encode(id, row);
+    return machine_row_put(w, MACHINE_PART_LOG_SLOTS, slice_of(history_key, sizeof history_key),
+                           slice_of(row, sizeof row));
 }
 
 struct slice machine_log_slot_command(const struct machine_log_slot *to, const char *from_line,

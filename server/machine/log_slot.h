@@ -15,6 +15,7 @@
 #include <stdint.h>
 
 #include "base/slice.h"
+#include "server/machine/history_id.h"
 
 enum {
     LOG_SLOTS_MAX = 8,
@@ -35,6 +36,7 @@ struct machine_log_slot {
 };
 
 struct machine_log_slots {
+    struct history_id history; /* that all of their timelines belong to */
     uint32_t count;
     struct machine_log_slot items[LOG_SLOTS_MAX]; /* by name, ascending */
 };

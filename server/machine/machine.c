@@ -440,6 +440,9 @@ enum machine_err machine_apply(struct machine *m, const struct entry_header *hea
     if (m->half.is_begun)
         m->state = m->half.state;
     enum machine_err err = apply_entry(&w, header, reply);
+    if (err == MACHINE_OK &&
+        (header->type != RAFT_ENTRY_COMMAND || m->state.feature_level != before.feature_level))
+        err = machine_history_review(&w, header->wall_ms);
     arena_reset(&m->scratch);
     if (err == MACHINE_MORE)
         half_keep(m, &before, header->pos);

@@ -4,7 +4,9 @@
 #include <stdlib.h>
 
 #include "base/bytes.h"
+#include "base/checksum.h"
 #include "base/log.h"
+#include "server/replica/era.h"
 #include "server/replica/part.h"
 #include "server/replica/state.h"
 #include "storage/disk/whole_file.h"
@@ -12,48 +14,49 @@
 enum { RETRY_MS = 2000 };
 
 /* The file's content, little-endian. */
-enum { TERM_AT = 0, INDEX_AT = 8, CHECK_AT = 16, RECORD_BYTES = 24 };
+enum {
+    TERM_AT = 0,
+    INDEX_AT = 8,
+    HISTORY_AT = 16,
+    CHECK_AT = HISTORY_AT + HISTORY_ID_BYTES,
+    RECORD_BYTES = CHECK_AT + 8,
+};
 
 static const struct raft_pos invalidated = { .term = UINT64_MAX, .index = 0 };
+static const struct raft_pos unreadable = { .term = UINT64_MAX, .index = UINT64_MAX };
 
 struct node_min_point {
     struct node *node;
-    struct raft_pos pos;
-    struct raft_pos durable;
+    struct history_pos point;
+    uint64_t changes; /* of the point, since the start */
+    uint64_t durable_changes;
     uint64_t retry_ms;
     bool is_saving;
     struct io_job save;
-    struct raft_pos saving; /* the job's while it runs, like save_err */
+    struct history_pos saving; /* the job's while it runs, like the next two */
+    uint64_t saving_changes;
     int save_err;
 };
 
-static uint64_t check_of(struct raft_pos pos)
-{
-    return ~(pos.term ^ pos.index);
-}
-
-static struct raft_pos load(const struct node *node)
+bool min_point_load(struct io *io, int dir_fd, struct history_pos *ret_point)
 {
     uint8_t record[RECORD_BYTES] = { 0 };
-    int64_t got = whole_file_load(node->io, node->dir_fd, MIN_POINT_FILE, record, sizeof record);
-    if (got == -ENOENT)
-        return (struct raft_pos){ 0 };
-    struct raft_pos pos = { .term = get_le64(record + TERM_AT),
-                            .index = get_le64(record + INDEX_AT) };
-    if (got == sizeof record && get_le64(record + CHECK_AT) == check_of(pos))
-        return pos;
-    LOG_ERRORF("cannot read the file \"" MIN_POINT_FILE
-               "\": as a standby, this node will not serve clients");
-    return (struct raft_pos){ UINT64_MAX, UINT64_MAX };
+    int64_t got = whole_file_load(io, dir_fd, MIN_POINT_FILE, record, sizeof record);
+    *ret_point = (struct history_pos){ .id = history_id_decode(record + HISTORY_AT),
+                                       .pos = { .term = get_le64(record + TERM_AT),
+                                                .index = get_le64(record + INDEX_AT) } };
+    return got == -ENOENT || (got == sizeof record && get_le64(record + CHECK_AT) ==
+                                                          checksum(slice_of(record, CHECK_AT), 0));
 }
 
 static void save_run(struct io_job *job)
 {
     struct node_min_point *m = LIST_ENTRY(job, struct node_min_point, save);
     uint8_t record[RECORD_BYTES];
-    put_le64(record + TERM_AT, m->saving.term);
-    put_le64(record + INDEX_AT, m->saving.index);
-    put_le64(record + CHECK_AT, check_of(m->saving));
+    put_le64(record + TERM_AT, m->saving.pos.term);
+    put_le64(record + INDEX_AT, m->saving.pos.index);
+    history_id_encode(&m->saving.id, record + HISTORY_AT);
+    put_le64(record + CHECK_AT, checksum(slice_of(record, CHECK_AT), 0));
     m->save_err = whole_file_replace(m->node->io, m->node->dir_fd, MIN_POINT_FILE,
                                      MIN_POINT_FILE ".new", slice_of(record, sizeof record));
 }
@@ -63,7 +66,7 @@ static void save_done(struct io_job *job)
     struct node_min_point *m = LIST_ENTRY(job, struct node_min_point, save);
     m->is_saving = false;
     if (m->save_err == 0) {
-        m->durable = m->saving;
+        m->durable_changes = m->saving_changes;
     } else {
         m->retry_ms = io_now_ms(m->node->io) + RETRY_MS;
         LOG_WARNF("cannot write the file \"" MIN_POINT_FILE "\"; retrying",
@@ -72,36 +75,84 @@ static void save_done(struct io_job *job)
     gate_leave(&m->node->gate, GATE_JOB);
 }
 
+static struct history_pos applied_point(const struct node *node)
+{
+    return (struct history_pos){ node_log_slots(node)->history, node_machine_state(node)->applied };
+}
+
+/* No history, however late, reopens such a standby. */
+static bool is_unreachable(const struct node_min_point *m)
+{
+    return m->point.pos.term == UINT64_MAX;
+}
+
 void node_min_point_begin(struct node *node)
 {
+    struct node_min_point *m = node->min_point;
+    const struct history_pos applied = applied_point(node);
     if (node->options.is_fork)
         return;
-    node->min_point->pos = node->min_point->durable = load(node);
+    if (!min_point_load(node->io, node->dir_fd, &m->point)) {
+        LOG_ERRORF("cannot read the file \"" MIN_POINT_FILE
+                   "\": as a standby, this node will not serve clients");
+        m->point = (struct history_pos){ .id = applied.id, .pos = unreadable };
+    }
     if (node->options.is_standby)
-        node_min_point_raise(node, node_machine_state(node)->applied);
+        node_min_point_raise_to(node, &applied);
+}
+
+/* The log may have led into a later history since the last turn. Entries are received before they
+ * are applied, so the point's position may already be of that history. */
+static struct history_pos point_now(const struct node *node)
+{
+    const struct history_pos point = node->min_point->point;
+    struct history_pos now = applied_point(node);
+    if (history_compare(&now.id, &point.id) != HISTORY_LATER)
+        return point;
+    if (era_of(point.pos.term) == era_of(now.pos.term) && position_is_newer(point.pos, now.pos))
+        now.pos = point.pos;
+    return now;
 }
 
 struct raft_pos node_min_point(const struct node *node)
 {
-    return node->min_point->pos;
+    return node->min_point->point.pos;
 }
 
 bool node_min_point_is_reached(const struct node *node)
 {
-    if (!node->options.is_standby)
+    if (!node->options.is_standby || node->options.is_fork)
         return true;
-    return !position_is_newer(node->min_point->pos, node_machine_state(node)->applied);
+    const struct history_pos applied = applied_point(node), point = point_now(node);
+    return !is_unreachable(node->min_point) &&
+           history_compare(&applied.id, &point.id) == HISTORY_SAME &&
+           !history_pos_is_later(&point, &applied);
+}
+
+struct history_pos node_history_floor(const struct node *node)
+{
+    const struct history_pos applied = applied_point(node);
+    return history_pos_is_later(&applied, &node->min_point->point) ? applied
+                                                                   : node->min_point->point;
+}
+
+void node_min_point_raise_to(struct node *node, const struct history_pos *point)
+{
+    struct node_min_point *m = node->min_point;
+    if (is_unreachable(m) || !history_pos_is_later(point, &m->point))
+        return;
+    m->point = *point;
+    m->changes++;
 }
 
 void node_min_point_raise(struct node *node, struct raft_pos pos)
 {
-    if (position_is_newer(pos, node->min_point->pos))
-        node->min_point->pos = pos;
+    node_min_point_raise_to(node, &(struct history_pos){ node->min_point->point.id, pos });
 }
 
 bool node_min_point_is_durable(const struct node *node)
 {
-    return !position_is_newer(node->min_point->pos, node->min_point->durable);
+    return node->min_point->durable_changes == node->min_point->changes;
 }
 
 void node_min_point_invalidate(struct node *node)
@@ -112,7 +163,7 @@ void node_min_point_invalidate(struct node *node)
 
 bool node_min_point_is_invalidated(const struct node *node)
 {
-    struct raft_pos pos = node->min_point->pos;
+    struct raft_pos pos = node_min_point(node);
     return node->options.is_standby && pos.term == invalidated.term &&
            pos.index == invalidated.index;
 }
@@ -120,11 +171,16 @@ bool node_min_point_is_invalidated(const struct node *node)
 static void min_point_on_turn(struct node *node)
 {
     struct node_min_point *m = node->min_point;
+    if (node->options.is_standby && !node->options.is_fork) {
+        const struct history_pos point = point_now(node);
+        node_min_point_raise_to(node, &point);
+    }
     if (node_min_point_is_durable(node) || m->is_saving || node->is_leaving || node->has_failed ||
         io_now_ms(node->io) < m->retry_ms)
         return;
     m->is_saving = true;
-    m->saving = m->pos;
+    m->saving = m->point;
+    m->saving_changes = m->changes;
     node_job_begin(node, &m->save, save_run, save_done);
 }
 

@@ -1,11 +1,11 @@
-/* min_point.h: a standby's minimum recovery point, the log position that it must have applied
- * before it serves clients (auth_state.h).
+/* min_point.h: a standby's minimum recovery point: the history that its data belongs to, and the
+ * log position that it must have applied before it serves clients (auth_state.h).
  *
  * A standby's sources can be rolled back: deleting the newest files of a repository leaves a valid,
- * signed, but outdated history. The standby therefore records the last change of users or roles
- * that it has received, and the base backup for which it replaces its data. A member that is
- * demoted records the first term of the cluster that superseded it. The point only moves forward,
- * is durable before any change of role, and outlives the data directory
+ * signed, but outdated history. The standby therefore records each history that it enters, and the
+ * last change of users or roles that it has received. A member that is demoted records the start of
+ * the history that superseded it. The point only moves forward in the order of history_id.h, is
+ * durable before any change of role, and outlives the data directory
  * (server/daemon/standby_data.h). Members keep it without being bound by it; for forks it is zero.
  *
  * Thread:   the loop's; node_min_point_begin blocks.
@@ -20,12 +20,10 @@
 
 extern const struct node_part node_min_point_part;
 
-/* Raft's "more up-to-date" order (§5.4.1). It also holds across a failover, because a new cluster
- * begins with a higher term (server/replica/era.h). */
-static inline bool position_is_newer(struct raft_pos a, struct raft_pos b)
-{
-    return a.term != b.term ? a.term > b.term : a.index > b.index;
-}
+/* Reads the file of a data directory that is not open. A missing one yields zero. False: it is
+ * unreadable. Blocks. */
+bool min_point_load(struct io *io, int dir_fd, struct history_pos *ret_point)
+    __attribute__((warn_unused_result));
 
 /* Call once, after recovery. */
 void node_min_point_begin(struct node *node);
@@ -33,8 +31,13 @@ void node_min_point_begin(struct node *node);
 struct raft_pos node_min_point(const struct node *node);
 bool node_min_point_is_reached(const struct node *node);
 
-/* Ignores a position that is not newer. The file is written in the background. */
+/* What any other data must be compared with: the applied state, or the point if that is ahead. */
+struct history_pos node_history_floor(const struct node *node);
+
+/* Both ignore what is not later; `pos` is that of an entry for this node's log. The file is written
+ * in the background. */
 void node_min_point_raise(struct node *node, struct raft_pos pos);
+void node_min_point_raise_to(struct node *node, const struct history_pos *point);
 bool node_min_point_is_durable(const struct node *node);
 
 /* For a standby whose state is not the cluster's: raises the point beyond every log, so that

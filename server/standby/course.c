@@ -110,8 +110,20 @@ static enum course_err file_find(struct repository *r, const struct line *line, 
     return has_it || is_at_end ? COURSE_OK : gone(at, detail);
 }
 
-enum course_err course_find(struct repository *r, uint64_t cluster_id, struct raft_pos at,
-                            struct course *ret_course, char detail[BACKUP_DETAIL_BYTES])
+static bool history_check(const struct line *current, const struct history_id *own, char *detail)
+{
+    const struct history_id history = line_history(current);
+    return history_compare(&history, own) != HISTORY_NOT_LATER ||
+           backup_fail(detail,
+                       "timeline %s does not continue this standby's data, and is not of a later "
+                       "history: the repository may have been rolled back. Repair it, or stop the "
+                       "standby and delete its data directory to accept that timeline",
+                       current->place.name);
+}
+
+enum course_err course_find(struct repository *r, uint64_t cluster_id, struct history_id own,
+                            struct raft_pos at, struct course *ret_course,
+                            char detail[BACKUP_DETAIL_BYTES])
 {
     struct timelines lines;
     enum course_err err = COURSE_FAILED;
@@ -119,7 +131,8 @@ enum course_err course_find(struct repository *r, uint64_t cluster_id, struct ra
     const struct line *current = timelines_read(&lines, r, cluster_id, detail)
                                      ? timelines_current(&lines, r, cluster_id, detail)
                                      : NULL;
-    if (current) {
+    if (current && history_check(current, &own, detail)) {
+        ret_course->history = current->history;
         const struct line *line = line_at(&lines, current, at, ret_course, &has_strayed);
         err = !line         ? gone(at, detail)
               : has_strayed ? COURSE_STRAYED

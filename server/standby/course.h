@@ -20,10 +20,11 @@ enum course_err {
     COURSE_OK,
     COURSE_STRAYED, /* the follower has entries that are not in this history */
     COURSE_GONE,    /* the archive does not have the log from here on */
-    COURSE_FAILED,  /* the repository does not answer, or has no line of this cluster yet */
+    COURSE_FAILED,  /* the repository does not answer, or has no timeline that may be followed */
 };
 
 struct course {
+    struct history_id history; /* of the current timeline, where the course leads */
     struct place_line line;
     struct place_log file; /* the one with the next entry, or the one that the line gets next */
     uint64_t last_index;   /* behind it another line goes on; UINT64_MAX: none does */
@@ -43,10 +44,11 @@ struct course {
 };
 
 /* Where the entry behind `at` is. `detail` says what is wrong after COURSE_GONE and
- * COURSE_FAILED. */
-enum course_err course_find(struct repository *r, uint64_t cluster_id, struct raft_pos at,
-                            struct course *ret_course, char detail[BACKUP_DETAIL_BYTES])
-    __attribute__((warn_unused_result));
+ * COURSE_FAILED. If the current timeline's history is neither `own` nor a later one, the result is
+ * COURSE_FAILED, and *ret_course is left as it was. */
+enum course_err course_find(struct repository *r, uint64_t cluster_id, struct history_id own,
+                            struct raft_pos at, struct course *ret_course,
+                            char detail[BACKUP_DETAIL_BYTES]) __attribute__((warn_unused_result));
 
 enum course_end {
     COURSE_END_REACHED,

@@ -61,15 +61,17 @@ struct standby {
     bool is_running;
     struct repository *_Atomic repository; /* NULL: not open. For the job, except for a cancel */
     uint64_t cluster_id;                   /* of the node, which the job must not touch */
+    struct history_id history;             /* of node_history_floor */
     struct raft_pos at;                    /* the entry behind this one is wanted */
     struct course course;                  /* where that is */
     struct lineage lineage;                /* whether that continues its data */
     bool looks_around;                     /* that has to be found out again */
     uint64_t looked_ms;
-    bool seeks_restored;         /* at the end of the archive: */
-    uint64_t restored_id;        /* the cluster that was restored from this one; 0: none */
-    bool is_contradicted;        /* by the last segment: the job only finds newest_base */
-    struct raft_pos newest_base; /* after COURSE_GONE and COURSE_STRAYED; zero: none */
+    bool seeks_restored;            /* at the end of the archive: */
+    uint64_t restored_id;           /* the cluster that was restored from this one; 0: none */
+    bool seeks_base;                /* the log has long ended before the minimum recovery point */
+    bool is_contradicted;           /* by the last segment: the job only finds newest_base */
+    struct history_pos newest_base; /* after COURSE_GONE and COURSE_STRAYED; zero: none */
     enum course_err course_err;
     enum stored_err err;
     char detail[BACKUP_DETAIL_BYTES];

@@ -5,6 +5,7 @@
 #include "base/block.h"
 #include "server/archive/catalog.h"
 #include "server/archive/lines.h"
+#include "server/node/min_point.h"
 #include "server/standby/hand_in.h"
 
 enum {
@@ -68,7 +69,10 @@ bool leaving_is_due(struct leaving *l, uint64_t now_ms, uint64_t *ret_wake_ms)
     if (now_ms < l->not_before_ms)
         *ret_wake_ms = l->not_before_ms;
     l->last_term = node_log_term(l->options.node, node_status(l->options.node).last_index);
-    return now_ms >= l->not_before_ms && has_cause(l, now_ms) && slot &&
+    l->history = node_history_floor(l->options.node).id;
+    /* Until a restored cluster has a leader, its state has the history ID of its source. */
+    bool is_restored = slot && slot->has_ended && !slot->takes_over;
+    return now_ms >= l->not_before_ms && has_cause(l, now_ms) && slot && !is_restored &&
            place_parse_line(slot->line, &l->line) && entries_take(l, first_wanted(l, slot));
 }
 
@@ -110,7 +114,7 @@ static bool rest_save(struct leaving *l, struct repository *r, char *detail)
         l->is_saved = true;
     const struct feed_log_batch rest = { .entries = l->entries + skipped,
                                          .count = l->entry_count - skipped };
-    return !follows || hand_in_put(r, &last, &rest, detail);
+    return !follows || hand_in_put(r, &last, &rest, false, detail);
 }
 
 /* The cluster that has taken over may be this member's own: then its log has entries of that. */
@@ -123,7 +127,13 @@ bool leaving_look(struct leaving *l, struct repository *r, char detail[BACKUP_DE
         return false;
     if (!has_one || l->last_term >= successor.first_term)
         return true;
-    l->successor_term = successor.first_term;
+    l->successor =
+        (struct history_pos){ line_history(&successor), { .term = successor.first_term } };
+    if (history_compare(&l->successor.id, &l->history) == HISTORY_NOT_LATER)
+        return backup_fail(detail,
+                           "timeline %s supersedes this member's, but is not of a later history: "
+                           "to follow it, stop this member and delete its data directory",
+                           successor.place.name);
     l->is_superseded = rest_save(l, r, detail);
     return l->is_superseded;
 }

@@ -31,15 +31,16 @@ struct leaving {
     uint64_t opened_ms;
     uint64_t looked_ms;
     struct place_line line;     /* that the state names; after a start, it may be an old one */
+    struct history_id history;  /* of node_history_floor */
     uint64_t last_term;         /* of the newest entry in the log */
     struct raft_entry *entries; /* of the log that the archive may lack; with references */
     size_t entry_count;
     bool has_rest;       /* and there are more behind them */
     uint64_t next_index; /* the archive has those before this one */
     /* What the job has found. */
-    bool is_superseded;      /* false after a failure, so that the next look waits */
-    uint64_t successor_term; /* the first term of the cluster that has taken over */
-    bool is_saved;           /* the archive has these entries */
+    bool is_superseded;           /* false after a failure, so that the next look waits */
+    struct history_pos successor; /* the start of the cluster that has taken over */
+    bool is_saved;                /* the archive has these entries */
 };
 
 /* Whether to look now. Otherwise *ret_wake_ms is when to ask again. */

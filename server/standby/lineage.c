@@ -85,7 +85,7 @@ static enum course_err judge(const struct lineage *l, const struct timelines *t,
     snprintf(detail, BACKUP_DETAIL_BYTES,
              "timeline %s does not continue this standby's data, which is from timeline %s",
              name.text, own);
-    return record_find(t, own) ? COURSE_STRAYED : COURSE_FAILED;
+    return COURSE_STRAYED;
 }
 
 /* ---- the file ---- */

@@ -28,9 +28,8 @@ struct lineage {
 void lineage_capture(struct lineage *l, const struct node *node);
 
 /* Call before anything that course_find has found is used. On COURSE_OK, the file covers
- * course->line. COURSE_STRAYED: the data is from another history in this repository. COURSE_FAILED:
- * `detail` says why that is unknown; in particular, a deleted timeline record is no reason for a
- * new copy. */
+ * course->line. COURSE_STRAYED: the timeline is not known to continue the data, which alone is no
+ * reason to replace it (server/machine/history_id.h). COURSE_FAILED: `detail` says what failed. */
 enum course_err lineage_check(struct lineage *l, struct repository *r, const struct course *course,
                               char detail[BACKUP_DETAIL_BYTES]) __attribute__((warn_unused_result));
 

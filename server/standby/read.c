@@ -7,6 +7,7 @@
 #include "base/log.h"
 #include "server/archive/catalog.h"
 #include "server/archive/lines.h"
+#include "server/archive/seed.h"
 #include "server/node/auth_state.h"
 #include "server/node/follow.h"
 #include "server/node/min_point.h"
@@ -31,17 +32,16 @@ static void restored_find(struct standby *s)
            "see above");
 }
 
-/* The position of the current timeline's newest base backup, from its signed manifest; zero if none
- * can be read. */
-static struct raft_pos newest_base_find(const struct standby *s)
+/* Zero if none can be read. */
+static struct history_pos newest_base_find(const struct standby *s)
 {
     struct catalog c;
-    struct raft_pos pos = { 0 };
+    struct history_pos pos = { 0 };
     char cluster[17];
     char ignored[BACKUP_DETAIL_BYTES];
     snprintf(cluster, sizeof cluster, "%016" PRIx64, s->cluster_id);
     if (catalog_open_newest(&c, s->repository, cluster, ignored))
-        pos = c.bases[c.base_count - 1].pos;
+        pos = seed_newest_base(&c);
     catalog_done(&c);
     return pos;
 }
@@ -49,7 +49,8 @@ static struct raft_pos newest_base_find(const struct standby *s)
 /* Positions in another history say nothing about the standby's log. */
 static enum course_err timeline_find(struct standby *s)
 {
-    enum course_err err = course_find(s->repository, s->cluster_id, s->at, &s->course, s->detail);
+    enum course_err err =
+        course_find(s->repository, s->cluster_id, s->history, s->at, &s->course, s->detail);
     if (err == COURSE_FAILED || (s->course.known_count == 0 && err != COURSE_OK))
         return err;
     char why[BACKUP_DETAIL_BYTES];
@@ -74,7 +75,7 @@ static void segment_run(struct io_job *job)
     s->course_err = s->is_contradicted ? COURSE_STRAYED : COURSE_OK;
     if (s->looks_around && !s->is_contradicted)
         s->course_err = timeline_find(s);
-    if (s->course_err == COURSE_STRAYED || s->course_err == COURSE_GONE)
+    if (s->course_err == COURSE_STRAYED || s->course_err == COURSE_GONE || s->seeks_base)
         s->newest_base = newest_base_find(s);
     if (s->course_err != COURSE_OK)
         return;
@@ -94,26 +95,14 @@ static void segment_run(struct io_job *job)
 /* ---- on the loop ---- */
 
 /* Anyone who can write to the repository can damage or hide files, so only a signed base backup
- * that is newer than the standby's data justifies replacing it. If the new copy then fails to catch
- * up, the same base backup does not justify another. */
-static bool newest_base_justifies_copy(const struct standby *s)
-{
-    const struct node *node = s->options.node;
-    return position_is_newer(s->newest_base, node_machine_state(node)->applied) &&
-           (node_auth_state_has_ever_caught_up(node) ||
-            position_is_newer(s->newest_base, node_min_point(node)));
-}
-
-/* Called at each retry. Nothing changes until the new copy is ready; standby_turn_end then restarts
- * the process once the new minimum recovery point is durable. */
+ * that is later than the standby's data justifies replacing it. Called at each retry. Nothing
+ * changes until the new copy is ready; standby_turn_end then restarts the process. */
 static void copy_request(struct standby *s, const char *why)
 {
-    if (!newest_base_justifies_copy(s))
-        return;
-    if (s->options.copy && !s->options.copy(s->options.owner, s->cluster_id, s->newest_base))
-        return;
-    node_min_point_raise(s->options.node, s->newest_base);
-    s->why_copy = why;
+    const struct history_pos own = node_history_floor(s->options.node);
+    if (history_pos_is_later(&s->newest_base, &own) &&
+        (!s->options.copy || s->options.copy(s->options.owner, s->cluster_id, &own)))
+        s->why_copy = why;
 }
 
 /* A member may still have the missing entries, so all of them are tried first. */
@@ -126,10 +115,20 @@ static void on_log_gone(struct standby *s)
                         "again with a new copy");
 }
 
-/* If it has followed the old cluster past the fork, the entries since its last flush may be all
- * that is wrong, and a restart discards them. Otherwise it needs a new copy. */
+/* Only a later history overrules the members. If the standby has followed the old cluster past the
+ * fork, the entries since its last flush may be all that is wrong, and a restart discards them.
+ * Otherwise it needs a new copy. */
 static void on_diverged(struct standby *s, uint64_t now_ms)
 {
+    if (history_compare(&s->course.history, &node_log_slots(s->options.node)->history) !=
+        HISTORY_LATER) {
+        snprintf(s->detail, sizeof s->detail,
+                 "timeline %s does not continue this standby's data, and it needs a newer base "
+                 "backup",
+                 s->course.line.name);
+        on_log_gone(s);
+        return;
+    }
     if (s->has_followed || s->tap.wall_ms != 0) {
         s->options.restart(
             s->options.owner, EXIT_CODE_REPAIR,
@@ -215,6 +214,9 @@ static void on_end(struct standby *s, uint64_t now_ms)
                   "that it has caught up");
     if (!awaits_member(s) && s->course.last_index == UINT64_MAX)
         node_follow_on_caught_up(s->options.node);
+    if (s->seeks_base) /* a successor may be lost between its base backup and its first segment */
+        copy_request(s, "the log ends before this standby's minimum recovery point: it begins "
+                        "again with a new copy");
     if (is_rolled_back(s)) {
         standby_fail(s, "the archive ends before this standby's minimum recovery point, and may "
                         "have been rolled back: clients are not served");
@@ -314,16 +316,18 @@ void standby_read_begin(struct standby *s, uint64_t now_ms)
     /* A member has led it into the middle of some file. */
     bool has_jumped = has_moved(s) && at.index + 1 != s->course.file.first_index;
     s->cluster_id = node_status(s->options.node).cluster_id;
+    s->history = node_history_floor(s->options.node).id;
     s->at = at;
     lineage_capture(&s->lineage, s->options.node);
     s->looks_around |=
         has_jumped || at.index >= s->course.last_index || now_ms >= s->looked_ms + LOOK_AROUND_MS;
     s->seeks_restored = s->looks_around && !s->is_promoted && !tap_follows(&s->tap);
+    s->seeks_base = s->seeks_restored && s->polls_in_vain >= LOOK_AROUND_POLLS &&
+                    !node_min_point_is_reached(s->options.node);
     standby_job_begin(s, segment_run, segment_done);
 }
 
-/* If the record of a failover is deleted, the old cluster's timeline looks current again. Its
- * segments are signed, but their terms give them away. */
+/* Terms never fall within a log. A deposed leader's tail may lie beyond what a member gave. */
 static void on_outdated_segment(struct standby *s)
 {
     parcel_drop(&s->parcel);
@@ -377,7 +381,7 @@ bool standby_read_rests(const struct standby *s, uint64_t now_ms)
 static void hand_in_run(struct io_job *job)
 {
     struct standby *s = LIST_ENTRY(job, struct standby, job);
-    bool ok = hand_in_put(s->repository, &s->hand_in.end, &s->hand_in.batch, s->detail);
+    bool ok = hand_in_put(s->repository, &s->hand_in.end, &s->hand_in.batch, true, s->detail);
     s->err = ok ? STORED_OK : STORED_FAILED;
 }
 

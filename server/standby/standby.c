@@ -281,11 +281,11 @@ static void check_run(struct io_job *job)
     struct standby *s = LIST_ENTRY(job, struct standby, job);
     struct course course;
     snprintf(s->detail, sizeof s->detail, "its log has diverged from the current timeline");
-    bool ok =
-        standby_repository_is_open(s) &&
-        course_find(s->repository, s->cluster_id, s->checked_at, &course, s->detail) == COURSE_OK &&
-        course_check_end(&course, UINT64_MAX, s->detail) == COURSE_END_REACHED &&
-        claim_check(s->repository, &course.line, s->ours.standby_id, s->replaced, s->detail);
+    bool ok = standby_repository_is_open(s) &&
+              course_find(s->repository, s->cluster_id, s->history, s->checked_at, &course,
+                          s->detail) == COURSE_OK &&
+              course_check_end(&course, UINT64_MAX, s->detail) == COURSE_END_REACHED &&
+              claim_check(s->repository, &course.line, s->ours.standby_id, s->replaced, s->detail);
     s->err = ok ? STORED_OK : STORED_FAILED;
 }
 
@@ -304,6 +304,7 @@ static void check_begin(struct standby *s)
     s->is_checking = true;
     s->cluster_id = status.cluster_id;
     s->ours.standby_id = status.member_id;
+    s->history = node_history_floor(s->options.node).id;
     s->checked_at = node_machine_state(s->options.node)->applied;
     memcpy(s->replaced, s->check_instead_of, sizeof s->replaced);
     standby_job_begin(s, check_run, check_done);
@@ -381,7 +382,7 @@ static void leaving_run(struct io_job *job)
  * every change of users and roles since then, even those that this member has lost or never had. */
 static void demote(struct standby *s)
 {
-    node_min_point_raise(s->options.node, (struct raft_pos){ .term = s->leaving.successor_term });
+    node_min_point_raise_to(s->options.node, &s->leaving.successor);
     s->next_role = (struct role){ .kind = ROLE_STANDBY };
 }
 

@@ -20,9 +20,9 @@
 #include "storage/disk/role.h"
 
 /* Builds a new copy of the cluster beside the data directory, in the background, and is called
- * repeatedly. True: a verified copy that is at least as new as `pos` is ready, and a restart with
+ * repeatedly. True: a verified copy that is later than `own` is ready, and a restart with
  * EXIT_CODE_STRAYED swaps it in. */
-typedef bool standby_copy_fn(void *owner, uint64_t cluster_id, struct raft_pos pos);
+typedef bool standby_copy_fn(void *owner, uint64_t cluster_id, const struct history_pos *own);
 
 struct standby_options {
     struct io *io;

@@ -14,6 +14,7 @@ from test_recovery import ctl, metric, wait_archived
 
 RECIPIENT = "age1ql3z7hjy54pw3hyww5ayyfg7zqgvc7w3j2elw8zmrj2kg5sfn9aqmcac8p"
 ROLLED_BACK = "ends before this standby's minimum recovery point"
+NOT_LATER = "is not of a later history"
 AWAITS_MEMBER = "serves clients once a member confirms"
 ALLOW = "--standby-allow-no-auth"
 NO_AUTH = "serves no clients, because authentication is disabled"
@@ -308,7 +309,7 @@ def test_a_demoted_member_stays_closed_until_it_reaches_the_new_timeline(site, t
     keys.rename(site.keys)
     new.rename(hidden)
 
-    member.start().wait_for(ROLLED_BACK)
+    member.start().wait_for(NOT_LATER)
     assert metric(member, "holdfast_auth_state_known") == 0
     hidden.rename(new)
     member.wait_ready()
@@ -352,32 +353,85 @@ def test_the_example_script_lists_only_valid_names(site):
     assert not any("junk" in line or "twice" in line for line in lines)
 
 
+def timelines(site):
+    return {path.parents[2] for path in site.root.glob("*/*/base/*/manifest")}
+
+
+def restore(site, timeline):
+    """Returns the new timeline, once it has a base backup."""
+    node, before = site.cluster.nodes[0], timelines(site)
+    node.kill()
+    shutil.rmtree(node.data_dir)
+    ctl("restore", "--repository", site.url, "--keys", site.keys, "--line", timeline.name,
+        "--data-dir", node.data_dir, "--name", node.name, "--initial-advertise-peer-urls", node.peer_url,
+        "--initial-cluster", f"{node.name}={node.peer_url}", "--initial-cluster-token", "test")
+    node.start().wait_ready()
+    wait_until(lambda: timelines(site) - before, "no base backup")
+    return (timelines(site) - before).pop()
+
+
+def test_an_undone_promotion_is_left_and_never_comes_back(site, tmp_path):
+    """The restore has lower terms than the promotion that it undoes."""
+    [first], [member] = timelines(site), site.cluster.nodes
+    promoted = Node("promoted", site.cluster.directory, *free_ports(2), list(site.standby.flags))
+    promoted.flags += ["--initial-cluster", f"promoted={promoted.peer_url}"]
+    site.standby.start().wait_ready()
+    try:
+        promoted.start().wait_ready()
+        member.kill()
+        control(promoted, "standby", "promote")
+        holdfastctl(promoted.endpoint, "put", "key", "undone")
+        promoted.wait_for("a complete state is in the archive")
+        wait_until(lambda: site.read() == "undone", "it does not follow the promotion")
+    finally:
+        promoted.kill()
+    current = restore(site, first)
+    site.put("current")
+    wait_until(lambda: site.read() == "current", "it does not follow the restore")
+    site.standby.stop()
+    member.kill()
+
+    hidden = current.rename(tmp_path / "hidden")
+    site.standby.start().wait_for(NOT_LATER)
+    wait_until(lambda: site.read() == "current", "it does not keep its data")
+    site.standby.stop()
+    with open(pathlib.Path(site.standby.data_dir, "store", "data.mdb"), "r+b") as store:
+        store.write(b"x" * 16384)
+    site.standby.start().wait_for("is not later than this standby's data")
+    assert len(site.copies()) == 1
+    hidden.rename(current)
+    wait_until(lambda: site.read() == "current", "it does not recover")
+
+
+def test_no_base_backup_is_made_from_the_tail_of_a_demoted_member(site):
+    [first], [member] = timelines(site), site.cluster.nodes
+    site.standby.flags += ["--initial-cluster", f"standby={site.standby.peer_url}"]
+    site.standby.start().wait_ready()
+    holdfastctl(member.endpoint, "member", "add", "absent", "--peer-urls", "http://127.0.0.1:1")
+    holdfastctl(member.endpoint, "put", "--command-timeout=1s", "key", "uncommitted", check=False)
+    member.kill()
+    control(site.standby, "standby", "promote")
+    site.standby.wait_for("a complete state is in the archive").kill()
+    member.flags += ["--backup-keys", str(site.keys), "--standby-of", site.url, ALLOW]
+    member.start().wait_for("restarts as its standby").kill()
+    shutil.rmtree((timelines(site) - {first}).pop())
+    assert "may hold uncommitted writes" in ctl("backup", "roll", "--repository", site.url,
+                                                "--keys", site.keys, check=False)
+
+
 @pytest.mark.parametrize("source", ["archive", "member"])
 def test_the_log_of_another_restore_is_not_applied(site, source):
     """Both restores have the same terms, and the abandoned one has the longer log."""
     node, first = site.cluster.nodes[0], next(site.root.glob("*/*/line")).parent
 
-    def restore():
-        def timelines():
-            return {path.parents[2] for path in site.root.glob("*/*/base/*/manifest")}
-        before = timelines()
-        node.kill()
-        shutil.rmtree(node.data_dir)
-        ctl("restore", "--repository", site.url, "--keys", site.keys, "--line", first.name,
-            "--data-dir", node.data_dir, "--name", node.name, "--initial-advertise-peer-urls", node.peer_url,
-            "--initial-cluster", f"{node.name}={node.peer_url}", "--initial-cluster-token", "test")
-        node.start().wait_ready()
-        wait_until(lambda: timelines() - before, "no base backup")
-        return (timelines() - before).pop()
-
-    restore()
+    restore(site, first)
     for _ in range(20):
         holdfastctl(node.endpoint, "put", "key", "abandoned")
     site.put("abandoned")
     node.kill()
     abandoned = shutil.copytree(node.data_dir, f"{node.data_dir}.abandoned",
                                 ignore=shutil.ignore_patterns("*.sock"))
-    current = restore()
+    current = restore(site, first)
     site.put("current")
     if source == "member":
         site.standby.flags[1] = node.peer_url

@@ -372,6 +372,8 @@ static void play_another_state(struct scene *s)
                      node_machine_state(node)->applied.term < node_min_point(node).term &&
                          !node_auth_is_known(node),
                      "%s goes on, or serves clients", scene_host(s, i)->name);
+        scene_expect(s, node_history_floor(node).id.is_promoted,
+                     "%s does not record its successor's history", scene_host(s, i)->name);
         scene_expect(s, node_min_point_is_invalidated(node) && node_min_point_is_durable(node),
                      "%s would forget at a restart that its state differs", scene_host(s, i)->name);
     }

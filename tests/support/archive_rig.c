@@ -100,7 +100,8 @@ struct base archive_rig_base(struct archive_rig *rig, uint64_t wall_ms)
     struct base base = { .line = rig->line,
                          .snapshot_id = rig->index + 1000,
                          .file_count = 1,
-                         .pos = { .term = 1, .index = rig->index },
+                         .pos = { .term = rig->base_term ? rig->base_term : 1,
+                                  .index = rig->index },
                          .revision = (int64_t)rig->index,
                          .wall_ms = wall_ms };
     struct snapshot_chunk_header header = { .format = SNAPSHOT_FORMAT,

@@ -16,6 +16,7 @@ struct archive_rig {
     uint64_t index; /* of the newest entry in the log */
     uint64_t sum;
     uint64_t term;          /* of the next entries; 0: 1 */
+    uint64_t base_term;     /* of the next base backups; 0: 1 */
     bool forgets_revisions; /* the next segments do not say theirs, as after an outage */
 };
 

@@ -81,9 +81,9 @@ static void expect_current(struct place_line expected)
     archive_rig_catalog(&rig, &catalog);
     cr_assert_str_eq(catalog.line.place.name, expected.name, "a restore");
     catalog_done(&catalog);
-    cr_assert_eq(
-        course_find(rig.repository, first.cluster_id, (struct raft_pos){ 1, 100 }, &course, detail),
-        COURSE_OK, "%s", detail);
+    cr_assert_eq(course_find(rig.repository, first.cluster_id, (struct history_id){ 0 },
+                             (struct raft_pos){ 1, 100 }, &course, detail),
+                 COURSE_OK, "%s", detail);
     cr_assert_str_eq(course.line.name, expected.name, "a standby");
 }
 
@@ -173,8 +173,8 @@ Test(lines, an_empty_continuation_does_not_hide_the_later_log_of_its_parent)
     struct course course;
     record_add(first, CONTINUED, FORK);
     record_add(first, CONTINUED, FORK);
-    cr_assert_eq(course_find(rig.repository, first.cluster_id, (struct raft_pos){ 1, FORK },
-                             &course, detail),
+    cr_assert_eq(course_find(rig.repository, first.cluster_id, (struct history_id){ 0 },
+                             (struct raft_pos){ 1, FORK }, &course, detail),
                  COURSE_OK, "%s", detail);
     cr_assert_str_eq(course.line.name, first.name);
     cr_assert_eq(course_check_end(&course, FORK, detail), COURSE_END_AHEAD);
@@ -251,9 +251,9 @@ Test(lines, a_copy_from_another_archive_is_refused)
         other_archive_add((struct place_line){ first.cluster_id, "0" }, false);
     first_extend();
     expect_restore_refused(copied);
-    cr_assert_eq(
-        course_find(rig.repository, first.cluster_id, (struct raft_pos){ 1, 100 }, &course, detail),
-        COURSE_FAILED);
+    cr_assert_eq(course_find(rig.repository, first.cluster_id, (struct history_id){ 0 },
+                             (struct raft_pos){ 1, 100 }, &course, detail),
+                 COURSE_FAILED);
     cr_assert(leader_warns(first));
     cr_assert_eq(repository_remove(rig.repository, place_line_object(&copied).text), REPOSITORY_OK);
     expect_restore_refused(copied);
@@ -280,9 +280,9 @@ Test(lines, an_empty_copy_does_not_bring_back_an_undone_restore)
     timeline_add(first, RESTORED, FORK);
     restore_add(1);
     expect_restore_refused(undone);
-    cr_assert_eq(
-        course_find(rig.repository, first.cluster_id, (struct raft_pos){ 1, 5 }, &course, detail),
-        COURSE_FAILED);
+    cr_assert_eq(course_find(rig.repository, first.cluster_id, (struct history_id){ 0 },
+                             (struct raft_pos){ 1, 5 }, &course, detail),
+                 COURSE_FAILED);
 }
 
 /* The new timeline's parent is in another repository, and is older than `first`. */

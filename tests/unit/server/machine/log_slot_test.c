@@ -6,6 +6,7 @@
 
 #include "server/machine/auth.h"
 #include "server/machine/users.h"
+#include "server/replica/era.h"
 #include "tests/support/machine_rig.h"
 
 static struct machine_rig rig;
@@ -116,4 +117,36 @@ Test(log_slot, a_restored_cluster_continues_no_line)
     cr_assert(slot("archive")->has_ended);
     move("archive", "line", "next", 25);
     cr_assert_not(slot("archive")->has_ended);
+}
+
+static struct history_id noop_apply(uint64_t term, uint64_t wall_ms)
+{
+    const struct entry_header header = {
+        .type = RAFT_ENTRY_NOOP,
+        .pos = { term, machine_state(rig.machine)->applied.index + 1 },
+        .wall_ms = wall_ms,
+    };
+    cr_assert_eq(machine_batch_begin(rig.machine), KV_OK);
+    cr_assert_eq(machine_apply(rig.machine, &header, slice_of(NULL, 0), NULL), MACHINE_OK);
+    machine_batch_end(rig.machine);
+    machine_rig_restart(&rig);
+    return machine_log_slots(rig.machine)->history;
+}
+
+Test(log_slot, each_era_begins_a_later_history_even_if_the_clock_is_behind)
+{
+    const struct history_id first = noop_apply(1, 3000);
+    move("archive", "", "line", 20);
+    const struct history_id elected = noop_apply(ERA_TERMS - 1, 4000);
+    cr_assert_eq(history_compare(&elected, &first), HISTORY_SAME);
+    const struct history_id forced = noop_apply(ERA_TERMS, 5000);
+    cr_assert(forced.began_ms == first.began_ms && forced.forced_ms == 5000);
+    cr_assert_eq(machine_batch_begin(rig.machine), KV_OK);
+    cr_assert_eq(machine_begin_anew(rig.machine, 0), MACHINE_OK);
+    machine_batch_end(rig.machine);
+    const struct history_id restored = noop_apply(2 * ERA_TERMS, 10);
+    cr_assert(restored.began_ms == 5001 && restored.source_ms == first.began_ms);
+    cr_assert_eq(history_compare(&restored, &forced), HISTORY_LATER);
+    const struct history_id reelected = noop_apply(2 * ERA_TERMS + 1, 9000);
+    cr_assert_eq(history_compare(&reelected, &restored), HISTORY_SAME);
 }

@@ -44,7 +44,8 @@ TestSuite(course, .init = setup, .fini = teardown);
 static enum course_err find(struct raft_pos at, struct course *ret_course)
 {
     char detail[BACKUP_DETAIL_BYTES] = "";
-    return course_find(rig.repository, old.cluster_id, at, ret_course, detail);
+    return course_find(rig.repository, old.cluster_id, (struct history_id){ 0 }, at, ret_course,
+                       detail);
 }
 
 Test(course, leads_over_the_fork)
