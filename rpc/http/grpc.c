@@ -133,15 +133,20 @@ void grpc_call_count_begin(struct grpc_call *call)
     counters_of(call)->started++;
 }
 
-void grpc_call_count_end(struct grpc_call *call, enum grpc_status status)
+uint64_t grpc_call_age_us(const struct grpc_call *call)
 {
     struct io *io = call->server->options.io;
+    return io->ops->now_us(io) - call->began_us;
+}
+
+void grpc_call_count_end(struct grpc_call *call, enum grpc_status status)
+{
     if (!call->method || call->is_counted)
         return;
     call->is_counted = true;
     struct grpc_method_counters *counters = counters_of(call);
     counters->finished[status]++;
-    uint64_t took_us = io->ops->now_us(io) - call->began_us;
+    uint64_t took_us = grpc_call_age_us(call);
     histogram_add(&counters->times, took_us);
     const struct grpc_options *options = &call->server->options;
     if (options->on_end)

@@ -209,6 +209,9 @@ bool grpc_call_is_control(const struct grpc_call *call);
 /* Whether another call makes this one (grpc_local_open_within). */
 bool grpc_call_is_inner(const struct grpc_call *call);
 
+/* The time since the call began. */
+uint64_t grpc_call_age_us(const struct grpc_call *call);
+
 /* Checks the credentials of a call again, unless it is charged to a user. False: the caller's
  * principal has no capacity for this connection, and the call must be refused. */
 bool grpc_call_identify_again(struct grpc_call *call) __attribute__((warn_unused_result));

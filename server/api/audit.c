@@ -115,8 +115,7 @@ void api_audit_answer(struct api_call *call, struct slice response)
 static bool is_audited_change(const struct api_call *call)
 {
     enum audit_level level = level_of(call->method);
-    return level <= AUDIT_WRITES && level <= call->services->options.audit_level &&
-           !grpc_call_is_inner(call->grpc);
+    return level <= AUDIT_WRITES && level <= call->services->options.audit_level;
 }
 
 bool api_audit_admits(struct api_call *call, const ProtobufCMessage *request)
@@ -172,7 +171,7 @@ static enum audit_limit limit_at_end(const struct api_call *call, enum grpc_stat
     if (is_login(call->method))
         return call->audit.error == ETCD_E_AUTH_FAILED ? AUDIT_LIMIT_PASSWORD
                                                        : AUDIT_LIMIT_ANONYMOUS;
-    /* A lock may be denied after it has granted a lease, of which this is the only record. */
+    /* A lock may be denied after it has granted a lease, and this record explains that lease. */
     bool records_write = call->audit.may_have_written &&
                          call->services->options.audit_level >= level_of(call->method);
     bool handler_denied =
@@ -183,10 +182,21 @@ static enum audit_limit limit_at_end(const struct api_call *call, enum grpc_stat
     return is_authorized && !handler_denied ? AUDIT_UNLIMITED : limit_of(call);
 }
 
+void api_audit_applied(struct api_call *call, int64_t revision)
+{
+    if (!call->services->options.audit || !is_audited_change(call))
+        return;
+    call->audit.revision = revision;
+    api_audit_end(call->services, call->grpc, GRPC_OK, grpc_call_age_us(call->grpc));
+    call->audit.is_recorded = true;
+}
+
 void api_audit_end(struct services *s, const struct grpc_call *grpc, enum grpc_status status,
                    uint64_t took_us)
 {
     struct api_call *call = grpc_call_owner(grpc); /* NULL: it was refused before that */
+    if (call && call->audit.is_recorded)
+        return;
     const struct api_method *method = &s->methods[grpc_call_method(grpc)];
     enum etcd_error error = call ? call->audit.error : ETCD_OK;
     bool was_denied = is_denied(method, status, error) || (call && caller_is_no_user(call));
@@ -195,7 +205,8 @@ void api_audit_end(struct services *s, const struct grpc_call *grpc, enum grpc_s
         audit_release(s->options.audit, call->audit.reserved_bytes);
         budget_release(api_call_account(call), BUDGET_AUDIT_BYTES, call->audit.reserved_bytes);
     }
-    if (!was_denied && (s->options.audit_level < level_of(method) || grpc_call_is_inner(grpc)))
+    bool is_inner_read = grpc_call_is_inner(grpc) && level_of(method) > AUDIT_WRITES;
+    if (!was_denied && (s->options.audit_level < level_of(method) || is_inner_read))
         return;
     struct audit_call record = record_of(s, grpc, call, from);
     record.event = api_method_is_stream(method) ? AUDIT_END : AUDIT_CALL;

@@ -2,8 +2,10 @@
  *
  * The table of methods decides, so a new method is audited without further code. Calls over gRPC
  * and over the JSON gateway are alike here, and so are refused ones. A call that another call makes
- * (inner.h) has a line of its own only if it is refused for want of permission: the other one's
- * status does not show that.
+ * (inner.h) has a line of its own if it writes, or is refused for want of permission.
+ *
+ * A client chooses when a lock or an unread response ends, so the record of a write never waits for
+ * anything but the write's own outcome.
  *
  * Thread: the loop's. */
 #ifndef SERVER_API_AUDIT_H
@@ -39,6 +41,10 @@ void api_audit_answer(struct api_call *call, struct slice response);
 /* The caller has passed its check, and the request is about to be served. False: it changes
  * something, and must be refused because its record could not be written. */
 bool api_audit_admits(struct api_call *call, const ProtobufCMessage *request);
+
+/* The write has taken effect, but its response is deferred. Records it now instead of at its end.
+ */
+void api_audit_applied(struct api_call *call, int64_t revision);
 
 void api_audit_end(struct services *s, const struct grpc_call *grpc, enum grpc_status status,
                    uint64_t took_us);

@@ -62,6 +62,7 @@ struct api_call {
         bool is_authorized;      /* its handler ran, and not for an anonymous caller */
         bool was_proposed;       /* set by handlers whose requests nest puts or deletes */
         bool may_have_written;   /* one of its inner calls has succeeded */
+        bool is_recorded;        /* by api_audit_applied */
         uint64_t reserved_bytes; /* charged as BUDGET_AUDIT_BYTES */
     } audit;
 

@@ -3,6 +3,7 @@
 #include "base/assert.h"
 #include "command.pb-c.h"
 #include "proto/pb_arena.h"
+#include "server/api/audit.h"
 #include "server/api/caller.h"
 #include "server/api/large_answer.h"
 #include "server/api/services.h"
@@ -93,6 +94,7 @@ static void respond(struct write_call *w, const ProtobufCMessage *response,
     struct arena reply = w->reply; /* `w` ends with its call */
     w->reply = (struct arena){ 0 };
     if (w->request.reply.has_later) {
+        api_audit_applied(call, header->revision);
         complete_later(call, response); /* the header may hold a mark; the job fills it in */
     } else {
         service_fill_header(call->services, header);

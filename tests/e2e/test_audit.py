@@ -15,7 +15,8 @@ from certs import Authority
 from cluster import HOLDFASTCTL, WAIT_S, Cluster, etcdctl, free_ports, run, wait_until
 from rpc import DEADLINE_S, Put, Range
 from test_auth import DENIED, EMPTY, FLAGS, User, users_make
-from test_hostile import metric
+from test_hostile import Attacker, metric
+from test_lock import number_field
 
 
 def verify(*files):
@@ -72,6 +73,38 @@ def test_lines_name_the_user(tmp_path):
     assert (denied["user"], denied["error"]) == ("ann", DENIED[1])
     refused = events(log, "/Txn")[0]
     assert (refused["user"], refused["code"]) == ("ann", "PermissionDenied")
+
+
+@pytest.mark.parametrize("method", ["/v3electionpb.Election/Campaign", "/v3lockpb.Lock/Lock"])
+def test_the_write_of_a_waiting_call_is_recorded(tmp_path, method):
+    log = str(tmp_path / "audit.log")
+    with Cluster(size=1, flags=["--audit-log", log]) as cluster:
+        with User(cluster.start().nodes[0].endpoint) as client:
+            client.put(b"q/1", b"older")
+            client.call(client.lease.LeaseGrant, pb.LeaseGrantRequest(ID=2, TTL=1000))
+            waiter = client.channel.unary_unary(method).future(b"\x0a\x01q" + number_field(2, 2))
+            wait_until(lambda: events(log, "/Txn"))
+            line, = events(log, "/Txn")
+            assert line["writes"] == [{"op": "put", "key": "q/2", "lease": 2}]
+            assert (line["code"], line["revision"]) == ("OK", 3)
+            assert waiter.cancel()
+            wait_until(lambda: events(log, method))
+
+
+def test_a_write_is_recorded_while_its_response_waits(tmp_path):
+    """The responses are left to read jobs, which do not begin while the connection is congested."""
+    log, count = str(tmp_path / "audit.log"), 40
+    txn = pb.TxnRequest(success=[pb.RequestOp(request_put=Put(key=b"w"))] +
+                        [pb.RequestOp(request_range=Range(key=b"v"))] * 8)
+    with Cluster(size=1, flags=["--audit-log", log]) as cluster:
+        node = cluster.start().nodes[0]
+        with User(node.endpoint) as client, socket.create_connection(("127.0.0.1", node.client_port), WAIT_S) as raw:
+            client.put(b"v", bytes(1 << 20))
+            Attacker(raw).ask(count, "KV/Txn", txn)
+            wait_until(lambda: len(events(log, "/Txn")) == count)
+            assert metric(node, "read_jobs_waiting") > 0
+        node.stop()
+    assert [(line["code"], line["revision"]) for line in events(log, "/Txn")] == [("OK", 3 + i) for i in range(count)]
 
 
 @pytest.mark.parametrize("when_full", ["continue", "refuse-writes"])
