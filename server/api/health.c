@@ -4,11 +4,12 @@
 
 typedef Grpc__Health__V1__HealthCheckResponse__ServingStatus serving_status;
 
+enum { SLICE_US = 1000 };
+
 /* In its call's arena. */
 struct health_watch {
     struct api_call *call;
-    struct list link; /* services->health_watches */
-    bool is_known;    /* whether the service that it asks for is known */
+    struct list link; /* in one of the two lists of services, if its service is known */
     serving_status told;
 };
 
@@ -44,25 +45,38 @@ static void tell(struct health_watch *w, serving_status status)
         api_call_abort(w->call, ETCD_E_TOO_MANY_REQUESTS);
 }
 
-/* A client that has not taken its last message yet is told later, with the state at that time. */
+static void on_drained(void *owner, struct api_call *call)
+{
+    struct health_watch *w = owner;
+    list_remove(&w->link);
+    list_push_back(&call->services->health_watches_due, &w->link);
+    feed_want_turn(call->services->watches.feed);
+}
+
+/* Anyone may open these watches, so they are told in slices (I10). A client that has not taken its
+ * last message costs nothing until it has, and is then told the status at that time. */
 void service_health_turn_end(struct services *s)
 {
-    if (list_is_empty(&s->health_watches))
+    struct io *io = s->options.io;
+    struct list *node;
+    if (list_is_empty(&s->health_watches) && list_is_empty(&s->health_watches_due))
         return;
     serving_status status = status_now(s);
-    if (s->health_told == (int)status)
-        return;
-    s->health_told = (int)status;
-    struct list *next;
-    for (struct list *node = s->health_watches.next; node != &s->health_watches; node = next) {
+    if (s->health_status != (int)status)
+        list_splice_back(&s->health_watches_due, &s->health_watches);
+    s->health_status = (int)status;
+    uint64_t end_us = io->ops->now_us(io) + SLICE_US;
+    while ((node = list_pop_front(&s->health_watches_due))) {
         struct health_watch *w = LIST_ENTRY(node, struct health_watch, link);
-        next = node->next;
-        if (!w->is_known || w->told == status)
-            continue;
-        if (api_call_waiting_bytes(w->call) == 0)
+        list_push_back(&s->health_watches, node);
+        if (w->told != status && api_call_waiting_bytes(w->call) > 0)
+            api_call_on_drained(w->call, on_drained);
+        else if (w->told != status)
             tell(w, status);
-        else
-            s->health_told = 0;
+        if (io->ops->now_us(io) >= end_us) {
+            feed_want_turn(s->watches.feed);
+            return;
+        }
     }
 }
 
@@ -83,11 +97,11 @@ void service_health_watch(struct api_call *call, const ProtobufCMessage *request
         return;
     }
     w->call = call;
-    w->is_known = r->service[0] == '\0';
-    list_push_back(&call->services->health_watches, &w->link);
+    bool is_known = r->service[0] == '\0';
+    list_init(&w->link);
+    if (is_known)
+        list_push_back(&call->services->health_watches_due, &w->link);
     api_call_on_gone(call, on_gone, w);
-    if (call->services->health_told != (int)status_now(call->services))
-        call->services->health_told = 0;
-    tell(w, w->is_known ? status_now(call->services)
-                        : GRPC__HEALTH__V1__HEALTH_CHECK_RESPONSE__SERVING_STATUS__SERVICE_UNKNOWN);
+    tell(w, is_known ? status_now(call->services)
+                     : GRPC__HEALTH__V1__HEALTH_CHECK_RESPONSE__SERVING_STATUS__SERVICE_UNKNOWN);
 }

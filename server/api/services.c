@@ -113,6 +113,7 @@ bool services_open(struct services *s, const struct services_options *options)
     list_init(&s->lease_check_waits);
     list_init(&s->snapshots);
     list_init(&s->health_watches);
+    list_init(&s->health_watches_due);
     list_init(&s->streams);
     list_init(&s->streams_to_check);
     timer_init(&s->leader_check, on_leader_check, s);

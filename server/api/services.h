@@ -94,12 +94,13 @@ struct services {
     uint32_t lease_check_wait_count;
     struct list lease_check_waits; /* struct renewal */
     struct list health_watches;
-    int health_told;        /* the status that all of them have been sent; 0: they differ */
-    uint64_t drains;        /* as of the last turn */
-    uint64_t packing_bytes; /* of large_answer.h */
-    uint64_t jobs_refused;  /* by read_waits_max */
-    uint64_t views_refused; /* because all views were in use */
-    struct list snapshots;  /* struct snapshot_call, oldest first */
+    struct list health_watches_due; /* those that may not have been sent health_status yet */
+    int health_status;              /* as of the last turn with a watch */
+    uint64_t drains;                /* as of the last turn */
+    uint64_t packing_bytes;         /* of large_answer.h */
+    uint64_t jobs_refused;          /* by read_waits_max */
+    uint64_t views_refused;         /* because all views were in use */
+    struct list snapshots;          /* struct snapshot_call, oldest first */
     uint32_t snapshot_count;
     uint64_t snapshots_refused;     /* by SERVICE_SNAPSHOTS_MAX */
     uint64_t lock_cleanups_refused; /* by BUDGET_WRITES */

@@ -143,19 +143,34 @@ static void serve(struct read *read)
     read_finish(read, read_authorise(read));
 }
 
-void reads_on_applied(struct reads *set, uint64_t index)
+/* Call before each read. *end_us is 0 before the first one, which always runs. */
+static bool slice_is_over(const struct reads *set, uint64_t *end_us)
 {
-    struct read *read;
-    while ((read = reached(&set->held, index)) != NULL)
-        serve(read);
-    while ((read = reached(&set->confirmed, index)) != NULL)
-        serve(read);
+    uint64_t now_us = set->io->ops->now_us(set->io);
+    if (*end_us == 0)
+        *end_us = now_us + READS_SLICE_US;
+    return now_us >= *end_us;
 }
 
-void reads_on_passed(struct reads *set, uint64_t index)
+bool reads_on_applied(struct reads *set, uint64_t index)
 {
     struct read *read;
+    uint64_t end_us = 0;
+    while ((read = reached(&set->held, index)) || (read = reached(&set->confirmed, index))) {
+        if (slice_is_over(set, &end_us))
+            return false;
+        serve(read);
+    }
+    return true;
+}
+
+bool reads_on_passed(struct reads *set, uint64_t index)
+{
+    struct read *read;
+    uint64_t end_us = 0;
     while ((read = reached(&set->confirmed, index)) != NULL) {
+        if (slice_is_over(set, &end_us))
+            return false;
         if (read->passes && read->passes(read)) {
             serve(read);
         } else {
@@ -163,6 +178,7 @@ void reads_on_passed(struct reads *set, uint64_t index)
             list_push_back(&set->held, &read->link);
         }
     }
+    return true;
 }
 
 static void fail_list(struct list *head, enum etcd_error error)

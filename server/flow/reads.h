@@ -12,7 +12,7 @@
 #include "base/io.h"
 #include "proto/etcd_error.h"
 
-enum { READS_CONTEXTS_MAX = 4 };
+enum { READS_CONTEXTS_MAX = 4, READS_SLICE_US = 4000 };
 
 struct read {
     /* Called exactly once, unless cancelled. ETCD_OK: read now, the state is new enough. */
@@ -72,12 +72,13 @@ enum etcd_error read_authorise(const struct read *read);
 /* For `passes` of reads that look at no keys. */
 bool read_needs_no_keys(const struct read *read);
 
-/* Runs `done` of the reads whose index is reached. */
-void reads_on_applied(struct reads *set, uint64_t index);
+/* Runs `done` of the reads whose index is reached. Each may run a handler or check a request of
+ * any size again, so this stops after READS_SLICE_US (I10). False: call again in the next turn. */
+bool reads_on_applied(struct reads *set, uint64_t index);
 
 /* All entries up to the index are applied, except a long delete: runs `done` of the reads that may
- * pass it. */
-void reads_on_passed(struct reads *set, uint64_t index);
+ * pass it. Stops and returns as reads_on_applied does, which must have returned true. */
+bool reads_on_passed(struct reads *set, uint64_t index);
 
 void reads_cancel(struct reads *set, struct read *read);
 void reads_fail_all(struct reads *set, enum etcd_error error);

@@ -252,7 +252,7 @@ static void auth_state_on_turn(struct node *node)
     catch_up(node);
     if (node_auth_is_known(node) && a->deferred.count > 0) {
         reads_on_applied(&a->deferred, 0);
-        node_want_turn(node); /* for the proposals and reads of those requests */
+        node_want_turn(node); /* for their proposals and reads, and for the next slice */
     }
 }
 

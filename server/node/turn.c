@@ -66,8 +66,9 @@ void node_turn_end(struct node *node)
     node_apply_committed(node);
     if (node->has_failed)
         return;
-    reads_on_applied(&node->reads, machine_state(node->machine)->applied.index);
-    reads_on_passed(&node->reads, machine_newest(node->machine)->applied.index);
+    if (!reads_on_applied(&node->reads, machine_state(node->machine)->applied.index) ||
+        !reads_on_passed(&node->reads, machine_newest(node->machine)->applied.index))
+        node_want_turn(node);
     serve_when_led(node);
     node_parts_on_turn(node);
     announce_when_known(node);

@@ -393,3 +393,18 @@ def test_a_stop_waits_for_passwords_whose_clients_are_gone():
         with Scene(node) as scene:
             scene.attacker().ask(1, "Auth/UserAdd", pb.AuthUserAddRequest(name="u", password="secret"))
         node.stop()
+
+
+def test_a_health_watch_gets_the_status_that_it_missed_once_it_reads():
+    with Cluster(3) as cluster:
+        node, *others = cluster.start().nodes
+        with Scene(node) as scene:
+            client = scene.attacker()
+            client.send(frame(SETTINGS, struct.pack(">HI", 4, 0)))  # the window of each stream
+            client.call(1, POST + HTTP + field(b":path", b"/grpc.health.v1.Health/Watch") + GRPC, bytes(5))
+            for other in others:
+                other.kill()
+            wait_until(lambda: metric(node, "server_has_leader", "etcd_") == 0)
+            client.send(frame(WINDOW_UPDATE, struct.pack(">I", 100), 0, client.stream))
+            not_serving = b"\x08\x02"
+            wait_until(lambda: client.send(b"") or client.data.endswith(not_serving))

@@ -218,3 +218,31 @@ Test(reads, that_are_held_need_no_confirmation)
     reads_on_applied(&set, 7);
     assert_ended((size_t[]){ 0 }, 1);
 }
+
+static bool passes_slowly(const struct read *read)
+{
+    (void)read;
+    fake_io_advance(fake, READS_SLICE_US / 1000 + 1);
+    return false;
+}
+
+static void on_done_slowly(struct read *read, enum etcd_error error)
+{
+    on_done(read, error);
+    fake_io_advance(fake, READS_SLICE_US / 1000 + 1);
+}
+
+Test(reads, are_served_in_slices)
+{
+    for (size_t i = 0; i < 2; i++) {
+        add(i);
+        reads[i].done = on_done_slowly;
+        reads[i].passes = passes_slowly;
+    }
+    reads_on_confirmed(&set, reads_next_context(&set), 7);
+    cr_assert_not(reads_on_passed(&set, 7));
+    cr_assert_not(reads_on_applied(&set, 7));
+    assert_ended((const size_t[]){ 0 }, 1);
+    cr_assert(reads_on_applied(&set, 7));
+    assert_ended((const size_t[]){ 0, 1 }, 2);
+}
