@@ -15,7 +15,7 @@
 enum {
     RENEWALS_MAX = 4096,        /* unanswered requests of one stream */
     ANSWER_BYTES_MAX = 1 << 20, /* answers that its client has not taken */
-    LOOP_KEYS_MAX = 500,        /* of a lease, checked in well under a millisecond (I10) */
+    LOOP_STEPS_MAX = 500,       /* for the keys of a lease; a longer check is a job (I10) */
 };
 
 struct check_job;
@@ -39,7 +39,7 @@ struct keep_alive {
     bool has_ended; /* the client sends no more requests */
 };
 
-/* Checks a lease with many keys, or one whose keys may have to be read from the disk. */
+/* Checks a lease with many or long keys, or one whose keys may have to be read from the disk. */
 struct check_job {
     struct io_job job;
     atomic_bool is_given_up; /* the renewal is gone */
@@ -185,8 +185,7 @@ static void check_run(struct io_job *io_job)
     struct check_job *job = LIST_ENTRY(io_job, struct check_job, job);
     struct io *io = job->services->options.io;
     uint64_t waits = io->ops->page_waits(io);
-    job->err =
-        lease_access_check(&job->access, job->view, job->lease, UINT32_MAX, &job->is_allowed);
+    job->err = lease_access_check(&job->access, job->view, job->lease, NULL, &job->is_allowed);
     job->has_waited = io->ops->page_waits(io) != waits;
 }
 
@@ -251,8 +250,9 @@ static void check_begin(struct renewal *renewal, struct caller_keys *keys, bool 
         check_begin_job(renewal, view, keys, &access);
         return;
     }
+    uint64_t steps_left = LOOP_STEPS_MAX;
     enum machine_err err =
-        lease_access_check(&access, view, renewal->ask.id, LOOP_KEYS_MAX, &is_allowed);
+        lease_access_check(&access, view, renewal->ask.id, &steps_left, &is_allowed);
     check_free(s, view, keys, err);
     if (err == MACHINE_MORE)
         check_wait(renewal);

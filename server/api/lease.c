@@ -84,7 +84,7 @@ static enum machine_err keys_are_readable(struct lookup_job *job, int64_t lease)
     bool is_allowed = true;
     enum machine_err err = MACHINE_OK;
     if (!job->keys.has_all)
-        err = lease_access_check(&access, job->view, lease, UINT32_MAX, &is_allowed);
+        err = lease_access_check(&access, job->view, lease, NULL, &is_allowed);
     if (!is_allowed)
         job->error = ETCD_E_PERMISSION_DENIED;
     return err;
@@ -164,13 +164,11 @@ static enum machine_err keys_list(struct lookup_job *job)
     enum machine_err err = keys_are_readable(job, q->lease);
     if (err != MACHINE_OK || job->error != ETCD_OK)
         return err;
-    err = machine_lease_keys_open(&walk, job->view, q->lease, slice_of(NULL, 0));
+    err = machine_lease_keys_open(&walk, job->view, q->lease, slice_of(NULL, 0), NULL);
     while (err == MACHINE_OK && found) {
         err = machine_lease_keys_next(&walk, &attached, &found);
         if (err != MACHINE_OK || !found)
             break;
-        if (attached.key.size == 0)
-            continue;
         if (!arena_copy(&job->arena, attached.key, &attached.key) ||
             !lookup_grow(job, &keys, sizeof(ProtobufCBinaryData), count)) {
             machine_rows_close(&walk);

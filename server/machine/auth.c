@@ -14,7 +14,7 @@ enum { TOKEN_KEY_BYTES = 8, AT_SECRET = 8, TOKEN_ROW_BYTES = AT_SECRET + AUTH_SE
 
 /* Users that one slice of the deletion of a role looks at; this takes well under a millisecond
  * (I10). */
-enum { DELETE_SLICE_USERS = 500 };
+enum { DELETE_SLICE_STEPS = 500 };
 
 /* ---- reading rows ---- */
 
@@ -378,20 +378,19 @@ static enum machine_err role_take_from_all(struct auth_run *run, const char *nam
 {
     struct machine *m = run->w->m;
     struct machine_rows walk;
+    uint64_t steps_left = DELETE_SLICE_STEPS;
     enum machine_err err =
-        machine_rows_open(&walk, m->view, MACHINE_PART_USERS, m->role_delete.resume);
-    for (uint32_t seen = 0; err == MACHINE_OK; seen++) {
+        machine_rows_open(&walk, m->view, MACHINE_PART_USERS, m->role_delete.resume, &steps_left);
+    while (err == MACHINE_OK) {
         struct slice key;
         struct slice row;
         bool found;
         Authpb__User *user;
         err = machine_rows_next(&walk, &key, &row, &found);
+        if (err == MACHINE_MORE)
+            err = machine_resume_at(&m->resume, key, &m->role_delete.resume);
         if (err != MACHINE_OK || !found)
             break;
-        if (seen == DELETE_SLICE_USERS) {
-            err = machine_resume_at(&m->resume, key, &m->role_delete.resume);
-            break;
-        }
         if (!memmem(row.data, row.size, name, strlen(name)))
             continue; /* saves unpacking most of them */
         err = machine_err_of_kv(auth_user_read(m->view, key, &run->reader, &user));

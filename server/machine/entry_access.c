@@ -8,12 +8,13 @@
 #include "server/machine/internal.h"
 #include "server/machine/lease_access.h"
 
-/* One slice looks at so many leases, and at so many attached keys of each (I10). */
-enum { SLICE_LEASES = 16, SLICE_KEYS = 500 };
+/* One slice looks at so many leases, and takes so many steps for all their keys (I10). */
+enum { SLICE_LEASES = 16, SLICE_STEPS = 500 };
 
 struct lease_check {
     struct machine_write *w;
     const struct user *user;
+    uint64_t steps_left;
     enum etcd_error error;
 };
 
@@ -25,7 +26,8 @@ static enum machine_err keys_check(struct lease_check *check, int64_t lease)
         .kind = PERMIT_WRITE, .permits = check->user->permits, .passed = m, .next = m->access.resume
     };
     bool is_allowed;
-    enum machine_err err = lease_access_check(&access, m->view, lease, SLICE_KEYS, &is_allowed);
+    enum machine_err err =
+        lease_access_check(&access, m->view, lease, &check->steps_left, &is_allowed);
     if (err == MACHINE_MORE)
         return machine_resume_at(&m->resume, access.next, &m->access.resume);
     if (!is_allowed)
@@ -122,7 +124,7 @@ static enum machine_err leases_check(struct machine_write *w, const Holdfastpb__
                                      enum etcd_error *ret_error)
 {
     struct machine_access *a = &w->m->access;
-    struct lease_check check = { .w = w };
+    struct lease_check check = { .w = w, .steps_left = SLICE_STEPS };
     enum machine_err err =
         machine_err_of_kv(users_find(w->m->users, w->m->view, w->user, &check.user));
     if (err != MACHINE_OK || check.user->is_root)
@@ -130,7 +132,7 @@ static enum machine_err leases_check(struct machine_write *w, const Holdfastpb__
     if (!a->leases && !leases_list(w->m, command))
         return MACHINE_E_NOMEM;
     for (uint32_t looked_up = 0; a->leases_done < a->lease_count && check.error == ETCD_OK;) {
-        if (looked_up++ == SLICE_LEASES)
+        if (looked_up++ == SLICE_LEASES || check.steps_left == 0)
             return MACHINE_MORE;
         int64_t lease = a->leases[a->leases_done];
         err = lease_check(&check, lease);

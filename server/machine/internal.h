@@ -11,11 +11,12 @@
 #include "server/machine/part.h"
 #include "server/machine/range.h"
 
-/* Keys that one slice of a revocation deletes; this takes well under a millisecond (I10). */
+/* Short keys that one slice of a revocation deletes; this takes well under a millisecond (I10). */
 enum { MACHINE_REVOKE_SLICE_KEYS = 300 };
 
 /* A revocation that continues in the next slice. */
 struct machine_revoke {
+    bool is_running;
     size_t lease;        /* index of the lease in the command */
     struct slice resume; /* the lease's first key not yet deleted */
     uint32_t deleted;    /* keys deleted so far */

@@ -119,6 +119,8 @@ enum machine_err machine_put(struct machine_write *w, const Etcdserverpb__PutReq
 
 /* ---- deleting a range ---- */
 
+enum { PREV_BYTES_A_STEP = 4096 }; /* of a value that is loaded for the response */
+
 /* False when the reply's arena is full. */
 static bool keep_prev(struct machine_delete *slice, struct arena *arena,
                       const struct kv_record *record)
@@ -153,6 +155,7 @@ static enum machine_err delete_one(struct machine_write *w, struct kv_cursor *cu
                                                found, &is_there);
         if (err != KV_OK)
             return machine_err_of_kv(err);
+        slice->steps += found->value_bytes / PREV_BYTES_A_STEP;
         slice->prev_is_lost = !keep_prev(slice, keep, found);
     }
     struct kv_record tombstone = { .key = found->key, .tombstone = true };

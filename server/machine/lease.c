@@ -28,7 +28,7 @@ enum machine_err machine_lease_find(struct kv_view *view, int64_t id,
 
 enum machine_err machine_leases_open(struct machine_rows *walk, struct kv_view *view)
 {
-    return machine_rows_open(walk, view, MACHINE_PART_LEASES, slice_of(NULL, 0));
+    return machine_rows_open(walk, view, MACHINE_PART_LEASES, slice_of(NULL, 0), NULL);
 }
 
 enum machine_err machine_leases_next(struct machine_rows *walk, struct machine_lease *ret_lease,
@@ -82,20 +82,19 @@ enum machine_err machine_lease_move(struct machine_write *w, struct slice key, i
 }
 
 enum machine_err machine_lease_keys_open(struct machine_rows *walk, struct kv_view *view,
-                                         int64_t lease, struct slice from)
+                                         int64_t lease, struct slice from, uint64_t *steps_left)
 {
     uint8_t start[MACHINE_ROW_KEY_BYTES_MAX];
     ASSERT(from.size <= sizeof start - LEASE_KEY_BYTES);
     put_be64(start, (uint64_t)lease);
     if (from.size > 0)
         memcpy(start + LEASE_KEY_BYTES, from.data, from.size);
-    enum machine_err err = machine_rows_open(walk, view, MACHINE_PART_LEASE_KEYS,
-                                             slice_of(start, LEASE_KEY_BYTES + from.size));
+    enum machine_err err =
+        machine_rows_open(walk, view, MACHINE_PART_LEASE_KEYS,
+                          slice_of(start, LEASE_KEY_BYTES + from.size), steps_left);
     if (err != MACHINE_OK)
         return err;
-    /* Behind them may be the removed keys of all leases that have ended lately. */
     machine_rows_within(walk, slice_of(start, LEASE_KEY_BYTES));
-    walk->rows.shows_removed = true;
     return MACHINE_OK;
 }
 
@@ -105,15 +104,13 @@ enum machine_err machine_lease_keys_next(struct machine_rows *walk,
     struct slice key;
     struct slice row;
     enum machine_err err = machine_rows_next(walk, &key, &row, ret_found);
-    if (err != MACHINE_OK || !*ret_found)
+    if (err != MACHINE_MORE && (err != MACHINE_OK || !*ret_found))
         return err;
-    int64_t lease;
-    if (!attached_key_read(key, row, &lease, &ret_key->key))
-        return MACHINE_E_CORRUPT;
     ret_key->place = slice_of(key.data + LEASE_KEY_BYTES, key.size - LEASE_KEY_BYTES);
-    if (walk->rows.is_removed)
-        ret_key->key = slice_of(NULL, 0);
-    return MACHINE_OK;
+    int64_t lease;
+    if (err == MACHINE_OK && !attached_key_read(key, row, &lease, &ret_key->key))
+        return MACHINE_E_CORRUPT;
+    return err;
 }
 
 /* ---- commands ---- */
@@ -162,25 +159,22 @@ static enum machine_err attached_delete(struct machine_write *w, int64_t lease, 
     return err == MACHINE_OK ? key_detach(w, lease, key) : err;
 }
 
-/* Looks at up to *budget keys. MACHINE_MORE: others are left, from slice->resume on. */
+/* MACHINE_MORE: keys are left, from slice->resume on. */
 static enum machine_err attached_delete_all(struct machine_write *w, int64_t lease,
-                                            uint32_t *budget, struct machine_revoke *slice)
+                                            uint64_t *steps_left, struct machine_revoke *slice)
 {
     struct machine_rows walk;
     struct machine_lease_key attached;
     bool found = true;
-    enum machine_err err = machine_lease_keys_open(&walk, w->m->view, lease, slice->resume);
+    enum machine_err err =
+        machine_lease_keys_open(&walk, w->m->view, lease, slice->resume, steps_left);
     while (err == MACHINE_OK) {
         err = machine_lease_keys_next(&walk, &attached, &found);
+        if (err == MACHINE_MORE)
+            err = machine_resume_at(&w->m->resume, attached.place, &slice->resume);
         if (err != MACHINE_OK || !found)
             break;
-        if (*budget == 0) {
-            err = machine_resume_at(&w->m->resume, attached.place, &slice->resume);
-            break;
-        }
-        uint64_t steps = 1 + kv_key_steps(attached.key.size);
-        *budget -= steps < *budget ? (uint32_t)steps : *budget;
-        if (attached.key.size > 0 && !long_delete_has_deleted(w->m, attached.key))
+        if (!long_delete_has_deleted(w->m, attached.key))
             err = attached_delete(w, lease, attached.key);
     }
     machine_rows_close(&walk);
@@ -198,7 +192,8 @@ static enum machine_err seen_find(struct machine_write *w, int64_t id, uint64_t 
 }
 
 static enum machine_err lease_end(struct machine_write *w, const Holdfastpb__LeaseRevoke *r,
-                                  uint32_t *budget, struct machine_revoke *slice, bool *ret_found)
+                                  uint64_t *steps_left, struct machine_revoke *slice,
+                                  bool *ret_found)
 {
     struct machine *m = w->m;
     int64_t id = r->ids[slice->lease];
@@ -207,7 +202,7 @@ static enum machine_err lease_end(struct machine_write *w, const Holdfastpb__Lea
     enum machine_err err = seen_find(w, id, r->seen_index, &lease, ret_found);
     if (err != MACHINE_OK || !*ret_found)
         return err;
-    err = attached_delete_all(w, id, budget, slice);
+    err = attached_delete_all(w, id, steps_left, slice);
     if (err != MACHINE_OK)
         return err;
     slice->resume = slice_of(NULL, 0);
@@ -224,14 +219,16 @@ enum machine_err machine_apply_lease_revoke(struct machine_write *w,
 {
     const Holdfastpb__LeaseRevoke *r = command->lease_revoke;
     struct machine_revoke *slice = &w->m->revoke;
-    uint32_t budget = MACHINE_REVOKE_SLICE_KEYS;
+    uint64_t steps_left = MACHINE_REVOKE_SLICE_KEYS;
     if (r->expired_in_term != 0 && r->expired_in_term != w->pos.term)
         return MACHINE_OK;
     w->sub = slice->deleted;
     for (; slice->lease < r->n_ids; slice->lease++) {
         bool found;
-        enum machine_err err = lease_end(w, r, &budget, slice, &found);
+        enum machine_err err =
+            steps_left > 0 ? lease_end(w, r, &steps_left, slice, &found) : MACHINE_MORE;
         slice->deleted = w->sub;
+        slice->is_running = err == MACHINE_MORE;
         if (err != MACHINE_OK)
             return err;
         if (!found && reply)

@@ -30,7 +30,7 @@ enum machine_err machine_lease_find(struct kv_view *view, int64_t id,
                                     struct machine_lease *ret_lease, bool *ret_found)
     __attribute__((warn_unused_result));
 
-/* Walks over all leases, ordered by id (as unsigned numbers). */
+/* Walks over all leases, ordered by id (as unsigned numbers). It never pauses: use it in a job. */
 enum machine_err machine_leases_open(struct machine_rows *walk, struct kv_view *view)
     __attribute__((warn_unused_result));
 enum machine_err machine_leases_next(struct machine_rows *walk, struct machine_lease *ret_lease,
@@ -38,13 +38,14 @@ enum machine_err machine_leases_next(struct machine_rows *walk, struct machine_l
 
 /* Walks over the keys that are attached to the lease, starting at the place `from` of one, or at
  * the first one if that is empty. The keys come in order, except that very long keys with the same
- * beginning come in some fixed order. */
+ * beginning come in some fixed order. MACHINE_MORE: the steps are used up (machine_rows), and only
+ * `place` is set. */
 struct machine_lease_key {
-    struct slice key;   /* empty: one that was detached lately. It only counts as a step */
-    struct slice place; /* both live as long as the view */
+    struct slice key;   /* valid until the next call */
+    struct slice place; /* lives as long as the view */
 };
 enum machine_err machine_lease_keys_open(struct machine_rows *walk, struct kv_view *view,
-                                         int64_t lease, struct slice from)
+                                         int64_t lease, struct slice from, uint64_t *steps_left)
     __attribute__((warn_unused_result));
 enum machine_err machine_lease_keys_next(struct machine_rows *walk,
                                          struct machine_lease_key *ret_key, bool *ret_found)

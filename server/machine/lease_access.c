@@ -4,29 +4,26 @@
 
 static bool key_is_allowed(const struct lease_access *a, struct slice key)
 {
-    if (key.size == 0 || (a->passed && long_delete_has_deleted(a->passed, key)))
+    if (a->passed && long_delete_has_deleted(a->passed, key))
         return true;
     struct key_range range = key_range_point(key);
     return permits_allow(a->permits, a->kind, &range);
 }
 
 enum machine_err lease_access_check(struct lease_access *a, struct kv_view *view, int64_t lease,
-                                    uint32_t keys_max, bool *ret_is_allowed)
+                                    uint64_t *steps_left, bool *ret_is_allowed)
 {
     struct machine_rows walk;
-    enum machine_err err = machine_lease_keys_open(&walk, view, lease, a->next);
+    enum machine_err err = machine_lease_keys_open(&walk, view, lease, a->next, steps_left);
     *ret_is_allowed = true;
-    for (uint32_t i = 0; err == MACHINE_OK && *ret_is_allowed; i++) {
+    while (err == MACHINE_OK && *ret_is_allowed) {
         struct machine_lease_key attached;
         bool found;
         err = machine_lease_keys_next(&walk, &attached, &found);
+        if (err == MACHINE_MORE)
+            a->next = attached.place;
         if (err != MACHINE_OK || !found)
             break;
-        if (i == keys_max) {
-            a->next = attached.place;
-            err = MACHINE_MORE;
-            break;
-        }
         bool is_given_up =
             a->is_given_up && atomic_load_explicit(a->is_given_up, memory_order_relaxed);
         *ret_is_allowed = !is_given_up && key_is_allowed(a, attached.key);

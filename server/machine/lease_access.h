@@ -17,10 +17,10 @@ struct lease_access {
     const atomic_bool *is_given_up; /* or NULL; once it is set, the check ends with a denial */
 };
 
-/* Looks at keys_max keys at most. MACHINE_MORE: others are left, from a->next on, which lives as
+/* steps_left: see kv_rows_open. MACHINE_MORE: keys are left, from a->next on, which lives as
  * long as the view. */
 enum machine_err lease_access_check(struct lease_access *a, struct kv_view *view, int64_t lease,
-                                    uint32_t keys_max, bool *ret_is_allowed)
+                                    uint64_t *steps_left, bool *ret_is_allowed)
     __attribute__((warn_unused_result));
 
 #endif

@@ -192,7 +192,7 @@ bool machine_takes_parts(const struct machine *m)
 {
     if (kv_has_lower(m->kv))
         return m->long_delete.phase == LONG_DELETE_RUNS;
-    return m->slice.is_running || m->revoke.resume.size > 0 || m->role_delete.is_running;
+    return m->slice.is_running || m->revoke.is_running || m->role_delete.is_running;
 }
 
 bool machine_awaits_flush(const struct machine *m)

@@ -89,11 +89,16 @@ enum machine_err machine_row_get(struct kv_view *view, enum machine_part_id part
 }
 
 enum machine_err machine_rows_open(struct machine_rows *walk, struct kv_view *view,
-                                   enum machine_part_id part, struct slice start)
+                                   enum machine_part_id part, struct slice start,
+                                   uint64_t *steps_left)
 {
     struct row_key row_key;
     walk->part = part;
-    return machine_err_of_kv(kv_rows_open(&walk->rows, view, row_key_make(&row_key, part, start)));
+    enum kv_err err =
+        kv_rows_open(&walk->rows, view, row_key_make(&row_key, part, start), steps_left);
+    if (err == KV_OK)
+        machine_rows_within(walk, slice_of(NULL, 0));
+    return machine_err_of_kv(err);
 }
 
 void machine_rows_within(struct machine_rows *walk, struct slice prefix)
@@ -109,10 +114,9 @@ enum machine_err machine_rows_next(struct machine_rows *walk, struct slice *ret_
     enum kv_err err = kv_rows_next(&walk->rows, &key, ret_row, ret_found);
     if (err != KV_OK)
         return machine_err_of_kv(err);
-    *ret_found = *ret_found && key.data[0] == walk->part;
-    if (*ret_found)
+    if (*ret_found || walk->rows.is_paused)
         *ret_key = slice_of(key.data + 1, key.size - 1);
-    return MACHINE_OK;
+    return walk->rows.is_paused ? MACHINE_MORE : MACHINE_OK;
 }
 
 void machine_rows_close(struct machine_rows *walk)
@@ -126,7 +130,7 @@ static enum machine_err part_load(struct machine *m, struct kv_view *view,
                                   const struct machine_part *part)
 {
     struct machine_rows walk;
-    enum machine_err err = machine_rows_open(&walk, view, part->id, slice_of(NULL, 0));
+    enum machine_err err = machine_rows_open(&walk, view, part->id, slice_of(NULL, 0), NULL);
     bool found = err == MACHINE_OK;
     while (found) {
         struct slice key;

@@ -58,14 +58,15 @@ enum machine_err machine_row_get(struct kv_view *view, enum machine_part_id part
     __attribute__((warn_unused_result));
 
 /* Walks over the rows of a part in the order of their keys, from `start` on, which may be empty.
- * See kv_rows. */
+ * See kv_rows, also for steps_left. When these are used up, machine_rows_next returns MACHINE_MORE,
+ * and *ret_key is the start for the next slice. */
 struct machine_rows {
     struct kv_rows rows;
     enum machine_part_id part;
 };
 enum machine_err machine_rows_open(struct machine_rows *walk, struct kv_view *view,
-                                   enum machine_part_id part, struct slice start)
-    __attribute__((warn_unused_result));
+                                   enum machine_part_id part, struct slice start,
+                                   uint64_t *steps_left) __attribute__((warn_unused_result));
 /* Ends the walk behind the keys with this prefix (kv_rows_within). */
 void machine_rows_within(struct machine_rows *walk, struct slice prefix);
 enum machine_err machine_rows_next(struct machine_rows *walk, struct slice *ret_key,

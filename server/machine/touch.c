@@ -114,13 +114,13 @@ static void touch_attached(struct touch *t, int64_t lease)
 {
     struct machine_rows walk;
     struct machine_lease_key attached;
-    bool found = machine_lease_keys_open(&walk, t->view, lease, slice_of(NULL, 0)) == MACHINE_OK;
-    while (found && t->keys_left > 0) {
-        found = machine_lease_keys_next(&walk, &attached, &found) == MACHINE_OK && found;
-        struct slice key = found ? attached.key : slice_of(NULL, 0);
-        steps_use(t, 1 + kv_key_steps(key.size));
-        if (key.size > 0)
-            touch_key(t, (ProtobufCBinaryData){ key.size, (uint8_t *)(uintptr_t)key.data }, false);
+    if (t->keys_left == 0)
+        return;
+    bool found = machine_lease_keys_open(&walk, t->view, lease, slice_of(NULL, 0), &t->keys_left) ==
+                 MACHINE_OK;
+    while (found && machine_lease_keys_next(&walk, &attached, &found) == MACHINE_OK && found) {
+        struct slice key = attached.key;
+        touch_key(t, (ProtobufCBinaryData){ key.size, (uint8_t *)(uintptr_t)key.data }, false);
     }
     machine_rows_close(&walk);
 }

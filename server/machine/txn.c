@@ -461,6 +461,8 @@ static enum machine_err run_put(struct txn_run *run, const Etcdserverpb__PutRequ
     enum machine_err err =
         machine_put(run->write, r, run->range.arena, replies ? &op->response_put : NULL);
     keys_take(run, 1 + (counts->copied_bytes - before) / BYTES_A_KEY);
+    if (replies && op->response_put && op->response_put->prev_kv)
+        keys_take(run, op->response_put->prev_kv->value.len / BYTES_A_KEY);
     if (replies && err == MACHINE_OK && !op->response_put)
         reply_give_up(run);
     else if (is_later && err == MACHINE_OK)

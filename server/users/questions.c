@@ -103,7 +103,7 @@ static bool names_read(struct lookup_job *job, enum machine_part_id part, char *
     bool found = true;
     bool fits = true;
     *ret_count = 0;
-    *ret_err = machine_rows_open(&walk, job->view, part, slice_of(NULL, 0));
+    *ret_err = machine_rows_open(&walk, job->view, part, slice_of(NULL, 0), NULL);
     while (*ret_err == MACHINE_OK && fits) {
         *ret_err = machine_rows_next(&walk, &key, &row, &found);
         if (*ret_err != MACHINE_OK || !found)

@@ -11,11 +11,12 @@
 #include "storage/tree/rev.h"
 
 enum {
-    NODES_A_STEP = 8,       /* nodes of a memtable per step: they are in memory and need no
-                             * decoding */
-    KEYS_A_CHANGE = 8,      /* keys that can be walked in the time of reading one change from
-                             * `rev` */
-    BYTES_A_STEP = 256,     /* of a change that is read from `rev` */
+    NODES_A_STEP = 8,            /* nodes of a memtable per step: they are in memory and need no
+                                  * decoding */
+    KEYS_A_CHANGE = 8,           /* keys that can be walked in the time of reading one change from
+                                  * `rev` */
+    BYTES_A_STEP = 256,          /* of a change that is read from `rev` */
+    COMPARED_BYTES_A_STEP = 512, /* of a key in a memtable, against both ends of the range */
     CHANGES_ALWAYS_MAX = 64 /* this many changes are always looked through, however few the keys */
 };
 
@@ -73,12 +74,18 @@ static enum store_err count_published(struct counting *c)
 
 /* ---- what is not ---- */
 
+/* Charges for the i-th node of a walk. */
+static bool node_steps_take(struct counting *c, const struct memtable_node *node, uint64_t i)
+{
+    return steps_take(c, (i % NODES_A_STEP == 0) + memtable_key(node).size / COMPARED_BYTES_A_STEP);
+}
+
 /* Takes back the changes of a memtable in the order of insertion, from `node` on. */
 static void changes_take_back(struct counting *c, const struct memtable *m,
                               const struct memtable_node *node)
 {
     for (uint64_t i = 1; node; i++, node = memtable_next_inserted(m, node)) {
-        if (i % NODES_A_STEP == 0 && !steps_take(c, 1))
+        if (!node_steps_take(c, node, i))
             return;
         int change = memtable_change(node);
         if (change != 0 && key_interval_has(&c->keys, memtable_key(node)))
@@ -91,7 +98,7 @@ static void changes_walk(struct counting *c, const struct memtable *m)
 {
     const struct memtable_node *node = memtable_seek(m, c->keys.start, INT64_MAX);
     for (uint64_t i = 1; node && key_interval_reaches(&c->keys, memtable_key(node)); i++) {
-        if (i % NODES_A_STEP == 0 && !steps_take(c, 1))
+        if (!node_steps_take(c, node, i))
             return;
         if (memtable_revision(node) <= c->revision)
             c->count += memtable_change(node);

@@ -136,11 +136,19 @@ enum kv_err kv_insert_lower(struct kv *kv, struct kv_record *record)
 
 void kv_prefetch(const struct kv *kv, const struct slice *keys, size_t count)
 {
+    /* Searching for a long key costs far more than the cache misses that it saves. */
+    struct slice short_keys[KV_PREFETCH_MAX];
+    size_t short_count = 0;
+    ASSERT(count <= KV_PREFETCH_MAX);
+    for (size_t i = 0; i < count; i++) {
+        if (keys[i].size < KV_LONG_KEY_BYTES)
+            short_keys[short_count++] = keys[i];
+    }
     for (size_t i = 0; i < kv->frozen_count; i++)
-        memtable_prefetch_get(kv->frozen[i], keys, count);
+        memtable_prefetch_get(kv->frozen[i], short_keys, short_count);
     if (kv->lower)
-        memtable_prefetch_get(kv->lower, keys, count);
-    memtable_prefetch(kv->active, keys, count);
+        memtable_prefetch_get(kv->lower, short_keys, short_count);
+    memtable_prefetch(kv->active, short_keys, short_count);
 }
 
 size_t kv_active_bytes(const struct kv *kv)

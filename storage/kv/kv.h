@@ -50,7 +50,8 @@ struct hash_seed kv_hash_seed_new(const struct kv *kv);
  * node. */
 enum kv_err kv_insert(struct kv *kv, struct kv_record *record) __attribute__((warn_unused_result));
 
-/* Prefetches what putting these keys will read. At most KV_PREFETCH_MAX keys. */
+/* Prefetches what putting these keys will read. At most KV_PREFETCH_MAX keys; long
+ * ones are skipped. */
 enum { KV_PREFETCH_MAX = 16 };
 void kv_prefetch(const struct kv *kv, const struct slice *keys, size_t count);
 
@@ -191,29 +192,34 @@ enum kv_err kv_view_row(struct kv_view *view, struct slice key, struct slice *re
 
 /* Walks over rows in the order of their keys. A row that changes during the walk, and was not
  * reached yet, is returned either in its old or in its new state. A view may have any number of
- * walks; each must end before the view is closed. */
+ * walks; each must end before the view is closed.
+ *
+ * Clients choose the size of rows and the number of removed ones, so a caller cannot bound its time
+ * by counting what it gets. The walk meters itself instead (I10): each row that it passes, removed
+ * or not, takes one step plus kv_key_steps of its size, and it pauses when no steps are left. */
 struct kv_rows {
     struct kv_view *view;
     const struct memtable_node *nodes[KV_MEMTABLES_MAX];
     struct MDB_cursor *cursor;
-    struct kv_record row; /* the next row of the tree */
+    struct kv_record row; /* the next row of the tree; not loaded yet */
     bool row_found;
-    struct arena decrypted[2]; /* for that row, and for the one before it */
+    struct arena decrypted; /* for the row that was loaded last */
     uint8_t prefix[KV_ROW_PREFIX_BYTES_MAX];
     size_t prefix_bytes;
-    /* The caller may set this after opening. Then removed rows that are still in memory are
-     * returned, too, so that the caller can count its steps. */
-    bool shows_removed;
-    bool is_removed; /* the row that was returned last */
+    uint64_t *steps_left;
+    bool is_paused;
 };
 
-/* `start` must not be empty. After an error nothing is open. */
-enum kv_err kv_rows_open(struct kv_rows *walk, struct kv_view *view, struct slice start)
-    __attribute__((warn_unused_result));
+/* `start` must not be empty. Several walks may share *steps_left; a walk that begins with one step
+ * passes at least one row. NULL means no limit, which is for jobs and for the start of the process.
+ * After an error nothing is open. */
+enum kv_err kv_rows_open(struct kv_rows *walk, struct kv_view *view, struct slice start,
+                         uint64_t *steps_left) __attribute__((warn_unused_result));
 /* Ends the walk behind the keys with this prefix, which `start` has, too. Otherwise the end is
  * found only at the next row that exists, behind any number of removed ones. */
 void kv_rows_within(struct kv_rows *walk, struct slice prefix);
-/* The key lives as long as the view, the row until the next call with this walk. */
+/* The key lives as long as the view, the row until the next call with this walk. If *ret_found is
+ * false and walk->is_paused, the steps are used up, and *ret_key is the start for the next walk. */
 enum kv_err kv_rows_next(struct kv_rows *walk, struct slice *ret_key, struct slice *ret_row,
                          bool *ret_found) __attribute__((warn_unused_result));
 void kv_rows_close(struct kv_rows *walk); /* a second call has no effect */

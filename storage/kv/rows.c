@@ -50,11 +50,14 @@ enum kv_err kv_view_row(struct kv_view *view, struct slice key, struct slice *re
 
 /* ---- walking ---- */
 
-enum kv_err kv_rows_open(struct kv_rows *walk, struct kv_view *view, struct slice start)
+enum { VERSIONS_BEFORE_SEEK = 8 }; /* nodes to step over before a search is cheaper */
+
+enum kv_err kv_rows_open(struct kv_rows *walk, struct kv_view *view, struct slice start,
+                         uint64_t *steps_left)
 {
     *walk = (struct kv_rows){ .view = view };
-    arena_init(&walk->decrypted[0], KV_PART_BYTES_MAX);
-    arena_init(&walk->decrypted[1], KV_PART_BYTES_MAX);
+    walk->steps_left = steps_left;
+    arena_init(&walk->decrypted, KV_PART_BYTES_MAX);
     for (size_t i = 0; i < view->memtable_count; i++) {
         const struct memtable *rows = memtable_rows(view->memtables[i]);
         walk->nodes[i] = rows ? memtable_seek(rows, start, INT64_MAX) : NULL;
@@ -62,8 +65,8 @@ enum kv_err kv_rows_open(struct kv_rows *walk, struct kv_view *view, struct slic
     int rc = mdb_cursor_open(view->txn, view->kv->trees.part, &walk->cursor);
     if (rc != 0)
         return kv_err_of_store(store_err_of_mdb(rc));
-    enum store_err err = part_tree_seek(walk->cursor, start, PART_TREE_AT, view->published_index,
-                                        &walk->decrypted[0], &walk->row, &walk->row_found);
+    enum store_err err = part_tree_find(walk->cursor, start, PART_TREE_AT, view->published_index,
+                                        &walk->row, &walk->row_found);
     if (err != STORE_OK)
         kv_rows_close(walk);
     return kv_err_of_store(err);
@@ -84,16 +87,28 @@ static bool is_within(const struct kv_rows *walk, struct slice key)
 
 void kv_rows_close(struct kv_rows *walk)
 {
-    arena_done(&walk->decrypted[0]);
-    arena_done(&walk->decrypted[1]);
+    arena_done(&walk->decrypted);
     if (walk->cursor)
         mdb_cursor_close(walk->cursor);
     walk->cursor = NULL;
 }
 
+static void steps_use(struct kv_rows *walk, const struct kv_record *row)
+{
+    uint64_t steps = 1 + kv_key_steps(row->key.size + row->value.size);
+    if (walk->steps_left)
+        *walk->steps_left -= steps < *walk->steps_left ? steps : *walk->steps_left;
+}
+
+static enum store_err row_load(struct kv_rows *walk, struct kv_record *row)
+{
+    arena_reset(&walk->decrypted);
+    return part_tree_load(walk->cursor, &walk->decrypted, row);
+}
+
 /* Finds the lowest key at which any source stands, and returns its newest change. Memtables are
  * searched from the newest to the oldest, so the first one with that key has it. */
-static bool lowest_find(const struct kv_rows *walk, struct kv_record *ret_row)
+static bool lowest_find(const struct kv_rows *walk, struct kv_record *ret_row, bool *ret_is_loaded)
 {
     bool found = false;
     for (size_t i = 0; i < walk->view->memtable_count; i++) {
@@ -103,28 +118,47 @@ static bool lowest_find(const struct kv_rows *walk, struct kv_record *ret_row)
             found = true;
         }
     }
+    *ret_is_loaded = found;
     if (walk->row_found && (!found || slice_compare(walk->row.key, ret_row->key) < 0)) {
         *ret_row = walk->row;
+        *ret_is_loaded = false;
         found = true;
     }
     return found;
 }
 
+/* A memtable may hold any number of changes of one row. */
+static const struct memtable_node *node_after(const struct kv_rows *walk, size_t i,
+                                              struct slice key)
+{
+    const struct memtable_node *node = walk->nodes[i];
+    for (int versions = 0; node && slice_equal(memtable_key(node), key); versions++) {
+        if (versions == VERSIONS_BEFORE_SEEK)
+            return memtable_seek(memtable_rows(walk->view->memtables[i]), key, -1);
+        node = memtable_next(node);
+    }
+    return node;
+}
+
 /* Moves all sources past this key. */
 static enum store_err pass(struct kv_rows *walk, struct slice key)
 {
-    for (size_t i = 0; i < walk->view->memtable_count; i++) {
-        while (walk->nodes[i] && slice_equal(memtable_key(walk->nodes[i]), key))
-            walk->nodes[i] = memtable_next(walk->nodes[i]);
-    }
+    for (size_t i = 0; i < walk->view->memtable_count; i++)
+        walk->nodes[i] = node_after(walk, i, key);
     if (!walk->row_found || !slice_equal(walk->row.key, key))
         return STORE_OK;
-    struct arena older = walk->decrypted[1];
-    walk->decrypted[1] = walk->decrypted[0];
-    walk->decrypted[0] = older;
-    arena_reset(&walk->decrypted[0]);
-    return part_tree_seek(walk->cursor, key, PART_TREE_BEHIND, walk->view->published_index,
-                          &walk->decrypted[0], &walk->row, &walk->row_found);
+    return part_tree_find(walk->cursor, key, PART_TREE_BEHIND, walk->view->published_index,
+                          &walk->row, &walk->row_found);
+}
+
+/* Verifies the tree's row beyond the prefix, or a damaged key could end the walk early. */
+static enum store_err end_verify(struct kv_rows *walk)
+{
+    if (!walk->row_found)
+        return STORE_OK;
+    walk->row_found = false;
+    steps_use(walk, &walk->row);
+    return row_load(walk, &walk->row);
 }
 
 enum kv_err kv_rows_next(struct kv_rows *walk, struct slice *ret_key, struct slice *ret_row,
@@ -132,18 +166,24 @@ enum kv_err kv_rows_next(struct kv_rows *walk, struct slice *ret_key, struct sli
 {
     ASSERT(walk->cursor);
     struct kv_record row = { 0 };
-    while (lowest_find(walk, &row) && is_within(walk, row.key)) {
-        enum store_err err = pass(walk, row.key);
+    bool is_loaded;
+    *ret_found = false;
+    while (lowest_find(walk, &row, &is_loaded) && is_within(walk, row.key)) {
+        *ret_key = row.key;
+        walk->is_paused = walk->steps_left && *walk->steps_left == 0;
+        if (walk->is_paused)
+            return KV_OK;
+        steps_use(walk, &row);
+        enum store_err err = is_loaded ? STORE_OK : row_load(walk, &row);
+        if (err == STORE_OK)
+            err = pass(walk, row.key);
         if (err != STORE_OK)
             return kv_err_of_store(err);
-        if (row.tombstone && !walk->shows_removed)
+        if (row.tombstone)
             continue;
-        walk->is_removed = row.tombstone;
-        *ret_key = row.key;
         *ret_row = row.value;
         *ret_found = true;
         return KV_OK;
     }
-    *ret_found = false;
-    return KV_OK;
+    return kv_err_of_store(end_verify(walk));
 }

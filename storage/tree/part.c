@@ -162,6 +162,48 @@ enum store_err part_tree_seek(MDB_cursor *cursor, struct slice key, enum part_tr
                            : err;
 }
 
+/* Moves to the first change at or after this one. */
+static enum store_err change_find(MDB_cursor *cursor, struct slice key, int64_t index,
+                                  struct kv_record *ret_row, bool *ret_found)
+{
+    struct path at;
+    path_make(&at, key, index);
+    MDB_val path = val_of(&at);
+    MDB_val value;
+    enum store_err err = cursor_get(cursor, &path, &value, MDB_SET_RANGE, ret_found);
+    if (err != STORE_OK || !*ret_found)
+        return err;
+    *ret_row = (struct kv_record){ .key = key_of(&path),
+                                   .value = slice_of(value.mv_data, value.mv_size),
+                                   .mod.main = index_of(&path) };
+    return ret_row->key.size <= PART_TREE_KEY_BYTES_MAX ? STORE_OK : STORE_E_CORRUPT;
+}
+
+enum store_err part_tree_find(MDB_cursor *cursor, struct slice key, enum part_tree_from from,
+                              int64_t index, struct kv_record *ret_row, bool *ret_found)
+{
+    enum store_err err =
+        change_find(cursor, key, from == PART_TREE_AT ? index : 0, ret_row, ret_found);
+    if (err != STORE_OK || !*ret_found || ret_row->mod.main <= index)
+        return err;
+    struct slice newer = ret_row->key;
+    bool found;
+    err = change_find(cursor, newer, index, ret_row, &found);
+    if (err == STORE_OK && !(found && slice_equal(ret_row->key, newer)))
+        *ret_row = (struct kv_record){ .key = newer, .tombstone = true };
+    return err;
+}
+
+enum store_err part_tree_load(MDB_cursor *cursor, struct arena *arena, struct kv_record *row)
+{
+    if (row->tombstone) /* it did not exist yet */
+        return STORE_OK;
+    /* The key is a view into LMDB's key, so the index follows it. */
+    const MDB_val path = { row->key.size + INDEX_BYTES, (void *)(uintptr_t)row->key.data };
+    const MDB_val value = { row->value.size, (void *)(uintptr_t)row->value.data };
+    return row_decode(cursor, &path, &value, arena, row);
+}
+
 enum store_err part_tree_get(MDB_txn *txn, MDB_dbi dbi, struct slice key, int64_t index,
                              struct arena *arena, struct kv_record *ret_row, bool *ret_found)
 {

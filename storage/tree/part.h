@@ -67,6 +67,17 @@ enum store_err part_tree_seek(MDB_cursor *cursor, struct slice key, enum part_tr
                               int64_t index, struct arena *arena, struct kv_record *ret_row,
                               bool *ret_found) __attribute__((warn_unused_result));
 
+/* Like part_tree_seek, but in bounded time: stops at the first key that the tree has in any state,
+ * and reads nothing of its row. Until part_tree_load, only the key of *ret_row may be used. */
+enum store_err part_tree_find(MDB_cursor *cursor, struct slice key, enum part_tree_from from,
+                              int64_t index, struct kv_record *ret_row, bool *ret_found)
+    __attribute__((warn_unused_result));
+
+/* Decrypts and verifies a row from part_tree_find, once. It is a tombstone if the row was removed
+ * at that index, or did not exist yet. */
+enum store_err part_tree_load(MDB_cursor *cursor, struct arena *arena, struct kv_record *row)
+    __attribute__((warn_unused_result));
+
 /* Processes the oldest note whose index is at most `limit`. Of the note's row, the change that is
  * valid at `limit` stays, unless it is a tombstone; older changes are removed. *ret_removed: number
  * of LMDB rows removed, including the note; 0: there was no such note. */

@@ -490,6 +490,30 @@ Test(machine_auth, a_lease_belongs_to_those_who_may_write_all_its_keys)
     cr_assert_eq(attach("ann", "a1", 8), ETCD_OK);
 }
 
+Test(machine_auth, the_check_of_a_lease_is_charged_by_the_bytes_of_its_keys)
+{
+    enum { KEYS = 4 };
+    static char key[MACHINE_LEASE_KEY_BYTES_MAX];
+    begin();
+    cr_assert_eq(lease_grant(7), ETCD_OK);
+    memset(key, 'a', sizeof key - 1);
+    for (int i = 0; i < KEYS; i++) {
+        key[1] = (char)('0' + i);
+        cr_assert_eq(attach("root", key, 7), ETCD_OK);
+    }
+    machine_rig_flush(&rig);
+    Holdfastpb__Command command = HOLDFASTPB__COMMAND__INIT;
+    command.command_case = HOLDFASTPB__COMMAND__COMMAND_PUT;
+    command.put = make_put(&rig.arena, "a", "v");
+    command.put->lease = 7;
+    rig.user = "ann";
+    int slices = 1;
+    while (machine_rig_slice(&rig, &command, NULL) == MACHINE_MORE)
+        slices++;
+    cr_assert_eq(slices, KEYS);
+    cr_assert_str_eq(machine_rig_value(&rig, "a"), "v");
+}
+
 /* ---- while memory is full ---- */
 
 /* Applies the command, and flushes between slices whenever the machine allows it. A client asks

@@ -103,3 +103,39 @@ Test(large_values, apply_defers_ranges_that_load_them)
         cr_assert_eq(reply.has_later, sorts);
     }
 }
+
+static int slices_of(const Holdfastpb__Command *command)
+{
+    struct machine_reply reply = { .arena = a };
+    int slices = 1;
+    while (machine_rig_slice(&rig, command, &reply) == MACHINE_MORE)
+        slices++;
+    cr_assert_eq(reply.error, ETCD_OK);
+    cr_assert_not(reply.has_later);
+    return slices;
+}
+
+Test(large_values, previous_values_of_puts_are_loaded_in_slices)
+{
+    static const char *const keys[] = { "ka", "kb", "kc" };
+    put_values(3, LARGE_BYTES);
+    Holdfastpb__Command command = HOLDFASTPB__COMMAND__INIT;
+    command.command_case = HOLDFASTPB__COMMAND__COMMAND_TXN;
+    command.txn = make_txn_empty(a);
+    for (int i = 0; i < 3; i++) {
+        make_op *op = make_op_put(a, keys[i], "v");
+        op->request_put->prev_kv = true;
+        make_then(a, command.txn, op);
+    }
+    cr_assert_gt(slices_of(&command), 1);
+}
+
+Test(large_values, previous_values_of_a_delete_are_loaded_in_slices)
+{
+    put_values(3, LARGE_BYTES);
+    Holdfastpb__Command command = HOLDFASTPB__COMMAND__INIT;
+    command.command_case = HOLDFASTPB__COMMAND__COMMAND_DELETE_RANGE;
+    command.delete_range = make_delete(a, "k", "l");
+    command.delete_range->prev_kv = true;
+    cr_assert_gt(slices_of(&command), 1);
+}

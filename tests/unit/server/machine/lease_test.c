@@ -100,13 +100,11 @@ static const char *attached(int64_t lease)
     char *text = arena_zalloc(&rig.arena, 1 << 16);
     size_t size = 0;
     cr_assert_eq(kv_view_open(rig.kv, &view), KV_OK);
-    cr_assert_eq(machine_lease_keys_open(&walk, view, lease, slice_of(NULL, 0)), MACHINE_OK);
+    cr_assert_eq(machine_lease_keys_open(&walk, view, lease, slice_of(NULL, 0), NULL), MACHINE_OK);
     while (found) {
         cr_assert_eq(machine_lease_keys_next(&walk, &at, &found), MACHINE_OK);
         if (!found)
             break;
-        if (at.key.size == 0)
-            continue;
         memcpy(text + size, at.key.data, at.key.size);
         size += at.key.size;
         text[size++] = ' ';

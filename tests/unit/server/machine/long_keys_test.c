@@ -240,3 +240,43 @@ Test(long_keys, a_range_ends_exactly_at_its_end)
     }
     kv_view_close(context.view);
 }
+
+/* The walk over a lease's keys verifies the row that follows them. */
+Test(long_keys, leases_without_keys_are_charged_for_a_long_key_after_them)
+{
+    enum { EMPTY = 5 };
+    int64_t ids[EMPTY + 1];
+    Holdfastpb__Command command = HOLDFASTPB__COMMAND__INIT;
+    Holdfastpb__LeaseGrant grant = HOLDFASTPB__LEASE_GRANT__INIT;
+    command.command_case = HOLDFASTPB__COMMAND__COMMAND_LEASE_GRANT;
+    command.lease_grant = &grant;
+    for (int i = 0; i <= EMPTY; i++) {
+        grant.id = ids[i] = i + 1;
+        cr_assert_eq(slices_of(&command, ETCD_OK), 1);
+    }
+    put_long_keys(1, ids[EMPTY]);
+    machine_rig_flush(&rig);
+    Holdfastpb__LeaseRevoke revoke = HOLDFASTPB__LEASE_REVOKE__INIT;
+    revoke.ids = ids;
+    revoke.n_ids = EMPTY;
+    command.command_case = HOLDFASTPB__COMMAND__COMMAND_LEASE_REVOKE;
+    command.lease_revoke = &revoke;
+    cr_assert_eq(slices_of(&command, ETCD_OK), EMPTY);
+    cr_assert_eq(machine_counts(rig.machine)->leases_ended, EMPTY);
+}
+
+Test(long_keys, a_count_at_an_older_revision_is_charged_for_keys_in_memory)
+{
+    cr_assert_eq(machine_rig_put(&rig, make_put(a, "a", "v")), ETCD_OK);
+    const struct kv_range all = { .end_is_open = true,
+                                  .revision = machine_state(rig.machine)->revision };
+    put_long_keys(2, 0);
+    struct kv_counting counting = { .on_loop = true, .steps_max = 2048 };
+    struct kv_view *view;
+    uint64_t count;
+    bool is_known;
+    cr_assert_eq(kv_view_open(rig.kv, &view), KV_OK);
+    cr_assert_eq(kv_view_count(view, &all, &counting, &count, &is_known), KV_OK);
+    kv_view_close(view);
+    cr_assert_not(is_known);
+}

@@ -66,7 +66,7 @@ static void rows_expect(void)
         cr_assert(!found || slice_equal(row, slice_of_text(model[i])), "row %d", i);
         live += found;
     }
-    cr_assert_eq(kv_rows_open(&walk, view, slice_of_text("\1")), KV_OK);
+    cr_assert_eq(kv_rows_open(&walk, view, slice_of_text("\1"), NULL), KV_OK);
     struct slice key, row, last = { 0 };
     bool found = true;
     for (int count = 0; found; count += found) {
@@ -116,7 +116,7 @@ Test(kv_rows_encrypted, decrypted_rows_do_not_accumulate, .init = setup_encrypte
     struct kv_view *view;
     struct kv_rows walk;
     cr_assert_eq(kv_view_open(kv, &view), KV_OK);
-    cr_assert_eq(kv_rows_open(&walk, view, slice_of_text("\1")), KV_OK);
+    cr_assert_eq(kv_rows_open(&walk, view, slice_of_text("\1"), NULL), KV_OK);
     for (int i = 0; i < ROWS; i++) {
         struct slice key, walked, row;
         bool found;
@@ -177,7 +177,7 @@ Test(kv_rows, a_walk_within_a_prefix_passes_no_removed_rows_behind_it)
     struct slice key, row;
     bool found;
     cr_assert_eq(kv_view_open(kv, &view), KV_OK);
-    cr_assert_eq(kv_rows_open(&walk, view, slice_of_text("\1b")), KV_OK);
+    cr_assert_eq(kv_rows_open(&walk, view, slice_of_text("\1b"), NULL), KV_OK);
     kv_rows_within(&walk, slice_of_text("\1b"));
     for (int i = 1; i < 4; i++) {
         cr_assert_eq(kv_rows_next(&walk, &key, &row, &found), KV_OK);
@@ -312,4 +312,71 @@ Test(kv_rows, a_hold_keeps_what_it_may_still_read)
     applied++;
     flush();
     cr_assert_eq(tree_rows(), live_rows());
+}
+
+/* Walks over all rows in slices, and returns the number of slices. */
+static int slices_of_walk(uint64_t steps, size_t expected_rows)
+{
+    struct kv_view *view;
+    struct kv_rows walk;
+    struct slice key = slice_of_text("\1");
+    size_t rows = 0;
+    int slices = 0;
+    cr_assert_eq(kv_view_open(kv, &view), KV_OK);
+    for (bool is_paused = true; is_paused; slices++) {
+        uint64_t steps_left = steps;
+        struct slice row;
+        cr_assert_eq(kv_rows_open(&walk, view, key, &steps_left), KV_OK);
+        for (bool found = true; found; rows += found)
+            cr_assert_eq(kv_rows_next(&walk, &key, &row, &found), KV_OK);
+        is_paused = walk.is_paused;
+        kv_rows_close(&walk);
+    }
+    kv_view_close(view);
+    cr_assert_eq(rows, expected_rows);
+    return slices;
+}
+
+static void all_rows_write(struct slice value, bool tombstone)
+{
+    applied++;
+    for (int i = 0; i < KEYS; i++) {
+        char key[8];
+        struct kv_record row = {
+            .key = key_of(i, key), .value = value, .tombstone = tombstone, .mod.main = applied
+        };
+        cr_assert_eq(kv_insert_row(kv, &row), KV_OK);
+    }
+}
+
+Test(kv_rows, a_walk_is_charged_by_bytes)
+{
+    static const uint8_t value[64 << 10];
+    all_rows_write(slice_of(value, 1), false);
+    cr_assert_eq(slices_of_walk(KEYS / 2, KEYS), 2);
+    all_rows_write(slice_of(value, sizeof value), false);
+    cr_assert_eq(slices_of_walk(KEYS / 2, KEYS), KEYS);
+    flush();
+    cr_assert_eq(slices_of_walk(KEYS / 2, KEYS), KEYS);
+}
+
+Test(kv_rows, a_walk_is_charged_for_removed_rows)
+{
+    all_rows_write(slice_of_text("v"), false);
+    flush();
+    struct store_hold hold = { .revision = 1, .index = applied, .until_ms = UINT64_MAX };
+    list_init(&hold.link);
+    cr_assert(store_hold_begin(rig.store, &hold)); /* keeps the tombstones in the store */
+    all_rows_write(slice_of(NULL, 0), true);
+    cr_assert_eq(slices_of_walk(1, 0), KEYS);
+    flush();
+    cr_assert_eq(slices_of_walk(1, 0), KEYS);
+    store_hold_end(rig.store, &hold);
+}
+
+Test(kv_rows, a_row_with_many_changes_is_one_step)
+{
+    for (int i = 0; i < 20; i++)
+        all_rows_write(slice_of_text("v"), false);
+    cr_assert_eq(slices_of_walk(1, KEYS), KEYS);
 }
