@@ -28,6 +28,7 @@ struct pending_record {
 };
 
 struct snapshot_sink {
+    uint64_t tombstone_bytes; /* of the keys that are written so far */
     struct snapshot_sink_options options;
     char *data_dir;
     char path[STORE_PATH_BYTES_MAX]; /* path of store.new */
@@ -119,17 +120,20 @@ static bool memtable_is_full(const struct snapshot_sink *sink)
     return memtable_bytes(sink->memtable) >= sink->options.batch_bytes;
 }
 
-/* Until the last batch, the meta row stays that of a blank store. */
+/* Until the last batch, the meta row publishes nothing. */
 static enum store_err batch_write(struct snapshot_sink *sink, bool is_last)
 {
     struct store_writer w;
     enum store_err err = store_writer_begin(&w, sink->store);
+    w.publish.tombstone_bytes = sink->tombstone_bytes;
     if (err == STORE_OK)
         err = pending_write(&sink->pending, &w, sink->memtable);
     if (err == STORE_OK && (is_last || memtable_is_full(sink)))
         err = memtable_write(sink, &w);
+    sink->tombstone_bytes = w.publish.tombstone_bytes;
     if (err == STORE_OK && is_last)
         w.publish = sink->meta.state;
+    w.publish.tombstone_bytes = sink->tombstone_bytes;
     if (err == STORE_OK)
         err = store_writer_commit(&w);
     store_writer_abort(&w);

@@ -39,6 +39,21 @@ static enum store_err keys_before(struct store_writer *w, int64_t revision,
     return key_tree_cursor_open(w->txn, w->store->trees.key, revision, false, ret_cursor);
 }
 
+/* A key becomes live (change 1) or stops being live (-1). Its tombstone takes a row of the rev tree
+ * and one of the key tree, in pages that may be half empty. */
+static enum store_err key_count(struct count_tree_writer *counts, struct store_state *state,
+                                struct slice key, int change)
+{
+    enum { ROWS_BYTES = 96, SLACK_BYTES_MAX = 2560 };
+    uint64_t slack = 2 * key.size < SLACK_BYTES_MAX ? 2 * key.size : SLACK_BYTES_MAX;
+    uint64_t bytes = ROWS_BYTES + key.size + slack;
+    if (change > 0)
+        state->tombstone_bytes += bytes;
+    else
+        state->tombstone_bytes -= bytes < state->tombstone_bytes ? bytes : state->tombstone_bytes;
+    return count_tree_change(counts, key, change);
+}
+
 /* ---- a flush ---- */
 
 enum store_err store_count_changes_begin(struct store_count_changes *c,
@@ -85,7 +100,7 @@ static enum store_err changes_write(struct store_writer *w, struct count_tree_wr
         if (at->change > 1 || at->change < -1)
             return STORE_E_CORRUPT; /* the rows of its records contradict each other */
         if (at->change != 0)
-            err = count_tree_change(counts, memtable_key(at->node), at->change);
+            err = key_count(counts, &w->publish, memtable_key(at->node), at->change);
         store_pace_work(&w->store->pace, w->store->io, STORE_PACE_COUNT);
     }
     return err;
@@ -136,7 +151,7 @@ static enum store_err deletion_count(struct deletion *d, struct slice key)
             err = count_tree_writer_begin(&d->counts, d->w->txn, d->w->store->trees.count,
                                           d->w->store->count_seed, NULL);
     }
-    return err == STORE_OK ? count_tree_change(&d->counts, key, -1) : err;
+    return err == STORE_OK ? key_count(&d->counts, &d->w->publish, key, -1) : err;
 }
 
 static enum store_err deletion_run(struct deletion *d, int64_t revision)
@@ -219,7 +234,7 @@ static enum store_err piece_write(struct store_writer *w, struct count_tree_writ
         struct slice key = memtable_key(*node);
         err = key_change_read(w, *node, &change);
         if (err == STORE_OK && change != 0) {
-            err = count_tree_change(counts, key, change);
+            err = key_count(counts, &w->publish, key, change);
             left -= !is_small || count_tree_level_of(counts->seed, key) != COUNT_TREE_NONE;
         }
         do
@@ -275,7 +290,7 @@ static enum store_err build_piece(struct build *b)
     while (err == STORE_OK && b->found && left > 0) {
         if (!b->record.tombstone) {
             left -= count_tree_level_of(s->count_seed, b->record.key) != COUNT_TREE_NONE;
-            err = count_tree_change(&counts, b->record.key, 1);
+            err = key_count(&counts, &s->published, b->record.key, 1);
         }
         if (err == STORE_OK)
             err = key_tree_cursor_next(b->keys, &b->record, &b->found);

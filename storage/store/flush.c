@@ -114,6 +114,7 @@ static enum store_err rows_write(struct store_writer *w, const struct store_flus
         return err;
     ASSERT(next.applied.index == flush->state.applied.index);
     ASSERT(next.applied.term == flush->state.applied.term);
+    next.tombstone_bytes = w->publish.tombstone_bytes; /* changed with the counts */
     next.revision = flush->state.revision;
     next.compact_revision = flush->state.compact_revision;
     next.state_hash = flush->state.state_hash;

@@ -40,6 +40,7 @@ static Holdfastpb__StoreMeta message_of(const struct store_meta *meta)
     m.log_start_term = state->log_start.term;
     m.next_layer_id = meta->next_layer_id;
     m.cluster_hash = state->cluster_hash;
+    m.tombstone_bytes = state->tombstone_bytes;
     m.count_seed_k0 = meta->count_seed.k0;
     m.count_seed_k1 = meta->count_seed.k1;
     return m;
@@ -128,6 +129,7 @@ static bool state_get(const Holdfastpb__StoreMeta *m, struct store_state *state)
         .compacted_revision = m->compacted_revision,
         .state_hash = m->state_hash,
         .cluster_hash = m->cluster_hash,
+        .tombstone_bytes = m->tombstone_bytes,
         .feature_level = m->feature_level,
         .membership = slice_of(m->membership.data, m->membership.len),
         .log_start = { .term = m->log_start_term, .index = m->log_start_index },

@@ -299,6 +299,7 @@ static enum store_err later_trees_open(struct store *s, MDB_txn *txn, uint32_t f
 static enum store_err counts_discard(struct store *s, MDB_txn *txn, struct store_meta *meta)
 {
     meta->count_seed = (struct hash_seed){ 0 };
+    meta->state.tombstone_bytes = 0;
     enum store_err err = count_tree_reset(txn, s->trees.count);
     return err == STORE_OK ? store_meta_put(txn, s->trees.meta, meta) : err;
 }

@@ -60,6 +60,9 @@ struct store_state {
     int64_t compacted_revision; /* up to here superseded rows are really removed */
     uint64_t state_hash;        /* of the data */
     uint64_t cluster_hash;      /* of the members and the feature level */
+    /* An estimate of the space that deleting all live keys would take: a tombstone repeats its key.
+     * The store maintains it; a flush ignores the caller's value. */
+    uint64_t tombstone_bytes;
     uint32_t feature_level;
     struct slice membership;   /* holdfastpb.Membership, opaque here */
     struct raft_pos log_start; /* the log begins after this position */
