@@ -140,6 +140,7 @@ static void propose(struct api_call *call, uint32_t field, void (*answer)(struct
     w->call = call;
     w->answer = answer;
     caller_attribute(call, &w->request);
+    w->request.cost = machine_request_cost(call->request);
     w->reply.bytes_max = field == HOLDFASTPB__COMMAND__COMMAND_DELETE_RANGE
                              ? DELETED_BYTES_MAX
                              : REPLY_ARENAS * arena->bytes_max;

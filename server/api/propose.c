@@ -40,6 +40,7 @@ void api_propose(struct api_call *call, const Holdfastpb__Command *command,
     p->call = call;
     p->answer = answer;
     caller_attribute(call, &p->request);
+    p->request.cost = machine_command_cost(command);
     p->request.reply.arena = call->arena;
     p->request.done = on_done;
     api_call_on_gone(call, on_gone, p);

@@ -69,6 +69,26 @@ static void no_space_turn(struct alarms *a)
            "the next turn tries again");
 }
 
+/* The check at admission knows neither what a write will copy nor what is queued before it. So the
+ * leader also looks at what was really written. Copies do not wait for a majority of low disks:
+ * they are small in the log, so followers can lag by any amount of them, and would report too late.
+ */
+static void growth_turn(struct alarms *a)
+{
+    const struct machine_counts *counts = machine_counts(node_machine(a->node));
+    bool has_put = counts->put_bytes != a->counts.put_bytes;
+    bool has_copied = counts->copied_bytes != a->counts.copied_bytes;
+    a->counts = *counts;
+    if (!has_put || a->no_space.is_running)
+        return;
+    struct node_status status = node_status(a->node);
+    bool is_full = (a->quota_bytes > 0 && node_used_bytes(a->node) >= a->quota_bytes) ||
+                   (has_copied && disk_is_low(a, status.member_id));
+    if (is_full && status.raft.role == RAFT_LEADER &&
+        !machine_alarm_is_on(node_alarms(a->node), 0, MACHINE_ALARM_NOSPACE))
+        alarm_submit(a->node, &a->no_space, status.member_id, MACHINE_ALARM_NOSPACE, true);
+}
+
 /* When the disks of a majority run low, writes are stopped before one of them fails. */
 static void disks_turn(struct alarms *a)
 {
@@ -120,6 +140,7 @@ void alarms_turn_end(struct alarms *a)
     if (a->is_stopped) /* turns go on while clients finish */
         return;
     no_space_turn(a);
+    growth_turn(a);
     disks_turn(a);
     corrupt_turn(a);
 }

@@ -579,6 +579,7 @@ void daemon_turn_end(struct daemon *d)
     if (d->standby)
         standby_turn_end(d->standby);
     if (d->grpc) {
+        disk_room_turn_end(&d->disk_room);
         alarms_turn_end(&d->alarms);
         services_turn_end(&d->services, d->grpc);
         pages_turn_end(&d->pages);

@@ -58,7 +58,8 @@ static void tell(struct disk_room *r)
         node_machine_state(r->node)->feature_level < MACHINE_LEVEL_PARTS)
         return;
     if (r->is_low)
-        LOG_WARNF("the disk is nearly full", log_number("room-bytes", (uint64_t)r->room_bytes));
+        LOG_WARNF("the disk is nearly full", log_number("room-bytes", (uint64_t)r->room_bytes),
+                  log_number("reserved-bytes", node_flush_owed_bytes(r->node)));
     alarm_submit(r->node, &r->alarm, self, MACHINE_ALARM_DISK, r->is_low);
 }
 
@@ -75,7 +76,7 @@ static void old_data_tell(struct disk_room *r)
 
 static void look_later(struct disk_room *r)
 {
-    int64_t in_ms = (r->room_bytes - LOW_BYTES) / FILL_BYTES_PER_MS;
+    int64_t in_ms = (r->spare_bytes - LOW_BYTES) / FILL_BYTES_PER_MS;
     if (r->room_bytes < 0 || in_ms > LOOK_MS_MAX)
         in_ms = LOOK_MS_MAX;
     else if (in_ms < LOOK_MS_MIN)
@@ -95,7 +96,8 @@ static void measure_done(struct io_job *job)
     if (!r->node)
         return; /* stopped */
     r->free_bytes = r->room_bytes;
-    r->is_low = r->room_bytes < (r->is_low ? WELL_BYTES : LOW_BYTES);
+    r->spare_bytes = r->room_bytes - (int64_t)node_flush_owed_bytes(r->node);
+    r->is_low = r->spare_bytes < (r->is_low ? WELL_BYTES : LOW_BYTES);
     if (r->room_bytes >= 0)
         node_flush_on_disk_room(
             r->node, r->room_bytes > WELL_BYTES ? (uint64_t)(r->room_bytes - WELL_BYTES) : 0);
@@ -104,13 +106,28 @@ static void measure_done(struct io_job *job)
     look_later(r);
 }
 
+static uint64_t claimed_bytes(const struct disk_room *r)
+{
+    return node_used_bytes(r->node) + node_flush_owed_bytes(r->node);
+}
+
 static void on_look(void *owner)
 {
     struct disk_room *r = owner;
+    r->claimed_bytes = claimed_bytes(r);
     r->is_measuring = true;
     r->job = (struct io_job){ .run = measure_run, .done = measure_done };
     list_init(&r->job.link);
     io_offload(r->io, &r->job);
+}
+
+void disk_room_turn_end(struct disk_room *r)
+{
+    if (!r->node || !r->measure || r->is_measuring || r->is_low ||
+        claimed_bytes(r) <= r->claimed_bytes + (uint64_t)(r->spare_bytes - LOW_BYTES))
+        return;
+    io_timer_cancel(r->io, &r->timer);
+    on_look(r);
 }
 
 /* ---- life ---- */

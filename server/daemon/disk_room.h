@@ -1,5 +1,8 @@
 /* disk_room.h: how full the disk is, and what a member does about it.
  *
+ * Deletes and lease expiries are never refused, but take space until a compaction. So the space
+ * that they and the next flushes may need (node_flush_owed_bytes) does not count as free.
+ *
  * A member whose disk runs low reports this through the log (MACHINE_ALARM_DISK). When a majority
  * has reported it, the leader raises NOSPACE (alarms.h), before a write can fail. A single full
  * disk takes out only its own member. A reserve (storage/disk/reserve.h) is released when hardly
@@ -25,7 +28,9 @@ struct disk_room {
     int64_t free_bytes;                            /* as of the last measurement, for the loop */
     uint64_t (*measure_old)(const char *data_dir); /* see old_data.h; NULL: not measured */
     uint64_t old_bytes_found;
-    uint64_t old_bytes; /* as of the last measurement, for the loop */
+    uint64_t old_bytes;     /* as of the last measurement, for the loop */
+    uint64_t claimed_bytes; /* used or owed, when the last measurement began */
+    int64_t spare_bytes;    /* free and not owed, as of the last measurement */
     bool is_low;
     struct alarm_request alarm;
     void (*closed)(void *owner);
@@ -39,6 +44,8 @@ void disk_room_prepare(struct io *io, const char *data_dir, int64_t (*measure)(c
 void disk_room_open(struct disk_room *r, struct io *io, struct node *node, const char *data_dir,
                     int64_t (*measure)(const char *path),
                     uint64_t (*measure_old)(const char *data_dir));
+/* Measures at once if the store has grown so much that the disk may be low. */
+void disk_room_turn_end(struct disk_room *r);
 void disk_room_stop(struct disk_room *r);
 /* Call when it is stopped and the node is gone. `fn` runs when no job is under way, perhaps at
  * once. */

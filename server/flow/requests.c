@@ -40,6 +40,11 @@ static void on_timeout(void *owner)
     requests_finish(set, request);
 }
 
+static bool is_alarm(const struct request *request)
+{
+    return machine_command_case(request->command) == HOLDFASTPB__COMMAND__COMMAND_ALARM;
+}
+
 bool requests_add(struct requests *set, struct request *request)
 {
     request->id = set->next_id;
@@ -57,6 +62,25 @@ bool requests_add(struct requests *set, struct request *request)
     set->next_id += set->next_id == UINT64_MAX ? 2 : 1; /* skips 0 */
     request->state = REQUEST_QUEUED;
     list_push_back(&set->queued, &request->link);
+    set->has_new_alarm |= is_alarm(request);
+    return true;
+}
+
+bool requests_alarms_first(struct requests *set)
+{
+    if (!set->has_new_alarm)
+        return false;
+    set->has_new_alarm = false;
+    struct list *first_other = NULL;
+    for (struct list *at = set->queued.next, *next; at != &set->queued; at = next) {
+        next = at->next;
+        if (!is_alarm(LIST_ENTRY(at, struct request, link))) {
+            first_other = first_other ? first_other : at;
+        } else if (first_other) {
+            list_remove(at);
+            list_push_back(first_other, at); /* inserts before it */
+        }
+    }
     return true;
 }
 

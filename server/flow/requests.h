@@ -20,12 +20,14 @@
 
 #include "base/io.h"
 #include "base/map.h"
+#include "server/machine/cost.h"
 #include "server/machine/machine.h"
 
 enum request_state { REQUEST_IDLE, REQUEST_QUEUED, REQUEST_SENT, REQUEST_PASSED };
 
 struct request {
-    struct slice command; /* an encoded holdfastpb.Command */
+    struct slice command;     /* an encoded holdfastpb.Command */
+    struct machine_cost cost; /* of a client's command */
     /* For whom, and when that was checked (server/machine/access.h). 0: the member's own. */
     struct slice user;
     uint64_t auth_epoch;
@@ -58,6 +60,7 @@ struct requests {
         uint64_t term;
         uint64_t index;
     } reach;              /* a leader's answer: how far its log goes */
+    bool has_new_alarm;   /* which may be queued after other requests */
     bool leader_was_lost; /* since the oldest request began; decides the time-out's text */
     uint64_t refused;     /* because of count_max */
     uint64_t timed_out;
@@ -69,6 +72,10 @@ void requests_done(struct requests *set); /* only when no request waits */
 /* Set command, reply.arena and done before. False: the limit is reached or memory is short, and the
  * request was not added. */
 bool requests_add(struct requests *set, struct request *request);
+
+/* Moves new alarms to the head of the queue, so that they do not wait for the writes that they are
+ * meant to stop. Returns whether there were any. */
+bool requests_alarms_first(struct requests *set);
 
 /* The first request of the queue, which stays there; NULL: the queue is empty. */
 struct request *requests_queued(const struct requests *set);

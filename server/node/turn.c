@@ -66,6 +66,7 @@ void node_turn_end(struct node *node)
     node_apply_committed(node);
     if (node->has_failed)
         return;
+    node_propose_on_applied(node);
     reads_on_applied(&node->reads, machine_state(node->machine)->applied.index);
     reads_on_passed(&node->reads, machine_newest(node->machine)->applied.index);
     serve_when_led(node);

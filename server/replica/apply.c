@@ -12,12 +12,13 @@
 #include "server/replica/state.h"
 #include "server/replica/touch.h"
 
-enum { SLICE_COPIED_BYTES_MAX = 1 << 20 };
+enum { SLICE_COPIED_BYTES_MAX = 1 << 20, REPLAY_US_MAX = 5 * 1000 * 1000 };
 
 struct node_apply {
     uint64_t to_index; /* committed, and durable here: may be applied */
     uint64_t term;     /* of the last applied entry */
     uint64_t unflushed_bytes;
+    uint64_t unflushed_us;   /* spent on applying since the last flush began */
     uint64_t copied_bytes;   /* the machine's count when the last flush began */
     uint64_t passed_bytes;   /* of entries that have passed a long delete: not flushed with it */
     uint64_t long_index;     /* of the long delete that is being passed; 0: none */
@@ -344,7 +345,9 @@ void node_apply_committed(struct node *node)
         delete_on(node);
     if (applies && !node->has_failed)
         apply_slice(node, last);
-    histogram_add(&node->counters.apply_times, node->io->ops->now_us(node->io) - began_us);
+    uint64_t took_us = node->io->ops->now_us(node->io) - began_us;
+    histogram_add(&node->counters.apply_times, took_us);
+    node->apply->unflushed_us += took_us;
     machine_batch_end(node->machine);
     if (node->has_failed)
         return;
@@ -396,12 +399,18 @@ uint64_t node_apply_unflushed_bytes(const struct node *node)
     return node->apply->unflushed_bytes;
 }
 
+bool node_apply_is_slow_to_replay(const struct node *node)
+{
+    return node->apply->unflushed_us >= REPLAY_US_MAX;
+}
+
 void node_apply_on_flush_begun(struct node *node)
 {
     struct node_apply *a = node->apply;
     machine_on_flush_begun(node->machine);
     a->copied_bytes = machine_counts(node->machine)->copied_bytes;
     a->unflushed_bytes = 0;
+    a->unflushed_us = 0;
     if (!kv_has_lower(node->kv)) {
         a->unflushed_bytes = a->passed_bytes;
         a->passed_bytes = 0;

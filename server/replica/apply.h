@@ -21,6 +21,8 @@ const struct raft_state_hash *node_apply_hashes(const struct node *node);
 
 /* Bytes of the entries applied since the last flush began. */
 uint64_t node_apply_unflushed_bytes(const struct node *node);
+/* Whether those entries took so long to apply that a restart should not have to repeat them. */
+bool node_apply_is_slow_to_replay(const struct node *node);
 void node_apply_on_flush_begun(struct node *node);
 /* An entry that waited for the flush takes effect (machine.h, MACHINE_FLUSH). */
 void node_apply_on_flushed(struct node *node);

@@ -20,13 +20,14 @@ enum {
     HOLD_MS = 5000,  /* a flush waits for the archive; usually a second or two */
     HOLD_FILL = 500, /* permille of the memory at which the next flush is due */
     REST_SHARE = 4,  /* of a memtable */
-    SLOT_SHARE_MIN =
-        64, /* of log_slot_bytes_max: an archive that works gets no gap on a full disk */
+    /* Of the limits of the log: on a full disk, an archive or a member that works gets no gap. */
+    LOG_SHARE_MIN = 64,
 };
 
 /* The flush under way, while GATE_FLUSH is busy. There is one at a time. */
 struct node_flush {
     struct retention retention;      /* for members that are away */
+    struct retention recent;         /* for members that will fall behind; limits only bytes */
     struct retention slot_retention; /* for consumers of the log */
     struct list waits;               /* struct node_wait: requests that wait for a compaction */
     struct list give_backs;          /* struct node_wait: requests to give back free pages */
@@ -81,7 +82,8 @@ static bool memory_is_full(const struct node *node)
 
 static bool memory_is_due(const struct node *node, uint64_t unflushed)
 {
-    return unflushed > 0 && (memory_is_full(node) || journal_is_short(node));
+    return unflushed > 0 &&
+           (memory_is_full(node) || journal_is_short(node) || node_apply_is_slow_to_replay(node));
 }
 
 bool node_flush_rests(const struct node *node)
@@ -358,20 +360,36 @@ bool node_flush_has_reclaim_requests(const struct node *node)
     return !list_is_empty(&node->flush->waits) || !list_is_empty(&node->flush->give_backs);
 }
 
+uint64_t node_flush_owed_bytes(const struct node *node)
+{
+    /* A long key goes to the log store, the key tree and the rev tree, and needs a tombstone. */
+    enum { COPIES_ON_DISK = 4 };
+    return store_published(node->store)->tombstone_bytes +
+           COPIES_ON_DISK * (uint64_t)kv_unflushed_bytes(node->kv);
+}
+
 uint64_t node_flush_disk_room(const struct node *node)
 {
     return node->flush->knows_disk_room ? node->flush->disk_room_bytes : UINT64_MAX;
 }
 
+static uint64_t log_bytes_max(uint64_t most, uint64_t room_bytes)
+{
+    uint64_t least = most / LOG_SHARE_MIN;
+    return room_bytes > most ? most : room_bytes < least ? least : room_bytes;
+}
+
+/* The log does not count against the quota, and grows under NOSPACE, too. */
 void node_flush_on_disk_room(struct node *node, uint64_t room_bytes)
 {
-    node->flush->knows_disk_room = true;
-    node->flush->disk_room_bytes = room_bytes;
-    uint64_t most = node->options.log_slot_bytes_max;
-    uint64_t least = most / SLOT_SHARE_MIN;
-    node->flush->slot_retention.bytes_max = room_bytes > most    ? most
-                                            : room_bytes < least ? least
-                                                                 : room_bytes;
+    struct node_flush *f = node->flush;
+    uint64_t reserved = store_published(node->store)->tombstone_bytes;
+    room_bytes -= reserved < room_bytes ? reserved : room_bytes;
+    f->knows_disk_room = true;
+    f->disk_room_bytes = room_bytes;
+    f->slot_retention.bytes_max = log_bytes_max(node->options.log_slot_bytes_max, room_bytes);
+    f->retention.bytes_max = log_bytes_max(node->options.log_retain_bytes_max, room_bytes);
+    f->recent.bytes_max = f->retention.bytes_max;
 }
 
 /* The first index that a consumer of the log has not taken, unless that is too far back. */
@@ -402,6 +420,9 @@ static uint64_t log_keep_index(const struct node *node, uint64_t applied_index)
         keep = taken;
     uint64_t behind = node->options.log_keep_entries;
     uint64_t recent = applied_index > behind ? applied_index - behind : 1;
+    uint64_t recent_floor = retention_floor(&node->flush->recent, applied_index);
+    if (recent < recent_floor)
+        recent = recent_floor;
     return keep < recent ? keep : recent;
 }
 
@@ -437,6 +458,7 @@ static bool flush_prepare(struct node *node, struct node_flush *f)
     const struct store_state *published = store_published(node->store);
     uint64_t flushed_bytes = node_apply_unflushed_bytes(node);
     retention_on_flush(&f->retention, state->applied.index, flushed_bytes);
+    retention_on_flush(&f->recent, state->applied.index, flushed_bytes);
     retention_on_flush(&f->slot_retention, state->applied.index, flushed_bytes);
     /* Consumers of the log may have passed a long delete, whose flush does not publish that. After
      * a crash they go on from where the published state has them. */
@@ -569,6 +591,7 @@ static void flush_on_replaced(struct node *node, struct raft_pos pos)
 {
     (void)pos;
     retention_reset(&node->flush->retention);
+    retention_reset(&node->flush->recent);
     retention_reset(&node->flush->slot_retention);
     tell_waits(&node->flush->waits, store_published(node->store)->compacted_revision);
 }
@@ -580,6 +603,7 @@ static bool flush_open(struct node *node)
         return false;
     retention_init(&node->flush->retention, node->options.log_retain_entries_max,
                    node->options.log_retain_bytes_max);
+    retention_init(&node->flush->recent, UINT64_MAX, node->options.log_retain_bytes_max);
     if (node->options.log_slot_count > 0)
         retention_init(&node->flush->slot_retention, UINT64_MAX, node->options.log_slot_bytes_max);
     list_init(&node->flush->waits);

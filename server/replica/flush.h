@@ -23,10 +23,14 @@ uint64_t node_flush_room(struct node *node);
  */
 void node_flush_last(struct node *node);
 
-/* The disk has so much room left. The log that is kept for consumers may be as large as that, so it
+/* The disk has so much room left. The log that is kept for others may be as large as that, so it
  * takes half of what was free without it. */
 void node_flush_on_disk_room(struct node *node, uint64_t room_bytes);
 uint64_t node_flush_disk_room(const struct node *node); /* the last of these; UINT64_MAX: none */
+
+/* Disk space that writes which cannot be refused may still take: the flush of what is in memory,
+ * and the deletion of every key. */
+uint64_t node_flush_owed_bytes(const struct node *node);
 
 /* Whether a physical Compact or a Defragment is waiting. */
 bool node_flush_has_reclaim_requests(const struct node *node);

@@ -8,14 +8,17 @@
 #include "base/assert.h"
 #include "proto/entry.h"
 #include "proto/pb_arena.h"
+#include "server/flow/backlog.h"
 #include "server/machine/check.h"
+#include "server/machine/users.h"
 #include "server/replica/commit_news.h"
 #include "server/replica/core.h"
 #include "server/replica/flush.h"
 #include "server/replica/state.h"
 
 enum {
-    FORWARDED_BYTES_MAX = 64 << 20, /* while a journal write is under way */
+    FORWARDED_BYTES_MAX = 64 << 20,  /* while a journal write or the backlog delays them */
+    FORWARDED_ALARM_BYTES = 1 << 20, /* on top of that */
     CONFIG_BYTES_MAX = 1 << 20,
     FORWARD_RETRY_MS = 10, /* after the leader refused one */
     /* Memory for a decoded forwarded command: as much as the largest command may take at the member
@@ -23,7 +26,7 @@ enum {
     SCRATCH_BYTES_MAX = 256 << 20,
 };
 
-/* A write that another member forwarded; kept until the end of the turn. */
+/* A write that another member forwarded; kept until it is proposed or refused. */
 struct forwarded {
     struct list link;
     uint64_t member;
@@ -31,6 +34,8 @@ struct forwarded {
     uint64_t term;
     uint64_t auth_revision;
     uint64_t password_epoch;
+    uint64_t received_ms;
+    struct machine_cost cost;
     size_t user_bytes;
     size_t command_bytes;
     uint8_t bytes[]; /* the user, then the command */
@@ -52,6 +57,8 @@ struct batch {
     size_t bytes_max;
     struct raft_pos first; /* position that Raft will give the first entry */
     uint64_t wall_ms;
+    struct backlog_cost cost;
+    uint64_t store_bytes;         /* when it was gathered */
     struct raft_config_at config; /* the batch's only entry, if that is a configuration */
 };
 
@@ -62,6 +69,9 @@ struct node_propose {
     struct arena scratch;    /* for decoding one forwarded command */
     struct list forwarded;   /* struct forwarded */
     size_t forwarded_bytes;
+    struct backlog backlog;
+    bool awaits_apply;    /* the backlog has no capacity for the next request */
+    bool queued_go_first; /* before the forwarded requests, in the next batch */
     uint64_t forward_not_before_ms;
     bool query_is_due;                            /* a link was lost with forwards under way */
     struct forward_query queries[NODE_LINKS_MAX]; /* by other members, until the turn's end */
@@ -75,6 +85,7 @@ static struct batch *batch_begin(struct node *node, struct batch *b)
     b->count = 0;
     b->count_max = NODE_BATCH_ENTRIES_MAX;
     b->bytes = 0;
+    b->cost = (struct backlog_cost){ 0 };
     b->bytes_max = node_uncommitted_bytes_max(node); /* Raft would never take a larger batch */
     if (b->bytes_max > NODE_BATCH_BYTES_MAX)
         b->bytes_max = NODE_BATCH_BYTES_MAX;
@@ -214,7 +225,7 @@ bool node_propose_config(struct node *node, const struct membership *next)
 static void forwarded_free(struct node *node, struct forwarded *f)
 {
     list_remove(&f->link);
-    node->propose->forwarded_bytes -= f->user_bytes + f->command_bytes;
+    node->propose->forwarded_bytes -= sizeof *f + f->user_bytes + f->command_bytes;
     free(f);
 }
 
@@ -281,26 +292,33 @@ static void refuse_other_levels(struct node *node)
 
 /* In the log, a bad command could stop every member. So the leader checks it again, as the member
  * that received it first did (I9). */
-static bool command_is_sound(struct node *node, struct slice bytes)
+static bool command_is_sound(struct node *node, struct slice bytes, struct machine_cost *ret_cost)
 {
     struct arena *scratch = &node->propose->scratch;
     ProtobufCMessage *command;
     arena_reset(scratch);
-    return pb_arena_decode(scratch, &holdfastpb__command__descriptor, bytes, PB_DEPTH_MAX + 1,
-                           &command) == PB_OK &&
-           check_command((const Holdfastpb__Command *)command, scratch) == ETCD_OK;
+    if (pb_arena_decode(scratch, &holdfastpb__command__descriptor, bytes, PB_DEPTH_MAX + 1,
+                        &command) != PB_OK ||
+        check_command((const Holdfastpb__Command *)command, scratch) != ETCD_OK)
+        return false;
+    *ret_cost = machine_command_cost((const Holdfastpb__Command *)command);
+    return true;
 }
 
 void node_on_forward(void *owner, uint64_t member, const struct peer_forward *forward)
 {
     struct node *node = owner;
     bool leads = node->status.role == RAFT_LEADER && forward->term == node->status.term;
-    size_t bytes = forward->user.size + forward->command.size;
     struct forwarded *f = NULL;
-    bool has_room = node->propose->forwarded_bytes + bytes <= FORWARDED_BYTES_MAX &&
+    size_t bytes = sizeof *f + forward->user.size + forward->command.size;
+    struct machine_cost cost;
+    /* An alarm must not wait for the writes that it is meant to stop. */
+    bool is_alarm = machine_command_case(forward->command) == HOLDFASTPB__COMMAND__COMMAND_ALARM;
+    size_t bytes_max = FORWARDED_BYTES_MAX + (is_alarm ? FORWARDED_ALARM_BYTES : 0u);
+    bool has_room = node->propose->forwarded_bytes + bytes <= bytes_max &&
                     forward->command.size <= node->options.request_bytes_max + 1024u;
-    if (leads && has_room && command_is_sound(node, forward->command))
-        f = malloc(sizeof *f + bytes);
+    if (leads && has_room && command_is_sound(node, forward->command, &cost))
+        f = malloc(bytes);
     if (!f) {
         struct peer_forward_refused refused = {
             .request_id = forward->request_id,
@@ -317,6 +335,8 @@ void node_on_forward(void *owner, uint64_t member, const struct peer_forward *fo
         .term = forward->term,
         .auth_revision = forward->auth_revision,
         .password_epoch = forward->password_epoch,
+        .received_ms = io_now_ms(node->io),
+        .cost = cost,
         .user_bytes = forward->user.size,
         .command_bytes = forward->command.size,
     };
@@ -325,12 +345,57 @@ void node_on_forward(void *owner, uint64_t member, const struct peer_forward *fo
     if (forward->command.size > 0)
         memcpy(f->bytes + forward->user.size, forward->command.data, forward->command.size);
     list_init(&f->link);
-    list_push_back(&node->propose->forwarded, &f->link);
+    list_push_back(is_alarm ? node->propose->forwarded.next : &node->propose->forwarded, &f->link);
     node->propose->forwarded_bytes += bytes;
+    node->propose->queued_go_first &= !is_alarm;
 }
 
-static void gather_forwarded(struct node *node, struct batch *b)
+/* Their senders have stopped waiting. */
+static void refuse_expired(struct node *node)
 {
+    while (!list_is_empty(&node->propose->forwarded)) {
+        struct forwarded *f = LIST_ENTRY(node->propose->forwarded.next, struct forwarded, link);
+        if (io_now_ms(node->io) - f->received_ms < node->requests.timeout_ms)
+            return;
+        forwarded_refuse(node, f, PEER_REFUSED_BUSY);
+    }
+}
+
+static bool skips_lease_checks(struct node *node, struct slice name)
+{
+    const struct user *user;
+    return name.size == 0 ||
+           (users_find(machine_users(node->machine), NULL, name, &user) == KV_OK && user->is_root);
+}
+
+/* Adds a request if both the batch and the backlog have capacity. A member's own requests, such as
+ * alarms and expiries, are not charged. */
+static bool batch_admit(struct node *node, struct batch *b, struct entry_header header,
+                        struct slice command, struct machine_cost counts, bool is_forwarded)
+{
+    struct node_propose *p = node->propose;
+    struct backlog_cost cost = { 0 };
+    if (counts.leases > 0 && skips_lease_checks(node, header.user))
+        counts.leases = 0;
+    if (header.auth_revision != 0)
+        cost =
+            backlog_cost_of(counts, command.size, node->options.request_bytes_max, b->store_bytes);
+    if (!backlog_admits(&p->backlog, &b->cost, &cost)) {
+        p->awaits_apply = true;
+        return false;
+    }
+    if (!batch_add(b, header, command))
+        return false;
+    backlog_cost_add(&b->cost, &cost);
+    if (cost.read_bytes > 0)
+        p->queued_go_first = is_forwarded; /* the two lists take turns */
+    return true;
+}
+
+/* Returns how many it has added. */
+static uint32_t gather_forwarded(struct node *node, struct batch *b)
+{
+    uint32_t before = b->count;
     for (struct list *at = node->propose->forwarded.next; at != &node->propose->forwarded;
          at = at->next) {
         struct forwarded *f = LIST_ENTRY(at, struct forwarded, link);
@@ -341,9 +406,11 @@ static void gather_forwarded(struct node *node, struct batch *b)
             .password_epoch = f->password_epoch,
             .user = slice_of(f->bytes, f->user_bytes),
         };
-        if (!batch_add(b, header, slice_of(f->bytes + f->user_bytes, f->command_bytes)))
-            return;
+        struct slice command = slice_of(f->bytes + f->user_bytes, f->command_bytes);
+        if (!batch_admit(node, b, header, command, f->cost, true))
+            break;
     }
+    return b->count - before;
 }
 
 static void gather_queued(struct node *node, struct batch *b)
@@ -358,9 +425,23 @@ static void gather_queued(struct node *node, struct batch *b)
             .password_epoch = request->password_epoch,
             .user = request->user,
         };
-        if (!batch_add(b, header, request->command))
+        if (!batch_admit(node, b, header, request->command, request->cost, false))
             return;
     }
+}
+
+/* Returns how many of the batch's requests were forwarded. */
+static uint32_t gather(struct node *node, struct batch *b)
+{
+    bool queued_go_first = node->propose->queued_go_first;
+    node->propose->awaits_apply = false;
+    b->store_bytes = node_used_bytes(node);
+    if (queued_go_first)
+        gather_queued(node, b);
+    uint32_t forwarded = gather_forwarded(node, b);
+    if (!queued_go_first)
+        gather_queued(node, b);
+    return forwarded;
 }
 
 /* These entries are in the log now: remove them from the lists that they came from. */
@@ -387,6 +468,7 @@ static void propose_as_leader(struct node *node)
     struct batch *b = &node->propose->batch;
     refuse_other_terms(node);
     refuse_other_levels(node);
+    refuse_expired(node);
     if (gate_is_busy(&node->gate, GATE_JOURNAL))
         return;
     while (node->status.role == RAFT_LEADER && admits_proposals(node)) {
@@ -398,9 +480,7 @@ static void propose_as_leader(struct node *node)
         batch_begin(node, b);
         if (room < b->count_max)
             b->count_max = (uint32_t)room;
-        gather_forwarded(node, b);
-        uint32_t forwarded = b->count;
-        gather_queued(node, b);
+        uint32_t forwarded = gather(node, b);
         uint64_t term = node->status.term;
         if (b->count == 0)
             return;
@@ -408,6 +488,7 @@ static void propose_as_leader(struct node *node)
         uint32_t count = b->count;
         if (!batch_propose(node, b))
             break;
+        backlog_on_proposed(&node->propose->backlog, b->first.index + count - 1, &b->cost);
         if (forwarded > 0)
             node_commit_news_await(node, raft_last_pos(node->raft).index);
         batch_was_taken(node, forwarded, count - forwarded, term);
@@ -532,6 +613,8 @@ static void lead_proposals(struct node *node, bool is_held)
 void node_propose_gathered(struct node *node, bool is_held)
 {
     requests_on_applied(&node->requests, machine_newest(node->machine)->applied.index);
+    if (requests_alarms_first(&node->requests))
+        node->propose->queued_go_first = true;
     if (node->status.role == RAFT_LEADER) {
         lead_proposals(node, is_held);
         return;
@@ -543,14 +626,24 @@ void node_propose_gathered(struct node *node, bool is_held)
         forward_to_leader(node);
 }
 
+void node_propose_on_applied(struct node *node)
+{
+    struct node_propose *p = node->propose;
+    if (backlog_on_applied(&p->backlog, machine_newest(node->machine)->applied.index) &&
+        p->awaits_apply)
+        node_want_turn(node);
+}
+
 /* ---- the part ---- */
 
 static void propose_on_status(struct node *node, const struct raft_status *before)
 {
     if (node->status.leader != 0 && node->status.leader != before->leader)
         node->propose->forward_not_before_ms = 0;
-    if (node->status.role == RAFT_LEADER && before->role != RAFT_LEADER)
+    if (node->status.role == RAFT_LEADER && before->role != RAFT_LEADER) {
+        backlog_begin(&node->propose->backlog, raft_last_pos(node->raft).index);
         propose_noop(node);
+    }
 }
 
 static bool propose_open(struct node *node)

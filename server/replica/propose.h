@@ -10,6 +10,9 @@
  * first. */
 void node_propose_gathered(struct node *node, bool is_held);
 
+/* Call after apply: releases what the applied entries had reserved (server/flow/backlog.h). */
+void node_propose_on_applied(struct node *node);
+
 /* The first entry of our term is in the log: others may follow. */
 bool node_propose_has_begun(struct node *node);
 /* Both return false if Raft does not take the entry now. */

@@ -4,10 +4,12 @@ import contextlib
 import os
 import subprocess
 
+import grpc
 import pytest
 
-from cluster import BUILD, Cluster, etcdctl, run, wait_until
+from cluster import BUILD, WAIT_S, Cluster, etcdctl, leader_of, run, wait_until
 from faults import FAST, Writers, fill, flush, small_disk
+from rpc import Client, Put, pb
 
 NO_SPACE = 6
 
@@ -51,6 +53,63 @@ def test_disks_that_fill_together():
             node.wait_ready()
             writers.verify(node)
         assert etcdctl(cluster.endpoints, "del", "k").stdout == b"1\n"
+
+
+def send_all(method, requests):
+    """Pipelines the requests, and returns how many succeeded."""
+    calls = [method.future(request, timeout=WAIT_S) for request in requests]
+    return sum(call.code() == grpc.StatusCode.OK for call in calls)
+
+
+def restart_and_recover(cluster):
+    assert not any(has_ended(node) for node in cluster.nodes)
+    for node in cluster.nodes:
+        node.kill()
+        node.start()
+    for node in cluster.nodes:
+        node.wait_ready()
+    with Client(cluster.nodes[0].endpoint) as client:
+        everything = pb.DeleteRangeRequest(key=b"\0", range_end=b"\0")
+        wait_until(lambda: send_all(client.kv.DeleteRange, [everything]))  # it may outlast a request
+        client.compact(client.range(b"k").header.revision, physical=True)
+        for node in cluster.nodes:
+            flush(node)
+            etcdctl(node.endpoint, "defrag")
+        wait_until(lambda: etcdctl(cluster.endpoints, "alarm", "disarm") and
+                   send_all(client.kv.Put, [Put(key=b"k")]))
+
+
+@pytest.mark.parametrize("members, quota", [(3, 64 << 20), (1, -1)])
+def test_small_transactions_that_copy_large_values_do_not_fill_the_disk(members, quota):
+    flags = [f"--quota-backend-bytes={quota}", "--election-timeout=3000"]
+    with on_small_disks([600] * members, flags) as (cluster, _):
+        keys = [b"%d" % i for i in range(22)]
+        txn = pb.TxnRequest(success=[pb.RequestOp(request_put=Put(key=key, ignore_value=True)) for key in keys])
+        follower = min(cluster.nodes, key=lambda node: node is leader_of(cluster))
+        with Client(follower.endpoint) as client:
+            for key in keys:
+                client.put(key, bytes(1400000))
+            assert send_all(client.kv.Txn, [txn] * 200) < 20
+        wait_until(lambda: lacks_space(follower))
+        restart_and_recover(cluster)
+
+
+def test_the_disk_has_space_for_the_tombstones_of_long_keys():
+    with on_small_disks([1200], ["--quota-backend-bytes=-1"]) as (cluster, _):
+        with Client(cluster.nodes[0].endpoint) as client:
+            count = 0
+            while not lacks_space(cluster.nodes[0]):
+                send_all(client.kv.Put, [Put(key=b"%d" % (count + i) + bytes(1 << 20)) for i in range(20)])
+                count += 20
+        restart_and_recover(cluster)
+
+
+def test_large_requests_that_change_nothing_do_not_fill_the_disk():
+    with on_small_disks([600]) as (cluster, _):
+        with Client(cluster.nodes[0].endpoint) as client:
+            for _ in range(25):
+                assert send_all(client.kv.DeleteRange, [pb.DeleteRangeRequest(key=bytes(1400000))] * 20) == 20
+        restart_and_recover(cluster)
 
 
 def test_one_full_disk_takes_out_its_own_member():

@@ -43,6 +43,34 @@ static void play_quota(struct scene *s)
         scene_expect(s, put(s, i, 0)->is_ok, "the alarm stays although there is room");
 }
 
+/* Puts that copy a value are small, so all of them pass the quota check when they arrive. */
+static void play_copies(struct scene *s)
+{
+    enum { VALUE_BYTES = 4 << 10, COPIES = 1500 };
+    enum { BACKLOG_COPIES = 256 }; /* each reserves the largest request, 64 KiB */
+    static uint8_t value[VALUE_BYTES];
+    struct scene_op *ops[COPIES];
+    for (uint32_t i = 0; i < s->sim->options.node_count; i++)
+        scene_host(s, i)->flags.quota_bytes = QUOTA_BYTES;
+    scene_start(s);
+    uint32_t node = (uint32_t)prng_below(&s->chance, 3);
+    Etcdserverpb__PutRequest r = ETCDSERVERPB__PUT_REQUEST__INIT;
+    r.key = (ProtobufCBinaryData){ 1, (uint8_t[]){ 'k' } };
+    r.value = (ProtobufCBinaryData){ sizeof value, value };
+    scene_expect(s, scene_end(s, scene_begin(s, node, "/etcdserverpb.KV/Put", &r.base))->is_ok,
+                 "the value is refused");
+    r.value.len = 0;
+    r.ignore_value = true;
+    for (int i = 0; i < COPIES; i++)
+        ops[i] = scene_begin(s, node, "/etcdserverpb.KV/Put", &r.base);
+    for (int i = 0; i < COPIES; i++)
+        scene_end(s, ops[i]);
+    int64_t bytes = scene_get(s, node, "k").version * VALUE_BYTES;
+    scene_expect(s, bytes < QUOTA_BYTES + 2 * BACKLOG_COPIES * VALUE_BYTES,
+                 "%" PRId64 " bytes were written", bytes);
+    scene_expect(s, strcmp(put(s, node, 0)->text, no_space) == 0, "there is no alarm");
+}
+
 /* One disk that runs low concerns only its member. Two of three concern the whole cluster, until
  * they have room. */
 static void play_disks(struct scene *s)
@@ -143,6 +171,7 @@ static void play_corrupt(struct scene *s)
 
 const struct scenario scenarios_of_alarms[] = {
     { "quota", "puts end at the quota, and go on once there is room", play_quota, 0 },
+    { "copies", "queued puts that copy a value end at the quota, too", play_copies, 0 },
     { "disks", "writes end when a majority's disks run low, and for that time", play_disks, 0 },
     { "auto-compaction", "history goes by itself, and not too early", play_auto_compaction, 0 },
     { "kept-revisions", "or all but a number of revisions", play_auto_compaction_by_revision, 1 },

@@ -229,3 +229,15 @@ Test(requests, what_a_lost_link_took_is_sent_again)
     requests_on_applied(&set, 80);
     assert_queue((size_t[]){ 2 }, 1);
 }
+
+Test(requests, alarms_go_first_and_keep_their_order)
+{
+    uint8_t bytes[MACHINE_ALARM_COMMAND_BYTES_MAX];
+    const struct machine_alarm alarm = { 1, MACHINE_ALARM_NOSPACE };
+    requests[1].command = requests[3].command = machine_alarm_command(&alarm, true, bytes);
+    for (size_t i = 0; i < 5; i++)
+        add(i);
+    cr_assert(requests_alarms_first(&set));
+    assert_queue((size_t[]){ 1, 3, 0, 2, 4 }, 5);
+    cr_assert_not(requests_alarms_first(&set));
+}
