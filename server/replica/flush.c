@@ -64,6 +64,15 @@ static uint32_t max_of(uint32_t a, uint32_t b)
     return a > b ? a : b;
 }
 
+/* Requests that are allowed under NOSPACE go to the journal and the log store, too. On a disk that
+ * is low, small flushes keep both from growing. */
+static uint64_t unflushed_bytes_max(const struct node *node)
+{
+    enum { LOW_DISK_SHARE = 8 };
+    return node->options.unflushed_bytes_max /
+           (node_flush_disk_room(node) == 0 ? LOW_DISK_SHARE : 1);
+}
+
 /* How full memory is with what came after `from_index`: at 1000 a flush is due, at FLUSH_ROOM_WHOLE
  * memory is used up. */
 static uint32_t memory_fill(const struct node *node, uint64_t from_index)
@@ -71,8 +80,13 @@ static uint32_t memory_fill(const struct node *node, uint64_t from_index)
     uint64_t entries = machine_flush_state(node->machine)->applied.index - from_index;
     uint32_t fill = permille(kv_next_bytes(node->kv), node->options.memtable_bytes_max);
     fill = max_of(fill, permille(entries, node->options.window_entries_max / 4));
-    return max_of(fill,
-                  permille(node_apply_unflushed_bytes(node), node->options.unflushed_bytes_max));
+    return max_of(fill, permille(node_apply_unflushed_bytes(node), unflushed_bytes_max(node)));
+}
+
+bool node_flush_admits(const struct node *node, uint64_t unapplied_bytes)
+{
+    return node_flush_disk_room(node) > 0 ||
+           node_apply_unflushed_bytes(node) + unapplied_bytes < unflushed_bytes_max(node);
 }
 
 static bool memory_is_full(const struct node *node)

@@ -18,6 +18,10 @@ void node_flush_pace(struct node *node);
  * flush ends. UINT64_MAX: no flush is running. */
 uint64_t node_flush_room(struct node *node);
 
+/* False while the disk is low and the next flush has enough entries, including the unapplied ones.
+ */
+bool node_flush_admits(const struct node *node, uint64_t unapplied_bytes);
+
 /* The last flush of an orderly stop, so that the next start has nothing to replay. With an archive,
  * there is one only if that has everything: another cluster may take over from its end meanwhile.
  */

@@ -380,7 +380,9 @@ static bool batch_admit(struct node *node, struct batch *b, struct entry_header 
     if (header.auth_revision != 0)
         cost =
             backlog_cost_of(counts, command.size, node->options.request_bytes_max, b->store_bytes);
-    if (!backlog_admits(&p->backlog, &b->cost, &cost)) {
+    uint64_t unapplied_bytes = p->backlog.total.log_bytes + b->cost.log_bytes;
+    if (!backlog_admits(&p->backlog, &b->cost, &cost) ||
+        (cost.log_bytes > 0 && !node_flush_admits(node, unapplied_bytes))) {
         p->awaits_apply = true;
         return false;
     }

@@ -2,6 +2,7 @@
 
 import contextlib
 import os
+import shutil
 import subprocess
 
 import grpc
@@ -104,11 +105,21 @@ def test_the_disk_has_space_for_the_tombstones_of_long_keys():
         restart_and_recover(cluster)
 
 
-def test_large_requests_that_change_nothing_do_not_fill_the_disk():
-    with on_small_disks([600]) as (cluster, _):
-        with Client(cluster.nodes[0].endpoint) as client:
-            for _ in range(25):
+@pytest.mark.parametrize("is_low", [False, True])
+def test_large_requests_that_change_nothing_do_not_fill_the_disk(is_low):
+    with on_small_disks([600]) as (cluster, disks):
+        node, filler = cluster.nodes[0], os.path.join(disks[0], "filler")
+        if is_low:
+            node.stop()
+            with open(filler, "wb") as file:
+                os.posix_fallocate(file.fileno(), 0, shutil.disk_usage(disks[0]).free - (90 << 20))
+            node.start().wait_ready()
+            wait_until(lambda: lacks_space(node))
+        with Client(node.endpoint) as client:
+            for _ in range(10 if is_low else 25):
                 assert send_all(client.kv.DeleteRange, [pb.DeleteRangeRequest(key=bytes(1400000))] * 20) == 20
+        if is_low:
+            os.unlink(filler)
         restart_and_recover(cluster)
 
 
