@@ -61,6 +61,12 @@ bool grpc_call_identify_again(struct grpc_call *call)
     return (call->anonymous_until_ms == 0 && has_user) || grpc_call_identify(call);
 }
 
+bool grpc_call_has_anonymous_limit(const struct grpc_call *call)
+{
+    return call->anonymous_until_ms != 0 &&
+           call->server->options.message_bytes_max > GRPC_ANONYMOUS_MESSAGE_BYTES_MAX;
+}
+
 void grpc_call_refuse_anonymous(struct grpc_call *call)
 {
     struct grpc_server *server = call->server;

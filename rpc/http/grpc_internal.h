@@ -130,7 +130,10 @@ enum grpc_caller grpc_identify(struct grpc_server *server, struct conn *c,
 /* The same for a call, which gets a deadline if it is anonymous. False: over budget. */
 bool grpc_call_identify(struct grpc_call *call);
 
-/* Ends a call whose message exceeds GRPC_ANONYMOUS_MESSAGE_BYTES_MAX. */
+/* Whether GRPC_ANONYMOUS_MESSAGE_BYTES_MAX applies to the call, instead of message_bytes_max. */
+bool grpc_call_has_anonymous_limit(const struct grpc_call *call);
+
+/* Ends a call whose message exceeds that limit. */
 void grpc_call_refuse_anonymous(struct grpc_call *call);
 
 /* Sets the timer for the earlier of the call's deadlines. False: the loop has no timer left. */

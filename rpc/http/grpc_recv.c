@@ -411,12 +411,6 @@ static bool in_append(struct grpc_call *call, struct slice bytes, size_t message
     return true;
 }
 
-static bool has_anonymous_limit(const struct grpc_call *call)
-{
-    return call->anonymous_until_ms != 0 &&
-           call->server->options.message_bytes_max > GRPC_ANONYMOUS_MESSAGE_BYTES_MAX;
-}
-
 /* The checks of grpc-go (rpc_util.go, recvMsg and checkRecvPayload), in the same order. */
 static bool prefix_is_good(struct grpc_call *call)
 {
@@ -432,7 +426,7 @@ static bool prefix_is_good(struct grpc_call *call)
         else
             call_refuse(call, "200", GRPC_RESOURCE_EXHAUSTED,
                         "grpc: received message larger than max (%u vs. %u)", bytes, bytes_max);
-    } else if (bytes > GRPC_ANONYMOUS_MESSAGE_BYTES_MAX && has_anonymous_limit(call)) {
+    } else if (bytes > GRPC_ANONYMOUS_MESSAGE_BYTES_MAX && grpc_call_has_anonymous_limit(call)) {
         grpc_call_refuse_anonymous(call);
     } else if (flags == 1 && call->encoding.size == 0) {
         call_refuse(call, "200", GRPC_INTERNAL,
@@ -467,8 +461,9 @@ static void call_dispatch(struct grpc_call *call, struct slice message)
  * refused, with grpc-go's text. */
 static bool message_gunzip(struct grpc_call *call, struct slice *message)
 {
-    uint32_t bytes_max = has_anonymous_limit(call) ? GRPC_ANONYMOUS_MESSAGE_BYTES_MAX
-                                                   : call->server->options.message_bytes_max;
+    uint32_t bytes_max = grpc_call_has_anonymous_limit(call)
+                             ? GRPC_ANONYMOUS_MESSAGE_BYTES_MAX
+                             : call->server->options.message_bytes_max;
     uint8_t *bytes;
     size_t size;
     switch (gunzip(*message, bytes_max, &bytes, &size)) {
@@ -484,7 +479,7 @@ static bool message_gunzip(struct grpc_call *call, struct slice *message)
         *message = slice_of(bytes, size);
         return true;
     case GUNZIP_E_TOO_LARGE:
-        if (has_anonymous_limit(call)) {
+        if (grpc_call_has_anonymous_limit(call)) {
             grpc_call_refuse_anonymous(call);
             return false;
         }

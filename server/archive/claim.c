@@ -6,7 +6,7 @@
 #include "server/archive/lines.h"
 #include "server/archive/moment.h"
 #include "server/backup/object.h"
-#include "server/replica/era.h"
+#include "server/members/era.h"
 
 void claim_sign(struct claim *claim, const char *name, const char *peer_url)
 {

@@ -21,7 +21,7 @@
  *   standbys have to follow that one.
  * - In a signed repository, a claim counts only if the cluster's key signed it for this line and
  *   number. Anything else in the folder is skipped, so planted or copied files fence nobody.
- * Each claim also begins an era (server/replica/era.h), and so does a cluster without one. So
+ * Each claim also begins an era (server/members/era.h), and so does a cluster without one. So
  * entries of two such clusters are not taken for the same, and a cluster knows its own claim.
  * A cluster that won its claim before it began never gives way to an earlier era.
  *

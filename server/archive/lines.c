@@ -6,7 +6,7 @@
 
 #include "base/buffer.h"
 #include "server/archive/catalog.h"
-#include "server/replica/era.h"
+#include "server/members/era.h"
 
 /* ---- folders ---- */
 

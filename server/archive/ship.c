@@ -13,7 +13,7 @@
 #include "base/log.h"
 #include "server/archive/internal.h"
 #include "server/archive/lines.h"
-#include "server/replica/era.h"
+#include "server/members/era.h"
 
 static void log_close(struct ship *s)
 {

@@ -1,7 +1,7 @@
 #include "server/machine/history_id.h"
 
 #include "base/bytes.h"
-#include "server/replica/era.h"
+#include "server/members/era.h"
 
 enum { AT_BEGAN = 0, AT_SOURCE = 8, AT_FIRST_TERM = 16, AT_FORCED = 24, AT_PROMOTED = 32 };
 

@@ -3,7 +3,7 @@
 #include "base/assert.h"
 #include "base/bytes.h"
 #include "server/machine/internal.h"
-#include "server/replica/era.h"
+#include "server/members/era.h"
 
 /* A slot's row: key name; row index (8) | time (8) | base's index (8) | its time (8) | flags (1) |
  * line. */

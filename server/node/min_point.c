@@ -6,7 +6,7 @@
 #include "base/bytes.h"
 #include "base/checksum.h"
 #include "base/log.h"
-#include "server/replica/era.h"
+#include "server/members/era.h"
 #include "server/replica/part.h"
 #include "server/replica/state.h"
 #include "storage/disk/whole_file.h"

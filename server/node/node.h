@@ -45,7 +45,7 @@ struct node_options {
     uint64_t raises_revision;          /* by so much, with force_new_cluster */
     bool is_promoted;                  /* was a standby: nobody is asked before force_new_cluster */
     const struct membership *founders; /* of the new cluster; NULL: this member is alone */
-    uint64_t first_term;               /* of their cluster (server/replica/era.h) */
+    uint64_t first_term;               /* of their cluster (server/members/era.h) */
     uint64_t takes_id;                 /* this member's id from now on; 0: it keeps its own */
     bool awaits_voice;                 /* with takes_id: until the cluster has recorded its disk */
     bool is_standby;                   /* follow.h: no member, and clients cannot write */
@@ -303,7 +303,7 @@ bool node_log_read(struct node *node, struct node_log_read *read);
 /* 0: the log does not have the entry any more. */
 uint64_t node_log_term(const struct node *node, uint64_t index);
 
-/* The last entry that this cluster has from the one before it (server/replica/era.h). `index` if
+/* The last entry that this cluster has from the one before it (server/members/era.h). `index` if
  * the entry there is this cluster's own, or if the log does not say. */
 uint64_t node_log_fork(const struct node *node, uint64_t index);
 

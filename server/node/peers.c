@@ -4,6 +4,7 @@
 
 #include "base/log.h"
 #include "rpc/wire/addr.h"
+#include "server/members/era.h"
 #include "server/node/admit.h"
 #include "server/node/ask.h"
 #include "server/node/force.h"
@@ -15,7 +16,6 @@
 #include "server/replica/apply.h"
 #include "server/replica/config.h"
 #include "server/replica/core.h"
-#include "server/replica/era.h"
 #include "server/replica/propose.h"
 #include "server/replica/snapshot_receive.h"
 #include "server/replica/snapshot_send.h"

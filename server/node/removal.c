@@ -2,9 +2,9 @@
 
 #include <stdlib.h>
 
+#include "server/members/era.h"
 #include "server/node/ask.h"
 #include "server/replica/config.h"
-#include "server/replica/era.h"
 #include "server/replica/state.h"
 
 /* Several times the longest interval between two dials of a member. */

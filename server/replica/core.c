@@ -7,7 +7,7 @@
 #include "base/assert.h"
 #include "base/log.h"
 #include "proto/config.h"
-#include "server/replica/era.h"
+#include "server/members/era.h"
 #include "server/replica/state.h"
 
 enum {

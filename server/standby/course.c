@@ -15,7 +15,7 @@ static void known_add(struct course *course, struct raft_pos pos)
         course->known[course->known_count++] = pos;
 }
 
-/* Terms tell a timeline from its ancestors (server/replica/era.h), but not from its siblings
+/* Terms tell a timeline from its ancestors (server/members/era.h), but not from its siblings
  * (lineage.h). */
 static const struct line *line_at(const struct timelines *lines, const struct line *line,
                                   struct raft_pos at, struct course *course, bool *ret_strayed)

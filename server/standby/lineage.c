@@ -5,8 +5,8 @@
 
 #include "server/archive/archive.h"
 #include "server/archive/lines.h"
+#include "server/members/era.h"
 #include "server/node/follow.h"
-#include "server/replica/era.h"
 #include "storage/disk/timeline_file.h"
 
 void lineage_capture(struct lineage *l, const struct node *node)

@@ -1,6 +1,6 @@
 /* lineage.h: whether a timeline continues a standby's data, checked before anything is applied.
  *
- * Two restores or forced restarts from the same point share their terms (server/replica/era.h), so
+ * Two restores or forced restarts from the same point share their terms (server/members/era.h), so
  * a log position does not identify a history. Timeline names do, and a standby knows two kinds:
  *   - its replication slots name the timelines that the cluster was writing;
  *   - the file `timeline` names the one that it was copied from, last read, or wrote as a member.

@@ -8,10 +8,10 @@
 #include "server/archive/catalog.h"
 #include "server/archive/lines.h"
 #include "server/archive/seed.h"
+#include "server/members/era.h"
 #include "server/node/auth_state.h"
 #include "server/node/follow.h"
 #include "server/node/min_point.h"
-#include "server/replica/era.h"
 #include "server/standby/internal.h"
 
 enum {

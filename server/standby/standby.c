@@ -6,9 +6,9 @@
 #include "base/assert.h"
 #include "base/log.h"
 #include "server/archive/trust.h"
+#include "server/members/era.h"
 #include "server/node/follow.h"
 #include "server/node/min_point.h"
-#include "server/replica/era.h"
 #include "server/standby/internal.h"
 
 enum { ROOM_MS = 10 }; /* while the log has no room for the rest of a segment */

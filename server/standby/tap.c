@@ -7,8 +7,8 @@
 #include "base/block.h"
 #include "base/log.h"
 #include "rpc/wire/addr.h"
+#include "server/members/era.h"
 #include "server/node/follow.h"
-#include "server/replica/era.h"
 #include "server/standby/lineage.h"
 
 enum {

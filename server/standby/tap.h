@@ -2,7 +2,7 @@
  *
  * It asks one member for as long as that answers, and otherwise the next one: first those that the
  * operator has named, then those that the log names, except for http URLs if the operator has named
- * only https ones. Entries of another era (server/replica/era.h) are not taken: only the archive
+ * only https ones. Entries of another era (server/members/era.h) are not taken: only the archive
  * says which cluster has taken over.
  *
  * Owner:    the standby, in place.

@@ -4,7 +4,7 @@
 #include "base/assert.h"
 #include "base/checksum.h"
 #include "proto/config.h"
-#include "server/replica/era.h"
+#include "server/members/era.h"
 #include "tests/sim/check_internal.h"
 #include "tests/sim/lessee.h"
 #include "tests/support/counts_check.h"

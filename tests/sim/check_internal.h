@@ -24,7 +24,7 @@ struct applied {
 };
 
 /* One history. The next one forks off it where another cluster takes over: up to there it is a
- * copy. Terms tell whose an entry is (server/replica/era.h). */
+ * copy. Terms tell whose an entry is (server/members/era.h). */
 struct check_line {
     uint64_t era;
     struct applied *log;

@@ -3,7 +3,7 @@
 #include <stdlib.h>
 
 #include "base/assert.h"
-#include "server/replica/era.h"
+#include "server/members/era.h"
 #include "tests/sim/check_internal.h"
 #include "tests/sim/lessee.h"
 

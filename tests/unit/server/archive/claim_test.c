@@ -6,7 +6,7 @@
 #include <stdlib.h>
 
 #include "server/archive/lines.h"
-#include "server/replica/era.h"
+#include "server/members/era.h"
 #include "tests/support/archive_rig.h"
 
 static struct archive_rig rig;

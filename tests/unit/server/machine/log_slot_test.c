@@ -6,7 +6,7 @@
 
 #include "server/machine/auth.h"
 #include "server/machine/users.h"
-#include "server/replica/era.h"
+#include "server/members/era.h"
 #include "tests/support/machine_rig.h"
 
 static struct machine_rig rig;

@@ -3,7 +3,7 @@
 #include <stdio.h>
 
 #include "server/archive/seed.h"
-#include "server/replica/era.h"
+#include "server/members/era.h"
 #include "server/standby/course.h"
 #include "tests/support/archive_rig.h"
 

@@ -1,5 +1,5 @@
-#include "server/replica/era.h"
-
+/* The terms of the entries in the log, and where a new era begins in it. */
+#include "server/members/era.h"
 #include "server/node/node.h"
 #include "server/replica/state.h"
 
