@@ -27,7 +27,8 @@ enum {
     /* A sweep ends within so many flushes that each take all the rows they may. */
     FLUSHES_PER_SWEEP = 16,
     SWEEP_CHANGES_MAX = 128 << 10,
-    SWEEP_KEY_BYTES_MAX = 16 << 20, /* plus one key */
+    SWEEP_KEY_BYTES_MAX = 16 << 20,         /* plus one key */
+    ROW_BYTES = 4 * KEY_TREE_SEGMENT_BYTES, /* so much of a key counts as another row */
     ARENA_BYTES_MAX = 3 * REV_TREE_RECORD_BYTES_MAX,
 };
 
@@ -49,7 +50,8 @@ struct store_sweep {
     struct kv_revision *superseded; /* sorted, once all are found */
     size_t change_count;
     size_t superseded_count;
-    size_t count_max; /* of either */
+    size_t count_max;  /* of either */
+    size_t item_bytes; /* of the key that the last step worked on */
     struct arena keys;
     struct arena record; /* for one at a time */
 };
@@ -131,6 +133,7 @@ static enum store_err collect(struct store_writer *w, struct store_sweep *sweep,
         return STORE_OK;
     }
     struct change *change = &sweep->changes[sweep->change_count++];
+    sweep->item_bytes = record.key.size;
     *change = (struct change){ .mod = record.mod, .tombstone = record.tombstone };
     sweep->next = (struct kv_revision){ .main = record.mod.main, .sub = record.mod.sub + 1 };
     return arena_copy(&sweep->keys, record.key, &change->key) ? STORE_OK : STORE_E_NOMEM;
@@ -161,6 +164,7 @@ static enum store_err find(struct store_writer *w, struct store_sweep *sweep, bo
     }
     size_t at = sweep->at++;
     const struct change *change = &sweep->changes[at];
+    sweep->item_bytes = change->key.size;
     struct kv_record before = { 0 };
     bool found = is_same_key(sweep, at, at + 1);
     if (found)
@@ -221,6 +225,7 @@ static enum store_err prune(struct store_writer *w, struct store_sweep *sweep, b
         return STORE_OK;
     size_t at = sweep->at++;
     const struct change *change = &sweep->changes[at];
+    sweep->item_bytes = change->key.size;
     if (at > 0 && is_same_key(sweep, at - 1, at))
         return STORE_OK;
     bool with_itself = change->tombstone && change->mod.main < sweep->compact_revision;
@@ -259,6 +264,7 @@ static enum store_err sweep_step(struct store_writer *w, struct store_sweep *swe
         [PHASE_PRUNE] = prune,
     };
     bool ended = false;
+    sweep->item_bytes = 0;
     enum store_err err = phases[sweep->phase](w, sweep, &ended);
     if (err != STORE_OK || !ended)
         return err;
@@ -277,7 +283,7 @@ enum store_err store_compact(struct store_writer *w, uint64_t rows_max, bool *re
     if (s->sweep != NULL && is_past_end(w, s->sweep))
         store_sweep_drop(s); /* a snapshot has begun meanwhile, and needs some of it */
     for (uint64_t rows = 0; w->publish.compacted_revision < compact_end(w); rows++) {
-        *ret_pending = rows == rows_max;
+        *ret_pending = rows >= rows_max;
         if (*ret_pending)
             return STORE_OK;
         enum store_err err = s->sweep != NULL ? STORE_OK : sweep_begin(w, rows_max);
@@ -285,6 +291,8 @@ enum store_err store_compact(struct store_writer *w, uint64_t rows_max, bool *re
             err = sweep_step(w, s->sweep);
         if (err != STORE_OK)
             return err;
+        if (s->sweep != NULL)
+            rows += s->sweep->item_bytes / ROW_BYTES;
     }
     store_sweep_drop(s);
     return STORE_OK;

@@ -211,8 +211,8 @@ int64_t store_holds_limit(struct store *s);
 int64_t store_parts_limit(const struct store *s);
 
 /* Removes the versions that revisions up to w->publish.compact_revision superseded, but not past
- * the store's compact_limit. Looks at rows_max rows at most; *ret_pending: the next flush goes on.
- */
+ * the store's compact_limit. Looks at rows_max rows at most, where a long key counts as several.
+ * *ret_pending: the next flush goes on. */
 enum store_err store_compact(struct store_writer *w, uint64_t rows_max, bool *ret_pending)
     __attribute__((warn_unused_result));
 

@@ -118,6 +118,24 @@ Test(store_compact, goes_on_in_pieces)
     store_model_expect(&model, &rig);
 }
 
+Test(store_compact, counts_a_long_key_as_many_rows)
+{
+    enum { KEYS = 8 };
+    static uint8_t keys[KEYS][200 << 10];
+    for (int i = 0; i < KEYS; i++) {
+        memset(keys[i], 'a' + i, sizeof keys[i]);
+        struct kv_revision mod = { .main = ++model.revision };
+        struct kv_record record =
+            store_rig_record(slice_of(keys[i], sizeof keys[i]), slice_of_text("v"), mod);
+        cr_assert(memtable_insert(memtable, &record));
+    }
+    int flushes = 1;
+    while (flush(model.revision, 100))
+        flushes++;
+    cr_assert_geq(flushes, KEYS);
+    cr_assert_eq(store_published(rig.store)->compacted_revision, model.revision);
+}
+
 /* Whatever has been removed when a sweep is given up, the next one finds the rest. */
 static void interrupted_expect(int pieces, void (*interrupt)(int64_t end))
 {
