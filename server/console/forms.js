@@ -2,13 +2,16 @@
 
 import { fromText, toText } from "./api.js";
 
+// Deeper levels are not indented further, or the lines would grow with the square of the depth.
+const INDENT_LEVELS_MAX = 20;
+
 // Breaks JSON into lines and leaves each token as it is: numbers keep all their digits.
 export function jsonLines(text) {
   JSON.parse(text); // throws when it is none
   const tokens = text.match(/"(?:\\.|[^"\\])*"|[{}[\],:]|[^\s{}[\],:"]+/g);
   let lines = "";
   let depth = 0;
-  const newLine = () => { lines += `\n${"  ".repeat(depth)}`; };
+  const newLine = () => { lines += `\n${"  ".repeat(Math.min(depth, INDENT_LEVELS_MAX))}`; };
   tokens.forEach((token, i) => {
     if (/^[}\]]$/.test(token)) {
       depth--;
@@ -46,7 +49,7 @@ function parseHex(text) {
 
 function isJson(value) {
   try {
-    return /^\s*[{[]/.test(value) && (jsonLines(toText(value)), true);
+    return /^\s*[{[]/.test(value) && (JSON.parse(toText(value)), true);
   } catch {
     return false;
   }

@@ -79,6 +79,14 @@ def test_keys_are_text_whatever_they_hold(node, page):
     assert page.run("document.images.length") == 0
 
 
+def test_deeply_nested_json_is_shown_in_linear_space(node, page):
+    depth = 2000
+    put(node, b"nested", b"[" * depth + b'"core"' + b"]" * depth)
+    page.open(console(node, "keys/nested"))
+    page.wait_for("document.querySelector('pre').textContent.includes(' \"core\"')")
+    assert page.run("document.querySelector('pre').textContent.length") < 100 * depth
+
+
 def test_the_tree_by_keyboard(node, page):
     put(node, b"tree/a/b", b"deep")
     put(node, b"tree/c", b"flat")
