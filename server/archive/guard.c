@@ -163,6 +163,10 @@ void guard_describe(const struct profile_finding *finding, char ret_text[MARK_RE
     else
         snprintf(ret_text, MARK_REASON_BYTES, "%u%% of the keys with the prefix \"%s\" %s",
                  finding->percent, finding->prefix, what[finding->verdict]);
+    size_t size = strlen(ret_text);
+    if (finding->others > 0)
+        snprintf(ret_text + size, MARK_REASON_BYTES - size, " (other findings: %u)",
+                 finding->others);
 }
 
 static bool is_alarm(const struct mark *mark)
@@ -204,7 +208,7 @@ bool guard_end(struct guard *g, struct repository *r, const struct base *base,
     if (before != NULL &&
         stored_base_newest(r, &base->line, base->pos.index, &previous, why) == STORED_OK &&
         profile_get(r, &keys, &base->line, previous.pos.index, before, &revision)) {
-        g->finding = profile_compare(before, g->profile);
+        g->finding = profile_compare_all(before, g->profile, &g->others);
         profile_learn(before, g->profile);
         if (g->finding.verdict != PROFILE_ORDINARY)
             mark_before(g, r, base, revision, previous.pos.index);
@@ -269,14 +273,17 @@ bool guard_alarm_find(struct repository *r, const struct place_line *line,
     for (size_t i = found.count; i-- > 0;) {
         struct mark mark = { .revision = 0 };
         uint64_t revision = found.revisions[i];
-        if (revision <= accepted || revision <= ret_alarm->revision)
+        if (revision <= accepted)
             continue;
         snprintf(mark.name, sizeof mark.name, MARK_PREFIX "%" PRIu64, revision);
         enum stored_err err = mark_read(r, line, &mark, detail);
         if (err == STORED_FAILED || err == STORED_ABSENT)
             return false;
-        if (err == STORED_OK && is_alarm(&mark))
-            *ret_alarm = (struct guard_alarm){ revision, mark };
+        if (err != STORED_OK || !is_alarm(&mark))
+            continue;
+        ret_alarm->count++;
+        if (revision > ret_alarm->revision)
+            *ret_alarm = (struct guard_alarm){ revision, mark, ret_alarm->count };
     }
     return true;
 }

@@ -21,7 +21,8 @@ struct guard {
     struct profile *profile; /* NULL: no memory, so nothing is compared */
     struct buffer rest;      /* the beginning of a row that goes on in the next chunk */
     bool has_ended;
-    struct profile_finding finding;
+    struct profile_finding finding; /* the worst */
+    struct profile_findings others;
     int64_t marked_revision; /* of the state before; 0: nothing was found */
 };
 
@@ -43,6 +44,7 @@ void guard_describe(const struct profile_finding *finding, char ret_text[MARK_RE
 struct guard_alarm {
     uint64_t revision; /* of the state in which it was found; 0: there is no alarm */
     struct mark mark;  /* of the state before */
+    uint32_t count;    /* of open alarms; the fields above describe the newest */
 };
 
 /* Finds the newest mark of the guard that nobody has accepted (server/backup/note.h). Blocks. */

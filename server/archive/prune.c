@@ -50,9 +50,10 @@ static bool alarm_check(struct prune *p)
         return true;
     p->result.is_held = true;
     return backup_fail(p->detail,
-                       "nothing is removed: since the mark %s, %s; if that was planned or is "
+                       "nothing is removed: since the mark %s, %s%s; if that was planned or is "
                        "repaired, add --force once",
-                       alarm.mark.name, alarm.mark.reason);
+                       alarm.mark.name, alarm.mark.reason,
+                       alarm.count > 1 ? "; `backup status` lists earlier alarms" : "");
 }
 
 /* A shorter window is mostly a typing error or a forgotten flag, and what is gone is gone. */

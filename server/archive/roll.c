@@ -159,7 +159,9 @@ bool roll_run(const struct roll_options *options, struct roll_result *ret_result
     replay_close(replay);
     if (ok && r.base.file_count > 0)
         ok = state_read_back(&r) && manifest_put(&r);
-    *ret_result = (struct roll_result){ .base = r.base, .finding = r.guard.finding };
+    *ret_result = (struct roll_result){ .base = r.base,
+                                        .finding = r.guard.finding,
+                                        .others = r.guard.others };
     guard_done(&r.guard);
     buffer_done(&r.file);
     return ok;

@@ -29,6 +29,7 @@ struct roll_options {
 struct roll_result {
     struct base base;               /* the new one; file_count 0: there was nothing new */
     struct profile_finding finding; /* whether it looks like after a disaster (guard.h) */
+    struct profile_findings others;
 };
 
 bool roll_run(const struct roll_options *options, struct roll_result *ret_result,

@@ -430,6 +430,11 @@ static void finding_tell(struct archive *a, const struct guard *guard)
     LOG_WARNF("the keys have changed suspiciously since the complete state before, which is marked",
               log_text("prefix", guard->finding.prefix), log_text("what", what),
               log_number("marked-revision", (uint64_t)guard->marked_revision));
+    for (size_t i = 0; i < guard->others.count; i++) {
+        guard_describe(&guard->others.items[i], what);
+        LOG_WARNF("anomaly detection has another finding",
+                  log_text("prefix", guard->others.items[i].prefix), log_text("what", what));
+    }
 }
 
 static void on_end(struct errand *e, bool ok)

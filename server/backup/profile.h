@@ -128,10 +128,26 @@ struct profile_finding {
     enum profile_verdict verdict;
     char prefix[PROFILE_PREFIX_BYTES];
     unsigned percent; /* of the keys with the prefix; for a runaway, its share of the cluster */
+    unsigned others;  /* in the worst finding: how many more there are */
+};
+
+/* Holds all findings of a comparison, so that decoys cannot displace one: two for each prefix of
+ * the table, and one for each other prefix. That needs 8 samples, each of which has two prefixes.
+ */
+enum { PROFILE_FINDINGS_MAX = 2 * PROFILE_PREFIXES + 2 * PROFILE_SAMPLES / 8 + 1 };
+
+struct profile_findings {
+    struct profile_finding items[PROFILE_FINDINGS_MAX];
+    size_t count;
 };
 
 /* The worst change between two profiles of a cluster. Both have ended. */
 struct profile_finding profile_compare(const struct profile *before, const struct profile *after);
+
+/* The same, and lists the other findings. Those of a prefix and of a longer one may overlap. */
+struct profile_finding profile_compare_all(const struct profile *before,
+                                           const struct profile *after,
+                                           struct profile_findings *ret_others);
 
 /* Gives `after` the habits of `before`, and adds what has happened between the two. */
 void profile_learn(const struct profile *before, struct profile *after);

@@ -18,21 +18,36 @@ enum {
 
 struct comparison {
     const struct profile *before, *after;
-    struct profile_finding worst;
+    struct profile_findings *found;
+    size_t worst; /* in `found` */
     double worst_weight;
 };
 
-/* A shorter prefix has all keys of a longer one. It is named only if clearly more is affected. */
+static bool is_found(const struct comparison *c, enum profile_verdict verdict, const char *name)
+{
+    for (size_t i = 0; i < c->found->count; i++)
+        if (c->found->items[i].verdict == verdict && strcmp(c->found->items[i].prefix, name) == 0)
+            return true;
+    return false;
+}
+
+/* A shorter prefix has all keys of a longer one. It is the worst only if clearly more is affected.
+ */
 static void finding_offer(struct comparison *c, enum profile_verdict verdict, const char *name,
                           double weight, double share)
 {
-    double factor = strlen(name) > strlen(c->worst.prefix) ? 0.7 : 1 / 0.7;
+    struct profile_findings *found = c->found;
+    if (found->count == PROFILE_FINDINGS_MAX || is_found(c, verdict, name))
+        return;
+    struct profile_finding *finding = &found->items[found->count++];
+    *finding = (struct profile_finding){ .verdict = verdict,
+                                         .percent = (unsigned)lround(100 * fmin(share, 1)) };
+    memcpy(finding->prefix, name, strlen(name) + 1);
+    double factor = strlen(name) > strlen(found->items[c->worst].prefix) ? 0.7 : 1 / 0.7;
     if (weight <= factor * c->worst_weight)
         return;
     c->worst_weight = weight;
-    c->worst.verdict = verdict;
-    c->worst.percent = (unsigned)lround(100 * fmin(share, 1));
-    memcpy(c->worst.prefix, name, strlen(name) + 1);
+    c->worst = found->count - 1;
 }
 
 /* ---- the sketches of one prefix ---- */
@@ -241,9 +256,12 @@ static void runaway_find(struct comparison *c, size_fn *size_of, double growth_m
 
 /* ---- all ---- */
 
-struct profile_finding profile_compare(const struct profile *before, const struct profile *after)
+struct profile_finding profile_compare_all(const struct profile *before,
+                                           const struct profile *after,
+                                           struct profile_findings *ret_others)
 {
-    struct comparison c = { .before = before, .after = after };
+    struct comparison c = { .before = before, .after = after, .found = ret_others };
+    ret_others->count = 0;
     for (size_t i = 0; i < before->prefix_count; i++)
         prefix_judge(&c, before->prefixes[i].name);
     for (size_t i = 0; i < before->count; i++) { /* large prefixes that the table lacks */
@@ -254,10 +272,20 @@ struct profile_finding profile_compare(const struct profile *before, const struc
                 prefix_judge(&c, name);
         } while (profile_prefix_shorten(name));
     }
-    if (c.worst.verdict == PROFILE_ORDINARY &&
-        total_size(before, profile_prefix_keys) >= RUNAWAY_CLUSTER_KEYS_MIN) {
+    if (total_size(before, profile_prefix_keys) >= RUNAWAY_CLUSTER_KEYS_MIN) {
         runaway_find(&c, profile_prefix_keys, RUNAWAY_KEYS_MIN);
         runaway_find(&c, profile_prefix_bytes, RUNAWAY_BYTES_MIN);
     }
-    return c.worst;
+    if (ret_others->count == 0)
+        return (struct profile_finding){ .verdict = PROFILE_ORDINARY };
+    struct profile_finding worst = ret_others->items[c.worst];
+    ret_others->items[c.worst] = ret_others->items[--ret_others->count];
+    worst.others = (unsigned)ret_others->count;
+    return worst;
+}
+
+struct profile_finding profile_compare(const struct profile *before, const struct profile *after)
+{
+    struct profile_findings others;
+    return profile_compare_all(before, after, &others);
 }

@@ -76,6 +76,15 @@ static void result_print(FILE *out, const struct roll_result *result)
             moment_time_text(base->wall_ms, time), base->revision, base->row_count, size);
 }
 
+static void others_print(FILE *out, const struct profile_findings *others)
+{
+    for (size_t i = 0; i < others->count; i++) {
+        char what[MARK_REASON_BYTES];
+        guard_describe(&others->items[i], what);
+        fprintf(out, "Finding   %s\n", what);
+    }
+}
+
 static bool finding_check(const struct profile_finding *finding, struct ctl_error *ret_error)
 {
     char what[MARK_REASON_BYTES];
@@ -113,6 +122,7 @@ static bool roll(struct source *s, struct ctl_error *ret_error)
     if (!ok)
         return ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", s->detail);
     result_print(s->ctl->out, &result);
+    others_print(s->ctl->out, &result.others);
     return finding_check(&result.finding, ret_error);
 }
 

@@ -111,6 +111,9 @@ static bool alarm_print(struct source *s, struct ctl_error *ret_error)
                 "Alarm     since the mark %s, %s\n"
                 "          Nothing is pruned until `backup prune --force` accepts this\n",
                 alarm.mark.name, alarm.mark.reason);
+    if (alarm.count > 1)
+        fprintf(s->ctl->out, "          Earlier alarms that it also accepts: %u (see the marks)\n",
+                (unsigned)alarm.count - 1);
     return true;
 }
 

@@ -99,6 +99,19 @@ Test(guard, marks_the_state_before_a_mass_deletion)
     free(marks);
 }
 
+Test(guard, a_later_alarm_does_not_hide_an_earlier_one)
+{
+    struct guard_alarm alarm;
+    char why[STORED_DETAIL_BYTES] = "";
+    for (int i = 0; i < 2; i++) {
+        state_put(0);
+        state_put(KEYS);
+    }
+    cr_assert(guard_alarm_find(rig.repository, &rig.line, &alarm, why), "%s", why);
+    cr_assert_eq(alarm.count, 2);
+    cr_assert_eq(alarm.revision, 40);
+}
+
 /* Members encrypt what they put. They can read the profile again all the same, others cannot. */
 Test(guard, compares_with_what_members_have_encrypted)
 {

@@ -241,3 +241,26 @@ Test(profile, the_first_keys_of_a_cluster_are_no_runaway)
     keys_put(1, "app/", 50000, 0);
     cr_assert_eq(profile_compare(&days[0], &days[1]).verdict, PROFILE_ORDINARY);
 }
+
+Test(profile, a_larger_decoy_hides_no_finding)
+{
+    static struct profile_findings others;
+    for (int day = 0; day < 2; day++) {
+        profile_init(&days[day]);
+        keys_put(day, "config/", 1000, 0);
+        keys_put(day, "ann/", day == 0 ? 500 : 0, 0);
+        keys_put(day, "secrets/", day == 0 ? 12 : 0, 0);
+        keys_put(day, "blobs/", day == 0 ? 0 : 50000, 0);
+        profile_end(&days[day]);
+    }
+    struct profile_finding worst = profile_compare_all(&days[0], &days[1], &others);
+    cr_assert_str_eq(worst.prefix, "ann/");
+    cr_assert_eq(worst.others, others.count);
+    int seen = 0;
+    for (size_t i = 0; i < others.count; i++) {
+        const struct profile_finding *f = &others.items[i];
+        seen += f->verdict == PROFILE_DELETED && strcmp(f->prefix, "secrets/") == 0;
+        seen += f->verdict == PROFILE_RUNAWAY && strcmp(f->prefix, "blobs/") == 0;
+    }
+    cr_assert_eq(seen, 2);
+}
