@@ -4,8 +4,11 @@
  * the lease is moved when its old slot comes up. So keeping a lease alive costs no more than a
  * look-up. A lease whose time is further away than the ring is long is looked at once per lap.
  *
+ * A lease that needs a log entry leaves the ring for a queue. Queues serve their owners
+ * round-robin, so one user's backlog does not delay the leases of another.
+ *
  * Pure: the caller says what time it is. Owner: the caller. Thread: one at a time.
- * Bounds: memory, about 100 bytes per lease; no call moves more than a small part of the index
+ * Bounds: memory, about 120 bytes per lease; no call moves more than a small part of the index
  * (I10). */
 #ifndef SERVER_FLOW_LEASE_TABLE_H
 #define SERVER_FLOW_LEASE_TABLE_H
@@ -16,12 +19,19 @@
 enum { LEASE_SLOT_MS = 128, LEASE_SLOTS = 4096, LEASE_MAPS = 1024 };
 
 struct lease_entry {
-    struct list link; /* in its slot; alone if it is not scheduled */
+    struct list link; /* in its slot or in a queue; otherwise alone */
     int64_t id;
     int64_t ttl_s;
     uint64_t expires_ms;
     uint64_t checkpoint_ms; /* when to log the remaining time; UINT64_MAX: never */
     int64_t remaining_s;    /* as of the last checkpoint in the log; 0: the full time */
+    uint64_t owner;
+    uint64_t renewal; /* identifies a renewal that waits for its response; 0: none */
+};
+
+struct lease_queue {
+    struct map by_owner;
+    struct list owners; /* the one that is served next comes first */
 };
 
 struct lease_table {
@@ -31,6 +41,8 @@ struct lease_table {
     struct list due;     /* leases of slots that have passed, still to be looked at */
     uint64_t next_slot;  /* counted from time 0; all slots before it have passed */
     uint64_t first_slot; /* no slot before it has a lease; so a turn need not search them all */
+    struct lease_queue expired;
+    struct lease_queue checkpoints;
 };
 
 /* NULL: out of memory. */
@@ -53,5 +65,12 @@ struct lease_entry *lease_table_due(struct lease_table *t, uint64_t now_ms, uint
 /* When to call lease_table_due again; UINT64_MAX: nothing is scheduled. That is at most one slot
  * after a lease is due. */
 uint64_t lease_table_next_ms(struct lease_table *t);
+
+/* Moves the lease from wherever it is to the end of its owner's leases in the queue, or to their
+ * front. Scheduling or removing it takes it out again. False: out of memory. */
+bool lease_queue_push(struct lease_queue *q, struct lease_entry *e, bool is_urgent)
+    __attribute__((warn_unused_result));
+/* Takes the first lease of the next owner; it is not scheduled. NULL: the queue is empty. */
+struct lease_entry *lease_queue_pop(struct lease_queue *q);
 
 #endif

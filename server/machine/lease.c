@@ -127,6 +127,8 @@ enum machine_err machine_apply_lease_grant(struct machine_write *w,
                                    .ttl_s = command->lease_grant->ttl_s };
     if (m->state.feature_level >= MACHINE_LEVEL_LEASE_GRANTS)
         lease.granted_index = w->pos.index;
+    if (lease.granted_index != 0 && w->user.size > 0)
+        lease.owner = checksum(w->user, 0);
     struct machine_lease known;
     bool found;
     enum etcd_error error = ETCD_OK;

@@ -8,9 +8,9 @@
 #include "proto/pb_arena.h"
 #include "server/machine/auth.h"
 
-/* A lease: key id (8, BE); row ttl (8) | remaining (8) | granted index (8), which is left out if it
- * is 0. */
-enum { AT_TTL = 0, AT_REMAINING = 8, AT_GRANTED = 16 };
+/* A lease: key id (8, BE); row ttl (8) | remaining (8) | granted index (8) | owner (8). The last
+ * two are left out from the end while they are 0. */
+enum { AT_TTL = 0, AT_REMAINING = 8, AT_GRANTED = 16, AT_OWNER = 24 };
 
 /* An attached key: key id (8, BE) | the client's key; the row is empty. When the client's key is
  * too long for a row's key, the row's key has its first bytes and its SHA-256 instead, and the row
@@ -28,18 +28,23 @@ struct slice lease_row_encode(const struct machine_lease *lease, uint8_t key[LEA
     put_le64(row + AT_TTL, (uint64_t)lease->ttl_s);
     put_le64(row + AT_REMAINING, (uint64_t)lease->remaining_s);
     put_le64(row + AT_GRANTED, lease->granted_index);
-    return slice_of(row, lease->granted_index == 0 ? AT_GRANTED : LEASE_ROW_BYTES_MAX);
+    put_le64(row + AT_OWNER, lease->owner);
+    if (lease->owner != 0)
+        return slice_of(row, LEASE_ROW_BYTES_MAX);
+    return slice_of(row, lease->granted_index == 0 ? AT_GRANTED : AT_OWNER);
 }
 
 bool lease_row_decode(struct slice key, struct slice row, struct machine_lease *ret_lease)
 {
-    if (key.size != LEASE_KEY_BYTES || (row.size != AT_GRANTED && row.size != LEASE_ROW_BYTES_MAX))
+    if (key.size != LEASE_KEY_BYTES ||
+        (row.size != AT_GRANTED && row.size != AT_OWNER && row.size != LEASE_ROW_BYTES_MAX))
         return false;
     *ret_lease = (struct machine_lease){
         .id = (int64_t)get_be64(key.data),
         .ttl_s = (int64_t)get_le64(row.data + AT_TTL),
         .remaining_s = (int64_t)get_le64(row.data + AT_REMAINING),
         .granted_index = row.size > AT_GRANTED ? get_le64(row.data + AT_GRANTED) : 0,
+        .owner = row.size > AT_OWNER ? get_le64(row.data + AT_OWNER) : 0,
     };
     return true;
 }

@@ -8,7 +8,7 @@
 #include "server/machine/part.h"
 #include "storage/snapshot/etcd_part.h"
 
-enum { LEASE_KEY_BYTES = 8, LEASE_ROW_BYTES_MAX = 24 };
+enum { LEASE_KEY_BYTES = 8, LEASE_ROW_BYTES_MAX = 32 };
 
 /* Encodes a row of MACHINE_PART_LEASES, and returns the used bytes of `row`. */
 struct slice lease_row_encode(const struct machine_lease *lease, uint8_t key[LEASE_KEY_BYTES],

@@ -95,6 +95,7 @@ struct machine_lease {
     int64_t ttl_s;
     int64_t remaining_s;    /* as of the last checkpoint; 0: the full TTL */
     uint64_t granted_index; /* in the log; 0: below MACHINE_LEVEL_LEASE_GRANTS, or imported */
+    uint64_t owner;         /* hash of the user who granted it, for fair queuing only; 0: unknown */
 };
 
 /* The result of a command for a caller that waits on this node; built only when asked for.

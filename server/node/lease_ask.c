@@ -3,9 +3,10 @@
  * A question passes these lists:
  * - gathered: it came in, or has to begin again.
  * - confirming: the leader makes sure that it still leads, with one round for all gathered
- *   questions.
- * - held: on the leader, the question waits until the clock runs, the end of an expired lease is in
- *   the log, or a checkpoint is cleared. Then it begins again, since this node may have lost
+ *   questions. While the clock is loading, the round ends with a job that reads their leases from
+ *   the store, so that no renewal waits until all leases are read.
+ * - held: on the leader, the question waits until the clock starts, the end of an expired lease is
+ * in the log, or a checkpoint is cleared. Then it begins again, since this node may have lost
  *   leadership by then.
  * - sent: another member has sent it to the leader.
  * Asking twice does no harm, so a question that is lost is sent again. */
@@ -14,6 +15,7 @@
 #include <stdlib.h>
 
 #include "base/assert.h"
+#include "server/machine/lease.h"
 #include "server/node/lease.h"
 #include "server/node/lease_clock.h"
 #include "server/replica/state.h"
@@ -32,9 +34,28 @@ struct node_lease_asks {
     struct read read; /* confirms that we lead */
     bool is_reading;
     uint64_t asked_ms;
-    uint64_t leader; /* the leader that the `sent` questions went to */
-    uint64_t news;   /* node_lease_clock_news when `held` was last moved on */
+    uint64_t leader;                    /* the leader that the `sent` questions went to */
+    uint64_t news;                      /* node_lease_clock_news when `held` was last moved on */
+    enum lease_clock_state clock_state; /* in the last turn */
     struct timer timer;
+};
+
+struct lookup_item {
+    uint64_t context;
+    int64_t id;
+    bool found;
+    struct machine_lease lease;
+};
+
+/* The job that reads the leases of one round. Their questions may be cancelled meanwhile. */
+struct lease_lookup {
+    struct io_job job;
+    struct node *node;
+    struct kv_view *view;
+    uint64_t term;
+    enum machine_err err;
+    size_t count;
+    struct lookup_item items[];
 };
 
 /* A question from another member, on the leader. */
@@ -51,9 +72,29 @@ static void stage_set(struct lease_ask *ask, struct list *stage)
     list_push_back(stage, &ask->link);
 }
 
+/* A lease does not expire while a renewal that reached the leader in time waits there. */
+static void lease_pin(struct node *node, const struct lease_ask *ask)
+{
+    struct lease_entry *e = ask->renews ? node_lease_find(node, ask->id) : NULL;
+    if (e && node_lease_left_ms(node, e) > 0)
+        e->renewal = ask->context;
+}
+
+/* Even after a timeout the lease has its full time, in which the client can try again. */
+static void lease_unpin(struct node *node, const struct lease_ask *ask)
+{
+    struct lease_entry *e = ask->renews ? node_lease_find(node, ask->id) : NULL;
+    if (!e || e->renewal != ask->context)
+        return;
+    if (node_lease_left_ms(node, e) < (uint64_t)e->ttl_s * 1000)
+        node_lease_renew(node, e);
+    e->renewal = 0;
+}
+
 static void ask_remove(struct node *node, struct lease_ask *ask)
 {
     struct node_lease_asks *a = node->lease_asks;
+    lease_unpin(node, ask);
     map_remove(&a->by_context, ask->context);
     list_remove(&ask->link);
     list_remove(&ask->age);
@@ -94,28 +135,21 @@ static void on_timer(void *owner)
 
 /* ---- on the leader ---- */
 
-static void found(struct lease_ask *ask, const struct lease_entry *e, uint64_t now_ms)
-{
-    ask->answer.found = true;
-    ask->answer.ttl_s = e->ttl_s;
-    ask->answer.remaining_s = (int64_t)((e->expires_ms - now_ms) / 1000);
-}
-
 /* This node leads, or did until a moment ago. */
 static void ask_answer(struct node *node, struct lease_ask *ask)
 {
     struct node_lease_asks *a = node->lease_asks;
-    uint64_t now_ms = io_now_ms(node->io);
     if (node->status.role != RAFT_LEADER) {
         stage_set(ask, &a->gathered);
         return;
     }
-    struct lease_entry *e;
-    bool is_running = node_lease_find(node, ask->id, &e);
-    bool is_over = e && e->expires_ms <= now_ms; /* and is about to be ended */
+    lease_pin(node, ask);
+    struct lease_entry *e = node_lease_find(node, ask->id);
+    bool is_running = node_lease_clock_state(node) == LEASE_CLOCK_RUNNING;
+    bool is_over = e && node_lease_left_ms(node, e) == 0; /* and is about to be ended */
     bool has_checkpoint = e && ask->renews && e->remaining_s > 0;
     if (has_checkpoint && !is_over)
-        IGNORE(!node_lease_checkpoint(node, e, 0), "asked again when the batch is through");
+        node_lease_clear_checkpoint(node, e->id);
     if (!is_running || is_over || has_checkpoint) {
         stage_set(ask, &a->held);
         return;
@@ -123,29 +157,110 @@ static void ask_answer(struct node *node, struct lease_ask *ask)
     if (e && ask->renews)
         node_lease_renew(node, e);
     if (e)
-        found(ask, e, now_ms);
+        ask->answer =
+            (struct lease_answer){ true, e->ttl_s, (int64_t)(node_lease_left_ms(node, e) / 1000) };
     ask_finish(node, ask, ETCD_OK);
 }
 
 /* Another member may have been elected between the round that confirmed us and now. A new leader
  * adds an election time-out to each lease, so the round does not count if more than that has
  * passed. */
+static bool round_is_late(const struct node *node)
+{
+    return io_now_ms(node->io) - node->lease_asks->asked_ms > node->options.election_timeout_ms;
+}
+
+/* Questions that the round has not answered or held begin again. */
+static void round_end(struct node *node)
+{
+    struct node_lease_asks *a = node->lease_asks;
+    a->is_reading = false;
+    list_splice_back(&a->gathered, &a->confirming);
+    bool is_stopping = node->is_leaving || node->is_closing || node->has_failed;
+    if (!is_stopping && !list_is_empty(&a->gathered))
+        node_want_turn_in(node, 1);
+}
+
+/* The renewal need not be remembered: when the clock starts, it gives each lease without a
+ * checkpoint its full time. */
+static void ask_answer_stored(struct node *node, struct lease_ask *ask,
+                              const struct lookup_item *item)
+{
+    const struct machine_lease *lease = &item->lease;
+    if (item->found && ask->renews && lease->remaining_s > 0) {
+        node_lease_clear_checkpoint(node, lease->id);
+        stage_set(ask, &node->lease_asks->held);
+        return;
+    }
+    if (item->found)
+        ask->answer =
+            (struct lease_answer){ true, lease->ttl_s,
+                                   lease->remaining_s > 0 ? lease->remaining_s : lease->ttl_s };
+    ask_finish(node, ask, ETCD_OK);
+}
+
+static void lookup_run(struct io_job *job)
+{
+    struct lease_lookup *lookup = LIST_ENTRY(job, struct lease_lookup, job);
+    for (size_t i = 0; i < lookup->count && lookup->err == MACHINE_OK; i++) {
+        struct lookup_item *item = &lookup->items[i];
+        lookup->err = machine_lease_find(lookup->view, item->id, &item->lease, &item->found);
+    }
+}
+
+/* After an error the questions begin again. If the store is damaged, the load stops the node. */
+static void lookup_done(struct io_job *job)
+{
+    struct lease_lookup *lookup = LIST_ENTRY(job, struct lease_lookup, job);
+    struct node *node = lookup->node;
+    kv_view_close(lookup->view);
+    gate_leave(&node->gate, GATE_JOB);
+    bool is_valid = lookup->err == MACHINE_OK && !node->has_failed && !round_is_late(node) &&
+                    lookup->term == node->status.term &&
+                    node_lease_clock_state(node) == LEASE_CLOCK_LOADING;
+    for (size_t i = 0; is_valid && i < lookup->count; i++) {
+        struct lease_ask *ask = map_get(&node->lease_asks->by_context, lookup->items[i].context);
+        if (ask)
+            ask_answer_stored(node, ask, &lookup->items[i]);
+    }
+    free(lookup);
+    round_end(node);
+}
+
+static void lookup_begin(struct node *node)
+{
+    struct list *asks = &node->lease_asks->confirming;
+    size_t count = 0;
+    for (struct list *at = asks->next; at != asks; at = at->next)
+        count++;
+    struct lease_lookup *lookup = calloc(1, sizeof *lookup + count * sizeof lookup->items[0]);
+    if (!lookup || kv_view_open(node->kv, &lookup->view) != KV_OK) {
+        free(lookup);
+        round_end(node);
+        return;
+    }
+    lookup->node = node;
+    lookup->term = node->status.term;
+    for (struct list *at = asks->next; at != asks; at = at->next) {
+        const struct lease_ask *ask = LIST_ENTRY(at, struct lease_ask, link);
+        lookup->items[lookup->count++] =
+            (struct lookup_item){ .context = ask->context, .id = ask->id };
+    }
+    node_job_begin(node, &lookup->job, lookup_run, lookup_done);
+}
+
 static void on_confirmed(struct read *read, enum etcd_error error)
 {
     struct node_lease_asks *a = LIST_ENTRY(read, struct node_lease_asks, read);
     struct node *node = a->node;
-    a->is_reading = false;
-    bool is_late = io_now_ms(node->io) - a->asked_ms > node->options.election_timeout_ms;
-    if (error != ETCD_OK || is_late)
-        list_splice_back(&a->gathered, &a->confirming);
-    /* Take them off the list first: questions that `done` asks belong to the next round. */
-    struct list confirmed;
-    list_init(&confirmed);
-    list_splice_back(&confirmed, &a->confirming);
-    while (!list_is_empty(&confirmed))
-        ask_answer(node, LIST_ENTRY(confirmed.next, struct lease_ask, link));
-    if (error != ETCD_E_STOPPED && !list_is_empty(&a->gathered))
-        node_want_turn_in(node, 1);
+    bool is_confirmed = error == ETCD_OK && !round_is_late(node);
+    if (is_confirmed && node_lease_clock_state(node) == LEASE_CLOCK_LOADING) {
+        lookup_begin(node);
+        return;
+    }
+    while (is_confirmed && !list_is_empty(&a->confirming))
+        ask_answer(node, LIST_ENTRY(a->confirming.next, struct lease_ask, link));
+    round_end(node);
 }
 
 static void confirm_begin(struct node *node)
@@ -252,6 +367,7 @@ void node_lease_ask(struct node *node, struct lease_ask *ask)
     list_init(&ask->age);
     list_push_back(&a->gathered, &ask->link);
     list_push_back(&a->by_age, &ask->age);
+    lease_pin(node, ask);
     if (is_alone)
         timer_renew(node);
 }
@@ -262,11 +378,24 @@ void node_lease_cancel(struct node *node, struct lease_ask *ask)
         ask_remove(node, ask);
 }
 
+/* Pins the leases of the renewals that arrived before the clock ran. */
+static void clock_follow(struct node *node)
+{
+    struct node_lease_asks *a = node->lease_asks;
+    enum lease_clock_state before = a->clock_state;
+    a->clock_state = node_lease_clock_state(node);
+    if (a->clock_state != LEASE_CLOCK_RUNNING || before == LEASE_CLOCK_RUNNING)
+        return;
+    for (struct list *at = a->by_age.next; at != &a->by_age; at = at->next)
+        lease_pin(node, LIST_ENTRY(at, struct lease_ask, age));
+}
+
 static void asks_on_turn(struct node *node)
 {
     struct node_lease_asks *a = node->lease_asks;
     uint64_t leader = node->status.leader;
     bool leads = node->status.role == RAFT_LEADER;
+    clock_follow(node);
     if (a->news != node_lease_clock_news(node))
         list_splice_back(&a->gathered, &a->held);
     a->news = node_lease_clock_news(node);

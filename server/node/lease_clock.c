@@ -3,13 +3,17 @@
  * Once everything before its term is applied, a new leader reads all leases in a job. It gives each
  * lease its full time, or what remained at the last checkpoint, plus an election time-out. So a
  * lease never ends before the time that was last promised, whichever leader promised it, and it
- * ends later by at most one checkpoint interval and one election.
+ * ends later by at most one checkpoint interval, one election and the time of that job.
+ *
+ * Time in which the leader does not answer a renewal never counts against a lease, since other
+ * users can make it long. The clock stands still until the job is done, and a lease does not expire
+ * while a renewal of it waits.
  *
  * The clock writes its findings to the log: the ends of leases in batches, one after the other, and
  * checkpoints of leases that run for long. Both name the term in which they were found. In the log
  * of another term they have no effect, since the next leader may have renewed the lease (etcd issue
  * 15247). Both also name how far the log was applied. They have no effect on a lease with the same
- * id that was granted later.
+ * id that was granted later. The owners of the waiting leases share each batch equally.
  *
  * While another cluster is copied into this one (`holdfastctl migrate`), only the copier renews
  * leases. When it pauses, the clock renews them for a while: if one ended here alone, the clusters
@@ -27,7 +31,6 @@
 enum {
     BATCH_MAX = 250,
     STEPS_A_TURN = 2000, /* leases checked per turn: well under a millisecond */
-    CHECKPOINT_RETRY_MS = 1000,
     CHANGES_MIN = 64,
     COPIER_PAUSE_MS = 60 * 60 * 1000,
     MS_PER_S = 1000,
@@ -57,6 +60,7 @@ struct node_lease_clock {
     bool is_loading;
     uint64_t term; /* term that the clock runs in */
     uint64_t news;
+    uint64_t paused_ms;           /* how long the load took: the table's times lag by that much */
     struct lease_change *changes; /* changes applied since the load began */
     size_t change_count;
     size_t change_capacity;
@@ -90,6 +94,11 @@ struct lease_release {
 
 /* ---- one lease ---- */
 
+static uint64_t clock_now_ms(const struct node *node)
+{
+    return io_now_ms(node->io) - node->lease_clock->paused_ms;
+}
+
 /* Only a lease that runs for longer than an interval is worth a checkpoint. */
 static void entry_start(struct lease_entry *e, uint64_t now_ms, uint64_t lasts_ms,
                         uint64_t interval_ms)
@@ -108,6 +117,7 @@ static bool table_take(struct lease_table *t, const struct machine_lease *lease,
         return false;
     int64_t lasts_s = lease->remaining_s > 0 ? lease->remaining_s : lease->ttl_s;
     e->ttl_s = lease->ttl_s;
+    e->owner = lease->owner;
     e->remaining_s = lease->remaining_s;
     entry_start(e, now_ms, (uint64_t)lasts_s * MS_PER_S + extra_ms, interval_ms);
     lease_table_schedule(t, e);
@@ -116,7 +126,7 @@ static bool table_take(struct lease_table *t, const struct machine_lease *lease,
 
 void node_lease_renew(struct node *node, struct lease_entry *e)
 {
-    entry_start(e, io_now_ms(node->io), (uint64_t)e->ttl_s * MS_PER_S,
+    entry_start(e, clock_now_ms(node), (uint64_t)e->ttl_s * MS_PER_S,
                 node->options.lease_checkpoint_ms);
 }
 
@@ -156,6 +166,8 @@ static void clock_stop(struct node *node)
     l->table = NULL;
     l->is_loading = false; /* a load that is still under way belongs to another term */
     l->change_count = 0;
+    if (!l->checkpoints.is_running)
+        l->checkpoints.count = 0; /* what was gathered during the load */
     io_timer_cancel(node->io, &l->timer);
     node->lease_clock->news++;
 }
@@ -187,7 +199,7 @@ static void change_apply(struct node *node, const struct lease_change *change)
     struct lease_entry *e = lease_table_find(l->table, change->lease.id);
     switch (change->type) {
     case LEASE_GRANTED:
-        if (!table_take(l->table, &change->lease, io_now_ms(node->io), 0,
+        if (!table_take(l->table, &change->lease, clock_now_ms(node), 0,
                         node->options.lease_checkpoint_ms))
             node_fail(node, EXIT_CODE_FAILURE, "a lease cannot be kept", "out of memory");
         break;
@@ -253,14 +265,29 @@ static void load_run(struct io_job *job)
     machine_rows_close(&walk);
 }
 
+/* A checkpoint that changes during the load is cleared for a renewal, which the store has answered
+ * with the full time. */
+static void change_replay(struct node *node, const struct lease_change *change, uint64_t extra_ms)
+{
+    struct lease_table *t = node->lease_clock->table;
+    change_apply(node, change);
+    struct lease_entry *e = lease_table_find(t, change->lease.id);
+    if (!e)
+        return;
+    entry_start(e, clock_now_ms(node), (uint64_t)e->ttl_s * MS_PER_S + extra_ms,
+                node->options.lease_checkpoint_ms);
+    lease_table_schedule(t, e);
+}
+
 static void load_take(struct node *node, struct lease_load *load)
 {
     struct node_lease_clock *l = node->lease_clock;
     l->is_loading = false;
     l->table = load->table;
     load->table = NULL;
+    l->paused_ms = io_now_ms(node->io) - load->now_ms;
     for (size_t i = 0; i < l->change_count; i++)
-        change_apply(node, &l->changes[i]);
+        change_replay(node, &l->changes[i], load->extra_ms);
     l->change_count = 0;
     LOG_INFOF("this leader now expires leases", log_number("leases", l->table->count),
               log_number("term", l->term));
@@ -309,6 +336,7 @@ static void load_begin(struct node *node)
     load->extra_ms = node->options.election_timeout_ms;
     load->checkpoint_interval_ms = node->options.lease_checkpoint_ms;
     node_job_begin(node, &load->job, load_run, load_done);
+    l->news++;
 }
 
 /* ---- into the log ---- */
@@ -405,40 +433,43 @@ static void checkpoints_propose(struct node *node)
     batch_submit(node, b, &command);
 }
 
+/* ---- time passes ---- */
+
+static void queue_push(struct node *node, struct lease_queue *q, struct lease_entry *e,
+                       bool is_urgent)
+{
+    if (!lease_queue_push(q, e, is_urgent))
+        node_fail(node, EXIT_CODE_FAILURE, "a lease cannot be kept", "out of memory");
+}
+
 /* A checkpoint counts from here on, not only once it is applied. Otherwise:
  *   1. the checkpoint is proposed;
  *   2. the lease is renewed;
  *   3. the checkpoint is applied, and we lose leadership.
  * If the renewal did not know of the checkpoint, the next leader would give the lease too little
  * time. */
-bool node_lease_checkpoint(struct node *node, struct lease_entry *e, int64_t remaining_s)
-{
-    struct lease_batch *b = &node->lease_clock->checkpoints;
-    if (!batch_is_open(b))
-        return false;
-    if (remaining_s > 0)
-        e->remaining_s = remaining_s;
-    batch_add(b, e->id, remaining_s);
-    return true;
-}
-
-/* ---- time passes ---- */
-
 static void checkpoint_take(struct node *node, struct lease_entry *e, uint64_t now_ms)
 {
-    uint64_t left_ms = e->expires_ms - now_ms;
+    struct node_lease_clock *l = node->lease_clock;
     uint64_t interval_ms = node->options.lease_checkpoint_ms;
-    int64_t left_s = (int64_t)((left_ms + MS_PER_S - 1) / MS_PER_S); /* rounded up */
-    if (left_s >= e->ttl_s || node_lease_checkpoint(node, e, left_s))
+    if (e->renewal != 0 && e->remaining_s > 0) {
+        batch_add(&l->checkpoints, e->id, 0);
+    } else if (e->checkpoint_ms <= now_ms && now_ms < e->expires_ms) {
+        uint64_t left_ms = e->expires_ms - now_ms;
+        int64_t left_s = (int64_t)((left_ms + MS_PER_S - 1) / MS_PER_S); /* rounded up */
+        if (left_s < e->ttl_s && e->renewal == 0) {
+            e->remaining_s = left_s;
+            batch_add(&l->checkpoints, e->id, left_s);
+        }
         e->checkpoint_ms = left_ms > interval_ms ? now_ms + interval_ms : UINT64_MAX;
-    else
-        e->checkpoint_ms = now_ms + CHECKPOINT_RETRY_MS;
-    lease_table_schedule(node->lease_clock->table, e);
+    }
+    lease_table_schedule(l->table, e);
 }
 
 /* Whether leases have to live on without being renewed. */
-static bool waits_for_copier(struct node *node, uint64_t now_ms)
+static bool waits_for_copier(struct node *node)
 {
+    uint64_t now_ms = io_now_ms(node->io);
     struct node_lease_clock *l = node->lease_clock;
     int64_t revision = machine_state(node->machine)->revision;
     if (!machine_is_copy(node->machine))
@@ -450,10 +481,10 @@ static bool waits_for_copier(struct node *node, uint64_t now_ms)
     return now_ms - l->copied_ms < COPIER_PAUSE_MS;
 }
 
-static void expired_take(struct node *node, struct lease_entry *e, uint64_t now_ms)
+static void expired_take(struct node *node, struct lease_entry *e)
 {
     struct node_lease_clock *l = node->lease_clock;
-    if (!waits_for_copier(node, now_ms)) {
+    if (!waits_for_copier(node)) {
         batch_add(&l->expired, e->id, 0);
         return;
     }
@@ -463,24 +494,44 @@ static void expired_take(struct node *node, struct lease_entry *e, uint64_t now_
     node_want_turn(node);
 }
 
+static void due_take(struct node *node, struct lease_entry *e, uint64_t now_ms)
+{
+    struct lease_table *t = node->lease_clock->table;
+    if (e->expires_ms > now_ms) {
+        queue_push(node, &t->checkpoints, e, e->renewal != 0);
+    } else if (e->renewal == 0) {
+        queue_push(node, &t->expired, e, false);
+    } else {
+        node_lease_renew(node, e);
+        lease_table_schedule(t, e);
+    }
+}
+
+/* The ring goes on while batches are under way, so that a lease does not wait for the backlog of
+ * another owner before it reaches its queue. */
 static void clock_turn(struct node *node)
 {
     struct node_lease_clock *l = node->lease_clock;
-    uint64_t now_ms = io_now_ms(node->io);
+    struct lease_table *t = l->table;
+    uint64_t now_ms = clock_now_ms(node);
     uint32_t steps = STEPS_A_TURN;
-    struct lease_entry *e = NULL;
-    while (batch_is_open(&l->expired) && (e = lease_table_due(l->table, now_ms, &steps)) != NULL) {
-        if (e->expires_ms <= now_ms)
-            expired_take(node, e, now_ms);
-        else
-            checkpoint_take(node, e, now_ms);
-    }
+    uint32_t taken = 0;
+    struct lease_entry *e;
+    while ((e = lease_table_due(t, now_ms, &steps)) != NULL)
+        due_take(node, e, now_ms);
+    for (; taken < STEPS_A_TURN / 2 && batch_is_open(&l->expired) &&
+           (e = lease_queue_pop(&t->expired)) != NULL;
+         taken++)
+        expired_take(node, e);
+    for (; taken < STEPS_A_TURN && batch_is_open(&l->checkpoints) &&
+           (e = lease_queue_pop(&t->checkpoints)) != NULL;
+         taken++)
+        checkpoint_take(node, e, now_ms);
     expired_propose(node);
     checkpoints_propose(node);
-    if (l->expired.is_running)
-        return; /* the end of the batch begins a turn */
-    uint64_t next_ms = steps == 0 ? now_ms : lease_table_next_ms(l->table);
-    if (next_ms != UINT64_MAX && !io_timer_set(node->io, &l->timer, next_ms))
+    /* What is left in the queues waits for the end of a batch, which begins a turn. */
+    uint64_t next_ms = steps == 0 || taken == STEPS_A_TURN ? now_ms : lease_table_next_ms(t);
+    if (next_ms != UINT64_MAX && !io_timer_set(node->io, &l->timer, next_ms + l->paused_ms))
         node_fail(node, EXIT_CODE_FAILURE, "a timer cannot be set", "out of memory");
 }
 
@@ -497,15 +548,46 @@ static void clock_on_turn(struct node *node)
         load_begin(node);
     else if (l->table)
         clock_turn(node);
+    else if (l->is_loading)
+        checkpoints_propose(node);
 }
 
 /* ---- for lease_ask.c ---- */
 
-bool node_lease_find(const struct node *node, int64_t id, struct lease_entry **ret_entry)
+enum lease_clock_state node_lease_clock_state(const struct node *node)
 {
-    const struct lease_table *t = node->lease_clock->table;
-    *ret_entry = t ? lease_table_find(t, id) : NULL;
-    return t;
+    const struct node_lease_clock *l = node->lease_clock;
+    if (node->status.role != RAFT_LEADER || l->term != node->status.term)
+        return LEASE_CLOCK_STOPPED; /* or it is about to stop */
+    if (l->table)
+        return LEASE_CLOCK_RUNNING;
+    return l->is_loading ? LEASE_CLOCK_LOADING : LEASE_CLOCK_STOPPED;
+}
+
+struct lease_entry *node_lease_find(const struct node *node, int64_t id)
+{
+    if (node_lease_clock_state(node) != LEASE_CLOCK_RUNNING)
+        return NULL;
+    return lease_table_find(node->lease_clock->table, id);
+}
+
+uint64_t node_lease_left_ms(const struct node *node, const struct lease_entry *e)
+{
+    uint64_t now_ms = clock_now_ms(node);
+    if (e->expires_ms > now_ms)
+        return e->expires_ms - now_ms;
+    return e->renewal != 0 ? 1 : 0;
+}
+
+void node_lease_clear_checkpoint(struct node *node, int64_t id)
+{
+    struct node_lease_clock *l = node->lease_clock;
+    struct lease_entry *e = node_lease_find(node, id);
+    if (e)
+        queue_push(node, &l->table->checkpoints, e, true);
+    else if (batch_is_open(&l->checkpoints))
+        batch_add(&l->checkpoints, id, 0);
+    node_want_turn(node);
 }
 
 uint64_t node_lease_clock_news(const struct node *node)

@@ -324,7 +324,8 @@ static struct daemon_sizes sizes_small(const struct sim_host *h)
         .views_max = 160,
         .read_jobs_max = 8,
         .learners_max = SIM_NODES_MAX,
-        .lease_checkpoint_ms = (uint32_t)checkpoint,
+        .lease_checkpoint_ms =
+            h->lease_checkpoint_ms ? h->lease_checkpoint_ms : (uint32_t)checkpoint,
         .log_retain_factor = 1,
         .log_retain_bytes_max = 4 << 20,
         .snapshot_bytes_per_s = h->snapshot_bytes_per_s ? h->snapshot_bytes_per_s

@@ -24,6 +24,7 @@ extern const struct scenario scenarios_of_spares[];
 extern const struct scenario scenarios_of_watches[];
 extern const struct scenario scenarios_of_alarms[];
 extern const struct scenario scenarios_of_locks[];
+extern const struct scenario scenarios_of_leases[];
 extern const struct scenario scenarios_of_users[];
 extern const struct scenario scenarios_of_standbys[]; /* these have an archive */
 extern const struct scenario scenarios_of_regions[];  /* and these a second region, too */
@@ -31,6 +32,8 @@ extern const struct scenario scenarios_of_taps[];     /* which knows the members
 
 /* Adds the users root and guest, and enables authentication. */
 void scenario_enable_auth(struct scene *s);
+/* Logs in as one of them, for all further calls. */
+void scenario_login(struct scene *s, uint32_t node, bool as_root);
 
 /* Arguments: "all", "list" or a name, then optionally one seed, --trace, --log. Returns an exit
  *            code. */

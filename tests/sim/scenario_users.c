@@ -33,6 +33,12 @@ static bool login(struct scene *s, uint32_t node, char *name, char token[TOKEN_B
     return true;
 }
 
+void scenario_login(struct scene *s, uint32_t node, bool as_root)
+{
+    static char token[TOKEN_BYTES];
+    scene_expect(s, login(s, node, as_root ? root_name : guest_name, token), "the login fails");
+}
+
 /* Calls until a member answers with success, or says that an earlier try has succeeded. Returns the
  * revision in the answer; 0: of an earlier try. */
 static int64_t insist(struct scene *s, const char *path, const ProtobufCMessage *request)

@@ -4,7 +4,7 @@
 #include "server/machine/lease_rows.h"
 
 static const struct machine_lease lease = {
-    .id = -2, .ttl_s = 60, .remaining_s = 7, .granted_index = 99
+    .id = -2, .ttl_s = 60, .remaining_s = 7, .granted_index = 99, .owner = 1234
 };
 
 static void expect_same(const struct machine_lease *found)
@@ -23,6 +23,7 @@ Test(lease_rows, a_lease_goes_to_etcd_and_back)
     cr_assert(lease_row_decode(slice_of(key, sizeof key), row, &found));
     expect_same(&found);
     cr_assert_eq(found.granted_index, lease.granted_index);
+    cr_assert_eq(found.owner, lease.owner);
     struct arena arena;
     struct slice etcd_key;
     struct slice value;
