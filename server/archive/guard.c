@@ -156,17 +156,16 @@ void guard_describe(const struct profile_finding *finding, char ret_text[MARK_RE
         [PROFILE_SCRAMBLED] = "look encrypted",
         [PROFILE_REWRITTEN] = "were rewritten",
     };
+    struct buffer text = buffer_text(ret_text, MARK_REASON_BYTES);
     if (finding->verdict == PROFILE_RUNAWAY)
-        snprintf(ret_text, MARK_REASON_BYTES,
-                 "the prefix \"%s\" has grown tenfold or more, to about %u%% of the cluster",
-                 finding->prefix, finding->percent);
+        buffer_add_format(
+            &text, "the prefix \"%s\" has grown tenfold or more, to about %u%% of the cluster",
+            finding->prefix, finding->percent);
     else
-        snprintf(ret_text, MARK_REASON_BYTES, "%u%% of the keys with the prefix \"%s\" %s",
-                 finding->percent, finding->prefix, what[finding->verdict]);
-    size_t size = strlen(ret_text);
+        buffer_add_format(&text, "%u%% of the keys with the prefix \"%s\" %s", finding->percent,
+                          finding->prefix, what[finding->verdict]);
     if (finding->others > 0)
-        snprintf(ret_text + size, MARK_REASON_BYTES - size, " (other findings: %u)",
-                 finding->others);
+        buffer_add_format(&text, " (other findings: %u)", finding->others);
 }
 
 static bool is_alarm(const struct mark *mark)
