@@ -67,8 +67,13 @@ enum budget_tier {
 
 enum budget_pool_id { BUDGET_POOL_ANONYMOUS, BUDGET_POOL_AUTHENTICATED, BUDGET_POOL_COUNT };
 
-/* Work that waits for time on the event loop. */
-enum budget_queue { BUDGET_QUEUE_INPUT, BUDGET_QUEUE_READS, BUDGET_QUEUE_COUNT };
+/* Work that waits for time on the event loop, or for a thread. */
+enum budget_queue {
+    BUDGET_QUEUE_INPUT,
+    BUDGET_QUEUE_READS,
+    BUDGET_QUEUE_LEASE_CHECKS,
+    BUDGET_QUEUE_COUNT
+};
 
 struct budget_identity {
     enum budget_tier tier;

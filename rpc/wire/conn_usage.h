@@ -15,6 +15,9 @@ struct conn_usage {
     struct list skipped_link;
     uint64_t round; /* in which the steps were taken */
     uint64_t steps;
+    /* Renewals that wait for a permission check (server/api/keep_alive.c); valid likewise. */
+    uint32_t renewal_count;
+    struct list renewals;
 };
 
 /* Counts time on the loop like input, for a request's work that runs in a later turn. */

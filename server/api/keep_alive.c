@@ -6,6 +6,7 @@
 #include <stdlib.h>
 
 #include "lease.pb-c.h"
+#include "rpc/wire/conn_usage.h"
 #include "server/api/caller.h"
 #include "server/api/services.h"
 #include "server/machine/lease_access.h"
@@ -25,7 +26,7 @@ struct renewal {
     struct keep_alive *stream;
     struct list link;
     struct check_job *check; /* NULL: none runs */
-    struct list wait_link;   /* in services->lease_check_waits, until a job may begin */
+    struct list wait_link;   /* in its connection's renewals, until a job may begin */
     uint64_t look;           /* at the lease's keys (lease_writers.h) */
     int64_t revision; /* at the request; the lease never ends before it (etcd: leaseKeepAlive) */
     bool is_done;
@@ -42,6 +43,8 @@ struct keep_alive {
 /* Checks a lease with many or long keys, or one whose keys may have to be read from the disk. */
 struct check_job {
     struct io_job job;
+    struct list link; /* in services->lease_checks */
+    uint64_t principal_id;
     atomic_bool is_given_up; /* the renewal is gone */
     struct services *services;
     struct renewal *renewal; /* NULL: the stream is gone */
@@ -56,7 +59,10 @@ struct check_job {
 
 static void check_wait_end(struct services *s, struct renewal *renewal)
 {
+    struct conn_usage *usage = api_call_usage(renewal->stream->call);
     list_remove(&renewal->wait_link);
+    if (--usage->renewal_count == 0)
+        budget_dequeue(&usage->account, BUDGET_QUEUE_LEASE_CHECKS);
     s->lease_check_wait_count--;
 }
 
@@ -175,7 +181,12 @@ static void checks_advance(struct services *s);
 static void check_wait(struct renewal *renewal)
 {
     struct services *s = renewal->stream->call->services;
-    list_push_back(&s->lease_check_waits, &renewal->wait_link);
+    struct conn_usage *usage = api_call_usage(renewal->stream->call);
+    if (usage->renewal_count++ == 0)
+        list_init(&usage->renewals);
+    list_push_back(&usage->renewals, &renewal->wait_link);
+    budget_enqueue(&usage->account, BUDGET_QUEUE_LEASE_CHECKS, BUDGET_BACK);
+    s->lease_check_budget = usage->account.budget;
     s->lease_check_wait_count++;
     checks_advance(s);
 }
@@ -194,6 +205,7 @@ static void check_done(struct io_job *io_job)
     struct check_job *job = LIST_ENTRY(io_job, struct check_job, job);
     struct services *s = job->services;
     s->lease_checks_running--;
+    list_remove(&job->link);
     cold_on_reads(&s->cold, 1, job->has_waited);
     if (job->renewal) {
         job->renewal->check = NULL;
@@ -217,6 +229,7 @@ static void check_begin_job(struct renewal *renewal, struct kv_view *view, struc
     }
     *job = (struct check_job){
         .job = { .run = check_run, .done = check_done, .lane = IO_LANE_COLD },
+        .principal_id = api_call_account(renewal->stream->call)->principal->identity.id,
         .services = s,
         .renewal = renewal,
         .view = view,
@@ -228,6 +241,8 @@ static void check_begin_job(struct renewal *renewal, struct kv_view *view, struc
     job->access.is_given_up = &job->is_given_up;
     renewal->check = job;
     s->lease_checks_running++;
+    list_init(&job->link);
+    list_push_back(&s->lease_checks, &job->link);
     io_offload(s->options.io, &job->job);
 }
 
@@ -284,11 +299,40 @@ static void renewal_begin(struct renewal *renewal, bool as_job)
     }
 }
 
+/* A check of a huge lease takes seconds, so a user must leave jobs for the others. */
+static bool has_its_share(const struct services *s, const struct budget_account *account)
+{
+    uint32_t count = 0;
+    for (const struct list *at = s->lease_checks.next; at != &s->lease_checks; at = at->next)
+        count +=
+            LIST_ENTRY(at, struct check_job, link)->principal_id == account->principal->identity.id;
+    return count >= SERVICE_LEASE_CHECKS_MAX / 2;
+}
+
+/* Users take turns, and so do the connections of each. NULL: no waiting renewal may begin. */
+static struct renewal *check_next(struct services *s)
+{
+    const enum budget_queue q = BUDGET_QUEUE_LEASE_CHECKS;
+    struct budget_account *account = NULL;
+    struct list skipped;
+    list_init(&skipped);
+    for (enum budget_pool_id pool = 0; pool < BUDGET_POOL_COUNT && !account; pool++) {
+        while ((account = budget_next(s->lease_check_budget, pool, q)) && has_its_share(s, account))
+            budget_skip(account, q, &skipped);
+    }
+    budget_unskip(s->lease_check_budget, q, &skipped);
+    if (!account)
+        return NULL;
+    budget_enqueue(account, q, BUDGET_BACK);
+    struct conn_usage *usage = LIST_ENTRY(account, struct conn_usage, account);
+    return LIST_ENTRY(usage->renewals.next, struct renewal, wait_link);
+}
+
 static void checks_advance(struct services *s)
 {
-    while (s->lease_checks_running < SERVICE_LEASE_CHECKS_MAX &&
-           !list_is_empty(&s->lease_check_waits)) {
-        struct renewal *renewal = LIST_ENTRY(s->lease_check_waits.next, struct renewal, wait_link);
+    struct renewal *renewal;
+    while (s->lease_checks_running < SERVICE_LEASE_CHECKS_MAX && s->lease_check_wait_count > 0 &&
+           (renewal = check_next(s))) {
         check_wait_end(s, renewal);
         renewal_begin(renewal, true);
     }

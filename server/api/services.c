@@ -110,7 +110,7 @@ bool services_open(struct services *s, const struct services_options *options)
     list_init(&s->read_waits);
     list_init(&s->reads_running);
     short_reads_init(&s->short_reads, options->io, &s->cold);
-    list_init(&s->lease_check_waits);
+    list_init(&s->lease_checks);
     list_init(&s->snapshots);
     list_init(&s->health_watches);
     list_init(&s->health_watches_due);

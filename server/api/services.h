@@ -92,7 +92,8 @@ struct services {
     uint64_t cold_reads;
     uint32_t lease_checks_running; /* jobs of keep_alive.c */
     uint32_t lease_check_wait_count;
-    struct list lease_check_waits; /* struct renewal */
+    struct budget *lease_check_budget; /* holds the queue of those that wait */
+    struct list lease_checks;          /* that run: struct check_job */
     struct list health_watches;
     struct list health_watches_due; /* those that may not have been sent health_status yet */
     int health_status;              /* as of the last turn with a watch */

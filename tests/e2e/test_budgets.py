@@ -4,6 +4,7 @@ and memory is bounded. Everything comes from the same address, as behind a load 
 
 With -s, each test prints root's latency. It is not asserted, since it depends on the machine."""
 
+import base64
 import contextlib
 import gzip
 import http.client
@@ -23,7 +24,7 @@ from test_limits import PREFACE, SETTINGS, frame
 from test_memory import MB, own_bytes
 
 FILES = 2048  # of each member, so that the connection limit is cheap to reach
-PASSWORDS = {"root": "secret", "mallory": "guess"}
+PASSWORDS = {"root": "secret", "mallory": "guess", "ben": "other"}
 ANONYMOUS_BYTES = 160 * MB  # docs/limits.md
 USER_BYTES = 1024 * MB
 REFLECTION = POST + HTTP + field(b":path", b"/grpc.reflection.v1.ServerReflection/ServerReflectionInfo") + GRPC
@@ -66,6 +67,7 @@ def node():
                 post(c, "/v3/auth/user/grant", {"user": name, "role": name})
             post(c, "/v3/auth/role/grant",
                  {"name": "mallory", "perm": {"permType": "READWRITE", "key": "bS8=", "range_end": "bTA="}})
+            post(c, "/v3/auth/user/grant", {"user": "ben", "role": "mallory"})
             post(c, "/v3/auth/enable", {})
         yield leader
 
@@ -172,6 +174,27 @@ def test_attack(node, name, attacker):
     assert peak - before < (USER_BYTES if attacker in PASSWORDS else ANONYMOUS_BYTES)
     wait_until(lambda: metric(node, "connections_open") < 10, "connections outlive their clients")
     assert metric(node, "loop_timers_refused_total") == 0
+
+
+def test_a_renewal_does_not_wait_for_all_permission_checks_of_another_user(node):
+    """mallory may not write the last key of lease 1, so each of her checks is long, and none is cached."""
+    root, ben = login(node, "root"), login(node, "ben")
+    token = login(node, "mallory").encode()
+    keys = {1: [b"m/1/%d" % i for i in range(60000)] + [b"z"], 2: [b"m/2/%d" % i for i in range(600)]}
+    with connect(node.client_port) as c:
+        for lease, names in keys.items():
+            post(c, "/v3/lease/grant", {"ID": 100 + lease, "TTL": 3600}, root)
+            for i in range(0, len(names), 120):
+                post(c, "/v3/kv/txn", {"success": [
+                    {"requestPut": {"key": base64.b64encode(name).decode(), "lease": 100 + lease}}
+                    for name in names[i:i + 120]]}, root)
+        with socket.create_connection(("127.0.0.1", node.client_port), WAIT_S) as flood:
+            flood.sendall(calls(
+                3000, fields("Lease/LeaseKeepAlive") + b"\0\x05token" + hpack_length(len(token)) + token,
+                message(pb.LeaseKeepAliveRequest(ID=101))))
+            wait_until(lambda: metric(node, "calls_open") > 2000, "the flood does not arrive")
+            assert post(c, "/v3/lease/keepalive", {"ID": 102}, ben)["result"]["TTL"] == "3600"
+            assert metric(node, "calls_open") > 500
 
 
 def hpack_length(size):
