@@ -20,8 +20,9 @@ enum {
     HOLD_MS = 5000,  /* a flush waits for the archive; usually a second or two */
     HOLD_FILL = 500, /* permille of the memory at which the next flush is due */
     REST_SHARE = 4,  /* of a memtable */
-    SLOT_SHARE_MIN =
-        64, /* of log_slot_bytes_max: an archive that works gets no gap on a full disk */
+    /* For an archive that works, even on a full disk. Three times this must fit between "no room"
+     * and the alarm (server/daemon/disk_room.c): the limit, its rounding, and the next flush. */
+    SLOT_BYTES_MIN = 8 << 20,
 };
 
 /* The flush under way, while GATE_FLUSH is busy. There is one at a time. */
@@ -368,10 +369,25 @@ void node_flush_on_disk_room(struct node *node, uint64_t room_bytes)
     node->flush->knows_disk_room = true;
     node->flush->disk_room_bytes = room_bytes;
     uint64_t most = node->options.log_slot_bytes_max;
-    uint64_t least = most / SLOT_SHARE_MIN;
+    uint64_t least = most < SLOT_BYTES_MIN ? most : SLOT_BYTES_MIN;
     node->flush->slot_retention.bytes_max = room_bytes > most    ? most
                                             : room_bytes < least ? least
                                                                  : room_bytes;
+}
+
+/* Whether the disk has room for the unflushed entries from `first` on. The retention limit does not
+ * ensure that: it is rounded up to whole flushes, and a flush cannot reuse the pages that it frees.
+ */
+static bool log_fits_disk(const struct node *node, uint64_t first, uint64_t applied_index)
+{
+    uint64_t room = node_flush_disk_room(node);
+    uint64_t flushed = store_published(node->store)->applied.index;
+    uint64_t bytes = 0;
+    if (node_apply_unflushed_bytes(node) <= room)
+        return true;
+    for (uint64_t index = applied_index; index >= first && index > flushed; index--)
+        bytes += raft_entry_at(node->raft, index)->bytes.size;
+    return bytes <= room || bytes <= SLOT_BYTES_MIN;
 }
 
 /* The first index that a consumer of the log has not taken, unless that is too far back. */
@@ -382,6 +398,8 @@ static uint64_t slot_keep_index(const struct node *node, uint64_t applied_index)
         return UINT64_MAX;
     uint64_t keep =
         machine_log_slots_next(machine_log_slots(node->machine), o->log_slots, o->log_slot_count);
+    if (!log_fits_disk(node, keep, applied_index))
+        return UINT64_MAX;
     uint64_t floor = retention_floor(&node->flush->slot_retention, applied_index);
     return keep < floor ? floor : keep;
 }
