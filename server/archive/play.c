@@ -309,6 +309,8 @@ static bool entry_play(struct play *p, const struct entry_header *header, struct
     p->is_over = is_behind_moment(p, header) || (fork_index > 0 && header->pos.index > fork_index);
     if (p->is_over)
         return true;
+    if (p->makers != NULL && p->maker_count == 0)
+        replay_keep_history(p->replay); /* until changes_tell has read it */
     int64_t before = replay_state(p->replay)->revision;
     uint64_t hash_before = replay_state(p->replay)->state_hash;
     if (!replay_apply(p->replay, header, payload) || !state_check(p))

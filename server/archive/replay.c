@@ -2,6 +2,7 @@
 
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/statvfs.h>
 
 #include "base/assert.h"
 #include "base/block.h"
@@ -18,12 +19,16 @@ enum {
     BATCH_ENTRIES = 1024, /* the view of a batch pins memory */
     MEMBERSHIP_BYTES_MAX = 1 << 20,
     CHUNK_BYTES = 256 << 10,
+    LEFT_BYTES = 128 << 20, /* with so much free, a member raises no alarm (daemon/disk_room.c) */
+    LEFT_SHARE = 8,         /* of the free space, if that is less */
 };
 #define MAP_BYTES ((uint64_t)4 << 40)
 
 struct replay {
     struct replay_options options;
     char *detail;
+    uint64_t left_bytes;   /* free space that it does not take */
+    int64_t kept_revision; /* nothing from here on is compacted */
     /* The chunks of the base. */
     uint32_t file_number;
     uint8_t *chunks;
@@ -42,6 +47,39 @@ struct replay {
     bool is_flushing;
     struct arena flush_arena;
 };
+
+/* ---- free space ----
+ *
+ * Whoever can delete files from the repository chooses the base backup, and so how much is written.
+ */
+
+/* UINT64_MAX: not known. */
+static uint64_t free_space(const struct replay *r)
+{
+    struct statvfs disk;
+    return statvfs(r->options.dir, &disk) == 0 ? disk.f_bavail * disk.f_frsize : UINT64_MAX;
+}
+
+static bool space_check(struct replay *r, uint64_t bytes)
+{
+    uint64_t free_bytes = r->options.leaves_space ? free_space(r) : UINT64_MAX;
+    return (free_bytes >= bytes && free_bytes - bytes >= r->left_bytes) ||
+           backup_fail(r->detail,
+                       "not enough free space for %.200s: %llu MiB are free, the next step needs "
+                       "%llu MiB, and %llu MiB are left for others",
+                       r->options.dir, (unsigned long long)free_bytes >> 20,
+                       (unsigned long long)bytes >> 20, (unsigned long long)r->left_bytes >> 20);
+}
+
+/* Call while no flush runs. Free pages of the store are used first. */
+static bool flush_space_check(struct replay *r)
+{
+    struct store_usage usage = store_usage(r->store);
+    uint64_t reusable =
+        usage.file_bytes > usage.in_use_bytes ? usage.file_bytes - usage.in_use_bytes : 0;
+    uint64_t bytes = kv_unflushed_bytes(r->kv);
+    return space_check(r, bytes > reusable ? bytes - reusable : 0);
+}
 
 /* ---- the base ---- */
 
@@ -62,7 +100,7 @@ static bool file_next(struct replay *r)
 static bool on_next_chunk(void *owner, struct slice *ret_chunk, bool *ret_last)
 {
     struct replay *r = owner;
-    if (r->chunks_at == r->chunks_bytes && !file_next(r))
+    if (!space_check(r, CHUNK_BYTES) || (r->chunks_at == r->chunks_bytes && !file_next(r)))
         return false;
     size_t left = r->chunks_bytes - r->chunks_at;
     size_t size = snapshot_chunk_size(slice_of(r->chunks + r->chunks_at, left));
@@ -142,9 +180,13 @@ bool replay_open(struct replay **ret_replay, const struct replay_options *option
     if (options->memtable_bytes == 0)
         r->options.memtable_bytes = MEMTABLE_BYTES;
     r->detail = detail;
+    r->kept_revision = INT64_MAX;
+    uint64_t share = free_space(r) / LEFT_SHARE;
+    r->left_bytes = share < LEFT_BYTES ? share : LEFT_BYTES;
     membership_init(&r->membership);
     arena_init(&r->flush_arena, MEMBERSHIP_BYTES_MAX);
-    if (!base_build(r) || !state_begin(r) || !replay_check(r, options->base->state_hash)) {
+    if (!space_check(r, options->base->row_bytes) || !base_build(r) || !state_begin(r) ||
+        !replay_check(r, options->base->state_hash)) {
         replay_close(r);
         return false;
     }
@@ -192,7 +234,7 @@ static bool flush_is_due(const struct replay *r)
 static bool flush_begin(struct replay *r, const struct membership *members)
 {
     batch_end(r);
-    if (r->is_flushing && !flush_await(r))
+    if ((r->is_flushing && !flush_await(r)) || !flush_space_check(r))
         return false;
     const struct machine_state *state = machine_flush_state(r->machine);
     const struct store_state *published = store_published(r->store);
@@ -213,7 +255,7 @@ static bool flush_begin(struct replay *r, const struct membership *members)
     next->applied = state->applied;
     next->revision = state->revision;
     next->compact_revision =
-        r->options.keeps_history ? published->compact_revision : state->compact_revision;
+        state->compact_revision < r->kept_revision ? state->compact_revision : r->kept_revision;
     next->state_hash = state->state_hash;
     next->cluster_hash = state->cluster_hash;
     next->feature_level = state->feature_level;
@@ -243,6 +285,11 @@ static bool batch_begin(struct replay *r)
         return backup_fail(r->detail, "cannot read %.200s", r->options.dir);
     r->batch_entries++;
     return true;
+}
+
+void replay_keep_history(struct replay *r)
+{
+    r->kept_revision = replay_state(r)->revision;
 }
 
 void replay_prefetch(const struct replay *r, const struct slice *payloads, size_t count)

@@ -7,8 +7,8 @@
  * Owner:    the caller; `dir` is left as it is.
  * Lifetime: replay_open .. replay_close.
  * Thread:   one at a time; blocking. Runs the loop, which must have no other work.
- * Bounds:   memory: two memtables of MEMTABLE_BYTES, and a segment. Disk: the keys, and their
- *           history since the base.
+ * Bounds:   memory: two memtables of MEMTABLE_BYTES, and a segment. Disk: the keys, and the
+ *           history that the cluster had, apart from replay_keep_history.
  * Errors:   false, and `detail` says what is wrong, where, and what to do. */
 #ifndef SERVER_ARCHIVE_REPLAY_H
 #define SERVER_ARCHIVE_REPLAY_H
@@ -28,7 +28,7 @@ struct replay_options {
     const struct base *base;
     const struct cipher_keys *keys; /* as in store_options */
     size_t memtable_bytes;          /* at which it is flushed; 0: as is fastest */
-    bool keeps_history;             /* nothing is compacted, whatever the log says */
+    bool leaves_space; /* for other users of the filesystem: it fails before that is full */
     void (*progress)(void *owner, uint64_t bytes, uint64_t total); /* of the base; may be NULL */
     void *owner;
 };
@@ -36,6 +36,10 @@ struct replay_options {
 bool replay_open(struct replay **ret_replay, const struct replay_options *options,
                  char detail[BACKUP_DETAIL_BYTES]) __attribute__((warn_unused_result));
 void replay_close(struct replay *replay); /* NULL is fine */
+
+/* Keeps the present revision and all later ones readable, whatever the log compacts. Another call
+ * releases what has been kept so far. */
+void replay_keep_history(struct replay *replay);
 
 /* As machine_prefetch. */
 void replay_prefetch(const struct replay *replay, const struct slice *payloads, size_t count);

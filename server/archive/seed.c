@@ -53,7 +53,7 @@ static bool store_make(struct seed *s, const struct directory *d, struct raft_po
         .base = s->plan.base,
         .keys = d->keys,
         .memtable_bytes = MEMTABLE_BYTES,
-        .keeps_history = s->is_fork,
+        .leaves_space = true,
     };
     const struct play_options play = { .catalog = &s->catalog,
                                        .handles = s->handles,

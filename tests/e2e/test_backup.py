@@ -291,7 +291,7 @@ def test_services_come_back_together(saved, backup, tmp_path):
     services.write_text(f"# two\napp after database: echo app >>{done}; echo\n"
                         f"database: echo database >>{done}; echo\n")
     mark = ["backup", "mark", "together", "--endpoints", saved.endpoints, "--services", services]
-    assert "\nmark together\n" in backup.ctl(*mark)
+    assert "\nmark together\n" in backup.ctl(*mark, keys=backup.members)
     assert "choose another name" in backup.ctl(*mark, check=False)  # and nothing is replaced
     holdfastctl(saved.endpoints, "del", "app/name")
     restore = ["restore", "--prefix", "app/", "--into", saved.endpoints, "--services", services]
@@ -384,8 +384,10 @@ def test_marks_of_strangers(saved, backup):
     signed, = backup.root.glob("*/*/mark/signed")
     shutil.copy(signed, signed.with_name("copied"))
     for name in ("signed", "unsigned", "copied"):
-        said = backup.ctl("restore", "--mark", name, "--prefix", "app/", "--into", saved.endpoints)
+        said = backup.ctl("restore", "--mark", name, "--prefix", "app/", "--into", saved.endpoints,
+                          check=name == "signed")
         assert ("is not signed by this cluster" in said) == (name != "signed")
+        assert ("need a signed restore point" in said) == (name != "signed") != ("Restored" in said)
 
 
 def fork_at(saved, backup, target):

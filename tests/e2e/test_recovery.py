@@ -2,6 +2,7 @@
 members."""
 
 import base64
+import datetime
 import json
 import pathlib
 import re
@@ -120,6 +121,8 @@ def test_a_prefix_that_was_deleted_by_mistake(archived, repository):
     said = run([HOLDFASTCTL, "diff", str(revision - 2), "latest", "board/00", "--repository",
                 repository]).stdout.decode()
     assert said == f"+ board/005\n1 added, 0 removed, 0 changed, from revision {revision - 2} to {revision}\n"
+    now = datetime.datetime.now(datetime.timezone.utc).isoformat(timespec="milliseconds")
+    assert "the archive ends before this time" in ctl("diff", str(revision), now, "--repository", repository)
 
     back = ["restore", "--repository", repository, "--before-delete-of", "board/000", "--prefix",
             "board/", "--into", endpoints]

@@ -126,8 +126,12 @@ static bool run(struct source *s, struct ctl_error *ret_error)
         !plan_make(&s->catalog, &to, &last, s->detail) ||
         !plan_check_timeline(&s->catalog, &to, s->detail))
         return ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", s->detail);
+    source_plan_warn(s, &plan);
+    s->catalog.damaged[0] = '\0'; /* said once */
+    source_plan_warn(s, &last);
     if (!source_replay(s, &plan, NULL, NULL, &replay, ret_error))
         return false;
+    replay_keep_history(replay);
     int64_t revision = replay_state(replay)->revision;
     bool ok = source_play_on(s, replay, &to, NULL, NULL, ret_error) &&
               compare(&d, replay, revision, replay_state(replay)->revision, ret_error);

@@ -127,10 +127,25 @@ static bool name_check(const struct source *s, struct ctl_error *ret_error)
                     name, name);
 }
 
+/* A new data directory can be inspected before it is used. Running systems cannot, so whoever can
+ * write to the repository must not choose what is written into them. */
+static bool mark_check(const struct ctl *ctl, const struct moment *moment,
+                       struct ctl_error *ret_error)
+{
+    bool is_live = source_text(ctl, CTL_FLAG_ARCHIVE_INTO)[0] != '\0' ||
+                   source_text(ctl, CTL_FLAG_BACKUP_SERVICES)[0] != '\0';
+    if (!moment->is_unsigned || !is_live || ctl->args.values[CTL_FLAG_ARCHIVE_DRY_RUN].is_true)
+        return true;
+    return ctl_fail(ret_error, CTL_EXIT_ERROR,
+                    "--into and --services need a signed restore point: if you mean revision "
+                    "%" PRId64 ", pass that to --revision, and restore other services separately",
+                    moment->revision);
+}
+
 static bool restore(struct source *s, struct ctl_error *ret_error)
 {
     struct plan plan;
-    if (!wanted_plan(s, &plan, ret_error))
+    if (!wanted_plan(s, &plan, ret_error) || !mark_check(s->ctl, &plan.moment, ret_error))
         return false;
     if (!plan_check_timeline(&s->catalog, &plan.moment, s->detail))
         return ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", s->detail);

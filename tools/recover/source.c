@@ -167,6 +167,16 @@ bool source_moment(const char *text, struct moment *ret_moment, struct ctl_error
            ctl_fail(ret_error, CTL_EXIT_BAD_ARGS, "%s", detail);
 }
 
+static void on_warning(void *owner, const char *text)
+{
+    fprintf(owner, "Warning: %s\n", text);
+}
+
+void source_plan_warn(const struct source *s, const struct plan *plan)
+{
+    plan_warn(&s->catalog, plan, on_warning, s->ctl->errors);
+}
+
 void source_prove(const struct source *s, uint64_t restore_ms)
 {
     if (proof_put(s->repository, &s->catalog.line.place, source_now_ms(), restore_ms) !=
@@ -246,7 +256,7 @@ bool source_replay(struct source *s, const struct plan *plan, play_change_fn *li
         .repository = s->repository,
         .dir = s->scratch,
         .base = plan->base,
-        .keeps_history = true,
+        .leaves_space = true,
         .progress = on_base_progress,
         .owner = s,
     };

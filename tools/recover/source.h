@@ -66,12 +66,15 @@ bool source_cluster_check(const struct source *s, const Etcdserverpb__ResponseHe
 bool source_moment(const char *text, struct moment *ret_moment, struct ctl_error *ret_error)
     __attribute__((warn_unused_result));
 
+/* Prints the warnings of plan_warn. */
+void source_plan_warn(const struct source *s, const struct plan *plan);
+
 /* Makes s->scratch, an empty directory. The one before is removed. */
 bool source_scratch_make(struct source *s, struct ctl_error *ret_error)
     __attribute__((warn_unused_result));
 
-/* Replays the archive up to the moment in the scratch directory, with all history since the
- * complete state before it. One replay at a time. on_change may be NULL. */
+/* Replays the archive up to the moment in the scratch directory. One replay at a time. on_change
+ * may be NULL. */
 bool source_replay(struct source *s, const struct plan *plan, play_change_fn *on_change,
                    void *owner, struct replay **ret_replay, struct ctl_error *ret_error)
     __attribute__((warn_unused_result));

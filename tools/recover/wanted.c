@@ -106,11 +106,6 @@ static void plan_print(const struct source *s, const struct plan *plan)
     fflush(out);
 }
 
-static void on_warning(void *owner, const char *text)
-{
-    fprintf(owner, "Warning: %s\n", text);
-}
-
 bool wanted_plan(struct source *s, struct plan *ret_plan, struct ctl_error *ret_error)
 {
     struct moment moment;
@@ -120,6 +115,6 @@ bool wanted_plan(struct source *s, struct plan *ret_plan, struct ctl_error *ret_
         !plan_make(&s->catalog, &moment, ret_plan, s->detail))
         return ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", s->detail);
     plan_print(s, ret_plan);
-    plan_warn(&s->catalog, ret_plan, on_warning, s->ctl->errors);
+    source_plan_warn(s, ret_plan);
     return true;
 }

@@ -1,0 +1,62 @@
+"""Whoever obstructs or thins out the repository cannot fill a disk that way."""
+import os
+import pathlib
+import shutil
+
+import pytest
+from etcd3 import etcdrpc as pb
+
+from cluster import Cluster, Node, free_ports, wait_until
+from faults import Rpc, small_disk
+from test_full_disk import lacks_space, on_small_disks
+from test_recovery import repository, wait_archived  # noqa: F401
+
+MIB = 1 << 20
+
+
+def free_mib(disk):
+    return shutil.disk_usage(disk).free // MIB
+
+
+def overwrite(node, mib, compacts=True):
+    kv = Rpc(node).kv
+    for i in range(mib):
+        revision = kv.Put(pb.PutRequest(key=b"key", value=bytes(MIB))).header.revision
+        if compacts and i % 4 == 3:
+            kv.Compact(pb.CompactionRequest(revision=revision))
+
+
+def wait_base(repository):  # noqa: F811
+    wait_until(lambda: list(pathlib.Path(repository[7:]).glob("*/*/base/*/manifest")), "no base backup")
+
+
+def test_blocked_puts_raise_no_alarm(repository):  # noqa: F811
+    flags = ["--backup-repository", repository, "--snapshot-catchup-entries=4"]
+    with on_small_disks([700], flags) as (cluster, [disk]):
+        [node] = cluster.nodes
+        wait_base(repository)
+        overwrite(node, 200)
+        with open(os.path.join(disk, "filler"), "wb") as filler:
+            os.posix_fallocate(filler.fileno(), 0, (free_mib(disk) - 170) * MIB)
+        unfinished = pathlib.Path(repository[7:], ".unfinished")
+        shutil.rmtree(unfinished)
+        unfinished.touch()
+        overwrite(node, 250)
+        assert not lacks_space(node)
+
+
+@pytest.mark.parametrize("compacts", [True, False])
+def test_a_fork_from_an_old_base_backup_does_not_fill_its_disk(repository, compacts):  # noqa: F811
+    with Cluster(1, flags=["--backup-repository", repository]) as cluster, small_disk(150) as disk:
+        cluster.start()
+        wait_base(repository)
+        overwrite(cluster.nodes[0], 160, compacts)
+        wait_archived(cluster)
+        cluster.nodes[0].kill()
+        for base in sorted(pathlib.Path(repository[7:]).glob("*/*/base/*"))[1:]:
+            shutil.rmtree(base)
+        fork = Node("fork", disk, *free_ports(2), ["--fork-of", repository])
+        try:
+            fork.start().wait_for("ready to serve" if compacts else "not enough free space")
+        finally:
+            fork.kill()
