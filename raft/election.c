@@ -9,6 +9,8 @@
 
 bool raft_is_promotable(const struct raft *r)
 {
+    if (!raft_pos_is_fresh(r->campaign_floor, r->log.last))
+        return false;
     return r->has_voice && !r->awaits_repair && raft_is_voter(r) && !raft_disk_is_stalled(r);
 }
 

@@ -344,6 +344,7 @@ struct raft_start {
     uint32_t term_start_count;
     bool awaits_repair; /* some durable data is lost, but not term and vote (I7): until it is
                          * `repaired`, this node grants no votes and confirms nothing */
+    struct raft_pos campaign_floor; /* it does not campaign with a log that is less up to date */
     uint64_t now_ms;
 };
 

@@ -99,6 +99,7 @@ struct raft {
     uint64_t now_ms;
     bool is_started;
     bool has_voice;
+    struct raft_pos campaign_floor;
     struct prng prng;
 
     /* Term and vote, and the write that holds them (I1, I2). */

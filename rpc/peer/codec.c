@@ -3,6 +3,7 @@
 #include <stdlib.h>
 
 #include "base/assert.h"
+#include "base/bytes.h"
 #include "proto/entry.h"
 #include "proto/pb_arena.h"
 #include "rpc/peer/codec_internal.h"
@@ -327,7 +328,15 @@ struct peer_out *peer_encode_join_query(const struct peer_join_query *query)
     pb.zone = pb_text(query->zone);
     pb.wish = (Holdfastpb__JoinQuery__Wish)query->wish;
     pb.first_term = query->first_term;
-    pb.fence_index = query->fence_index;
+    Holdfastpb__Position point = HOLDFASTPB__POSITION__INIT;
+    uint8_t hashes[sizeof query->point.hashes];
+    point.term = query->point.pos.term;
+    point.index = query->point.pos.index;
+    for (size_t i = 0; i < query->point.hash_count; i++)
+        put_le64(hashes + i * sizeof(uint64_t), query->point.hashes[i]);
+    pb.point = query->wish >= PEER_WISH_FOUND ? &point : NULL;
+    pb.timeline = query->point.timeline;
+    pb.state_hashes = pb_bytes(slice_of(hashes, query->point.hash_count * sizeof(uint64_t)));
     pb.n_peer_urls = query->peer_url_count;
     pb.peer_urls = urls;
     for (uint32_t i = 0; i < query->peer_url_count; i++)
@@ -341,7 +350,8 @@ struct peer_out *peer_encode_join_query(const struct peer_join_query *query)
 bool peer_decode_join_query(const Holdfastpb__JoinQuery *pb, struct peer_join_query *ret_query)
 {
     if (pb->n_peer_urls == 0 || pb->n_peer_urls > PEER_URLS_MAX ||
-        (unsigned)pb->wish > PEER_WISH_FOUND_HIGHER)
+        (unsigned)pb->wish > PEER_WISH_FOUND_HIGHER ||
+        pb->state_hashes.len > sizeof ret_query->point.hashes)
         return false;
     *ret_query = (struct peer_join_query){
         .name = pb->name,
@@ -349,8 +359,13 @@ bool peer_decode_join_query(const Holdfastpb__JoinQuery *pb, struct peer_join_qu
         .peer_url_count = (uint32_t)pb->n_peer_urls,
         .wish = (enum peer_wish)pb->wish,
         .first_term = pb->first_term,
-        .fence_index = pb->fence_index,
+        .point = { .timeline = pb->timeline,
+                   .hash_count = (uint32_t)(pb->state_hashes.len / sizeof(uint64_t)) },
     };
+    if (pb->point)
+        ret_query->point.pos = (struct raft_pos){ pb->point->term, pb->point->index };
+    for (size_t i = 0; i < ret_query->point.hash_count; i++)
+        ret_query->point.hashes[i] = get_le64(pb->state_hashes.data + i * sizeof(uint64_t));
     for (size_t i = 0; i < pb->n_peer_urls; i++) {
         if (strlen(pb->peer_urls[i]) > PEER_URL_BYTES_MAX)
             return false;

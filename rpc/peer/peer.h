@@ -40,6 +40,7 @@
 
 #include "base/histogram.h"
 #include "base/io.h"
+#include "proto/promotion_point.h"
 #include "raft/raft.h"
 
 enum {
@@ -189,8 +190,8 @@ struct peer_join_query {
     uint32_t peer_url_count; /* where members will dial it */
     const char *peer_urls[PEER_URLS_MAX];
     enum peer_wish wish;
-    uint64_t first_term;  /* of the cluster that it founds */
-    uint64_t fence_index; /* every initial member must have the log up to here */
+    uint64_t first_term; /* of the cluster that it founds */
+    struct promotion_point point;
 };
 
 struct peer_join_answer {

@@ -15,6 +15,7 @@ void service_operations_standby(struct api_call *call, const ProtobufCMessage *r
     service_fill_header(s, &header);
     response.header = &header;
     response.awaits_group = node_status(s->options.node).is_forced;
+    response.has_auth = services_auth(s)->is_enabled;
     if (s->options.standby) {
         const struct raft_pos fence = { .term = r->fence_term, .index = r->fence_index };
         if (r->promotes)
@@ -40,7 +41,7 @@ void service_operations_standby(struct api_call *call, const ProtobufCMessage *r
         response.is_checking = status.is_checking;
         response.obstacle = (char *)(uintptr_t)status.obstacle;
         response.requires_auth = node_requires_auth(s->options.node);
-        response.lacks_auth = response.requires_auth && !services_auth(s)->is_enabled;
+        response.lacks_auth = response.requires_auth && !response.has_auth;
         response.has_fence = standby_has_fence(s->options.standby, fence);
     }
     api_call_reply(call, &response.base);

@@ -41,6 +41,7 @@ void standing_apply(const struct role *role, const struct options *flags,
         options->founders = group;
     options->force_new_cluster = options->is_promoted = true;
     options->first_term = role->first_term;
+    options->promoted_at = role->point.pos;
     options->takes_id = options->initial_member_id;
     options->raises_revision = role->raises ? RAISE : 0;
 }

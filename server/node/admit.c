@@ -156,18 +156,20 @@ static void answer_founder(struct node *node, const struct peer_join_query *quer
     const struct membership_member *member = member_of(&node->membership, query);
     if (!node->options.is_standby && node->is_serving && member && !member->has_incarnation)
         answer->member_id = member->id;
-    if (!node->options.is_standby || node->options.is_fork ||
-        !member_of(node->options.initial, query))
+    bool is_founder = node->is_forced && node->options.founders;
+    if (!(node->options.is_standby || is_founder) || node->options.is_fork ||
+        !member_of(node->options.initial, query) ||
+        query->first_term <= node->admit->call.first_term)
         return;
     node->admit->call = (struct node_call){ .first_term = query->first_term,
-                                            .fence_index = query->fence_index,
+                                            .point = query->point,
                                             .raises = query->wish == PEER_WISH_FOUND_HIGHER };
     node_want_turn(node);
 }
 
-struct node_call node_call(const struct node *node)
+const struct node_call *node_call(const struct node *node)
 {
-    return node->admit->call;
+    return &node->admit->call;
 }
 
 void node_on_join(void *owner, const struct peer_join_query *query,

@@ -169,6 +169,9 @@ void node_auth_state_begin(struct node *node)
     a->has_file = file_is_ours(node);
     state_enter(a, initial_state(node));
     a->last_change_index = last_change_index(node);
+    /* Any of the entries that a founder lacks may change users or roles. */
+    if (raft_last_pos(node->raft).index < node->options.promoted_at.index)
+        a->last_change_index = node->options.promoted_at.index;
     /* A standby may have enforced that change, and crashed before it had recorded it. */
     if (node->options.is_standby && !node->options.is_fork && a->last_change_index > 0)
         node_min_point_raise(node, raft_entry_at(node->raft, a->last_change_index)->pos);

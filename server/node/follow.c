@@ -112,6 +112,13 @@ bool node_follow_known(struct node *node, struct raft_pos pos)
     return node_step_message(node, &msg) && raft_commit_index(node->raft) > before;
 }
 
+bool node_follow_commit_all(struct node *node)
+{
+    struct raft_pos last = raft_last_pos(node->raft);
+    node_follow_known(node, last);
+    return node_machine_state(node)->applied.index == last.index;
+}
+
 uint64_t node_follow_last_term(const struct node *node)
 {
     return raft_last_pos(node->raft).term;

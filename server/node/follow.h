@@ -19,6 +19,10 @@ bool node_follow(struct node *node, const struct raft_entry *entries, uint32_t c
  * true; false: nothing is new. */
 bool node_follow_known(struct node *node, struct raft_pos pos);
 
+/* Commits the rest of the log without a source, as the leader of a new cluster would. Returns
+ * whether all of it is applied, and therefore durable; until then, call again in later turns. */
+bool node_follow_commit_all(struct node *node) __attribute__((warn_unused_result));
+
 /* Whether all that was appended is applied. Until then, entries would be asked for that are here.
  */
 bool node_follow_is_applied(const struct node *node);

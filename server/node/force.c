@@ -9,7 +9,8 @@
  *
  * Standbys that become a cluster do the same together: the founders are the only members for Raft.
  * A majority of them elects a leader, whose log counts, and it records them all. So however many
- * of them are told to found a cluster, there is one.
+ * of them are told to found a cluster, there is one. Only those that have the promoted standby's
+ * log campaign (server/standby/founding.h).
  *
  * Either way a new history begins, so the leader first moves the auth revision to a new range
  * (server/machine/auth.h). The leader of a restored cluster does only that. */
@@ -48,6 +49,27 @@ struct node_force {
 
 /* ---- the start ---- */
 
+/* Recovery does the work. The role stops asking for it before this founder can confirm anything. */
+static enum exit_code unproven_data_mark(struct node *node, char *detail)
+{
+    const struct repair_mark mark = { REPAIR_STORE_LOST, REPAIR_CAUSE_UNPROVEN };
+    struct role role = role_load_at(node->io, node->dir_fd);
+    if (role.kind != ROLE_FOUNDER)
+        return node_detail_set(detail, EXIT_CODE_IO, "cannot read the file \"role\" in",
+                               node->options.data_dir, "start again");
+    if (!role.discards)
+        return EXIT_CODE_OK;
+    role.discards = false;
+    enum repair_mark_err marked = repair_mark_save(node->io, node->dir_fd, &mark);
+    int err = marked == REPAIR_MARK_OK ? role_save_at(node->io, node->dir_fd, &role) : 0;
+    if (marked == REPAIR_MARK_OK && err == 0)
+        return EXIT_CODE_OK;
+    bool is_full = marked == REPAIR_MARK_E_NOSPACE || err == -ENOSPC;
+    return node_detail_set(detail, is_full ? EXIT_CODE_NO_SPACE : EXIT_CODE_IO,
+                           "cannot set aside the data in", node->options.data_dir,
+                           err != 0 ? strerror(-err) : repair_mark_strerror(marked));
+}
+
 enum exit_code node_force_begin(struct node *node, char *detail)
 {
     uint8_t byte;
@@ -65,7 +87,7 @@ enum exit_code node_force_begin(struct node *node, char *detail)
         LOG_WARNF(
             "--force-new-cluster is ignored: it was already carried out on this data directory. "
             "Remove the flag. To carry it out again, delete the file \"forced\" first");
-    return EXIT_CODE_OK;
+    return node->options.founders ? unproven_data_mark(node, detail) : EXIT_CODE_OK;
 }
 
 /* We cannot prove the URL in the query, so a member with TLS refuses it without naming its cluster.
@@ -125,6 +147,14 @@ void node_force_on_refused(struct node *node, const struct raft_msg *msg)
         has_strayed = is_other(node, a->entries[i].pos);
     if (has_strayed)
         node_fail_strayed(node);
+}
+
+bool node_force_withdraw(struct node *node)
+{
+    if (!node->is_forced || raft_last_pos(node->raft).term >= node->options.first_term)
+        return false;
+    raft_set_voice(node->raft, false);
+    return true;
 }
 
 /* ---- the others go ---- */

@@ -15,6 +15,10 @@ enum exit_code node_force_check(struct node *node, char *detail);
  * followed the old cluster for longer than the others, starts again without its data. */
 void node_force_on_refused(struct node *node, const struct raft_msg *msg);
 
+/* Stops a founder from taking part in its cluster, until it restarts. False: too late, it has an
+ * entry of that cluster, which may count for a quorum. */
+bool node_force_withdraw(struct node *node) __attribute__((warn_unused_result));
+
 /* Clients' writes wait until it is carried out. */
 bool node_force_holds(struct node *node);
 

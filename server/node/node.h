@@ -46,13 +46,14 @@ struct node_options {
     bool is_promoted;                  /* was a standby: nobody is asked before force_new_cluster */
     const struct membership *founders; /* of the new cluster; NULL: this member is alone */
     uint64_t first_term;               /* of their cluster (server/replica/era.h) */
-    uint64_t takes_id;                 /* this member's id from now on; 0: it keeps its own */
-    bool awaits_voice;                 /* with takes_id: until the cluster has recorded its disk */
-    bool is_standby;                   /* follow.h: no member, and clients cannot write */
-    bool is_fork;                   /* a standby that shows one moment: all reads are the latest */
-    bool requires_auth;             /* as a standby or fork, to serve clients (auth_state.h) */
-    uint64_t replace_after_ms;      /* a spare replaces a voter silent for this long; 0: never */
-    uint32_t learners_max;          /* no more are added */
+    struct raft_pos promoted_at; /* a founder with less of the log neither campaigns nor serves */
+    uint64_t takes_id;           /* this member's id from now on; 0: it keeps its own */
+    bool awaits_voice;           /* with takes_id: until the cluster has recorded its disk */
+    bool is_standby;             /* follow.h: no member, and clients cannot write */
+    bool is_fork;                /* a standby that shows one moment: all reads are the latest */
+    bool requires_auth;          /* as a standby or fork, to serve clients (auth_state.h) */
+    uint64_t replace_after_ms;   /* a spare replaces a voter silent for this long; 0: never */
+    uint32_t learners_max;       /* no more are added */
     const char *const *client_urls; /* announced to other members and clients */
     size_t client_url_count;
     const struct addr_listen *peer_addrs;
@@ -222,11 +223,11 @@ void node_tell_figures(struct node *node, node_figures_fn *fn, void *owner); /* 
 
 /* Another standby of this group founds a cluster, and calls this one to it. */
 struct node_call {
-    uint64_t first_term;  /* 0: nobody has called */
-    uint64_t fence_index; /* as in struct role */
-    bool raises;          /* revisions begin higher */
+    uint64_t first_term; /* 0: nobody has called */
+    struct promotion_point point;
+    bool raises; /* revisions begin higher */
 };
-struct node_call node_call(const struct node *node);
+const struct node_call *node_call(const struct node *node); /* that with the highest term */
 
 /* Hands leadership to a member (etcd: MoveLeader). `done` is called exactly once, unless cancelled;
  * it may run inside node_transfer. */

@@ -11,6 +11,7 @@
 #include "server/replica/apply.h"
 #include "server/replica/core.h"
 #include "server/replica/persist.h"
+#include "server/replica/repair.h"
 #include "server/replica/state.h"
 #include "storage/snapshot/switch.h"
 
@@ -170,17 +171,28 @@ static enum exit_code open_marks(struct node *node, char *detail)
     return EXIT_CODE_OK;
 }
 
+static void repair_log(const struct node *node)
+{
+    if (!node_repair_is_needed(node)) {
+        LOG_WARNF(
+            "this member has set its data aside, and gets that of the promoted standby. It "
+            "votes, but cannot lead before then. The old data is kept until it has caught up");
+        return;
+    }
+    LOG_WARNF("the data of this member is damaged, and is repaired from the leader. Until then "
+              "this member does not vote and does not count for a quorum. The damaged data is kept "
+              "until the repair is done. If too few members are left to elect a leader, stop this "
+              "member, delete the file \"repair\" in its data directory, and start it again",
+              log_text("cause", repair_cause_text(node->repair.cause)));
+}
+
 /* The journal has dropped what belonged to the lost store: from here on the node only has to catch
  * up. */
 static enum exit_code mark_advance(struct node *node, char *detail)
 {
     if (node->repair.state == REPAIR_NONE)
         return EXIT_CODE_OK;
-    LOG_WARNF("the data of this member is damaged, and is repaired from the leader. Until then "
-              "this member does not vote and does not count for a quorum. The damaged data is kept "
-              "until the repair is done. If too few members are left to elect a leader, stop this "
-              "member, delete the file \"repair\" in its data directory, and start it again",
-              log_text("cause", repair_cause_text(node->repair.cause)));
+    repair_log(node);
     node->counters.repairs_started++;
     if (node->repair.state == REPAIR_CATCH_UP)
         return EXIT_CODE_OK;
@@ -233,7 +245,9 @@ static enum exit_code open_journal(struct node *node, struct raft_pos flushed,
                                    struct journal_recovery *recovery, char *detail)
 {
     struct journal_options options = journal_options_of(node);
-    options.salvage = node->repair.state != REPAIR_NONE;
+    options.drops_entries =
+        node->repair.state == REPAIR_STORE_LOST && node->repair.cause == REPAIR_CAUSE_UNPROVEN;
+    options.salvage = options.drops_entries || node_repair_is_needed(node);
     enum journal_err err = journal_open(&node->journal, &options, flushed, recovery);
     if (err == JOURNAL_E_CORRUPT && !options.salvage && !is_alone(node))
         err = salvage(node, &options, flushed, recovery);
@@ -242,7 +256,7 @@ static enum exit_code open_journal(struct node *node, struct raft_pos flushed,
         return node_detail_set(detail, exit_code_of_journal(err), "cannot open the journal in",
                                node->options.data_dir, why);
     }
-    if (recovery->salvaged)
+    if (recovery->salvaged && !options.drops_entries)
         LOG_WARNF("dropped a damaged part of the journal", log_text("what", recovery->detail));
     uint64_t batch_bytes = journal_batch_bytes_max(node->journal);
     if (batch_bytes < node->options.request_bytes_max + ENTRY_OVERHEAD_BYTES) {

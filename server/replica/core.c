@@ -8,6 +8,7 @@
 #include "base/log.h"
 #include "proto/config.h"
 #include "server/replica/era.h"
+#include "server/replica/repair.h"
 #include "server/replica/state.h"
 
 enum {
@@ -121,7 +122,9 @@ enum exit_code node_core_recover(struct node *node, const struct store_state *st
         .term_starts = state->term_starts,
         .term_start_count = state->term_start_count,
         .now_ms = io_now_ms(node->io),
-        .awaits_repair = node->repair.state != REPAIR_NONE,
+        .awaits_repair = node_repair_is_needed(node),
+        .campaign_floor =
+            node->options.founders ? node->options.promoted_at : (struct raft_pos){ 0 },
     };
     forget_others(node, &start.config);
     enum raft_err err = raft_open(&node->raft, node->core->memory, &options, &start);

@@ -109,6 +109,15 @@ void node_fail_strayed(struct node *node)
                 repair_cause_text(REPAIR_CAUSE_STRAYED));
 }
 
+/* A founder that has set its data aside has confirmed nothing under its new ID. It must not go on
+ * alone, though: the cluster would be empty. */
+bool node_repair_is_needed(const struct node *node)
+{
+    bool goes_on_alone = node->is_forced && !node->options.founders;
+    return node->repair.state != REPAIR_NONE &&
+           (node->repair.cause != REPAIR_CAUSE_UNPROVEN || goes_on_alone);
+}
+
 /* ---- repaired ---- */
 
 /* The data that was set aside is removed before the mark: if the mark were gone first, the next
@@ -148,6 +157,10 @@ void node_repair_on_whole(struct node *node)
 static void repair_on_turn(struct node *node)
 {
     struct raft_event repaired = { .type = RAFT_EV_REPAIRED };
+    if (node->repair.state == REPAIR_CATCH_UP && !node_repair_is_needed(node) && !node->is_forced &&
+        !node->options.is_standby && !node->repairing->is_saving && !node->has_failed &&
+        !node->is_leaving)
+        node_repair_on_whole(node); /* it has applied the start of the new cluster */
     if (!node->repairing->is_over || !node_step(node, &repaired))
         return;
     node->repairing->is_over = false;

@@ -13,6 +13,9 @@ void node_fail_damaged(struct node *node, const char *what, const char *why);
  * follows. */
 void node_fail_strayed(struct node *node);
 
+/* Whether the node may have lost entries that it had confirmed, and so must not vote. */
+bool node_repair_is_needed(const struct node *node);
+
 /* Raft has all data back: removes what was set aside, then the mark, and then tells Raft. */
 void node_repair_on_whole(struct node *node);
 

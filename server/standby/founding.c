@@ -1,14 +1,10 @@
 #include "server/standby/founding.h"
 
 #include "base/assert.h"
+#include "base/checksum.h"
+#include "server/replica/era.h"
 
-enum {
-    AGAIN_MS = 500,
-    TIMEOUT_MS = 1000,
-    PATIENCE_MS = 5000, /* with an archive that is silent, when others wait */
-    RESTART_MS = 7000,
-    ELECTION_TIMEOUTS = 3, /* the first try comes at once, but may fail */
-};
+enum { AGAIN_MS = 500, TIMEOUT_MS = 1000 };
 
 static void call(struct founding *f, const struct membership_member *self,
                  const struct membership_member *other)
@@ -19,7 +15,7 @@ static void call(struct founding *f, const struct membership_member *self,
         .zone = "",
         .wish = o->raises ? PEER_WISH_FOUND_HIGHER : PEER_WISH_FOUND,
         .first_term = o->first_term,
-        .fence_index = o->fence_index,
+        .point = *o->point,
     };
     struct peer_join_answer answer;
     char why[PEER_JOIN_WHY_BYTES];
@@ -61,20 +57,38 @@ uint64_t founding_turn(struct founding *f, uint64_t now_ms)
     return UINT64_MAX;
 }
 
-/* Another one of the group has been promoted. It need not have reached the archive's end, and the
- * archive may be lost, so this does not wait for it for long. But each of the group waits for
- * another time:
- *   1. s1 has everything and calls s2 and s3, which have not reached the archive for an hour
- *   2. both go on with what they have at the same moment, and elect one of them before s1
- *   3. the writes of that hour are lost.
- * If s2 comes alone, only s1 can be elected. */
-uint64_t founding_patience_ms(const struct founding *f)
+void founding_point_make(const struct node *node, const char *timeline,
+                         struct promotion_point *ret_point)
 {
-    const struct founding_options *o = &f->options;
-    const struct membership_member *self = membership_by_name(o->founders, o->name);
-    uint64_t place = self ? (uint64_t)(self - o->founders->members) : 0;
-    uint64_t apart_ms = RESTART_MS + ELECTION_TIMEOUTS * o->election_timeout_ms;
-    return PATIENCE_MS + place * apart_ms;
+    struct promotion_point *p = ret_point;
+    struct node_mark mark;
+    *p = (struct promotion_point){ .pos = node_machine_state(node)->applied,
+                                   .timeline = checksum(slice_of_text(timeline), 0) };
+    while (p->hash_count < PROMOTION_HASHES_MAX && p->hash_count < p->pos.index &&
+           node_mark_at(node, p->pos.index - p->hash_count, &mark))
+        p->hashes[p->hash_count++] = mark.state_hash;
+}
+
+/* A state hash vouches only for what precedes it. Entries beyond the point must also be of its
+ * timeline and era, or they could be those of a restore that was made from it and abandoned. */
+const char *founding_compare(const struct promotion_point *point, const struct promotion_point *own,
+                             uint64_t hash_at_point)
+{
+    static const char differs[] = "it has another history than the promoted standby";
+    if (point->hash_count == 0 || own->hash_count == 0)
+        return "it has no state hash to compare";
+    if (own->pos.index > point->pos.index) {
+        if (own->timeline != point->timeline || era_of(own->pos.term) != era_of(point->pos.term))
+            return differs;
+        if (hash_at_point == 0)
+            return "it is too far ahead of the promoted standby to compare their histories";
+        return hash_at_point == point->hashes[0] ? NULL : differs;
+    }
+    uint64_t lag = point->pos.index - own->pos.index;
+    if (lag >= point->hash_count)
+        return "it is too far behind the promoted standby to compare their histories";
+    return own->pos.term <= point->pos.term && own->hashes[0] == point->hashes[lag] ? NULL
+                                                                                    : differs;
 }
 
 static bool has_url_of(const struct membership_member *member, const struct membership_member *self)

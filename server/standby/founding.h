@@ -4,6 +4,14 @@
  * (server/node/force.c). They are asked again until the cluster is founded, since one may be away.
  * If they have founded one without this standby, they tell it so.
  *
+ * The standby that the operator promoted defines the new cluster's history, by its promotion point.
+ * The repository may show each standby something else, and a term and index do not identify an
+ * entry across restores (server/replica/era.h). So:
+ *   - another standby keeps its data only if founding_compare proves that it is of that history.
+ *     Otherwise it sets the data aside, and joins with an empty log;
+ *   - none campaigns until its log has reached the point.
+ * The first leader thus has all of the promoted standby's log, in whatever order they come.
+ *
  * Owner:    the standby, in place.
  * Thread:   the loop's; the calls are jobs.
  * Errors:   a standby that does not answer is asked again. */
@@ -24,9 +32,8 @@ struct founding_options {
     const char *name; /* of this member; borrowed, like the rest */
     const struct membership *founders;
     uint64_t first_term;
-    uint64_t fence_index;
+    const struct promotion_point *point;
     bool raises;
-    uint64_t election_timeout_ms;
     struct wire_filter *filter;
     founding_ask_fn *ask;
 };
@@ -45,8 +52,14 @@ struct founding {
 /* Returns when the next turn is needed; UINT64_MAX: the cluster is founded, or a job runs. */
 uint64_t founding_turn(struct founding *f, uint64_t now_ms);
 
-/* How long this standby waits for a silent archive after another one has called it. */
-uint64_t founding_patience_ms(const struct founding *f);
+/* The point of this standby, whose whole log must be applied. */
+void founding_point_make(const struct node *node, const char *timeline,
+                         struct promotion_point *ret_point);
+
+/* Returns NULL if the data that ends at `own` is provably of the history of `point`, or else why it
+ * is not. `hash_at_point` is its state hash at the index of `point`; 0: not known. */
+const char *founding_compare(const struct promotion_point *point, const struct promotion_point *own,
+                             uint64_t hash_at_point);
 
 /* The id of the member that has this standby's URL, and has never started; 0: there is none. */
 uint64_t founding_place(const struct founding *f, const struct membership *m);

@@ -31,7 +31,9 @@ struct standby {
     uint32_t ends_seen;     /* polls in vain since the promotion */
     bool is_promoted;
     uint64_t promoted_index;     /* what was applied then */
-    uint64_t fence_term;         /* with next_role.fence_index */
+    struct raft_pos fence;       /* of a planned switch; zero: none */
+    bool is_called;              /* by another standby, whose point next_role has */
+    uint64_t hash_at_point;      /* its own state hash at that index; 0: not known */
     struct node_caller promoter; /* its name is in promoter_name */
     uint8_t promoter_name[ENTRY_USER_BYTES_MAX];
     char instead_of[CLAIM_NAME_BYTES];

@@ -3,6 +3,7 @@
 #include <fcntl.h>
 #include <stdio.h>
 
+#include "base/assert.h"
 #include "server/archive/archive.h"
 #include "server/archive/lines.h"
 #include "server/node/follow.h"
@@ -103,6 +104,11 @@ static int file_access(struct lineage *l, const struct place_text *name)
     if (name) /* after a failure, the file may hold either name */
         l->saved = err == 0 ? *name : (struct place_text){ 0 };
     return err;
+}
+
+void lineage_load(struct lineage *l)
+{
+    IGNORE(file_access(l, NULL) != 0, "lineage_check tries again");
 }
 
 int lineage_save_own(struct lineage *l)

@@ -34,6 +34,9 @@ void lineage_capture(struct lineage *l, const struct node *node);
 enum course_err lineage_check(struct lineage *l, struct repository *r, const struct course *course,
                               char detail[BACKUP_DETAIL_BYTES]) __attribute__((warn_unused_result));
 
+/* Reads the file into `saved`, if it can. Blocks. */
+void lineage_load(struct lineage *l);
+
 /* Call before a member becomes a standby: it may restart from a state whose slots still name the
  * parent of its timeline. Blocks. Returns 0 or -errno. */
 int lineage_save_own(struct lineage *l);

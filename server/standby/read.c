@@ -185,7 +185,7 @@ bool standby_is_fenced(const struct standby *s)
 
 bool standby_awaits_fence(const struct standby *s)
 {
-    return node_machine_state(s->options.node)->applied.index < s->next_role.fence_index;
+    return node_machine_state(s->options.node)->applied.index < s->fence.index;
 }
 
 /* A first copy has no minimum recovery point to expose a rolled-back repository, so it waits for a

@@ -7,11 +7,16 @@
 #include "base/log.h"
 #include "server/archive/trust.h"
 #include "server/node/follow.h"
+#include "server/node/force.h"
 #include "server/node/min_point.h"
 #include "server/replica/era.h"
 #include "server/standby/internal.h"
 
-enum { ROOM_MS = 10 }; /* while the log has no room for the rest of a segment */
+enum {
+    ROOM_MS = 10, /* while the log has no room for the rest of a segment */
+    /* A standby that is called waits this long for a failing archive, which may save a snapshot. */
+    CALLED_PATIENCE_MS = 5000,
+};
 
 /* ---- jobs ---- */
 
@@ -137,23 +142,33 @@ static void role_begin(struct standby *s)
     standby_job_begin(s, role_run, role_done);
 }
 
+/* A call replaces this standby's own promotion, unless that already has its first term. */
 static void call_take(struct standby *s)
 {
-    struct node_call call = node_call(s->options.node);
-    if (call.first_term == 0 || s->next_role.first_term != 0)
+    const struct node_call *call = node_call(s->options.node);
+    if (call->first_term == 0 || s->next_role.first_term != 0)
         return;
-    LOG_INFOF("another standby founds a cluster, and this one joins in");
+    LOG_INFOF("another standby founds a cluster, and this one joins in",
+              log_number("index", call->point.pos.index));
     if (!s->is_promoted)
-        standby_promote(
-            s, &(struct standby_promotion){ .keeps_revisions = !call.raises, .instead_of = "" });
-    s->next_role.first_term = call.first_term;
-    s->next_role.fence_index = call.fence_index;
-    if (standby_awaits_fence(s))
-        LOG_WARNF("this standby joins only once it has the log up to the fence of the switch",
-                  log_number("index", call.fence_index));
+        standby_promote(s, &(struct standby_promotion){ .instead_of = "" });
+    s->is_called = true;
+    s->fence = (struct raft_pos){ 0 };
+    s->next_role = (struct role){ .kind = ROLE_FOUNDER,
+                                  .first_term = call->first_term,
+                                  .raises = call->raises,
+                                  .point = call->point };
     s->progress_ms = s->answered_ms = io_now_ms(s->options.io);
-    if (s->patience_ms > founding_patience_ms(&s->founding))
-        s->patience_ms = founding_patience_ms(&s->founding);
+    if (s->patience_ms > CALLED_PATIENCE_MS)
+        s->patience_ms = CALLED_PATIENCE_MS;
+}
+
+/* The node remembers only recent hashes, and the archive may lead far beyond the point. */
+static void point_hash_keep(struct standby *s)
+{
+    struct node_mark mark;
+    if (s->is_called && node_mark_at(s->options.node, s->next_role.point.pos.index, &mark))
+        s->hash_at_point = mark.state_hash;
 }
 
 /* The poll after the first one in vain has looked around. New segments may come between the two:
@@ -208,6 +223,7 @@ static void claim_run(struct io_job *job)
 static void promotion_give_up(struct standby *s)
 {
     s->is_promoted = false;
+    s->fence = (struct raft_pos){ 0 };
     s->next_role = (struct role){ .kind = ROLE_MEMBER };
 }
 
@@ -237,8 +253,7 @@ static bool promotion_is_authorised(struct standby *s)
  * way. */
 static bool fence_holds(struct standby *s)
 {
-    struct raft_pos fence = { .term = s->fence_term, .index = s->next_role.fence_index };
-    if (fence.index == 0 || standby_has_fence(s, fence))
+    if (s->fence.index == 0 || standby_has_fence(s, s->fence))
         return true;
     snprintf(s->refusal, sizeof s->refusal,
              "the fence of this switch no longer holds: the old cluster accepts writes again, or "
@@ -309,12 +324,32 @@ static void check_begin(struct standby *s)
     standby_job_begin(s, check_run, check_done);
 }
 
-/* All of the group choose the same one. */
-static uint64_t term_without_claim(const struct standby *s)
+/* Standbys that are promoted at the same time found one cluster only if they have the same data. */
+static uint64_t term_without_claim(const struct standby *s, const struct promotion_point *point)
 {
     const struct membership *group = s->options.group;
     uint64_t founder = group->member_count > 0 ? group->members[0].id : 0;
-    return era_alone(node_machine_state(s->options.node)->applied.term, founder);
+    return era_alone(point->pos.term, founder ^ point->hashes[0] ^ point->pos.index);
+}
+
+/* Applies the rule of founding.h to the whole log, including what no source has confirmed since the
+ * last restart. */
+static void founder_role_begin(struct standby *s)
+{
+    struct role *next = &s->next_role;
+    struct promotion_point own;
+    if (!node_follow_commit_all(s->options.node) || !min_point_await(s))
+        return;
+    founding_point_make(s->options.node, s->lineage.saved.text, &own);
+    const char *why = s->is_called ? founding_compare(&next->point, &own, s->hash_at_point) : NULL;
+    next->discards = why != NULL;
+    if (why)
+        LOG_WARNF("this standby sets its data aside to join the new cluster", log_text("why", why));
+    if (!s->is_called)
+        next->point = own;
+    if (next->first_term == 0)
+        next->first_term = term_without_claim(s, &own);
+    role_begin(s);
 }
 
 static void role_take(struct standby *s, uint64_t now_ms)
@@ -328,9 +363,10 @@ static void role_take(struct standby *s, uint64_t now_ms)
         claim_begin(s);
         return;
     }
-    if (next->kind == ROLE_FOUNDER && next->first_term == 0)
-        next->first_term = term_without_claim(s);
-    role_begin(s);
+    if (next->kind == ROLE_FOUNDER)
+        founder_role_begin(s);
+    else
+        role_begin(s);
 }
 
 /* What it shows never changes, so its source is always there. */
@@ -343,13 +379,22 @@ static void fork_turn_end(struct standby *s, uint64_t now_ms)
     IGNORE(!io_timer_set(s->options.io, &s->timer, s->not_before_ms), "any other turn will do");
 }
 
+/* Without a claim, standbys of one group that are promoted at the same time can begin different
+ * clusters, of which none may have a majority. The one with the highest term gets them all. */
+static bool founder_gives_way(struct standby *s)
+{
+    uint64_t own = s->options.role.first_term;
+    return !era_is_claimed(own) && node_call(s->options.node)->first_term > own &&
+           node_force_withdraw(s->options.node);
+}
+
 static void founder_turn_end(struct standby *s, uint64_t now_ms)
 {
     if (!node_status(s->options.node).is_forced) {
         s->options.is_member = true;
         return;
     }
-    if (s->founding.is_late) { /* it follows that cluster until it is in it (place_find) */
+    if (s->founding.is_late || founder_gives_way(s)) { /* it is called, or place_find leads it in */
         s->next_role = (struct role){ .kind = ROLE_STANDBY };
         role_begin(s);
         return;
@@ -425,6 +470,7 @@ static void follower_step(struct standby *s, uint64_t now_ms)
 static void follower_turn_end(struct standby *s, uint64_t now_ms)
 {
     call_take(s);
+    point_hash_keep(s);
     if (s->parcel.block)
         standby_read_feed(s);
     else if (s->wants_check)
@@ -481,22 +527,22 @@ struct standby *standby_open(const struct standby_options *options)
     s->lineage = (struct lineage){ .io = options->io, .data_dir = options->data_dir };
     s->looks_around = true;
     s->opened_ms = s->progress_ms = s->answered_ms = io_now_ms(options->io);
-    s->founding =
-        (struct founding){ .options = { .io = options->io,
-                                        .node = options->node,
-                                        .name = options->name,
-                                        .founders = options->group,
-                                        .first_term = options->role.first_term,
-                                        .fence_index = options->role.fence_index,
-                                        .raises = options->role.raises,
-                                        .election_timeout_ms = options->election_timeout_ms,
-                                        .filter = options->filter,
-                                        .ask = options->ask },
-                           .done = on_called,
-                           .owner = s };
+    s->founding = (struct founding){ .options = { .io = options->io,
+                                                  .node = options->node,
+                                                  .name = options->name,
+                                                  .founders = options->group,
+                                                  .first_term = options->role.first_term,
+                                                  .point = &s->options.role.point,
+                                                  .raises = options->role.raises,
+                                                  .filter = options->filter,
+                                                  .ask = options->ask },
+                                     .done = on_called,
+                                     .owner = s };
     s->leaving.options =
         (struct leaving_options){ options->io, options->node, options->election_timeout_ms };
     bool follows = !options->is_member && options->role.kind == ROLE_STANDBY;
+    if (follows)
+        lineage_load(&s->lineage);
     tap_init(&s->tap, &(struct tap_options){ .io = options->io,
                                              .node = options->node,
                                              .urls = options->members,
@@ -583,6 +629,10 @@ static void promoter_keep(struct standby *s, const struct node_caller *caller)
 
 void standby_promote(struct standby *s, const struct standby_promotion *promotion)
 {
+    if (s->is_called) { /* the other standby's promotion counts */
+        s->patience_ms = promotion->without_archive ? 0 : s->patience_ms;
+        return;
+    }
     if (!s->is_promoted) {
         s->polls_in_vain = s->ends_seen = 0; /* from now on, the end has to be seen again */
         s->hand_in_ms = 0;
@@ -593,14 +643,12 @@ void standby_promote(struct standby *s, const struct standby_promotion *promotio
     s->refusal[0] = '\0';
     snprintf(s->instead_of, sizeof s->instead_of, "%s", promotion->instead_of);
     s->patience_ms = promotion->without_archive ? 0 : UINT64_MAX;
-    s->next_role.kind = ROLE_FOUNDER; /* others may have called: then it has their first term */
+    s->next_role.kind = ROLE_FOUNDER;
     s->next_role.raises = !promotion->keeps_revisions;
     /* Only an operator who accepts a loss waives the fence of a pending switch. */
-    if (promotion->fence.index > s->next_role.fence_index ||
-        (promotion->fence.index == 0 && promotion->without_archive)) {
-        s->next_role.fence_index = promotion->fence.index;
-        s->fence_term = promotion->fence.term;
-    }
+    if (promotion->fence.index > s->fence.index ||
+        (promotion->fence.index == 0 && promotion->without_archive))
+        s->fence = promotion->fence;
 }
 
 /* A founder has its first term before it saves its role or calls its group, and a running job may

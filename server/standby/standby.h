@@ -78,7 +78,7 @@ void standby_check_claim(struct standby *s, const char *instead_of);
 bool standby_has_fence(const struct standby *s, struct raft_pos fence);
 
 struct standby_promotion {
-    struct raft_pos fence;  /* of a planned switch; required of the whole group. Zero: none */
+    struct raft_pos fence;  /* of a planned switch, which the standby must reach. Zero: none */
     bool keeps_revisions;   /* otherwise they begin 1,000,000,000 higher: clients may have seen some
                              * that are lost */
     bool without_archive;   /* it does not wait for one that does not answer: what only that has is

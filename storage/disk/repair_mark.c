@@ -66,8 +66,8 @@ void repair_mark_encode(uint8_t to[REPAIR_MARK_BYTES], const struct repair_mark 
     put_le64(to + AT_SUM, sum_of(to));
 }
 
-/* An unknown cause, from a newer version, is no reason to refuse the mark: the cause only informs
- * the operator. */
+/* An unknown cause, from a newer version, is no reason to refuse the mark: it is treated as
+ * damage. */
 static enum repair_mark_err decode(struct slice in, struct repair_mark *ret_mark)
 {
     *ret_mark = (struct repair_mark){ REPAIR_STORE_LOST, REPAIR_CAUSE_UNKNOWN };
@@ -80,7 +80,7 @@ static enum repair_mark_err decode(struct slice in, struct repair_mark *ret_mark
         state > REPAIR_CATCH_UP)
         return REPAIR_MARK_E_VERSION;
     ret_mark->state = (enum repair_state)state;
-    if (cause <= REPAIR_CAUSE_STRAYED)
+    if (cause <= REPAIR_CAUSE_UNPROVEN)
         ret_mark->cause = (enum repair_cause)cause;
     return REPAIR_MARK_OK;
 }

@@ -7,6 +7,8 @@
  *               once confirmed. The node votes for nobody and confirms nothing
  *               (raft_start.awaits_repair) until it has caught up (ready.repaired). Then the mark
  *               is cleared.
+ *               With REPAIR_CAUSE_UNPROVEN the node has confirmed nothing that it lacks, and votes
+ *               (server/node/force.c).
  * The mark is saved before the damaged store or journal is set aside (store.lost, journal.lost). It
  * is cleared when the node has everything again and those directories were removed. So if there is
  * such a directory but no mark, people have removed the mark: the start then takes the directory
@@ -46,14 +48,15 @@ enum repair_state {
     REPAIR_CATCH_UP = 2,
 };
 
-/* Causes, which only inform the operator. */
+/* Causes. Except for the last one, they only inform the operator. */
 #define REPAIR_CAUSES(X)                                                     \
     X(REPAIR_CAUSE_UNKNOWN, 0, "unknown")                                    \
     X(REPAIR_CAUSE_ROW, 1, "a row of the store fails its checksum")          \
     X(REPAIR_CAUSE_FAULT, 2, "the process crashed while it read the store")  \
     X(REPAIR_CAUSE_OPEN, 3, "the store could not be opened: it is damaged")  \
     X(REPAIR_CAUSE_JOURNAL, 4, "durable entries of the journal are damaged") \
-    X(REPAIR_CAUSE_STRAYED, 5, "it has changes that its new cluster lacks")
+    X(REPAIR_CAUSE_STRAYED, 5, "it has changes that its new cluster lacks")  \
+    X(REPAIR_CAUSE_UNPROVEN, 6, "its data was not known to be that of the promoted standby")
 
 #define REPAIR_CAUSE_ENUM_ENTRY(name, number, text) name = number,
 enum repair_cause { REPAIR_CAUSES(REPAIR_CAUSE_ENUM_ENTRY) };

@@ -4,27 +4,55 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "base/buffer.h"
 #include "storage/disk/whole_file.h"
 
-enum { TEXT_BYTES_MAX = 64 };
+enum { NUMBER_BYTES_MAX = 17, TEXT_BYTES_MAX = 128 + NUMBER_BYTES_MAX * PROMOTION_HASHES_MAX };
 
 static const char name_of_file[] = "role";
 static const char name_of_next[] = "role.new";
+
+static void founder_parse(const char *text, struct role *role)
+{
+    struct promotion_point *p = &role->point;
+    char sign, data;
+    int size;
+    if (sscanf(text, "founds %c%" SCNu64 " %c %" SCNx64 " %" SCNx64 " %" SCNx64 "%n", &sign,
+               &role->first_term, &data, &p->pos.term, &p->pos.index, &p->timeline, &size) != 6)
+        return;
+    role->kind = ROLE_FOUNDER;
+    role->raises = sign == '+';
+    role->discards = data != 'k';
+    for (text += size; p->hash_count < PROMOTION_HASHES_MAX &&
+                       sscanf(text, " %" SCNx64 "%n", &p->hashes[p->hash_count], &size) == 1;
+         text += size)
+        p->hash_count++;
+}
+
+static void founder_format(const struct role *role, char text[TEXT_BYTES_MAX])
+{
+    const struct promotion_point *p = &role->point;
+    struct buffer b = buffer_text(text, TEXT_BYTES_MAX);
+    buffer_add_format(&b, "founds %c%" PRIu64 " %c %" PRIx64 " %" PRIx64 " %" PRIx64,
+                      role->raises ? '+' : '=', role->first_term, role->discards ? 'd' : 'k',
+                      p->pos.term, p->pos.index, p->timeline);
+    for (uint32_t i = 0; i < p->hash_count; i++)
+        buffer_add_format(&b, " %" PRIx64, p->hashes[i]);
+    buffer_add_text(&b, "\n");
+}
 
 struct role role_load_at(struct io *io, int dir_fd)
 {
     struct role role = { .kind = ROLE_MEMBER };
     char text[TEXT_BYTES_MAX + 1] = "";
-    char sign;
     int64_t got = whole_file_load(io, dir_fd, name_of_file, text, TEXT_BYTES_MAX);
     text[got > 0 ? got : 0] = '\0';
     if (strcmp(text, "follows\n") == 0)
         role.kind = ROLE_STANDBY;
-    else if (sscanf(text, "founds %c%" SCNu64 " %" SCNu64, &sign, &role.first_term,
-                    &role.fence_index) >= 2)
-        role.kind = ROLE_FOUNDER, role.raises = sign == '+';
     else if (sscanf(text, "joins %" SCNx64, &role.member_id) == 1)
         role.kind = ROLE_JOINER;
+    else
+        founder_parse(text, &role);
     return role;
 }
 
@@ -48,8 +76,7 @@ int role_save_at(struct io *io, int dir_fd, const struct role *role)
         snprintf(text, sizeof text, "follows\n");
         break;
     case ROLE_FOUNDER:
-        snprintf(text, sizeof text, "founds %c%" PRIu64 " %" PRIu64 "\n", role->raises ? '+' : '=',
-                 role->first_term, role->fence_index);
+        founder_format(role, text);
         break;
     case ROLE_JOINER:
         snprintf(text, sizeof text, "joins %" PRIx64 "\n", role->member_id);

@@ -97,6 +97,7 @@ struct journal {
     int dir_fd;
     bool direct;
     bool salvage;
+    bool drops_entries;
     bool must_exist;
     bool failed;               /* for good (I6) */
     bool no_room;              /* the disk was full when the last new segment was made */

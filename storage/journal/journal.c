@@ -271,6 +271,7 @@ static struct journal *journal_new(const struct journal_options *options)
     j->parent_fd = options->dir_fd;
     j->direct = options->direct;
     j->salvage = options->salvage;
+    j->drops_entries = options->drops_entries;
     j->must_exist = options->must_exist;
     j->owner = journal_owner_of(options->cluster_id, options->incarnation.data);
     j->segment_bytes = options->segment_bytes;

@@ -56,6 +56,7 @@ struct journal_options {
     const struct cipher_keys *keys; /* encrypt the entries; NULL: none do. Copied */
     bool direct;                    /* use O_DIRECT instead of the page cache */
     bool salvage;                   /* on damage, drop what lies behind it and go on */
+    bool drops_entries;             /* with salvage: keep only term and vote, even without damage */
     bool must_exist;                /* a missing journal counts as damage: its votes are gone */
 };
 

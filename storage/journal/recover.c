@@ -347,6 +347,8 @@ enum journal_err journal_recover(struct journal *j, struct raft_pos flushed,
                                  .detail_bytes = sizeof recovery->detail };
     struct journal_slots_found slots;
     enum journal_err err = judge(j, &scan, flushed, &slots, recovery);
+    if (err == JOURNAL_OK && j->drops_entries && recovery->entry_count > 0)
+        err = JOURNAL_E_CORRUPT; /* so that it is set aside like a damaged one */
     if (err == JOURNAL_OK) {
         chain_adopt(j, &scan);
         err = repair(j, &slots, recovery);

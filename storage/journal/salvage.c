@@ -158,6 +158,8 @@ static enum journal_err entries_keep(struct salvage *s)
         entries_drop(s->recovery, 0);
         err = JOURNAL_OK;
     }
+    if (j->drops_entries)
+        entries_drop(s->recovery, 0);
     entries_fit(j, s->recovery);
     size_t count = s->recovery->entry_count;
     j->last = count > 0 ? s->recovery->entries[count - 1].pos : s->flushed;

@@ -57,7 +57,7 @@ def test_a_fenced_standby_learns_from_a_member_that_the_fence_is_lifted(archived
                 wait_value(group, "after the rollback")
 
 
-def test_every_standby_of_the_group_requires_the_fence(archived, repository, tmp_path_factory):  # noqa: F811
+def test_standbys_that_lack_the_fence_get_it_from_the_new_leader(archived, repository, tmp_path_factory):  # noqa: F811
     wait_until(lambda: list(pathlib.Path(repository[7:]).glob("*/*/base/*/manifest")), "no base backup")
     mirror = tmp_path_factory.mktemp("mirror")
     with standbys_of(repository, repository, size=3) as group:
@@ -66,12 +66,10 @@ def test_every_standby_of_the_group_requires_the_fence(archived, repository, tmp
             node.flags[node.flags.index("--standby-of") + 1] = mirror_of(repository, mirror)
         group.start()
         holdfastctl(archived.endpoints, "user", "add", "late:secret")
-        command = [HOLDFASTCTL, "--endpoints", first.endpoint, "standby", "switch", "--from", archived.endpoints]
-        with subprocess.Popen(command, stdout=subprocess.PIPE) as switch:
-            for node in lagging:
-                node.wait_for("joins only once it has the log up to the fence")
-            wait_until(lambda: mirror_of(repository, mirror) and switch.poll() is not None, "it does not end")
-        assert switch.returncode == 0 and users(first) == ["late"]
+        holdfastctl(first.endpoint, "standby", "switch", "--from", archived.endpoints)
+        for node in group.nodes:
+            wait_until(lambda n=node: b"late" in holdfastctl(n.endpoint, "user", "list", check=False).stdout)
+            assert "sets its data aside" not in node.log
 
 
 def test_lost_users_and_leases_are_reported(archived, standby, repository):  # noqa: F811

@@ -535,7 +535,9 @@ static void seed_snapshot(fuzz_seed_fn *add, void *owner)
 static void seed_questions(fuzz_seed_fn *add, void *owner)
 {
     struct slice bytes = slice_of_text("a");
-    struct peer_join_query query = { "n", "z", 1, { "http://a:1" }, PEER_WISH_SPARE, 0, 0 };
+    struct peer_join_query query = {
+        "n", "z", 1, { "http://a:1" }, PEER_WISH_SPARE, 0, { .hash_count = 2 }
+    };
     fuzz_put_u8(&writer, CORE_START_VOTERS);
     put_frame(peer_encode_ask(&(struct peer_ask){ 1, bytes }, FRAME_BYTES_MAX));
     put_frame(peer_encode_answer(&(struct peer_answer){ 1, bytes, 1, bytes }, FRAME_BYTES_MAX));

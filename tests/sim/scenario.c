@@ -16,7 +16,7 @@ static const struct scenario *const tables[] = {
     scenarios_of_writes,  scenarios_of_reads,    scenarios_of_elections, scenarios_of_disks,
     scenarios_of_members, scenarios_of_watches,  scenarios_of_alarms,    scenarios_of_locks,
     scenarios_of_users,   scenarios_of_standbys, scenarios_of_regions,   scenarios_of_spares,
-    scenarios_of_taps,
+    scenarios_of_taps,    scenarios_of_groups,
 };
 
 static const char FAILOVER[] = "fail-over";
@@ -41,14 +41,15 @@ static bool play_one(const struct scenario *c, const struct order *r, uint64_t s
     struct scene s;
     bool is_drill = c->play == NULL;
     bool taps = is_of(c, scenarios_of_taps);
-    scene_open(&s, &(struct scene_options){
-                       .seed = seed,
-                       .node_count = c->node_count ? c->node_count : 3,
-                       .standby_count = taps || is_of(c, scenarios_of_regions) ? STANDBYS : 0,
-                       .follows_members = taps,
-                       .is_archived = is_drill || is_of(c, scenarios_of_standbys),
-                       .is_traced = r->is_traced,
-                       .is_logged = r->is_logged });
+    bool has_region = taps || is_of(c, scenarios_of_regions) || is_of(c, scenarios_of_groups);
+    scene_open(&s,
+               &(struct scene_options){ .seed = seed,
+                                        .node_count = c->node_count ? c->node_count : 3,
+                                        .standby_count = has_region ? STANDBYS : 0,
+                                        .follows_members = taps,
+                                        .is_archived = is_drill || is_of(c, scenarios_of_standbys),
+                                        .is_traced = r->is_traced,
+                                        .is_logged = r->is_logged });
     if (is_drill)
         drill_play(&s, c->name);
     else

@@ -28,6 +28,7 @@ extern const struct scenario scenarios_of_users[];
 extern const struct scenario scenarios_of_standbys[]; /* these have an archive */
 extern const struct scenario scenarios_of_regions[];  /* and these a second region, too */
 extern const struct scenario scenarios_of_taps[];     /* which knows the members */
+extern const struct scenario scenarios_of_groups[];   /* or whose standbys differ */
 
 /* Adds the users root and guest, and enables authentication. */
 void scenario_enable_auth(struct scene *s);

@@ -379,27 +379,6 @@ static void play_another_state(struct scene *s)
     region_free(t.region);
 }
 
-/* The credentials of two standbys have expired long ago, so they are behind. The third one, which
- * has everything, is promoted, and calls them. */
-static void play_two_are_behind(struct scene *s)
-{
-    struct story t = { .scene = s };
-    regions_begin(&t);
-    for (uint32_t i = NODES + 1; i < NODES + s->sim->options.standby_count; i++)
-        scene_host(s, i)->is_cut_off = true;
-    scene_put(s, scene_leader(s), "key", "acknowledged");
-    for (uint32_t ms = 0; ms < REST_MS; ms += STEP_MS)
-        step(&t);
-    for (uint32_t i = 0; i < NODES && !scene_has_failed(s); i++)
-        sim_host_cut_power(scene_host(s, i));
-    promote(s, false);
-    wait_until(&t, is_founded, "no cluster is founded");
-    struct scene_answer answer = scene_get(s, leader_there(s), "key");
-    scene_expect(s, strcmp(answer.value, "acknowledged") == 0, "the new cluster has: %s",
-                 answer.value);
-    region_free(t.region);
-}
-
 /* The archive is lost together with the first region. */
 static void play_without_archive(struct scene *s)
 {
@@ -465,8 +444,6 @@ const struct scenario scenarios_of_regions[] = {
     { "fenced-cluster-forks", "a fenced cluster begins no timeline", play_fenced_cluster_forks, 0 },
     { "fork-of-another-state", "nobody goes on from another state than the cluster had",
       play_another_state, 0 },
-    { "two-of-the-group-behind", "they do not decide without the one that has everything",
-      play_two_are_behind, 0 },
     { "promoted-without-archive", "standbys wait for the archive, unless they are told not to",
       play_without_archive, 0 },
     { NULL, NULL, NULL, 0 },

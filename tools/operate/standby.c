@@ -84,11 +84,12 @@ static bool ask(const struct ctl *ctl, enum standby_wish wish,
 struct received {
     int64_t revision;
     uint64_t wall_ms; /* 0: not known */
+    uint64_t standby_id;
 };
 
 static struct received received_of(const Holdfastpb__StandbyResponse *r)
 {
-    return (struct received){ r->header->revision, r->wall_ms };
+    return (struct received){ r->header->revision, r->wall_ms, r->header->member_id };
 }
 
 static void print_received(struct received received)
@@ -180,14 +181,22 @@ static bool revision_get(const struct ctl *ctl, int64_t *ret_revision, struct ct
     return ok;
 }
 
+/* The state in which the new cluster has come up. */
+struct outcome {
+    int64_t revision;
+    bool has_auth;
+};
+
 /* A new leader answers reads before it has raised the revision and replaced the old members. */
-static bool is_founded(const struct ctl *ctl, struct ctl_error *ret_error)
+static bool is_founded(const struct ctl *ctl, bool *ret_has_auth, struct ctl_error *ret_error)
 {
     Holdfastpb__StandbyRequest request = HOLDFASTPB__STANDBY_REQUEST__INIT;
     ProtobufCMessage *response = NULL;
     if (!ctl_call(ctl, &standby, &request.base, &response, ret_error))
         return false;
-    bool waits = ((const Holdfastpb__StandbyResponse *)response)->awaits_group;
+    const Holdfastpb__StandbyResponse *r = (const Holdfastpb__StandbyResponse *)response;
+    bool waits = r->awaits_group || r->is_standby;
+    *ret_has_auth = r->has_auth;
     protobuf_c_message_free_unpacked(response, NULL);
     return !waits || ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", text_of_waiting);
 }
@@ -204,12 +213,13 @@ static void wait_explain(uint64_t end_ms, const char *what, const char *advice, 
 }
 
 /* Until the standby is a cluster, which confirms its revision. */
-static bool wait_for_cluster(const struct ctl *ctl, int64_t *ret_revision,
+static bool wait_for_cluster(const struct ctl *ctl, struct outcome *ret_outcome,
                              struct ctl_error *ret_error)
 {
     uint64_t end_ms = client_now_ms() + PATIENCE_MS;
     bool is_said = false;
-    while (!is_founded(ctl, ret_error) || !revision_get(ctl, ret_revision, ret_error)) {
+    while (!is_founded(ctl, &ret_outcome->has_auth, ret_error) ||
+           !revision_get(ctl, &ret_outcome->revision, ret_error)) {
         wait_explain(end_ms, text_of_waiting, "The old cluster must stay stopped.", &is_said);
         if (client_now_ms() > end_ms)
             return false;
@@ -231,7 +241,8 @@ static bool wait_for_claim(const struct ctl *ctl, struct received *last,
     while (ok && ask(ctl, STANDBY_LOOK, &response, &over)) {
         wait_explain(end_ms, response->trouble, "If the archive is lost, add --without-archive.",
                      &is_said);
-        if (response->header->revision >= last->revision)
+        if (response->header->member_id == last->standby_id &&
+            response->header->revision >= last->revision)
             *last = received_of(response);
         if (response->refusal[0] != '\0')
             ok = ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", response->refusal);
@@ -250,9 +261,20 @@ static bool wait_for_claim(const struct ctl *ctl, struct received *last,
     return ok;
 }
 
+/* Possible only if another standby of the group was promoted, too, and prevailed. */
+static bool outcome_check(const struct outcome *outcome, int64_t least, struct ctl_error *ret_error)
+{
+    return outcome->revision >= least ||
+           ctl_fail(ret_error, CTL_EXIT_ERROR,
+                    "the new cluster is at revision %" PRId64
+                    ", but this standby's data would have "
+                    "made that %" PRId64 ": check the data before you send clients to it",
+                    outcome->revision, least);
+}
+
 static bool promote(const struct ctl *ctl, struct ctl_error *ret_error)
 {
-    int64_t revision;
+    struct outcome outcome;
     Holdfastpb__StandbyResponse *response;
     bool keeps = ctl->args.values[CTL_FLAG_STANDBY_KEEP].is_true;
     if (!ask(ctl, keeps ? STANDBY_PROMOTE_AS_IS : STANDBY_PROMOTE, &response, ret_error))
@@ -260,23 +282,24 @@ static bool promote(const struct ctl *ctl, struct ctl_error *ret_error)
     struct received last = received_of(response);
     if (response->trouble[0] != '\0')
         printf("It cannot follow: %s\n", response->trouble);
-    if (response->lacks_auth)
-        fputs(
-            "Warning: authentication is disabled in this standby's data. Unless the rest of the "
-            "archive enables it, the new cluster will serve anonymous clients. If the old cluster "
-            "required users, the backup was rolled back.\n",
-            ctl->errors);
+    bool expects_auth = response->requires_auth;
     protobuf_c_message_free_unpacked(&response->base, NULL);
     puts("It takes the rest of the archive, and calls the other standbys of its group.");
     fflush(stdout);
     if (!wait_for_claim(ctl, &last, ret_error))
         return false;
-    if (!wait_for_cluster(ctl, &revision, ret_error))
+    if (!wait_for_cluster(ctl, &outcome, ret_error))
         return wait_for_claim(ctl, &last, ret_error) &&
                ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", text_of_waiting);
+    if (expects_auth && !outcome.has_auth)
+        fputs("Warning: authentication is disabled in the new cluster, which will serve anonymous "
+              "clients. If the old cluster required users, the backup was rolled back.\n",
+              ctl->errors);
+    int64_t least = last.revision + (keeps ? 0 : (int64_t)RESTORE_BUMP_REVISIONS);
+    if (!outcome_check(&outcome, least, ret_error))
+        return false;
     /* It may have read more after the last look, or another one of its group may have. */
-    bool is_exact = revision == last.revision + (keeps ? 0 : (int64_t)RESTORE_BUMP_REVISIONS);
-    printf("It has received everything up to %s", is_exact ? "" : "at least ");
+    printf("It has received everything up to %s", outcome.revision == least ? "" : "at least ");
     print_received(last);
     puts("It is the cluster now. Give clients the new addresses.");
     fflush(stdout);
@@ -410,8 +433,8 @@ static bool fence_get(struct client *source, struct raft_pos *ret_fence,
     return true;
 }
 
-/* Asks all of --endpoints. Each standby checks the fence itself before it joins the new cluster,
- * which covers those that are down or not named. */
+/* Asks all of --endpoints, since any of them may get the request to take over. The one that does
+ * checks the fence itself, and the rest of its group gets its log. */
 static bool wait_for_fence(const struct ctl *ctl, struct raft_pos fence,
                            struct ctl_error *ret_error)
 {
@@ -489,6 +512,7 @@ static bool cut_over(const struct ctl *ctl, struct client *source, int64_t *revi
 {
     Holdfastpb__StandbyResponse *response;
     struct received last = { 0 };
+    struct outcome outcome;
     struct raft_pos fence;
     *ret_may_resume = false;
     if (!fence_get(source, &fence, ret_error) || !wait_for_fence(ctl, fence, ret_error)) {
@@ -502,8 +526,12 @@ static bool cut_over(const struct ctl *ctl, struct client *source, int64_t *revi
     uint64_t id = response->header->member_id;
     protobuf_c_message_free_unpacked(&response->base, NULL);
     *ret_may_resume = promotion_cancel_if_stuck(ctl, id, ret_error);
-    return !*ret_may_resume && wait_for_claim(ctl, &last, ret_error) &&
-           wait_for_cluster(ctl, revision, ret_error);
+    if (*ret_may_resume || !wait_for_claim(ctl, &last, ret_error) ||
+        !wait_for_cluster(ctl, &outcome, ret_error) ||
+        !outcome_check(&outcome, *revision, ret_error))
+        return false;
+    *revision = outcome.revision;
+    return true;
 }
 
 /* Counts the MOVED alarms of the old cluster, and disarms them if asked to. Other alarms stay. */

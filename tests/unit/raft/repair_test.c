@@ -268,3 +268,24 @@ Test(raft_repair, leadership_is_not_handed_to_it)
     cr_assert_not_null(rig_message(&rig, RAFT_MSG_TIMEOUT_NOW, 2));
     rig_close(&rig);
 }
+
+/* Unlike a damaged node, a standby that has set its data aside has confirmed nothing. */
+Test(raft_repair, below_the_campaign_floor_a_node_only_votes)
+{
+    struct rig rig = rig_defaults();
+    rig.start.hard = (struct raft_hard_state){ .term = 3 };
+    rig.start.campaign_floor = (struct raft_pos){ 1, 4 };
+    rig_open(&rig, "111");
+    rig_tick(&rig, 0);
+    rig_tick(&rig, 10000);
+    cr_assert_eq(raft_status(rig.raft).role, RAFT_FOLLOWER);
+    rig_receive(&rig, (struct raft_msg){ .type = RAFT_MSG_VOTE,
+                                         .term = 4,
+                                         .vote = { .pre_vote = true, .last = { 1, 4 } } });
+    cr_assert(rig_message(&rig, RAFT_MSG_VOTE_RESULT, 2)->vote_result.granted);
+    rig_append(&rig, 3, (struct raft_pos){ 1, 3 }, "1", 0, 10);
+    rig_durable(&rig);
+    rig_tick(&rig, 20000);
+    cr_assert_neq(raft_status(rig.raft).role, RAFT_FOLLOWER);
+    rig_close(&rig);
+}

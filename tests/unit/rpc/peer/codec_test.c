@@ -655,7 +655,9 @@ Test(peer_codec, no_bytes_can_hurt_the_decoders)
             &prng);
     torture(peer_encode_forward_query(&(struct peer_forward_query){ 7, 3 }), &prng);
     torture(peer_encode_forward_reach(&(struct peer_forward_reach){ 7, 3, 9 }), &prng);
-    struct peer_join_query join = { "n4", "a", 1, { "http://h4:2380" }, PEER_WISH_FOUND, 7, 9 };
+    struct peer_join_query join = {
+        "n4", "a", 1, { "http://h4:2380" }, PEER_WISH_FOUND, 7, { { 3, 9 }, 5, 2, { 11, 12 } }
+    };
     torture(peer_encode_join_query(&join), &prng);
     torture(peer_encode_join_answer(&(struct peer_join_answer){ 7, 8, "no" }), &prng);
     torture(peer_encode_ask(&(struct peer_ask){ 7, slice_of_text("question") }, 4096), &prng);

@@ -10,8 +10,11 @@
 #include "server/backup/line.h"
 #include "server/backup/segment.h"
 
-#define HASH  UINT64_C(0x1122334455667788)
-#define PLACE { 0xabc, "20261221T040102Z-00000001" }
+#define HASH UINT64_C(0x1122334455667788)
+#define PLACE                              \
+    {                                      \
+        0xabc, "20261221T040102Z-00000001" \
+    }
 
 static struct backup_keys members, recovery, stranger;
 

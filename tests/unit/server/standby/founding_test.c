@@ -2,16 +2,34 @@
 
 #include <criterion/criterion.h>
 
-Test(founding, standbys_that_are_behind_come_more_than_an_election_apart)
+#include "server/replica/era.h"
+
+Test(founding, only_data_of_the_promoted_history_is_kept)
 {
-    static const struct membership group = {
-        .member_count = 2, .members = { { .id = 1, .name = "s1" }, { .id = 2, .name = "s2" } }
+    static const struct promotion_point point = {
+        .pos = { 5, 100 }, .timeline = 7, .hash_count = 3, .hashes = { 1000, 990, 980 }
     };
-    for (uint64_t ms = 100; ms <= 50000; ms *= 2) {
-        struct founding f = { .options = {
-                                  .name = "s1", .founders = &group, .election_timeout_ms = ms } };
-        uint64_t first_ms = founding_patience_ms(&f);
-        f.options.name = "s2";
-        cr_assert_gt(founding_patience_ms(&f), first_ms + 2 * ms);
+    static const struct {
+        const char *rule;
+        struct raft_pos pos;
+        uint64_t timeline, hash, hash_at_point;
+        const char *why; /* NULL: it is kept */
+    } rows[] = {
+        { "the same state", { 5, 100 }, 7, 1000, 1000, NULL },
+        { "a sibling at the same position", { 5, 100 }, 7, 1001, 1001, "another history" },
+        { "a prefix, even from an earlier timeline", { 4, 98 }, 6, 980, 0, NULL },
+        { "a shorter sibling", { 5, 99 }, 7, 991, 0, "another history" },
+        { "a later term with the same state", { 6, 99 }, 7, 990, 0, "another history" },
+        { "no common index below", { 5, 97 }, 7, 970, 0, "too far behind" },
+        { "a continuation", { 6, 150 }, 7, 1500, 1000, NULL },
+        { "a longer sibling", { 5, 150 }, 7, 1500, 1001, "another history" },
+        { "a sibling that began alike", { 5, 150 }, 8, 1500, 1000, "another history" },
+        { "a restore from the point", { ERA_TERMS, 150 }, 7, 1500, 1000, "another history" },
+        { "no common index above", { 5, 150 }, 7, 1500, 0, "too far ahead" },
+    };
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+        const struct promotion_point own = { rows[i].pos, rows[i].timeline, 1, { rows[i].hash } };
+        const char *why = founding_compare(&point, &own, rows[i].hash_at_point);
+        cr_assert(rows[i].why ? why && strstr(why, rows[i].why) : !why, "%s", rows[i].rule);
     }
 }

@@ -1,0 +1,18 @@
+/* promotion_point.h: the end of the promoted standby's log, which defines the history of the new
+ * cluster (server/standby/founding.h). It is saved with the role and sent to the rest of the group.
+ * A plain value. */
+#ifndef PROTO_PROMOTION_POINT_H
+#define PROTO_PROMOTION_POINT_H
+
+#include "raft/types.h"
+
+enum { PROMOTION_HASHES_MAX = 512 };
+
+struct promotion_point {
+    struct raft_pos pos;
+    uint64_t timeline; /* a checksum of the name of the timeline that the standby last read */
+    uint32_t hash_count;
+    uint64_t hashes[PROMOTION_HASHES_MAX]; /* [i]: the state hash after entry pos.index - i */
+};
+
+#endif

@@ -1,0 +1,83 @@
+"""The promoted standby defines the new cluster, whatever the repository has shown the rest of its group."""
+import pathlib
+import shutil
+
+import pytest
+
+from cluster import Cluster, holdfastctl, wait_until
+from test_recovery import repository, restore_member, wait_archived  # noqa: F401
+from test_standby import has_value
+from test_standby_fence import mirror_of
+from test_standby_link import standbys_of
+
+
+def timelines(repository):  # noqa: F811
+    return {path.parents[2] for path in pathlib.Path(repository[7:]).glob("*/*/base/*/manifest")}
+
+
+def show(nodes, url):
+    for node in nodes:
+        node.flags[node.flags.index("--standby-of") + 1] = url
+
+
+def put(cluster, value, times=1):
+    for _ in range(times):
+        holdfastctl(cluster.endpoints, "put", "key", value)
+    wait_archived(cluster)
+
+
+@pytest.fixture
+def source(repository):  # noqa: F811
+    with Cluster(1, flags=["--backup-repository", repository]) as cluster:
+        put(cluster.start(), "old")
+        wait_until(lambda: timelines(repository), "no base backup")
+        yield cluster
+
+
+def test_frozen_standbys_do_not_outvote_the_promoted_one(source, repository, tmp_path_factory):  # noqa: F811
+    with standbys_of(repository, repository, size=3) as group:
+        first, *frozen = group.nodes
+        show(frozen, mirror_of(repository, tmp_path_factory.mktemp("mirror")))
+        group.start()
+        put(source, "new")
+        wait_until(lambda: has_value(first, "key", "new"), "it does not follow")
+        source.nodes[0].kill()
+        holdfastctl(first.endpoint, "standby", "promote")
+        for node in group.nodes:
+            wait_until(lambda n=node: has_value(n, "key", "new"), "the new cluster lacks the last write")
+
+
+@pytest.mark.parametrize("verb", ["promote", "switch"])
+def test_a_standby_with_another_history_sets_its_data_aside(source, repository, tmp_path_factory, verb):  # noqa: F811
+    """Both restores have the same terms, and the abandoned one has the longer log."""
+    [member], [origin] = source.nodes, timelines(repository)
+
+    def restore():
+        before = timelines(repository)
+        member.kill()
+        shutil.rmtree(member.data_dir)
+        restore_member(member, repository, "--line", origin.name)
+        member.start().wait_ready()
+        wait_until(lambda: timelines(repository) - before, "no base backup")
+
+    restore()
+    put(source, "abandoned", times=30)
+    mirror = mirror_of(repository, tmp_path_factory.mktemp("mirror"))
+    restore()
+    put(source, "current")
+    with standbys_of(repository, repository, size=3) as group:
+        first, absent, sibling = group.nodes
+        show([sibling], mirror)
+        group.start()
+        absent.kill()
+        wait_until(lambda: has_value(sibling, "key", "abandoned"), "it does not follow")
+        if verb == "promote":
+            member.kill()
+        holdfastctl(first.endpoint, "standby", verb, *["--from", source.endpoints] * (verb == "switch"))
+        assert "another history than the promoted standby" in sibling.log
+        for node in first, sibling:
+            wait_until(lambda n=node: has_value(n, "key", "current"), "the histories are mixed")
+        sibling.wait_for("repaired: what was lost here is back")
+        sibling.kill()
+        sibling.start().wait_ready()
+        holdfastctl(sibling.endpoint, "put", "key", "after")
