@@ -20,8 +20,10 @@ enum {
     HOLD_MS = 5000,  /* a flush waits for the archive; usually a second or two */
     HOLD_FILL = 500, /* permille of the memory at which the next flush is due */
     REST_SHARE = 4,  /* of a memtable */
-    /* Of the limits of the log: on a full disk, an archive or a member that works gets no gap. */
-    LOG_SHARE_MIN = 64,
+    /* For an archive or a member that works, even on a full disk. Three times this must fit between
+     * "no room" and the alarm (server/daemon/disk_room.c): the limit, its rounding, and the next
+     * flush. */
+    LOG_KEPT_BYTES_MIN = 8 << 20,
 };
 
 /* The flush under way, while GATE_FLUSH is busy. There is one at a time. */
@@ -389,7 +391,7 @@ uint64_t node_flush_disk_room(const struct node *node)
 
 static uint64_t log_bytes_max(uint64_t most, uint64_t room_bytes)
 {
-    uint64_t least = most / LOG_SHARE_MIN;
+    uint64_t least = most < LOG_KEPT_BYTES_MIN ? most : LOG_KEPT_BYTES_MIN;
     return room_bytes > most ? most : room_bytes < least ? least : room_bytes;
 }
 
@@ -406,6 +408,21 @@ void node_flush_on_disk_room(struct node *node, uint64_t room_bytes)
     f->recent.bytes_max = f->retention.bytes_max;
 }
 
+/* Whether the disk has room for the unflushed entries from `first` on. The retention limit does not
+ * ensure that: it is rounded up to whole flushes, and a flush cannot reuse the pages that it frees.
+ */
+static bool log_fits_disk(const struct node *node, uint64_t first, uint64_t applied_index)
+{
+    uint64_t room = node_flush_disk_room(node);
+    uint64_t flushed = store_published(node->store)->applied.index;
+    uint64_t bytes = 0;
+    if (node_apply_unflushed_bytes(node) <= room)
+        return true;
+    for (uint64_t index = applied_index; index >= first && index > flushed; index--)
+        bytes += raft_entry_at(node->raft, index)->bytes.size;
+    return bytes <= room || bytes <= LOG_KEPT_BYTES_MIN;
+}
+
 /* The first index that a consumer of the log has not taken, unless that is too far back. */
 static uint64_t slot_keep_index(const struct node *node, uint64_t applied_index)
 {
@@ -414,6 +431,8 @@ static uint64_t slot_keep_index(const struct node *node, uint64_t applied_index)
         return UINT64_MAX;
     uint64_t keep =
         machine_log_slots_next(machine_log_slots(node->machine), o->log_slots, o->log_slot_count);
+    if (!log_fits_disk(node, keep, applied_index))
+        return UINT64_MAX;
     uint64_t floor = retention_floor(&node->flush->slot_retention, applied_index);
     return keep < floor ? floor : keep;
 }
