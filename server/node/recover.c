@@ -333,7 +333,7 @@ enum exit_code node_recover(struct node *node, char *detail)
     if (code == EXIT_CODE_OK)
         code = mark_advance(node, detail);
     if (code == EXIT_CODE_OK)
-        code = node_core_recover(node, &state, &recovery, detail);
+        code = node_core_recover(node, &state, &recovery, node_repair_is_needed(node), detail);
     node_persist_begin(node, recovery.hard);
     if (code == EXIT_CODE_OK)
         LOG_INFOF("recovered", log_number("applied-index", state.applied.index),

@@ -8,7 +8,6 @@
 #include "base/log.h"
 #include "proto/config.h"
 #include "server/members/era.h"
-#include "server/replica/repair.h"
 #include "server/replica/state.h"
 
 enum {
@@ -103,7 +102,8 @@ static enum raft_err restore(const struct node *node, const struct raft_entry *e
 }
 
 enum exit_code node_core_recover(struct node *node, const struct store_state *state,
-                                 struct journal_recovery *recovery, char *detail)
+                                 struct journal_recovery *recovery, bool awaits_repair,
+                                 char *detail)
 {
     struct raft_options options = raft_options_of(node);
     size_t bytes = raft_memory_bytes(&options);
@@ -122,7 +122,7 @@ enum exit_code node_core_recover(struct node *node, const struct store_state *st
         .term_starts = state->term_starts,
         .term_start_count = state->term_start_count,
         .now_ms = io_now_ms(node->io),
-        .awaits_repair = node_repair_is_needed(node),
+        .awaits_repair = awaits_repair,
         .campaign_floor =
             node->options.founders ? node->options.promoted_at : (struct raft_pos){ 0 },
     };

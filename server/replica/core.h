@@ -35,7 +35,8 @@ void node_core_start_at(struct node *node, uint64_t at_ms);
 
 /* Opens Raft with what was recovered; on failure `detail` says why. */
 enum exit_code node_core_recover(struct node *node, const struct store_state *state,
-                                 struct journal_recovery *recovery, char *detail);
+                                 struct journal_recovery *recovery, bool awaits_repair,
+                                 char *detail);
 
 extern const struct node_part node_core_part;
 
