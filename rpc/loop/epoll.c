@@ -4,6 +4,7 @@
  * tried when it begins. If it would block, it waits on its descriptor and is tried again after a
  * change. Files always block, so threads write and sync them. */
 #include <limits.h>
+#include <poll.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/epoll.h>
@@ -16,7 +17,6 @@
 enum {
     FDS_PER_CHUNK = 1024,
     EVENTS_PER_WAIT = 256,
-    ACCEPTS_PER_TURN = 64, /* so that many new clients do not delay the old ones */
 };
 
 struct epoll_fd {
@@ -237,18 +237,14 @@ static void try_recv(struct loop *l, struct loop_op *op, struct epoll_fd *f)
            &(struct loop_result){ .value = (int32_t)size, .more = true, .bytes = e->buffer });
 }
 
+/* There is no new edge for connections that the last batch has left in the backlog. */
 static void try_accept(struct loop *l, struct loop_op *op, struct epoll_fd *f)
 {
-    for (unsigned i = 0; i < ACCEPTS_PER_TURN && !op->cancelled; i++) {
-        int fd = accept4(op->fd, NULL, NULL, SOCK_CLOEXEC | SOCK_NONBLOCK);
-        if (fd < 0) {
-            report_or_wait(l, op, fd, &f->readers);
-            return;
-        }
-        report(l, op, &(struct loop_result){ .value = fd, .more = true });
-    }
-    list_remove(&op->link);
-    list_push_back(&l->epoll->ready, &op->link);
+    int count = poll(&(struct pollfd){ .fd = op->fd, .events = POLLIN }, 1, 0);
+    if (count == 0)
+        list_push_back(&f->readers, &op->link);
+    else
+        report_or_wait(l, op, count, &f->readers);
 }
 
 static void try_op(struct loop *l, struct loop_op *op)

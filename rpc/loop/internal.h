@@ -22,6 +22,7 @@ enum {
     LOOP_BUFFER_BYTES_MAX = 1 << 20,
     LOOP_THREADS_MAX = 64,
     LOOP_ACCEPT_REST_MS = 100,
+    LOOP_ACCEPTS_PER_TURN = 64,   /* for each listener; the rest waits in the kernel's backlog */
     LOOP_COMPLETE_US_MAX = 10000, /* then timers and turn_end get their time */
 };
 
@@ -158,6 +159,12 @@ struct loop_jobs {
     uint32_t unfinished; /* used by the loop only: offloaded, done not yet called */
 };
 
+/* The connection that its owner is being told about. */
+struct loop_accepted {
+    int fd;
+    struct io_addr from;
+};
+
 struct loop {
     struct io io; /* must be first: struct io * is struct loop * */
     struct loop_options options;
@@ -168,7 +175,8 @@ struct loop {
     bool closing;
     bool in_turn; /* now_ms does not change */
     uint64_t now_ms;
-    uint64_t late_us; /* see loop_is_late */
+    uint64_t late_us;                     /* see loop_is_late */
+    const struct loop_accepted *accepted; /* NULL outside the callback of an accept */
     struct loop_op *ops;
     uint32_t ops_touched; /* slots ever used: the free list holds only these */
     uint32_t ops_free;    /* slot + 1; 0: none */
@@ -229,7 +237,9 @@ static inline bool loop_is_transient(int32_t result)
 
 /* ---- net.c, file.c: beginnings, and what results mean ---- */
 
-void loop_accept_on_result(struct loop *l, struct loop_op *op, const struct loop_result *result);
+/* Engines only report that a listener is readable (result >= 0), and never accept by themselves. */
+void loop_accept_on_result(struct loop *l, struct loop_op *op, int32_t result);
+
 void loop_recv_on_result(struct loop *l, struct loop_op *op, const struct loop_result *result);
 
 /* Result of a send or a write, which goes on until all bytes are written. */

@@ -1,7 +1,7 @@
 /* loop.h: the real implementation of struct io: one io_uring, its thread, and a few threads for
  * jobs.
  *
- * io_uring needs Linux 6.1 (SINGLE_ISSUER, DEFER_TASKRUN, multishot accept and receive, provided
+ * io_uring needs Linux 6.1 (SINGLE_ISSUER, DEFER_TASKRUN, multishot receive, provided
  * buffer rings), and container runtimes forbid it by default. Where it is not available epoll takes
  * its place, and threads write the files: slower, with the same promises.
  *
@@ -9,8 +9,8 @@
  * Thread: the one that opened it.
  * Bounds: options. Op slots carry generations, so that a late completion never touches a later
  *         operation in the same slot. An operation past op_count_max and a timer past
- *         timer_count_max are refused and counted. Received bytes wait in the kernel while no
- *         buffer is free.
+ *         timer_count_max are refused and counted. Connections and received bytes wait in the
+ *         kernel until the loop gets to them.
  * Idle:   without completions and due timers the thread sleeps; the loop has no periodic wake-ups.
  */
 #ifndef RPC_LOOP_LOOP_H
@@ -63,7 +63,7 @@ struct loop_counters {
     uint64_t timers_refused;      /* because of timer_count_max */
     uint64_t submissions_full;    /* how often the submission queue filled up within a turn */
     uint64_t transfers_short;     /* sends and writes that took more than one request */
-    uint64_t recv_without_buffer; /* receives that found no free buffer and were retried */
+    uint64_t recv_without_buffer; /* receives that found no free buffer in the ring */
     uint64_t accept_rests;        /* pauses after a failed accept, such as without descriptors */
     uint64_t jobs_started;
 };

@@ -22,13 +22,13 @@ static bool options_set(int fd)
            setsockopt(fd, SOL_SOCKET, SO_KEEPALIVE, &on, sizeof on) == 0;
 }
 
-static int socket_open(struct loop *l, const struct io_addr *addr)
+static int socket_open(const struct io_addr *addr, int flags)
 {
     int family = addr->sa.ss_family;
     bool is_known = family == AF_INET || family == AF_INET6 || family == AF_UNIX;
     if (!is_known || addr->sa_size < addr_bytes_min(family))
         return -EAFNOSUPPORT;
-    int fd = socket(family, SOCK_STREAM | SOCK_CLOEXEC | l->engine->socket_flags, 0);
+    int fd = socket(family, SOCK_STREAM | SOCK_CLOEXEC | flags, 0);
     if (fd < 0)
         return -errno;
     if (family != AF_UNIX && !options_set(fd)) {
@@ -76,10 +76,11 @@ static int socket_listen(int fd, const struct io_addr *addr, struct io_addr *ret
     return 0;
 }
 
-/* Accepted sockets inherit the options of the listening one. */
+/* Accepted sockets inherit the options of the listening one, but not O_NONBLOCK. */
 int loop_listen(struct io *io, const struct io_addr *addr, struct io_addr *ret_bound)
 {
-    int fd = socket_open(loop_of(io), addr);
+    (void)io;
+    int fd = socket_open(addr, SOCK_NONBLOCK);
     if (fd < 0)
         return fd;
     int err = socket_listen(fd, addr, ret_bound);
@@ -130,22 +131,35 @@ static void accept_rest(struct loop *l, struct loop_op *op, int32_t result)
     l->counters.accept_rests++;
 }
 
-void loop_accept_on_result(struct loop *l, struct loop_op *op, const struct loop_result *result)
+/* Each connection goes to its owner, which admits or closes it, before the next one is accepted. So
+ * no descriptor is ever held outside of an owner's cap. Returns 0 or -errno. */
+static int32_t accept_batch(struct loop *l, struct loop_op *op)
 {
-    if (result->value >= 0) {
-        if (!result->more)
-            loop_op_again(l, op); /* before the callback, which may cancel it */
-        op->fn.accept(op->owner, result->value);
-        return;
+    for (unsigned i = 0; i < LOOP_ACCEPTS_PER_TURN && !op->cancelled; i++) {
+        struct loop_accepted a = { .from.sa_size = sizeof a.from.sa };
+        a.fd = accept4(op->fd, (struct sockaddr *)&a.from.sa, &a.from.sa_size,
+                       SOCK_CLOEXEC | l->engine->socket_flags);
+        if (a.fd < 0)
+            return -errno;
+        l->accepted = &a;
+        op->fn.accept(op->owner, a.fd);
+        l->accepted = NULL;
     }
-    if (result->more)
-        return; /* the kernel continues the request by itself */
-    if (op->cancelled)
-        loop_op_finish(l, op, -ECANCELED);
-    else if (accept_is_over(result->value))
-        loop_op_finish(l, op, result->value);
+    return 0;
+}
+
+void loop_accept_on_result(struct loop *l, struct loop_op *op, int32_t result)
+{
+    loop_op_again(l, op); /* before the callbacks, which may cancel it */
+    if (result >= 0)
+        result = accept_batch(l, op);
+    if (op->cancelled || result == 0 || loop_is_transient(result) || result == -ECONNABORTED)
+        return;
+    list_remove(&op->link);
+    if (accept_is_over(result))
+        loop_op_finish(l, op, result);
     else
-        accept_rest(l, op, result->value);
+        accept_rest(l, op, result);
 }
 
 /* ---- connect ---- */
@@ -156,7 +170,7 @@ int loop_connect(struct io *io, const struct io_addr *addr, io_done_fn *fn, void
     struct loop *l = loop_of(io);
     if (addr->sa.ss_family == AF_UNIX)
         return -EAFNOSUPPORT; /* unix sockets are only for clients, which dial us */
-    int fd = socket_open(l, addr);
+    int fd = socket_open(addr, l->engine->socket_flags);
     if (fd < 0)
         return fd;
     struct loop_op *op;
@@ -279,8 +293,11 @@ void loop_remote(struct io *io, int fd, struct io_remote *ret_remote)
     struct io_remote remote = { .addr.sa_size = sizeof remote.addr.sa };
     struct ucred process;
     socklen_t size = sizeof process;
-    (void)io;
-    if (getpeername(fd, (struct sockaddr *)&remote.addr.sa, &remote.addr.sa_size) < 0)
+    const struct loop_accepted *accepted = loop_of(io)->accepted;
+    /* getpeername fails once the client has reset the connection, which it can do at any time. */
+    if (accepted && accepted->fd == fd)
+        remote.addr = accepted->from;
+    else if (getpeername(fd, (struct sockaddr *)&remote.addr.sa, &remote.addr.sa_size) < 0)
         remote.addr.sa_size = 0;
     if (remote.addr.sa_size > 0 && remote.addr.sa.ss_family == AF_UNIX &&
         getsockopt(fd, SOL_SOCKET, SO_PEERCRED, &process, &size) == 0) {

@@ -171,7 +171,7 @@ void loop_op_on_result(struct loop *l, struct loop_op *op, const struct loop_res
 {
     switch (op->kind) {
     case LOOP_OP_ACCEPT:
-        loop_accept_on_result(l, op, result);
+        loop_accept_on_result(l, op, result->value);
         break;
     case LOOP_OP_RECV:
         loop_recv_on_result(l, op, result);

@@ -28,7 +28,6 @@ static const struct {
     int opcode;
     const char *name;
 } opcodes[] = {
-    { IORING_OP_ACCEPT, "IORING_OP_ACCEPT" },
     { IORING_OP_CONNECT, "IORING_OP_CONNECT" },
     { IORING_OP_RECV, "IORING_OP_RECV" },
     { IORING_OP_SEND, "IORING_OP_SEND" },
@@ -108,13 +107,13 @@ static uint64_t ring_memory_bytes(const struct loop_options *options)
 {
     return sizeof(struct loop_ring) + sq_entries(options) * sizeof(struct io_uring_sqe) +
            loop_ring_cq_entries(options) * sizeof(struct io_uring_cqe) +
-           loop_buffers_memory_bytes(options);
+           loop_buffers_memory_bytes(options) + options->recv_buffer_bytes;
 }
 
 static enum loop_err ring_open(struct loop *l, char *detail, size_t detail_bytes)
 {
     struct loop_ring *r = l->ring = calloc(1, sizeof *r);
-    if (!r)
+    if (!r || !(r->spare_buffer = malloc(l->options.recv_buffer_bytes)))
         return LOOP_E_NOMEM;
     struct io_uring_params params = {
         .flags = RING_FLAGS,
@@ -144,6 +143,7 @@ static void ring_close(struct loop *l)
     if (r->is_open)
         io_uring_queue_exit(&r->uring);
     loop_buffers_close(r);
+    free(r->spare_buffer);
     free(r);
     l->ring = NULL;
 }
@@ -193,7 +193,20 @@ static bool ring_cancel(struct loop *l, struct loop_op *op)
 
 /* ---- completions ---- */
 
-/* Submits the gathered requests and waits for a completion or a timer, in one system call. */
+/* Since Linux 6.13, one system call posts only about 20 deferred completions. A turn can cause many
+ * more than that, and the rest would pile up in the kernel, ahead of the members' messages. */
+static void ring_collect(struct io_uring *uring)
+{
+    enum { BUSY_COUNT = 4, CALLS_MAX = 128 };
+    uint32_t count = io_uring_cq_ready(uring);
+    for (int i = 0; i < CALLS_MAX && count >= BUSY_COUNT; i++) {
+        if (io_uring_get_events(uring) < 0 || io_uring_cq_ready(uring) == count)
+            return;
+        count = io_uring_cq_ready(uring);
+    }
+}
+
+/* Submits the gathered requests and waits for a completion or a timer. */
 static enum loop_err ring_wait(struct loop *l, uint64_t wait_us)
 {
     struct __kernel_timespec ts = {
@@ -208,9 +221,24 @@ static enum loop_err ring_wait(struct loop *l, uint64_t wait_us)
                  ? io_uring_submit_and_get_events(uring)
                  : io_uring_submit_and_wait_timeout(uring, &cqe, 1,
                                                     wait_us == UINT64_MAX ? NULL : &ts, NULL);
+    ring_collect(uring);
     /* EAGAIN and EBUSY: completions must be taken before the kernel accepts more requests. */
     bool is_passing = rc >= 0 || rc == -ETIME || loop_is_transient(rc) || rc == -EBUSY;
     return is_passing ? LOOP_OK : LOOP_E_SYSTEM;
+}
+
+/* All buffers hold completions that are not delivered yet. A stream that merely tried again could
+ * lose to the same streams each time, so it is read here. Every completion thus makes progress, and
+ * a member's stream waits for at most one receive of each other stream, plus the buffers. */
+static struct loop_result recv_without_buffer(struct loop *l, struct loop_op *op)
+{
+    uint8_t *buffer = l->ring->spare_buffer;
+    l->counters.recv_without_buffer++;
+    op->takes_turns = true;
+    if (op->cancelled)
+        return (struct loop_result){ .value = -ECANCELED };
+    ssize_t size = recv(op->fd, buffer, l->options.recv_buffer_bytes, MSG_DONTWAIT);
+    return (struct loop_result){ .value = size < 0 ? -errno : (int32_t)size, .bytes = buffer };
 }
 
 /* When buffers are short, a stream gets one at a time until it is empty. Otherwise the streams that
@@ -228,13 +256,8 @@ void loop_ring_on_cqe(struct loop *l, const struct io_uring_cqe *cqe)
             .more = cqe->flags & IORING_CQE_F_MORE,
             .bytes = loop_buffers_find(l->ring, cqe->flags),
         };
-        if (result.value == -ENOBUFS && !result.more) {
-            /* All buffers hold completions that are not delivered yet. Each is free again when it
-             * has been. */
-            l->counters.recv_without_buffer++;
-            result.value = -EAGAIN;
-            op->takes_turns = true;
-        }
+        if (op->kind == LOOP_OP_RECV && result.value == -ENOBUFS && !result.more)
+            result = recv_without_buffer(l, op);
         if (result.value > 0 && (uint32_t)result.value < l->options.recv_buffer_bytes)
             op->takes_turns = false;
         loop_op_on_result(l, op, &result);

@@ -28,7 +28,8 @@ struct loop_ring {
     struct io_uring uring;
     bool is_open;
     struct loop_buffers buffers;
-    uint64_t wake_count; /* the buffer for reads of the jobs' eventfd */
+    uint8_t *spare_buffer; /* recv_buffer_bytes, for a stream that finds all others taken */
+    uint64_t wake_count;   /* the buffer for reads of the jobs' eventfd */
 };
 
 uint32_t loop_ring_cq_entries(const struct loop_options *options);

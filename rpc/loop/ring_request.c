@@ -39,7 +39,8 @@ void loop_ring_prepare(struct loop *l, struct loop_op *op, struct io_uring_sqe *
 {
     switch (op->kind) {
     case LOOP_OP_ACCEPT:
-        io_uring_prep_multishot_accept(sqe, op->fd, NULL, NULL, SOCK_CLOEXEC);
+        /* A multishot accept would run ahead of the loop, and of every limit on connections. */
+        io_uring_prep_poll_add(sqe, op->fd, POLLIN);
         break;
     case LOOP_OP_CONNECT:
         connect_prepare(op, sqe);

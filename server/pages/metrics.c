@@ -459,7 +459,7 @@ static const struct metric metrics[] = {
     { "holdfast_loop_timers_refused_total", COUNTER, AT(loop.timers_refused),
       "Timers refused: too many." },
     { "holdfast_loop_recv_without_buffer_total", COUNTER, AT(loop.recv_without_buffer),
-      "Receives that found no buffer and were asked for again." },
+      "Receives that found all shared buffers in use." },
     { "holdfast_loop_accept_rests_total", COUNTER, AT(loop.accept_rests),
       "How often accepting failed and rested." },
     { "holdfast_loop_jobs_total", COUNTER, AT(loop.jobs_started), "Jobs of other threads." },

@@ -9,6 +9,7 @@
 #include <unistd.h>
 
 #include "base/prng.h"
+#include "rpc/loop/internal.h"
 #include "tests/support/loop_fixture.h"
 
 enum { STREAM_BYTES = 4 << 20, MANY = 1000 };
@@ -525,4 +526,78 @@ LOOP_TEST(loop_net, accepting_ends_with_its_socket)
     cr_expect_eq(a.ended, 1);
     cr_expect_eq(a.result, -EINVAL);
     loop_close(l);
+}
+
+/* ---- a flood of connections that are reset before they are accepted ---- */
+
+struct flood {
+    struct loop *loop;
+    int free_fd; /* the lowest */
+    unsigned accepted;
+    unsigned in_turn;
+    unsigned in_turn_max;
+    unsigned with_address;
+    int fd_max;
+};
+
+enum { FLOOD_CONNECTIONS = LOOP_ACCEPTS_PER_TURN + 40 };
+
+static void flood_on_accept(void *owner, int fd)
+{
+    struct flood *f = owner;
+    struct io *io = loop_io(f->loop);
+    struct io_remote remote;
+    if (fd < 0)
+        return;
+    io->ops->remote(io, fd, &remote);
+    io->ops->close(io, fd);
+    f->with_address += remote.addr.sa_size > 0 && remote.is_own_address;
+    f->fd_max = fd > f->fd_max ? fd : f->fd_max;
+    if (++f->in_turn > f->in_turn_max)
+        f->in_turn_max = f->in_turn;
+    if (++f->accepted == FLOOD_CONNECTIONS)
+        loop_stop(f->loop);
+}
+
+static void flood_on_turn_end(void *owner)
+{
+    ((struct flood *)owner)->in_turn = 0;
+}
+
+static void flood_run(struct flood *f)
+{
+    struct loop_options options = loop_fixture_options();
+    options.turn_end = flood_on_turn_end;
+    options.owner = f;
+    f->loop = loop_fixture_open(&options);
+    struct io *io = loop_io(f->loop);
+    struct io_addr any = loop_fixture_loopback(), bound;
+    int fd = io->ops->listen(io, &any, &bound);
+    cr_assert_geq(fd, 0);
+    for (int i = 0; i < FLOOD_CONNECTIONS; i++) {
+        struct linger reset = { .l_onoff = 1 };
+        int client = f->free_fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
+        cr_assert_eq(setsockopt(client, SOL_SOCKET, SO_LINGER, &reset, sizeof reset), 0);
+        cr_assert_eq(connect(client, (const struct sockaddr *)&bound.sa, bound.sa_size), 0);
+        close(client);
+    }
+    cr_assert_eq(io->ops->accept(io, fd, flood_on_accept, f, NULL), 0);
+    loop_fixture_run(f->loop);
+    loop_close(f->loop);
+    close(fd);
+}
+
+LOOP_TEST(loop_net, a_flood_waits_in_the_backlog_and_holds_no_descriptors, .timeout = 600)
+{
+    struct flood f = { 0 };
+    flood_run(&f);
+    cr_expect_leq(f.in_turn_max, LOOP_ACCEPTS_PER_TURN);
+    cr_expect_eq(f.fd_max, f.free_fd);
+}
+
+LOOP_TEST(loop_net, a_connection_that_was_reset_has_its_address, .timeout = 600)
+{
+    struct flood f = { 0 };
+    flood_run(&f);
+    cr_expect_eq(f.with_address, FLOOD_CONNECTIONS);
 }

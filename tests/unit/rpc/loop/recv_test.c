@@ -3,7 +3,7 @@
 #include <errno.h>
 #include <unistd.h>
 
-#include "rpc/loop/internal.h"
+#include "rpc/loop/ring.h"
 #include "tests/support/loop_fixture.h"
 
 enum { SENDERS = 20, EACH_BYTES = 20000 };
@@ -139,13 +139,19 @@ LOOP_TEST(loop_recv, cancel_at_the_end_of_the_stream_still_ends_it_once)
 
 /* ---- a stream with much data does not take all buffers ---- */
 
-enum { FEW_BUFFERS = 2, GREEDY_BYTES = 50000 };
+enum { FEW_BUFFERS = 2, GREEDY_BYTES = 50000, GREEDY_MAX = 4 * FEW_BUFFERS };
 
 struct modest {
     struct loop_fixture_sink *greedy;
     struct loop *loop;
     uint64_t greedy_bytes; /* what the other one had received when this one got its bytes */
 };
+
+static void greedy_on_recv(void *owner, struct slice bytes, int32_t result)
+{
+    cr_assert(result > 0 || result == -ECANCELED);
+    ((struct loop_fixture_sink *)owner)->bytes += bytes.size;
+}
 
 static void modest_on_recv(void *owner, struct slice bytes, int32_t result)
 {
@@ -157,7 +163,8 @@ static void modest_on_recv(void *owner, struct slice bytes, int32_t result)
     loop_stop(m->loop);
 }
 
-LOOP_TEST(loop_recv, streams_take_turns_when_buffers_are_short, .timeout = 600)
+/* Returns how much the greedy streams have received before the modest one gets its byte. */
+static uint64_t greedy_bytes_ahead(int greedy_count)
 {
     struct loop_options options = loop_fixture_options();
     options.recv_buffer_count = FEW_BUFFERS;
@@ -167,16 +174,27 @@ LOOP_TEST(loop_recv, streams_take_turns_when_buffers_are_short, .timeout = 600)
     struct io *io = loop_io(l);
     struct loop_fixture_sink greedy = { 0 };
     struct modest modest = { .greedy = &greedy, .loop = l };
-    int fds[2][2];
-    for (int i = 0; i < 2; i++) {
+    int fds[GREEDY_MAX + 1][2];
+    for (int i = 0; i <= greedy_count; i++) {
         loop_fixture_pair(l, fds[i]);
-        cr_assert_gt(write(fds[i][0], out, i == 0 ? sizeof out : 1), 0);
+        cr_assert_gt(write(fds[i][0], out, i < greedy_count ? sizeof out : 1), 0);
     }
-    cr_assert_eq(io->ops->recv(io, fds[0][1], loop_fixture_on_recv, &greedy, NULL), 0);
-    cr_assert_eq(io->ops->recv(io, fds[1][1], modest_on_recv, &modest, NULL), 0);
+    for (int i = 0; i < greedy_count; i++)
+        cr_assert_eq(io->ops->recv(io, fds[i][1], greedy_on_recv, &greedy, NULL), 0);
+    cr_assert_eq(io->ops->recv(io, fds[greedy_count][1], modest_on_recv, &modest, NULL), 0);
     loop_fixture_run(l);
-    cr_expect_leq(modest.greedy_bytes, 10 * FEW_BUFFERS * 64);
     loop_close(l);
+    return modest.greedy_bytes;
+}
+
+LOOP_TEST(loop_recv, streams_take_turns_when_buffers_are_short, .timeout = 600)
+{
+    cr_expect_leq(greedy_bytes_ahead(1), 10 * FEW_BUFFERS * 64);
+}
+
+LOOP_TEST(loop_recv, more_busy_streams_than_buffers_do_not_starve_another, .timeout = 600)
+{
+    cr_expect_leq(greedy_bytes_ahead(GREEDY_MAX), (GREEDY_MAX + FEW_BUFFERS) * 64);
 }
 
 /* ---- a turn does not take long, however much has come ---- */
@@ -227,4 +245,43 @@ LOOP_TEST(loop_recv, turns_end_although_more_is_there, .timeout = 600)
     loop_fixture_run(l);
     cr_expect_geq(s.turns, SLOW_BUFFERS - 1);
     loop_close(l);
+}
+
+/* ---- completions do not pile up in the kernel ---- */
+
+struct burst {
+    struct loop *loop;
+    unsigned received;
+    unsigned queued; /* after the first completion */
+};
+
+static void burst_on_recv(void *owner, struct slice bytes, int32_t result)
+{
+    struct burst *b = owner;
+    cr_assert(result > 0 || result == -ECANCELED);
+    if (bytes.size > 0 && b->received++ == 0)
+        b->queued = io_uring_cq_ready(&b->loop->ring->uring);
+    loop_stop(b->loop);
+}
+
+Test(loop_recv, a_turn_collects_the_completions_of_all_ready_streams, .timeout = 600)
+{
+    enum { STREAMS = 200 };
+    loop_fixture_need_io_uring();
+    struct loop_options options = loop_fixture_options();
+    options.engine = LOOP_ENGINE_IO_URING;
+    options.op_count_max = 2 * STREAMS;
+    struct burst b = { .loop = loop_fixture_open(&options) };
+    struct io *io = loop_io(b.loop);
+    int fds[STREAMS][2];
+    for (int i = 0; i < STREAMS; i++) {
+        cr_assert_eq(socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, fds[i]), 0);
+        cr_assert_eq(io->ops->recv(io, fds[i][1], burst_on_recv, &b, NULL), 0);
+    }
+    loop_fixture_settle(b.loop);
+    for (int i = 0; i < STREAMS; i++)
+        cr_assert_eq(write(fds[i][0], "x", 1), 1);
+    loop_fixture_run(b.loop);
+    cr_expect_geq(b.queued, STREAMS - 1);
+    loop_close(b.loop);
 }
