@@ -77,9 +77,7 @@ void grpc_call_refuse_anonymous(struct grpc_call *call)
 
 void grpc_call_remote(const struct grpc_call *call, struct io_remote *ret_remote)
 {
-    const struct conn *c = call->stream.session->conn;
-    struct io *io = call->server->options.io;
-    io->ops->remote(io, c->stream.fd, ret_remote);
+    *ret_remote = call->stream.session->conn->remote;
 }
 
 uint64_t grpc_call_deadline_ms(const struct grpc_call *call)

@@ -188,11 +188,16 @@ static void principal_release(struct budget_principal *p, enum budget_resource r
     p->pool->holders[r] -= p->held[r] == 0 && amount > 0;
 }
 
-static void principal_make_familiar(struct budget_principal *p)
+static void address_make_familiar(struct budget *b, uint64_t address)
 {
+    struct budget_principal *p =
+        principal_ref(b, (struct budget_identity){ .tier = BUDGET_ANONYMOUS, .id = address });
+    if (!p)
+        return;
     for (size_t r = 0; r < BUDGET_RESOURCE_COUNT && !p->is_familiar; r++)
         p->pool->familiar_used[r] += p->held[r];
     p->is_familiar = true;
+    principal_unref(b, p);
 }
 
 static void principal_charge_all(struct budget_principal *p, const struct budget_account *a)
@@ -259,8 +264,10 @@ bool budget_move(struct budget_account *a, struct budget_identity identity)
     struct budget_principal *from = a->principal;
     if (from->identity.tier == identity.tier && from->identity.id == identity.id)
         return true;
-    if (from->identity.tier == BUDGET_ANONYMOUS && identity.tier != BUDGET_ANONYMOUS)
-        principal_make_familiar(from);
+    /* Only a name shows that credentials were verified. A principal without one is an address, even
+     * in a higher tier: authentication is disabled, or its state is not known yet. */
+    if (from->identity.name.size == 0 && identity.name.size > 0)
+        address_make_familiar(a->budget, from->identity.id);
     struct budget_principal *to = principal_ref(a->budget, identity);
     if (!to)
         return false;

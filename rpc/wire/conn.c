@@ -487,23 +487,36 @@ void conn_set_reassign(struct conn_set *set,
     }
 }
 
+/* Eviction begins when 1/16 of the set is left, but frees descriptors only in a later turn. A flood
+ * that outruns it gets a third of that margin. The second third is for light addresses, and the
+ * last for familiar ones. */
+static size_t count_max_for(const struct conn_set *set, const struct budget_account *a)
+{
+    size_t max = set->options.count_max;
+    if (a->principal->identity.tier == BUDGET_CONTROL)
+        return max + CONN_CONTROL_MAX;
+    if (a->principal->is_familiar)
+        return max;
+    return max - (budget_is_heavy(a, BUDGET_CONNECTIONS) ? max / 24 : max / 48);
+}
+
 static struct conn *conn_new(struct conn_set *set, int fd, struct wire_filter *filter,
                              unsigned kind)
 {
     struct io *io = set->options.io;
-    struct io_remote remote;
     struct conn *c = calloc(1, sizeof *c);
     if (!c)
         return NULL;
-    io->ops->remote(io, fd, &remote);
-    struct addr_source source = addr_source_of(&remote);
+    io->ops->remote(io, fd, &c->remote);
+    struct addr_source source = addr_source_of(&c->remote);
     c->address = budget_id_of(&set->budget, slice_of(source.bytes, sizeof source.bytes));
     if (!budget_open(conn_account(c), &set->budget, first_identity(c, kind))) {
         free(c);
         return NULL;
     }
     enum wire_side side = kind & CONN_MIXED ? WIRE_ACCEPTED_MIXED : WIRE_ACCEPTED;
-    if (!wire_open(&c->stream, io, fd, filter, side, NULL)) {
+    if (set->count >= count_max_for(set, conn_account(c)) ||
+        !wire_open(&c->stream, io, fd, filter, side, NULL)) {
         budget_close(conn_account(c));
         free(c);
         return NULL;
@@ -528,9 +541,8 @@ void conn_set_accept(struct conn_set *set, int fd, struct wire_filter *filter, u
 {
     struct conn_counters *counters = set->options.counters;
     struct io *io = set->options.io;
-    size_t count_max = set->options.count_max + (kind & CONN_CONTROL ? CONN_CONTROL_MAX : 0);
     counters->accepted++;
-    struct conn *c = set->count < count_max ? conn_new(set, fd, filter, kind) : NULL;
+    struct conn *c = conn_new(set, fd, filter, kind);
     if (!c) {
         counters->refused++;
         io->ops->close(io, fd);

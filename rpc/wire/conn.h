@@ -166,7 +166,8 @@ struct conn {
     bool ending;      /* on set->dead, or already torn down */
     uint8_t first_size;
     uint8_t first[CONN_FIRST_BYTES_MAX];
-    uint64_t address; /* the client's source address, as a principal's ID */
+    struct io_remote remote; /* as of the accept: a reset connection no longer has one */
+    uint64_t address;        /* the client's source address, as a principal's ID */
     uint64_t handshake_charged;
     uint64_t ciphertext_charged_bytes;
     uint64_t decrypt_us; /* in total */
@@ -192,8 +193,8 @@ void conn_set_init(struct conn_set *set, const struct conn_options *options);
 /* The set must be empty. */
 void conn_set_done(struct conn_set *set);
 
-/* Takes over fd, and closes it at once when the set is full or memory is out. filter: as in
- * wire_open. kind: bits of enum conn_kind. */
+/* Takes over fd, and closes it at once when the set has no slot for its address or memory is out.
+ * filter: as in wire_open. kind: bits of enum conn_kind. */
 void conn_set_accept(struct conn_set *set, int fd, struct wire_filter *filter, unsigned kind);
 
 /* Ends the turn: sends the gathered output, and tears down connections that have failed. What

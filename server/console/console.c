@@ -107,10 +107,8 @@ static const struct http1_handler handler = { .fill = on_fill };
 /* Whether the client runs on this machine, as a browser behind a tunnel does. */
 static bool is_here(const struct http1 *h)
 {
-    struct io *io = h->conn->set->options.io;
-    struct io_remote remote;
-    io->ops->remote(io, h->conn->stream.fd, &remote);
-    return remote.addr.sa_size > 0 && (remote.is_own_address || addr_is_loopback(&remote.addr));
+    const struct io_remote *remote = &h->conn->remote;
+    return remote->addr.sa_size > 0 && (remote->is_own_address || addr_is_loopback(&remote->addr));
 }
 
 static void refuse(struct http1 *h, enum console_mode mode)

@@ -198,7 +198,7 @@ Test(budget, a_light_address_passes_heavy_ones_that_have_reconnected)
 
 Test(budget, a_familiar_address_passes_any_number_of_fresh_ones)
 {
-    struct budget_identity user = { .tier = BUDGET_USER, .id = 1 };
+    struct budget_identity user = { .tier = BUDGET_USER, .id = 1, .name = slice_of_text("ann") };
     cr_assert(budget_move(account(BUDGET_ANONYMOUS, 0), user));
     spend(0, 100 * 1000);
     for (uint64_t id = 1000; id < 1000 + 2 * BUDGET_IDLE_MAX; id++) {
@@ -242,7 +242,7 @@ Test(budget, a_familiar_address_is_evicted_last_unless_it_holds_half)
     struct budget_principal *familiar = account(BUDGET_ANONYMOUS, 0)->principal;
     for (int i = 1; i < OWN; i++)
         account(BUDGET_ANONYMOUS, 0);
-    struct budget_identity user = { .tier = BUDGET_USER, .id = 1 };
+    struct budget_identity user = { .tier = BUDGET_USER, .id = 1, .name = slice_of_text("ann") };
     cr_assert(budget_move(account(BUDGET_ANONYMOUS, 0), user));
     for (uint64_t id = 1; id <= OWN + 1; id++)
         account(BUDGET_ANONYMOUS, id);

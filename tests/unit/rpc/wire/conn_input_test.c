@@ -20,6 +20,7 @@ static uint64_t pump_us;
 static uint32_t pumps;
 static uint32_t open_calls; /* each takes a millisecond to close */
 static uint8_t flood[FLOOD_BYTES] = "GET ";
+static const struct budget_identity ann = { BUDGET_USER, 1, { (const uint8_t *)"ann", 3 } };
 
 static uint64_t cpu_us(struct io *io)
 {
@@ -43,8 +44,7 @@ static bool on_open(struct conn *c)
 static size_t on_bytes(struct conn *c, struct slice bytes)
 {
     if (bytes.data[0] == 'P')
-        cr_assert(
-            budget_move(conn_account(c), (struct budget_identity){ .tier = BUDGET_USER, .id = 1 }));
+        cr_assert(budget_move(conn_account(c), ann));
     processed_bytes += bytes.size;
     handler_us += bytes.data[bytes.size - 1] == '!' ? LONG_MS * 1000 : 0;
     paused_us += bytes.data[bytes.size - 1] == '?' ? LONG_MS * 1000 : 0;
@@ -355,4 +355,49 @@ Test(conn_input, the_calls_of_a_failed_connection_end_in_slices)
         turn(0);
     cr_assert_eq(open_calls, 0);
     cr_assert_eq(conns.count, 0);
+}
+
+/* ---- admission ---- */
+
+static uint32_t remote_uid;
+
+static void uid_remote(struct io *io, int fd, struct io_remote *ret_remote)
+{
+    (void)io, (void)fd;
+    *ret_remote = (struct io_remote){ .has_uid = true, .uid = remote_uid };
+}
+
+/* NULL: refused. */
+static struct conn *connect_as(uint32_t uid)
+{
+    ops.remote = uid_remote;
+    remote_uid = uid;
+    return fake_net_connect(&net) < 0 ? NULL : LIST_ENTRY(conns.all.prev, struct conn, link);
+}
+
+Test(conn_input, the_last_slots_are_for_light_addresses_and_then_for_familiar_ones)
+{
+    enum { FAMILIAR, HEAVY, LIGHT, OTHER, EVICTED = 42 };
+    conns.options.count_max = 48;
+    cr_assert(budget_move(conn_account(connect_as(FAMILIAR)), ann));
+    conns.count += EVICTED; /* their descriptors are not closed yet */
+    while (connect_as(HEAVY))
+        ;
+    cr_expect_eq(conns.count, 46);
+    cr_expect(connect_as(LIGHT));
+    cr_expect_not(connect_as(OTHER));
+    cr_expect(connect_as(FAMILIAR));
+    cr_expect_not(connect_as(FAMILIAR), "the cap holds for everyone");
+    conns.count -= EVICTED;
+}
+
+Test(conn_input, only_a_verified_name_makes_an_address_familiar)
+{
+    struct conn *idle = connect_as(7);
+    struct conn *c = connect_as(7);
+    struct budget_identity provisional = { .tier = BUDGET_USER, .id = c->address };
+    cr_assert(budget_move(conn_account(c), provisional));
+    cr_expect_not(conn_account(idle)->principal->is_familiar);
+    cr_assert(budget_move(conn_account(c), ann));
+    cr_expect(conn_account(idle)->principal->is_familiar);
 }
