@@ -21,6 +21,7 @@ struct login {
     struct read read;
     struct addr_source source;
     struct verifier_attempt attempt;
+    bool is_verifying;          /* the attempt is submitted and not done */
     uint64_t password_revision; /* these two: as of when the stored hash was read */
     uint64_t auth_revision;
     struct request key_request; /* for another token key */
@@ -193,14 +194,19 @@ static void failure_log(struct login *l)
     if (!log_limit_passes(&s->login_lines, l->attempt.user, io_now_ms(s->options.io)))
         return;
     grpc_call_remote(l->call->grpc, &remote);
-    LOG_WARNF("a login failed", log_text("user", l->asked->name),
-              log_text("from", addr_format(&remote.addr, address)));
+    addr_format(&remote.addr, address);
+    if (l->is_verifying)
+        LOG_WARNF("a login was cancelled before its password was verified",
+                  log_text("user", l->asked->name), log_text("from", address));
+    else
+        LOG_WARNF("a login failed", log_text("user", l->asked->name), log_text("from", address));
 }
 
 static void on_verified(struct verifier_attempt *attempt, enum verifier_result result)
 {
     struct login *l = LIST_ENTRY(attempt, struct login, attempt);
     struct services *s = l->call->services;
+    l->is_verifying = false;
     slow_queue_end(l->call);
     switch (result) {
     case VERIFIER_CORRECT:
@@ -270,6 +276,7 @@ static void login_begin(struct login *l)
         return;
     }
     slow_queue_begin(l->call);
+    l->is_verifying = true;
     verifier_submit(&s->verifier, &l->attempt);
 }
 
@@ -294,6 +301,8 @@ static void on_gone(void *owner, struct api_call *call)
     struct login *l = owner;
     node_cancel_read(call->services->options.node, &l->read);
     node_cancel(call->services->options.node, &l->key_request);
+    if (l->is_verifying)
+        failure_log(l); /* or a client could guess without leaving a trace in the log */
     verifier_cancel(&call->services->verifier, &l->attempt);
     list_remove(&l->link);
     if (l->job)

@@ -4,6 +4,7 @@ import http.client
 import json
 import signal
 import socket
+import struct
 
 import grpc
 import pytest
@@ -55,6 +56,21 @@ def test_cancelled_guesses_are_charged_and_a_cached_password_is_no_oracle(node):
         assert refused.value.code().name in ("RESOURCE_EXHAUSTED", "DEADLINE_EXCEEDED")
         assert login_json(node, "127.0.0.1", "ann", "ann's") == 200
         assert login_json(node, "127.0.0.2", "root", "root's") == 200
+
+
+def test_a_login_keeps_its_address_when_the_connection_is_reset(tmp_path):
+    audit = tmp_path / "audit.log"
+    with Cluster(1, [*FLAGS, "--audit-log", str(audit)]) as cluster:
+        node = cluster.start().nodes[0]
+        users_make(node.endpoint).channel.close()
+        with socket.create_connection(("127.0.0.1", node.client_port), WAIT_S, ("127.0.0.5", 0)) as s:
+            s.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
+            flood(Attacker(s), [("root", f"guess {i}") for i in range(2 * BURST)])
+            wait_until(lambda: metric(node, "password_guesses_total") >= BURST)
+        wait_until(lambda: metric(node, "logins_waiting") == 0)
+        node.stop()
+    cancelled = [r for r in map(json.loads, audit.read_text().splitlines()) if r.get("code") == "Canceled"]
+    assert cancelled and all(r["from"].startswith("127.0.0.5:") for r in cancelled)
 
 
 def test_the_limit_applies_on_a_unix_socket(tmp_path):
