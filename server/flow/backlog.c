@@ -41,7 +41,8 @@ bool backlog_admits(const struct backlog *b, const struct backlog_cost *gathered
     backlog_cost_add(&used, gathered);
     return (entry->log_bytes == 0 || used.log_bytes < BACKLOG_LOG_BYTES_MAX) &&
            (entry->copied_bytes == 0 || used.copied_bytes < BACKLOG_COPIED_BYTES_MAX) &&
-           (entry->read_bytes == 0 || used.read_bytes < BACKLOG_READ_BYTES_MAX);
+           (entry->read_bytes == 0 || used.read_bytes < BACKLOG_READ_BYTES_MAX) &&
+           (entry->user_read_bytes == 0 || used.user_read_bytes < BACKLOG_USER_READ_BYTES_MAX);
 }
 
 void backlog_cost_add(struct backlog_cost *sum, const struct backlog_cost *cost)
@@ -49,6 +50,7 @@ void backlog_cost_add(struct backlog_cost *sum, const struct backlog_cost *cost)
     sum->log_bytes += cost->log_bytes;
     sum->copied_bytes += cost->copied_bytes;
     sum->read_bytes += cost->read_bytes;
+    sum->user_read_bytes += cost->user_read_bytes;
 }
 
 void backlog_on_proposed(struct backlog *b, uint64_t last_index, const struct backlog_cost *cost)
@@ -69,6 +71,7 @@ bool backlog_on_applied(struct backlog *b, uint64_t index)
         b->total.log_bytes -= cost->log_bytes;
         b->total.copied_bytes -= cost->copied_bytes;
         b->total.read_bytes -= cost->read_bytes;
+        b->total.user_read_bytes -= cost->user_read_bytes;
         b->first = (b->first + 1) % BACKLOG_BATCHES_MAX;
     }
     return b->count < before;

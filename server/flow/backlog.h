@@ -21,11 +21,15 @@ enum {
     BACKLOG_BATCHES_MAX = 64,
 };
 #define BACKLOG_READ_BYTES_MAX ((uint64_t)32 << 30)
+/* Root goes first, but cannot overtake entries in the log. This bounds its wait for those of users.
+ */
+#define BACKLOG_USER_READ_BYTES_MAX ((uint64_t)4 << 30)
 
 struct backlog_cost {
-    uint64_t log_bytes;    /* of the commands themselves */
-    uint64_t copied_bytes; /* stored values that are written again */
-    uint64_t read_bytes;   /* stored data that is visited; stands for time */
+    uint64_t log_bytes;       /* of the commands themselves */
+    uint64_t copied_bytes;    /* stored values that are written again */
+    uint64_t read_bytes;      /* stored data that is visited; stands for time */
+    uint64_t user_read_bytes; /* the same again, if a user other than root has sent it */
 };
 
 struct backlog {

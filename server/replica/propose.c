@@ -9,16 +9,18 @@
 #include "proto/entry.h"
 #include "proto/pb_arena.h"
 #include "server/flow/backlog.h"
+#include "server/flow/write_pace.h"
 #include "server/machine/check.h"
-#include "server/machine/users.h"
 #include "server/replica/commit_news.h"
 #include "server/replica/core.h"
 #include "server/replica/flush.h"
 #include "server/replica/state.h"
+#include "server/replica/write_policy.h"
 
 enum {
-    FORWARDED_BYTES_MAX = 64 << 20,  /* while a journal write or the backlog delays them */
-    FORWARDED_ALARM_BYTES = 1 << 20, /* on top of that */
+    FORWARDED_BYTES_MAX = 64 << 20,    /* while a journal write or the backlog delays them */
+    FORWARDED_RESERVE_BYTES = 4 << 20, /* on top of that, for each higher priority */
+    PACE_RETRY_MS = 5,
     CONFIG_BYTES_MAX = 1 << 20,
     FORWARD_RETRY_MS = 10, /* after the leader refused one */
     /* Memory for a decoded forwarded command: as much as the largest command may take at the member
@@ -51,6 +53,7 @@ struct batch {
     struct raft_entry entries[NODE_BATCH_ENTRIES_MAX];
     struct entry_header headers[NODE_BATCH_ENTRIES_MAX];
     struct slice payloads[NODE_BATCH_ENTRIES_MAX];
+    struct waiting_write writes[NODE_BATCH_ENTRIES_MAX]; /* if it was gathered */
     uint32_t count;
     uint32_t count_max;
     size_t bytes;
@@ -58,7 +61,8 @@ struct batch {
     struct raft_pos first; /* position that Raft will give the first entry */
     uint64_t wall_ms;
     struct backlog_cost cost;
-    uint64_t store_bytes;         /* when it was gathered */
+    uint64_t store_bytes; /* when it was gathered */
+    bool is_paced;
     struct raft_config_at config; /* the batch's only entry, if that is a configuration */
 };
 
@@ -70,8 +74,9 @@ struct node_propose {
     struct list forwarded;   /* struct forwarded */
     size_t forwarded_bytes;
     struct backlog backlog;
-    bool awaits_apply;    /* the backlog has no capacity for the next request */
-    bool queued_go_first; /* before the forwarded requests, in the next batch */
+    bool awaits_apply; /* the backlog has no capacity for the next request */
+    struct write_order order;
+    struct write_pace pace;
     uint64_t forward_not_before_ms;
     bool query_is_due;                            /* a link was lost with forwards under way */
     struct forward_query queries[NODE_LINKS_MAX]; /* by other members, until the turn's end */
@@ -314,7 +319,10 @@ void node_on_forward(void *owner, uint64_t member, const struct peer_forward *fo
     struct machine_cost cost;
     /* An alarm must not wait for the writes that it is meant to stop. */
     bool is_alarm = machine_command_case(forward->command) == HOLDFASTPB__COMMAND__COMMAND_ALARM;
-    size_t bytes_max = FORWARDED_BYTES_MAX + (is_alarm ? FORWARDED_ALARM_BYTES : 0u);
+    enum write_priority priority = node_write_priority(node, &(struct write_priority_cache){ 0 },
+                                                       forward->auth_revision, forward->user);
+    size_t reserves = (size_t)(WRITE_PRIORITY_USER - priority) + is_alarm;
+    size_t bytes_max = FORWARDED_BYTES_MAX + reserves * FORWARDED_RESERVE_BYTES;
     bool has_room = node->propose->forwarded_bytes + bytes <= bytes_max &&
                     forward->command.size <= node->options.request_bytes_max + 1024u;
     if (leads && has_room && command_is_sound(node, forward->command, &cost))
@@ -347,7 +355,6 @@ void node_on_forward(void *owner, uint64_t member, const struct peer_forward *fo
     list_init(&f->link);
     list_push_back(is_alarm ? node->propose->forwarded.next : &node->propose->forwarded, &f->link);
     node->propose->forwarded_bytes += bytes;
-    node->propose->queued_go_first &= !is_alarm;
 }
 
 /* Their senders have stopped waiting. */
@@ -361,98 +368,105 @@ static void refuse_expired(struct node *node)
     }
 }
 
-static bool skips_lease_checks(struct node *node, struct slice name)
+/* Copies are charged, too, unless NOSPACE is going to refuse them. */
+static bool pace_admits(struct node *node, const struct backlog_cost *cost)
 {
-    const struct user *user;
-    return name.size == 0 ||
-           (users_find(machine_users(node->machine), NULL, name, &user) == KV_OK && user->is_root);
+    bool copies = !machine_alarm_is_on(node_alarms(node), 0, MACHINE_ALARM_NOSPACE);
+    if (write_pace_take(&node->propose->pace, io_now_ms(node->io),
+                        cost->log_bytes + (copies ? cost->copied_bytes : 0)))
+        return true;
+    node_want_turn_in(node, PACE_RETRY_MS);
+    return false;
 }
 
 /* Adds a request if both the batch and the backlog have capacity. A member's own requests, such as
  * alarms and expiries, are not charged. */
-static bool batch_admit(struct node *node, struct batch *b, struct entry_header header,
-                        struct slice command, struct machine_cost counts, bool is_forwarded)
+static bool batch_admit(struct node *node, const struct waiting_write *write,
+                        struct entry_header header, struct slice command,
+                        struct machine_cost counts)
 {
     struct node_propose *p = node->propose;
+    struct batch *b = &p->batch;
     struct backlog_cost cost = { 0 };
-    if (counts.leases > 0 && skips_lease_checks(node, header.user))
-        counts.leases = 0;
-    if (header.auth_revision != 0)
+    bool is_limited = write->priority == WRITE_PRIORITY_USER && header.user.size > 0;
+    if (!is_limited)
+        counts.leases = 0; /* no permissions are checked */
+    if (write->priority != WRITE_PRIORITY_MEMBER)
         cost =
             backlog_cost_of(counts, command.size, node->options.request_bytes_max, b->store_bytes);
+    cost.user_read_bytes = is_limited ? cost.read_bytes : 0;
     uint64_t unapplied_bytes = p->backlog.total.log_bytes + b->cost.log_bytes;
     if (!backlog_admits(&p->backlog, &b->cost, &cost) ||
         (cost.log_bytes > 0 && !node_flush_admits(node, unapplied_bytes))) {
         p->awaits_apply = true;
         return false;
     }
+    if (b->is_paced && write->priority == WRITE_PRIORITY_USER && !pace_admits(node, &cost))
+        return false;
     if (!batch_add(b, header, command))
         return false;
+    b->writes[b->count - 1] = *write;
     backlog_cost_add(&b->cost, &cost);
-    if (cost.read_bytes > 0)
-        p->queued_go_first = is_forwarded; /* the two lists take turns */
     return true;
 }
 
-/* Returns how many it has added. */
-static uint32_t gather_forwarded(struct node *node, struct batch *b)
+static bool gather_one(void *node, const struct waiting_write *write)
 {
-    uint32_t before = b->count;
-    for (struct list *at = node->propose->forwarded.next; at != &node->propose->forwarded;
-         at = at->next) {
+    struct entry_header header = { .type = RAFT_ENTRY_COMMAND };
+    if (write->is_forwarded) {
+        const struct forwarded *f = write->request;
+        header.request_id = f->request_id;
+        header.auth_revision = f->auth_revision;
+        header.password_epoch = f->password_epoch;
+        header.user = slice_of(f->bytes, f->user_bytes);
+        return batch_admit(node, write, header,
+                           slice_of(f->bytes + f->user_bytes, f->command_bytes), f->cost);
+    }
+    const struct request *request = write->request;
+    header.request_id = request->id;
+    header.auth_revision = request->auth_epoch;
+    header.password_epoch = request->password_epoch;
+    header.user = request->user;
+    return batch_admit(node, write, header, request->command, request->cost);
+}
+
+/* Offers the waiting writes to `take`, by priority and round-robin (write_order.h). */
+static void serve_writes(struct node *node, bool (*take)(void *, const struct waiting_write *))
+{
+    struct node_propose *p = node->propose;
+    struct write_priority_cache cache = { 0 };
+    struct list *queued = &node->requests.queued;
+    bool fits = true;
+    write_order_begin(&p->order);
+    for (struct list *at = p->forwarded.next; fits && at != &p->forwarded; at = at->next) {
         struct forwarded *f = LIST_ENTRY(at, struct forwarded, link);
-        struct entry_header header = {
-            .type = RAFT_ENTRY_COMMAND,
-            .request_id = f->request_id,
-            .auth_revision = f->auth_revision,
-            .password_epoch = f->password_epoch,
-            .user = slice_of(f->bytes, f->user_bytes),
-        };
-        struct slice command = slice_of(f->bytes + f->user_bytes, f->command_bytes);
-        if (!batch_admit(node, b, header, command, f->cost, true))
-            break;
+        struct slice user = slice_of(f->bytes, f->user_bytes);
+        enum write_priority priority = node_write_priority(node, &cache, f->auth_revision, user);
+        fits = write_order_add(&p->order, (struct waiting_write){ f, priority, true }, user);
     }
-    return b->count - before;
-}
-
-static void gather_queued(struct node *node, struct batch *b)
-{
-    for (struct list *at = node->requests.queued.next; at != &node->requests.queued;
-         at = at->next) {
-        struct request *request = LIST_ENTRY(at, struct request, link);
-        struct entry_header header = {
-            .type = RAFT_ENTRY_COMMAND,
-            .request_id = request->id,
-            .auth_revision = request->auth_epoch,
-            .password_epoch = request->password_epoch,
-            .user = request->user,
-        };
-        if (!batch_admit(node, b, header, request->command, request->cost, false))
-            return;
+    for (struct list *at = queued->next; fits && at != queued; at = at->next) {
+        struct request *r = LIST_ENTRY(at, struct request, link);
+        enum write_priority priority = node_write_priority(node, &cache, r->auth_epoch, r->user);
+        fits = write_order_add(&p->order, (struct waiting_write){ r, priority, false }, r->user);
     }
-}
-
-/* Returns how many of the batch's requests were forwarded. */
-static uint32_t gather(struct node *node, struct batch *b)
-{
-    bool queued_go_first = node->propose->queued_go_first;
-    node->propose->awaits_apply = false;
-    b->store_bytes = node_used_bytes(node);
-    if (queued_go_first)
-        gather_queued(node, b);
-    uint32_t forwarded = gather_forwarded(node, b);
-    if (!queued_go_first)
-        gather_queued(node, b);
-    return forwarded;
+    if (!fits)
+        node_want_turn_in(node, 1);
+    write_order_serve(&p->order, take, node);
 }
 
 /* These entries are in the log now: remove them from the lists that they came from. */
-static void batch_was_taken(struct node *node, uint32_t forwarded, uint32_t queued, uint64_t term)
+static void batch_was_taken(struct node *node, const struct batch *b, uint64_t term)
 {
-    for (uint32_t i = 0; i < forwarded; i++)
-        forwarded_free(node, LIST_ENTRY(node->propose->forwarded.next, struct forwarded, link));
-    for (uint32_t i = 0; i < queued; i++)
-        requests_sent(&node->requests, requests_queued(&node->requests), term);
+    bool has_forwarded = false;
+    for (uint32_t i = 0; i < b->count; i++) {
+        has_forwarded |= b->writes[i].is_forwarded;
+        if (b->writes[i].is_forwarded)
+            forwarded_free(node, b->writes[i].request);
+        else
+            requests_sent(&node->requests, b->writes[i].request, term);
+    }
+    if (has_forwarded)
+        node_commit_news_await(node, raft_last_pos(node->raft).index);
 }
 
 /* When memory is full ahead of the flush, proposals wait; applying never does. */
@@ -482,18 +496,18 @@ static void propose_as_leader(struct node *node)
         batch_begin(node, b);
         if (room < b->count_max)
             b->count_max = (uint32_t)room;
-        uint32_t forwarded = gather(node, b);
+        b->store_bytes = node_used_bytes(node);
+        b->is_paced = node_space_is_short(node);
+        node->propose->awaits_apply = false;
+        serve_writes(node, gather_one);
         uint64_t term = node->status.term;
         if (b->count == 0)
             return;
         /* Change the lists only after the step: its effects must not find them half empty. */
-        uint32_t count = b->count;
         if (!batch_propose(node, b))
             break;
-        backlog_on_proposed(&node->propose->backlog, b->first.index + count - 1, &b->cost);
-        if (forwarded > 0)
-            node_commit_news_await(node, raft_last_pos(node->raft).index);
-        batch_was_taken(node, forwarded, count - forwarded, term);
+        backlog_on_proposed(&node->propose->backlog, b->first.index + b->count - 1, &b->cost);
+        batch_was_taken(node, b, term);
     }
     forwarded_refuse_all(node, node->status.role == RAFT_LEADER ? PEER_REFUSED_BUSY
                                                                 : PEER_REFUSED_NOT_LEADER);
@@ -553,6 +567,24 @@ void node_on_forward_refused(void *owner, uint64_t member,
     node->propose->forward_not_before_ms = io_now_ms(node->io) + FORWARD_RETRY_MS;
 }
 
+static bool forward_one(void *owner, const struct waiting_write *write)
+{
+    struct node *node = owner;
+    struct request *request = write->request;
+    struct peer_forward forward = {
+        .request_id = request->id,
+        .term = node->status.term,
+        .auth_revision = request->auth_epoch,
+        .password_epoch = request->password_epoch,
+        .user = request->user,
+        .command = request->command,
+    };
+    if (!peer_net_send_forward(node->peers, node->status.leader, &forward))
+        return false;
+    requests_sent(&node->requests, request, node->status.term);
+    return true;
+}
+
 static void forward_to_leader(struct node *node)
 {
     if (!peer_net_is_up(node->peers, node->status.leader))
@@ -569,20 +601,7 @@ static void forward_to_leader(struct node *node)
                    "without the timer the next event begins the turn");
         return;
     }
-    struct request *request;
-    while ((request = requests_queued(&node->requests)) != NULL) {
-        struct peer_forward forward = {
-            .request_id = request->id,
-            .term = node->status.term,
-            .auth_revision = request->auth_epoch,
-            .password_epoch = request->password_epoch,
-            .user = request->user,
-            .command = request->command,
-        };
-        if (!peer_net_send_forward(node->peers, node->status.leader, &forward))
-            return;
-        requests_sent(&node->requests, request, node->status.term);
-    }
+    serve_writes(node, forward_one);
 }
 
 void node_propose_on_link_lost(struct node *node)
@@ -615,8 +634,7 @@ static void lead_proposals(struct node *node, bool is_held)
 void node_propose_gathered(struct node *node, bool is_held)
 {
     requests_on_applied(&node->requests, machine_newest(node->machine)->applied.index);
-    if (requests_alarms_first(&node->requests))
-        node->propose->queued_go_first = true;
+    requests_alarms_first(&node->requests);
     if (node->status.role == RAFT_LEADER) {
         lead_proposals(node, is_held);
         return;
@@ -655,6 +673,7 @@ static bool propose_open(struct node *node)
         return false;
     arena_init(&node->propose->scratch, SCRATCH_BYTES_MAX);
     list_init(&node->propose->forwarded);
+    write_order_init(&node->propose->order);
     return true;
 }
 
@@ -665,6 +684,7 @@ static void propose_done(struct node *node)
     while (!list_is_empty(&node->propose->forwarded))
         forwarded_free(node, LIST_ENTRY(node->propose->forwarded.next, struct forwarded, link));
     arena_done(&node->propose->scratch);
+    write_order_done(&node->propose->order);
     free(node->propose);
 }
 

@@ -568,6 +568,43 @@ static void play_late_admin(struct scene *s)
         scene_expect(s, !scene_end(s, ops[i])->is_ok, "%s succeeds without a user", paths[i]);
 }
 
+/* One follower's disk is low, so a user's copies are paced at 256 a second, and wait at the leader.
+ */
+static void play_paced_flood(struct scene *s)
+{
+    enum { COPIES = 600, FLOOD_MS = 500, LOW_BYTES = 50 << 20, MUCH_BYTES = 200 << 20 };
+    static char key[] = GUESTS_PREFIX "k";
+    static char root_token[TOKEN_BYTES];
+    struct scene_op *ops[COPIES];
+    Etcdserverpb__PutRequest copy = ETCDSERVERPB__PUT_REQUEST__INIT;
+    copy.key = (ProtobufCBinaryData){ strlen(key), (uint8_t *)key };
+    copy.ignore_value = true;
+    for (uint32_t i = 0; i < s->sim->options.node_count; i++)
+        scene_host(s, i)->disk_room_bytes = MUCH_BYTES;
+    scene_start(s);
+    scenario_enable_auth(s);
+    allow(s);
+    uint32_t leader = scene_leader(s);
+    scene_host(s, scene_other(s, leader, leader))->disk_room_bytes = LOW_BYTES;
+    scene_run(s, 2000);
+    uint32_t node = (uint32_t)prng_below(&s->chance, 3);
+    uint32_t root_node = scene_other(s, node, node); /* a connection of its own */
+    scene_expect(s, login(s, root_node, root_name, root_token), "the login fails");
+    scenario_login(s, node, false);
+    scene_put(s, node, key, "v");
+    for (int i = 0; i < COPIES; i++)
+        ops[i] = scene_begin(s, node, "/etcdserverpb.KV/Put", &copy.base);
+    scene_run(s, FLOOD_MS);
+    s->token = root_token;
+    scene_put(s, root_node, "k", "v");
+    int done = 0;
+    for (int i = 0; i < COPIES; i++)
+        done += ops[i]->is_done;
+    scene_expect(s, done < COPIES * 3 / 4, "%d copies were done before root's put", done);
+    for (int i = 0; i < COPIES; i++)
+        scene_expect(s, scene_end(s, ops[i])->is_ok, "a copy fails: %s", ops[i]->answer.text);
+}
+
 const struct scenario scenarios_of_users[] = {
     { "first-catch-up", "a member that has never caught up serves no client", play_first_catch_up,
       0 },
@@ -588,5 +625,6 @@ const struct scenario scenarios_of_users[] = {
       0 },
     { "new-permission", "a permission counts at members that have not heard of it yet",
       play_new_permission, 0 },
+    { "paced-flood", "a low disk paces users, and root overtakes them", play_paced_flood, 0 },
     { 0 },
 };

@@ -100,3 +100,14 @@ Test(backlog, sees_both_branches_of_nested_transactions)
     struct machine_cost cost = machine_request_cost(&outer.base);
     cr_assert(cost.copies == 1 && cost.values == 2 && cost.ranges == 1 && cost.leases == 1);
 }
+
+Test(backlog, users_get_only_a_part_of_the_reads)
+{
+    struct backlog_cost of_root = cost_of((struct machine_cost){ .ranges = 1 });
+    struct backlog_cost of_user = of_root;
+    of_user.user_read_bytes = of_user.read_bytes;
+    cr_assert_eq(fill(of_user), 2);
+    cr_assert_eq(fill(of_root), 14);
+    cr_assert(backlog_on_applied(&backlog, 1));
+    cr_assert_eq(fill(of_user), 1);
+}
