@@ -8,6 +8,7 @@
 #include "lease.pb-c.h"
 #include "rpc/wire/conn_usage.h"
 #include "server/api/caller.h"
+#include "server/api/pins.h"
 #include "server/api/services.h"
 #include "server/machine/lease_access.h"
 #include "server/machine/lease_writers.h"
@@ -297,6 +298,19 @@ static void renewal_begin(struct renewal *renewal, bool as_job)
     } else {
         check_begin(renewal, &keys, as_job);
     }
+}
+
+uint32_t pins_end_lease_checks(struct services *s)
+{
+    uint32_t count = 0;
+    /* A job stays in the list until it is done. */
+    for (struct list *at = s->lease_checks.next; at != &s->lease_checks; at = at->next) {
+        struct renewal *renewal = LIST_ENTRY(at, struct check_job, link)->renewal;
+        count += renewal != NULL;
+        if (renewal)
+            api_call_abort(renewal->stream->call, ETCD_E_NO_SPACE);
+    }
+    return count;
 }
 
 /* A check of a huge lease takes seconds, so a user must leave jobs for the others. */

@@ -9,6 +9,7 @@
 #include "base/log.h"
 #include "maintenance.pb-c.h"
 #include "server/api/caller.h"
+#include "server/api/pins.h"
 #include "server/api/services.h"
 
 enum {
@@ -315,5 +316,24 @@ void service_snapshots_end(struct services *s)
         if (c->call == NULL)
             snapshot_drop(c);
         at = next;
+    }
+}
+
+void pins_end_snapshots(struct services *s)
+{
+    int64_t compact_revision = node_machine_state(s->options.node)->compact_revision;
+    for (struct list *at = s->snapshots.next; at != &s->snapshots;) {
+        struct snapshot_call *c = LIST_ENTRY(at, struct snapshot_call, link);
+        at = at->next;
+        if (!c->is_ready || c->source.state.compact_revision >= compact_revision)
+            continue;
+        if (c->call != NULL) {
+            LOG_WARNF("the disk is nearly full: aborted a snapshot that delayed compaction",
+                      log_number("compact-revision", (uint64_t)compact_revision));
+            api_call_finish(c->call, ETCD_E_NO_SPACE);
+            c->call = NULL;
+        }
+        io_timer_cancel(s->options.io, &c->timer);
+        snapshot_drop(c);
     }
 }

@@ -581,6 +581,7 @@ void daemon_turn_end(struct daemon *d)
         standby_turn_end(d->standby);
     if (d->grpc) {
         disk_room_turn_end(&d->disk_room);
+        disk_room_end_pins(&d->disk_room, &d->services);
         alarms_turn_end(&d->alarms);
         services_turn_end(&d->services, d->grpc);
         pages_turn_end(&d->pages);

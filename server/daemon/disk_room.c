@@ -4,6 +4,7 @@
 
 #include "base/assert.h"
 #include "base/log.h"
+#include "server/api/pins.h"
 #include "server/replica/flush.h"
 #include "storage/disk/reserve.h"
 
@@ -128,6 +129,20 @@ void disk_room_turn_end(struct disk_room *r)
         return;
     io_timer_cancel(r->io, &r->timer);
     on_look(r);
+}
+
+void disk_room_end_pins(struct disk_room *r, struct services *services)
+{
+    if (!r->node || node_flush_disk_room(r->node) > 0) {
+        r->has_ended_views = false;
+        return;
+    }
+    uint64_t flushes = node_counters(r->node).flushes;
+    if (!r->has_ended_views || flushes != r->flushes)
+        pins_end_views(services);
+    r->has_ended_views = true;
+    r->flushes = flushes;
+    pins_end_snapshots(services);
 }
 
 /* ---- life ---- */

@@ -8,6 +8,8 @@
  * disk takes out only its own member. A reserve (storage/disk/reserve.h) is released when hardly
  * any other space is left.
  *
+ * While the disk is low, no client may keep space from being reused (server/api/pins.h).
+ *
  * Owner:    the daemon, in place.
  * Lifetime: disk_room_open .. the fn of disk_room_close.
  * Thread:   the loop's; it measures in jobs. */
@@ -15,6 +17,8 @@
 #define SERVER_DAEMON_DISK_ROOM_H
 
 #include "server/daemon/alarms.h"
+
+struct services;
 
 struct disk_room {
     struct io *io;
@@ -32,6 +36,8 @@ struct disk_room {
     uint64_t claimed_bytes; /* used or owed, when the last measurement began */
     int64_t spare_bytes;    /* free and not owed, as of the last measurement */
     bool is_low;
+    bool has_ended_views; /* since the disk became low */
+    uint64_t flushes;     /* the node's count at that time */
     struct alarm_request alarm;
     void (*closed)(void *owner);
     void *closed_owner;
@@ -46,6 +52,8 @@ void disk_room_open(struct disk_room *r, struct io *io, struct node *node, const
                     uint64_t (*measure_old)(const char *data_dir));
 /* Measures at once if the store has grown so much that the disk may be low. */
 void disk_room_turn_end(struct disk_room *r);
+/* Call in every turn. On a low disk, no client's view outlasts a flush. */
+void disk_room_end_pins(struct disk_room *r, struct services *services);
 void disk_room_stop(struct disk_room *r);
 /* Call when it is stopped and the node is gone. `fn` runs when no job is under way, perhaps at
  * once. */
