@@ -1,0 +1,78 @@
+"""What one user's floods must not do: fill a disk through a pinned view, or keep root from writing."""
+
+import os
+import shutil
+
+import grpc
+import pytest
+from etcd3 import etcdrpc as pb
+
+from cluster import HOLDFASTCTL, WAIT_S, Cluster, leader_of, run, wait_until
+from rpc import Client, Compare, Delete, Put, Range, txn
+from test_budgets import PASSWORDS, connect, login, post
+from test_full_disk import on_small_disks, restart_and_recover
+from test_hostile import metric
+
+
+def put_keys(client, count, metadata=None):
+    for first in range(0, count, 125):
+        client.send(txn(success=[Put(key=b"m/%d" % i) for i in range(first, first + 125)]), metadata=metadata)
+
+
+def test_a_long_read_does_not_let_deletes_fill_the_disk():
+    with on_small_disks([400]) as (cluster, _):
+        node = cluster.nodes[0]
+        with Client(node.endpoint) as client:
+            put_keys(client, 64000)
+            nothing = Range(key=b"m/", range_end=b"m0", min_mod_revision=1 << 40)
+            read = client.kv.Txn.future(txn(success=[txn(success=[nothing] * 60)] * 60))
+            wait_until(lambda: metric(node, "read_jobs_running") == 1)
+            for _ in range(300):
+                client.delete(bytes(1500000))
+            assert "its reads were aborted: the disk is nearly full" in read.exception(WAIT_S).details()
+        assert "aborted long reads" in node.log
+        restart_and_recover(cluster)
+
+
+def test_a_snapshot_does_not_delay_compaction_on_a_low_disk():
+    with on_small_disks([400]) as (cluster, disks), Client(cluster.nodes[0].endpoint) as client:
+        for i in range(30):
+            client.put(b"%d" % i, bytes(1000000))
+        snapshot = client.maintenance.Snapshot(pb.SnapshotRequest())
+        next(snapshot)
+        with open(os.path.join(disks[0], "filler"), "wb") as file:
+            os.posix_fallocate(file.fileno(), 0, shutil.disk_usage(disks[0]).free - (90 << 20))
+        client.compact(client.delete(b"0").header.revision, physical=True)
+        with pytest.raises(grpc.RpcError, match="database space exceeded"):
+            list(snapshot)
+
+
+def enable_auth(node):
+    with connect(node.client_port) as c:
+        for name in PASSWORDS:
+            post(c, "/v3/auth/user/add", {"name": name, "password": PASSWORDS[name]})
+            post(c, "/v3/auth/role/add", {"name": name})
+            post(c, "/v3/auth/user/grant", {"user": name, "role": name})
+            post(c, "/v3/auth/role/grant",
+                 {"name": name, "perm": {"permType": "READWRITE", "key": "bS8=", "range_end": "bTA="}})
+        post(c, "/v3/auth/enable", {})
+
+
+def test_others_overtake_a_flood_of_expensive_writes():
+    with Cluster(3, ["--bcrypt-cost=4", "--election-timeout=3000"]) as cluster:
+        leader = leader_of(cluster.start())
+        follower = next(node for node in cluster.nodes if node is not leader)
+        enable_auth(follower)
+        mallory, ben, root = ([("token", login(follower, name))] for name in ("mallory", "ben", "root"))
+        scan = txn([Compare(key=b"m/", range_end=b"m0", result=Compare.GREATER, version=0)], [Put(key=b"m/x")],
+                   [Delete(key=b"m/z%x" % i, range_end=b"m/z%xz" % i) for i in range(15)])
+        with Client(follower.endpoint) as client, Client(follower.endpoint, [("other", 1)]) as other:
+            put_keys(client, 40000, mallory)
+            flood = [client.kv.Txn.future(scan, metadata=mallory) for _ in range(2000)]
+            wait_until(lambda: metric(follower, "calls_open") > 1000, "the flood does not arrive")
+            other.send(scan, metadata=ben)
+            other.send(scan, metadata=root)
+            run([HOLDFASTCTL, "--socket", follower.data_dir, "user", "delete", "mallory"])
+            # In order of arrival, none of the flood would be left to deny.
+            codes = [call.code() for call in flood]
+            assert sum(code not in (grpc.StatusCode.OK, grpc.StatusCode.UNAVAILABLE) for code in codes) > 500
