@@ -11,6 +11,7 @@ import pytest
 from cluster import BUILD, WAIT_S, Cluster, etcdctl, leader_of, run, wait_until
 from faults import FAST, Writers, fill, flush, small_disk
 from rpc import Client, Put, pb
+from test_hostile import metric
 
 NO_SPACE = 6
 
@@ -71,7 +72,15 @@ def restart_and_recover(cluster):
         node.wait_ready()
     with Client(cluster.nodes[0].endpoint) as client:
         everything = pb.DeleteRangeRequest(key=b"\0", range_end=b"\0")
-        wait_until(lambda: send_all(client.kv.DeleteRange, [everything]))  # it may outlast a request
+        before = client.revision()
+
+        def is_deleted():
+            """The delete may outlast its request. A retry would be as slow, and queue behind it."""
+            applied, committed = (metric(cluster.nodes[0], f"proposals_{stage}_total", "etcd_server_")
+                                  for stage in ("applied", "committed"))
+            return applied == committed and (
+                client.revision() > before or send_all(client.kv.DeleteRange, [everything]))
+        wait_until(is_deleted)
         client.compact(client.range(b"k").header.revision, physical=True)
         for node in cluster.nodes:
             flush(node)
