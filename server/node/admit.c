@@ -130,6 +130,13 @@ static void refuse(struct peer_join_answer *answer, const char *format, const ch
     snprintf(answer->refusal, sizeof answer->refusal, format, a, b);
 }
 
+/* The membership of a standby, or of a founder whose cluster does not exist yet, is only what a
+ * repository has shown it. */
+static bool may_confirm_place(const struct node *node)
+{
+    return node->is_serving && !node->options.is_standby && !node->is_forced;
+}
+
 static void answer_stranger(struct node *node, const struct peer_join_query *query,
                             struct peer_join_answer *answer)
 {
@@ -154,7 +161,7 @@ static void answer_founder(struct node *node, const struct peer_join_query *quer
                            struct peer_join_answer *answer)
 {
     const struct membership_member *member = member_of(&node->membership, query);
-    if (!node->options.is_standby && node->is_serving && member && !member->has_incarnation)
+    if (may_confirm_place(node) && member && !member->has_incarnation)
         answer->member_id = member->id;
     bool is_founder = node->is_forced && node->options.founders;
     if (!(node->options.is_standby || is_founder) || node->options.is_fork ||
@@ -190,7 +197,7 @@ void node_on_join(void *owner, const struct peer_join_query *query,
                "or replace the member%s",
                query->peer_urls[0], "");
     else if (member)
-        ret_answer->member_id = member->id;
+        ret_answer->member_id = may_confirm_place(node) ? member->id : 0;
     else
         answer_stranger(node, query, ret_answer);
 }

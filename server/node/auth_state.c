@@ -3,6 +3,7 @@
 #include <stdlib.h>
 
 #include "base/assert.h"
+#include "base/bytes.h"
 #include "base/log.h"
 #include "server/machine/access.h"
 #include "server/machine/users.h"
@@ -10,7 +11,9 @@
 #include "server/replica/state.h"
 #include "storage/disk/whole_file.h"
 
-/* The file holds the incarnation of its data directory, so that it cannot vouch for another one. */
+/* The file holds the incarnation of its data directory and the member ID, or 0 for a standby, so
+ * that it cannot vouch for another directory or another role. */
+enum { FILE_BYTES = INCARNATION_BYTES + sizeof(uint64_t) };
 static const char name_of_file[] = CAUGHT_UP_FILE;
 static const char name_of_next[] = CAUGHT_UP_FILE ".new";
 
@@ -33,24 +36,30 @@ struct node_auth_state {
     struct read catch_up;
     struct reads deferred; /* of node_await_auth */
     struct io_job save;
-    uint8_t incarnation[INCARNATION_BYTES]; /* a copy for the job */
+    uint8_t content[FILE_BYTES]; /* of the file; constant, so the job may read it */
     int save_err;
 };
 
 /* ---- the file ---- */
 
+static void content_make(const struct node *node, uint8_t content[FILE_BYTES])
+{
+    memcpy(content, node->identity.incarnation, INCARNATION_BYTES);
+    put_le64(content + INCARNATION_BYTES, node->options.is_standby ? 0 : node->identity.member_id);
+}
+
 static bool file_is_ours(const struct node *node)
 {
-    uint8_t found[INCARNATION_BYTES];
+    uint8_t found[FILE_BYTES];
     int64_t got = whole_file_load(node->io, node->dir_fd, name_of_file, found, sizeof found);
-    return got == sizeof found && memcmp(found, node->identity.incarnation, sizeof found) == 0;
+    return got == sizeof found && memcmp(found, node->auth_state->content, sizeof found) == 0;
 }
 
 static void save_run(struct io_job *job)
 {
     struct node_auth_state *a = LIST_ENTRY(job, struct node_auth_state, save);
     a->save_err = whole_file_replace(a->node->io, a->node->dir_fd, name_of_file, name_of_next,
-                                     slice_of(a->incarnation, sizeof a->incarnation));
+                                     slice_of(a->content, sizeof a->content));
 }
 
 static void save_done(struct io_job *job)
@@ -101,7 +110,6 @@ void node_auth_state_on_caught_up(struct node *node)
     if (a->has_file || node->is_leaving || node->has_failed)
         return;
     a->has_file = a->is_saving = true;
-    memcpy(a->incarnation, node->identity.incarnation, sizeof a->incarnation);
     node_job_begin(node, &a->save, save_run, save_done);
 }
 
@@ -166,12 +174,10 @@ static enum auth_state initial_state(const struct node *node)
 void node_auth_state_begin(struct node *node)
 {
     struct node_auth_state *a = node->auth_state;
+    content_make(node, a->content);
     a->has_file = file_is_ours(node);
     state_enter(a, initial_state(node));
     a->last_change_index = last_change_index(node);
-    /* Any of the entries that a founder lacks may change users or roles. */
-    if (raft_last_pos(node->raft).index < node->options.promoted_at.index)
-        a->last_change_index = node->options.promoted_at.index;
     /* A standby may have enforced that change, and crashed before it had recorded it. */
     if (node->options.is_standby && !node->options.is_fork && a->last_change_index > 0)
         node_min_point_raise(node, raft_entry_at(node->raft, a->last_change_index)->pos);

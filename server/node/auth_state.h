@@ -4,7 +4,8 @@
  *
  * The state becomes known in one of three ways, and stays known until the process ends:
  *   1. The node catches up: a member completes a ReadIndex, and a standby reaches the end of its
- *      source. The file `caught-up` records that this data directory has done so once.
+ *      source. The file `caught-up` records that this data directory has done so once in its
+ *      present role. What a standby has read from a repository never counts for a member.
  *   2. The node has no leader or source an election timeout after its start, but its data directory
  *      has caught up before, is not being repaired, and holds no unapplied change of users or
  *      roles. It then enforces what it enforced before the restart, like a partitioned follower.
@@ -49,7 +50,7 @@ void node_auth_state_begin(struct node *node);
 /* The node has applied everything that its leader or source had at some time after the start. */
 void node_auth_state_on_caught_up(struct node *node);
 
-/* Whether this data directory has caught up, in this process or an earlier one. */
+/* Whether this data directory has caught up in its present role, in this process or before. */
 bool node_auth_state_has_ever_caught_up(const struct node *node);
 
 /* Clients are served, and the `caught-up` file is not being written. */

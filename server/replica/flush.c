@@ -19,7 +19,9 @@ enum {
     REST_MS = 15000,
     HOLD_MS = 5000,  /* a flush waits for the archive; usually a second or two */
     HOLD_FILL = 500, /* permille of the memory at which the next flush is due */
-    REST_SHARE = 4,  /* of a memtable */
+    /* A long key goes to the log store, the key tree and the rev tree, and needs a tombstone. */
+    COPIES_ON_DISK = 4,
+    REST_SHARE = 4, /* of a memtable */
     /* For an archive or a member that works, even on a full disk. Three times this must fit between
      * "no room" and the alarm (server/daemon/disk_room.c): the limit, its rounding, and the next
      * flush. */
@@ -200,6 +202,14 @@ static bool quota_is_near(const struct node *node)
            node_used_bytes(node) + MARGIN_MEMTABLES * o->memtable_bytes_max > o->quota_bytes;
 }
 
+/* Unflushed changes count against the free space, and the next memtable fills meanwhile. */
+static bool disk_alarm_is_near(const struct node *node)
+{
+    return node_flush_disk_room(node) <
+           node_flush_owed_bytes(node) +
+               COPIES_ON_DISK * (uint64_t)node->options.memtable_bytes_max;
+}
+
 /* Returns whether the flush still waits. */
 static bool hold_review(struct node *node, bool is_awaited, uint32_t fill)
 {
@@ -208,9 +218,10 @@ static bool hold_review(struct node *node, bool is_awaited, uint32_t fill)
     if (!f->is_held)
         return false;
     bool is_moved = machine_alarm_is_on(machine_alarms(node->machine), 0, MACHINE_ALARM_MOVED);
-    bool waits = is_moved ? has_slot(node) /* what comes now is this cluster's alone */
-                          : held_us < (uint64_t)HOLD_MS * 1000 &&
-                                !is_archived(node, f->news_index) && !quota_is_near(node);
+    bool waits = is_moved
+                     ? has_slot(node) /* what comes now is this cluster's alone */
+                     : held_us < (uint64_t)HOLD_MS * 1000 && !is_archived(node, f->news_index) &&
+                           !quota_is_near(node) && !disk_alarm_is_near(node);
     /* Without room, not even the entry that says how far the archive is can be proposed. */
     bool lacks_room = fill >= HOLD_FILL || f->fill + fill >= FLUSH_ROOM_WHOLE ||
                       (node->status.role == RAFT_LEADER && node_flush_room(node) == 0);
@@ -378,8 +389,6 @@ bool node_flush_has_reclaim_requests(const struct node *node)
 
 uint64_t node_flush_owed_bytes(const struct node *node)
 {
-    /* A long key goes to the log store, the key tree and the rev tree, and needs a tombstone. */
-    enum { COPIES_ON_DISK = 4 };
     return store_published(node->store)->tombstone_bytes +
            COPIES_ON_DISK * (uint64_t)kv_unflushed_bytes(node->kv);
 }

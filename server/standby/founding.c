@@ -2,26 +2,54 @@
 
 #include "base/assert.h"
 #include "base/checksum.h"
+#include "base/log.h"
 #include "server/members/era.h"
 
-enum { AGAIN_MS = 500, TIMEOUT_MS = 1000 };
+enum {
+    AGAIN_MS = 500,
+    CONFIRM_AGAIN_MS = 2000, /* the standby cannot read the archive while it asks */
+    TIMEOUT_MS = 1000,
+};
 
-static void call(struct founding *f, const struct membership_member *self,
-                 const struct membership_member *other)
+static bool ask(const struct founding_options *o, const char *url, struct peer_join_query *query,
+                struct peer_join_answer *ret_answer)
+{
+    const struct membership_member *self = membership_by_name(o->founders, o->name);
+    char why[PEER_JOIN_WHY_BYTES];
+    query->name = o->name;
+    query->zone = "";
+    for (; query->peer_url_count < self->peer.count; query->peer_url_count++)
+        query->peer_urls[query->peer_url_count] = self->peer.urls[query->peer_url_count];
+    return o->ask(url, o->filter, query, TIMEOUT_MS, ret_answer, why);
+}
+
+static void job_begin(struct founding *f, void (*run)(struct io_job *),
+                      void (*done)(struct io_job *))
+{
+    f->is_running = true;
+    f->job = (struct io_job){ .run = run, .done = done, .lane = IO_LANE_AWAY };
+    list_init(&f->job.link);
+    io_offload(f->options.io, &f->job);
+}
+
+static void job_end(struct io_job *job, uint64_t again_ms)
+{
+    struct founding *f = LIST_ENTRY(job, struct founding, job);
+    f->is_running = false;
+    f->not_before_ms = io_now_ms(f->options.io) + again_ms;
+    f->done(f->owner);
+}
+
+static void call(struct founding *f, const struct membership_member *other)
 {
     const struct founding_options *o = &f->options;
     struct peer_join_query query = {
-        .name = o->name,
-        .zone = "",
         .wish = o->raises ? PEER_WISH_FOUND_HIGHER : PEER_WISH_FOUND,
         .first_term = o->first_term,
         .point = *o->point,
     };
     struct peer_join_answer answer;
-    char why[PEER_JOIN_WHY_BYTES];
-    for (; query.peer_url_count < self->peer.count; query.peer_url_count++)
-        query.peer_urls[query.peer_url_count] = self->peer.urls[query.peer_url_count];
-    if (o->ask(other->peer.urls[0], o->filter, &query, TIMEOUT_MS, &answer, why))
+    if (ask(o, other->peer.urls[0], &query, &answer))
         f->is_late |= answer.member_id != 0 && answer.member_id != f->own_id;
 }
 
@@ -32,15 +60,12 @@ static void call_run(struct io_job *job)
     const struct membership_member *self = membership_by_name(o->founders, o->name);
     for (uint32_t i = 0; i < o->founders->member_count; i++)
         if (&o->founders->members[i] != self)
-            call(f, self, &o->founders->members[i]);
+            call(f, &o->founders->members[i]);
 }
 
 static void call_done(struct io_job *job)
 {
-    struct founding *f = LIST_ENTRY(job, struct founding, job);
-    f->is_running = false;
-    f->not_before_ms = io_now_ms(f->options.io) + AGAIN_MS;
-    f->done(f->owner);
+    job_end(job, AGAIN_MS);
 }
 
 uint64_t founding_turn(struct founding *f, uint64_t now_ms)
@@ -49,12 +74,62 @@ uint64_t founding_turn(struct founding *f, uint64_t now_ms)
         return UINT64_MAX;
     if (now_ms < f->not_before_ms)
         return f->not_before_ms;
-    f->is_running = true;
     f->own_id = node_status(f->options.node).member_id;
-    f->job = (struct io_job){ .run = call_run, .done = call_done, .lane = IO_LANE_AWAY };
-    list_init(&f->job.link);
-    io_offload(f->options.io, &f->job);
+    job_begin(f, call_run, call_done);
     return UINT64_MAX;
+}
+
+static bool confirms(const struct founding *f, const char *url)
+{
+    struct peer_join_query query = { .wish = PEER_WISH_KNOWN };
+    struct peer_join_answer answer;
+    return ask(&f->options, url, &query, &answer) && answer.cluster_id == f->cluster_id &&
+           answer.member_id == f->own_id;
+}
+
+static void confirm_run(struct io_job *job)
+{
+    struct founding *f = LIST_ENTRY(job, struct founding, job);
+    const struct founding_options *o = &f->options;
+    const struct membership_member *self = membership_by_name(o->founders, o->name);
+    bool is_confirmed = false;
+    for (uint32_t i = 0; i < o->founders->member_count && !is_confirmed; i++) {
+        const struct membership_member *other = &o->founders->members[i];
+        is_confirmed = other != self && confirms(f, other->peer.urls[0]);
+    }
+    for (size_t i = 0; i < o->member_count && !is_confirmed; i++)
+        is_confirmed = confirms(f, o->members[i]);
+    f->confirmed_id = is_confirmed ? f->own_id : 0;
+}
+
+static void confirm_done(struct io_job *job)
+{
+    struct founding *f = LIST_ENTRY(job, struct founding, job);
+    if (f->confirmed_id == 0 && !f->has_warned) {
+        LOG_WARNF("the log lists this standby as a member, but no running member confirms that: it "
+                  "remains a standby, and keeps asking");
+        f->has_warned = true;
+    }
+    job_end(job, CONFIRM_AGAIN_MS);
+}
+
+bool founding_confirm_begin(struct founding *f, uint64_t id, uint64_t now_ms)
+{
+    if (now_ms < f->not_before_ms)
+        return false;
+    f->own_id = id;
+    f->cluster_id = node_status(f->options.node).cluster_id;
+    job_begin(f, confirm_run, confirm_done);
+    return true;
+}
+
+/* A timeline and a position identify the data (lineage.h). */
+uint64_t founding_term_without_claim(const struct membership *founders,
+                                     const struct promotion_point *point)
+{
+    uint64_t founder = founders->member_count > 0 ? founders->members[0].id : 0;
+    return era_alone(point->pos.term,
+                     founder ^ point->timeline ^ (point->pos.term << 32) ^ point->pos.index);
 }
 
 void founding_point_make(const struct node *node, const char *timeline,

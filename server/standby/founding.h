@@ -12,6 +12,10 @@
  *   - none campaigns until its log has reached the point.
  * The first leader thus has all of the promoted standby's log, in whatever order they come.
  *
+ * A standby that was away finds its place in the log. The repository can show it that log long
+ * after the cluster is gone, so it takes the place only once a running member confirms it. It asks
+ * only at URLs that the operator has named, and peer TLS authenticates the response.
+ *
  * Owner:    the standby, in place.
  * Thread:   the loop's; the calls are jobs.
  * Errors:   a standby that does not answer is asked again. */
@@ -31,6 +35,8 @@ struct founding_options {
     struct node *node;
     const char *name; /* of this member; borrowed, like the rest */
     const struct membership *founders;
+    const char *const *members; /* peer URLs in --standby-of */
+    size_t member_count;
     uint64_t first_term;
     const struct promotion_point *point;
     bool raises;
@@ -44,13 +50,25 @@ struct founding {
     bool is_running;
     uint64_t not_before_ms;
     uint64_t own_id;
-    bool is_late; /* the others have founded another cluster, in which it has a place */
+    uint64_t cluster_id;
+    uint64_t confirmed_id; /* by the last founding_confirm_begin; 0: none */
+    bool has_warned;       /* that no member confirms it */
+    bool is_late;          /* the others have founded another cluster, in which it has a place */
     void (*done)(void *owner); /* after each job */
     void *owner;
 };
 
 /* Returns when the next turn is needed; UINT64_MAX: the cluster is founded, or a job runs. */
 uint64_t founding_turn(struct founding *f, uint64_t now_ms);
+
+/* Begins a job that asks whether the member `id` is this standby's place, unless one has ended a
+ * moment ago. Returns whether it did. */
+bool founding_confirm_begin(struct founding *f, uint64_t id, uint64_t now_ms);
+
+/* The first term of a promotion without a claim. Standbys that are promoted at the same time get
+ * the same one only if they have the same data. Terms are public, so no state hash goes into it. */
+uint64_t founding_term_without_claim(const struct membership *founders,
+                                     const struct promotion_point *point);
 
 /* The point of this standby, whose whole log must be applied. */
 void founding_point_make(const struct node *node, const char *timeline,

@@ -183,17 +183,30 @@ static bool promotion_is_due(const struct standby *s, uint64_t now_ms)
 /* The group became a cluster while this standby was away: the log has its place, which nobody has
  * taken. Before the fork, the log has the members of the old cluster. A standby that is called to
  * found another one does not go there; one that is only promoted does, or it would wait for the
- * others for ever. */
-static bool place_find(struct standby *s)
+ * others for ever. Returns the member ID, or 0. */
+static uint64_t place_find(const struct standby *s)
 {
     const struct membership *m = node_membership(s->options.node);
-    if (s->next_role.first_term != 0 || s->course.fork_index == 0 ||
+    if (s->polls_in_vain == 0 || s->next_role.first_term != 0 || s->course.fork_index == 0 ||
         m->config_index <= s->course.fork_index)
+        return 0;
+    return founding_place(&s->founding, m);
+}
+
+/* The log alone never makes a standby a member (founding.h). Returns whether there is something to
+ * do. */
+static bool place_turn(struct standby *s, uint64_t now_ms)
+{
+    uint64_t id = place_find(s);
+    if (id == 0)
         return false;
-    uint64_t id = founding_place(&s->founding, m);
-    if (id != 0)
-        s->next_role = (struct role){ .kind = ROLE_JOINER, .member_id = id };
-    return id != 0;
+    if (id != s->founding.confirmed_id) {
+        s->is_running = founding_confirm_begin(&s->founding, id, now_ms);
+        return s->is_running;
+    }
+    s->next_role = (struct role){ .kind = ROLE_JOINER, .member_id = id };
+    role_begin(s);
+    return true;
 }
 
 /* ---- only one may take over (claim.h) ---- */
@@ -325,14 +338,6 @@ static void check_begin(struct standby *s)
     standby_job_begin(s, check_run, check_done);
 }
 
-/* Standbys that are promoted at the same time found one cluster only if they have the same data. */
-static uint64_t term_without_claim(const struct standby *s, const struct promotion_point *point)
-{
-    const struct membership *group = s->options.group;
-    uint64_t founder = group->member_count > 0 ? group->members[0].id : 0;
-    return era_alone(point->pos.term, founder ^ point->hashes[0] ^ point->pos.index);
-}
-
 /* Applies the rule of founding.h to the whole log, including what no source has confirmed since the
  * last restart. */
 static void founder_role_begin(struct standby *s)
@@ -349,7 +354,7 @@ static void founder_role_begin(struct standby *s)
     if (!s->is_called)
         next->point = own;
     if (next->first_term == 0)
-        next->first_term = term_without_claim(s, &own);
+        next->first_term = founding_term_without_claim(s->options.group, &own);
     role_begin(s);
 }
 
@@ -395,7 +400,7 @@ static void founder_turn_end(struct standby *s, uint64_t now_ms)
         s->options.is_member = true;
         return;
     }
-    if (s->founding.is_late || founder_gives_way(s)) { /* it is called, or place_find leads it in */
+    if (s->founding.is_late || founder_gives_way(s)) { /* it is called, or place_turn leads it in */
         s->next_role = (struct role){ .kind = ROLE_STANDBY };
         role_begin(s);
         return;
@@ -460,9 +465,9 @@ static void follower_step(struct standby *s, uint64_t now_ms)
         IGNORE(!node_follow(s->options.node, NULL, 0), "there is nothing to refuse");
     if (standby_read_rests(s, now_ms))
         s->not_before_ms = now_ms + STANDBY_POLL_MS;
-    else if (standby_hand_in_turn(s, now_ms))
+    else if (standby_hand_in_turn(s, now_ms) || place_turn(s, now_ms))
         return;
-    else if ((s->polls_in_vain > 0 && place_find(s)) || promotion_is_due(s, now_ms))
+    else if (promotion_is_due(s, now_ms))
         role_take(s, now_ms);
     else
         standby_read_begin(s, now_ms);
@@ -532,6 +537,8 @@ struct standby *standby_open(const struct standby_options *options)
                                                   .node = options->node,
                                                   .name = options->name,
                                                   .founders = options->group,
+                                                  .members = options->members,
+                                                  .member_count = options->member_count,
                                                   .first_term = options->role.first_term,
                                                   .point = &s->options.role.point,
                                                   .raises = options->role.raises,

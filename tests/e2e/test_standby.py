@@ -292,7 +292,8 @@ def test_the_first_one_is_lost_right_after_its_promotion(archived, standbys):  #
     command = subprocess.Popen([HOLDFASTCTL, "--endpoints", first.endpoint, "standby", "promote"])
     first.wait_for("this standby becomes a cluster")
     wait_until(lambda: b"waits for a majority of its group" in holdfastctl(
-        first.endpoint, "standby", "status", check=False).stdout, "it does not say what it waits for")
+        f"unix://{first.data_dir}/control.sock", "standby", "status", check=False).stdout,
+        "it does not say what it waits for")
     first.kill()
     command.kill()
     second.start().wait_ready()

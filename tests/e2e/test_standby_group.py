@@ -1,6 +1,7 @@
 """The promoted standby defines the new cluster, whatever the repository has shown the rest of its group."""
 import pathlib
 import shutil
+import urllib.request
 
 import pytest
 
@@ -8,7 +9,7 @@ from cluster import Cluster, holdfastctl, wait_until
 from test_recovery import repository, restore_member, wait_archived  # noqa: F401
 from test_standby import has_value
 from test_standby_fence import mirror_of
-from test_standby_link import standbys_of
+from test_standby_link import standbys_of, state
 
 
 def timelines(repository):  # noqa: F811
@@ -81,3 +82,46 @@ def test_a_standby_with_another_history_sets_its_data_aside(source, repository, 
         sibling.kill()
         sibling.start().wait_ready()
         holdfastctl(sibling.endpoint, "put", "key", "after")
+
+
+def last_auth_state(node):
+    return [line for line in node.log.splitlines() if "authentication state changed" in line][-1]
+
+
+def test_only_a_running_member_confirms_a_place(source, repository):  # noqa: F811
+    """The archive shows a vacant place in a cluster that is gone, and shows it to another standby, too."""
+    with standbys_of(repository, repository, size=3) as group:
+        first, second, late = group.start().nodes
+        late.kill()
+        source.nodes[0].kill()
+        before = timelines(repository)
+        holdfastctl(first.endpoint, "standby", "promote")
+        holdfastctl(first.endpoint, "put", "key", "new")
+        wait_until(lambda: timelines(repository) - before, "no base backup")
+        witness = standbys_of(repository, repository)
+        with witness:
+            wait_until(lambda n=witness.start().nodes[0]: has_value(n, "key", "new"), "it is not archived")
+        first.kill()
+        second.kill()
+        shutil.rmtree(second.data_dir)
+        second.start().wait_ready()
+        late.start()
+        wait_until(lambda: "no running member confirms" in late.log or "restarts as a member" in late.log,
+                   "it does not find its place")
+        assert "restarts as a member" not in late.log
+        wait_until(lambda: "it has everything" in state(late), "it does not follow")
+
+
+def test_a_standby_does_not_carry_its_auth_state_into_a_promotion(source, repository):  # noqa: F811
+    with standbys_of(repository, repository, size=3) as group:
+        first, *others = group.start().nodes
+        for node in [*source.nodes, *others]:
+            node.kill()
+        urllib.request.urlopen(f"{first.client_url}/v3/holdfast/standby", b'{"promotes": true}').close()
+        control = f"unix://{first.data_dir}/control.sock"
+        wait_until(lambda: b"waits for a majority" in holdfastctl(control, "standby", "status", check=False).stdout,
+                   "it is not promoted")
+        wait_until(lambda: "caught-up" not in last_auth_state(first), "it does not restart")
+        assert '"new"' in last_auth_state(first)
+        others[0].start()
+        wait_until(lambda: has_value(first, "key", "old"), "a leader does not open it")

@@ -407,6 +407,9 @@ def test_no_base_backup_is_made_from_the_tail_of_a_demoted_member(site):
     [first], [member] = timelines(site), site.cluster.nodes
     site.standby.flags += ["--initial-cluster", f"standby={site.standby.peer_url}"]
     site.standby.start().wait_ready()
+    other = Node("other", site.cluster.directory, *free_ports(2), [
+        "--standby-of", member.peer_url, "--backup-repository", site.url, ALLOW, "--backup-keys", str(site.keys)])
+    other.start().wait_ready().stop()
     holdfastctl(member.endpoint, "member", "add", "absent", "--peer-urls", "http://127.0.0.1:1")
     holdfastctl(member.endpoint, "put", "--command-timeout=1s", "key", "uncommitted", check=False)
     member.kill()
@@ -415,8 +418,20 @@ def test_no_base_backup_is_made_from_the_tail_of_a_demoted_member(site):
     member.flags += ["--backup-keys", str(site.keys), "--standby-of", site.url, ALLOW]
     member.start().wait_for("restarts as its standby").kill()
     shutil.rmtree((timelines(site) - {first}).pop())
-    assert "may hold uncommitted writes" in ctl("backup", "roll", "--repository", site.url,
-                                                "--keys", site.keys, check=False)
+    roll = ["backup", "roll", "--repository", site.url, "--keys", site.keys]
+    assert "may hold uncommitted writes" in ctl(*roll, check=False)
+
+    try:  # nor after a standby has applied the tail, and backfilled it
+        other.start()
+        wait_until(lambda: b"uncommitted" in holdfastctl(
+            f"unix://{other.data_dir}/control.sock", "get", "--consistency=s", "key", check=False).stdout,
+            "it does not apply the tail")
+        tail = site.segments()[-1]
+        tail.unlink()
+        wait_until(tail.exists, "it does not backfill the tail")
+    finally:
+        other.kill()
+    assert "may hold uncommitted writes" in ctl(*roll, check=False)
 
 
 @pytest.mark.parametrize("source", ["archive", "member"])

@@ -484,27 +484,27 @@ const struct keyring_owner *sim_host_encryption(const struct sim_host *h)
 }
 
 /* The standby that is called at this URL. Members are not called in these stories. */
-static struct sim_host *standby_at(struct sim *sim, const char *url)
+static struct sim_host *host_at(struct sim *sim, const char *url)
 {
     for (uint32_t i = 0; i < sim->host_count; i++) {
         struct sim_host *h = &sim->hosts[i];
-        if (h->is_standby && strcmp(h->peer_urls[0], url) == 0)
+        if (sim_host_is_up(h) && strcmp(h->peer_urls[0], url) == 0)
             return h;
     }
     return NULL;
 }
 
-/* One standby calls another, to found a cluster together. */
+/* A standby calls another to found a cluster together, or asks a member to confirm its place. */
 static bool ask(const char *url, struct wire_filter *filter, const struct peer_join_query *query,
                 uint32_t timeout_ms, struct peer_join_answer *ret_answer,
                 char why[PEER_JOIN_WHY_BYTES])
 {
     const struct sim_proc *caller = sim_proc_current();
-    struct sim_host *h = standby_at(caller->host->sim, url);
+    struct sim_host *h = host_at(caller->host->sim, url);
     (void)filter, (void)timeout_ms;
     why[0] = '\0';
     *ret_answer = (struct peer_join_answer){ .cluster_id = 0 };
-    if (!h || caller->is_dead || !sim_host_is_up(h) || h->proc->is_paused || !sim_host_window(h))
+    if (!h || caller->is_dead || h->proc->is_paused || !sim_host_window(h))
         return false;
     struct sim_proc *before = sim_proc_enter(h->proc);
     node_on_join(sim_host_node(h), query, ret_answer);

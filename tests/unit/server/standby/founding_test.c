@@ -33,3 +33,19 @@ Test(founding, only_data_of_the_promoted_history_is_kept)
         cr_assert(rows[i].why ? why && strstr(why, rows[i].why) : !why, "%s", rows[i].rule);
     }
 }
+
+Test(founding, a_term_without_a_claim_tells_data_apart_without_its_hash)
+{
+    const struct membership founders = { 0 };
+    const struct promotion_point point = { { 5, 100 }, 7, 1, { 1000 } };
+    const struct promotion_point other_hash = { { 5, 100 }, 7, 1, { 1001 } };
+    const struct promotion_point others[] = {
+        { { 5, 101 }, 7, 1, { 1000 } },
+        { { 6, 100 }, 7, 1, { 1000 } },
+        { { 5, 100 }, 8, 1, { 1000 } },
+    };
+    uint64_t term = founding_term_without_claim(&founders, &point);
+    cr_assert_eq(founding_term_without_claim(&founders, &other_hash), term);
+    for (size_t i = 0; i < sizeof others / sizeof others[0]; i++)
+        cr_assert_neq(founding_term_without_claim(&founders, &others[i]), term);
+}
