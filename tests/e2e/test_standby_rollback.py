@@ -416,6 +416,7 @@ def test_no_base_backup_is_made_from_the_tail_of_a_demoted_member(site):
     control(site.standby, "standby", "promote")
     site.standby.wait_for("a complete state is in the archive").kill()
     member.flags += ["--backup-keys", str(site.keys), "--standby-of", site.url, ALLOW]
+    committed = set(site.segments())
     member.start().wait_for("restarts as its standby").kill()
     shutil.rmtree((timelines(site) - {first}).pop())
     roll = ["backup", "roll", "--repository", site.url, "--keys", site.keys]
@@ -426,9 +427,10 @@ def test_no_base_backup_is_made_from_the_tail_of_a_demoted_member(site):
         wait_until(lambda: b"uncommitted" in holdfastctl(
             f"unix://{other.data_dir}/control.sock", "get", "--consistency=s", "key", check=False).stdout,
             "it does not apply the tail")
-        tail = site.segments()[-1]
-        tail.unlink()
-        wait_until(tail.exists, "it does not backfill the tail")
+        tail = sorted(set(site.segments()) - committed)
+        for segment in reversed(tail):
+            segment.unlink()
+        wait_until(tail[0].exists, "it does not backfill the tail")
     finally:
         other.kill()
     assert "may hold uncommitted writes" in ctl(*roll, check=False)
