@@ -407,16 +407,33 @@ def test_no_base_backup_is_made_from_the_tail_of_a_demoted_member(site):
     [first], [member] = timelines(site), site.cluster.nodes
     site.standby.flags += ["--initial-cluster", f"standby={site.standby.peer_url}"]
     site.standby.start().wait_ready()
+    other = Node("other", site.cluster.directory, *free_ports(2), [
+        "--standby-of", member.peer_url, "--backup-repository", site.url, ALLOW, "--backup-keys", str(site.keys)])
+    other.start().wait_ready().stop()
     holdfastctl(member.endpoint, "member", "add", "absent", "--peer-urls", "http://127.0.0.1:1")
     holdfastctl(member.endpoint, "put", "--command-timeout=1s", "key", "uncommitted", check=False)
     member.kill()
     control(site.standby, "standby", "promote")
     site.standby.wait_for("a complete state is in the archive").kill()
     member.flags += ["--backup-keys", str(site.keys), "--standby-of", site.url, ALLOW]
+    committed = set(site.segments())
     member.start().wait_for("restarts as its standby").kill()
     shutil.rmtree((timelines(site) - {first}).pop())
-    assert "may hold uncommitted writes" in ctl("backup", "roll", "--repository", site.url,
-                                                "--keys", site.keys, check=False)
+    roll = ["backup", "roll", "--repository", site.url, "--keys", site.keys]
+    assert "may hold uncommitted writes" in ctl(*roll, check=False)
+
+    try:  # nor after a standby has applied the tail, and backfilled it
+        other.start()
+        wait_until(lambda: b"uncommitted" in holdfastctl(
+            f"unix://{other.data_dir}/control.sock", "get", "--consistency=s", "key", check=False).stdout,
+            "it does not apply the tail")
+        tail = sorted(set(site.segments()) - committed)
+        for segment in reversed(tail):
+            segment.unlink()
+        wait_until(tail[0].exists, "it does not backfill the tail")
+    finally:
+        other.kill()
+    assert "may hold uncommitted writes" in ctl(*roll, check=False)
 
 
 @pytest.mark.parametrize("source", ["archive", "member"])
