@@ -272,6 +272,7 @@ static void play_late_answer(struct scene *s)
     for (int i = 0; i < JOBS; i++)
         scene_begin(s, node, "/etcdserverpb.Lease/LeaseLeases", &question.base);
     struct scene_op *op = begin_long_txn(s, node);
+    scene_run(s, 1); /* until it is proposed; before that, root's write would overtake it */
     s->token = root_token;
     scene_end(s, scene_begin(s, node, forbid_path, &end.base));
     const struct scene_answer *a = scene_end(s, op);
