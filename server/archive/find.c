@@ -56,6 +56,53 @@ static bool base_find(struct errand *e, const struct place_line *line, uint64_t 
     return err != STORED_FAILED;
 }
 
+/* The newest segments up to an entry: about twice as many as are put between two looks. */
+enum { INHERITED_MAX = 128 };
+struct inherited {
+    uint64_t until_index;
+    uint64_t first_indexes[INHERITED_MAX]; /* a ring */
+    size_t count;
+};
+
+static bool on_inherited_name(void *owner, const struct repository_entry *entry)
+{
+    struct inherited *i = owner;
+    uint64_t first_index;
+    if (!place_read_segment(entry->name, &first_index))
+        return true;
+    if (first_index > i->until_index)
+        return false;
+    i->first_indexes[i->count++ % INHERITED_MAX] = first_index;
+    return true;
+}
+
+/* The previous leader may have put segments after a gap, and failed before it noticed or repaired
+ * that. Each leader therefore checks the end of the log that it has inherited. It does so at its
+ * second look, since these reads would delay archiving after an election. */
+static bool inherited_gap_find(struct errand *e, const struct place_line *line,
+                               const struct sought *sought, struct found *found)
+{
+    if (sought->looks != 1 || !found->has_base || !found->has_all)
+        return true;
+    struct inherited i = { .until_index = sought->since.first_index };
+    uint64_t base_index = found->base.pos.index;
+    if (repository_list(e->repository, place_folder(line, "log").text,
+                        place_segment(line, base_index).text, on_inherited_name,
+                        &i) != REPOSITORY_OK)
+        return errand_fail(e);
+    for (size_t back = 1; back < i.count && back < INHERITED_MAX && found->has_all; back++) {
+        struct segment head;
+        uint64_t next_index = i.first_indexes[(i.count - back) % INHERITED_MAX];
+        uint64_t first_index = i.first_indexes[(i.count - back - 1) % INHERITED_MAX];
+        enum stored_err err =
+            stored_segment_head(e->repository, line, first_index, &head, e->detail);
+        if (err != STORED_OK) /* it may have been merged into a bundle meanwhile */
+            return err != STORED_FAILED;
+        found->has_all = head.last.index + 1 >= next_index;
+    }
+    return true;
+}
+
 static bool proof_age_find(struct errand *e, const struct line *line, uint64_t *ret_ms)
 {
     if (proof_find(e->repository, &line->place, ret_ms) != REPOSITORY_OK)
@@ -111,6 +158,8 @@ bool find_line(struct errand *e, const struct place_line *place, const struct so
         ret_found->knows_alarm = guard_alarm_find(e->repository, place, &ret_found->alarm, why);
         ret_found->has_all =
             (sought->since.first_index == 0 || last.has_since) && last.later >= sought->later;
+        if (!inherited_gap_find(e, place, sought, ret_found))
+            return false;
         ret_found->history = line.history;
         ret_found->last.last.index = line.begin_index;
         if (last.first_index > 0)

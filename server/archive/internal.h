@@ -75,6 +75,7 @@ struct sought {
     struct machine_log_slot slot; /* how far the repository should be */
     struct segment since;         /* the newest segment at the last look; last.index 0: none */
     uint64_t later;               /* segments behind it, whoever has put them */
+    uint64_t looks;               /* that this leader has completed */
 };
 
 struct found {

@@ -278,6 +278,7 @@ static void on_found(struct errand *e, bool ok)
         s->before = s->rest;
     go(a, s->before.last.index + 1);
     s->sought.since = s->found.last;
+    s->sought.looks++;
 }
 
 static void find_turn(struct archive *a, uint64_t now_ms)
