@@ -68,13 +68,16 @@ static uint32_t max_of(uint32_t a, uint32_t b)
     return a > b ? a : b;
 }
 
-/* Requests that are allowed under NOSPACE go to the journal and the log store, too. On a disk that
- * is low, small flushes keep both from growing. */
+/* Flushes shrink with the free space. Unflushed changes count against it several times over
+ * (node_flush_owed_bytes), and would otherwise raise the alarm on a small disk. They also bound
+ * what the requests that NOSPACE allows add to the journal and the log store. */
 static uint64_t unflushed_bytes_max(const struct node *node)
 {
-    enum { LOW_DISK_SHARE = 8 };
-    return node->options.unflushed_bytes_max /
-           (node_flush_disk_room(node) == 0 ? LOW_DISK_SHARE : 1);
+    enum { LOW_DISK_SHARE = 16, FREE_SHARE = 4 * COPIES_ON_DISK };
+    uint64_t most = node->options.unflushed_bytes_max;
+    uint64_t least = most / LOW_DISK_SHARE;
+    uint64_t fitting = node_flush_disk_room(node) / FREE_SHARE;
+    return fitting > most ? most : fitting < least ? least : fitting;
 }
 
 /* How full memory is with what came after `from_index`: at 1000 a flush is due, at FLUSH_ROOM_WHOLE
@@ -89,8 +92,9 @@ static uint32_t memory_fill(const struct node *node, uint64_t from_index)
 
 bool node_flush_admits(const struct node *node, uint64_t unapplied_bytes)
 {
-    return node_flush_disk_room(node) > 0 ||
-           node_apply_unflushed_bytes(node) + unapplied_bytes < unflushed_bytes_max(node);
+    uint64_t bytes_max = unflushed_bytes_max(node);
+    return bytes_max == node->options.unflushed_bytes_max ||
+           node_apply_unflushed_bytes(node) + unapplied_bytes < bytes_max;
 }
 
 static bool memory_is_full(const struct node *node)

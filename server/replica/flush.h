@@ -18,7 +18,8 @@ void node_flush_pace(struct node *node);
  * flush ends. UINT64_MAX: no flush is running. */
 uint64_t node_flush_room(struct node *node);
 
-/* False while the disk is low and the next flush has enough entries, including the unapplied ones.
+/* False while free space is short and the next flush has enough entries, including the unapplied
+ * ones.
  */
 bool node_flush_admits(const struct node *node, uint64_t unapplied_bytes);
 

@@ -7,7 +7,7 @@ import pytest
 from etcd3 import etcdrpc as pb
 
 from cluster import Cluster, Node, free_ports, wait_until
-from faults import Rpc, small_disk
+from faults import Rpc, flush, small_disk
 from test_full_disk import lacks_space, on_small_disks
 from test_recovery import repository, wait_archived  # noqa: F401
 
@@ -36,8 +36,11 @@ def test_blocked_puts_raise_no_alarm(repository):  # noqa: F811
         [node] = cluster.nodes
         wait_base(repository)
         overwrite(node, 200)
+        flush(node)  # unflushed changes count against the free space
+        node.stop()
         with open(os.path.join(disk, "filler"), "wb") as filler:
             os.posix_fallocate(filler.fileno(), 0, (free_mib(disk) - 170) * MIB)
+        node.start().wait_ready()
         unfinished = pathlib.Path(repository[7:], ".unfinished")
         shutil.rmtree(unfinished)
         unfinished.touch()
