@@ -313,7 +313,7 @@ def test_a_restore_does_only_what_was_asked(saved, backup, tmp_path):
     said = backup.ctl(*target, "--dry-run")
     assert "Takes     about 1 s" in said
     assert "Would make " in said and not list(tmp_path.glob("new*"))
-    backup.ctl("backup", "mark", "default", "--revision", "1")
+    backup.ctl("backup", "mark", "default", "--revision", "1", keys=backup.members)
     assert "add --mark default" in backup.ctl(*target, "--name", "default", check=False)
     assert "Restored  revision 2" in backup.ctl(*target, "--name", "default", "--time", "latest")
     into = ["restore", "--prefix", "app/", "--into", saved.endpoints, "--name"]
