@@ -43,6 +43,9 @@ enum store_err store_err_of_mdb(int mdb_code)
     case MDB_BAD_VALSIZE:
     case MDB_CURSOR_FULL:
     case MDB_PAGE_FULL:
+    /* A read transaction that has met a damaged page returns this from then on, and views are
+     * shared. Write transactions are aborted at their first error, so they never get this far. */
+    case MDB_BAD_TXN:
         return STORE_E_CORRUPT;
     default:
         return STORE_E_IO;

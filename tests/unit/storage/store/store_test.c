@@ -465,6 +465,7 @@ Test(store, maps_the_codes_of_lmdb)
         { MDB_PAGE_NOTFOUND, STORE_E_CORRUPT },
         { MDB_INVALID, STORE_E_CORRUPT },
         { MDB_VERSION_MISMATCH, STORE_E_VERSION },
+        { MDB_BAD_TXN, STORE_E_CORRUPT },
     };
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++)
         cr_assert_eq(store_err_of_mdb(rows[i].code), rows[i].err, "%d", rows[i].code);
