@@ -11,7 +11,9 @@
 enum {
     LOW_BYTES = 3 * RESERVE_BYTES,  /* a flush and some segments still fit */
     WELL_BYTES = 4 * RESERVE_BYTES, /* no longer low; a reserve may be made */
-    FILL_BYTES_PER_MS = 400 << 10,  /* the fastest rate at which a disk may fill */
+    /* Not for the retained log. The smallest flushes alone owe RESERVE_BYTES. */
+    KEPT_FREE_BYTES = WELL_BYTES + RESERVE_BYTES,
+    FILL_BYTES_PER_MS = 400 << 10, /* the fastest rate at which a disk may fill */
     LOOK_MS_MIN = 100,
     LOOK_MS_MAX = 60 * 1000,
 };
@@ -100,8 +102,9 @@ static void measure_done(struct io_job *job)
     r->spare_bytes = r->room_bytes - (int64_t)node_flush_owed_bytes(r->node);
     r->is_low = r->spare_bytes < (r->is_low ? WELL_BYTES : LOW_BYTES);
     if (r->room_bytes >= 0)
-        node_flush_on_disk_room(
-            r->node, r->room_bytes > WELL_BYTES ? (uint64_t)(r->room_bytes - WELL_BYTES) : 0);
+        node_flush_on_disk_room(r->node, r->room_bytes > KEPT_FREE_BYTES
+                                             ? (uint64_t)(r->room_bytes - KEPT_FREE_BYTES)
+                                             : 0);
     tell(r);
     old_data_tell(r);
     look_later(r);

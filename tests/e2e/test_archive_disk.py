@@ -39,7 +39,7 @@ def test_blocked_puts_raise_no_alarm(repository):  # noqa: F811
         flush(node)  # unflushed changes count against the free space
         node.stop()
         with open(os.path.join(disk, "filler"), "wb") as filler:
-            os.posix_fallocate(filler.fileno(), 0, (free_mib(disk) - 170) * MIB)
+            os.posix_fallocate(filler.fileno(), 0, (free_mib(disk) - 202) * MIB)
         node.start().wait_ready()
         unfinished = pathlib.Path(repository[7:], ".unfinished")
         shutil.rmtree(unfinished)
