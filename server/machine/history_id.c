@@ -11,9 +11,15 @@ static bool is_same_incarnation(const struct history_id *a, const struct history
            a->first_term == b->first_term && a->is_promoted == b->is_promoted;
 }
 
+uint64_t history_began_ms(const struct history_id *id)
+{
+    return id->forced_ms != 0 ? id->forced_ms : id->began_ms;
+}
+
 /* Of two promotions from one incarnation, the loser may well have begun last. Their eras decide, as
  * they do for the clusters themselves (era.h). A bootstrap succeeds nothing: an empty cluster that
- * reuses the ID must not cost a standby its data. */
+ * reuses the ID must not cost a standby its data. A forced restart may have been the way to abandon
+ * an earlier incarnation, so only the promotion that fences it outranks it. */
 static bool is_later_incarnation(const struct history_id *other, const struct history_id *own)
 {
     if (own->began_ms == 0)
@@ -23,7 +29,9 @@ static bool is_later_incarnation(const struct history_id *other, const struct hi
         return era_is_claimed(other->first_term);
     if (are_rivals && era_of(other->first_term) != era_of(own->first_term))
         return other->first_term > own->first_term;
-    return era_of(other->first_term) > 0 && other->began_ms > own->began_ms;
+    bool fences_own = other->is_promoted && other->source_ms == own->began_ms;
+    return era_of(other->first_term) > 0 && other->began_ms > own->began_ms &&
+           (fences_own || history_began_ms(other) > own->forced_ms);
 }
 
 enum history_order history_compare(const struct history_id *other, const struct history_id *own)

@@ -42,6 +42,9 @@ static inline bool position_is_newer(struct raft_pos a, struct raft_pos b)
     return a.term != b.term ? a.term > b.term : a.index > b.index;
 }
 
+/* When the history began: at the last forced restart, or else with its incarnation. */
+uint64_t history_began_ms(const struct history_id *id);
+
 /* A standby reads from, and is replaced by, only histories that are the same as its own or later.
  */
 enum history_order history_compare(const struct history_id *other, const struct history_id *own);

@@ -177,7 +177,7 @@ enum machine_err machine_history_review(struct machine_write *w, uint64_t wall_m
     struct machine_log_slots *slots = &w->m->log_slots;
     struct history_id *id = &slots->history;
     uint64_t era = era_of(w->pos.term);
-    uint64_t newest_ms = id->forced_ms != 0 ? id->forced_ms : id->began_ms;
+    uint64_t newest_ms = history_began_ms(id);
     uint8_t row[HISTORY_ID_BYTES];
     if (w->m->state.feature_level < MACHINE_LEVEL_LOG_SLOTS)
         return MACHINE_OK;

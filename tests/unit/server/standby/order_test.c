@@ -171,3 +171,17 @@ Test(order, a_bootstrap_succeeds_nothing)
     cr_assert_eq(history_compare(&new, &old), HISTORY_NOT_LATER);
     cr_assert_eq(history_compare(&old, &new), HISTORY_NOT_LATER);
 }
+
+Test(order, an_abandoned_incarnation_does_not_outrank_a_later_forced_restart)
+{
+    const struct history_id forced = { .began_ms = 1000, .first_term = 1, .forced_ms = 4000 };
+    struct history_id restored = { .began_ms = 2000, .source_ms = 1000, .first_term = ERA_TERMS };
+    const struct history_id its_promotion = {
+        .began_ms = 3000, .source_ms = 2000, .first_term = 2 * ERA_TERMS, .is_promoted = true
+    };
+    cr_assert_eq(history_compare(&restored, &forced), HISTORY_NOT_LATER);
+    cr_assert_eq(history_compare(&its_promotion, &forced), HISTORY_NOT_LATER);
+    cr_assert_eq(history_compare(&forced, &restored), HISTORY_NOT_LATER);
+    restored.forced_ms = 5000;
+    cr_assert_eq(history_compare(&restored, &forced), HISTORY_LATER);
+}
