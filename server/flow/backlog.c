@@ -17,12 +17,14 @@ struct backlog_cost backlog_cost_of(struct machine_cost cost, size_t command_byt
                                     uint64_t value_bytes_max, uint64_t store_bytes)
 {
     uint64_t scan_bytes = min_of(store_bytes + GROWTH_BYTES, BACKLOG_READ_BYTES_MAX / SCANS_MIN);
-    /* A key has one lease, and each lease is checked once. */
-    uint64_t scans = min_of(cost.ranges, CHECK_TXN_OVERLAP_MAX) + (cost.leases > 0);
+    uint64_t scans = min_of(cost.ranges, CHECK_TXN_OVERLAP_MAX);
+    /* The check of a lease skips its keys (lease_access.h), but not its rows that were removed
+     * since the last flush. A key has one lease, and each lease is checked once. */
+    uint64_t lease_bytes = min_of((uint64_t)cost.leases * GROWTH_BYTES, scan_bytes);
     return (struct backlog_cost){
         .log_bytes = command_bytes,
         .copied_bytes = min_of(cost.copies * value_bytes_max, MACHINE_TXN_COPIED_BYTES_MAX),
-        .read_bytes = scans * scan_bytes + cost.values * value_bytes_max,
+        .read_bytes = scans * scan_bytes + lease_bytes + cost.values * value_bytes_max,
     };
 }
 

@@ -1,13 +1,20 @@
 #include "server/machine/lease_access.h"
 
+#include "server/machine/lease_rows.h"
 #include "server/machine/long_delete.h"
 
-static bool key_is_allowed(const struct lease_access *a, struct slice key)
+enum { SEEK_STEPS = 8 };
+
+/* The order of the rows can be relied on only for bounds that are short enough. */
+static bool can_skip(const struct permit_span *span)
 {
-    if (a->passed && long_delete_has_deleted(a->passed, key))
-        return true;
-    struct key_range range = key_range_point(key);
-    return permits_allow(a->permits, a->kind, &range);
+    return span->start.size <= ATTACHED_KEY_HEAD_BYTES && span->end.size <= ATTACHED_KEY_HEAD_BYTES;
+}
+
+static void charge_seek(uint64_t *steps_left)
+{
+    if (steps_left)
+        *steps_left -= *steps_left < SEEK_STEPS ? *steps_left : SEEK_STEPS;
 }
 
 enum machine_err lease_access_check(struct lease_access *a, struct kv_view *view, int64_t lease,
@@ -26,7 +33,16 @@ enum machine_err lease_access_check(struct lease_access *a, struct kv_view *view
             break;
         bool is_given_up =
             a->is_given_up && atomic_load_explicit(a->is_given_up, memory_order_relaxed);
-        *ret_is_allowed = !is_given_up && key_is_allowed(a, attached.key);
+        const struct permit_span *span = permits_find(a->permits, a->kind, attached.key);
+        *ret_is_allowed = !is_given_up &&
+                          (span || (a->passed && long_delete_has_deleted(a->passed, attached.key)));
+        if (!span || !can_skip(span))
+            continue;
+        if (span->is_open)
+            break;
+        machine_rows_close(&walk);
+        charge_seek(steps_left);
+        err = machine_lease_keys_open(&walk, view, lease, span->end, steps_left);
     }
     machine_rows_close(&walk);
     return err;

@@ -1,5 +1,8 @@
 /* lease_access.h: whether somebody may read, or write, all keys that are attached to a lease.
  *
+ * The check is a skip scan: an allowed key vouches for all others in the same permitted range, so
+ * its cost depends on the permissions, which root grants, and not on the number of keys.
+ *
  * Thread:   any that may read the view. */
 #ifndef SERVER_MACHINE_LEASE_ACCESS_H
 #define SERVER_MACHINE_LEASE_ACCESS_H

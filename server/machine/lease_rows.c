@@ -16,10 +16,8 @@ enum { AT_TTL = 0, AT_REMAINING = 8, AT_GRANTED = 16, AT_OWNER = 24 };
  * too long for a row's key, the row's key has its first bytes and its SHA-256 instead, and the row
  * holds the whole key. The hash must resist collisions: clients choose the keys, and of two keys
  * that shared a row, one would outlive the lease. */
-enum {
-    KEY_BYTES_MAX = MACHINE_ROW_KEY_BYTES_MAX - LEASE_KEY_BYTES,
-    KEY_HEAD_BYTES = KEY_BYTES_MAX - SHA256_DIGEST_LENGTH,
-};
+enum { KEY_BYTES_MAX = MACHINE_ROW_KEY_BYTES_MAX - LEASE_KEY_BYTES };
+_Static_assert(ATTACHED_KEY_HEAD_BYTES + SHA256_DIGEST_LENGTH == KEY_BYTES_MAX, "a cut key fits");
 
 struct slice lease_row_encode(const struct machine_lease *lease, uint8_t key[LEASE_KEY_BYTES],
                               uint8_t row[LEASE_ROW_BYTES_MAX])
@@ -53,7 +51,7 @@ struct slice attached_key_make(struct attached_key *to, int64_t lease, struct sl
 {
     put_be64(to->bytes, (uint64_t)lease);
     to->is_cut = key.size >= KEY_BYTES_MAX;
-    size_t head_bytes = to->is_cut ? KEY_HEAD_BYTES : key.size;
+    size_t head_bytes = to->is_cut ? ATTACHED_KEY_HEAD_BYTES : key.size;
     if (head_bytes > 0)
         memcpy(to->bytes + LEASE_KEY_BYTES, key.data, head_bytes);
     to->size = LEASE_KEY_BYTES + head_bytes;

@@ -16,6 +16,9 @@ struct slice lease_row_encode(const struct machine_lease *lease, uint8_t key[LEA
 bool lease_row_decode(struct slice key, struct slice row, struct machine_lease *ret_lease)
     __attribute__((warn_unused_result));
 
+/* A lease's rows are ordered by at least this many leading bytes of their keys. */
+enum { ATTACHED_KEY_HEAD_BYTES = MACHINE_ROW_KEY_BYTES_MAX - LEASE_KEY_BYTES - 32 };
+
 /* The key of a row of MACHINE_PART_LEASE_KEYS. */
 struct attached_key {
     uint8_t bytes[MACHINE_ROW_KEY_BYTES_MAX];

@@ -135,9 +135,8 @@ void permits_unref(struct permits *p)
 
 /* ---- asking ---- */
 
-/* The span that contains the key; NULL: none does. */
-static const struct permit_span *span_find(const struct permits *p, enum permit_kind kind,
-                                           struct slice key)
+const struct permit_span *permits_find(const struct permits *p, enum permit_kind kind,
+                                       struct slice key)
 {
     const struct permit_span *spans = p->spans[kind];
     uint32_t low = 0;
@@ -157,7 +156,7 @@ static const struct permit_span *span_find(const struct permits *p, enum permit_
 
 bool permits_allow(const struct permits *p, enum permit_kind kind, const struct key_range *range)
 {
-    const struct permit_span *span = span_find(p, kind, range->start);
+    const struct permit_span *span = permits_find(p, kind, range->start);
     if (!span)
         return false;
     if (span->is_open || range->is_point || key_range_is_empty(range))

@@ -37,6 +37,10 @@ struct permits *permits_unite(struct permits *const *sets, size_t count);
 struct permits *permits_ref(struct permits *p);
 void permits_unref(struct permits *p); /* NULL is fine */
 
+/* The span that contains the key, borrowed from `p`. NULL: none does. */
+const struct permit_span *permits_find(const struct permits *p, enum permit_kind kind,
+                                       struct slice key);
+
 /* Whether the whole range is allowed; one binary search. An empty range needs its first key. */
 bool permits_allow(const struct permits *p, enum permit_kind kind, const struct key_range *range);
 

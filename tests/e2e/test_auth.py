@@ -249,11 +249,12 @@ def test_leases(ann, root):
 def test_many_leases_with_many_keys_are_renewed_at_once(ann, root):
     """A job looks at the keys of each, since others have attached them. More renewals than jobs wait
     for their turn."""
+    permit(root, "ann", WRITE, b"j", b"j" * 500)  # with so long a bound, the check cannot skip keys
     leases = range(1, 41)
     for lease in leases:
         ann.call(ann.lease.LeaseGrant, pb.LeaseGrantRequest(TTL=600, ID=lease))
         for part in range(5):
-            root.send(txn([], [Put(key=b"w%d/%d/%d" % (lease, part, i), lease=lease) for i in range(120)]))
+            root.send(txn([], [Put(key=b"j%d/%d/%d" % (lease, part, i), lease=lease) for i in range(120)]))
     ann.send(Range(key=b"r"))  # linearizable: this member has all of them
     requests = (pb.LeaseKeepAliveRequest(ID=lease) for lease in leases)
     answers = ann.lease.LeaseKeepAlive(requests, timeout=DEADLINE_S, metadata=ann.metadata)

@@ -40,6 +40,7 @@ Test(backlog, limits_each_kind_of_cost)
     cr_assert_eq(capacity((struct machine_cost){ .copies = 1000 }), 1);
     cr_assert_eq(capacity((struct machine_cost){ .ranges = 1 }), 16);
     cr_assert_eq(capacity((struct machine_cost){ .ranges = 1000 }), 1);
+    cr_assert_eq(capacity((struct machine_cost){ .leases = 1 }), 512);
     cr_assert_eq(capacity((struct machine_cost){ .leases = 1000 }), 16);
     cr_assert_eq(capacity((struct machine_cost){ .values = 256 }), 128);
     cr_assert_eq(capacity((struct machine_cost){ 0 }), BACKLOG_LOG_BYTES_MAX / COMMAND_BYTES + 1);

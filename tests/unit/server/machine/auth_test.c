@@ -5,6 +5,7 @@
 #include <stdio.h>
 
 #include "proto/pb_arena.h"
+#include "server/machine/lease_rows.h"
 #include "tests/support/machine_rig.h"
 #include "watch.pb-c.h"
 
@@ -465,12 +466,35 @@ static enum etcd_error attach(const char *user, const char *key, int64_t lease)
     return machine_rig_put(&rig, r);
 }
 
+/* Gives ann's range an end that is too long for the check of a lease to skip her keys. */
+static void begin_without_skipping(void)
+{
+    char end[ATTACHED_KEY_HEAD_BYTES + 2] = { 0 };
+    begin();
+    cr_assert_eq(permit("r", "a", memset(end, 'b', sizeof end - 1)), ETCD_OK);
+}
+
+/* Returns the number of slices in which ann's put with the lease is applied. */
+static int attach_slices(int64_t lease)
+{
+    Holdfastpb__Command command = HOLDFASTPB__COMMAND__INIT;
+    command.command_case = HOLDFASTPB__COMMAND__COMMAND_PUT;
+    command.put = make_put(&rig.arena, "a", "v");
+    command.put->lease = lease;
+    rig.user = "ann";
+    int slices = 1;
+    while (machine_rig_slice(&rig, &command, NULL) == MACHINE_MORE)
+        slices++;
+    cr_assert_str_eq(machine_rig_value(&rig, "a"), "v");
+    return slices;
+}
+
 /* etcd 11689: who may not write a key must not end its lease. */
 Test(machine_auth, a_lease_belongs_to_those_who_may_write_all_its_keys)
 {
     enum { KEYS = 1200 }; /* several slices */
     char key[16];
-    begin();
+    begin_without_skipping();
     cr_assert_eq(lease_grant(7), ETCD_OK);
     cr_assert_eq(lease_grant(8), ETCD_OK);
     for (int i = 0; i < KEYS; i++) {
@@ -494,7 +518,7 @@ Test(machine_auth, the_check_of_a_lease_is_charged_by_the_bytes_of_its_keys)
 {
     enum { KEYS = 4 };
     static char key[MACHINE_LEASE_KEY_BYTES_MAX];
-    begin();
+    begin_without_skipping();
     cr_assert_eq(lease_grant(7), ETCD_OK);
     memset(key, 'a', sizeof key - 1);
     for (int i = 0; i < KEYS; i++) {
@@ -502,16 +526,55 @@ Test(machine_auth, the_check_of_a_lease_is_charged_by_the_bytes_of_its_keys)
         cr_assert_eq(attach("root", key, 7), ETCD_OK);
     }
     machine_rig_flush(&rig);
-    Holdfastpb__Command command = HOLDFASTPB__COMMAND__INIT;
-    command.command_case = HOLDFASTPB__COMMAND__COMMAND_PUT;
-    command.put = make_put(&rig.arena, "a", "v");
-    command.put->lease = 7;
-    rig.user = "ann";
-    int slices = 1;
-    while (machine_rig_slice(&rig, &command, NULL) == MACHINE_MORE)
-        slices++;
-    cr_assert_eq(slices, KEYS);
-    cr_assert_str_eq(machine_rig_value(&rig, "a"), "v");
+    cr_assert_eq(attach_slices(7), KEYS);
+}
+
+Test(machine_auth, the_check_of_a_lease_skips_the_keys_of_a_permitted_range)
+{
+    char key[16];
+    begin();
+    cr_assert_eq(lease_grant(7), ETCD_OK);
+    for (int i = 0; i < 5000; i++) {
+        snprintf(key, sizeof key, "a%d", i);
+        cr_assert_eq(attach("root", key, 7), ETCD_OK);
+    }
+    cr_assert_eq(attach_slices(7), 1);
+}
+
+Test(machine_auth, the_check_of_a_lease_skips_no_forbidden_key)
+{
+    static const char *const allowed[] = { "a1", "a2", "c", "e1", "e2", "z" };
+    static const char *const forbidden[] = { "0", "b", "b1", "c1", "d", "f", "xx" };
+    begin();
+    cr_assert_eq(permit("r", "c", ""), ETCD_OK);
+    cr_assert_eq(permit("r", "e", "f"), ETCD_OK);
+    cr_assert_eq(permit("r", "z", ""), ETCD_OK);
+    for (size_t i = 0; i < sizeof forbidden / sizeof *forbidden; i++) {
+        int64_t lease = (int64_t)i + 1;
+        cr_assert_eq(lease_grant(lease), ETCD_OK);
+        for (size_t k = 0; k < sizeof allowed / sizeof *allowed; k++)
+            cr_assert_eq(attach("root", allowed[k], lease), ETCD_OK);
+        cr_assert_eq(attach("ann", "a1", lease), ETCD_OK);
+        cr_assert_eq(attach("root", forbidden[i], lease), ETCD_OK);
+        cr_assert_eq(attach("ann", "a1", lease), ETCD_E_PERMISSION_DENIED, "%s", forbidden[i]);
+    }
+}
+
+/* These rows are in the order of their hashes, on both sides of the range's bound. */
+Test(machine_auth, the_check_of_a_lease_finds_a_forbidden_key_among_very_long_ones)
+{
+    enum { BYTES = 2 * ATTACHED_KEY_HEAD_BYTES, KEYS = 16 };
+    char key[BYTES + 2] = { 0 };
+    begin();
+    memset(key, 'c', BYTES);
+    key[BYTES] = 'b';
+    cr_assert_eq(permit("r", key, "d"), ETCD_OK);
+    cr_assert_eq(lease_grant(7), ETCD_OK);
+    for (int i = 0; i < KEYS; i++) {
+        key[BYTES] = (char)('a' + i);
+        cr_assert_eq(attach("root", key, 7), ETCD_OK);
+    }
+    cr_assert_eq(attach("ann", "a1", 7), ETCD_E_PERMISSION_DENIED);
 }
 
 /* ---- while memory is full ---- */
