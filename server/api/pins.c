@@ -16,6 +16,7 @@ void pins_end_views(struct services *s)
         else
             api_call_abort(read->call, ETCD_E_NO_SPACE);
     }
+    s->low_disk_aborts += count;
     if (count > 0)
         LOG_WARNF("the disk is nearly full: aborted long reads that kept space from being reused",
                   log_number("count", count));

@@ -48,6 +48,7 @@ struct values {
     uint64_t auth_revision;
     uint64_t auth_is_known;
     uint64_t auth_unknown_refused;
+    uint64_t low_disk_aborts;
     uint64_t sessions;
     uint64_t logins_failed;
     uint64_t logins_refused;
@@ -134,6 +135,7 @@ static void read_values(const struct pages *p, struct values *v)
         .auth_revision = services_auth(p->services)->revision,
         .auth_is_known = node_auth_refusal(p->services->options.node) == ETCD_OK,
         .auth_unknown_refused = p->services->auth_unknown_refused,
+        .low_disk_aborts = p->services->low_disk_aborts,
         .sessions = p->services->sessions.by_token.count,
         .logins_failed = p->services->logins_failed,
         .logins_refused = p->services->logins_refused,
@@ -303,6 +305,8 @@ static const struct metric metrics[] = {
       "Whether this process has an authentication state with which it serves clients: 1 or 0." },
     { "holdfast_auth_state_refused_total", COUNTER, AT(auth_unknown_refused),
       "Requests refused while holdfast_auth_state_known was 0." },
+    { "holdfast_low_disk_reads_aborted_total", COUNTER, AT(low_disk_aborts),
+      "Long reads aborted because they kept a nearly full disk from reusing space." },
     { "etcd_debugging_auth_revision", GAUGE, AT(auth_revision),
       "Changes of users and roles so far." },
     { "holdfast_sessions", GAUGE, AT(sessions), "Tokens that clients have shown here lately." },

@@ -249,7 +249,8 @@ def test_leases(ann, root):
 def test_many_leases_with_many_keys_are_renewed_at_once(ann, root):
     """A job looks at the keys of each, since others have attached them. More renewals than jobs wait
     for their turn."""
-    permit(root, "ann", WRITE, b"j", b"j" * 500)  # with so long a bound, the check cannot skip keys
+    long_end = b"j" * 500  # with so long a bound, the check cannot skip keys
+    permit(root, "ann", WRITE, b"j", long_end)
     leases = range(1, 41)
     for lease in leases:
         ann.call(ann.lease.LeaseGrant, pb.LeaseGrantRequest(TTL=600, ID=lease))
@@ -259,6 +260,7 @@ def test_many_leases_with_many_keys_are_renewed_at_once(ann, root):
     requests = (pb.LeaseKeepAliveRequest(ID=lease) for lease in leases)
     answers = ann.lease.LeaseKeepAlive(requests, timeout=DEADLINE_S, metadata=ann.metadata)
     assert [(answer.ID, answer.TTL) for answer in answers] == [(lease, 600) for lease in leases]
+    root.call(root.auth.RoleRevokePermission, pb.AuthRoleRevokePermissionRequest(role="ann", key=b"j", range_end=long_end))
 
 
 def test_tokens_are_good_on_all_members_until_the_password_changes(secured, root):

@@ -31,6 +31,7 @@ def test_a_long_read_does_not_let_deletes_fill_the_disk():
                 client.delete(bytes(1500000))
             assert "its reads were aborted: the disk is nearly full" in read.exception(WAIT_S).details()
         assert "aborted long reads" in node.log
+        wait_until(lambda: metric(node, "low_disk_reads_aborted_total") == 1)
         restart_and_recover(cluster)
 
 
