@@ -387,6 +387,9 @@ uint64_t raft_persist_seq_at(const struct raft *r, uint64_t index);
 /* Where the next proposal goes: {own term, last + 1}. Meaningful on a leader. */
 struct raft_pos raft_next_pos(const struct raft *r);
 
+/* Whether a proposal of this many commands, with this many bytes in all, would fit now. */
+bool raft_has_room(const struct raft *r, uint32_t count, uint64_t bytes);
+
 struct raft_status raft_status(const struct raft *r);
 struct raft_pos raft_last_pos(const struct raft *r);
 uint64_t raft_commit_index(const struct raft *r);

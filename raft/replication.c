@@ -32,21 +32,26 @@ static bool fits(uint64_t used, uint64_t more, uint64_t max, uint32_t count)
 
 /* At most half of the window is uncommitted. The rest is enough for what a follower can apply and
  * flush, and for the NOOPs of later leaders. */
-static bool has_room(const struct raft *r, const struct raft_entry *entries, uint32_t count)
+bool raft_has_room(const struct raft *r, uint32_t count, uint64_t bytes)
 {
     const struct raft_log *log = &r->log;
-    if (count == 1 && entries[0].type != RAFT_ENTRY_COMMAND)
-        return raft_log_admits(log, entries[0].type, entries[0].bytes.size);
     if (log->last.index - log->commit + count > log->capacity / 2 ||
         log->last.index - log->flushed + count > log->capacity)
         return false;
-    uint64_t bytes = 0;
-    for (uint32_t i = 0; i < count; i++)
-        bytes += entries[i].bytes.size;
     uint64_t uncommitted = raft_log_bytes(log, log->commit, log->last.index);
     uint64_t pinned = raft_log_bytes(log, log->flushed, log->last.index);
     return fits(uncommitted, bytes, r->options.uncommitted_bytes_max, count) &&
            fits(pinned, bytes, log->bytes_max, count);
+}
+
+static bool has_room(const struct raft *r, const struct raft_entry *entries, uint32_t count)
+{
+    if (count == 1 && entries[0].type != RAFT_ENTRY_COMMAND)
+        return raft_log_admits(&r->log, entries[0].type, entries[0].bytes.size);
+    uint64_t bytes = 0;
+    for (uint32_t i = 0; i < count; i++)
+        bytes += entries[i].bytes.size;
+    return raft_has_room(r, count, bytes);
 }
 
 enum raft_err raft_propose_check(const struct raft *r, const struct raft_event *event)

@@ -533,7 +533,8 @@ bool peer_net_send_forward(struct peer_net *net, uint64_t member,
                            const struct peer_forward *forward)
 {
     struct peer_conn *c = conn_to(net, member);
-    return c && peer_conn_queue(c, peer_encode_forward(forward, net->options.frame_bytes_max));
+    return c && c->waiting_bytes < PEER_FORWARD_QUEUE_BYTES &&
+           peer_conn_queue(c, peer_encode_forward(forward, net->options.frame_bytes_max));
 }
 
 void peer_net_send_forward_refused(struct peer_net *net, uint64_t member,

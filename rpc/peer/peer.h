@@ -49,6 +49,7 @@ enum {
     PEER_URLS_MAX = 16,
     PEER_URL_BYTES_MAX = 300,
     PEER_BULK_BYTES_MAX = 8 << 20, /* of snapshot frames waiting for a member */
+    PEER_FORWARD_QUEUE_BYTES = 1 << 20,
     PEER_FRAME_BYTES_MIN = 1 << 17,
     PEER_STRANGERS_MIN = 32,
     PEER_HANDSHAKE_BYTES_MAX = 336 << 10, /* TLS state and buffers, and the first frame */
@@ -326,7 +327,9 @@ void peer_net_hurry(struct peer_net *net, uint64_t member);
 /* Queues a message for msg->to; everything is copied. Silently dropped while the link is down. */
 void peer_net_send_raft(struct peer_net *net, const struct raft_msg *msg);
 void peer_net_send_formation(struct peer_net *net, uint64_t member, struct slice formation);
-/* False when it could not be queued: the caller tells its client. */
+/* False: it was not queued; try again later. That includes any time at which
+ * PEER_FORWARD_QUEUE_BYTES are waiting, so that the acknowledgements which let the leader commit
+ * never queue behind more. */
 bool peer_net_send_forward(struct peer_net *net, uint64_t member,
                            const struct peer_forward *forward);
 void peer_net_send_forward_refused(struct peer_net *net, uint64_t member,

@@ -11,6 +11,7 @@
 #include "server/flow/backlog.h"
 #include "server/flow/write_pace.h"
 #include "server/machine/check.h"
+#include "server/replica/batch.h"
 #include "server/replica/commit_news.h"
 #include "server/replica/core.h"
 #include "server/replica/flush.h"
@@ -48,24 +49,6 @@ struct forward_query {
     struct peer_forward_query query;
 };
 
-/* One batch under construction: first the sizes are summed up, then the bytes are written. */
-struct batch {
-    struct raft_entry entries[NODE_BATCH_ENTRIES_MAX];
-    struct entry_header headers[NODE_BATCH_ENTRIES_MAX];
-    struct slice payloads[NODE_BATCH_ENTRIES_MAX];
-    struct waiting_write writes[NODE_BATCH_ENTRIES_MAX]; /* if it was gathered */
-    uint32_t count;
-    uint32_t count_max;
-    size_t bytes;
-    size_t bytes_max;
-    struct raft_pos first; /* position that Raft will give the first entry */
-    uint64_t wall_ms;
-    struct backlog_cost cost;
-    uint64_t store_bytes; /* when it was gathered */
-    bool is_paced;
-    struct raft_config_at config; /* the batch's only entry, if that is a configuration */
-};
-
 struct node_propose {
     struct batch batch;      /* under construction */
     struct batch noop_batch; /* separate: a step that proposes `batch` may need a NOOP */
@@ -83,90 +66,11 @@ struct node_propose {
     uint32_t query_count;
 };
 
-/* Begins an empty batch. The position and time of its entries are set now, since the entries' sizes
- * depend on them. */
-static struct batch *batch_begin(struct node *node, struct batch *b)
-{
-    b->count = 0;
-    b->count_max = NODE_BATCH_ENTRIES_MAX;
-    b->bytes = 0;
-    b->cost = (struct backlog_cost){ 0 };
-    b->bytes_max = node_uncommitted_bytes_max(node); /* Raft would never take a larger batch */
-    if (b->bytes_max > NODE_BATCH_BYTES_MAX)
-        b->bytes_max = NODE_BATCH_BYTES_MAX;
-    b->first = raft_next_pos(node->raft);
-    b->wall_ms = node->io->ops->wall_ms(node->io);
-    return b;
-}
-
-/* False: there is no room. The first entry always fits. */
-static bool batch_add(struct batch *b, struct entry_header header, struct slice payload)
-{
-    if (b->count == b->count_max)
-        return false;
-    header.pos = (struct raft_pos){ b->first.term, b->first.index + b->count };
-    header.wall_ms = b->wall_ms;
-    header.payload_bytes = (uint32_t)payload.size;
-    size_t bytes = entry_size_bytes(&header);
-    if (b->count > 0 && b->bytes + bytes > b->bytes_max)
-        return false;
-    b->bytes += bytes;
-    b->headers[b->count] = header;
-    b->payloads[b->count] = payload;
-    b->count++;
-    return true;
-}
-
-/* Encodes all entries into one block. */
-static struct block *batch_encode(struct node *node, struct batch *b)
-{
-    ASSERT(raft_next_pos(node->raft).index == b->first.index);
-    ASSERT(raft_next_pos(node->raft).term == b->first.term);
-    struct block *block = block_new(b->bytes);
-    if (!block)
-        return NULL;
-    uint8_t *at = block->data;
-    for (uint32_t i = 0; i < b->count; i++) {
-        const struct entry_header *header = &b->headers[i];
-        struct slice payload = b->payloads[i];
-        size_t offset = entry_payload_offset(header);
-        if (payload.size > 0)
-            memcpy(at + offset, payload.data, payload.size);
-        entry_seal(at, header);
-        size_t size = offset + payload.size;
-        b->entries[i] = (struct raft_entry){ header->pos, header->type, slice_of(at, size), block };
-        at += size;
-    }
-    ASSERT(at == block->data + b->bytes);
-    return block;
-}
-
-/* False: Raft has no room now, and nothing was proposed. */
-static bool batch_propose(struct node *node, struct batch *b)
-{
-    struct block *block = batch_encode(node, b);
-    if (!block)
-        return false;
-    struct raft_event event = {
-        .type = RAFT_EV_PROPOSE,
-        .propose = { .entries = b->entries, .entry_count = b->count },
-    };
-    if (b->headers[0].type == RAFT_ENTRY_CONFIG) {
-        b->config.index = b->entries[0].pos.index;
-        event.propose.configs = &b->config;
-        event.propose.config_count = 1;
-    }
-    bool accepted = node_step(node, &event);
-    block_unref(block);
-    return accepted;
-}
-
 /* Proposes a single entry, whose commit the other members are told of at once. */
 static bool propose_alone(struct node *node, struct batch *b, enum raft_entry_type type,
                           struct slice payload)
 {
-    bool is_added = batch_add(b, (struct entry_header){ .type = type }, payload);
-    ASSERT(is_added);
+    batch_add(b, (struct entry_header){ .type = type }, payload);
     bool is_proposed = batch_propose(node, b);
     if (is_proposed)
         node_commit_news_await(node, raft_last_pos(node->raft).index);
@@ -379,7 +283,7 @@ static bool pace_admits(struct node *node, const struct backlog_cost *cost)
     return false;
 }
 
-/* Adds a request if both the batch and the backlog have capacity. A member's own requests, such as
+/* Adds a request if Raft, the batch and the backlog have capacity. A member's own requests, such as
  * alarms and expiries, are not charged. */
 static bool batch_admit(struct node *node, const struct waiting_write *write,
                         struct entry_header header, struct slice command,
@@ -396,15 +300,15 @@ static bool batch_admit(struct node *node, const struct waiting_write *write,
             backlog_cost_of(counts, command.size, node->options.request_bytes_max, b->store_bytes);
     cost.user_read_bytes = is_limited ? cost.read_bytes : 0;
     uint64_t unapplied_bytes = p->backlog.total.log_bytes + b->cost.log_bytes;
-    if (!backlog_admits(&p->backlog, &b->cost, &cost) ||
+    if (!batch_has_room(node, b, write->priority, header, command) ||
+        !backlog_admits(&p->backlog, &b->cost, &cost) ||
         (cost.log_bytes > 0 && !node_flush_admits(node, unapplied_bytes))) {
         p->awaits_apply = true;
         return false;
     }
     if (b->is_paced && write->priority == WRITE_PRIORITY_USER && !pace_admits(node, &cost))
         return false;
-    if (!batch_add(b, header, command))
-        return false;
+    batch_add(b, header, command);
     b->writes[b->count - 1] = *write;
     backlog_cost_add(&b->cost, &cost);
     return true;
@@ -579,8 +483,10 @@ static bool forward_one(void *owner, const struct waiting_write *write)
         .user = request->user,
         .command = request->command,
     };
-    if (!peer_net_send_forward(node->peers, node->status.leader, &forward))
+    if (!peer_net_send_forward(node->peers, node->status.leader, &forward)) {
+        node_want_turn_in(node, 1);
         return false;
+    }
     requests_sent(&node->requests, request, node->status.term);
     return true;
 }

@@ -2,6 +2,7 @@
 
 import os
 import shutil
+from contextlib import ExitStack
 
 import grpc
 import pytest
@@ -77,3 +78,20 @@ def test_others_overtake_a_flood_of_expensive_writes():
             # In order of arrival, none of the flood would be left to deny.
             codes = [call.code() for call in flood]
             assert sum(code not in (grpc.StatusCode.OK, grpc.StatusCode.UNAVAILABLE) for code in codes) > 500
+
+
+def test_large_writes_at_every_member_do_not_stall_commits():
+    with Cluster(3, ["--bcrypt-cost=4", "--election-timeout=3000"]) as cluster, ExitStack() as stack:
+        leader = leader_of(cluster.start())
+        enable_auth(leader)
+        large = Delete(key=b"m/" + bytes(1400000))
+        flood = []
+        for node in cluster.nodes:
+            mallory = [("token", login(node, "mallory"))]
+            client = stack.enter_context(Client(node.endpoint))
+            flood += [client.kv.DeleteRange.future(large, metadata=mallory) for _ in range(60)]
+        wait_until(lambda: any(call.done() for call in flood), "the flood does not arrive")
+        run([HOLDFASTCTL, "--socket", leader.data_dir, "user", "delete", "mallory"])
+        for call in flood:
+            call.code()
+        assert metric(leader, "raft_refused_total") == 0, "batches were encoded in vain"

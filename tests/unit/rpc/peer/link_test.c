@@ -193,6 +193,28 @@ Test(peer_link, without_an_append_to_drop_the_new_message_goes, .init = pair_up,
     cr_assert_eq(peer_net_counters(a->net)->frames_dropped, 1);
 }
 
+static void pair_up_with_long_queues(void)
+{
+    peer_rig_open(&rig);
+    a->options.out_bytes_max = 8 * PEER_FORWARD_QUEUE_BYTES;
+    peer_rig_node_open(a, 1);
+    peer_rig_node_open(b, 2);
+    peer_rig_add(a, b);
+    peer_rig_add(b, a);
+    peer_rig_run(&rig, both_are_up);
+}
+
+Test(peer_link, forwards_leave_the_queue_short, .init = pair_up_with_long_queues, .fini = rig_done)
+{
+    static char command[PEER_FORWARD_QUEUE_BYTES / 4];
+    struct peer_forward forward = { .request_id = 1, .command = slice_of(command, sizeof command) };
+    int count = 0;
+    while (peer_net_send_forward(a->net, b->id, &forward))
+        count++;
+    cr_assert_eq(count, 4);
+    cr_assert_eq(peer_net_counters(a->net)->frames_dropped, 0);
+}
+
 /* ---- refusals ---- */
 
 static bool a_is_refused(struct peer_rig *r)
