@@ -46,6 +46,7 @@ struct probe {
     struct http1 *http;
     enum probe_page page;
     unsigned checks;
+    uint64_t charged_reads; /* BUDGET_READS */
     bool is_reading;
     bool is_verbose;
 };
@@ -177,10 +178,17 @@ static void answer_checks(struct probe *p, enum etcd_error read_error)
         answer_unavailable(p->http, buffer_slice(&text));
 }
 
+/* Never refused: a connection has only one probe at a time. */
+static void reading_set(struct probe *p, bool is_reading)
+{
+    p->is_reading = is_reading;
+    budget_adjust(conn_account(p->http->conn), BUDGET_READS, &p->charged_reads, is_reading);
+}
+
 static void on_read(struct read *read, enum etcd_error error)
 {
     struct probe *p = LIST_ENTRY(read, struct probe, read);
-    p->is_reading = false;
+    reading_set(p, false);
     if (p->page != PROBE_HEALTH)
         answer_checks(p, error);
     else if (error == ETCD_OK)
@@ -193,7 +201,7 @@ static void read_begin(struct probe *p)
 {
     p->read.done = on_read;
     p->read.passes = read_needs_no_keys;
-    p->is_reading = true;
+    reading_set(p, true);
     node_read(p->probes->services->options.node, &p->read);
 }
 
@@ -202,6 +210,7 @@ static void on_closed(struct http1 *h)
     struct probe *p = h->request;
     if (p->is_reading)
         node_cancel_read(p->probes->services->options.node, &p->read);
+    reading_set(p, false);
     free(p);
 }
 

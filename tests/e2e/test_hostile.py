@@ -5,6 +5,7 @@ import contextlib
 import gzip
 import os
 import re
+import resource
 import struct
 import urllib.request
 
@@ -12,7 +13,7 @@ import pytest
 from etcd3 import etcdrpc as pb
 
 from cluster import WAIT_S, Cluster, leader_of, wait_until
-from faults import Rpc, flush
+from faults import FAST, Rpc, error_of, flush
 from test_limits import PREFACE, SETTINGS, frame, raw, read_all, read_exactly
 from test_memory import MB, own_bytes
 from test_range_stream import chunk_of
@@ -408,3 +409,23 @@ def test_a_health_watch_gets_the_status_that_it_missed_once_it_reads():
             client.send(frame(WINDOW_UPDATE, struct.pack(">I", 100), 0, client.stream))
             not_serving = b"\x08\x02"
             wait_until(lambda: client.send(b"") or client.data.endswith(not_serving))
+
+
+def test_waiting_probes_do_not_put_a_user_on_hold():
+    """More probes wait for a ReadIndex than half of the queue, at which users would be held."""
+    probes = 4400
+    hard = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
+    resource.setrlimit(resource.RLIMIT_NOFILE, (hard, hard))
+    with Cluster(3, FAST) as cluster, contextlib.ExitStack() as stack:
+        cluster.start()
+        node = cluster.nodes[0]
+        rpc = stack.enter_context(Rpc(node))
+        rpc.get(b"k")
+        sockets = [stack.enter_context(raw(node)) for _ in range(probes)]
+        for other in cluster.nodes[1:]:
+            other.kill()
+        for s in sockets:
+            s.sendall(b"GET /readyz HTTP/1.1\r\nHost: x\r\n\r\n" * 3)
+        for _ in range(4):
+            error_of(rpc.kv.Range, pb.RangeRequest(key=b"k"), timeout=0.5)
+        assert metric(node, "connections_held_total") == 0
