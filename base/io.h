@@ -95,6 +95,16 @@ enum io_write_flags {
 
 enum { IO_ALIGN_BYTES = 4096 };
 
+enum io_direction { IO_SEND, IO_RECEIVE, IO_DIRECTION_COUNT };
+
+/* The size of an accepted TCP socket's buffer in each direction, unless it is autotuned. */
+enum { IO_SOCKET_BUFFER_BYTES = 64 * 1024 };
+
+/* Kernel memory that a socket holds: unacknowledged output, and unread or out-of-order input. */
+struct io_queued {
+    uint32_t bytes[IO_DIRECTION_COUNT];
+};
+
 struct io_ops {
     /* Time. now_ms never goes back and is constant within a callback. wall_ms is Unix time and may
      * jump: use it only for people and logs. */
@@ -131,6 +141,14 @@ struct io_ops {
     void (*shutdown)(struct io *io, int fd);
     void (*close)(struct io *io, int fd);
     void (*remote)(struct io *io, int fd, struct io_remote *ret_remote);
+
+    /* The kernel's buffers of a TCP stream. All three are NULL where there is no kernel.
+     *   autotune: lets the buffers grow in these directions (bits, 1 << enum io_direction), and
+     *   fixes the others at IO_SOCKET_BUFFER_BYTES. An accepted stream begins with none.
+     *   discard: if anything is queued now, the close will reset the stream and free it. */
+    void (*autotune)(struct io *io, int fd, unsigned directions);
+    struct io_queued (*queued)(struct io *io, int fd);
+    void (*discard)(struct io *io, int fd);
 
     /* Asynchronous file writes. A write completes with its full size or an error. */
     int (*file_write)(struct io *io, int fd, struct slice bytes, uint64_t offset,

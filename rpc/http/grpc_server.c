@@ -219,8 +219,7 @@ static void server_free(struct grpc_server *s)
 static void on_grace_over(void *owner)
 {
     struct grpc_server *s = owner;
-    while (!list_is_empty(&s->conns.all))
-        conn_fail(LIST_ENTRY(s->conns.all.next, struct conn, link), CONN_END_CLOSED);
+    conn_set_close(&s->conns);
 }
 
 /* Does nothing: the timer is there to start another turn. */
@@ -459,7 +458,8 @@ void grpc_server_close(struct grpc_server *s, uint32_t grace_ms, void (*fn)(void
     for (struct list *node = s->conns.all.next; node != &s->conns.all; node = next) {
         struct conn *c = LIST_ENTRY(node, struct conn, link);
         next = node->next;
-        conn_shutdown(c);
+        if (!c->is_draining)
+            conn_shutdown(c);
     }
     if (grace_ms == 0 || !io_timer_set(io, &s->grace, io_now_ms(io) + grace_ms))
         on_grace_over(s);

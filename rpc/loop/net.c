@@ -1,3 +1,4 @@
+#include <linux/sock_diag.h>
 #include <netinet/tcp.h>
 #include <sys/stat.h>
 #include <sys/un.h>
@@ -21,6 +22,57 @@ static bool options_set(int fd)
     return setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &on, sizeof on) == 0 &&
            setsockopt(fd, SOL_SOCKET, SO_KEEPALIVE, &on, sizeof on) == 0;
 }
+
+/* ---- socket buffers ---- */
+
+#ifndef SO_BUF_LOCK
+#define SO_BUF_LOCK 72
+#endif
+
+/* The bits of SO_BUF_LOCK are SOCK_SNDBUF_LOCK and SOCK_RCVBUF_LOCK. */
+_Static_assert(1 << IO_SEND == 1 && 1 << IO_RECEIVE == 2, "directions are the kernel's bits");
+
+static bool buffers_lock(int fd, unsigned directions)
+{
+    return setsockopt(fd, SOL_SOCKET, SO_BUF_LOCK, &directions, sizeof directions) == 0;
+}
+
+/* Before Linux 5.14, a size that was set once turns autotuning off for good, so none is set. */
+void loop_autotune(struct io *io, int fd, unsigned directions)
+{
+    (void)io;
+    static const int names[] = { [IO_SEND] = SO_SNDBUF, [IO_RECEIVE] = SO_RCVBUF };
+    int size = IO_SOCKET_BUFFER_BYTES / 2; /* the kernel doubles it */
+    unsigned fixed = ~directions & (1 << IO_SEND | 1 << IO_RECEIVE);
+    if (!buffers_lock(fd, fixed))
+        return;
+    for (enum io_direction d = 0; d < IO_DIRECTION_COUNT; d++) {
+        if (fixed >> d & 1)
+            IGNORE(setsockopt(fd, SOL_SOCKET, names[d], &size, sizeof size) < 0, "it is locked");
+    }
+}
+
+/* Unlike SIOCOUTQ and SIOCINQ, this includes out-of-order data, and is zero after a reset. */
+struct io_queued loop_queued(struct io *io, int fd)
+{
+    (void)io;
+    uint32_t info[SK_MEMINFO_VARS] = { 0 };
+    socklen_t size = sizeof info;
+    IGNORE(getsockopt(fd, SOL_SOCKET, SO_MEMINFO, info, &size) < 0, "then nothing is known");
+    return (struct io_queued){
+        { [IO_SEND] = info[SK_MEMINFO_WMEM_QUEUED], [IO_RECEIVE] = info[SK_MEMINFO_RMEM_ALLOC] }
+    };
+}
+
+void loop_discard(struct io *io, int fd)
+{
+    struct io_queued queued = loop_queued(io, fd);
+    struct linger reset = { .l_onoff = 1 };
+    if (queued.bytes[IO_SEND] > 0 || queued.bytes[IO_RECEIVE] > 0)
+        IGNORE(setsockopt(fd, SOL_SOCKET, SO_LINGER, &reset, sizeof reset) < 0, "cannot fail");
+}
+
+/* ---- listen ---- */
 
 static int socket_open(const struct io_addr *addr, int flags)
 {
@@ -79,10 +131,15 @@ static int socket_listen(int fd, const struct io_addr *addr, struct io_addr *ret
 /* Accepted sockets inherit the options of the listening one, but not O_NONBLOCK. */
 int loop_listen(struct io *io, const struct io_addr *addr, struct io_addr *ret_bound)
 {
-    (void)io;
     int fd = socket_open(addr, SOCK_NONBLOCK);
     if (fd < 0)
         return fd;
+    /* Connections in the backlog inherit the sizes. The receive buffer is locked only after the
+     * accept, because a lock during the handshake would cap the window scale for good. */
+    if (addr->sa.ss_family != AF_UNIX) {
+        loop_autotune(io, fd, 0);
+        IGNORE(!buffers_lock(fd, 1 << IO_SEND), "then no size was set either");
+    }
     int err = socket_listen(fd, addr, ret_bound);
     if (err < 0) {
         close(fd);
@@ -141,6 +198,8 @@ static int32_t accept_batch(struct loop *l, struct loop_op *op)
                        SOCK_CLOEXEC | l->engine->socket_flags);
         if (a.fd < 0)
             return -errno;
+        if (a.from.sa.ss_family != AF_UNIX)
+            loop_autotune(&l->io, a.fd, 0);
         l->accepted = &a;
         op->fn.accept(op->owner, a.fd);
         l->accepted = NULL;

@@ -194,6 +194,9 @@ static void readers_make_space(struct peer_net *net)
 
 void peer_accept_on_up(struct peer_conn *c)
 {
+    struct io *io = c->net->options.io;
+    if (io->ops->autotune)
+        io->ops->autotune(io, c->stream.fd, 1 << IO_SEND | 1 << IO_RECEIVE);
     pool_leave(c);
     if (c->member) {
         c->member->host = c->host;
@@ -204,8 +207,12 @@ void peer_accept_on_up(struct peer_conn *c)
     list_push_back(&c->net->readers, &c->pool_link);
 }
 
+/* The pools count descriptors, so their sockets must hold nothing once they are closed. */
 void peer_accept_on_close(struct peer_conn *c)
 {
+    struct io *io = c->net->options.io;
+    if (io->ops->discard && c->pool != PEER_POOL_NONE)
+        io->ops->discard(io, c->stream.fd);
     list_remove(&c->deferred_link);
     pool_unlink(c);
 }
@@ -333,6 +340,8 @@ static bool accept_conn(struct peer_net *net, int fd, struct wire_filter *filter
     struct addr_host host = addr_host_of(&remote);
     struct peer_familiar *familiar = familiar_with_slot(net, host);
     if (net->closing || (!familiar && !strangers_make_space(net, host.source))) {
+        if (io->ops->discard)
+            io->ops->discard(io, fd);
         io->ops->close(io, fd);
         return false;
     }

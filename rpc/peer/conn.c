@@ -336,6 +336,16 @@ static void out_load(struct peer_conn *c)
     c->out = slice_of(c->gather, gathered_bytes);
 }
 
+/* Closing discards what is unacknowledged, so there is time to retransmit the last message. */
+static void last_words_sent(struct peer_conn *c)
+{
+    enum { LINGER_MS = 500 };
+    struct io *io = c->net->options.io;
+    bool is_queued = io->ops->queued && io->ops->queued(io, c->stream.fd).bytes[IO_SEND] > 0;
+    if (!is_queued || !conn_timer_set(c, LINGER_MS))
+        peer_conn_lose(c);
+}
+
 static void out_sent(struct peer_conn *c, size_t size)
 {
     c->net->counters.sent_bytes += size;
@@ -353,7 +363,7 @@ static void out_sent(struct peer_conn *c, size_t size)
     if (!out_is_empty(c))
         conn_dirty(c);
     else if (c->state == PEER_CONN_LAST_WORDS)
-        peer_conn_lose(c);
+        last_words_sent(c);
 }
 
 static void conn_on_sent(void *owner, int32_t result)

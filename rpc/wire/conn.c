@@ -100,8 +100,10 @@ static void conn_count(struct conn_counters *counters, enum conn_end end)
 
 void conn_fail(struct conn *c, enum conn_end end)
 {
-    if (c->ending)
+    if (c->ending && !c->is_draining)
         return;
+    c->may_drain = !c->ending && (end == CONN_END_CLOSED || end == CONN_END_BROKEN);
+    c->is_draining = false;
     c->ending = true;
     conn_count(c->set->options.counters, end);
     budget_dequeue(conn_account(c), BUDGET_QUEUE_INPUT);
@@ -109,6 +111,13 @@ void conn_fail(struct conn *c, enum conn_end end)
     list_remove(&c->hold_link);
     list_remove(&c->link);
     list_push_back(&c->set->dead, &c->link);
+}
+
+void conn_set_close(struct conn_set *set)
+{
+    set->is_closing = true;
+    while (!list_is_empty(&set->all))
+        conn_fail(LIST_ENTRY(set->all.next, struct conn, link), CONN_END_CLOSED);
 }
 
 static void conn_free(struct conn *c)
@@ -129,6 +138,15 @@ void conn_free_if_idle(struct conn *c)
         conn_free(c);
 }
 
+/* Whether there is more to deliver. If so, on_timer asks again. */
+static bool conn_drain_continues(struct conn *c)
+{
+    return !c->set->is_closing && conn_socket_is_delivering(c) &&
+           io_timer_set(c->set->options.io, &c->timer, conn_now_ms(c) + CONN_SOCKET_CHECK_MS);
+}
+
+/* A closed socket would keep its data outside of every limit. So a connection with unacknowledged
+ * output keeps its descriptor and its account, can still be evicted, and comes here again. */
 static void conn_bury(struct conn *c)
 {
     struct io *io = c->set->options.io;
@@ -139,14 +157,21 @@ static void conn_bury(struct conn *c)
     budget_adjust(conn_account(c), BUDGET_RESPONSE_BYTES, &c->out_charged_bytes, 0);
     budget_adjust(conn_account(c), BUDGET_HANDSHAKES, &c->handshake_charged, 0);
     budget_adjust(conn_account(c), BUDGET_BACKLOG_BYTES, &c->ciphertext_charged_bytes, 0);
-    budget_close(conn_account(c));
     io_timer_cancel(io, &c->timer);
+    c->is_draining = c->may_drain && conn_drain_continues(c);
+    if (c->is_draining) {
+        list_push_back(&c->set->all, &c->link);
+    } else {
+        conn_socket_done(c);
+        budget_close(conn_account(c));
+    }
     wire_shutdown(&c->stream); /* frees the handshake and the ciphertext */
     if (c->reading)
         wire_recv_cancel(&c->stream);
     if (c->sending)
         wire_send_cancel(&c->stream);
-    conn_free_if_idle(c);
+    if (!c->is_draining)
+        conn_free_if_idle(c);
 }
 
 /* ---- sending ---- */
@@ -180,6 +205,7 @@ static void conn_send(struct conn *c)
         return;
     }
     c->sending = true;
+    conn_socket_on_bytes(c, IO_SEND, bytes.size);
     uint64_t copies = c->stream.filtered ? 2 : 1; /* TLS keeps the ciphertext, too */
     budget_adjust(conn_account(c), BUDGET_RESPONSE_BYTES, &c->out_charged_bytes,
                   copies * conn_chargeable_bytes(c, c->out.capacity));
@@ -369,15 +395,21 @@ static void on_timer(void *owner)
     struct conn *c = owner;
     const struct conn_options *o = &c->set->options;
     uint64_t now_ms = conn_now_ms(c);
-    uint64_t next_ms = UINT64_MAX;
+    if (c->is_draining && !conn_drain_continues(c))
+        conn_fail(c, c->unacknowledged_bytes > 0 ? CONN_END_STALLED : CONN_END_CLOSED);
     if (c->ending)
         return;
+    uint64_t next_ms = conn_socket_check(c, now_ms);
     uint64_t handshake_ms = c->accepted_ms + CONN_HANDSHAKE_MS;
     if (!c->settled && conn_is_late(c, now_ms, handshake_ms, CONN_END_SILENT, &next_ms))
         return;
     uint64_t stall_ms = c->sending_ms + o->write_stall_ms;
     if (c->sending && conn_is_late(c, now_ms, stall_ms, CONN_END_STALLED, &next_ms))
         return;
+    /* Input after the shutdown, such as a WINDOW_UPDATE, would reset the connection. */
+    if (c->linger_ms && now_ms >= c->linger_ms && c->last_answer && !c->sending &&
+        conn_socket_is_delivering(c))
+        c->linger_ms = now_ms + CONN_SOCKET_CHECK_MS;
     if (c->linger_ms && conn_is_late(c, now_ms, c->linger_ms, CONN_END_CLOSED, &next_ms))
         return;
     if (conn_is_held_past(c, now_ms))
@@ -413,6 +445,10 @@ void conn_set_init(struct conn_set *set, const struct conn_options *options)
     budget_set_limit(
         &set->budget, BUDGET_BACKLOG_BYTES,
         (struct budget_limit){ .max = BACKLOG_BYTES_MAX, .anonymous_max = BACKLOG_BYTES_MAX / 2 });
+    budget_set_limit(&set->budget, BUDGET_SEND_BUFFERS,
+                     (struct budget_limit){ .max = CONN_SEND_BUFFERS_MAX });
+    budget_set_limit(&set->budget, BUDGET_RECEIVE_BUFFERS,
+                     (struct budget_limit){ .max = CONN_RECEIVE_BUFFERS_MAX });
     /* Every connection starts out anonymous, so the last ones are never given to a principal. */
     budget_set_limit(&set->budget, BUDGET_CONNECTIONS,
                      (struct budget_limit){ .max = options->count_max - options->count_max / 8,
@@ -545,6 +581,8 @@ void conn_set_accept(struct conn_set *set, int fd, struct wire_filter *filter, u
     struct conn *c = conn_new(set, fd, filter, kind);
     if (!c) {
         counters->refused++;
+        if (io->ops->discard)
+            io->ops->discard(io, fd);
         io->ops->close(io, fd);
         return;
     }

@@ -19,6 +19,10 @@
  * conn_set_flush lets the session fill the buffer and starts one send. While that send is in flight
  * nothing more is written; the session keeps the rest, and has a cap for it.
  *
+ * The kernel's memory is bounded as well. Socket buffers are small unless the connection has a
+ * permit, and a socket is never closed with data in it: the connection drains, still charged to its
+ * principal, or is reset.
+ *
  * Owner:    the set owns its connections. conn_fail only marks one; the teardown happens in
  *           conn_set_flush, so no session is freed while its own functions run. The memory is freed
  *           when the operations in flight have completed.
@@ -51,6 +55,10 @@ enum {
     /* Each may take 256 KiB. Handshakes that wait for a thread do not count, so honest clients
      * only get there if a round trip takes as long as this many signatures. */
     CONN_HANDSHAKES_MAX = 1024,
+    /* Permits for autotuned socket buffers, which grow to net.ipv4.tcp_wmem and tcp_rmem. */
+    CONN_SEND_BUFFERS_MAX = 256,
+    CONN_RECEIVE_BUFFERS_MAX = 64,
+    CONN_SOCKET_CHECK_MS = 1000,
     CONN_PIECE_BYTES = 2048, /* the most input that a connection processes at a time */
     /* The time per turn for input that has just arrived, and as much again for backlogs. */
     CONN_ANONYMOUS_US = 1000,
@@ -140,12 +148,21 @@ struct conn_set {
     size_t count;
     struct conn_spare *spare; /* unused out buffers */
     size_t spare_count;
+    bool is_closing; /* connections do not drain */
 };
 
 struct conn_out {
     uint8_t *data;
     size_t size;
     size_t capacity;
+};
+
+/* One direction of the socket. */
+struct conn_buffer {
+    struct budget_detached permit; /* stays with the principal that took it */
+    uint64_t period_ms;            /* when the current period began */
+    uint64_t period_bytes;
+    uint64_t busy_ms; /* when a period last had enough traffic for a permit */
 };
 
 struct conn {
@@ -164,6 +181,8 @@ struct conn {
     bool last_answer; /* close when everything is sent */
     bool read_all;    /* the client has ended its direction, and waits for the answer */
     bool ending;      /* on set->dead, or already torn down */
+    bool may_drain;   /* ending, and the client is to get what the kernel has taken */
+    bool is_draining; /* ending, but back on set->all until then */
     uint8_t first_size;
     uint8_t first[CONN_FIRST_BYTES_MAX];
     struct io_remote remote; /* as of the accept: a reset connection no longer has one */
@@ -184,6 +203,9 @@ struct conn {
     uint64_t sending_ms;  /* when the send in flight began */
     uint64_t held_ms;     /* when conn_hold was called */
     uint64_t linger_ms;   /* 0, or when the wait after the last answer ends */
+    struct conn_buffer buffers[IO_DIRECTION_COUNT];
+    uint32_t unacknowledged_bytes; /* at the last check after the last send */
+    uint64_t acknowledged_ms;      /* when that last changed */
     void *session;
     struct conn_usage usage;
 };
@@ -201,6 +223,9 @@ void conn_set_accept(struct conn_set *set, int fd, struct wire_filter *filter, u
  * does not fit into CONN_FLUSH_US is left for the next turn, which then begins at once (I10). */
 void conn_set_flush(struct conn_set *set);
 
+/* Ends all connections. What they have sent is left to the kernel. */
+void conn_set_close(struct conn_set *set);
+
 /* Moves every authenticated connection to the principal that identity_of returns, and evicts those
  * that do not fit there. With the tier BUDGET_ANONYMOUS, the rest of the identity is ignored. A
  * connection that has moved may be visited again, and must then get the same identity. */
@@ -208,7 +233,8 @@ void conn_set_reassign(struct conn_set *set,
                        struct budget_identity (*identity_of)(void *owner, struct conn *c),
                        void *owner);
 
-/* Ends the connection; its session is told at the next flush. A second call does nothing. */
+/* Ends the connection; its session is told at the next flush. A second call does nothing,
+ * except that it cuts draining short. */
 void conn_fail(struct conn *c, enum conn_end end);
 
 /* Whether the connection is anonymous, and other anonymous input waits in the backlog. */

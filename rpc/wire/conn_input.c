@@ -417,6 +417,7 @@ static void conn_on_bytes(struct conn *c, struct slice bytes)
         return;
     c->received_ms = conn_now_ms(c);
     c->set->options.counters->received_bytes += bytes.size;
+    conn_socket_on_bytes(c, IO_RECEIVE, bytes.size);
     while (bytes.size > 0 && takes_input(c) && may_process_now(c)) {
         size_t taken = process_piece(c, bytes, quantum_us(pool_of(c)));
         bytes = slice_of(bytes.data + taken, bytes.size - taken);
@@ -436,8 +437,8 @@ static void on_recv(void *owner, struct slice bytes, int32_t result)
     }
     c->reading = false;
     if (c->ending) {
-        /* While the connection is on the list of the dead, its teardown is still to come and will
-         * free it. */
+        /* While the connection is dead or draining, its teardown is still to come and will free it.
+         */
         if (list_is_empty(&c->link))
             conn_free_if_idle(c);
         return;

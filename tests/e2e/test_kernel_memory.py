@@ -1,0 +1,125 @@
+"""What clients make the kernel hold for a member is bounded, and nothing of it outlives its
+connection (docs/limits.md, "Kernel memory")."""
+
+import base64
+import contextlib
+import http.client
+import json
+import re
+import socket
+import subprocess
+
+import pytest
+
+from cluster import Cluster, WAIT_S, wait_until
+from faults import FAST, Rpc
+from test_hostile import metric
+
+FIXED_BYTES = 64 << 10
+RECEIVE_PERMITS = 64
+PAGE = b"GET /console/runbook.md HTTP/1.1\r\nHost: x\r\n\r\n"
+
+
+@pytest.fixture
+def node():
+    with Cluster(1, FAST) as cluster:
+        cluster.start()
+        yield cluster.nodes[0]
+
+
+def connect(port, receive_bytes=None):
+    s = socket.socket()
+    s.settimeout(WAIT_S)
+    if receive_bytes:
+        s.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, receive_bytes)
+    s.connect(("127.0.0.1", port))
+    return s
+
+
+def member_end(s):
+    """The member's socket as `ss` shows it, or None. Its inode is 0 once it is orphaned."""
+    ends = f"sport = :{s.getpeername()[1]} and dport = :{s.getsockname()[1]}"
+    text = subprocess.run(["ss", "-tnmeH", ends], capture_output=True, text=True, check=True).stdout
+    fields = re.findall(r"[ ,(](ino|rb|tb|w):?(\d+)", text)
+    return {name: int(value) for name, value in fields} or None
+
+
+def post(path, message, headers=b""):
+    body = json.dumps(message).encode()
+    return b"POST %s HTTP/1.1\r\nHost: x\r\n%sContent-Length: %d\r\n\r\n%s" % (
+        path, headers, len(body), body)
+
+
+def put(size):
+    return post(b"/v3/kv/put", {"key": "aw==", "value": base64.b64encode(bytes(size)).decode()})
+
+
+def response_of(s):
+    response = http.client.HTTPResponse(s)
+    response.begin()
+    assert response.status == 200
+    return response.read()
+
+
+def exchange(s, request):
+    s.sendall(request)
+    return response_of(s)
+
+
+def test_anonymous_buffers_do_not_grow(node):
+    with connect(node.client_port) as s, connect(node.peer_port) as stranger:
+        for _ in range(100):
+            exchange(s, PAGE)
+        for end in member_end(s), member_end(stranger):
+            assert (end["rb"], end["tb"]) == (FIXED_BYTES, FIXED_BYTES)
+
+
+def test_a_busy_user_is_autotuned(node):
+    with connect(node.client_port) as s:
+        def has_grown():
+            exchange(s, put(1 << 20))
+            exchange(s, post(b"/v3/kv/range", {"key": "aw=="}))
+            end = member_end(s)
+            return min(end["rb"], end["tb"]) > 2 * FIXED_BYTES
+        wait_until(has_grown, "the buffers are still fixed")
+
+
+def test_idle_connections_return_scarce_permits(node):
+    with contextlib.ExitStack() as stack:
+        sockets = [stack.enter_context(connect(node.client_port)) for _ in range(RECEIVE_PERMITS + 8)]
+        for s in sockets:
+            exchange(s, put(1 << 20))
+        wait_until(lambda: sum(member_end(s)["rb"] > FIXED_BYTES for s in sockets)
+                   <= RECEIVE_PERMITS // 2, "idle connections keep their large buffers")
+
+
+@pytest.mark.parametrize("half_closes", [False, True])
+def test_a_slow_reader_gets_everything_and_is_not_orphaned(node, half_closes):
+    with Rpc(node) as rpc:
+        rpc.put(b"k", bytes(18000))
+    with connect(node.client_port, 4096) as s, connect(node.client_port) as clock:
+        s.sendall(post(b"/v3/kv/range", {"key": "aw=="}, b"Connection: close\r\n"))
+        wait_until(lambda: member_end(s)["w"] > 0)
+        if half_closes:
+            s.shutdown(socket.SHUT_WR)
+        # This connection lingers for as long, and begins later.
+        clock.sendall(PAGE[:-2] + b"Connection: close\r\n\r\n")
+        while clock.recv(1 << 16):
+            pass
+        assert member_end(s)["ino"] != 0, "the data is outside of every limit"
+        assert len(base64.b64decode(json.loads(response_of(s))["kvs"][0]["value"])) == 18000
+        assert s.recv(1) == b""
+    wait_until(lambda: metric(node, "connections_open") == 1, "a drained connection stays open")
+
+
+def test_a_closed_connection_that_stalls_is_reset(node):
+    with Rpc(node) as rpc:
+        rpc.put(b"k", bytes(18000))
+    with connect(node.client_port, 4096) as s:
+        s.sendall(post(b"/v3/kv/range", {"key": "aw=="}, b"Connection: close\r\n"))
+        wait_until(lambda: member_end(s)["w"] > 0)
+        s.shutdown(socket.SHUT_WR)
+        wait_until(lambda: metric(node, "connections_stalled_total") == 1, timeout_s=30 + WAIT_S)
+        with pytest.raises(ConnectionResetError):
+            while s.recv(1 << 16):
+                pass
