@@ -72,6 +72,18 @@ void loop_discard(struct io *io, int fd)
         IGNORE(setsockopt(fd, SOL_SOCKET, SO_LINGER, &reset, sizeof reset) < 0, "cannot fail");
 }
 
+/* Connections in the backlog inherit these. The receive buffer is locked only after the accept,
+ * because a lock during the handshake would cap the window scale for good. A fixed buffer must hold
+ * several segments: with loopback's 64 KiB, the sender would wait for its persist timer. */
+static void listener_buffers_set(struct io *io, int fd)
+{
+    int segment_bytes = IO_SOCKET_BUFFER_BYTES / 6; /* more than a jumbo frame */
+    loop_autotune(io, fd, 0);
+    if (buffers_lock(fd, 1 << IO_SEND))
+        IGNORE(setsockopt(fd, IPPROTO_TCP, TCP_MAXSEG, &segment_bytes, sizeof segment_bytes) < 0,
+               "only costs throughput");
+}
+
 /* ---- listen ---- */
 
 static int socket_open(const struct io_addr *addr, int flags)
@@ -134,12 +146,8 @@ int loop_listen(struct io *io, const struct io_addr *addr, struct io_addr *ret_b
     int fd = socket_open(addr, SOCK_NONBLOCK);
     if (fd < 0)
         return fd;
-    /* Connections in the backlog inherit the sizes. The receive buffer is locked only after the
-     * accept, because a lock during the handshake would cap the window scale for good. */
-    if (addr->sa.ss_family != AF_UNIX) {
-        loop_autotune(io, fd, 0);
-        IGNORE(!buffers_lock(fd, 1 << IO_SEND), "then no size was set either");
-    }
+    if (addr->sa.ss_family != AF_UNIX)
+        listener_buffers_set(io, fd);
     int err = socket_listen(fd, addr, ret_bound);
     if (err < 0) {
         close(fd);

@@ -44,7 +44,7 @@ void conn_socket_on_bytes(struct conn *c, enum io_direction d, size_t size)
     conn_wake_by(c, now_ms + CONN_SOCKET_CHECK_MS);
 }
 
-/* Shrinking a buffer costs the next burst some round trips, so it waits until permits are scarce. */
+/* Shrinking a buffer slows down the next burst, so it waits until permits are scarce. */
 static bool is_permit_spare(struct conn *c, enum io_direction d, uint64_t now_ms)
 {
     struct io *io = c->set->options.io;

@@ -74,6 +74,12 @@ def test_anonymous_buffers_do_not_grow(node):
             assert (end["rb"], end["tb"]) == (FIXED_BYTES, FIXED_BYTES)
 
 
+def test_a_fixed_buffer_holds_several_segments(node):
+    with connect(node.client_port) as s:
+        exchange(s, put(1 << 20))
+        assert s.getsockopt(socket.IPPROTO_TCP, socket.TCP_MAXSEG) <= FIXED_BYTES // 4
+
+
 def test_a_busy_user_is_autotuned(node):
     with connect(node.client_port) as s:
         def has_grown():
@@ -86,9 +92,10 @@ def test_a_busy_user_is_autotuned(node):
 
 def test_idle_connections_return_scarce_permits(node):
     with contextlib.ExitStack() as stack:
-        sockets = [stack.enter_context(connect(node.client_port)) for _ in range(RECEIVE_PERMITS + 8)]
-        for s in sockets:
-            exchange(s, put(1 << 20))
+        sockets = []
+        for _ in range(RECEIVE_PERMITS + 8):
+            sockets.append(stack.enter_context(connect(node.client_port)))
+            exchange(sockets[-1], put(1 << 20))
         wait_until(lambda: sum(member_end(s)["rb"] > FIXED_BYTES for s in sockets)
                    <= RECEIVE_PERMITS // 2, "idle connections keep their large buffers")
 
