@@ -427,6 +427,12 @@ struct peer_out *peer_encode_log_answer(const struct peer_log_answer *answer,
     Holdfastpb__LogAnswer pb = HOLDFASTPB__LOG_ANSWER__INIT;
     pb.refusal = pb_text(answer->refusal);
     pb.is_level = answer->is_level;
+    pb.history =
+        (ProtobufCBinaryData){ answer->history.size, (uint8_t *)(uintptr_t)answer->history.data };
+    Holdfastpb__Position applied = HOLDFASTPB__POSITION__INIT;
+    applied.term = answer->applied.term;
+    applied.index = answer->applied.index;
+    pb.applied = &applied;
     Holdfastpb__PeerMessage message = HOLDFASTPB__PEER_MESSAGE__INIT;
     message.message_case = HOLDFASTPB__PEER_MESSAGE__MESSAGE_LOG_ANSWER;
     message.log_answer = &pb;

@@ -116,7 +116,15 @@ bool peer_log_on_answer(struct peer_conn *c, const Holdfastpb__LogAnswer *pb, st
     if (!c->awaits_log)
         return false;
     c->awaits_log = false;
-    ask_end(c->net, &(struct peer_log_answer){ pb->refusal, pb->is_level, segment, block });
+    struct peer_log_answer answer = { .refusal = pb->refusal,
+                                      .is_level = pb->is_level,
+                                      .segment = segment,
+                                      .block = block,
+                                      .history = slice_of(pb->history.data, pb->history.len) };
+    if (pb->applied)
+        answer.applied =
+            (struct raft_pos){ .term = pb->applied->term, .index = pb->applied->index };
+    ask_end(c->net, &answer);
     return true;
 }
 

@@ -24,10 +24,12 @@ struct peer_log_query {
 };
 
 struct peer_log_answer {
-    const char *refusal;  /* why there are no entries; "": there is no such reason */
-    bool is_level;        /* the member serves clients, has a leader, and applied nothing more */
-    struct slice segment; /* the next entries; empty: none */
-    struct block *block;  /* received: holds the segment, may be referenced; sent: unused */
+    const char *refusal;     /* why there are no entries; "": there is no such reason */
+    bool is_level;           /* the member serves clients, has a leader, and applied nothing more */
+    struct slice segment;    /* the next entries; empty: none */
+    struct block *block;     /* received: holds the segment, may be referenced; sent: unused */
+    struct slice history;    /* the member's encoded history ID; empty: it cannot vouch for one */
+    struct raft_pos applied; /* the member's, in that history */
 };
 
 /* ---- the member ---- */

@@ -147,7 +147,7 @@ void api_admit(struct api_call *call, const ProtobufCMessage *request)
         await_auth(call, request);
         return;
     }
-    if (error == ETCD_E_NO_AUTH) {
+    if (error == ETCD_E_NO_AUTH || error == ETCD_E_CORRUPT) {
         refuse(call, error);
         return;
     }

@@ -244,7 +244,7 @@ enum etcd_error caller_check_again(struct api_call *call)
 {
     ASSERT(call->checked_need != ACCESS_KEYS || call->checked_request);
     bool is_current = call->auth_epoch == auth_epoch(users_auth(users_of(call)));
-    if (is_current && call->is_allowed)
+    if (is_current && call->is_allowed && !caller_is_shut_out(call))
         return ETCD_OK;
     return caller_check(call, call->checked_need, call->checked_request);
 }
@@ -270,10 +270,10 @@ bool caller_still_reads(const struct api_call *call, const struct key_range *ran
     struct users *users = users_of(call);
     const struct auth_status *auth = users_auth(users);
     const struct user *user;
-    if (*epoch == auth_epoch(auth) || is_operator(call))
+    if (caller_is_shut_out(call))
+        return false;
+    if (*epoch == auth_epoch(auth) || is_operator(call) || !auth->is_enabled)
         return true;
-    if (!auth->is_enabled)
-        return !caller_is_shut_out(call);
     if (users_find(users, NULL, call->user, &user) != KV_OK ||
         access_login_has_ended(call->password_revision, user) ||
         !(user->is_root || permits_allow(user->permits, PERMIT_READ, range)))

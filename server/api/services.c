@@ -227,7 +227,7 @@ static void enforce_auth_changes(struct services *s, struct grpc_server *grpc)
 {
     bool is_known = node_auth_is_known(s->options.node);
     uint64_t epoch = is_known ? auth_epoch(services_auth(s)) : s->auth_epoch;
-    if (epoch != s->auth_epoch) {
+    if (epoch != s->auth_epoch || (s->tier_epoch != 0 && caller_tier_epoch(s) == 0)) {
         streams_check_later(s);
         long_reads_end_revoked(s);
     }

@@ -8,6 +8,7 @@
 #include "server/machine/access.h"
 #include "server/machine/users.h"
 #include "server/node/min_point.h"
+#include "server/replica/apply.h"
 #include "server/replica/state.h"
 #include "storage/disk/whole_file.h"
 
@@ -26,10 +27,11 @@ static const struct {
 
 struct node_auth_state {
     struct node *node;
-    enum auth_state state; /* never AUTH_STATE_NO_AUTH: see current_state */
+    enum auth_state state; /* without the overrides of current_state */
     enum auth_state logged;
     bool has_file;
     bool is_saving;
+    bool is_superseded; /* a member has shown a later history, and it has not caught up with that */
     bool has_waited_for_leader; /* for an election timeout since the start */
     uint64_t last_change_index; /* of users or roles, in the recovered log; 0: none is unapplied */
     struct timer leader_wait;
@@ -73,6 +75,12 @@ static void save_done(struct io_job *job)
     gate_leave(&a->node->gate, GATE_JOB);
 }
 
+int node_auth_state_forget(struct node *node)
+{
+    return whole_file_replace(node->io, node->dir_fd, name_of_file, name_of_next,
+                              slice_of_text(""));
+}
+
 /* ---- becoming known ---- */
 
 /* Derived on every call, so that it changes with the very entry that disables authentication. */
@@ -80,6 +88,10 @@ static enum auth_state current_state(const struct node *node)
 {
     if (node_min_point_is_invalidated(node))
         return AUTH_STATE_REPAIRING;
+    if (node->auth_state->is_superseded)
+        return AUTH_STATE_SUPERSEDED;
+    if (node_auth_is_known(node) && (node_is_out(node) || node_apply_is_disputed(node)))
+        return AUTH_STATE_CORRUPT;
     bool lacks_auth = node_requires_auth(node) && node_auth_is_known(node) &&
                       !users_auth(machine_users(node->machine))->is_enabled;
     return lacks_auth ? AUTH_STATE_NO_AUTH : node->auth_state->state;
@@ -105,12 +117,19 @@ void node_auth_state_on_caught_up(struct node *node)
     struct node_auth_state *a = node->auth_state;
     if (!node_min_point_is_reached(node))
         return;
+    a->is_superseded = false;
     if (a->state != AUTH_STATE_CAUGHT_UP)
         state_enter(a, AUTH_STATE_CAUGHT_UP);
     if (a->has_file || node->is_leaving || node->has_failed)
         return;
     a->has_file = a->is_saving = true;
     node_job_begin(node, &a->save, save_run, save_done);
+}
+
+void node_auth_state_on_superseded(struct node *node)
+{
+    node->auth_state->is_superseded = true;
+    node_want_turn(node);
 }
 
 static void on_read_index(struct read *read, enum etcd_error error)
@@ -192,7 +211,8 @@ bool node_auth_state_has_ever_caught_up(const struct node *node)
 
 bool node_auth_state_is_settled(const struct node *node)
 {
-    return node_auth_refusal(node) == ETCD_OK && !node->auth_state->is_saving;
+    return (node_auth_refusal(node) == ETCD_OK || current_state(node) == AUTH_STATE_CORRUPT) &&
+           !node->auth_state->is_saving;
 }
 
 /* ---- for services ---- */
@@ -259,7 +279,7 @@ static void auth_state_on_turn(struct node *node)
     if (a->logged != current_state(node))
         state_log(a);
     catch_up(node);
-    if (node_auth_is_known(node) && a->deferred.count > 0) {
+    if (node_auth_refusal(node) != ETCD_E_AUTH_UNKNOWN && a->deferred.count > 0) {
         reads_on_applied(&a->deferred, 0);
         node_want_turn(node); /* for their proposals and reads, and for the next slice */
     }

@@ -17,6 +17,10 @@
  * without a key. With node_options.requires_auth, a standby or fork therefore refuses clients for
  * as long as its applied state says so (node_auth_refusal), even though that state is known.
  *
+ * A known state can also be discredited. A member that has the CORRUPT alarm, or whose state hash
+ * is disputed (server/replica/apply.h), authorises nobody, not even to disarm that alarm. Neither
+ * does a standby that has learned of a later history.
+ *
  * Thread:   the loop's; node_auth_state_begin blocks.
  * Errors:   a missing, unreadable or foreign `caught-up` file only rules out the second way. */
 #ifndef SERVER_NODE_AUTH_STATE_H
@@ -29,14 +33,16 @@
 /* The lifecycle states that decide admission: the constant, its name in the log, and the error that
  * clients get. tests/e2e/test_authorisation_matrix.py reads this table, and fails unless it can
  * bring a process into each state and has the expected responses for it. */
-#define AUTH_STATES(X)                                                                   \
-    X(AUTH_STATE_NEW, "new", ETCD_E_AUTH_UNKNOWN)             /* has never caught up */  \
-    X(AUTH_STATE_REPAIRING, "repairing", ETCD_E_AUTH_UNKNOWN) /* has lost data */        \
-    X(AUTH_STATE_RESTARTED, "restarted", ETCD_E_AUTH_UNKNOWN) /* waits for way 1 or 2 */ \
-    X(AUTH_STATE_CAUGHT_UP, "caught-up", ETCD_OK)             /* way 1 */                \
-    X(AUTH_STATE_LOCAL, "local", ETCD_OK)                     /* way 2 */                \
-    X(AUTH_STATE_FORK, "fork", ETCD_OK)                       /* way 3 */                \
-    X(AUTH_STATE_NO_AUTH, "no-auth", ETCD_E_NO_AUTH)          /* overrides the last three */
+#define AUTH_STATES(X)                                                                         \
+    X(AUTH_STATE_NEW, "new", ETCD_E_AUTH_UNKNOWN)               /* has never caught up */      \
+    X(AUTH_STATE_REPAIRING, "repairing", ETCD_E_AUTH_UNKNOWN)   /* has lost data */            \
+    X(AUTH_STATE_RESTARTED, "restarted", ETCD_E_AUTH_UNKNOWN)   /* waits for way 1 or 2 */     \
+    X(AUTH_STATE_CAUGHT_UP, "caught-up", ETCD_OK)               /* way 1 */                    \
+    X(AUTH_STATE_LOCAL, "local", ETCD_OK)                       /* way 2 */                    \
+    X(AUTH_STATE_FORK, "fork", ETCD_OK)                         /* way 3 */                    \
+    X(AUTH_STATE_NO_AUTH, "no-auth", ETCD_E_NO_AUTH)            /* overrides the last three */ \
+    X(AUTH_STATE_CORRUPT, "corrupt", ETCD_E_CORRUPT)            /* likewise */                 \
+    X(AUTH_STATE_SUPERSEDED, "superseded", ETCD_E_AUTH_UNKNOWN) /* overrides any, until way 1 */
 
 #define AUTH_STATE_CONSTANT(constant, name, refusal) constant,
 enum auth_state { AUTH_STATES(AUTH_STATE_CONSTANT) };
@@ -50,10 +56,17 @@ void node_auth_state_begin(struct node *node);
 /* The node has applied everything that its leader or source had at some time after the start. */
 void node_auth_state_on_caught_up(struct node *node);
 
+/* Closes a standby until it catches up again. Its minimum recovery point must have been raised,
+ * which keeps it closed after a restart. */
+void node_auth_state_on_superseded(struct node *node);
+
+/* Durably voids the `caught-up` file, before recovery. Blocks. Returns 0 or -errno. */
+int node_auth_state_forget(struct node *node);
+
 /* Whether this data directory has caught up in its present role, in this process or before. */
 bool node_auth_state_has_ever_caught_up(const struct node *node);
 
-/* Clients are served, and the `caught-up` file is not being written. */
+/* Clients are served (or refused as "corrupt"), and the `caught-up` file is not being written. */
 bool node_auth_state_is_settled(const struct node *node);
 
 #endif

@@ -132,7 +132,7 @@ bool node_follow_is_applied(const struct node *node)
 
 void node_follow_on_caught_up(struct node *node)
 {
-    if (!node_auth_is_known(node))
+    if (node_auth_refusal(node) == ETCD_E_AUTH_UNKNOWN)
         node_want_turn(node);
     node_auth_state_on_caught_up(node);
 }

@@ -120,7 +120,7 @@ void node_close(struct node *node, void (*fn)(void *owner), void *owner);
 bool node_auth_is_known(const struct node *node);
 
 /* ETCD_OK if clients may be served now, and otherwise the error that they get. Unlike
- * node_auth_is_known, this can change back, but only together with the auth epoch. */
+ * node_auth_is_known, this can change back at any time. */
 enum etcd_error node_auth_refusal(const struct node *node);
 
 /* Whether this is a standby or fork that refuses clients while authentication is disabled. */

@@ -184,6 +184,24 @@ static uint64_t wanted_id(const struct node *node)
     return is_copy ? identity_copy_id(node->identity.incarnation) : node->options.takes_id;
 }
 
+/* Sibling promotions share their terms and member IDs, so neither a joiner's data nor an earlier
+ * catch-up under this ID need be of the cluster that it enters. Both are dropped durably before the
+ * identity changes, and a crash in between repeats that. Recovery acts on the mark. */
+static enum exit_code forget_standby(struct node *node, char *detail)
+{
+    const struct repair_mark mark = { REPAIR_STORE_LOST, REPAIR_CAUSE_UNPROVEN };
+    int err = node_auth_state_forget(node);
+    enum repair_mark_err marked = REPAIR_MARK_OK;
+    if (err == 0 && node->options.awaits_voice)
+        marked = repair_mark_save(node->io, node->dir_fd, &mark);
+    if (err == 0 && marked == REPAIR_MARK_OK)
+        return EXIT_CODE_OK;
+    bool is_full = marked == REPAIR_MARK_E_NOSPACE || err == -ENOSPC;
+    return node_detail_set(detail, is_full ? EXIT_CODE_NO_SPACE : EXIT_CODE_IO,
+                           "cannot write to the data directory", node->options.data_dir,
+                           err != 0 ? strerror(-err) : repair_mark_strerror(marked));
+}
+
 /* A member that becomes a standby, and a standby that becomes a member, have nothing to do with the
  * votes that were given under their old id. */
 static enum exit_code take_id(struct node *node, char *detail)
@@ -192,6 +210,9 @@ static enum exit_code take_id(struct node *node, char *detail)
     uint64_t id = wanted_id(node);
     if (id == 0 || id == is->member_id)
         return EXIT_CODE_OK;
+    enum exit_code code = node->options.is_standby ? EXIT_CODE_OK : forget_standby(node, detail);
+    if (code != EXIT_CODE_OK)
+        return code;
     is->member_id = id;
     is->joined = true;
     is->formed = !node->options.awaits_voice;

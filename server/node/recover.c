@@ -174,9 +174,8 @@ static enum exit_code open_marks(struct node *node, char *detail)
 static void repair_log(const struct node *node)
 {
     if (!node_repair_is_needed(node)) {
-        LOG_WARNF(
-            "this member has set its data aside, and gets that of the promoted standby. It "
-            "votes, but cannot lead before then. The old data is kept until it has caught up");
+        LOG_WARNF("this member has set its data aside, and gets that of its new cluster. It "
+                  "cannot lead before then. The old data is kept until it has caught up");
         return;
     }
     LOG_WARNF("the data of this member is damaged, and is repaired from the leader. Until then "

@@ -30,7 +30,9 @@ struct node_apply {
     struct node_log_news news;
     struct node_log_news newest;     /* with what has passed a long delete */
     struct raft_state_hash expected; /* the leader's, not reached here yet; index 0: none */
-    struct agreement agreement;      /* on the leader: which members have the same state as we do */
+    uint64_t disputed_by;            /* the leader whose hash differed from ours; 0: none */
+    uint64_t disputed_index;
+    struct agreement agreement; /* on the leader: which members have the same state as we do */
 };
 
 void node_apply_begin(struct node *node, const struct machine_state *state)
@@ -58,6 +60,17 @@ static void report_difference(struct node *node, uint64_t member, struct raft_st
         LOG_ERRORF("state differs from another member's at the same index: one of them is corrupt",
                    log_id("member", member), log_number("index", ours.index));
     node->is_corrupt = true;
+    if (node->status.role == RAFT_LEADER)
+        return;
+    node->apply->disputed_by = member;
+    node->apply->disputed_index = ours.index;
+}
+
+/* Equal hashes from before the difference prove nothing. */
+static void report_agreement(struct node *node, uint64_t index)
+{
+    if (index >= node->apply->disputed_index)
+        node->apply->disputed_by = 0;
 }
 
 static void remember_hash(struct node *node, struct raft_state_hash ours)
@@ -68,6 +81,8 @@ static void remember_hash(struct node *node, struct raft_state_hash ours)
         return;
     if (node->apply->expected.hash != ours.hash)
         report_difference(node, node->status.leader, ours);
+    else
+        report_agreement(node, ours.index);
     node->apply->expected.index = 0;
 }
 
@@ -87,6 +102,8 @@ void node_apply_compare(struct node *node, uint64_t member, struct raft_state_ha
     bool differs = ours.hash != theirs.hash;
     if (differs)
         report_difference(node, member, ours);
+    else
+        report_agreement(node, ours.index);
     if (node->status.role == RAFT_LEADER)
         agreement_note(&node->apply->agreement, member, theirs.index, differs);
 }
@@ -97,6 +114,15 @@ uint64_t node_odd_member(const struct node *node)
                ? agreement_odd_one(&node->apply->agreement, &node->membership,
                                    node->identity.member_id)
                : 0;
+}
+
+bool node_apply_is_disputed(const struct node *node)
+{
+    uint64_t other = node->apply->disputed_by;
+    if (!node->is_corrupt)
+        return false;
+    return node_odd_member(node) == node->identity.member_id ||
+           (other != 0 && !machine_alarm_is_on(node_alarms(node), other, MACHINE_ALARM_CORRUPT));
 }
 
 /* ---- applying ---- */

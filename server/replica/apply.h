@@ -16,6 +16,9 @@ void node_apply_committed(struct node *node);
 
 /* Compares a member's state hash with ours (I5): now, or once the index is applied here. */
 void node_apply_compare(struct node *node, uint64_t member, struct raft_state_hash theirs);
+/* Whether a majority contradicts this leader's hash, or a leader has contradicted this member's
+ * and has no CORRUPT alarm itself. A member that differs may never apply its own alarm. */
+bool node_apply_is_disputed(const struct node *node);
 /* NODE_HASHES of them, each at index % NODE_HASHES. */
 const struct raft_state_hash *node_apply_hashes(const struct node *node);
 

@@ -109,8 +109,8 @@ void node_fail_strayed(struct node *node)
                 repair_cause_text(REPAIR_CAUSE_STRAYED));
 }
 
-/* A founder that has set its data aside has confirmed nothing under its new ID. It must not go on
- * alone, though: the cluster would be empty. */
+/* A founder or joiner that has set its data aside has confirmed nothing under its new ID. It must
+ * not go on alone, though: the cluster would be empty. */
 bool node_repair_is_needed(const struct node *node)
 {
     bool goes_on_alone = node->is_forced && !node->options.founders;
@@ -159,7 +159,7 @@ static void repair_on_turn(struct node *node)
     struct raft_event repaired = { .type = RAFT_EV_REPAIRED };
     if (node->repair.state == REPAIR_CATCH_UP && !node_repair_is_needed(node) && !node->is_forced &&
         !node->options.is_standby && !node->repairing->is_saving && !node->has_failed &&
-        !node->is_leaving)
+        !node->is_leaving && membership_by_id(&node->membership, node->identity.member_id))
         node_repair_on_whole(node); /* it has applied the start of the new cluster */
     if (!node->repairing->is_over || !node_step(node, &repaired))
         return;

@@ -14,7 +14,8 @@
  *
  * A standby that was away finds its place in the log. The repository can show it that log long
  * after the cluster is gone, so it takes the place only once a running member confirms it. It asks
- * only at URLs that the operator has named, and peer TLS authenticates the response.
+ * only at URLs that the operator has named, and peer TLS authenticates the response. That confirms
+ * an ID, which sibling promotions share, so it always joins with an empty log (server/node/open.c).
  *
  * Owner:    the standby, in place.
  * Thread:   the loop's; the calls are jobs.

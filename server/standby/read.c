@@ -200,7 +200,7 @@ static bool is_rolled_back(const struct standby *s)
 {
     const struct node *node = s->options.node;
     struct raft_pos timeline_start = { .term = s->course.first_term };
-    return !node_auth_is_known(node) && !node_min_point_is_reached(node) &&
+    return node_auth_refusal(node) == ETCD_E_AUTH_UNKNOWN && !node_min_point_is_reached(node) &&
            position_is_newer(node_min_point(node), timeline_start);
 }
 

@@ -54,17 +54,6 @@ static void query_drop(struct query *q)
     *q = (struct query){ .reader = 0 };
 }
 
-static void query_end(struct query *q, const struct peer_log_answer *answer)
-{
-    node_log_answer(q->relay->options.node, q->reader, answer);
-    query_drop(q);
-}
-
-static void query_refuse(struct query *q, const char *why)
-{
-    query_end(q, &(struct peer_log_answer){ .refusal = why });
-}
-
 /* NULL: a standby that has all that is applied here may be told that it has caught up. */
 static const char *why_unconfirmed(const struct query *q)
 {
@@ -73,7 +62,29 @@ static const char *why_unconfirmed(const struct query *q)
         return "it has no leader";
     if (!node_auth_is_known(node))
         return "it is still catching up";
+    if (node_auth_refusal(node) != ETCD_OK)
+        return "its state differs from another member's";
     return q->lacks_read_index ? "it cannot confirm that it is up to date" : NULL;
+}
+
+/* Refusals name the history too: the standby may be serving clients from a superseded one. */
+static void query_end(struct query *q, const struct peer_log_answer *answer)
+{
+    struct node *node = q->relay->options.node;
+    struct peer_log_answer sent = *answer;
+    uint8_t history[HISTORY_ID_BYTES];
+    if (!why_unconfirmed(q)) {
+        history_id_encode(&node_log_slots(node)->history, history);
+        sent.history = slice_of(history, sizeof history);
+        sent.applied = node_machine_state(node)->applied;
+    }
+    node_log_answer(node, q->reader, &sent);
+    query_drop(q);
+}
+
+static void query_refuse(struct query *q, const char *why)
+{
+    query_end(q, &(struct peer_log_answer){ .refusal = why });
 }
 
 /* ---- segments ---- */
@@ -224,10 +235,13 @@ static void on_query(void *owner, uint64_t reader, const struct peer_log_query *
                          .read_deadline_ms = io_now_ms(r->options.io) + RELAY_READ_INDEX_MS,
                          .read_index = { .done = on_read_index },
                          .lacks_read_index = query->needs_read_index };
-    if (query->cluster_id != node_status(r->options.node).cluster_id)
-        query_refuse(q, "it belongs to another cluster");
-    else if (q->lacks_read_index && node_status(r->options.node).raft.leader != 0)
+    if (query->cluster_id != node_status(r->options.node).cluster_id) { /* so: no history */
+        node_log_answer(r->options.node, reader,
+                        &(struct peer_log_answer){ .refusal = "it belongs to another cluster" });
+        query_drop(q);
+    } else if (q->lacks_read_index && node_status(r->options.node).raft.leader != 0) {
         node_read(r->options.node, &q->read_index);
+    }
 }
 
 void relay_turn_end(struct relay *r)

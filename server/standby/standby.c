@@ -448,6 +448,14 @@ static void leaving_done(struct io_job *job)
     standby_close_if_quiet(s);
 }
 
+/* Until then, a joiner would take its own cluster for a successor. */
+static bool has_entered_cluster(const struct standby *s)
+{
+    struct node_status status = node_status(s->options.node);
+    return !status.is_forced &&
+           membership_by_id(node_membership(s->options.node), status.member_id);
+}
+
 static void member_turn_end(struct standby *s, uint64_t now_ms)
 {
     uint64_t wake_ms = now_ms;
@@ -505,8 +513,8 @@ void standby_turn_end(struct standby *s)
             s->options.restart(s->options.owner, EXIT_CODE_STRAYED, s->why_copy);
     } else if (s->role_err < 0 && now_ms < s->not_before_ms) {
         IGNORE(!io_timer_set(s->options.io, &s->timer, s->not_before_ms), "any other turn will do");
-    } else if (s->options.is_member) { /* one that is told to go on alone does that first */
-        if (s->options.url[0] != '\0' && !node_status(s->options.node).is_forced)
+    } else if (s->options.is_member) {
+        if (s->options.url[0] != '\0' && has_entered_cluster(s))
             member_turn_end(s, now_ms);
     } else if (s->options.role.kind == ROLE_FOUNDER) {
         founder_turn_end(s, now_ms);

@@ -8,7 +8,9 @@
 #include "base/log.h"
 #include "rpc/wire/addr.h"
 #include "server/members/era.h"
+#include "server/node/auth_state.h"
 #include "server/node/follow.h"
+#include "server/node/min_point.h"
 #include "server/standby/lineage.h"
 
 enum {
@@ -94,6 +96,13 @@ static void fail(struct tap *t, const char *why)
     place_take(t, t->place + 1);
 }
 
+/* Compares with the standby's present state, which the archive may have changed since the query. */
+static bool shares_history(const struct tap *t)
+{
+    return t->has_history &&
+           history_compare(&t->history, &node_log_slots(t->options.node)->history) == HISTORY_SAME;
+}
+
 static void succeed(struct tap *t)
 {
     if (t->answered_ms == 0)
@@ -102,7 +111,7 @@ static void succeed(struct tap *t)
     t->failures = 0;
     t->answered_ms = now_ms(t);
     t->not_before_ms = t->answered_ms + (t->is_level ? GATHER_MS : 0);
-    if (!t->is_level)
+    if (!t->is_level || !shares_history(t))
         return;
     t->level_ms = t->answered_ms;
     node_follow_on_caught_up(t->options.node);
@@ -203,15 +212,35 @@ static void feed(struct tap *t)
 
 /* ---- asking ---- */
 
+/* The standby's users and roles are superseded by a later history, whatever the repository shows.
+ */
+static void history_take(struct tap *t, const struct peer_log_answer *answer)
+{
+    t->has_history = answer->history.size == HISTORY_ID_BYTES;
+    if (!t->has_history)
+        return;
+    t->history = history_id_decode(answer->history.data);
+    const struct history_pos floor = node_history_floor(t->options.node);
+    if (history_compare(&t->history, &floor.id) != HISTORY_LATER)
+        return;
+    LOG_WARNF("a member has a later history: this standby serves no clients until it has that, too",
+              log_text("url", t->url));
+    node_min_point_raise_to(t->options.node, &(struct history_pos){ t->history, answer->applied });
+    node_auth_state_on_superseded(t->options.node);
+}
+
 static void on_answer(struct peer_log_ask *ask, const struct peer_log_answer *answer)
 {
     struct tap *t = LIST_ENTRY(ask, struct tap, ask);
     t->is_asking = false;
     t->is_level = answer->is_level;
+    history_take(t, answer);
     if (answer->refusal[0] != '\0') {
         fail(t, answer->refusal);
     } else if (answer->segment.size == 0 && !answer->is_level) {
         fail(t, "its answer is empty");
+    } else if (answer->segment.size == 0 && !shares_history(t)) {
+        fail(t, "it has another history than this standby");
     } else if (answer->segment.size == 0 && t->is_fenced) {
         stay_at_fence(t);
     } else if (answer->segment.size == 0) {
@@ -238,7 +267,7 @@ static void ask(struct tap *t)
         .url = t->url,
         .query = { .cluster_id = node_status(node).cluster_id,
                    .after = node_machine_state(node)->applied,
-                   .needs_read_index = !node_auth_is_known(node) },
+                   .needs_read_index = node_auth_refusal(node) == ETCD_E_AUTH_UNKNOWN },
         .done = on_answer,
     };
     enum peer_err err = node_log_ask(node, &t->ask);

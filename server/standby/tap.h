@@ -3,7 +3,8 @@
  * It asks one member for as long as that answers, and otherwise the next one: first those that the
  * operator has named, then those that the log names, except for http URLs if the operator has named
  * only https ones. Entries of another era (server/members/era.h) are not taken: only the archive
- * says which cluster has taken over.
+ * says which cluster has taken over. Only a member of the standby's own history confirms that it
+ * has caught up, and one of a later history raises its minimum recovery point.
  *
  * Owner:    the standby, in place.
  * Lifetime: tap_init; tap_stop before the node closes; it may be freed once is_running is false.
@@ -15,6 +16,7 @@
 
 #include "rpc/peer/log.h"
 #include "server/backup/fail.h"
+#include "server/machine/history_id.h"
 #include "server/standby/parcel.h"
 
 struct tap_options {
@@ -48,6 +50,8 @@ struct tap {
     bool is_fenced; /* by a MOVED alarm: it applies only segments that may lift or renew that */
     bool is_asking;
     bool is_level; /* says the answer that is being taken */
+    bool has_history;
+    struct history_id history; /* the member's, according to that answer */
     bool is_stopped;
     struct peer_log_ask ask;
     /* Of the job while it runs. */

@@ -12,6 +12,7 @@ import http.client
 import json
 import pathlib
 import re
+import shutil
 
 import grpc
 import pytest
@@ -31,6 +32,7 @@ from test_standby_rollback import RECIPIENT
 ALLOWED, NO_USER, BAD_TOKEN, DENIED = "allowed", "user name is empty", "invalid auth token", "permission denied"
 CLOSED, TIMED_OUT = "has not loaded the cluster's authentication state", "request timed out"
 STANDBY, NO_AUTH = "this is a standby", "serves no clients, because authentication is disabled"
+CORRUPT = "corrupt cluster"
 
 # Who may make a request: a health check, anybody, anybody without a bad token, any user, root.
 PROBE, ANYBODY, NO_BAD_TOKEN, USER, ROOT = range(5)
@@ -150,6 +152,12 @@ def without_auth(caller, level):
     if caller == "control socket":
         return {ALLOWED, STANDBY}
     return {ALLOWED if level == PROBE else NO_AUTH}
+
+
+def corrupt(caller, level):
+    if caller == "control socket":
+        return {ALLOWED, CORRUPT}
+    return {ALLOWED if level == PROBE else CORRUPT}
 
 
 # ---- the method table ----
@@ -380,6 +388,27 @@ def fork_without_auth(world):
     return copy_without_auth(world, "--fork-of")
 
 
+def with_corrupt_alarm(world):
+    node = leader(world)
+    member = json.loads(control(node, "endpoint", "status", "-w", "json").stdout)[0]["Status"]["header"]["member_id"]
+    method = next(m for m in METHODS if m.name == "Maintenance/Alarm")
+    send_json(node, world.tokens["root"], method, {"action": "ACTIVATE", "memberID": member, "alarm": "CORRUPT"})()
+    return node.wait_for('"corrupt"')
+
+
+def superseded_standby(world):
+    """Its member goes on in a later history, which the standby's repository does not show."""
+    member = archived(world)
+    node = world.another("standby", "--standby-of", member.peer_url, "--backup-repository", world.repository)
+    node.start().wait_ready()
+    member.kill()
+    elsewhere = shutil.copytree(world.archive, world.archive.parent / "elsewhere")
+    member.flags[member.flags.index(world.repository)] = f"file://{elsewhere}"
+    member.flags.append("--force-new-cluster")
+    member.start().wait_ready()
+    return node.wait_for('"superseded"')
+
+
 # For each state of AUTH_STATES, the ways to reach it and the expected responses.
 STATES = {
     "new": {bootstrapping: closed, joining: closed, restarted_while_joining: closed,
@@ -390,6 +419,8 @@ STATES = {
     "local": {restarted_without_quorum: without_quorum},
     "fork": {fork: enforcing},
     "no-auth": {standby_without_auth: without_auth, fork_without_auth: without_auth},
+    "corrupt": {with_corrupt_alarm: corrupt},
+    "superseded": {superseded_standby: closed},
 }
 
 
@@ -465,7 +496,8 @@ def result_of(send, response):
     text = response()
     while "too many requests" in text:  # lookups and snapshots have few slots
         text = send()()
-    return next((r for r in (NO_USER, BAD_TOKEN, DENIED, CLOSED, TIMED_OUT, STANDBY, NO_AUTH) if r in text), ALLOWED)
+    return next((r for r in (NO_USER, BAD_TOKEN, DENIED, CLOSED, TIMED_OUT, STANDBY, NO_AUTH, CORRUPT)
+                 if r in text), ALLOWED)
 
 
 def calls_of(world, node, encode, caller, channel, methods):
@@ -507,7 +539,7 @@ def test_matrix(world, encode, state, reach):
         world.log_in()
     assert not wrong, "\n".join(wrong)
     assert state_of(node) == state
-    assert metric(node, "holdfast_auth_state_known") == (expected not in (closed, without_auth))
+    assert metric(node, "holdfast_auth_state_known") == (expected not in (closed, without_auth, corrupt))
 
 
 def test_a_member_restarted_without_quorum_serves_what_it_has(world):
@@ -518,6 +550,22 @@ def test_a_member_restarted_without_quorum_serves_what_it_has(world):
         user.metadata = [("token", world.tokens["root"])]
         assert user.send(request).count == 1
         assert user.call(user.maintenance.Status, pb.StatusRequest()).leader == 0
+
+
+def test_the_control_socket_disarms_a_corrupt_member(world):
+    node = with_corrupt_alarm(world)
+    control(node, "alarm", "disarm")
+    with User(node.endpoint, "root", "root's") as root:
+        assert root.send(Range(key=b"secret/leader")).count == 1
+
+
+def test_a_superseded_standby_stays_closed_after_a_restart(world):
+    node = superseded_standby(world)
+    node.stop()
+    world.crash()
+    node.start().wait_for("is not of a later history")
+    method = next(m for m in METHODS if m.name == "KV/Range")
+    assert CLOSED in send_json(node, world.tokens["root"], method, {"key": SECRET, "serializable": True})()
 
 
 def test_nobody_promotes_a_standby_that_makes_its_first_copy(world):

@@ -84,6 +84,40 @@ def test_a_standby_with_another_history_sets_its_data_aside(source, repository, 
         holdfastctl(sibling.endpoint, "put", "key", "after")
 
 
+def test_a_late_standby_does_not_join_with_a_sibling_promotion(source, repository, tmp_path_factory):  # noqa: F811
+    """Both promotions have the same terms and member IDs, and the abandoned one has the longer log."""
+    [origin] = timelines(repository)
+    source.nodes[0].kill()
+    with standbys_of(repository, repository, size=3) as group:
+        *early, late = group.nodes
+
+        def promote(value, times):
+            for node in early:
+                node.start().wait_ready()
+            holdfastctl(early[0].endpoint, "standby", "promote")
+            for _ in range(times):
+                holdfastctl(early[0].endpoint, "put", "key", value)
+            wait_until(lambda: timelines(repository) - {origin}, "no base backup")
+            with standbys_of(repository, repository) as witness:
+                wait_until(lambda n=witness.start().nodes[0]: has_value(n, "key", value), "it is not archived")
+
+        promote("abandoned", 30)
+        for node in early:
+            node.kill()
+            shutil.rmtree(node.data_dir)
+        show([late], mirror_of(repository, tmp_path_factory.mktemp("mirror")))
+        shutil.rmtree((timelines(repository) - {origin}).pop())
+        shutil.rmtree(origin / "claim")
+        promote("current", 1)
+        late.start().wait_for("restarts as a member")
+        wait_until(lambda: has_value(late, "key", "current"), "the histories are mixed")
+        late.wait_for("repaired: what was lost here is back")
+        late.kill()
+        late.start().wait_ready()
+        assert late.log.count("has set its data aside") <= 1
+        holdfastctl(late.endpoint, "put", "key", "after")
+
+
 def last_auth_state(node):
     return [line for line in node.log.splitlines() if "authentication state changed" in line][-1]
 

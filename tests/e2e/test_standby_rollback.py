@@ -1,5 +1,6 @@
 """An attacker who can write to the repository, but has no key, cannot take a standby back in time."""
 import http.client
+import json
 import pathlib
 import shutil
 import subprocess
@@ -467,3 +468,30 @@ def test_the_log_of_another_restore_is_not_applied(site, source):
                    "it does not refuse the member")
     wait_until(lambda: site.read() == "current", "it does not keep its data")
     assert not site.copies()
+
+
+def test_a_member_does_not_confirm_a_first_copy_of_another_restore(site, tmp_path):
+    """The member's log reaches the term and index at which the abandoned restore ends."""
+    [first], [member] = timelines(site), site.cluster.nodes
+
+    def applied(node):
+        return json.loads(control(node, "endpoint", "status", "-w", "json").stdout)[0]["Status"]["raftAppliedIndex"]
+
+    restore(site, first)
+    for _ in range(10):
+        site.put("abandoned")
+    member.kill()
+    shown = shutil.copytree(site.root, tmp_path / "shown")
+    restore(site, first)
+    member.stop()
+    site.standby.flags[1], site.standby.flags[3] = member.peer_url, f"file://{shown}"
+    end = applied(site.standby.start().wait_for(AWAITS_MEMBER))
+    site.standby.stop()
+    member.start().wait_ready()
+    site.put("current")
+    while applied(member) < end:
+        site.put("current")
+    site.standby.start()
+    wait_until(lambda: "a member has a later history" in site.standby.log or "caught-up" in site.standby.log,
+               "it does not ask the member")
+    assert metric(site.standby, "holdfast_auth_state_known") == 0

@@ -169,6 +169,25 @@ static void play_corrupt(struct scene *s)
     }
 }
 
+/* No alarm says who is right, so a follower that differs from its leader authorises nobody. */
+static void play_disputed(struct scene *s)
+{
+    scene_start(s);
+    scene_put(s, 0, "k", "v");
+    scene_run(s, 1000);
+    s->sim->may_differ = true;
+    uint32_t leader = scene_leader(s);
+    uint32_t follower = scene_other(s, leader, leader);
+    pretend(s, leader);
+    scene_run(s, 1000);
+    struct scene_answer answer = *scene_end(s, scene_begin_get(s, follower, "k"));
+    scene_expect(s, !answer.is_ok && strcmp(answer.text, "etcdserver: corrupt cluster") == 0,
+                 "the follower answers \"%s\"", answer.text);
+    scene_put(s, leader, "k", "w"); /* the leader reports its true hash again */
+    scene_run(s, 1000);
+    scene_expect(s, scene_end(s, scene_begin_get(s, follower, "k"))->is_ok, "it stays closed");
+}
+
 const struct scenario scenarios_of_alarms[] = {
     { "quota", "puts end at the quota, and go on once there is room", play_quota, 0 },
     { "copies", "queued puts that copy a value end at the quota, too", play_copies, 0 },
@@ -177,5 +196,7 @@ const struct scenario scenarios_of_alarms[] = {
     { "kept-revisions", "or all but a number of revisions", play_auto_compaction_by_revision, 1 },
     { "corrupt", "the member whose state differs from the majority's is out, and no other",
       play_corrupt, 0 },
+    { "disputed-hash", "a follower refuses clients while it differs from its leader", play_disputed,
+      0 },
     { NULL, NULL, NULL, 0 },
 };
