@@ -566,40 +566,6 @@ static void write_tls(FILE *out, const struct pages *p)
         fprintf(out, "%s{of=\"members\"} %" PRId64 "\n", name, tls_days_left(p->tls_members));
 }
 
-/* ---- checks of health ---- */
-
-static void write_checks(FILE *out, const struct probes *p)
-{
-    metrics_write_head(out, "etcd_server_healthcheck", "gauge",
-                       "What came of a check last: 1 or 0.");
-    for (enum probe_page page = 0; page < PROBE_HEALTH; page++) {
-        for (enum probe_check check = 0; check < PROBE_CHECK_COUNT; check++) {
-            const struct probe_tally *t = &p->tallies[page][check];
-            if (t->passed + t->failed > 0)
-                fprintf(out, "etcd_server_healthcheck{name=\"%s\",type=\"%s\"} %d\n",
-                        probe_check_name(check), probe_page_name(page), t->last_passed);
-        }
-    }
-    metrics_write_head(out, "etcd_server_healthchecks_total", "counter", "Checks made, by result.");
-    for (enum probe_page page = 0; page < PROBE_HEALTH; page++) {
-        for (enum probe_check check = 0; check < PROBE_CHECK_COUNT; check++) {
-            const struct probe_tally *t = &p->tallies[page][check];
-            const char *name = probe_check_name(check);
-            const char *type = probe_page_name(page);
-            if (t->passed > 0)
-                fprintf(out,
-                        "etcd_server_healthchecks_total{name=\"%s\",status=\"success\",type=\"%s\"}"
-                        " %" PRIu64 "\n",
-                        name, type, t->passed);
-            if (t->failed > 0)
-                fprintf(out,
-                        "etcd_server_healthchecks_total{name=\"%s\",status=\"error\",type=\"%s\"}"
-                        " %" PRIu64 "\n",
-                        name, type, t->failed);
-        }
-    }
-}
-
 void metrics_write(const struct pages *p, FILE *out)
 {
     struct values v;
@@ -608,7 +574,6 @@ void metrics_write(const struct pages *p, FILE *out)
         write_metric(out, &metrics[i], &v);
     write_identity(out, p, &v);
     write_tls(out, p);
-    write_checks(out, &p->probes);
     metrics_write_methods(out, grpc_server_method_counters(p->gateway.grpc));
     metrics_write_etcd(p, out);
 }

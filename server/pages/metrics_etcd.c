@@ -52,8 +52,41 @@ static uint64_t keys_live(struct node *node)
     return err == KV_OK && is_known ? count : 0;
 }
 
+static void write_checks(FILE *out, const struct probes *p)
+{
+    metrics_write_head(out, "etcd_server_healthcheck", "gauge",
+                       "What came of a check last: 1 or 0.");
+    for (enum probe_page page = 0; page < PROBE_HEALTH; page++) {
+        for (enum probe_check check = 0; check < PROBE_CHECK_COUNT; check++) {
+            const struct probe_tally *t = &p->tallies[page][check];
+            if (t->passed + t->failed > 0)
+                fprintf(out, "etcd_server_healthcheck{name=\"%s\",type=\"%s\"} %d\n",
+                        probe_check_name(check), probe_page_name(page), t->last_passed);
+        }
+    }
+    metrics_write_head(out, "etcd_server_healthchecks_total", "counter", "Checks made, by result.");
+    for (enum probe_page page = 0; page < PROBE_HEALTH; page++) {
+        for (enum probe_check check = 0; check < PROBE_CHECK_COUNT; check++) {
+            const struct probe_tally *t = &p->tallies[page][check];
+            const char *name = probe_check_name(check);
+            const char *type = probe_page_name(page);
+            if (t->passed > 0)
+                fprintf(out,
+                        "etcd_server_healthchecks_total{name=\"%s\",status=\"success\",type=\"%s\"}"
+                        " %" PRIu64 "\n",
+                        name, type, t->passed);
+            if (t->failed > 0)
+                fprintf(out,
+                        "etcd_server_healthchecks_total{name=\"%s\",status=\"error\",type=\"%s\"}"
+                        " %" PRIu64 "\n",
+                        name, type, t->failed);
+        }
+    }
+}
+
 void metrics_write_etcd(const struct pages *p, FILE *out)
 {
+    write_checks(out, &p->probes);
     struct node *node = p->services->options.node;
     const struct machine_counts *machine = machine_counts(node_machine(node));
     const struct node_counters counters = node_counters(node);

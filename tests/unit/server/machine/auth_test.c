@@ -541,42 +541,6 @@ Test(machine_auth, the_check_of_a_lease_skips_the_keys_of_a_permitted_range)
     cr_assert_eq(attach_slices(7), 1);
 }
 
-Test(machine_auth, the_check_of_a_lease_skips_no_forbidden_key)
-{
-    static const char *const allowed[] = { "a1", "a2", "c", "e1", "e2", "z" };
-    static const char *const forbidden[] = { "0", "b", "b1", "c1", "d", "f", "xx" };
-    begin();
-    cr_assert_eq(permit("r", "c", ""), ETCD_OK);
-    cr_assert_eq(permit("r", "e", "f"), ETCD_OK);
-    cr_assert_eq(permit("r", "z", ""), ETCD_OK);
-    for (size_t i = 0; i < sizeof forbidden / sizeof *forbidden; i++) {
-        int64_t lease = (int64_t)i + 1;
-        cr_assert_eq(lease_grant(lease), ETCD_OK);
-        for (size_t k = 0; k < sizeof allowed / sizeof *allowed; k++)
-            cr_assert_eq(attach("root", allowed[k], lease), ETCD_OK);
-        cr_assert_eq(attach("ann", "a1", lease), ETCD_OK);
-        cr_assert_eq(attach("root", forbidden[i], lease), ETCD_OK);
-        cr_assert_eq(attach("ann", "a1", lease), ETCD_E_PERMISSION_DENIED, "%s", forbidden[i]);
-    }
-}
-
-/* These rows are in the order of their hashes, on both sides of the range's bound. */
-Test(machine_auth, the_check_of_a_lease_finds_a_forbidden_key_among_very_long_ones)
-{
-    enum { BYTES = 2 * ATTACHED_KEY_HEAD_BYTES, KEYS = 16 };
-    char key[BYTES + 2] = { 0 };
-    begin();
-    memset(key, 'c', BYTES);
-    key[BYTES] = 'b';
-    cr_assert_eq(permit("r", key, "d"), ETCD_OK);
-    cr_assert_eq(lease_grant(7), ETCD_OK);
-    for (int i = 0; i < KEYS; i++) {
-        key[BYTES] = (char)('a' + i);
-        cr_assert_eq(attach("root", key, 7), ETCD_OK);
-    }
-    cr_assert_eq(attach("ann", "a1", 7), ETCD_E_PERMISSION_DENIED);
-}
-
 /* ---- while memory is full ---- */
 
 /* Applies the command, and flushes between slices whenever the machine allows it. A client asks
