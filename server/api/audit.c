@@ -221,3 +221,41 @@ void api_audit_end(struct services *s, const struct grpc_call *grpc, enum grpc_s
         call && record.limit == AUDIT_UNLIMITED && status != GRPC_OK && !call->audit.was_proposed;
     audit_add(s->options.audit, &record);
 }
+
+bool api_audit_detach(struct api_audit_detached *d, struct api_call *call, struct slice user,
+                      const char *method, const ProtobufCMessage *request)
+{
+    const struct services *s = call->services;
+    if (s->options.audit_level < AUDIT_WRITES)
+        return true;
+    d->record = record_of(s, call->grpc, call, d->from);
+    d->record.event = AUDIT_CALL;
+    d->record.user = user;
+    d->record.method = method;
+    d->record.request = request;
+    struct budget_account *account = api_call_account(call);
+    if (!audit_admits(s->options.audit, &d->record, budget_available(account, BUDGET_AUDIT_BYTES),
+                      &d->reserved_bytes))
+        return false;
+    uint64_t charged = 0;
+    budget_adjust(account, BUDGET_AUDIT_BYTES, &charged, d->reserved_bytes);
+    budget_detach(&d->charge, account, BUDGET_AUDIT_BYTES, charged);
+    d->services = s;
+    d->began_ms = io_now_ms(s->options.io);
+    return true;
+}
+
+void api_audit_detached_end(struct api_audit_detached *d, enum etcd_error error, int64_t revision)
+{
+    const struct services *s = d->services;
+    if (!s)
+        return;
+    audit_release(s->options.audit, d->reserved_bytes);
+    budget_detached_release(&d->charge, d->charge.amount);
+    d->record.wall_ms = s->options.io->ops->wall_ms(s->options.io);
+    d->record.took_ms = io_now_ms(s->options.io) - d->began_ms;
+    d->record.status = error == ETCD_OK ? GRPC_OK : etcd_error_status(error);
+    d->record.revision = revision;
+    d->record.is_change = d->reserved_bytes > 0;
+    audit_add(s->options.audit, &d->record);
+}

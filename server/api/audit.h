@@ -13,6 +13,8 @@
 
 #include "proto/etcd_error.h"
 #include "rpc/http/grpc.h"
+#include "rpc/wire/addr.h"
+#include "rpc/wire/budget.h"
 #include "server/audit/audit.h"
 
 struct api_call;
@@ -48,5 +50,21 @@ void api_audit_applied(struct api_call *call, int64_t revision);
 
 void api_audit_end(struct services *s, const struct grpc_call *grpc, enum grpc_status status,
                    uint64_t took_us);
+
+/* The record of a write that a call leaves behind when it ends. All zeros: there will be none. */
+struct api_audit_detached {
+    const struct services *services;
+    struct audit_call record;
+    char from[ADDR_TEXT_BYTES_MAX];
+    uint64_t began_ms;
+    size_t reserved_bytes;
+    struct budget_detached charge; /* of BUDGET_AUDIT_BYTES */
+};
+
+/* Like api_audit_admits, for a write that is recorded as a call of `method` by the same caller.
+ * `user` and `request` must stay valid, and `d` in place, until api_audit_detached_end. */
+bool api_audit_detach(struct api_audit_detached *d, struct api_call *call, struct slice user,
+                      const char *method, const ProtobufCMessage *request);
+void api_audit_detached_end(struct api_audit_detached *d, enum etcd_error error, int64_t revision);
 
 #endif

@@ -219,8 +219,7 @@ bool caller_token_is_ahead(const struct api_call *call)
                    : token_key_id(token_of(call)) > auth->token_keys[0].id;
 }
 
-/* For the logs. The calls of which such a method is made check the same caller. */
-static void caller_note(struct api_call *call)
+void caller_note(struct api_call *call)
 {
     const struct auth_status *auth = users_auth(users_of(call));
     struct access_who who;

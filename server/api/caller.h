@@ -37,6 +37,10 @@ bool caller_is_shut_out(const struct api_call *call);
 /* Checks a request as the row of its method says. */
 enum etcd_error caller_check_method(struct api_call *call, const ProtobufCMessage *request);
 
+/* Sets call->user, if the caller can be identified, for a method whose inner calls do the checks.
+ */
+void caller_note(struct api_call *call);
+
 /* For a method that anybody may call: a token that comes with the call has to be good all the same,
  * so that clients find out here that theirs is not. */
 enum etcd_error caller_check_token(struct api_call *call);

@@ -28,7 +28,8 @@ enum request_state { REQUEST_IDLE, REQUEST_QUEUED, REQUEST_SENT, REQUEST_PASSED 
 struct request {
     struct slice command;     /* an encoded holdfastpb.Command */
     struct machine_cost cost; /* of a client's command */
-    /* For whom, and when that was checked (server/machine/access.h). 0: the member's own. */
+    /* For whom, and when that was checked (server/machine/access.h). 0: the member's own, which
+     * is neither charged nor paced, so no client may control its size or how many there are. */
     struct slice user;
     uint64_t auth_epoch;
     uint64_t password_epoch; /* of the user's token; 0: no token */

@@ -8,6 +8,8 @@
 #include "command.pb-c.h"
 #include "lease.pb-c.h"
 #include "proto/pb_arena.h"
+#include "server/api/audit.h"
+#include "server/api/caller.h"
 #include "server/api/services.h"
 #include "watch.pb-c.h"
 
@@ -190,6 +192,8 @@ static bool on_joined(void *owner, const ProtobufCMessage *answer)
 {
     struct queue_place *p = owner;
     const Etcdserverpb__TxnResponse *r = (const Etcdserverpb__TxnResponse *)answer;
+    if (p->inner.outer->user.size == 0)
+        caller_note(p->inner.outer); /* a lagging member may not have known the login at first */
     p->header = *r->header;
     p->revision = r->header->revision;
     p->owned_revision = r->header->revision;
@@ -247,16 +251,19 @@ void queue_join(struct queue_place *p, int64_t lease, ProtobufCBinaryData value,
 
 /* ---- leaving ---- */
 
-/* The deletion of a key whose call has ended. */
+/* The deletion of a key whose call has ended. The caller chooses its size and its time, so it is
+ * scheduled, charged, paced and audited like any other write of that caller. */
 struct departure {
     struct request request;
+    struct queue_txn txn;
     struct arena arena;
     struct budget_detached charge; /* of BUDGET_WRITES */
     struct budget_detached memory; /* of BUDGET_REQUEST_BYTES */
+    struct api_audit_detached audit;
 };
 
-/* The overdraft is bounded: the command has two copies of the name, and the call that is ending
- * releases three. */
+/* The overdraft is bounded: the transaction and its command have three copies of the name, and the
+ * call that is ending releases as many. */
 static void departure_charge_memory(struct departure *d, struct budget_account *account)
 {
     uint64_t bytes = 0;
@@ -264,13 +271,22 @@ static void departure_charge_memory(struct departure *d, struct budget_account *
     budget_detach(&d->memory, account, BUDGET_REQUEST_BYTES, bytes);
 }
 
+static void departure_free(struct departure *d)
+{
+    budget_detached_release(&d->charge, 1);
+    budget_detached_release(&d->memory, d->memory.amount);
+    arena_done(&d->arena);
+    free(d);
+}
+
+/* If this failed, the key is deleted with its lease. */
 static void on_departed(struct request *request)
 {
     struct departure *d = LIST_ENTRY(request, struct departure, request);
-    budget_detached_release(&d->charge, 1);
-    budget_detached_release(&d->memory, d->memory.amount);
-    arena_done(&d->arena); /* if this failed, the key is deleted with its lease */
-    free(d);
+    const struct machine_reply *reply = &request->reply;
+    api_audit_detached_end(&d->audit, reply->error,
+                           reply->error == ETCD_OK ? reply->txn->header->revision : 0);
+    departure_free(d);
 }
 
 void queue_done(struct queue_place *p)
@@ -278,15 +294,50 @@ void queue_done(struct queue_place *p)
     inner_close(&p->inner);
 }
 
-/* The member submits this without a permission check, so it must not delete anything that was
- * written after the caller's last one. */
-static void cleanup_txn_init(struct queue_txn *t, const struct queue_place *p)
+/* No permission is checked for this, so it must not delete anything that was written after the
+ * caller's last write. */
+static void cleanup_txn_init(struct queue_txn *t, struct slice key, int64_t owned_revision)
 {
-    queue_txn_init(t, pb_of(p->key), 0);
+    queue_txn_init(t, pb_of(key), 0);
     t->compare.target = ETCDSERVERPB__COMPARE__COMPARE_TARGET__MOD;
     t->compare.target_union_case = ETCDSERVERPB__COMPARE__TARGET_UNION_MOD_REVISION;
-    t->compare.mod_revision = p->owned_revision;
+    t->compare.mod_revision = owned_revision;
     queue_txn_delete(t);
+}
+
+static bool departure_copy(struct departure *d, struct slice *bytes)
+{
+    if (bytes->size == 0)
+        return true;
+    uint8_t *copy = arena_alloc(&d->arena, bytes->size);
+    if (!copy)
+        return false;
+    memcpy(copy, bytes->data, bytes->size);
+    bytes->data = copy;
+    return true;
+}
+
+/* False: memory is short, or the audit log has no space for the record. */
+static bool departure_prepare(struct departure *d, const struct queue_place *p,
+                              struct api_call *call)
+{
+    struct slice key = p->key;
+    struct slice audited_user = api_call_user(call);
+    caller_attribute(call, &d->request);
+    if (d->request.auth_epoch != 0) /* else it is the control socket's */
+        d->request.auth_epoch = AUTH_EPOCH_EXEMPT;
+    if (!departure_copy(d, &key) || !departure_copy(d, &audited_user) ||
+        !departure_copy(d, &d->request.user))
+        return false;
+    cleanup_txn_init(&d->txn, key, p->owned_revision);
+    Holdfastpb__Command command = HOLDFASTPB__COMMAND__INIT;
+    command.command_case = HOLDFASTPB__COMMAND__COMMAND_TXN;
+    command.txn = &d->txn.request;
+    d->request.cost = machine_command_cost(&command);
+    d->request.reply.arena = &d->arena;
+    d->request.done = on_departed;
+    return pb_arena_pack(&d->arena, &command.base, &d->request.command) &&
+           api_audit_detach(&d->audit, call, audited_user, TXN, &d->txn.request.base);
 }
 
 static void on_gone(void *owner, struct api_call *call)
@@ -298,25 +349,16 @@ static void on_gone(void *owner, struct api_call *call)
     if (!d)
         return;
     struct budget_account *account = api_call_account(call);
-    if (!budget_take(account, BUDGET_WRITES, 1)) {
-        s->lock_cleanups_refused++;
-        free(d);
-        return;
-    }
-    budget_detach(&d->charge, account, BUDGET_WRITES, 1);
-    struct queue_txn txn;
-    cleanup_txn_init(&txn, p);
-    Holdfastpb__Command command = HOLDFASTPB__COMMAND__INIT;
-    command.command_case = HOLDFASTPB__COMMAND__COMMAND_TXN;
-    command.txn = &txn.request;
     arena_init(&d->arena, s->options.request_bytes_max * 4);
-    if (!pb_arena_pack(&d->arena, &command.base, &d->request.command)) {
-        on_departed(&d->request);
+    bool is_charged = budget_take(account, BUDGET_WRITES, 1);
+    if (is_charged)
+        budget_detach(&d->charge, account, BUDGET_WRITES, 1);
+    if (!is_charged || !departure_prepare(d, p, call)) {
+        s->lock_cleanups_refused++;
+        departure_free(d);
         return;
     }
     departure_charge_memory(d, account);
-    d->request.reply.arena = &d->arena;
-    d->request.done = on_departed;
     node_submit(s->options.node, &d->request);
 }
 

@@ -48,6 +48,10 @@ static inline uint64_t auth_epoch(const struct auth_status *status)
     return 2 * status->revision + status->is_enabled;
 }
 
+/* In place of an epoch, all of which are higher: the write is its user's in every respect, but
+ * apply does not check permissions. Only for undoing a write that was authorised. */
+enum { AUTH_EPOCH_EXEMPT = 1 };
+
 /* Tokens name an auth revision, so histories that have diverged must never use the same one. Each
  * history therefore counts in a range of its own, which its first leader picks at random, above the
  * previous one. A restore cannot pick it, because every member must compute the same state. It sets

@@ -150,9 +150,9 @@ enum machine_err machine_check_access(struct machine_write *w, const Holdfastpb_
                                       enum access_need need, enum etcd_error *ret_error)
 {
     struct machine *m = w->m;
-    bool is_ours = w->auth_epoch == 0;
+    bool is_exempt = w->auth_epoch == 0 || w->auth_epoch == AUTH_EPOCH_EXEMPT;
     *ret_error = ETCD_OK;
-    if (!m->auth.is_enabled || is_ours || m->access.is_done)
+    if (!m->auth.is_enabled || is_exempt || m->access.is_done)
         return MACHINE_OK;
     enum machine_err err = MACHINE_OK;
     /* An earlier slice that has listed the leases has passed this check. */

@@ -310,6 +310,7 @@ Test(machine_auth, a_write_on_its_way_is_checked_again)
     cr_assert_eq(put_as("ann", checked, "a4"), ETCD_E_PERMISSION_DENIED);
     cr_assert_eq(user_delete("ann"), ETCD_OK);
     cr_assert_eq(put_as("ann", checked, "a5"), ETCD_E_PERMISSION_DENIED);
+    cr_assert_eq(put_as("ann", AUTH_EPOCH_EXEMPT, "a5"), ETCD_OK, "as for the cleanup of a lock");
     cr_assert_eq(put_as("root", checked, "a5"), ETCD_OK);
     rig.user = "bob";
     rig.epoch = checked;
