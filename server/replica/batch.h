@@ -23,8 +23,7 @@ struct batch {
     struct raft_pos first; /* position that Raft will give the first entry */
     uint64_t wall_ms;
     struct backlog_cost cost;
-    uint64_t store_bytes; /* when it was gathered */
-    bool is_paced;
+    uint64_t store_bytes;         /* when it was gathered */
     struct raft_config_at config; /* the batch's only entry, if that is a configuration */
 };
 

@@ -33,6 +33,7 @@ struct node_flush {
     struct retention retention;      /* for members that are away */
     struct retention recent;         /* for members that will fall behind; limits only bytes */
     struct retention slot_retention; /* for consumers of the log */
+    struct retention send_retention; /* for receivers of snapshots; only the disk limits it */
     struct list waits;               /* struct node_wait: requests that wait for a compaction */
     struct list give_backs;          /* struct node_wait: requests to give back free pages */
     bool knows_disk_room;
@@ -419,6 +420,7 @@ void node_flush_on_disk_room(struct node *node, uint64_t room_bytes)
     f->slot_retention.bytes_max = log_bytes_max(node->options.log_slot_bytes_max, room_bytes);
     f->retention.bytes_max = log_bytes_max(node->options.log_retain_bytes_max, room_bytes);
     f->recent.bytes_max = f->retention.bytes_max;
+    f->send_retention.bytes_max = log_bytes_max(UINT64_MAX, room_bytes);
 }
 
 /* Whether the disk has room for the unflushed entries from `first` on. The retention limit does not
@@ -451,7 +453,8 @@ static uint64_t slot_keep_index(const struct node *node, uint64_t applied_index)
 }
 
 /* The log is kept for members that are behind, within limits, and for members that a snapshot is
- * being sent to. A little more is kept for members that will fall behind. */
+ * being sent to, as far as the disk allows. A little more is kept for members that will fall
+ * behind. */
 static uint64_t log_keep_index(const struct node *node, uint64_t applied_index)
 {
     uint64_t keep = raft_keep_index(node->raft);
@@ -459,6 +462,9 @@ static uint64_t log_keep_index(const struct node *node, uint64_t applied_index)
     if (keep < floor)
         keep = floor;
     uint64_t sent = node_parts_keep_index(node);
+    uint64_t sent_floor = retention_floor(&node->flush->send_retention, applied_index);
+    if (sent < sent_floor)
+        sent = sent_floor;
     if (keep > sent)
         keep = sent;
     uint64_t taken = slot_keep_index(node, applied_index);
@@ -506,6 +512,7 @@ static bool flush_prepare(struct node *node, struct node_flush *f)
     retention_on_flush(&f->retention, state->applied.index, flushed_bytes);
     retention_on_flush(&f->recent, state->applied.index, flushed_bytes);
     retention_on_flush(&f->slot_retention, state->applied.index, flushed_bytes);
+    retention_on_flush(&f->send_retention, state->applied.index, flushed_bytes);
     /* Consumers of the log may have passed a long delete, whose flush does not publish that. After
      * a crash they go on from where the published state has them. */
     f->flush.log_keep_index = kv_has_lower(node->kv) ? published->log_start.index + 1
@@ -639,6 +646,7 @@ static void flush_on_replaced(struct node *node, struct raft_pos pos)
     retention_reset(&node->flush->retention);
     retention_reset(&node->flush->recent);
     retention_reset(&node->flush->slot_retention);
+    retention_reset(&node->flush->send_retention);
     tell_waits(&node->flush->waits, store_published(node->store)->compacted_revision);
 }
 
@@ -650,6 +658,7 @@ static bool flush_open(struct node *node)
     retention_init(&node->flush->retention, node->options.log_retain_entries_max,
                    node->options.log_retain_bytes_max);
     retention_init(&node->flush->recent, UINT64_MAX, node->options.log_retain_bytes_max);
+    retention_init(&node->flush->send_retention, UINT64_MAX, UINT64_MAX);
     if (node->options.log_slot_count > 0)
         retention_init(&node->flush->slot_retention, UINT64_MAX, node->options.log_slot_bytes_max);
     list_init(&node->flush->waits);

@@ -9,7 +9,6 @@
 #include "proto/entry.h"
 #include "proto/pb_arena.h"
 #include "server/flow/backlog.h"
-#include "server/flow/write_pace.h"
 #include "server/machine/check.h"
 #include "server/replica/batch.h"
 #include "server/replica/commit_news.h"
@@ -21,7 +20,6 @@
 enum {
     FORWARDED_BYTES_MAX = 64 << 20,    /* while a journal write or the backlog delays them */
     FORWARDED_RESERVE_BYTES = 4 << 20, /* on top of that, for each higher priority */
-    PACE_RETRY_MS = 5,
     CONFIG_BYTES_MAX = 1 << 20,
     FORWARD_RETRY_MS = 10, /* after the leader refused one */
     /* Memory for a decoded forwarded command: as much as the largest command may take at the member
@@ -59,7 +57,7 @@ struct node_propose {
     struct backlog backlog;
     bool awaits_apply; /* the backlog has no capacity for the next request */
     struct write_order order;
-    struct write_pace pace;
+    struct write_throttle throttle;
     uint64_t forward_not_before_ms;
     bool query_is_due;                            /* a link was lost with forwards under way */
     struct forward_query queries[NODE_LINKS_MAX]; /* by other members, until the turn's end */
@@ -272,17 +270,6 @@ static void refuse_expired(struct node *node)
     }
 }
 
-/* Copies are charged, too, unless NOSPACE is going to refuse them. */
-static bool pace_admits(struct node *node, const struct backlog_cost *cost)
-{
-    bool copies = !machine_alarm_is_on(node_alarms(node), 0, MACHINE_ALARM_NOSPACE);
-    if (write_pace_take(&node->propose->pace, io_now_ms(node->io),
-                        cost->log_bytes + (copies ? cost->copied_bytes : 0)))
-        return true;
-    node_want_turn_in(node, PACE_RETRY_MS);
-    return false;
-}
-
 /* Adds a request if Raft, the batch and the backlog have capacity. A member's own requests, such as
  * alarms and expiries, are not charged. */
 static bool batch_admit(struct node *node, const struct waiting_write *write,
@@ -306,7 +293,7 @@ static bool batch_admit(struct node *node, const struct waiting_write *write,
         p->awaits_apply = true;
         return false;
     }
-    if (b->is_paced && write->priority == WRITE_PRIORITY_USER && !pace_admits(node, &cost))
+    if (write->priority == WRITE_PRIORITY_USER && !node_throttle_admits(node, &p->throttle, &cost))
         return false;
     batch_add(b, header, command);
     b->writes[b->count - 1] = *write;
@@ -401,7 +388,7 @@ static void propose_as_leader(struct node *node)
         if (room < b->count_max)
             b->count_max = (uint32_t)room;
         b->store_bytes = node_used_bytes(node);
-        b->is_paced = node_space_is_short(node);
+        node_throttle_review(node, &node->propose->throttle);
         node->propose->awaits_apply = false;
         serve_writes(node, gather_one);
         uint64_t term = node->status.term;

@@ -1,8 +1,10 @@
-/* write_policy.h: the priority of a write, and whether space is so short that writes are paced. */
+/* write_policy.h: the priority of a write, and how users' writes are throttled on low disks. */
 #ifndef SERVER_REPLICA_WRITE_POLICY_H
 #define SERVER_REPLICA_WRITE_POLICY_H
 
+#include "server/flow/backlog.h"
 #include "server/flow/write_order.h"
+#include "server/flow/write_pace.h"
 #include "server/replica/part.h"
 
 /* The last user that was looked up, since writes come in runs. Initially zeroed. */
@@ -15,7 +17,23 @@ struct write_priority_cache {
 enum write_priority node_write_priority(struct node *node, struct write_priority_cache *cache,
                                         uint64_t auth_epoch, struct slice user);
 
-/* NOSPACE is on, or the disk of this member or of any voter is low. */
-bool node_space_is_short(const struct node *node);
+/* The leader's limits on writes with WRITE_PRIORITY_USER. Initially zeroed. */
+struct write_throttle {
+    struct write_pace pace;
+    bool is_paced;     /* NOSPACE is on, or the disk of this member or of any voter is low */
+    bool awaits_voter; /* it could otherwise fall behind the log that a low disk retains */
+    struct voter_progress {
+        uint64_t id;
+        uint64_t match;
+        uint64_t since_ms;      /* when `match` last changed, or the voter was not lagging */
+    } voters[RAFT_MEMBERS_MAX]; /* by position in the membership */
+};
+
+/* Call before each batch. */
+void node_throttle_review(struct node *node, struct write_throttle *t);
+
+/* False: the write has to wait, and a turn is scheduled to try again. */
+bool node_throttle_admits(struct node *node, struct write_throttle *t,
+                          const struct backlog_cost *cost);
 
 #endif

@@ -3,6 +3,7 @@
 import contextlib
 import os
 import shutil
+import signal
 import subprocess
 
 import grpc
@@ -199,3 +200,29 @@ def test_no_room_for_a_snapshot_beside_the_old_data():
         os.unlink(filler)
         behind.wait_ready()
         assert etcdctl(behind.endpoint, "get", "k").stdout == b"k\nv\n"
+
+
+def test_the_log_that_is_kept_for_a_snapshot_does_not_fill_the_disk():
+    flags = ["--snapshot-count=100", "--snapshot-catchup-entries=100", "--election-timeout=3000"]
+    with on_small_disks([600, 600, 0], flags) as (cluster, disks):
+        *others, behind = cluster.nodes
+        behind.stop()
+        run([f"{BUILD}/holdfast-bench", f"--endpoints={others[0].endpoint}", "--keys=2000",
+             "--value-bytes=32768", "load"])
+        for node in others:
+            flush(node)
+        for node, disk in zip(others, disks):
+            node.stop()
+            with open(os.path.join(disk, "filler"), "wb") as file:
+                os.posix_fallocate(file.fileno(), 0, shutil.disk_usage(disk).free - (90 << 20))
+        for node in others:
+            node.start()
+        for node in others:
+            node.wait_ready()
+        behind.start().wait_for("receiving a snapshot")
+        behind.process.send_signal(signal.SIGSTOP)
+        with Client(others[0].endpoint) as client:
+            for _ in range(12):
+                assert send_all(client.kv.DeleteRange, [pb.DeleteRangeRequest(key=bytes(1400000))] * 10) == 10
+        assert not any(has_ended(node) for node in others)
+        behind.kill()
