@@ -49,14 +49,17 @@ def test_the_cleanups_of_cancelled_locks_are_paced(members):
         cluster.start()
         node = follower_of(cluster) if members > 1 else cluster.nodes[0]
         with User(node.endpoint) as user:
-            calls = park(node, user, bytes(500_000), 2, 40)
+            calls = park(node, user, bytes(500_000), 2, 60)
             raise_nospace(node)
-            last = status(node)["raftIndex"] + len(calls)
+
+            def index():
+                return user.call(user.maintenance.Status, pb.StatusRequest()).raftIndex
+            last = index() + len(calls)
             began = time.monotonic()
             for call in calls:
                 call.cancel()
-            wait_until(lambda: status(node)["raftIndex"] >= last)
-            assert time.monotonic() - began > 2, "40 MB at 16 MiB/s, less the burst"
+            wait_until(lambda: index() >= last)
+            assert time.monotonic() - began > 3, "60 MB at 16 MiB/s, less the burst"
 
 
 @pytest.mark.parametrize("is_deleted", [False, True])

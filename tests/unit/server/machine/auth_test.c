@@ -638,8 +638,8 @@ Test(machine_auth, a_restart_finds_everything)
     cr_assert_eq(status()->token_keys[0].made_ms, 1003);
     cr_assert_eq(status()->token_keys[1].id, 2);
     cr_assert_eq(status()->token_keys[1].secret[5], 2);
-    cr_assert_eq(put_as("ann", 1, "a1"), ETCD_OK);
-    cr_assert_eq(put_as("ann", 1, "b1"), ETCD_E_PERMISSION_DENIED);
+    cr_assert_eq(put_as("ann", 2, "a1"), ETCD_OK);
+    cr_assert_eq(put_as("ann", 2, "b1"), ETCD_E_PERMISSION_DENIED);
 }
 
 static void expect_row(enum machine_part_id part, struct slice key, struct slice golden)
