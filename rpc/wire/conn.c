@@ -123,9 +123,8 @@ void conn_set_close(struct conn_set *set)
 static void conn_free(struct conn *c)
 {
     struct conn_set *set = c->set;
+    ASSERT(!c->out.data);
     wire_close(&c->stream);
-    if (c->out.data)
-        out_release(c);
     free(c);
     set->count--;
     set->options.counters->open--;
@@ -154,6 +153,8 @@ static void conn_bury(struct conn *c)
         c->set->options.events->close(c);
     c->session = NULL;
     conn_backlog_free(c);
+    if (!c->sending) /* else the cancelled send does it */
+        out_release(c);
     budget_adjust(conn_account(c), BUDGET_RESPONSE_BYTES, &c->out_charged_bytes, 0);
     budget_adjust(conn_account(c), BUDGET_HANDSHAKES, &c->handshake_charged, 0);
     budget_adjust(conn_account(c), BUDGET_BACKLOG_BYTES, &c->ciphertext_charged_bytes, 0);
@@ -183,12 +184,12 @@ static void on_sent(void *owner, int32_t result)
     c->sending = false;
     if (result > 0)
         c->set->options.counters->sent_bytes += (uint64_t)result;
+    out_release(c);
     if (c->ending) {
         if (list_is_empty(&c->link))
             conn_free_if_idle(c);
         return;
     }
-    out_release(c);
     if (result < 0)
         conn_fail(c, CONN_END_CLOSED);
     else

@@ -171,10 +171,10 @@ void services_close(struct services *s)
 void services_set_limits(const struct services *s, struct budget *budget)
 {
     const struct services_options *o = &s->options;
-    /* Of the anonymous calls, only logins get as far as the node's queues. The eviction of calls
-     * bounds them; a lower limit here would let a flood refuse everybody's logins. */
+    /* Of anonymous callers, only logins and probes get as far as the node's queues. Eviction bounds
+     * both; a limit here would let a flood refuse everybody's logins. */
     uint32_t queue_max = node_waiting(o->node).max;
-    struct budget_limit queue = { .max = queue_max, .anonymous_max = GRPC_ANONYMOUS_CALLS_MAX };
+    struct budget_limit queue = { .max = queue_max, .anonymous_max = UINT32_MAX };
     budget_set_limit(budget, BUDGET_WRITES, queue);
     budget_set_limit(budget, BUDGET_READS, queue);
     budget_set_limit(budget, BUDGET_LEASE_RPCS, (struct budget_limit){ .max = queue_max });

@@ -7,13 +7,17 @@ import http.client
 import json
 import re
 import socket
+import struct
 import subprocess
 
 import pytest
+from etcd3 import etcdrpc as pb
 
 from cluster import Cluster, WAIT_S, wait_until
 from faults import FAST, Rpc
-from test_hostile import metric
+from test_hostile import WINDOW_UPDATE, Attacker, fields, message, metric
+from test_limits import SETTINGS, frame
+from test_memory import own_bytes
 
 FIXED_BYTES = 64 << 10
 RECEIVE_PERMITS = 64
@@ -130,3 +134,20 @@ def test_a_closed_connection_that_stalls_is_reset(node):
         with pytest.raises(ConnectionResetError):
             while s.recv(1 << 16):
                 pass
+
+
+def test_draining_connections_keep_no_response_in_the_process(node):
+    count = 300
+    wide = struct.pack(">I", 1 << 30)
+    windows = frame(SETTINGS, b"\0\4" + wide) + frame(WINDOW_UPDATE, wide)
+    with Rpc(node) as rpc:
+        rpc.put(b"k", bytes(1 << 20))
+    before = own_bytes(node)
+    with contextlib.ExitStack() as stack:
+        for _ in range(count):
+            s = stack.enter_context(connect(node.client_port, 4096))
+            s.sendall(windows + Attacker(s).frames(fields("KV/Range"), message(pb.RangeRequest(key=b"k"))))
+            wait_until(lambda: member_end(s)["w"] > FIXED_BYTES // 2)
+            s.shutdown(socket.SHUT_WR)
+        wait_until(lambda: metric(node, "response_bytes") == 0)
+        assert own_bytes(node) - before < count * FIXED_BYTES
