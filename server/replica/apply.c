@@ -12,7 +12,12 @@
 #include "server/replica/state.h"
 #include "server/replica/touch.h"
 
-enum { SLICE_COPIED_BYTES_MAX = 1 << 20, REPLAY_US_MAX = 5 * 1000 * 1000 };
+enum {
+    SLICE_COPIED_BYTES_MAX = 1 << 20,
+    REPLAY_US_MAX = 5 * 1000 * 1000,
+    SHARE_US_MAX = 20 * 1000, /* of one turn */
+    SLICE_US_MIN = 50,        /* what a slice counts as, however coarse the clock is */
+};
 
 struct node_apply {
     uint64_t to_index; /* committed, and durable here: may be applied */
@@ -24,6 +29,8 @@ struct node_apply {
     uint64_t long_index;     /* of the long delete that is being passed; 0: none */
     struct timer next_slice; /* set while it rests */
     bool is_held;            /* the next entry waits for its end */
+    bool has_more;           /* the last slice ended only to let other work run, */
+    uint64_t yielded_us;     /* at this time */
     uint64_t membership_changes; /* the machine's count, as the parts were last told */
     struct raft_state_hash hashes[NODE_HASHES];
     int64_t revisions[NODE_HASHES]; /* beside the hashes */
@@ -220,7 +227,7 @@ static void prefetch(const struct node *node, uint64_t index, uint64_t last)
         machine_prefetch(node->machine, payloads, count);
 }
 
-/* Reads the clock after every entry, and ends the turn after a slice of a long one. So work that
+/* Reads the clock after every entry, and returns after a slice of a long one. So work that
  * the state machine miscounts delays the loop by one slice at most (I10). */
 static void apply_slice(struct node *node, uint64_t last)
 {
@@ -244,7 +251,9 @@ static void apply_slice(struct node *node, uint64_t last)
             break;
         }
     }
-    if (index <= last && !machine_awaits_flush(node->machine) && !node->apply->is_held)
+    node->apply->has_more =
+        index <= last && !machine_awaits_flush(node->machine) && !node->apply->is_held;
+    if (node->apply->has_more)
         node_want_turn(node);
 }
 
@@ -345,25 +354,27 @@ static void delete_on(struct node *node)
 
 /* ---- a turn ---- */
 
-void node_apply_committed(struct node *node)
+/* Returns the microseconds that it took. */
+static uint64_t apply_batch(struct node *node)
 {
+    node->apply->has_more = false;
     node_touch_ahead(node);
     uint64_t last = node_touch_limit(node, node->apply->to_index);
     if (!gate_admits(&node->gate, GATE_APPLY))
-        return;
+        return 0;
     uint64_t before = machine_newest(node->machine)->applied.index;
     bool deletes = may_delete_on(node);
     bool applies = before < last && !node->apply->is_held && !waits_for_flush(node);
     if (!deletes && !applies)
-        return;
+        return 0;
     enum kv_err err = machine_batch_begin(node->machine);
     if (err == KV_E_BUSY) {
         node_want_turn(node); /* all views are in use: the end of the next job frees one */
-        return;
+        return 0;
     }
     if (err != KV_OK) {
         node_fail_store(node, node->kv, err);
-        return;
+        return 0;
     }
     uint64_t began_us = node->io->ops->now_us(node->io);
     if (deletes)
@@ -375,10 +386,28 @@ void node_apply_committed(struct node *node)
     node->apply->unflushed_us += took_us;
     machine_batch_end(node->machine);
     if (node->has_failed)
-        return;
+        return took_us;
     if (machine_newest(node->machine)->applied.index > before)
         tell_raft(node);
     let_pass(node);
+    return took_us;
+}
+
+/* Every write, linearizable read and probe waits for apply. With one slice per turn, a client could
+ * slow it down at will by making turns long. So while apply is behind, it runs for as long as it
+ * has just had to wait. */
+void node_apply_committed(struct node *node)
+{
+    struct node_apply *a = node->apply;
+    uint64_t share_us = a->has_more ? node->io->ops->now_us(node->io) - a->yielded_us : 0;
+    uint64_t used_us = 0;
+    if (share_us > SHARE_US_MAX)
+        share_us = SHARE_US_MAX;
+    do {
+        used_us += apply_batch(node) + SLICE_US_MIN;
+    } while (a->has_more && !node->has_failed && used_us < share_us);
+    if (a->has_more)
+        a->yielded_us = node->io->ops->now_us(node->io);
 }
 
 void node_apply_on_flushed(struct node *node)

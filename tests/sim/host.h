@@ -49,6 +49,7 @@ struct sim_host {
     struct prng job_chance;
     int64_t clock_offset_ms; /* of the wall clock */
     int64_t clock_drift_ppm; /* of both clocks */
+    uint32_t busy_us;        /* added to each turn, as by a flood of requests */
 
     bool has_power;
     uint32_t epoch; /* of the kernel: each power loss brings a new one */

@@ -415,7 +415,7 @@ static void turn(struct sim_proc *p)
     if (p->turn_end)
         p->turn_end(p->owner);
     p->in_turn = false;
-    p->busy_until_us = p->turn_us + p->cost_us + TURN_US;
+    p->busy_until_us = p->turn_us + p->cost_us + TURN_US + p->host->busy_us;
     sim_proc_enter(before);
 }
 

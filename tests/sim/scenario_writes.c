@@ -561,6 +561,38 @@ static void play_too_fast(struct scene *s)
         scene_expect(s, scene_end(s, puts[i])->is_ok, "put %d: %s", i, puts[i]->answer.text);
 }
 
+/* The transaction takes about 60 slices. */
+static void play_busy_loop(struct scene *s)
+{
+    enum { SCANS = 15, TURN_US = 20000, TURNS_MAX = 25 };
+    Etcdserverpb__Compare scan = ETCDSERVERPB__COMPARE__INIT;
+    Etcdserverpb__Compare *scans[SCANS];
+    Etcdserverpb__PutRequest put = ETCDSERVERPB__PUT_REQUEST__INIT;
+    Etcdserverpb__RequestOp op = ETCDSERVERPB__REQUEST_OP__INIT;
+    Etcdserverpb__TxnRequest txn = ETCDSERVERPB__TXN_REQUEST__INIT;
+    scan.key = put.key = (ProtobufCBinaryData){ 1, (uint8_t[]){ 'k' } };
+    scan.range_end = (ProtobufCBinaryData){ 1, (uint8_t[]){ 'l' } };
+    scan.result = ETCDSERVERPB__COMPARE__COMPARE_RESULT__GREATER;
+    for (int i = 0; i < SCANS; i++)
+        scans[i] = &scan;
+    op.request_case = ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_PUT;
+    op.request_put = &put;
+    txn.n_compare = SCANS;
+    txn.compare = scans;
+    txn.n_success = 1;
+    txn.success = (Etcdserverpb__RequestOp *[]){ &op };
+    scene_start(s);
+    fill_many(s, 0);
+    scene_run(s, 1000);
+    scene_host(s, 0)->busy_us = TURN_US;
+    struct scene_op *call = scene_begin(s, 0, "/etcdserverpb.KV/Txn", &txn.base);
+    if (!scene_expect(s, scene_end(s, call)->is_ok, "the transaction has failed"))
+        return;
+    int turns = (int)((call->ended_us - call->began_us) / TURN_US);
+    scene_expect(s, turns < TURNS_MAX, "it took %d turns", turns);
+    scene_host(s, 0)->busy_us = 0;
+}
+
 const struct scenario scenarios_of_writes[] = {
     { "etcd-13766", "killed within any call, no member skips an entry", play_13766, 0 },
     { "etcd-14370", "one member alone acknowledges what is durable", play_14370, 1 },
@@ -577,6 +609,7 @@ const struct scenario scenarios_of_writes[] = {
     { "long-delete-fail-over", "a new leader does not wait for the end of a long delete",
       play_long_delete_fail_over, 0 },
     { "too-fast", "what comes too fast waits with its client", play_too_fast, 0 },
+    { "busy-loop", "long turns do not starve apply", play_busy_loop, 1 },
     { "kill-all", "kill -9 of all at once loses nothing", play_kill_all, 0 },
     { "site-power", "a power cut of all at once loses nothing", play_site_power, 0 },
     { "power-after-kill", "nor does one right after a kill -9 and a start", play_power_after_kill,
