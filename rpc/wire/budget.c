@@ -135,7 +135,7 @@ static struct budget_principal *principal_ref(struct budget *b, struct budget_id
     if (identity.name.size > 0)
         p->identity.name.data = memcpy(p + 1, identity.name.data, identity.name.size);
     p->pool = &b->pools[is_anonymous ? BUDGET_POOL_ANONYMOUS : BUDGET_POOL_AUTHENTICATED];
-    p->ceilings = b->ceilings[identity.tier];
+    p->budget = b;
     p->account_count = 1;
     list_init(&p->idle_link);
     for (size_t q = 0; q < BUDGET_QUEUE_COUNT; q++) {
@@ -162,12 +162,25 @@ static void principal_unref(struct budget *b, struct budget_principal *p)
     principal_retire_if_unused(b, p);
 }
 
+/* What the pool has in use, except that a lower tier counts only up to its ceiling. */
+static uint64_t used_seen_by(const struct budget_principal *p, enum budget_resource r)
+{
+    uint64_t used = 0;
+    for (enum budget_tier tier = 0; tier < BUDGET_TIER_COUNT; tier++) {
+        used += p->pool->tier_used[tier][r];
+        if (tier < p->identity.tier && used > p->budget->ceilings[tier][r])
+            used = p->budget->ceilings[tier][r];
+    }
+    return used;
+}
+
 static uint64_t principal_available(const struct budget_principal *p, enum budget_resource r)
 {
-    uint64_t used = p->pool->used[r];
-    if (used >= p->ceilings[r])
+    uint64_t used = used_seen_by(p, r);
+    uint64_t ceiling = p->budget->ceilings[p->identity.tier][r];
+    if (used >= ceiling)
         return 0;
-    uint64_t unused = p->ceilings[r] - used;
+    uint64_t unused = ceiling - used;
     if (r != BUDGET_LONG_READS)
         return threshold(unused, p->held[r], PARTS_MOST);
     /* A thread may be held for minutes. The last ones go to principals that have none. */
@@ -178,6 +191,7 @@ static void principal_charge(struct budget_principal *p, enum budget_resource r,
 {
     p->pool->holders[r] += p->held[r] == 0 && amount > 0;
     p->pool->used[r] += amount;
+    p->pool->tier_used[p->identity.tier][r] += amount;
     p->pool->familiar_used[r] += p->is_familiar ? amount : 0;
     p->held[r] += amount;
 }
@@ -186,6 +200,7 @@ static void principal_release(struct budget_principal *p, enum budget_resource r
 {
     p->held[r] -= amount;
     p->pool->used[r] -= amount;
+    p->pool->tier_used[p->identity.tier][r] -= amount;
     p->pool->familiar_used[r] -= p->is_familiar ? amount : 0;
     p->pool->holders[r] -= p->held[r] == 0 && amount > 0;
 }

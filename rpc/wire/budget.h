@@ -103,6 +103,7 @@ struct budget_idle {
 
 struct budget_pool {
     uint64_t used[BUDGET_RESOURCE_COUNT];
+    uint64_t tier_used[BUDGET_TIER_COUNT][BUDGET_RESOURCE_COUNT];
     uint64_t familiar_used[BUDGET_RESOURCE_COUNT]; /* the part that familiar addresses hold */
     uint32_t holders[BUDGET_RESOURCE_COUNT];       /* principals that hold any */
     struct list accounts;
@@ -122,7 +123,7 @@ struct budget {
 struct budget_principal {
     struct budget_identity identity;
     struct budget_pool *pool;
-    const uint64_t *ceilings;
+    const struct budget *budget;
     uint32_t account_count;
     uint32_t detached_count;
     bool is_familiar;   /* an anonymous address from which a connection has authenticated */
@@ -203,7 +204,7 @@ bool budget_resize(struct budget_account *a, enum budget_resource r, uint64_t *c
                    uint64_t amount) __attribute__((warn_unused_result));
 
 /* The same regardless of the limit, for memory that is already allocated. The caller must bound the
- * overdraft. */
+ * overdraft. It takes nothing from the reserves of higher tiers. */
 void budget_adjust(struct budget_account *a, enum budget_resource r, uint64_t *charged,
                    uint64_t amount);
 

@@ -171,10 +171,10 @@ void services_close(struct services *s)
 void services_set_limits(const struct services *s, struct budget *budget)
 {
     const struct services_options *o = &s->options;
-    /* Of anonymous callers, only logins and probes get as far as the node's queues. Eviction bounds
-     * both; a limit here would let a flood refuse everybody's logins. */
+    /* Of the anonymous calls, only logins get as far as the node's queues. The eviction of calls
+     * bounds them; a lower limit here would let a flood refuse everybody's logins. */
     uint32_t queue_max = node_waiting(o->node).max;
-    struct budget_limit queue = { .max = queue_max, .anonymous_max = UINT32_MAX };
+    struct budget_limit queue = { .max = queue_max, .anonymous_max = GRPC_ANONYMOUS_CALLS_MAX };
     budget_set_limit(budget, BUDGET_WRITES, queue);
     budget_set_limit(budget, BUDGET_READS, queue);
     budget_set_limit(budget, BUDGET_LEASE_RPCS, (struct budget_limit){ .max = queue_max });
@@ -192,13 +192,14 @@ void services_set_limits(const struct services *s, struct budget *budget)
 }
 
 /* How many more requests may wait before half of the capacity is taken; 0 when it is taken. Logins
- * do not count, or a flood of them would hold back authenticated clients. */
+ * and probes do not count, or a flood of them would hold back authenticated clients. */
 static uint64_t capacity_left(const struct services *s, const struct budget *budget,
                               enum budget_resource queue)
 {
     struct node_waiting waiting = node_waiting(s->options.node);
     uint64_t queued = queue == BUDGET_WRITES ? waiting.writes : waiting.reads;
     uint64_t limit = budget->pools[BUDGET_POOL_ANONYMOUS].used[queue] + waiting.max / 2;
+    limit += queue == BUDGET_READS ? (uint64_t)s->probes_waiting : 0;
     return queued < limit ? limit - queued : 0;
 }
 

@@ -70,6 +70,7 @@ struct services {
     uint32_t leader_misses; /* successive checks that found no leader */
     struct watches watches;
     uint64_t auth_unknown_refused; /* requests that failed with node_auth_refusal */
+    int32_t probes_waiting;        /* for a ReadIndex */
     uint64_t low_disk_aborts;      /* calls that pins_end_views has aborted */
     uint64_t auth_epoch;           /* at which open calls were last checked */
     uint64_t tier_epoch;           /* at which connections were last assigned to budgets */

@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "base/assert.h"
 #include "base/buffer.h"
 #include "command.pb-c.h"
 #include "lease.pb-c.h"
@@ -256,7 +257,8 @@ void queue_join(struct queue_place *p, int64_t lease, ProtobufCBinaryData value,
 struct departure {
     struct request request;
     struct queue_txn txn;
-    struct arena arena;
+    struct arena arena;  /* of the reply */
+    struct buffer bytes; /* the command, the key and the caller's names; exactly as large */
     struct budget_detached charge; /* of BUDGET_WRITES */
     struct budget_detached memory; /* of BUDGET_REQUEST_BYTES */
     struct api_audit_detached audit;
@@ -267,7 +269,7 @@ struct departure {
 static void departure_charge_memory(struct departure *d, struct budget_account *account)
 {
     uint64_t bytes = 0;
-    budget_adjust(account, BUDGET_REQUEST_BYTES, &bytes, d->arena.total_bytes);
+    budget_adjust(account, BUDGET_REQUEST_BYTES, &bytes, d->bytes.size);
     budget_detach(&d->memory, account, BUDGET_REQUEST_BYTES, bytes);
 }
 
@@ -276,6 +278,7 @@ static void departure_free(struct departure *d)
     budget_detached_release(&d->charge, 1);
     budget_detached_release(&d->memory, d->memory.amount);
     arena_done(&d->arena);
+    free(d->bytes.data);
     free(d);
 }
 
@@ -305,39 +308,38 @@ static void cleanup_txn_init(struct queue_txn *t, struct slice key, int64_t owne
     queue_txn_delete(t);
 }
 
-static bool departure_copy(struct departure *d, struct slice *bytes)
+static struct slice departure_copy(struct departure *d, struct slice bytes)
 {
-    if (bytes->size == 0)
-        return true;
-    uint8_t *copy = arena_alloc(&d->arena, bytes->size);
-    if (!copy)
-        return false;
-    memcpy(copy, bytes->data, bytes->size);
-    bytes->data = copy;
-    return true;
+    ASSERT(buffer_add(&d->bytes, bytes));
+    return slice_of(d->bytes.data + d->bytes.size - bytes.size, bytes.size);
 }
 
 /* False: memory is short, or the audit log has no space for the record. */
 static bool departure_prepare(struct departure *d, const struct queue_place *p,
                               struct api_call *call)
 {
-    struct slice key = p->key;
     struct slice audited_user = api_call_user(call);
     caller_attribute(call, &d->request);
     if (d->request.auth_epoch != 0) /* else it is the control socket's */
         d->request.auth_epoch = AUTH_EPOCH_EXEMPT;
-    if (!departure_copy(d, &key) || !departure_copy(d, &audited_user) ||
-        !departure_copy(d, &d->request.user))
-        return false;
-    cleanup_txn_init(&d->txn, key, p->owned_revision);
+    cleanup_txn_init(&d->txn, p->key, p->owned_revision);
     Holdfastpb__Command command = HOLDFASTPB__COMMAND__INIT;
     command.command_case = HOLDFASTPB__COMMAND__COMMAND_TXN;
     command.txn = &d->txn.request;
+    size_t command_bytes = holdfastpb__command__get_packed_size(&command);
+    size_t size = command_bytes + p->key.size + audited_user.size + d->request.user.size;
+    d->bytes = buffer_fixed(malloc(size), size);
+    if (!d->bytes.data)
+        return false;
+    holdfastpb__command__pack(&command, buffer_extend(&d->bytes, command_bytes));
+    d->request.command = buffer_slice(&d->bytes);
+    d->request.user = departure_copy(d, d->request.user);
+    audited_user = departure_copy(d, audited_user);
+    cleanup_txn_init(&d->txn, departure_copy(d, p->key), p->owned_revision); /* for the audit log */
     d->request.cost = machine_command_cost(&command);
     d->request.reply.arena = &d->arena;
     d->request.done = on_departed;
-    return pb_arena_pack(&d->arena, &command.base, &d->request.command) &&
-           api_audit_detach(&d->audit, call, audited_user, TXN, &d->txn.request.base);
+    return api_audit_detach(&d->audit, call, audited_user, TXN, &d->txn.request.base);
 }
 
 static void on_gone(void *owner, struct api_call *call)

@@ -46,7 +46,6 @@ struct probe {
     struct http1 *http;
     enum probe_page page;
     unsigned checks;
-    uint64_t charged_reads; /* BUDGET_READS */
     bool is_reading;
     bool is_verbose;
 };
@@ -178,11 +177,12 @@ static void answer_checks(struct probe *p, enum etcd_error read_error)
         answer_unavailable(p->http, buffer_slice(&text));
 }
 
-/* Never refused: a connection has only one probe at a time. */
+/* A probe takes no BUDGET_READS: its connection bounds it, and it must neither be refused nor
+ * displace a read. */
 static void reading_set(struct probe *p, bool is_reading)
 {
+    p->probes->services->probes_waiting += is_reading - p->is_reading;
     p->is_reading = is_reading;
-    budget_adjust(conn_account(p->http->conn), BUDGET_READS, &p->charged_reads, is_reading);
 }
 
 static void on_read(struct read *read, enum etcd_error error)

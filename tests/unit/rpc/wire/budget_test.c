@@ -57,6 +57,15 @@ Test(budget, one_connection_leaves_half_for_the_others_of_its_principal)
     cr_assert_eq(budget_available(account(BUDGET_USER, 1), BUDGET_CALLS), first);
 }
 
+Test(budget, an_overdraft_takes_nothing_from_higher_tiers)
+{
+    budget_adjust(account(BUDGET_USER, 1), BUDGET_CALLS, &(uint64_t){ 0 }, 2 * CALLS);
+    cr_assert_eq(exhaust(account(BUDGET_USER, 2)), 0);
+    cr_assert_gt(exhaust(account(BUDGET_ROOT, 1)), CALLS / 64);
+    budget_adjust(account(BUDGET_ROOT, 2), BUDGET_CALLS, &(uint64_t){ 0 }, 2 * CALLS);
+    cr_assert_gt(exhaust(account(BUDGET_CONTROL, 1)), CALLS / 256);
+}
+
 Test(budget, each_tier_has_a_reserve_that_lower_tiers_cannot_use)
 {
     for (enum budget_tier tier = 0; tier < BUDGET_TIER_COUNT; tier++) {
