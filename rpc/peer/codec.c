@@ -405,6 +405,7 @@ struct peer_out *peer_encode_log_query(const struct peer_log_query *query)
     pb.after = &after;
     pb.peer_url = pb_text(query->peer_url);
     pb.needs_read_index = query->needs_read_index;
+    pb.is_probe = query->is_probe;
     Holdfastpb__PeerMessage message = HOLDFASTPB__PEER_MESSAGE__INIT;
     message.message_case = HOLDFASTPB__PEER_MESSAGE__MESSAGE_LOG_QUERY;
     message.log_query = &pb;
@@ -415,9 +416,11 @@ bool peer_decode_log_query(const Holdfastpb__LogQuery *pb, struct peer_log_query
 {
     if (!pb->after)
         return false;
-    *ret_query = (struct peer_log_query){
-        pb->cluster_id, { pb->after->term, pb->after->index }, pb->peer_url, pb->needs_read_index
-    };
+    *ret_query = (struct peer_log_query){ pb->cluster_id,
+                                          { pb->after->term, pb->after->index },
+                                          pb->peer_url,
+                                          pb->needs_read_index,
+                                          pb->is_probe };
     return true;
 }
 
@@ -433,6 +436,7 @@ struct peer_out *peer_encode_log_answer(const struct peer_log_answer *answer,
     applied.term = answer->applied.term;
     applied.index = answer->applied.index;
     pb.applied = &applied;
+    pb.auth_epoch = answer->auth_epoch;
     Holdfastpb__PeerMessage message = HOLDFASTPB__PEER_MESSAGE__INIT;
     message.message_case = HOLDFASTPB__PEER_MESSAGE__MESSAGE_LOG_ANSWER;
     message.log_answer = &pb;

@@ -167,7 +167,8 @@ struct peer_member {
     struct list link; /* net->members or net->removed */
     uint64_t id;
     bool is_removed;
-    bool is_source; /* no member of this net: it has no id, and only its log is read (log.h) */
+    bool is_source;   /* no member of this net: it has no id, and only its log is read (log.h) */
+    uint32_t channel; /* of a source */
     uint32_t url_count;
     struct addr_url urls[PEER_URLS_MAX];
     bool process_known;
@@ -194,13 +195,17 @@ struct peer_listener {
     struct io_ref ref;
 };
 
+struct peer_log_channel {
+    struct peer_member *source; /* NULL: none; without an ask it is connected */
+    char url[PEER_URL_BYTES_MAX + 1];
+    struct peer_log_ask *ask; /* NULL: none is under way */
+};
+
 struct peer_log {
     peer_log_query_fn *on_query;
     void *owner;
     uint64_t last_reader;
-    struct peer_member *source; /* NULL: none; without an ask it is connected */
-    char url[PEER_URL_BYTES_MAX + 1];
-    struct peer_log_ask *ask; /* NULL: none is under way */
+    struct peer_log_channel channels[PEER_LOG_CHANNELS];
 };
 
 struct peer_observer {

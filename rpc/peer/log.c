@@ -68,11 +68,16 @@ bool peer_log_on_query(struct peer_conn *c, const struct peer_log_query *query)
 
 /* ---- the reader ---- */
 
-void peer_log_hang_up(struct peer_net *net)
+static struct peer_log_channel *channel_of(const struct peer_member *source)
 {
-    struct peer_member *source = net->log.source;
-    net->log.source = NULL;
-    net->log.ask = NULL;
+    return &source->net->log.channels[source->channel];
+}
+
+void peer_log_hang_up(struct peer_net *net, uint32_t channel)
+{
+    struct peer_member *source = net->log.channels[channel].source;
+    net->log.channels[channel].source = NULL;
+    net->log.channels[channel].ask = NULL;
     if (!source)
         return;
     peer_net_enter(net);
@@ -80,20 +85,20 @@ void peer_log_hang_up(struct peer_net *net)
     peer_net_leave(net);
 }
 
-static void ask_end(struct peer_net *net, const struct peer_log_answer *answer)
+static void ask_end(struct peer_log_channel *channel, const struct peer_log_answer *answer)
 {
-    struct peer_log_ask *ask = net->log.ask;
-    net->log.ask = NULL;
+    struct peer_log_ask *ask = channel->ask;
+    channel->ask = NULL;
     if (ask)
         ask->done(ask, answer);
 }
 
 void peer_log_on_lost(struct peer_member *source, const char *why)
 {
-    struct peer_net *net = source->net;
-    net->log.source = NULL;
+    struct peer_log_channel *channel = channel_of(source);
+    channel->source = NULL;
     peer_member_remove(source);
-    ask_end(net, &(struct peer_log_answer){ .refusal = why });
+    ask_end(channel, &(struct peer_log_answer){ .refusal = why });
 }
 
 static bool query_send(struct peer_conn *c, const struct peer_log_query *query)
@@ -106,29 +111,30 @@ static bool query_send(struct peer_conn *c, const struct peer_log_query *query)
 void peer_log_on_connected(struct peer_conn *c)
 {
     peer_conn_up(c);
-    if (c->state == PEER_CONN_UP && !query_send(c, &c->net->log.ask->query))
+    if (c->state == PEER_CONN_UP && !query_send(c, &channel_of(c->member)->ask->query))
         peer_conn_lose(c);
 }
 
 bool peer_log_on_answer(struct peer_conn *c, const Holdfastpb__LogAnswer *pb, struct block *block,
                         struct slice segment)
 {
-    if (!c->awaits_log)
+    if (!c->awaits_log || !c->member || !c->member->is_source)
         return false;
     c->awaits_log = false;
     struct peer_log_answer answer = { .refusal = pb->refusal,
                                       .is_level = pb->is_level,
                                       .segment = segment,
                                       .block = block,
-                                      .history = slice_of(pb->history.data, pb->history.len) };
+                                      .history = slice_of(pb->history.data, pb->history.len),
+                                      .auth_epoch = pb->auth_epoch };
     if (pb->applied)
         answer.applied =
             (struct raft_pos){ .term = pb->applied->term, .index = pb->applied->index };
-    ask_end(c->net, &answer);
+    ask_end(channel_of(c->member), &answer);
     return true;
 }
 
-static enum peer_err source_dial(struct peer_net *net, const char *url)
+static enum peer_err source_dial(struct peer_net *net, uint32_t channel, const char *url)
 {
     struct peer_member *source = calloc(1, sizeof *source);
     if (!source)
@@ -137,8 +143,9 @@ static enum peer_err source_dial(struct peer_net *net, const char *url)
         free(source);
         return PEER_E_ADDRESS;
     }
-    memcpy(net->log.url, url, strlen(url) + 1);
-    net->log.source = source;
+    memcpy(net->log.channels[channel].url, url, strlen(url) + 1);
+    net->log.channels[channel].source = source;
+    source->channel = channel;
     source->is_source = true;
     peer_member_begin(net, source);
     return PEER_OK;
@@ -147,18 +154,20 @@ static enum peer_err source_dial(struct peer_net *net, const char *url)
 enum peer_err peer_log_ask(struct peer_net *net, struct peer_log_ask *ask)
 {
     ASSERT(!net->closing);
-    ASSERT(!net->log.ask);
-    if (strcmp(net->log.url, ask->url) != 0)
-        peer_log_hang_up(net);
+    ASSERT(ask->channel < PEER_LOG_CHANNELS);
+    struct peer_log_channel *channel = &net->log.channels[ask->channel];
+    ASSERT(!channel->ask);
+    if (strcmp(channel->url, ask->url) != 0)
+        peer_log_hang_up(net, ask->channel);
     enum peer_err err = PEER_OK;
     ask->query.peer_url = net->own_urls[0];
-    if (!net->log.source)
-        err = source_dial(net, ask->url);
-    else if (!query_send(net->log.source->dial.conn, &ask->query))
+    if (!channel->source)
+        err = source_dial(net, ask->channel, ask->url);
+    else if (!query_send(channel->source->dial.conn, &ask->query))
         err = PEER_E_NOMEM;
     if (err == PEER_OK)
-        net->log.ask = ask;
+        channel->ask = ask;
     else
-        peer_log_hang_up(net);
+        peer_log_hang_up(net, ask->channel);
     return err;
 }

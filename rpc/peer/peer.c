@@ -178,7 +178,8 @@ void peer_net_close(struct peer_net *net, void (*fn)(void *owner), void *owner)
     net->closing = true;
     net->on_closed = fn;
     net->on_closed_owner = owner;
-    peer_log_hang_up(net);
+    for (uint32_t channel = 0; channel < PEER_LOG_CHANNELS; channel++)
+        peer_log_hang_up(net, channel);
     while (!list_is_empty(&net->members))
         peer_member_remove(LIST_ENTRY(net->members.next, struct peer_member, link));
     for (struct list *at = net->conns.next; at != &net->conns; at = at->next)

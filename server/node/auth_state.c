@@ -31,7 +31,8 @@ struct node_auth_state {
     enum auth_state logged;
     bool has_file;
     bool is_saving;
-    bool is_superseded; /* a member has shown a later history, and it has not caught up with that */
+    bool is_superseded; /* a member has shown newer users and roles, and it has not caught up */
+    bool is_held;
     bool has_waited_for_leader; /* for an election timeout since the start */
     uint64_t last_change_index; /* of users or roles, in the recovered log; 0: none is unapplied */
     struct timer leader_wait;
@@ -115,7 +116,7 @@ static void state_enter(struct node_auth_state *a, enum auth_state state)
 void node_auth_state_on_caught_up(struct node *node)
 {
     struct node_auth_state *a = node->auth_state;
-    if (!node_min_point_is_reached(node))
+    if (a->is_held || !node_min_point_is_reached(node))
         return;
     a->is_superseded = false;
     if (a->state != AUTH_STATE_CAUGHT_UP)
@@ -130,6 +131,18 @@ void node_auth_state_on_superseded(struct node *node)
 {
     node->auth_state->is_superseded = true;
     node_want_turn(node);
+}
+
+void node_auth_state_hold(struct node *node, bool is_held)
+{
+    if (node->auth_state->is_held && !is_held)
+        node_want_turn(node);
+    node->auth_state->is_held = is_held;
+}
+
+uint64_t node_auth_epoch(const struct node *node)
+{
+    return auth_epoch(users_auth(machine_users(node->machine)));
 }
 
 static void on_read_index(struct read *read, enum etcd_error error)
@@ -168,7 +181,7 @@ static uint64_t last_change_index(const struct node *node)
 static bool may_use_local_state(const struct node *node)
 {
     const struct node_auth_state *a = node->auth_state;
-    if (!node_min_point_is_reached(node))
+    if (a->is_held || !node_min_point_is_reached(node))
         return false;
     return a->state == AUTH_STATE_RESTARTED && a->has_waited_for_leader &&
            node->status.leader == 0 &&

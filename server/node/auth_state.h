@@ -11,7 +11,8 @@
  *      roles. It then enforces what it enforced before the restart, like a partitioned follower.
  *   3. The node is a fork, whose state is complete before the process opens it.
  * In the first two cases, a standby must also have reached its minimum recovery point
- * (min_point.h). Once that is invalidated, it refuses clients as if it had lost data.
+ * (min_point.h), and have asked its named members (server/standby/probe.h). Once the point is
+ * invalidated, it refuses clients as if it had lost data.
  *
  * "Authentication is disabled" is the absence of data, which a repository's writer can bring about
  * without a key. With node_options.requires_auth, a standby or fork therefore refuses clients for
@@ -19,7 +20,7 @@
  *
  * A known state can also be discredited. A member that has the CORRUPT alarm, or whose state hash
  * is disputed (server/replica/apply.h), authorises nobody, not even to disarm that alarm. Neither
- * does a standby that has learned of a later history.
+ * does a standby that has learned of a later history, or of newer users or roles.
  *
  * Thread:   the loop's; node_auth_state_begin blocks.
  * Errors:   a missing, unreadable or foreign `caught-up` file only rules out the second way. */
@@ -59,6 +60,12 @@ void node_auth_state_on_caught_up(struct node *node);
 /* Closes a standby until it catches up again. Its minimum recovery point must have been raised,
  * which keeps it closed after a restart. */
 void node_auth_state_on_superseded(struct node *node);
+
+/* While it is held, a standby does not open in either of the first two ways. */
+void node_auth_state_hold(struct node *node, bool is_held);
+
+/* The auth_epoch of the applied state, whether or not that is known. */
+uint64_t node_auth_epoch(const struct node *node);
 
 /* Durably voids the `caught-up` file, before recovery. Blocks. Returns 0 or -errno. */
 int node_auth_state_forget(struct node *node);

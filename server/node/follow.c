@@ -156,7 +156,7 @@ enum peer_err node_log_ask(struct node *node, struct peer_log_ask *ask)
     return peer_log_ask(node->peers, ask);
 }
 
-void node_log_hang_up(struct node *node)
+void node_log_hang_up(struct node *node, uint32_t channel)
 {
-    peer_log_hang_up(node->peers);
+    peer_log_hang_up(node->peers, channel);
 }

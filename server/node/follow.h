@@ -36,7 +36,7 @@ void node_log_serve(struct node *node, peer_log_query_fn *fn, void *owner);
 void node_log_answer(struct node *node, uint64_t reader, const struct peer_log_answer *answer);
 enum peer_err node_log_ask(struct node *node, struct peer_log_ask *ask)
     __attribute__((warn_unused_result));
-void node_log_hang_up(struct node *node);
+void node_log_hang_up(struct node *node, uint32_t channel);
 
 /* The term of the log's last entry, which may not be committed. */
 uint64_t node_follow_last_term(const struct node *node);

@@ -75,7 +75,7 @@ static void save_done(struct io_job *job)
     gate_leave(&m->node->gate, GATE_JOB);
 }
 
-static struct history_pos applied_point(const struct node *node)
+struct history_pos node_history_applied(const struct node *node)
 {
     return (struct history_pos){ node_log_slots(node)->history, node_machine_state(node)->applied };
 }
@@ -89,7 +89,7 @@ static bool is_unreachable(const struct node_min_point *m)
 void node_min_point_begin(struct node *node)
 {
     struct node_min_point *m = node->min_point;
-    const struct history_pos applied = applied_point(node);
+    const struct history_pos applied = node_history_applied(node);
     if (node->options.is_fork)
         return;
     if (!min_point_load(node->io, node->dir_fd, &m->point)) {
@@ -106,7 +106,7 @@ void node_min_point_begin(struct node *node)
 static struct history_pos point_now(const struct node *node)
 {
     const struct history_pos point = node->min_point->point;
-    struct history_pos now = applied_point(node);
+    struct history_pos now = node_history_applied(node);
     if (history_compare(&now.id, &point.id) != HISTORY_LATER)
         return point;
     if (era_of(point.pos.term) == era_of(now.pos.term) && position_is_newer(point.pos, now.pos))
@@ -123,7 +123,7 @@ bool node_min_point_is_reached(const struct node *node)
 {
     if (!node->options.is_standby || node->options.is_fork)
         return true;
-    const struct history_pos applied = applied_point(node), point = point_now(node);
+    const struct history_pos applied = node_history_applied(node), point = point_now(node);
     return !is_unreachable(node->min_point) &&
            history_compare(&applied.id, &point.id) == HISTORY_SAME &&
            !history_pos_is_later(&point, &applied);
@@ -131,7 +131,7 @@ bool node_min_point_is_reached(const struct node *node)
 
 struct history_pos node_history_floor(const struct node *node)
 {
-    const struct history_pos applied = applied_point(node);
+    const struct history_pos applied = node_history_applied(node);
     return history_pos_is_later(&applied, &node->min_point->point) ? applied
                                                                    : node->min_point->point;
 }

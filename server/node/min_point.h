@@ -31,7 +31,10 @@ void node_min_point_begin(struct node *node);
 struct raft_pos node_min_point(const struct node *node);
 bool node_min_point_is_reached(const struct node *node);
 
-/* What any other data must be compared with: the applied state, or the point if that is ahead. */
+struct history_pos node_history_applied(const struct node *node);
+
+/* What any other history must be compared with: the applied state, or the point if that is ahead.
+ */
 struct history_pos node_history_floor(const struct node *node);
 
 /* Both ignore what is not later; `pos` is that of an entry for this node's log. The file is written

@@ -45,6 +45,7 @@ struct standby {
     struct founding founding; /* when it has become a founder */
     struct leaving leaving;   /* when it is a member */
     struct tap tap;
+    struct probe probe;
     uint64_t era_min;     /* members of an older era are not the newest cluster */
     uint64_t hand_in_ms;  /* not before, since the last one has failed */
     bool is_wrong;        /* its state is another one than the cluster's: it reads no more */

@@ -17,14 +17,6 @@ void lineage_capture(struct lineage *l, const struct node *node)
     l->last_term = node_follow_last_term(node);
 }
 
-bool lineage_slots_name(const struct machine_log_slots *slots, const struct place_line *line)
-{
-    for (uint32_t i = 0; i < slots->count; i++)
-        if (strcmp(slots->items[i].line, place_line_text(line).text) == 0)
-            return true;
-    return false;
-}
-
 /* ---- ancestry ---- */
 
 static const struct line *record_find(const struct timelines *t, const char *name)

@@ -40,7 +40,4 @@ void lineage_load(struct lineage *l);
  * parent of its timeline. Blocks. Returns 0 or -errno. */
 int lineage_save_own(struct lineage *l);
 
-/* Whether one of the slots is on this timeline. */
-bool lineage_slots_name(const struct machine_log_slots *slots, const struct place_line *line);
-
 #endif

@@ -19,6 +19,7 @@ enum {
     LOOK_AROUND_POLLS = 25, /* polls in vain, before the log is looked for under other names */
     MOVED_POLLS = 3,        /* the same once writes have stopped: a take-over is near */
     LOOK_AROUND_MS = 10000, /* and never less often: another cluster may have taken over */
+    FIRST_LOOK_MS = 5000, /* then the members are followed, although the archive is still silent */
 };
 
 /* ---- in the job ---- */
@@ -96,10 +97,16 @@ static void segment_run(struct io_job *job)
 
 /* Anyone who can write to the repository can damage or hide files, so only a signed base backup
  * that is later than the standby's data justifies replacing it. Called at each retry. Nothing
- * changes until the new copy is ready; standby_turn_end then restarts the process. */
+ * changes until the new copy is ready; standby_turn_end then restarts the process.
+ *
+ * The minimum recovery point only rules out earlier histories. Its position is one that the standby
+ * has yet to reach, and the only way there may begin with a base backup before it. */
 static void copy_request(struct standby *s, const char *why)
 {
-    const struct history_pos own = node_history_floor(s->options.node);
+    const struct history_id floor = node_history_floor(s->options.node).id;
+    struct history_pos own = node_history_applied(s->options.node);
+    if (history_compare(&floor, &own.id) != HISTORY_SAME)
+        own = (struct history_pos){ .id = floor };
     if (history_pos_is_later(&s->newest_base, &own) &&
         (!s->options.copy || s->options.copy(s->options.owner, s->cluster_id, &own)))
         s->why_copy = why;
@@ -209,10 +216,12 @@ static bool is_rolled_back(const struct standby *s)
  * caught up. */
 static void on_end(struct standby *s, uint64_t now_ms)
 {
-    if (awaits_member(s) && s->at_end_ms == 0)
+    bool is_complete =
+        s->course.last_index == UINT64_MAX && node_min_point_is_reached(s->options.node);
+    if (awaits_member(s) && is_complete && s->at_end_ms == 0)
         LOG_INFOF("this standby has read the archive, and serves clients once a member confirms "
                   "that it has caught up");
-    if (!awaits_member(s) && s->course.last_index == UINT64_MAX)
+    if (!awaits_member(s) && is_complete)
         node_follow_on_caught_up(s->options.node);
     if (s->seeks_base) /* a successor may be lost between its base backup and its first segment */
         copy_request(s, "the log ends before this standby's minimum recovery point: it begins "
@@ -237,7 +246,8 @@ static void on_end(struct standby *s, uint64_t now_ms)
     s->ends_seen++;
     s->looks_around = s->is_promoted || s->polls_in_vain % polls == 0;
     s->not_before_ms = now_ms + STANDBY_POLL_MS;
-    s->at_end_ms = now_ms;
+    if (is_complete)
+        s->at_end_ms = now_ms;
     s->trouble[0] = '\0';
 }
 
@@ -267,6 +277,14 @@ static bool has_progressed(const struct standby *s)
             course_check_end(&s->course, s->at.index, why) == COURSE_END_REACHED);
 }
 
+/* A timeline that merely continues the standby's history is no reason to stop following members. */
+static bool precedes_later_history(const struct standby *s)
+{
+    return s->course.last_index != UINT64_MAX &&
+           history_compare(&s->course.history, &node_log_slots(s->options.node)->history) !=
+               HISTORY_SAME;
+}
+
 static void segment_done(struct io_job *job)
 {
     struct standby *s = LIST_ENTRY(job, struct standby, job);
@@ -279,7 +297,7 @@ static void segment_done(struct io_job *job)
     }
     if (s->looks_around && s->course_err == COURSE_OK) {
         s->looked_ms = now_ms;
-        s->era_min = s->course.last_index == UINT64_MAX ? era_of(s->course.first_term) : UINT64_MAX;
+        s->era_min = precedes_later_history(s) ? UINT64_MAX : era_of(s->course.first_term);
     }
     if (s->err == STORED_OK || s->err == STORED_ABSENT)
         s->answered_ms = now_ms;
@@ -360,7 +378,8 @@ void standby_read_feed(struct standby *s)
 /* ---- ahead of the archive ---- */
 
 /* Members do not know whether another cluster has taken over from theirs, but the archive does. So
- * they are not followed near a fork, nor before the archive has answered or failed. */
+ * they are not followed near the start of a later history, nor before the archive has had time to
+ * respond. This only decides whose entries are applied: members are probed regardless (probe.h). */
 bool standby_may_tap(const struct standby *s)
 {
     const struct node *node = s->options.node;
@@ -368,7 +387,7 @@ bool standby_may_tap(const struct standby *s)
     if (s->is_wrong || s->why_copy || (changes_role && !standby_awaits_fence(s)))
         return false;
     if (s->looked_ms == 0)
-        return s->trouble[0] != '\0';
+        return s->trouble[0] != '\0' || io_now_ms(s->options.io) >= s->opened_ms + FIRST_LOOK_MS;
     return era_of(node_machine_state(node)->applied.term) >= s->era_min;
 }
 

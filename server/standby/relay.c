@@ -6,6 +6,7 @@
 #include "server/archive/archive.h"
 #include "server/backup/segment.h"
 #include "server/feed/log.h"
+#include "server/node/auth_state.h"
 #include "server/node/follow.h"
 
 struct query {
@@ -67,18 +68,24 @@ static const char *why_unconfirmed(const struct query *q)
     return q->lacks_read_index ? "it cannot confirm that it is up to date" : NULL;
 }
 
-/* Refusals name the history too: the standby may be serving clients from a superseded one. */
-static void query_end(struct query *q, const struct peer_log_answer *answer)
+/* Every response, even a refusal, tells the standby whether its users and roles are superseded
+ * (probe.h). What a member has applied is committed, so that needs no leader. */
+static void answer_send(struct node *node, uint64_t reader, const struct peer_log_answer *answer)
 {
-    struct node *node = q->relay->options.node;
     struct peer_log_answer sent = *answer;
     uint8_t history[HISTORY_ID_BYTES];
-    if (!why_unconfirmed(q)) {
+    if (node_auth_refusal(node) != ETCD_E_CORRUPT) {
         history_id_encode(&node_log_slots(node)->history, history);
         sent.history = slice_of(history, sizeof history);
         sent.applied = node_machine_state(node)->applied;
+        sent.auth_epoch = node_auth_epoch(node);
     }
-    node_log_answer(node, q->reader, &sent);
+    node_log_answer(node, reader, &sent);
+}
+
+static void query_end(struct query *q, const struct peer_log_answer *answer)
+{
+    answer_send(q->relay->options.node, q->reader, answer);
     query_drop(q);
 }
 
@@ -219,13 +226,22 @@ static void on_read_index(struct read *read, enum etcd_error error)
 static void on_query(void *owner, uint64_t reader, const struct peer_log_query *query)
 {
     struct relay *r = owner;
+    if (query->cluster_id != node_status(r->options.node).cluster_id) { /* so: no history */
+        node_log_answer(r->options.node, reader,
+                        &(struct peer_log_answer){ .refusal = "it belongs to another cluster" });
+        return;
+    }
+    if (query->is_probe) {
+        answer_send(r->options.node, reader, &(struct peer_log_answer){ .refusal = "" });
+        return;
+    }
     struct query *q = r->queries;
     while (q < r->queries + RELAY_QUERIES_MAX && q->reader != 0)
         q++;
     if (q == r->queries + RELAY_QUERIES_MAX) {
         r->counters.refused++;
-        node_log_answer(r->options.node, reader,
-                        &(struct peer_log_answer){ .refusal = "too many standbys ask it" });
+        answer_send(r->options.node, reader,
+                    &(struct peer_log_answer){ .refusal = "too many standbys ask it" });
         return;
     }
     *q = (struct query){ .relay = r,
@@ -235,13 +251,8 @@ static void on_query(void *owner, uint64_t reader, const struct peer_log_query *
                          .read_deadline_ms = io_now_ms(r->options.io) + RELAY_READ_INDEX_MS,
                          .read_index = { .done = on_read_index },
                          .lacks_read_index = query->needs_read_index };
-    if (query->cluster_id != node_status(r->options.node).cluster_id) { /* so: no history */
-        node_log_answer(r->options.node, reader,
-                        &(struct peer_log_answer){ .refusal = "it belongs to another cluster" });
-        query_drop(q);
-    } else if (q->lacks_read_index && node_status(r->options.node).raft.leader != 0) {
+    if (q->lacks_read_index && node_status(r->options.node).raft.leader != 0)
         node_read(r->options.node, &q->read_index);
-    }
 }
 
 void relay_turn_end(struct relay *r)

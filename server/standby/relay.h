@@ -8,6 +8,7 @@
  * "You have caught up" opens a closed standby to clients, and a member's own progress says nothing
  * about the cluster's. Such a standby therefore asks for a ReadIndex; later queries cost none.
  * A position does not identify a history, so responses also carry the member's history ID.
+ * A probe (probe.h) gets only that and the auth epoch, and does not count as a query.
  *
  * Owner:    the daemon.
  * Lifetime: relay_open, relay_stop before the node closes, relay_close after that. NULL is fine.

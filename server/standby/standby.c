@@ -171,11 +171,24 @@ static void point_hash_keep(struct standby *s)
         s->hash_at_point = mark.state_hash;
 }
 
+/* The repository can delay a claim for as long as it likes, so a promotion's caller must stay
+ * authorised until the new role is being saved. */
+static bool is_revocable(const struct standby *s)
+{
+    return s->next_role.kind == ROLE_FOUNDER && !s->is_called && s->new_role.kind != ROLE_FOUNDER;
+}
+
+/* A member may know that the caller has been revoked. */
+static bool awaits_probe(const struct standby *s)
+{
+    return is_revocable(s) && s->promoter.is_client && !probe_is_settled(&s->probe);
+}
+
 /* The poll after the first one in vain has looked around. New segments may come between the two:
  * the old cluster may still write, and never pause. */
 static bool promotion_is_due(const struct standby *s, uint64_t now_ms)
 {
-    return s->is_promoted && !standby_awaits_fence(s) &&
+    return s->is_promoted && !standby_awaits_fence(s) && !awaits_probe(s) &&
            ((s->ends_seen > 1 && s->polls_in_vain > 0) ||
             (s->trouble[0] != '\0' && now_ms - s->progress_ms >= s->patience_ms));
 }
@@ -362,8 +375,8 @@ static void role_take(struct standby *s, uint64_t now_ms)
 {
     struct role *next = &s->next_role;
     bool is_silent = s->trouble[0] != '\0' && now_ms - s->answered_ms >= s->patience_ms;
-    if (next->kind == ROLE_FOUNDER && next->first_term == 0 &&
-        (!promotion_is_authorised(s) || !fence_holds(s)))
+    if (is_revocable(s) &&
+        (!promotion_is_authorised(s) || (next->first_term == 0 && !fence_holds(s))))
         return;
     if (next->kind == ROLE_FOUNDER && next->first_term == 0 && !is_silent) {
         claim_begin(s);
@@ -471,6 +484,9 @@ static void follower_step(struct standby *s, uint64_t now_ms)
 {
     if (s->trouble[0] == '\0') /* so that readiness depends on the source */
         IGNORE(!node_follow(s->options.node, NULL, 0), "there is nothing to refuse");
+    if (is_revocable(s) && node_auth_refusal(s->options.node) == ETCD_E_AUTH_UNKNOWN &&
+        !promotion_is_authorised(s))
+        return; /* the end of the archive may never come, but members can be followed again */
     if (standby_read_rests(s, now_ms))
         s->not_before_ms = now_ms + STANDBY_POLL_MS;
     else if (standby_hand_in_turn(s, now_ms) || place_turn(s, now_ms))
@@ -503,6 +519,7 @@ void standby_turn_end(struct standby *s)
     uint64_t now_ms = io_now_ms(s->options.io);
     if (s->is_stopped)
         return;
+    probe_turn_end(&s->probe);
     tap_turn_end(&s->tap, standby_may_tap(s), standby_is_fenced(s));
     if (s->tap.differs && !s->is_wrong && !s->is_running)
         standby_state_differs(s);
@@ -559,10 +576,13 @@ struct standby *standby_open(const struct standby_options *options)
     bool follows = !options->is_member && options->role.kind == ROLE_STANDBY;
     if (follows)
         lineage_load(&s->lineage);
+    size_t url_count = follows ? options->member_count : 0;
+    probe_init(&s->probe, options->io, options->node, options->members, url_count);
     tap_init(&s->tap, &(struct tap_options){ .io = options->io,
                                              .node = options->node,
                                              .urls = options->members,
-                                             .url_count = follows ? options->member_count : 0,
+                                             .url_count = url_count,
+                                             .probe = &s->probe,
                                              .keys = options->keys,
                                              .on_job_end = on_tap_job_end,
                                              .owner = s });
@@ -582,6 +602,7 @@ void standby_stop(struct standby *s)
     s->is_stopped = true;
     io_timer_cancel(s->options.io, &s->timer);
     tap_stop(&s->tap);
+    probe_stop(&s->probe);
     struct repository *repository = s->repository;
     if (s->is_running && repository)
         repository_cancel(repository);
@@ -600,32 +621,6 @@ void standby_close(struct standby *s, void (*fn)(void *owner), void *owner)
 }
 
 /* ---- for the operator ---- */
-
-struct standby_status standby_status(const struct standby *s)
-{
-    uint64_t now_ms = io_now_ms(s->options.io);
-    uint64_t level_ms = s->at_end_ms > s->tap.level_ms ? s->at_end_ms : s->tap.level_ms;
-    return (struct standby_status){
-        .index = node_machine_state(s->options.node)->applied.index,
-        .wall_ms = s->wall_ms > s->tap.wall_ms ? s->wall_ms : s->tap.wall_ms,
-        .quiet_ms = level_ms == 0 ? UINT64_MAX : now_ms - level_ms,
-        .behind_ms = now_ms - (level_ms == 0 ? s->opened_ms : level_ms),
-        .member = tap_follows(&s->tap) && s->tap.failures == 0 ? s->tap.url : "",
-        .members_trouble = s->tap.trouble,
-        .is_promoted = s->is_promoted && !s->is_wrong,
-        .trouble = s->trouble,
-        .refusal = s->is_promoted && s->is_wrong ? STANDBY_DIFFERS_TEXT : s->refusal,
-        .is_checking = s->wants_check || s->is_checking,
-        .obstacle = s->obstacle,
-    };
-}
-
-bool standby_has_fence(const struct standby *s, struct raft_pos fence)
-{
-    struct raft_pos applied = node_machine_state(s->options.node)->applied;
-    return fence.index > 0 && applied.index >= fence.index &&
-           era_of(applied.term) == era_of(fence.term) && standby_is_fenced(s);
-}
 
 void standby_check_claim(struct standby *s, const char *instead_of)
 {
@@ -656,6 +651,7 @@ void standby_promote(struct standby *s, const struct standby_promotion *promotio
     }
     s->is_promoted = true;
     promoter_keep(s, &promotion->caller);
+    probe_refresh(&s->probe);
     s->refusal[0] = '\0';
     snprintf(s->instead_of, sizeof s->instead_of, "%s", promotion->instead_of);
     s->patience_ms = promotion->without_archive ? 0 : UINT64_MAX;

@@ -8,10 +8,7 @@
 #include "base/log.h"
 #include "rpc/wire/addr.h"
 #include "server/members/era.h"
-#include "server/node/auth_state.h"
 #include "server/node/follow.h"
-#include "server/node/min_point.h"
-#include "server/standby/lineage.h"
 
 enum {
     GATHER_MS = 50, /* behind a member's newest entry, so that a segment has many */
@@ -147,13 +144,14 @@ static void open_run(struct io_job *job)
 }
 
 /* Equal terms do not prove that (lineage.h). A member remembers only recent state hashes; further
- * back, it must be on the standby's own timeline, or the standby has to read the archive. */
+ * back, it must be of the standby's own history, or the standby has to read the archive. Timeline
+ * names would not do, because the repository's writer can provoke a new one at any time. */
 static bool continues_state(const struct tap *t)
 {
     const struct segment *segment = &t->parcel.segment;
     if (segment->state_hash_before != 0)
         return segment->state_hash_before == t->state_hash;
-    return lineage_slots_name(node_log_slots(t->options.node), &segment->line);
+    return shares_history(t);
 }
 
 /* NULL: it is what was asked for. */
@@ -212,29 +210,15 @@ static void feed(struct tap *t)
 
 /* ---- asking ---- */
 
-/* The standby's users and roles are superseded by a later history, whatever the repository shows.
- */
-static void history_take(struct tap *t, const struct peer_log_answer *answer)
-{
-    t->has_history = answer->history.size == HISTORY_ID_BYTES;
-    if (!t->has_history)
-        return;
-    t->history = history_id_decode(answer->history.data);
-    const struct history_pos floor = node_history_floor(t->options.node);
-    if (history_compare(&t->history, &floor.id) != HISTORY_LATER)
-        return;
-    LOG_WARNF("a member has a later history: this standby serves no clients until it has that, too",
-              log_text("url", t->url));
-    node_min_point_raise_to(t->options.node, &(struct history_pos){ t->history, answer->applied });
-    node_auth_state_on_superseded(t->options.node);
-}
-
 static void on_answer(struct peer_log_ask *ask, const struct peer_log_answer *answer)
 {
     struct tap *t = LIST_ENTRY(ask, struct tap, ask);
     t->is_asking = false;
     t->is_level = answer->is_level;
-    history_take(t, answer);
+    t->has_history = answer->history.size == HISTORY_ID_BYTES;
+    if (t->has_history)
+        t->history = history_id_decode(answer->history.data);
+    probe_note(t->options.probe, t->url, answer);
     if (answer->refusal[0] != '\0') {
         fail(t, answer->refusal);
     } else if (answer->segment.size == 0 && !answer->is_level) {
@@ -279,7 +263,7 @@ static void ask(struct tap *t)
 
 static void hang_up(struct tap *t)
 {
-    node_log_hang_up(t->options.node);
+    node_log_hang_up(t->options.node, t->ask.channel);
     t->is_asking = false;
     t->answered_ms = 0;
     if (!t->is_running)

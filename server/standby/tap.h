@@ -4,7 +4,7 @@
  * operator has named, then those that the log names, except for http URLs if the operator has named
  * only https ones. Entries of another era (server/members/era.h) are not taken: only the archive
  * says which cluster has taken over. Only a member of the standby's own history confirms that it
- * has caught up, and one of a later history raises its minimum recovery point.
+ * has caught up. Every response is also passed to the probe (probe.h).
  *
  * Owner:    the standby, in place.
  * Lifetime: tap_init; tap_stop before the node closes; it may be freed once is_running is false.
@@ -18,10 +18,12 @@
 #include "server/backup/fail.h"
 #include "server/machine/history_id.h"
 #include "server/standby/parcel.h"
+#include "server/standby/probe.h"
 
 struct tap_options {
     struct io *io;
     struct node *node;
+    struct probe *probe;
     const char *const *urls;        /* peer URLs of members; borrowed */
     size_t url_count;               /* 0: it does nothing */
     const struct backup_keys *keys; /* borrowed; NULL: the archive is not encrypted */

@@ -643,8 +643,9 @@ Test(peer_codec, no_bytes_can_hurt_the_decoders)
     struct peer_entries entries = peer_entries_new((struct raft_pos){ 3, 11 }, 5, 30);
     struct raft_msg msg = append_of(&entries, (struct raft_pos){ 2, 10 });
     torture(peer_encode_raft(&msg, FRAME_MAX), &prng);
-    torture(peer_encode_log_query(&(struct peer_log_query){ 7, { 2, 10 }, "http://a:1", true }),
-            &prng);
+    torture(
+        peer_encode_log_query(&(struct peer_log_query){ 7, { 2, 10 }, "http://a:1", true, true }),
+        &prng);
     struct peer_hello hello = hello_sample();
     torture(peer_encode_hello(&hello, "go away", PEER_UNWELCOME_NOW), &prng);
     struct peer_forward forward = { 1, 3, 2, 4, slice_of_text("root"), slice_of_text("put a b") };

@@ -131,7 +131,7 @@ Test(peer_log, an_answer_to_a_reader_that_has_gone_reaches_no_other)
     ask_behind(1);
     peer_rig_run(&rig, has_query);
     uint64_t gone = reader;
-    peer_log_hang_up(standby->net);
+    peer_log_hang_up(standby->net, 0);
     ask_behind(2);
     peer_rig_run(&rig, has_query);
     peer_log_answer(member->net, gone, &(struct peer_log_answer){ .refusal = "old" });
@@ -151,7 +151,7 @@ Test(peer_log, needs_a_url_that_can_be_dialled)
 Test(peer_log, a_reader_may_only_wait_for_its_answer)
 {
     struct peer_hello hello = standby->options.self;
-    const struct peer_log_query first = { 7, { 3, 1 }, own_url, false };
+    const struct peer_log_query first = { 7, { 3, 1 }, own_url, false, false };
     hello.to_member_id = member->id;
     peer_rig_add(member, standby);
     struct peer_out *seconds[] = { peer_encode_log_query(&first), peer_encode_ping(),

@@ -1,0 +1,220 @@
+"""Nothing that the repository does keeps a standby from hearing the members that it names."""
+import json
+import shutil
+import subprocess
+import threading
+import urllib.error
+import urllib.request
+
+import pytest
+
+from cluster import HOLDFASTCTL, WAIT_S, Node, free_ports, wait_until
+from test_recovery import metric, wait_archived
+from test_standby_rollback import control, restore, site, timelines  # noqa: F401
+
+NEWER_USERS = "a member has newer users or roles"
+LATER_HISTORY = "a member has a later history"
+
+
+def post(node, path, body, token=""):
+    request = urllib.request.Request(node.client_url + path, json.dumps(body).encode(), {"Authorization": token})
+    try:
+        with urllib.request.urlopen(request, timeout=WAIT_S) as response:
+            return json.load(response)
+    except urllib.error.HTTPError as error:
+        return json.load(error)
+
+
+def status(node):
+    return control(node, "standby", "status", check=False).stdout.decode()
+
+
+def applied(node):
+    return json.loads(control(node, "endpoint", "status", "-w", "json").stdout)[0]["Status"]["raftAppliedIndex"]
+
+
+def is_open(node):
+    return metric(node, "holdfast_auth_state_known") == 1
+
+
+def follow(site, *nodes):  # noqa: F811
+    site.standby.flags[1] = ",".join(node.peer_url for node in nodes)
+    site.standby.flags += ["--initial-cluster", f"standby={site.standby.peer_url}"]
+    return site.standby.start().wait_ready()
+
+
+def freeze(site, tmp_path):  # noqa: F811
+    """From its next start on, the standby sees the repository as it is now."""
+    wait_archived(site.cluster)
+    shown = shutil.copytree(site.root, tmp_path / "shown", ignore=shutil.ignore_patterns(".unfinished"))
+    site.standby.flags[3] = f"file://{shown}"
+    return shown
+
+
+def plant_junk(root):
+    """The end of the archive is unknown while it is there, so a promotion stays pending."""
+    last = max(root.glob("*/*/log/*.seg"))
+    junk = last.with_name("9999".zfill(len(last.stem)) + ".seg")
+    junk.write_text("junk")
+    return junk
+
+
+def add_eve(site):  # noqa: F811
+    [member] = site.cluster.nodes
+    for words in ["user add root:secret", "user grant-role root root", "user add eve:pw", "user grant-role eve root",
+                  "auth enable"]:
+        control(member, *words.split())
+    return post(member, "/v3/auth/authenticate", {"name": "eve", "password": "pw"})["token"]
+
+
+@pytest.fixture
+def successor(site):  # noqa: F811
+    node = Node("successor", site.cluster.directory, *free_ports(2), list(site.standby.flags))
+    node.flags += ["--initial-cluster", f"successor={node.peer_url}"]
+    yield node
+    node.kill()
+
+
+@pytest.mark.parametrize("shows_record, writes", [(True, 1), (False, 1200)])
+def test_a_provoked_timeline_does_not_stop_it_from_following(site, tmp_path, shows_record, writes):  # noqa: F811
+    """After 1,024 entries, the member has forgotten the state hash at the standby's position."""
+    [first], [member] = timelines(site), site.cluster.nodes
+    follow(site, member).stop()
+    shown = freeze(site, tmp_path)
+    site.put("hidden")
+    last = site.segments()[-1]
+    for index in range(int(last.stem) + 1, applied(member) + 2):
+        last.with_name(str(index).zfill(len(last.stem)) + ".seg").write_text("junk")
+    control(member, "put", "key", "provokes")
+    wait_until(lambda: timelines(site) - {first}, "no new timeline")
+    if shows_record:
+        second = (timelines(site) - {first}).pop()
+        shutil.copytree(second, shown / second.relative_to(site.root), ignore=shutil.ignore_patterns("base"))
+    writers = [threading.Thread(target=lambda: [post(member, "/v3/kv/put", {"key": "aw=="})
+                                                for _ in range(writes // 8)]) for _ in range(8)]
+    for writer in writers:
+        writer.start()
+    for writer in writers:
+        writer.join()
+    control(member, "put", "key", "current")
+    site.standby.start()
+    wait_until(lambda: site.read() == "current", "it does not follow its member")
+
+
+def test_a_later_history_is_heard_before_its_fork(site, successor, tmp_path):  # noqa: F811
+    [first], [member] = timelines(site), site.cluster.nodes
+    follow(site, member, successor).stop()
+    shown = freeze(site, tmp_path)
+    site.put("hidden")
+    successor.start().wait_ready()
+    member.kill()
+    control(successor, "standby", "promote")
+    wait_until(lambda: timelines(site) - {first}, "no new timeline")
+    second = (timelines(site) - {first}).pop()
+    shutil.copytree(second, shown / second.relative_to(site.root), ignore=shutil.ignore_patterns("base"))
+    site.standby.start().wait_for(LATER_HISTORY)
+    assert not is_open(site.standby)
+    assert "has everything" not in status(site.standby)
+
+
+def test_a_stale_member_does_not_hide_a_current_one(site, successor, tmp_path):  # noqa: F811
+    """Neither the old cluster nor the standby is shown the promotion."""
+    [member] = site.cluster.nodes
+    wait_archived(site.cluster)
+    elsewhere = shutil.copytree(site.root, tmp_path / "elsewhere")
+    successor.flags[1] = successor.flags[3] = f"file://{elsewhere}"
+    successor.start().wait_ready()
+    follow(site, member, successor)
+    control(successor, "standby", "promote")
+    site.standby.wait_for(LATER_HISTORY)
+    assert not is_open(site.standby)
+
+
+def test_a_standby_that_cannot_get_a_revocation_closes_durably(site, tmp_path):  # noqa: F811
+    """A pending promotion keeps it from applying the member's entries."""
+    [member] = site.cluster.nodes
+    add_eve(site)
+    shown = freeze(site, tmp_path)
+    junk = plant_junk(shown)
+    standby = follow(site, member)
+    with subprocess.Popen([HOLDFASTCTL, "--endpoints", f"unix://{standby.data_dir}/control.sock", "standby",
+                           "promote"]) as promotion:
+        try:
+            wait_until(lambda: metric(standby, "holdfast_standby_follows_member") == 0, "it is not promoted")
+            control(member, "user", "delete", "eve")
+            standby.wait_for(NEWER_USERS)
+        finally:
+            promotion.kill()
+    assert not is_open(standby)
+    standby.stop()
+    member.stop()
+    junk.unlink()
+    standby.start().wait_for("ends before this standby's minimum recovery point")
+    assert not is_open(standby)
+    member.start()
+    wait_until(lambda: is_open(standby), "it does not open again")
+    assert b"eve" not in control(standby, "user", "list").stdout
+
+
+def test_a_deleted_user_cannot_complete_a_promotion(site, tmp_path):  # noqa: F811
+    """The repository lets her promotion go on as soon as the standby could have heard of the deletion."""
+    [member] = site.cluster.nodes
+    token = add_eve(site)
+    junk = plant_junk(freeze(site, tmp_path))
+    standby = follow(site, member)
+    assert "error" not in post(standby, "/v3/holdfast/standby", {"promotes": True}, token)
+    control(member, "user", "delete", "eve")
+    junk.unlink()
+    post(standby, "/v3/holdfast/standby", {"promotes": True, "without_archive": True}, token)
+    wait_until(lambda: "is not promoted" in standby.log or "becomes a cluster" in standby.log, "it is still pending")
+    assert "becomes a cluster" not in standby.log
+    wait_until(lambda: is_open(standby), "it does not follow its member again")
+
+
+def test_changes_of_users_do_not_close_a_healthy_standby(site):  # noqa: F811
+    [member] = site.cluster.nodes
+    standby = follow(site, member)
+    before = standby.log.count("authentication state changed")
+    for i in range(30):
+        control(member, "role", "add", f"role{i}")
+    site.put("new")
+    wait_until(lambda: site.read() == "new", "it does not follow")
+    assert standby.log.count("authentication state changed") == before
+
+
+def test_a_restore_is_followed_from_its_first_base_backup(site):  # noqa: F811
+    """The member is beyond that base backup by the time the standby hears of the restore."""
+    [first], [member] = timelines(site), site.cluster.nodes
+    kept = set(site.segments())
+    standby = follow(site, member)
+    site.put("undone")
+    wait_until(lambda: site.read() == "undone", "it does not follow")
+    member.kill()
+    standby.stop()
+    for segment in set(site.segments()) - kept:
+        segment.unlink()
+    standby.flags[3], hidden = f"{site.url}-away", standby.flags[3]
+    restore(site, first)
+    site.put("current")
+    standby.start().wait_for(LATER_HISTORY).stop()
+    standby.flags[3] = hidden
+    shutil.rmtree(first / "log")  # so that only a base backup leads there
+    standby.start()
+    wait_until(lambda: site.read() == "current", "it does not follow the restore")
+
+
+@pytest.mark.parametrize("event", ["restore", "promotion"])
+def test_a_running_standby_follows_into_a_later_history(site, successor, event):  # noqa: F811
+    [first], [member] = timelines(site), site.cluster.nodes
+    standby = follow(site, member, successor)
+    successor.start().wait_ready()
+    if event == "restore":
+        restore(site, first)
+    else:
+        member.kill()
+        control(successor, "standby", "promote")
+        member = successor
+    for i in range(10):
+        control(member, "put", "key", f"value {i}")
+    wait_until(lambda: site.read() == "value 9", "it does not follow")
+    wait_until(lambda: f"follows the member at {member.peer_url}" in status(standby), "it follows no member")
