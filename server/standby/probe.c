@@ -15,15 +15,15 @@ static bool lacks_position(const struct probe *p, const struct probe_report *rep
     return history_pos_is_later(&report->applied, &own);
 }
 
-/* Epochs are comparable only within a history. A restored or promoted cluster shows the ID of its
- * source until it has recorded its own, but it is already in another era. */
+/* Epochs are comparable only within a history. Until its first entry, a restored cluster shows the
+ * ID of its source with a higher epoch, so the position must be one that the standby can reach. */
 static bool lacks_auth(const struct probe *p, const struct probe_report *report)
 {
     const struct history_pos own = node_history_applied(p->node);
     enum history_order order = history_compare(&report->applied.id, &own.id);
     if (order != HISTORY_SAME)
         return order == HISTORY_LATER;
-    return era_of(report->applied.pos.term) == era_of(own.pos.term) &&
+    return era_of(report->applied.pos.term) == era_of(own.pos.term) && lacks_position(p, report) &&
            report->auth_epoch > node_auth_epoch(p->node);
 }
 

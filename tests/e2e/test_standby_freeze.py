@@ -125,7 +125,7 @@ def test_a_stale_member_does_not_hide_a_current_one(site, successor, tmp_path): 
     successor.flags[1] = successor.flags[3] = f"file://{elsewhere}"
     successor.start().wait_ready()
     follow(site, member, successor)
-    control(successor, "standby", "promote")
+    control(successor, "standby", "promote", "--force")
     site.standby.wait_for(LATER_HISTORY)
     assert not is_open(site.standby)
 
@@ -133,12 +133,11 @@ def test_a_stale_member_does_not_hide_a_current_one(site, successor, tmp_path): 
 def test_a_standby_that_cannot_get_a_revocation_closes_durably(site, tmp_path):  # noqa: F811
     """A pending promotion keeps it from applying the member's entries."""
     [member] = site.cluster.nodes
-    add_eve(site)
-    shown = freeze(site, tmp_path)
-    junk = plant_junk(shown)
+    junk = plant_junk(freeze(site, tmp_path))
+    token = add_eve(site)
     standby = follow(site, member)
     with subprocess.Popen([HOLDFASTCTL, "--endpoints", f"unix://{standby.data_dir}/control.sock", "standby",
-                           "promote"]) as promotion:
+                           "promote", "--force"]) as promotion:
         try:
             wait_until(lambda: metric(standby, "holdfast_standby_follows_member") == 0, "it is not promoted")
             control(member, "user", "delete", "eve")
@@ -153,14 +152,15 @@ def test_a_standby_that_cannot_get_a_revocation_closes_durably(site, tmp_path): 
     assert not is_open(standby)
     member.start()
     wait_until(lambda: is_open(standby), "it does not open again")
-    assert b"eve" not in control(standby, "user", "list").stdout
+    refusal = post(standby, "/v3/kv/range", {"key": "aw==", "serializable": True}, token)
+    assert "invalid auth token" in refusal["message"]
 
 
 def test_a_deleted_user_cannot_complete_a_promotion(site, tmp_path):  # noqa: F811
     """The repository lets her promotion go on as soon as the standby could have heard of the deletion."""
     [member] = site.cluster.nodes
-    token = add_eve(site)
     junk = plant_junk(freeze(site, tmp_path))
+    token = add_eve(site)
     standby = follow(site, member)
     assert "error" not in post(standby, "/v3/holdfast/standby", {"promotes": True}, token)
     control(member, "user", "delete", "eve")
