@@ -34,10 +34,15 @@ static bool is_new(const struct probe *p, const struct probe_report *report)
     return order != HISTORY_SAME || report->auth_epoch > p->raised.auth_epoch;
 }
 
-static void standby_shut(struct probe *p, const struct probe_report *report)
+static void point_raise(struct probe *p, const struct probe_report *report)
 {
     p->raised = *report;
     node_min_point_raise_to(p->node, &report->applied);
+}
+
+static void standby_shut(struct probe *p, const struct probe_report *report)
+{
+    point_raise(p, report);
     node_auth_state_on_superseded(p->node);
 }
 
@@ -60,12 +65,13 @@ void probe_note(struct probe *p, const char *url, const struct peer_log_answer *
     }
     if (!lacks_auth(p, &report) || !is_new(p, &report))
         return;
-    if (order == HISTORY_LATER)
+    if (order == HISTORY_LATER) {
         LOG_WARNF("a member has a later history: this standby serves no clients until it has that, "
                   "too",
                   log_text("url", url));
-    if (order == HISTORY_LATER || node_auth_refusal(p->node) == ETCD_E_AUTH_UNKNOWN) {
         standby_shut(p, &report);
+    } else if (node_auth_refusal(p->node) == ETCD_E_AUTH_UNKNOWN) {
+        point_raise(p, &report); /* it is closed already, and gets no grace */
     } else if (!p->is_pending) {
         p->is_pending = true;
         p->pending = report;
