@@ -124,7 +124,7 @@ static void expect_member_gets_in(struct peer_rig_raw *raw)
     expect_answer(raw, peer_encode_hello(&hello, NULL, PEER_UNWELCOME_NOW));
 }
 
-static const struct peer_log_query log_query = { 7, { 3, 1 }, "http://127.0.0.1:1", false };
+static const struct peer_log_query log_query = { 7, { 3, 1 }, "http://127.0.0.1:1", false, false };
 
 /* Returns the connection, which has become a reader. */
 static struct peer_rig_raw *authenticate_from(uint32_t from)
