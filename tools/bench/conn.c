@@ -293,7 +293,8 @@ void bench_conn_on_events(struct bench_conn *c, uint32_t events)
     if (c->state == BENCH_CONN_UP && (events & (EPOLLIN | EPOLLHUP | EPOLLERR)))
         while (receive(c) && client_socket_has_more(&c->socket))
             ;
-    if (c->state == BENCH_CONN_UP && (events & EPOLLOUT))
+    /* A flush does not send while the buffer is full and the socket is thought to be blocked. */
+    if (c->state == BENCH_CONN_UP && (events & EPOLLOUT) && send_out(c))
         mark(c);
 }
 

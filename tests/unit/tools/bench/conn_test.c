@@ -116,6 +116,24 @@ Test(bench_conn, answers_errors_and_large_requests)
     free(large);
 }
 
+Test(bench_conn, resumes_after_the_socket_has_blocked_with_a_full_buffer)
+{
+    static struct rig rig;
+    static uint8_t large[GRPC_PREFIX_BYTES + LARGE_BYTES];
+    grpc_prefix_put(large, LARGE_BYTES);
+    rig_open(&rig);
+    cr_assert_eq(
+        setsockopt(rig.conn.socket.fd, SOL_SOCKET, SO_SNDBUF, &(int){ 16384 }, sizeof(int)), 0);
+    for (unsigned round = 1; round <= 3; round++) {
+        for (unsigned i = 0; i < CALLS; i++)
+            begin(&rig, i, "/test.Echo/Unary", slice_of(large, sizeof large));
+        while (rig.ended < round * CALLS)
+            turn(&rig);
+    }
+    cr_assert_gt(rig.env.received_bytes, 3 * CALLS * LARGE_BYTES);
+    rig_close(&rig);
+}
+
 Test(bench_conn, a_call_given_up_may_begin_again_at_once)
 {
     static struct rig rig;
