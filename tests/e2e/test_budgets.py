@@ -180,8 +180,11 @@ def test_a_renewal_does_not_wait_for_all_permission_checks_of_another_user(node)
     """mallory may not write the last key of lease 1, so each of her checks is long, and none is cached."""
     root, ben = login(node, "root"), login(node, "ben")
     token = login(node, "mallory").encode()
-    keys = {1: [b"m/1/%d" % i for i in range(60000)] + [b"z"], 2: [b"m/2/%d" % i for i in range(600)]}
+    keys = {1: [b"j/1/%d" % i for i in range(60000)] + [b"z"], 2: [b"j/2/%d" % i for i in range(600)]}
     with connect(node.client_port) as c:
+        long_end = base64.b64encode(b"j" * 500).decode()  # with so long a bound, a check cannot skip keys
+        post(c, "/v3/auth/role/grant",
+             {"name": "mallory", "perm": {"permType": "READWRITE", "key": "ag==", "range_end": long_end}}, root)
         for lease, names in keys.items():
             post(c, "/v3/lease/grant", {"ID": 100 + lease, "TTL": 3600}, root)
             for i in range(0, len(names), 120):
