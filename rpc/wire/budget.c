@@ -162,9 +162,15 @@ static void principal_unref(struct budget *b, struct budget_principal *p)
     principal_retire_if_unused(b, p);
 }
 
-/* What the pool has in use, except that a lower tier counts only up to its ceiling. */
+/* What the pool has in use, except that a lower tier counts only up to its ceiling. Unfamiliar
+ * addresses likewise leave familiar ones a quarter. */
 static uint64_t used_seen_by(const struct budget_principal *p, enum budget_resource r)
 {
+    if (p->is_familiar) {
+        uint64_t others = p->pool->used[r] - p->pool->familiar_used[r];
+        uint64_t others_max = p->budget->ceilings[BUDGET_ANONYMOUS][r] / 4 * 3;
+        return p->pool->familiar_used[r] + (others < others_max ? others : others_max);
+    }
     uint64_t used = 0;
     for (enum budget_tier tier = 0; tier < BUDGET_TIER_COUNT; tier++) {
         used += p->pool->tier_used[tier][r];

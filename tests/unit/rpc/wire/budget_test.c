@@ -66,6 +66,15 @@ Test(budget, an_overdraft_takes_nothing_from_higher_tiers)
     cr_assert_gt(exhaust(account(BUDGET_CONTROL, 1)), CALLS / 256);
 }
 
+Test(budget, an_overdraft_leaves_familiar_addresses_a_reserve)
+{
+    struct budget_identity ann = { .tier = BUDGET_USER, .id = 7, .name = slice_of_text("ann") };
+    cr_assert(budget_move(account(BUDGET_ANONYMOUS, 1), ann));
+    budget_adjust(account(BUDGET_ANONYMOUS, 2), BUDGET_CALLS, &(uint64_t){ 0 }, 2 * CALLS);
+    cr_assert_eq(exhaust(account(BUDGET_ANONYMOUS, 3)), 0);
+    cr_assert_gt(exhaust(account(BUDGET_ANONYMOUS, 1)), CALLS / 16);
+}
+
 Test(budget, each_tier_has_a_reserve_that_lower_tiers_cannot_use)
 {
     for (enum budget_tier tier = 0; tier < BUDGET_TIER_COUNT; tier++) {
