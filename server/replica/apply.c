@@ -350,6 +350,8 @@ static void delete_on(struct node *node)
         delete_on_later(node);
     else if (err != MACHINE_FLUSH)
         fail_machine(node, err);
+    /* A read that waits for the delete waits alone, but a write holds up the whole log. */
+    node->apply->has_more = err == MACHINE_MORE && node->apply->is_held;
 }
 
 /* ---- a turn ---- */
