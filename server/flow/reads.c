@@ -9,6 +9,7 @@ void reads_init(struct reads *set, struct io *io, size_t count_max, uint32_t tim
     };
     list_init(&set->gathered);
     list_init(&set->asked);
+    list_init(&set->ready);
     list_init(&set->confirmed);
     list_init(&set->held);
 }
@@ -99,6 +100,10 @@ void reads_on_confirmed(struct reads *set, uint64_t context, uint64_t index)
     while ((read = asked_up_to(set, context)) != NULL) {
         list_remove(&read->link);
         read->index = index;
+        if (read->skips_apply) {
+            list_push_back(&set->ready, &read->link);
+            continue;
+        }
         /* A later answer may have a lower index (from a new leader): keep the list in order. */
         struct list *before = set->confirmed.prev;
         while (before != &set->confirmed && LIST_ENTRY(before, struct read, link)->index > index)
@@ -156,7 +161,8 @@ bool reads_on_applied(struct reads *set, uint64_t index)
 {
     struct read *read;
     uint64_t end_us = 0;
-    while ((read = reached(&set->held, index)) || (read = reached(&set->confirmed, index))) {
+    while ((read = reached(&set->ready, UINT64_MAX)) || (read = reached(&set->held, index)) ||
+           (read = reached(&set->confirmed, index))) {
         if (slice_is_over(set, &end_us))
             return false;
         serve(read);
@@ -191,6 +197,7 @@ void reads_fail_all(struct reads *set, enum etcd_error error)
 {
     fail_list(&set->gathered, error);
     fail_list(&set->asked, error);
+    fail_list(&set->ready, error);
     fail_list(&set->confirmed, error);
     fail_list(&set->held, error);
 }

@@ -22,6 +22,8 @@ struct read {
     /* Runs right before a `done` with ETCD_OK, and may replace that with an error. NULL: none. */
     enum etcd_error (*authorise)(void *caller);
     void *caller;
+    /* `done` runs as soon as the read is confirmed, and compares `index` with the state itself. */
+    bool skips_apply;
     /* Internal. */
     bool is_waiting;
     uint64_t context; /* the context that Raft was asked with */
@@ -35,6 +37,7 @@ struct reads {
     struct io *io;
     struct list gathered;  /* Raft has not been asked yet */
     struct list asked;     /* by context, ascending */
+    struct list ready;     /* confirmed, with skips_apply */
     struct list confirmed; /* by index, ascending */
     struct list held;      /* the same, of reads that wait for the end of a long delete */
     size_t count;

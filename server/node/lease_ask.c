@@ -5,6 +5,8 @@
  * - confirming: the leader makes sure that it still leads, with one round for all gathered
  *   questions. While the clock is loading, the round ends with a job that reads their leases from
  *   the store, so that no renewal waits until all leases are read.
+ * - behind: the leader has not applied the question's read index yet. The round itself never waits
+ *   for that, since its confirmation would be too old by then.
  * - held: on the leader, the question waits until the clock starts, the end of an expired lease is
  * in the log, or a checkpoint is cleared. Then it begins again, since this node may have lost
  *   leadership by then.
@@ -15,19 +17,27 @@
 #include <stdlib.h>
 
 #include "base/assert.h"
+#include "proto/entry.h"
+#include "proto/pb_arena.h"
 #include "server/machine/lease.h"
 #include "server/node/lease.h"
 #include "server/node/lease_clock.h"
 #include "server/replica/state.h"
 
+enum { BEHIND_RETRY_MS = 100, REVOKE_BYTES_MAX = 1 << 20 };
+
 /* Questions by their stage. All lists but by_age use lease_ask.link. */
 struct node_lease_asks {
     struct node *node;
     struct map by_context;
+    struct hash_seed seed;
     uint64_t next_context;
     uint32_t remote_count; /* struct remote_ask */
     struct list gathered;
     struct list confirming;
+    struct list behind;
+    uint64_t behind_index; /* they begin again when this is applied, */
+    uint64_t behind_ms;    /* or at this time */
     struct list held;
     struct list sent;
     struct list by_age;
@@ -115,6 +125,10 @@ static void timer_renew(struct node *node)
     if (list_is_empty(&a->by_age))
         return;
     uint64_t deadline_ms = LIST_ENTRY(a->by_age.next, struct lease_ask, age)->deadline_ms;
+    /* The turn in which the timer fires retries them. */
+    if (!list_is_empty(&a->behind) && a->behind_ms > io_now_ms(node->io) &&
+        a->behind_ms < deadline_ms)
+        deadline_ms = a->behind_ms;
     if (!io_timer_set(node->io, &a->timer, deadline_ms))
         node_fail(node, EXIT_CODE_FAILURE, "a timer cannot be set", "out of memory");
 }
@@ -249,11 +263,83 @@ static void lookup_begin(struct node *node)
     node_job_begin(node, &lookup->job, lookup_run, lookup_done);
 }
 
+/* Removes the leases that the entry revokes. False: it cannot be read. */
+static bool revoked_remove(struct map *leases, const struct raft_entry *entry)
+{
+    if (!entry)
+        return false;
+    struct slice payload = entry_payload(entry->bytes);
+    if (entry->type != RAFT_ENTRY_COMMAND ||
+        machine_command_case(payload) != HOLDFASTPB__COMMAND__COMMAND_LEASE_REVOKE)
+        return true;
+    struct arena arena;
+    arena_init(&arena, REVOKE_BYTES_MAX);
+    const Holdfastpb__Command *command = (const Holdfastpb__Command *)pb_arena_unpack(
+        &arena, &holdfastpb__command__descriptor, payload);
+    bool is_read = command && command->command_case == HOLDFASTPB__COMMAND__COMMAND_LEASE_REVOKE;
+    for (size_t i = 0; is_read && i < command->lease_revoke->n_ids; i++)
+        map_remove(leases, (uint64_t)command->lease_revoke->ids[i]);
+    arena_done(&arena);
+    return is_read;
+}
+
+/* Collects the running leases whose renewals have already waited for apply, and that no unapplied
+ * entry revokes. Apply cannot change their answers, and its backlog must not make them expire.
+ * False: the map is not to be used. */
+static bool renewable_find(struct node *node, uint64_t applied_index, struct map *leases)
+{
+    struct list *asks = &node->lease_asks->confirming;
+    uint64_t last = 0;
+    if (node_lease_clock_state(node) != LEASE_CLOCK_RUNNING)
+        return false;
+    for (struct list *at = asks->next; at != asks; at = at->next) {
+        struct lease_ask *ask = LIST_ENTRY(at, struct lease_ask, link);
+        if (!ask->renews || ask->index <= applied_index || !node_lease_find(node, ask->id))
+            continue;
+        if (!map_get(leases, (uint64_t)ask->id) && !map_put(leases, (uint64_t)ask->id, ask))
+            return false;
+        last = ask->index > last ? ask->index : last;
+    }
+    for (uint64_t index = applied_index + 1; index <= last; index++) {
+        if (!revoked_remove(leases, raft_entry_at(node->raft, index)))
+            return false;
+    }
+    return true;
+}
+
+/* Leaves only the questions in the round that the applied state can answer. */
+static void behind_sort_out(struct node *node, uint64_t read_index)
+{
+    struct node_lease_asks *a = node->lease_asks;
+    uint64_t applied_index = machine_newest(node->machine)->applied.index;
+    struct map renewable;
+    map_init(&renewable, a->seed, a->by_context.count);
+    bool may_renew = renewable_find(node, applied_index, &renewable);
+    for (struct list *at = a->confirming.next, *next; at != &a->confirming; at = next) {
+        struct lease_ask *ask = LIST_ENTRY(at, struct lease_ask, link);
+        bool is_retry = ask->index != 0;
+        next = at->next;
+        ask->index = is_retry ? ask->index : read_index;
+        if (ask->index <= applied_index ||
+            (may_renew && is_retry && ask->renews && map_get(&renewable, (uint64_t)ask->id)))
+            continue;
+        if (list_is_empty(&a->behind)) {
+            a->behind_index = read_index;
+            a->behind_ms = io_now_ms(node->io) + BEHIND_RETRY_MS;
+        }
+        stage_set(ask, &a->behind);
+    }
+    map_done(&renewable);
+    timer_renew(node);
+}
+
 static void on_confirmed(struct read *read, enum etcd_error error)
 {
     struct node_lease_asks *a = LIST_ENTRY(read, struct node_lease_asks, read);
     struct node *node = a->node;
     bool is_confirmed = error == ETCD_OK && !round_is_late(node);
+    if (is_confirmed)
+        behind_sort_out(node, read->index);
     if (is_confirmed && node_lease_clock_state(node) == LEASE_CLOCK_LOADING) {
         lookup_begin(node);
         return;
@@ -272,7 +358,7 @@ static void confirm_begin(struct node *node)
     a->is_reading = true;
     a->asked_ms = io_now_ms(node->io);
     a->read.done = on_confirmed;
-    a->read.passes = read_needs_no_keys;
+    a->read.skips_apply = true;
     node_read(node, &a->read);
     node_want_turn(node); /* the turn asks the other members */
 }
@@ -350,6 +436,7 @@ void node_lease_ask(struct node *node, struct lease_ask *ask)
     enum etcd_error error = ETCD_OK;
     ask->answer = (struct lease_answer){ 0 };
     ask->context = a->next_context++;
+    ask->index = 0;
     if (node->has_failed || node->is_leaving)
         error = ETCD_E_STOPPED;
     else if (node->options.is_standby)
@@ -401,6 +488,9 @@ static void asks_on_turn(struct node *node)
     a->news = node_lease_clock_news(node);
     if (list_is_empty(&a->by_age) || node->is_closing)
         return;
+    if (machine_newest(node->machine)->applied.index >= a->behind_index ||
+        io_now_ms(node->io) >= a->behind_ms)
+        list_splice_back(&a->gathered, &a->behind);
     bool is_up = !leads && leader != 0 && peer_net_is_up(node->peers, leader);
     if (leader != a->leader || !is_up)
         list_splice_back(&a->gathered, &a->sent);
@@ -418,11 +508,13 @@ static bool asks_open(struct node *node)
     if (!a)
         return false;
     a->node = node;
+    a->seed = hash_seed_random(node->io);
     /* Half for this member's clients, so that those of other members cannot crowd them out. */
-    map_init(&a->by_context, hash_seed_random(node->io), 2 * (size_t)node->options.requests_max);
+    map_init(&a->by_context, a->seed, 2 * (size_t)node->options.requests_max);
     a->next_context = 1;
     list_init(&a->gathered);
     list_init(&a->confirming);
+    list_init(&a->behind);
     list_init(&a->held);
     list_init(&a->sent);
     list_init(&a->by_age);

@@ -114,6 +114,43 @@ static void play_slow_renewal(struct scene *s)
     scene_heal(s);
 }
 
+/* A put waits for a long delete, and holds up the log for longer than a lease's TTL. */
+static void play_slow_apply(struct scene *s)
+{
+    enum { TTL_S = 3, KEYS = 44, APART_MS = 100 };
+    for (uint32_t i = 0; i < s->sim->options.node_count; i++) {
+        scene_host(s, i)->memtable_bytes_max = 4 << 20;
+        scene_host(s, i)->slices = (struct machine_slices){ .delete_keys = 1,
+                                                            .passed_keys_min = 10,
+                                                            .apart_ms = APART_MS };
+    }
+    scene_start(s);
+    uint32_t leader = scene_leader(s);
+    for (int i = 0; i < KEYS; i++)
+        scene_put(s, leader, (char[]){ 'k', (char)('0' + i), '\0' }, "value");
+    lock_take(s, leader, LEASE, TTL_S, "lock");
+    lock_take(s, leader, LEASE + 1, 100 * TTL_S, "revoked");
+    struct scene_op *long_delete = scene_begin_delete(s, leader, "k", "l");
+    scene_run(s, 3 * APART_MS);
+    struct scene_op *held = scene_begin_put(s, leader, "kP", "value");
+    Etcdserverpb__LeaseRevokeRequest revoke = ETCDSERVERPB__LEASE_REVOKE_REQUEST__INIT;
+    revoke.id = LEASE + 1;
+    scene_run(s, APART_MS);
+    scene_begin(s, leader, "/etcdserverpb.Lease/LeaseRevoke", &revoke.base);
+    scene_run(s, 10 * APART_MS);
+    renewal_expect(s, renewal_begin(s, leader, LEASE), TTL_S);
+    scene_run(s, 10 * APART_MS);
+    struct scene_op *too_late = renewal_begin(s, leader, LEASE + 1);
+    scene_expect(s, !held->is_done, "the renewal has waited for apply");
+    while (!long_delete->is_done && !scene_has_failed(s)) {
+        renewal_expect(s, renewal_begin(s, leader, LEASE), TTL_S);
+        scene_run(s, 5 * APART_MS);
+    }
+    renewal_expect(s, too_late, 0);
+    scene_expect(s, scene_get(s, leader, "lock").count == 1, "a renewed lease has ended");
+    scene_heal(s);
+}
+
 /* After an election all leases have the same deadline, and root's is the last in the table. */
 static void play_mass_expiry(struct scene *s)
 {
@@ -150,6 +187,8 @@ const struct scenario scenarios_of_leases[] = {
       play_slow_load, 0 },
     { "lease-slow-renewal", "a lease does not expire while its renewal waits", play_slow_renewal,
       0 },
+    { "lease-slow-apply", "leases are renewed while apply lags, unless they are revoked",
+      play_slow_apply, 0 },
     { "lease-mass-expiry", "one user's expired leases do not delay another's", play_mass_expiry,
       0 },
     { 0 },
