@@ -120,6 +120,7 @@ static void play_slow_apply(struct scene *s)
     enum { TTL_S = 3, KEYS = 44, APART_MS = 100 };
     for (uint32_t i = 0; i < s->sim->options.node_count; i++) {
         scene_host(s, i)->memtable_bytes_max = 4 << 20;
+        scene_host(s, i)->lease_checkpoint_ms = 60 * 1000; /* a renewal would wait to clear one */
         scene_host(s, i)->slices = (struct machine_slices){ .delete_keys = 1,
                                                             .passed_keys_min = 10,
                                                             .apart_ms = APART_MS };
