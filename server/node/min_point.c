@@ -145,9 +145,33 @@ void node_min_point_raise_to(struct node *node, const struct history_pos *point)
     m->changes++;
 }
 
+/* If the point is in another history than the applied state, the log may still hold entries of the
+ * abandoned one. Their terms can be higher than any that the point's history will reach. */
 void node_min_point_raise(struct node *node, struct raft_pos pos)
 {
-    node_min_point_raise_to(node, &(struct history_pos){ node->min_point->point.id, pos });
+    const struct history_pos point = node->min_point->point;
+    if (history_compare(&point.id, &node_log_slots(node)->history) == HISTORY_LATER &&
+        era_of(pos.term) != era_of(point.pos.term))
+        return;
+    node_min_point_raise_to(node, &(struct history_pos){ point.id, pos });
+}
+
+/* The minimum recovery point only rules out earlier histories. Its position is one that the standby
+ * has yet to reach, and the only way there may begin with a base backup before it.
+ *
+ * After a crash, the log may reach into a promotion that the applied state has not. It may likewise
+ * reach into a restore, but the terms cannot tell that from a second restore from the same point.
+ */
+struct history_pos node_history_held(const struct node *node)
+{
+    const struct history_pos applied = node_history_applied(node);
+    const struct history_id floor = node_history_floor(node).id;
+    const struct raft_pos last = raft_last_pos(node->raft);
+    bool has_entered = floor.is_promoted && era_of(last.term) == era_of(floor.first_term) &&
+                       era_of(last.term) != era_of(applied.pos.term);
+    if (has_entered || history_compare(&floor, &applied.id) == HISTORY_SAME)
+        return (struct history_pos){ floor, last };
+    return (struct history_pos){ .id = floor };
 }
 
 bool node_min_point_is_durable(const struct node *node)
@@ -157,7 +181,7 @@ bool node_min_point_is_durable(const struct node *node)
 
 void node_min_point_invalidate(struct node *node)
 {
-    node_min_point_raise(node, invalidated);
+    node_min_point_raise_to(node, &(struct history_pos){ node->min_point->point.id, invalidated });
     node_want_turn(node);
 }
 

@@ -37,6 +37,9 @@ struct history_pos node_history_applied(const struct node *node);
  */
 struct history_pos node_history_floor(const struct node *node);
 
+/* What a new copy must be later than: the floor's history, as far as the log has it. */
+struct history_pos node_history_held(const struct node *node);
+
 /* Both ignore what is not later; `pos` is that of an entry for this node's log. The file is written
  * in the background. */
 void node_min_point_raise(struct node *node, struct raft_pos pos);

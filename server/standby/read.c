@@ -97,16 +97,10 @@ static void segment_run(struct io_job *job)
 
 /* Anyone who can write to the repository can damage or hide files, so only a signed base backup
  * that is later than the standby's data justifies replacing it. Called at each retry. Nothing
- * changes until the new copy is ready; standby_turn_end then restarts the process.
- *
- * The minimum recovery point only rules out earlier histories. Its position is one that the standby
- * has yet to reach, and the only way there may begin with a base backup before it. */
+ * changes until the new copy is ready; standby_turn_end then restarts the process. */
 static void copy_request(struct standby *s, const char *why)
 {
-    const struct history_id floor = node_history_floor(s->options.node).id;
-    struct history_pos own = node_history_applied(s->options.node);
-    if (history_compare(&floor, &own.id) != HISTORY_SAME)
-        own = (struct history_pos){ .id = floor };
+    const struct history_pos own = node_history_held(s->options.node);
     if (history_pos_is_later(&s->newest_base, &own) &&
         (!s->options.copy || s->options.copy(s->options.owner, s->cluster_id, &own)))
         s->why_copy = why;

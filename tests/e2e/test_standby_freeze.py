@@ -10,7 +10,7 @@ import pytest
 
 from cluster import HOLDFASTCTL, WAIT_S, Node, free_ports, wait_until
 from test_recovery import metric, wait_archived
-from test_standby_rollback import control, restore, site, timelines  # noqa: F401
+from test_standby_rollback import control, ctl, restore, site, timelines  # noqa: F401
 
 NEWER_USERS = "a member has newer users or roles"
 LATER_HISTORY = "a member has a later history"
@@ -218,3 +218,41 @@ def test_a_running_standby_follows_into_a_later_history(site, successor, event):
         control(member, "put", "key", f"value {i}")
     wait_until(lambda: site.read() == "value 9", "it does not follow")
     wait_until(lambda: f"follows the member at {member.peer_url}" in status(standby), "it follows no member")
+
+
+def test_a_base_backup_does_not_replace_a_longer_log(site):  # noqa: F811
+    """After a crash, the standby's applied state is older than that base backup, and its journal is newer."""
+    [member] = site.cluster.nodes
+    standby = follow(site, member)
+    site.put("in the base backup")
+    wait_archived(site.cluster)
+    ctl("backup", "roll", "--repository", site.url, "--keys", site.keys)
+    site.put("kept")
+    wait_until(lambda: site.read() == "kept", "it does not follow")
+    standby.kill()
+    wait_archived(site.cluster)
+    deleted = set(site.segments())
+    control(member, "put", "other", "value")
+    wait_archived(site.cluster)
+    member.kill()
+    for segment in deleted:
+        segment.unlink()
+    standby.start().wait_for("no member gives this standby its log")
+    wait_until(lambda: "does not have the log" in status(standby), "it has found another source")
+    control(standby, "standby", "promote", "--without-archive")
+    wait_until(lambda: b"kept" in control(standby, "get", "key", check=False).stdout, "its log is lost")
+
+
+def test_a_restore_that_undoes_a_promotion_with_new_users_is_followed(site, successor):  # noqa: F811
+    [first], [member] = timelines(site), site.cluster.nodes
+    standby = follow(site, member, successor)
+    successor.start().wait_ready()
+    member.kill()
+    control(successor, "standby", "promote")
+    control(successor, "role", "add", "undone")
+    control(successor, "put", "key", "undone")
+    wait_until(lambda: site.read() == "undone", "it does not follow the promotion")
+    successor.kill()
+    restore(site, first)
+    site.put("current")
+    wait_until(lambda: site.read() == "current" and is_open(standby), "it stays closed")
