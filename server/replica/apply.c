@@ -251,10 +251,10 @@ static void apply_slice(struct node *node, uint64_t last)
             break;
         }
     }
-    node->apply->has_more =
-        index <= last && !machine_awaits_flush(node->machine) && !node->apply->is_held;
-    if (node->apply->has_more)
+    if (index <= last && !machine_awaits_flush(node->machine) && !node->apply->is_held) {
+        node->apply->has_more = true;
         node_want_turn(node);
+    }
 }
 
 static void tell_raft(struct node *node)
@@ -350,8 +350,7 @@ static void delete_on(struct node *node)
         delete_on_later(node);
     else if (err != MACHINE_FLUSH)
         fail_machine(node, err);
-    /* A read that waits for the delete waits alone, but a write holds up the whole log. */
-    node->apply->has_more = err == MACHINE_MORE && node->apply->is_held;
+    node->apply->has_more = err == MACHINE_MORE;
 }
 
 /* ---- a turn ---- */
