@@ -223,7 +223,9 @@ def test_a_running_standby_follows_into_a_later_history(site, successor, event):
 def test_a_base_backup_does_not_replace_a_longer_log(site):  # noqa: F811
     """After a crash, the standby's applied state is older than that base backup, and its journal is newer."""
     [member] = site.cluster.nodes
-    standby = follow(site, member)
+    standby = site.standby
+    standby.flags += ["--initial-cluster", f"standby={standby.peer_url}"]
+    standby.start().wait_ready()
     site.put("in the base backup")
     wait_archived(site.cluster)
     ctl("backup", "roll", "--repository", site.url, "--keys", site.keys)
@@ -237,8 +239,9 @@ def test_a_base_backup_does_not_replace_a_longer_log(site):  # noqa: F811
     member.kill()
     for segment in deleted:
         segment.unlink()
-    standby.start().wait_for("no member gives this standby its log")
+    standby.start()
     wait_until(lambda: "does not have the log" in status(standby), "it has found another source")
+    assert "making a new copy" not in standby.log
     control(standby, "standby", "promote", "--without-archive")
     wait_until(lambda: b"kept" in control(standby, "get", "key", check=False).stdout, "its log is lost")
 
@@ -253,6 +256,11 @@ def test_a_restore_that_undoes_a_promotion_with_new_users_is_followed(site, succ
     control(successor, "put", "key", "undone")
     wait_until(lambda: site.read() == "undone", "it does not follow the promotion")
     successor.kill()
+    standby.kill()
     restore(site, first)
     site.put("current")
+    standby.flags[3], hidden = f"{site.url}-away", standby.flags[3]
+    standby.start().wait_for(LATER_HISTORY).stop()  # its journal still has the promotion's entries
+    standby.flags[3] = hidden
+    standby.start()
     wait_until(lambda: site.read() == "current" and is_open(standby), "it stays closed")
