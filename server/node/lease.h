@@ -35,7 +35,8 @@ struct lease_ask {
     struct list age;  /* in the list of all that wait, oldest first */
     uint64_t context;
     uint64_t deadline_ms;
-    uint64_t index; /* the read index of its first round; 0: none yet */
+    uint64_t sent_to; /* the member that has it, and has not answered; 0: none */
+    uint64_t index;   /* the read index of its first round; 0: none yet */
     bool is_waiting;
 };
 

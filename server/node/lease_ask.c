@@ -17,12 +17,15 @@
 #include <stdlib.h>
 
 #include "base/assert.h"
+#include "base/bytes.h"
+#include "base/checksum.h"
 #include "proto/entry.h"
 #include "proto/pb_arena.h"
 #include "server/machine/lease.h"
 #include "server/node/lease.h"
 #include "server/node/lease_clock.h"
 #include "server/replica/state.h"
+#include "server/replica/write_policy.h"
 
 enum { BEHIND_RETRY_MS = 100, REVOKE_BYTES_MAX = 1 << 20 };
 
@@ -32,7 +35,7 @@ struct node_lease_asks {
     struct map by_context;
     struct hash_seed seed;
     uint64_t next_context;
-    uint32_t remote_count; /* struct remote_ask */
+    struct map remote; /* struct remote_ask, by remote_key */
     struct list gathered;
     struct list confirming;
     struct list behind;
@@ -76,6 +79,14 @@ struct remote_ask {
     uint64_t context; /* the other member's number for it */
 };
 
+static uint64_t remote_key(const struct node_lease_asks *a, uint64_t member, uint64_t context)
+{
+    uint8_t bytes[16];
+    put_le64(bytes, member);
+    put_le64(bytes + 8, context);
+    return map_key_of(&a->remote, slice_of(bytes, sizeof bytes));
+}
+
 static void stage_set(struct lease_ask *ask, struct list *stage)
 {
     list_remove(&ask->link);
@@ -104,6 +115,10 @@ static void lease_unpin(struct node *node, const struct lease_ask *ask)
 static void ask_remove(struct node *node, struct lease_ask *ask)
 {
     struct node_lease_asks *a = node->lease_asks;
+    if (ask->sent_to != 0 && !node->is_closing) {
+        const struct peer_lease_ask out = { .context = ask->context, .withdraws = true };
+        IGNORE(peer_net_send_lease_ask(node->peers, ask->sent_to, &out), "it times out there");
+    }
     lease_unpin(node, ask);
     map_remove(&a->by_context, ask->context);
     list_remove(&ask->link);
@@ -263,28 +278,45 @@ static void lookup_begin(struct node *node)
     node_job_begin(node, &lookup->job, lookup_run, lookup_done);
 }
 
-/* Removes the leases that the entry revokes. False: it cannot be read. */
-static bool revoked_remove(struct map *leases, const struct raft_entry *entry)
+/* Whether a user may revoke a lease is decided in apply. Until then only its owner and root are
+ * believed, or any user could hold up its renewals. */
+static bool is_believed(struct node *node, const struct entry_header *header, int64_t id)
 {
+    const struct lease_entry *e = node_lease_find(node, id);
+    return header->user.size == 0 || (e && e->owner == checksum(header->user, 0)) ||
+           node_write_priority(node, &(struct write_priority_cache){ 0 }, header->auth_revision,
+                               header->user) != WRITE_PRIORITY_USER;
+}
+
+/* Removes the leases that the entry revokes. False: it cannot be read. */
+static bool revoked_remove(struct node *node, struct map *leases, const struct raft_entry *entry)
+{
+    struct entry_header header;
+    struct slice payload;
+    size_t size;
     if (!entry)
         return false;
-    struct slice payload = entry_payload(entry->bytes);
-    if (entry->type != RAFT_ENTRY_COMMAND ||
-        machine_command_case(payload) != HOLDFASTPB__COMMAND__COMMAND_LEASE_REVOKE)
+    if (entry->type != RAFT_ENTRY_COMMAND || machine_command_case(entry_payload(entry->bytes)) !=
+                                                 HOLDFASTPB__COMMAND__COMMAND_LEASE_REVOKE)
         return true;
+    if (entry_decode(entry->bytes, &header, &payload, &size) != ENTRY_OK)
+        return false;
     struct arena arena;
     arena_init(&arena, REVOKE_BYTES_MAX);
     const Holdfastpb__Command *command = (const Holdfastpb__Command *)pb_arena_unpack(
         &arena, &holdfastpb__command__descriptor, payload);
     bool is_read = command && command->command_case == HOLDFASTPB__COMMAND__COMMAND_LEASE_REVOKE;
-    for (size_t i = 0; is_read && i < command->lease_revoke->n_ids; i++)
-        map_remove(leases, (uint64_t)command->lease_revoke->ids[i]);
+    for (size_t i = 0; is_read && i < command->lease_revoke->n_ids; i++) {
+        int64_t id = command->lease_revoke->ids[i];
+        if (map_get(leases, (uint64_t)id) && is_believed(node, &header, id))
+            map_remove(leases, (uint64_t)id);
+    }
     arena_done(&arena);
     return is_read;
 }
 
 /* Collects the running leases whose renewals have already waited for apply, and that no unapplied
- * entry revokes. Apply cannot change their answers, and its backlog must not make them expire.
+ * entry revokes. A backlog in apply must not make them expire.
  * False: the map is not to be used. */
 static bool renewable_find(struct node *node, uint64_t applied_index, struct map *leases)
 {
@@ -301,7 +333,7 @@ static bool renewable_find(struct node *node, uint64_t applied_index, struct map
         last = ask->index > last ? ask->index : last;
     }
     for (uint64_t index = applied_index + 1; index <= last; index++) {
-        if (!revoked_remove(leases, raft_entry_at(node->raft, index)))
+        if (!revoked_remove(node, leases, raft_entry_at(node->raft, index)))
             return false;
     }
     return true;
@@ -370,9 +402,10 @@ static void send_gathered(struct node *node)
     struct node_lease_asks *a = node->lease_asks;
     while (!list_is_empty(&a->gathered)) {
         struct lease_ask *ask = LIST_ENTRY(a->gathered.next, struct lease_ask, link);
-        struct peer_lease_ask out = { ask->context, ask->id, ask->renews };
+        struct peer_lease_ask out = { ask->context, ask->id, ask->renews, false };
         if (!peer_net_send_lease_ask(node->peers, node->status.leader, &out))
             return; /* the next turn with a link tries again */
+        ask->sent_to = node->status.leader;
         stage_set(ask, &a->sent);
     }
 }
@@ -384,6 +417,7 @@ void node_on_lease_answer(void *owner, uint64_t member, const struct peer_lease_
     (void)member; /* the member that answered was the leader then */
     if (!ask)
         return;
+    ask->sent_to = 0;
     if (answer->refused) {
         stage_set(ask, &node->lease_asks->gathered);
         node_want_turn_in(node, 1);
@@ -391,6 +425,13 @@ void node_on_lease_answer(void *owner, uint64_t member, const struct peer_lease_
     }
     ask->answer = (struct lease_answer){ answer->found, answer->ttl_s, answer->remaining_s };
     ask_finish(node, ask, ETCD_OK);
+}
+
+static void remote_free(struct remote_ask *remote)
+{
+    struct node_lease_asks *a = remote->node->lease_asks;
+    map_remove(&a->remote, remote_key(a, remote->member, remote->context));
+    free(remote);
 }
 
 static void remote_done(struct lease_ask *ask, enum etcd_error error)
@@ -405,23 +446,32 @@ static void remote_done(struct lease_ask *ask, enum etcd_error error)
     };
     if (error != ETCD_E_STOPPED)
         peer_net_send_lease_answer(remote->node->peers, remote->member, &answer);
-    remote->node->lease_asks->remote_count--;
-    free(remote);
+    remote_free(remote);
 }
 
+/* Each member divides requests_max questions among its principals, and withdraws those that end.
+ * There is a place here for all of them, so no principal can take another's. */
 void node_on_lease_ask(void *owner, uint64_t member, const struct peer_lease_ask *ask)
 {
     struct node *node = owner;
-    bool is_admitted = node->status.role == RAFT_LEADER && !node->is_leaving &&
-                       node->lease_asks->remote_count < node->options.requests_max;
-    struct remote_ask *remote = is_admitted ? calloc(1, sizeof *remote) : NULL;
-    if (!remote) {
+    struct node_lease_asks *a = node->lease_asks;
+    uint64_t key = remote_key(a, member, ask->context);
+    struct remote_ask *remote = map_get(&a->remote, key);
+    if (remote) {
+        ask_remove(node, &remote->ask);
+        remote_free(remote);
+    }
+    if (ask->withdraws)
+        return;
+    bool is_admitted = node->status.role == RAFT_LEADER && !node->is_leaving;
+    remote = is_admitted ? calloc(1, sizeof *remote) : NULL;
+    if (!remote || !map_put(&a->remote, key, remote)) {
+        free(remote);
         struct peer_lease_answer refused = { .context = ask->context, .refused = true };
         peer_net_send_lease_answer(node->peers, member, &refused);
         return;
     }
     *remote = (struct remote_ask){ .node = node, .member = member, .context = ask->context };
-    node->lease_asks->remote_count++;
     remote->ask.id = ask->id;
     remote->ask.renews = ask->renews;
     remote->ask.done = remote_done;
@@ -436,6 +486,7 @@ void node_lease_ask(struct node *node, struct lease_ask *ask)
     enum etcd_error error = ETCD_OK;
     ask->answer = (struct lease_answer){ 0 };
     ask->context = a->next_context++;
+    ask->sent_to = 0;
     ask->index = 0;
     if (node->has_failed || node->is_leaving)
         error = ETCD_E_STOPPED;
@@ -509,9 +560,11 @@ static bool asks_open(struct node *node)
         return false;
     a->node = node;
     a->seed = hash_seed_random(node->io);
-    /* Half for this member's clients, so that those of other members cannot crowd them out. */
-    map_init(&a->by_context, a->seed, 2 * (size_t)node->options.requests_max);
-    a->next_context = 1;
+    size_t count_max = node->options.requests_max;
+    map_init(&a->remote, a->seed, RAFT_MEMBERS_MAX * count_max);
+    map_init(&a->by_context, a->seed, (RAFT_MEMBERS_MAX + 1) * count_max);
+    /* Random, so that an answer to an earlier process is not taken for one to this process. */
+    a->next_context = node->io->ops->random(node->io) / 2 + 1;
     list_init(&a->gathered);
     list_init(&a->confirming);
     list_init(&a->behind);
@@ -536,6 +589,7 @@ static void asks_done(struct node *node)
         return;
     io_timer_cancel(node->io, &node->lease_asks->timer);
     map_done(&node->lease_asks->by_context);
+    map_done(&node->lease_asks->remote);
     free(node->lease_asks);
 }
 

@@ -1,5 +1,7 @@
 /* One user's leases must not end those of another early, stall their renewals or delay their end.
  */
+#include <stdio.h>
+
 #include "lease.pb-c.h"
 #include "server/node/lease_clock.h"
 #include "tests/sim/scenario.h"
@@ -114,7 +116,8 @@ static void play_slow_renewal(struct scene *s)
     scene_heal(s);
 }
 
-/* A put waits for a long delete, and holds up the log for longer than a lease's TTL. */
+/* A put waits for a long delete, and holds up the log for longer than a lease's TTL. Behind it
+ * wait root's revocation of one lease, and the guest's of the other, which will be denied. */
 static void play_slow_apply(struct scene *s)
 {
     enum { TTL_S = 3, KEYS = 44, APART_MS = 100 };
@@ -126,7 +129,13 @@ static void play_slow_apply(struct scene *s)
                                                             .apart_ms = APART_MS };
     }
     scene_start(s);
+    scenario_enable_auth(s);
     uint32_t leader = scene_leader(s);
+    char guest_token[512];
+    scenario_login(s, leader, false);
+    snprintf(guest_token, sizeof guest_token, "%s", s->token ? s->token : "");
+    scenario_login(s, leader, true);
+    const char *root_token = s->token;
     for (int i = 0; i < KEYS; i++)
         scene_put(s, leader, (char[]){ 'k', (char)('0' + i), '\0' }, "value");
     lock_take(s, leader, LEASE, TTL_S, "lock");
@@ -138,6 +147,11 @@ static void play_slow_apply(struct scene *s)
     revoke.id = LEASE + 1;
     scene_run(s, APART_MS);
     scene_begin(s, leader, "/etcdserverpb.Lease/LeaseRevoke", &revoke.base);
+    revoke.id = LEASE;
+    s->token = guest_token;
+    struct scene_op *denied =
+        scene_begin(s, leader, "/etcdserverpb.Lease/LeaseRevoke", &revoke.base);
+    s->token = root_token;
     scene_run(s, 10 * APART_MS);
     renewal_expect(s, renewal_begin(s, leader, LEASE), TTL_S);
     scene_run(s, 10 * APART_MS);
@@ -148,6 +162,8 @@ static void play_slow_apply(struct scene *s)
         scene_run(s, 5 * APART_MS);
     }
     renewal_expect(s, too_late, 0);
+    scene_expect(s, scene_end(s, denied)->status == GRPC_PERMISSION_DENIED, "the guest: %s",
+                 denied->answer.text);
     scene_expect(s, scene_get(s, leader, "lock").count == 1, "a renewed lease has ended");
     scene_heal(s);
 }
