@@ -31,6 +31,8 @@ struct node_min_point {
     uint64_t changes; /* of the point, since the start */
     uint64_t durable_changes;
     uint64_t retry_ms;
+    struct history_id entered; /* the applied history, */
+    uint64_t entered_index;    /* and where that was first seen; 0: at the start */
     bool is_saving;
     struct io_job save;
     struct history_pos saving; /* the job's while it runs, like the next two */
@@ -92,6 +94,7 @@ void node_min_point_begin(struct node *node)
     const struct history_pos applied = node_history_applied(node);
     if (node->options.is_fork)
         return;
+    m->entered = applied.id;
     if (!min_point_load(node->io, node->dir_fd, &m->point)) {
         LOG_ERRORF("cannot read the file \"" MIN_POINT_FILE
                    "\": as a standby, this node will not serve clients");
@@ -146,12 +149,14 @@ void node_min_point_raise_to(struct node *node, const struct history_pos *point)
 }
 
 /* If the point is in another history than the applied state, the log may still hold entries of the
- * abandoned one. Their terms can be higher than any that the point's history will reach. */
+ * abandoned one. Their positions can be beyond any that the point's history will reach. */
 void node_min_point_raise(struct node *node, struct raft_pos pos)
 {
     const struct history_pos point = node->min_point->point;
-    if (history_compare(&point.id, &node_log_slots(node)->history) == HISTORY_LATER &&
-        era_of(pos.term) != era_of(point.pos.term))
+    const struct history_pos applied = node_history_applied(node);
+    if (history_compare(&point.id, &applied.id) == HISTORY_LATER &&
+        (era_of(pos.term) != era_of(point.pos.term) ||
+         era_of(pos.term) == era_of(applied.pos.term)))
         return;
     node_min_point_raise_to(node, &(struct history_pos){ point.id, pos });
 }
@@ -196,8 +201,12 @@ static void min_point_on_turn(struct node *node)
 {
     struct node_min_point *m = node->min_point;
     if (node->options.is_standby && !node->options.is_fork) {
-        const struct history_pos point = point_now(node);
+        const struct history_pos point = point_now(node), applied = node_history_applied(node);
         node_min_point_raise_to(node, &point);
+        if (history_compare(&applied.id, &m->entered) != HISTORY_SAME) {
+            m->entered = applied.id;
+            m->entered_index = applied.pos.index;
+        }
     }
     if (node_min_point_is_durable(node) || m->is_saving || node->is_leaving || node->has_failed ||
         io_now_ms(node->io) < m->retry_ms)
@@ -206,6 +215,13 @@ static void min_point_on_turn(struct node *node)
     m->saving = m->point;
     m->saving_changes = m->changes;
     node_job_begin(node, &m->save, save_run, save_done);
+}
+
+/* A standby that restarted with its store in one history and its journal in the next could not tell
+ * what the journal is worth, and might give it up for older data. */
+static bool min_point_wants_flush(const struct node *node)
+{
+    return store_published(node->store)->applied.index < node->min_point->entered_index;
 }
 
 static bool min_point_open(struct node *node)
@@ -224,5 +240,6 @@ static void min_point_done(struct node *node)
 const struct node_part node_min_point_part = {
     .open = min_point_open,
     .on_turn = min_point_on_turn,
+    .wants_flush = min_point_wants_flush,
     .done = min_point_done,
 };

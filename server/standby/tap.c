@@ -9,6 +9,7 @@
 #include "rpc/wire/addr.h"
 #include "server/members/era.h"
 #include "server/node/follow.h"
+#include "server/node/min_point.h"
 
 enum {
     GATHER_MS = 50, /* behind a member's newest entry, so that a segment has many */
@@ -166,6 +167,9 @@ static const char *why_unfit(const struct tap *t)
         return "it sends other entries than were asked for";
     if (era_of(segment->last.term) != era_of(query->after.term))
         return "it is of a cluster that has taken over, which the archive has to confirm";
+    const struct history_id floor = node_history_floor(t->options.node).id;
+    if (t->has_history && history_compare(&t->history, &floor) == HISTORY_NOT_LATER)
+        return "its history has been superseded";
     if (!continues_state(t))
         return "its log is not known to continue this standby's data";
     return NULL;

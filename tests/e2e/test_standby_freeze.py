@@ -264,3 +264,16 @@ def test_a_restore_that_undoes_a_promotion_with_new_users_is_followed(site, succ
     standby.flags[3] = hidden
     standby.start()
     wait_until(lambda: site.read() == "current" and is_open(standby), "it stays closed")
+
+
+def test_a_standby_flushes_when_it_enters_a_history(site, successor):  # noqa: F811
+    """Otherwise it restarts in the old history, whose members could overwrite its journal."""
+    [member] = site.cluster.nodes
+    standby = follow(site, member, successor)
+    successor.start().wait_ready()
+    flushes = metric(standby, "holdfast_flushes_total")
+    member.kill()
+    control(successor, "standby", "promote", "--keep-revisions")
+    control(successor, "put", "key", "promoted")
+    wait_until(lambda: site.read() == "promoted", "it does not follow the promotion")
+    wait_until(lambda: metric(standby, "holdfast_flushes_total") > flushes, "it does not flush")
