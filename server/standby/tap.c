@@ -167,11 +167,11 @@ static const char *why_unfit(const struct tap *t)
         return "it sends other entries than were asked for";
     if (era_of(segment->last.term) != era_of(query->after.term))
         return "it is of a cluster that has taken over, which the archive has to confirm";
+    if (!continues_state(t))
+        return "its log is not known to continue this standby's data";
     const struct history_id floor = node_history_floor(t->options.node).id;
     if (t->has_history && history_compare(&t->history, &floor) == HISTORY_NOT_LATER)
         return "its history has been superseded";
-    if (!continues_state(t))
-        return "its log is not known to continue this standby's data";
     return NULL;
 }
 
