@@ -111,7 +111,7 @@ static void play_own_line(struct scene *s)
 {
     vault_heal(s->sim->vault);
     scene_start(s);
-    scene_put(s, scene_leader(s), "key", "before");
+    scene_put(s, 0, "key", "before"); /* a client of another member could not reconnect */
     wait_archived(s);
     for (uint32_t i = 0; i < 3 && !scene_has_failed(s); i++)
         sim_host_kill(scene_host(s, i));
