@@ -19,6 +19,7 @@ enum {
     LOOK_AROUND_POLLS = 25, /* polls in vain, before the log is looked for under other names */
     MOVED_POLLS = 3,        /* the same once writes have stopped: a take-over is near */
     LOOK_AROUND_MS = 10000, /* and never less often: another cluster may have taken over */
+    TRAILING_MS = 10000,    /* by which the archive may lag a member before that is suspicious */
     FIRST_LOOK_MS = 5000, /* then the members are followed, although the archive is still silent */
 };
 
@@ -205,6 +206,13 @@ static bool is_rolled_back(const struct standby *s)
            position_is_newer(node_min_point(node), timeline_start);
 }
 
+/* A member has just raised the minimum recovery point, and the archive always trails the members.
+ */
+static bool trails_member(const struct standby *s, uint64_t now_ms)
+{
+    return s->probe.raised.at_ms != 0 && now_ms < s->probe.raised.at_ms + TRAILING_MS;
+}
+
 /* The standby has everything that a complete listing showed. If a later timeline forks off beyond
  * that, it may be promoted, since the archive has nothing more that it could use, but it has not
  * caught up. */
@@ -220,6 +228,10 @@ static void on_end(struct standby *s, uint64_t now_ms)
     if (s->seeks_base) /* a successor may be lost between its base backup and its first segment */
         copy_request(s, "the log ends before this standby's minimum recovery point: it begins "
                         "again with a new copy");
+    if (is_rolled_back(s) && trails_member(s, now_ms)) {
+        s->not_before_ms = now_ms + STANDBY_POLL_MS;
+        return;
+    }
     if (is_rolled_back(s)) {
         standby_fail(s, "the archive ends before this standby's minimum recovery point, and may "
                         "have been rolled back: clients are not served");
