@@ -50,8 +50,14 @@ class Writers:
         return self.ask("stop")
 
     def verify(self, node, command="verify"):
-        """All that was acknowledged is on that node, as it was written, once."""
-        found = self.ask(f"{command} {node.endpoint}")
+        """All that was acknowledged is on that node, as it was written, once. A member with a low disk
+        aborts long reads at each flush, so the read is repeated if, and only if, it has logged that."""
+        aborted = "aborted long reads"
+        while True:
+            aborts = node.log.count(aborted)
+            found = self.ask(f"{command} {node.endpoint}")
+            if not found.get("failed") or node.log.count(aborted) == aborts:
+                break
         assert not found.get("failed"), f"{node.name} cannot be read:\n{node.log[-4000:]}"
         assert (found["missing"], found["strange"], found["again"]) == (0, 0, 0), (node.name, found)
         return found

@@ -119,8 +119,10 @@ def test_a_refused_watch_ends_a_lock_or_an_observer(node):
         assert (refused.value.code().name, refused.value.details()) == refusal
 
 
-def test_cancelled_locks_do_not_fill_the_write_queue(node):
-    with Rpc(node) as rpc:
+def test_cancelled_locks_do_not_fill_the_write_queue():
+    """Without a quorum, the cleanups stay queued however slowly the calls end."""
+    with Cluster(3) as cluster, Rpc(cluster.start().nodes[0]) as rpc:
+        node = cluster.nodes[0]
         service = Service(rpc)
         service.lock(b"name", service.lease(600))
         request = lock_request(b"name", service.lease(600))
@@ -129,6 +131,8 @@ def test_cancelled_locks_do_not_fill_the_write_queue(node):
             for sent in range(1000, 9001, 1000):  # the queue holds 8,192
                 send_locks(connection, 1000, request)
                 wait_until(lambda: watches(node) == sent)
+            for other in cluster.nodes[1:]:
+                other.kill()
         wait_until(lambda: watches(node) == 0)
         assert metric(node, "requests_refused_total") == 0
         assert metric(node, "lock_cleanups_refused_total") > 0
