@@ -180,6 +180,9 @@ struct io_ops {
 
     /* The operation still completes, with -ECANCELED or with its result if that came first. */
     void (*cancel)(struct io *io, struct io_ref ref);
+    /* Gives a receive or a send priority over those of other streams, so that its throughput does
+     * not depend on how busy they are. Only for trusted streams. NULL where nothing is queued. */
+    void (*prioritize)(struct io *io, struct io_ref ref);
 };
 
 /* The first member of each implementation. */

@@ -17,6 +17,7 @@
 enum {
     FDS_PER_CHUNK = 1024,
     EVENTS_PER_WAIT = 256,
+    WAITS_PER_TURN_MAX = 128, /* enough to find a member's event after those of all clients */
 };
 
 struct epoll_fd {
@@ -184,22 +185,29 @@ static void wake_all(struct loop_epoll *e, struct list *waiting)
         list_push_back(&e->ready, link);
 }
 
+static void on_event(struct loop_epoll *e, const struct epoll_event *event)
+{
+    uint32_t now = event->events;
+    struct epoll_fd *f = fd_find(e, event->data.fd);
+    ASSERT(f);
+    f->is_ended = now & (EPOLLRDHUP | EPOLLHUP | EPOLLERR);
+    if (now & ~(uint32_t)EPOLLOUT)
+        wake_all(e, &f->readers);
+    if (now & (EPOLLOUT | EPOLLHUP | EPOLLERR))
+        wake_all(e, &f->writers);
+}
+
 static enum loop_err epoll_wait_ready(struct loop *l, uint64_t wait_us)
 {
     struct loop_epoll *e = l->epoll;
     struct epoll_event events[EVENTS_PER_WAIT];
-    int count = epoll_wait_us(e, events, list_is_empty(&e->ready) ? wait_us : 0);
-    if (count < 0)
-        return errno == EINTR ? LOOP_OK : LOOP_E_SYSTEM;
-    for (int i = 0; i < count; i++) {
-        uint32_t now = events[i].events;
-        struct epoll_fd *f = fd_find(e, events[i].data.fd);
-        ASSERT(f);
-        f->is_ended = now & (EPOLLRDHUP | EPOLLHUP | EPOLLERR);
-        if (now & ~(uint32_t)EPOLLOUT)
-            wake_all(e, &f->readers);
-        if (now & (EPOLLOUT | EPOLLHUP | EPOLLERR))
-            wake_all(e, &f->writers);
+    int count = EVENTS_PER_WAIT;
+    for (int waits = 0; count == EVENTS_PER_WAIT && waits < WAITS_PER_TURN_MAX; waits++) {
+        count = epoll_wait_us(e, events, waits == 0 && list_is_empty(&e->ready) ? wait_us : 0);
+        if (count < 0)
+            return errno == EINTR ? LOOP_OK : LOOP_E_SYSTEM;
+        for (int i = 0; i < count; i++)
+            on_event(e, &events[i]);
     }
     return LOOP_OK;
 }
@@ -290,6 +298,29 @@ static void try_op(struct loop *l, struct loop_op *op)
     }
 }
 
+/* Operations that callbacks begin or queue again join the end of the list, so the walk reaches
+ * them too. A callback may move any operation, so the position is held by a link of its own. */
+static void epoll_complete_priority(struct loop *l)
+{
+    struct list *ready = &l->epoll->ready;
+    struct list position;
+    list_init(&position);
+    for (struct list *at = ready->next; at != ready;) {
+        struct loop_op *op = LIST_ENTRY(at, struct loop_op, link);
+        if (!loop_has_priority(l, op)) {
+            at = at->next;
+            continue;
+        }
+        list_push_back(at, &position);
+        list_remove(at);
+        try_op(l, op);
+        at = position.next;
+        list_remove(&position);
+        if (loop_is_late(l))
+            break;
+    }
+}
+
 static void epoll_complete(struct loop *l)
 {
     struct list *ready = &l->epoll->ready;
@@ -351,6 +382,7 @@ const struct loop_engine loop_epoll_engine = {
     .arm = epoll_arm,
     .cancel = epoll_cancel,
     .wait = epoll_wait_ready,
+    .complete_priority = epoll_complete_priority,
     .complete = epoll_complete,
     .forget = epoll_forget,
     .socket_flags = SOCK_NONBLOCK,

@@ -5,7 +5,11 @@
  * kernel ended), and RESTING while an accept waits out its back-off.
  *
  * The engine carries out requests and reports results: io_uring (ring.h) or epoll (epoll.c). Slots,
- * caps, the meaning of results, timers and jobs are the same for both. */
+ * caps, the meaning of results, timers and jobs are the same for both.
+ *
+ * Clients can keep more results pending than many turns can handle. Each turn therefore has two
+ * phases, with a time limit each: the results of operations with priority, then all others in
+ * order. Files, jobs and signals always have priority, and streams get it from their owner. */
 #ifndef RPC_LOOP_INTERNAL_H
 #define RPC_LOOP_INTERNAL_H
 
@@ -23,7 +27,7 @@ enum {
     LOOP_THREADS_MAX = 64,
     LOOP_ACCEPT_REST_MS = 100,
     LOOP_ACCEPTS_PER_TURN = 64,   /* for each listener; the rest waits in the kernel's backlog */
-    LOOP_COMPLETE_US_MAX = 10000, /* then timers and turn_end get their time */
+    LOOP_COMPLETE_US_MAX = 10000, /* for each phase; then timers and turn_end get their time */
 };
 
 enum loop_op_kind {
@@ -86,7 +90,8 @@ struct loop_op {
     uint32_t free_next;  /* slot + 1; 0: none */
     int fd;
     bool cancelled;
-    bool takes_turns; /* a receive: see loop_ring_on_cqe */
+    bool takes_turns;       /* a receive: see recv_report in ring.c */
+    uint64_t priority_turn; /* the first turn in which it has priority; UINT64_MAX: none */
     void *owner;
     union {
         io_done_fn *done;
@@ -111,8 +116,8 @@ struct loop_result {
     const uint8_t *bytes; /* of a receive: `value` bytes, valid only during the call */
 };
 
-/* Carries out requests. Each request reports through loop_op_on_result, only from `complete`, until
- * a result without `more`. */
+/* Carries out requests. Each request reports through loop_op_on_result, only while the engine
+ * completes, until a result without `more`. */
 struct loop_engine {
     const char *name;
     enum loop_err (*open)(struct loop *l, char *detail, size_t detail_bytes);
@@ -123,6 +128,9 @@ struct loop_engine {
     bool (*cancel)(struct loop *l, struct loop_op *op);
     /* Waits until something can be completed, or for wait_us; UINT64_MAX: no limit. */
     enum loop_err (*wait)(struct loop *l, uint64_t wait_us);
+    /* Handles the results of operations with priority, until loop_is_late. Their streams go on
+     * receiving and sending meanwhile, for as long as the kernel need not wait. */
+    void (*complete_priority)(struct loop *l);
     /* Handles only what is ready at the start, and only until loop_is_late. The rest, and results
      * that callbacks cause, wait for the next turn, so that timers and turn_end get their time. */
     void (*complete)(struct loop *l);
@@ -194,8 +202,13 @@ static inline struct loop *loop_of(struct io *io)
     return (struct loop *)(void *)io;
 }
 
-/* Whether `complete` has taken LOOP_COMPLETE_US_MAX in this turn. */
+/* Whether the current phase has taken LOOP_COMPLETE_US_MAX. */
 bool loop_is_late(const struct loop *l);
+
+static inline bool loop_has_priority(const struct loop *l, const struct loop_op *op)
+{
+    return op->priority_turn <= l->counters.turns;
+}
 
 /* ---- op.c: slots ---- */
 
@@ -216,6 +229,7 @@ void loop_op_finish(struct loop *l, struct loop_op *op, int32_t result);
 
 void loop_op_cancel(struct loop *l, struct loop_op *op);
 void loop_op_cancel_ref(struct io *io, struct io_ref ref);
+void loop_op_prioritize(struct io *io, struct io_ref ref);
 
 /* Submits the waiting ops, and finishes those that were cancelled. */
 void loop_op_resume(struct loop *l);

@@ -124,6 +124,7 @@ static const struct io_ops loop_ops = {
     .offload = loop_jobs_offload,
     .pause = loop_jobs_pause,
     .cancel = loop_op_cancel_ref,
+    .prioritize = loop_op_prioritize,
 };
 
 /* ---- open ---- */
@@ -294,6 +295,8 @@ static enum loop_err turn(struct loop *l)
     l->now_ms = now_us / 1000;
     l->late_us = now_us + LOOP_COMPLETE_US_MAX;
     l->in_turn = true;
+    l->engine->complete_priority(l);
+    l->late_us = clock_us(CLOCK_MONOTONIC) + LOOP_COMPLETE_US_MAX;
     l->engine->complete(l);
     timer_heap_run(&l->rests, l->now_ms);
     if (!l->closing)

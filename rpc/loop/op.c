@@ -9,6 +9,12 @@ struct loop_op *loop_op_find(struct loop *l, struct io_ref ref)
     return op->kind != LOOP_OP_FREE && op->generation == ref.generation ? op : NULL;
 }
 
+static bool is_network(enum loop_op_kind kind)
+{
+    return kind == LOOP_OP_ACCEPT || kind == LOOP_OP_CONNECT || kind == LOOP_OP_RECV ||
+           kind == LOOP_OP_SEND;
+}
+
 int loop_op_take(struct loop *l, enum loop_op_kind kind, int fd, void *owner,
                  struct loop_op **ret_op)
 {
@@ -31,6 +37,7 @@ int loop_op_take(struct loop *l, enum loop_op_kind kind, int fd, void *owner,
     op->owner = owner;
     op->cancelled = false;
     op->takes_turns = false;
+    op->priority_turn = is_network(kind) ? UINT64_MAX : 0;
     list_init(&op->link);
     *ret_op = op;
     return 0;
@@ -129,6 +136,15 @@ void loop_op_cancel_ref(struct io *io, struct io_ref ref)
     struct loop_op *op = loop_op_find(l, ref);
     if (op)
         loop_op_cancel(l, op);
+}
+
+/* This turn may have passed over a result of a receive, which later ones must not overtake. */
+void loop_op_prioritize(struct io *io, struct io_ref ref)
+{
+    struct loop *l = loop_of(io);
+    struct loop_op *op = loop_op_find(l, ref);
+    if (op && !loop_has_priority(l, op))
+        op->priority_turn = l->counters.turns + (op->kind == LOOP_OP_RECV);
 }
 
 void loop_op_resume(struct loop *l)

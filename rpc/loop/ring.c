@@ -150,7 +150,7 @@ static void ring_close(struct loop *l)
 
 /* ---- requests ---- */
 
-/* The user data of cancellations; no op has generation 0. */
+/* The user data of cancellations and of handled entries; no op has generation 0. */
 enum { USER_DATA_NONE = 0 };
 
 static uint64_t op_user_data(const struct loop *l, const struct loop_op *op)
@@ -227,44 +227,80 @@ static enum loop_err ring_wait(struct loop *l, uint64_t wait_us)
     return is_passing ? LOOP_OK : LOOP_E_SYSTEM;
 }
 
-/* All buffers hold completions that are not delivered yet. A stream that merely tried again could
- * lose to the same streams each time, so it is read here. Every completion thus makes progress, and
- * a member's stream waits for at most one receive of each other stream, plus the buffers. */
-static struct loop_result recv_without_buffer(struct loop *l, struct loop_op *op)
+/* When buffers are short, a stream gets one at a time until it is empty. Otherwise the streams that
+ * have most would take them all each time, and quiet ones would wait until these are done. */
+static void recv_report(struct loop *l, struct loop_op *op, const struct loop_result *result)
 {
-    uint8_t *buffer = l->ring->spare_buffer;
-    l->counters.recv_without_buffer++;
-    op->takes_turns = true;
-    if (op->cancelled)
-        return (struct loop_result){ .value = -ECANCELED };
-    ssize_t size = recv(op->fd, buffer, l->options.recv_buffer_bytes, MSG_DONTWAIT);
-    return (struct loop_result){ .value = size < 0 ? -errno : (int32_t)size, .bytes = buffer };
+    if (result->value > 0 && (uint32_t)result->value < l->options.recv_buffer_bytes)
+        op->takes_turns = false;
+    op->takes_turns &= !loop_has_priority(l, op);
+    loop_op_on_result(l, op, result);
 }
 
-/* When buffers are short, a stream gets one at a time until it is empty. Otherwise the streams that
- * have most would take them all each time, and the members' would wait until these are done. */
+/* All buffers hold completions that are not delivered yet. A stream that merely tried again could
+ * lose to the same streams each time, so it is read here: once, or until it is empty if it has
+ * priority. The kernel has no request for it, so no bytes are reordered. */
+static void recv_without_buffer(struct loop *l, struct loop_op *op)
+{
+    uint8_t *buffer = l->ring->spare_buffer;
+    struct loop_result result = { .bytes = buffer };
+    l->counters.recv_without_buffer++;
+    op->takes_turns = true;
+    do {
+        result.value = -ECANCELED;
+        if (!op->cancelled) {
+            ssize_t size = recv(op->fd, buffer, l->options.recv_buffer_bytes, MSG_DONTWAIT);
+            result.value = size < 0 ? -errno : (int32_t)size;
+        }
+        recv_report(l, op, &result);
+    } while (result.value == (int32_t)l->options.recv_buffer_bytes && loop_has_priority(l, op) &&
+             !loop_is_late(l));
+}
+
+static struct loop_op *op_of(struct loop *l, const struct io_uring_cqe *cqe)
+{
+    return loop_op_find(l, (struct io_ref){ .slot = (uint32_t)cqe->user_data,
+                                            .generation = (uint32_t)(cqe->user_data >> 32) });
+}
+
 void loop_ring_on_cqe(struct loop *l, const struct io_uring_cqe *cqe)
 {
-    if (cqe->user_data == USER_DATA_NONE)
-        return;
-    struct io_ref ref = { .slot = (uint32_t)cqe->user_data,
-                          .generation = (uint32_t)(cqe->user_data >> 32) };
-    struct loop_op *op = loop_op_find(l, ref);
-    if (op) {
-        struct loop_result result = {
-            .value = cqe->res,
-            .more = cqe->flags & IORING_CQE_F_MORE,
-            .bytes = loop_buffers_find(l->ring, cqe->flags),
-        };
-        if (op->kind == LOOP_OP_RECV && result.value == -ENOBUFS && !result.more)
-            result = recv_without_buffer(l, op);
-        if (result.value > 0 && (uint32_t)result.value < l->options.recv_buffer_bytes)
-            op->takes_turns = false;
-        loop_op_on_result(l, op, &result);
-    } else {
+    struct loop_op *op = op_of(l, cqe);
+    struct loop_result result = {
+        .value = cqe->res,
+        .more = cqe->flags & IORING_CQE_F_MORE,
+        .bytes = loop_buffers_find(l->ring, cqe->flags),
+    };
+    if (!op)
         l->counters.completions_late++;
-    }
+    else if (op->kind != LOOP_OP_RECV)
+        loop_op_on_result(l, op, &result);
+    else if (result.value == -ENOBUFS && !result.more)
+        recv_without_buffer(l, op);
+    else
+        recv_report(l, op, &result);
     loop_buffers_return(l->ring, cqe->flags);
+}
+
+/* Entries are handled in place and blanked; ring_complete frees them when it gets there. */
+static void ring_complete_priority(struct loop *l)
+{
+    struct io_uring *uring = &l->ring->uring;
+    for (uint32_t i = 0; i < io_uring_cq_ready(uring); i++) {
+        struct io_uring_cqe *entry = &uring->cq.cqes[(*uring->cq.khead + i) & uring->cq.ring_mask];
+        struct loop_op *op = op_of(l, entry);
+        if (!op || !loop_has_priority(l, op))
+            continue;
+        struct io_uring_cqe cqe = *entry;
+        bool is_send = op->kind == LOOP_OP_SEND;
+        uint32_t unsubmitted = io_uring_sq_ready(uring);
+        entry->user_data = USER_DATA_NONE;
+        loop_ring_on_cqe(l, &cqe);
+        if (loop_is_late(l))
+            break;
+        if (is_send && io_uring_sq_ready(uring) > unsubmitted)
+            IGNORE(io_uring_submit(uring), "what it did not take is still queued");
+    }
 }
 
 /* Each entry is freed before its callback runs, since the callback may submit requests and need the
@@ -279,6 +315,8 @@ static void ring_complete(struct loop *l)
         struct io_uring_cqe cqe = *next;
         io_uring_cq_advance(uring, 1);
         l->counters.completions++;
+        if (cqe.user_data == USER_DATA_NONE)
+            continue;
         loop_ring_on_cqe(l, &cqe);
         if (loop_is_late(l))
             break;
@@ -301,6 +339,7 @@ const struct loop_engine loop_ring_engine = {
     .arm = ring_arm,
     .cancel = ring_cancel,
     .wait = ring_wait,
+    .complete_priority = ring_complete_priority,
     .complete = ring_complete,
     .forget = ring_forget,
     .socket_flags = 0,

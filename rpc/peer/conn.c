@@ -236,6 +236,7 @@ void peer_conn_free(struct peer_conn *c)
 void peer_conn_up(struct peer_conn *c)
 {
     c->state = PEER_CONN_UP;
+    wire_prioritize(&c->stream);
     if (!c->is_dialled)
         peer_accept_on_up(c);
     if (!conn_timer_set(c, PEER_TICK_MS))
@@ -346,6 +347,7 @@ static void last_words_sent(struct peer_conn *c)
         peer_conn_lose(c);
 }
 
+/* A backlog is not left for the end of the turn, since clients decide how long a turn takes. */
 static void out_sent(struct peer_conn *c, size_t size)
 {
     c->net->counters.sent_bytes += size;
@@ -353,7 +355,7 @@ static void out_sent(struct peer_conn *c, size_t size)
     c->heard |= c->reader != 0; /* it is silent while it takes an answer */
     if (size < c->out.size) {
         c->out = slice_of(c->out.data + size, c->out.size - size);
-        conn_dirty(c);
+        peer_conn_flush(c);
         return;
     }
     c->net->counters.frames_sent += c->out_frames;
@@ -361,7 +363,7 @@ static void out_sent(struct peer_conn *c, size_t size)
     free(c->out_frame);
     c->out_frame = NULL;
     if (!out_is_empty(c))
-        conn_dirty(c);
+        peer_conn_flush(c);
     else if (c->state == PEER_CONN_LAST_WORDS)
         last_words_sent(c);
 }
@@ -386,7 +388,7 @@ void peer_conn_flush(struct peer_conn *c)
 {
     list_remove(&c->dirty);
     if (c->sending || c->state == PEER_CONN_CLOSED)
-        return; /* the end of this send marks the connection dirty again */
+        return; /* the end of this send flushes again */
     if (c->out.size == 0) {
         if (out_is_empty(c))
             return;

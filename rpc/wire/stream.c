@@ -52,6 +52,31 @@ struct wire_filtered {
     struct buffer out;
 };
 
+/* ---- the socket ---- */
+
+static int socket_recv(struct wire_stream *s, io_recv_fn *fn, void *owner)
+{
+    int err = s->io->ops->recv(s->io, s->fd, fn, owner, &s->recv_ref);
+    if (err == 0 && s->has_priority)
+        s->io->ops->prioritize(s->io, s->recv_ref);
+    return err;
+}
+
+static int socket_send(struct wire_stream *s, struct slice bytes, io_done_fn *fn, void *owner)
+{
+    int err = s->io->ops->send(s->io, s->fd, bytes, fn, owner, &s->send_ref);
+    if (err == 0 && s->has_priority)
+        s->io->ops->prioritize(s->io, s->send_ref);
+    return err;
+}
+
+void wire_prioritize(struct wire_stream *s)
+{
+    s->has_priority = s->io->ops->prioritize != NULL;
+    if (s->has_priority)
+        s->io->ops->prioritize(s->io, s->recv_ref);
+}
+
 /* ---- held ciphertext ---- */
 
 static struct slice piece_of(const struct buffer *b, size_t done_bytes)
@@ -170,7 +195,7 @@ static void send_more(struct wire_filtered *f)
     }
     if (f->out.size == 0)
         return;
-    int err = s->io->ops->send(s->io, s->fd, buffer_slice(&f->out), on_raw_sent, f, &s->send_ref);
+    int err = socket_send(s, buffer_slice(&f->out), on_raw_sent, f);
     f->is_sending = err == 0;
     if (err != 0)
         fail(f, err);
@@ -287,8 +312,7 @@ static void on_raw_recv(void *owner, struct slice bytes, int32_t result);
 
 static int raw_recv(struct wire_filtered *f)
 {
-    struct wire_stream *s = f->stream;
-    int err = s->io->ops->recv(s->io, s->fd, on_raw_recv, f, &s->recv_ref);
+    int err = socket_recv(f->stream, on_raw_recv, f);
     f->is_receiving = err == 0;
     f->is_cancelled = false;
     return err;
@@ -484,7 +508,7 @@ int wire_recv(struct wire_stream *s, io_recv_fn *fn, void *owner)
 {
     struct wire_filtered *f = s->filtered;
     if (!f)
-        return s->io->ops->recv(s->io, s->fd, fn, owner, &s->recv_ref);
+        return socket_recv(s, fn, owner);
     ASSERT(!f->recv_fn && !f->is_receiving);
     if (f->failed != 0)
         return f->failed;
@@ -503,7 +527,7 @@ int wire_send(struct wire_stream *s, struct slice bytes, io_done_fn *fn, void *o
 {
     struct wire_filtered *f = s->filtered;
     if (!f)
-        return s->io->ops->send(s->io, s->fd, bytes, fn, owner, &s->send_ref);
+        return socket_send(s, bytes, fn, owner);
     ASSERT(!f->send_fn && bytes.size > 0);
     if (f->failed != 0)
         return f->failed;

@@ -31,6 +31,7 @@ struct wire_stream {
     int fd;
     struct io_ref recv_ref;
     struct io_ref send_ref;
+    bool has_priority;
     struct wire_filtered *filtered; /* NULL: bytes pass unchanged */
     /* The hooks are optional, and may be set after wire_open.
      * Lets the owner account for memory. in_handshake: the filter has state for an unfinished
@@ -50,6 +51,9 @@ bool wire_open(struct wire_stream *s, struct io *io, int fd, struct wire_filter 
 
 /* From now on, the steps of the handshake wait in `queue`, which must outlive the stream. */
 void wire_schedule(struct wire_stream *s, struct handshake_queue *queue, struct addr_source from);
+
+/* From now on, the stream's receives and sends have priority (io_ops.prioritize). */
+void wire_prioritize(struct wire_stream *s);
 
 /* Whether wire_decrypt has work. A cancelled receive completes only when it has none, whereas the
  * end of the stream, an error and wire_shutdown discard the ciphertext. */

@@ -247,6 +247,72 @@ LOOP_TEST(loop_recv, turns_end_although_more_is_there, .timeout = 600)
     loop_close(l);
 }
 
+/* ---- streams with priority do not wait for the others ---- */
+
+enum { BUSY_STREAMS = 24, TRUSTED_PIECES = 40, TRUSTED_PIECE_BYTES = 100 };
+
+/* Sends numbered pieces one after another, and receives them at the other end. */
+struct trusted {
+    struct slow *slow;
+    int fds[2];
+    uint8_t piece[TRUSTED_PIECE_BYTES];
+    unsigned sent;
+    unsigned received_bytes;
+};
+
+static void trusted_send(void *owner, int32_t result)
+{
+    struct trusted *t = owner;
+    struct io *io = loop_io(t->slow->loop);
+    struct io_ref ref;
+    cr_assert_geq(result, 0);
+    if (t->sent == TRUSTED_PIECES)
+        return;
+    memset(t->piece, (int)t->sent++, sizeof t->piece);
+    struct slice piece = slice_of(t->piece, sizeof t->piece);
+    cr_assert_eq(io->ops->send(io, t->fds[0], piece, trusted_send, t, &ref), 0);
+    io->ops->prioritize(io, ref);
+}
+
+static void trusted_on_recv(void *owner, struct slice bytes, int32_t result)
+{
+    struct trusted *t = owner;
+    cr_assert(result > 0 || result == -ECANCELED);
+    for (size_t i = 0; i < bytes.size; i++)
+        cr_assert_eq(bytes.data[i], t->received_bytes++ / TRUSTED_PIECE_BYTES);
+    if (t->received_bytes == TRUSTED_PIECES * TRUSTED_PIECE_BYTES)
+        loop_stop(t->slow->loop);
+}
+
+/* Without priority, each piece would wait for a round of all busy streams, which takes a turn
+ * each. The test would then end because those have got their share. */
+LOOP_TEST(loop_recv, a_stream_with_priority_overtakes_busy_ones, .timeout = 600)
+{
+    struct slow s = { 0 };
+    struct trusted t = { .slow = &s };
+    struct loop_options options = loop_fixture_options();
+    options.recv_buffer_count = FEW_BUFFERS;
+    options.recv_buffer_bytes = 64;
+    static uint8_t out[SLOW_BUFFERS * 64];
+    struct loop *l = s.loop = loop_fixture_open(&options);
+    struct io *io = loop_io(l);
+    struct io_ref ref;
+    int fds[BUSY_STREAMS][2];
+    loop_fixture_pair(l, t.fds);
+    for (int i = 0; i < BUSY_STREAMS; i++) {
+        loop_fixture_pair(l, fds[i]);
+        cr_assert_eq(write(fds[i][0], out, sizeof out), sizeof out);
+    }
+    for (int i = 0; i < BUSY_STREAMS; i++)
+        cr_assert_eq(io->ops->recv(io, fds[i][1], slow_on_recv, &s, NULL), 0);
+    cr_assert_eq(io->ops->recv(io, t.fds[1], trusted_on_recv, &t, &ref), 0);
+    io->ops->prioritize(io, ref);
+    trusted_send(&t, 0);
+    loop_fixture_run(l);
+    cr_expect_eq(t.received_bytes, TRUSTED_PIECES * TRUSTED_PIECE_BYTES);
+    loop_close(l);
+}
+
 /* ---- completions do not pile up in the kernel ---- */
 
 struct burst {
