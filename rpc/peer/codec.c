@@ -451,7 +451,6 @@ struct peer_out *peer_encode_lease_ask(const struct peer_lease_ask *ask)
     pb.context = ask->context;
     pb.id = ask->id;
     pb.renews = ask->renews;
-    pb.withdraws = ask->withdraws;
     Holdfastpb__PeerMessage message = HOLDFASTPB__PEER_MESSAGE__INIT;
     message.message_case = HOLDFASTPB__PEER_MESSAGE__MESSAGE_LEASE_ASK;
     message.lease_ask = &pb;

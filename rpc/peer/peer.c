@@ -375,7 +375,7 @@ static bool dispatch_forward_query(struct peer_conn *c, const Holdfastpb__Forwar
 static bool dispatch_lease_ask(struct peer_conn *c, const Holdfastpb__LeaseAsk *pb)
 {
     const struct peer_handlers *h = &c->net->options.handlers;
-    struct peer_lease_ask ask = { pb->context, pb->id, pb->renews, pb->withdraws };
+    struct peer_lease_ask ask = { pb->context, pb->id, pb->renews };
     h->on_lease_ask(h->owner, c->member->id, &ask);
     return true;
 }

@@ -141,7 +141,6 @@ struct peer_lease_ask {
     uint64_t context; /* the asking member's own number */
     int64_t id;
     bool renews;
-    bool withdraws; /* an earlier question with this context */
 };
 
 struct peer_lease_answer {

@@ -24,12 +24,14 @@ struct check_job;
 
 struct renewal {
     struct lease_ask ask;
-    struct keep_alive *stream;
+    struct keep_alive *stream;     /* NULL: it is gone, but the node still has the request */
+    struct budget_detached charge; /* once the stream is gone */
     struct list link;
     struct check_job *check; /* NULL: none runs */
     struct list wait_link;   /* in its connection's renewals, until a job may begin */
     uint64_t look;           /* at the lease's keys (lease_writers.h) */
     int64_t revision; /* at the request; the lease never ends before it (etcd: leaseKeepAlive) */
+    bool is_asked;
     bool is_done;
 };
 
@@ -67,7 +69,8 @@ static void check_wait_end(struct services *s, struct renewal *renewal)
     s->lease_check_wait_count--;
 }
 
-static void renewal_free(struct renewal *renewal)
+/* A renewal that the node still has stays charged to its principal, and on_renewed frees it. */
+static void renewal_release(struct renewal *renewal)
 {
     if (renewal->check) {
         atomic_store_explicit(&renewal->check->is_given_up, true, memory_order_relaxed);
@@ -77,18 +80,22 @@ static void renewal_free(struct renewal *renewal)
         check_wait_end(renewal->stream->call->services, renewal);
     list_remove(&renewal->link);
     renewal->stream->count--;
-    budget_release(api_call_account(renewal->stream->call), BUDGET_LEASE_RPCS, 1);
-    free(renewal);
+    struct budget_account *account = api_call_account(renewal->stream->call);
+    renewal->stream = NULL;
+    if (renewal->is_asked && !renewal->is_done) {
+        budget_detach(&renewal->charge, account, BUDGET_LEASE_RPCS, 1);
+    } else {
+        budget_release(account, BUDGET_LEASE_RPCS, 1);
+        free(renewal);
+    }
 }
 
 static void keep_alive_gone(void *owner, struct api_call *call)
 {
     struct keep_alive *k = owner;
-    while (!list_is_empty(&k->renewals)) {
-        struct renewal *renewal = LIST_ENTRY(k->renewals.next, struct renewal, link);
-        node_lease_cancel(call->services->options.node, &renewal->ask);
-        renewal_free(renewal);
-    }
+    (void)call;
+    while (!list_is_empty(&k->renewals))
+        renewal_release(LIST_ENTRY(k->renewals.next, struct renewal, link));
 }
 
 static bool renewal_send(struct renewal *renewal)
@@ -116,7 +123,7 @@ static void keep_alive_advance(struct keep_alive *k)
             api_call_abort(k->call, ETCD_E_TOO_MANY_REQUESTS);
             return;
         }
-        renewal_free(renewal);
+        renewal_release(renewal);
     }
     if (k->has_ended)
         api_call_finish(k->call, ETCD_OK);
@@ -126,6 +133,11 @@ static void on_renewed(struct lease_ask *ask, enum etcd_error error)
 {
     struct renewal *renewal = LIST_ENTRY(ask, struct renewal, ask);
     struct keep_alive *k = renewal->stream;
+    if (!k) {
+        budget_detached_release(&renewal->charge, 1);
+        free(renewal);
+        return;
+    }
     renewal->is_done = true;
     if (error != ETCD_OK)
         api_call_abort(k->call, error);
@@ -142,6 +154,7 @@ static struct lease_writers *writers_of(const struct services *s)
 
 static void renewal_ask(struct renewal *renewal)
 {
+    renewal->is_asked = true;
     node_lease_ask(renewal->stream->call->services->options.node, &renewal->ask);
 }
 

@@ -2,8 +2,11 @@
  * Questions about time go to the leader's clock (server/node/lease.h). Lists are read by jobs. */
 #include "lease.pb-c.h"
 
+#include <stdlib.h>
+
 #include "server/api/lookup.h"
 #include "server/api/propose.h"
+#include "server/api/slow.h"
 #include "server/machine/lease_access.h"
 #include "server/node/lease.h"
 
@@ -131,8 +134,10 @@ void service_lease_leases(struct api_call *call, const ProtobufCMessage *request
 /* ---- how long it runs ---- */
 
 /* In its call's arena. */
+/* In the heap, since the call may be gone before the leader answers. */
 struct time_call {
-    struct api_call *call;
+    struct api_call *call;         /* NULL: it is gone */
+    struct budget_detached charge; /* once the call is gone */
     bool wants_keys;
     struct lease_ask ask;
 };
@@ -187,10 +192,11 @@ static enum machine_err keys_list(struct lookup_job *job)
     return err;
 }
 
-static void on_time_to_live(struct lease_ask *ask, enum etcd_error error)
+static void time_reply(const struct time_call *t, enum etcd_error error)
 {
-    struct time_call *t = LIST_ENTRY(ask, struct time_call, ask);
-    service_wait_end(t->call);
+    const struct lease_ask *ask = &t->ask;
+    budget_release(api_call_account(t->call), BUDGET_LEASE_RPCS, 1);
+    slow_wait_end(t->call);
     if (error == ETCD_OK)
         error = caller_check_again(t->call);
     if (error != ETCD_OK) {
@@ -209,19 +215,30 @@ static void on_time_to_live(struct lease_ask *ask, enum etcd_error error)
     api_call_reply(t->call, &response.base);
 }
 
+static void on_time_to_live(struct lease_ask *ask, enum etcd_error error)
+{
+    struct time_call *t = LIST_ENTRY(ask, struct time_call, ask);
+    if (t->call)
+        time_reply(t, error);
+    budget_detached_release(&t->charge, 1);
+    free(t);
+}
+
 static void time_gone(void *owner, struct api_call *call)
 {
     struct time_call *t = owner;
-    node_lease_cancel(call->services->options.node, &t->ask);
+    budget_detach(&t->charge, api_call_account(call), BUDGET_LEASE_RPCS, 1);
+    t->call = NULL;
 }
 
 void service_lease_time_to_live(struct api_call *call, const ProtobufCMessage *request)
 {
     const Etcdserverpb__LeaseTimeToLiveRequest *r =
         (const Etcdserverpb__LeaseTimeToLiveRequest *)request;
-    struct time_call *t = arena_zalloc(call->arena, sizeof *t);
-    if (!t) {
-        api_call_finish(call, ETCD_E_REQUEST_TOO_LARGE);
+    struct time_call *t = calloc(1, sizeof *t);
+    if (!t || !budget_take(api_call_account(call), BUDGET_LEASE_RPCS, 1)) {
+        free(t);
+        api_call_finish(call, ETCD_E_TOO_MANY_REQUESTS);
         return;
     }
     t->call = call;
@@ -229,8 +246,6 @@ void service_lease_time_to_live(struct api_call *call, const ProtobufCMessage *r
     t->ask.id = r->id;
     t->ask.done = on_time_to_live;
     api_call_on_gone(call, time_gone, t);
-    if (service_wait_begin(call, BUDGET_LEASE_RPCS))
-        node_lease_ask(call->services->options.node, &t->ask);
-    else
-        api_call_finish(call, ETCD_E_TOO_MANY_REQUESTS);
+    slow_wait_begin(call);
+    node_lease_ask(call->services->options.node, &t->ask);
 }

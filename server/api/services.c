@@ -259,8 +259,6 @@ bool service_wait_begin(struct api_call *call, enum budget_resource queue)
     slow_wait_begin(call);
     call->queue = queue;
     call->is_queued = budget_take(account, queue, 1);
-    if (queue == BUDGET_LEASE_RPCS)
-        return call->is_queued;
     if (capacity_left(call->services, account->budget, queue) == 0 &&
         budget_is_heavy(account, queue))
         api_call_hold(call);

@@ -150,10 +150,9 @@ void services_turn_end(struct services *s, struct grpc_server *grpc);
 
 /* ---- shared by the services ---- */
 
-/* Call when a call is about to wait in the node's queue of BUDGET_WRITES, BUDGET_READS or
- * BUDGET_LEASE_RPCS. If one of the first two is half full, the connections of the principals that
- * hold most of it are not read for a while. So requests that a client sends too fast wait at the
- * client, where they cost nothing.
+/* Call when a call is about to wait in the node's queue of BUDGET_WRITES or BUDGET_READS. If it is
+ * half full, the connections of the principals that hold most of it are not read for a while. So
+ * requests that a client sends too fast wait at the client, where they cost nothing.
  * False: the principal's share is used up nevertheless; refuse with ETCD_E_TOO_MANY_REQUESTS. */
 bool service_wait_begin(struct api_call *call, enum budget_resource queue)
     __attribute__((warn_unused_result));

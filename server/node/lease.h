@@ -27,7 +27,7 @@ struct lease_answer {
 struct lease_ask {
     int64_t id;
     bool renews; /* the lease gets its full time again */
-    /* Called exactly once, unless cancelled; may run inside node_lease_ask. */
+    /* Called exactly once, within the request timeout; may run inside node_lease_ask. */
     void (*done)(struct lease_ask *ask, enum etcd_error error);
     struct lease_answer answer; /* valid with ETCD_OK */
     /* Internal. */
@@ -35,12 +35,11 @@ struct lease_ask {
     struct list age;  /* in the list of all that wait, oldest first */
     uint64_t context;
     uint64_t deadline_ms;
-    uint64_t sent_to; /* the member that has it, and has not answered; 0: none */
-    uint64_t index;   /* the read index of its first round; 0: none yet */
-    bool is_waiting;
+    uint64_t index; /* the read index of its first round; 0: none yet */
 };
 
+/* A request cannot be cancelled: it occupies the link and the leader until it has ended, so the
+ * caller must count it against its client for that long. */
 void node_lease_ask(struct node *node, struct lease_ask *ask);
-void node_lease_cancel(struct node *node, struct lease_ask *ask);
 
 #endif

@@ -35,7 +35,7 @@ struct node_lease_asks {
     struct map by_context;
     struct hash_seed seed;
     uint64_t next_context;
-    struct map remote; /* struct remote_ask, by remote_key */
+    size_t remote_count;
     struct list gathered;
     struct list confirming;
     struct list behind;
@@ -60,7 +60,7 @@ struct lookup_item {
     struct machine_lease lease;
 };
 
-/* The job that reads the leases of one round. Their questions may be cancelled meanwhile. */
+/* The job that reads the leases of one round. Their questions may time out meanwhile. */
 struct lease_lookup {
     struct io_job job;
     struct node *node;
@@ -78,14 +78,6 @@ struct remote_ask {
     uint64_t member;
     uint64_t context; /* the other member's number for it */
 };
-
-static uint64_t remote_key(const struct node_lease_asks *a, uint64_t member, uint64_t context)
-{
-    uint8_t bytes[16];
-    put_le64(bytes, member);
-    put_le64(bytes + 8, context);
-    return map_key_of(&a->remote, slice_of(bytes, sizeof bytes));
-}
 
 static void stage_set(struct lease_ask *ask, struct list *stage)
 {
@@ -112,23 +104,12 @@ static void lease_unpin(struct node *node, const struct lease_ask *ask)
     e->renewal = 0;
 }
 
-static void ask_remove(struct node *node, struct lease_ask *ask)
-{
-    struct node_lease_asks *a = node->lease_asks;
-    if (ask->sent_to != 0 && !node->is_closing) {
-        const struct peer_lease_ask out = { .context = ask->context, .withdraws = true };
-        IGNORE(peer_net_send_lease_ask(node->peers, ask->sent_to, &out), "it times out there");
-    }
-    lease_unpin(node, ask);
-    map_remove(&a->by_context, ask->context);
-    list_remove(&ask->link);
-    list_remove(&ask->age);
-    ask->is_waiting = false;
-}
-
 static void ask_finish(struct node *node, struct lease_ask *ask, enum etcd_error error)
 {
-    ask_remove(node, ask);
+    lease_unpin(node, ask);
+    map_remove(&node->lease_asks->by_context, ask->context);
+    list_remove(&ask->link);
+    list_remove(&ask->age);
     ask->done(ask, error);
 }
 
@@ -402,10 +383,9 @@ static void send_gathered(struct node *node)
     struct node_lease_asks *a = node->lease_asks;
     while (!list_is_empty(&a->gathered)) {
         struct lease_ask *ask = LIST_ENTRY(a->gathered.next, struct lease_ask, link);
-        struct peer_lease_ask out = { ask->context, ask->id, ask->renews, false };
+        struct peer_lease_ask out = { ask->context, ask->id, ask->renews };
         if (!peer_net_send_lease_ask(node->peers, node->status.leader, &out))
             return; /* the next turn with a link tries again */
-        ask->sent_to = node->status.leader;
         stage_set(ask, &a->sent);
     }
 }
@@ -417,7 +397,6 @@ void node_on_lease_answer(void *owner, uint64_t member, const struct peer_lease_
     (void)member; /* the member that answered was the leader then */
     if (!ask)
         return;
-    ask->sent_to = 0;
     if (answer->refused) {
         stage_set(ask, &node->lease_asks->gathered);
         node_want_turn_in(node, 1);
@@ -425,13 +404,6 @@ void node_on_lease_answer(void *owner, uint64_t member, const struct peer_lease_
     }
     ask->answer = (struct lease_answer){ answer->found, answer->ttl_s, answer->remaining_s };
     ask_finish(node, ask, ETCD_OK);
-}
-
-static void remote_free(struct remote_ask *remote)
-{
-    struct node_lease_asks *a = remote->node->lease_asks;
-    map_remove(&a->remote, remote_key(a, remote->member, remote->context));
-    free(remote);
 }
 
 static void remote_done(struct lease_ask *ask, enum etcd_error error)
@@ -446,31 +418,25 @@ static void remote_done(struct lease_ask *ask, enum etcd_error error)
     };
     if (error != ETCD_E_STOPPED)
         peer_net_send_lease_answer(remote->node->peers, remote->member, &answer);
-    remote_free(remote);
+    remote->node->lease_asks->remote_count--;
+    free(remote);
 }
 
-/* Each member divides requests_max questions among its principals, and withdraws those that end.
- * There is a place here for all of them, so no principal can take another's. */
+/* Each member divides requests_max questions among its principals. There is a place here for all
+ * of them, so no principal can take another's. */
 void node_on_lease_ask(void *owner, uint64_t member, const struct peer_lease_ask *ask)
 {
     struct node *node = owner;
     struct node_lease_asks *a = node->lease_asks;
-    uint64_t key = remote_key(a, member, ask->context);
-    struct remote_ask *remote = map_get(&a->remote, key);
-    if (remote) {
-        ask_remove(node, &remote->ask);
-        remote_free(remote);
-    }
-    if (ask->withdraws)
-        return;
-    bool is_admitted = node->status.role == RAFT_LEADER && !node->is_leaving;
-    remote = is_admitted ? calloc(1, sizeof *remote) : NULL;
-    if (!remote || !map_put(&a->remote, key, remote)) {
-        free(remote);
+    bool is_admitted = node->status.role == RAFT_LEADER && !node->is_leaving &&
+                       a->remote_count < (size_t)RAFT_MEMBERS_MAX * node->options.requests_max;
+    struct remote_ask *remote = is_admitted ? calloc(1, sizeof *remote) : NULL;
+    if (!remote) {
         struct peer_lease_answer refused = { .context = ask->context, .refused = true };
         peer_net_send_lease_answer(node->peers, member, &refused);
         return;
     }
+    a->remote_count++;
     *remote = (struct remote_ask){ .node = node, .member = member, .context = ask->context };
     remote->ask.id = ask->id;
     remote->ask.renews = ask->renews;
@@ -486,7 +452,6 @@ void node_lease_ask(struct node *node, struct lease_ask *ask)
     enum etcd_error error = ETCD_OK;
     ask->answer = (struct lease_answer){ 0 };
     ask->context = a->next_context++;
-    ask->sent_to = 0;
     ask->index = 0;
     if (node->has_failed || node->is_leaving)
         error = ETCD_E_STOPPED;
@@ -498,7 +463,6 @@ void node_lease_ask(struct node *node, struct lease_ask *ask)
         ask->done(ask, error);
         return;
     }
-    ask->is_waiting = true;
     ask->deadline_ms = io_now_ms(node->io) + node->requests.timeout_ms;
     bool is_alone = list_is_empty(&a->by_age);
     list_init(&ask->link);
@@ -508,12 +472,6 @@ void node_lease_ask(struct node *node, struct lease_ask *ask)
     lease_pin(node, ask);
     if (is_alone)
         timer_renew(node);
-}
-
-void node_lease_cancel(struct node *node, struct lease_ask *ask)
-{
-    if (ask->is_waiting)
-        ask_remove(node, ask);
 }
 
 /* Pins the leases of the renewals that arrived before the clock ran. */
@@ -561,7 +519,6 @@ static bool asks_open(struct node *node)
     a->node = node;
     a->seed = hash_seed_random(node->io);
     size_t count_max = node->options.requests_max;
-    map_init(&a->remote, a->seed, RAFT_MEMBERS_MAX * count_max);
     map_init(&a->by_context, a->seed, (RAFT_MEMBERS_MAX + 1) * count_max);
     /* Random, so that an answer to an earlier process is not taken for one to this process. */
     a->next_context = node->io->ops->random(node->io) / 2 + 1;
@@ -589,7 +546,6 @@ static void asks_done(struct node *node)
         return;
     io_timer_cancel(node->io, &node->lease_asks->timer);
     map_done(&node->lease_asks->by_context);
-    map_done(&node->lease_asks->remote);
     free(node->lease_asks);
 }
 

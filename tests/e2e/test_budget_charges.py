@@ -287,6 +287,26 @@ def test_time_to_live_requests_leave_places_for_other_clients():
         assert waited.value.code().name == "DEADLINE_EXCEEDED"
 
 
+@pytest.mark.parametrize("method, request_type", [("Lease/LeaseTimeToLive", pb.LeaseTimeToLiveRequest),
+                                                  ("Lease/LeaseKeepAlive", pb.LeaseKeepAliveRequest)])
+def test_a_cancelled_lease_rpc_is_charged_until_it_ends(method, request_type):
+    """Otherwise a client could fill the link to the leader. Without a quorum, none is answered."""
+    with Cluster(3) as cluster, contextlib.ExitStack() as stack:
+        node, *others = cluster.start().nodes
+        stack.enter_context(Rpc(node)).put(b"k", b"")
+        for other in others:
+            other.kill()
+
+        def calls_accepted():
+            connection = attacker(stack, node, "127.0.0.2")
+            connection.ask(1000, method, request_type(ID=1))
+            count = metric(node, "calls_open")
+            connection.reset_all()
+            return count
+        assert sum(calls_accepted() for _ in range(12)) < 8192
+        wait_until(lambda: calls_accepted() > 500, "the charges outlive the requests")
+
+
 def test_a_progress_request_does_not_visit_every_watch(node):
     def cost_of_progress():
         before = cpu_seconds(node)

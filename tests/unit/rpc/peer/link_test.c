@@ -121,8 +121,7 @@ Test(peer_link, the_other_kinds_arrive, .init = pair_up, .fini = rig_done)
     cr_assert(peer_net_send_ask(a->net, b->id, &ask));
     struct peer_answer answer = { 12, slice_of_text("no: "), 13, slice_of_text("nobody") };
     cr_assert(peer_net_send_answer(a->net, b->id, &answer));
-    cr_assert(
-        peer_net_send_lease_ask(a->net, b->id, &(struct peer_lease_ask){ 1, -2, true, false }));
+    cr_assert(peer_net_send_lease_ask(a->net, b->id, &(struct peer_lease_ask){ 1, -2, true }));
     struct peer_lease_answer lease = { .context = 3, .found = true, .ttl_s = 60, .remaining_s = 9 };
     peer_net_send_lease_answer(a->net, b->id, &lease);
     peer_rig_run(&rig, all_kinds_came);
