@@ -8,6 +8,7 @@
 #include "command.pb-c.h"
 #include "rpc/loop/loop.h"
 #include "server/archive/lines.h"
+#include "server/backup/tail.h"
 #include "server/backup/wait.h"
 #include "storage/kv/changes.h"
 
@@ -412,11 +413,6 @@ static bool segment_play(struct play *p, const struct segment *segment, struct s
         snprintf(what, sizeof what, "%s: it is missing", place_segment(&segment->line, next).text);
         return fail_with_rest(p, what);
     }
-    if (p->options->needs_committed && segment->may_be_uncommitted)
-        return backup_fail(p->detail,
-                           "timeline %s was superseded, and its end may hold uncommitted writes: "
-                           "find out why its successor is missing from the repository",
-                           segment->line.name);
     if (!chain_check(p, segment, entries))
         return false;
     if (p->options->on_change != NULL) {
@@ -511,6 +507,52 @@ static bool log_play(struct play *p, struct reader *readers, size_t reader_count
     return ok;
 }
 
+/* Plays the tail if it continues `*end`, which then moves to its last entry. */
+static bool tail_play(struct play *p, const struct tail *tail, struct segment *end)
+{
+    const struct catalog *c = p->options->catalog;
+    struct segment segment;
+    uint8_t *bytes;
+    size_t size;
+    if (stored_tail(c->repository, &c->line.place, tail->number, &segment, &bytes, &size,
+                    p->detail) != STORED_OK)
+        return false;
+    struct slice entries = slice_of(bytes, size);
+    bool ok = true;
+    if (segment_goes_on(&segment, entries, end->last.index, end->sum)) {
+        *end = segment;
+        p->has_sum = false; /* it has just been compared */
+        ok = segment_play(p, &segment, entries);
+    }
+    free(bytes);
+    return ok;
+}
+
+/* Of two tails that conflict, only the more up to date one can hold committed entries. */
+static bool tails_play(struct play *p)
+{
+    const struct catalog *c = p->options->catalog;
+    struct segment end = c->last;
+    struct tails tails;
+    if (!tails_list(c->repository, &c->line.place, &tails, p->detail))
+        return false;
+    for (size_t i = 0; i < tails.count && !p->is_over;) {
+        const struct tail *tail = &tails.items[i++];
+        uint64_t index = end.last.index;
+        if (tail->first_index > index + 1 || tail->last.index <= index)
+            continue;
+        if (!tail_play(p, tail, &end))
+            return false;
+        i = end.last.index > index ? 0 : i;
+    }
+    const char *why = tails.damaged;
+    if (tails.count > 0 && !p->is_over &&
+        position_is_newer(tails.items[0].last, replay_state(p->replay)->applied))
+        why = "the log tail of a demoted member does not continue the archive";
+    p->result.is_broken = why[0] != '\0';
+    return !p->result.is_broken || backup_fail(p->detail, "%s", why);
+}
+
 /* A replay that has run out of files has not necessarily reached its target. */
 static bool end_check(struct play *p)
 {
@@ -562,7 +604,8 @@ bool play_log(struct replay *replay, const struct play_options *options,
     struct reader readers[PLAY_HANDLES_MAX];
     size_t reader_count = readers_init(readers, options);
     arena_init(&p.arena, CHANGES_ARENA_BYTES_MAX);
-    bool ok = log_play(&p, readers, reader_count) && fork_check(&p) && end_check(&p);
+    bool ok = log_play(&p, readers, reader_count) && fork_check(&p) && end_check(&p) &&
+              (!options->includes_tails || tails_play(&p));
     arena_done(&p.arena);
     *ret_result = p.result;
     return ok;

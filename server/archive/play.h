@@ -47,7 +47,7 @@ typedef bool play_change_fn(void *owner, const struct kv_record *change,
 enum { PLAY_HANDLES_MAX = 16 };
 
 struct play_options {
-    bool needs_committed;    /* fail at a segment that may hold uncommitted entries */
+    bool includes_tails; /* go on with the log tails of demoted members, which may be uncommitted */
     struct catalog *catalog; /* read again if `backup prune` merges what was to be read */
     /* Of the catalog's repository: so many segments are read at once, since a bucket takes its time
      * for each. handle_count 0: one, over the catalog's own handle. */

@@ -153,9 +153,7 @@ bool roll_run(const struct roll_options *options, struct roll_result *ret_result
     *ret_result = (struct roll_result){ .base.file_count = 0 };
     if (!plan_check_timeline(c, &options->play->moment, detail) || !state_open(&r, before, &replay))
         return false;
-    struct play_options play = *options->play;
-    play.needs_committed = true;
-    bool ok = play_log(replay, &play, &played, detail);
+    bool ok = play_log(replay, options->play, &played, detail);
     if (ok && replay_state(replay)->applied.index > before->pos.index)
         ok = state_confirm(&r, replay) && state_put(&r, replay);
     replay_close(replay);

@@ -3,6 +3,7 @@
  *   <cluster>/<line>/line                         what the line is (ArchiveLine)
  *   <cluster>/<line>/log/<first index>.seg        entries of the log (segment.h)
  *   <cluster>/<line>/hours/<first>-<last>.tar     many segments in one file (hour.h)
+ *   <cluster>/<line>/tail/<number>                the log tail of a demoted member (tail.h)
  *   <cluster>/<line>/base/<index>/<file>          a complete state (base.h)
  *   <cluster>/<line>/base/<index>/manifest        written last: the base is complete
  *   <cluster>/<line>/mark/<name>                  a moment that is kept (mark.h)

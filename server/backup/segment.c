@@ -86,7 +86,7 @@ void segment_join(struct segment *before, const struct segment *segment)
 {
     ASSERT(segment_continues(segment, before));
     before->last = segment->last;
-    before->may_be_uncommitted |= segment->may_be_uncommitted;
+    before->is_tail |= segment->is_tail;
     before->revision = segment->revision;
     before->wall_min_ms = smaller(before->wall_min_ms, segment->wall_min_ms);
     before->wall_max_ms = larger(before->wall_max_ms, segment->wall_max_ms);
@@ -121,7 +121,7 @@ static Holdfastpb__ArchiveSegment head_of(const struct segment *segment)
     m.first_index = segment->first_index;
     m.last_index = segment->last.index;
     m.last_term = segment->last.term;
-    m.may_be_uncommitted = segment->may_be_uncommitted;
+    m.is_tail = segment->is_tail;
     m.revision_before = segment->revision_before;
     m.revision = segment->revision;
     m.wall_min_ms = segment->wall_min_ms;
@@ -162,7 +162,7 @@ static enum sealed_err head_read(const Holdfastpb__ArchiveSegment *m, struct seg
 {
     *ret_segment = (struct segment){
         .first_index = m->first_index,
-        .may_be_uncommitted = m->may_be_uncommitted,
+        .is_tail = m->is_tail,
         .last = { .term = m->last_term, .index = m->last_index },
         .revision_before = m->revision_before,
         .revision = m->revision,

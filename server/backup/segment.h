@@ -29,7 +29,7 @@ struct segment {
     uint64_t sum_before; /* the `sum` of the segment before; 0: none */
     uint64_t sum;
     uint64_t entry_bytes;
-    bool may_be_uncommitted; /* it has entries from the log tail of a demoted member */
+    bool is_tail; /* see tail.h; never valid as a part of the log */
     /* In the content, so segment_head leaves them 0, which means "not known". */
     uint64_t state_hash_before; /* the first entry; only from a member to a standby */
     uint64_t state_hash;        /* after the last entry */

@@ -39,7 +39,8 @@ static bool line_is(const struct place_line *a, const struct place_line *b)
 static enum sealed_err segment_place_check(const struct segment *segment,
                                            const struct place_line *line, uint64_t first_index)
 {
-    bool is_it = line_is(&segment->line, line) && segment->first_index == first_index;
+    bool is_it =
+        line_is(&segment->line, line) && segment->first_index == first_index && !segment->is_tail;
     return is_it ? SEALED_OK : SEALED_E_FOREIGN;
 }
 
@@ -108,6 +109,28 @@ enum stored_err stored_segment(struct repository *r, const struct place_line *li
         err = segment_place_check(ret_segment, line, first_index);
         if (err != SEALED_OK)
             free(*ret_entries);
+    }
+    return judge(name.text, err, detail);
+}
+
+enum stored_err stored_tail(struct repository *r, const struct place_line *line, uint64_t number,
+                            struct segment *ret_segment, uint8_t **ret_entries, size_t *ret_size,
+                            char detail[STORED_DETAIL_BYTES])
+{
+    uint8_t *bytes;
+    size_t size;
+    struct place_name name = place_note(line, "tail", number);
+    enum stored_err failed = object_get(r, name.text, OBJECT_STORED_BYTES(OBJECT_CONTENT_BYTES_MAX),
+                                        &bytes, &size, detail);
+    if (failed != STORED_OK)
+        return failed;
+    enum sealed_err err =
+        segment_unpack(repository_keys(r), slice_of(bytes, size), OBJECT_CONTENT_BYTES_MAX,
+                       ret_segment, ret_entries, ret_size);
+    free(bytes);
+    if (err == SEALED_OK && !(line_is(&ret_segment->line, line) && ret_segment->is_tail)) {
+        free(*ret_entries);
+        err = SEALED_E_FOREIGN;
     }
     return judge(name.text, err, detail);
 }

@@ -34,7 +34,12 @@ enum stored_err stored_segment(struct repository *r, const struct place_line *li
                                char detail[STORED_DETAIL_BYTES])
     __attribute__((warn_unused_result));
 
-/* The same for any file of the log. */
+/* Reads a log tail (tail.h). The caller frees *ret_entries. */
+enum stored_err stored_tail(struct repository *r, const struct place_line *line, uint64_t number,
+                            struct segment *ret_segment, uint8_t **ret_entries, size_t *ret_size,
+                            char detail[STORED_DETAIL_BYTES]) __attribute__((warn_unused_result));
+
+/* stored_segment_head and stored_segment for any file of the log. */
 enum stored_err stored_log_head(struct repository *r, const struct place_line *line,
                                 struct place_log log, struct segment *ret_segment,
                                 char detail[STORED_DETAIL_BYTES])

@@ -45,13 +45,11 @@ void hand_in_end(struct hand_in *h)
 }
 
 bool hand_in_put(struct repository *r, const struct segment *end,
-                 const struct feed_log_batch *batch, bool is_committed,
-                 char detail[BACKUP_DETAIL_BYTES])
+                 const struct feed_log_batch *batch, char detail[BACKUP_DETAIL_BYTES])
 {
     uint8_t *bytes;
     size_t size;
     struct segment segment = { .line = end->line,
-                               .may_be_uncommitted = !is_committed,
                                .revision_before = end->revision,
                                .revision = batch->mark.revision,
                                .sum_before = end->sum,

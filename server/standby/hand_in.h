@@ -36,7 +36,7 @@ void hand_in_end(struct hand_in *h);
 /* Puts the entries as the segment behind `end`, unless somebody else has put one there. False: the
  * repository has failed. */
 bool hand_in_put(struct repository *r, const struct segment *end,
-                 const struct feed_log_batch *batch, bool is_committed,
-                 char detail[BACKUP_DETAIL_BYTES]) __attribute__((warn_unused_result));
+                 const struct feed_log_batch *batch, char detail[BACKUP_DETAIL_BYTES])
+    __attribute__((warn_unused_result));
 
 #endif

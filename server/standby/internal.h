@@ -88,7 +88,6 @@ struct standby {
     char trouble[BACKUP_DETAIL_BYTES];
     struct parcel parcel;
     struct hand_in hand_in;
-    bool hands_in_committed; /* a member has vouched for the whole batch */
 };
 
 /* ---- standby.c ---- */

@@ -5,8 +5,8 @@
 #include "base/block.h"
 #include "server/archive/catalog.h"
 #include "server/archive/lines.h"
+#include "server/backup/tail.h"
 #include "server/node/min_point.h"
-#include "server/standby/hand_in.h"
 
 enum {
     LOOK_MS = 1000,
@@ -42,6 +42,7 @@ static bool entries_take(struct leaving *l, uint64_t index)
     const struct raft_entry *entry;
     size_t bytes = 0;
     l->entry_count = 0;
+    l->term_before = node_log_term(l->options.node, index - 1);
     l->entries = calloc(ENTRIES_MAX, sizeof *l->entries);
     if (!l->entries)
         return false;
@@ -78,7 +79,7 @@ bool leaving_is_due(struct leaving *l, uint64_t now_ms, uint64_t *ret_wake_ms)
 
 bool leaving_end(struct leaving *l, uint64_t now_ms)
 {
-    if (l->is_saved && l->entry_count > 0)
+    if (l->is_superseded && l->entry_count > 0)
         l->next_index = l->entries[l->entry_count - 1].pos.index + 1;
     for (size_t i = 0; i < l->entry_count; i++)
         block_unref(l->entries[i].block);
@@ -87,34 +88,43 @@ bool leaving_end(struct leaving *l, uint64_t now_ms)
     l->entry_count = 0;
     l->looked_ms = now_ms;
     l->not_before_ms = now_ms + (l->is_superseded ? 0 : AGAIN_MS);
-    return l->is_superseded && l->is_saved && !l->has_rest;
+    return l->is_superseded && !l->has_rest;
 }
 
 /* ---- in the job ---- */
 
-/* Others of this cluster may put the same entries at the same time. */
-static bool rest_save(struct leaving *l, struct repository *r, char *detail)
+/* Finds what this member's next entries have to continue: its own tail so far, or else the log. */
+static bool end_find(struct leaving *l, struct repository *r, struct segment *ret_end, char *detail)
 {
     struct catalog c = { .repository = r,
                          .detail = detail,
                          .line = { .place = l->line },
                          .window = catalog_window_from(l->next_index) };
     bool ok = catalog_log_list(&c);
-    struct segment last = c.last;
-    last.line = l->line;
+    *ret_end = l->tail.last.index > c.last.last.index ? l->tail : c.last;
+    ret_end->line = l->line;
     catalog_done(&c);
-    if (!ok)
-        return false;
+    return ok;
+}
+
+/* Nothing is stored after a gap, which the leader fills first or nobody can. Nor is it if the terms
+ * differ, since the archive then has what replaced these entries (Raft §5.3). */
+static bool rest_save(struct leaving *l, struct repository *r, char *detail)
+{
+    struct segment end;
     size_t skipped = 0;
-    while (skipped < l->entry_count && l->entries[skipped].pos.index <= last.last.index)
+    if (!end_find(l, r, &end, detail))
+        return false;
+    while (skipped < l->entry_count && l->entries[skipped].pos.index <= end.last.index)
         skipped++;
-    l->is_saved = skipped == l->entry_count;
-    bool follows = !l->is_saved && l->entries[skipped].pos.index == last.last.index + 1;
-    if (!follows) /* the archive lacks more: the leader puts that first, or nobody has it */
-        l->is_saved = true;
-    const struct feed_log_batch rest = { .entries = l->entries + skipped,
-                                         .count = l->entry_count - skipped };
-    return !follows || hand_in_put(r, &last, &rest, false, detail);
+    uint64_t term = skipped > 0 ? l->entries[skipped - 1].pos.term : l->term_before;
+    if (skipped == l->entry_count || l->entries[skipped].pos.index != end.last.index + 1 ||
+        (term != 0 && term != end.last.term))
+        return true;
+    if (!tail_put(r, &end, l->entries + skipped, l->entry_count - skipped, detail))
+        return false;
+    l->tail = end;
+    return true;
 }
 
 /* The cluster that has taken over may be this member's own: then its log has entries of that. */
@@ -122,7 +132,7 @@ bool leaving_look(struct leaving *l, struct repository *r, char detail[BACKUP_DE
 {
     struct line successor;
     bool has_one;
-    l->is_superseded = l->is_saved = false;
+    l->is_superseded = false;
     if (!lines_find_successor(r, &l->line, &successor, &has_one, detail))
         return false;
     if (!has_one || l->last_term >= successor.first_term)

@@ -3,8 +3,7 @@
  *
  * With --standby-of, each member looks in the archive when writes are refused (MACHINE_ALARM_MOVED)
  * or when it has no leader, and for a while after its start. If another cluster has taken over, it
- * first puts what the archive still lacks of its log there, for `holdfastctl standby lost`. Then it
- * changes its role.
+ * first stores the tail of its log (server/backup/tail.h). Then it changes its role.
  *
  * Owner:    the standby, in place.
  * Thread:   the loop's; the repository is used in jobs.
@@ -35,12 +34,13 @@ struct leaving {
     uint64_t last_term;         /* of the newest entry in the log */
     struct raft_entry *entries; /* of the log that the archive may lack; with references */
     size_t entry_count;
-    bool has_rest;       /* and there are more behind them */
-    uint64_t next_index; /* the archive has those before this one */
+    uint64_t term_before; /* of the entry before them; 0: not known */
+    bool has_rest;        /* and there are more behind them */
+    uint64_t next_index;  /* the archive has those before this one */
     /* What the job has found. */
-    bool is_superseded;           /* false after a failure, so that the next look waits */
+    struct segment tail;          /* the last part that was stored; last.index 0: none */
+    bool is_superseded;           /* and the entries are saved; false after a failure */
     struct history_pos successor; /* the start of the cluster that has taken over */
-    bool is_saved;                /* the archive has these entries */
 };
 
 /* Whether to look now. Otherwise *ret_wake_ms is when to ask again. */

@@ -351,7 +351,7 @@ void standby_read_begin(struct standby *s, uint64_t now_ms)
     standby_job_begin(s, segment_run, segment_done);
 }
 
-/* Terms never fall within a log. A deposed leader's tail may lie beyond what a member gave. */
+/* Terms never fall within a log. A superseded timeline may reach beyond what a member gave. */
 static void on_outdated_segment(struct standby *s)
 {
     parcel_drop(&s->parcel);
@@ -406,8 +406,7 @@ bool standby_read_rests(const struct standby *s, uint64_t now_ms)
 static void hand_in_run(struct io_job *job)
 {
     struct standby *s = LIST_ENTRY(job, struct standby, job);
-    bool ok = hand_in_put(s->repository, &s->hand_in.end, &s->hand_in.batch, s->hands_in_committed,
-                          s->detail);
+    bool ok = hand_in_put(s->repository, &s->hand_in.end, &s->hand_in.batch, s->detail);
     s->err = ok ? STORED_OK : STORED_FAILED;
 }
 
@@ -426,15 +425,6 @@ static void hand_in_done(struct io_job *job)
     standby_close_if_quiet(s);
 }
 
-/* Members send only committed entries. Whatever follows the last of those may have come from the
- * log tail of a demoted member, in a segment that has been deleted since. */
-static void hand_in_begin(struct standby *s)
-{
-    const struct feed_log_batch *batch = &s->hand_in.batch;
-    s->hands_in_committed = batch->entries[batch->count - 1].pos.index <= s->tap.committed_index;
-    standby_job_begin(s, hand_in_run, hand_in_done);
-}
-
 bool standby_hand_in_turn(struct standby *s, uint64_t now_ms)
 {
     if (s->options.member_count == 0 || tap_follows(&s->tap) || s->polls_in_vain == 0 ||
@@ -442,6 +432,6 @@ bool standby_hand_in_turn(struct standby *s, uint64_t now_ms)
         return false;
     enum hand_in_step step = hand_in_prepare(&s->hand_in, s->options.node, &s->course.end);
     if (step == HAND_IN_READY)
-        hand_in_begin(s);
+        standby_job_begin(s, hand_in_run, hand_in_done);
     return step != HAND_IN_NOTHING;
 }

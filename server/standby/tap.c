@@ -196,11 +196,9 @@ static void feed(struct tap *t)
     switch (parcel_feed(&t->parcel, t->options.node)) {
     case PARCEL_LATER:
         t->wall_ms = t->parcel.segment.wall_min_ms;
-        t->committed_index = t->parcel.segment.last.index;
         break;
     case PARCEL_APPLIED:
         t->wall_ms = t->parcel.segment.wall_max_ms;
-        t->committed_index = t->parcel.segment.last.index;
         succeed(t);
         break;
     case PARCEL_CONTRADICTS:

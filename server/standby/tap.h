@@ -36,13 +36,12 @@ struct tap {
     /* For the owner to read. */
     char url[PEER_URL_BYTES_MAX + 1];  /* of the member that is asked */
     char trouble[BACKUP_DETAIL_BYTES]; /* "": none */
-    uint64_t level_ms;        /* when the standby last had all that a member had; 0: not yet */
-    uint64_t wall_ms;         /* when the newest entry that it took was proposed; 0: it took none */
-    uint64_t committed_index; /* the last entry that a member has sent since the start */
-    uint32_t failures;        /* in a row */
-    uint64_t state_hash;      /* at the position in the last query */
-    bool differs;             /* the standby's state is another one than the member's */
-    bool is_running;          /* a job */
+    uint64_t level_ms;   /* when the standby last had all that a member had; 0: not yet */
+    uint64_t wall_ms;    /* when the newest entry that it took was proposed; 0: it took none */
+    uint32_t failures;   /* in a row */
+    uint64_t state_hash; /* at the position in the last query */
+    bool differs;        /* the standby's state is another one than the member's */
+    bool is_running;     /* a job */
     /* Internal. */
     struct timer timer;
     uint64_t not_before_ms;

@@ -9,7 +9,7 @@ import grpc
 import pytest
 from etcd3 import etcdrpc as pb
 
-from cluster import WAIT_S, Cluster, Node, free_ports, holdfastctl, wait_until
+from cluster import WAIT_S, Cluster, Node, free_ports, holdfastctl, leader_of, wait_until
 from test_auth import User
 from test_recovery import ctl, metric, wait_archived
 
@@ -404,7 +404,7 @@ def test_an_undone_promotion_is_left_and_never_comes_back(site, tmp_path):
     wait_until(lambda: site.read() == "current", "it does not recover")
 
 
-def test_no_base_backup_is_made_from_the_tail_of_a_demoted_member(site):
+def test_only_standby_lost_reads_the_tail_of_a_demoted_member(site):
     [first], [member] = timelines(site), site.cluster.nodes
     site.standby.flags += ["--initial-cluster", f"standby={site.standby.peer_url}"]
     site.standby.start().wait_ready()
@@ -419,22 +419,63 @@ def test_no_base_backup_is_made_from_the_tail_of_a_demoted_member(site):
     member.flags += ["--backup-keys", str(site.keys), "--standby-of", site.url, ALLOW]
     committed = set(site.segments())
     member.start().wait_for("restarts as its standby").kill()
-    shutil.rmtree((timelines(site) - {first}).pop())
-    roll = ["backup", "roll", "--repository", site.url, "--keys", site.keys]
-    assert "may hold uncommitted writes" in ctl(*roll, check=False)
+    assert {path for path in site.segments() if first in path.parents} <= committed
+    assert "  key\nuncommitted\n" in ctl("standby", "lost", "--repository", site.url, "--keys", site.keys, "--values")
 
-    try:  # nor after a standby has applied the tail, and backfilled it
-        other.start()
-        wait_until(lambda: b"uncommitted" in holdfastctl(
-            f"unix://{other.data_dir}/control.sock", "get", "--consistency=s", "key", check=False).stdout,
-            "it does not apply the tail")
-        tail = sorted(set(site.segments()) - committed)
-        for segment in reversed(tail):
-            segment.unlink()
-        wait_until(tail[0].exists, "it does not backfill the tail")
+    # The attacker hides the successor, and passes the tail off as each of the next segments.
+    shutil.rmtree((timelines(site) - {first}).pop())
+    [tail] = first.glob("tail/*")
+    last = int(site.segments()[-1].stem)
+    for index in range(last + 1, last + 10):
+        shutil.copy(tail, first / "log" / f"{index:020}.seg")
+    assert "uncommitted" not in ctl("history", "key", "--repository", site.url, "--keys", site.keys, "--values",
+                                    check=False)
+    try:
+        other.start().wait_for("this standby cannot follow the archive")
+        assert b"old" in control(other, "get", "--consistency=s", "key").stdout
     finally:
         other.kill()
-    assert "may hold uncommitted writes" in ctl(*roll, check=False)
+
+
+def test_conflicting_tails_are_not_spliced(tmp_path):
+    """The deposed leader comes back first, with entries that the next leader has replaced."""
+    root, away = tmp_path / "repository", tmp_path / "away"
+    root.mkdir()
+    url = f"file://{root}"
+    with Cluster(3, flags=["--backup-repository", url]) as cluster:
+        deposed = leader_of(cluster.start())
+        others = [node for node in cluster.nodes if node is not deposed]
+        holdfastctl(cluster.endpoints, "put", "before", "1")
+        wait_archived(cluster)
+        wait_until(lambda: list(root.glob("*/*/base/*/manifest")), "no base backup")
+        for node in others:
+            node.kill()
+        for _ in range(3):
+            holdfastctl(deposed.endpoint, "put", "--command-timeout=100ms", "replaced", "1", check=False)
+        deposed.kill()
+        root.rename(away)
+        for node in others:
+            node.start()
+        for i in range(8):
+            holdfastctl(others[0].wait_ready().endpoint, "put", f"acknowledged{i}", "1")
+        for node in others:
+            node.kill()
+        away.rename(root)
+
+        standby = Node("standby", cluster.directory, *free_ports(2), [
+            "--standby-of", url, "--backup-repository", url, ALLOW])
+        standby.flags += ["--initial-cluster", f"standby={standby.peer_url}"]
+        try:
+            control(standby.start().wait_ready(), "standby", "promote")
+            standby.wait_for("a complete state is in the archive")
+        finally:
+            standby.kill()
+        for node in deposed, others[0]:
+            node.flags += ["--standby-of", url, ALLOW]
+            node.start().wait_for("restarts as its standby").kill()
+    lost = ctl("standby", "lost", "--repository", url)
+    assert all(f"acknowledged{i}" in lost for i in range(8)) and "replaced" not in lost
+    assert "Warning: changes are missing" not in lost
 
 
 @pytest.mark.parametrize("source", ["archive", "member"])

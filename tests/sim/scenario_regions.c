@@ -290,7 +290,7 @@ static void play_return_without_room(struct scene *s)
     wait_until(&t, is_archived, "the new cluster is not archived");
     uint32_t leader = scene_leader(s);
     struct sim_host *follower = scene_host(s, scene_other(s, leader, leader));
-    vault_trap(s->sim->vault, VAULT_FULL, ".seg");
+    vault_trap(s->sim->vault, VAULT_FULL, "/tail/");
     follower->is_cut_off = false;
     scene_isolate(s, follower->index); /* without a leader it looks all the time */
     scene_run(s, LAG_MS);

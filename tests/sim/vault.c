@@ -11,6 +11,7 @@
 #include "server/archive/internal.h"
 #include "server/archive/merge.h"
 #include "server/archive/play.h"
+#include "server/backup/tail.h"
 #include "server/repository/kind.h"
 #include "tests/sim/host.h"
 
@@ -545,8 +546,9 @@ void vault_merge(struct vault *v)
     repository_close(repository);
 }
 
-static uint64_t line_end(const struct sim *sim, const char *line)
+static uint64_t line_end(const struct sim *sim, const char *line, bool includes_tails)
 {
+    struct tails tails;
     char detail[BACKUP_DETAIL_BYTES] = "";
     struct catalog catalog;
     bool was_healthy = sim->vault->is_healthy;
@@ -554,6 +556,9 @@ static uint64_t line_end(const struct sim *sim, const char *line)
     struct repository *repository = handle_new(sim->vault, NULL);
     uint64_t end =
         catalog_open(&catalog, repository, "", line, detail) ? catalog.last.last.index : 0;
+    if (includes_tails && tails_list(repository, &catalog.line.place, &tails, detail) &&
+        tails.count > 0 && tails.items[0].last.index > end)
+        end = tails.items[0].last.index;
     catalog_done(&catalog);
     repository_close(repository);
     sim->vault->is_healthy = was_healthy;
@@ -562,14 +567,14 @@ static uint64_t line_end(const struct sim *sim, const char *line)
 
 uint64_t vault_end(const struct sim *sim)
 {
-    return line_end(sim, "");
+    return line_end(sim, "", false);
 }
 
 uint64_t vault_first_end(const struct sim *sim)
 {
     struct place_line line;
     bool has_one = sim->vault->count > 0 && place_read_line(sim->vault->objects[0].name, &line);
-    return has_one ? line_end(sim, line.name) : 0;
+    return has_one ? line_end(sim, line.name, true) : 0;
 }
 
 void vault_plant_segments(const struct sim *sim)

@@ -95,7 +95,7 @@ uint64_t vault_index(const struct sim *sim);
 /* The last entry that whoever follows the log can read; 0: none. Nothing is in the way of this
  * look. */
 uint64_t vault_end(const struct sim *sim);
-/* The same of the line that the first cluster writes. */
+/* The same of the line that the first cluster writes, including the tails of demoted members. */
 uint64_t vault_first_end(const struct sim *sim);
 
 /* ---- vault_restore.c ---- */

@@ -215,6 +215,7 @@ static bool lost_gather(struct history *h, struct source *s, struct ctl_error *r
     if (!moment_follows(&fork, &s->catalog.bases[0]))
         missing_warn(h, "the old cluster's first base backup is newer than the promotion");
     h->last_index = UINT64_MAX;
+    s->includes_tails = true;
     if (!line_gather(h, s, &fork, ret_error))
         return false;
     if (h->auth_index > h->first_index)

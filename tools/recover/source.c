@@ -231,6 +231,7 @@ bool source_play_on(struct source *s, struct replay *replay, const struct moment
 {
     struct listener listener = { s, listen, owner };
     const struct play_options options = {
+        .includes_tails = s->includes_tails,
         .catalog = &s->catalog,
         .handles = s->handles,
         .handle_count = PLAY_HANDLES_MAX,

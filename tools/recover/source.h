@@ -23,6 +23,7 @@ struct source {
     struct backup_keys keys;
     struct catalog catalog;
     struct ctl_progress progress;
+    bool includes_tails;             /* see struct play_options */
     uint64_t log_bytes;              /* for the progress */
     struct play_result played;       /* by the last replay */
     uint64_t played_index;           /* up to this entry */
