@@ -5,6 +5,7 @@
 #include "operations.pb-c.h"
 #include "server/api/caller.h"
 #include "server/api/services.h"
+#include "server/node/min_point.h"
 
 void service_operations_standby(struct api_call *call, const ProtobufCMessage *request)
 {
@@ -42,6 +43,7 @@ void service_operations_standby(struct api_call *call, const ProtobufCMessage *r
         response.obstacle = (char *)(uintptr_t)status.obstacle;
         response.requires_auth = node_requires_auth(s->options.node);
         response.lacks_auth = response.requires_auth && !response.has_auth;
+        response.is_below_min_point = !node_min_point_is_reached(s->options.node);
         response.has_fence = standby_has_fence(s->options.standby, fence);
     }
     api_call_reply(call, &response.base);

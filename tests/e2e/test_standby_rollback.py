@@ -104,7 +104,8 @@ def test_a_member_is_preferred_to_a_new_copy(site):
     assert not site.copies()
 
 
-def test_a_new_copy_stays_closed_until_it_has_the_old_users(site, tmp_path):
+def roll_back_a_new_copy(site, tmp_path):
+    """To before authentication was enabled. Returns the repository as it was afterwards."""
     before = shutil.copytree(site.root, tmp_path / "before")
     site.standby.start().wait_ready()
     site.enable_auth()
@@ -117,6 +118,17 @@ def test_a_new_copy_stays_closed_until_it_has_the_old_users(site, tmp_path):
         store.write(b"x" * 16384)
 
     site.standby.start().wait_for(ROLLED_BACK)
+    return after
+
+
+def test_a_promotion_below_the_minimum_recovery_point_warns(site, tmp_path):
+    site.standby.flags += ["--initial-cluster", f"standby={site.standby.peer_url}"]
+    roll_back_a_new_copy(site, tmp_path)
+    assert b"revoked credentials" in control(site.standby, "standby", "promote", "--without-archive").stderr
+
+
+def test_a_new_copy_stays_closed_until_it_has_the_old_users(site, tmp_path):
+    after = roll_back_a_new_copy(site, tmp_path)
     assert len(site.copies()) == 1 and metric(site.standby, "holdfast_auth_state_known") == 0
     site.standby.kill()
     site.standby.start().wait_for(ROLLED_BACK)

@@ -282,6 +282,10 @@ static bool promote(const struct ctl *ctl, struct ctl_error *ret_error)
     struct received last = received_of(response);
     if (response->trouble[0] != '\0')
         printf("It cannot follow: %s\n", response->trouble);
+    if (response->is_below_min_point && ctl->args.values[CTL_FLAG_STANDBY_WITHOUT_ARCHIVE].is_true)
+        fputs("Warning: this standby is behind its minimum recovery point, so the new cluster may "
+              "accept revoked credentials. Review its users and roles before clients connect.\n",
+              ctl->errors);
     bool expects_auth = response->requires_auth;
     protobuf_c_message_free_unpacked(&response->base, NULL);
     puts("It takes the rest of the archive, and calls the other standbys of its group.");
