@@ -39,7 +39,7 @@ void write_order_begin(struct write_order *o)
 }
 
 /* The hash needs no key, since only root chooses the names of users. */
-static size_t user_queue_of(struct slice user)
+size_t write_order_queue_of(struct slice user)
 {
     size_t hash = 0;
     for (size_t i = 0; i < user.size; i++)
@@ -57,7 +57,8 @@ bool write_order_add(struct write_order *o, struct waiting_write write, struct s
         o->items = items;
         o->capacity = capacity;
     }
-    size_t row = write.priority + (write.priority == WRITE_PRIORITY_USER ? user_queue_of(user) : 0);
+    size_t row =
+        write.priority + (write.priority == WRITE_PRIORITY_USER ? write_order_queue_of(user) : 0);
     struct write_queue *queue = &o->queues[row][write.is_forwarded];
     o->items[o->count++] = (struct write_item){ .write = write };
     if (queue->first == 0)

@@ -44,6 +44,9 @@ struct write_order {
     uint32_t capacity;
 };
 
+/* Less than WRITE_ORDER_USER_QUEUES. */
+size_t write_order_queue_of(struct slice user);
+
 void write_order_init(struct write_order *o);
 void write_order_done(struct write_order *o);
 

@@ -8,6 +8,7 @@
 #include "base/log.h"
 #include "server/members/agreement.h"
 #include "server/replica/core.h"
+#include "server/replica/propose.h"
 #include "server/replica/repair.h"
 #include "server/replica/state.h"
 #include "server/replica/touch.h"
@@ -16,7 +17,9 @@ enum {
     SLICE_COPIED_BYTES_MAX = 1 << 20,
     REPLAY_US_MAX = 5 * 1000 * 1000,
     SHARE_US_MAX = 20 * 1000, /* of one turn */
-    SLICE_US_MIN = 50,        /* what a slice counts as, however coarse the clock is */
+    CATCH_UP_AFTER_US = 200 * 1000,
+    CATCH_UP_FACTOR = 5,
+    SLICE_US_MIN = 50, /* what a slice counts as, however coarse the clock is */
 };
 
 struct node_apply {
@@ -31,6 +34,7 @@ struct node_apply {
     bool is_held;            /* the next entry waits for its end */
     bool has_more;           /* the last slice ended only to let other work run, */
     uint64_t yielded_us;     /* at this time */
+    uint64_t behind_us;      /* since when has_more has been set after every turn */
     uint64_t membership_changes; /* the machine's count, as the parts were last told */
     struct raft_state_hash hashes[NODE_HASHES];
     int64_t revisions[NODE_HASHES]; /* beside the hashes */
@@ -202,8 +206,8 @@ static void tell_applied(struct node *node, const struct entry_header *header, s
     }
 }
 
-/* MACHINE_OK: applied, go on with the next entry. */
-static enum machine_err apply_one(struct node *node, uint64_t index)
+/* MACHINE_OK: applied, go on with the next entry. Moves *now_us to the end of this work. */
+static enum machine_err apply_one(struct node *node, uint64_t index, uint64_t *now_us)
 {
     struct entry_header header;
     struct slice payload = open_entry(node, index, &header);
@@ -212,6 +216,9 @@ static enum machine_err apply_one(struct node *node, uint64_t index)
         machine_apply(node->machine, &header, payload, request ? &request->reply : NULL);
     if (err == MACHINE_OK)
         tell_applied(node, &header, payload);
+    uint64_t began_us = *now_us;
+    *now_us = node->io->ops->now_us(node->io);
+    node_propose_charge(node, header.user, *now_us, *now_us - began_us);
     return err;
 }
 
@@ -231,14 +238,15 @@ static void prefetch(const struct node *node, uint64_t index, uint64_t last)
  * the state machine miscounts delays the loop by one slice at most (I10). */
 static void apply_slice(struct node *node, uint64_t last)
 {
-    uint64_t end_us = node->io->ops->now_us(node->io) + NODE_APPLY_SLICE_US;
+    uint64_t now_us = node->io->ops->now_us(node->io);
+    uint64_t end_us = now_us + NODE_APPLY_SLICE_US;
     uint64_t index = machine_newest(node->machine)->applied.index + 1;
     const struct machine_counts *counts = machine_counts(node->machine);
     uint64_t copied_bytes_max = counts->copied_bytes + SLICE_COPIED_BYTES_MAX;
     for (uint32_t n = 1; index <= last; index++, n++) {
         if ((n - 1) % KV_PREFETCH_MAX == 0)
             prefetch(node, index, last);
-        enum machine_err err = apply_one(node, index);
+        enum machine_err err = apply_one(node, index, &now_us);
         node->apply->is_held = err == MACHINE_WAITS;
         if (err == MACHINE_MORE || err == MACHINE_FLUSH || err == MACHINE_WAITS)
             break;
@@ -246,7 +254,7 @@ static void apply_slice(struct node *node, uint64_t last)
             fail_machine(node, err);
             return;
         }
-        if (counts->copied_bytes > copied_bytes_max || node->io->ops->now_us(node->io) >= end_us) {
+        if (counts->copied_bytes > copied_bytes_max || now_us >= end_us) {
             index++;
             break;
         }
@@ -396,19 +404,35 @@ static uint64_t apply_batch(struct node *node)
 
 /* Every write, linearizable read and probe waits for apply. With one slice per turn, a client could
  * slow it down at will by making turns long. So while apply is behind, it runs for as long as it
- * has just had to wait. */
+ * has just had to wait. A follower cannot slow down what it is sent, so if it stays behind, apply
+ * takes several times that, but only a small part of an election timeout. */
+static uint64_t share_us_of(const struct node *node, uint64_t now_us)
+{
+    const struct node_apply *a = node->apply;
+    uint64_t share_us = now_us - a->yielded_us, share_us_max = SHARE_US_MAX;
+    if (node->status.role != RAFT_LEADER && now_us - a->behind_us > CATCH_UP_AFTER_US) {
+        uint64_t tenth_us = (uint64_t)node->options.election_timeout_ms * 100;
+        share_us *= CATCH_UP_FACTOR;
+        share_us_max *= CATCH_UP_FACTOR;
+        if (share_us_max > tenth_us)
+            share_us_max = tenth_us > SHARE_US_MAX ? tenth_us : SHARE_US_MAX;
+    }
+    return share_us < share_us_max ? share_us : share_us_max;
+}
+
 void node_apply_committed(struct node *node)
 {
     struct node_apply *a = node->apply;
-    uint64_t share_us = a->has_more ? node->io->ops->now_us(node->io) - a->yielded_us : 0;
+    bool was_behind = a->has_more;
+    uint64_t share_us = was_behind ? share_us_of(node, node->io->ops->now_us(node->io)) : 0;
     uint64_t used_us = 0;
-    if (share_us > SHARE_US_MAX)
-        share_us = SHARE_US_MAX;
     do {
         used_us += apply_batch(node) + SLICE_US_MIN;
     } while (a->has_more && !node->has_failed && used_us < share_us);
     if (a->has_more)
         a->yielded_us = node->io->ops->now_us(node->io);
+    if (!was_behind)
+        a->behind_us = a->yielded_us;
 }
 
 void node_apply_on_flushed(struct node *node)

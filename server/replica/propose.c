@@ -9,6 +9,7 @@
 #include "proto/entry.h"
 #include "proto/pb_arena.h"
 #include "server/flow/backlog.h"
+#include "server/flow/time_share.h"
 #include "server/machine/check.h"
 #include "server/replica/batch.h"
 #include "server/replica/commit_news.h"
@@ -20,6 +21,8 @@
 enum {
     FORWARDED_BYTES_MAX = 64 << 20,    /* while a journal write or the backlog delays them */
     FORWARDED_RESERVE_BYTES = 4 << 20, /* on top of that, for each higher priority */
+    CHECK_US_MAX = 5 * 1000,           /* per turn, for the forwarded commands of users */
+    SHARE_RETRY_MS = 5,
     CONFIG_BYTES_MAX = 1 << 20,
     FORWARD_RETRY_MS = 10, /* after the leader refused one */
     /* Memory for a decoded forwarded command: as much as the largest command may take at the member
@@ -36,7 +39,8 @@ struct forwarded {
     uint64_t auth_revision;
     uint64_t password_epoch;
     uint64_t received_ms;
-    struct machine_cost cost;
+    bool is_checked;
+    struct machine_cost cost; /* once it is checked */
     size_t user_bytes;
     size_t command_bytes;
     uint8_t bytes[]; /* the user, then the command */
@@ -47,6 +51,12 @@ struct forward_query {
     struct peer_forward_query query;
 };
 
+/* For the users of one queue (write_order.h). */
+struct user_usage {
+    size_t forwarded_bytes;
+    struct time_share time;
+};
+
 struct node_propose {
     struct batch batch;      /* under construction */
     struct batch noop_batch; /* separate: a step that proposes `batch` may need a NOOP */
@@ -54,6 +64,8 @@ struct node_propose {
     struct arena scratch;    /* for decoding one forwarded command */
     struct list forwarded;   /* struct forwarded */
     size_t forwarded_bytes;
+    uint64_t checked_us; /* in this turn */
+    struct user_usage users[WRITE_ORDER_USER_QUEUES];
     struct backlog backlog;
     bool awaits_apply; /* the backlog has no capacity for the next request */
     struct write_order order;
@@ -129,10 +141,23 @@ bool node_propose_config(struct node *node, const struct membership *next)
 
 /* ---- on the leader ---- */
 
+static struct user_usage *usage_of(struct node *node, struct slice user)
+{
+    return &node->propose->users[write_order_queue_of(user)];
+}
+
+void node_propose_charge(struct node *node, struct slice user, uint64_t now_us, uint64_t spent_us)
+{
+    if (user.size > 0 && node->status.role == RAFT_LEADER)
+        time_share_spend(&usage_of(node, user)->time, now_us, spent_us);
+}
+
 static void forwarded_free(struct node *node, struct forwarded *f)
 {
+    size_t bytes = sizeof *f + f->user_bytes + f->command_bytes;
     list_remove(&f->link);
-    node->propose->forwarded_bytes -= sizeof *f + f->user_bytes + f->command_bytes;
+    node->propose->forwarded_bytes -= bytes;
+    usage_of(node, slice_of(f->bytes, f->user_bytes))->forwarded_bytes -= bytes;
     free(f);
 }
 
@@ -212,22 +237,27 @@ static bool command_is_sound(struct node *node, struct slice bytes, struct machi
     return true;
 }
 
+/* Only copies the command. Its sender decides what decoding it costs, and acknowledgements wait on
+ * the same connection, so it is checked when its turn comes. */
 void node_on_forward(void *owner, uint64_t member, const struct peer_forward *forward)
 {
     struct node *node = owner;
     bool leads = node->status.role == RAFT_LEADER && forward->term == node->status.term;
     struct forwarded *f = NULL;
     size_t bytes = sizeof *f + forward->user.size + forward->command.size;
-    struct machine_cost cost;
+    struct user_usage *usage = usage_of(node, forward->user);
     /* An alarm must not wait for the writes that it is meant to stop. */
     bool is_alarm = machine_command_case(forward->command) == HOLDFASTPB__COMMAND__COMMAND_ALARM;
     enum write_priority priority = node_write_priority(node, &(struct write_priority_cache){ 0 },
                                                        forward->auth_revision, forward->user);
     size_t reserves = (size_t)(WRITE_PRIORITY_USER - priority) + is_alarm;
     size_t bytes_max = FORWARDED_BYTES_MAX + reserves * FORWARDED_RESERVE_BYTES;
-    bool has_room = node->propose->forwarded_bytes + bytes <= bytes_max &&
+    /* A user has to leave as much to the others as it holds. */
+    bool is_limited = priority == WRITE_PRIORITY_USER && forward->user.size > 0;
+    size_t left_bytes = is_limited ? usage->forwarded_bytes : 0;
+    bool has_room = node->propose->forwarded_bytes + bytes + left_bytes <= bytes_max &&
                     forward->command.size <= node->options.request_bytes_max + 1024u;
-    if (leads && has_room && command_is_sound(node, forward->command, &cost))
+    if (leads && has_room)
         f = malloc(bytes);
     if (!f) {
         struct peer_forward_refused refused = {
@@ -246,7 +276,6 @@ void node_on_forward(void *owner, uint64_t member, const struct peer_forward *fo
         .auth_revision = forward->auth_revision,
         .password_epoch = forward->password_epoch,
         .received_ms = io_now_ms(node->io),
-        .cost = cost,
         .user_bytes = forward->user.size,
         .command_bytes = forward->command.size,
     };
@@ -257,6 +286,7 @@ void node_on_forward(void *owner, uint64_t member, const struct peer_forward *fo
     list_init(&f->link);
     list_push_back(is_alarm ? node->propose->forwarded.next : &node->propose->forwarded, &f->link);
     node->propose->forwarded_bytes += bytes;
+    usage->forwarded_bytes += bytes;
 }
 
 /* Their senders have stopped waiting. */
@@ -301,24 +331,56 @@ static bool batch_admit(struct node *node, const struct waiting_write *write,
     return true;
 }
 
+/* False: the write has to wait, and a turn is scheduled to try again. */
+static bool has_time_left(struct node *node, const struct waiting_write *write, struct slice user)
+{
+    if (write->priority != WRITE_PRIORITY_USER || user.size == 0 ||
+        time_share_admits(&usage_of(node, user)->time, io_now_ms(node->io) * 1000))
+        return true;
+    node_want_turn_in(node, SHARE_RETRY_MS);
+    return false;
+}
+
+static bool gather_forwarded(struct node *node, const struct waiting_write *write)
+{
+    struct forwarded *f = write->request;
+    struct slice command = slice_of(f->bytes + f->user_bytes, f->command_bytes);
+    const struct entry_header header = { .type = RAFT_ENTRY_COMMAND,
+                                         .request_id = f->request_id,
+                                         .auth_revision = f->auth_revision,
+                                         .password_epoch = f->password_epoch,
+                                         .user = slice_of(f->bytes, f->user_bytes) };
+    if (!has_time_left(node, write, header.user))
+        return false;
+    if (!f->is_checked) {
+        if (write->priority == WRITE_PRIORITY_USER && node->propose->checked_us >= CHECK_US_MAX) {
+            node_want_turn(node);
+            return false;
+        }
+        uint64_t began_us = node->io->ops->now_us(node->io);
+        f->is_checked = command_is_sound(node, command, &f->cost);
+        uint64_t now_us = node->io->ops->now_us(node->io);
+        node->propose->checked_us += now_us - began_us;
+        node_propose_charge(node, header.user, now_us, now_us - began_us);
+    }
+    if (f->is_checked)
+        return batch_admit(node, write, header, command, f->cost);
+    forwarded_refuse(node, f, PEER_REFUSED_BUSY);
+    return true;
+}
+
 static bool gather_one(void *node, const struct waiting_write *write)
 {
-    struct entry_header header = { .type = RAFT_ENTRY_COMMAND };
-    if (write->is_forwarded) {
-        const struct forwarded *f = write->request;
-        header.request_id = f->request_id;
-        header.auth_revision = f->auth_revision;
-        header.password_epoch = f->password_epoch;
-        header.user = slice_of(f->bytes, f->user_bytes);
-        return batch_admit(node, write, header,
-                           slice_of(f->bytes + f->user_bytes, f->command_bytes), f->cost);
-    }
+    if (write->is_forwarded)
+        return gather_forwarded(node, write);
     const struct request *request = write->request;
-    header.request_id = request->id;
-    header.auth_revision = request->auth_epoch;
-    header.password_epoch = request->password_epoch;
-    header.user = request->user;
-    return batch_admit(node, write, header, request->command, request->cost);
+    const struct entry_header header = { .type = RAFT_ENTRY_COMMAND,
+                                         .request_id = request->id,
+                                         .auth_revision = request->auth_epoch,
+                                         .password_epoch = request->password_epoch,
+                                         .user = request->user };
+    return has_time_left(node, write, header.user) &&
+           batch_admit(node, write, header, request->command, request->cost);
 }
 
 /* Offers the waiting writes to `take`, by priority and round-robin (write_order.h). */
@@ -376,6 +438,7 @@ static void propose_as_leader(struct node *node)
     refuse_other_terms(node);
     refuse_other_levels(node);
     refuse_expired(node);
+    node->propose->checked_us = 0;
     if (gate_is_busy(&node->gate, GATE_JOURNAL))
         return;
     while (node->status.role == RAFT_LEADER && admits_proposals(node)) {

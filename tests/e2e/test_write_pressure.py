@@ -2,6 +2,7 @@
 
 import os
 import shutil
+import signal
 from contextlib import ExitStack
 
 import grpc
@@ -95,3 +96,27 @@ def test_large_writes_at_every_member_do_not_stall_commits():
         for call in flood:
             call.code()
         assert metric(leader, "raft_refused_total") == 0, "batches were encoded in vain"
+
+
+def test_root_overtakes_forwarded_writes_that_are_slow_to_decode():
+    """They gather on the link while the leader is stopped, ahead of the deletion of their user."""
+    with Cluster(3, ["--bcrypt-cost=4", "--election-timeout=5000"]) as cluster, ExitStack() as stack:
+        leader = leader_of(cluster.start())
+        follower = next(node for node in cluster.nodes if node is not leader)
+        enable_auth(follower)
+        mallory, root = ([("token", login(follower, name))] for name in ("mallory", "root"))
+        nested = txn(success=[Put(key=b"m/x")] + [txn(success=[txn(success=[txn()] * 30)] * 30)] * 30)
+        client = stack.enter_context(Client(follower.endpoint))
+        for metadata in mallory, root:
+            client.send(txn(success=[Put(key=b"m/x")]), metadata=metadata)
+        leader.signal(signal.SIGSTOP)
+        try:
+            flood = [client.kv.Txn.future(nested, metadata=mallory) for _ in range(9)]
+            wait_until(lambda: metric(follower, "server_proposals_pending", "etcd_") == 9)
+            deletion = pb.AuthStub(client.channel).UserDelete.future(
+                pb.AuthUserDeleteRequest(name="mallory"), metadata=root)
+            wait_until(lambda: metric(follower, "server_proposals_pending", "etcd_") == 10)
+        finally:
+            leader.signal(signal.SIGCONT)
+        deletion.result(WAIT_S)
+        assert sum(call.code() == grpc.StatusCode.OK for call in flood) <= 4
