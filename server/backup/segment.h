@@ -35,6 +35,12 @@ struct segment {
     uint64_t state_hash;        /* after the last entry */
 };
 
+/* The number in the name of a log tail. Equal entries get the same one. */
+static inline uint64_t segment_tail_number(const struct segment *tail)
+{
+    return tail->sum & INT64_MAX;
+}
+
 /* Continues the sum of a line over more entries. */
 uint64_t segment_sum(uint64_t sum, const struct raft_entry *entries, size_t count);
 

@@ -44,20 +44,27 @@ static enum sealed_err segment_place_check(const struct segment *segment,
     return is_it ? SEALED_OK : SEALED_E_FOREIGN;
 }
 
+static enum stored_err head_get(struct repository *r, const char *name, struct segment *ret_segment,
+                                char *detail)
+{
+    uint8_t bytes[SEALED_FIRST_BYTES];
+    struct repository_got got;
+    enum repository_err failed = repository_get(r, name, 0, bytes, sizeof bytes, &got);
+    if (failed != REPOSITORY_OK)
+        return repository_failed(r, failed, detail);
+    return judge(name, segment_head(repository_keys(r), slice_of(bytes, got.size), ret_segment),
+                 detail);
+}
+
 enum stored_err stored_segment_head(struct repository *r, const struct place_line *line,
                                     uint64_t first_index, struct segment *ret_segment,
                                     char detail[STORED_DETAIL_BYTES])
 {
-    uint8_t bytes[SEALED_FIRST_BYTES];
-    struct repository_got got;
     struct place_name name = place_segment(line, first_index);
-    enum repository_err failed = repository_get(r, name.text, 0, bytes, sizeof bytes, &got);
-    if (failed != REPOSITORY_OK)
-        return repository_failed(r, failed, detail);
-    enum sealed_err err = segment_head(repository_keys(r), slice_of(bytes, got.size), ret_segment);
-    if (err == SEALED_OK)
-        err = segment_place_check(ret_segment, line, first_index);
-    return judge(name.text, err, detail);
+    enum stored_err err = head_get(r, name.text, ret_segment, detail);
+    return err != STORED_OK
+               ? err
+               : judge(name.text, segment_place_check(ret_segment, line, first_index), detail);
 }
 
 static enum stored_err object_get(struct repository *r, const char *name, size_t size_max,
@@ -68,25 +75,29 @@ static enum stored_err object_get(struct repository *r, const char *name, size_t
 }
 
 /* A single entry may be huge, so the limit for a large segment comes from its signed header. */
+static enum stored_err segment_get(struct repository *r, const char *name, uint8_t **ret_bytes,
+                                   size_t *ret_size, char *detail)
+{
+    enum stored_err err = object_get(r, name, UNVERIFIED_BYTES_MAX, ret_bytes, ret_size, detail);
+    if (err != STORED_DAMAGED)
+        return err;
+    struct segment head;
+    err = head_get(r, name, &head, detail);
+    if (err != STORED_OK)
+        return err;
+    if (head.entry_bytes > OBJECT_CONTENT_BYTES_MAX)
+        return judge(name, SEALED_E_TOO_LARGE, detail);
+    return object_get(r, name, OBJECT_STORED_BYTES(head.entry_bytes), ret_bytes, ret_size, detail);
+}
+
 static enum stored_err log_get(struct repository *r, const struct place_line *line,
                                struct place_log log, uint8_t **ret_bytes, size_t *ret_size,
                                char *detail)
 {
     struct place_name name = place_log(line, log);
-    if (log.last_index > 0)
-        return object_get(r, name.text, HOUR_FILE_BYTES_MAX, ret_bytes, ret_size, detail);
-    enum stored_err err =
-        object_get(r, name.text, UNVERIFIED_BYTES_MAX, ret_bytes, ret_size, detail);
-    if (err != STORED_DAMAGED)
-        return err;
-    struct segment head;
-    err = stored_segment_head(r, line, log.first_index, &head, detail);
-    if (err != STORED_OK)
-        return err;
-    if (head.entry_bytes > OBJECT_CONTENT_BYTES_MAX)
-        return judge(name.text, SEALED_E_TOO_LARGE, detail);
-    return object_get(r, name.text, OBJECT_STORED_BYTES(head.entry_bytes), ret_bytes, ret_size,
-                      detail);
+    return log.last_index > 0
+               ? object_get(r, name.text, HOUR_FILE_BYTES_MAX, ret_bytes, ret_size, detail)
+               : segment_get(r, name.text, ret_bytes, ret_size, detail);
 }
 
 enum stored_err stored_segment(struct repository *r, const struct place_line *line,
@@ -113,6 +124,24 @@ enum stored_err stored_segment(struct repository *r, const struct place_line *li
     return judge(name.text, err, detail);
 }
 
+static bool is_tail_of(const struct segment *segment, const struct place_line *line,
+                       uint64_t number)
+{
+    return segment->is_tail && line_is(&segment->line, line) &&
+           segment_tail_number(segment) == number;
+}
+
+enum stored_err stored_tail_head(struct repository *r, const struct place_line *line,
+                                 uint64_t number, struct segment *ret_segment,
+                                 char detail[STORED_DETAIL_BYTES])
+{
+    struct place_name name = place_note(line, "tail", number);
+    enum stored_err err = head_get(r, name.text, ret_segment, detail);
+    return err != STORED_OK || is_tail_of(ret_segment, line, number)
+               ? err
+               : judge(name.text, SEALED_E_FOREIGN, detail);
+}
+
 enum stored_err stored_tail(struct repository *r, const struct place_line *line, uint64_t number,
                             struct segment *ret_segment, uint8_t **ret_entries, size_t *ret_size,
                             char detail[STORED_DETAIL_BYTES])
@@ -120,15 +149,14 @@ enum stored_err stored_tail(struct repository *r, const struct place_line *line,
     uint8_t *bytes;
     size_t size;
     struct place_name name = place_note(line, "tail", number);
-    enum stored_err failed = object_get(r, name.text, OBJECT_STORED_BYTES(OBJECT_CONTENT_BYTES_MAX),
-                                        &bytes, &size, detail);
+    enum stored_err failed = segment_get(r, name.text, &bytes, &size, detail);
     if (failed != STORED_OK)
         return failed;
     enum sealed_err err =
         segment_unpack(repository_keys(r), slice_of(bytes, size), OBJECT_CONTENT_BYTES_MAX,
                        ret_segment, ret_entries, ret_size);
     free(bytes);
-    if (err == SEALED_OK && !(line_is(&ret_segment->line, line) && ret_segment->is_tail)) {
+    if (err == SEALED_OK && !is_tail_of(ret_segment, line, number)) {
         free(*ret_entries);
         err = SEALED_E_FOREIGN;
     }

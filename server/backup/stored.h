@@ -34,7 +34,11 @@ enum stored_err stored_segment(struct repository *r, const struct place_line *li
                                char detail[STORED_DETAIL_BYTES])
     __attribute__((warn_unused_result));
 
-/* Reads a log tail (tail.h). The caller frees *ret_entries. */
+/* The same two for a log tail (tail.h). */
+enum stored_err stored_tail_head(struct repository *r, const struct place_line *line,
+                                 uint64_t number, struct segment *ret_segment,
+                                 char detail[STORED_DETAIL_BYTES])
+    __attribute__((warn_unused_result));
 enum stored_err stored_tail(struct repository *r, const struct place_line *line, uint64_t number,
                             struct segment *ret_segment, uint8_t **ret_entries, size_t *ret_size,
                             char detail[STORED_DETAIL_BYTES]) __attribute__((warn_unused_result));

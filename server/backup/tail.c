@@ -1,6 +1,5 @@
 #include "server/backup/tail.h"
 
-#include <stdio.h>
 #include <stdlib.h>
 
 #include "base/assert.h"
@@ -14,11 +13,16 @@ bool tail_put(struct repository *r, struct segment *end, const struct raft_entry
     ASSERT(count > 0 && entries[0].pos.index == end->last.index + 1);
     if (!segment_pack(repository_keys(r), &tail, entries, count, &bytes, &size))
         return backup_fail(detail, "out of memory");
-    struct place_name name = place_note(&tail.line, "tail", tail.sum & INT64_MAX);
+    uint64_t number = segment_tail_number(&tail);
+    struct place_name name = place_note(&tail.line, "tail", number);
     enum repository_err err = repository_create(r, name.text, slice_of(bytes, size));
     free(bytes);
     if (err != REPOSITORY_OK && err != REPOSITORY_E_EXISTS)
         return backup_fail(detail, "%s", repository_detail(r));
+    struct segment other;
+    if (err != REPOSITORY_OK &&
+        stored_tail_head(r, &tail.line, number, &other, detail) != STORED_OK)
+        return false;
     *end = tail;
     return true;
 }
@@ -50,17 +54,12 @@ bool tails_list(struct repository *r, const struct place_line *line, struct tail
                            TAILS_MAX);
     for (size_t i = 0; i < ret_tails->count; i++) {
         struct segment head;
-        uint8_t *entries;
-        size_t size;
         uint64_t number = ret_tails->items[i].number;
-        enum stored_err err =
-            stored_tail(r, line, number, &head, &entries, &size, ret_tails->damaged);
+        enum stored_err err = stored_tail_head(r, line, number, &head, ret_tails->damaged);
         if (err == STORED_FAILED)
             return backup_fail(detail, "%s", ret_tails->damaged);
-        if (err != STORED_OK)
-            continue;
-        free(entries);
-        ret_tails->items[kept++] = (struct tail){ number, head.first_index, head.last };
+        if (err == STORED_OK)
+            ret_tails->items[kept++] = (struct tail){ number, head.first_index, head.last };
     }
     ret_tails->count = kept;
     qsort(ret_tails->items, kept, sizeof *ret_tails->items, tail_compare);

@@ -28,11 +28,11 @@ struct tails {
 };
 
 /* Stores entries that directly follow `*end`, which then becomes their segment. Members with the
- * same entries choose the same name. */
+ * same entries choose the same name. Fails if anything else has taken it. */
 bool tail_put(struct repository *r, struct segment *end, const struct raft_entry *entries,
               size_t count, char detail[BACKUP_DETAIL_BYTES]) __attribute__((warn_unused_result));
 
-/* Needs the keys that decrypt the log. */
+/* Reads only their headers. */
 bool tails_list(struct repository *r, const struct place_line *line, struct tails *ret_tails,
                 char detail[BACKUP_DETAIL_BYTES]) __attribute__((warn_unused_result));
 

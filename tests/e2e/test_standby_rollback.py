@@ -9,7 +9,7 @@ import grpc
 import pytest
 from etcd3 import etcdrpc as pb
 
-from cluster import WAIT_S, Cluster, Node, free_ports, holdfastctl, leader_of, wait_until
+from cluster import HOLDFASTCTL, WAIT_S, Cluster, Node, free_ports, holdfastctl, leader_of, wait_until
 from test_auth import User
 from test_recovery import ctl, metric, wait_archived
 
@@ -488,6 +488,16 @@ def test_conflicting_tails_are_not_spliced(tmp_path):
     lost = ctl("standby", "lost", "--repository", url)
     assert all(f"acknowledged{i}" in lost for i in range(8)) and "replaced" not in lost
     assert "Warning: changes are missing" not in lost
+
+    # A tail counts only under its own name, and a planted one is not read beyond its header.
+    first, second = sorted(root.glob("*/*/tail/*"))
+    shutil.copy(first, second)
+    assert "it is not what its name says" in ctl("standby", "lost", "--repository", url)
+    with open(second, "wb") as planted:
+        planted.truncate(1 << 30)
+    assert "Warning: changes are missing" in subprocess.run(
+        ["prlimit", f"--data={1 << 30}", HOLDFASTCTL, "standby", "lost", "--repository", url],
+        capture_output=True, text=True, timeout=WAIT_S).stderr
 
 
 @pytest.mark.parametrize("source", ["archive", "member"])
