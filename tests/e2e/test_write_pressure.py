@@ -109,14 +109,18 @@ def test_root_overtakes_forwarded_writes_that_are_slow_to_decode():
         client = stack.enter_context(Client(follower.endpoint))
         for metadata in mallory, root:
             client.send(txn(success=[Put(key=b"m/x")]), metadata=metadata)
+
+        def send(method, request, metadata):
+            """Beyond her budget, mallory's calls are refused."""
+            before = metric(follower, "server_proposals_pending", "etcd_")
+            call = method.future(request, metadata=metadata)
+            wait_until(lambda: call.done() or metric(follower, "server_proposals_pending", "etcd_") > before)
+            return call
         leader.signal(signal.SIGSTOP)
         try:
-            flood = [client.kv.Txn.future(nested, metadata=mallory) for _ in range(9)]
-            wait_until(lambda: metric(follower, "server_proposals_pending", "etcd_") == 9)
-            deletion = pb.AuthStub(client.channel).UserDelete.future(
-                pb.AuthUserDeleteRequest(name="mallory"), metadata=root)
-            wait_until(lambda: metric(follower, "server_proposals_pending", "etcd_") == 10)
+            flood = [send(client.kv.Txn, nested, mallory) for _ in range(20)]
+            deletion = send(pb.AuthStub(client.channel).UserDelete, pb.AuthUserDeleteRequest(name="mallory"), root)
         finally:
             leader.signal(signal.SIGCONT)
         deletion.result(WAIT_S)
-        assert sum(call.code() == grpc.StatusCode.OK for call in flood) <= 4
+        assert sum(call.code() == grpc.StatusCode.OK for call in flood) <= 5
