@@ -153,7 +153,7 @@ uint64_t grpc_call_age_us(const struct grpc_call *call)
 
 void grpc_call_count_end(struct grpc_call *call, enum grpc_status status)
 {
-    if (!call->method || call->is_counted)
+    if (!call->method || !call->headers_ended || call->is_counted)
         return;
     call->is_counted = true;
     struct grpc_method_counters *counters = counters_of(call);

@@ -354,6 +354,10 @@ static void on_dropped(struct http2_stream *s)
 static void on_headers_end(struct http2_stream *s)
 {
     struct grpc_call *call = call_of(s);
+    if (s->finished) { /* a deadline has passed between two frames of its headers */
+        call_drop_arena(call);
+        return;
+    }
     call->headers_ended = true;
     if (call->method)
         grpc_call_count_begin(call);

@@ -425,6 +425,19 @@ Test(grpc_hostile, an_anonymous_call_has_a_deadline)
     cr_assert_eq(counters->calls_open, 0);
 }
 
+/* The response is still unsent, as it would be behind a full socket, so the stream stays open. */
+Test(grpc_hostile, a_call_that_times_out_within_its_headers_ends_only_once)
+{
+    struct client c = client_open();
+    c.stream = 1;
+    send_frame(&c, NGHTTP2_HEADERS, 0, BYTES(FIELDS("X") "\0\x0cgrpc-timeout\0021m"));
+    fake_net_advance(&net, 1 + GRPC_DEADLINE_GRACE_MS);
+    send_frame(&c, NGHTTP2_CONTINUATION, NGHTTP2_FLAG_END_HEADERS, BYTES(""));
+    cr_assert_eq(counters->calls_open, 0);
+    ask(&c, BYTES(FIELDS("U")), EMPTY);
+    cr_assert_eq(served, 1);
+}
+
 Test(grpc_hostile, anonymous_calls_cost_the_heaviest_connection_and_refuse_no_other)
 {
     server->options.identify = nobody;
