@@ -565,8 +565,7 @@ static void on_data(struct http2_stream *s, struct slice bytes)
         bool begun = call->prefix.count == GRPC_PREFIX_BYTES;
         if (!begun && !on_prefix_bytes(call, &bytes))
             return;
-        /* An empty message is complete with its prefix, so this must run even when no bytes are
-         * left. */
+        /* An empty message is complete with its prefix, so this runs even if no bytes are left. */
         if (!on_message_bytes(call, &bytes))
             return;
     }

@@ -1,4 +1,4 @@
-/* time_share.h: limits the leader's time that one user's writes take to a half.
+/* time_share.h: limits one user's writes to half of a member's time.
  *
  * Every member has to repeat that work, and followers acknowledge entries before they apply them.
  * If a user could keep the leader busy all the time, a follower with any other work would fall

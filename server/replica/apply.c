@@ -6,9 +6,9 @@
 
 #include "base/assert.h"
 #include "base/log.h"
+#include "server/flow/write_order.h"
 #include "server/members/agreement.h"
 #include "server/replica/core.h"
-#include "server/replica/propose.h"
 #include "server/replica/repair.h"
 #include "server/replica/state.h"
 #include "server/replica/touch.h"
@@ -44,6 +44,7 @@ struct node_apply {
     uint64_t disputed_by;            /* the leader whose hash differed from ours; 0: none */
     uint64_t disputed_index;
     struct agreement agreement; /* on the leader: which members have the same state as we do */
+    struct time_share user_times[WRITE_ORDER_USER_QUEUES];
 };
 
 void node_apply_begin(struct node *node, const struct machine_state *state)
@@ -212,13 +213,15 @@ static enum machine_err apply_one(struct node *node, uint64_t index, uint64_t *n
     struct entry_header header;
     struct slice payload = open_entry(node, index, &header);
     struct request *request = requests_find(&node->requests, header.request_id);
+    bool is_answered = request != NULL;
     enum machine_err err =
         machine_apply(node->machine, &header, payload, request ? &request->reply : NULL);
     if (err == MACHINE_OK)
         tell_applied(node, &header, payload);
     uint64_t began_us = *now_us;
     *now_us = node->io->ops->now_us(node->io);
-    node_propose_charge(node, header.user, *now_us, *now_us - began_us);
+    if (header.user.size > 0 && (is_answered || node->status.role == RAFT_LEADER))
+        time_share_spend(node_apply_time_of(node, header.user), *now_us, *now_us - began_us);
     return err;
 }
 
@@ -452,6 +455,11 @@ void node_apply_on_flushed(struct node *node)
 }
 
 /* ---- for others ---- */
+
+struct time_share *node_apply_time_of(struct node *node, struct slice user)
+{
+    return &node->apply->user_times[write_order_queue_of(user)];
+}
 
 const struct raft_state_hash *node_apply_hashes(const struct node *node)
 {

@@ -2,6 +2,7 @@
 #ifndef SERVER_REPLICA_APPLY_H
 #define SERVER_REPLICA_APPLY_H
 
+#include "server/flow/time_share.h"
 #include "server/replica/part.h"
 
 struct machine_state;
@@ -34,6 +35,10 @@ void node_apply_on_flushed(struct node *node);
  * others then wait for two flushes. So it is two, unless another flush uses that memory, or the
  * others go on (server/machine/long_delete.h). */
 uint32_t node_apply_part_memtables(const struct node *node);
+
+/* The time that this member has spent on the user's writes: on all of them while it leads, and
+ * otherwise on those that it answers. Users with the same write_order_queue_of share it. */
+struct time_share *node_apply_time_of(struct node *node, struct slice user);
 
 extern const struct node_part node_apply_part;
 

@@ -9,8 +9,8 @@
 #include "proto/entry.h"
 #include "proto/pb_arena.h"
 #include "server/flow/backlog.h"
-#include "server/flow/time_share.h"
 #include "server/machine/check.h"
+#include "server/replica/apply.h"
 #include "server/replica/batch.h"
 #include "server/replica/commit_news.h"
 #include "server/replica/core.h"
@@ -21,8 +21,10 @@
 enum {
     FORWARDED_BYTES_MAX = 64 << 20,    /* while a journal write or the backlog delays them */
     FORWARDED_RESERVE_BYTES = 4 << 20, /* on top of that, for each higher priority */
+    FORWARDED_BYTES_MIN = 4096,        /* the least charge, since every batch walks all of them */
+    READING_WRITES_MAX = 256,          /* of one user, between sending and applying them here */
     CHECK_US_MAX = 5 * 1000,           /* per turn, for the forwarded commands of users */
-    SHARE_RETRY_MS = 5,
+    SHARE_RETRY_MS = 1,
     CONFIG_BYTES_MAX = 1 << 20,
     FORWARD_RETRY_MS = 10, /* after the leader refused one */
     /* Memory for a decoded forwarded command: as much as the largest command may take at the member
@@ -54,7 +56,8 @@ struct forward_query {
 /* For the users of one queue (write_order.h). */
 struct user_usage {
     size_t forwarded_bytes;
-    struct time_share time;
+    uint32_t reading_writes; /* see reading_writes_count */
+    uint64_t forward_not_before_ms;
 };
 
 struct node_propose {
@@ -70,7 +73,7 @@ struct node_propose {
     bool awaits_apply; /* the backlog has no capacity for the next request */
     struct write_order order;
     struct write_throttle throttle;
-    uint64_t forward_not_before_ms;
+    bool has_counted_reading;                     /* in this round of serve_writes */
     bool query_is_due;                            /* a link was lost with forwards under way */
     struct forward_query queries[NODE_LINKS_MAX]; /* by other members, until the turn's end */
     uint32_t query_count;
@@ -146,15 +149,15 @@ static struct user_usage *usage_of(struct node *node, struct slice user)
     return &node->propose->users[write_order_queue_of(user)];
 }
 
-void node_propose_charge(struct node *node, struct slice user, uint64_t now_us, uint64_t spent_us)
+static size_t forwarded_charge(size_t user_bytes, size_t command_bytes)
 {
-    if (user.size > 0 && node->status.role == RAFT_LEADER)
-        time_share_spend(&usage_of(node, user)->time, now_us, spent_us);
+    size_t bytes = sizeof(struct forwarded) + user_bytes + command_bytes;
+    return bytes > FORWARDED_BYTES_MIN ? bytes : FORWARDED_BYTES_MIN;
 }
 
 static void forwarded_free(struct node *node, struct forwarded *f)
 {
-    size_t bytes = sizeof *f + f->user_bytes + f->command_bytes;
+    size_t bytes = forwarded_charge(f->user_bytes, f->command_bytes);
     list_remove(&f->link);
     node->propose->forwarded_bytes -= bytes;
     usage_of(node, slice_of(f->bytes, f->user_bytes))->forwarded_bytes -= bytes;
@@ -244,7 +247,7 @@ void node_on_forward(void *owner, uint64_t member, const struct peer_forward *fo
     struct node *node = owner;
     bool leads = node->status.role == RAFT_LEADER && forward->term == node->status.term;
     struct forwarded *f = NULL;
-    size_t bytes = sizeof *f + forward->user.size + forward->command.size;
+    size_t bytes = forwarded_charge(forward->user.size, forward->command.size);
     struct user_usage *usage = usage_of(node, forward->user);
     /* An alarm must not wait for the writes that it is meant to stop. */
     bool is_alarm = machine_command_case(forward->command) == HOLDFASTPB__COMMAND__COMMAND_ALARM;
@@ -258,7 +261,7 @@ void node_on_forward(void *owner, uint64_t member, const struct peer_forward *fo
     bool has_room = node->propose->forwarded_bytes + bytes + left_bytes <= bytes_max &&
                     forward->command.size <= node->options.request_bytes_max + 1024u;
     if (leads && has_room)
-        f = malloc(bytes);
+        f = malloc(sizeof *f + forward->user.size + forward->command.size);
     if (!f) {
         struct peer_forward_refused refused = {
             .request_id = forward->request_id,
@@ -335,7 +338,39 @@ static bool batch_admit(struct node *node, const struct waiting_write *write,
 static bool has_time_left(struct node *node, const struct waiting_write *write, struct slice user)
 {
     if (write->priority != WRITE_PRIORITY_USER || user.size == 0 ||
-        time_share_admits(&usage_of(node, user)->time, io_now_ms(node->io) * 1000))
+        time_share_admits(node_apply_time_of(node, user), io_now_ms(node->io) * 1000))
+        return true;
+    node_want_turn_in(node, SHARE_RETRY_MS);
+    return false;
+}
+
+static void reading_writes_count(struct node *node)
+{
+    const struct list *sent = &node->requests.sent;
+    for (size_t i = 0; i < WRITE_ORDER_USER_QUEUES; i++)
+        node->propose->users[i].reading_writes = 0;
+    for (const struct list *at = sent->next; at != sent; at = at->next) {
+        const struct request *request = LIST_ENTRY(at, struct request, link);
+        if (request->cost.values > 0)
+            usage_of(node, request->user)->reading_writes++;
+    }
+    node->propose->has_counted_reading = true;
+}
+
+/* Only the member that answers a write carries out its reads, and it does so in apply. The leader's
+ * backlog does not see that work, so each member limits what a user can have on its way. False: as
+ * in has_time_left. */
+static bool may_send(struct node *node, const struct waiting_write *write)
+{
+    const struct request *request = write->request;
+    if (!has_time_left(node, write, request->user))
+        return false;
+    if (write->priority != WRITE_PRIORITY_USER || request->user.size == 0 ||
+        request->cost.values == 0)
+        return true;
+    if (!node->propose->has_counted_reading)
+        reading_writes_count(node);
+    if (usage_of(node, request->user)->reading_writes++ < READING_WRITES_MAX)
         return true;
     node_want_turn_in(node, SHARE_RETRY_MS);
     return false;
@@ -361,7 +396,7 @@ static bool gather_forwarded(struct node *node, const struct waiting_write *writ
         f->is_checked = command_is_sound(node, command, &f->cost);
         uint64_t now_us = node->io->ops->now_us(node->io);
         node->propose->checked_us += now_us - began_us;
-        node_propose_charge(node, header.user, now_us, now_us - began_us);
+        time_share_spend(node_apply_time_of(node, header.user), now_us, now_us - began_us);
     }
     if (f->is_checked)
         return batch_admit(node, write, header, command, f->cost);
@@ -379,7 +414,7 @@ static bool gather_one(void *node, const struct waiting_write *write)
                                          .auth_revision = request->auth_epoch,
                                          .password_epoch = request->password_epoch,
                                          .user = request->user };
-    return has_time_left(node, write, header.user) &&
+    return may_send(node, write) &&
            batch_admit(node, write, header, request->command, request->cost);
 }
 
@@ -390,6 +425,7 @@ static void serve_writes(struct node *node, bool (*take)(void *, const struct wa
     struct write_priority_cache cache = { 0 };
     struct list *queued = &node->requests.queued;
     bool fits = true;
+    p->has_counted_reading = false;
     write_order_begin(&p->order);
     for (struct list *at = p->forwarded.next; fits && at != &p->forwarded; at = at->next) {
         struct forwarded *f = LIST_ENTRY(at, struct forwarded, link);
@@ -517,8 +553,12 @@ void node_on_forward_refused(void *owner, uint64_t member,
                                ETCD_E_NOT_CAPABLE);
         return;
     }
+    /* Only its own user backs off, or a stream of refusals would hold up everyone's writes. */
+    const struct request *request = requests_find(&node->requests, refused->request_id);
+    if (request)
+        usage_of(node, request->user)->forward_not_before_ms =
+            io_now_ms(node->io) + FORWARD_RETRY_MS;
     requests_on_refused(&node->requests, refused->request_id, refused->term);
-    node->propose->forward_not_before_ms = io_now_ms(node->io) + FORWARD_RETRY_MS;
 }
 
 static bool forward_one(void *owner, const struct waiting_write *write)
@@ -533,6 +573,13 @@ static bool forward_one(void *owner, const struct waiting_write *write)
         .user = request->user,
         .command = request->command,
     };
+    uint64_t not_before_ms = usage_of(node, request->user)->forward_not_before_ms;
+    if (io_now_ms(node->io) < not_before_ms) {
+        node_want_turn_in(node, (uint32_t)(not_before_ms - io_now_ms(node->io)));
+        return false;
+    }
+    if (!may_send(node, write))
+        return false;
     if (!peer_net_send_forward(node->peers, node->status.leader, &forward)) {
         node_want_turn_in(node, 1);
         return false;
@@ -549,13 +596,6 @@ static void forward_to_leader(struct node *node)
         struct peer_forward_query query = { node->status.term, node->requests.losses };
         peer_net_send_forward_query(node->peers, node->status.leader, &query);
         node->propose->query_is_due = false;
-    }
-    if (io_now_ms(node->io) < node->propose->forward_not_before_ms) {
-        /* Set the timer in every turn: node_want_turn uses the same one. */
-        if (requests_queued(&node->requests))
-            IGNORE(!io_timer_set(node->io, &node->turn_timer, node->propose->forward_not_before_ms),
-                   "without the timer the next event begins the turn");
-        return;
     }
     serve_writes(node, forward_one);
 }
@@ -614,8 +654,10 @@ void node_propose_on_applied(struct node *node)
 
 static void propose_on_status(struct node *node, const struct raft_status *before)
 {
-    if (node->status.leader != 0 && node->status.leader != before->leader)
-        node->propose->forward_not_before_ms = 0;
+    if (node->status.leader != 0 && node->status.leader != before->leader) {
+        for (size_t i = 0; i < WRITE_ORDER_USER_QUEUES; i++)
+            node->propose->users[i].forward_not_before_ms = 0;
+    }
     if (node->status.role == RAFT_LEADER && before->role != RAFT_LEADER) {
         backlog_begin(&node->propose->backlog, raft_last_pos(node->raft).index);
         propose_noop(node);

@@ -13,9 +13,6 @@ void node_propose_gathered(struct node *node, bool is_held);
 /* Call after apply: releases what the applied entries had reserved (server/flow/backlog.h). */
 void node_propose_on_applied(struct node *node);
 
-/* Charges the time that has just gone into applying an entry of this user (time_share.h). */
-void node_propose_charge(struct node *node, struct slice user, uint64_t now_us, uint64_t spent_us);
-
 /* The first entry of our term is in the log: others may follow. */
 bool node_propose_has_begun(struct node *node);
 /* Both return false if Raft does not take the entry now. */

@@ -124,3 +124,23 @@ def test_root_overtakes_forwarded_writes_that_are_slow_to_decode():
             leader.signal(signal.SIGCONT)
         deletion.result(WAIT_S)
         assert sum(call.code() == grpc.StatusCode.OK for call in flood) <= 5
+
+
+def test_a_follower_limits_the_writes_whose_reads_it_has_to_carry_out():
+    with Cluster(3, ["--bcrypt-cost=4", "--election-timeout=5000"]) as cluster, ExitStack() as stack:
+        leader = leader_of(cluster.start())
+        follower = next(node for node in cluster.nodes if node is not leader)
+        enable_auth(follower)
+        mallory = [("token", login(follower, "mallory"))]
+        reading = txn(success=[Put(key=b"m/x", value=bytes(1000)), Range(key=b"m/", range_end=b"m0")])
+        client = stack.enter_context(Client(follower.endpoint))
+        client.send(reading, metadata=mallory)
+        before = metric(follower, "peer_sent_bytes_total", "etcd_network_")
+        leader.signal(signal.SIGSTOP)
+        try:
+            flood = [client.kv.Txn.future(reading, metadata=mallory) for _ in range(600)]
+            wait_until(lambda: metric(follower, "server_proposals_pending", "etcd_") == 600)
+            assert metric(follower, "peer_sent_bytes_total", "etcd_network_") - before < 300 * 1100
+        finally:
+            leader.signal(signal.SIGCONT)
+        assert all(call.code() == grpc.StatusCode.OK for call in flood)
