@@ -9,7 +9,7 @@
  *
  * Clients can keep more results pending than many turns can handle. Each turn therefore has two
  * phases, with a time limit each: the results of operations with priority, then all others in
- * order. Files, jobs and signals always have priority, and streams get it from their owner. */
+ * order. Only receives and sends lack priority, until their owner asks for it. */
 #ifndef RPC_LOOP_INTERNAL_H
 #define RPC_LOOP_INTERNAL_H
 

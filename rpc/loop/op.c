@@ -9,12 +9,6 @@ struct loop_op *loop_op_find(struct loop *l, struct io_ref ref)
     return op->kind != LOOP_OP_FREE && op->generation == ref.generation ? op : NULL;
 }
 
-static bool is_network(enum loop_op_kind kind)
-{
-    return kind == LOOP_OP_ACCEPT || kind == LOOP_OP_CONNECT || kind == LOOP_OP_RECV ||
-           kind == LOOP_OP_SEND;
-}
-
 int loop_op_take(struct loop *l, enum loop_op_kind kind, int fd, void *owner,
                  struct loop_op **ret_op)
 {
@@ -37,7 +31,7 @@ int loop_op_take(struct loop *l, enum loop_op_kind kind, int fd, void *owner,
     op->owner = owner;
     op->cancelled = false;
     op->takes_turns = false;
-    op->priority_turn = is_network(kind) ? UINT64_MAX : 0;
+    op->priority_turn = kind == LOOP_OP_RECV || kind == LOOP_OP_SEND ? UINT64_MAX : 0;
     list_init(&op->link);
     *ret_op = op;
     return 0;

@@ -62,6 +62,7 @@ enum {
     CONN_PIECE_BYTES = 2048, /* the most input that a connection processes at a time */
     /* The time per turn for input that has just arrived, and as much again for backlogs. */
     CONN_ANONYMOUS_US = 1000,
+    CONN_RECEIVE_US = 10, /* the kernel's time for a receive, which anonymous callers pay for */
     CONN_AUTHENTICATED_US = 4000,
     CONN_FLUSH_US = 8000, /* of a turn, for output, and as much again for teardown */
 };
@@ -193,6 +194,7 @@ struct conn {
     uint64_t processed_bytes;
     struct buffer backlog;
     size_t backlog_done_bytes;
+    uint32_t unserved_receives; /* since its input was last processed */
     uint64_t backlog_charged_bytes;
     struct conn_out out;
     size_t out_bytes_max; /* during events->pump: the session stops when it has written this much */

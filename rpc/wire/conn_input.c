@@ -67,8 +67,9 @@ static bool has_backlog(const struct conn *c)
 /* A stream with a filter pauses when its own backlog, of ciphertext, is full. */
 static bool shall_read(const struct conn *c)
 {
-    return !c->paused && (c->stream.filtered || c->backlog.size < CONN_BACKLOG_BYTES) &&
-           list_is_empty(&c->hold_link);
+    bool is_full = c->backlog.size >= CONN_BACKLOG_BYTES ||
+                   (c->backlog.size > 0 && c->unserved_receives >= WIRE_HELD_RECEIVES);
+    return !c->paused && (c->stream.filtered || !is_full) && list_is_empty(&c->hold_link);
 }
 
 bool conn_read(struct conn *c)
@@ -209,6 +210,10 @@ static void time_charge(struct conn *c, struct budget_identity payer, uint64_t s
     bool is_anonymous = payer.tier == BUDGET_ANONYMOUS;
     struct conn_clock *clock =
         &c->set->clocks[is_anonymous ? BUDGET_POOL_ANONYMOUS : BUDGET_POOL_AUTHENTICATED];
+    /* Otherwise thousands of connections could fill the loop's queue with tiny receives for free.
+     */
+    clock->spent_us += is_anonymous ? (uint64_t)c->unserved_receives * CONN_RECEIVE_US : 0;
+    c->unserved_receives = 0;
     uint64_t ran_us = spent_us - descheduled_us(c->set, spent_us);
     clock->spent_us += spent_us;
     clock->descheduled_us += spent_us - ran_us;
@@ -402,6 +407,7 @@ void conn_on_ciphertext(struct wire_stream *s)
     struct conn *c = LIST_ENTRY(s, struct conn, stream);
     if (c->ending)
         return;
+    c->unserved_receives++;
     while (wire_has_ciphertext(s) && takes_input(c) && may_process_now(c))
         wire_decrypt(s);
     if (!wire_has_ciphertext(s) || !takes_input(c))
@@ -416,6 +422,7 @@ static void conn_on_bytes(struct conn *c, struct slice bytes)
     if (c->ending)
         return;
     c->received_ms = conn_now_ms(c);
+    c->unserved_receives += !c->stream.filtered;
     c->set->options.counters->received_bytes += bytes.size;
     conn_socket_on_bytes(c, IO_RECEIVE, bytes.size);
     while (bytes.size > 0 && takes_input(c) && may_process_now(c)) {

@@ -33,6 +33,7 @@ struct wire_filtered {
 
     struct buffer held; /* ciphertext, consumed up to held_done_bytes */
     size_t held_done_bytes;
+    uint32_t held_receives;
     struct slice fresh; /* during `offer`: ciphertext that is still in the receive buffer */
     bool has_leftover;  /* the filter may have input that came with the end of the greeting */
     bool is_offering;
@@ -246,9 +247,12 @@ static void deliver(struct wire_filtered *f)
 /* What the kernel has already delivered still arrives after the pause. */
 static void hold(struct wire_filtered *f, struct slice bytes)
 {
+    f->held_receives = f->held.size > 0 ? f->held_receives + 1 : 1;
+    bool is_full =
+        f->held.size + bytes.size >= WIRE_HELD_BYTES || f->held_receives >= WIRE_HELD_RECEIVES;
     if (!buffer_add(&f->held, bytes)) {
         fail(f, -ENOMEM);
-    } else if (f->held.size >= WIRE_HELD_BYTES && f->is_receiving && !f->is_cancelled) {
+    } else if (is_full && f->is_receiving && !f->is_cancelled) {
         receive_no_more(f);
         f->is_held_back = true;
     }

@@ -21,6 +21,7 @@
 enum {
     WIRE_PIECE_BYTES = 128 * 1024,
     WIRE_HELD_BYTES = 16 * 1024,
+    WIRE_HELD_RECEIVES = 8,    /* also pauses: a receive takes time, however little it brings */
     WIRE_DECRYPT_BYTES = 2048, /* the most ciphertext that the filter gets at a time */
 };
 

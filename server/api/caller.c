@@ -286,7 +286,11 @@ bool caller_still_reads(const struct api_call *call, const struct key_range *ran
 bool caller_is_authenticated(const struct api_call *call)
 {
     const struct user *user;
-    if (!services_auth(call->services)->is_enabled || is_operator(call))
+    if (is_operator(call))
+        return true;
+    if (!node_auth_is_known(call->services->options.node))
+        return false;
+    if (!services_auth(call->services)->is_enabled)
         return true;
     /* The token of an open method is not checked, and a certificate does not stand in for it. */
     bool has_token = token_of(call).size > 0;

@@ -215,6 +215,19 @@ def test_a_login_that_has_ended_is_rate_limited(tmp_path, ending, method):
         node.stop()
 
 
+def test_health_checks_are_rate_limited_while_the_auth_state_is_unknown(tmp_path):
+    with Cluster(size=3, flags=["--audit-log", str(tmp_path / "audit.log"), "--audit-level", "all"]) as cluster:
+        node = cluster.nodes[0].start()
+        with grpc.insecure_channel(node.endpoint) as channel:
+            check = channel.unary_unary("/grpc.health.v1.Health/Check")
+
+            def is_suppressing():
+                for call in [check.future(b"", timeout=DEADLINE_S, wait_for_ready=True) for _ in range(500)]:
+                    call.exception()
+                return metric(node, "audit_lines_suppressed_total") > 0
+            wait_until(is_suppressing)
+
+
 def test_a_certificate_that_names_no_user_is_rate_limited(tmp_path):
     log = str(tmp_path / "audit.log")
     authority = Authority(str(tmp_path))

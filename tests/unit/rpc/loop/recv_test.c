@@ -284,33 +284,64 @@ static void trusted_on_recv(void *owner, struct slice bytes, int32_t result)
         loop_stop(t->slow->loop);
 }
 
-/* Without priority, each piece would wait for a round of all busy streams, which takes a turn
- * each. The test would then end because those have got their share. */
-LOOP_TEST(loop_recv, a_stream_with_priority_overtakes_busy_ones, .timeout = 600)
+/* Opens a loop whose streams have a turn's work for each buffer. It stops before a round of all of
+ * them is complete. */
+static struct io *busy_open(struct slow *s, int ret_quiet_fds[2])
 {
-    struct slow s = { 0 };
-    struct trusted t = { .slow = &s };
     struct loop_options options = loop_fixture_options();
     options.recv_buffer_count = FEW_BUFFERS;
     options.recv_buffer_bytes = 64;
     static uint8_t out[SLOW_BUFFERS * 64];
-    struct loop *l = s.loop = loop_fixture_open(&options);
+    struct loop *l = s->loop = loop_fixture_open(&options);
     struct io *io = loop_io(l);
-    struct io_ref ref;
     int fds[BUSY_STREAMS][2];
-    loop_fixture_pair(l, t.fds);
+    loop_fixture_pair(l, ret_quiet_fds);
     for (int i = 0; i < BUSY_STREAMS; i++) {
         loop_fixture_pair(l, fds[i]);
         cr_assert_eq(write(fds[i][0], out, sizeof out), sizeof out);
     }
     for (int i = 0; i < BUSY_STREAMS; i++)
-        cr_assert_eq(io->ops->recv(io, fds[i][1], slow_on_recv, &s, NULL), 0);
+        cr_assert_eq(io->ops->recv(io, fds[i][1], slow_on_recv, s, NULL), 0);
+    return io;
+}
+
+LOOP_TEST(loop_recv, a_stream_with_priority_overtakes_busy_ones, .timeout = 600)
+{
+    struct slow s = { 0 };
+    struct trusted t = { .slow = &s };
+    struct io *io = busy_open(&s, t.fds);
+    struct io_ref ref;
     cr_assert_eq(io->ops->recv(io, t.fds[1], trusted_on_recv, &t, &ref), 0);
     io->ops->prioritize(io, ref);
     trusted_send(&t, 0);
-    loop_fixture_run(l);
+    loop_fixture_run(s.loop);
     cr_expect_eq(t.received_bytes, TRUSTED_PIECES * TRUSTED_PIECE_BYTES);
-    loop_close(l);
+    loop_close(s.loop);
+}
+
+static void count_accepted(void *owner, int fd)
+{
+    *(unsigned *)owner += fd >= 0 && close(fd) == 0;
+}
+
+LOOP_TEST(loop_recv, accepts_do_not_wait_for_busy_streams, .timeout = 600)
+{
+    enum { CLIENTS = 2 * LOOP_ACCEPTS_PER_TURN };
+    struct slow s = { 0 };
+    int fds[2];
+    unsigned accepted = 0;
+    struct io *io = busy_open(&s, fds);
+    struct io_addr any = loop_fixture_loopback(), bound;
+    int listener = io->ops->listen(io, &any, &bound);
+    for (int i = 0; i < CLIENTS; i++) {
+        int fd = socket(AF_INET, SOCK_STREAM, 0);
+        cr_assert_eq(connect(fd, (const struct sockaddr *)&bound.sa, bound.sa_size), 0);
+        close(fd);
+    }
+    cr_assert_eq(io->ops->accept(io, listener, count_accepted, &accepted, NULL), 0);
+    loop_fixture_run(s.loop);
+    cr_expect_eq(accepted, CLIENTS);
+    loop_close(s.loop);
 }
 
 /* ---- completions do not pile up in the kernel ---- */

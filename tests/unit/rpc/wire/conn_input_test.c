@@ -258,7 +258,21 @@ Test(conn_input, a_filter_is_charged_for_input_that_yields_no_bytes)
     use_slow_filter();
     connect_and_greet();
     jobs_run();
-    cr_assert_eq(conns.clocks[BUDGET_POOL_ANONYMOUS].spent_us, CONN_ANONYMOUS_US);
+    cr_assert_eq(conns.clocks[BUDGET_POOL_ANONYMOUS].spent_us, CONN_ANONYMOUS_US + CONN_RECEIVE_US);
+}
+
+Test(conn_input, tiny_receives_use_up_the_anonymous_time_and_then_pause)
+{
+    int fd = fake_net_connect(&net);
+    send_on(fd, slice_of_text("GET "));
+    for (int i = 0; i < CONN_ANONYMOUS_US / CONN_RECEIVE_US + WIRE_HELD_RECEIVES; i++) {
+        if (!net.streams[fd].recv_cancelled)
+            send_on(fd, slice_of_text("x"));
+    }
+    cr_assert(net.streams[fd].recv_cancelled);
+    turn(0);
+    turn(10);
+    cr_assert(net.streams[fd].recv && !net.streams[fd].recv_cancelled);
 }
 
 static size_t jobs_count(void)
