@@ -41,17 +41,20 @@ static uint64_t describe(const Holdfastpb__PeerMessage *m, uint64_t hash, struct
     return checksum_u64(hash, m->hello->member_id);
 }
 
-/* Remembers the request if it is new. */
-static bool is_repeated(struct peer_observer *o, uint64_t hash, uint64_t now_ms)
+static bool is_repeated(const struct peer_observer *o, uint64_t hash, uint64_t now_ms)
 {
     for (size_t i = 0; i < PEER_OBSERVE_RECENT; i++) {
         if (o->recent[i].hash == hash && now_ms < o->recent[i].expires_ms)
             return true;
     }
+    return false;
+}
+
+static void remember(struct peer_observer *o, uint64_t hash, uint64_t now_ms)
+{
     o->recent[o->next].hash = hash;
     o->recent[o->next].expires_ms = now_ms + PEER_OBSERVE_REPEAT_MS;
     o->next = (o->next + 1) % PEER_OBSERVE_RECENT;
-    return false;
 }
 
 void peer_observe(const struct peer_conn *c, const Holdfastpb__PeerMessage *message,
@@ -68,6 +71,7 @@ void peer_observe(const struct peer_conn *c, const Holdfastpb__PeerMessage *mess
     hash = checksum(slice_of(c->host.source.bytes, sizeof c->host.source.bytes), hash);
     hash = describe(message, checksum(slice_of_text(event.user), hash), &event);
     hash = checksum(slice_of_text(event.method), hash);
-    if (!is_repeated(o, hash, io_now_ms(net->options.io)))
-        o->fn(o->owner, &event);
+    uint64_t now_ms = io_now_ms(net->options.io);
+    if (!is_repeated(o, hash, now_ms) && o->fn(o->owner, &event))
+        remember(o, hash, now_ms);
 }

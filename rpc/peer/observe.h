@@ -31,7 +31,8 @@ struct peer_event {
     enum peer_outcome outcome;
 };
 
-typedef void peer_observer_fn(void *owner, const struct peer_event *event);
+/* False: the event was not recorded, so its next repetition is reported too. */
+typedef bool peer_observer_fn(void *owner, const struct peer_event *event);
 
 /* From now on `fn` gets the events. It must not call the net. */
 void peer_net_observe(struct peer_net *net, peer_observer_fn *fn, void *owner);

@@ -288,7 +288,7 @@ bool caller_is_authenticated(const struct api_call *call)
     const struct user *user;
     if (is_operator(call))
         return true;
-    if (!node_auth_is_known(call->services->options.node))
+    if (!can_identify(call->services))
         return false;
     if (!services_auth(call->services)->is_enabled)
         return true;

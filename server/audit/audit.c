@@ -297,17 +297,18 @@ static void on_line(void *owner, const struct audit_line *line)
     adding->bytes += line->text.size;
 }
 
-void audit_add(struct audit *a, const struct audit_call *call)
+bool audit_add(struct audit *a, const struct audit_call *call)
 {
     struct rate *rate = call->limit == AUDIT_UNLIMITED ? NULL : &a->rates[call->limit];
     struct adding adding = { .audit = a, .waiting_max = AUDIT_WAITING_BYTES };
     if (rate && !rate_passes(a, rate))
-        return;
+        return false;
     if (call->is_change)
         adding.waiting_max = SIZE_MAX; /* audit_admits has bounded it */
     audit_lines_of_call(call, on_line, &adding);
     if (rate)
         rate->used_bytes += adding.bytes;
+    return true;
 }
 
 static void on_measured(void *owner, const struct audit_line *line)

@@ -55,7 +55,8 @@ struct audit;
 bool audit_open(struct audit **ret_audit, const struct audit_options *options,
                 char detail[AUDIT_DETAIL_BYTES]) __attribute__((warn_unused_result));
 
-void audit_add(struct audit *a, const struct audit_call *call);
+/* False: its rate limit has suppressed it. */
+bool audit_add(struct audit *a, const struct audit_call *call);
 
 /* Whether a call that changes something may begin. A refusal is counted. Any space that is
  * reserved for its record is added to *reserved_bytes: release that when the call ends. A record

@@ -17,7 +17,7 @@ static const struct {
                                        "the sender did not prove its peer URLs" },
 };
 
-void audit_add_peer(struct audit *a, const struct peer_event *event, uint64_t wall_ms)
+bool audit_add_peer(struct audit *a, const struct peer_event *event, uint64_t wall_ms)
 {
     char from[ADDR_TEXT_BYTES_MAX];
     char method[32];
@@ -33,5 +33,5 @@ void audit_add_peer(struct audit *a, const struct peer_event *event, uint64_t wa
         .error = outcomes[event->outcome].error,
         .limit = outcomes[event->outcome].limit,
     };
-    audit_add(a, &record);
+    return audit_add(a, &record);
 }

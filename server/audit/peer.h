@@ -7,6 +7,6 @@
 #include "rpc/peer/observe.h"
 #include "server/audit/audit.h"
 
-void audit_add_peer(struct audit *a, const struct peer_event *event, uint64_t wall_ms);
+bool audit_add_peer(struct audit *a, const struct peer_event *event, uint64_t wall_ms);
 
 #endif

@@ -397,10 +397,10 @@ static uint64_t watch_notify_ms(const struct options *flags)
 }
 
 /* The node closes before the audit log. */
-static void on_peer_event(void *owner, const struct peer_event *event)
+static bool on_peer_event(void *owner, const struct peer_event *event)
 {
     struct daemon *d = owner;
-    audit_add_peer(d->audit, event, d->options.io->ops->wall_ms(d->options.io));
+    return audit_add_peer(d->audit, event, d->options.io->ops->wall_ms(d->options.io));
 }
 
 static enum exit_code open_audit(struct daemon *d, char *detail)

@@ -237,11 +237,24 @@ Test(peer_handshake, removal_is_not_believed_on_an_accepted_connection)
 static uint32_t events;
 static struct peer_event event;
 
-static void on_event(void *owner, const struct peer_event *e)
+static bool is_suppressed;
+
+static bool on_event(void *owner, const struct peer_event *e)
 {
     (void)owner;
     events++;
     event = *e;
+    return !is_suppressed;
+}
+
+Test(peer_handshake, a_request_is_observed_until_it_is_recorded)
+{
+    peer_net_observe(b->net, on_event, NULL);
+    for (int i = 0; i < 3; i++) {
+        is_suppressed = i == 0;
+        exchange(join_of(PROVEN, PROVEN), true);
+    }
+    cr_assert_eq(events, 2);
 }
 
 Test(peer_handshake, a_repeated_request_is_observed_once)
