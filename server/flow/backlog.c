@@ -4,8 +4,9 @@
 #include "server/machine/machine.h"
 
 enum {
-    GROWTH_BYTES = 64 << 20, /* of the store, before a new entry is applied */
-    SCANS_MIN = 16,          /* that fit into the backlog, however large the store is */
+    GROWTH_BYTES = 64 << 20,    /* of the store, before a new entry is applied */
+    OPERATION_BYTES = 64 << 10, /* can be read in the time of one operation */
+    SCANS_MIN = 16,             /* that fit into the backlog, however large the store is */
 };
 
 static uint64_t min_of(uint64_t a, uint64_t b)
@@ -21,10 +22,12 @@ struct backlog_cost backlog_cost_of(struct machine_cost cost, size_t command_byt
     /* The check of a lease skips its keys (lease_access.h), but not its rows that were removed
      * since the last flush. A key has one lease, and each lease is checked once. */
     uint64_t lease_bytes = min_of((uint64_t)cost.leases * GROWTH_BYTES, scan_bytes);
+    uint64_t read_bytes = scans * scan_bytes + lease_bytes + cost.values * value_bytes_max;
     return (struct backlog_cost){
         .log_bytes = command_bytes,
         .copied_bytes = min_of(cost.copies * value_bytes_max, MACHINE_TXN_COPIED_BYTES_MAX),
-        .read_bytes = scans * scan_bytes + lease_bytes + cost.values * value_bytes_max,
+        .read_bytes = read_bytes,
+        .user_read_bytes = read_bytes + (uint64_t)cost.operations * OPERATION_BYTES,
     };
 }
 

@@ -29,7 +29,7 @@ struct backlog_cost {
     uint64_t log_bytes;       /* of the commands themselves */
     uint64_t copied_bytes;    /* stored values that are written again */
     uint64_t read_bytes;      /* stored data that is visited; stands for time */
-    uint64_t user_read_bytes; /* the same again, if a user other than root has sent it */
+    uint64_t user_read_bytes; /* the same plus its operations; the caller clears it for root */
 };
 
 struct backlog {

@@ -34,6 +34,7 @@ static void add_ops(struct machine_cost *cost, Etcdserverpb__RequestOp *const *o
 
 static void add_txn(struct machine_cost *cost, const Etcdserverpb__TxnRequest *r)
 {
+    cost->operations += (uint32_t)(r->n_compare + r->n_success + r->n_failure);
     for (size_t i = 0; i < r->n_compare; i++) {
         cost->ranges += r->compare[i]->range_end.len > 0;
         cost->values += compare_is_on_value(r->compare[i]);

@@ -9,10 +9,11 @@
 #include "command.pb-c.h"
 
 struct machine_cost {
-    uint32_t copies; /* puts that write a stored value again: ignore_value */
-    uint32_t values; /* operations that load a stored value, or a short range */
-    uint32_t ranges; /* range compares and range deletes, which visit deleted keys, too */
-    uint32_t leases; /* whose keys the user's permissions may have to be checked for */
+    uint32_t copies;     /* puts that write a stored value again: ignore_value */
+    uint32_t values;     /* operations that load a stored value, or a short range */
+    uint32_t ranges;     /* range compares and range deletes, which visit deleted keys, too */
+    uint32_t operations; /* of transactions, which take far longer than their bytes */
+    uint32_t leases;     /* whose keys the user's permissions may have to be checked for */
 };
 
 struct machine_cost machine_request_cost(const ProtobufCMessage *request);

@@ -318,7 +318,7 @@ static bool batch_admit(struct node *node, const struct waiting_write *write,
     if (write->priority != WRITE_PRIORITY_MEMBER)
         cost =
             backlog_cost_of(counts, command.size, node->options.request_bytes_max, b->store_bytes);
-    cost.user_read_bytes = is_limited ? cost.read_bytes : 0;
+    cost.user_read_bytes = is_limited ? cost.user_read_bytes : 0;
     uint64_t unapplied_bytes = p->backlog.total.log_bytes + b->cost.log_bytes;
     if (!batch_has_room(node, b, write->priority, header, command) ||
         !backlog_admits(&p->backlog, &b->cost, &cost) ||
@@ -509,6 +509,12 @@ void node_on_forward_query(void *owner, uint64_t member, const struct peer_forwa
 {
     struct node *node = owner;
     uint32_t i = 0;
+    for (struct list *at = node->propose->forwarded.next; at != &node->propose->forwarded;) {
+        struct forwarded *f = LIST_ENTRY(at, struct forwarded, link);
+        at = at->next;
+        if (f->member == member) /* the answer must not wait for a user who is held back */
+            forwarded_refuse(node, f, PEER_REFUSED_BUSY);
+    }
     while (i < node->propose->query_count && node->propose->queries[i].member != member)
         i++;
     if (i == NODE_LINKS_MAX)
@@ -518,11 +524,9 @@ void node_on_forward_query(void *owner, uint64_t member, const struct peer_forwa
     node->propose->queries[i] = (struct forward_query){ member, *query };
 }
 
-/* Answers once everything forwarded so far is in the log, or refused. */
+/* Everything that was forwarded before these queries is in the log, or refused. */
 static void answer_queries(struct node *node)
 {
-    if (!list_is_empty(&node->propose->forwarded))
-        return;
     for (uint32_t i = 0; i < node->propose->query_count; i++) {
         const struct forward_query *q = &node->propose->queries[i];
         struct peer_forward_reach reach = { q->query.term, q->query.context,

@@ -47,6 +47,7 @@ struct kv_view {
     MDB_cursor *counts;           /* a cursor of the count tree, also kept */
     MDB_cursor *values;           /* a cursor of the rev tree, also kept; stays at the last value */
     bool values_are_ours;         /* `values` belongs to the view's transaction */
+    uint64_t verified_end;        /* see end_verify in rows.c; kept while the view is idle */
     bool is_walking;
     struct arena parts; /* decrypted rows beside the keys; until the view is closed */
 };

@@ -1,6 +1,7 @@
 /* The rows beside the keys: changes since the last flush are read from the memtables, all others
  * from the part tree. */
 #include "base/assert.h"
+#include "base/checksum.h"
 #include "storage/kv/internal.h"
 #include "storage/tree/part.h"
 
@@ -151,14 +152,22 @@ static enum store_err pass(struct kv_rows *walk, struct slice key)
                           &walk->row, &walk->row_found);
 }
 
-/* Verifies the tree's row beyond the prefix, or a damaged key could end the walk early. */
+/* Verifies the tree's row beyond the prefix, or a damaged key could end the walk early. Only the
+ * key matters, so the view remembers it: the walks of many empty prefixes end at the same row,
+ * which may be large. */
 static enum store_err end_verify(struct kv_rows *walk)
 {
     if (!walk->row_found)
         return STORE_OK;
     walk->row_found = false;
+    uint64_t end = checksum(walk->row.key, (uint64_t)walk->row.mod.main);
+    if (end == walk->view->verified_end)
+        return STORE_OK;
     steps_use(walk, &walk->row);
-    return row_load(walk, &walk->row);
+    enum store_err err = row_load(walk, &walk->row);
+    if (err == STORE_OK)
+        walk->view->verified_end = end;
+    return err;
 }
 
 enum kv_err kv_rows_next(struct kv_rows *walk, struct slice *ret_key, struct slice *ret_row,

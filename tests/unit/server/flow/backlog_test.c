@@ -10,7 +10,9 @@ static uint64_t last_index;
 
 static struct backlog_cost cost_of(struct machine_cost cost)
 {
-    return backlog_cost_of(cost, COMMAND_BYTES, VALUE_BYTES, STORE_BYTES);
+    struct backlog_cost of_root = backlog_cost_of(cost, COMMAND_BYTES, VALUE_BYTES, STORE_BYTES);
+    of_root.user_read_bytes = 0;
+    return of_root;
 }
 
 static bool admits(struct backlog_cost cost)
@@ -48,7 +50,14 @@ Test(backlog, limits_each_kind_of_cost)
 
 Test(backlog, admits_more_scans_of_a_small_store)
 {
-    cr_assert_eq(fill(backlog_cost_of((struct machine_cost){ .ranges = 1 }, 1, 1, 0)), 512);
+    struct backlog_cost scan = backlog_cost_of((struct machine_cost){ .ranges = 1 }, 1, 1, 0);
+    scan.user_read_bytes = 0;
+    cr_assert_eq(fill(scan), 512);
+}
+
+Test(backlog, limits_the_operations_of_users)
+{
+    cr_assert_eq(fill(backlog_cost_of((struct machine_cost){ .operations = 27000 }, 1, 1, 0)), 3);
 }
 
 Test(backlog, releases_only_what_is_applied)
@@ -100,6 +109,7 @@ Test(backlog, sees_both_branches_of_nested_transactions)
     outer.n_success = 1;
     struct machine_cost cost = machine_request_cost(&outer.base);
     cr_assert(cost.copies == 1 && cost.values == 2 && cost.ranges == 1 && cost.leases == 1);
+    cr_assert_eq(cost.operations, 3);
 }
 
 Test(backlog, users_get_only_a_part_of_the_reads)

@@ -189,6 +189,33 @@ Test(kv_rows, a_walk_within_a_prefix_passes_no_removed_rows_behind_it)
     kv_view_close(view);
 }
 
+Test(kv_rows, empty_prefixes_do_not_each_load_the_row_after_them)
+{
+    static uint8_t value[100000];
+    struct kv_record large = { .key = slice_of_text("\1z"),
+                               .value = slice_of(value, sizeof value),
+                               .mod = { .main = 1 } };
+    cr_assert_eq(kv_insert_row(kv, &large), KV_OK);
+    applied = 1;
+    flush();
+    for (uint8_t letter = 'a'; letter < 'z'; letter++) {
+        const uint8_t prefix[] = { 1, letter };
+        struct kv_view *view;
+        struct kv_rows walk;
+        struct slice key, row;
+        bool found;
+        uint64_t steps = 1000;
+        cr_assert_eq(kv_view_open(kv, &view), KV_OK);
+        cr_assert_eq(kv_rows_open(&walk, view, slice_of(prefix, 2), &steps), KV_OK);
+        kv_rows_within(&walk, slice_of(prefix, 2));
+        cr_assert_eq(kv_rows_next(&walk, &key, &row, &found), KV_OK);
+        cr_assert_not(found);
+        cr_assert_eq(steps < 1000, letter == 'a');
+        kv_rows_close(&walk);
+        kv_view_close(view);
+    }
+}
+
 Test(kv_rows, agree_with_the_model)
 {
     random_changes_expect();
