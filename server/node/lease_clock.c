@@ -26,10 +26,12 @@
 #include "base/log.h"
 #include "command.pb-c.h"
 #include "server/machine/lease.h"
+#include "server/replica/apply.h"
 #include "server/replica/state.h"
 
 enum {
     BATCH_MAX = 250,
+    EXPIRY_RETRY_MS = 10,
     STEPS_A_TURN = 2000, /* leases checked per turn: well under a millisecond */
     CHANGES_MIN = 64,
     COPIER_PAUSE_MS = 60 * 60 * 1000,
@@ -519,7 +521,10 @@ static void clock_turn(struct node *node)
     struct lease_entry *e;
     while ((e = lease_table_due(t, now_ms, &steps)) != NULL)
         due_take(node, e, now_ms);
-    for (; taken < STEPS_A_TURN / 2 && batch_is_open(&l->expired) &&
+    bool may_expire = node_apply_admits_expiries(node);
+    if (!may_expire)
+        node_want_turn_in(node, EXPIRY_RETRY_MS);
+    for (; may_expire && taken < STEPS_A_TURN / 2 && batch_is_open(&l->expired) &&
            (e = lease_queue_pop(&t->expired)) != NULL;
          taken++)
         expired_take(node, e);

@@ -45,6 +45,7 @@ struct node_apply {
     uint64_t disputed_index;
     struct agreement agreement; /* on the leader: which members have the same state as we do */
     struct time_share user_times[WRITE_ORDER_USER_QUEUES];
+    struct time_share expiry_time;
 };
 
 void node_apply_begin(struct node *node, const struct machine_state *state)
@@ -207,6 +208,12 @@ static void tell_applied(struct node *node, const struct entry_header *header, s
     }
 }
 
+static bool is_expiry(const struct entry_header *header, struct slice payload)
+{
+    return header->auth_revision == 0 &&
+           machine_command_case(payload) == HOLDFASTPB__COMMAND__COMMAND_LEASE_REVOKE;
+}
+
 /* MACHINE_OK: applied, go on with the next entry. Moves *now_us to the end of this work. */
 static enum machine_err apply_one(struct node *node, uint64_t index, uint64_t *now_us)
 {
@@ -220,8 +227,11 @@ static enum machine_err apply_one(struct node *node, uint64_t index, uint64_t *n
         tell_applied(node, &header, payload);
     uint64_t began_us = *now_us;
     *now_us = node->io->ops->now_us(node->io);
+    uint64_t spent_us = *now_us - began_us;
     if (header.user.size > 0 && (is_answered || node->status.role == RAFT_LEADER))
-        time_share_spend(node_apply_time_of(node, header.user), *now_us, *now_us - began_us);
+        time_share_spend(node_apply_time_of(node, header.user), *now_us, spent_us);
+    else if (is_answered && is_expiry(&header, payload))
+        time_share_spend(&node->apply->expiry_time, *now_us, 2 * spent_us);
     return err;
 }
 
@@ -459,6 +469,11 @@ void node_apply_on_flushed(struct node *node)
 struct time_share *node_apply_time_of(struct node *node, struct slice user)
 {
     return &node->apply->user_times[write_order_queue_of(user)];
+}
+
+bool node_apply_admits_expiries(const struct node *node)
+{
+    return time_share_admits(&node->apply->expiry_time, io_now_ms(node->io) * 1000);
 }
 
 const struct raft_state_hash *node_apply_hashes(const struct node *node)

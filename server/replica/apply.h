@@ -40,6 +40,10 @@ uint32_t node_apply_part_memtables(const struct node *node);
  * otherwise on those that it answers. Users with the same write_order_queue_of share it. */
 struct time_share *node_apply_time_of(struct node *node, struct slice user);
 
+/* Whether lease expiries are within their quarter of the leader's time. Users decide what these
+ * cost, but they are the member's own requests, so no user's share counts them. */
+bool node_apply_admits_expiries(const struct node *node);
+
 extern const struct node_part node_apply_part;
 
 #endif
