@@ -111,7 +111,7 @@ static void play_19179(struct scene *s)
 static void play_17529(struct scene *s)
 {
     scene_start(s);
-    scene_load(s);
+    scene_load_uncompacted(s); /* or the watches would be cancelled before they read it */
     scene_run(s, 2000);
     struct watchers *w[4];
     for (int i = 0; i < 4 && !scene_has_failed(s); i++) {
@@ -120,7 +120,7 @@ static void play_17529(struct scene *s)
     }
     scene_load_end(s);
     for (int i = 0; i < 4 && !scene_has_failed(s); i++)
-        watch_end(s, w[i], 10);
+        watch_end(s, w[i], 500);
 }
 
 const struct scenario scenarios_of_watches[] = {

@@ -350,11 +350,10 @@ void scene_stall_disk(struct scene *s, uint32_t node, uint64_t for_ms)
 
 /* ---- many clients ---- */
 
-void scene_load(struct scene *s)
+static void load_begin(struct scene *s, struct workload_options o)
 {
     if (scene_has_failed(s))
         return;
-    struct workload_options o = workload_options_usual();
     struct io_addr addrs[SIM_NODES_MAX];
     for (uint32_t i = 0; i < s->sim->options.node_count; i++)
         addrs[i] = scene_host(s, i)->client_addr;
@@ -365,6 +364,18 @@ void scene_load(struct scene *s)
     s->workload = workload_open(&o);
     ASSERT(s->workload);
     workload_start(s->workload);
+}
+
+void scene_load(struct scene *s)
+{
+    load_begin(s, workload_options_usual());
+}
+
+void scene_load_uncompacted(struct scene *s)
+{
+    struct workload_options o = workload_options_usual();
+    o.weights[WORKLOAD_COMPACT] = 0;
+    load_begin(s, o);
 }
 
 static bool load_is_over(struct scene *s)

@@ -164,6 +164,7 @@ void scene_write_much(struct scene *s, uint32_t node);
 /* Starts the usual workload. No other client may write during it, since its history must contain
  * all writes. */
 void scene_load(struct scene *s);
+void scene_load_uncompacted(struct scene *s); /* the same, but all history stays */
 /* Stops and ends the workload, and judges its history. */
 void scene_load_end(struct scene *s);
 
