@@ -46,9 +46,12 @@ struct tls_counters {
     uint64_t reloads_failed;
 };
 
-/* io: NULL for a short-lived program, which only dials and whose files are read once. */
+/* io: NULL for a program that only dials, and whose files are read again only by tls_refresh. */
 bool tls_open(struct tls **ret_tls, struct io *io, const struct tls_settings *settings,
               char detail[TLS_DETAIL_BYTES]) __attribute__((warn_unused_result));
+
+/* Reads the files again if they have changed. Blocks; only without an io. NULL is fine. */
+void tls_refresh(struct tls *t);
 
 /* All streams of the filter must be gone. NULL is fine. */
 void tls_close(struct tls *t);

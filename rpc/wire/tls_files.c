@@ -78,6 +78,15 @@ static void refresh_use(struct tls *t)
     tls_end_revoked(t);
 }
 
+void tls_refresh(struct tls *t)
+{
+    if (!t)
+        return;
+    refresh_run(&t->refresh.job);
+    if (t->refresh.has_changed)
+        refresh_use(t);
+}
+
 static void refresh_later(struct tls *t)
 {
     uint64_t at_ms = io_now_ms(t->io) + TLS_REFRESH_MS;

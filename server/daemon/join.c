@@ -115,9 +115,9 @@ static const char *url_to_ask(const struct join *join, const struct options *fla
     return NULL;
 }
 
-static enum exit_code ask_around(struct join *join, const struct options *flags,
-                                 struct wire_filter *filter, bool (*rest)(void *owner, uint32_t ms),
-                                 void *owner, bool *ret_gave_up, char *detail)
+static enum exit_code ask_around(struct join *join, const struct options *flags, struct tls *tls,
+                                 bool (*rest)(void *owner, uint32_t ms), void *owner,
+                                 bool *ret_gave_up, char *detail)
 {
     bool waits = join->query.wish == PEER_WISH_SPARE;
     for (uint32_t round = 0;; round++) {
@@ -129,7 +129,9 @@ static enum exit_code ask_around(struct join *join, const struct options *flags,
                      "--initial-cluster names no other member, so there is nobody to join");
             return EXIT_CODE_USAGE;
         }
-        bool is_answered = peer_join_ask(url, filter, &join->query, TIMEOUT_MS, &answer, why);
+        tls_refresh(tls); /* a spare may wait for months */
+        bool is_answered =
+            peer_join_ask(url, tls_filter(tls), &join->query, TIMEOUT_MS, &answer, why);
         if (is_answered && answer.refusal[0] != '\0') {
             snprintf(detail, DAEMON_DETAIL_BYTES, "cannot join the cluster: %s", answer.refusal);
             return EXIT_CODE_USAGE;
@@ -174,8 +176,7 @@ enum exit_code join_ask(struct join *join, struct io *io, const struct options *
     if (code == EXIT_CODE_OK)
         code = secure_open_dialling(&secure, flags, detail);
     if (code == EXIT_CODE_OK)
-        code =
-            ask_around(join, flags, tls_filter(secure.members), rest, owner, ret_gave_up, detail);
+        code = ask_around(join, flags, secure.members, rest, owner, ret_gave_up, detail);
     secure_close(&secure);
     return code;
 }

@@ -2,6 +2,7 @@
 
 import concurrent.futures
 import contextlib
+import shutil
 import socket
 import ssl
 import threading
@@ -58,6 +59,19 @@ def test_joins_are_audited(tmp_path):
     assert joined["request"]["peer_urls"] == [{"peer_urls": joiner.peer_url}]
     assert joined["from"].startswith("127.0.0.1:")
     assert run([HOLDFASTCTL, "audit", "verify", log]).returncode == 0
+
+
+def test_a_waiting_spare_reloads_its_certificate(tmp_path):
+    authority = Authority(str(tmp_path))
+    log = str(tmp_path / "audit.log")
+    flags = [*peer_flags(authority, "n1"), "--audit-log", log, "--audit-level", "admin"]
+    with Cluster(size=1, flags=flags, node_class=Member) as cluster:
+        own = [*peer_flags(authority, "old"), "--spare", cluster.start().nodes[0].peer_url]
+        cluster.nodes.append(Member("spare", cluster.directory, *free_ports(2), own).start())
+        wait_until(lambda: events(log, "peer/Spare"))
+        for new, old in zip(authority.sign("renewed"), (own[1], own[3])):
+            shutil.copy(new, old)
+        wait_until(lambda: events(log, "peer/Spare")[-1]["user"] == "renewed")
 
 
 def client_hello():
