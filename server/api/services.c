@@ -118,6 +118,7 @@ bool services_open(struct services *s, const struct services_options *options)
     list_init(&s->streams_to_check);
     timer_init(&s->leader_check, on_leader_check, s);
     list_init(&s->signature_waits);
+    map_init(&s->signees, hash_seed_random(options->io), SIZE_MAX); /* each has an open call */
     bool has_verifier = verifier_open(
         &s->verifier, &(struct verifier_options){
                           .io = options->io, .on_job_done = on_password_verified, .owner = s });
@@ -158,6 +159,7 @@ void services_close(struct services *s)
     sessions_done(&s->sessions);
     service_reflection_free(s->reflection);
     verifier_close(&s->verifier);
+    map_done(&s->signees);
     ASSERT(list_is_empty(&s->streams) && list_is_empty(&s->streams_to_check));
     ASSERT(s->jobs_running + s->short_reads.cold_running + auth_jobs_running(s) == 0);
     ASSERT(s->lease_checks_running == 0);

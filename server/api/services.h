@@ -78,7 +78,8 @@ struct services {
     struct verifier verifier;
     uint32_t hashes_running;     /* of new passwords; see SERVICE_HASHES_MAX */
     uint32_t signatures_running; /* of JWTs; at most SERVICE_SIGNATURES_MAX */
-    struct list signature_waits; /* struct login; each is an open call */
+    struct list signature_waits; /* struct signee (login.c), in the order of their turns */
+    struct map signees;          /* the same, by name */
     uint64_t passwords_refused;
     uint64_t logins_failed;
     uint64_t logins_refused; /* by a rate limit */

@@ -2,7 +2,8 @@
  *
  * server/auth/verifier.h checks the password, and decides when. Simple tokens are signed with a key
  * that all members have (server/auth/token.h). When the newest key is too old, the login first
- * proposes another one. A JWT is signed in a job. */
+ * proposes another one. A JWT is signed in a job, for which users take turns: the verifier admits
+ * any number of logins with a cached password. */
 #include <stdlib.h>
 
 #include "auth.pb-c.h"
@@ -25,8 +26,16 @@ struct login {
     uint64_t password_revision; /* these two: as of when the stored hash was read */
     uint64_t auth_revision;
     struct request key_request; /* for another token key */
-    struct list link;           /* in services->signature_waits */
+    struct signee *signee;      /* NULL: it does not wait for a signature */
+    struct list link;           /* in signee->logins */
     struct sign_job *job;       /* NULL: none runs */
+};
+
+/* A user with logins that wait for a signature. */
+struct signee {
+    struct list link; /* in services->signature_waits */
+    uint64_t key;     /* in services->signees */
+    struct list logins;
 };
 
 struct sign_job {
@@ -171,16 +180,57 @@ static void sign_start(struct login *l)
     io_offload(s->options.io, &job->job);
 }
 
+static void sign_wait_end(struct login *l)
+{
+    struct signee *signee = l->signee;
+    list_remove(&l->link);
+    l->signee = NULL;
+    if (!list_is_empty(&signee->logins))
+        return;
+    map_remove(&l->call->services->signees, signee->key);
+    list_remove(&signee->link);
+    free(signee);
+}
+
 static void signatures_start(struct services *s)
 {
-    while (s->signatures_running < SERVICE_SIGNATURES_MAX && !list_is_empty(&s->signature_waits))
-        sign_start(LIST_ENTRY(list_pop_front(&s->signature_waits), struct login, link));
+    while (s->signatures_running < SERVICE_SIGNATURES_MAX && !list_is_empty(&s->signature_waits)) {
+        struct signee *signee =
+            LIST_ENTRY(list_pop_front(&s->signature_waits), struct signee, link);
+        struct login *l = LIST_ENTRY(signee->logins.next, struct login, link);
+        list_push_back(&s->signature_waits, &signee->link);
+        sign_wait_end(l);
+        sign_start(l);
+    }
+}
+
+/* NULL: out of memory. */
+static struct signee *signee_of(struct services *s, const char *name)
+{
+    uint64_t key = map_key_of(&s->signees, slice_of_text(name));
+    struct signee *signee = map_get(&s->signees, key);
+    if (signee)
+        return signee;
+    signee = malloc(sizeof *signee);
+    if (!signee || !map_put(&s->signees, key, signee)) {
+        free(signee);
+        return NULL;
+    }
+    signee->key = key;
+    list_init(&signee->logins);
+    list_push_back(&s->signature_waits, &signee->link);
+    return signee;
 }
 
 static void jwt_give(struct login *l)
 {
     struct services *s = l->call->services;
-    list_push_back(&s->signature_waits, &l->link);
+    l->signee = signee_of(s, l->asked->name);
+    if (!l->signee) {
+        api_call_finish(l->call, ETCD_E_TOO_MANY_REQUESTS);
+        return;
+    }
+    list_push_back(&l->signee->logins, &l->link);
     signatures_start(s);
 }
 
@@ -304,7 +354,8 @@ static void on_gone(void *owner, struct api_call *call)
     if (l->is_verifying)
         failure_log(l); /* or a client could guess without leaving a trace in the log */
     verifier_cancel(&call->services->verifier, &l->attempt);
-    list_remove(&l->link);
+    if (l->signee)
+        sign_wait_end(l);
     if (l->job)
         l->job->login = NULL;
 }

@@ -39,6 +39,16 @@ def login_json(node, source, name, password):
     return status
 
 
+@pytest.mark.parametrize("node", [JWT], indirect=True)
+def test_a_login_does_not_wait_for_all_signatures_of_another_user(node):
+    for name in "root", "ann":
+        assert login_json(node, "127.0.0.1", name, f"{name}'s") == 200
+    with Scene(node) as scene:
+        flood(scene.attacker(), [("ann", "ann's")] * 4000)
+        assert login_json(node, "127.0.0.1", "root", "root's") == 200
+        assert metric(node, "grpc_server_handled_total{grpc_code=\"OK\",grpc_method=\"Authenticate\"[^}]*}", "") < 3000
+
+
 def test_cancelled_guesses_are_charged_and_a_cached_password_is_no_oracle(node):
     User(node.endpoint, "root", "root's").channel.close()
     with Scene(node) as scene:
