@@ -542,7 +542,7 @@ static void seed_questions(fuzz_seed_fn *add, void *owner)
     fuzz_put_u8(&writer, CORE_START_VOTERS);
     put_frame(peer_encode_ask(&(struct peer_ask){ 1, bytes }, FRAME_BYTES_MAX));
     put_frame(peer_encode_answer(&(struct peer_answer){ 1, bytes, 1, bytes }, FRAME_BYTES_MAX));
-    put_frame(peer_encode_lease_ask(&(struct peer_lease_ask){ 1, 1, true, false }));
+    put_frame(peer_encode_lease_ask(&(struct peer_lease_ask){ 1, 1, true }));
     put_frame(peer_encode_lease_answer(&(struct peer_lease_answer){ 1, false, true, 2, 1 }));
     put_frame(peer_encode_forward_query(&(struct peer_forward_query){ 1, 1 }));
     put_frame(peer_encode_forward_reach(&(struct peer_forward_reach){ 1, 1, 1 }));
