@@ -14,11 +14,20 @@ struct verifier_tables {
     struct fingerprint_cache origins;   /* of successful logins */
 };
 
-/* Exists while attempts from the source wait in the queue. */
-struct verifier_source {
+/* The familiar sources of one user, or all unfamiliar ones. Like a source, it exists while it has
+ * waiting attempts. */
+struct verifier_group {
     struct verifier_queue *queue;
     uint64_t hash;
-    struct list link;     /* in queue->sources */
+    struct list link;    /* in queue->groups */
+    struct list sources; /* in the order of their turns */
+    uint64_t attempt_count;
+};
+
+struct verifier_source {
+    struct verifier_group *group;
+    uint64_t hash;
+    struct list link;     /* in group->sources */
     struct list attempts; /* oldest first */
     uint64_t attempt_count;
 };
@@ -161,34 +170,74 @@ static bool attempt_admit(struct verifier *v, struct verifier_attempt *a,
 
 /* ---- queues ---- */
 
-/* NULL: the queue has no place for another source. */
-static struct verifier_source *source_get(struct verifier *v, struct verifier_queue *q,
-                                          struct login_key key)
+/* NULL: out of memory. */
+static struct verifier_group *group_get(struct verifier_queue *q, const struct verifier_attempt *a)
 {
-    struct verifier_source *source = map_get(&q->by_hash, key.hash);
+    uint64_t hash = a->is_familiar ? a->keys[LOGIN_SCOPE_USER].hash : 0;
+    struct verifier_group *group = map_get(&q->groups_by_hash, hash);
+    if (group)
+        return group;
+    group = malloc(sizeof *group);
+    if (!group || !map_put(&q->groups_by_hash, hash, group)) {
+        free(group);
+        return NULL;
+    }
+    *group = (struct verifier_group){ .queue = q, .hash = hash };
+    list_init(&group->sources);
+    list_push_back(&q->groups, &group->link);
+    return group;
+}
+
+static void group_free_if_empty(struct verifier_group *group)
+{
+    if (!list_is_empty(&group->sources))
+        return;
+    map_remove(&group->queue->groups_by_hash, group->hash);
+    list_remove(&group->link);
+    free(group);
+}
+
+/* NULL: the queue has no place for another source. */
+static struct verifier_source *source_get(struct verifier *v, struct verifier_group *group,
+                                          const struct verifier_attempt *a)
+{
+    struct map *sources = &group->queue->sources_by_hash;
+    uint64_t hash = a->keys[a->is_familiar ? LOGIN_SCOPE_PAIR : LOGIN_SCOPE_SOURCE].hash;
+    struct verifier_source *source = map_get(sources, hash);
     if (source)
         return source;
     source = malloc(sizeof *source);
-    if (!source || !map_put(&q->by_hash, key.hash, source)) {
+    if (!source || !map_put(sources, hash, source)) {
         free(source);
         return NULL;
     }
-    *source = (struct verifier_source){ .queue = q, .hash = key.hash };
+    *source = (struct verifier_source){ .group = group, .hash = hash };
     list_init(&source->attempts);
-    if (login_limit_charged_recently(&v->tables->limit, key, v->limit_clock_ms))
-        list_push_back(&q->sources, &source->link);
+    if (login_limit_charged_recently(&v->tables->limit, a->keys[LOGIN_SCOPE_SOURCE],
+                                     v->limit_clock_ms))
+        list_push_back(&group->sources, &source->link);
     else
-        list_push_front(&q->sources, &source->link);
+        list_push_front(&group->sources, &source->link);
     return source;
 }
 
+/* Leaves the group to the caller. */
 static void source_free_if_empty(struct verifier_source *source)
 {
     if (source->attempt_count > 0)
         return;
-    map_remove(&source->queue->by_hash, source->hash);
+    map_remove(&source->group->queue->sources_by_hash, source->hash);
     list_remove(&source->link);
     free(source);
+}
+
+/* Dynamic thresholds (rpc/wire/budget.h): a source has to leave as many places as it holds, and a
+ * familiar one also as many as its user holds. */
+static bool has_place(const struct verifier_source *source, bool is_familiar)
+{
+    uint64_t held = source->attempt_count + (is_familiar ? source->group->attempt_count : 0);
+    uint64_t left = VERIFIER_WAITING_MAX - source->group->queue->waiting;
+    return left > held + (held > 0);
 }
 
 /* Every refusal of the queue is independent of the password. */
@@ -199,13 +248,19 @@ static bool attempt_enqueue(struct verifier *v, struct verifier_queue *q,
     uint64_t now_ms = io_now_ms(io);
     if (v->tick.heap_i == 0 && !io_timer_set(io, &v->tick, now_ms + VERIFIER_TICK_MS))
         return false;
-    struct verifier_source *source = source_get(v, q, a->keys[LOGIN_SCOPE_SOURCE]);
-    if (!source)
+    struct verifier_group *group = group_get(q, a);
+    if (!group)
         return false;
-    if (!share_take(&q->waiting, &source->attempt_count, 1)) {
-        source_free_if_empty(source);
+    struct verifier_source *source = source_get(v, group, a);
+    if (!source || !has_place(source, a->is_familiar)) {
+        if (source)
+            source_free_if_empty(source);
+        group_free_if_empty(group);
         return false;
     }
+    source->attempt_count++;
+    group->attempt_count++;
+    q->waiting++;
     /* Give up a little before the client does, so that it learns why. */
     uint64_t wait_ms = a->deadline_ms > now_ms ? (a->deadline_ms - now_ms) / 10 * 9 : 0;
     a->expiry_ms = now_ms + (wait_ms < VERIFIER_WAIT_MS ? wait_ms : VERIFIER_WAIT_MS);
@@ -216,7 +271,9 @@ static bool attempt_enqueue(struct verifier *v, struct verifier_queue *q,
 
 static void attempt_dequeue(struct verifier_attempt *a)
 {
-    share_give_back(&a->waits_in->queue->waiting, &a->waits_in->attempt_count, 1);
+    a->waits_in->attempt_count--;
+    a->waits_in->group->attempt_count--;
+    a->waits_in->group->queue->waiting--;
     list_remove(&a->link);
     a->waits_in = NULL;
 }
@@ -243,19 +300,36 @@ static bool source_serve(struct verifier *v, struct verifier_source *source,
     }
     if (is_slot_taken) {
         list_remove(&source->link);
-        list_push_back(&source->queue->sources, &source->link);
+        list_push_back(&source->group->sources, &source->link);
     }
     source_free_if_empty(source);
     return is_slot_taken;
 }
 
-/* Offers the slot to each source in turn. Returns whether one took it. */
-static bool queue_offer(struct verifier *v, struct verifier_queue *q, struct verifier_slot *slot)
+/* One turn of a group: offers the slot to each of its sources. Returns whether one took it. */
+static bool group_serve(struct verifier *v, struct verifier_group *group,
+                        struct verifier_slot *slot)
 {
-    for (struct list *next = q->sources.next; next != &q->sources;) {
+    bool is_slot_taken = false;
+    for (struct list *next = group->sources.next; next != &group->sources && !is_slot_taken;) {
         struct verifier_source *source = LIST_ENTRY(next, struct verifier_source, link);
         next = next->next;
-        if (source_serve(v, source, slot))
+        is_slot_taken = source_serve(v, source, slot);
+    }
+    if (is_slot_taken) {
+        list_remove(&group->link);
+        list_push_back(&group->queue->groups, &group->link);
+    }
+    group_free_if_empty(group);
+    return is_slot_taken;
+}
+
+static bool queue_offer(struct verifier *v, struct verifier_queue *q, struct verifier_slot *slot)
+{
+    for (struct list *next = q->groups.next; next != &q->groups;) {
+        struct verifier_group *group = LIST_ENTRY(next, struct verifier_group, link);
+        next = next->next;
+        if (group_serve(v, group, slot))
             return true;
     }
     return false;
@@ -281,12 +355,22 @@ static void source_expire(struct verifier *v, struct verifier_source *source, ui
     source_free_if_empty(source);
 }
 
-static void queue_expire(struct verifier *v, struct verifier_queue *q, uint64_t now_ms)
+static void group_expire(struct verifier *v, struct verifier_group *group, uint64_t now_ms)
 {
-    for (struct list *next = q->sources.next; next != &q->sources;) {
+    for (struct list *next = group->sources.next; next != &group->sources;) {
         struct verifier_source *source = LIST_ENTRY(next, struct verifier_source, link);
         next = next->next;
         source_expire(v, source, now_ms);
+    }
+    group_free_if_empty(group);
+}
+
+static void queue_expire(struct verifier *v, struct verifier_queue *q, uint64_t now_ms)
+{
+    for (struct list *next = q->groups.next; next != &q->groups;) {
+        struct verifier_group *group = LIST_ENTRY(next, struct verifier_group, link);
+        next = next->next;
+        group_expire(v, group, now_ms);
     }
 }
 
@@ -367,9 +451,11 @@ void verifier_cancel(struct verifier *v, struct verifier_attempt *a)
 {
     struct verifier_source *source = a->waits_in;
     if (source) {
+        struct verifier_group *group = source->group;
         abandoned_charge(v, a);
         attempt_dequeue(a);
         source_free_if_empty(source);
+        group_free_if_empty(group);
     } else if (a->runs_in) {
         a->runs_in->attempt = NULL;
         a->runs_in = NULL;
@@ -381,16 +467,22 @@ void verifier_cancel(struct verifier *v, struct verifier_attempt *a)
 
 uint64_t verifier_waiting(const struct verifier *v)
 {
-    return v->familiar.waiting.used + v->unfamiliar.waiting.used;
+    return v->familiar.waiting + v->unfamiliar.waiting;
 }
 
 /* ---- open, close ---- */
 
 static void queue_init(struct verifier_queue *q, struct io *io)
 {
-    list_init(&q->sources);
-    map_init(&q->by_hash, hash_seed_random(io), VERIFIER_WAITING_MAX);
-    q->waiting.max = VERIFIER_WAITING_MAX;
+    list_init(&q->groups);
+    map_init(&q->groups_by_hash, hash_seed_random(io), VERIFIER_WAITING_MAX);
+    map_init(&q->sources_by_hash, hash_seed_random(io), VERIFIER_WAITING_MAX);
+}
+
+static void queue_done(struct verifier_queue *q)
+{
+    map_done(&q->groups_by_hash);
+    map_done(&q->sources_by_hash);
 }
 
 static struct fingerprint secret_make(struct io *io)
@@ -419,7 +511,7 @@ void verifier_close(struct verifier *v)
     ASSERT(v->jobs_running == 0);
     ASSERT(verifier_waiting(v) == 0);
     io_timer_cancel(v->options.io, &v->tick);
-    map_done(&v->familiar.by_hash);
-    map_done(&v->unfamiliar.by_hash);
+    queue_done(&v->familiar);
+    queue_done(&v->unfamiliar);
     free(v->tables);
 }

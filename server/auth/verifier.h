@@ -12,20 +12,20 @@
  *
  * An attempt is *familiar* if the user has already logged in from its source with the current
  * password. Familiar attempts have their own queue and bcrypt slots and are exempt from the
- * per-user limit, so a flood from elsewhere cannot keep them out. Within a queue, sources take
- * turns, and a source without a recent wrong password starts at the front.
+ * per-user limit, so a flood from elsewhere cannot keep them out. One user can make any number of
+ * sources familiar, so in that queue users take turns. Among a user's sources there, and among all
+ * unfamiliar ones, sources take turns, and one without a recent wrong password starts at the front.
  *
  * Owner:    the caller keeps an attempt, and the bytes that it refers to, until `done` has run or
  *           the attempt is cancelled.
  * Thread:   the loop's; bcrypt runs in jobs.
- * Bounds:   VERIFIER_WAITING_MAX attempts wait in each queue, shared by source (base/share.h), each
+ * Bounds:   VERIFIER_WAITING_MAX attempts wait in each queue, shared in the same way, each
  *           for at most VERIFIER_WAIT_MS. The tables take 1.25 MiB. */
 #ifndef SERVER_AUTH_VERIFIER_H
 #define SERVER_AUTH_VERIFIER_H
 
 #include "base/io.h"
 #include "base/map.h"
-#include "base/share.h"
 #include "server/auth/fingerprint.h"
 #include "server/auth/login_limit.h"
 #include "server/auth/password.h"
@@ -82,9 +82,10 @@ struct verifier_slot {
 };
 
 struct verifier_queue {
-    struct list sources; /* struct verifier_source, in the order of their turns */
-    struct map by_hash;  /* the same sources */
-    struct share waiting;
+    struct list groups; /* struct verifier_group, in the order of their turns */
+    struct map groups_by_hash;
+    struct map sources_by_hash;
+    uint64_t waiting;
     struct verifier_slot slots[VERIFIER_SLOTS];
 };
 

@@ -19,11 +19,14 @@ static struct login logins[LOGINS_MAX];
 static size_t login_count;
 static char hash[PASSWORD_HASH_BYTES + 1]; /* of all users */
 static unsigned bcrypt_runs;
+static const struct login *watched;
+static unsigned runs_before_watched;
 
 static void on_job_done(void *owner)
 {
     (void)owner;
     bcrypt_runs++;
+    runs_before_watched += watched && watched->result == PENDING;
 }
 
 static void password_set(const char *password)
@@ -272,6 +275,28 @@ Test(verifier, sources_take_turns)
     while (l->result == PENDING)
         cr_assert(fake_io_step(io));
     cr_assert_leq(verifier.guesses, 1 + 2 * VERIFIER_SLOTS);
+}
+
+Test(verifier, the_familiar_sources_of_one_user_share_their_turns_and_places)
+{
+    enum { SOURCES = 200 };
+    char source[16];
+    cr_assert_eq(result_of("home", "root", "right"), VERIFIER_CORRECT);
+    for (int i = 0; i < SOURCES; i++) {
+        snprintf(source, sizeof source, "s%d", i);
+        cr_assert_eq(result_of(source, "ann", "right"), VERIFIER_CORRECT);
+    }
+    submit_many(VERIFIER_SLOTS, "s0", "ann", "#");
+    struct login *root = submit("home", "root", "right");
+    for (int i = 1; i < SOURCES; i++) {
+        snprintf(source, sizeof source, "s%d", i);
+        submit_many(60, source, "ann", "#");
+    }
+    cr_assert_leq(verifier_waiting(&verifier), VERIFIER_WAITING_MAX / 2 + 1);
+    watched = root;
+    fake_io_run(io);
+    cr_assert_eq(root->result, VERIFIER_CORRECT);
+    cr_assert_leq(runs_before_watched, 2 * VERIFIER_SLOTS);
 }
 
 Test(verifier, a_source_without_failures_goes_before_those_that_are_guessing)
