@@ -14,6 +14,18 @@ void text_print(FILE *out, struct slice bytes)
         IGNORE(fwrite(bytes.data, 1, bytes.size, out) != bytes.size, "the stream keeps its error");
 }
 
+void text_print_safe(FILE *out, struct slice bytes)
+{
+    bool is_plain = true;
+    for (size_t i = 0; i < bytes.size && is_plain; i++) {
+        uint8_t c = bytes.data[i];
+        bool is_c1 = c >= 0x80 && c < 0xa0 &&
+                     (i == 0 || bytes.data[i - 1] < 0x80 || bytes.data[i - 1] == 0xc2);
+        is_plain = c >= ' ' && c != 0x7f && !is_c1;
+    }
+    (is_plain ? text_print : text_print_quoted)(out, bytes);
+}
+
 /* The letter that stands after the backslash for this control character, or 0. */
 static char escape_letter(uint32_t c)
 {

@@ -59,7 +59,7 @@ static void side_close(struct side *side)
 static void tell(struct diff *d, const char *what, struct slice key, uint64_t *count)
 {
     fputs(what, d->out);
-    text_print(d->out, key);
+    text_print_safe(d->out, key);
     fputc('\n', d->out);
     (*count)++;
 }

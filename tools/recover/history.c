@@ -265,15 +265,15 @@ static void change_print(FILE *out, const struct change *c, bool has_key)
         fprintf(out, "  request %016" PRIx64, c->request_id);
     if (c->user.size > 0) {
         fputs("  by ", out);
-        text_print(out, c->user);
+        text_print_safe(out, c->user);
     }
     if (has_key) {
         fputs("  ", out);
-        text_print(out, c->record.key);
+        text_print_safe(out, c->record.key);
     }
     fputc('\n', out);
     if (c->record.value.data != NULL) {
-        text_print(out, c->record.value);
+        text_print_safe(out, c->record.value);
         fputc('\n', out);
     }
 }

@@ -255,7 +255,7 @@ static void batch_tell(struct prefix *p)
         if (!p->is_dry || item->is_same)
             continue;
         fputs(item->mod_revision == 0 ? "missing   " : "changed   ", out);
-        text_print(out, item->record.key);
+        text_print_safe(out, item->record.key);
         fputc('\n', out);
     }
 }

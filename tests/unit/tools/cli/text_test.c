@@ -35,6 +35,17 @@ static void expect_rows(print_fn *print, const struct row *rows, size_t count)
         expect_printed(print, slice_of(rows[i].bytes, rows[i].size), rows[i].expected);
 }
 
+Test(text, a_report_quotes_only_what_could_control_a_terminal)
+{
+    static const struct row rows[] = {
+        ROW("/plain key", "/plain key"),
+        ROW("\xc3\x9f", "\xc3\x9f"),
+        ROW("a\n\x1b[A", "\"a\\n\\x1b[A\""),
+        ROW("\xc2\x9b", "\"\\u009b\""),
+    };
+    expect_rows(text_print_safe, rows, sizeof rows / sizeof rows[0]);
+}
+
 Test(text, quotes_as_go_does)
 {
     static const struct row rows[] = {
