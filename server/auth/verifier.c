@@ -5,13 +5,16 @@
 
 #include "base/assert.h"
 
+enum { USER_BUCKETS = 4096 };
+
 /* Correct and wrong credentials are cached apart, so that guesses cannot evict correct ones. */
 struct verifier_tables {
     struct login_limit limit;
     struct fingerprint_cache correct;
     struct fingerprint_cache wrong;
-    struct fingerprint_cache abandoned; /* cancelled while they waited; correct or not */
-    struct fingerprint_cache origins;   /* of successful logins */
+    struct fingerprint_cache abandoned;    /* cancelled while they waited; correct or not */
+    struct fingerprint_cache origins;      /* of successful logins */
+    uint64_t new_sources_ms[USER_BUCKETS]; /* leaky buckets by user: when each has drained */
 };
 
 /* The familiar sources of one user, or all unfamiliar ones. Like a source, it exists while it has
@@ -102,11 +105,24 @@ static void slot_run(struct io_job *job)
     slot->matches = password_matches(slot->password, slice_of_text(slot->hash));
 }
 
+static void origin_add(struct verifier *v, struct login_key user, struct fingerprint origin)
+{
+    uint64_t now_ms = io_now_ms(v->options.io);
+    uint64_t *drained_ms = &v->tables->new_sources_ms[user.hash % USER_BUCKETS];
+    bool is_full = *drained_ms >=
+                   now_ms + (uint64_t)VERIFIER_NEW_SOURCES_BURST * VERIFIER_NEW_SOURCE_INTERVAL_MS;
+    if (is_full && !fingerprint_cache_has(&v->tables->origins, origin))
+        return;
+    if (fingerprint_cache_add(&v->tables->origins, origin))
+        *drained_ms =
+            (*drained_ms > now_ms ? *drained_ms : now_ms) + VERIFIER_NEW_SOURCE_INTERVAL_MS;
+}
+
 static void slot_record(struct verifier *v, const struct verifier_slot *slot)
 {
     if (slot->matches) {
         fingerprint_cache_add(&v->tables->correct, slot->credential);
-        fingerprint_cache_add(&v->tables->origins, slot->origin);
+        origin_add(v, slot->keys[LOGIN_SCOPE_USER], slot->origin);
     } else if (fingerprint_cache_add(&v->tables->wrong, slot->credential)) {
         v->guesses++;
         for (size_t i = 0; i < slot->key_count; i++)
@@ -156,7 +172,7 @@ static bool attempt_admit(struct verifier *v, struct verifier_attempt *a,
                           struct verifier_slot *slot)
 {
     if (fingerprint_cache_has(&v->tables->correct, a->credential)) {
-        fingerprint_cache_add(&v->tables->origins, a->origin);
+        origin_add(v, a->keys[LOGIN_SCOPE_USER], a->origin);
         attempt_finish(v, a, VERIFIER_CORRECT);
         return false;
     }
@@ -232,12 +248,13 @@ static void source_free_if_empty(struct verifier_source *source)
 }
 
 /* Dynamic thresholds (rpc/wire/budget.h): a source has to leave as many places as it holds, and a
- * familiar one also as many as its user holds. */
+ * familiar one also as many as its user holds. A few dozen could still take them all in that way,
+ * so the last quarter is only for those that hold none. */
 static bool has_place(const struct verifier_source *source, bool is_familiar)
 {
     uint64_t held = source->attempt_count + (is_familiar ? source->group->attempt_count : 0);
     uint64_t left = VERIFIER_WAITING_MAX - source->group->queue->waiting;
-    return left > held + (held > 0);
+    return held == 0 ? left > 0 : left > held + 1 && left > VERIFIER_WAITING_MAX / 4;
 }
 
 /* Every refusal of the queue is independent of the password. */

@@ -35,6 +35,9 @@ enum {
     VERIFIER_WAITING_MAX = 16384,
     /* More than two intervals of a pair: enough for a turn after another client's guess. */
     VERIFIER_WAIT_MS = 15000,
+    /* How fast one user can make sources familiar, and so displace those of other users. */
+    VERIFIER_NEW_SOURCES_BURST = 1024,
+    VERIFIER_NEW_SOURCE_INTERVAL_MS = 6000,
     VERIFIER_TICK_MS = 100, /* how often waiting attempts are reconsidered */
 };
 

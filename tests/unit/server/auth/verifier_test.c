@@ -185,6 +185,25 @@ Test(verifier, a_full_queue_refuses_whatever_the_password)
     cr_assert_eq(submit("c", "ann", "right")->result, PENDING, "other sources have a share");
 }
 
+Test(verifier, a_few_sources_leave_places_for_newcomers)
+{
+    char source[16];
+    for (int i = 0; i < 64; i++) {
+        snprintf(source, sizeof source, "s%d", i);
+        submit_many(250, source, "#", "x");
+    }
+    cr_assert_lt(verifier_waiting(&verifier), VERIFIER_WAITING_MAX * 3 / 4 + 64);
+}
+
+Test(verifier, one_user_makes_only_so_many_sources_familiar)
+{
+    cr_assert_eq(result_of("first", "ann", "right"), VERIFIER_CORRECT);
+    submit_many(VERIFIER_NEW_SOURCES_BURST, "#", "ann", "right");
+    cr_assert_eq(result_of("late", "ann", "right"), VERIFIER_CORRECT);
+    cr_assert_not(submit("late", "ann", "right")->attempt.is_familiar);
+    cr_assert(submit("first", "ann", "right")->attempt.is_familiar);
+}
+
 Test(verifier, concurrent_guesses_do_not_exceed_a_burst)
 {
     cr_assert_eq(result_of("a", "ann", "#"), VERIFIER_WRONG);
