@@ -241,20 +241,23 @@ Test(long_keys, a_range_ends_exactly_at_its_end)
     kv_view_close(context.view);
 }
 
-/* The walk over a lease's keys verifies the row that follows them. */
+/* The walk over a lease's keys verifies the row that follows them. Each has another one here, since
+ * the same row is not loaded again. */
 Test(long_keys, leases_without_keys_are_charged_for_a_long_key_after_them)
 {
     enum { EMPTY = 5 };
-    int64_t ids[EMPTY + 1];
+    int64_t ids[EMPTY];
     Holdfastpb__Command command = HOLDFASTPB__COMMAND__INIT;
     Holdfastpb__LeaseGrant grant = HOLDFASTPB__LEASE_GRANT__INIT;
     command.command_case = HOLDFASTPB__COMMAND__COMMAND_LEASE_GRANT;
     command.lease_grant = &grant;
-    for (int i = 0; i <= EMPTY; i++) {
-        grant.id = ids[i] = i + 1;
+    for (int i = 0; i < EMPTY; i++) {
+        grant.id = ids[i] = 2 * i + 1;
         cr_assert_eq(slices_of(&command, ETCD_OK), 1);
+        grant.id++;
+        cr_assert_eq(slices_of(&command, ETCD_OK), 1);
+        put_long_keys(EMPTY - i, grant.id); /* takes all but one from the lease before */
     }
-    put_long_keys(1, ids[EMPTY]);
     machine_rig_flush(&rig);
     Holdfastpb__LeaseRevoke revoke = HOLDFASTPB__LEASE_REVOKE__INIT;
     revoke.ids = ids;
