@@ -133,7 +133,6 @@ void service_lease_leases(struct api_call *call, const ProtobufCMessage *request
 
 /* ---- how long it runs ---- */
 
-/* In its call's arena. */
 /* In the heap, since the call may be gone before the leader answers. */
 struct time_call {
     struct api_call *call;         /* NULL: it is gone */

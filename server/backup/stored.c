@@ -100,28 +100,34 @@ static enum stored_err log_get(struct repository *r, const struct place_line *li
                : segment_get(r, name.text, ret_bytes, ret_size, detail);
 }
 
-enum stored_err stored_segment(struct repository *r, const struct place_line *line,
-                               uint64_t first_index, struct segment *ret_segment,
-                               uint8_t **ret_entries, size_t *ret_size,
-                               char detail[STORED_DETAIL_BYTES])
+/* The caller checks that it belongs under this name, and frees *ret_entries. */
+static enum stored_err segment_read(struct repository *r, const char *name,
+                                    struct segment *ret_segment, uint8_t **ret_entries,
+                                    size_t *ret_size, char *detail)
 {
     uint8_t *bytes;
     size_t size;
-    struct place_name name = place_segment(line, first_index);
-    const struct place_log log = { .first_index = first_index };
-    enum stored_err failed = log_get(r, line, log, &bytes, &size, detail);
+    enum stored_err failed = segment_get(r, name, &bytes, &size, detail);
     if (failed != STORED_OK)
         return failed;
     enum sealed_err err =
         segment_unpack(repository_keys(r), slice_of(bytes, size), OBJECT_CONTENT_BYTES_MAX,
                        ret_segment, ret_entries, ret_size);
     free(bytes);
-    if (err == SEALED_OK) {
-        err = segment_place_check(ret_segment, line, first_index);
-        if (err != SEALED_OK)
-            free(*ret_entries);
-    }
-    return judge(name.text, err, detail);
+    return judge(name, err, detail);
+}
+
+enum stored_err stored_segment(struct repository *r, const struct place_line *line,
+                               uint64_t first_index, struct segment *ret_segment,
+                               uint8_t **ret_entries, size_t *ret_size,
+                               char detail[STORED_DETAIL_BYTES])
+{
+    struct place_name name = place_segment(line, first_index);
+    enum stored_err err = segment_read(r, name.text, ret_segment, ret_entries, ret_size, detail);
+    if (err != STORED_OK || segment_place_check(ret_segment, line, first_index) == SEALED_OK)
+        return err;
+    free(*ret_entries);
+    return judge(name.text, SEALED_E_FOREIGN, detail);
 }
 
 static bool is_tail_of(const struct segment *segment, const struct place_line *line,
@@ -146,21 +152,12 @@ enum stored_err stored_tail(struct repository *r, const struct place_line *line,
                             struct segment *ret_segment, uint8_t **ret_entries, size_t *ret_size,
                             char detail[STORED_DETAIL_BYTES])
 {
-    uint8_t *bytes;
-    size_t size;
     struct place_name name = place_note(line, "tail", number);
-    enum stored_err failed = segment_get(r, name.text, &bytes, &size, detail);
-    if (failed != STORED_OK)
-        return failed;
-    enum sealed_err err =
-        segment_unpack(repository_keys(r), slice_of(bytes, size), OBJECT_CONTENT_BYTES_MAX,
-                       ret_segment, ret_entries, ret_size);
-    free(bytes);
-    if (err == SEALED_OK && !is_tail_of(ret_segment, line, number)) {
-        free(*ret_entries);
-        err = SEALED_E_FOREIGN;
-    }
-    return judge(name.text, err, detail);
+    enum stored_err err = segment_read(r, name.text, ret_segment, ret_entries, ret_size, detail);
+    if (err != STORED_OK || is_tail_of(ret_segment, line, number))
+        return err;
+    free(*ret_entries);
+    return judge(name.text, SEALED_E_FOREIGN, detail);
 }
 
 static enum sealed_err hour_place_check(const struct segment *all, const struct place_line *line,

@@ -230,7 +230,7 @@ static enum machine_err apply_one(struct node *node, uint64_t index, uint64_t *n
     uint64_t spent_us = *now_us - began_us;
     if (header.user.size > 0 && (is_answered || node->status.role == RAFT_LEADER))
         time_share_spend(node_apply_time_of(node, header.user), *now_us, spent_us);
-    else if (is_answered && is_expiry(&header, payload))
+    else if (is_answered && is_expiry(&header, payload)) /* counted twice: a quarter, not half */
         time_share_spend(&node->apply->expiry_time, *now_us, 2 * spent_us);
     return err;
 }
