@@ -1,4 +1,4 @@
-/* assert.h: invariants, checked in every build.
+/* assert.h: invariants, checked in every build, and annotations that the compiler checks.
  *
  * ASSERT states what only a bug in this program can break. Bytes from a client, a peer or a
  * disk never reach one (I9): those get an error code. It stays on in release builds, because a
@@ -17,7 +17,14 @@ bool assert_is_failing(void);
 
 #define ASSERT(e) ((e) ? (void)0 : assert_fail(#e, __FILE__, __LINE__, __func__))
 
-/* Drops a result on purpose. The reason is for the reader; gcc accepts no cast to void here. */
+/* After a prototype: the compiler rejects a call that discards the result. */
+#define MUST_USE __attribute__((warn_unused_result))
+
+/* After a prototype: the compiler checks the arguments against the format. Positions start at 1. */
+#define PRINTF_FORMAT(format_at, first_at) __attribute__((format(printf, format_at, first_at)))
+
+/* Discards a MUST_USE result on purpose. The reason is for the reader; gcc accepts no cast to void
+ * here. */
 #define IGNORE(call, reason)                                                      \
     do {                                                                          \
         _Static_assert(sizeof(reason) > 1, "say why the result does not matter"); \

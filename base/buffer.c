@@ -103,8 +103,8 @@ bool buffer_add_hex(struct buffer *b, struct slice bytes)
 }
 
 /* Formats into the allocated space. *ret_size is the full length, even if that did not fit. */
-__attribute__((format(printf, 2, 0))) static bool try_format(struct buffer *b, const char *format,
-                                                             va_list arguments, size_t *ret_size)
+PRINTF_FORMAT(2, 0)
+static bool try_format(struct buffer *b, const char *format, va_list arguments, size_t *ret_size)
 {
     size_t writable = b->data ? b->capacity - b->size + (b->kind != BUFFER_FIXED) : 0;
     va_list copy;

@@ -16,6 +16,7 @@
 
 #include <stdarg.h>
 
+#include "base/assert.h"
 #include "base/slice.h"
 
 /* The cap of a growable buffer whose input is bounded elsewhere. Say where, next to its use. */
@@ -64,8 +65,7 @@ static inline size_t buffer_space(const struct buffer *b)
 bool buffer_reserve(struct buffer *b, size_t more);
 
 /* Appends `size` uninitialized bytes and returns them for the caller to fill. NULL: overflow. */
-__attribute__((warn_unused_result)) static inline uint8_t *buffer_extend(struct buffer *b,
-                                                                         size_t size)
+MUST_USE static inline uint8_t *buffer_extend(struct buffer *b, size_t size)
 {
     bool fits = !b->has_overflowed && b->data && size <= b->capacity - b->size;
     if (!fits && !buffer_reserve(b, size))
@@ -93,10 +93,9 @@ bool buffer_add_text(struct buffer *b, const char *text);
 bool buffer_add_hex(struct buffer *b, struct slice bytes);
 
 /* In a fixed buffer these need one byte more than they append, for vsnprintf's NUL. */
-bool buffer_add_format(struct buffer *b, const char *format, ...)
-    __attribute__((format(printf, 2, 3)));
+bool buffer_add_format(struct buffer *b, const char *format, ...) PRINTF_FORMAT(2, 3);
 bool buffer_add_vformat(struct buffer *b, const char *format, va_list arguments)
-    __attribute__((format(printf, 2, 0)));
+    PRINTF_FORMAT(2, 0);
 
 /* Moves as much of *bytes into the buffer as there is space for, and advances *bytes past it. For
  * collecting a stream into blocks: what is left over is not an overflow. */

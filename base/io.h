@@ -58,13 +58,13 @@ typedef void io_recv_fn(void *owner, struct slice bytes, int32_t result);
 
 /* Jobs of different lanes do not wait for each other: a flush never waits behind long reads. */
 enum io_lane {
-    IO_LANE_WORK,
-    IO_LANE_READ,     /* takes long */
-    IO_LANE_PIECE,    /* one of many pieces of a long read: some milliseconds */
-    IO_LANE_COLD,     /* short, but waits for the disk: many at a time */
-    IO_LANE_GREET,    /* handshakes: short, but they need a core */
-    IO_LANE_AWAY,     /* wait for a service elsewhere, perhaps for minutes */
-    IO_LANE_PASSWORD, /* each takes a core for tens of milliseconds */
+    IO_LANE_BACKGROUND,
+    IO_LANE_READ,      /* takes long */
+    IO_LANE_CHUNK,     /* one of many pieces of a long read: some milliseconds */
+    IO_LANE_COLD,      /* short, but waits for the disk: many at a time */
+    IO_LANE_HANDSHAKE, /* handshakes: short, but they need a core */
+    IO_LANE_REMOTE,    /* wait for a service elsewhere, perhaps for minutes */
+    IO_LANE_PASSWORD,  /* each takes a core for tens of milliseconds */
     IO_LANE_COUNT
 };
 

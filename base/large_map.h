@@ -7,6 +7,7 @@
 #ifndef BASE_LARGE_MAP_H
 #define BASE_LARGE_MAP_H
 
+#include "base/assert.h"
 #include "base/map.h"
 
 enum { LARGE_MAP_FIRST_MAX = 1 << 16, LARGE_MAP_SHARDS = 64 };
@@ -23,8 +24,7 @@ void large_map_done(struct large_map *m);
 void *large_map_get(const struct large_map *m, uint64_t key); /* NULL: absent */
 
 /* The key must be absent, and the value not NULL. False: no memory. */
-bool large_map_put(struct large_map *m, uint64_t key, void *value)
-    __attribute__((warn_unused_result));
+bool large_map_put(struct large_map *m, uint64_t key, void *value) MUST_USE;
 
 void *large_map_remove(struct large_map *m, uint64_t key); /* returns the value; NULL: absent */
 

@@ -6,6 +6,7 @@
 #ifndef PROTO_CONFIG_H
 #define PROTO_CONFIG_H
 
+#include "base/assert.h"
 #include "raft/types.h"
 
 enum { CONFIG_SCRATCH_BYTES_MAX = 1 << 19 };
@@ -13,11 +14,9 @@ enum { CONFIG_SCRATCH_BYTES_MAX = 1 << 19 };
 /* Decodes an entry's payload, an encoded holdfastpb.Membership. False, with *ret_config
  * unchanged, when it is malformed, has too many members, ids that do not ascend, unknown roles,
  * or no voter. */
-bool config_of_payload(struct slice payload, struct raft_config *ret_config)
-    __attribute__((warn_unused_result));
+bool config_of_payload(struct slice payload, struct raft_config *ret_config) MUST_USE;
 
 /* The same for a whole entry (proto/entry.h). */
-bool config_of_entry(struct slice bytes, struct raft_config *ret_config)
-    __attribute__((warn_unused_result));
+bool config_of_entry(struct slice bytes, struct raft_config *ret_config) MUST_USE;
 
 #endif

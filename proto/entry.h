@@ -35,6 +35,7 @@
 #ifndef PROTO_ENTRY_H
 #define PROTO_ENTRY_H
 
+#include "base/assert.h"
 #include "raft/types.h"
 
 enum {
@@ -52,7 +53,7 @@ struct entry_header {
     uint64_t request_id;
     uint64_t wall_ms;
     uint64_t auth_revision;
-    uint64_t password_epoch; /* of the user's token (server/machine/access.h); 0: no token */
+    uint64_t password_epoch; /* of the user's token (server/keyspace/access.h); 0: no token */
     struct slice user;       /* a view into the encoded bytes after decoding */
     uint32_t payload_bytes;
 };
@@ -89,7 +90,6 @@ struct slice entry_payload(struct slice entry);
  * entry's length and *ret_payload views its payload. A number that is longer than necessary, or
  * that does not end within the header, is ENTRY_E_BOUNDS. */
 enum entry_err entry_decode(struct slice in, struct entry_header *ret_header,
-                            struct slice *ret_payload, size_t *ret_size)
-    __attribute__((warn_unused_result));
+                            struct slice *ret_payload, size_t *ret_size) MUST_USE;
 
 #endif

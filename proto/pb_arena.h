@@ -12,6 +12,7 @@
 #include <protobuf-c/protobuf-c.h>
 
 #include "base/arena.h"
+#include "base/assert.h"
 
 enum {
     PB_DEPTH_MAX = 300, /* of messages from clients and members */
@@ -37,7 +38,7 @@ enum pb_err {
  * to the message's type. */
 enum pb_err pb_arena_decode(struct arena *a, const ProtobufCMessageDescriptor *descriptor,
                             struct slice bytes, uint32_t depth_max, ProtobufCMessage **ret_message)
-    __attribute__((warn_unused_result));
+    MUST_USE;
 
 /* pb_arena_decode with PB_DEPTH_MAX, for input that is simply refused whatever the error. NULL is
  * no evidence of corruption, so do not use this for stored rows or log entries. */

@@ -1,6 +1,6 @@
 /* promotion_point.h: the end of the promoted standby's log, which defines the history of the new
- * cluster (server/standby/founding.h). It is saved with the role and sent to the rest of the group.
- * A plain value. */
+ * cluster (server/backup/standby/promotion.h). It is saved with the role and sent to the rest of
+ * the group. A plain value. */
 #ifndef PROTO_PROMOTION_POINT_H
 #define PROTO_PROMOTION_POINT_H
 

@@ -11,7 +11,7 @@ bool raft_is_promotable(const struct raft *r)
 {
     if (!raft_pos_is_fresh(r->campaign_floor, r->log.last))
         return false;
-    return r->has_voice && !r->awaits_repair && raft_is_voter(r) && !raft_disk_is_stalled(r);
+    return r->may_vote && !r->awaits_repair && raft_is_voter(r) && !raft_disk_is_stalled(r);
 }
 
 static bool leader_is_dead(const struct raft *r)

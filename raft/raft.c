@@ -19,7 +19,7 @@ const char *raft_strerror(enum raft_err err)
  * nothing (I7), whatever a handler wants to send. */
 void raft_push_message(struct raft *r, const struct raft_msg *msg)
 {
-    if (!r->has_voice)
+    if (!r->may_vote)
         return;
     ASSERT(r->message_count < RAFT_MESSAGES_MAX);
     ASSERT(msg->to != 0 && msg->to != r->options.id);
@@ -63,7 +63,7 @@ static enum raft_err check(const struct raft *r, const struct raft_event *event)
     ASSERT(event->now_ms >= r->now_ms);
     switch (event->type) {
     case RAFT_EV_MESSAGE:
-        return r->has_voice ? raft_message_check(r, &event->message) : RAFT_OK;
+        return r->may_vote ? raft_message_check(r, &event->message) : RAFT_OK;
     case RAFT_EV_PROPOSE:
         return raft_propose_check(r, event);
     case RAFT_EV_FETCHED:
@@ -145,7 +145,7 @@ static void dispatch(struct raft *r, const struct raft_event *event)
         on_tick(r);
         return;
     case RAFT_EV_MESSAGE:
-        if (r->has_voice)
+        if (r->may_vote)
             raft_on_message(r, &event->message);
         return;
     case RAFT_EV_PROPOSE:
@@ -208,7 +208,7 @@ static void begin(struct raft *r, uint64_t now_ms)
     r->fetch_count = 0;
     r->snapshot_count = 0;
     r->is_whole_now = false;
-    if (!r->has_voice && (r->role != RAFT_FOLLOWER || r->leader != 0))
+    if (!r->may_vote && (r->role != RAFT_FOLLOWER || r->leader != 0))
         raft_become_follower(r, r->term, 0);
     if (r->election_restart)
         raft_election_reset(r);
@@ -326,16 +326,16 @@ enum raft_err raft_step(struct raft *r, const struct raft_event *event,
 }
 
 /* A node that loses its voice stops answering at once; its role changes with the next step. */
-void raft_set_voice(struct raft *r, bool has_voice)
+void raft_set_may_vote(struct raft *r, bool may_vote)
 {
-    if (has_voice && !r->has_voice)
+    if (may_vote && !r->may_vote)
         r->election_restart = true;
-    if (!has_voice) {
+    if (!may_vote) {
         r->pending_vote = 0;
         r->owes_answer = false;
         r->said_no_room = false;
     }
-    r->has_voice = has_voice;
+    r->may_vote = may_vote;
 }
 
 /* ---- queries ---- */

@@ -17,6 +17,7 @@
 #ifndef RAFT_RAFT_H
 #define RAFT_RAFT_H
 
+#include "base/assert.h"
 #include "raft/types.h"
 
 struct raft;
@@ -353,26 +354,25 @@ size_t raft_memory_bytes(const struct raft_options *options);
 
 /* In the caller's memory of raft_memory_bytes, aligned as malloc aligns. No effects. */
 enum raft_err raft_open(struct raft **ret_r, void *memory, const struct raft_options *options,
-                        const struct raft_start *start) __attribute__((warn_unused_result));
+                        const struct raft_start *start) MUST_USE;
 
 /* Call after raft_open and before the first step: entries after start.flushed, in order, all
  * durable. config is what a RAFT_ENTRY_CONFIG says, NULL for other entries. RAFT_E_FULL: more than
  * window_entries_max. */
 enum raft_err raft_restore_entry(struct raft *r, const struct raft_entry *entry,
-                                 const struct raft_config *config)
-    __attribute__((warn_unused_result));
+                                 const struct raft_config *config) MUST_USE;
 
 /* Drops the references it holds; the memory stays the caller's. NULL is fine. */
 void raft_close(struct raft *r);
 
 /* While false, which it is at first, this node answers nothing and starts no election: a blank disk
  * has no vote (I7a). */
-void raft_set_voice(struct raft *r, bool has_voice);
+void raft_set_may_vote(struct raft *r, bool may_vote);
 
 /* Handles one event. Any result but RAFT_OK means that the event was refused and nothing changed;
  * *ret_ready then has only the deadline. */
 enum raft_err raft_step(struct raft *r, const struct raft_event *event,
-                        struct raft_ready *ret_ready) __attribute__((warn_unused_result));
+                        struct raft_ready *ret_ready) MUST_USE;
 
 /* ---- queries: no effects ---- */
 

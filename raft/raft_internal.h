@@ -98,7 +98,7 @@ struct raft {
     struct raft_options options;
     uint64_t now_ms;
     bool is_started;
-    bool has_voice;
+    bool may_vote;
     struct raft_pos campaign_floor;
     struct prng prng;
 

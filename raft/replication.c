@@ -56,7 +56,7 @@ static bool has_room(const struct raft *r, const struct raft_entry *entries, uin
 
 enum raft_err raft_propose_check(const struct raft *r, const struct raft_event *event)
 {
-    if (r->role != RAFT_LEADER || !r->has_voice)
+    if (r->role != RAFT_LEADER || !r->may_vote)
         return RAFT_E_NOT_LEADER;
     const struct raft_entry *entries = event->propose.entries;
     uint32_t count = event->propose.entry_count;
@@ -158,7 +158,7 @@ static void ask_fetch(struct raft *r, struct raft_progress *p)
 /* Whether the commit index is worth a message of its own. It is not while other entries are on
  * their way to be committed: the next append or its commit news will carry it, and if both fail,
  * the next heartbeat. */
-static bool has_commit_news(const struct raft *r, const struct raft_progress *p)
+static bool has_commit_notice(const struct raft *r, const struct raft_progress *p)
 {
     if (r->log.commit < r->log.last.index)
         return false;
@@ -187,7 +187,7 @@ static void send_pipelined(struct raft *r, struct raft_progress *p)
     }
     if (p->gap_check_due)
         p->append_ms = r->now_ms;
-    if (sent == 0 && (p->gap_check_due || has_commit_news(r, p)))
+    if (sent == 0 && (p->gap_check_due || has_commit_notice(r, p)))
         IGNORE(push_append(r, p, p->next, NULL, 0), "it is stranded then");
     p->gap_check_due = false;
 }

@@ -63,7 +63,7 @@ static uint64_t target_of(const struct raft *r, uint64_t to)
 
 enum raft_err raft_transfer_check(const struct raft *r, uint64_t to)
 {
-    if (r->role != RAFT_LEADER || !r->has_voice)
+    if (r->role != RAFT_LEADER || !r->may_vote)
         return RAFT_E_NOT_LEADER;
     return target_of(r, to) != 0 ? RAFT_OK : RAFT_E_TRANSFEREE;
 }

@@ -56,8 +56,8 @@ struct load {
     const struct workload *workload;
     const char *endpoints[ENDPOINTS_MAX];
     size_t endpoint_count;
-    const char *ca_file; /* with one, all calls are over TLS */
-    bool has_users;      /* clients have to log in; each user's password is his name */
+    const char *ca_file;  /* with one, all calls are over TLS */
+    bool auth_is_enabled; /* clients have to log in; each user's password is his name */
     uint32_t worker_count;
     uint32_t timeout_ms;
     uint32_t pace_ms; /* the mean pause between two steps */

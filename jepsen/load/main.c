@@ -87,7 +87,7 @@ static bool load_open(char **argv)
         load.worker_count > WORKERS_MAX || load.timeout_ms == 0)
         return false;
     load.ca_file = argv[9];
-    load.has_users = argv[10][0] == '1';
+    load.auth_is_enabled = argv[10][0] == '1';
     load.history = fopen(argv[8], "w");
     pthread_mutex_init(&load.lock, NULL);
     for (uint32_t i = 0; i < load.worker_count; i++) {

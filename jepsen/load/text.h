@@ -3,6 +3,8 @@
 #ifndef JEPSEN_LOAD_TEXT_H
 #define JEPSEN_LOAD_TEXT_H
 
+#include "base/assert.h"
+
 #include <stddef.h>
 
 struct text {
@@ -11,7 +13,7 @@ struct text {
 };
 
 void text_clear(struct text *t);
-void text_add(struct text *t, const char *format, ...) __attribute__((format(printf, 2, 3)));
+void text_add(struct text *t, const char *format, ...) PRINTF_FORMAT(2, 3);
 void text_add_bytes(struct text *t, const void *data, size_t size);
 void text_done(struct text *t);
 

@@ -144,7 +144,7 @@ enum grpc_err { GRPC_SERVER_ERRORS(GRPC_SERVER_ENUM_ENTRY) };
 const char *grpc_server_strerror(enum grpc_err err);
 
 enum grpc_err grpc_server_open(struct grpc_server **ret_s, const struct grpc_options *options)
-    __attribute__((warn_unused_result));
+    MUST_USE;
 
 /* Accepts connections on one more address, of at most GRPC_LISTENERS_MAX. *ret_bound tells which
  * port was chosen for port 0. 0 or -errno. */
@@ -226,7 +226,7 @@ uint64_t grpc_call_age_us(const struct grpc_call *call);
 
 /* Checks the credentials of a call again, unless it is charged to a user. False: the caller's
  * principal has no capacity for this connection, and the call must be refused. */
-bool grpc_call_identify_again(struct grpc_call *call) __attribute__((warn_unused_result));
+bool grpc_call_identify_again(struct grpc_call *call) MUST_USE;
 
 /* Where the caller is. Costs a system call. */
 void grpc_call_remote(const struct grpc_call *call, struct io_remote *ret_remote);
@@ -261,8 +261,7 @@ uint8_t *grpc_call_send(struct grpc_call *call, size_t size);
 /* Adds `count` messages that take several turns to write. `size` includes their prefixes
  * (grpc_codec.h), which the caller writes too. Neither they nor later messages are sent before
  * grpc_call_commit, and all are dropped if the call ends first. False: as for grpc_call_send. */
-bool grpc_call_reserve(struct grpc_call *call, size_t count, size_t size)
-    __attribute__((warn_unused_result));
+bool grpc_call_reserve(struct grpc_call *call, size_t count, size_t size) MUST_USE;
 uint8_t *grpc_call_reserved(struct grpc_call *call); /* may move when a message is added */
 void grpc_call_commit(struct grpc_call *call);
 
@@ -281,8 +280,7 @@ struct conn_usage *grpc_call_usage(struct grpc_call *call);
  * from malloc, has GRPC_BLOCK_BYTES_BEFORE spare bytes in front of the message, and belongs to the
  * server from here on. Nothing else may wait on the call. False where grpc_call_send returns NULL;
  * the block is freed. */
-bool grpc_call_send_block(struct grpc_call *call, uint8_t *block, size_t size)
-    __attribute__((warn_unused_result));
+bool grpc_call_send_block(struct grpc_call *call, uint8_t *block, size_t size) MUST_USE;
 
 /* Bytes that were sent with grpc_call_send and still wait. A stream of many messages checks this
  * before the next one. */

@@ -1,5 +1,5 @@
 /* grpc_local.h: a gRPC call from within this process. The JSON gateway makes one for each request,
- * and some methods are built from others with it (server/locks/inner.h).
+ * and some methods are built from others with it (server/services/inner_call.h).
  *
  * The call is handled like one over HTTP/2, with the same handlers, limits, counters and deadlines.
  * Instead of in frames its messages are passed in here, and its answers are read from the buffer

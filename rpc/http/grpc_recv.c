@@ -23,10 +23,9 @@ static struct grpc_call *call_of(struct http2_stream *s)
     return (struct grpc_call *)s;
 }
 
-__attribute__((format(printf, 4, 5))) static void call_refuse(struct grpc_call *call,
-                                                              const char *http_status,
-                                                              enum grpc_status status,
-                                                              const char *format, ...)
+PRINTF_FORMAT(4, 5)
+static void call_refuse(struct grpc_call *call, const char *http_status, enum grpc_status status,
+                        const char *format, ...)
 {
     char text[TEXT_BYTES_MAX];
     va_list args;

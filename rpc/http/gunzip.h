@@ -6,6 +6,7 @@
 #ifndef RPC_HTTP_GUNZIP_H
 #define RPC_HTTP_GUNZIP_H
 
+#include "base/assert.h"
 #include "base/slice.h"
 
 enum gunzip_err {
@@ -16,6 +17,6 @@ enum gunzip_err {
 };
 
 enum gunzip_err gunzip(struct slice compressed, size_t bytes_max, uint8_t **ret_bytes,
-                       size_t *ret_size) __attribute__((warn_unused_result));
+                       size_t *ret_size) MUST_USE;
 
 #endif

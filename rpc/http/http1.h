@@ -143,7 +143,7 @@ bool http1_asks_for_websocket(const struct http1 *h);
 
 /* Called within on_request, before http1_handle: the request goes on as a WebSocket. From here on
  * an answer's status and headers are not sent, only its body. False: the request was refused. */
-bool http1_to_websocket(struct http1 *h) __attribute__((warn_unused_result));
+bool http1_to_websocket(struct http1 *h) MUST_USE;
 
 /* ---- its answer: one of these, once ---- */
 

@@ -193,8 +193,7 @@ void http2_stream_commit(struct http2_stream *s);
 
 /* The same for bytes that are already in a block from malloc, which belongs to the stream from here
  * on. Nothing else may wait in the stream. False: over budget, or too large; the block is freed. */
-bool http2_stream_give(struct http2_stream *s, uint8_t *block, size_t size)
-    __attribute__((warn_unused_result));
+bool http2_stream_give(struct http2_stream *s, uint8_t *block, size_t size) MUST_USE;
 
 /* Ends the stream with a status and its text (raw bytes). */
 void http2_stream_finish(struct http2_stream *s, uint32_t status, struct slice text);

@@ -16,6 +16,7 @@
 
 #include <protobuf-c/protobuf-c.h>
 
+#include "base/assert.h"
 #include "rpc/http/json_scan.h"
 
 /* The size of a buffer that holds the result for any text of text_bytes. */
@@ -24,7 +25,6 @@
 /* Converts the first value in `text`; like etcd, it ignores the rest. No value at all is the empty
  * message. False: error says why, for a status of INVALID_ARGUMENT. */
 bool json_read(const ProtobufCMessageDescriptor *descriptor, struct slice text, uint8_t *to,
-               size_t capacity, size_t *ret_size, char error[JSON_ERROR_BYTES])
-    __attribute__((warn_unused_result));
+               size_t capacity, size_t *ret_size, char error[JSON_ERROR_BYTES]) MUST_USE;
 
 #endif

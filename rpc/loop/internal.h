@@ -186,8 +186,8 @@ struct loop {
     uint64_t late_us;                     /* see loop_is_late */
     const struct loop_accepted *accepted; /* NULL outside the callback of an accept */
     struct loop_op *ops;
-    uint32_t ops_touched; /* slots ever used: the free list holds only these */
-    uint32_t ops_free;    /* slot + 1; 0: none */
+    uint32_t ops_read_ahead; /* slots ever used: the free list holds only these */
+    uint32_t ops_free;       /* slot + 1; 0: none */
     uint32_t ops_live;
     struct list waiting;
     struct list cancels;

@@ -33,9 +33,9 @@ static void yield_to_loop(const struct loop_lane *lane)
 {
     enum { WORK_NICE = 10, READ_NICE = 5 };
     const struct loop_lane *lanes = lane->jobs->lanes;
-    bool is_read = lane == &lanes[IO_LANE_READ] || lane == &lanes[IO_LANE_PIECE] ||
-                   lane == &lanes[IO_LANE_GREET] || lane == &lanes[IO_LANE_PASSWORD];
-    bool is_work = lane == &lanes[IO_LANE_WORK] || lane == &lanes[IO_LANE_AWAY];
+    bool is_read = lane == &lanes[IO_LANE_READ] || lane == &lanes[IO_LANE_CHUNK] ||
+                   lane == &lanes[IO_LANE_HANDSHAKE] || lane == &lanes[IO_LANE_PASSWORD];
+    bool is_work = lane == &lanes[IO_LANE_BACKGROUND] || lane == &lanes[IO_LANE_REMOTE];
     int nice = is_work ? WORK_NICE : is_read ? READ_NICE : 0;
     if (nice > 0 && lane->jobs->yield)
         IGNORE(setpriority(PRIO_PROCESS, (id_t)gettid(), nice), "it runs all the same");
@@ -75,7 +75,8 @@ static int thread_start(struct loop_lane *lane)
 
 /* Job threads block all signals, which are for the loop's signalfd, except faults. A fault belongs
  * to the thread that caused it. If it were blocked, it would end the process at once, without the
- * handler that tells damage of the store from an error of the disk (storage/store/guard.h). */
+ * handler that tells damage of the store from an error of the disk (storage/store/fault_handler.h).
+ */
 static int threads_start(struct loop_lane *lane, uint32_t count)
 {
     sigset_t all, before;

@@ -158,7 +158,7 @@ static const struct loop_engine *engine_wanted(const struct loop_options *option
     return options->engine == LOOP_ENGINE_EPOLL ? &loop_epoll_engine : &loop_ring_engine;
 }
 
-struct loop_options loop_options_offline(uint32_t away_threads)
+struct loop_options loop_options_offline(uint32_t remote_threads)
 {
     struct loop_options options = {
         .op_count_max = 64,
@@ -168,7 +168,7 @@ struct loop_options loop_options_offline(uint32_t away_threads)
         .is_offline = true,
     };
     for (size_t i = 0; i < IO_LANE_COUNT; i++)
-        options.thread_counts[i] = i == IO_LANE_AWAY ? away_threads : 1;
+        options.thread_counts[i] = i == IO_LANE_REMOTE ? remote_threads : 1;
     return options;
 }
 
@@ -330,7 +330,7 @@ void loop_stop(struct loop *l)
 
 static void cancel_all(struct loop *l, bool also_wake)
 {
-    for (uint32_t slot = 0; slot < l->ops_touched; slot++) {
+    for (uint32_t slot = 0; slot < l->ops_read_ahead; slot++) {
         struct loop_op *op = &l->ops[slot];
         if (op->kind != LOOP_OP_FREE && (also_wake || op->kind != LOOP_OP_WAKE))
             loop_op_cancel(l, op);

@@ -16,6 +16,7 @@
 #ifndef RPC_LOOP_LOOP_H
 #define RPC_LOOP_LOOP_H
 
+#include "base/assert.h"
 #include "base/histogram.h"
 #include "base/io.h"
 
@@ -68,9 +69,9 @@ struct loop_counters {
     uint64_t jobs_started;
 };
 
-/* For a program that serves nobody and has no connections: it works on files, in jobs. IO_LANE_AWAY
- * has so many threads. */
-struct loop_options loop_options_offline(uint32_t away_threads);
+/* For a program that serves nobody and has no connections: it works on files, in jobs.
+ * IO_LANE_REMOTE has so many threads. */
+struct loop_options loop_options_offline(uint32_t remote_threads);
 
 /* The memory that a loop with these options takes when all of it is in use: operations, timers,
  * rings and receive buffers, but not the threads' stacks. For the total at start-up (I8). */
@@ -79,7 +80,7 @@ uint64_t loop_memory_bytes(const struct loop_options *options);
 /* detail: for the operator: which operation is missing or which call failed. After LOOP_OK: why
  * epoll is used instead of io_uring, or empty. */
 enum loop_err loop_open(struct loop **ret_loop, const struct loop_options *options, char *detail,
-                        size_t detail_bytes) __attribute__((warn_unused_result));
+                        size_t detail_bytes) MUST_USE;
 
 struct io *loop_io(struct loop *l);
 
@@ -89,7 +90,7 @@ const struct loop_counters *loop_counters(const struct loop *l);
 
 /* Runs the loop until loop_stop. turn_end also runs once before the first wait, for the work that
  * gathered since loop_open. LOOP_E_SYSTEM: the ring itself failed. */
-enum loop_err loop_run(struct loop *l) __attribute__((warn_unused_result));
+enum loop_err loop_run(struct loop *l) MUST_USE;
 
 /* Called from a callback: loop_run returns at the end of this turn. */
 void loop_stop(struct loop *l);

@@ -3,7 +3,7 @@
 
 struct loop_op *loop_op_find(struct loop *l, struct io_ref ref)
 {
-    if (ref.generation == 0 || ref.slot >= l->ops_touched)
+    if (ref.generation == 0 || ref.slot >= l->ops_read_ahead)
         return NULL;
     struct loop_op *op = &l->ops[ref.slot];
     return op->kind != LOOP_OP_FREE && op->generation == ref.generation ? op : NULL;
@@ -18,8 +18,8 @@ int loop_op_take(struct loop *l, enum loop_op_kind kind, int fd, void *owner,
     if (l->ops_free != 0) {
         op = &l->ops[l->ops_free - 1];
         l->ops_free = op->free_next;
-    } else if (l->ops_touched < l->options.op_count_max) {
-        op = &l->ops[l->ops_touched++];
+    } else if (l->ops_read_ahead < l->options.op_count_max) {
+        op = &l->ops[l->ops_read_ahead++];
         op->generation = 1;
     } else {
         l->counters.operations_refused++;

@@ -445,15 +445,15 @@ struct peer_out *peer_encode_log_answer(const struct peer_log_answer *answer,
 
 /* ---- leases ---- */
 
-struct peer_out *peer_encode_lease_ask(const struct peer_lease_ask *ask)
+struct peer_out *peer_encode_lease_rpc(const struct peer_lease_rpc *ask)
 {
-    Holdfastpb__LeaseAsk pb = HOLDFASTPB__LEASE_ASK__INIT;
+    Holdfastpb__LeaseRpc pb = HOLDFASTPB__LEASE_RPC__INIT;
     pb.context = ask->context;
     pb.id = ask->id;
     pb.renews = ask->renews;
     Holdfastpb__PeerMessage message = HOLDFASTPB__PEER_MESSAGE__INIT;
-    message.message_case = HOLDFASTPB__PEER_MESSAGE__MESSAGE_LEASE_ASK;
-    message.lease_ask = &pb;
+    message.message_case = HOLDFASTPB__PEER_MESSAGE__MESSAGE_LEASE_RPC;
+    message.lease_rpc = &pb;
     return out_of_head(&message);
 }
 

@@ -45,7 +45,7 @@ struct peer_out *peer_encode_join_answer(const struct peer_join_answer *answer);
 struct peer_out *peer_encode_log_query(const struct peer_log_query *query);
 struct peer_out *peer_encode_log_answer(const struct peer_log_answer *answer,
                                         uint32_t frame_bytes_max);
-struct peer_out *peer_encode_lease_ask(const struct peer_lease_ask *ask);
+struct peer_out *peer_encode_lease_rpc(const struct peer_lease_rpc *ask);
 struct peer_out *peer_encode_lease_answer(const struct peer_lease_answer *answer);
 struct peer_out *peer_encode_snapshot_chunk(const struct peer_snapshot_chunk *chunk,
                                             uint32_t frame_bytes_max);

@@ -18,6 +18,7 @@
 #ifndef RPC_PEER_FRAME_H
 #define RPC_PEER_FRAME_H
 
+#include "base/assert.h"
 #include "base/slice.h"
 
 enum { PEER_FRAME_HEADER_BYTES = 32, PEER_FRAME_HEAD_BYTES_MAX = 1 << 16 };
@@ -47,8 +48,7 @@ void peer_frame_seal(uint8_t *frame, uint32_t head_bytes, uint32_t attachment_by
 
 /* header: PEER_FRAME_HEADER_BYTES bytes. frame_bytes_max limits the whole frame. */
 enum peer_frame_err peer_frame_decode(const uint8_t *header, uint32_t frame_bytes_max,
-                                      struct peer_frame *ret_frame)
-    __attribute__((warn_unused_result));
+                                      struct peer_frame *ret_frame) MUST_USE;
 
 /* body: head and attachment. */
 bool peer_frame_body_is_intact(const struct peer_frame *frame, struct slice body);

@@ -60,8 +60,7 @@ struct peer_log_ask {
 
 /* The caller keeps `ask` until done, peer_log_hang_up or the close of the net. Only one may be
  * under way per channel. After an error `done` does not run. */
-enum peer_err peer_log_ask(struct peer_net *net, struct peer_log_ask *ask)
-    __attribute__((warn_unused_result));
+enum peer_err peer_log_ask(struct peer_net *net, struct peer_log_ask *ask) MUST_USE;
 
 /* Closes the channel's connection, if there is one, and forgets its ask. */
 void peer_log_hang_up(struct peer_net *net, uint32_t channel);

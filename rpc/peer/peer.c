@@ -372,11 +372,11 @@ static bool dispatch_forward_query(struct peer_conn *c, const Holdfastpb__Forwar
     return true;
 }
 
-static bool dispatch_lease_ask(struct peer_conn *c, const Holdfastpb__LeaseAsk *pb)
+static bool dispatch_lease_rpc(struct peer_conn *c, const Holdfastpb__LeaseRpc *pb)
 {
     const struct peer_handlers *h = &c->net->options.handlers;
-    struct peer_lease_ask ask = { pb->context, pb->id, pb->renews };
-    h->on_lease_ask(h->owner, c->member->id, &ask);
+    struct peer_lease_rpc ask = { pb->context, pb->id, pb->renews };
+    h->on_lease_rpc(h->owner, c->member->id, &ask);
     return true;
 }
 
@@ -469,8 +469,8 @@ bool peer_dispatch(struct peer_conn *c, const Holdfastpb__PeerMessage *message, 
         return dispatch_ask(c, message->ask, attachment);
     case HOLDFASTPB__PEER_MESSAGE__MESSAGE_ANSWER:
         return dispatch_answer(c, message->answer, attachment);
-    case HOLDFASTPB__PEER_MESSAGE__MESSAGE_LEASE_ASK:
-        return attachment.size == 0 && dispatch_lease_ask(c, message->lease_ask);
+    case HOLDFASTPB__PEER_MESSAGE__MESSAGE_LEASE_RPC:
+        return attachment.size == 0 && dispatch_lease_rpc(c, message->lease_rpc);
     case HOLDFASTPB__PEER_MESSAGE__MESSAGE_LEASE_ANSWER:
         return attachment.size == 0 && dispatch_lease_answer(c, message->lease_answer);
     case HOLDFASTPB__PEER_MESSAGE__MESSAGE_SNAPSHOT_CHUNK:
@@ -577,11 +577,11 @@ bool peer_net_send_answer(struct peer_net *net, uint64_t member, const struct pe
     return c && peer_conn_queue(c, peer_encode_answer(answer, net->options.frame_bytes_max));
 }
 
-bool peer_net_send_lease_ask(struct peer_net *net, uint64_t member,
-                             const struct peer_lease_ask *ask)
+bool peer_net_send_lease_rpc(struct peer_net *net, uint64_t member,
+                             const struct peer_lease_rpc *ask)
 {
     struct peer_conn *c = conn_to(net, member);
-    return c && peer_conn_queue(c, peer_encode_lease_ask(ask));
+    return c && peer_conn_queue(c, peer_encode_lease_rpc(ask));
 }
 
 void peer_net_send_lease_answer(struct peer_net *net, uint64_t member,

@@ -137,7 +137,7 @@ struct peer_answer {
 };
 
 /* A question to the leader about a lease, since the leader has the leases' clock. */
-struct peer_lease_ask {
+struct peer_lease_rpc {
     uint64_t context; /* the asking member's own number */
     int64_t id;
     bool renews;
@@ -237,7 +237,7 @@ struct peer_handlers {
     void (*on_snapshot_chunk)(void *owner, uint64_t member,
                               const struct peer_snapshot_chunk *chunk);
     void (*on_snapshot_ack)(void *owner, uint64_t member, const struct peer_snapshot_ack *ack);
-    void (*on_lease_ask)(void *owner, uint64_t member, const struct peer_lease_ask *ask);
+    void (*on_lease_rpc)(void *owner, uint64_t member, const struct peer_lease_rpc *ask);
     void (*on_lease_answer)(void *owner, uint64_t member, const struct peer_lease_answer *answer);
 };
 
@@ -294,8 +294,7 @@ const char *peer_strerror(enum peer_err err);
  * the owner keeps come on top. */
 uint64_t peer_memory_bytes(const struct peer_options *options);
 
-enum peer_err peer_net_open(struct peer_net **ret_net, const struct peer_options *options)
-    __attribute__((warn_unused_result));
+enum peer_err peer_net_open(struct peer_net **ret_net, const struct peer_options *options) MUST_USE;
 
 /* Listens on one more address (a few at most: -ENOSPC). 0 or -errno. */
 int peer_net_listen(struct peer_net *net, const struct io_addr *addr, bool is_tls,
@@ -314,7 +313,7 @@ void peer_net_set_own_urls(struct peer_net *net, const char *const *urls, size_t
 /* Starts dialling a member. urls: "http://host:port", tried in turn; copied. For a known member
  * they replace its URLs, and an established link stays. */
 enum peer_err peer_net_add(struct peer_net *net, uint64_t member, const char *const *urls,
-                           size_t url_count) __attribute__((warn_unused_result));
+                           size_t url_count) MUST_USE;
 
 /* Closes the member's connections; no handler runs for it any more. */
 void peer_net_remove(struct peer_net *net, uint64_t member);
@@ -349,8 +348,8 @@ void peer_net_send_snapshot_ack(struct peer_net *net, uint64_t member,
                                 const struct peer_snapshot_ack *ack);
 
 /* False when it could not be queued. */
-bool peer_net_send_lease_ask(struct peer_net *net, uint64_t member,
-                             const struct peer_lease_ask *ask);
+bool peer_net_send_lease_rpc(struct peer_net *net, uint64_t member,
+                             const struct peer_lease_rpc *ask);
 void peer_net_send_lease_answer(struct peer_net *net, uint64_t member,
                                 const struct peer_lease_answer *answer);
 

@@ -22,6 +22,7 @@
 #ifndef RPC_WIRE_BUDGET_H
 #define RPC_WIRE_BUDGET_H
 
+#include "base/assert.h"
 #include "base/list.h"
 #include "base/map.h"
 #include "rpc/wire/recent_time.h"
@@ -174,15 +175,14 @@ static inline uint64_t budget_used(const struct budget *b, enum budget_resource 
 
 /* Charges one of BUDGET_CONNECTIONS, regardless of the limit. False: out of memory. */
 bool budget_open(struct budget_account *a, struct budget *b, struct budget_identity identity)
-    __attribute__((warn_unused_result));
+    MUST_USE;
 
 /* Everything but that connection must have been released. */
 void budget_close(struct budget_account *a);
 
 /* Transfers the account, with all that it holds, to another principal. False: that does not fit
  * into the principal's share, or there is no memory; nothing has changed. */
-bool budget_move(struct budget_account *a, struct budget_identity identity)
-    __attribute__((warn_unused_result));
+bool budget_move(struct budget_account *a, struct budget_identity identity) MUST_USE;
 
 static inline bool budget_is_anonymous(const struct budget_account *a)
 {
@@ -193,15 +193,14 @@ static inline bool budget_is_anonymous(const struct budget_account *a)
 uint64_t budget_available(const struct budget_account *a, enum budget_resource r);
 
 /* False: more than is available; nothing was charged. */
-bool budget_take(struct budget_account *a, enum budget_resource r, uint64_t amount)
-    __attribute__((warn_unused_result));
+bool budget_take(struct budget_account *a, enum budget_resource r, uint64_t amount) MUST_USE;
 
 void budget_release(struct budget_account *a, enum budget_resource r, uint64_t amount);
 
 /* Changes *charged, which is part of what the account holds, to `amount`. False: the increase is
  * more than is available; nothing has changed. */
 bool budget_resize(struct budget_account *a, enum budget_resource r, uint64_t *charged,
-                   uint64_t amount) __attribute__((warn_unused_result));
+                   uint64_t amount) MUST_USE;
 
 /* The same regardless of the limit, for memory that is already allocated. The caller must bound the
  * overdraft. It takes nothing from the reserves of higher tiers. */

@@ -9,13 +9,13 @@
 
 struct conn_usage {
     struct budget_account account;
-    /* Short reads (server/flow/short_reads.h). The lists are valid while some wait. */
+    /* Short reads (server/node/flow/short_reads.h). The lists are valid while some wait. */
     uint32_t waiting_count;
     struct list waiting;
     struct list skipped_link;
     uint64_t round; /* in which the steps were taken */
     uint64_t steps;
-    /* Renewals that wait for a permission check (server/api/keep_alive.c); valid likewise. */
+    /* Renewals that wait for a permission check (server/services/keep_alive.c); valid likewise. */
     uint32_t renewal_count;
     struct list renewals;
 };

@@ -20,6 +20,7 @@
 #ifndef RPC_WIRE_HANDSHAKE_QUEUE_H
 #define RPC_WIRE_HANDSHAKE_QUEUE_H
 
+#include "base/assert.h"
 #include "base/io.h"
 #include "base/map.h"
 #include "rpc/wire/addr.h"
@@ -60,8 +61,7 @@ void handshake_queue_done(struct handshake_queue *q); /* no step may be left */
 
 /* May start the step before it returns. False: out of memory. */
 bool handshake_queue_add(struct handshake_queue *q, struct handshake_step *step,
-                         struct addr_source from, enum handshake_stage stage)
-    __attribute__((warn_unused_result));
+                         struct addr_source from, enum handshake_stage stage) MUST_USE;
 
 /* Removes a step that has not started. */
 void handshake_queue_withdraw(struct handshake_queue *q, struct handshake_step *step);

@@ -48,7 +48,7 @@ struct wire_stream {
 /* filter: NULL for none, else it must outlive the stream. False: no memory; fd still belongs to the
  * caller. */
 bool wire_open(struct wire_stream *s, struct io *io, int fd, struct wire_filter *filter,
-               enum wire_side side, const char *host) __attribute__((warn_unused_result));
+               enum wire_side side, const char *host) MUST_USE;
 
 /* From now on, the steps of the handshake wait in `queue`, which must outlive the stream. */
 void wire_schedule(struct wire_stream *s, struct handshake_queue *queue, struct addr_source from);

@@ -48,7 +48,7 @@ struct tls_counters {
 
 /* io: NULL for a program that only dials, and whose files are read again only by tls_refresh. */
 bool tls_open(struct tls **ret_tls, struct io *io, const struct tls_settings *settings,
-              char detail[TLS_DETAIL_BYTES]) __attribute__((warn_unused_result));
+              char detail[TLS_DETAIL_BYTES]) MUST_USE;
 
 /* Reads the files again if they have changed. Blocks; only without an io. NULL is fine. */
 void tls_refresh(struct tls *t);

@@ -25,7 +25,7 @@ struct tls_contexts {
 
 /* False: *detail says which file is wrong. Any thread. */
 bool tls_contexts_read(struct tls_contexts *c, const struct tls_settings *settings,
-                       char detail[TLS_DETAIL_BYTES]) __attribute__((warn_unused_result));
+                       char detail[TLS_DETAIL_BYTES]) MUST_USE;
 void tls_contexts_free(struct tls_contexts *c);
 
 /* Whether these lists revoke a certificate of the other side of an established connection. A

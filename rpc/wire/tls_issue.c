@@ -61,7 +61,7 @@ static bool name_add(X509_NAME *name, const char *field, const char *text)
 static bool fill(const struct pair *p, const struct tls_issue *wanted)
 {
     uint64_t serial;
-    bool is_client = wanted->host_count == 0 && !wanted->is_authority;
+    bool is_client = wanted->host_count == 0 && !wanted->is_ca;
     X509_NAME *name = X509_get_subject_name(p->cert);
     return RAND_bytes((unsigned char *)&serial, sizeof serial) == 1 &&
            ASN1_INTEGER_set_uint64(X509_get_serialNumber(p->cert), serial >> 1) == 1 &&
@@ -72,31 +72,31 @@ static bool fill(const struct pair *p, const struct tls_issue *wanted)
            (!wanted->common_name || name_add(name, "CN", wanted->common_name)) &&
            X509_set_pubkey(p->cert, p->key) == 1 &&
            extension_add(p->cert, NID_basic_constraints,
-                         wanted->is_authority ? "critical,CA:TRUE" : "critical,CA:FALSE") &&
+                         wanted->is_ca ? "critical,CA:TRUE" : "critical,CA:FALSE") &&
            extension_add(p->cert, NID_ext_key_usage,
                          is_client ? "clientAuth" : "serverAuth,clientAuth") &&
            (is_client || hosts_add(p->cert, wanted));
 }
 
-static bool sign(const struct pair *p, const struct pair *authority)
+static bool sign(const struct pair *p, const struct pair *ca)
 {
-    return X509_set_issuer_name(p->cert, X509_get_subject_name(authority->cert)) == 1 &&
-           X509_sign(p->cert, authority->key, EVP_sha256()) > 0;
+    return X509_set_issuer_name(p->cert, X509_get_subject_name(ca->cert)) == 1 &&
+           X509_sign(p->cert, ca->key, EVP_sha256()) > 0;
 }
 
 /* ---- files ---- */
 
-static bool authority_read(const struct tls_issue *wanted, struct pair *ret_authority)
+static bool ca_read(const struct tls_issue *wanted, struct pair *ret_ca)
 {
-    FILE *cert = fopen(wanted->authority_cert_file, "re");
-    FILE *key = fopen(wanted->authority_key_file, "re");
-    ret_authority->cert = cert ? PEM_read_X509(cert, NULL, NULL, NULL) : NULL;
-    ret_authority->key = key ? PEM_read_PrivateKey(key, NULL, NULL, NULL) : NULL;
+    FILE *cert = fopen(wanted->ca_cert_file, "re");
+    FILE *key = fopen(wanted->ca_key_file, "re");
+    ret_ca->cert = cert ? PEM_read_X509(cert, NULL, NULL, NULL) : NULL;
+    ret_ca->key = key ? PEM_read_PrivateKey(key, NULL, NULL, NULL) : NULL;
     if (cert)
         IGNORE(fclose(cert) != 0, "it was only read");
     if (key)
         IGNORE(fclose(key) != 0, "it was only read");
-    return ret_authority->cert && ret_authority->key;
+    return ret_ca->cert && ret_ca->key;
 }
 
 static FILE *create(const char *path, mode_t mode)
@@ -121,11 +121,11 @@ static bool write_both(const struct tls_issue *wanted, const struct pair *p)
     return is_good;
 }
 
-static bool issue(const struct tls_issue *wanted, const struct pair *authority, char *detail)
+static bool issue(const struct tls_issue *wanted, const struct pair *ca, char *detail)
 {
     struct pair made = { .cert = X509_new(), .key = EVP_EC_gen("P-256") };
-    bool is_made = made.cert && made.key && fill(&made, wanted) &&
-                   sign(&made, authority->cert ? authority : &made);
+    bool is_made =
+        made.cert && made.key && fill(&made, wanted) && sign(&made, ca->cert ? ca : &made);
     bool is_good = is_made && write_both(wanted, &made);
     if (!is_good)
         snprintf(detail, TLS_DETAIL_BYTES, "cannot make the certificate %.300s: %s",
@@ -136,15 +136,15 @@ static bool issue(const struct tls_issue *wanted, const struct pair *authority, 
 
 bool tls_issue(const struct tls_issue *wanted, char detail[TLS_DETAIL_BYTES])
 {
-    struct pair authority = { 0 };
-    bool is_read = !wanted->authority_cert_file || authority_read(wanted, &authority);
+    struct pair ca = { 0 };
+    bool is_read = !wanted->ca_cert_file || ca_read(wanted, &ca);
     if (!is_read)
         snprintf(detail, TLS_DETAIL_BYTES,
                  "cannot read the authority's certificate %.200s and its "
                  "key %.200s",
-                 wanted->authority_cert_file, wanted->authority_key_file);
-    bool is_good = is_read && issue(wanted, &authority, detail);
-    pair_done(&authority);
+                 wanted->ca_cert_file, wanted->ca_key_file);
+    bool is_good = is_read && issue(wanted, &ca, detail);
+    pair_done(&ca);
     ERR_clear_error();
     return is_good;
 }

@@ -13,12 +13,11 @@ struct tls_issue {
     const char *const *hosts; /* names and addresses that it is for, besides "localhost" */
     size_t host_count;        /* 0: a client's, which is for no host: it would pass as a member's */
     uint32_t days;
-    bool is_authority;
-    const char *authority_cert_file; /* NULL: it signs itself */
-    const char *authority_key_file;
+    bool is_ca;
+    const char *ca_cert_file; /* NULL: it signs itself */
+    const char *ca_key_file;
 };
 
-bool tls_issue(const struct tls_issue *wanted, char detail[TLS_DETAIL_BYTES])
-    __attribute__((warn_unused_result));
+bool tls_issue(const struct tls_issue *wanted, char detail[TLS_DETAIL_BYTES]) MUST_USE;
 
 #endif

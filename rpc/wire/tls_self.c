@@ -50,7 +50,7 @@ bool tls_self_make(struct tls_self *self, const char *dir, const char *const *ho
         .hosts = hosts,
         .host_count = host_count,
         .days = 365 * years,
-        .is_authority = true,
+        .is_ca = true,
     };
     return tls_issue(&wanted, detail);
 }

@@ -1,8 +1,8 @@
 #include "server/api/admission.h"
 
 #include "rpc.pb-c.h"
+#include "server/api/api.h"
 #include "server/api/caller.h"
-#include "server/api/services.h"
 #include "server/api/space.h"
 
 /* In its call's arena. */

@@ -5,8 +5,8 @@
 #include "auth.pb-c.h"
 #include "base/varint.h"
 #include "rpc/wire/addr.h"
+#include "server/api/api.h"
 #include "server/api/caller.h"
-#include "server/api/services.h"
 
 static enum audit_level level_of(const struct api_method *method)
 {

@@ -2,7 +2,7 @@
  *
  * The table of methods decides, so a new method is audited without further code. Calls over gRPC
  * and over the JSON gateway are alike here, and so are refused ones. A call that another call makes
- * (inner.h) has a line of its own if it writes, or is refused for want of permission.
+ * (inner_call.h) has a line of its own if it writes, or is refused for want of permission.
  *
  * A client chooses when a lock or an unread response ends, so the record of a write never waits for
  * anything but the write's own outcome.

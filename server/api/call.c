@@ -5,9 +5,9 @@
 #include "proto/range_response.h"
 #include "rpc/wire/conn_usage.h"
 #include "server/api/admission.h"
+#include "server/api/api.h"
 #include "server/api/audit.h"
 #include "server/api/caller.h"
-#include "server/api/services.h"
 #include "server/api/slow.h"
 
 static void call_release(struct api_call *call)

@@ -20,7 +20,7 @@
 #include "base/list.h"
 #include "proto/etcd_error.h"
 #include "rpc/http/grpc.h"
-#include "server/machine/access.h"
+#include "server/keyspace/access.h"
 
 struct api_method;
 struct services;
@@ -31,10 +31,10 @@ struct api_call {
     const struct api_method *method;
     struct arena *arena;  /* freed with the call */
     struct slice message; /* the request as it was packed; valid while its handler runs */
-    /* For entries of the log (server/flow/requests.h). */
+    /* For entries of the log (server/node/flow/requests.h). */
     struct slice user;          /* empty: unknown, or users are not enabled */
     uint64_t auth_epoch;        /* at which the caller was checked */
-    uint64_t password_revision; /* of the user's log-in (server/machine/access.h) */
+    uint64_t password_revision; /* of the user's log-in (server/keyspace/access.h) */
     struct list link;           /* services->streams, unless it is unary */
 
     /* The last permission check, which caller_check_again repeats. */
@@ -94,13 +94,11 @@ void api_call_reply_block(struct api_call *call, uint8_t *block, size_t size);
 
 /* Sends one response of a stream, in such a block. Nothing else may be waiting to be sent. False:
  * there is no room for it, and the handler must end the call. */
-bool api_call_send_block(struct api_call *call, uint8_t *block, size_t size)
-    __attribute__((warn_unused_result));
+bool api_call_send_block(struct api_call *call, uint8_t *block, size_t size) MUST_USE;
 
 /* Sends one response of a stream. False: there is no room for it, and the handler must end the
  * call. */
-bool api_call_send(struct api_call *call, const ProtobufCMessage *response)
-    __attribute__((warn_unused_result));
+bool api_call_send(struct api_call *call, const ProtobufCMessage *response) MUST_USE;
 
 /* Returns room for one response of a stream. The caller must pack the response before anything else
  * happens to the call. NULL: there is no room, and the handler must end the call. */

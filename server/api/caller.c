@@ -3,7 +3,7 @@
 #include <stdlib.h>
 
 #include "base/assert.h"
-#include "server/api/services.h"
+#include "server/api/api.h"
 
 static struct users *users_of(const struct api_call *call)
 {

@@ -7,7 +7,7 @@
  *
  * Users and roles may change while a request waits, so it is authorised again where it continues:
  *   - after a ReadIndex, by service_read;
- *   - in a log entry, when that is applied (server/machine/access.h);
+ *   - in a log entry, when that is applied (server/keyspace/access.h);
  *   - on the leader, or in a standby's promotion, from caller_identity (node_authorise_admin);
  *   - after any other wait, by caller_check_again.
  *

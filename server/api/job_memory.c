@@ -1,6 +1,6 @@
 #include "server/api/job_memory.h"
 
-#include "server/api/services.h"
+#include "server/api/api.h"
 
 enum { ALLOWANCE_PARTS = 8 };
 

@@ -13,6 +13,7 @@
 #include <stdatomic.h>
 
 #include "base/arena.h"
+#include "base/assert.h"
 
 /* All zeros is a valid argument of job_memory_done. */
 struct job_memory {
@@ -29,8 +30,7 @@ struct long_read;
 void job_memory_init(struct job_memory *m, const struct long_read *read, struct arena *arena);
 
 /* Whether the job may use this much in all. For memory outside of the arena. */
-bool job_memory_admits(struct job_memory *m, size_t total_bytes)
-    __attribute__((warn_unused_result));
+bool job_memory_admits(struct job_memory *m, size_t total_bytes) MUST_USE;
 
 /* Call when the response has been charged or freed. */
 void job_memory_done(struct job_memory *m);

@@ -1,7 +1,7 @@
 #include "server/api/long_read.h"
 
+#include "server/api/api.h"
 #include "server/api/caller.h"
-#include "server/api/services.h"
 
 static struct long_read *read_of(struct list *link)
 {

@@ -9,7 +9,7 @@
  * Owner:    the call, in its arena. Its on_gone must call long_read_cancel, tell a running job to
  *           stop, and detach that job's slot (budget_detach).
  * Thread:   the loop's.
- * Bounds:   jobs_max and read_waits_max (services.h). */
+ * Bounds:   jobs_max and read_waits_max (api.h). */
 #ifndef SERVER_API_LONG_READ_H
 #define SERVER_API_LONG_READ_H
 
@@ -28,14 +28,14 @@ struct long_read {
 };
 
 /* Takes a slot if the read need not wait. Does not run read->begin. */
-bool long_read_try(struct long_read *read) __attribute__((warn_unused_result));
+bool long_read_try(struct long_read *read) MUST_USE;
 
 /* Runs read->begin later, when a slot is free for this connection and its client has taken earlier
  * responses. False: too many reads wait. */
-bool long_read_wait(struct long_read *read) __attribute__((warn_unused_result));
+bool long_read_wait(struct long_read *read) MUST_USE;
 
 /* Runs read->begin, now or later. False: too many reads wait; this is counted in jobs_refused. */
-bool long_read_begin(struct long_read *read) __attribute__((warn_unused_result));
+bool long_read_begin(struct long_read *read) MUST_USE;
 
 /* Releases a slot for which no job was started. */
 void long_read_release(struct api_call *call);

@@ -8,9 +8,9 @@
 #ifndef SERVER_API_LOOKUP_H
 #define SERVER_API_LOOKUP_H
 
+#include "server/api/api.h"
 #include "server/api/caller.h"
 #include "server/api/job_memory.h"
-#include "server/api/services.h"
 
 struct lookup_call;
 

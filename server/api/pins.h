@@ -9,7 +9,7 @@
 #ifndef SERVER_API_PINS_H
 #define SERVER_API_PINS_H
 
-#include "server/api/services.h"
+#include "server/api/api.h"
 
 /* Aborts every call for which a job holds a view: long reads, hashes, lookups, the chunks of
  * RangeStreams, and lease checks. */

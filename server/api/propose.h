@@ -3,7 +3,7 @@
 #define SERVER_API_PROPOSE_H
 
 #include "command.pb-c.h"
-#include "server/api/services.h"
+#include "server/api/api.h"
 #include "server/machine/machine.h"
 
 /* Proposes the command, which is packed at once, and answers when it has been applied on this node.

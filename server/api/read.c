@@ -6,15 +6,15 @@
 
 #include "base/assert.h"
 #include "proto/pb_arena.h"
+#include "server/api/api.h"
 #include "server/api/caller.h"
 #include "server/api/hash.h"
 #include "server/api/job_memory.h"
-#include "server/api/services.h"
 #include "server/api/slow.h"
-#include "server/machine/check.h"
-#include "server/machine/later.h"
+#include "server/keyspace/check.h"
+#include "server/keyspace/deferred.h"
+#include "server/keyspace/range.h"
 #include "server/machine/machine.h"
-#include "server/machine/range.h"
 
 enum {
     LOOP_STEPS_MAX = 256, /* keys visited on the loop, about a quarter of a millisecond */
@@ -26,7 +26,7 @@ enum read_kind {
     READ_RANGE,
     READ_TXN,
     READ_HASH,
-    READ_REST, /* what the response to a write lacks (server/machine/later.h) */
+    READ_REST, /* what the response to a write lacks (server/keyspace/deferred.h) */
 };
 
 /* One read in its call's arena. */

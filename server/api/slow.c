@@ -1,7 +1,7 @@
 #include "server/api/slow.h"
 
 #include "base/log.h"
-#include "server/api/services.h"
+#include "server/api/api.h"
 
 enum { KEY_SHOWN_BYTES = 128 };
 

@@ -5,7 +5,6 @@
 #include "server/api/call.h"
 
 /* False: the call needs space that is not available. It is refused once the alarm NOSPACE is on. */
-bool api_has_space(struct api_call *call, const ProtobufCMessage *request)
-    __attribute__((warn_unused_result));
+bool api_has_space(struct api_call *call, const ProtobufCMessage *request) MUST_USE;
 
 #endif

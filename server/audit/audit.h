@@ -53,7 +53,7 @@ struct audit;
 
 /* False: detail says what is wrong, for the operator. */
 bool audit_open(struct audit **ret_audit, const struct audit_options *options,
-                char detail[AUDIT_DETAIL_BYTES]) __attribute__((warn_unused_result));
+                char detail[AUDIT_DETAIL_BYTES]) MUST_USE;
 
 /* False: its rate limit has suppressed it. */
 bool audit_add(struct audit *a, const struct audit_call *call);

@@ -40,17 +40,17 @@ struct audit_file {
 
 /* *ret_chain: where the file's last line ends, or a new chain. */
 int audit_file_open(struct audit_file *f, const struct audit_file_options *options,
-                    struct audit_chain *ret_chain) __attribute__((warn_unused_result));
+                    struct audit_chain *ret_chain) MUST_USE;
 
 /* Whether the next line should begin a new file. */
 bool audit_file_is_due(const struct audit_file *f);
 
 /* Renames the file and begins a new one. After an error the next write goes to the old file, or
  * begins the new one; the next rotation is due AUDIT_ROTATE_AGAIN_MS later. */
-int audit_file_rotate(struct audit_file *f) __attribute__((warn_unused_result));
+int audit_file_rotate(struct audit_file *f) MUST_USE;
 
 /* Whole lines, each with its line feed. */
-int audit_file_write(struct audit_file *f, struct slice lines) __attribute__((warn_unused_result));
+int audit_file_write(struct audit_file *f, struct slice lines) MUST_USE;
 
 void audit_file_close(struct audit_file *f);
 

@@ -296,7 +296,7 @@ struct record {
     bool has_writes;        /* the array "writes" is open */
 };
 
-static void line_begin(struct record *r)
+static void timeline_begin(struct record *r)
 {
     static const char *const events[] = {
         [AUDIT_CALL] = "call",       [AUDIT_REQUEST] = "request", [AUDIT_END] = "end",
@@ -372,7 +372,7 @@ static void list_write(struct record *r, const ProtobufCMessage *op)
         return;
     line_end(r, true);
     r->is_continued = true;
-    line_begin(r);
+    timeline_begin(r);
     bool fits = put_write(r, op); /* put_bytes bounds the user, the key and the range's end */
     ASSERT(fits);
 }
@@ -401,7 +401,7 @@ static void list_writes(struct record *r, const ProtobufCMessage *message)
 void audit_lines_of_call(const struct audit_call *call, audit_line_fn *fn, void *owner)
 {
     struct record r = { .call = call, .fn = fn, .owner = owner };
-    line_begin(&r);
+    timeline_begin(&r);
     if (!call->was_rejected)
         list_writes(&r, call->request);
     line_end(&r, false);

@@ -12,6 +12,7 @@
 
 #include <stdbool.h>
 
+#include "base/assert.h"
 #include "base/slice.h"
 
 enum { FINGERPRINT_CACHE_SETS = 2048, FINGERPRINT_CACHE_WAYS = 8 };
@@ -26,8 +27,7 @@ struct fingerprint_cache {
 };
 
 /* False: out of memory. */
-bool fingerprint_make(struct fingerprint key, struct slice bytes, struct fingerprint *ret)
-    __attribute__((warn_unused_result));
+bool fingerprint_make(struct fingerprint key, struct slice bytes, struct fingerprint *ret) MUST_USE;
 
 /* A hit counts as a use of the entry. */
 bool fingerprint_cache_has(struct fingerprint_cache *cache, struct fingerprint fingerprint);

@@ -51,7 +51,7 @@ struct jwt {
 
 /* ---- keys ---- */
 
-__attribute__((format(printf, 2, 3))) static bool fail(char *detail, const char *format, ...)
+PRINTF_FORMAT(2, 3) static bool fail(char *detail, const char *format, ...)
 {
     va_list args;
     va_start(args, format);

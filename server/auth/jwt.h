@@ -9,7 +9,7 @@
 #ifndef SERVER_AUTH_JWT_H
 #define SERVER_AUTH_JWT_H
 
-#include "server/machine/auth.h"
+#include "server/keyspace/auth.h"
 
 enum { JWT_BYTES_MAX = 8192, JWT_DETAIL_BYTES = 400 };
 
@@ -32,7 +32,7 @@ struct jwt_claims {
 };
 
 bool jwt_open(struct jwt **ret_jwt, const struct jwt_options *options,
-              char detail[JWT_DETAIL_BYTES]) __attribute__((warn_unused_result));
+              char detail[JWT_DETAIL_BYTES]) MUST_USE;
 void jwt_close(struct jwt *jwt); /* NULL is fine */
 
 bool jwt_can_sign(const struct jwt *jwt);

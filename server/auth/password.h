@@ -7,6 +7,7 @@
 
 #include <stdbool.h>
 
+#include "base/assert.h"
 #include "base/slice.h"
 
 enum {
@@ -20,7 +21,7 @@ enum {
 
 /* cost: the logarithm of the number of rounds. False: bad input. */
 bool password_hash(const char *password, uint32_t cost, const uint8_t salt[PASSWORD_SALT_BYTES],
-                   char ret_hash[PASSWORD_HASH_BYTES + 1]) __attribute__((warn_unused_result));
+                   char ret_hash[PASSWORD_HASH_BYTES + 1]) MUST_USE;
 
 /* A hash that no password has. Comparing one with it takes as long as with those of this cost. */
 void password_hash_of_nobody(uint32_t cost, char ret_hash[PASSWORD_HASH_BYTES + 1]);

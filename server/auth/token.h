@@ -17,7 +17,7 @@
 #ifndef SERVER_AUTH_TOKEN_H
 #define SERVER_AUTH_TOKEN_H
 
-#include "server/machine/auth.h"
+#include "server/keyspace/auth.h"
 
 enum {
     TOKEN_HEAD_BYTES = 24,

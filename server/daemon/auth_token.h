@@ -7,7 +7,6 @@
 #include "server/auth/jwt.h"
 
 /* "simple", for which *ret_jwt is NULL, or "jwt" and its options. Reads the files of the keys. */
-bool auth_token_open(struct jwt **ret_jwt, const char *flag, char *detail)
-    __attribute__((warn_unused_result));
+bool auth_token_open(struct jwt **ret_jwt, const char *flag, char *detail) MUST_USE;
 
 #endif

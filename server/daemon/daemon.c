@@ -1,19 +1,19 @@
 #include "server/daemon/daemon.h"
-#include "server/archive/archives.h"
 #include "server/audit/peer.h"
+#include "server/backup/archiver/archives.h"
+#include "server/backup/standby/log_sender.h"
+#include "server/backup/standby/standby.h"
 #include "server/daemon/alarms.h"
 #include "server/daemon/auth_token.h"
 #include "server/daemon/auto_compaction.h"
 #include "server/daemon/backup_keys.h"
 #include "server/daemon/discovery.h"
-#include "server/daemon/disk_room.h"
+#include "server/daemon/disk_space.h"
 #include "server/daemon/join.h"
+#include "server/daemon/role_options.h"
 #include "server/daemon/secure.h"
-#include "server/daemon/standing.h"
 #include "server/daemon/unsafe.h"
 #include "server/node/peers.h"
-#include "server/standby/relay.h"
-#include "server/standby/standby.h"
 
 #include <errno.h>
 #include <netdb.h>
@@ -52,10 +52,10 @@ struct daemon {
     struct grpc_server *grpc;
     struct alarms alarms;
     struct auto_compaction auto_compaction;
-    struct disk_room disk_room;
-    struct archives *archive; /* NULL: none */
-    struct relay *relay;      /* NULL: standbys get no log here */
-    struct standby *standby;  /* NULL: this is a member */
+    struct disk_space disk_space;
+    struct archives *archive;      /* NULL: none */
+    struct log_sender *log_sender; /* NULL: standbys get no log here */
+    struct standby *standby;       /* NULL: this is a member */
     struct backup_keys backup_keys;
     struct audit *audit; /* NULL: there is no audit log */
     const char *warnings[UNSAFE_COUNT_MAX + 1];
@@ -121,13 +121,13 @@ static enum exit_code read_cluster(struct daemon *d, char *detail)
 {
     const struct options *o = d->options.flags;
     char why[MEMBERSHIP_WHY_BYTES] = "";
-    char token[STANDING_TOKEN_BYTES_MAX];
+    char token[ROLE_OPTIONS_TOKEN_BYTES_MAX];
     const char *text = o->initial_cluster;
     char found[DISCOVERY_TEXT_BYTES_MAX];
     if (d->options.join)
         return EXIT_CODE_OK;
     d->role = role_load(d->options.io, o->data_dir);
-    if (standing_lacks_source(&d->role, o)) {
+    if (role_options_lacks_source(&d->role, o)) {
         snprintf(detail, DAEMON_DETAIL_BYTES,
                  "the data directory is that of a standby: add --standby-of, or go on alone with "
                  "what it has by --force-new-cluster");
@@ -146,7 +146,7 @@ static enum exit_code read_cluster(struct daemon *d, char *detail)
         LOG_INFOF("found the initial cluster in DNS", log_text("initial-cluster", found));
         text = found;
     }
-    standing_token(&d->role, o, token);
+    role_options_token(&d->role, o, token);
     enum membership_err err = membership_parse_initial(&d->initial, text, token, why);
     if (err == MEMBERSHIP_OK)
         err = membership_check_own(&d->initial, o->name, o->initial_advertise_peer_urls, why);
@@ -246,7 +246,7 @@ static struct node_options node_options_of(const struct daemon *d)
     };
     name_member(d, &options);
     options.is_standby = options.is_fork = o->fork_of[0] != '\0';
-    standing_apply(&d->role, o, &d->initial, &options);
+    role_options_apply(&d->role, o, &d->initial, &options);
     return options;
 }
 
@@ -267,12 +267,13 @@ static enum exit_code open_node(struct daemon *d, char *detail)
     if (code != EXIT_CODE_OK)
         return code;
     struct node_options options = node_options_of(d);
-    disk_room_prepare(d->options.io, options.data_dir, d->options.disk_room);
+    disk_space_prepare(d->options.io, options.data_dir, d->options.disk_space);
     code = node_open(&d->node, &options, detail);
-    if (!standing_is_standby(&d->role, d->options.flags))
+    if (!role_options_is_standby(&d->role, d->options.flags))
         return code;
     if (code == EXIT_CODE_OK)
-        return standing_check_cluster(d->options.flags, node_status(d->node).cluster_id, detail);
+        return role_options_check_cluster(d->options.flags, node_status(d->node).cluster_id,
+                                          detail);
     if (code != EXIT_CODE_CORRUPT)
         return code;
     LOG_WARNF("this standby cannot use its data", log_text("why", detail));
@@ -430,7 +431,7 @@ static bool open_archive(struct daemon *d)
         .node = d->node,
         .keys = d->options.flags->backup_keys[0] != '\0' ? &d->backup_keys : NULL,
         .base_interval_ms = d->options.flags->backup_base_interval_ms,
-        .begins_line = node_status(d->node).is_forced && d->role.kind != ROLE_FOUNDER,
+        .begins_timeline = node_status(d->node).is_forced && d->role.kind != ROLE_INITIAL_MEMBER,
         .open = d->options.open_repository,
     };
     const struct options_urls *urls = &d->options.flags->backup_repositories;
@@ -438,11 +439,12 @@ static bool open_archive(struct daemon *d)
         return true;
     d->archive = archives_open(&options, urls->texts, urls->count);
     d->pages.archive = d->pages.probes.archive = d->archive;
-    if (!d->archive || standing_is_standby(&d->role, d->options.flags))
+    if (!d->archive || role_options_is_standby(&d->role, d->options.flags))
         return d->archive;
-    d->relay = relay_open(&(struct relay_options){ options.io, options.node, options.keys });
-    d->pages.relay = d->relay;
-    return d->relay;
+    d->log_sender =
+        log_sender_open(&(struct log_sender_options){ options.io, options.node, options.keys });
+    d->pages.log_sender = d->log_sender;
+    return d->log_sender;
 }
 
 static bool open_standby(struct daemon *d)
@@ -456,8 +458,8 @@ static bool open_standby(struct daemon *d)
         .member_count = flags->standby_members.count,
         .data_dir = flags->data_dir,
         .role = d->role,
-        .is_member = flags->standby_of[0] != '\0' && !standing_is_standby(&d->role, flags) &&
-                     d->role.kind != ROLE_FOUNDER,
+        .is_member = flags->standby_of[0] != '\0' && !role_options_is_standby(&d->role, flags) &&
+                     d->role.kind != ROLE_INITIAL_MEMBER,
         .name = flags->name,
         .group = &d->initial,
         .filter = tls_filter(d->secure.members),
@@ -470,10 +472,10 @@ static bool open_standby(struct daemon *d)
         .owner = d->options.owner,
     };
     bool is_fork = flags->fork_of[0] != '\0';
-    if (!is_fork && d->role.kind != ROLE_FOUNDER && flags->standby_of[0] == '\0')
+    if (!is_fork && d->role.kind != ROLE_INITIAL_MEMBER && flags->standby_of[0] == '\0')
         return true;
     d->standby = standby_open(&options);
-    if (is_fork || !standing_is_standby(&d->role, flags))
+    if (is_fork || !role_options_is_standby(&d->role, flags))
         return d->standby;
     d->services.options.standby = d->standby;
     d->pages.standby = d->standby;
@@ -525,10 +527,10 @@ static enum exit_code open_services(struct daemon *d, char *detail)
         services_set_limits(&d->services, grpc_server_budget(d->grpc));
         pages_serve(&d->pages, d->grpc, options.message_bytes_max);
         const struct options *flags = d->options.flags;
-        disk_room_open(&d->disk_room, d->options.io, d->node, flags->data_dir, d->options.disk_room,
-                       d->options.old_data);
-        d->pages.disk_free_bytes = &d->disk_room.free_bytes;
-        d->pages.old_data_bytes = &d->disk_room.old_bytes;
+        disk_space_open(&d->disk_space, d->options.io, d->node, flags->data_dir,
+                        d->options.disk_space, d->options.old_data);
+        d->pages.disk_free_bytes = &d->disk_space.free_bytes;
+        d->pages.old_data_bytes = &d->disk_space.old_bytes;
         alarms_open(&d->alarms, d->options.io, d->node, flags->quota_bytes);
         if (open_archive(d) && open_standby(d) &&
             auto_compaction_open(&d->auto_compaction, d->options.io, d->node,
@@ -576,12 +578,12 @@ void daemon_turn_end(struct daemon *d)
     if (d->node)
         node_turn_end(d->node);
     archives_turn_end(d->archive);
-    relay_turn_end(d->relay);
+    log_sender_turn_end(d->log_sender);
     if (d->standby)
         standby_turn_end(d->standby);
     if (d->grpc) {
-        disk_room_turn_end(&d->disk_room);
-        disk_room_end_pins(&d->disk_room, &d->services);
+        disk_space_turn_end(&d->disk_space);
+        disk_space_end_pins(&d->disk_space, &d->services);
         alarms_turn_end(&d->alarms);
         services_turn_end(&d->services, d->grpc);
         pages_turn_end(&d->pages);
@@ -628,10 +630,10 @@ static void on_disk_closed(void *owner)
 static void on_standby_closed(void *owner)
 {
     struct daemon *d = owner;
-    disk_room_close(&d->disk_room, on_disk_closed, d);
+    disk_space_close(&d->disk_space, on_disk_closed, d);
 }
 
-static void on_relay_closed(void *owner)
+static void on_log_sender_closed(void *owner)
 {
     struct daemon *d = owner;
     struct standby *standby = d->standby;
@@ -642,9 +644,9 @@ static void on_relay_closed(void *owner)
 static void on_archive_closed(void *owner)
 {
     struct daemon *d = owner;
-    struct relay *relay = d->relay;
-    d->relay = NULL;
-    relay_close(relay, on_relay_closed, d);
+    struct log_sender *log_sender = d->log_sender;
+    d->log_sender = NULL;
+    log_sender_close(log_sender, on_log_sender_closed, d);
 }
 
 static void on_node_closed(void *owner)
@@ -673,9 +675,9 @@ void daemon_close(struct daemon *d, uint32_t grace_ms, void (*fn)(void *owner), 
     d->closed = fn;
     d->closed_owner = owner;
     alarms_stop(&d->alarms);
-    disk_room_stop(&d->disk_room);
+    disk_space_stop(&d->disk_space);
     archives_stop(d->archive);
-    relay_stop(d->relay);
+    log_sender_stop(d->log_sender);
     standby_stop(d->standby);
     auto_compaction_stop(&d->auto_compaction);
     if (!d->grpc) {

@@ -10,12 +10,12 @@
 #ifndef SERVER_DAEMON_DAEMON_H
 #define SERVER_DAEMON_DAEMON_H
 
-#include "server/api/services.h"
-#include "server/archive/archive.h"
+#include "server/api/api.h"
+#include "server/backup/archiver/archive.h"
+#include "server/backup/standby/standby.h"
 #include "server/daemon/options.h"
+#include "server/monitor/endpoints.h"
 #include "server/node/node.h"
-#include "server/pages/pages.h"
-#include "server/standby/standby.h"
 
 /* The version that Status reports to clients: the etcd release whose API this is. */
 #define DAEMON_API_VERSION "3.7.1"
@@ -70,11 +70,12 @@ struct daemon_options {
         *encryption;                /* for the data directory; only while it opens; NULL: none */
     const struct daemon_join *join; /* not NULL: used instead of --initial-cluster */
     struct daemon_sizes sizes;
-    const struct loop_counters *loop;       /* for the metrics; NULL: there are none */
-    int64_t (*disk_room)(const char *path); /* see disk_room.h; NULL: free space is not measured */
+    const struct loop_counters *loop; /* for the metrics; NULL: there are none */
+    int64_t (*disk_space)(
+        const char *path); /* see disk_space.h; NULL: free space is not measured */
     uint64_t (*old_data)(const char *data_dir); /* old_data_bytes; NULL: not measured */
     archive_open_fn *open_repository;           /* for --backup-repository */
-    founding_ask_fn *ask;                       /* other standbys of a group */
+    promotion_ask_fn *ask;                      /* other standbys of a group */
     standby_copy_fn *copy;                      /* a standby's new data; may be NULL */
     void (*on_fatal)(void *owner, enum exit_code code, const char *text);
     void (*on_serving)(void *owner);
@@ -88,7 +89,7 @@ struct daemon;
 /* Blocking. Whatever it returns: when *ret_daemon is not NULL, it must be ended with
  * daemon_close. */
 enum exit_code daemon_open(struct daemon **ret_daemon, const struct daemon_options *options,
-                           char detail[DAEMON_DETAIL_BYTES]) __attribute__((warn_unused_result));
+                           char detail[DAEMON_DETAIL_BYTES]) MUST_USE;
 
 /* Call at the end of each turn of the loop. */
 void daemon_turn_end(struct daemon *d);

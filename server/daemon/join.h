@@ -23,7 +23,7 @@ struct join {
 bool join_has_data(struct io *io, const char *data_dir);
 
 /* Makes a blank data directory with a mark: its member was removed, so --join counts no more. */
-bool join_mark_spare(const char *data_dir) __attribute__((warn_unused_result));
+bool join_mark_spare(const char *data_dir) MUST_USE;
 
 /* Also returns EXIT_CODE_OK when the data directory, or --initial-cluster, already has the answer.
  * A directory of etcd is not blank: an empty cluster must not take the place of its keys.
@@ -31,7 +31,7 @@ bool join_mark_spare(const char *data_dir) __attribute__((warn_unused_result));
  * returns false to give up, and then *ret_gave_up is true. Call join_done in any case. */
 enum exit_code join_ask(struct join *join, struct io *io, const struct options *flags,
                         bool (*rest)(void *owner, uint32_t ms), void *owner, bool *ret_gave_up,
-                        char detail[DAEMON_DETAIL_BYTES]) __attribute__((warn_unused_result));
+                        char detail[DAEMON_DETAIL_BYTES]) MUST_USE;
 void join_done(struct join *join);
 
 #endif

@@ -17,8 +17,9 @@
 #include "base/assert.h"
 #include "base/log.h"
 #include "rpc/loop/loop.h"
-#include "server/api/services.h"
-#include "server/archive/seed.h"
+#include "server/api/api.h"
+#include "server/backup/restore/bootstrap.h"
+#include "server/cluster/removal.h"
 #include "server/daemon/backup_keys.h"
 #include "server/daemon/daemon.h"
 #include "server/daemon/join.h"
@@ -26,23 +27,22 @@
 #include "server/daemon/memory_limit.h"
 #include "server/daemon/notify.h"
 #include "server/daemon/old_data.h"
+#include "server/daemon/reexec.h"
 #include "server/daemon/sandbox.h"
 #include "server/daemon/standby_copy.h"
 #include "server/daemon/standby_data.h"
-#include "server/daemon/start_anew.h"
 #include "server/daemon/timers.h"
-#include "server/flow/touched.h"
-#include "server/node/removal.h"
-#include "server/pages/metrics.h"
+#include "server/monitor/metrics.h"
+#include "server/node/flow/read_ahead_window.h"
 #include "storage/disk/keyring_owner.h"
-#include "storage/store/guard.h"
+#include "storage/store/fault_handler.h"
 
 enum {
     WORK_THREADS = 4,
     PIECE_THREADS = 2,
     /* These wait for the disk and need no core. Clients cannot start enough jobs to occupy the last
      * four, so flushes, the audit log and reads for peers never queue behind them. */
-    COLD_THREADS = COLD_JOBS_MAX + SERVICE_LEASE_CHECKS_MAX + TOUCHED_JOBS_MAX + 4,
+    COLD_THREADS = COLD_JOBS_MAX + SERVICE_LEASE_CHECKS_MAX + READ_AHEAD_WINDOW_JOBS_MAX + 4,
     GREET_THREADS = 2,
     STANDBY_THREADS =
         2,            /* a standby's repository job, and its calls to the other initial members */
@@ -102,7 +102,7 @@ static bool data_set_aside(const struct options *flags)
 static void begin_as_spare(const struct options *flags)
 {
     if (data_set_aside(flags) && join_mark_spare(flags->data_dir))
-        start_anew();
+        reexec();
 }
 
 /* The new copy is ready. Returns only if that fails. */
@@ -111,7 +111,7 @@ static void begin_with_copy(const struct options *flags, const char *why)
     char detail[BACKUP_DETAIL_BYTES];
     LOG_WARNF(why);
     if (standby_copy_commit(flags->data_dir, detail))
-        start_anew();
+        reexec();
     fail(detail);
 }
 
@@ -132,7 +132,7 @@ static void on_fatal(void *owner, enum exit_code code, const char *text)
         begin_as_spare(&m->options);
     if (code == EXIT_CODE_REPAIR) {
         LOG_ERRORF(text);
-        start_anew();
+        reexec();
     }
     if (code == EXIT_CODE_STRAYED)
         begin_with_copy(&m->options, text);
@@ -162,7 +162,7 @@ static void on_store_fault(enum store_fault fault)
     const char *text = ends[fault].text;
     IGNORE(write(STDERR_FILENO, text, strlen(text)) < 0, "nobody reads it");
     if (ends[fault].code == EXIT_CODE_REPAIR)
-        start_anew();
+        reexec();
     _exit(ends[fault].code);
 }
 
@@ -324,7 +324,7 @@ static enum loop_engine_choice engine_of(const char *name)
 }
 
 /* A repository that does not answer must not hold up another, nor a promotion. */
-static uint32_t away_threads(const struct options *o)
+static uint32_t remote_threads(const struct options *o)
 {
     uint32_t archives = (uint32_t)o->backup_repositories.count;
     return (archives > 1 ? archives : 1) * AWAY_THREADS +
@@ -342,12 +342,12 @@ static enum exit_code open_loop(struct main *m)
         .timer_count_max = timers_needed(sizes),
         .recv_buffer_count = RECV_BUFFERS,
         .recv_buffer_bytes = RECV_BUFFER_BYTES,
-        .thread_counts = { [IO_LANE_WORK] = WORK_THREADS,
+        .thread_counts = { [IO_LANE_BACKGROUND] = WORK_THREADS,
                            [IO_LANE_READ] = sizes->read_jobs_max,
-                           [IO_LANE_PIECE] = PIECE_THREADS,
+                           [IO_LANE_CHUNK] = PIECE_THREADS,
                            [IO_LANE_COLD] = COLD_THREADS,
-                           [IO_LANE_GREET] = GREET_THREADS,
-                           [IO_LANE_AWAY] = away_threads(&m->options),
+                           [IO_LANE_HANDSHAKE] = GREET_THREADS,
+                           [IO_LANE_REMOTE] = remote_threads(&m->options),
                            [IO_LANE_PASSWORD] = PASSWORD_THREADS },
         .turn_end = on_turn_end,
         .owner = m,
@@ -369,8 +369,9 @@ static void guard_store(struct main *m)
     m->data_dir_fd = open(m->options.data_dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (m->data_dir_fd < 0)
         return;
-    struct store_guard_options options = { .dir_fd = m->data_dir_fd, .then = on_store_fault };
-    if (!store_guard_install(&options))
+    struct store_fault_handler_options options = { .dir_fd = m->data_dir_fd,
+                                                   .then = on_store_fault };
+    if (!store_fault_handler_install(&options))
         LOG_WARNF("damage in the store will end this process without a repair: its signal handler "
                   "cannot be installed");
 }
@@ -386,7 +387,7 @@ static bool rest(void *owner, uint32_t ms)
            read(m->signal_fd, &info, sizeof info) != sizeof info || info.ssi_signo == SIGUSR1;
 }
 
-static int64_t disk_room(const char *path)
+static int64_t disk_space(const char *path)
 {
     struct statvfs disk;
     return statvfs(path, &disk) == 0 ? (int64_t)(disk.f_bavail * disk.f_frsize) : -1;
@@ -425,24 +426,24 @@ static void seed_signals_allow(bool is_allowed)
     IGNORE(sigprocmask(is_allowed ? SIG_UNBLOCK : SIG_BLOCK, &set, NULL) != 0, "so is the set");
 }
 
-static bool fork_prepare(struct main *m, const struct seed_options *seed, char *why)
+static bool fork_prepare(struct main *m, const struct bootstrap_options *seed, char *why)
 {
     struct io *io = loop_io(m->loop);
     seed_signals_allow(true);
-    bool ok = seed_fork(seed, m->options.fork_at, io->ops->wall_ms(io), why);
+    bool ok = bootstrap_fork(seed, m->options.fork_at, io->ops->wall_ms(io), why);
     seed_signals_allow(false);
     return ok;
 }
 
 /* Waits while there is nothing to follow yet. */
-static bool seed_standby_wait(struct main *m, const struct seed_options *seed, char *why)
+static bool seed_standby_wait(struct main *m, const struct bootstrap_options *seed, char *why)
 {
     bool ok = false;
     bool is_early = true;
     struct history_pos made;
     for (bool is_first = true; is_early && !m->is_stopping; is_first = false) {
         seed_signals_allow(true);
-        ok = seed_standby(seed, &made, &is_early, why);
+        ok = bootstrap_standby(seed, &made, &is_early, why);
         seed_signals_allow(false);
         if (is_early && is_first)
             LOG_WARNF("there is nothing to follow yet; this standby waits", log_text("why", why));
@@ -451,7 +452,7 @@ static bool seed_standby_wait(struct main *m, const struct seed_options *seed, c
     return ok || m->is_stopping;
 }
 
-static bool standby_prepare(struct main *m, const struct seed_options *seed, char *why)
+static bool standby_prepare(struct main *m, const struct bootstrap_options *seed, char *why)
 {
     if (!join_has_data(loop_io(m->loop), seed->data_dir) && !seed_standby_wait(m, seed, why))
         return false;
@@ -468,11 +469,11 @@ static enum exit_code seed_copy(struct main *m, char *detail)
     bool has_keys = flags->backup_keys[0] != '\0';
     if (!is_fork && flags->standby_of[0] == '\0')
         return EXIT_CODE_OK;
-    const struct seed_options seed = { .url = is_fork ? flags->fork_of : flags->standby_of,
-                                       .keys = has_keys ? &keys : NULL,
-                                       .cluster = flags->archive_cluster,
-                                       .data_dir = flags->data_dir,
-                                       .encryption_key = flags->encryption_key };
+    const struct bootstrap_options seed = { .url = is_fork ? flags->fork_of : flags->standby_of,
+                                            .keys = has_keys ? &keys : NULL,
+                                            .cluster = flags->archive_cluster,
+                                            .data_dir = flags->data_dir,
+                                            .encryption_key = flags->encryption_key };
     if (backup_keys_load(&keys, flags, why) &&
         (is_fork ? fork_prepare(m, &seed, why) : standby_prepare(m, &seed, why)))
         return EXIT_CODE_OK;
@@ -542,7 +543,7 @@ static enum exit_code open_daemon(struct main *m)
         .sizes = m->sizes,
         .join = m->join.as.cluster_id != 0 ? &m->join.as : NULL,
         .loop = loop_counters(m->loop),
-        .disk_room = disk_room,
+        .disk_space = disk_space,
         .old_data = old_data_bytes,
         .open_repository = repository_open,
         .ask = peer_join_ask,
@@ -630,7 +631,7 @@ static enum exit_code serve(struct main *m)
     notify_close(&m->notify);
     memory_end(&m->memory);
     loop_close(m->loop);
-    store_guard_uninstall();
+    store_fault_handler_uninstall();
     if (m->data_dir_fd >= 0)
         close(m->data_dir_fd);
     join_done(&m->join);
@@ -643,7 +644,7 @@ int main(int argc, char **argv)
     static struct main m = { .data_dir_fd = -1 };
     char detail[OPTIONS_DETAIL_BYTES] = "";
     memory_init();
-    start_anew_note("/proc/self/exe", argv);
+    reexec_note("/proc/self/exe", argv);
     if (!options_parse(&m.options, argc, argv, environ, detail)) {
         fail(detail);
         return EXIT_CODE_USAGE;

@@ -10,7 +10,7 @@
 
 #include "base/buffer.h"
 #include "base/log.h"
-#include "server/backup/directory.h"
+#include "server/backup/restore/directory.h"
 #include "server/node/auth_state.h"
 
 enum { PATH_BYTES_MAX = 4096, BLOCK_BYTES = 512 /* as stat counts */ };

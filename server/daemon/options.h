@@ -127,7 +127,7 @@ struct options {
 };
 
 bool options_parse(struct options *o, int argc, char *const *argv, char *const *environment,
-                   char detail[OPTIONS_DETAIL_BYTES]) __attribute__((warn_unused_result));
+                   char detail[OPTIONS_DETAIL_BYTES]) MUST_USE;
 void options_done(struct options *o);
 
 /* The text of --help: every flag with its default. */

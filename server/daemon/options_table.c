@@ -1,10 +1,10 @@
 /* Every flag of etcd's server that we know, in etcd's order of subjects, with etcd's defaults. */
 #include <string.h>
 
-#include "server/archive/archives.h"
 #include "server/auth/password.h"
+#include "server/backup/archiver/archives.h"
 #include "server/daemon/options_internal.h"
-#include "server/machine/check.h"
+#include "server/keyspace/check.h"
 #include "server/members/membership.h"
 
 #define AT(member) offsetof(struct options, member)

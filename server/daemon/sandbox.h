@@ -4,7 +4,7 @@
  * needed for files of other owners, ports below 1024 and locked memory. System calls that reach
  * into other processes, the kernel, its clock or its mounts fail with EPERM, and so does creating a
  * namespace. Landlock closes /proc/PID/mem of all processes but this one and its descendants.
- * Starting programs stays possible: after damage, the process restarts itself (start_anew.h).
+ * Starting programs stays possible: after damage, the process restarts itself (reexec.h).
  *
  * Thread: the first one, before there are others: they inherit all of it, and so do programs. */
 #ifndef SERVER_DAEMON_SANDBOX_H

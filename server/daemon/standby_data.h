@@ -9,15 +9,14 @@
 #ifndef SERVER_DAEMON_STANDBY_DATA_H
 #define SERVER_DAEMON_STANDBY_DATA_H
 
-#include "server/backup/fail.h"
+#include "server/backup/format/fail.h"
 
 /* Call before the directory is set aside. */
-bool standby_data_detach(const char *data_dir, char detail[BACKUP_DETAIL_BYTES])
-    __attribute__((warn_unused_result));
+bool standby_data_detach(const char *data_dir, char detail[BACKUP_DETAIL_BYTES]) MUST_USE;
 
 /* Call at each start, once the directory exists. Fails if the standby has verified signatures
  * before, and now cannot. */
 bool standby_data_attach(const char *data_dir, bool verifies_signatures,
-                         char detail[BACKUP_DETAIL_BYTES]) __attribute__((warn_unused_result));
+                         char detail[BACKUP_DETAIL_BYTES]) MUST_USE;
 
 #endif

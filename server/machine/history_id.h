@@ -2,8 +2,8 @@
  *
  * Log positions cannot order histories: a restore that undoes a promotion has lower terms, and two
  * restores from one point have the same ones. The replicated state therefore records when its
- * incarnation (server/archive/lines.h) began, and every timeline record carries a signed copy. The
- * order depends on two such values alone, never on what else a repository has or lacks.
+ * incarnation (server/backup/format/timelines.h) began, and every timeline record carries a signed
+ * copy. The order depends on two such values alone, never on what else a repository has or lacks.
  *
  * Thread:   any; no state. */
 #ifndef SERVER_MACHINE_HISTORY_ID_H

@@ -2,14 +2,14 @@
 #ifndef SERVER_MACHINE_INTERNAL_H
 #define SERVER_MACHINE_INTERNAL_H
 
-#include "server/machine/access.h"
-#include "server/machine/key_range.h"
-#include "server/machine/lease.h"
-#include "server/machine/lease_writers.h"
-#include "server/machine/long_delete.h"
+#include "server/keyspace/access.h"
+#include "server/keyspace/key_range.h"
+#include "server/keyspace/lease.h"
+#include "server/keyspace/lease_writers.h"
+#include "server/keyspace/long_delete.h"
+#include "server/keyspace/range.h"
+#include "server/keyspace/table.h"
 #include "server/machine/machine.h"
-#include "server/machine/part.h"
-#include "server/machine/range.h"
 
 /* Short keys that one slice of a revocation deletes; this takes well under a millisecond (I10). */
 enum { MACHINE_REVOKE_SLICE_KEYS = 300 };
@@ -94,7 +94,7 @@ struct machine_write {
     bool is_copy;            /* another cluster's change */
     bool is_long;            /* of the long delete: the changes go to the lower memtable */
     bool is_counted;         /* the hash has the number of these changes, not each of them */
-    bool has_later;          /* this slice has left something out of the response (later.h) */
+    bool has_later;          /* this slice has left something out of the response (deferred.h) */
 };
 
 /* The revision that reads inside the entry see as the newest. */
@@ -103,39 +103,36 @@ int64_t machine_write_revision(const struct machine_write *w);
 /* The newest state of the key, including this entry's changes. Tombstones count as not found. */
 enum machine_err machine_get(struct machine_write *w, struct slice key, bool want_value,
                              struct arena *arena, struct kv_record *ret_record, bool *ret_found)
-    __attribute__((warn_unused_result));
+    MUST_USE;
 
 /* Whether the put can be carried out (etcd: checkPut). */
 enum machine_err machine_check_put(struct machine_write *w, const Etcdserverpb__PutRequest *r,
-                                   enum etcd_error *ret_error) __attribute__((warn_unused_result));
+                                   enum etcd_error *ret_error) MUST_USE;
 
 /* Carries out a put that was checked. ret_response is NULL when nobody waits for the response;
  * *ret_response becomes NULL when the arena is full. */
 enum machine_err machine_put(struct machine_write *w, const Etcdserverpb__PutRequest *r,
                              struct arena *arena, Etcdserverpb__PutResponse **ret_response)
-    __attribute__((warn_unused_result));
+    MUST_USE;
 
 /* Deletes up to keys_max keys. MACHINE_MORE: some are left, and `slice` says where to continue. */
 enum machine_err machine_delete_range(struct machine_write *w,
                                       const Etcdserverpb__DeleteRangeRequest *r, uint64_t keys_max,
                                       struct machine_delete *slice, struct arena *arena,
-                                      Etcdserverpb__DeleteRangeResponse **ret_response)
-    __attribute__((warn_unused_result));
+                                      Etcdserverpb__DeleteRangeResponse **ret_response) MUST_USE;
 
 /* Carries out a whole transaction; reply may be NULL. */
 enum machine_err machine_txn(struct machine_write *w, const Etcdserverpb__TxnRequest *r,
-                             struct machine_reply *reply, enum etcd_error *ret_error)
-    __attribute__((warn_unused_result));
+                             struct machine_reply *reply, enum etcd_error *ret_error) MUST_USE;
 
 /* Keeps the key at which the next slice continues, and nothing else, in the arena. MACHINE_MORE, or
  * MACHINE_E_NOMEM. */
 enum machine_err machine_resume_at(struct arena *keep, struct slice key, struct slice *ret_resume)
-    __attribute__((warn_unused_result));
+    MUST_USE;
 
 /* Writes a change of a key to the memtable and adds it to the hash. The caller need not set the
  * record's revision. */
-enum machine_err machine_write_record(struct machine_write *w, struct kv_record *record)
-    __attribute__((warn_unused_result));
+enum machine_err machine_write_record(struct machine_write *w, struct kv_record *record) MUST_USE;
 
 /* ---- commands: the table of machine.c ---- */
 
@@ -160,54 +157,45 @@ machine_apply_fn machine_apply_auth;     /* auth.c */
 machine_apply_fn machine_apply_token_key;
 
 /* The ranges of auth revisions (auth.h). */
-enum machine_err machine_auth_range_end(struct machine_write *w)
-    __attribute__((warn_unused_result));
-enum machine_err machine_auth_range_begin(struct machine_write *w, uint64_t random)
-    __attribute__((warn_unused_result));
+enum machine_err machine_auth_range_end(struct machine_write *w) MUST_USE;
+enum machine_err machine_auth_range_begin(struct machine_write *w, uint64_t random) MUST_USE;
 
 /* Whether the entry's user may do what it says. MACHINE_MORE: to be continued. */
 enum machine_err machine_check_access(struct machine_write *w, const Holdfastpb__Command *command,
-                                      enum access_need need, enum etcd_error *ret_error)
-    __attribute__((warn_unused_result));
+                                      enum access_need need, enum etcd_error *ret_error) MUST_USE;
 
 /* Applies a RAFT_ENTRY_CONFIG. */
-enum machine_err machine_apply_config(struct machine_write *w, uint64_t index)
-    __attribute__((warn_unused_result));
+enum machine_err machine_apply_config(struct machine_write *w, uint64_t index) MUST_USE;
 
 /* ---- leases, alarms, slots, users ---- */
 
 /* Moves the key from one lease to another; 0 stands for no lease. */
 enum machine_err machine_lease_move(struct machine_write *w, struct slice key, int64_t from,
-                                    int64_t to) __attribute__((warn_unused_result));
+                                    int64_t to) MUST_USE;
 
-enum machine_err machine_alarm_load(struct machine *m, struct slice key, struct slice row)
-    __attribute__((warn_unused_result));
+enum machine_err machine_alarm_load(struct machine *m, struct slice key, struct slice row) MUST_USE;
 
 enum machine_err machine_log_slot_load(struct machine *m, struct slice key, struct slice row)
-    __attribute__((warn_unused_result));
+    MUST_USE;
 
-enum machine_err machine_alarms_end(struct machine_write *w) __attribute__((warn_unused_result));
+enum machine_err machine_alarms_end(struct machine_write *w) MUST_USE;
 
 /* Marks the lines of all slots as ended. `restored_index`: this cluster was restored from them, up
  * to this entry. 0: a standby has taken over. */
-enum machine_err machine_log_slots_end(struct machine_write *w, uint64_t restored_index)
-    __attribute__((warn_unused_result));
+enum machine_err machine_log_slots_end(struct machine_write *w, uint64_t restored_index) MUST_USE;
 
 /* Call after each entry that may begin a history: a leader's first, a configuration, or a new
  * feature level. `wall_ms` is when it was proposed. */
-enum machine_err machine_history_review(struct machine_write *w, uint64_t wall_ms)
-    __attribute__((warn_unused_result));
+enum machine_err machine_history_review(struct machine_write *w, uint64_t wall_ms) MUST_USE;
 
-enum machine_err machine_auth_load(struct machine *m, struct slice key, struct slice row)
-    __attribute__((warn_unused_result));
+enum machine_err machine_auth_load(struct machine *m, struct slice key, struct slice row) MUST_USE;
 enum machine_err machine_token_key_load(struct machine *m, struct slice key, struct slice row)
-    __attribute__((warn_unused_result));
+    MUST_USE;
 enum machine_err machine_compacted_at_0_load(struct machine *m, struct slice key, struct slice row)
-    __attribute__((warn_unused_result));
+    MUST_USE;
 
 /* Ends the alarms of members that were removed; all, if this is another cluster from here on. */
-enum machine_err machine_alarms_review(struct machine_write *w, bool is_new_cluster)
-    __attribute__((warn_unused_result));
+enum machine_err machine_alarms_review(struct machine_write *w, bool is_new_cluster) MUST_USE;
 
 /* Whether the payload of an entry holds this command, without decoding it. */
 bool machine_payload_is(struct slice payload, Holdfastpb__Command__CommandCase command);

@@ -13,8 +13,8 @@ enum {
     AT_BASE_INDEX = 16,
     AT_BASE_TIME = 24,
     AT_FLAGS = 32,
-    AT_LINE = 33,
-    ROW_BYTES_MAX = AT_LINE + LOG_SLOT_LINE_BYTES_MAX,
+    AT_TIMELINE = 33,
+    ROW_BYTES_MAX = AT_TIMELINE + LOG_SLOT_TIMELINE_BYTES_MAX,
 };
 enum { FLAG_ENDED = 1, FLAG_TAKES_OVER = 2 };
 
@@ -79,8 +79,8 @@ enum machine_err machine_log_slot_load(struct machine *m, struct slice key, stru
         slots->history = history_id_decode(row.data);
         return MACHINE_OK;
     }
-    if (slots->count == LOG_SLOTS_MAX || key.size > LOG_SLOT_NAME_BYTES_MAX || row.size < AT_LINE ||
-        row.size > ROW_BYTES_MAX)
+    if (slots->count == LOG_SLOTS_MAX || key.size > LOG_SLOT_NAME_BYTES_MAX ||
+        row.size < AT_TIMELINE || row.size > ROW_BYTES_MAX)
         return MACHINE_E_CORRUPT;
     struct machine_log_slot *slot = slot_insert(slots, key);
     slot->index = get_le64(row.data + AT_INDEX);
@@ -88,32 +88,32 @@ enum machine_err machine_log_slot_load(struct machine *m, struct slice key, stru
     slot->base_index = get_le64(row.data + AT_BASE_INDEX);
     slot->base_ms = get_le64(row.data + AT_BASE_TIME);
     slot->has_ended = row.data[AT_FLAGS] & FLAG_ENDED;
-    slot->takes_over = row.data[AT_FLAGS] & FLAG_TAKES_OVER;
-    text_copy(slot->line, slice_of(row.data + AT_LINE, row.size - AT_LINE));
+    slot->is_failover = row.data[AT_FLAGS] & FLAG_TAKES_OVER;
+    text_copy(slot->timeline, slice_of(row.data + AT_TIMELINE, row.size - AT_TIMELINE));
     return MACHINE_OK;
 }
 
 static enum machine_err slot_write(struct machine_write *w, const struct machine_log_slot *slot)
 {
     uint8_t row[ROW_BYTES_MAX];
-    size_t line_bytes = strlen(slot->line);
+    size_t timeline_bytes = strlen(slot->timeline);
     put_le64(row + AT_INDEX, slot->index);
     put_le64(row + AT_WALL, slot->wall_ms);
     put_le64(row + AT_BASE_INDEX, slot->base_index);
     put_le64(row + AT_BASE_TIME, slot->base_ms);
     row[AT_FLAGS] =
-        (uint8_t)((slot->has_ended ? FLAG_ENDED : 0) | (slot->takes_over ? FLAG_TAKES_OVER : 0));
-    memcpy(row + AT_LINE, slot->line, line_bytes);
+        (uint8_t)((slot->has_ended ? FLAG_ENDED : 0) | (slot->is_failover ? FLAG_TAKES_OVER : 0));
+    memcpy(row + AT_TIMELINE, slot->timeline, timeline_bytes);
     return machine_row_put(w, MACHINE_PART_LOG_SLOTS, slice_of_text(slot->name),
-                           slice_of(row, AT_LINE + line_bytes));
+                           slice_of(row, AT_TIMELINE + timeline_bytes));
 }
 
 /* Two leaders may move the slot shortly after each other, each from what it knows. */
 static bool may_move(const struct machine_log_slot *slot, const Holdfastpb__LogSlot *r)
 {
-    if (strcmp(slot ? slot->line : "", r->from_line) != 0)
+    if (strcmp(slot ? slot->timeline : "", r->from_timeline) != 0)
         return false;
-    return !slot || strcmp(r->line, r->from_line) != 0 || r->index > slot->index ||
+    return !slot || strcmp(r->timeline, r->from_timeline) != 0 || r->index > slot->index ||
            (r->index == slot->index && r->base_index > slot->base_index);
 }
 
@@ -123,10 +123,10 @@ enum machine_err machine_apply_log_slot(struct machine_write *w, const Holdfastp
     const Holdfastpb__LogSlot *r = command->log_slot;
     struct machine_log_slots *slots = &w->m->log_slots;
     struct slice name = slice_of_text(r->name);
-    struct slice line = slice_of_text(r->line);
+    struct slice timeline = slice_of_text(r->timeline);
     (void)reply;
     if (name.size == 0 || name.size > LOG_SLOT_NAME_BYTES_MAX ||
-        line.size > LOG_SLOT_LINE_BYTES_MAX)
+        timeline.size > LOG_SLOT_TIMELINE_BYTES_MAX)
         return MACHINE_OK;
     uint32_t i = slot_position(slots, r->name);
     struct machine_log_slot *slot = i < slots->count ? &slots->items[i] : NULL;
@@ -134,12 +134,12 @@ enum machine_err machine_apply_log_slot(struct machine_write *w, const Holdfastp
         return MACHINE_OK;
     if (!slot)
         slot = slot_insert(slots, name);
-    text_copy(slot->line, line);
+    text_copy(slot->timeline, timeline);
     slot->index = r->index;
     slot->wall_ms = r->wall_ms;
     slot->base_index = r->base_index;
     slot->base_ms = r->base_ms;
-    slot->has_ended = slot->takes_over = false;
+    slot->has_ended = slot->is_failover = false;
     return slot_write(w, slot);
 }
 
@@ -149,7 +149,7 @@ enum machine_err machine_log_slots_end(struct machine_write *w, uint64_t restore
     enum machine_err err = MACHINE_OK;
     for (uint32_t i = 0; i < slots->count && err == MACHINE_OK; i++) {
         slots->items[i].has_ended = true;
-        slots->items[i].takes_over = restored_index == 0;
+        slots->items[i].is_failover = restored_index == 0;
         if (restored_index > 0)
             slots->items[i].index = restored_index;
         err = slot_write(w, &slots->items[i]);
@@ -185,7 +185,7 @@ enum machine_err machine_history_review(struct machine_write *w, uint64_t wall_m
         *id = (struct history_id){ .began_ms = time_after(newest_ms, wall_ms),
                                    .source_ms = id->began_ms,
                                    .first_term = w->pos.term,
-                                   .is_promoted = slots->count > 0 && slots->items[0].takes_over };
+                                   .is_promoted = slots->count > 0 && slots->items[0].is_failover };
     else if (era != era_of(w->m->state.applied.term))
         id->forced_ms = time_after(newest_ms, wall_ms);
     else
@@ -195,13 +195,13 @@ enum machine_err machine_history_review(struct machine_write *w, uint64_t wall_m
                            slice_of(row, sizeof row));
 }
 
-struct slice machine_log_slot_command(const struct machine_log_slot *to, const char *from_line,
+struct slice machine_log_slot_command(const struct machine_log_slot *to, const char *from_timeline,
                                       uint8_t bytes[LOG_SLOT_COMMAND_BYTES_MAX])
 {
     Holdfastpb__LogSlot move = HOLDFASTPB__LOG_SLOT__INIT;
     move.name = (char *)(uintptr_t)to->name; /* packing only reads the texts */
-    move.from_line = (char *)(uintptr_t)from_line;
-    move.line = (char *)(uintptr_t)to->line;
+    move.from_timeline = (char *)(uintptr_t)from_timeline;
+    move.timeline = (char *)(uintptr_t)to->timeline;
     move.index = to->index;
     move.wall_ms = to->wall_ms;
     move.base_index = to->base_index;

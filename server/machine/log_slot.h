@@ -1,10 +1,10 @@
 /* log_slot.h: how far each consumer of the log has got: the archive, a standby cluster.
  *
  * A consumer takes the committed entries by index and keeps them elsewhere. What it has not taken
- * yet stays in the log (server/replica/flush.c), up to a cap. The slot is replicated, so that the
- * next leader knows where to continue.
+ * yet stays in the log (server/node/replica/flush.c), up to a cap. The slot is replicated, so that
+ * the next leader knows where to continue.
  *
- * `line` names the history that the consumer writes. A cluster that was restored, or that lost
+ * `timeline` names the history that the consumer writes. A cluster that was restored, or that lost
  * entries which had been taken, starts another line.
  * Thread:   the loop's.
  * Bounds:   LOG_SLOTS_MAX; a command for one more has no effect. */
@@ -20,15 +20,15 @@
 enum {
     LOG_SLOTS_MAX = 8,
     LOG_SLOT_NAME_BYTES_MAX = 32,
-    LOG_SLOT_LINE_BYTES_MAX = 64,
+    LOG_SLOT_TIMELINE_BYTES_MAX = 64,
     LOG_SLOT_COMMAND_BYTES_MAX = 256,
 };
 
 struct machine_log_slot {
     char name[LOG_SLOT_NAME_BYTES_MAX + 1];
-    char line[LOG_SLOT_LINE_BYTES_MAX + 1];
+    char timeline[LOG_SLOT_TIMELINE_BYTES_MAX + 1];
     bool has_ended;      /* this cluster was made from that line: the next one continues it */
-    bool takes_over;     /* by a standby: whoever wrote that line has to refuse writes */
+    bool is_failover;    /* by a standby: whoever wrote that line has to refuse writes */
     uint64_t index;      /* the consumer has all entries up to this one */
     uint64_t wall_ms;    /* when that entry was proposed */
     uint64_t base_index; /* of the newest complete state that it has; 0: none */
@@ -50,7 +50,7 @@ uint64_t machine_log_slots_next(const struct machine_log_slots *slots, const cha
                                 size_t name_count);
 
 /* The command that moves a slot from its present line, or makes it. */
-struct slice machine_log_slot_command(const struct machine_log_slot *to, const char *from_line,
+struct slice machine_log_slot_command(const struct machine_log_slot *to, const char *from_timeline,
                                       uint8_t bytes[LOG_SLOT_COMMAND_BYTES_MAX]);
 
 /* Whether an entry of the log moves a slot. A consumer need not hurry to take such an entry, or it

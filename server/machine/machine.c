@@ -467,7 +467,7 @@ enum machine_err machine_apply(struct machine *m, const struct entry_header *hea
     return MACHINE_OK;
 }
 
-enum machine_err machine_begin_anew(struct machine *m, uint64_t bump_revisions)
+enum machine_err machine_reset(struct machine *m, uint64_t bump_revisions)
 {
     ASSERT(m->view);
     struct machine_write w = {

@@ -23,7 +23,7 @@
 /* The replicated feature level determines which commands may be in the log and what they mean. So
  * members of two versions agree until all run the newer one. The level only rises. */
 enum {
-    MACHINE_LEVEL_PARTS = 2,          /* rows in addition to the keys (part.h), and two hashes */
+    MACHINE_LEVEL_PARTS = 2,          /* rows in addition to the keys (table.h), and two hashes */
     MACHINE_LEVEL_LOG_SLOTS = 3,      /* log_slot.h */
     MACHINE_LEVEL_USERS = 3,          /* users and roles */
     MACHINE_LEVEL_LEASE_GRANTS = 3,   /* leases know their granted_index */
@@ -103,7 +103,7 @@ struct machine_lease {
 struct machine_reply {
     struct arena *arena;
     enum etcd_error error;
-    bool has_later; /* `txn` or `delete_range` lacks keys and values: see later.h */
+    bool has_later; /* `txn` or `delete_range` lacks keys and values: see deferred.h */
     union {
         Etcdserverpb__PutResponse *put;
         Etcdserverpb__DeleteRangeResponse *delete_range;
@@ -153,10 +153,9 @@ static inline int64_t machine_compact_revision_shown(int64_t compact_revision)
 
 struct machine;
 
-/* membership: borrowed and changed in place. Reads the small parts of the state (part.h). */
+/* membership: borrowed and changed in place. Reads the small parts of the state (table.h). */
 enum machine_err machine_open(struct machine **ret_m, struct kv *kv, struct membership *membership,
-                              const struct machine_state *state)
-    __attribute__((warn_unused_result));
+                              const struct machine_state *state) MUST_USE;
 void machine_close(struct machine *m); /* m may be NULL */
 
 /* What everybody sees: the state before an entry that has not taken effect yet. */
@@ -187,22 +186,20 @@ uint64_t machine_membership_changes(const struct machine *m);
 
 /* Encloses one or more calls of machine_apply, and pins what they read. The memtable is frozen only
  * between batches. KV_E_BUSY: too many readers; try again later. */
-enum kv_err machine_batch_begin(struct machine *m) __attribute__((warn_unused_result));
+enum kv_err machine_batch_begin(struct machine *m) MUST_USE;
 void machine_batch_end(struct machine *m);
 
 /* Applies the entry that follows machine_newest's position. reply may be NULL. MACHINE_MORE: end
  * the batch, and pass the same entry again in the next one. MACHINE_FLUSH, MACHINE_WAITS: see
  * below. */
 enum machine_err machine_apply(struct machine *m, const struct entry_header *header,
-                               struct slice payload, struct machine_reply *reply)
-    __attribute__((warn_unused_result));
+                               struct slice payload, struct machine_reply *reply) MUST_USE;
 
 /* Makes the state the beginning of another cluster, which has no alarms and archives elsewhere.
  * Takes one log index, as an entry does. With bump_revisions > 0 the revision rises by so much, and
  * all history counts as compacted. Call it within a batch; only the store and the membership are
  * then still those of the old cluster. */
-enum machine_err machine_begin_anew(struct machine *m, uint64_t bump_revisions)
-    __attribute__((warn_unused_result));
+enum machine_err machine_reset(struct machine *m, uint64_t bump_revisions) MUST_USE;
 
 /* ---- entries that are flushed in parts ----
  *
@@ -234,12 +231,12 @@ bool machine_ends_parts(const struct machine *m);
 const struct machine_state *machine_flush_state(const struct machine *m);
 /* The members at that state, encoded in the arena. False: the arena is full. */
 bool machine_flush_membership(const struct machine *m, struct arena *a, struct slice *ret_bytes)
-    __attribute__((warn_unused_result));
+    MUST_USE;
 
 /* Call when a flush begins, and when it has ended. True: the entry at machine_flush_state's
  * position, as it was before the call, has now taken effect. */
 void machine_on_flush_begun(struct machine *m);
-bool machine_on_flushed(struct machine *m) __attribute__((warn_unused_result));
+bool machine_on_flushed(struct machine *m) MUST_USE;
 
 /* ---- a delete that later entries pass (long_delete.h) ---- */
 
@@ -283,8 +280,7 @@ bool machine_is_passed(const struct machine *m);
 
 /* Deletes more keys, within a batch. `reply` is that of the delete, or NULL. MACHINE_OK: it has
  * taken effect. MACHINE_FLUSH: it takes effect with the next flush. */
-enum machine_err machine_delete_on(struct machine *m, struct machine_reply *reply)
-    __attribute__((warn_unused_result));
+enum machine_err machine_delete_on(struct machine *m, struct machine_reply *reply) MUST_USE;
 
 /* Announces the payloads that are applied next, at most KV_PREFETCH_MAX. Loads what their puts will
  * read into the processor's cache. Changes nothing. */
@@ -296,7 +292,6 @@ struct range_context;
 enum range_outcome machine_read_txn(struct range_context *context,
                                     const Etcdserverpb__TxnRequest *request,
                                     Etcdserverpb__TxnResponse **ret_response,
-                                    enum etcd_error *ret_error, enum kv_err *ret_kv_err)
-    __attribute__((warn_unused_result));
+                                    enum etcd_error *ret_error, enum kv_err *ret_kv_err) MUST_USE;
 
 #endif

@@ -9,7 +9,7 @@
  * members do not reach. The entries then show where a history forks off.
  *
  * Two restores or forced restarts from the same point can still share an era. A standby tells those
- * apart by their timelines (server/standby/lineage.h). */
+ * apart by their timelines (server/backup/standby/lineage.h). */
 #ifndef SERVER_REPLICA_ERA_H
 #define SERVER_REPLICA_ERA_H
 
@@ -36,8 +36,8 @@ static inline uint64_t era_next(uint64_t term)
 #define ERAS_APART ((uint64_t)1000000)
 
 /* Multiples of ERAS_APART are reserved for clusters that won a claim before they began
- * (server/archive/claim.h). Every entry of such a cluster thus records that, and nobody who can
- * write to the repository can take it back. */
+ * (server/backup/archiver/claim.h). Every entry of such a cluster thus records that, and nobody who
+ * can write to the repository can take it back. */
 static inline bool era_is_claimed(uint64_t term)
 {
     return era_of(term) > 0 && era_of(term) % ERAS_APART == 0;
@@ -55,9 +55,9 @@ static inline bool era_overrules(uint64_t term, uint64_t other)
     return era_is_claimed(term) && era_of(term) > era_of(other);
 }
 
-static inline uint64_t era_alone(uint64_t term, uint64_t founder)
+static inline uint64_t era_alone(uint64_t term, uint64_t initial_member)
 {
-    uint64_t first = (era_of(term) + 1 + founder % ERAS_APART) * ERA_TERMS;
+    uint64_t first = (era_of(term) + 1 + initial_member % ERAS_APART) * ERA_TERMS;
     return era_is_claimed(first) ? era_next(first) : first;
 }
 

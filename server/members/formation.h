@@ -25,6 +25,7 @@
 #ifndef SERVER_MEMBERS_FORMATION_H
 #define SERVER_MEMBERS_FORMATION_H
 
+#include "base/assert.h"
 #include "server/members/membership.h"
 
 enum { FORMATION_BYTES_MAX = 1024, FORMATION_TEXT_BYTES = 512 };
@@ -87,7 +88,7 @@ struct formation_effects {
     bool announce_all;    /* send `announce` to every member whose link is up */
     uint64_t announce_to; /* send `announce` to this member only; 0: to none */
     struct slice announce;
-    bool formed_now;   /* the node may vote from now on: call raft_set_voice */
+    bool formed_now;   /* the node may vote from now on: call raft_set_may_vote */
     const char *fatal; /* not NULL: log it and stop; a restart would end the same way */
 };
 
@@ -105,8 +106,7 @@ struct formation_options {
 
 /* *ret_effects may already ask for a save (a cluster of one), or say formed_now (a restart). */
 enum formation_err formation_open(struct formation *f, const struct formation_options *options,
-                                  struct formation_effects *ret_effects)
-    __attribute__((warn_unused_result));
+                                  struct formation_effects *ret_effects) MUST_USE;
 
 /* Whether this disk has formed, durably. */
 bool formation_is_formed(const struct formation *f);

@@ -12,6 +12,7 @@
 #define SERVER_MEMBERS_MEMBERSHIP_H
 
 #include "base/arena.h"
+#include "base/assert.h"
 #include "raft/types.h"
 
 enum {
@@ -84,7 +85,7 @@ void membership_done(struct membership *m);
 /* Adds a member, or replaces the one with its id. Everything is copied; `member` may be one of m's
  * own. Unchanged on error. */
 enum membership_err membership_put(struct membership *m, const struct membership_member *member)
-    __attribute__((warn_unused_result));
+    MUST_USE;
 
 /* False when there is no such member. The id is remembered as removed; when too many are
  * remembered, the oldest one is forgotten. */
@@ -92,8 +93,7 @@ bool membership_remove(struct membership *m, uint64_t id);
 bool membership_is_removed(const struct membership *m, uint64_t id);
 
 /* `to` must be initialised, and is unchanged on error. */
-enum membership_err membership_copy(struct membership *to, const struct membership *from)
-    __attribute__((warn_unused_result));
+enum membership_err membership_copy(struct membership *to, const struct membership *from) MUST_USE;
 
 /* NULL when there is none. */
 const struct membership_member *membership_by_id(const struct membership *m, uint64_t id);
@@ -111,8 +111,7 @@ struct raft_config membership_to_raft_config(const struct membership *m);
 bool membership_encode(const struct membership *m, struct arena *a, struct slice *ret_bytes);
 
 /* `m` must be initialised, and is unchanged on error. */
-enum membership_err membership_decode(struct membership *m, struct slice bytes)
-    __attribute__((warn_unused_result));
+enum membership_err membership_decode(struct membership *m, struct slice bytes) MUST_USE;
 
 /* ---- the initial cluster ---- */
 
@@ -121,14 +120,13 @@ enum membership_err membership_decode(struct membership *m, struct slice bytes)
  * membership_decode. */
 enum membership_err membership_parse_initial(struct membership *m, const char *text,
                                              const char *token, char why[MEMBERSHIP_WHY_BYTES])
-    __attribute__((warn_unused_result));
+    MUST_USE;
 
 /* Checks that --initial-cluster names this member with the URLs of
  * --initial-advertise-peer-urls. */
 enum membership_err membership_check_own(const struct membership *m, const char *name,
                                          const char *advertise_peer_urls,
-                                         char why[MEMBERSHIP_WHY_BYTES])
-    __attribute__((warn_unused_result));
+                                         char why[MEMBERSHIP_WHY_BYTES]) MUST_USE;
 
 /* The id of a new member, never 0. A member that is added later uses a salt as well. The URLs must
  * be in strcmp's order. */

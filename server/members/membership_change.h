@@ -41,14 +41,12 @@ struct member_change {
  * init'ed, and unchanged on error. */
 enum etcd_error membership_change(const struct membership *present,
                                   const struct member_change *changes, size_t change_count,
-                                  uint32_t learners_max, struct membership *ret_next)
-    __attribute__((warn_unused_result));
+                                  uint32_t learners_max, struct membership *ret_next) MUST_USE;
 
 /* Makes the membership that follows a joint one: members that were only in the old half are
  * gone. */
 enum membership_err membership_leave_joint(const struct membership *joint,
-                                           struct membership *ret_next)
-    __attribute__((warn_unused_result));
+                                           struct membership *ret_next) MUST_USE;
 
 /* Checks that a majority of the future voters has been started and can be reached: a change that
  * leaves the cluster without such a majority stops it for good. Members that will be promoted
@@ -57,12 +55,12 @@ enum membership_err membership_leave_joint(const struct membership *joint,
 enum etcd_error membership_change_is_safe(const struct membership *present,
                                           const struct membership *next,
                                           bool (*is_active)(void *owner, uint64_t id), void *owner)
-    __attribute__((warn_unused_result));
+    MUST_USE;
 
 /* Applies a RAFT_ENTRY_CONFIG, which is an encoded membership, to the membership that the entries
  * before it made. The entry decides who is a member, in which role and at which URLs. What members
  * have reported about themselves (name, client URLs, disk) is kept when it is known here. */
 enum membership_err membership_apply(struct membership *m, struct slice payload, uint64_t index)
-    __attribute__((warn_unused_result));
+    MUST_USE;
 
 #endif

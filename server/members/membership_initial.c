@@ -11,8 +11,8 @@
 #include "server/members/membership.h"
 
 /* Writes the reason and returns the kind of error. A text that does not fit is visibly cut off. */
-static enum membership_err __attribute__((format(printf, 3, 4)))
-refuse(char why[MEMBERSHIP_WHY_BYTES], enum membership_err err, const char *format, ...)
+static enum membership_err PRINTF_FORMAT(3, 4)
+    refuse(char why[MEMBERSHIP_WHY_BYTES], enum membership_err err, const char *format, ...)
 {
     struct buffer text = buffer_text(why, MEMBERSHIP_WHY_BYTES);
     va_list arguments;

@@ -5,11 +5,11 @@
 #include "base/assert.h"
 #include "base/bytes.h"
 #include "base/log.h"
-#include "server/machine/access.h"
-#include "server/machine/users.h"
+#include "server/keyspace/access.h"
+#include "server/keyspace/users.h"
 #include "server/node/min_point.h"
-#include "server/replica/apply.h"
-#include "server/replica/state.h"
+#include "server/node/replica/apply.h"
+#include "server/node/replica/state.h"
 #include "storage/disk/whole_file.h"
 
 /* The file holds the incarnation of its data directory and the member ID, or 0 for a standby, so
@@ -326,7 +326,7 @@ static void auth_state_done(struct node *node)
     free(node->auth_state);
 }
 
-const struct node_part node_auth_state_part = {
+const struct node_module node_auth_state_part = {
     .open = auth_state_open,
     .on_status = auth_state_on_status,
     .on_turn = auth_state_on_turn,

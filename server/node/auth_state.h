@@ -11,23 +11,23 @@
  *      roles. It then enforces what it enforced before the restart, like a partitioned follower.
  *   3. The node is a fork, whose state is complete before the process opens it.
  * In the first two cases, a standby must also have reached its minimum recovery point
- * (min_point.h), and have asked its named members (server/standby/probe.h). Once the point is
- * invalidated, it refuses clients as if it had lost data.
+ * (min_point.h), and have asked its named members (server/backup/standby/probe.h). Once the point
+ * is invalidated, it refuses clients as if it had lost data.
  *
  * "Authentication is disabled" is the absence of data, which a repository's writer can bring about
  * without a key. With node_options.requires_auth, a standby or fork therefore refuses clients for
  * as long as its applied state says so (node_auth_refusal), even though that state is known.
  *
  * A known state can also be discredited. A member that has the CORRUPT alarm, or whose state hash
- * is disputed (server/replica/apply.h), authorises nobody, not even to disarm that alarm. Neither
- * does a standby that has learned of a later history, or of newer users or roles.
+ * is disputed (server/node/replica/apply.h), authorises nobody, not even to disarm that alarm.
+ * Neither does a standby that has learned of a later history, or of newer users or roles.
  *
  * Thread:   the loop's; node_auth_state_begin blocks.
  * Errors:   a missing, unreadable or foreign `caught-up` file only rules out the second way. */
 #ifndef SERVER_NODE_AUTH_STATE_H
 #define SERVER_NODE_AUTH_STATE_H
 
-#include "server/replica/part.h"
+#include "server/node/replica/module.h"
 
 #define CAUGHT_UP_FILE "caught-up"
 
@@ -49,7 +49,7 @@
 enum auth_state { AUTH_STATES(AUTH_STATE_CONSTANT) };
 #undef AUTH_STATE_CONSTANT
 
-extern const struct node_part node_auth_state_part;
+extern const struct node_module node_auth_state_part;
 
 /* Call once, after recovery. */
 void node_auth_state_begin(struct node *node);

@@ -1,11 +1,11 @@
 /* Closes a node: hands leadership over, stops each part, then waits for what is on its way to the
  * disk. */
 #include "base/assert.h"
+#include "server/cluster/transfer.h"
 #include "server/node/open.h"
-#include "server/node/transfer.h"
-#include "server/replica/flush.h"
-#include "server/replica/snapshot_install.h"
-#include "server/replica/state.h"
+#include "server/node/replica/flush.h"
+#include "server/node/replica/snapshot_install.h"
+#include "server/node/replica/state.h"
 
 enum { CLOSE_POLL_MS = 1 };
 

@@ -2,11 +2,11 @@
 
 #include "proto/config.h"
 #include "proto/entry.h"
-#include "server/machine/auth.h"
+#include "server/keyspace/auth.h"
 #include "server/node/auth_state.h"
 #include "server/node/min_point.h"
-#include "server/replica/core.h"
-#include "server/replica/state.h"
+#include "server/node/replica/core.h"
+#include "server/node/replica/state.h"
 
 enum {
     SOURCE = 1, /* stands for the leader; ids of members are hashes */

@@ -7,8 +7,8 @@
 #include "base/checksum.h"
 #include "base/log.h"
 #include "server/members/era.h"
-#include "server/replica/part.h"
-#include "server/replica/state.h"
+#include "server/node/replica/module.h"
+#include "server/node/replica/state.h"
 #include "storage/disk/whole_file.h"
 
 enum { RETRY_MS = 2000 };
@@ -237,7 +237,7 @@ static void min_point_done(struct node *node)
     free(node->min_point);
 }
 
-const struct node_part node_min_point_part = {
+const struct node_module node_min_point_part = {
     .open = min_point_open,
     .on_turn = min_point_on_turn,
     .wants_flush = min_point_wants_flush,

@@ -18,12 +18,11 @@
 
 #define MIN_POINT_FILE "min-recovery-point"
 
-extern const struct node_part node_min_point_part;
+extern const struct node_module node_min_point_part;
 
 /* Reads the file of a data directory that is not open. A missing one yields zero. False: it is
  * unreadable. Blocks. */
-bool min_point_load(struct io *io, int dir_fd, struct history_pos *ret_point)
-    __attribute__((warn_unused_result));
+bool min_point_load(struct io *io, int dir_fd, struct history_pos *ret_point) MUST_USE;
 
 /* Call once, after recovery. */
 void node_min_point_begin(struct node *node);

@@ -17,10 +17,10 @@
 #include "operations.pb-c.h"
 #include "rpc/peer/peer.h"
 #include "rpc/wire/addr.h"
-#include "server/flow/reads.h"
-#include "server/flow/requests.h"
 #include "server/members/membership_change.h"
 #include "server/node/exit_code.h"
+#include "server/node/flow/reads.h"
+#include "server/node/flow/requests.h"
 #include "storage/snapshot/export.h"
 #include "storage/snapshot/source.h"
 
@@ -41,14 +41,14 @@ struct node_options {
     size_t peer_url_count;
     const char *zone; /* "": none */
     uint32_t leader_priority;
-    bool force_new_cluster;            /* go on alone; done once for a data directory */
-    uint64_t raises_revision;          /* by so much, with force_new_cluster */
-    bool is_promoted;                  /* was a standby: nobody is asked before force_new_cluster */
-    const struct membership *founders; /* of the new cluster; NULL: this member is alone */
-    uint64_t first_term;               /* of their cluster (server/members/era.h) */
+    bool force_new_cluster;   /* go on alone; done once for a data directory */
+    uint64_t raises_revision; /* by so much, with force_new_cluster */
+    bool is_promoted;         /* was a standby: nobody is asked before force_new_cluster */
+    const struct membership *initial_members; /* of the new cluster; NULL: this member is alone */
+    uint64_t first_term;                      /* of their cluster (server/members/era.h) */
     struct raft_pos promoted_at; /* a founder with less of the log neither campaigns nor serves */
     uint64_t takes_id;           /* this member's id from now on; 0: it keeps its own */
-    bool awaits_voice;           /* with takes_id: until the cluster has recorded its disk */
+    bool awaits_vote_right;      /* with takes_id: until the cluster has recorded its disk */
     bool is_standby;             /* follow.h: no member, and clients cannot write */
     bool is_fork;                /* a standby that shows one moment: all reads are the latest */
     bool requires_auth;          /* as a standby or fork, to serve clients (auth_state.h) */
@@ -100,7 +100,7 @@ enum { NODE_DETAIL_BYTES = 512 };
  * node_close ends it like a node that has failed. *ret_node is NULL if there is nothing to
  * close. */
 enum exit_code node_open(struct node **ret_node, const struct node_options *options,
-                         char detail[NODE_DETAIL_BYTES]) __attribute__((warn_unused_result));
+                         char detail[NODE_DETAIL_BYTES]) MUST_USE;
 
 void node_turn_end(struct node *node);
 
@@ -172,7 +172,7 @@ void node_wait_compacted(struct node *node, struct node_wait *wait);
 
 /* Runs `done` once the store has given its free pages back to the filesystem, with those that
  * compactions so far leave. Reads and writes go on meanwhile. wait->revision is set here. */
-void node_give_back(struct node *node, struct node_wait *wait);
+void node_reclaim(struct node *node, struct node_wait *wait);
 
 /* Changes the membership; leader only, one change after the other. A change that was proposed goes
  * on even if no caller waits for it any more: a joint configuration is left automatically. */
@@ -193,13 +193,13 @@ void node_cancel_change(struct node *node, struct member_change_request *request
 /* A question to the leader, an encoded holdfastpb.Question. Any member can ask it, the leader
  * included. The question waits until there is a leader. An answer that reports a change waits until
  * that change is applied here. */
-struct node_ask {
+struct node_rpc {
     struct slice question; /* the caller's until done */
     uint64_t removes;      /* the member that it removes; 0: none */
     /* Called exactly once, unless cancelled; may run inside the call that asks.
      * ETCD_E_LEADER_CHANGED and the time-outs leave the outcome open. `answer` is valid only during
      * the call. */
-    void (*done)(struct node_ask *ask, enum etcd_error error, struct slice answer);
+    void (*done)(struct node_rpc *ask, enum etcd_error error, struct slice answer);
     /* Internal. */
     struct node *node; /* NULL: not under way */
     struct list link;
@@ -209,18 +209,18 @@ struct node_ask {
     uint64_t sent_term; /* 0: not sent yet */
     uint64_t index;     /* answered; done when this is applied. 0: no answer yet */
 };
-enum { NODE_ASKS_MAX = 256 }; /* under way; further ones get ETCD_E_TOO_MANY_REQUESTS */
-void node_ask_leader(struct node *node, struct node_ask *ask);
+enum { NODE_RPCS_MAX = 256 }; /* under way; further ones get ETCD_E_TOO_MANY_REQUESTS */
+void node_call_leader(struct node *node, struct node_rpc *ask);
 /* Asks one other member, which need not lead. ETCD_E_UNHEALTHY: it cannot be reached now. The
  * question is not needed after this call. */
-void node_ask_member(struct node *node, uint64_t member, struct node_ask *ask);
-void node_cancel_ask(struct node_ask *ask);
+void node_call_member(struct node *node, uint64_t member, struct node_rpc *ask);
+void node_cancel_rpc(struct node_rpc *ask);
 
-/* What this member answers when another one asks for its figures: packs a MemberFiguresResponse
+/* What this member answers when another one asks for its figures: packs a MemberStatsResponse
  * into the arena, or returns false. */
-typedef bool node_figures_fn(void *owner, const Holdfastpb__MemberFiguresRequest *request,
-                             struct arena *a, struct slice *ret_bytes);
-void node_tell_figures(struct node *node, node_figures_fn *fn, void *owner); /* NULL: no more */
+typedef bool node_stats_fn(void *owner, const Holdfastpb__MemberStatsRequest *request,
+                           struct arena *a, struct slice *ret_bytes);
+void node_tell_stats(struct node *node, node_stats_fn *fn, void *owner); /* NULL: no more */
 
 /* Another standby of this group founds a cluster, and calls this one to it. */
 struct node_call {
@@ -265,7 +265,7 @@ struct node_export {
 void node_export_begin(struct node *node, struct node_export *x);
 void node_export_end(struct node_export *x); /* only when no read of it runs */
 
-/* ---- the log, for those that follow it (server/feed/log.h) ---- */
+/* ---- the log, for those that follow it (server/node/log_reader.h) ---- */
 
 /* NULL when the entry is not applied here yet, or is no longer in memory. Valid until the node does
  * something else; take a reference to its block to keep it. */
@@ -309,11 +309,11 @@ uint64_t node_log_term(const struct node *node, uint64_t index);
 uint64_t node_log_fork(const struct node *node, uint64_t index);
 
 /* The state right after an entry. False: not known any more; only the newest entries' are. */
-struct node_mark {
+struct node_digest {
     int64_t revision;
     uint64_t state_hash; /* machine_state_hash */
 };
-bool node_mark_at(const struct node *node, uint64_t index, struct node_mark *ret_mark);
+bool node_digest_at(const struct node *node, uint64_t index, struct node_digest *ret_mark);
 
 /* This member leads, and has applied all that was committed before its term. */
 bool node_leads(const struct node *node);
@@ -323,11 +323,11 @@ struct kv *node_kv(struct node *node);
  * have been as slow, but not slower. */
 uint64_t node_slowest_write_us(const struct node *node, uint64_t since_us);
 /* How often the loop had waited for pages of the store at the end of the last turn
- * (server/flow/cold.h). */
+ * (server/node/flow/cold.h). */
 uint64_t node_page_waits(const struct node *node);
 const struct machine_state *node_machine_state(const struct node *node);
 /* The newest revision of an applied change. Clients are told this one. It is above that of
- * node_machine_state while a long delete is passed (server/machine/long_delete.h). */
+ * node_machine_state while a long delete is passed (server/keyspace/long_delete.h). */
 int64_t node_revision(const struct node *node);
 const struct machine *node_machine(const struct node *node); /* until the turn ends */
 /* The member whose state a majority contradicts, as far as this node can tell as the leader; 0:
@@ -347,8 +347,7 @@ void node_fail_store(struct node *node, const struct kv *kv, enum kv_err err);
 
 /* Turns the result of a read on behalf of a request into the request's error. A lack of memory or
  * views refuses the request; only an I/O error or damage goes on to node_fail_store. */
-enum etcd_error node_read_error(struct node *node, const struct kv *kv, enum kv_err err)
-    __attribute__((warn_unused_result));
+enum etcd_error node_read_error(struct node *node, const struct kv *kv, enum kv_err err) MUST_USE;
 
 struct node_status {
     uint64_t cluster_id;
@@ -378,15 +377,15 @@ struct node_counters {
     uint64_t requests_refused;
     uint64_t requests_timed_out; /* writes and reads */
     uint64_t reads_timed_out;
-    uint64_t forwards_refused; /* refusals sent to members: not the leader, or no room */
-    uint64_t deletes_passed;   /* long ones: later writes went on meanwhile */
-    uint64_t entries_touched;  /* whose pages a job read before they were applied */
-    uint64_t heartbeats_late;  /* by a whole interval or more, while this member led */
-    uint64_t raft_refused;     /* refused events: proposals without room, impossible messages */
-    uint64_t configs_applied;  /* changes of the membership, both steps of a joint one */
-    uint64_t transfers;        /* transfers of leadership asked for here that succeeded */
-    uint64_t removed_refused;  /* Hellos of members that were removed */
-    uint64_t repairs_started;  /* by this start: 0 or 1 */
+    uint64_t forwards_refused;   /* refusals sent to members: not the leader, or no room */
+    uint64_t deletes_passed;     /* long ones: later writes went on meanwhile */
+    uint64_t entries_read_ahead; /* whose pages a job read before they were applied */
+    uint64_t heartbeats_late;    /* by a whole interval or more, while this member led */
+    uint64_t raft_refused;       /* refused events: proposals without room, impossible messages */
+    uint64_t configs_applied;    /* changes of the membership, both steps of a joint one */
+    uint64_t transfers;          /* transfers of leadership asked for here that succeeded */
+    uint64_t removed_refused;    /* Hellos of members that were removed */
+    uint64_t repairs_started;    /* by this start: 0 or 1 */
     uint64_t repairs_finished;
     uint64_t leases_expired; /* found by this member */
     uint64_t snapshots_sent;

@@ -8,40 +8,40 @@
 
 #include "base/assert.h"
 #include "base/log.h"
-#include "server/node/admit.h"
-#include "server/node/ask.h"
+#include "server/cluster/admit.h"
+#include "server/cluster/change.h"
+#include "server/cluster/feature_level.h"
+#include "server/cluster/force.h"
+#include "server/cluster/forming.h"
+#include "server/cluster/join.h"
+#include "server/cluster/leader_rpc.h"
+#include "server/cluster/prefer.h"
+#include "server/cluster/promote.h"
+#include "server/cluster/publish.h"
+#include "server/cluster/removal.h"
+#include "server/cluster/spare.h"
+#include "server/cluster/transfer.h"
+#include "server/lease/lease_clock.h"
+#include "server/lease/lease_rpc.h"
 #include "server/node/auth_state.h"
-#include "server/node/change.h"
-#include "server/node/force.h"
-#include "server/node/forming.h"
-#include "server/node/join.h"
-#include "server/node/lease_ask.h"
-#include "server/node/lease_clock.h"
-#include "server/node/level.h"
 #include "server/node/min_point.h"
 #include "server/node/peers.h"
-#include "server/node/prefer.h"
-#include "server/node/promote.h"
-#include "server/node/publish.h"
 #include "server/node/recover.h"
-#include "server/node/removal.h"
-#include "server/node/spare.h"
-#include "server/node/transfer.h"
-#include "server/replica/apply.h"
-#include "server/replica/commit_news.h"
-#include "server/replica/config.h"
-#include "server/replica/core.h"
-#include "server/replica/export.h"
-#include "server/replica/fetch.h"
-#include "server/replica/flush.h"
-#include "server/replica/persist.h"
-#include "server/replica/propose.h"
-#include "server/replica/repair.h"
-#include "server/replica/snapshot_install.h"
-#include "server/replica/snapshot_receive.h"
-#include "server/replica/snapshot_send.h"
-#include "server/replica/state.h"
-#include "server/replica/touch.h"
+#include "server/node/replica/apply.h"
+#include "server/node/replica/commit_notice.h"
+#include "server/node/replica/config.h"
+#include "server/node/replica/core.h"
+#include "server/node/replica/export.h"
+#include "server/node/replica/fetch.h"
+#include "server/node/replica/flush.h"
+#include "server/node/replica/persist.h"
+#include "server/node/replica/propose.h"
+#include "server/node/replica/read_ahead.h"
+#include "server/node/replica/repair.h"
+#include "server/node/replica/snapshot_install.h"
+#include "server/node/replica/snapshot_receive.h"
+#include "server/node/replica/snapshot_send.h"
+#include "server/node/replica/state.h"
 #include "storage/disk/keyring.h"
 #include "storage/snapshot/switch.h"
 
@@ -50,7 +50,7 @@
 static const struct core_effects effects = {
     .persist = node_persist_add,
     .on_config = node_config_refresh,
-    .send = node_commit_news_send,
+    .send = node_commit_notice_send,
     .apply = node_apply_add,
     .on_whole = node_repair_on_whole,
     .fetch = node_fetch_begin,
@@ -60,10 +60,10 @@ static const struct core_effects effects = {
 
 /* Each event reaches the parts in this order. `propose` is the last one to follow an election,
  * since it may step Raft. */
-static const struct node_part *const parts[] = {
+static const struct node_module *const parts[] = {
     &node_core_part,
     &node_apply_part,
-    &node_touch_part,
+    &node_read_ahead_part,
     &node_persist_part,
     &node_flush_part,
     &node_repair_part,
@@ -75,8 +75,8 @@ static const struct node_part *const parts[] = {
     &node_force_part,
     &node_prefer_part,
     &node_spare_part,
-    &node_ask_part,
-    &node_commit_news_part,
+    &node_rpc_part,
+    &node_commit_notice_part,
     &node_snapshot_send_part,
     &node_snapshot_receive_part,
     &node_snapshot_install_part,
@@ -86,7 +86,7 @@ static const struct node_part *const parts[] = {
     &node_level_part,
     &node_admit_part,
     &node_lease_clock_part,
-    &node_lease_ask_part,
+    &node_lease_rpc_part,
     &node_publish_part,
     &node_removal_part,
     &node_export_part,
@@ -192,7 +192,7 @@ static enum exit_code forget_standby(struct node *node, char *detail)
     const struct repair_mark mark = { REPAIR_STORE_LOST, REPAIR_CAUSE_UNPROVEN };
     int err = node_auth_state_forget(node);
     enum repair_mark_err marked = REPAIR_MARK_OK;
-    if (err == 0 && node->options.awaits_voice)
+    if (err == 0 && node->options.awaits_vote_right)
         marked = repair_mark_save(node->io, node->dir_fd, &mark);
     if (err == 0 && marked == REPAIR_MARK_OK)
         return EXIT_CODE_OK;
@@ -215,7 +215,7 @@ static enum exit_code take_id(struct node *node, char *detail)
         return code;
     is->member_id = id;
     is->joined = true;
-    is->formed = !node->options.awaits_voice;
+    is->formed = !node->options.awaits_vote_right;
     is->formation_bytes =
         is->formed ? formation_of_one(id, is->incarnation, is->formation).size : 0;
     return save_identity(node, detail);
@@ -295,7 +295,7 @@ static void on_turn_timer(void *owner)
 static bool parts_open(struct node *node)
 {
     size_t turning = 0;
-    for (const struct node_part *const *part = parts; *part; part++) {
+    for (const struct node_module *const *part = parts; *part; part++) {
         if (!(*part)->open(node))
             return false;
         if ((*part)->on_turn)
@@ -369,7 +369,7 @@ enum exit_code node_open(struct node **ret_node, const struct node_options *opti
 
 void node_free(struct node *node)
 {
-    for (const struct node_part *const *part = node->parts; *part; part++)
+    for (const struct node_module *const *part = node->parts; *part; part++)
         (*part)->done(node);
     machine_close(node->machine);
     kv_close(node->kv);

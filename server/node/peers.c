@@ -4,22 +4,22 @@
 
 #include "base/log.h"
 #include "rpc/wire/addr.h"
+#include "server/cluster/admit.h"
+#include "server/cluster/feature_level.h"
+#include "server/cluster/force.h"
+#include "server/cluster/forming.h"
+#include "server/cluster/join.h"
+#include "server/cluster/leader_rpc.h"
+#include "server/cluster/removal.h"
+#include "server/lease/lease_rpc.h"
 #include "server/members/era.h"
-#include "server/node/admit.h"
-#include "server/node/ask.h"
-#include "server/node/force.h"
-#include "server/node/forming.h"
-#include "server/node/join.h"
-#include "server/node/lease_ask.h"
-#include "server/node/level.h"
-#include "server/node/removal.h"
-#include "server/replica/apply.h"
-#include "server/replica/config.h"
-#include "server/replica/core.h"
-#include "server/replica/propose.h"
-#include "server/replica/snapshot_receive.h"
-#include "server/replica/snapshot_send.h"
-#include "server/replica/state.h"
+#include "server/node/replica/apply.h"
+#include "server/node/replica/config.h"
+#include "server/node/replica/core.h"
+#include "server/node/replica/propose.h"
+#include "server/node/replica/snapshot_receive.h"
+#include "server/node/replica/snapshot_send.h"
+#include "server/node/replica/state.h"
 
 enum {
     PEER_BACKOFF_MIN_MS = 10,
@@ -140,11 +140,11 @@ static struct peer_options peer_options_of(struct node *node)
                       .on_forward_query = node_on_forward_query,
                       .on_forward_reach = node_on_forward_reach,
                       .on_join = node_on_join,
-                      .on_ask = node_on_ask,
+                      .on_ask = node_on_rpc,
                       .on_answer = node_on_answer,
                       .on_snapshot_chunk = node_on_snapshot_chunk,
                       .on_snapshot_ack = node_on_snapshot_ack,
-                      .on_lease_ask = node_on_lease_ask,
+                      .on_lease_rpc = node_on_lease_rpc,
                       .on_lease_answer = node_on_lease_answer },
         .members_max = NODE_LINKS_MAX,
         .strangers_max = node->options.peer_strangers_max,

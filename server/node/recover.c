@@ -8,11 +8,11 @@
 #include "base/assert.h"
 #include "base/log.h"
 #include "server/members/formation.h"
-#include "server/replica/apply.h"
-#include "server/replica/core.h"
-#include "server/replica/persist.h"
-#include "server/replica/repair.h"
-#include "server/replica/state.h"
+#include "server/node/replica/apply.h"
+#include "server/node/replica/core.h"
+#include "server/node/replica/persist.h"
+#include "server/node/replica/repair.h"
+#include "server/node/replica/state.h"
 #include "storage/snapshot/switch.h"
 
 enum { ENTRY_OVERHEAD_BYTES = 64 << 10 }; /* for envelope, user and command around a request */
@@ -85,10 +85,11 @@ static struct journal_options journal_options_of(const struct node *node)
  * not in the store. */
 static bool is_alone(const struct node *node)
 {
-    const struct membership *founders = node->is_forced ? node->options.founders : NULL;
+    const struct membership *initial_members =
+        node->is_forced ? node->options.initial_members : NULL;
     struct slice saved = slice_of(node->identity.formation, node->identity.formation_bytes);
-    if (founders)
-        return founders->member_count == 1;
+    if (initial_members)
+        return initial_members->member_count == 1;
     uint32_t count = formation_saved_count(saved, node->identity.member_id);
     if (count == 0 && !node->options.joins)
         count = node->options.initial->member_count;

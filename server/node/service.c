@@ -1,6 +1,6 @@
 /* What services need from a node: it carries out their writes and reads, and reports its state
  * (node.h). */
-#include "server/replica/state.h"
+#include "server/node/replica/state.h"
 
 void node_submit(struct node *node, struct request *request)
 {

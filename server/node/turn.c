@@ -1,17 +1,17 @@
 /* The end of each turn of the loop: sends on what has gathered. */
 #include "base/assert.h"
+#include "server/cluster/change.h"
+#include "server/cluster/feature_level.h"
+#include "server/cluster/force.h"
+#include "server/cluster/publish.h"
 #include "server/node/auth_state.h"
-#include "server/node/change.h"
-#include "server/node/force.h"
-#include "server/node/level.h"
-#include "server/node/publish.h"
-#include "server/replica/apply.h"
-#include "server/replica/core.h"
-#include "server/replica/flush.h"
-#include "server/replica/persist.h"
-#include "server/replica/propose.h"
-#include "server/replica/state.h"
-#include "server/replica/touch.h"
+#include "server/node/replica/apply.h"
+#include "server/node/replica/core.h"
+#include "server/node/replica/flush.h"
+#include "server/node/replica/persist.h"
+#include "server/node/replica/propose.h"
+#include "server/node/replica/read_ahead.h"
+#include "server/node/replica/state.h"
 
 static void ask_for_reads(struct node *node)
 {
@@ -27,7 +27,7 @@ static void ask_for_reads(struct node *node)
 
 static void serve_when_led(struct node *node)
 {
-    if (node->is_serving || node->status.leader == 0 || !node->has_voice ||
+    if (node->is_serving || node->status.leader == 0 || !node->may_vote ||
         !node_auth_state_is_settled(node))
         return;
     if (!node->options.is_standby && !membership_by_id(&node->membership, node->identity.member_id))
@@ -82,7 +82,7 @@ void node_turn_end(struct node *node)
     if (node->has_failed)
         return;
     forget_lost_leader(node);
-    node_touch_on_turn(node);
+    node_read_ahead_on_turn(node);
     if (kv_trim(node->kv, node_flush_rests(node) ? 0 : KV_SPARE_BYTES_MAX))
         node_want_turn(node); /* one chunk per turn (I10) */
 }

@@ -18,6 +18,7 @@
 #ifndef STORAGE_DISK_CIPHER_H
 #define STORAGE_DISK_CIPHER_H
 
+#include "base/assert.h"
 #include "base/io.h"
 
 enum {
@@ -53,13 +54,12 @@ void cipher_encrypt(struct cipher *c, uint8_t *piece, size_t size, struct slice 
 /* Copies the parts one after the other into a piece of the cipher's own memory, and encrypts them.
  * *ret_piece is valid until the next call. False: out of memory. */
 bool cipher_encrypt_parts(struct cipher *c, const struct slice *parts, size_t count,
-                          struct slice place, struct slice *ret_piece)
-    __attribute__((warn_unused_result));
+                          struct slice place, struct slice *ret_piece) MUST_USE;
 
 /* Writes piece.size - CIPHER_BYTES bytes to `to`, which may be piece.data + CIPHER_BEFORE_BYTES.
  * False: this is not what was written to this place; `to` then contains nothing of use. */
 bool cipher_decrypt(const struct cipher *c, struct slice piece, struct slice place, uint8_t *to)
-    __attribute__((warn_unused_result));
+    MUST_USE;
 
 /* For a checksum of what is encrypted: as it is, it would let a thief test guesses. It becomes a
  * number of the same size, always the same for equal numbers at equal places. Any thread. */

@@ -13,6 +13,7 @@
 #ifndef STORAGE_DISK_IDENTITY_H
 #define STORAGE_DISK_IDENTITY_H
 
+#include "base/assert.h"
 #include "base/io.h"
 
 enum { INCARNATION_BYTES = 16, IDENTITY_FORMATION_BYTES_MAX = 1 << 16 };
@@ -53,14 +54,12 @@ int identity_dir_open(struct io *io, const char *path);
 
 /* Locks the lock file in the directory until ret_lock_fd is closed. IDENTITY_E_LOCKED when another
  * process holds the lock. */
-enum identity_err identity_lock(struct io *io, int dir_fd, int *ret_lock_fd)
-    __attribute__((warn_unused_result));
+enum identity_err identity_lock(struct io *io, int dir_fd, int *ret_lock_fd) MUST_USE;
 
-enum identity_err identity_load(struct io *io, int dir_fd, struct identity *ret_identity)
-    __attribute__((warn_unused_result));
+enum identity_err identity_load(struct io *io, int dir_fd, struct identity *ret_identity) MUST_USE;
 
 /* The identity is durable when this returns IDENTITY_OK. */
 enum identity_err identity_save(struct io *io, int dir_fd, const struct identity *identity)
-    __attribute__((warn_unused_result));
+    MUST_USE;
 
 #endif

@@ -42,8 +42,7 @@ struct keyring_owner {
 /* KEYRING_E_ABSENT: there is no such file, and *ret_keys has none. *ret_is_outdated: an older one
  * of the owner's keys has encrypted it. */
 enum keyring_err keyring_load(struct io *io, int dir_fd, const struct keyring_owner *owner,
-                              struct cipher_keys *ret_keys, bool *ret_is_outdated)
-    __attribute__((warn_unused_result));
+                              struct cipher_keys *ret_keys, bool *ret_is_outdated) MUST_USE;
 
 /* Tells data keys apart, also after keyring_renew. 0: there are none. */
 uint32_t keyring_id(const struct cipher_keys *keys);
@@ -52,14 +51,14 @@ uint32_t keyring_id(const struct cipher_keys *keys);
  * A lost or exchanged file would look like damage to all data, and a repair would replace that.
  * KEYRING_E_FOREIGN, or `loaded`. */
 enum keyring_err keyring_check(enum keyring_err loaded, const struct cipher_keys *keys, uint32_t id)
-    __attribute__((warn_unused_result));
+    MUST_USE;
 
 /* Adds a data key, and encrypts the file with the owner's current key. */
 enum keyring_err keyring_renew(struct io *io, int dir_fd, const struct keyring_owner *owner,
-                               struct cipher_keys *keys) __attribute__((warn_unused_result));
+                               struct cipher_keys *keys) MUST_USE;
 
 /* Makes the file with one data key. It is durable when this returns KEYRING_OK. */
 enum keyring_err keyring_make(struct io *io, int dir_fd, const struct keyring_owner *owner,
-                              struct cipher_keys *ret_keys) __attribute__((warn_unused_result));
+                              struct cipher_keys *ret_keys) MUST_USE;
 
 #endif

@@ -17,7 +17,6 @@ enum { KEYRING_OWNER_DETAIL_BYTES = 512 };
 
 /* False: `detail` says what is wrong. It never contains a key. */
 bool keyring_owner_read(const char *source, struct keyring_owner *ret_owner,
-                        char detail[KEYRING_OWNER_DETAIL_BYTES])
-    __attribute__((warn_unused_result));
+                        char detail[KEYRING_OWNER_DETAIL_BYTES]) MUST_USE;
 
 #endif

@@ -8,7 +8,7 @@
  *               (raft_start.awaits_repair) until it has caught up (ready.repaired). Then the mark
  *               is cleared.
  *               With REPAIR_CAUSE_UNPROVEN the node has confirmed nothing that it lacks, and votes
- *               (server/node/force.c).
+ *               (server/cluster/force.c).
  * The mark is saved before the damaged store or journal is set aside (store.lost, journal.lost). It
  * is cleared when the node has everything again and those directories were removed. So if there is
  * such a directory but no mark, people have removed the mark: the start then takes the directory
@@ -23,6 +23,7 @@
 #ifndef STORAGE_DISK_REPAIR_MARK_H
 #define STORAGE_DISK_REPAIR_MARK_H
 
+#include "base/assert.h"
 #include "base/io.h"
 
 enum { REPAIR_MARK_BYTES = 32 };
@@ -75,14 +76,13 @@ void repair_mark_encode(uint8_t to[REPAIR_MARK_BYTES], const struct repair_mark 
 /* Returns REPAIR_NONE when there is no file. What was read is synced before it is relied on
  * (I6). */
 enum repair_mark_err repair_mark_load(struct io *io, int dir_fd, struct repair_mark *ret_mark)
-    __attribute__((warn_unused_result));
+    MUST_USE;
 
 /* The mark is durable when this returns REPAIR_MARK_OK. state must not be REPAIR_NONE. */
 enum repair_mark_err repair_mark_save(struct io *io, int dir_fd, const struct repair_mark *mark)
-    __attribute__((warn_unused_result));
+    MUST_USE;
 
 /* Removes the mark, durably. Succeeds if there is none. */
-enum repair_mark_err repair_mark_clear(struct io *io, int dir_fd)
-    __attribute__((warn_unused_result));
+enum repair_mark_err repair_mark_clear(struct io *io, int dir_fd) MUST_USE;
 
 #endif

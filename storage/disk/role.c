@@ -12,7 +12,7 @@ enum { NUMBER_BYTES_MAX = 17, TEXT_BYTES_MAX = 128 + NUMBER_BYTES_MAX * PROMOTIO
 static const char name_of_file[] = "role";
 static const char name_of_next[] = "role.new";
 
-static void founder_parse(const char *text, struct role *role)
+static void initial_member_parse(const char *text, struct role *role)
 {
     struct promotion_point *p = &role->point;
     char sign, data;
@@ -20,7 +20,7 @@ static void founder_parse(const char *text, struct role *role)
     if (sscanf(text, "founds %c%" SCNu64 " %c %" SCNx64 " %" SCNx64 " %" SCNx64 "%n", &sign,
                &role->first_term, &data, &p->pos.term, &p->pos.index, &p->timeline, &size) != 6)
         return;
-    role->kind = ROLE_FOUNDER;
+    role->kind = ROLE_INITIAL_MEMBER;
     role->raises = sign == '+';
     role->discards = data != 'k';
     for (text += size; p->hash_count < PROMOTION_HASHES_MAX &&
@@ -29,7 +29,7 @@ static void founder_parse(const char *text, struct role *role)
         p->hash_count++;
 }
 
-static void founder_format(const struct role *role, char text[TEXT_BYTES_MAX])
+static void initial_member_format(const struct role *role, char text[TEXT_BYTES_MAX])
 {
     const struct promotion_point *p = &role->point;
     struct buffer b = buffer_text(text, TEXT_BYTES_MAX);
@@ -52,7 +52,7 @@ struct role role_load_at(struct io *io, int dir_fd)
     else if (sscanf(text, "joins %" SCNx64, &role.member_id) == 1)
         role.kind = ROLE_JOINER;
     else
-        founder_parse(text, &role);
+        initial_member_parse(text, &role);
     return role;
 }
 
@@ -75,8 +75,8 @@ int role_save_at(struct io *io, int dir_fd, const struct role *role)
     case ROLE_STANDBY:
         snprintf(text, sizeof text, "follows\n");
         break;
-    case ROLE_FOUNDER:
-        founder_format(role, text);
+    case ROLE_INITIAL_MEMBER:
+        initial_member_format(role, text);
         break;
     case ROLE_JOINER:
         snprintf(text, sizeof text, "joins %" PRIx64 "\n", role->member_id);

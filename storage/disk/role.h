@@ -16,7 +16,7 @@
 #include "base/io.h"
 #include "proto/promotion_point.h"
 
-enum role_kind { ROLE_MEMBER, ROLE_STANDBY, ROLE_FOUNDER, ROLE_JOINER };
+enum role_kind { ROLE_MEMBER, ROLE_STANDBY, ROLE_INITIAL_MEMBER, ROLE_JOINER };
 
 struct role {
     enum role_kind kind;

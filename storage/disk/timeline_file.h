@@ -1,5 +1,5 @@
 /* timeline_file.h: the file `timeline`, which names the timeline that a standby's data came from
- * (server/standby/lineage.h). It is replaced together with the data directory.
+ * (server/backup/standby/lineage.h). It is replaced together with the data directory.
  *
  * Thread:   one at a time; blocking: before the loop runs, or in a job.
  * Errors:   -errno. */

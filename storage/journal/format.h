@@ -134,7 +134,7 @@ enum journal_verdict journal_batch_verify(struct slice in, const struct journal_
  * owner has no key for it, or it was changed by somebody who also corrected the checksums. */
 bool journal_batch_entries(const struct journal_owner *owner,
                            const struct journal_batch_header *header, uint8_t *payload,
-                           struct slice *ret_entries) __attribute__((warn_unused_result));
+                           struct slice *ret_entries) MUST_USE;
 
 /* Whether bytes that do not verify look like the remains of this write. Only used to inform the
  * operator. */

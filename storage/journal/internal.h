@@ -182,29 +182,28 @@ void journal_segment_take(struct journal *j);
 
 /* Opens j->dir_fd. It stays below 0 when there is no journal and none is to be made. Completes a
  * switch of directories that a crash interrupted. */
-enum journal_err journal_place_open(struct journal *j, bool makes_it)
-    __attribute__((warn_unused_result));
+enum journal_err journal_place_open(struct journal *j, bool makes_it) MUST_USE;
 
 /* Makes j->dir_fd a blank directory beside the journal's. The journal's files must be closed. */
-enum journal_err journal_place_begin(struct journal *j) __attribute__((warn_unused_result));
+enum journal_err journal_place_begin(struct journal *j) MUST_USE;
 
 /* Makes the new directory, whose files have each been synced by now, the journal. The previous
  * journal is set aside. */
-enum journal_err journal_place_switch(struct journal *j) __attribute__((warn_unused_result));
+enum journal_err journal_place_switch(struct journal *j) MUST_USE;
 
 /* ---- slots.c ---- */
 
 void journal_op_init(struct journal_op *op, struct journal *j, void (*done)(struct journal *j));
 
 /* False: the write failed at once, the journal has failed, and nothing is in flight. */
-bool journal_op_begin(struct journal_op *op) __attribute__((warn_unused_result));
+bool journal_op_begin(struct journal_op *op) MUST_USE;
 
 bool journal_slots_init(struct journal_slots *s, struct journal *j, enum journal_page_kind kind,
-                        void (*done)(struct journal *j)) __attribute__((warn_unused_result));
+                        void (*done)(struct journal *j)) MUST_USE;
 
 /* Writes the older of the two slots. */
 bool journal_slots_write(struct journal_slots *s, const struct journal_page *page,
-                         enum io_write_flags flags) __attribute__((warn_unused_result));
+                         enum io_write_flags flags) MUST_USE;
 
 /* Blocking, at open. Reads both slots; a missing file counts as blank. Returns JOURNAL_OK,
  * _VERSION, _FOREIGN or _IO. */
@@ -213,12 +212,12 @@ struct journal_slots_found {
     struct journal_page pages[2];
 };
 enum journal_err journal_slots_load(struct journal_slots *s, struct journal_slots_found *ret_found)
-    __attribute__((warn_unused_result));
+    MUST_USE;
 
 /* Blocking, at open. Makes the file when it is missing, writes `page` into both slots unless it is
  * NULL, and syncs. */
 enum journal_err journal_slots_repair(struct journal_slots *s, const struct journal_page *page)
-    __attribute__((warn_unused_result));
+    MUST_USE;
 
 const char *journal_slots_name(enum journal_page_kind kind);
 
@@ -266,25 +265,22 @@ struct journal_scan {
     size_t detail_bytes;
 };
 
-void journal_scan_say(struct journal_scan *scan, const char *format, ...)
-    __attribute__((format(printf, 2, 3)));
+void journal_scan_say(struct journal_scan *scan, const char *format, ...) PRINTF_FORMAT(2, 3);
 
 /* Opens the existing segments and reads their headers. Sets j->segment_bytes to their size. */
-enum journal_err journal_scan_segments(struct journal *j, struct journal_scan *scan)
-    __attribute__((warn_unused_result));
+enum journal_err journal_scan_segments(struct journal *j, struct journal_scan *scan) MUST_USE;
 
 bool journal_batch_continues(const struct journal_found_batch *older,
                              const struct journal_found_batch *newer);
 
 /* Collects into scan->chain, in no order, every batch that verifies in the segments whose header
  * verifies. */
-enum journal_err journal_scan_all(struct journal *j, struct journal_scan *scan)
-    __attribute__((warn_unused_result));
+enum journal_err journal_scan_all(struct journal *j, struct journal_scan *scan) MUST_USE;
 
 /* Follows the chain back from the newest batch. It goes no further than a reset that drops
  * everything older. */
 enum journal_err journal_scan_chain(struct journal *j, struct journal_scan *scan,
-                                    uint64_t flushed_index) __attribute__((warn_unused_result));
+                                    uint64_t flushed_index) MUST_USE;
 
 void journal_scan_done(struct journal_scan *scan);
 
@@ -293,22 +289,20 @@ void journal_scan_done(struct journal_scan *scan);
 /* Puts the entries after `flushed` into `recovery`, and sets j->last to the end of the log. */
 enum journal_err journal_replay(struct journal *j, struct journal_scan *scan,
                                 struct raft_pos flushed, struct journal_recovery *recovery)
-    __attribute__((warn_unused_result));
+    MUST_USE;
 
 /* ---- salvage.c ---- */
 
 /* Replaces recovery after that has found damage. Keeps what can be kept, and drops the rest only
  * after that. JOURNAL_E_CORRUPT when term and vote are not known for sure. */
 enum journal_err journal_salvage(struct journal *j, struct raft_pos flushed,
-                                 struct journal_recovery *recovery)
-    __attribute__((warn_unused_result));
+                                 struct journal_recovery *recovery) MUST_USE;
 
 /* ---- recover.c ---- */
 
 /* Recovers without changing anything. */
 enum journal_err journal_recover_peek(struct journal *j, struct raft_pos flushed,
-                                      struct journal_recovery *recovery)
-    __attribute__((warn_unused_result));
+                                      struct journal_recovery *recovery) MUST_USE;
 
 extern const char journal_advice[];
 
@@ -321,11 +315,10 @@ bool journal_hard_join_slots(struct raft_hard_state *hard, const struct journal_
 
 /* Does the work of journal_find_reset: reads, and syncs what it read. */
 enum journal_err journal_recover_reset(struct journal *j, bool *ret_found, struct raft_pos *ret_pos)
-    __attribute__((warn_unused_result));
+    MUST_USE;
 
 /* The whole recovery: scan, judge, replay, repair, sync. */
 enum journal_err journal_recover(struct journal *j, struct raft_pos flushed,
-                                 struct journal_recovery *recovery)
-    __attribute__((warn_unused_result));
+                                 struct journal_recovery *recovery) MUST_USE;
 
 #endif

@@ -22,6 +22,7 @@
 #ifndef STORAGE_JOURNAL_JOURNAL_H
 #define STORAGE_JOURNAL_JOURNAL_H
 
+#include "base/assert.h"
 #include "base/io.h"
 #include "raft/types.h"
 
@@ -90,21 +91,20 @@ struct journal_recovery {
  * the node's vote may be lost, too. */
 enum journal_err journal_open(struct journal **ret_j, const struct journal_options *options,
                               struct raft_pos flushed, struct journal_recovery *ret_recovery)
-    __attribute__((warn_unused_result));
+    MUST_USE;
 
 /* Reports what journal_open would find, and changes nothing. For tools that inspect a data
  * directory that is not in use. Only the options io, dir_fd, cluster_id and incarnation are used.
  * Blocking. */
 enum journal_err journal_peek(const struct journal_options *options, struct raft_pos flushed,
-                              struct journal_recovery *ret_recovery)
-    __attribute__((warn_unused_result));
+                              struct journal_recovery *ret_recovery) MUST_USE;
 
 /* Finds the newest reset in the journal. Needs no `flushed` and changes nothing. For a start that
  * finds a snapshot beside the store (snapshot/switch.h). The reset that it returns is durable.
  * Blocking. *ret_found is false when there is no journal, and when there is damage newer than the
  * reset. */
 enum journal_err journal_find_reset(const struct journal_options *options, bool *ret_found,
-                                    struct raft_pos *ret_pos) __attribute__((warn_unused_result));
+                                    struct raft_pos *ret_pos) MUST_USE;
 
 /* A salvage does not change the damaged journal. It keeps it beside the new one as "journal.lost"
  * until the caller has recovered everything from other nodes.
@@ -113,10 +113,8 @@ enum journal_err journal_find_reset(const struct journal_options *options, bool 
  * what an earlier call left undone.
  * journal_lost_remove deletes it.
  * Both block, are durable, and may be called again after a crash. */
-enum journal_err journal_lost_restore(struct io *io, int data_dir_fd, bool *ret_restored)
-    __attribute__((warn_unused_result));
-enum journal_err journal_lost_remove(struct io *io, int data_dir_fd)
-    __attribute__((warn_unused_result));
+enum journal_err journal_lost_restore(struct io *io, int data_dir_fd, bool *ret_restored) MUST_USE;
+enum journal_err journal_lost_remove(struct io *io, int data_dir_fd) MUST_USE;
 
 /* Frees what a recovery holds. */
 void journal_recovery_done(struct journal_recovery *recovery);
@@ -150,8 +148,7 @@ typedef void journal_done_fn(void *owner, enum journal_err err);
  * segment cannot be made because the disk is full, the write waits until a release (journal_usage:
  * is_stuck). JOURNAL_E_FULL, _TOO_LARGE: nothing began. */
 enum journal_err journal_write(struct journal *j, const struct journal_batch *batch,
-                               journal_done_fn *fn, void *owner)
-    __attribute__((warn_unused_result));
+                               journal_done_fn *fn, void *owner) MUST_USE;
 
 bool journal_is_writing(const struct journal *j);
 

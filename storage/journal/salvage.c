@@ -242,7 +242,7 @@ static enum journal_err batch_write(struct salvage *s)
 /* The old journal does not change: it is set aside as it was found, and can be used again. After a
  * crash during this, the next start finds the same damage again. After a crash behind it, the next
  * start finds a journal that begins with the new batch. */
-static enum journal_err start_anew(struct salvage *s)
+static enum journal_err reexec(struct salvage *s)
 {
     struct journal *j = s->j;
     files_close(j);
@@ -274,7 +274,7 @@ enum journal_err journal_salvage(struct journal *j, struct raft_pos flushed,
     if (err == JOURNAL_OK)
         err = entries_keep(&s);
     if (err == JOURNAL_OK)
-        err = start_anew(&s);
+        err = reexec(&s);
     journal_scan_done(&s.scan);
     if (err != JOURNAL_OK)
         return err;

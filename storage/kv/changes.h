@@ -8,6 +8,7 @@
 #ifndef STORAGE_KV_CHANGES_H
 #define STORAGE_KV_CHANGES_H
 
+#include "base/assert.h"
 #include "storage/kv/kv.h"
 
 struct memtable_node;
@@ -34,6 +35,6 @@ static inline bool kv_changes_need_store(const struct kv_changes *c)
 /* Returns the next change with its key and value. These are views that live as long as the view, or
  * copies in the arena. *ret_found is false at the end. */
 enum kv_err kv_changes_next(struct kv_changes *c, struct arena *arena, struct kv_record *ret_record,
-                            bool *ret_found) __attribute__((warn_unused_result));
+                            bool *ret_found) MUST_USE;
 
 #endif

@@ -56,10 +56,10 @@ enum kv_err kv_err_of_store(enum store_err err);
 
 /* Loads key and value of a record that came from the key tree. They must match it. */
 enum kv_err kv_view_load(struct kv_view *view, struct arena *arena, struct kv_record *record)
-    __attribute__((warn_unused_result));
+    MUST_USE;
 
 /* Makes view->values, or renews it once per transaction. */
-enum kv_err kv_view_values_open(struct kv_view *view) __attribute__((warn_unused_result));
+enum kv_err kv_view_values_open(struct kv_view *view) MUST_USE;
 
 /* Walks in key order over the records with mod.main <= revision from all sources of a view. Returns
  * the newest record of each key, or with every_version all of them, newest first; tombstones are
@@ -81,12 +81,12 @@ struct kv_merge {
 /* The walk spends no time on long keys beyond the interval's end, but may return a key from there:
  * the caller checks the end, too. */
 enum kv_err kv_merge_open(struct kv_merge *m, struct kv_view *view, const struct key_interval *keys,
-                          int64_t revision, bool every_version) __attribute__((warn_unused_result));
+                          int64_t revision, bool every_version) MUST_USE;
 
 /* When *ret_has_value is false the record comes from the key tree and its value is not loaded. The
  * key stays valid until the next call. */
 enum kv_err kv_merge_next(struct kv_merge *m, struct kv_record *ret_record, bool *ret_has_value,
-                          bool *ret_found) __attribute__((warn_unused_result));
+                          bool *ret_found) MUST_USE;
 
 /* Returns the work on long keys since the last call, in segments (storage/tree/key.h): the layers
  * entered or left, and the full segments of the keys returned, which are compared and copied. */

@@ -14,6 +14,7 @@
 #include <stdatomic.h>
 
 #include "base/arena.h"
+#include "base/assert.h"
 #include "storage/store/store.h"
 
 enum {
@@ -39,8 +40,7 @@ struct kv;
 
 /* Blocking. Takes one of the store's reader slots for each view; KV_E_BUSY when there are too
  * few. */
-enum kv_err kv_open(struct kv **ret_kv, struct store *store, uint32_t views_max)
-    __attribute__((warn_unused_result));
+enum kv_err kv_open(struct kv **ret_kv, struct store *store, uint32_t views_max) MUST_USE;
 void kv_close(struct kv *kv); /* NULL is fine; no view may be open */
 
 /* A new secret seed from the store's io, for a table that caches what is in this kv. */
@@ -48,7 +48,7 @@ struct hash_seed kv_hash_seed_new(const struct kv *kv);
 
 /* Inserts into the active memtable; revisions ascend. Fills in record->sum. KV_E_NOMEM: stop the
  * node. */
-enum kv_err kv_insert(struct kv *kv, struct kv_record *record) __attribute__((warn_unused_result));
+enum kv_err kv_insert(struct kv *kv, struct kv_record *record) MUST_USE;
 
 /* Prefetches what putting these keys will read. At most KV_PREFETCH_MAX keys; long
  * ones are skipped. */
@@ -62,7 +62,7 @@ size_t kv_unflushed_bytes(const struct kv *kv); /* the part of it that records t
 
 /* Sets the active memtable aside, or the lower one if there is one. False when KV_FROZEN_MAX wait
  * already, or when memory is exhausted. */
-bool kv_freeze(struct kv *kv) __attribute__((warn_unused_result));
+bool kv_freeze(struct kv *kv) MUST_USE;
 
 /* Makes the active memtable the lower one, for a revision that has begun there and takes long. From
  * now on, the active one takes newer revisions, whose keys and rows must be others. kv_freeze sets
@@ -70,11 +70,9 @@ bool kv_freeze(struct kv *kv) __attribute__((warn_unused_result));
  * sets aside the rest, and the lower one is gone. There must be no lower one yet. An open view does
  * not show what comes to the new active one. False: memory is exhausted, and nothing has changed.
  */
-bool kv_split(struct kv *kv) __attribute__((warn_unused_result));
-enum kv_err kv_insert_lower(struct kv *kv, struct kv_record *record)
-    __attribute__((warn_unused_result));
-enum kv_err kv_insert_row_lower(struct kv *kv, struct kv_record *row)
-    __attribute__((warn_unused_result));
+bool kv_split(struct kv *kv) MUST_USE;
+enum kv_err kv_insert_lower(struct kv *kv, struct kv_record *record) MUST_USE;
+enum kv_err kv_insert_row_lower(struct kv *kv, struct kv_record *row) MUST_USE;
 void kv_end_lower(struct kv *kv);
 bool kv_has_lower(const struct kv *kv);
 
@@ -95,8 +93,7 @@ bool kv_trim(struct kv *kv, size_t keep_bytes);
 
 struct kv_view;
 
-enum kv_err kv_view_open(struct kv *kv, struct kv_view **ret_view)
-    __attribute__((warn_unused_result));
+enum kv_err kv_view_open(struct kv *kv, struct kv_view **ret_view) MUST_USE;
 void kv_view_close(struct kv_view *view); /* NULL is fine */
 struct kv *kv_view_kv(const struct kv_view *view);
 
@@ -114,7 +111,7 @@ void kv_let_go(struct kv *kv);
  * chunks. Without want_value the key may be the caller's own slice. */
 enum kv_err kv_view_get(struct kv_view *view, struct slice key, int64_t revision, bool want_value,
                         struct arena *arena, struct kv_record *ret_record, bool *ret_found)
-    __attribute__((warn_unused_result));
+    MUST_USE;
 
 /* The live keys of [start, end) at a revision, ascending. end_is_open: there is no upper end. */
 struct kv_range {
@@ -134,12 +131,12 @@ struct kv_cursor;
 
 /* At most one cursor per view. It lives in the arena; end it with kv_cursor_close. */
 enum kv_err kv_cursor_open(struct kv_view *view, const struct kv_range *range, struct arena *arena,
-                           struct kv_cursor **ret_cursor) __attribute__((warn_unused_result));
+                           struct kv_cursor **ret_cursor) MUST_USE;
 
 /* The next live record, without its value; *ret_found is false at the end. The key stays valid
  * until the next call. */
 enum kv_err kv_cursor_next(struct kv_cursor *cursor, struct kv_record *ret_record, bool *ret_found)
-    __attribute__((warn_unused_result));
+    MUST_USE;
 
 /* Returns the work that long keys have caused since the last call, or since the cursor was opened.
  * A step takes as long as visiting one short key; it comes on top of the step that the caller
@@ -153,7 +150,7 @@ uint64_t kv_key_steps(size_t key_bytes);
 
 /* Loads the value of the record that kv_cursor_next returned last, as kv_view_get does. */
 enum kv_err kv_cursor_value(struct kv_cursor *cursor, struct arena *arena, struct kv_record *record)
-    __attribute__((warn_unused_result));
+    MUST_USE;
 
 /* Loading the values of several records together is faster: most of the time is spent waiting for
  * memory, and this way they wait at the same time. */
@@ -167,11 +164,11 @@ struct kv_batch {
 /* Adds the record that kv_cursor_next returned last to a batch, which must not be full. Its value
  * is loaded later; its key is kept in the arena until then. */
 enum kv_err kv_cursor_value_later(struct kv_cursor *cursor, struct arena *arena,
-                                  struct kv_batch *batch) __attribute__((warn_unused_result));
+                                  struct kv_batch *batch) MUST_USE;
 
 /* Loads the values of all records in the batch, as kv_view_get does. */
 enum kv_err kv_batch_load(struct kv_view *view, struct arena *arena, struct kv_batch *batch)
-    __attribute__((warn_unused_result));
+    MUST_USE;
 
 void kv_cursor_close(struct kv_cursor *cursor); /* NULL is fine */
 
@@ -180,15 +177,15 @@ void kv_cursor_close(struct kv_cursor *cursor); /* NULL is fine */
 enum { KV_ROW_KEY_BYTES_MAX = 480, KV_ROW_BYTES_MAX = 1 << 20, KV_ROW_PREFIX_BYTES_MAX = 16 };
 
 /* Changes a row of the replicated state beside the keys. The first byte of a row's key, from 1,
- * says to which part of that state it belongs (storage/tree/part.h). A change needs a key, a value
+ * says to which part of that state it belongs (storage/tree/table.h). A change needs a key, a value
  * or tombstone, and mod.main: the log index of the change. Like changes of keys, it goes into the
  * active memtable and is flushed to the store with it. KV_E_NOMEM: stop the node. */
-enum kv_err kv_insert_row(struct kv *kv, struct kv_record *row) __attribute__((warn_unused_result));
+enum kv_err kv_insert_row(struct kv *kv, struct kv_record *row) MUST_USE;
 
 /* Reads a row as the view shows it. On the loop's own view this includes rows that were inserted
  * after the view was opened. The slice is valid until the next call with this view. */
 enum kv_err kv_view_row(struct kv_view *view, struct slice key, struct slice *ret_row,
-                        bool *ret_found) __attribute__((warn_unused_result));
+                        bool *ret_found) MUST_USE;
 
 /* Walks over rows in the order of their keys. A row that changes during the walk, and was not
  * reached yet, is returned either in its old or in its new state. A view may have any number of
@@ -214,14 +211,14 @@ struct kv_rows {
  * passes at least one row. NULL means no limit, which is for jobs and for the start of the process.
  * After an error nothing is open. */
 enum kv_err kv_rows_open(struct kv_rows *walk, struct kv_view *view, struct slice start,
-                         uint64_t *steps_left) __attribute__((warn_unused_result));
+                         uint64_t *steps_left) MUST_USE;
 /* Ends the walk behind the keys with this prefix, which `start` has, too. Otherwise the end is
  * found only at the next row that exists, behind any number of removed ones. */
 void kv_rows_within(struct kv_rows *walk, struct slice prefix);
 /* The key lives as long as the view, the row until the next call with this walk. If *ret_found is
  * false and walk->is_paused, the steps are used up, and *ret_key is the start for the next walk. */
 enum kv_err kv_rows_next(struct kv_rows *walk, struct slice *ret_key, struct slice *ret_row,
-                         bool *ret_found) __attribute__((warn_unused_result));
+                         bool *ret_found) MUST_USE;
 void kv_rows_close(struct kv_rows *walk); /* a second call has no effect */
 
 /* ---- counting ---- */
@@ -240,14 +237,13 @@ struct kv_counting {
  * *ret_known is false when steps_max ran out first. No cursor of the view may be open. */
 enum kv_err kv_view_count(struct kv_view *view, const struct kv_range *range,
                           struct kv_counting *counting, uint64_t *ret_count, bool *ret_known)
-    __attribute__((warn_unused_result));
+    MUST_USE;
 
 /* HashKV. Covers every record with compact_revision < mod.main <= revision, and of each key the
  * newest record at or below compact_revision unless that is a tombstone; in key order, newest
  * first. Equal on all replicas, whatever each has flushed or compacted. Takes long: call it inside
  * a job. When *is_given_up (or NULL) becomes true, it returns soon, and the hash means nothing. */
 enum kv_err kv_view_hash(struct kv_view *view, int64_t compact_revision, int64_t revision,
-                         const atomic_bool *is_given_up, uint64_t *ret_hash)
-    __attribute__((warn_unused_result));
+                         const atomic_bool *is_given_up, uint64_t *ret_hash) MUST_USE;
 
 #endif

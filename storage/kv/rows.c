@@ -3,7 +3,7 @@
 #include "base/assert.h"
 #include "base/checksum.h"
 #include "storage/kv/internal.h"
-#include "storage/tree/part.h"
+#include "storage/tree/table.h"
 
 _Static_assert((int)KV_ROW_KEY_BYTES_MAX == (int)PART_TREE_KEY_BYTES_MAX, "a key has one bound");
 _Static_assert((int)KV_ROW_BYTES_MAX == (int)PART_TREE_ROW_BYTES_MAX, "a row has one bound");

@@ -13,6 +13,7 @@
 #ifndef STORAGE_MEMORY_MEMTABLE_H
 #define STORAGE_MEMORY_MEMTABLE_H
 
+#include "base/assert.h"
 #include "base/hash.h"
 #include "storage/memory/key_interval.h"
 #include "storage/memory/record.h"
@@ -33,16 +34,14 @@ void memtable_unref(struct memtable *m); /* NULL is fine */
 /* Copies the record. Revisions ascend from call to call, and one revision changes a key once. Of a
  * value without data only the size is kept, and it comes back so. False when memory is exhausted.
  */
-bool memtable_insert(struct memtable *m, const struct kv_record *record)
-    __attribute__((warn_unused_result));
+bool memtable_insert(struct memtable *m, const struct kv_record *record) MUST_USE;
 
-/* Inserts a row of the state beside the keys (storage/tree/part.h) that changed in the same period.
- * These rows are in a separate table, which the first of them creates and which is freed together
- * with this one. mod.main is the log index of the change; apart from it, only key, value, tombstone
- * and sum are used. A row may change twice at one index: the later change then counts as the newer
- * one. False when memory is exhausted. */
-bool memtable_insert_row(struct memtable *m, struct kv_record *row)
-    __attribute__((warn_unused_result));
+/* Inserts a row of the state beside the keys (storage/tree/table.h) that changed in the same
+ * period. These rows are in a separate table, which the first of them creates and which is freed
+ * together with this one. mod.main is the log index of the change; apart from it, only key, value,
+ * tombstone and sum are used. A row may change twice at one index: the later change then counts as
+ * the newer one. False when memory is exhausted. */
+bool memtable_insert_row(struct memtable *m, struct kv_record *row) MUST_USE;
 const struct memtable *memtable_rows(const struct memtable *m); /* NULL: none changed */
 
 size_t memtable_bytes(const struct memtable *m); /* memory held, including that of the rows */

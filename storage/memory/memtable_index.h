@@ -14,6 +14,7 @@
 
 #include <stdatomic.h>
 
+#include "base/assert.h"
 #include "storage/memory/memtable.h"
 
 enum { INDEX_PROBES_MAX = 128 };
@@ -31,7 +32,7 @@ struct memtable_index {
 
 /* False when memory is exhausted. */
 bool memtable_index_init(struct memtable_index *x, struct hash_seed seed, struct chunks *memory)
-    __attribute__((warn_unused_result));
+    MUST_USE;
 
 /* `node` is now the newest of its key. It must already be linked, because readers reach it at once.
  * When memory is exhausted the index stops growing, and gives up when it is full. */
@@ -42,6 +43,6 @@ void memtable_index_prefetch(const struct memtable_index *x, struct slice key);
 
 /* The newest node of the key, or NULL. Returns false when the index has given up. */
 bool memtable_index_get(const struct memtable_index *x, struct slice key,
-                        const struct memtable_node **ret_node) __attribute__((warn_unused_result));
+                        const struct memtable_node **ret_node) MUST_USE;
 
 #endif

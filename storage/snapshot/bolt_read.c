@@ -24,8 +24,7 @@ const char *bolt_strerror(enum bolt_err err)
     return "unknown error";
 }
 
-__attribute__((format(printf, 2, 3))) static enum bolt_err damaged(struct bolt_file *file,
-                                                                   const char *format, ...)
+PRINTF_FORMAT(2, 3) static enum bolt_err damaged(struct bolt_file *file, const char *format, ...)
 {
     va_list args;
     va_start(args, format);

@@ -54,7 +54,7 @@ struct bolt_file {
 /* Initializes `file` in place; there is nothing to close. file_bytes: how much of the file belongs
  * to bbolt. */
 enum bolt_err bolt_file_open(struct bolt_file *file, struct io *io, int fd, uint64_t file_bytes)
-    __attribute__((warn_unused_result));
+    MUST_USE;
 
 /* A page, and the walk's position in it. */
 struct bolt_frame {
@@ -76,11 +76,11 @@ struct bolt_walk {
 
 /* *ret_found is false when there is no such bucket. Call bolt_walk_close in any case. */
 enum bolt_err bolt_walk_open(struct bolt_walk *walk, struct bolt_file *file, const char *bucket,
-                             bool *ret_found) __attribute__((warn_unused_result));
+                             bool *ret_found) MUST_USE;
 
 /* Returns views that are valid until the next call. *ret_found is false at the end. */
 enum bolt_err bolt_walk_next(struct bolt_walk *walk, struct slice *ret_key, struct slice *ret_value,
-                             bool *ret_found) __attribute__((warn_unused_result));
+                             bool *ret_found) MUST_USE;
 
 void bolt_walk_close(struct bolt_walk *walk);
 

@@ -13,6 +13,7 @@
 #ifndef STORAGE_SNAPSHOT_BOLT_WRITE_H
 #define STORAGE_SNAPSHOT_BOLT_WRITE_H
 
+#include "base/assert.h"
 #include "storage/snapshot/bolt_format.h"
 
 enum {
@@ -30,15 +31,13 @@ struct bolt_writer *bolt_writer_new(uint64_t page_count);
 void bolt_writer_free(struct bolt_writer *w); /* NULL is fine */
 
 /* Begins a bucket, to which the following rows belong. Names must ascend (ASSERT). */
-bool bolt_writer_bucket(struct bolt_writer *w, const char *name)
-    __attribute__((warn_unused_result));
+bool bolt_writer_bucket(struct bolt_writer *w, const char *name) MUST_USE;
 
 /* Keys must ascend within a bucket. A measuring writer does not need value.data. */
-bool bolt_writer_put(struct bolt_writer *w, struct slice key, struct slice value)
-    __attribute__((warn_unused_result));
+bool bolt_writer_put(struct bolt_writer *w, struct slice key, struct slice value) MUST_USE;
 
 /* Call after the last row. */
-bool bolt_writer_end(struct bolt_writer *w) __attribute__((warn_unused_result));
+bool bolt_writer_end(struct bolt_writer *w) MUST_USE;
 
 /* Number of pages so far; after bolt_writer_end, that of the whole file. */
 uint64_t bolt_writer_page_count(const struct bolt_writer *w);

@@ -28,8 +28,7 @@ struct etcd_file {
 };
 
 /* Initializes `file` in place; there is nothing to close. */
-enum bolt_err etcd_file_open(struct etcd_file *file, struct io *io, int fd)
-    __attribute__((warn_unused_result));
+enum bolt_err etcd_file_open(struct etcd_file *file, struct io *io, int fd) MUST_USE;
 
 /* Returns all changes of keys in the order of their revisions. */
 struct etcd_walk {
@@ -43,12 +42,11 @@ struct etcd_walk {
 };
 
 /* Call etcd_walk_close in any case. */
-enum bolt_err etcd_walk_open(struct etcd_walk *walk, struct etcd_file *file)
-    __attribute__((warn_unused_result));
+enum bolt_err etcd_walk_open(struct etcd_walk *walk, struct etcd_file *file) MUST_USE;
 
 /* *ret_found is false at the end. The record is valid until the next call. */
 enum bolt_err etcd_walk_next(struct etcd_walk *walk, struct kv_record *ret_record, bool *ret_found)
-    __attribute__((warn_unused_result));
+    MUST_USE;
 
 void etcd_walk_close(struct etcd_walk *walk);
 

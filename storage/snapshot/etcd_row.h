@@ -11,6 +11,7 @@
 #define STORAGE_SNAPSHOT_ETCD_ROW_H
 
 #include "base/arena.h"
+#include "base/assert.h"
 #include "storage/memory/record.h"
 
 enum { ETCD_ROW_KEY_BYTES_MAX = 18 };
@@ -31,6 +32,6 @@ enum etcd_row_kind {
 /* Key and value are copies in the arena. All other fields, including the sum, are derived from the
  * row. */
 enum etcd_row_kind etcd_row_parse(struct slice key, struct slice value, struct arena *arena,
-                                  struct kv_record *ret_record) __attribute__((warn_unused_result));
+                                  struct kv_record *ret_record) MUST_USE;
 
 #endif

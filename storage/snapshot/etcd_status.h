@@ -17,8 +17,7 @@ struct etcd_status {
     char version[ETCD_VERSION_BYTES]; /* storage version, as in struct etcd_file */
 };
 
-enum bolt_err etcd_status_read(struct etcd_file *file, struct etcd_status *ret_status)
-    __attribute__((warn_unused_result));
+enum bolt_err etcd_status_read(struct etcd_file *file, struct etcd_status *ret_status) MUST_USE;
 
 struct etcd_hash_kv {
     uint32_t
@@ -29,6 +28,6 @@ struct etcd_hash_kv {
 
 /* Hashes the history up to `revision`; 0: all of it. */
 enum bolt_err etcd_hash_kv_read(struct etcd_file *file, int64_t revision,
-                                struct etcd_hash_kv *ret_hash) __attribute__((warn_unused_result));
+                                struct etcd_hash_kv *ret_hash) MUST_USE;
 
 #endif

@@ -9,8 +9,8 @@
 #include "storage/snapshot/etcd_row.h"
 #include "storage/snapshot/seal.h"
 #include "storage/store/write.h"
-#include "storage/tree/part.h"
 #include "storage/tree/rev.h"
+#include "storage/tree/table.h"
 
 enum {
     ROW_ARENA_BYTES_MAX = 2 * REV_TREE_RECORD_BYTES_MAX,
@@ -393,7 +393,7 @@ void snapshot_export_read(struct snapshot_export *e, struct snapshot_export_read
     read->remaining_bytes = 0;
     /* Behind long reads (IO_LANE_READ), each piece could wait for a minute. */
     read->job = (struct io_job){
-        .run = read_run, .done = read_done, .lane = IO_LANE_PIECE, .is_first = true
+        .run = read_run, .done = read_done, .lane = IO_LANE_CHUNK, .is_first = true
     };
     list_init(&read->job.link);
     io_offload(e->store->io, &read->job);

@@ -22,7 +22,8 @@
 #ifndef STORAGE_SNAPSHOT_EXPORT_H
 #define STORAGE_SNAPSHOT_EXPORT_H
 
-#include "storage/snapshot/etcd_part.h"
+#include "base/assert.h"
+#include "storage/snapshot/etcd_table.h"
 #include "storage/snapshot/format.h"
 
 enum { SNAPSHOT_EXPORT_PIECE_BYTES = 128 << 10 };
@@ -32,7 +33,7 @@ struct snapshot_export;
 /* `parts` must outlive the export. SNAPSHOT_E_BUSY: see snapshot_source_open. */
 enum snapshot_err snapshot_export_open(struct snapshot_export **ret_export, struct store *store,
                                        const struct etcd_part *parts, uint64_t hold_until_ms)
-    __attribute__((warn_unused_result));
+    MUST_USE;
 
 void snapshot_export_close(struct snapshot_export *e); /* NULL is fine */
 

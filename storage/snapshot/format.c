@@ -6,8 +6,8 @@
 #include "proto/pb_arena.h"
 #include "snapshot.pb-c.h"
 #include "storage/store/write.h"
-#include "storage/tree/part.h"
 #include "storage/tree/rev.h"
+#include "storage/tree/table.h"
 
 enum {
     AT_SUM = 0,

@@ -1,7 +1,7 @@
 /* format.h: the format of a snapshot: a logical, versioned stream of rows in chunks.
  *
  * The rows of a snapshot are one run of bytes: first the rows beside the keys
- * (storage/tree/part.h), in the order of their keys, then every retained record of the `rev` tree
+ * (storage/tree/table.h), in the order of their keys, then every retained record of the `rev` tree
  * up to the snapshot's revision, in order of (revision, sub), one after the other. A chunk carries
  * the next piece of that run, which may be cut anywhere: a long value continues in the next chunks.
  * The first chunk also carries the state machine's own state at that position. Raw pages are never
@@ -113,8 +113,7 @@ void snapshot_chunk_seal(uint8_t *to, struct snapshot_chunk_header *header, uint
 /* Verifies all bytes of the chunk. Returns SNAPSHOT_E_BAD or _VERSION if that fails. The slices are
  * views of `in`. The receiver must check that seq, totals and chain continue the previous chunk. */
 enum snapshot_err snapshot_chunk_decode(struct slice in, struct snapshot_chunk_header *ret_header,
-                                        struct slice *ret_meta, struct slice *ret_rows)
-    __attribute__((warn_unused_result));
+                                        struct slice *ret_meta, struct slice *ret_rows) MUST_USE;
 
 /* How long the chunk at the beginning of `in` is, by its own account; `in` may hold more. 0: that
  * is no chunk, or not all of it. */
@@ -135,20 +134,18 @@ struct snapshot_meta {
 
 /* Encodes into the arena. False when memory is exhausted, or past SNAPSHOT_META_BYTES_MAX. */
 bool snapshot_meta_encode(const struct snapshot_meta *meta, struct arena *arena,
-                          struct slice *ret_bytes) __attribute__((warn_unused_result));
+                          struct slice *ret_bytes) MUST_USE;
 
 /* membership is a copy in the arena. SNAPSHOT_E_BAD: the fields contradict each other.
  * SNAPSHOT_E_NOMEM. */
 enum snapshot_err snapshot_meta_decode(struct slice bytes, struct arena *arena,
-                                       struct snapshot_meta *ret_meta)
-    __attribute__((warn_unused_result));
+                                       struct snapshot_meta *ret_meta) MUST_USE;
 
 /* Writes only the header, of SNAPSHOT_ROW_HEADER_BYTES. A row beside the keys has mod.main 0. */
 void snapshot_row_encode(uint8_t *to, const struct kv_record *record);
 
 /* `in` has SNAPSHOT_ROW_HEADER_BYTES. Of key and value only the sizes are set. SNAPSHOT_E_BAD:
  * sizes past REV_TREE_RECORD_BYTES_MAX, an unknown format or flag, or impossible revisions. */
-enum snapshot_err snapshot_row_decode(const uint8_t *in, struct kv_record *ret_record)
-    __attribute__((warn_unused_result));
+enum snapshot_err snapshot_row_decode(const uint8_t *in, struct kv_record *ret_record) MUST_USE;
 
 #endif

@@ -38,8 +38,7 @@ struct snapshot_import_options {
 };
 
 enum bolt_err snapshot_import_open(struct snapshot_import **ret_import, struct etcd_file *file,
-                                   const struct snapshot_import_options *options)
-    __attribute__((warn_unused_result));
+                                   const struct snapshot_import_options *options) MUST_USE;
 
 void snapshot_import_close(struct snapshot_import *import); /* NULL is fine */
 
@@ -48,6 +47,6 @@ const struct store_state *snapshot_import_state(const struct snapshot_import *im
 
 /* Returns the next chunk, which is valid until the next call. Call it until *ret_last is true. */
 enum bolt_err snapshot_import_next(struct snapshot_import *import, struct slice *ret_chunk,
-                                   bool *ret_last) __attribute__((warn_unused_result));
+                                   bool *ret_last) MUST_USE;
 
 #endif

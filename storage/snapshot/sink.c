@@ -7,7 +7,7 @@
 #include "base/buffer.h"
 #include "storage/snapshot/switch.h"
 #include "storage/store/write.h"
-#include "storage/tree/part.h"
+#include "storage/tree/table.h"
 
 enum {
     META_ARENA_BYTES_MAX = 4 * SNAPSHOT_META_BYTES_MAX,

@@ -40,8 +40,7 @@ struct snapshot_sink_options {
 
 /* Only allocates memory: the first chunk makes the environment. SNAPSHOT_E_NOMEM. */
 enum snapshot_err snapshot_sink_open(struct snapshot_sink **ret_sink,
-                                     const struct snapshot_sink_options *options)
-    __attribute__((warn_unused_result));
+                                     const struct snapshot_sink_options *options) MUST_USE;
 
 struct snapshot_add {
     struct slice chunk;                     /* the caller keeps the bytes until done */

@@ -4,8 +4,8 @@
 
 #include "base/assert.h"
 #include "storage/store/write.h"
-#include "storage/tree/part.h"
 #include "storage/tree/rev.h"
+#include "storage/tree/table.h"
 
 enum {
     ARENA_BYTES_MAX = 2 * (REV_TREE_RECORD_BYTES_MAX + SNAPSHOT_META_BYTES_MAX),

@@ -23,6 +23,7 @@
 #ifndef STORAGE_SNAPSHOT_SOURCE_H
 #define STORAGE_SNAPSHOT_SOURCE_H
 
+#include "base/assert.h"
 #include "base/io.h"
 #include "storage/snapshot/format.h"
 
@@ -41,8 +42,7 @@ struct snapshot_source_options {
  * Or STORE_HOLDS_MAX sources are open. Opening reads nothing yet. The store must have published
  * something: applied.index > 0 (ASSERT). */
 enum snapshot_err snapshot_source_open(struct snapshot_source **ret_source, struct store *store,
-                                       const struct snapshot_source_options *options)
-    __attribute__((warn_unused_result));
+                                       const struct snapshot_source_options *options) MUST_USE;
 
 /* The position at which a receiver will be after the snapshot. */
 struct raft_pos snapshot_source_pos(const struct snapshot_source *source);
@@ -73,8 +73,7 @@ bool snapshot_source_may_read(const struct snapshot_source *source, uint64_t seq
 /* Tells the source that the receiver has all chunks below next_seq, so these are never read again.
  * A lower next_seq than before has no effect. False when next_seq is higher than what was read: the
  * receiver's answer makes no sense. */
-bool snapshot_source_ack(struct snapshot_source *source, uint64_t next_seq)
-    __attribute__((warn_unused_result));
+bool snapshot_source_ack(struct snapshot_source *source, uint64_t next_seq) MUST_USE;
 
 struct snapshot_progress {
     uint64_t chunks;         /* chunks read at least once (for a sink: accepted) */

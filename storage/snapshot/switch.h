@@ -40,7 +40,7 @@ enum { STORE_PATH_BYTES_MAX = 4096 };
 #define STORE_DIR_LOST "store.lost"
 
 /* Step 3. Also continues a switch that was interrupted. store.new must not be open. */
-enum store_err store_switch(const char *data_dir) __attribute__((warn_unused_result));
+enum store_err store_switch(const char *data_dir) MUST_USE;
 
 enum store_switch_outcome {
     STORE_SWITCH_NONE,      /* there was nothing to do */
@@ -53,19 +53,17 @@ enum store_switch_outcome {
  * cannot be read, nothing is done here: opening it will report the error. */
 enum store_err store_switch_recover(const char *data_dir, const struct store_options *store,
                                     const struct journal_options *journal,
-                                    enum store_switch_outcome *ret_outcome)
-    __attribute__((warn_unused_result));
+                                    enum store_switch_outcome *ret_outcome) MUST_USE;
 
 /* The store is lost (repair_mark.h): sets it aside as store.lost, unless there is one already, and
  * removes store.new and store.old. Durable. */
-enum store_err store_discard(const char *data_dir) __attribute__((warn_unused_result));
+enum store_err store_discard(const char *data_dir) MUST_USE;
 
 /* Removes store.lost, durably. Succeeds if there is none. */
-enum store_err store_lost_remove(const char *data_dir) __attribute__((warn_unused_result));
+enum store_err store_lost_remove(const char *data_dir) MUST_USE;
 
 /* Puts store.lost in the place of the store, which must be closed. May be called again after a
  * crash. */
-enum store_err store_lost_restore(const char *data_dir, bool *ret_restored)
-    __attribute__((warn_unused_result));
+enum store_err store_lost_restore(const char *data_dir, bool *ret_restored) MUST_USE;
 
 #endif

@@ -5,6 +5,7 @@
 
 #include <lmdb.h>
 
+#include "base/assert.h"
 #include "base/hash.h"
 #include "storage/store/store.h"
 
@@ -28,7 +29,7 @@ struct store_visible {
 
 /* Reads what the meta row publishes in this read transaction. Any thread. */
 enum store_err store_visible_get(struct store *s, MDB_txn *txn, struct store_visible *ret_visible)
-    __attribute__((warn_unused_result));
+    MUST_USE;
 
 /* What a snapshot that is being sent still needs. Changes from `revision` on keep the versions that
  * they superseded, and so do changes of the rows beside the keys above the log index `index`. Used
@@ -43,14 +44,12 @@ struct store_hold {
 
 /* False when there are STORE_HOLDS_MAX holds already, and while a flush runs, because that flush
  * would not know of the new hold. */
-bool store_hold_begin(struct store *s, struct store_hold *hold) __attribute__((warn_unused_result));
+bool store_hold_begin(struct store *s, struct store_hold *hold) MUST_USE;
 void store_hold_end(struct store *s, struct store_hold *hold);
 
 /* Change environments' directories below the data directory (snapshot/switch.c). The change is
  * durable when they return. Removing a directory that does not exist succeeds. */
-enum store_err store_dir_remove(const char *data_dir, const char *name)
-    __attribute__((warn_unused_result));
-enum store_err store_dir_rename(const char *data_dir, const char *from, const char *to)
-    __attribute__((warn_unused_result));
+enum store_err store_dir_remove(const char *data_dir, const char *name) MUST_USE;
+enum store_err store_dir_rename(const char *data_dir, const char *from, const char *to) MUST_USE;
 
 #endif

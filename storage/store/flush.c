@@ -2,8 +2,8 @@
 #include <stdlib.h>
 
 #include "base/assert.h"
-#include "storage/store/give_back.h"
-#include "storage/store/guard.h"
+#include "storage/store/fault_handler.h"
+#include "storage/store/reclaim.h"
 #include "storage/store/write.h"
 #include "storage/tree/key.h"
 #include "storage/tree/rev.h"
@@ -164,8 +164,8 @@ static enum store_err flush_write(struct store_writer *w, struct store_flush *fl
         err = store_compact(w, flush->compact_rows_max, &flush->compaction_pending);
     if (err == STORE_OK)
         err = store_writer_commit(w);
-    if (err == STORE_OK && flush->give_back)
-        err = store_give_back(w, flush);
+    if (err == STORE_OK && flush->reclaim)
+        err = store_reclaim(w, flush);
     store_writer_abort(w);
     return err;
 }
@@ -199,9 +199,9 @@ static void flush_run(struct io_job *job)
     if (s->failed == STORE_OK) {
         struct store_writer w;
         store_pace_begin(&s->pace, row_work(flush->memtable));
-        store_guard_enter();
+        store_fault_handler_enter();
         s->failed = flush_write(&w, flush);
-        store_guard_leave();
+        store_fault_handler_leave();
         store_pace_end(&s->pace);
         if (s->failed == STORE_E_NOMEM)
             s->failed = nomem_judge();
@@ -283,11 +283,11 @@ void store_flush_begin(struct store *s, struct store_flush *flush)
     flush->store = s;
     flush->err = STORE_OK;
     flush->compaction_pending = false;
-    flush->give_back_pending = false;
-    flush->give_back_errno = 0;
+    flush->reclaim_pending = false;
+    flush->reclaim_errno = 0;
     flush->job.run = flush_run;
     flush->job.done = flush_done;
     flush->job.lane = flush->lane;
-    flush->job.is_first = flush->lane != IO_LANE_WORK;
+    flush->job.is_first = flush->lane != IO_LANE_BACKGROUND;
     io_offload(s->io, &flush->job);
 }

@@ -9,6 +9,8 @@
 #ifndef STORAGE_STORE_LMDB_WRITE_H
 #define STORAGE_STORE_LMDB_WRITE_H
 
+#include "base/assert.h"
+
 #include <stdbool.h>
 #include <sys/types.h>
 
@@ -19,6 +21,6 @@ bool lmdb_write_in_steps(void);
 
 /* Call this between begin and end, when `size` bytes were written at `offset`. False, with errno:
  * earlier bytes did not reach the disk, and this write has to fail in their place. */
-bool lmdb_write_step(int fd, off_t offset, size_t size) __attribute__((warn_unused_result));
+bool lmdb_write_step(int fd, off_t offset, size_t size) MUST_USE;
 
 #endif

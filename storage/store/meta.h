@@ -14,6 +14,7 @@
 
 #include <lmdb.h>
 
+#include "base/assert.h"
 #include "storage/store/access.h"
 
 /* The format of all six trees together. It changes with the rows of any of them, so that an older
@@ -31,16 +32,15 @@ struct store_meta {
     struct store_state state;
 };
 
-enum store_err store_meta_put(MDB_txn *txn, MDB_dbi dbi, const struct store_meta *meta)
-    __attribute__((warn_unused_result));
+enum store_err store_meta_put(MDB_txn *txn, MDB_dbi dbi, const struct store_meta *meta) MUST_USE;
 
 /* Reads and verifies the row. membership is a copy in the arena. STORE_E_VERSION: a newer program
  * wrote it. */
 enum store_err store_meta_get(MDB_txn *txn, MDB_dbi dbi, struct arena *arena,
-                              struct store_meta *ret_meta) __attribute__((warn_unused_result));
+                              struct store_meta *ret_meta) MUST_USE;
 
 /* Reads only what a reader needs, without decoding the rest. */
 enum store_err store_meta_visible(MDB_txn *txn, MDB_dbi dbi, struct store_visible *ret_visible)
-    __attribute__((warn_unused_result));
+    MUST_USE;
 
 #endif

@@ -2,7 +2,7 @@
  * published, the versions that it superseded are removed. If the newest change belongs to an entry
  * that is not complete (store.h), the one that is published is written, too: otherwise nobody would
  * find the row until the entry is complete, not even that entry after a crash. */
-#include "storage/tree/part.h"
+#include "storage/tree/table.h"
 
 #include "storage/store/write.h"
 

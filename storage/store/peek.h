@@ -5,11 +5,12 @@
 #ifndef STORAGE_STORE_PEEK_H
 #define STORAGE_STORE_PEEK_H
 
+#include "base/assert.h"
 #include "storage/store/store.h"
 
 /* path: the store's directory. ret_state->membership lives in the arena. STORE_E_GONE: there is no
  * store yet. */
 enum store_err store_peek(const char *path, struct arena *arena, struct store_state *ret_state)
-    __attribute__((warn_unused_result));
+    MUST_USE;
 
 #endif

@@ -13,12 +13,12 @@
 #include "base/assert.h"
 #include "base/shortage.h"
 #include "storage/disk/cipher.h"
-#include "storage/store/guard.h"
+#include "storage/store/fault_handler.h"
 #include "storage/store/write.h"
 #include "storage/tree/count.h"
 #include "storage/tree/key.h"
-#include "storage/tree/part.h"
 #include "storage/tree/rev.h"
+#include "storage/tree/table.h"
 
 /* ---- open ---- */
 
@@ -28,9 +28,8 @@ struct refusal {
     const char *path;
 };
 
-__attribute__((format(printf, 3, 4))) static enum store_err refuse(const struct refusal *to,
-                                                                   enum store_err err,
-                                                                   const char *format, ...)
+PRINTF_FORMAT(3, 4)
+static enum store_err refuse(const struct refusal *to, enum store_err err, const char *format, ...)
 {
     char what[256];
     va_list args;
@@ -92,7 +91,7 @@ static int file_fill_up(MDB_env *env)
 static void on_lmdb_assert(MDB_env *env, const char *text)
 {
     (void)env, (void)text;
-    store_guard_on_assert();
+    store_fault_handler_on_assert();
 }
 
 static int map_guard(struct store *s)
@@ -105,8 +104,8 @@ static int map_guard(struct store *s)
         rc = mdb_env_info(s->env, &info);
     if (rc == MDB_SUCCESS)
         rc = mdb_env_set_assert(s->env, on_lmdb_assert);
-    if (rc == MDB_SUCCESS && store_guard_find_map(fd, info.me_mapsize, &s->map, &size))
-        store_guard_add_map(fd, s->map, size);
+    if (rc == MDB_SUCCESS && store_fault_handler_find_map(fd, info.me_mapsize, &s->map, &size))
+        store_fault_handler_add_map(fd, s->map, size);
     return rc;
 }
 
@@ -196,7 +195,7 @@ static enum store_err new_file_write(struct store *s, const struct store_options
 static void env_close(struct store *s)
 {
     if (s->map != NULL)
-        store_guard_remove_map(s->map);
+        store_fault_handler_remove_map(s->map);
     s->map = NULL;
     if (s->env != NULL)
         mdb_env_close(s->env);
@@ -396,10 +395,10 @@ enum store_err store_open(struct store **ret_s, const struct store_options *opti
         err = file_make_if_absent(s, options, &to);
     if (err == STORE_OK)
         err = file_open(s, options, &to);
-    store_guard_enter();
+    store_fault_handler_enter();
     if (err == STORE_OK)
         err = state_load(s, &to);
-    store_guard_leave();
+    store_fault_handler_leave();
     if (err == STORE_OK)
         err = open_sync(s, &to);
     if (err != STORE_OK) {

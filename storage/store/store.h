@@ -9,7 +9,7 @@
  *   count (level, boundary) -> number of live keys up to the next boundary
  *         (storage/tree/count.h)
  *   part  (row key, log index descending) -> a row of the state beside the keys
- *         (storage/tree/part.h)
+ *         (storage/tree/table.h)
  * The meta row says what is published. Rows of rev and key above its revision, and rows of log and
  * part above its applied index, are leftovers of an interrupted flush: readers do not see them, and
  * writing them again changes nothing (I3). Counts are always those of the published revision.
@@ -77,7 +77,7 @@ struct store_state {
  * long as the store. `detail` tells the operator more about an error. */
 enum store_err store_open(struct store **ret_s, const struct store_options *options,
                           struct store_state *ret_state, char *detail, size_t detail_bytes)
-    __attribute__((warn_unused_result));
+    MUST_USE;
 
 void store_close(struct store *s); /* NULL is fine */
 
@@ -109,15 +109,15 @@ struct store_flush {
     bool ends_parts;
     uint64_t log_keep_index; /* entries from this index on stay */
     uint64_t compact_rows_max;
-    bool give_back;    /* afterwards, free pages are given back to the filesystem */
+    bool reclaim;      /* afterwards, free pages are given back to the filesystem */
     enum io_lane lane; /* on a busy machine, who waits for it decides how it gets on */
     void (*done)(struct store_flush *flush); /* called on the loop */
     void *owner;
     /* Filled when done. */
     enum store_err err;
     bool compaction_pending; /* more remains to be removed: flush again when there is time */
-    bool give_back_pending;  /* more free pages remain: flush again with give_back */
-    int give_back_errno;     /* not 0: nothing more can be given back, and this is why */
+    bool reclaim_pending;    /* more free pages remain: flush again with reclaim */
+    int reclaim_errno;       /* not 0: nothing more can be given back, and this is why */
     uint64_t took_us;
     /* Internal. */
     struct store *store;
@@ -165,6 +165,6 @@ const struct histogram *store_commit_times(const struct store *s);
  * not have first_index. Any thread; blocking, so call it inside a job. */
 enum store_err store_log_read(struct store *s, uint64_t first_index, uint32_t bytes_max,
                               struct raft_entry *ret_entries, size_t count_max, size_t *ret_count,
-                              struct block **ret_block) __attribute__((warn_unused_result));
+                              struct block **ret_block) MUST_USE;
 
 #endif

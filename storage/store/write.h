@@ -63,7 +63,7 @@ struct store {
     int64_t part_limit;        /* a log index, for the rows beside the keys */
     struct store_sweep *sweep; /* of the compaction (compact.c); NULL: none under way */
     uint64_t next_layer_id;
-    uint64_t give_back_page; /* where giving back continues (give_back.h) */
+    uint64_t reclaim_page; /* where giving back continues (reclaim.h) */
     struct store_state next;
     struct store_usage next_usage;
     struct histogram next_commit_times;
@@ -77,8 +77,7 @@ struct store_writer {
     struct key_tree_writer keys; /* in the open transaction */
 };
 
-enum store_err store_writer_begin(struct store_writer *w, struct store *s)
-    __attribute__((warn_unused_result));
+enum store_err store_writer_begin(struct store_writer *w, struct store *s) MUST_USE;
 
 /* How much a row of the log or rev tree dirties. It may share a page with its neighbours or have
  * its own. */
@@ -89,19 +88,18 @@ uint64_t store_row_dirty_bytes(const struct store *s, size_t row_bytes);
 uint64_t store_leaf_dirty_bytes(const struct store *s);
 
 /* Makes room for bytes that are about to be dirtied, or for a few that have just been dirtied. */
-enum store_err store_writer_reserve(struct store_writer *w, uint64_t bytes)
-    __attribute__((warn_unused_result));
+enum store_err store_writer_reserve(struct store_writer *w, uint64_t bytes) MUST_USE;
 
 /* Puts a run of changes of one key into the key tree (key_tree_put), and makes room for it.
  * Cheapest when keys come in order. */
 enum store_err store_writer_put_keys(struct store_writer *w, const struct kv_record *records,
-                                     size_t count) __attribute__((warn_unused_result));
+                                     size_t count) MUST_USE;
 
 /* Commits the open transaction. After STORE_OK none is open. */
-enum store_err store_writer_commit(struct store_writer *w) __attribute__((warn_unused_result));
+enum store_err store_writer_commit(struct store_writer *w) MUST_USE;
 
 /* Begins the next transaction after a commit. */
-enum store_err store_writer_next(struct store_writer *w) __attribute__((warn_unused_result));
+enum store_err store_writer_next(struct store_writer *w) MUST_USE;
 
 /* Drops what is not committed. Does nothing when no transaction is open. */
 void store_writer_abort(struct store_writer *w);
@@ -133,24 +131,21 @@ struct store_count_changes {
  * values. `revision` is about to be published. If `changes` is not NULL, also notes there how these
  * rows change the counts. */
 enum store_err store_keys_write(struct store_writer *w, const struct memtable *memtable,
-                                int64_t revision, struct store_count_changes *changes)
-    __attribute__((warn_unused_result));
+                                int64_t revision, struct store_count_changes *changes) MUST_USE;
 
 /* Writes a record to the rev tree. Cheapest in the order of revisions. */
-enum store_err store_rev_write(struct store_writer *w, const struct kv_record *record)
-    __attribute__((warn_unused_result));
+enum store_err store_rev_write(struct store_writer *w, const struct kv_record *record) MUST_USE;
 
-/* ---- the rows beside the keys (storage/tree/part.h) ---- */
+/* ---- the rows beside the keys (storage/tree/table.h) ---- */
 
 /* Writes the rows that a memtable has beside its keys. Changes up to the log index `index` are
  * about to be published. */
 enum store_err store_parts_write(struct store_writer *w, const struct memtable *memtable,
-                                 int64_t index) __attribute__((warn_unused_result));
+                                 int64_t index) MUST_USE;
 
 /* Removes the versions that changes up to w->publish.applied superseded, unless a hold needs them.
  * Handles up to notes_max changes. w->publish must be the state of the next commit. */
-enum store_err store_parts_clean(struct store_writer *w, uint64_t notes_max)
-    __attribute__((warn_unused_result));
+enum store_err store_parts_clean(struct store_writer *w, uint64_t notes_max) MUST_USE;
 
 /* ---- the counts of live keys (tree/count.h) ---- */
 
@@ -158,7 +153,7 @@ enum store_err store_parts_clean(struct store_writer *w, uint64_t notes_max)
  * freed. */
 enum store_err store_count_changes_begin(struct store_count_changes *c,
                                          const struct memtable *memtable, int64_t from, int64_t to)
-    __attribute__((warn_unused_result));
+    MUST_USE;
 
 /* Notes the next record. Call it once for each record, in the order of the memtable. */
 void store_count_changes_note(struct store_count_changes *c, const struct memtable_node *node);
@@ -168,21 +163,19 @@ void store_count_changes_done(struct store_count_changes *c);
 /* Updates the counts from revision changes->from to changes->to in one transaction. That
  * transaction is still open on return, and must publish the latter revision. */
 enum store_err store_counts_flush(struct store_writer *w, const struct store_count_changes *changes)
-    __attribute__((warn_unused_result));
+    MUST_USE;
 
 /* The same for a revision that only deletes keys, and whose rows are all in the rev tree. */
-enum store_err store_counts_delete(struct store_writer *w, int64_t revision)
-    __attribute__((warn_unused_result));
+enum store_err store_counts_delete(struct store_writer *w, int64_t revision) MUST_USE;
 
 /* The same for the rows of a snapshot, which may come in any state. Call it before the rows are
  * written. Takes several transactions. */
-enum store_err store_counts_batch(struct store_writer *w, const struct memtable *memtable)
-    __attribute__((warn_unused_result));
+enum store_err store_counts_batch(struct store_writer *w, const struct memtable *memtable) MUST_USE;
 
 /* Fills the empty count tree of an older store, whose handles are open, by counting all keys that
  * live at s->published. Takes several transactions; the last one records s->count_seed in the meta
  * row, which marks the tree as complete. */
-enum store_err store_counts_build(struct store *s) __attribute__((warn_unused_result));
+enum store_err store_counts_build(struct store *s) MUST_USE;
 
 /* ---- the log ---- */
 
@@ -192,12 +185,11 @@ void store_log_begin(struct raft_pos pos, struct store_state *state);
 
 /* Writes the entry's rows, and records its term in `state`. */
 enum store_err store_log_append(struct store_writer *w, const struct raft_entry *entry,
-                                struct store_state *state) __attribute__((warn_unused_result));
+                                struct store_state *state) MUST_USE;
 
 /* Removes entries below keep_index (and those that state->log_start already gives up), and updates
  * w->publish. */
-enum store_err store_log_trim(struct store_writer *w, uint64_t keep_index)
-    __attribute__((warn_unused_result));
+enum store_err store_log_trim(struct store_writer *w, uint64_t keep_index) MUST_USE;
 
 /* ---- compaction ---- */
 
@@ -213,8 +205,7 @@ int64_t store_parts_limit(const struct store *s);
 /* Removes the versions that revisions up to w->publish.compact_revision superseded, but not past
  * the store's compact_limit. Looks at rows_max rows at most, where a long key counts as several.
  * *ret_pending: the next flush goes on. */
-enum store_err store_compact(struct store_writer *w, uint64_t rows_max, bool *ret_pending)
-    __attribute__((warn_unused_result));
+enum store_err store_compact(struct store_writer *w, uint64_t rows_max, bool *ret_pending) MUST_USE;
 
 /* Frees what a compaction in the middle of its work remembers. The next one begins anew. */
 void store_sweep_drop(struct store *s);

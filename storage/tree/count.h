@@ -39,11 +39,10 @@ enum {
 };
 
 /* flags: MDB_CREATE or 0. */
-enum store_err count_tree_open(MDB_txn *txn, unsigned flags, MDB_dbi *ret_dbi)
-    __attribute__((warn_unused_result));
+enum store_err count_tree_open(MDB_txn *txn, unsigned flags, MDB_dbi *ret_dbi) MUST_USE;
 
 /* Makes the tree for a store without keys: only the empty boundary. */
-enum store_err count_tree_reset(MDB_txn *txn, MDB_dbi dbi) __attribute__((warn_unused_result));
+enum store_err count_tree_reset(MDB_txn *txn, MDB_dbi dbi) MUST_USE;
 
 /* The highest level on which this key is a boundary while it is live; COUNT_TREE_NONE: it is no
  * boundary. */
@@ -62,8 +61,7 @@ struct count_tree_reader {
 /* Counts the live keys of the interval, which must not be empty. *ret_known is false when steps_max
  * ran out first. */
 enum store_err count_tree_count(struct count_tree_reader *r, const struct key_interval *keys,
-                                uint64_t *ret_count, bool *ret_known)
-    __attribute__((warn_unused_result));
+                                uint64_t *ret_count, bool *ret_known) MUST_USE;
 
 /* ---- changing ---- */
 
@@ -111,20 +109,19 @@ struct count_tree_writer {
  * when no key is live at or after any key that will be added. */
 enum store_err count_tree_writer_begin(struct count_tree_writer *w, MDB_txn *txn, MDB_dbi dbi,
                                        struct hash_seed seed, struct key_tree_cursor *before)
-    __attribute__((warn_unused_result));
+    MUST_USE;
 
 /* A key becomes live (change 1) or stops being live (-1). Keys ascend from call to call.
  * STORE_E_CORRUPT when the rows cannot belong to the keys of before. */
 enum store_err count_tree_change(struct count_tree_writer *w, struct slice key, int change)
-    __attribute__((warn_unused_result));
+    MUST_USE;
 
 /* Writes what is still in memory, or nothing with `discard`. The writer is finished whatever the
  * result. A writer of zeros has not begun, and ending it is fine. */
-enum store_err count_tree_writer_end(struct count_tree_writer *w, bool discard)
-    __attribute__((warn_unused_result));
+enum store_err count_tree_writer_end(struct count_tree_writer *w, bool discard) MUST_USE;
 
 /* Upper bound for how much of the tree's pages so many changes dirty. */
 enum store_err count_tree_dirty_bytes(MDB_txn *txn, MDB_dbi dbi, uint64_t changes,
-                                      uint64_t *ret_bytes) __attribute__((warn_unused_result));
+                                      uint64_t *ret_bytes) MUST_USE;
 
 #endif

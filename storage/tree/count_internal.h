@@ -2,6 +2,7 @@
 #ifndef STORAGE_TREE_COUNT_INTERNAL_H
 #define STORAGE_TREE_COUNT_INTERNAL_H
 
+#include "base/assert.h"
 #include "storage/tree/count.h"
 
 enum { COUNT_TREE_ROW_KEY_BYTES_MAX = 1 + COUNT_TREE_BOUNDARY_BYTES_MAX };
@@ -31,23 +32,21 @@ void count_row_key_encode(int level, struct slice boundary, struct count_row_key
 void count_row_encode(const struct count_row *row, struct count_row_key *ret_key,
                       uint8_t ret_row[COUNT_TREE_ROW_BYTES]);
 enum store_err count_row_decode(struct slice row_key, struct slice row, struct count_row *ret_row)
-    __attribute__((warn_unused_result));
+    MUST_USE;
 
 /* ---- rows at a cursor: views that stay valid until the transaction writes ---- */
 
 /* Finds the first row of the level at or after the boundary. */
 enum store_err count_row_seek(MDB_cursor *rows, int level, struct slice boundary,
-                              struct count_row *ret_row, bool *ret_found)
-    __attribute__((warn_unused_result));
+                              struct count_row *ret_row, bool *ret_found) MUST_USE;
 
 /* Finds the row of the level whose block contains `key`: the last row at or before it. With
  * is_before: the last row before it. There always is one, except before the empty key. */
 enum store_err count_row_floor(MDB_cursor *rows, int level, struct slice key, bool is_before,
-                               struct count_row *ret_row) __attribute__((warn_unused_result));
+                               struct count_row *ret_row) MUST_USE;
 
 /* Finds the row of the level after the one at the cursor. */
 enum store_err count_row_next(MDB_cursor *rows, const struct count_row *row,
-                              struct count_row *ret_next, bool *ret_found)
-    __attribute__((warn_unused_result));
+                              struct count_row *ret_next, bool *ret_found) MUST_USE;
 
 #endif

@@ -21,6 +21,7 @@
 
 #include <lmdb.h>
 
+#include "base/assert.h"
 #include "storage/memory/key_interval.h"
 #include "storage/memory/record.h"
 #include "storage/tree/err.h"
@@ -36,7 +37,7 @@ enum {
 
 /* Opens the tree and sets its comparator. Each process does this before any other use of the
  * database. */
-enum store_err key_tree_open(MDB_txn *txn, MDB_dbi *ret_dbi) __attribute__((warn_unused_result));
+enum store_err key_tree_open(MDB_txn *txn, MDB_dbi *ret_dbi) MUST_USE;
 
 /* Puts many records in the order of their keys: neighbours are found without a search from the
  * root. Lives within one write transaction. */
@@ -45,8 +46,7 @@ struct key_tree_writer {
     size_t last_bytes;  /* size of the row key that was put last; 0: none */
     uint8_t last[KEY_TREE_ROW_KEY_BYTES_MAX];
 };
-enum store_err key_tree_writer_open(struct key_tree_writer *w, MDB_txn *txn, MDB_dbi dbi)
-    __attribute__((warn_unused_result));
+enum store_err key_tree_writer_open(struct key_tree_writer *w, MDB_txn *txn, MDB_dbi dbi) MUST_USE;
 void key_tree_writer_close(struct key_tree_writer *w); /* closing again does nothing */
 
 /* Writes the row of a run: `count` changes of one key, newest first, at most KEY_TREE_RUN_MAX. No
@@ -57,21 +57,19 @@ void key_tree_writer_close(struct key_tree_writer *w); /* closing again does not
  * the one that was put before it, so in the same leaf or in a half of it. */
 enum store_err key_tree_put(struct key_tree_writer *w, const struct kv_record *records,
                             size_t count, uint64_t *next_layer_id, size_t *ret_row_bytes,
-                            bool *ret_is_beside) __attribute__((warn_unused_result));
+                            bool *ret_is_beside) MUST_USE;
 
 /* Removes the records of key with mod.main < below, newest first, and layers that become empty.
  * With `at` also the record with mod.main == below. `removed` is called for each record before it
  * goes, so that its row in the rev tree can be removed, too. */
 typedef enum store_err key_tree_removed_fn(void *owner, const struct kv_record *record);
 enum store_err key_tree_prune(MDB_txn *txn, MDB_dbi dbi, struct slice key, int64_t below, bool at,
-                              key_tree_removed_fn *removed, void *owner)
-    __attribute__((warn_unused_result));
+                              key_tree_removed_fn *removed, void *owner) MUST_USE;
 
 /* Reads the newest record of key with mod.main <= revision, which may be a tombstone. The record
  * has no value; its key is the caller's slice. */
 enum store_err key_tree_get(MDB_txn *txn, MDB_dbi dbi, struct slice key, int64_t revision,
-                            struct kv_record *ret_record, bool *ret_found)
-    __attribute__((warn_unused_result));
+                            struct kv_record *ret_record, bool *ret_found) MUST_USE;
 
 /* A walk over records with mod.main <= revision in key order. It gives the newest such record of
  * each key, or with every_version all of them, newest first; tombstones are included. The tree must
@@ -79,12 +77,11 @@ enum store_err key_tree_get(MDB_txn *txn, MDB_dbi dbi, struct slice key, int64_t
 struct key_tree_cursor;
 
 enum store_err key_tree_cursor_open(MDB_txn *txn, MDB_dbi dbi, int64_t revision, bool every_version,
-                                    struct key_tree_cursor **ret_cursor)
-    __attribute__((warn_unused_result));
+                                    struct key_tree_cursor **ret_cursor) MUST_USE;
 /* Uses the cursor for another walk, in a read transaction of the same environment: after its first
  * transaction has ended, or for another revision. */
 enum store_err key_tree_cursor_renew(struct key_tree_cursor *c, MDB_txn *txn, int64_t revision,
-                                     bool every_version) __attribute__((warn_unused_result));
+                                     bool every_version) MUST_USE;
 
 /* Until the next renewal, a key whose records are all newer than the revision is returned as a
  * tombstone of revision 0. Otherwise one call may skip any number of such keys. Not for walks with
@@ -102,11 +99,10 @@ uint64_t key_tree_cursor_take_layers(struct key_tree_cursor *c);
 
 /* Finds the first record whose key is at or after `key`. */
 enum store_err key_tree_cursor_seek(struct key_tree_cursor *c, struct slice key,
-                                    struct kv_record *ret_record, bool *ret_found)
-    __attribute__((warn_unused_result));
+                                    struct kv_record *ret_record, bool *ret_found) MUST_USE;
 /* The key stays valid until the next call on the cursor. */
 enum store_err key_tree_cursor_next(struct key_tree_cursor *c, struct kv_record *ret_record,
-                                    bool *ret_found) __attribute__((warn_unused_result));
+                                    bool *ret_found) MUST_USE;
 /* NULL is fine. A cursor of a write transaction must be closed before that ends. */
 void key_tree_cursor_close(struct key_tree_cursor *c);
 

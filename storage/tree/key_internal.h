@@ -14,6 +14,7 @@
 #ifndef STORAGE_TREE_KEY_INTERNAL_H
 #define STORAGE_TREE_KEY_INTERNAL_H
 
+#include "base/assert.h"
 #include "storage/tree/key.h"
 
 enum {
@@ -65,7 +66,7 @@ void key_tree_row_key_encode(const struct key_tree_place *place, struct key_tree
 
 /* The segment is a view. STORE_E_CORRUPT when these bytes are not a row key of this tree. */
 enum store_err key_tree_row_key_decode(struct slice bytes, struct key_tree_place *ret_place)
-    __attribute__((warn_unused_result));
+    MUST_USE;
 
 /* Orders any bytes: keys shorter than a suffix come first, then by layer and segment with the
  * shorter first, then by suffix. */
@@ -77,7 +78,7 @@ size_t key_tree_record_encode(struct slice row_key, const struct kv_record *reco
 /* Decodes everything but key and mod.main, which come from the row's key; the caller sets mod.main
  * before. */
 enum store_err key_tree_record_decode(struct slice row_key, struct slice row,
-                                      struct kv_record *record) __attribute__((warn_unused_result));
+                                      struct kv_record *record) MUST_USE;
 
 /* Changes of one key, newest first: the contents of a row. */
 struct key_tree_run {
@@ -90,8 +91,7 @@ size_t key_tree_run_encode(struct slice row_key, const struct kv_record *records
                            uint8_t ret_row[KEY_TREE_RUN_ROW_BYTES_MAX]);
 /* Decodes everything but the keys; `oldest` is the revision in the row's key. */
 enum store_err key_tree_run_decode(struct slice row_key, struct slice row, int64_t oldest,
-                                   struct key_tree_run *ret_run)
-    __attribute__((warn_unused_result));
+                                   struct key_tree_run *ret_run) MUST_USE;
 
 /* In an encrypted store, the records' checksums are hidden (cipher_hide). Encoding and decoding
  * pass them on as they are; these two change them before and after. The first returns the records
@@ -112,13 +112,12 @@ static inline uint32_t key_tree_run_find(const struct key_tree_run *run, int64_t
 /* ---- the checksum of a row ---- */
 
 uint32_t key_tree_row_check(struct slice row_key, const uint8_t *row, size_t size);
-enum store_err key_tree_row_verify(struct slice row_key, struct slice row)
-    __attribute__((warn_unused_result));
+enum store_err key_tree_row_verify(struct slice row_key, struct slice row) MUST_USE;
 
 void key_tree_layer_encode(struct slice row_key, uint64_t layer_id,
                            uint8_t ret_row[KEY_TREE_LAYER_ROW_BYTES]);
 enum store_err key_tree_layer_decode(struct slice row_key, struct slice row, uint64_t *ret_layer_id)
-    __attribute__((warn_unused_result));
+    MUST_USE;
 
 /* ---- layers ---- */
 
@@ -144,11 +143,11 @@ void key_tree_layer_row_key(const struct key_tree_position *p, struct key_tree_r
 
 /* Moves one layer down. When there is none, *ret_found is false and the position is unchanged. */
 enum store_err key_tree_descend(MDB_txn *txn, MDB_dbi dbi, struct key_tree_position *p,
-                                bool *ret_found) __attribute__((warn_unused_result));
+                                bool *ret_found) MUST_USE;
 
 /* Decodes and checks the row of a child layer. A child is always made after its parent, so its id
  * is larger. Damage that the checksum missed therefore cannot send a walk in circles. */
 enum store_err key_tree_child(struct slice row_key, struct slice row, uint64_t parent,
-                              uint64_t *ret_child) __attribute__((warn_unused_result));
+                              uint64_t *ret_child) MUST_USE;
 
 #endif

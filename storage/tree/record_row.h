@@ -14,6 +14,7 @@
 #ifndef STORAGE_TREE_RECORD_ROW_H
 #define STORAGE_TREE_RECORD_ROW_H
 
+#include "base/assert.h"
 #include "storage/memory/record.h"
 #include "storage/tree/err.h"
 
@@ -28,6 +29,6 @@ size_t record_row_encode(const struct kv_record *record, uint32_t number,
  * STORE_E_VERSION at an unknown format or flag, STORE_E_CORRUPT when malformed; the record's
  * contents are then undefined. */
 enum store_err record_row_decode(struct slice row, struct kv_record *record, uint32_t *ret_number,
-                                 size_t *ret_size) __attribute__((warn_unused_result));
+                                 size_t *ret_size) MUST_USE;
 
 #endif

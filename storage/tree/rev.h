@@ -28,12 +28,11 @@ enum {
 
 /* Opens the tree and sets its comparator. Each process does this before any other use of the
  * database. */
-enum store_err rev_tree_open(MDB_txn *txn, MDB_dbi *ret_dbi) __attribute__((warn_unused_result));
+enum store_err rev_tree_open(MDB_txn *txn, MDB_dbi *ret_dbi) MUST_USE;
 
 /* Revisions ascend from put to put. Putting the same record again changes nothing but its format.
  * ASSERTs REV_TREE_RECORD_BYTES_MAX. */
-enum store_err rev_tree_put(MDB_txn *txn, MDB_dbi dbi, const struct kv_record *record)
-    __attribute__((warn_unused_result));
+enum store_err rev_tree_put(MDB_txn *txn, MDB_dbi dbi, const struct kv_record *record) MUST_USE;
 
 /* Reads the record at mod with key and value, and verifies its checksum. Key and value are views
  * into the map when the record is one plain row, otherwise copies in the arena. STORE_E_CORRUPT
@@ -41,30 +40,26 @@ enum store_err rev_tree_put(MDB_txn *txn, MDB_dbi dbi, const struct kv_record *r
  * many records: a record in the same page as the last one is then found without a search from the
  * root. */
 enum store_err rev_tree_get(MDB_cursor *cursor, struct kv_revision mod, struct arena *arena,
-                            struct kv_record *ret_record) __attribute__((warn_unused_result));
+                            struct kv_record *ret_record) MUST_USE;
 
 /* The same in two steps, for several records: the rows of all of them are found and prefetched
  * before the first is decoded. The row is a view into the map. */
 enum store_err rev_tree_find(MDB_cursor *cursor, struct kv_revision mod, struct slice *ret_row)
-    __attribute__((warn_unused_result));
+    MUST_USE;
 enum store_err rev_tree_load(MDB_cursor *cursor, struct kv_revision mod, struct slice row,
-                             struct arena *arena, struct kv_record *ret_record)
-    __attribute__((warn_unused_result));
+                             struct arena *arena, struct kv_record *ret_record) MUST_USE;
 
 /* The first record at or after mod, likewise; *ret_found is false at the end. Many in a row are
  * found faster with one cursor. */
 enum store_err rev_tree_seek(MDB_cursor *cursor, struct kv_revision mod, struct arena *arena,
-                             struct kv_record *ret_record, bool *ret_found)
-    __attribute__((warn_unused_result));
+                             struct kv_record *ret_record, bool *ret_found) MUST_USE;
 
 /* The same without a cursor.
  * Views into the map end with the transaction's next write. */
 enum store_err rev_tree_next(MDB_txn *txn, MDB_dbi dbi, struct kv_revision mod, struct arena *arena,
-                             struct kv_record *ret_record, bool *ret_found)
-    __attribute__((warn_unused_result));
+                             struct kv_record *ret_record, bool *ret_found) MUST_USE;
 
 /* Removes all chunks of the record at mod. A missing one is fine. */
-enum store_err rev_tree_remove(MDB_txn *txn, MDB_dbi dbi, struct kv_revision mod)
-    __attribute__((warn_unused_result));
+enum store_err rev_tree_remove(MDB_txn *txn, MDB_dbi dbi, struct kv_revision mod) MUST_USE;
 
 #endif

@@ -14,7 +14,7 @@
 
 enum { ARENA_BYTES_MAX = 1 << 26, READ_MAX = STORE_SCRIPT_ENTRIES_MAX };
 
-__attribute__((format(printf, 2, 3))) static bool wrong(char *why, const char *format, ...)
+PRINTF_FORMAT(2, 3) static bool wrong(char *why, const char *format, ...)
 {
     va_list args;
     va_start(args, format);

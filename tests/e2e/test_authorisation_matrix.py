@@ -1,6 +1,6 @@
 """Every method of the method table, by every kind of caller, in every lifecycle state of a member.
 
-Only the paths and the streaming kinds are read from server/api/methods.c. Who may call a method is
+Only the paths and the streaming kinds are read from server/services/methods.c. Who may call a method is
 stated here a second time, from docs/security.md, so a wrong row in the table fails this test, and so
 does a new row until it has an entry in CASES. Likewise, only the names of the lifecycle states are read
 from server/node/auth_state.h, and a new state fails until it has an entry in STATES."""
@@ -112,7 +112,7 @@ CASES = {
     "Operations/FinishUpgrade": FOR_ROOT,
     "Operations/LogPosition": FOR_ROOT,
     "Operations/Maintenance": [({"id": 1}, ROOT)],
-    "Operations/MemberFigures": FOR_USERS,
+    "Operations/MemberStats": FOR_USERS,
     "Operations/MemberReplace": FOR_ROOT,
     "Operations/Replay": FOR_ROOT,
     "Operations/Standby": FOR_ROOT,
@@ -166,7 +166,7 @@ Method = collections.namedtuple("Method", "name path json_path client_streams se
 
 
 def method_table():
-    source = (pathlib.Path(__file__).parents[2] / "server/api/methods.c").read_text()
+    source = (pathlib.Path(__file__).parents[2] / "server/services/methods.c").read_text()
     rows = re.findall(r'\{ "(/[^"]+)", (?:"([^"]+)"|NULL),(.*?)\},', source, re.S)
     assert len(rows) == source.count(".handle = "), "a row of the table was not recognised"
     return [Method(path.rsplit(".", 1)[1], path, json_path, "API_CLIENT_STREAMS" in rest,

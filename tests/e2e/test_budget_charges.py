@@ -21,7 +21,7 @@ from test_lock import Service, number_field
 from test_memory import MB, own_bytes
 
 LOCK = "/v3lockpb.Lock/Lock"
-FIGURES = POST + HTTP + field(b":path", b"/holdfastpb.Operations/MemberFigures") + GRPC
+FIGURES = POST + HTTP + field(b":path", b"/holdfastpb.Operations/MemberStats") + GRPC
 
 
 @pytest.fixture
@@ -207,7 +207,7 @@ def test_cancelled_long_reads_are_charged_until_their_jobs_end(node):
             connection = attacker(stack, node)
             reads = b"".join(connection.frames(fields("Maintenance/Hash"), bytes(5)) + cancel(connection)
                              for _ in range(16))
-            # MemberFigures is answered before any job has ended. Each of the 16 jobs would have a view.
+            # MemberStats is answered before any job has ended. Each of the 16 jobs would have a view.
             connection.send(reads + connection.frames(FIGURES, bytes(5)))
             wait_until(open_views)
             assert ord(open_views().group(1) or b"\0") < 16

@@ -10,7 +10,7 @@ from cluster import Cluster, wait_until
 from faults import FAST
 from test_http import ask, b64, post
 
-SOURCES = pathlib.Path(__file__).resolve().parent.parent.parent / "server/console"
+SOURCES = pathlib.Path(__file__).resolve().parent.parent.parent / "server/monitor/console"
 PAGE_BYTES_MAX = 200_000
 
 
@@ -66,12 +66,12 @@ def test_each_member_tells_the_figures_of_all(cluster, node):
         state = post(node, "/v3/holdfast/cluster/state", {})[1]
         leaders, reigning = set(), set()
         for member in state["members"]:
-            status, answer = post(node, "/v3/holdfast/member/figures", {"id": member["id"]})
-            figures = {f["name"]: int(f.get("value", 0)) for f in answer["figures"]}
+            status, answer = post(node, "/v3/holdfast/member/stats", {"id": member["id"]})
+            figures = {f["name"]: int(f.get("value", 0)) for f in answer["stats"]}
             assert status == 200 and answer["id"] == member["id"]
             leaders |= {member["id"]} if figures["etcd_server_is_leader"] else set()
             reigning.add(answer["reigns"][-1]["leader"])
         return len(state["members"]) == 3 and leaders == reigning == {state["leader"]}
     wait_until(agree_on_the_leader, "they name different leaders")
-    status, answer = post(node, "/v3/holdfast/member/figures", {"id": "1"})
+    status, answer = post(node, "/v3/holdfast/member/stats", {"id": "1"})
     assert status == 404 and answer["message"] == "etcdserver: member not found"

@@ -336,7 +336,7 @@ def test_python_etcd3(cluster, prefix):
 
 def test_more_matches_than_a_live_batch_holds():
     """All watchers then read the revision from history, and none misses or repeats an event."""
-    ranges, keys = 1100, 2000  # their product is above FEED_MATCHES_MAX
+    ranges, keys = 1100, 2000  # their product is above HUB_MATCHES_MAX
     names = [b"k%04d" % i for i in range(keys)]
     with Cluster(1) as cluster:
         cluster.start()

@@ -3,8 +3,8 @@
 #include <stdlib.h>
 
 #include "base/assert.h"
-#include "server/backup/profile.h"
-#include "server/s3/xml.h"
+#include "server/backup/format/profile.h"
+#include "server/backup/repository/s3_xml.h"
 #include "tests/fuzz/fuzz.h"
 
 static void s3_run(struct slice input)

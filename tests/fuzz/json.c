@@ -8,7 +8,7 @@
 #include "proto/pb_arena.h"
 #include "rpc/http/json_read.h"
 #include "rpc/http/json_write.h"
-#include "server/api/methods.h"
+#include "server/services/methods.h"
 #include "tests/fuzz/fuzz.h"
 
 enum { PIECE_BYTES = 2 * JSON_STEP_BYTES };

@@ -9,7 +9,7 @@
 #include "rpc/peer/codec.h"
 #include "rpc/peer/frame.h"
 #include "rpc/peer/peer.h"
-#include "server/machine/check.h"
+#include "server/keyspace/check.h"
 #include "server/members/formation.h"
 #include "storage/snapshot/format.h"
 #include "tests/fuzz/core.h"
@@ -153,7 +153,7 @@ static void on_snapshot_chunk(void *owner, uint64_t member, const struct peer_sn
     IGNORE(!snapshot_chain_holds(&header, meta, rows, snapshot_chain_start(header.id)), "any");
 }
 
-static void on_lease_ask(void *owner, uint64_t member, const struct peer_lease_ask *ask)
+static void on_lease_rpc(void *owner, uint64_t member, const struct peer_lease_rpc *ask)
 {
     (void)owner, (void)member, (void)ask;
 }
@@ -244,7 +244,7 @@ static void node_make(uint8_t start)
             .on_answer = on_answer,
             .on_snapshot_chunk = on_snapshot_chunk,
             .on_snapshot_ack = on_snapshot_ack,
-            .on_lease_ask = on_lease_ask,
+            .on_lease_rpc = on_lease_rpc,
             .on_lease_answer = on_lease_answer,
         },
         .members_max = 4,
@@ -542,7 +542,7 @@ static void seed_questions(fuzz_seed_fn *add, void *owner)
     fuzz_put_u8(&writer, CORE_START_VOTERS);
     put_frame(peer_encode_ask(&(struct peer_ask){ 1, bytes }, FRAME_BYTES_MAX));
     put_frame(peer_encode_answer(&(struct peer_answer){ 1, bytes, 1, bytes }, FRAME_BYTES_MAX));
-    put_frame(peer_encode_lease_ask(&(struct peer_lease_ask){ 1, 1, true }));
+    put_frame(peer_encode_lease_rpc(&(struct peer_lease_rpc){ 1, 1, true }));
     put_frame(peer_encode_lease_answer(&(struct peer_lease_answer){ 1, false, true, 2, 1 }));
     put_frame(peer_encode_forward_query(&(struct peer_forward_query){ 1, 1 }));
     put_frame(peer_encode_forward_reach(&(struct peer_forward_reach){ 1, 1, 1 }));

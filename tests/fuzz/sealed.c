@@ -5,7 +5,7 @@
 #include "base/assert.h"
 #include "base/bytes.h"
 #include "base/checksum.h"
-#include "server/backup/sealed_format.h"
+#include "server/backup/format/sealed_format.h"
 #include "tests/fuzz/fuzz.h"
 
 enum { RESEALED = 1, PART_BYTES = 1000 };

@@ -8,7 +8,7 @@
 #include "base/assert.h"
 #include "proto/pb_arena.h"
 #include "server/daemon/options.h"
-#include "server/machine/check.h"
+#include "server/keyspace/check.h"
 #include "server/members/formation.h"
 #include "tests/fuzz/fuzz.h"
 #include "tests/support/request_maker.h"

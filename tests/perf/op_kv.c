@@ -3,7 +3,7 @@
 #include <stdlib.h>
 
 #include "proto/range_response.h"
-#include "server/machine/range.h"
+#include "server/keyspace/range.h"
 #include "tests/perf/keys.h"
 #include "tests/perf/operations.h"
 

@@ -40,7 +40,7 @@ static void entries_close(void)
 
 static uint8_t payload[PAYLOAD_BYTES];
 
-/* As server/replica/propose.c makes the batch of a turn. */
+/* As server/node/replica/propose.c makes the batch of a turn. */
 static void seal(void)
 {
     struct entry_header header = { .type = RAFT_ENTRY_COMMAND,

@@ -22,7 +22,7 @@ struct sim_check *sim_check_new(struct sim *sim)
     struct sim_check *check = calloc(1, sizeof *check);
     ASSERT(check);
     check->sim = sim;
-    check->line_count = 1;
+    check->timeline_count = 1;
     check->kept_index = UINT64_MAX;
     map_init(&check->leaders, hash_seed_fixed(1), TERMS_MAX);
     return check;
@@ -33,7 +33,7 @@ void sim_check_free(struct sim_check *check)
     check_quorum_done(check);
     check_changes_done(check);
     map_done(&check->leaders);
-    check_lines_done(check);
+    check_timelines_done(check);
     free(check);
 }
 
@@ -51,21 +51,21 @@ void sim_check_on_end(struct sim_host *h)
 
 uint64_t sim_check_applied(const struct sim *sim)
 {
-    return check_line_newest(sim->check)->log_count;
+    return check_timeline_newest(sim->check)->log_count;
 }
 
 /* ---- one leader a term, who has everything ---- */
 
 /* A leader that is elected late, after others were elected in a later term, need not have the
  * entries that the leader of the later term committed. A cluster that takes over is judged when it
- * has committed something (check_line_fork). */
+ * has committed something (check_timeline_fork). */
 static void check_completeness(struct sim_host *h, const struct node_window *node)
 {
-    const struct check_line *line = check_line_of(h->sim->check, node->status.term);
-    uint64_t index = era_of(node->status.term) > line->era ? 0 : line->log_count;
+    const struct check_timeline *timeline = check_timeline_of(h->sim->check, node->status.term);
+    uint64_t index = era_of(node->status.term) > timeline->era ? 0 : timeline->log_count;
     /* Votes may arrive so late that a later term already has had a leader, which has committed
      * entries. The late leader need not have those, and it can commit nothing. */
-    while (index > 0 && line->log[index - 1].by >= node->status.term)
+    while (index > 0 && timeline->log[index - 1].by >= node->status.term)
         index--;
     uint64_t stop = index > COMPLETENESS_ENTRIES ? index - COMPLETENESS_ENTRIES : 0;
     uint64_t last = raft_last_pos(node->raft).index;
@@ -78,11 +78,11 @@ static void check_completeness(struct sim_host *h, const struct node_window *nod
     }
     for (; index > stop; index--) {
         uint64_t term = raft_term_at(node->raft, index);
-        if (term != 0 && term != line->log[index - 1].term)
+        if (term != 0 && term != timeline->log[index - 1].term)
             sim_fail(h->sim,
                      "leader completeness: %s leads term %" PRIu64 " with term %" PRIu64
                      " at %" PRIu64 ", applied was term %" PRIu64,
-                     h->name, node->status.term, term, index, line->log[index - 1].term);
+                     h->name, node->status.term, term, index, timeline->log[index - 1].term);
     }
 }
 
@@ -105,10 +105,10 @@ static void check_leader(struct sim_host *h, const struct node_window *node)
 
 static void check_state(struct sim_host *h, struct raft_pos at, uint64_t hash)
 {
-    struct check_line *line = check_line_of(h->sim->check, at.term);
-    if (at.index == 0 || at.index > line->log_count)
+    struct check_timeline *timeline = check_timeline_of(h->sim->check, at.term);
+    if (at.index == 0 || at.index > timeline->log_count)
         return;
-    struct applied *known = check_line_at(line, at.index);
+    struct applied *known = check_timeline_at(timeline, at.index);
     if (known->hash == 0)
         known->hash = hash;
     else if (known->hash != hash)
@@ -116,49 +116,50 @@ static void check_state(struct sim_host *h, struct raft_pos at, uint64_t hash)
 }
 
 /* The first member that applies an entry decides what it is. */
-static void entry_take(struct sim_host *h, const struct node_window *node, struct check_line *line,
-                       const struct raft_entry *entry)
+static void entry_take(struct sim_host *h, const struct node_window *node,
+                       struct check_timeline *timeline, const struct raft_entry *entry)
 {
     struct raft_config config;
-    line->log_count++;
-    *check_line_at(line, entry->pos.index) = (struct applied){ .term = entry->pos.term,
-                                                               .sum = checksum(entry->bytes, 0),
-                                                               .by = node->status.term,
-                                                               .at_us = h->sim->now_us };
-    check_commit(h, line, entry->pos);
+    timeline->log_count++;
+    *check_timeline_at(timeline, entry->pos.index) =
+        (struct applied){ .term = entry->pos.term,
+                          .sum = checksum(entry->bytes, 0),
+                          .by = node->status.term,
+                          .at_us = h->sim->now_us };
+    check_commit(h, timeline, entry->pos);
     if (entry->type == RAFT_ENTRY_COMMAND && h->sim->lessees)
         sim_lessees_on_command(h->sim->lessees, node, entry->pos.index,
                                entry_payload(entry->bytes));
     if (entry->type == RAFT_ENTRY_CONFIG && config_of_entry(entry->bytes, &config))
-        check_config_learn(h->sim->check, line, &config);
+        check_config_learn(h->sim->check, timeline, &config);
 }
 
 static void check_entry(struct sim_host *h, const struct node_window *node, uint64_t index)
 {
     struct sim_check *check = h->sim->check;
     const struct raft_entry *entry = raft_entry_at(node->raft, index);
-    if (!entry && index <= check_line_of(check, node->state->applied.term)->log_count)
+    if (!entry && index <= check_timeline_of(check, node->state->applied.term)->log_count)
         return; /* a snapshot covers this index */
     if (!entry) {
         sim_fail(h->sim, "%s has applied %" PRIu64 ", which left its memory at once", h->name,
                  index);
         return;
     }
-    struct check_line *line = check_line_of(check, entry->pos.term);
-    if (era_of(entry->pos.term) > line->era)
-        line = check_line_fork(h, entry->pos);
-    if (index <= line->log_count) {
-        const struct applied *known = check_line_at(line, index);
+    struct check_timeline *timeline = check_timeline_of(check, entry->pos.term);
+    if (era_of(entry->pos.term) > timeline->era)
+        timeline = check_timeline_fork(h, entry->pos);
+    if (index <= timeline->log_count) {
+        const struct applied *known = check_timeline_at(timeline, index);
         if (known->term != entry->pos.term || known->sum != checksum(entry->bytes, 0))
             sim_fail(h->sim,
                      "%s applied another entry at %" PRIu64 ": term %" PRIu64
                      ", it was term %" PRIu64,
                      h->name, index, entry->pos.term, known->term);
-    } else if (index == line->log_count + 1) {
-        entry_take(h, node, line, entry);
+    } else if (index == timeline->log_count + 1) {
+        entry_take(h, node, timeline, entry);
     } else {
         sim_fail(h->sim, "%s applied %" PRIu64 " where nobody had applied %" PRIu64, h->name, index,
-                 line->log_count + 1);
+                 timeline->log_count + 1);
         return;
     }
     struct raft_state_hash seen = node->hashes[index % node->hash_count];
@@ -173,7 +174,7 @@ static void check_progress(struct sim_host *h, const struct node_window *node, s
     if (!v->is_known) {
         struct machine_state published = machine_state_of(store_published(node->store));
         v->applied = published.applied.index;
-        if (v->applied > check_line_of(h->sim->check, published.applied.term)->log_count)
+        if (v->applied > check_timeline_of(h->sim->check, published.applied.term)->log_count)
             sim_fail(h->sim, "%s starts with %" PRIu64 ", which nobody had applied", h->name,
                      v->applied);
         check_state(h, published.applied, machine_state_hash(&published));
@@ -213,7 +214,8 @@ static void check_bounds(struct sim_host *h, const struct node_window *node)
 }
 
 /* Data that the next start finds damaged, or that a repair has covered, counts as whole again. A
- * standby that was ahead of the cluster that it joins repairs itself, too (server/node/force.c). */
+ * standby that was ahead of the cluster that it joins repairs itself, too (server/cluster/force.c).
+ */
 static void review_hurt(struct sim_host *h, const struct node_window *node)
 {
     bool heals = h->hurt == HURT_JOURNAL || h->hurt == HURT_STORE || h->hurt == HURT_VOTE;
@@ -235,13 +237,13 @@ void sim_check_turn(struct sim_host *h)
     if (!node)
         return;
     struct node_view *v = &h->sim->check->nodes[h->index];
-    struct check_line *line = check_line_newest(h->sim->check);
-    if (line->config.member_count == 0 && node->membership->config_index == 0 &&
+    struct check_timeline *timeline = check_timeline_newest(h->sim->check);
+    if (timeline->config.member_count == 0 && node->membership->config_index == 0 &&
         node->membership->member_count > 0) {
         struct raft_config initial = membership_to_raft_config(node->membership);
-        check_config_learn(h->sim->check, line, &initial);
+        check_config_learn(h->sim->check, timeline, &initial);
     }
-    h->had_voice |= node->has_voice;
+    h->had_voice |= node->may_vote;
     check_promises(h, node, !v->is_known);
     check_auth_state(h, node, !v->is_known);
     review_hurt(h, node);
@@ -267,12 +269,13 @@ void sim_check_turn(struct sim_host *h)
 
 uint64_t sim_check_lag_us(const struct sim *sim, const struct node_window *node)
 {
-    const struct check_line *line = check_line_newest(sim->check);
+    const struct check_timeline *timeline = check_timeline_newest(sim->check);
     struct raft_pos applied = node->state->applied;
-    if (applied.index > line->log_count ||
-        (applied.index > 0 && line->log[applied.index - 1].term != applied.term))
+    if (applied.index > timeline->log_count ||
+        (applied.index > 0 && timeline->log[applied.index - 1].term != applied.term))
         return UINT64_MAX;
-    return applied.index == line->log_count ? 0 : sim->now_us - line->log[applied.index].at_us;
+    return applied.index == timeline->log_count ? 0
+                                                : sim->now_us - timeline->log[applied.index].at_us;
 }
 
 bool sim_check_has_converged(const struct sim *sim)

@@ -3,7 +3,7 @@
  * by then (server/node/auth_state.h). */
 #include <inttypes.h>
 
-#include "server/machine/users.h"
+#include "server/keyspace/users.h"
 #include "tests/sim/check_internal.h"
 
 void check_auth_state(struct sim_host *h, const struct node_window *node, bool is_first)
@@ -11,7 +11,7 @@ void check_auth_state(struct sim_host *h, const struct node_window *node, bool i
     struct sim_check *check = h->sim->check;
     struct check_auth_floor *floor = &check->auth_floors[h->index];
     const struct node *n = sim_host_node(h);
-    if (check->line_count > 1)
+    if (check->timeline_count > 1)
         return; /* a failover may lose the newest changes */
     /* A promoted standby restarts as a member before its timeline exists. It may lag behind the old
      * cluster, but not behind what it enforced as a standby. */

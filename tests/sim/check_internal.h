@@ -3,7 +3,7 @@
 #define TESTS_SIM_CHECK_INTERNAL_H
 
 #include "base/map.h"
-#include "server/node/window.h"
+#include "server/node/inspect.h"
 #include "tests/sim/check.h"
 #include "tests/sim/check_promise.h"
 #include "tests/sim/host.h"
@@ -11,7 +11,7 @@
 enum {
     CHECK_MEMBERS_MAX = 128, /* per run, removed members included */
     CHECK_VOTES = 16,        /* the newest votes of a member */
-    CHECK_LINES_MAX = 8,     /* of histories */
+    CHECK_TIMELINES_MAX = 8, /* of histories */
 };
 
 /* One index of a log that its members share. */
@@ -25,7 +25,7 @@ struct applied {
 
 /* One history. The next one forks off it where another cluster takes over: up to there it is a
  * copy. Terms tell whose an entry is (server/members/era.h). */
-struct check_line {
+struct check_timeline {
     uint64_t era;
     struct applied *log;
     uint64_t log_count;
@@ -66,9 +66,9 @@ struct check_auth_floor {
 
 struct sim_check {
     struct sim *sim;
-    struct map leaders;                       /* term -> host index + 1 */
-    struct check_line lines[CHECK_LINES_MAX]; /* oldest first */
-    uint32_t line_count;                      /* > 0 */
+    struct map leaders;                                   /* term -> host index + 1 */
+    struct check_timeline timelines[CHECK_TIMELINES_MAX]; /* oldest first */
+    uint32_t timeline_count;                              /* > 0 */
     uint64_t kept_index; /* a cluster that takes over has to have the log up to here */
     struct node_view nodes[SIM_DAEMONS_MAX];
     struct sim_promise promises[SIM_DAEMONS_MAX];
@@ -82,23 +82,23 @@ struct sim_check {
 /* check_auth.c; is_first: the first turn of a process */
 void check_auth_state(struct sim_host *h, const struct node_window *node, bool is_first);
 
-/* check_line.c */
-struct check_line *check_line_newest(struct sim_check *check);
-struct check_line *check_line_of(struct sim_check *check, uint64_t term);
-struct applied *check_line_at(struct check_line *line, uint64_t index);
+/* check_timeline.c */
+struct check_timeline *check_timeline_newest(struct sim_check *check);
+struct check_timeline *check_timeline_of(struct sim_check *check, uint64_t term);
+struct applied *check_timeline_at(struct check_timeline *timeline, uint64_t index);
 /* An entry of this term is the first one in its era. */
-struct check_line *check_line_fork(struct sim_host *h, struct raft_pos first);
-void check_lines_done(struct sim_check *check);
+struct check_timeline *check_timeline_fork(struct sim_host *h, struct raft_pos first);
+void check_timelines_done(struct sim_check *check);
 
 /* check_changes.c */
 void check_changes(struct sim_host *h, const struct node_window *node);
 void check_changes_done(struct sim_check *check);
 
 /* check_quorum.c */
-void check_config_learn(struct sim_check *check, struct check_line *line,
+void check_config_learn(struct sim_check *check, struct check_timeline *timeline,
                         const struct raft_config *config);
 void check_promises(struct sim_host *h, const struct node_window *node, bool is_first);
-void check_commit(struct sim_host *h, const struct check_line *line, struct raft_pos pos);
+void check_commit(struct sim_host *h, const struct check_timeline *timeline, struct raft_pos pos);
 void check_election(struct sim_host *h, const struct node_window *node);
 void check_quorum_done(struct sim_check *check);
 

@@ -3,7 +3,7 @@
 #include <inttypes.h>
 
 #include "raft/raft_internal.h"
-#include "server/node/window.h"
+#include "server/node/inspect.h"
 #include "tests/sim/host.h"
 
 /* ---- what it tells ---- */
@@ -53,7 +53,7 @@ void sim_promise_turn(struct sim_promise *promise, struct sim_host *h,
                       const struct node_window *node)
 {
     const struct raft *r = node->raft;
-    if (node->has_failed || !r->has_voice)
+    if (node->has_failed || !r->may_vote)
         return;
     promise->member = r->options.id;
     note_vote(promise, h, r);

@@ -31,10 +31,10 @@ static struct check_member *member_add(struct sim_check *check, uint64_t id)
     return m;
 }
 
-void check_config_learn(struct sim_check *check, struct check_line *line,
+void check_config_learn(struct sim_check *check, struct check_timeline *timeline,
                         const struct raft_config *config)
 {
-    line->config = *config;
+    timeline->config = *config;
     for (uint32_t i = 0; i < config->member_count; i++)
         member_add(check, config->members[i].id);
 }
@@ -47,7 +47,7 @@ void check_quorum_done(struct sim_check *check)
 
 const struct raft_config *sim_check_config(const struct sim *sim)
 {
-    return &check_line_newest(sim->check)->config;
+    return &check_timeline_newest(sim->check)->config;
 }
 
 static bool is_in(const struct raft_config *config, uint64_t id)
@@ -120,12 +120,12 @@ static bool has_voted(const struct check_member *m, uint64_t term, uint64_t vote
 }
 
 /* Checks by the committed members, or by those that some leader may already have used. */
-void check_commit(struct sim_host *h, const struct check_line *line, struct raft_pos pos)
+void check_commit(struct sim_host *h, const struct check_timeline *timeline, struct raft_pos pos)
 {
     struct sim *sim = h->sim;
     struct sim_check *check = sim->check;
-    if (line->config.member_count == 0 ||
-        majority_has(check, &line->config, has_held, pos.index, pos.term))
+    if (timeline->config.member_count == 0 ||
+        majority_has(check, &timeline->config, has_held, pos.index, pos.term))
         return;
     for (uint32_t i = 0; i < sim->host_count; i++) {
         const struct sim_host *other = &sim->hosts[i];

@@ -16,6 +16,7 @@
 #ifndef TESTS_SIM_CLIENT_H
 #define TESTS_SIM_CLIENT_H
 
+#include "base/assert.h"
 #include "base/io.h"
 #include "rpc/http/grpc.h"
 
@@ -85,8 +86,7 @@ struct sim_client_options {
 struct sim_client *sim_client_open(const struct sim_client_options *options);
 
 /* False: calls_max are in flight, no timer is left, or the client closes. `done` will not run. */
-bool sim_client_call(struct sim_client *c, struct sim_call *call)
-    __attribute__((warn_unused_result));
+bool sim_client_call(struct sim_client *c, struct sim_call *call) MUST_USE;
 
 /* Ends the calls in flight first, as unknown or not sent. Then `fn` runs and the client is
  * freed. */

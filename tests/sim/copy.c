@@ -9,7 +9,7 @@
 #include "storage/disk/role.h"
 #include "storage/disk/timeline_file.h"
 #include "storage/journal/journal.h"
-#include "tests/sim/vault.h"
+#include "tests/sim/fake_repository.h"
 
 enum { SEGMENT_BYTES = 256 << 10, SEGMENTS_MAX = 8, STEP_US = 100 };
 
@@ -75,7 +75,7 @@ static void journal_make(struct copy *c)
         .dir_fd = c->dir_fd,
         .segment_bytes = SEGMENT_BYTES,
         .segment_count_max = SEGMENTS_MAX,
-        .cluster_id = c->base.line.cluster_id,
+        .cluster_id = c->base.timeline.cluster_id,
         .incarnation = slice_of(c->identity.incarnation, INCARNATION_BYTES),
         .keys = c->keys,
     };
@@ -103,14 +103,14 @@ static bool directory_make(struct copy *c)
     identity_begin(c);
     keys_make(c);
     sim_proc_enter(NULL); /* it has a loop of its own */
-    bool ok = vault_store_make(c->host->sim->vault, dir, c->keys, &c->base);
+    bool ok = fake_repository_store_make(c->host->sim->fake_repository, dir, c->keys, &c->base);
     sim_proc_enter(c->host->proc);
     if (!ok)
         return false;
     journal_make(c);
-    c->identity.cluster_id = c->base.line.cluster_id;
+    c->identity.cluster_id = c->base.timeline.cluster_id;
     ASSERT(identity_save(c->io, c->dir_fd, &c->identity) == IDENTITY_OK);
-    ASSERT(timeline_file_save(c->io, c->dir_fd, place_line_text(&c->base.line).text) == 0);
+    ASSERT(timeline_file_save(c->io, c->dir_fd, timeline_id_text(&c->base.timeline).text) == 0);
     ASSERT(role_save_at(c->io, c->dir_fd, &role) == 0);
     return true;
 }

@@ -2,7 +2,7 @@
 
 #include <stdio.h>
 
-#include "tests/sim/vault.h"
+#include "tests/sim/fake_repository.h"
 
 enum {
     NODES = 3,
@@ -40,15 +40,15 @@ struct drill {
     void (*play)(struct story *t);
     const char *part; /* of the object's name */
     enum stage stage;
-    enum vault_harm harm;
+    enum fake_repository_harm harm;
     size_t skipped; /* so many newer objects of this kind are spared */
     enum end end;
 };
 
 struct story {
     const struct drill *drill;
-    struct scene *scene;
-    struct vault *vault;
+    struct scenario_run *scenario_run;
+    struct fake_repository *fake_repository;
     int64_t revision; /* the newest that was acknowledged */
     size_t states;    /* complete ones that the archive is to get */
 };
@@ -57,33 +57,35 @@ struct story {
 
 static bool wait_until(struct story *t, bool (*is_so)(const struct story *t), const char *what)
 {
-    for (uint32_t ms = 0; !scene_has_failed(t->scene) && !is_so(t); ms += STEP_MS) {
-        scene_expect(t->scene, ms < PATIENCE_MS, "%s", what);
-        scene_run(t->scene, STEP_MS);
+    for (uint32_t ms = 0; !scenario_run_has_failed(t->scenario_run) && !is_so(t); ms += STEP_MS) {
+        scenario_run_expect(t->scenario_run, ms < PATIENCE_MS, "%s", what);
+        scenario_run_run(t->scenario_run, STEP_MS);
     }
-    return !scene_has_failed(t->scene);
+    return !scenario_run_has_failed(t->scenario_run);
 }
 
 static bool is_archived(const struct story *t)
 {
-    return vault_is_level(t->scene->sim) && vault_states(t->vault) >= t->states;
+    return fake_repository_is_level(t->scenario_run->sim) &&
+           fake_repository_states(t->fake_repository) >= t->states;
 }
 
 static bool is_trapped(const struct story *t)
 {
-    return vault_trapped(t->vault) > 0;
+    return fake_repository_trapped(t->fake_repository) > 0;
 }
 
 static bool has_raced(const struct story *t)
 {
-    return vault_races(t->vault) > 0;
+    return fake_repository_races(t->fake_repository) > 0;
 }
 
 static void write_one(struct story *t)
 {
     char key[32];
     snprintf(key, sizeof key, "key%lld", (long long)t->revision);
-    t->revision = scene_put(t->scene, scene_leader(t->scene), key, "value");
+    t->revision =
+        scenario_run_put(t->scenario_run, scenario_run_leader(t->scenario_run), key, "value");
 }
 
 static bool segment_add(struct story *t)
@@ -94,7 +96,7 @@ static bool segment_add(struct story *t)
 
 static void begin(struct story *t)
 {
-    scene_start(t->scene);
+    scenario_run_start(t->scenario_run);
     wait_until(t, is_archived, "the archive does not begin");
     segment_add(t);
 }
@@ -103,26 +105,27 @@ static void base_make_due(struct story *t)
 {
     t->states++;
     for (uint32_t i = 0; i < NODES; i++)
-        scene_host(t->scene, i)->clock_offset_ms += BASE_MS;
+        scenario_run_host(t->scenario_run, i)->clock_offset_ms += BASE_MS;
 }
 
 /* As if all members were lost now. revision 0: the archive need not have anything yet. */
 static void expect_restore(struct story *t, int64_t revision)
 {
-    if (scene_has_failed(t->scene))
+    if (scenario_run_has_failed(t->scenario_run))
         return;
-    struct vault_restored r = vault_restore(t->scene->sim);
-    scene_expect(t->scene, r.is_ok ? r.revision >= revision && r.said[0] == '\0' : revision == 0,
-                 "revision %lld of %lld is restored: %s", (long long)r.revision,
-                 (long long)revision, r.said);
+    struct fake_repository_restored r = fake_repository_restore(t->scenario_run->sim);
+    scenario_run_expect(t->scenario_run,
+                        r.is_ok ? r.revision >= revision && r.said[0] == '\0' : revision == 0,
+                        "revision %lld of %lld is restored: %s", (long long)r.revision,
+                        (long long)revision, r.said);
 }
 
 /* The fault ends, and the archive gets everything. */
 static void recover(struct story *t)
 {
-    vault_trap(t->vault, VAULT_WELL, "");
-    scene_heal(t->scene);
-    scene_reconnect(t->scene);
+    fake_repository_trap(t->fake_repository, FAKE_REPOSITORY_WELL, "");
+    scenario_run_heal(t->scenario_run);
+    scenario_run_reconnect(t->scenario_run);
     segment_add(t);
     expect_restore(t, t->revision);
 }
@@ -132,32 +135,33 @@ static void recover(struct story *t)
 static void play_trap(struct story *t)
 {
     const struct drill *d = t->drill;
-    struct scene *s = t->scene;
+    struct scenario_run *s = t->scenario_run;
     if (d->stage != FIRST)
         begin(t);
     int64_t archived = t->revision;
-    vault_trap(t->vault, d->harm, d->part);
+    fake_repository_trap(t->fake_repository, d->harm, d->part);
     for (uint32_t i = 0; i < NODES && d->stage == FIRST; i++)
-        scene_start_node(s, i);
+        scenario_run_start_node(s, i);
     if (d->stage == BASE)
         base_make_due(t);
     if (d->stage == LOG)
         write_one(t);
     wait_until(t, is_trapped, "the fault is not met");
     expect_restore(t, archived);
-    scene_run(s, STEP_MS);
+    scenario_run_run(s, STEP_MS);
     write_one(t); /* clients do not wait for the archive */
-    if (d->harm == VAULT_KILL_BEFORE || d->harm == VAULT_KILL_AFTER) {
+    if (d->harm == FAKE_REPOSITORY_KILL_BEFORE || d->harm == FAKE_REPOSITORY_KILL_AFTER) {
         uint32_t up = 0;
         for (uint32_t i = 0; i < NODES; i++)
-            up += sim_host_is_up(scene_host(s, i));
-        scene_expect(s, up == NODES - 1, "the uploader is not killed");
+            up += sim_host_is_up(scenario_run_host(s, i));
+        scenario_run_expect(s, up == NODES - 1, "the uploader is not killed");
     } else {
-        scene_run(s, HARM_MS);
-        scene_expect(s, !is_archived(t), "the fault does not hold up the archive");
-        scene_expect(s, vault_trapped(t->vault) <= PUTS_MAX, "puts are tried without a pause");
+        scenario_run_run(s, HARM_MS);
+        scenario_run_expect(s, !is_archived(t), "the fault does not hold up the archive");
+        scenario_run_expect(s, fake_repository_trapped(t->fake_repository) <= PUTS_MAX,
+                            "puts are tried without a pause");
     }
-    if (d->harm == VAULT_SLOW)
+    if (d->harm == FAKE_REPOSITORY_SLOW)
         wait_until(t, is_archived, "a slow repository never gets everything");
     recover(t);
 }
@@ -166,18 +170,18 @@ static void play_trap(struct story *t)
 static void play_small_disks(struct story *t)
 {
     for (uint32_t i = 0; i < NODES; i++)
-        scene_host(t->scene, i)->disk_room_bytes = ROOM_BYTES;
+        scenario_run_host(t->scenario_run, i)->disk_space_bytes = ROOM_BYTES;
     begin(t);
-    vault_trap(t->vault, VAULT_AWAY, ".seg");
+    fake_repository_trap(t->fake_repository, FAKE_REPOSITORY_AWAY, ".seg");
     write_one(t);
     wait_until(t, is_trapped, "the fault is not met");
-    uint64_t archived = vault_index(t->scene->sim);
-    scene_write_much(t->scene, scene_leader(t->scene));
-    for (uint32_t i = 0; i < NODES && !scene_has_failed(t->scene); i++) {
-        const struct sim_host *h = scene_host(t->scene, i);
-        scene_expect(t->scene,
-                     store_published(sim_host_window(h)->store)->log_start.index > archived,
-                     "%s keeps more log than its disk has room for", h->name);
+    uint64_t archived = fake_repository_index(t->scenario_run->sim);
+    scenario_run_write_much(t->scenario_run, scenario_run_leader(t->scenario_run));
+    for (uint32_t i = 0; i < NODES && !scenario_run_has_failed(t->scenario_run); i++) {
+        const struct sim_host *h = scenario_run_host(t->scenario_run, i);
+        scenario_run_expect(t->scenario_run,
+                            store_published(sim_host_window(h)->store)->log_start.index > archived,
+                            "%s keeps more log than its disk has room for", h->name);
     }
     t->states++;
     recover(t);
@@ -187,15 +191,16 @@ static void play_rolled_back(struct story *t)
 {
     enum stage stage = t->drill->stage;
     begin(t);
-    uint64_t puts = stage == FIRST ? 0 : vault_puts(t->vault);
+    uint64_t puts = stage == FIRST ? 0 : fake_repository_puts(t->fake_repository);
     int64_t kept = stage == FIRST ? 0 : t->revision;
     if (stage == BASE)
         base_make_due(t);
     segment_add(t);
     segment_add(t);
-    uint64_t end = vault_end(t->scene->sim);
-    vault_lose(t->vault, puts);
-    scene_expect(t->scene, vault_end(t->scene->sim) < end, "nothing is lost");
+    uint64_t end = fake_repository_end(t->scenario_run->sim);
+    fake_repository_lose(t->fake_repository, puts);
+    scenario_run_expect(t->scenario_run, fake_repository_end(t->scenario_run->sim) < end,
+                        "nothing is lost");
     expect_restore(t, kept);
     recover(t);
 }
@@ -205,20 +210,21 @@ static void race_end(struct story *t)
 {
     wait_until(t, has_raced, "the leaders do not put the same segment");
     recover(t);
-    scene_expect(t->scene, vault_lines(t->vault) == 1, "another line begins");
+    scenario_run_expect(t->scenario_run, fake_repository_timelines(t->fake_repository) == 1,
+                        "another line begins");
 }
 
 /* The old leader's segment is stored, and it still waits for the answer. */
 static void play_old_leader_first(struct story *t)
 {
     begin(t);
-    uint32_t old = scene_leader(t->scene);
-    vault_trap(t->vault, VAULT_SLOW, ".seg");
+    uint32_t old = scenario_run_leader(t->scenario_run);
+    fake_repository_trap(t->fake_repository, FAKE_REPOSITORY_SLOW, ".seg");
     write_one(t);
     wait_until(t, is_trapped, "the fault is not met");
-    vault_trap(t->vault, VAULT_WELL, "");
-    scene_isolate(t->scene, old);
-    scene_leader_but(t->scene, old);
+    fake_repository_trap(t->fake_repository, FAKE_REPOSITORY_WELL, "");
+    scenario_run_isolate(t->scenario_run, old);
+    scenario_run_leader_but(t->scenario_run, old);
     write_one(t);
     race_end(t);
 }
@@ -226,7 +232,7 @@ static void play_old_leader_first(struct story *t)
 static bool is_about_to_put(const struct sim_proc *p)
 {
     for (size_t i = 0; i < PROC_JOBS; i++)
-        if (p->jobs[i].job && p->jobs[i].job->lane == IO_LANE_AWAY && !p->jobs[i].has_run)
+        if (p->jobs[i].job && p->jobs[i].job->lane == IO_LANE_REMOTE && !p->jobs[i].has_run)
             return true;
     return false;
 }
@@ -234,117 +240,122 @@ static bool is_about_to_put(const struct sim_proc *p)
 /* The old leader sleeps just before its put, and wakes when the new one is ahead. */
 static void play_new_leader_first(struct story *t)
 {
-    struct scene *s = t->scene;
+    struct scenario_run *s = t->scenario_run;
     begin(t);
-    uint32_t old = scene_leader(s);
+    uint32_t old = scenario_run_leader(s);
     write_one(t);
-    for (uint32_t us = 0; !scene_has_failed(s) && !is_about_to_put(scene_host(s, old)->proc);
+    for (uint32_t us = 0;
+         !scenario_run_has_failed(s) && !is_about_to_put(scenario_run_host(s, old)->proc);
          us += 10) {
-        scene_expect(s, us < HARM_MS * 1000, "the leader puts nothing");
-        scene_run_us(s, 10);
+        scenario_run_expect(s, us < HARM_MS * 1000, "the leader puts nothing");
+        scenario_run_run_us(s, 10);
     }
-    sim_host_pause(scene_host(s, old));
-    scene_isolate(s, old);
-    scene_leader_but(s, old);
+    sim_host_pause(scenario_run_host(s, old));
+    scenario_run_isolate(s, old);
+    scenario_run_leader_but(s, old);
     segment_add(t);
-    sim_host_resume(scene_host(s, old));
+    sim_host_resume(scenario_run_host(s, old));
     race_end(t);
 }
 
 /* ---- damage to what is stored ---- */
 
 /* Makes an archive with every kind of object, and chooses the one to damage. */
-static bool archive_fill(struct story *t, struct place_name *ret_name)
+static bool archive_fill(struct story *t, struct object_path *ret_name)
 {
     const struct drill *d = t->drill;
     begin(t);
     for (uint32_t i = 0; i < SEGMENTS; i++)
         segment_add(t);
-    vault_merge(t->vault);
+    fake_repository_merge(t->fake_repository);
     if (d->stage == BASE)
         base_make_due(t);
     for (uint32_t i = 0; i < 3; i++)
         segment_add(t);
-    *ret_name = vault_name(t->vault, d->part, d->skipped);
-    scene_expect(t->scene, ret_name->text[0] != '\0', "the archive has no %s", d->part);
-    return !scene_has_failed(t->scene);
+    *ret_name = fake_repository_name(t->fake_repository, d->part, d->skipped);
+    scenario_run_expect(t->scenario_run, ret_name->text[0] != '\0', "the archive has no %s",
+                        d->part);
+    return !scenario_run_has_failed(t->scenario_run);
 }
 
 static void expect_end(struct story *t, const char *name)
 {
-    struct vault_restored r = vault_restore(t->scene->sim);
+    struct fake_repository_restored r = fake_repository_restore(t->scenario_run->sim);
     enum end end = r.has_promise ? PART : NOTHING;
     if (r.is_ok)
         end = r.revision < t->revision ? EARLIER : r.said[0] != '\0' ? WARNED : WHOLE;
-    scene_expect(t->scene, end == t->drill->end, "the restore has end %d, not %d: %s", (int)end,
-                 (int)t->drill->end, r.said);
-    scene_expect(t->scene, end == WHOLE || end == EARLIER || strstr(r.said, name),
-                 "%s is not named: %s", name, r.said);
+    scenario_run_expect(t->scenario_run, end == t->drill->end, "the restore has end %d, not %d: %s",
+                        (int)end, (int)t->drill->end, r.said);
+    scenario_run_expect(t->scenario_run, end == WHOLE || end == EARLIER || strstr(r.said, name),
+                        "%s is not named: %s", name, r.said);
 }
 
 static void play_missing(struct story *t)
 {
-    struct place_name name;
-    struct place_line line;
-    struct place_log hour;
+    struct object_path name;
+    struct timeline_id timeline;
+    struct path_log hour;
     if (!archive_fill(t, &name))
         return;
-    vault_remove(t->vault, name.text);
+    fake_repository_remove(t->fake_repository, name.text);
     /* Nothing lists these two, so the message names the first missing segment, or the folder. */
-    if (place_read_hour(name.text, &hour) && place_read_line(name.text, &line))
-        name = place_segment(&line, hour.first_index);
+    if (path_parse_bundle(name.text, &hour) && path_parse_timeline(name.text, &timeline))
+        name = path_segment(&timeline, hour.first_index);
     expect_end(t, strstr(name.text, "/manifest") ? "/base/ has no manifest" : name.text);
 }
 
 static void play_flipped(struct story *t)
 {
-    struct place_name name;
+    struct object_path name;
     if (!archive_fill(t, &name))
         return;
-    uint64_t offset = prng_next(&t->scene->chance);
+    uint64_t offset = prng_next(&t->scenario_run->chance);
     if (strstr(name.text, ".tar"))
         offset = IN_TAR_BYTES;
     if (strstr(name.text, "/manifest"))
         offset %= HEAD_BYTES;
-    vault_flip(t->vault, name.text, offset);
+    fake_repository_flip(t->fake_repository, name.text, offset);
     expect_end(t, name.text);
 }
 
 /* The log between the two complete states is gone, too, as after pruning. */
 static void play_rows_and_log(struct story *t)
 {
-    struct place_name name;
+    struct object_path name;
     if (!archive_fill(t, &name))
         return;
-    vault_remove(t->vault, name.text);
-    vault_remove(t->vault, vault_name(t->vault, ".tar", 0).text);
+    fake_repository_remove(t->fake_repository, name.text);
+    fake_repository_remove(t->fake_repository,
+                           fake_repository_name(t->fake_repository, ".tar", 0).text);
     expect_end(t, name.text);
 }
 
 /* ---- the list ---- */
 
 static const struct drill drills[] = {
-    { "killed-before-line", play_trap, "/line", FIRST, .harm = VAULT_KILL_BEFORE },
-    { "killed-after-line", play_trap, "/line", FIRST, .harm = VAULT_KILL_AFTER },
-    { "killed-before-first-rows", play_trap, "/rows-", FIRST, .harm = VAULT_KILL_BEFORE },
-    { "killed-after-first-rows", play_trap, "/rows-", FIRST, .harm = VAULT_KILL_AFTER },
-    { "killed-before-first-manifest", play_trap, "/manifest", FIRST, .harm = VAULT_KILL_BEFORE },
-    { "killed-after-first-manifest", play_trap, "/manifest", FIRST, .harm = VAULT_KILL_AFTER },
-    { "killed-before-rows", play_trap, "/rows-", BASE, .harm = VAULT_KILL_BEFORE },
-    { "killed-after-rows", play_trap, "/rows-", BASE, .harm = VAULT_KILL_AFTER },
-    { "killed-before-profile", play_trap, "/profile", BASE, .harm = VAULT_KILL_BEFORE },
-    { "killed-after-profile", play_trap, "/profile", BASE, .harm = VAULT_KILL_AFTER },
-    { "killed-before-manifest", play_trap, "/manifest", BASE, .harm = VAULT_KILL_BEFORE },
-    { "killed-after-manifest", play_trap, "/manifest", BASE, .harm = VAULT_KILL_AFTER },
-    { "killed-before-segment", play_trap, ".seg", LOG, .harm = VAULT_KILL_BEFORE },
-    { "killed-after-segment", play_trap, ".seg", LOG, .harm = VAULT_KILL_AFTER },
-    { "away-during-log", play_trap, ".seg", LOG, .harm = VAULT_AWAY },
-    { "away-during-base", play_trap, "/rows-", BASE, .harm = VAULT_AWAY },
+    { "killed-before-line", play_trap, "/line", FIRST, .harm = FAKE_REPOSITORY_KILL_BEFORE },
+    { "killed-after-line", play_trap, "/line", FIRST, .harm = FAKE_REPOSITORY_KILL_AFTER },
+    { "killed-before-first-rows", play_trap, "/rows-", FIRST, .harm = FAKE_REPOSITORY_KILL_BEFORE },
+    { "killed-after-first-rows", play_trap, "/rows-", FIRST, .harm = FAKE_REPOSITORY_KILL_AFTER },
+    { "killed-before-first-manifest", play_trap, "/manifest", FIRST,
+      .harm = FAKE_REPOSITORY_KILL_BEFORE },
+    { "killed-after-first-manifest", play_trap, "/manifest", FIRST,
+      .harm = FAKE_REPOSITORY_KILL_AFTER },
+    { "killed-before-rows", play_trap, "/rows-", BASE, .harm = FAKE_REPOSITORY_KILL_BEFORE },
+    { "killed-after-rows", play_trap, "/rows-", BASE, .harm = FAKE_REPOSITORY_KILL_AFTER },
+    { "killed-before-profile", play_trap, "/profile", BASE, .harm = FAKE_REPOSITORY_KILL_BEFORE },
+    { "killed-after-profile", play_trap, "/profile", BASE, .harm = FAKE_REPOSITORY_KILL_AFTER },
+    { "killed-before-manifest", play_trap, "/manifest", BASE, .harm = FAKE_REPOSITORY_KILL_BEFORE },
+    { "killed-after-manifest", play_trap, "/manifest", BASE, .harm = FAKE_REPOSITORY_KILL_AFTER },
+    { "killed-before-segment", play_trap, ".seg", LOG, .harm = FAKE_REPOSITORY_KILL_BEFORE },
+    { "killed-after-segment", play_trap, ".seg", LOG, .harm = FAKE_REPOSITORY_KILL_AFTER },
+    { "away-during-log", play_trap, ".seg", LOG, .harm = FAKE_REPOSITORY_AWAY },
+    { "away-during-base", play_trap, "/rows-", BASE, .harm = FAKE_REPOSITORY_AWAY },
     { "away-with-small-disks", play_small_disks, .stage = LOG },
-    { "slow-during-log", play_trap, ".seg", LOG, .harm = VAULT_SLOW },
-    { "slow-during-base", play_trap, "/rows-", BASE, .harm = VAULT_SLOW },
-    { "full-during-log", play_trap, ".seg", LOG, .harm = VAULT_FULL },
-    { "full-during-base", play_trap, "/rows-", BASE, .harm = VAULT_FULL },
+    { "slow-during-log", play_trap, ".seg", LOG, .harm = FAKE_REPOSITORY_SLOW },
+    { "slow-during-base", play_trap, "/rows-", BASE, .harm = FAKE_REPOSITORY_SLOW },
+    { "full-during-log", play_trap, ".seg", LOG, .harm = FAKE_REPOSITORY_FULL },
+    { "full-during-base", play_trap, "/rows-", BASE, .harm = FAKE_REPOSITORY_FULL },
     { "missing-line", play_missing, "/line", BASE, .end = WHOLE },
     { "flipped-line", play_flipped, "/line", BASE, .end = WHOLE },
     { "missing-rows", play_missing, "/rows-", BASE, .end = WARNED },
@@ -376,13 +387,15 @@ const char *drill_name(size_t number)
     return number < sizeof drills / sizeof drills[0] ? drills[number].name : NULL;
 }
 
-void drill_play(struct scene *s, const char *name)
+void drill_play(struct scenario_run *s, const char *name)
 {
-    struct story t = { .drill = drills, .scene = s, .vault = s->sim->vault, .states = 1 };
+    struct story t = {
+        .drill = drills, .scenario_run = s, .fake_repository = s->sim->fake_repository, .states = 1
+    };
     while (strcmp(t.drill->name, name) != 0)
         t.drill++;
     for (uint32_t i = 0; i < NODES; i++)
-        scene_host(s, i)->flags.standby_of = ""; /* only the upload uses the vault */
-    vault_heal(t.vault);
+        scenario_run_host(s, i)->flags.standby_of = ""; /* only the upload uses the vault */
+    fake_repository_heal(t.fake_repository);
     t.drill->play(&t);
 }

@@ -5,12 +5,12 @@
 #ifndef TESTS_SIM_DRILL_H
 #define TESTS_SIM_DRILL_H
 
-#include "tests/sim/scene.h"
+#include "tests/sim/scenario_run.h"
 
 enum { DRILL_SEEDS = 2 };
 
 const char *drill_name(size_t number); /* NULL: there are fewer */
 /* The scene has three nodes and an archive. */
-void drill_play(struct scene *s, const char *name);
+void drill_play(struct scenario_run *s, const char *name);
 
 #endif

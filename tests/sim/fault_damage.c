@@ -9,7 +9,7 @@
 #include <stdlib.h>
 
 #include "base/assert.h"
-#include "server/node/window.h"
+#include "server/node/inspect.h"
 #include "storage/journal/internal.h"
 #include "tests/sim/check.h"
 #include "tests/sim/fault_internal.h"

@@ -7,7 +7,7 @@
 #include <stdio.h>
 
 #include "base/assert.h"
-#include "server/node/window.h"
+#include "server/node/inspect.h"
 #include "tests/sim/check.h"
 #include "tests/sim/fault_internal.h"
 

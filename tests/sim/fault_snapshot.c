@@ -3,7 +3,7 @@
  * sender, the receiver or the link between them is struck, or the leader changes. Some of these
  * faults strike twice. */
 #include "base/assert.h"
-#include "server/node/window.h"
+#include "server/node/inspect.h"
 #include "tests/sim/check.h"
 #include "tests/sim/fault_internal.h"
 

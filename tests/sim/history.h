@@ -13,7 +13,7 @@
 
 #include <stdio.h>
 
-#include "tools/history/history.h"
+#include "tools/check/history.h"
 
 enum history_class { HISTORY_ACCOUNT, HISTORY_COUNTER, HISTORY_LIST, HISTORY_REGISTER };
 

@@ -9,11 +9,11 @@
 #include <sys/stat.h>
 
 #include "base/assert.h"
-#include "server/node/admit.h"
+#include "server/cluster/admit.h"
 #include "storage/disk/keyring.h"
 #include "storage/disk/role.h"
 #include "tests/sim/check.h"
-#include "tests/sim/vault.h"
+#include "tests/sim/fake_repository.h"
 
 enum {
     START_US_MIN = 5000, /* the time for exec, reading the journal and opening LMDB */
@@ -33,7 +33,7 @@ struct args {
     int argc;
 };
 
-static void arg_add(struct args *a, const char *format, ...) __attribute__((format(printf, 2, 3)));
+static void arg_add(struct args *a, const char *format, ...) PRINTF_FORMAT(2, 3);
 
 static void arg_add(struct args *a, const char *format, ...)
 {
@@ -94,7 +94,7 @@ static void args_fill(struct args *a, const struct sim_host *h)
     uint32_t log_entries = o->log_entries ? o->log_entries : 500;
     arg_add(a, "--snapshot-count=%u", log_entries);
     arg_add(a, "--snapshot-catchup-entries=%u", log_entries);
-    if (h->sim->vault) {
+    if (h->sim->fake_repository) {
         arg_add(a, "--backup-repository=vault:");
         arg_add(a, "--backup-base-interval=1h");
         if (o->follows_members)
@@ -469,10 +469,10 @@ void sim_host_on_death(struct sim_host *h)
     event_set(&h->sim->events, &h->burial, h->sim->now_us);
 }
 
-static int64_t disk_room(const char *path)
+static int64_t disk_space(const char *path)
 {
     (void)path;
-    return sim_proc_current()->host->disk_room_bytes;
+    return sim_proc_current()->host->disk_space_bytes;
 }
 
 /* Some members of a cluster encrypt their disks while others do not, as when it is introduced. */
@@ -534,8 +534,8 @@ bool sim_host_start(struct sim_host *h)
         .store_path = h->store_path,
         .encryption = sim_host_encryption(h),
         .sizes = h->sim->options.is_plain ? sizes_usual() : sizes_small(h),
-        .disk_room = h->disk_room_bytes != 0 ? disk_room : NULL,
-        .open_repository = vault_open,
+        .disk_space = h->disk_space_bytes != 0 ? disk_space : NULL,
+        .open_repository = fake_repository_open,
         .ask = ask,
         .on_fatal = on_fatal,
         .on_serving = on_serving,

@@ -6,7 +6,7 @@
 #define TESTS_SIM_HOST_H
 
 #include "server/daemon/daemon.h"
-#include "server/node/window.h"
+#include "server/node/inspect.h"
 #include "tests/sim/proc.h"
 
 enum { SIM_CLIENT_PORT = 2379, SIM_PEER_PORT = 2380, SIM_PEER_PORTS = 2, SIM_URL_BYTES = 32 };
@@ -62,7 +62,7 @@ struct sim_host {
     struct machine_slices slices;  /* the same */
     uint64_t snapshot_bytes_per_s; /* set by a story; 0: chosen by the seed */
     uint32_t lease_checkpoint_ms;  /* the same */
-    int64_t disk_room_bytes;       /* set by a story, from the start on; 0: not watched */
+    int64_t disk_space_bytes;      /* set by a story, from the start on; 0: not watched */
     bool is_serving;
     bool is_stopping; /* SIGTERM was sent */
     enum sim_hurt hurt;

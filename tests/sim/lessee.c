@@ -6,9 +6,9 @@
 
 #include "base/assert.h"
 #include "command.pb-c.h"
-#include "server/machine/lease.h"
-#include "server/node/lease.h"
-#include "server/node/window.h"
+#include "server/keyspace/lease.h"
+#include "server/lease/lease.h"
+#include "server/node/inspect.h"
 #include "tests/sim/host.h"
 
 enum {
@@ -43,7 +43,7 @@ struct lessee {
     uint64_t asked_us;
     struct lessee_call call;
     struct lessee_call revoke;
-    struct lease_ask ask;
+    struct lease_rpc ask;
     char key[32];
 };
 
@@ -169,7 +169,7 @@ static void put(struct lessee *l, struct sim_host *h)
     submit(&l->call, h, &command, on_put);
 }
 
-static void on_renewed(struct lease_ask *ask, enum etcd_error error)
+static void on_renewed(struct lease_rpc *ask, enum etcd_error error)
 {
     struct lessee *l = LIST_ENTRY(ask, struct lessee, ask);
     l->is_asking = false;
@@ -181,10 +181,10 @@ static void on_renewed(struct lease_ask *ask, enum etcd_error error)
 
 static void renew(struct lessee *l, struct sim_host *h)
 {
-    l->ask = (struct lease_ask){ .id = l->id, .renews = true, .done = on_renewed };
+    l->ask = (struct lease_rpc){ .id = l->id, .renews = true, .done = on_renewed };
     ask_begin(l);
     struct sim_proc *before = sim_proc_enter(h->proc);
-    node_lease_ask(sim_host_node(h), &l->ask);
+    node_lease_rpc(sim_host_node(h), &l->ask);
     sim_proc_enter(before);
     if (h->proc)
         sim_proc_wake(h->proc, h->sim->now_us);

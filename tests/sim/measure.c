@@ -11,7 +11,7 @@
 #include "tests/sim/check.h"
 #include "tests/sim/load.h"
 #include "tests/sim/run.h"
-#include "tests/sim/scene.h"
+#include "tests/sim/scenario_run.h"
 
 enum {
     RUNS = 500,
@@ -29,49 +29,49 @@ enum {
 
 /* ---- how a leader is lost ---- */
 
-static void lose_power(struct scene *s, uint32_t leader)
+static void lose_power(struct scenario_run *s, uint32_t leader)
 {
-    sim_host_cut_power(scene_host(s, leader));
+    sim_host_cut_power(scenario_run_host(s, leader));
 }
 
-static void kill_it(struct scene *s, uint32_t leader)
+static void kill_it(struct scenario_run *s, uint32_t leader)
 {
-    sim_host_kill(scene_host(s, leader));
+    sim_host_kill(scenario_run_host(s, leader));
 }
 
-static void pause_it(struct scene *s, uint32_t leader)
+static void pause_it(struct scenario_run *s, uint32_t leader)
 {
-    sim_host_pause(scene_host(s, leader));
+    sim_host_pause(scenario_run_host(s, leader));
 }
 
-static void terminate(struct scene *s, uint32_t leader)
+static void terminate(struct scenario_run *s, uint32_t leader)
 {
-    sim_host_terminate(scene_host(s, leader));
+    sim_host_terminate(scenario_run_host(s, leader));
 }
 
 static const struct loss {
     const char *name;
-    void (*happens)(struct scene *s, uint32_t leader);
+    void (*happens)(struct scenario_run *s, uint32_t leader);
     uint64_t p99_ms_max; /* the promised value; 0: there is none */
 } losses[] = {
     { "kill -9", kill_it, 50 },
     { "SIGTERM", terminate, 50 },
     { "power cut", lose_power, 3 * SCENE_ELECTION_MS / 2 },
-    { "partition", scene_isolate, 3 * SCENE_ELECTION_MS / 2 },
+    { "partition", scenario_run_isolate, 3 * SCENE_ELECTION_MS / 2 },
     { "pause", pause_it, 3 * SCENE_ELECTION_MS / 2 },
 };
 
 /* ---- a client that writes all the time ---- */
 
 struct writer {
-    struct scene *scene;
+    struct scenario_run *scenario_run;
     uint32_t leader; /* the leader that is lost */
     uint64_t lost_us;
     uint64_t served_us; /* when the first write begun since then was acknowledged; 0: not yet */
     uint64_t count;
 };
 
-static void on_written(struct scene_op *op)
+static void on_written(struct scenario_run_op *op)
 {
     struct writer *w = op->owner;
     if (op->answer.is_ok && w->lost_us > 0 && w->served_us == 0 && op->began_us >= w->lost_us)
@@ -81,38 +81,40 @@ static void on_written(struct scene_op *op)
 /* Begins one write at each node but the leader, whatever became of earlier ones. */
 static void write_round(struct writer *w)
 {
-    struct scene *s = w->scene;
+    struct scenario_run *s = w->scenario_run;
     for (uint32_t i = 0; i < s->sim->options.node_count; i++) {
         if (i == w->leader)
             continue;
         char key[16];
         snprintf(key, sizeof key, "k%02u", (unsigned)(w->count++ % 100));
-        struct scene_op *op = scene_begin_put(s, i, key, "value");
+        struct scenario_run_op *op = scenario_run_begin_put(s, i, key, "value");
         op->done = on_written;
         op->owner = w;
     }
-    scene_run_us(s, WRITE_EACH_US);
+    scenario_run_run_us(s, WRITE_EACH_US);
 }
 
 /* Returns microseconds of virtual time; UINT64_MAX: something else went wrong. */
 static uint64_t failover_us(const struct loss *loss, uint64_t seed, bool is_traced)
 {
-    struct scene s;
-    scene_open(&s,
-               &(struct scene_options){ .seed = seed, .node_count = 3, .is_traced = is_traced });
-    scene_start(&s);
-    struct writer w = { .scene = &s, .leader = scene_leader(&s) };
+    struct scenario_run s;
+    scenario_run_open(&s, &(struct scenario_run_options){
+                              .seed = seed, .node_count = 3, .is_traced = is_traced });
+    scenario_run_start(&s);
+    struct writer w = { .scenario_run = &s, .leader = scenario_run_leader(&s) };
     uint64_t warm_up_ms = WARM_UP_MS + prng_below(&s.chance, 2 * SCENE_HEARTBEAT_MS);
     for (uint64_t ms = 0; ms < warm_up_ms; ms++)
         write_round(&w);
-    scene_run_us(&s, prng_below(&s.chance, WRITE_EACH_US));
+    scenario_run_run_us(&s, prng_below(&s.chance, WRITE_EACH_US));
     w.lost_us = s.sim->now_us;
     loss->happens(&s, w.leader);
-    for (uint64_t ms = 0; ms < PATIENCE_MS && w.served_us == 0 && !scene_has_failed(&s); ms++)
+    for (uint64_t ms = 0; ms < PATIENCE_MS && w.served_us == 0 && !scenario_run_has_failed(&s);
+         ms++)
         write_round(&w);
-    scene_expect(&s, w.served_us > 0, "no write goes through, %d s long", PATIENCE_MS / 1000);
-    scene_heal(&s);
-    return scene_close(&s) ? w.served_us - w.lost_us : UINT64_MAX;
+    scenario_run_expect(&s, w.served_us > 0, "no write goes through, %d s long",
+                        PATIENCE_MS / 1000);
+    scenario_run_heal(&s);
+    return scenario_run_close(&s) ? w.served_us - w.lost_us : UINT64_MAX;
 }
 
 /* ---- many of them ---- */
@@ -222,14 +224,14 @@ static double wall_s(void)
 static bool measure_speed_of(const char *what, uint32_t clients, uint32_t think_ms,
                              uint32_t seconds)
 {
-    struct scene s;
-    scene_open(&s, &(struct scene_options){ .seed = 1, .node_count = 3 });
-    scene_start(&s);
+    struct scenario_run s;
+    scenario_run_open(&s, &(struct scenario_run_options){ .seed = 1, .node_count = 3 });
+    scenario_run_start(&s);
     struct load *load = load_open(s.sim, clients, think_ms);
-    scene_run(&s, 1000);
+    scenario_run_run(&s, 1000);
     uint64_t ops = load_ops(load);
     double began_s = wall_s();
-    scene_run(&s, (uint64_t)seconds * 1000);
+    scenario_run_run(&s, (uint64_t)seconds * 1000);
     double took_s = wall_s() - began_s;
     ops = load_ops(load) - ops;
     printf("%-14s %u clients: %.0f operations a wall second, %.1f simulated seconds a wall "
@@ -237,7 +239,7 @@ static bool measure_speed_of(const char *what, uint32_t clients, uint32_t think_
            what, clients, (double)ops / took_s, seconds / took_s);
     load_stop(load);
     load_close(load);
-    return scene_close(&s);
+    return scenario_run_close(&s);
 }
 
 static bool measure_speed(void)

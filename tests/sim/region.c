@@ -5,7 +5,7 @@
 #include "base/assert.h"
 #include "tests/sim/check.h"
 #include "tests/sim/copy.h"
-#include "tests/sim/vault.h"
+#include "tests/sim/fake_repository.h"
 
 enum {
     REST_US = 4000000,  /* at most, between two faults */
@@ -107,7 +107,7 @@ static void copy_try(struct region *r, struct sim_host *h)
     if (r->sim->now_us < r->copy_us)
         return;
     r->copy_us = r->sim->now_us + COPY_US;
-    if (vault_lines(r->sim->vault) > 0 && copy_make(h))
+    if (fake_repository_timelines(r->sim->fake_repository) > 0 && copy_make(h))
         sim_host_start_later(h, 0);
 }
 

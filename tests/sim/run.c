@@ -9,17 +9,17 @@
 
 #include "base/assert.h"
 #include "base/checksum.h"
-#include "server/node/window.h"
+#include "server/node/inspect.h"
+#include "tests/sim/auth_workload.h"
 #include "tests/sim/backup.h"
 #include "tests/sim/check.h"
+#include "tests/sim/failover.h"
+#include "tests/sim/fake_repository.h"
 #include "tests/sim/history.h"
 #include "tests/sim/lessee.h"
-#include "tests/sim/takeover.h"
-#include "tests/sim/vault.h"
-#include "tests/sim/warden.h"
 #include "tests/sim/watchers.h"
 #include "tests/sim/workload.h"
-#include "tools/history/judge.h"
+#include "tools/check/checker.h"
 
 enum {
     STEP_US = 100000,
@@ -36,12 +36,12 @@ enum {
 struct run {
     const struct run_options *options;
     struct sim *sim;
-    struct workload *clients;  /* NULL: none */
-    struct watchers *watchers; /* NULL: none */
-    struct backup *backup;     /* NULL: none */
-    struct warden *warden;     /* NULL: there are no users */
-    struct region *region;     /* NULL: there is no second one */
-    uint64_t op_count;         /* when the clients had ended */
+    struct workload *clients;            /* NULL: none */
+    struct watchers *watchers;           /* NULL: none */
+    struct backup *backup;               /* NULL: none */
+    struct auth_workload *auth_workload; /* NULL: there are no users */
+    struct region *region;               /* NULL: there is no second one */
+    uint64_t op_count;                   /* when the clients had ended */
     uint64_t told_count;
     struct sim_nemesis *nemesis;
     struct sim_plan plan;
@@ -76,7 +76,7 @@ static bool has_left(const struct sim_host *h)
 
 /* NULL: the host has ended as it should, or it serves and knows the leader. Otherwise what is
  * wrong. */
-static const char *is_amiss(const struct sim_host *h)
+static const char *is_restart_check(const struct sim_host *h)
 {
     const struct node_window *node = sim_host_window(h);
     if (has_left(h))
@@ -96,16 +96,16 @@ static const char *is_amiss(const struct sim_host *h)
 static bool is_serving(struct run *r)
 {
     for (uint32_t i = 0; i < r->sim->options.node_count; i++) {
-        if (is_amiss(&r->sim->hosts[i]))
+        if (is_restart_check(&r->sim->hosts[i]))
             return false;
     }
     return true;
 }
 
-static void say_amiss(struct run *r)
+static void say_restart_check(struct run *r)
 {
     for (uint32_t i = 0; i < r->sim->options.node_count; i++) {
-        const char *why = is_amiss(&r->sim->hosts[i]);
+        const char *why = is_restart_check(&r->sim->hosts[i]);
         if (why)
             sim_fail(r->sim, "liveness: %s %s, %d s after the last fault", r->sim->hosts[i].name,
                      why, CONVERGE_US / 1000000);
@@ -116,7 +116,7 @@ static bool is_drained(struct run *r)
 {
     return (!r->clients || workload_is_drained(r->clients)) &&
            (!r->backup || backup_is_drained(r->backup)) &&
-           (!r->warden || warden_is_drained(r->warden));
+           (!r->auth_workload || auth_workload_is_drained(r->auth_workload));
 }
 
 static bool has_no_lease(struct run *r)
@@ -126,7 +126,7 @@ static bool has_no_lease(struct run *r)
 
 static bool is_archived(struct run *r)
 {
-    return vault_is_level(r->sim);
+    return fake_repository_is_level(r->sim);
 }
 
 static bool is_followed(struct run *r)
@@ -193,7 +193,7 @@ static void clients_open(struct run *r)
     bool may_write = sim_lessees_have_keys(sim->lessees);
     struct prng users = sim_chance(sim, SIM_CHANCE_USERS, 0, 0);
     if (prng_below(&users, may_write ? 2 : 4) == 0)
-        r->warden = warden_open(sim, may_write);
+        r->auth_workload = auth_workload_open(sim, may_write);
 }
 
 static uint64_t ops_done(const struct run *r)
@@ -216,14 +216,14 @@ static void on_backup_closed(void *owner)
     ((struct run *)owner)->backup = NULL;
 }
 
-static void on_warden_closed(void *owner)
+static void on_auth_workload_closed(void *owner)
 {
-    ((struct run *)owner)->warden = NULL;
+    ((struct run *)owner)->auth_workload = NULL;
 }
 
 static bool are_clients_closed(struct run *r)
 {
-    return !r->clients && !r->watchers && !r->backup && !r->warden;
+    return !r->clients && !r->watchers && !r->backup && !r->auth_workload;
 }
 
 static bool are_watchers_level(struct run *r)
@@ -264,8 +264,8 @@ static void clients_stop(struct run *r)
         workload_stop(r->clients);
     if (r->backup)
         backup_stop(r->backup);
-    if (r->warden)
-        warden_stop(r->warden);
+    if (r->auth_workload)
+        auth_workload_stop(r->auth_workload);
     sim_lessees_stop(r->sim->lessees);
 }
 
@@ -283,8 +283,8 @@ static void clients_end(struct run *r)
     watchers_close(r->watchers, on_watchers_closed, r);
     if (r->backup)
         backup_close(r->backup, on_backup_closed, r);
-    if (r->warden)
-        warden_close(r->warden, on_warden_closed, r);
+    if (r->auth_workload)
+        auth_workload_close(r->auth_workload, on_auth_workload_closed, r);
     if (!wait_until(r, are_clients_closed, END_US))
         sim_fail(r->sim, "the clients do not end");
 }
@@ -302,13 +302,13 @@ static void phase_faults(struct run *r)
         bool was_before = r->sim->now_us < middle_us;
         sim_run_until(r->sim, r->sim->now_us + STEP_US);
         region_turn(r->region);
-        vault_merge(r->sim->vault);
+        fake_repository_merge(r->sim->fake_repository);
         if (was_before && r->sim->now_us >= middle_us)
-            vault_set_back(r->sim->vault);
+            fake_repository_set_back(r->sim->fake_repository);
     }
     if (!r->sim->has_failed)
         sim_nemesis_heal(r->nemesis);
-    vault_heal(r->sim->vault);
+    fake_repository_heal(r->sim->fake_repository);
     region_heal(r->region);
 }
 
@@ -316,7 +316,7 @@ static void phase_liveness(struct run *r)
 {
     struct sim *sim = r->sim;
     if (!wait_until(r, is_serving, CONVERGE_US)) {
-        say_amiss(r);
+        say_restart_check(r);
         return;
     }
     uint64_t applied = sim_check_applied(sim);
@@ -338,7 +338,7 @@ static void phase_liveness(struct run *r)
         sim_fail(sim, "liveness: the members do not converge");
     if (!wait_until(r, are_watchers_level, CONVERGE_US))
         sim_fail(sim, "liveness: a watch is not told everything");
-    vault_set_back(sim->vault);
+    fake_repository_set_back(sim->fake_repository);
     if (!wait_until(r, is_archived, 2 * CONVERGE_US))
         sim_fail(sim, "liveness: the archive does not have everything");
     if (!wait_until(r, is_followed, CONVERGE_US))
@@ -369,9 +369,9 @@ static void phase_takeover(struct run *r, enum takeover how)
 
 static void phase_archive(struct run *r)
 {
-    vault_merge(r->sim->vault);
+    fake_repository_merge(r->sim->fake_repository);
     if (!r->sim->has_failed)
-        vault_check(r->sim);
+        fake_repository_check(r->sim);
 }
 
 /* A member that a fault has just ended is not started again, as a supervisor would not do it

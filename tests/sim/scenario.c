@@ -38,23 +38,23 @@ static bool is_of(const struct scenario *c, const struct scenario *table)
 
 static bool play_one(const struct scenario *c, const struct order *r, uint64_t seed)
 {
-    struct scene s;
+    struct scenario_run s;
     bool is_drill = c->play == NULL;
     bool taps = is_of(c, scenarios_of_taps);
     bool has_region = taps || is_of(c, scenarios_of_regions) || is_of(c, scenarios_of_groups);
-    scene_open(&s,
-               &(struct scene_options){ .seed = seed,
-                                        .node_count = c->node_count ? c->node_count : 3,
-                                        .standby_count = has_region ? STANDBYS : 0,
-                                        .follows_members = taps,
-                                        .is_archived = is_drill || is_of(c, scenarios_of_standbys),
-                                        .is_traced = r->is_traced,
-                                        .is_logged = r->is_logged });
+    scenario_run_open(&s, &(struct scenario_run_options){
+                              .seed = seed,
+                              .node_count = c->node_count ? c->node_count : 3,
+                              .standby_count = has_region ? STANDBYS : 0,
+                              .follows_members = taps,
+                              .is_archived = is_drill || is_of(c, scenarios_of_standbys),
+                              .is_traced = r->is_traced,
+                              .is_logged = r->is_logged });
     if (is_drill)
         drill_play(&s, c->name);
     else
         c->play(&s);
-    return scene_close(&s);
+    return scenario_run_close(&s);
 }
 
 /* Plays a scenario in its own process, since a failed one does not take its world apart. */

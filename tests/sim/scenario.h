@@ -4,14 +4,14 @@
 #ifndef TESTS_SIM_SCENARIO_H
 #define TESTS_SIM_SCENARIO_H
 
-#include "tests/sim/scene.h"
+#include "tests/sim/scenario_run.h"
 
 enum { SCENARIO_SEEDS = 20 };
 
 struct scenario {
     const char *name;  /* NULL ends a table */
     const char *about; /* what must hold */
-    void (*play)(struct scene *s);
+    void (*play)(struct scenario_run *s);
     uint32_t node_count; /* 0: 3 */
 };
 
@@ -32,9 +32,9 @@ extern const struct scenario scenarios_of_taps[];     /* which knows the members
 extern const struct scenario scenarios_of_groups[];   /* or whose standbys differ */
 
 /* Adds the users root and guest, and enables authentication. */
-void scenario_enable_auth(struct scene *s);
+void scenario_enable_auth(struct scenario_run *s);
 /* Logs in as one of them, for all further calls. */
-void scenario_login(struct scene *s, uint32_t node, bool as_root);
+void scenario_login(struct scenario_run *s, uint32_t node, bool as_root);
 
 /* Arguments: "all", "list" or a name, then optionally one seed, --trace, --log. Returns an exit
  *            code. */

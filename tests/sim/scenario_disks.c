@@ -5,7 +5,7 @@
 
 #include "base/assert.h"
 #include "base/bytes.h"
-#include "server/node/window.h"
+#include "server/node/inspect.h"
 #include "storage/disk/repair_mark.h"
 #include "storage/journal/format.h"
 #include "tests/sim/scenario.h"
@@ -13,39 +13,40 @@
 enum { SEGMENTS_MAX = 16, PUTS = 30 };
 
 /* Makes a few writes that are only in the journal. */
-static uint32_t start_and_write(struct scene *s)
+static uint32_t start_and_write(struct scenario_run *s)
 {
-    scene_start(s);
-    uint32_t leader = scene_leader(s);
+    scenario_run_start(s);
+    uint32_t leader = scenario_run_leader(s);
     for (int i = 0; i < PUTS; i++)
-        scene_put(s, leader, "key", "value");
-    scene_run(s, 3 * SCENE_HEARTBEAT_MS);
+        scenario_run_put(s, leader, "key", "value");
+    scenario_run_run(s, 3 * SCENE_HEARTBEAT_MS);
     return leader;
 }
 
-static void expect_others_go_on(struct scene *s, uint32_t leader, uint64_t term)
+static void expect_others_go_on(struct scenario_run *s, uint32_t leader, uint64_t term)
 {
-    scene_put(s, leader, "key", "goes on");
-    scene_expect(s, scene_term(s) == term && scene_leader(s) == leader, "there was an election");
+    scenario_run_put(s, leader, "key", "goes on");
+    scenario_run_expect(s, scenario_run_term(s) == term && scenario_run_leader(s) == leader,
+                        "there was an election");
 }
 
 /* ---- a blank disk ---- */
 
 /* A member that comes back without its log could vote against entries that it had acknowledged. So
  * it does not take part under its old name (I7a), and the others go on. */
-static void play_wiped(struct scene *s)
+static void play_wiped(struct scenario_run *s)
 {
     uint32_t leader = start_and_write(s);
-    uint32_t lost = scene_other(s, leader, leader);
-    uint64_t term = scene_term(s);
-    if (scene_has_failed(s))
+    uint32_t lost = scenario_run_other(s, leader, leader);
+    uint64_t term = scenario_run_term(s);
+    if (scenario_run_has_failed(s))
         return;
-    sim_host_kill(scene_host(s, lost));
-    sim_host_wipe(scene_host(s, lost));
-    scene_host(s, lost)->excused_code = EXIT_CODE_BLANK_DISK;
-    scene_start_node(s, lost);
-    scene_run(s, 2);
-    scene_wait_exit(s, lost, EXIT_CODE_BLANK_DISK);
+    sim_host_kill(scenario_run_host(s, lost));
+    sim_host_wipe(scenario_run_host(s, lost));
+    scenario_run_host(s, lost)->excused_code = EXIT_CODE_BLANK_DISK;
+    scenario_run_start_node(s, lost);
+    scenario_run_run(s, 2);
+    scenario_run_wait_exit(s, lost, EXIT_CODE_BLANK_DISK);
     expect_others_go_on(s, leader, term);
 }
 
@@ -59,9 +60,9 @@ struct place {
 };
 
 /* Finds the batches of a member's journal by number; returns how many, up to max. */
-static size_t batches_find(struct scene *s, uint32_t node, struct place *places, size_t max)
+static size_t batches_find(struct scenario_run *s, uint32_t node, struct place *places, size_t max)
 {
-    struct fake_disk *disk = scene_host(s, node)->disk;
+    struct fake_disk *disk = scenario_run_host(s, node)->disk;
     size_t count = 0;
     for (unsigned id = 0; id < SEGMENTS_MAX; id++) {
         char path[64];
@@ -95,93 +96,96 @@ static const struct place *newest_but(const struct place *places, size_t count, 
 /* Kills the node when a few entries are only in its journal. Returns the index up to which the
  * store has the log. UINT64_MAX: with this seed's limits each entry is flushed at once, so the
  * scenario does not apply. */
-static uint64_t kill_with_tail(struct scene *s, uint32_t node, uint32_t leader)
+static uint64_t kill_with_tail(struct scenario_run *s, uint32_t node, uint32_t leader)
 {
-    for (int i = 0; i < 200 && !scene_has_failed(s); i++) {
-        const struct node_window *n = sim_host_window(scene_host(s, node));
+    for (int i = 0; i < 200 && !scenario_run_has_failed(s); i++) {
+        const struct node_window *n = sim_host_window(scenario_run_host(s, node));
         uint64_t flushed = store_published(n->store)->applied.index;
         bool is_quiet = !n->is_flushing && !n->is_writing;
         if (is_quiet && raft_last_pos(n->raft).index >= flushed + 3) {
-            sim_host_kill(scene_host(s, node));
+            sim_host_kill(scenario_run_host(s, node));
             return flushed;
         }
-        scene_put(s, leader, "key", "value");
+        scenario_run_put(s, leader, "key", "value");
     }
     return UINT64_MAX;
 }
 
 /* Flips a bit of an acknowledged entry. Later writes knew the entry to be durable, so it is not a
  * torn tail. False: with this seed there is no such entry, and the scenario does not apply. */
-static bool rot(struct scene *s, uint32_t node, uint64_t flushed)
+static bool rot(struct scenario_run *s, uint32_t node, uint64_t flushed)
 {
     enum { PLACES_MAX = 512 };
     struct place places[PLACES_MAX];
     size_t count = batches_find(s, node, places, PLACES_MAX);
     const struct place *last = newest_but(places, count, UINT64_MAX);
     const struct place *one = last ? newest_but(places, count, last->number) : NULL;
-    if (!scene_expect(s, one && one->prev_index >= flushed, "no two batches after the store's"))
+    if (!scenario_run_expect(s, one && one->prev_index >= flushed,
+                             "no two batches after the store's"))
         return false;
     if (one->prev_index == last->prev_index)
         return false; /* it has no entry, so nothing would be lost */
-    scene_host(s, node)->hurt = HURT_JOURNAL;
-    fake_disk_flip(scene_host(s, node)->disk, one->path,
+    scenario_run_host(s, node)->hurt = HURT_JOURNAL;
+    fake_disk_flip(scenario_run_host(s, node)->disk, one->path,
                    one->offset + prng_below(&s->chance, JOURNAL_ALIGN_BYTES),
                    (uint8_t)(1u << prng_below(&s->chance, 8)));
     return true;
 }
 
-static bool awaits_repair(struct scene *s, uint32_t node)
+static bool awaits_repair(struct scenario_run *s, uint32_t node)
 {
-    const struct node_window *n = sim_host_window(scene_host(s, node));
+    const struct node_window *n = sim_host_window(scenario_run_host(s, node));
     return n && raft_awaits_repair(n->raft);
 }
 
 /* Without the others, the member knows that it lacks something, over any number of starts. */
-static bool stays_silent(struct scene *s, uint32_t node)
+static bool stays_silent(struct scenario_run *s, uint32_t node)
 {
-    scene_isolate(s, node);
+    scenario_run_isolate(s, node);
     for (int start = 1; start <= 3; start++) {
-        scene_start_node(s, node);
-        scene_run(s, 10 + prng_below(&s->chance, 3 * SCENE_HEARTBEAT_MS));
-        if (!scene_expect(s, awaits_repair(s, node), "it passes for whole at start %d", start))
+        scenario_run_start_node(s, node);
+        scenario_run_run(s, 10 + prng_below(&s->chance, 3 * SCENE_HEARTBEAT_MS));
+        if (!scenario_run_expect(s, awaits_repair(s, node), "it passes for whole at start %d",
+                                 start))
             return false;
         if (prng_below(&s->chance, 2) == 0)
-            sim_host_kill(scene_host(s, node));
+            sim_host_kill(scenario_run_host(s, node));
         else
-            sim_host_cut_power(scene_host(s, node));
+            sim_host_cut_power(scenario_run_host(s, node));
     }
-    scene_join(s);
+    scenario_run_join(s);
     return true;
 }
 
 /* The member notices the damage at its start. It may not vote until it has everything that it ever
  * acknowledged from the leader. Then it goes on by itself (I7), without an election. */
-static void play_rot_below(struct scene *s)
+static void play_rot_below(struct scenario_run *s)
 {
     uint32_t leader = start_and_write(s);
-    uint32_t hurt = scene_other(s, leader, leader);
-    uint64_t term = scene_term(s);
-    if (scene_has_failed(s))
+    uint32_t hurt = scenario_run_other(s, leader, leader);
+    uint64_t term = scenario_run_term(s);
+    if (scenario_run_has_failed(s))
         return;
     uint64_t flushed = kill_with_tail(s, hurt, leader);
     if (flushed == UINT64_MAX || !rot(s, hurt, flushed) || !stays_silent(s, hurt))
         return;
-    scene_start_node(s, hurt);
-    scene_heal(s);
+    scenario_run_start_node(s, hurt);
+    scenario_run_heal(s);
     expect_others_go_on(s, leader, term);
-    scene_run(s, 3 * SCENE_HEARTBEAT_MS);
-    if (scene_has_failed(s))
+    scenario_run_run(s, 3 * SCENE_HEARTBEAT_MS);
+    if (scenario_run_has_failed(s))
         return;
-    scene_expect(s, node_counters(sim_host_node(scene_host(s, hurt))).repairs_finished == 1,
-                 "%s goes on unrepaired", scene_host(s, hurt)->name);
-    sim_host_kill(scene_host(s, leader)); /* now the repaired member's vote counts again */
-    scene_put(s, scene_leader_but(s, leader), "key", "with the repaired one");
+    scenario_run_expect(
+        s, node_counters(sim_host_node(scenario_run_host(s, hurt))).repairs_finished == 1,
+        "%s goes on unrepaired", scenario_run_host(s, hurt)->name);
+    sim_host_kill(scenario_run_host(s, leader)); /* now the repaired member's vote counts again */
+    scenario_run_put(s, scenario_run_leader_but(s, leader), "key", "with the repaired one");
 }
 
 /* Makes a running member meet a row that fails verification. */
-static void store_seems_damaged(struct scene *s, uint32_t node)
+static void store_seems_damaged(struct scenario_run *s, uint32_t node)
 {
-    struct sim_host *h = scene_host(s, node);
+    struct sim_host *h = scenario_run_host(s, node);
     h->hurt = HURT_STORE;
     h->was_repairing = false;
     struct sim_proc *before = sim_proc_enter(h->proc);
@@ -192,45 +196,46 @@ static void store_seems_damaged(struct scene *s, uint32_t node)
 
 /* While the mark of a repair is being removed, another row of the store turns out to be damaged.
  * That is marked, too, and repaired. */
-static void play_damage_again(struct scene *s)
+static void play_damage_again(struct scenario_run *s)
 {
     uint32_t leader = start_and_write(s);
-    uint32_t hurt = scene_other(s, leader, leader);
-    if (scene_has_failed(s))
+    uint32_t hurt = scenario_run_other(s, leader, leader);
+    if (scenario_run_has_failed(s))
         return;
     uint64_t flushed = kill_with_tail(s, hurt, leader);
     if (flushed == UINT64_MAX || !rot(s, hurt, flushed))
         return;
-    scene_start_node(s, hurt);
-    struct sim_host *h = scene_host(s, hurt);
+    scenario_run_start_node(s, hurt);
+    struct sim_host *h = scenario_run_host(s, hurt);
     const struct node_window *n = NULL;
-    for (int i = 0; i < 200000 && !scene_has_failed(s); i++) {
+    for (int i = 0; i < 200000 && !scenario_run_has_failed(s); i++) {
         n = sim_host_window(h);
         if (n && n->mark_is_changing)
             break;
-        scene_run_us(s, 10);
+        scenario_run_run_us(s, 10);
     }
-    if (!scene_expect(s, n && n->mark_is_changing, "its mark is never removed"))
+    if (!scenario_run_expect(s, n && n->mark_is_changing, "its mark is never removed"))
         return;
     uint32_t lives = h->lives;
     store_seems_damaged(s, hurt);
-    scene_run(s, 10 * SCENE_HEARTBEAT_MS);
-    scene_heal(s);
-    scene_wait_caught_up(s, hurt);
-    if (!scene_has_failed(s) && scene_expect(s, h->lives > lives, "%s has not begun anew", h->name))
-        scene_expect(s, node_counters(sim_host_node(h)).repairs_finished == 1,
-                     "%s goes on unrepaired", h->name);
+    scenario_run_run(s, 10 * SCENE_HEARTBEAT_MS);
+    scenario_run_heal(s);
+    scenario_run_wait_caught_up(s, hurt);
+    if (!scenario_run_has_failed(s) &&
+        scenario_run_expect(s, h->lives > lives, "%s has not begun anew", h->name))
+        scenario_run_expect(s, node_counters(sim_host_node(h)).repairs_finished == 1,
+                            "%s goes on unrepaired", h->name);
 }
 
 /* Removes the mark as an operator would (docs/node.md): there was no damage, and no member is left
  * to repair it from. */
-static void mark_remove(struct scene *s, uint32_t node)
+static void mark_remove(struct scenario_run *s, uint32_t node)
 {
-    struct sim_host *h = scene_host(s, node);
+    struct sim_host *h = scenario_run_host(s, node);
     sim_host_kill(h);
     int dir_fd = fake_disk_open_dir(h->disk, AT_FDCWD, "data", false);
-    scene_expect(s, fake_disk_remove(h->disk, dir_fd, REPAIR_MARK_NAME) == 0, "%s has no mark",
-                 h->name);
+    scenario_run_expect(s, fake_disk_remove(h->disk, dir_fd, REPAIR_MARK_NAME) == 0,
+                        "%s has no mark", h->name);
     fake_disk_close(h->disk, dir_fd);
     h->hurt = HURT_NOT;
 }
@@ -238,103 +243,104 @@ static void mark_remove(struct scene *s, uint32_t node)
 /* All members take their stores for damaged at once. Each sets its data aside, and no member is
  * left to restore it from. Nothing is lost: without their marks they go on with all that was
  * acknowledged. */
-static void play_set_aside(struct scene *s)
+static void play_set_aside(struct scenario_run *s)
 {
-    scene_start(s);
-    scene_load(s);
-    scene_run(s, 1000);
+    scenario_run_start(s);
+    scenario_run_load(s);
+    scenario_run_run(s, 1000);
     uint32_t count = s->sim->options.node_count;
-    for (uint32_t i = 0; i < count && !scene_has_failed(s); i++)
+    for (uint32_t i = 0; i < count && !scenario_run_has_failed(s); i++)
         store_seems_damaged(s, i);
-    scene_run(s, 20 * SCENE_HEARTBEAT_MS);
-    for (uint32_t i = 0; i < count && !scene_has_failed(s); i++)
-        if (scene_expect(s, awaits_repair(s, i), "%s passes for whole", scene_host(s, i)->name))
+    scenario_run_run(s, 20 * SCENE_HEARTBEAT_MS);
+    for (uint32_t i = 0; i < count && !scenario_run_has_failed(s); i++)
+        if (scenario_run_expect(s, awaits_repair(s, i), "%s passes for whole",
+                                scenario_run_host(s, i)->name))
             mark_remove(s, i);
-    scene_heal(s);
-    scene_load_end(s);
+    scenario_run_heal(s);
+    scenario_run_load_end(s);
 }
 
 /* There is no other member to repair it from, so the member reports the damage and stops. */
-static void play_rot_alone(struct scene *s)
+static void play_rot_alone(struct scenario_run *s)
 {
     start_and_write(s);
-    if (scene_has_failed(s))
+    if (scenario_run_has_failed(s))
         return;
     uint64_t flushed = kill_with_tail(s, 0, 0);
     if (flushed == UINT64_MAX || !rot(s, 0, flushed))
         return;
-    scene_host(s, 0)->excused_code = EXIT_CODE_CORRUPT;
-    scene_start_node(s, 0);
-    scene_run(s, 2);
-    scene_wait_exit(s, 0, EXIT_CODE_CORRUPT);
+    scenario_run_host(s, 0)->excused_code = EXIT_CODE_CORRUPT;
+    scenario_run_start_node(s, 0);
+    scenario_run_run(s, 2);
+    scenario_run_wait_exit(s, 0, EXIT_CODE_CORRUPT);
 }
 
 /* The power fails during a write. The part that reached the disk is a torn tail that was never
  * acknowledged. It is dropped, and the member goes on. */
-static void play_torn(struct scene *s)
+static void play_torn(struct scenario_run *s)
 {
-    scene_start(s);
-    scene_load(s);
+    scenario_run_start(s);
+    scenario_run_load(s);
     for (int round = 0; round < 5; round++) {
         uint32_t node = (uint32_t)prng_below(&s->chance, s->sim->options.node_count);
-        scene_run_us(s, 100000 + prng_below(&s->chance, 300000));
-        for (int i = 0; i < 100000 && !scene_has_failed(s); i++) {
-            const struct node_window *n = sim_host_window(scene_host(s, node));
+        scenario_run_run_us(s, 100000 + prng_below(&s->chance, 300000));
+        for (int i = 0; i < 100000 && !scenario_run_has_failed(s); i++) {
+            const struct node_window *n = sim_host_window(scenario_run_host(s, node));
             if (n && n->is_writing)
                 break;
-            scene_run_us(s, 10);
+            scenario_run_run_us(s, 10);
         }
-        if (scene_has_failed(s))
+        if (scenario_run_has_failed(s))
             return;
-        sim_host_cut_power(scene_host(s, node));
-        scene_heal(s);
+        sim_host_cut_power(scenario_run_host(s, node));
+        scenario_run_heal(s);
     }
-    scene_load_end(s);
+    scenario_run_load_end(s);
 }
 
 /* Both records of term and vote are damaged. Each batch repeats them, so nothing is lost: the
  * member knows for whom it voted and goes on. */
-static void play_lost_vote(struct scene *s)
+static void play_lost_vote(struct scenario_run *s)
 {
     uint32_t leader = start_and_write(s);
-    uint32_t hurt = scene_other(s, leader, leader);
-    uint64_t term = scene_term(s);
-    if (scene_has_failed(s))
+    uint32_t hurt = scenario_run_other(s, leader, leader);
+    uint64_t term = scenario_run_term(s);
+    if (scenario_run_has_failed(s))
         return;
-    sim_host_kill(scene_host(s, hurt));
+    sim_host_kill(scenario_run_host(s, hurt));
     for (uint64_t slot = 0; slot < 2; slot++)
-        fake_disk_flip(scene_host(s, hurt)->disk, "data/journal/hard",
+        fake_disk_flip(scenario_run_host(s, hurt)->disk, "data/journal/hard",
                        slot * JOURNAL_ALIGN_BYTES + prng_below(&s->chance, JOURNAL_ALIGN_BYTES),
                        (uint8_t)(1u << prng_below(&s->chance, 8)));
-    scene_start_node(s, hurt);
-    scene_wait_serving(s, hurt);
-    scene_heal(s);
+    scenario_run_start_node(s, hurt);
+    scenario_run_wait_serving(s, hurt);
+    scenario_run_heal(s);
     expect_others_go_on(s, leader, term);
 }
 
 /* A leader without a quorum gets more large puts than a segment holds. Then each small put takes a
  * page of the journal. Only writing the tail again frees segments, and the member needs one to
  * follow the next leader. */
-static void play_long_tail(struct scene *s)
+static void play_long_tail(struct scenario_run *s)
 {
     static char large[50000];
     memset(large, 'v', sizeof large - 1);
     uint32_t leader = start_and_write(s);
-    scene_isolate(s, leader);
+    scenario_run_isolate(s, leader);
     for (int i = 0; i < 800; i++) {
-        scene_begin_put(s, leader, "key", i < 6 ? large : "small");
-        scene_run(s, 1);
+        scenario_run_begin_put(s, leader, "key", i < 6 ? large : "small");
+        scenario_run_run(s, 1);
     }
-    if (scene_has_failed(s))
+    if (scenario_run_has_failed(s))
         return;
-    const struct node_window *n = sim_host_window(scene_host(s, leader));
+    const struct node_window *n = sim_host_window(scenario_run_host(s, leader));
     uint64_t bytes = 0;
     for (uint64_t i = raft_last_pos(n->raft).index; i > n->state->applied.index; i--)
         bytes += raft_entry_at(n->raft, i)->bytes.size;
     bool fits = bytes <= journal_batch_bytes_max(n->journal);
-    scene_put(s, scene_leader_but(s, leader), "key", "of the next leader");
-    scene_heal(s);
-    scene_expect(s, fits, "no batch holds a tail of %llu bytes", (unsigned long long)bytes);
+    scenario_run_put(s, scenario_run_leader_but(s, leader), "key", "of the next leader");
+    scenario_run_heal(s);
+    scenario_run_expect(s, fits, "no batch holds a tail of %llu bytes", (unsigned long long)bytes);
 }
 
 const struct scenario scenarios_of_disks[] = {

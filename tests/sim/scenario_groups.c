@@ -1,135 +1,138 @@
 /* The standbys of a group have different data when they become a cluster. */
 #include "operations.pb-c.h"
-#include "server/node/window.h"
+#include "server/node/inspect.h"
 #include "tests/sim/check.h"
+#include "tests/sim/fake_repository.h"
 #include "tests/sim/region.h"
 #include "tests/sim/scenario.h"
-#include "tests/sim/vault.h"
 
 enum { FIRST = 3, SECOND, THIRD, STEP_MS = 100, REST_MS = 40000, PATIENCE_MS = 60000 };
 
-static void wait_until(struct scene *s, struct region *region, bool (*is_so)(struct scene *s),
-                       const char *what)
+static void wait_until(struct scenario_run *s, struct region *region,
+                       bool (*is_so)(struct scenario_run *s), const char *what)
 {
-    for (uint32_t ms = 0; !scene_has_failed(s) && !is_so(s); ms += STEP_MS) {
-        scene_expect(s, ms < PATIENCE_MS, "%s", what);
+    for (uint32_t ms = 0; !scenario_run_has_failed(s) && !is_so(s); ms += STEP_MS) {
+        scenario_run_expect(s, ms < PATIENCE_MS, "%s", what);
         region_turn(region);
-        scene_run(s, STEP_MS);
+        scenario_run_run(s, STEP_MS);
     }
 }
 
-static bool is_followed(struct scene *s)
+static bool is_followed(struct scenario_run *s)
 {
-    return vault_is_level(s->sim) && region_is_level(s->sim);
+    return fake_repository_is_level(s->sim) && region_is_level(s->sim);
 }
 
-static bool is_member(struct scene *s, uint32_t node)
+static bool is_member(struct scenario_run *s, uint32_t node)
 {
-    const struct node_window *w = sim_host_window(scene_host(s, node));
+    const struct node_window *w = sim_host_window(scenario_run_host(s, node));
     return w && !w->is_marked && membership_by_id(w->membership, w->member_id);
 }
 
-static bool two_are_members(struct scene *s)
+static bool two_are_members(struct scenario_run *s)
 {
     return is_member(s, FIRST) && is_member(s, SECOND);
 }
 
-static bool all_are_members(struct scene *s)
+static bool all_are_members(struct scenario_run *s)
 {
     return two_are_members(s) && is_member(s, THIRD);
 }
 
-static bool second_is_founder(struct scene *s)
+static bool second_is_initial_member(struct scenario_run *s)
 {
-    const struct node_window *w = sim_host_window(scene_host(s, SECOND));
-    return w && w->options->founders;
+    const struct node_window *w = sim_host_window(scenario_run_host(s, SECOND));
+    return w && w->options->initial_members;
 }
 
 /* Two standbys lose the archive, and miss `writes` entries. Then the cluster is lost. */
-static struct region *two_fall_behind(struct scene *s, uint32_t writes)
+static struct region *two_fall_behind(struct scenario_run *s, uint32_t writes)
 {
     struct region *region = region_new(s->sim);
     region_heal(region);
-    vault_heal(s->sim->vault);
-    scene_start(s);
-    scene_put(s, scene_leader(s), "key", "before");
+    fake_repository_heal(s->sim->fake_repository);
+    scenario_run_start(s);
+    scenario_run_put(s, scenario_run_leader(s), "key", "before");
     wait_until(s, region, is_followed, "the standbys do not follow");
-    scene_host(s, SECOND)->is_cut_off = scene_host(s, THIRD)->is_cut_off = true;
+    scenario_run_host(s, SECOND)->is_cut_off = scenario_run_host(s, THIRD)->is_cut_off = true;
     for (uint32_t i = 0; i < writes; i++)
-        scene_put(s, scene_leader(s), "key", "acknowledged");
-    scene_run(s, REST_MS);
-    for (uint32_t i = 0; i < FIRST && !scene_has_failed(s); i++)
-        sim_host_cut_power(scene_host(s, i));
+        scenario_run_put(s, scenario_run_leader(s), "key", "acknowledged");
+    scenario_run_run(s, REST_MS);
+    for (uint32_t i = 0; i < FIRST && !scenario_run_has_failed(s); i++)
+        sim_host_cut_power(scenario_run_host(s, i));
     return region;
 }
 
-static void promote(struct scene *s, uint32_t node, bool without_archive)
+static void promote(struct scenario_run *s, uint32_t node, bool without_archive)
 {
     Holdfastpb__StandbyRequest request = HOLDFASTPB__STANDBY_REQUEST__INIT;
     request.promotes = true;
     request.without_archive = without_archive;
-    if (!scene_has_failed(s))
-        scene_end(s, scene_begin(s, node, "/holdfastpb.Operations/Standby", &request.base));
+    if (!scenario_run_has_failed(s))
+        scenario_run_end(
+            s, scenario_run_begin(s, node, "/holdfastpb.Operations/Standby", &request.base));
 }
 
 /* Calls of the group still get through. */
-static void first_isolate(struct scene *s)
+static void first_isolate(struct scenario_run *s)
 {
     for (uint32_t i = SECOND; i <= THIRD; i++) {
-        scene_block(s, scene_host(s, FIRST)->index, scene_host(s, i)->index);
-        scene_block(s, scene_host(s, i)->index, scene_host(s, FIRST)->index);
+        scenario_run_block(s, scenario_run_host(s, FIRST)->index, scenario_run_host(s, i)->index);
+        scenario_run_block(s, scenario_run_host(s, i)->index, scenario_run_host(s, FIRST)->index);
     }
 }
 
 /* The one that has everything is promoted and calls the others, but then cannot reach them. */
-static void behind_join(struct scene *s, uint32_t writes, bool sets_aside)
+static void behind_join(struct scenario_run *s, uint32_t writes, bool sets_aside)
 {
     struct region *region = two_fall_behind(s, writes);
-    sim_check_may_lose(s->sim, vault_end(s->sim));
+    sim_check_may_lose(s->sim, fake_repository_end(s->sim));
     promote(s, FIRST, false);
     first_isolate(s);
-    wait_until(s, region, second_is_founder, "a standby that is behind does not join");
-    scene_run(s, REST_MS);
-    scene_expect(s, !is_member(s, SECOND), "standbys that are behind elect one of them");
-    scene_expect(
-        s, scene_has_failed(s) || sim_host_window(scene_host(s, SECOND))->is_marked == sets_aside,
-        "it %s its data", sets_aside ? "keeps" : "sets aside");
-    scene_join(s);
+    wait_until(s, region, second_is_initial_member, "a standby that is behind does not join");
+    scenario_run_run(s, REST_MS);
+    scenario_run_expect(s, !is_member(s, SECOND), "standbys that are behind elect one of them");
+    scenario_run_expect(s,
+                        scenario_run_has_failed(s) ||
+                            sim_host_window(scenario_run_host(s, SECOND))->is_marked == sets_aside,
+                        "it %s its data", sets_aside ? "keeps" : "sets aside");
+    scenario_run_join(s);
     wait_until(s, region, all_are_members, "not all become members");
     for (uint32_t i = FIRST; i <= THIRD; i++)
-        scene_expect(s, strcmp(scene_get(s, i, "key").value, "acknowledged") == 0,
-                     "%s lacks what the promoted standby had", scene_host(s, i)->name);
+        scenario_run_expect(s, strcmp(scenario_run_get(s, i, "key").value, "acknowledged") == 0,
+                            "%s lacks what the promoted standby had",
+                            scenario_run_host(s, i)->name);
     region_free(region);
 }
 
-static void play_two_are_behind(struct scene *s)
+static void play_two_are_behind(struct scenario_run *s)
 {
     behind_join(s, 1, false);
 }
 
-static void play_two_are_far_behind(struct scene *s)
+static void play_two_are_far_behind(struct scenario_run *s)
 {
     behind_join(s, PROMOTION_HASHES_MAX + 1, true);
 }
 
 /* The second one is promoted while the first is down, so neither has taken the other's call. */
-static void play_rivals(struct scene *s)
+static void play_rivals(struct scenario_run *s)
 {
     struct region *region = two_fall_behind(s, 1);
-    scene_host(s, FIRST)->is_cut_off = true;
+    scenario_run_host(s, FIRST)->is_cut_off = true;
     sim_check_may_lose(s->sim, 0);
-    for (uint32_t i = SECOND; i <= THIRD && !scene_has_failed(s); i++)
-        sim_host_cut_power(scene_host(s, i));
+    for (uint32_t i = SECOND; i <= THIRD && !scenario_run_has_failed(s); i++)
+        sim_host_cut_power(scenario_run_host(s, i));
     promote(s, FIRST, true);
-    scene_run(s, REST_MS);
-    if (!scene_has_failed(s))
-        sim_host_cut_power(scene_host(s, FIRST));
-    sim_host_give_power(scene_host(s, SECOND));
+    scenario_run_run(s, REST_MS);
+    if (!scenario_run_has_failed(s))
+        sim_host_cut_power(scenario_run_host(s, FIRST));
+    sim_host_give_power(scenario_run_host(s, SECOND));
     region_turn(region);
-    scene_run(s, REST_MS);
+    scenario_run_run(s, REST_MS);
     promote(s, SECOND, true);
-    wait_until(s, region, second_is_founder, "the second one is not promoted");
-    sim_host_give_power(scene_host(s, FIRST));
+    wait_until(s, region, second_is_initial_member, "the second one is not promoted");
+    sim_host_give_power(scenario_run_host(s, FIRST));
     wait_until(s, region, two_are_members, "neither gives way to the other");
     region_free(region);
 }

@@ -2,10 +2,10 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "server/cluster/removal.h"
 #include "server/members/membership_change.h"
-#include "server/node/removal.h"
-#include "server/node/window.h"
-#include "server/replica/config.h"
+#include "server/node/inspect.h"
+#include "server/node/replica/config.h"
 #include "tests/sim/scenario.h"
 
 enum { CHANGE_MS_MAX = 10000 };
@@ -15,45 +15,47 @@ enum { CHANGE_MS_MAX = 10000 };
 /* etcd 18055: a member got a second snapshot while it still applied the first. The file of the
  * first one was removed while it was in use, and the member stopped. Here one snapshot is received
  * at a time, into its own environment, and the member switches to it when it is complete (I3). */
-static void play_18055(struct scene *s)
+static void play_18055(struct scenario_run *s)
 {
-    scene_start(s);
-    uint32_t leader = scene_leader(s);
-    uint32_t behind = scene_other(s, leader, leader);
-    scene_isolate(s, behind);
-    scene_write_much(s, leader);
-    scene_join(s);
-    scene_run_us(s, prng_below(&s->chance, 400000)); /* at any time within the first snapshot */
-    scene_isolate(s, behind);
+    scenario_run_start(s);
+    uint32_t leader = scenario_run_leader(s);
+    uint32_t behind = scenario_run_other(s, leader, leader);
+    scenario_run_isolate(s, behind);
+    scenario_run_write_much(s, leader);
+    scenario_run_join(s);
+    scenario_run_run_us(s,
+                        prng_below(&s->chance, 400000)); /* at any time within the first snapshot */
+    scenario_run_isolate(s, behind);
     /* Twice: appends that are on their way still arrive later, and may bridge one. */
     for (int i = 0; i < 2; i++)
-        scene_write_much(s, scene_leader_but(s, behind));
-    scene_join(s);
-    scene_heal(s);
-    scene_expect(s, scene_snapshots_received(s, behind) > 0, "no snapshot was needed");
-    sim_host_kill(scene_host(s, behind));
-    scene_heal(s);
+        scenario_run_write_much(s, scenario_run_leader_but(s, behind));
+    scenario_run_join(s);
+    scenario_run_heal(s);
+    scenario_run_expect(s, scenario_run_snapshots_received(s, behind) > 0,
+                        "no snapshot was needed");
+    sim_host_kill(scenario_run_host(s, behind));
+    scenario_run_heal(s);
 }
 
 /* The same, but the receiver is killed at one of its blocking calls or commits, or loses its power
  * there. Afterwards it has either the old state or the new one. */
-static void play_snapshot_killed(struct scene *s)
+static void play_snapshot_killed(struct scenario_run *s)
 {
-    scene_start(s);
-    uint32_t leader = scene_leader(s);
-    uint32_t behind = scene_other(s, leader, leader);
-    scene_isolate(s, behind);
-    scene_write_much(s, leader);
-    scene_join(s);
-    for (int i = 0; i < 4 && !scene_has_failed(s); i++) {
-        sim_host_kill_within(scene_host(s, behind), 1 + prng_below(&s->chance, 25),
+    scenario_run_start(s);
+    uint32_t leader = scenario_run_leader(s);
+    uint32_t behind = scenario_run_other(s, leader, leader);
+    scenario_run_isolate(s, behind);
+    scenario_run_write_much(s, leader);
+    scenario_run_join(s);
+    for (int i = 0; i < 4 && !scenario_run_has_failed(s); i++) {
+        sim_host_kill_within(scenario_run_host(s, behind), 1 + prng_below(&s->chance, 25),
                              prng_below(&s->chance, 2));
-        scene_run(s, 500);
-        if (!scene_host(s, behind)->proc)
-            scene_start_node(s, behind);
-        scene_run(s, 100);
+        scenario_run_run(s, 500);
+        if (!scenario_run_host(s, behind)->proc)
+            scenario_run_start_node(s, behind);
+        scenario_run_run(s, 100);
     }
-    scene_heal(s);
+    scenario_run_heal(s);
 }
 
 /* ---- changes ---- */
@@ -72,19 +74,19 @@ static void on_changed(struct member_change_request *request, enum etcd_error er
     c->is_done = true;
 }
 
-static uint64_t id_of(struct scene *s, uint32_t node)
+static uint64_t id_of(struct scenario_run *s, uint32_t node)
 {
-    return sim_host_window(scene_host(s, node))->member_id;
+    return sim_host_window(scenario_run_host(s, node))->member_id;
 }
 
 /* Calls the leader's process, as its operator would. */
-static void change_begin(struct scene *s, struct change *c, enum member_change_type type,
+static void change_begin(struct scenario_run *s, struct change *c, enum member_change_type type,
                          uint64_t id)
 {
-    struct sim_host *h = scene_host(s, scene_leader(s));
+    struct sim_host *h = scenario_run_host(s, scenario_run_leader(s));
     *c = (struct change){ .request = { .changes = &c->what, .change_count = 1, .done = on_changed },
                           .what = { .type = type, .id = id } };
-    if (scene_has_failed(s))
+    if (scenario_run_has_failed(s))
         return;
     struct sim_proc *before = sim_proc_enter(h->proc);
     node_change_members(sim_host_node(h), &c->request);
@@ -93,16 +95,16 @@ static void change_begin(struct scene *s, struct change *c, enum member_change_t
 }
 
 /* False: it was refused. */
-static bool change_end(struct scene *s, const struct change *c)
+static bool change_end(struct scenario_run *s, const struct change *c)
 {
-    for (int ms = 0; !c->is_done && !scene_has_failed(s); ms++) {
-        scene_expect(s, ms < CHANGE_MS_MAX, "a change of the members does not end");
-        scene_run(s, 1);
+    for (int ms = 0; !c->is_done && !scenario_run_has_failed(s); ms++) {
+        scenario_run_expect(s, ms < CHANGE_MS_MAX, "a change of the members does not end");
+        scenario_run_run(s, 1);
     }
     return c->error == ETCD_OK;
 }
 
-static bool change_once(struct scene *s, enum member_change_type type, uint64_t id)
+static bool change_once(struct scenario_run *s, enum member_change_type type, uint64_t id)
 {
     struct change c;
     change_begin(s, &c, type, id);
@@ -111,40 +113,41 @@ static bool change_once(struct scene *s, enum member_change_type type, uint64_t 
 
 /* Tries again, since a new leader refuses at first, as does one that has not heard from all members
  * for long. */
-static void change(struct scene *s, enum member_change_type type, uint64_t id)
+static void change(struct scenario_run *s, enum member_change_type type, uint64_t id)
 {
-    for (int i = 0; !change_once(s, type, id) && !scene_has_failed(s); i++) {
-        scene_expect(s, i < 100, "the members cannot be changed");
-        scene_run(s, SCENE_HEARTBEAT_MS);
+    for (int i = 0; !change_once(s, type, id) && !scenario_run_has_failed(s); i++) {
+        scenario_run_expect(s, i < 100, "the members cannot be changed");
+        scenario_run_run(s, SCENE_HEARTBEAT_MS);
     }
 }
 
-static void expect_roles(struct scene *s, uint64_t id, unsigned roles)
+static void expect_roles(struct scenario_run *s, uint64_t id, unsigned roles)
 {
-    for (uint32_t i = 0; i < s->sim->options.node_count && !scene_has_failed(s); i++) {
-        const struct membership *m = node_membership(sim_host_node(scene_host(s, i)));
+    for (uint32_t i = 0; i < s->sim->options.node_count && !scenario_run_has_failed(s); i++) {
+        const struct membership *m = node_membership(sim_host_node(scenario_run_host(s, i)));
         for (uint32_t k = 0; k < m->member_count; k++)
-            scene_expect(s, m->members[k].id != id || m->members[k].roles == roles,
-                         "%s has another role for %" PRIx64, scene_host(s, i)->name, id);
+            scenario_run_expect(s, m->members[k].id != id || m->members[k].roles == roles,
+                                "%s has another role for %" PRIx64, scenario_run_host(s, i)->name,
+                                id);
     }
 }
 
 /* The member that the change counts on is silent for a while: the change waits for it. */
-static void play_busy_member(struct scene *s)
+static void play_busy_member(struct scenario_run *s)
 {
     struct change c;
-    scene_start(s);
-    uint32_t leader = scene_leader(s);
-    uint32_t changed = scene_other(s, leader, leader);
-    uint32_t busy = scene_other(s, leader, changed);
-    if (scene_has_failed(s))
+    scenario_run_start(s);
+    uint32_t leader = scenario_run_leader(s);
+    uint32_t changed = scenario_run_other(s, leader, leader);
+    uint32_t busy = scenario_run_other(s, leader, changed);
+    if (scenario_run_has_failed(s))
         return;
-    sim_host_pause(scene_host(s, busy));
+    sim_host_pause(scenario_run_host(s, busy));
     change_begin(s, &c, MEMBER_DEMOTE, id_of(s, changed));
-    scene_run(s, SCENE_ELECTION_MS / 2);
-    sim_host_resume(scene_host(s, busy));
-    scene_expect(s, change_end(s, &c), "a change does not wait for a member that is busy");
-    scene_heal(s);
+    scenario_run_run(s, SCENE_ELECTION_MS / 2);
+    sim_host_resume(scenario_run_host(s, busy));
+    scenario_run_expect(s, change_end(s, &c), "a change does not wait for a member that is busy");
+    scenario_run_heal(s);
     expect_roles(s, id_of(s, changed), RAFT_LEARNER);
 }
 
@@ -152,37 +155,37 @@ static void play_busy_member(struct scene *s)
  * upgrades it was a learner again; and a snapshot passed the wrong record on to new members. Here
  * there is one record, which is part of the state (I3, I5). It is the same after kills, after a
  * power loss, and at a member that was away and got it by snapshot. */
-static void play_19557(struct scene *s)
+static void play_19557(struct scenario_run *s)
 {
-    scene_start(s);
-    uint32_t leader = scene_leader(s);
-    uint32_t changed = scene_other(s, leader, leader);
-    uint32_t away = scene_other(s, leader, changed);
-    if (scene_has_failed(s))
+    scenario_run_start(s);
+    uint32_t leader = scenario_run_leader(s);
+    uint32_t changed = scenario_run_other(s, leader, leader);
+    uint32_t away = scenario_run_other(s, leader, changed);
+    if (scenario_run_has_failed(s))
         return;
     uint64_t id = id_of(s, changed);
     change(s, MEMBER_DEMOTE, id);
-    scene_heal(s);
+    scenario_run_heal(s);
     expect_roles(s, id, RAFT_LEARNER);
-    scene_isolate(s, away);
-    scene_run(s, prng_below(&s->chance, 500));
-    scene_join(s);
-    scene_heal(s);
+    scenario_run_isolate(s, away);
+    scenario_run_run(s, prng_below(&s->chance, 500));
+    scenario_run_join(s);
+    scenario_run_heal(s);
     change(s, MEMBER_PROMOTE, id);
-    leader = scene_leader(s);
-    away = scene_other(s, leader, changed);
-    scene_isolate(s, away);
-    scene_write_much(s, leader);
-    scene_join(s);
-    scene_heal(s);
+    leader = scenario_run_leader(s);
+    away = scenario_run_other(s, leader, changed);
+    scenario_run_isolate(s, away);
+    scenario_run_write_much(s, leader);
+    scenario_run_join(s);
+    scenario_run_heal(s);
     expect_roles(s, id, RAFT_VOTER);
-    for (uint32_t i = 0; i < s->sim->options.node_count && !scene_has_failed(s); i++) {
+    for (uint32_t i = 0; i < s->sim->options.node_count && !scenario_run_has_failed(s); i++) {
         if (prng_below(&s->chance, 2))
-            sim_host_cut_power(scene_host(s, i));
+            sim_host_cut_power(scenario_run_host(s, i));
         else
-            sim_host_kill(scene_host(s, i));
+            sim_host_kill(scenario_run_host(s, i));
     }
-    scene_heal(s);
+    scenario_run_heal(s);
     expect_roles(s, id, RAFT_VOTER);
 }
 
@@ -193,34 +196,34 @@ enum { LONG_MS = 3 * REMOVAL_LEADERLESS_TIMEOUTS * SCENE_ELECTION_MS };
 
 /* Acts as if `reporter` refused each dial of the node as removed. The simulator fails the run if a
  * member that was not removed exits. */
-static void report_removal(struct scene *s, uint32_t node, uint64_t reporter)
+static void report_removal(struct scenario_run *s, uint32_t node, uint64_t reporter)
 {
-    struct sim_host *h = scene_host(s, node);
-    for (int ms = 0; ms < LONG_MS && !scene_has_failed(s); ms += REPORT_MS) {
+    struct sim_host *h = scenario_run_host(s, node);
+    for (int ms = 0; ms < LONG_MS && !scenario_run_has_failed(s); ms += REPORT_MS) {
         struct sim_proc *before = sim_proc_enter(h->proc);
         node_removal_on_report(sim_host_node(h), reporter, PEER_UNWELCOME_REMOVED);
         sim_proc_enter(before);
         sim_proc_wake(h->proc, s->sim->now_us);
-        scene_run(s, REPORT_MS);
+        scenario_run_run(s, REPORT_MS);
     }
 }
 
-static void play_false_removal(struct scene *s)
+static void play_false_removal(struct scenario_run *s)
 {
-    scene_start(s);
-    uint32_t victim = scene_other(s, SCENE_NOBODY, SCENE_NOBODY);
-    uint32_t liar = scene_other(s, victim, victim);
-    if (scene_has_failed(s))
+    scenario_run_start(s);
+    uint32_t victim = scenario_run_other(s, SCENE_NOBODY, SCENE_NOBODY);
+    uint32_t liar = scenario_run_other(s, victim, victim);
+    if (scenario_run_has_failed(s))
         return;
     report_removal(s, victim, id_of(s, liar));
-    scene_isolate(s, victim);
+    scenario_run_isolate(s, victim);
     report_removal(s, victim, STRANGER);
-    scene_heal(s);
+    scenario_run_heal(s);
 }
 
-static bool admits_stranger(struct scene *s, uint32_t node)
+static bool admits_stranger(struct scenario_run *s, uint32_t node)
 {
-    struct sim_host *h = scene_host(s, node);
+    struct sim_host *h = scenario_run_host(s, node);
     const struct peer_hello hello = { .member_id = STRANGER,
                                       .peer_url_count = 1,
                                       .peer_urls = { "http://10.0.0.201:1" } };
@@ -231,58 +234,60 @@ static bool admits_stranger(struct scene *s, uint32_t node)
     return is_admitted;
 }
 
-static void play_stranger(struct scene *s)
+static void play_stranger(struct scenario_run *s)
 {
-    scene_start(s);
-    uint32_t leader = scene_leader(s);
-    uint32_t follower = scene_other(s, leader, leader);
-    scene_heal(s);
-    if (scene_has_failed(s))
+    scenario_run_start(s);
+    uint32_t leader = scenario_run_leader(s);
+    uint32_t follower = scenario_run_other(s, leader, leader);
+    scenario_run_heal(s);
+    if (scenario_run_has_failed(s))
         return;
-    scene_expect(s, !admits_stranger(s, follower), "a follower admits a stranger");
-    scene_isolate(s, follower);
-    scene_run(s, 3 * SCENE_ELECTION_MS);
-    scene_expect(s, admits_stranger(s, follower), "an unknown leader could not reach it");
-    scene_heal(s);
-    if (!scene_has_failed(s))
-        scene_expect(s, !node_config_is_linked(sim_host_node(scene_host(s, follower)), STRANGER),
-                     "the stranger keeps its link");
+    scenario_run_expect(s, !admits_stranger(s, follower), "a follower admits a stranger");
+    scenario_run_isolate(s, follower);
+    scenario_run_run(s, 3 * SCENE_ELECTION_MS);
+    scenario_run_expect(s, admits_stranger(s, follower), "an unknown leader could not reach it");
+    scenario_run_heal(s);
+    if (!scenario_run_has_failed(s))
+        scenario_run_expect(
+            s, !node_config_is_linked(sim_host_node(scenario_run_host(s, follower)), STRANGER),
+            "the stranger keeps its link");
 }
 
 /* Removes a follower while it is down. SCENE_NOBODY: that failed. */
-static uint32_t remove_while_down(struct scene *s)
+static uint32_t remove_while_down(struct scenario_run *s)
 {
-    scene_start(s);
-    uint32_t leader = scene_leader(s);
-    uint32_t removed = scene_other(s, leader, leader);
-    if (scene_has_failed(s))
+    scenario_run_start(s);
+    uint32_t leader = scenario_run_leader(s);
+    uint32_t removed = scenario_run_other(s, leader, leader);
+    if (scenario_run_has_failed(s))
         return SCENE_NOBODY;
     uint64_t id = id_of(s, removed);
-    sim_host_kill(scene_host(s, removed));
+    sim_host_kill(scenario_run_host(s, removed));
     change(s, MEMBER_REMOVE, id);
-    scene_run(s, SCENE_ELECTION_MS);
-    return scene_has_failed(s) ? SCENE_NOBODY : removed;
+    scenario_run_run(s, SCENE_ELECTION_MS);
+    return scenario_run_has_failed(s) ? SCENE_NOBODY : removed;
 }
 
-static void play_removed_while_down(struct scene *s)
+static void play_removed_while_down(struct scenario_run *s)
 {
     uint32_t removed = remove_while_down(s);
     if (removed == SCENE_NOBODY)
         return;
     uint64_t began_us = s->sim->now_us;
-    scene_start_node(s, removed);
-    scene_wait_exit(s, removed, EXIT_CODE_REMOVED);
-    scene_expect(s, s->sim->now_us - began_us < 1000ull * LONG_MS / 3, "it ignores a majority");
+    scenario_run_start_node(s, removed);
+    scenario_run_wait_exit(s, removed, EXIT_CODE_REMOVED);
+    scenario_run_expect(s, s->sim->now_us - began_us < 1000ull * LONG_MS / 3,
+                        "it ignores a majority");
 }
 
-static void play_removed_with_one_witness(struct scene *s)
+static void play_removed_with_one_witness(struct scenario_run *s)
 {
     uint32_t removed = remove_while_down(s);
     if (removed == SCENE_NOBODY)
         return;
-    scene_block(s, removed, scene_other(s, removed, removed));
-    scene_start_node(s, removed);
-    scene_wait_exit(s, removed, EXIT_CODE_REMOVED);
+    scenario_run_block(s, removed, scenario_run_other(s, removed, removed));
+    scenario_run_start_node(s, removed);
+    scenario_run_wait_exit(s, removed, EXIT_CODE_REMOVED);
 }
 
 const struct scenario scenarios_of_members[] = {

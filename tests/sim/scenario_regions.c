@@ -1,15 +1,15 @@
 /* A second region follows the first one, and takes over; the first one comes back. */
 #include "operations.pb-c.h"
 #include "rpc.pb-c.h"
+#include "server/backup/standby/log_sender.h"
+#include "server/backup/standby/standby.h"
+#include "server/monitor/endpoints.h"
 #include "server/node/follow.h"
 #include "server/node/min_point.h"
-#include "server/pages/pages.h"
-#include "server/standby/relay.h"
-#include "server/standby/standby.h"
 #include "tests/sim/check.h"
+#include "tests/sim/fake_repository.h"
 #include "tests/sim/region.h"
 #include "tests/sim/scenario.h"
-#include "tests/sim/vault.h"
 
 enum {
     NODES = 3,
@@ -27,7 +27,7 @@ enum {
 };
 
 struct story {
-    struct scene *scene;
+    struct scenario_run *scenario_run;
     struct region *region;
     uint64_t lost_index;   /* of the last write that the new cluster never had; 0: none */
     uint32_t deaths;       /* that each member still has to die while it returns */
@@ -37,14 +37,14 @@ struct story {
 /* A process dies within one of its first calls, so that each step is interrupted with some seed. */
 static void death_set(struct story *t, uint32_t node)
 {
-    struct sim_host *h = scene_host(t->scene, node);
+    struct sim_host *h = scenario_run_host(t->scenario_run, node);
     sim_host_give_power(h);
     if (t->deaths == 0 || !sim_host_is_up(h) || t->lives[node] == h->lives)
         return;
     t->lives[node] = h->lives;
     t->deaths--;
-    sim_host_kill_within(h, 1 + prng_below(&t->scene->chance, CALLS_MAX),
-                         prng_below(&t->scene->chance, 2) == 0);
+    sim_host_kill_within(h, 1 + prng_below(&t->scenario_run->chance, CALLS_MAX),
+                         prng_below(&t->scenario_run->chance, 2) == 0);
 }
 
 static void step(struct story *t)
@@ -52,127 +52,132 @@ static void step(struct story *t)
     for (uint32_t i = 0; i < NODES && t->deaths > 0; i++)
         death_set(t, i);
     region_turn(t->region);
-    scene_run(t->scene, STEP_MS);
+    scenario_run_run(t->scenario_run, STEP_MS);
 }
 
-static void wait_until(struct story *t, bool (*is_so)(struct scene *s), const char *what)
+static void wait_until(struct story *t, bool (*is_so)(struct scenario_run *s), const char *what)
 {
-    for (uint32_t ms = 0; !scene_has_failed(t->scene) && !is_so(t->scene); ms += STEP_MS) {
-        scene_expect(t->scene, ms < PATIENCE_MS, "%s", what);
+    for (uint32_t ms = 0; !scenario_run_has_failed(t->scenario_run) && !is_so(t->scenario_run);
+         ms += STEP_MS) {
+        scenario_run_expect(t->scenario_run, ms < PATIENCE_MS, "%s", what);
         step(t);
     }
 }
 
-static bool is_archived(struct scene *s)
+static bool is_archived(struct scenario_run *s)
 {
-    return vault_is_level(s->sim);
+    return fake_repository_is_level(s->sim);
 }
 
-static bool is_followed(struct scene *s)
+static bool is_followed(struct scenario_run *s)
 {
-    return vault_is_level(s->sim) && region_is_level(s->sim);
+    return fake_repository_is_level(s->sim) && region_is_level(s->sim);
 }
 
 /* SCENE_NOBODY: the standbys are none yet. */
-static uint32_t leader_there(struct scene *s)
+static uint32_t leader_there(struct scenario_run *s)
 {
     for (uint32_t i = NODES; i < NODES + s->sim->options.standby_count; i++) {
-        const struct node_window *w = sim_host_window(scene_host(s, i));
+        const struct node_window *w = sim_host_window(scenario_run_host(s, i));
         if (w && w->status.role == RAFT_LEADER && membership_by_id(w->membership, w->member_id))
             return i;
     }
     return SCENE_NOBODY;
 }
 
-static bool is_founded(struct scene *s)
+static bool is_founded(struct scenario_run *s)
 {
     return leader_there(s) != SCENE_NOBODY;
 }
 
-static void archive_cut(struct scene *s, bool is_cut)
+static void archive_cut(struct scenario_run *s, bool is_cut)
 {
     for (uint32_t i = 0; i < NODES; i++)
-        scene_host(s, i)->is_cut_off = is_cut;
+        scenario_run_host(s, i)->is_cut_off = is_cut;
 }
 
 /* The clocks of the regions may differ by hours. */
 static void regions_begin(struct story *t)
 {
-    struct scene *s = t->scene;
+    struct scenario_run *s = t->scenario_run;
     t->region = region_new(s->sim);
     for (uint32_t i = 0; i < NODES; i++)
-        scene_host(s, i)->clock_offset_ms = (int64_t)prng_below(&s->chance, 3) * 3600000;
+        scenario_run_host(s, i)->clock_offset_ms = (int64_t)prng_below(&s->chance, 3) * 3600000;
     region_heal(t->region);
-    vault_heal(s->sim->vault);
+    fake_repository_heal(s->sim->fake_repository);
     for (uint32_t i = 0; i < NODES; i++)
-        scene_host(s, i)->memtable_bytes_max = MEMTABLE_BYTES;
-    scene_start(s);
-    scene_put(s, scene_leader(s), "key", "before");
+        scenario_run_host(s, i)->memtable_bytes_max = MEMTABLE_BYTES;
+    scenario_run_start(s);
+    scenario_run_put(s, scenario_run_leader(s), "key", "before");
     wait_until(t, is_followed, "the standbys do not follow");
 }
 
-static void promote(struct scene *s, bool without_archive)
+static void promote(struct scenario_run *s, bool without_archive)
 {
     Holdfastpb__StandbyRequest request = HOLDFASTPB__STANDBY_REQUEST__INIT;
     request.promotes = true;
     request.without_archive = without_archive;
-    if (scene_has_failed(s))
+    if (scenario_run_has_failed(s))
         return;
-    sim_check_may_lose(s->sim, vault_end(s->sim));
-    scene_end(s, scene_begin(s, NODES, "/holdfastpb.Operations/Standby", &request.base));
+    sim_check_may_lose(s->sim, fake_repository_end(s->sim));
+    scenario_run_end(s,
+                     scenario_run_begin(s, NODES, "/holdfastpb.Operations/Standby", &request.base));
 }
 
 static void take_over(struct story *t)
 {
-    struct scene *s = t->scene;
+    struct scenario_run *s = t->scenario_run;
     promote(s, false);
     wait_until(t, is_founded, "no cluster is founded");
-    scene_put(s, leader_there(s), "key", "after");
+    scenario_run_put(s, leader_there(s), "key", "after");
 }
 
 /* The archive does not get it before the take-over. */
 static void write_in_vain(struct story *t)
 {
-    uint32_t leader = scene_leader(t->scene);
-    scene_put(t->scene, leader, "key", "lost");
-    if (!scene_has_failed(t->scene))
-        t->lost_index = node_log_news(sim_host_node(scene_host(t->scene, leader))).index;
+    uint32_t leader = scenario_run_leader(t->scenario_run);
+    scenario_run_put(t->scenario_run, leader, "key", "lost");
+    if (!scenario_run_has_failed(t->scenario_run))
+        t->lost_index =
+            node_log_news(sim_host_node(scenario_run_host(t->scenario_run, leader))).index;
 }
 
 static void come_back(struct story *t)
 {
-    struct scene *s = t->scene;
+    struct scenario_run *s = t->scenario_run;
     for (uint32_t i = 0; i < NODES; i++) {
-        scene_host(s, i)->changes_role = true;
-        sim_host_give_power(scene_host(s, i));
+        scenario_run_host(s, i)->changes_role = true;
+        sim_host_give_power(scenario_run_host(s, i));
     }
     archive_cut(s, false);
     for (uint32_t ms = 0; ms < DYING_MS && t->deaths > 0; ms += STEP_MS)
         step(t);
     t->deaths = 0;
     for (uint32_t i = 0; i < NODES; i++)
-        sim_host_spare(scene_host(s, i));
+        sim_host_spare(scenario_run_host(s, i));
     wait_until(t, is_followed, "the first region does not follow the second one");
     for (uint32_t ms = 0; ms < LAG_MS; ms += STEP_MS)
         step(t);
-    scene_reconnect(s);
-    scene_expect(s, scene_has_failed(s) || vault_first_end(s->sim) >= t->lost_index,
-                 "what only the first region had is not kept (holdfastctl standby lost)");
-    for (uint32_t i = 0; i < NODES && !scene_has_failed(s); i++) {
-        struct scene_answer answer = scene_get_serializable(s, i, "key");
-        scene_expect(s, strcmp(answer.value, "after") == 0, "%s has: %s", scene_host(s, i)->name,
-                     answer.value);
-        scene_expect(s, scene_host(s, i)->copies == 0, "%s has begun with a copy",
-                     scene_host(s, i)->name);
-        scene_expect(s, !scene_end(s, scene_begin_put(s, i, "key", "wrong"))->is_ok,
-                     "%s takes a write", scene_host(s, i)->name);
+    scenario_run_reconnect(s);
+    scenario_run_expect(
+        s, scenario_run_has_failed(s) || fake_repository_first_end(s->sim) >= t->lost_index,
+        "what only the first region had is not kept (holdfastctl standby lost)");
+    for (uint32_t i = 0; i < NODES && !scenario_run_has_failed(s); i++) {
+        struct scenario_run_answer answer = scenario_run_get_serializable(s, i, "key");
+        scenario_run_expect(s, strcmp(answer.value, "after") == 0, "%s has: %s",
+                            scenario_run_host(s, i)->name, answer.value);
+        scenario_run_expect(s, scenario_run_host(s, i)->copies == 0, "%s has begun with a copy",
+                            scenario_run_host(s, i)->name);
+        scenario_run_expect(
+            s, !scenario_run_end(s, scenario_run_begin_put(s, i, "key", "wrong"))->is_ok,
+            "%s takes a write", scenario_run_host(s, i)->name);
     }
 }
 
 /* The archive no longer hears of the first region, which goes on all the same. */
-static void play_return(struct scene *s)
+static void play_return(struct scenario_run *s)
 {
-    struct story t = { .scene = s };
+    struct story t = { .scenario_run = s };
     regions_begin(&t);
     archive_cut(s, true);
     write_in_vain(&t);
@@ -185,60 +190,60 @@ static void play_return(struct scene *s)
 static void regions_begin_without_return(struct story *t)
 {
     for (uint32_t i = 0; i < NODES; i++)
-        scene_host(t->scene, i)->flags.standby_of = "";
+        scenario_run_host(t->scenario_run, i)->flags.standby_of = "";
     regions_begin(t);
 }
 
 static void expect_fence(struct story *t, uint32_t old)
 {
-    struct scene *s = t->scene;
-    for (uint32_t ms = 0;
-         !scene_has_failed(s) && scene_end(s, scene_begin_put(s, old, "key", "lost"))->is_ok;
+    struct scenario_run *s = t->scenario_run;
+    for (uint32_t ms = 0; !scenario_run_has_failed(s) &&
+                          scenario_run_end(s, scenario_run_begin_put(s, old, "key", "lost"))->is_ok;
          ms += STEP_MS) {
-        scene_expect(s, ms < LAG_MS, "the old cluster still takes writes");
+        scenario_run_expect(s, ms < LAG_MS, "the old cluster still takes writes");
         step(t);
     }
 }
 
-static void play_both_reach_the_archive(struct scene *s)
+static void play_both_reach_the_archive(struct scenario_run *s)
 {
-    struct story t = { .scene = s };
+    struct story t = { .scenario_run = s };
     regions_begin_without_return(&t);
-    uint32_t old = scene_leader(s);
+    uint32_t old = scenario_run_leader(s);
     take_over(&t);
     expect_fence(&t, old);
     region_free(t.region);
 }
 
-static void standbys_cut(struct scene *s, bool is_cut)
+static void standbys_cut(struct scenario_run *s, bool is_cut)
 {
     for (uint32_t i = NODES; i < NODES + s->sim->options.standby_count; i++)
-        scene_host(s, i)->is_cut_off = is_cut;
+        scenario_run_host(s, i)->is_cut_off = is_cut;
 }
 
-static bool has_two_timelines(struct scene *s)
+static bool has_two_timelines(struct scenario_run *s)
 {
-    return vault_lines(s->sim->vault) >= 2;
+    return fake_repository_timelines(s->sim->fake_repository) >= 2;
 }
 
-static bool has_three_timelines(struct scene *s)
+static bool has_three_timelines(struct scenario_run *s)
 {
-    return vault_lines(s->sim->vault) >= 3;
+    return fake_repository_timelines(s->sim->fake_repository) >= 3;
 }
 
 /* Planted segments move the old cluster to a new timeline before the promotion is recorded. */
-static void play_fence_after_a_fork(struct scene *s)
+static void play_fence_after_a_fork(struct scenario_run *s)
 {
-    struct story t = { .scene = s };
+    struct story t = { .scenario_run = s };
     regions_begin_without_return(&t);
-    uint32_t old = scene_leader(s);
+    uint32_t old = scenario_run_leader(s);
     standbys_cut(s, true);
     promote(s, true);
     wait_until(&t, is_founded, "no cluster is founded without the archive");
-    vault_plant_segments(s->sim);
-    scene_put(s, old, "key", "lost");
+    fake_repository_plant_segments(s->sim);
+    scenario_run_put(s, old, "key", "lost");
     wait_until(&t, has_two_timelines, "the old cluster does not begin a timeline");
-    scene_run(s, LAG_MS);
+    scenario_run_run(s, LAG_MS);
     standbys_cut(s, false);
     wait_until(&t, has_three_timelines, "the promotion is not recorded");
     expect_fence(&t, old);
@@ -246,20 +251,20 @@ static void play_fence_after_a_fork(struct scene *s)
 }
 
 /* The old cluster finds the planted segments only after the promotion. */
-static void play_fenced_cluster_forks(struct scene *s)
+static void play_fenced_cluster_forks(struct scenario_run *s)
 {
-    struct story t = { .scene = s };
+    struct story t = { .scenario_run = s };
     regions_begin_without_return(&t);
-    uint32_t old = scene_leader(s);
+    uint32_t old = scenario_run_leader(s);
     archive_cut(s, true);
     write_in_vain(&t);
     take_over(&t);
     wait_until(&t, is_archived, "the new cluster is not archived");
-    vault_plant_segments(s->sim);
+    fake_repository_plant_segments(s->sim);
     archive_cut(s, false);
-    scene_run(s, 2 * PATIENCE_MS);
+    scenario_run_run(s, 2 * PATIENCE_MS);
     expect_fence(&t, old);
-    scene_expect(s, !has_three_timelines(s), "a fenced cluster has begun a timeline");
+    scenario_run_expect(s, !has_three_timelines(s), "a fenced cluster has begun a timeline");
     region_free(t.region);
 }
 
@@ -278,35 +283,36 @@ static uint32_t tries_count(struct story *t, struct sim_host *h)
 }
 
 /* First the archive has no room for the last writes. Then a disk has none for the new role. */
-static void play_return_without_room(struct scene *s)
+static void play_return_without_room(struct scenario_run *s)
 {
-    struct story t = { .scene = s };
+    struct story t = { .scenario_run = s };
     for (uint32_t i = 0; i < NODES; i++) /* a complete state would flush the lost write */
-        scene_host(s, i)->flags.backup_base_interval_ms *= 24;
+        scenario_run_host(s, i)->flags.backup_base_interval_ms *= 24;
     regions_begin(&t);
     archive_cut(s, true);
     write_in_vain(&t);
     take_over(&t);
     wait_until(&t, is_archived, "the new cluster is not archived");
-    uint32_t leader = scene_leader(s);
-    struct sim_host *follower = scene_host(s, scene_other(s, leader, leader));
-    vault_trap(s->sim->vault, VAULT_FULL, "/tail/");
+    uint32_t leader = scenario_run_leader(s);
+    struct sim_host *follower = scenario_run_host(s, scenario_run_other(s, leader, leader));
+    fake_repository_trap(s->sim->fake_repository, FAKE_REPOSITORY_FULL, "/tail/");
     follower->is_cut_off = false;
-    scene_isolate(s, follower->index); /* without a leader it looks all the time */
-    scene_run(s, LAG_MS);
-    uint64_t tries = vault_trapped(s->sim->vault);
-    scene_expect(s, tries > 0 && tries <= TRIES_MAX, "%u puts are tried", (unsigned)tries);
-    vault_trap(s->sim->vault, VAULT_WELL, "");
+    scenario_run_isolate(s, follower->index); /* without a leader it looks all the time */
+    scenario_run_run(s, LAG_MS);
+    uint64_t tries = fake_repository_trapped(s->sim->fake_repository);
+    scenario_run_expect(s, tries > 0 && tries <= TRIES_MAX, "%u puts are tried", (unsigned)tries);
+    fake_repository_trap(s->sim->fake_repository, FAKE_REPOSITORY_WELL, "");
     tries = tries_count(&t, follower);
-    scene_expect(s, tries > 0 && tries <= TRIES_MAX, "the role is tried %u times", (unsigned)tries);
-    scene_join(s);
+    scenario_run_expect(s, tries > 0 && tries <= TRIES_MAX, "the role is tried %u times",
+                        (unsigned)tries);
+    scenario_run_join(s);
     come_back(&t);
     region_free(t.region);
 }
 
-static void play_return_with_crashes(struct scene *s)
+static void play_return_with_crashes(struct scenario_run *s)
 {
-    struct story t = { .scene = s };
+    struct story t = { .scenario_run = s };
     regions_begin(&t);
     archive_cut(s, true);
     write_in_vain(&t);
@@ -316,115 +322,118 @@ static void play_return_with_crashes(struct scene *s)
     region_free(t.region);
 }
 
-static void values_write(struct scene *s, uint32_t count)
+static void values_write(struct scenario_run *s, uint32_t count)
 {
     static char value[VALUE_BYTES + 1];
     memset(value, 'v', VALUE_BYTES);
     for (uint32_t i = 0; i < count; i++)
-        scene_put(s, scene_leader(s), "much", value);
+        scenario_run_put(s, scenario_run_leader(s), "much", value);
 }
 
 /* The first region loses its power long after its last write, which was flushed. */
-static void play_return_after_a_rest(struct scene *s)
+static void play_return_after_a_rest(struct scenario_run *s)
 {
-    struct story t = { .scene = s };
+    struct story t = { .scenario_run = s };
     regions_begin(&t);
     values_write(s, VALUES);
-    scene_run(s, REST_MS);
-    for (uint32_t i = 0; i < NODES && !scene_has_failed(s); i++)
-        sim_host_cut_power(scene_host(s, i));
+    scenario_run_run(s, REST_MS);
+    for (uint32_t i = 0; i < NODES && !scenario_run_has_failed(s); i++)
+        sim_host_cut_power(scenario_run_host(s, i));
     take_over(&t);
     come_back(&t);
     region_free(t.region);
 }
 
 /* As on the control socket: this standby serves no clients. */
-static void expect_no_promotion(struct scene *s, uint32_t node)
+static void expect_no_promotion(struct scenario_run *s, uint32_t node)
 {
-    if (scene_has_failed(s))
+    if (scenario_run_has_failed(s))
         return;
-    struct standby *standby = daemon_pages(scene_host(s, node)->daemon)->services->options.standby;
+    struct standby *standby =
+        daemon_pages(scenario_run_host(s, node)->daemon)->services->options.standby;
     standby_promote(standby, &(struct standby_promotion){ .instead_of = "" });
     struct standby_status status = standby_status(standby);
-    scene_expect(s, !status.is_promoted && strstr(status.refusal, "differs"),
-                 "a standby with another state accepts a promotion");
+    scenario_run_expect(s, !status.is_promoted && strstr(status.refusal, "differs"),
+                        "a standby with another state accepts a promotion");
 }
 
 /* Members of the first region had another state at the fork than the new cluster, which nothing but
  * a defect of this program explains. They must not go on from it. */
-static void play_another_state(struct scene *s)
+static void play_another_state(struct scenario_run *s)
 {
-    struct story t = { .scene = s };
+    struct story t = { .scenario_run = s };
     regions_begin(&t);
     archive_cut(s, true);
     take_over(&t);
     wait_until(&t, is_archived, "the new cluster is not archived");
-    vault_forge_forks(s->sim->vault);
+    fake_repository_forge_forks(s->sim->fake_repository);
     for (uint32_t i = 0; i < NODES; i++)
-        scene_host(s, i)->changes_role = true;
+        scenario_run_host(s, i)->changes_role = true;
     archive_cut(s, false);
     for (uint32_t ms = 0; ms < REST_MS; ms += STEP_MS)
         step(&t);
-    scene_reconnect(s);
-    for (uint32_t i = 0; i < NODES && !scene_has_failed(s); i++) {
-        const struct node *node = sim_host_node(scene_host(s, i));
-        scene_expect(s,
-                     node_machine_state(node)->applied.term < node_min_point(node).term &&
-                         !node_auth_is_known(node),
-                     "%s goes on, or serves clients", scene_host(s, i)->name);
-        scene_expect(s, node_history_floor(node).id.is_promoted,
-                     "%s does not record its successor's history", scene_host(s, i)->name);
-        scene_expect(s, node_min_point_is_invalidated(node) && node_min_point_is_durable(node),
-                     "%s would forget at a restart that its state differs", scene_host(s, i)->name);
+    scenario_run_reconnect(s);
+    for (uint32_t i = 0; i < NODES && !scenario_run_has_failed(s); i++) {
+        const struct node *node = sim_host_node(scenario_run_host(s, i));
+        scenario_run_expect(s,
+                            node_machine_state(node)->applied.term < node_min_point(node).term &&
+                                !node_auth_is_known(node),
+                            "%s goes on, or serves clients", scenario_run_host(s, i)->name);
+        scenario_run_expect(s, node_history_floor(node).id.is_promoted,
+                            "%s does not record its successor's history",
+                            scenario_run_host(s, i)->name);
+        scenario_run_expect(
+            s, node_min_point_is_invalidated(node) && node_min_point_is_durable(node),
+            "%s would forget at a restart that its state differs", scenario_run_host(s, i)->name);
     }
     expect_no_promotion(s, 0);
     region_free(t.region);
 }
 
 /* The archive is lost together with the first region. */
-static void play_without_archive(struct scene *s)
+static void play_without_archive(struct scenario_run *s)
 {
-    struct story t = { .scene = s };
+    struct story t = { .scenario_run = s };
     regions_begin(&t);
-    for (uint32_t i = 0; i < NODES && !scene_has_failed(s); i++)
-        sim_host_cut_power(scene_host(s, i));
+    for (uint32_t i = 0; i < NODES && !scenario_run_has_failed(s); i++)
+        sim_host_cut_power(scenario_run_host(s, i));
     for (uint32_t i = NODES; i < NODES + s->sim->options.standby_count; i++)
-        scene_host(s, i)->is_cut_off = true;
+        scenario_run_host(s, i)->is_cut_off = true;
     promote(s, false);
-    scene_run(s, REST_MS);
-    scene_expect(s, !is_founded(s), "a standby does not wait for the archive");
+    scenario_run_run(s, REST_MS);
+    scenario_run_expect(s, !is_founded(s), "a standby does not wait for the archive");
     promote(s, true);
     wait_until(&t, is_founded, "no cluster is founded without the archive");
-    scene_put(s, leader_there(s), "key", "after");
+    scenario_run_put(s, leader_there(s), "key", "after");
     region_free(t.region);
 }
 
-static bool promotion_is_denied(struct scene *s)
+static bool promotion_is_denied(struct scenario_run *s)
 {
-    const struct sim_host *h = scene_host(s, NODES);
+    const struct sim_host *h = scenario_run_host(s, NODES);
     const struct standby *standby = h->daemon ? daemon_pages(h->daemon)->standby : NULL;
     return standby && strstr(standby_status(standby).refusal, "user name is empty");
 }
 
-static bool promotion_is_over(struct scene *s)
+static bool promotion_is_over(struct scenario_run *s)
 {
     return promotion_is_denied(s) || is_founded(s);
 }
 
 /* A standby that cannot reach the archive has not heard of "auth enable", so it accepts an
  * anonymous promotion. It learns of the change when it reads the rest of the archive. */
-static void play_stale_promotion(struct scene *s)
+static void play_stale_promotion(struct scenario_run *s)
 {
-    struct story t = { .scene = s };
+    struct story t = { .scenario_run = s };
     regions_begin(&t);
-    struct sim_host *h = scene_host(s, NODES);
+    struct sim_host *h = scenario_run_host(s, NODES);
     h->is_cut_off = true;
     scenario_enable_auth(s);
     wait_until(&t, is_archived, "the archive stays behind");
     promote(s, false);
     h->is_cut_off = false;
     wait_until(&t, promotion_is_over, "the promotion does not end");
-    scene_expect(s, promotion_is_denied(s), "an anonymous caller has promoted a standby");
+    scenario_run_expect(s, promotion_is_denied(s), "an anonymous caller has promoted a standby");
     region_free(t.region);
 }
 
@@ -453,10 +462,10 @@ const struct scenario scenarios_of_regions[] = {
 
 /* ---- standbys that know the members ---- */
 
-static bool all_follow_members(struct scene *s)
+static bool all_follow_members(struct scenario_run *s)
 {
     for (uint32_t i = NODES; i < NODES + s->sim->options.standby_count; i++) {
-        const struct sim_host *h = scene_host(s, i);
+        const struct sim_host *h = scenario_run_host(s, i);
         if (!sim_host_window(h) ||
             standby_status(daemon_pages(h->daemon)->standby).member[0] == '\0')
             return false;
@@ -468,137 +477,139 @@ static void members_are_followed(struct story *t)
 {
     regions_begin(t);
     wait_until(t, all_follow_members, "the standbys follow no member");
-    scene_reconnect(t->scene);
+    scenario_run_reconnect(t->scenario_run);
 }
 
 static void expect_all_have(struct story *t, const char *value, uint32_t within_ms)
 {
-    struct scene *s = t->scene;
+    struct scenario_run *s = t->scenario_run;
     for (uint32_t ms = 0; ms < within_ms; ms += STEP_MS)
         step(t);
     for (uint32_t i = NODES; i < NODES + s->sim->options.standby_count; i++) {
-        struct scene_answer answer = scene_get_serializable(s, i, "key");
-        scene_expect(s, strcmp(answer.value, value) == 0, "%s has %s instead of %s",
-                     scene_host(s, i)->name, answer.value, value);
-        scene_expect(s, scene_host(s, i)->copies <= 1, "%s has needed another copy",
-                     scene_host(s, i)->name);
+        struct scenario_run_answer answer = scenario_run_get_serializable(s, i, "key");
+        scenario_run_expect(s, strcmp(answer.value, value) == 0, "%s has %s instead of %s",
+                            scenario_run_host(s, i)->name, answer.value, value);
+        scenario_run_expect(s, scenario_run_host(s, i)->copies <= 1, "%s has needed another copy",
+                            scenario_run_host(s, i)->name);
     }
 }
 
-static void play_archive_is_away(struct scene *s)
+static void play_archive_is_away(struct scenario_run *s)
 {
-    struct story t = { .scene = s };
+    struct story t = { .scenario_run = s };
     members_are_followed(&t);
     for (uint32_t i = 0; i < NODES + s->sim->options.standby_count; i++)
-        scene_host(s, i)->is_cut_off = true;
-    scene_put(s, scene_leader(s), "key", "directly");
+        scenario_run_host(s, i)->is_cut_off = true;
+    scenario_run_put(s, scenario_run_leader(s), "key", "directly");
     expect_all_have(&t, "directly", 3 * STEP_MS);
 
     /* Only the third member is left to ask, which the flag does not name. */
     uint32_t lonely = (uint32_t)prng_below(&s->chance, 2);
-    scene_isolate(s, lonely);
+    scenario_run_isolate(s, lonely);
     for (uint32_t i = NODES; i < NODES + s->sim->options.standby_count; i++)
-        scene_block(s, 1 - lonely, scene_host(s, i)->index);
-    scene_put(s, scene_leader_but(s, lonely), "key", "from another");
+        scenario_run_block(s, 1 - lonely, scenario_run_host(s, i)->index);
+    scenario_run_put(s, scenario_run_leader_but(s, lonely), "key", "from another");
     expect_all_have(&t, "from another", LAG_MS);
 
-    scene_join(s);
-    if (!scene_has_failed(s))
-        sim_host_kill(scene_host(s, NODES));
+    scenario_run_join(s);
+    if (!scenario_run_has_failed(s))
+        sim_host_kill(scenario_run_host(s, NODES));
     values_write(s, 2 * MEMTABLE_BYTES / VALUE_BYTES);
-    scene_put(s, scene_leader(s), "key", "from the log store");
-    scene_run(s, LAG_MS);
+    scenario_run_put(s, scenario_run_leader(s), "key", "from the log store");
+    scenario_run_run(s, LAG_MS);
     wait_until(&t, all_follow_members, "the standby does not catch up");
-    scene_reconnect(s);
+    scenario_run_reconnect(s);
     expect_all_have(&t, "from the log store", LAG_MS);
     region_free(t.region);
 }
 
-static void regions_part(struct scene *s)
+static void regions_part(struct scenario_run *s)
 {
     for (uint32_t i = 0; i < NODES; i++) {
         for (uint32_t k = NODES; k < NODES + s->sim->options.standby_count; k++) {
-            scene_block(s, i, scene_host(s, k)->index);
-            scene_block(s, scene_host(s, k)->index, i);
+            scenario_run_block(s, i, scenario_run_host(s, k)->index);
+            scenario_run_block(s, scenario_run_host(s, k)->index, i);
         }
     }
 }
 
-static void play_link_is_cut(struct scene *s)
+static void play_link_is_cut(struct scenario_run *s)
 {
-    struct story t = { .scene = s };
+    struct story t = { .scenario_run = s };
     members_are_followed(&t);
-    scene_put(s, scene_leader(s), "key", "ahead");
+    scenario_run_put(s, scenario_run_leader(s), "key", "ahead");
     expect_all_have(&t, "ahead", 2 * STEP_MS);
     regions_part(s);
-    scene_put(s, scene_leader(s), "key", "within a segment");
+    scenario_run_put(s, scenario_run_leader(s), "key", "within a segment");
     expect_all_have(&t, "within a segment", 25 * STEP_MS);
-    scene_write_much(s, scene_leader(s));
-    scene_put(s, scene_leader(s), "key", "through the archive");
+    scenario_run_write_much(s, scenario_run_leader(s));
+    scenario_run_put(s, scenario_run_leader(s), "key", "through the archive");
     expect_all_have(&t, "through the archive", LAG_MS);
-    scene_join(s);
+    scenario_run_join(s);
     wait_until(&t, all_follow_members, "the standbys stay with the archive");
     region_free(t.region);
 }
 
 /* One standby alone has the last write. Another one is promoted. */
-static void play_hand_in(struct scene *s)
+static void play_backfill(struct scenario_run *s)
 {
-    struct story t = { .scene = s };
+    struct story t = { .scenario_run = s };
     members_are_followed(&t);
     archive_cut(s, true);
     for (uint32_t i = 0; i < NODES; i++)
         for (uint32_t k = NODES; k < NODES + 2; k++)
-            scene_block(s, i, scene_host(s, k)->index);
+            scenario_run_block(s, i, scenario_run_host(s, k)->index);
     write_in_vain(&t);
-    scene_run(s, 3 * STEP_MS);
-    for (uint32_t i = 0; i < NODES && !scene_has_failed(s); i++)
-        sim_host_cut_power(scene_host(s, i));
+    scenario_run_run(s, 3 * STEP_MS);
+    for (uint32_t i = 0; i < NODES && !scenario_run_has_failed(s); i++)
+        sim_host_cut_power(scenario_run_host(s, i));
     expect_all_have(&t, "lost", LAG_MS);
-    scene_join(s);
+    scenario_run_join(s);
     take_over(&t);
     come_back(&t);
     region_free(t.region);
 }
 
 /* The promotion comes while the members still answer, and the archive lacks their last write. */
-static void play_promoted_while_ahead(struct scene *s)
+static void play_promoted_while_ahead(struct scenario_run *s)
 {
-    struct story t = { .scene = s };
+    struct story t = { .scenario_run = s };
     members_are_followed(&t);
     archive_cut(s, true);
     write_in_vain(&t);
     expect_all_have(&t, "lost", 3 * STEP_MS);
     take_over(&t);
-    scene_expect(s, scene_has_failed(s) || vault_first_end(s->sim) >= t.lost_index,
-                 "the new line forks off behind a gap");
+    scenario_run_expect(
+        s, scenario_run_has_failed(s) || fake_repository_first_end(s->sim) >= t.lost_index,
+        "the new line forks off behind a gap");
     come_back(&t);
     region_free(t.region);
 }
 
-static bool late_one_is_member(struct scene *s)
+static bool late_one_is_member(struct scenario_run *s)
 {
-    const struct node_window *w = sim_host_window(scene_host(s, NODES + 2));
+    const struct node_window *w = sim_host_window(scenario_run_host(s, NODES + 2));
     return w && !w->options->is_standby && w->is_serving;
 }
 
-static uint64_t relayed_bytes(struct scene *s)
+static uint64_t relayed_bytes(struct scenario_run *s)
 {
     uint64_t bytes = 0;
-    for (uint32_t i = 0; i < NODES && !scene_has_failed(s); i++)
-        bytes += relay_counters(daemon_pages(scene_host(s, i)->daemon)->relay).sent_bytes;
+    for (uint32_t i = 0; i < NODES && !scenario_run_has_failed(s); i++)
+        bytes += log_sender_counters(daemon_pages(scenario_run_host(s, i)->daemon)->log_sender)
+                     .sent_bytes;
     return bytes;
 }
 
 /* A standby is down while the others take over. When it is back, the old members offer it their
  * writes since then. */
-static void play_old_members_go_on(struct scene *s)
+static void play_old_members_go_on(struct scenario_run *s)
 {
-    struct story t = { .scene = s };
+    struct story t = { .scenario_run = s };
     members_are_followed(&t);
-    struct sim_host *late = scene_host(s, NODES + 2);
+    struct sim_host *late = scenario_run_host(s, NODES + 2);
     archive_cut(s, true);
-    if (!scene_has_failed(s))
+    if (!scenario_run_has_failed(s))
         sim_host_cut_power(late);
     take_over(&t);
     write_in_vain(&t);
@@ -606,54 +617,56 @@ static void play_old_members_go_on(struct scene *s)
     uint64_t relayed = relayed_bytes(s);
     sim_host_give_power(late);
     wait_until(&t, late_one_is_member, "the late standby does not join its group");
-    scene_expect(s, relayed_bytes(s) == relayed, "it has asked the old members for their log");
+    scenario_run_expect(s, relayed_bytes(s) == relayed,
+                        "it has asked the old members for their log");
     region_free(t.region);
 }
 
-static void play_sources_differ(struct scene *s)
+static void play_sources_differ(struct scenario_run *s)
 {
-    struct story t = { .scene = s };
+    struct story t = { .scenario_run = s };
     members_are_followed(&t);
-    if (!scene_has_failed(s)) {
-        struct sim_host *h = scene_host(s, NODES);
+    if (!scenario_run_has_failed(s)) {
+        struct sim_host *h = scenario_run_host(s, NODES);
         struct node *node = sim_host_node(h);
         struct raft_entry other = { .pos = node_machine_state(node)->applied };
         other.pos.term++;
         struct sim_proc *before = sim_proc_enter(h->proc);
         bool is_taken = node_follow(node, &other, 1);
         sim_proc_enter(before);
-        scene_expect(s, !is_taken, "an entry of another history is skipped as known");
+        scenario_run_expect(s, !is_taken, "an entry of another history is skipped as known");
     }
     region_free(t.region);
 }
 
-static bool first_standby_is_open(struct scene *s)
+static bool first_standby_is_open(struct scenario_run *s)
 {
-    struct sim_host *h = scene_host(s, NODES);
+    struct sim_host *h = scenario_run_host(s, NODES);
     return sim_host_window(h) && node_auth_is_known(sim_host_node(h));
 }
 
 /* A first copy reaches only a follower that still hears its leader, but gets no ReadIndex. */
-static void play_unconfirmed(struct scene *s)
+static void play_unconfirmed(struct scenario_run *s)
 {
-    struct story t = { .scene = s };
+    struct story t = { .scenario_run = s };
     members_are_followed(&t);
-    struct sim_host *h = scene_host(s, NODES);
-    uint32_t leader = scene_leader(s);
-    uint32_t follower = scene_other(s, leader, leader);
-    if (!scene_has_failed(s))
+    struct sim_host *h = scenario_run_host(s, NODES);
+    uint32_t leader = scenario_run_leader(s);
+    uint32_t follower = scenario_run_other(s, leader, leader);
+    if (!scenario_run_has_failed(s))
         sim_host_cut_power(h);
-    scene_run(s, STEP_MS);
+    scenario_run_run(s, STEP_MS);
     h->lacks_copy = true;
-    scene_block(s, h->index, leader);
-    scene_block(s, h->index, scene_other(s, leader, follower));
-    scene_block(s, follower, leader);
+    scenario_run_block(s, h->index, leader);
+    scenario_run_block(s, h->index, scenario_run_other(s, leader, follower));
+    scenario_run_block(s, follower, leader);
     sim_host_give_power(h);
-    for (uint32_t ms = 0; ms < LAG_MS && !scene_has_failed(s); ms += STEP_MS) {
+    for (uint32_t ms = 0; ms < LAG_MS && !scenario_run_has_failed(s); ms += STEP_MS) {
         step(&t);
-        scene_expect(s, !first_standby_is_open(s), "a member without a quorum opened a first copy");
+        scenario_run_expect(s, !first_standby_is_open(s),
+                            "a member without a quorum opened a first copy");
     }
-    scene_join(s);
+    scenario_run_join(s);
     wait_until(&t, first_standby_is_open, "the standby stays closed");
     region_free(t.region);
 }
@@ -663,7 +676,7 @@ const struct scenario scenarios_of_taps[] = {
       "standbys follow any member that has a leader while the archive is away",
       play_archive_is_away, 0 },
     { "tap-is-cut", "they follow the archive while no member answers", play_link_is_cut, 0 },
-    { "tap-hands-in", "what one standby alone has goes into the archive", play_hand_in, 0 },
+    { "tap-hands-in", "what one standby alone has goes into the archive", play_backfill, 0 },
     { "tap-promoted-ahead", "the archive gets all that a new cluster begins with",
       play_promoted_while_ahead, 0 },
     { "tap-of-old-members", "members of a superseded cluster are not followed",

@@ -1,7 +1,7 @@
 /* Spare members that take the place of lost ones (--replace-after), and when they must not. */
+#include "server/cluster/spare.h"
 #include "server/members/membership_change.h"
-#include "server/node/spare.h"
-#include "server/node/window.h"
+#include "server/node/inspect.h"
 #include "tests/sim/scenario.h"
 
 enum { REPLACE_AFTER_MS = 10000, OFFER_MS = 1000, LONG_MS = 4 * REPLACE_AFTER_MS };
@@ -15,22 +15,22 @@ struct offered {
 
 static const struct offered nobody[] = { { 0 } };
 
-static void start(struct scene *s, const char *const zones[])
+static void start(struct scenario_run *s, const char *const zones[])
 {
     for (uint32_t i = 0; i < s->sim->options.node_count; i++) {
-        struct options *flags = &scene_host(s, i)->flags;
+        struct options *flags = &scenario_run_host(s, i)->flags;
         flags->replace_after_ms = REPLACE_AFTER_MS;
         flags->zone = zones[i];
     }
-    scene_start(s);
+    scenario_run_start(s);
 }
 
 /* Calls the leader's node, in its process. */
-static void with_leader(struct scene *s, void (*run)(struct node *node, const void *what),
+static void with_leader(struct scenario_run *s, void (*run)(struct node *node, const void *what),
                         const void *what)
 {
-    struct sim_host *h = scene_host(s, scene_leader(s));
-    if (scene_has_failed(s))
+    struct sim_host *h = scenario_run_host(s, scenario_run_leader(s));
+    if (scenario_run_has_failed(s))
         return;
     struct sim_proc *before = sim_proc_enter(h->proc);
     run(sim_host_node(h), what);
@@ -51,28 +51,28 @@ static void offer(struct node *node, const void *what)
 }
 
 /* Who takes the place of the member on that host; 0: nobody. */
-static uint64_t successor_of(struct scene *s, uint32_t lost)
+static uint64_t successor_of(struct scenario_run *s, uint32_t lost)
 {
-    const struct sim_host *h = scene_host(s, scene_leader(s));
-    if (scene_has_failed(s))
+    const struct sim_host *h = scenario_run_host(s, scenario_run_leader(s));
+    if (scenario_run_has_failed(s))
         return 0;
     const struct membership *m = node_membership(sim_host_node(h));
     for (uint32_t i = 0; i < m->member_count; i++)
-        if (m->members[i].replaces == scene_host(s, lost)->member_id)
+        if (m->members[i].replaces == scenario_run_host(s, lost)->member_id)
             return m->members[i].id;
     return 0;
 }
 
-static void run_with(struct scene *s, const struct offered *spares, uint64_t for_ms)
+static void run_with(struct scenario_run *s, const struct offered *spares, uint64_t for_ms)
 {
-    for (uint64_t ms = 0; ms < for_ms && !scene_has_failed(s); ms += OFFER_MS) {
+    for (uint64_t ms = 0; ms < for_ms && !scenario_run_has_failed(s); ms += OFFER_MS) {
         with_leader(s, offer, spares);
-        scene_run(s, OFFER_MS);
+        scenario_run_run(s, OFFER_MS);
     }
 }
 
 /* Five members in three zones survive the loss of any zone, and have to do so afterwards. */
-static void play_zones(struct scene *s)
+static void play_zones(struct scenario_run *s)
 {
     static const char *const zones[] = { "a", "a", "b", "b", "c" };
     static const struct offered in_a[] = { { 7, "a", "http://10.0.0.201:1" }, { 0 } };
@@ -80,14 +80,15 @@ static void play_zones(struct scene *s)
                                               { 9, "c", "http://10.0.0.202:1" },
                                               { 0 } };
     start(s, zones);
-    sim_host_kill(scene_host(s, 4));
+    sim_host_kill(scenario_run_host(s, 4));
     run_with(s, in_a, LONG_MS);
-    scene_expect(s, successor_of(s, 4) == 0, "a spare fills a zone that may not be lost any more");
+    scenario_run_expect(s, successor_of(s, 4) == 0,
+                        "a spare fills a zone that may not be lost any more");
     run_with(s, in_both, REPLACE_AFTER_MS);
-    scene_expect(s, successor_of(s, 4) == 9, "no spare takes the lost member's place");
-    sim_host_kill(scene_host(s, 0));
+    scenario_run_expect(s, successor_of(s, 4) == 9, "no spare takes the lost member's place");
+    sim_host_kill(scenario_run_host(s, 0));
     run_with(s, in_a, LONG_MS);
-    scene_expect(s, successor_of(s, 0) == 0, "two members are replaced at a time");
+    scenario_run_expect(s, successor_of(s, 0) == 0, "two members are replaced at a time");
 }
 
 static void change_ask(struct node *node, const void *request)
@@ -103,61 +104,61 @@ static void on_set(struct member_change_request *request, enum etcd_error error)
 enum { HAND_OVER_MS = 2000 };
 
 /* Tries again, as a new leader refuses at first. */
-static void maintenance(struct scene *s, uint32_t node, bool is_on)
+static void maintenance(struct scenario_run *s, uint32_t node, bool is_on)
 {
     struct member_change change = { .type = MEMBER_SET_MAINTENANCE,
-                                    .id = scene_host(s, node)->member_id,
+                                    .id = scenario_run_host(s, node)->member_id,
                                     .is_in_maintenance = is_on };
     struct member_change_request request = { .changes = &change, .change_count = 1 };
-    for (int i = 0; request.changes && !scene_has_failed(s); i++) {
-        scene_expect(s, i < 10, "maintenance cannot be set");
+    for (int i = 0; request.changes && !scenario_run_has_failed(s); i++) {
+        scenario_run_expect(s, i < 10, "maintenance cannot be set");
         request =
             (struct member_change_request){ .changes = &change, .change_count = 1, .done = on_set };
         with_leader(s, change_ask, &request);
-        scene_run(s, HAND_OVER_MS);
+        scenario_run_run(s, HAND_OVER_MS);
         if (request.changes)
-            scene_run(s, 10ull * SCENE_ELECTION_MS);
+            scenario_run_run(s, 10ull * SCENE_ELECTION_MS);
     }
 }
 
-static void play_leader_in_maintenance(struct scene *s)
+static void play_leader_in_maintenance(struct scenario_run *s)
 {
-    scene_start(s);
-    uint32_t leader = scene_leader(s);
-    scene_put(s, leader, "key", "value");
+    scenario_run_start(s);
+    uint32_t leader = scenario_run_leader(s);
+    scenario_run_put(s, leader, "key", "value");
     maintenance(s, leader, true);
-    scene_expect(s, scene_leader(s) != leader, "a member in maintenance still leads");
+    scenario_run_expect(s, scenario_run_leader(s) != leader, "a member in maintenance still leads");
 }
 
 /* An operator who works on a member does not want another one in its place. */
-static void play_maintenance(struct scene *s)
+static void play_maintenance(struct scenario_run *s)
 {
     static const char *const zones[] = { "", "", "" };
     static const struct offered one[] = { { 7, "", "http://10.0.0.201:1" }, { 0 } };
     start(s, zones);
-    uint32_t lost = scene_other(s, SCENE_NOBODY, SCENE_NOBODY);
+    uint32_t lost = scenario_run_other(s, SCENE_NOBODY, SCENE_NOBODY);
     maintenance(s, lost, true);
-    sim_host_kill(scene_host(s, lost));
+    sim_host_kill(scenario_run_host(s, lost));
     run_with(s, one, LONG_MS);
-    scene_expect(s, successor_of(s, lost) == 0, "a member in maintenance is replaced");
+    scenario_run_expect(s, successor_of(s, lost) == 0, "a member in maintenance is replaced");
     maintenance(s, lost, false);
     run_with(s, one, 2 * REPLACE_AFTER_MS);
-    scene_expect(s, successor_of(s, lost) == 7, "no spare takes the lost member's place");
+    scenario_run_expect(s, successor_of(s, lost) == 7, "no spare takes the lost member's place");
 }
 
 /* A member that is away for less than that keeps its place. */
-static void play_short_absence(struct scene *s)
+static void play_short_absence(struct scenario_run *s)
 {
     static const char *const zones[] = { "", "", "" };
     static const struct offered one[] = { { 7, "", "http://10.0.0.201:1" }, { 0 } };
     start(s, zones);
     for (int i = 0; i < 5; i++) {
-        uint32_t away = scene_other(s, SCENE_NOBODY, SCENE_NOBODY);
-        sim_host_kill(scene_host(s, away));
+        uint32_t away = scenario_run_other(s, SCENE_NOBODY, SCENE_NOBODY);
+        sim_host_kill(scenario_run_host(s, away));
         run_with(s, one, REPLACE_AFTER_MS / 2);
-        scene_expect(s, successor_of(s, away) == 0, "it is replaced too early");
-        scene_start_node(s, away);
-        scene_wait_serving(s, away);
+        scenario_run_expect(s, successor_of(s, away) == 0, "it is replaced too early");
+        scenario_run_start_node(s, away);
+        scenario_run_wait_serving(s, away);
         run_with(s, nobody, 2 * OFFER_MS);
     }
 }

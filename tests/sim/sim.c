@@ -8,9 +8,9 @@
 #include "base/checksum.h"
 #include "base/log.h"
 #include "tests/sim/check.h"
+#include "tests/sim/fake_repository.h"
 #include "tests/sim/host.h"
 #include "tests/sim/lessee.h"
-#include "tests/sim/vault.h"
 
 struct prng sim_chance(const struct sim *sim, enum sim_chance purpose, uint64_t a, uint64_t b)
 {
@@ -56,7 +56,7 @@ struct sim *sim_new(const struct sim_options *options)
     sim_net_init(&sim->net, sim);
     sim->check = sim_check_new(sim);
     bool may_archive = options->may_archive || options->must_archive || options->standby_count > 0;
-    sim->vault = may_archive ? vault_new(sim) : NULL;
+    sim->fake_repository = may_archive ? fake_repository_new(sim) : NULL;
     for (uint32_t i = 0; i < sim->host_count; i++)
         sim_host_init(&sim->hosts[i], sim, i,
                       i < options->node_count ? SIM_HOST_NODE
@@ -77,7 +77,7 @@ void sim_free(struct sim *sim)
     sim_lessees_free(sim->lessees);
     sim_net_done(&sim->net);
     sim_check_free(sim->check);
-    vault_free(sim->vault);
+    fake_repository_free(sim->fake_repository);
     events_done(&sim->events);
     free(sim->hosts);
     free(sim);

@@ -24,21 +24,21 @@ enum {
 
 /* Independent random streams: the numbers that one purpose draws do not change those of another. */
 enum sim_chance {
-    SIM_CHANCE_DISK,   /* of a host: latencies */
-    SIM_CHANCE_CRASH,  /* of a host: what survives a crash */
-    SIM_CHANCE_JOBS,   /* of a host */
-    SIM_CHANCE_RANDOM, /* of a host: the numbers that struct io returns */
-    SIM_CHANCE_CLOCK,  /* of a host */
-    SIM_CHANCE_LINK,   /* of a pair of hosts */
-    SIM_CHANCE_PLAN,   /* the faults */
-    SIM_CHANCE_FAULT,  /* the choices that a fault makes when it begins */
-    SIM_CHANCE_SIZES,  /* a process's limits */
-    SIM_CHANCE_PAGES,  /* of a host: which pages are not in memory */
-    SIM_CHANCE_LOAD,   /* what the clients do */
-    SIM_CHANCE_BACKUP, /* whether and when snapshots are saved */
-    SIM_CHANCE_VAULT,  /* whether there is an archive, and its faults */
-    SIM_CHANCE_USERS,  /* whether there are users */
-    SIM_CHANCE_REGION, /* the second region's faults, and what becomes of it */
+    SIM_CHANCE_DISK,            /* of a host: latencies */
+    SIM_CHANCE_CRASH,           /* of a host: what survives a crash */
+    SIM_CHANCE_JOBS,            /* of a host */
+    SIM_CHANCE_RANDOM,          /* of a host: the numbers that struct io returns */
+    SIM_CHANCE_CLOCK,           /* of a host */
+    SIM_CHANCE_LINK,            /* of a pair of hosts */
+    SIM_CHANCE_PLAN,            /* the faults */
+    SIM_CHANCE_FAULT,           /* the choices that a fault makes when it begins */
+    SIM_CHANCE_SIZES,           /* a process's limits */
+    SIM_CHANCE_PAGES,           /* of a host: which pages are not in memory */
+    SIM_CHANCE_LOAD,            /* what the clients do */
+    SIM_CHANCE_BACKUP,          /* whether and when snapshots are saved */
+    SIM_CHANCE_FAKE_REPOSITORY, /* whether there is an archive, and its faults */
+    SIM_CHANCE_USERS,           /* whether there are users */
+    SIM_CHANCE_REGION,          /* the second region's faults, and what becomes of it */
 };
 
 struct sim_options {
@@ -67,7 +67,7 @@ struct sim_host;
 enum { SIM_TOKEN_BYTES = 1024 };
 
 struct sim_lessees;
-struct vault;
+struct fake_repository;
 
 struct sim {
     struct sim_options options;
@@ -79,12 +79,12 @@ struct sim {
     struct sim_host *hosts; /* nodes, then clients, then standbys */
     uint32_t host_count;
     struct sim_check *check;
-    struct sim_lessees *lessees; /* NULL: none */
-    struct vault *vault;         /* the archive's repository; NULL: none */
-    char token[SIM_TOKEN_BYTES]; /* of the user root; "": nobody has to log in */
-    bool is_ending;              /* members are not started again */
-    bool may_differ;             /* a story makes members report a wrong state */
-    bool has_failed;             /* a checker has reported a failure: the run ends */
+    struct sim_lessees *lessees;             /* NULL: none */
+    struct fake_repository *fake_repository; /* the archive's repository; NULL: none */
+    char token[SIM_TOKEN_BYTES];             /* of the user root; "": nobody has to log in */
+    bool is_ending;                          /* members are not started again */
+    bool may_differ;                         /* a story makes members report a wrong state */
+    bool has_failed;                         /* a checker has reported a failure: the run ends */
 };
 
 struct sim *sim_new(const struct sim_options *options);
@@ -100,6 +100,6 @@ struct prng sim_chance(const struct sim *sim, enum sim_chance purpose, uint64_t 
 void sim_run_until(struct sim *sim, uint64_t until_us);
 
 /* For a checker that found a violation: prints one line on stderr, and the run ends. */
-void sim_fail(struct sim *sim, const char *format, ...) __attribute__((format(printf, 2, 3)));
+void sim_fail(struct sim *sim, const char *format, ...) PRINTF_FORMAT(2, 3);
 
 #endif

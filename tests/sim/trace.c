@@ -5,7 +5,7 @@
 #include <stdio.h>
 
 #include "base/checksum.h"
-#include "server/node/window.h"
+#include "server/node/inspect.h"
 #include "tests/sim/host.h"
 
 void sim_trace(struct sim *sim, enum sim_trace_kind kind, uint64_t host, uint64_t a, uint64_t b)

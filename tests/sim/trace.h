@@ -6,6 +6,8 @@
 #ifndef TESTS_SIM_TRACE_H
 #define TESTS_SIM_TRACE_H
 
+#include "base/assert.h"
+
 #include <stdbool.h>
 #include <stdint.h>
 
@@ -33,6 +35,6 @@ struct sim;
 void sim_trace(struct sim *sim, enum sim_trace_kind kind, uint64_t host, uint64_t a, uint64_t b);
 
 /* Adds a line for human readers; its text is part of the hash, too. */
-void sim_trace_line(struct sim *sim, const char *format, ...) __attribute__((format(printf, 2, 3)));
+void sim_trace_line(struct sim *sim, const char *format, ...) PRINTF_FORMAT(2, 3);
 
 #endif

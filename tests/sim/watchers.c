@@ -7,7 +7,7 @@
 
 #include "base/assert.h"
 #include "rpc/http/grpc_codec.h"
-#include "server/machine/key_range.h"
+#include "server/keyspace/key_range.h"
 #include "tests/sim/check.h"
 #include "tests/sim/fleet.h"
 #include "watch.pb-c.h"
@@ -24,7 +24,7 @@ enum {
     COMPLAINT_BYTES = 200,
 };
 
-struct watcher {
+struct sim_watcher {
     struct fleet_client base;
     struct watchers *all;
     uint8_t request[REQUEST_BYTES];
@@ -44,19 +44,19 @@ struct watchers {
     struct fleet fleet;
     uint32_t count;
     uint64_t events;
-    struct watcher list[];
+    struct sim_watcher list[];
 };
 
 /* ---- what it must be told ---- */
 
-static bool wants(const struct watcher *w, const struct sim_change *change)
+static bool wants(const struct sim_watcher *w, const struct sim_change *change)
 {
     return (change->is_delete ? w->wants_deletes : w->wants_puts) &&
            key_range_has(&w->range, change->key);
 }
 
 /* Returns the next change that the watcher must get; NULL: none. */
-static const struct sim_change *due(struct watcher *w)
+static const struct sim_change *due(struct sim_watcher *w)
 {
     const struct sim_changes *all = sim_check_changes(w->all->fleet.sim);
     while (w->at < all->count &&
@@ -65,8 +65,7 @@ static const struct sim_change *due(struct watcher *w)
     return w->at < all->count ? &all->all[w->at] : NULL;
 }
 
-__attribute__((format(printf, 2, 3))) static void complain(struct watcher *w, const char *format,
-                                                           ...)
+PRINTF_FORMAT(2, 3) static void complain(struct sim_watcher *w, const char *format, ...)
 {
     char text[COMPLAINT_BYTES];
     va_list args;
@@ -94,7 +93,7 @@ static bool is_change(const Mvccpb__KeyValue *kv, const struct sim_change *chang
 }
 
 /* Returns the key's previous state; NULL: it did not exist. */
-static const struct sim_change *state_before(const struct watcher *w, size_t at)
+static const struct sim_change *state_before(const struct sim_watcher *w, size_t at)
 {
     const struct sim_change *all = sim_check_changes(w->all->fleet.sim)->all;
     for (size_t i = at; i > 0; i--) {
@@ -104,7 +103,7 @@ static const struct sim_change *state_before(const struct watcher *w, size_t at)
     return NULL;
 }
 
-static void check_prev(struct watcher *w, const Mvccpb__Event *event, size_t at)
+static void check_prev(struct sim_watcher *w, const Mvccpb__Event *event, size_t at)
 {
     const struct sim_change *before = w->wants_prev ? state_before(w, at) : NULL;
     bool may_be_compacted =
@@ -114,7 +113,7 @@ static void check_prev(struct watcher *w, const Mvccpb__Event *event, size_t at)
         complain(w, "a wrong state before %" PRId64, event->kv->mod_revision);
 }
 
-static void take_event(struct watcher *w, const Mvccpb__Event *event)
+static void take_event(struct sim_watcher *w, const Mvccpb__Event *event)
 {
     const struct sim_change *change = due(w);
     int64_t revision = event->kv->mod_revision;
@@ -134,7 +133,7 @@ static void take_event(struct watcher *w, const Mvccpb__Event *event)
 }
 
 /* The server says that there are no other events up to this revision. */
-static void take_revision(struct watcher *w, int64_t revision)
+static void take_revision(struct sim_watcher *w, int64_t revision)
 {
     const struct sim_change *change = due(w);
     if (change && change->mod.main <= revision)
@@ -144,7 +143,7 @@ static void take_revision(struct watcher *w, int64_t revision)
         w->next = revision + 1;
 }
 
-static void take_compaction(struct watcher *w, int64_t compact_revision)
+static void take_compaction(struct sim_watcher *w, int64_t compact_revision)
 {
     if (compact_revision <= w->next)
         complain(w, "cancelled for a compaction at %" PRId64, compact_revision);
@@ -153,7 +152,7 @@ static void take_compaction(struct watcher *w, int64_t compact_revision)
 
 static void on_message(void *owner, struct slice message)
 {
-    struct watcher *w = owner;
+    struct sim_watcher *w = owner;
     Etcdserverpb__WatchResponse *r =
         etcdserverpb__watch_response__unpack(NULL, message.size, message.data);
     bool is_refused =
@@ -186,7 +185,7 @@ static void on_message(void *owner, struct slice message)
 
 static void on_done(void *owner, struct sim_call *call)
 {
-    struct watcher *w = owner;
+    struct sim_watcher *w = owner;
     (void)call;
     /* A member that sends nothing may have been removed. */
     if (w->next == w->asked || prng_below(&w->base.chance, 2) == 0)
@@ -207,7 +206,7 @@ static size_t message_put(const Etcdserverpb__WatchRequest *request, uint8_t *to
     return GRPC_PREFIX_BYTES + size;
 }
 
-static size_t request_pack(struct watcher *w)
+static size_t request_pack(struct sim_watcher *w)
 {
     static uint8_t open_end[] = { 0 };
     Etcdserverpb__WatchCreateRequest create = ETCDSERVERPB__WATCH_CREATE_REQUEST__INIT;
@@ -238,7 +237,7 @@ static size_t request_pack(struct watcher *w)
 
 static void begin(void *owner)
 {
-    struct watcher *w = owner;
+    struct sim_watcher *w = owner;
     w->is_created = false;
     w->is_over = false;
     w->asked = w->next;
@@ -255,7 +254,7 @@ static void begin(void *owner)
 }
 
 /* Returns a key that was written, so that its neighbours are likely to be written, too. */
-static struct slice any_key(struct watcher *w, uint8_t to[KEY_BYTES_MAX])
+static struct slice any_key(struct sim_watcher *w, uint8_t to[KEY_BYTES_MAX])
 {
     const struct sim_changes *changes = sim_check_changes(w->all->fleet.sim);
     struct slice key = changes->all[prng_below(&w->base.chance, changes->count)].key;
@@ -264,7 +263,7 @@ static struct slice any_key(struct watcher *w, uint8_t to[KEY_BYTES_MAX])
     return slice_of(to, size);
 }
 
-static void range_draw(struct watcher *w)
+static void range_draw(struct sim_watcher *w)
 {
     struct slice a = any_key(w, w->keys[0]);
     struct slice b = any_key(w, w->keys[1]);
@@ -279,7 +278,7 @@ static void range_draw(struct watcher *w)
 /* Begins only when there is something to watch. */
 static void begin_first(void *owner)
 {
-    struct watcher *w = owner;
+    struct sim_watcher *w = owner;
     const struct sim_changes *changes = sim_check_changes(w->all->fleet.sim);
     if (changes->count == 0) {
         fleet_pause(&w->base, PAUSE_MS_MAX);
@@ -297,10 +296,10 @@ static void begin_first(void *owner)
 /* ---- all of them ---- */
 
 /* Uses node_count members, beginning with the first one. */
-static struct watcher *watcher_add(struct watchers *all, uint32_t first, uint32_t node_count)
+static struct sim_watcher *watcher_add(struct watchers *all, uint32_t first, uint32_t node_count)
 {
     uint32_t number = all->count++;
-    struct watcher *w = &all->list[number];
+    struct sim_watcher *w = &all->list[number];
     w->all = all;
     fleet_add(&all->fleet, &w->base,
               &(struct fleet_options){ .kind = 2,
@@ -326,7 +325,7 @@ struct watchers *watchers_open(struct sim *sim, uint32_t count)
 struct watchers *watchers_open_at(struct sim *sim, uint32_t node, int64_t revision)
 {
     struct watchers *all = fleet_open(sim, sizeof *all + sizeof all->list[0]);
-    struct watcher *w = watcher_add(all, node, 1);
+    struct sim_watcher *w = watcher_add(all, node, 1);
     w->range = (struct key_range){ .start = slice_of_text("!"), .is_open = true };
     w->wants_puts = true;
     w->wants_deletes = true;
@@ -344,7 +343,7 @@ bool watchers_have_begun(const struct watchers *all)
 bool watchers_are_level(const struct watchers *all)
 {
     for (struct fleet_client *c = all->fleet.first; c; c = c->next) {
-        struct watcher *w = (struct watcher *)c;
+        struct sim_watcher *w = (struct sim_watcher *)c;
         const struct sim_change *change = w->next > 0 ? due(w) : NULL;
         if (!change)
             continue;

@@ -19,7 +19,7 @@
 #define TESTS_SIM_WORKLOAD_H
 
 #include "base/io.h"
-#include "tools/history/history.h"
+#include "tools/check/history.h"
 
 enum { WORKLOAD_BALANCE = 100, WORKLOAD_KEYS_MAX = 999 };
 

@@ -11,7 +11,7 @@
 
 enum { ENTRIES_MAX = 64, ENTRY_BYTES = 64 };
 
-static void put(struct archive_rig *rig, struct place_name name, uint8_t *bytes, size_t size)
+static void put(struct archive_rig *rig, struct object_path name, uint8_t *bytes, size_t size)
 {
     cr_assert_eq(
         repository_put(rig->repository, name.text, REPOSITORY_IF_ABSENT, slice_of(bytes, size)),
@@ -30,24 +30,25 @@ void archive_rig_begin(struct archive_rig *rig)
     cr_assert_eq(repository_open(&rig->repository, url, detail), REPOSITORY_OK);
     cr_assert_eq(repository_open(&rig->handles[1], url, detail), REPOSITORY_OK);
     rig->handles[0] = rig->repository;
-    rig->crew = (struct crew){ loop_fixture_open(NULL), rig->handles, 2 };
-    const struct line line = line_begin(0xabc, "", 1000, 7);
-    rig->line = line.place;
-    cr_assert(line_pack(NULL, &line, &bytes, &size));
-    put(rig, place_line_object(&rig->line), bytes, size);
+    rig->worker_pool = (struct worker_pool){ loop_fixture_open(NULL), rig->handles, 2 };
+    const struct timeline_record timeline = timeline_begin(0xabc, "", 1000, 7);
+    rig->timeline = timeline.place;
+    cr_assert(timeline_pack(NULL, &timeline, &bytes, &size));
+    put(rig, path_timeline_object(&rig->timeline), bytes, size);
 }
 
-void archive_rig_fork(struct archive_rig *rig, struct line line)
+void archive_rig_fork(struct archive_rig *rig, struct timeline_record timeline)
 {
     uint8_t *bytes;
     size_t size;
-    line.parent = place_line_text(&rig->line);
-    line.place = line_begin(rig->line.cluster_id, line.parent.text, line.began_ms, 0).place;
-    line.begin_index = line.parent_index;
-    cr_assert(line_pack(NULL, &line, &bytes, &size));
-    put(rig, place_line_object(&line.place), bytes, size);
-    rig->line = line.place;
-    rig->index = line.parent_index;
+    timeline.parent = timeline_id_text(&rig->timeline);
+    timeline.place =
+        timeline_begin(rig->timeline.cluster_id, timeline.parent.text, timeline.began_ms, 0).place;
+    timeline.begin_index = timeline.parent_index;
+    cr_assert(timeline_pack(NULL, &timeline, &bytes, &size));
+    put(rig, path_timeline_object(&timeline.place), bytes, size);
+    rig->timeline = timeline.place;
+    rig->index = timeline.parent_index;
     rig->sum = 0;
 }
 
@@ -59,7 +60,7 @@ static int entry_remove(const char *path, const struct stat *st, int kind, struc
 
 void archive_rig_end(struct archive_rig *rig)
 {
-    loop_close(rig->crew.loop);
+    loop_close(rig->worker_pool.loop);
     repository_close(rig->handles[0]);
     repository_close(rig->handles[1]);
     nftw(rig->root, entry_remove, 8, FTW_DEPTH | FTW_PHYS);
@@ -72,7 +73,7 @@ void archive_rig_log(struct archive_rig *rig, size_t count, uint64_t wall_ms)
     uint8_t *object;
     size_t size;
     cr_assert_leq(count, ENTRIES_MAX);
-    struct segment segment = { .line = rig->line,
+    struct segment segment = { .timeline = rig->timeline,
                                .revision_before = (int64_t)rig->index,
                                .revision =
                                    rig->forgets_revisions ? 0 : (int64_t)(rig->index + count),
@@ -89,7 +90,7 @@ void archive_rig_log(struct archive_rig *rig, size_t count, uint64_t wall_ms)
     }
     cr_assert(segment_pack(NULL, &segment, entries, count, &object, &size));
     rig->sum = segment.sum;
-    put(rig, place_segment(&rig->line, segment.first_index), object, size);
+    put(rig, path_segment(&rig->timeline, segment.first_index), object, size);
 }
 
 struct base archive_rig_base(struct archive_rig *rig, uint64_t wall_ms)
@@ -97,7 +98,7 @@ struct base archive_rig_base(struct archive_rig *rig, uint64_t wall_ms)
     uint8_t chunk[SNAPSHOT_HEADER_BYTES + 1] = { 0 }; /* the first one has some meta */
     uint8_t *bytes;
     size_t size;
-    struct base base = { .line = rig->line,
+    struct base base = { .timeline = rig->timeline,
                          .snapshot_id = rig->index + 1000,
                          .file_count = 1,
                          .pos = { .term = rig->base_term ? rig->base_term : 1,
@@ -113,7 +114,7 @@ struct base archive_rig_base(struct archive_rig *rig, uint64_t wall_ms)
     base.file_bytes = size;
     put(rig, base_file_name(&base, 0), bytes, size);
     cr_assert(base_manifest_pack(NULL, &base, &bytes, &size));
-    put(rig, place_base_manifest(&base.line, base.pos.index), bytes, size);
+    put(rig, path_base_manifest(&base.timeline, base.pos.index), bytes, size);
     return base;
 }
 
@@ -135,7 +136,7 @@ static bool on_name(void *owner, const struct repository_entry *entry)
 const char *archive_rig_names(const struct archive_rig *rig, const char *folder)
 {
     static struct names names;
-    struct place_name prefix = place_folder(&rig->line, folder);
+    struct object_path prefix = path_folder(&rig->timeline, folder);
     names = (struct names){ .prefix_bytes = strlen(prefix.text) };
     cr_assert_eq(repository_list(rig->repository, prefix.text, "", on_name, &names), REPOSITORY_OK);
     return names.text;

@@ -4,15 +4,15 @@
 #ifndef TESTS_SUPPORT_ARCHIVE_RIG_H
 #define TESTS_SUPPORT_ARCHIVE_RIG_H
 
-#include "server/archive/catalog.h"
-#include "server/archive/crew.h"
+#include "server/backup/restore/catalog.h"
+#include "server/backup/restore/worker_pool.h"
 
 struct archive_rig {
     char root[64];
     struct repository *repository;
     struct repository *handles[2]; /* the first is `repository` */
-    struct crew crew;
-    struct place_line line;
+    struct worker_pool worker_pool;
+    struct timeline_id timeline;
     uint64_t index; /* of the newest entry in the log */
     uint64_t sum;
     uint64_t term;          /* of the next entries; 0: 1 */
@@ -25,7 +25,7 @@ void archive_rig_end(struct archive_rig *rig);
 
 /* Goes on in a new line, which forks off the present one behind parent_index. Its name begins with
  * began_ms. The other fields are filled. */
-void archive_rig_fork(struct archive_rig *rig, struct line line);
+void archive_rig_fork(struct archive_rig *rig, struct timeline_record timeline);
 
 /* Adds a segment with so many entries. Entry i makes revision i, at this time. */
 void archive_rig_log(struct archive_rig *rig, size_t entries, uint64_t wall_ms);

@@ -171,12 +171,12 @@ static void on_answer(void *owner, uint64_t member, const struct peer_answer *an
         memcpy(n->answer + answer->error.size, answer->answer.data, answer->answer.size);
 }
 
-static void on_lease_ask(void *owner, uint64_t member, const struct peer_lease_ask *ask)
+static void on_lease_rpc(void *owner, uint64_t member, const struct peer_lease_rpc *ask)
 {
     struct peer_rig_node *n = owner;
     cr_assert_neq(member, n->id);
-    n->lease_ask = *ask;
-    n->lease_asks++;
+    n->lease_rpc = *ask;
+    n->lease_rpcs++;
 }
 
 static void on_lease_answer(void *owner, uint64_t member, const struct peer_lease_answer *answer)
@@ -260,7 +260,7 @@ void peer_rig_open(struct peer_rig *rig)
             .handlers = { n, on_hello, on_refused, on_link, on_process_dead, on_raft, on_formation,
                           on_forward, on_forward_refused, on_complaint, on_forward_query,
                           on_forward_reach, on_join, on_ask, on_answer, on_snapshot_chunk,
-                          on_snapshot_ack, on_lease_ask, on_lease_answer },
+                          on_snapshot_ack, on_lease_rpc, on_lease_answer },
             .members_max = 4,
             .strangers_max = PEER_STRANGERS_MIN,
             .out_bytes_max = 1 << 20,

@@ -56,8 +56,8 @@ struct peer_rig_node {
     uint32_t answers;
     uint64_t answer_index;
     char answer[PEER_RIG_TEXT_BYTES]; /* the error and the answer */
-    int lease_asks;
-    struct peer_lease_ask lease_ask;
+    int lease_rpcs;
+    struct peer_lease_rpc lease_rpc;
     int lease_answers;
     struct peer_lease_answer lease_answer;
     uint32_t chunks;

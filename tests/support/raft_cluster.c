@@ -166,7 +166,7 @@ void cluster_start(struct cluster *c, uint64_t id)
     ASSERT(err == RAFT_OK);
     n->state_hash = cluster_hash_at(c, n->disk.flushed);
     restore(n);
-    raft_set_voice(n->raft, true);
+    raft_set_may_vote(n->raft, true);
     n->applied = n->disk.flushed;
     n->commit_seen = raft_commit_index(n->raft);
     n->hold_index = 0;
@@ -479,10 +479,10 @@ void cluster_link(struct cluster *c, uint64_t at, uint64_t member, bool is_up)
         "cannot fail");
 }
 
-void cluster_set_voice(struct cluster *c, uint64_t at, bool has_voice)
+void cluster_set_voice(struct cluster *c, uint64_t at, bool may_vote)
 {
-    raft_set_voice(cluster_node(c, at)->raft, has_voice);
-    cluster_trace(c, at, "voice=%d", has_voice);
+    raft_set_may_vote(cluster_node(c, at)->raft, may_vote);
+    cluster_trace(c, at, "voice=%d", may_vote);
     IGNORE(cluster_feed(c, at, (struct raft_event){ .type = RAFT_EV_TICK }), "cannot fail");
 }
 

@@ -214,7 +214,7 @@ void cluster_lose(struct cluster *c, uint64_t id, uint64_t kept, bool past);
 void cluster_cut(struct cluster *c, uint64_t from, uint64_t to, bool is_cut);
 void cluster_cut_off(struct cluster *c, uint64_t id, bool is_cut); /* from all nodes, both ways */
 void cluster_link(struct cluster *c, uint64_t at, uint64_t member, bool is_up);
-void cluster_set_voice(struct cluster *c, uint64_t at, bool has_voice);
+void cluster_set_voice(struct cluster *c, uint64_t at, bool may_vote);
 void cluster_leader_dead(struct cluster *c, uint64_t at);
 
 /* The running leader of the highest term; 0: none. */
@@ -254,8 +254,7 @@ void cluster_check_refusal(struct cluster *c, const struct cluster_node *n,
 
 /* ---- raft_cluster_trace.c ---- */
 
-void cluster_trace(struct cluster *c, uint64_t id, const char *format, ...)
-    __attribute__((format(printf, 3, 4)));
+void cluster_trace(struct cluster *c, uint64_t id, const char *format, ...) PRINTF_FORMAT(3, 4);
 void cluster_trace_message(struct cluster *c, const struct raft_msg *msg);
 void cluster_trace_ready(struct cluster *c, const struct cluster_node *n,
                          const struct raft_ready *ready);

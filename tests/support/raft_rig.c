@@ -67,7 +67,7 @@ void rig_open(struct rig *rig, const char *terms)
     }
     rig_entries_done(entries, terms);
     raft_check_invariants(rig->raft);
-    raft_set_voice(rig->raft, true);
+    raft_set_may_vote(rig->raft, true);
 }
 
 void rig_close(struct rig *rig)

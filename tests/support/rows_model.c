@@ -3,7 +3,7 @@
 #include <stdio.h>
 
 #include "base/assert.h"
-#include "storage/tree/part.h"
+#include "storage/tree/table.h"
 
 enum { SMALL_BYTES_MAX = 60, VALUE_BYTES_MAX = 6000 };
 

@@ -1,5 +1,5 @@
 /* rows_model.h: a model of the rows that a store should hold besides the keys
- * (storage/tree/part.h): a list of all their changes. It also makes random changes. */
+ * (storage/tree/table.h): a list of all their changes. It also makes random changes. */
 #ifndef TESTS_SUPPORT_ROWS_MODEL_H
 #define TESTS_SUPPORT_ROWS_MODEL_H
 

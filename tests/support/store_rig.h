@@ -26,7 +26,7 @@ extern const struct cipher_keys store_rig_keys;
 void store_rig_init(struct store_rig *rig);
 void store_rig_init_below(struct store_rig *rig, const char *parent);
 /* Sets state and detail. */
-enum store_err store_rig_open(struct store_rig *rig) __attribute__((warn_unused_result));
+enum store_err store_rig_open(struct store_rig *rig) MUST_USE;
 void store_rig_close(struct store_rig *rig);
 void store_rig_reopen(struct store_rig *rig);
 /* Closes the store and removes the directory. */

@@ -11,6 +11,6 @@
 
 /* Uses options' rounds and call_timeout_ms. False: why says what failed. */
 bool bench_echo_run(const struct bench_options *options, struct bench_hist *ret_times,
-                    char why[BENCH_ERROR_BYTES_MAX]) __attribute__((warn_unused_result));
+                    char why[BENCH_ERROR_BYTES_MAX]) MUST_USE;
 
 #endif

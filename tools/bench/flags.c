@@ -4,7 +4,7 @@
 #include <string.h>
 
 #include "base/assert.h"
-#include "tools/cli/text.h"
+#include "tools/ctl/cli/text.h"
 
 const struct bench_workload_name bench_workloads[BENCH_WORKLOAD_COUNT] = {
 #define X(id, name, help) { name, help },
@@ -81,7 +81,7 @@ static const struct flag flags[] = {
 enum { FLAG_COUNT = sizeof flags / sizeof flags[0], NEAR_EDITS = 3 };
 
 /* Always returns false, so that a check can end with it. */
-__attribute__((format(printf, 2, 3))) static bool fail(char *error, const char *format, ...)
+PRINTF_FORMAT(2, 3) static bool fail(char *error, const char *format, ...)
 {
     va_list args;
     va_start(args, format);

@@ -12,6 +12,7 @@
 #include <stdio.h>
 #include <sys/types.h>
 
+#include "base/assert.h"
 #include "base/slice.h"
 
 enum { BENCH_EXIT_OK = 0, BENCH_EXIT_FAILED = 1, BENCH_EXIT_USAGE = 2 };
@@ -103,7 +104,7 @@ struct bench_options {
 /* argv does not include the program's name. False: error says what is wrong. With --help the other
  * flags are not checked. */
 bool bench_flags_parse(struct bench_options *ret_options, char *const *argv, int argc,
-                       char error[BENCH_ERROR_BYTES_MAX]) __attribute__((warn_unused_result));
+                       char error[BENCH_ERROR_BYTES_MAX]) MUST_USE;
 
 void bench_flags_help(FILE *out);
 

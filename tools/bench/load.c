@@ -3,7 +3,7 @@
 #include <stdlib.h>
 
 #include "base/assert.h"
-#include "tools/bench/answer.h"
+#include "tools/bench/response.h"
 
 enum {
     HEAD_BYTES = 64,      /* enough to show whether a key follows the header */

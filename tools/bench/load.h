@@ -40,7 +40,7 @@ struct bench_load_request {
 };
 
 bool bench_load_open(struct bench_load *l, const struct bench_options *options, size_t slot_count)
-    __attribute__((warn_unused_result));
+    MUST_USE;
 void bench_load_close(struct bench_load *l); /* zeroed or half-open is fine */
 
 /* Whether the workload does each of its operations once. Then there is no warm-up. */
@@ -50,12 +50,12 @@ bool bench_load_is_once(const struct bench_load *l);
 uint64_t bench_load_total(const struct bench_load *l);
 
 bool bench_load_next(struct bench_load *l, size_t slot, struct bench_load_request *ret_request)
-    __attribute__((warn_unused_result));
+    MUST_USE;
 
 /* The request that opens so many watches after the first ones; *ret_request belongs to the
  * caller. */
 bool bench_load_watches(const struct bench_load *l, uint64_t first, uint64_t count,
-                        struct bench_request *ret_request) __attribute__((warn_unused_result));
+                        struct bench_request *ret_request) MUST_USE;
 
 /* How many bytes from the start of an answer's message bench_load_answer needs. */
 size_t bench_load_head_bytes(const struct bench_load *l);

@@ -7,6 +7,6 @@
 
 /* Logs in at one of the endpoints. Only for options with a user. False: why says what is wrong. */
 bool bench_log_in(const struct bench_options *options, char ret_token[BENCH_TOKEN_BYTES_MAX + 1],
-                  char why[BENCH_ERROR_BYTES_MAX]) __attribute__((warn_unused_result));
+                  char why[BENCH_ERROR_BYTES_MAX]) MUST_USE;
 
 #endif

@@ -7,7 +7,6 @@
 #include "tools/bench/run.h"
 
 bool bench_plot(const char *path, const struct bench_options *options,
-                const struct bench_result *result, char why[BENCH_ERROR_BYTES_MAX])
-    __attribute__((warn_unused_result));
+                const struct bench_result *result, char why[BENCH_ERROR_BYTES_MAX]) MUST_USE;
 
 #endif

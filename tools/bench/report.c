@@ -2,7 +2,7 @@
 
 #include <unistd.h>
 
-#include "tools/cli/text.h"
+#include "tools/ctl/cli/text.h"
 
 static const double ns_per_us = 1e3;
 static const double ns_per_ms = 1e6;

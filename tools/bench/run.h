@@ -28,6 +28,6 @@ struct bench_result {
 
 /* *result must be zeroed. */
 bool bench_run(const struct bench_options *options, struct bench_result *result,
-               char why[BENCH_ERROR_BYTES_MAX]) __attribute__((warn_unused_result));
+               char why[BENCH_ERROR_BYTES_MAX]) MUST_USE;
 
 #endif

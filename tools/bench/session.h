@@ -17,6 +17,7 @@
 
 #include <nghttp2/nghttp2.h>
 
+#include "base/assert.h"
 #include "base/list.h"
 #include "base/slice.h"
 
@@ -63,25 +64,22 @@ struct bench_session {
 };
 
 /* Writes the connection preface. False: out of memory. */
-bool bench_session_open(struct bench_session *s, struct bench_conn *conn)
-    __attribute__((warn_unused_result));
+bool bench_session_open(struct bench_session *s, struct bench_conn *conn) MUST_USE;
 void bench_session_close(struct bench_session *s); /* zeroed is fine */
 
 /* Queues the call's request for the next pump. */
 void bench_session_submit(struct bench_session *s, struct bench_call *call);
 
 /* Takes the call back and tells the server. */
-bool bench_session_cancel(struct bench_session *s, struct bench_call *call)
-    __attribute__((warn_unused_result));
+bool bench_session_cancel(struct bench_session *s, struct bench_call *call) MUST_USE;
 
 /* Writes the requests of the calls until bytes_max bytes wait to be sent. False: out of memory.
  * *ret_more: there is more to write. */
-bool bench_session_pump(struct bench_session *s, size_t bytes_max, bool *ret_more)
-    __attribute__((warn_unused_result));
+bool bench_session_pump(struct bench_session *s, size_t bytes_max, bool *ret_more) MUST_USE;
 
 /* Handles the complete frames in bytes; *ret_taken is their size. Returns NULL, or a text that says
  * what is wrong. */
 const char *bench_session_receive(struct bench_session *s, struct slice bytes, size_t *ret_taken)
-    __attribute__((warn_unused_result));
+    MUST_USE;
 
 #endif

@@ -22,6 +22,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "base/assert.h"
 #include "rpc/http/grpc.h"
 #include "tools/client/methods.h"
 
@@ -60,19 +61,19 @@ struct client_error {
 
 /* Does not connect yet. False: *ret_error says which option or endpoint is wrong. */
 bool client_open(struct client **ret_client, const struct client_options *options,
-                 struct client_error *ret_error) __attribute__((warn_unused_result));
+                 struct client_error *ret_error) MUST_USE;
 
 void client_close(struct client *c); /* NULL is fine */
 
 /* Makes all later calls as this user. The strings are borrowed until client_close, since the client
  * asks for a new token when the old one has expired. */
 bool client_log_in(struct client *c, const char *user, const char *password,
-                   struct client_error *ret_error) __attribute__((warn_unused_result));
+                   struct client_error *ret_error) MUST_USE;
 
 /* False: *ret_error is filled and *ret_response untouched. */
 bool client_call(struct client *c, const struct client_method *method,
                  const ProtobufCMessage *request, ProtobufCMessage **ret_response,
-                 struct client_error *ret_error) __attribute__((warn_unused_result));
+                 struct client_error *ret_error) MUST_USE;
 
 /* The endpoint that served the last call, as it was given to client_open. */
 const char *client_endpoint(const struct client *c);

@@ -2,6 +2,7 @@
 #ifndef TOOLS_CLIENT_CLIENT_INTERNAL_H
 #define TOOLS_CLIENT_CLIENT_INTERNAL_H
 
+#include "base/assert.h"
 #include "tools/client/client.h"
 
 struct client_h2;
@@ -9,7 +10,7 @@ struct client_h2;
 /* Connects to an endpoint that answers, and gives the connection to the caller. The token belongs
  * to the client, is valid until its next call, and may be NULL. */
 bool client_give_connection(struct client *c, struct client_h2 **ret_h2, const char **ret_token,
-                            struct client_error *ret_error) __attribute__((warn_unused_result));
+                            struct client_error *ret_error) MUST_USE;
 
 uint64_t client_receive_bytes_max(const struct client *c);
 

@@ -42,8 +42,7 @@ struct client_h2_target {
 /* Resolves host and port, connects and does the TLS handshake. False: ret_error->message says
  * why. */
 bool client_h2_open(struct client_h2 **ret_h2, const struct client_h2_target *target,
-                    uint64_t deadline_ms, struct client_error *ret_error)
-    __attribute__((warn_unused_result));
+                    uint64_t deadline_ms, struct client_error *ret_error) MUST_USE;
 
 void client_h2_close(struct client_h2 *h2); /* NULL is fine */
 
@@ -55,12 +54,10 @@ void client_h2_call(struct client_h2 *h2, const struct client_h2_request *reques
 
 /* ---- streams ---- */
 
-bool client_h2_begin(struct client_h2 *h2, const struct client_h2_request *request)
-    __attribute__((warn_unused_result));
+bool client_h2_begin(struct client_h2 *h2, const struct client_h2_request *request) MUST_USE;
 
 /* is_last: nothing more will be sent. False: nothing can be sent any more, or out of memory. */
-bool client_h2_send(struct client_h2 *h2, struct slice message, bool is_last)
-    __attribute__((warn_unused_result));
+bool client_h2_send(struct client_h2 *h2, struct slice message, bool is_last) MUST_USE;
 
 /* The next message. False: none came by the deadline, or none will come (client_h2_has_ended). */
 bool client_h2_receive(struct client_h2 *h2, uint64_t deadline_ms, struct slice *ret_message);

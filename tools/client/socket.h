@@ -23,7 +23,7 @@ struct client_socket {
 
 /* fd must be connected. filter NULL: no TLS. False: out of memory. */
 bool client_socket_open(struct client_socket *s, int fd, struct wire_filter *filter,
-                        const char *host) __attribute__((warn_unused_result));
+                        const char *host) MUST_USE;
 void client_socket_close(struct client_socket *s);
 
 /* Continues the TLS handshake; without TLS it is done at once. While the result is

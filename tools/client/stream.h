@@ -8,6 +8,7 @@
 #ifndef TOOLS_CLIENT_STREAM_H
 #define TOOLS_CLIENT_STREAM_H
 
+#include "base/assert.h"
 #include "tools/client/client.h"
 
 struct client_stream;
@@ -20,8 +21,7 @@ enum client_stream_event {
 
 /* Connects with the client's time-outs and endpoints. The stream itself has no deadline. */
 bool client_stream_open(struct client *c, const struct client_method *method,
-                        struct client_stream **ret_stream, struct client_error *ret_error)
-    __attribute__((warn_unused_result));
+                        struct client_stream **ret_stream, struct client_error *ret_error) MUST_USE;
 
 void client_stream_close(struct client_stream *s); /* NULL is fine */
 

@@ -1,7 +1,7 @@
 #include "tools/ctl/commands.h"
-#include "tools/backup/commands.h"
-#include "tools/operate/commands.h"
-#include "tools/recover/commands.h"
+#include "tools/ctl/backup/commands.h"
+#include "tools/ctl/backup/restore_commands.h"
+#include "tools/ctl/cluster/commands.h"
 
 const struct ctl_command ctl_kv_commands[] = {
     {

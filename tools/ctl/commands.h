@@ -2,7 +2,7 @@
 #ifndef TOOLS_CTL_COMMANDS_H
 #define TOOLS_CTL_COMMANDS_H
 
-#include "tools/cli/run.h"
+#include "tools/ctl/cli/run.h"
 
 /* Each list ends with a command without a name. */
 extern const struct ctl_command ctl_kv_commands[];

@@ -4,9 +4,9 @@
 #include <unistd.h>
 
 #include "base/assert.h"
-#include "tools/cli/control.h"
-#include "tools/cli/discovery.h"
-#include "tools/cli/password.h"
+#include "tools/ctl/cli/control.h"
+#include "tools/ctl/cli/discovery.h"
+#include "tools/ctl/cli/password.h"
 #include "tools/ctl/commands.h"
 
 enum { WORD_COUNT_MAX = 1024 };

@@ -28,7 +28,7 @@ void demo_wait_signal(void);
 enum demo_mood { DEMO_PLAIN, DEMO_BOLD, DEMO_GOOD, DEMO_BAD };
 
 /* Prints one line with the time since the start. Colours are used only on a terminal. */
-void demo_say(enum demo_mood mood, const char *format, ...) __attribute__((format(printf, 2, 3)));
+void demo_say(enum demo_mood mood, const char *format, ...) PRINTF_FORMAT(2, 3);
 
 /* Waits until every node answers and one of them leads. */
 struct demo_node *demo_wait_ready(struct demo_nodes *nodes, uint64_t *ret_term);

@@ -37,8 +37,7 @@ struct demo_load {
     uint64_t gap_us;        /* longest time without an acknowledgement since demo_load_watch */
 };
 
-bool demo_load_start(struct demo_load *load, const struct demo_nodes *nodes)
-    __attribute__((warn_unused_result));
+bool demo_load_start(struct demo_load *load, const struct demo_nodes *nodes) MUST_USE;
 
 uint64_t demo_load_acknowledged(struct demo_load *load);
 
@@ -53,7 +52,6 @@ void demo_load_done(struct demo_load *load);
 /* Reads all keys at `revision` from this node only. *ret_missing counts acknowledged writes that
  * are missing or have another value. False: the node could not be read. */
 bool demo_load_verify(const struct demo_load *load, const struct demo_node *node, int64_t revision,
-                      uint64_t *ret_present, uint64_t *ret_missing)
-    __attribute__((warn_unused_result));
+                      uint64_t *ret_present, uint64_t *ret_missing) MUST_USE;
 
 #endif

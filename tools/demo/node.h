@@ -8,6 +8,8 @@
 #ifndef TOOLS_DEMO_NODE_H
 #define TOOLS_DEMO_NODE_H
 
+#include "base/assert.h"
+
 #include <limits.h>
 #include <stdbool.h>
 #include <stdint.h>
@@ -35,10 +37,9 @@ struct demo_nodes {
 /* Sets names and paths, and finds free ports. `fixed_ports`: clients use 2379, 22379 and 32379, and
  * peers the port after each. Where one is taken, the next free port is used. */
 bool demo_nodes_init(struct demo_nodes *nodes, const char *server, const char *directory,
-                     bool fixed_ports) __attribute__((warn_unused_result));
+                     bool fixed_ports) MUST_USE;
 
-bool demo_node_start(struct demo_nodes *nodes, struct demo_node *node)
-    __attribute__((warn_unused_result));
+bool demo_node_start(struct demo_nodes *nodes, struct demo_node *node) MUST_USE;
 
 /* Kills the process with SIGKILL and reaps it. */
 void demo_node_kill(struct demo_node *node);
@@ -49,7 +50,7 @@ void demo_nodes_stop(struct demo_nodes *nodes);
 
 /* False when the process has ended by itself. The last lines of its log are then printed on
  * stderr. */
-bool demo_node_is_alive(struct demo_node *node) __attribute__((warn_unused_result));
+bool demo_node_is_alive(struct demo_node *node) MUST_USE;
 
 struct demo_status {
     uint64_t member_id;
@@ -60,7 +61,7 @@ struct demo_status {
 
 /* Asks the node for its status. False: it did not answer in time. */
 bool demo_node_status(const struct demo_node *node, uint32_t timeout_ms,
-                      struct demo_status *ret_status) __attribute__((warn_unused_result));
+                      struct demo_status *ret_status) MUST_USE;
 
 /* The node that a running node takes for the leader, if that node agrees; otherwise NULL. */
 struct demo_node *demo_nodes_leader(struct demo_nodes *nodes, uint64_t *ret_term);

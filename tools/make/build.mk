@@ -67,9 +67,9 @@ DAEMON_O := $(call objects,server/daemon/main.c storage/store/lmdb_calls.c)
 LIB_O    := $(filter-out $(DAEMON_O),$(call objects,base proto raft storage rpc server))
 LIB      := $(B)/libholdfast.a
 CLIENT_O := $(call objects,tools/client)
-CTL_O    := $(call objects,tools/ctl tools/cli tools/operate tools/recover tools/backup)
+CTL_O    := $(call objects,tools/ctl)
 BENCH_O  := $(call objects,tools/bench)
-CHECK_O  := $(call objects,tools/history)
+CHECK_O  := $(call objects,tools/check)
 
 $(B)/gen/%.pb-c.c $(B)/gen/%.pb-c.h: proto/%.proto
 	@mkdir -p $(@D)
@@ -87,7 +87,7 @@ $(B)/obj/%.o: %.c tools/make/build.mk | $(GEN_H)
 	$(Q)$(CC) $(CPPFLAGS) $(CFLAGS) -MMD -MP -c -o $@ $<
 
 # The assembler embeds these files, so the compiler does not list them as dependencies.
-$(B)/obj/server/console/console.o: docs/runbook.md $(filter-out %.c %.h,$(wildcard server/console/*))
+$(B)/obj/server/monitor/console/console.o: docs/runbook.md $(filter-out %.c %.h,$(wildcard server/monitor/console/*))
 
 $(B)/obj/rpc/http/http1.o: private CPPFLAGS += $(LLHTTP_CPPFLAGS)
 
@@ -105,7 +105,7 @@ $(B)/holdfastctl: $(CTL_O) $(CLIENT_O) $(LIB)
 $(B)/etcdutl: $(B)/holdfastctl
 	$(Q)ln -sf holdfastctl $@
 
-$(B)/holdfast-bench: $(BENCH_O) $(call objects,tools/cli/text.c tools/cli/utf8.c) $(CLIENT_O) $(LIB)
+$(B)/holdfast-bench: $(BENCH_O) $(call objects,tools/ctl/cli/text.c tools/ctl/cli/utf8.c) $(CLIENT_O) $(LIB)
 	$(LINK)
 
 $(B)/holdfast-check: $(CHECK_O) $(LIB)

@@ -141,7 +141,7 @@ static void out_send(const struct client *c)
     out.size = 0;
 }
 
-__attribute__((format(printf, 1, 2))) static void put_format(const char *format, ...)
+PRINTF_FORMAT(1, 2) static void put_format(const char *format, ...)
 {
     va_list args;
     va_start(args, format);

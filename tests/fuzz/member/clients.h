@@ -7,7 +7,7 @@
 #ifndef TESTS_FUZZ_MEMBER_CLIENTS_H
 #define TESTS_FUZZ_MEMBER_CLIENTS_H
 
-#include "server/api/methods.h"
+#include "server/services/methods.h"
 #include "tests/fuzz/member/recipe.h"
 
 /* In order of privilege. */

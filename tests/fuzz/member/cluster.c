@@ -6,7 +6,7 @@
 #include "base/assert.h"
 #include "base/utf8.h"
 #include "rpc/http/json_scan.h"
-#include "server/machine/users.h"
+#include "server/keyspace/users.h"
 #include "tests/fuzz/member/harness.h"
 
 /* In base64, as in JSON. */

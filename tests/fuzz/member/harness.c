@@ -14,7 +14,7 @@
 #include "base/checksum.h"
 #include "base/log.h"
 #include "rpc/wire/addr.h"
-#include "server/backup/keys.h"
+#include "server/backup/format/keys.h"
 #include "storage/disk/keyring.h"
 #include "tests/support/fake_io.h"
 #include "tests/support/store_rig.h"

@@ -105,12 +105,12 @@ static uint64_t asked_id(void)
 }
 
 /* Root asks the member for the learner's statistics. Returns the learner's connection. */
-static int figures_request(void)
+static int stats_request(void)
 {
     static const uint8_t id[] = { 0, LEARNER_ID }; /* a recipe that sets the first field */
     int fd = learner_connection();
     client_call(client_of(client_number(PRINCIPAL_ROOT, PROTOCOL_JSON)),
-                client_method_find("/MemberFigures"),
+                client_method_find("/MemberStats"),
                 &(struct recipe){ .bytes = { slice_of(id, sizeof id) } });
     harness_settle();
     return fd;
@@ -153,11 +153,11 @@ void peer_step_dialled(struct recipe *r)
 
 void peer_step_response(struct recipe *r)
 {
-    int fd = figures_request();
+    int fd = stats_request();
     struct peer_answer answer = {
         .id = asked_id(),
         .error = slice_of_text(""),
-        .answer = recipe_message(r, &holdfastpb__member_figures_response__descriptor),
+        .answer = recipe_message(r, &holdfastpb__member_stats_response__descriptor),
     };
     out_send(HARNESS_PEERS, fd, peer_encode_answer(&answer, FRAME_BYTES_MAX));
 }
@@ -165,7 +165,7 @@ void peer_step_response(struct recipe *r)
 void peer_step_error(struct recipe *r)
 {
     char text[64] = "";
-    int fd = figures_request();
+    int fd = stats_request();
     struct slice bytes = fuzz_take(&r->bytes, sizeof text - 1);
     memcpy(text, bytes.data, bytes.size);
     struct peer_answer answer = { .id = asked_id(), .error = slice_of_text(text) };

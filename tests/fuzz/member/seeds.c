@@ -220,7 +220,7 @@ static void peer_seeds(void)
     step_begin(STEP_PEER_ERROR);
     fuzz_put(&seeds.w, slice_of_text(etcd_error_text(ETCD_E_TIMEOUT)));
     each_field_seed("peer-responses", STEP_PEER_RESPONSE,
-                    &holdfastpb__member_figures_response__descriptor);
+                    &holdfastpb__member_stats_response__descriptor);
 }
 
 void member_seeds(fuzz_seed_fn *add, void *owner)

@@ -323,7 +323,7 @@ Test(raft_follower, without_a_voice_it_is_silent)
 {
     struct rig rig = open_rig("", 0);
     receive_vote(&rig, 2, 4, false, false);
-    raft_set_voice(rig.raft, false);
+    raft_set_may_vote(rig.raft, false);
     rig_durable(&rig);
     cr_assert_eq(rig.ready.message_count, 0, "not even what it owed");
     rig_append(&rig, 9, none, "9", 0, 10);
@@ -332,7 +332,7 @@ Test(raft_follower, without_a_voice_it_is_silent)
     cr_assert_eq(rig.ready.deadline_ms, UINT64_MAX);
     rig_tick(&rig, 10000);
     cr_assert_eq(raft_status(rig.raft).role, RAFT_FOLLOWER);
-    raft_set_voice(rig.raft, true);
+    raft_set_may_vote(rig.raft, true);
     rig_tick(&rig, 0);
     cr_assert_eq(raft_status(rig.raft).role, RAFT_FOLLOWER, "its timer begins now");
     rig_tick(&rig, 200);

@@ -360,7 +360,7 @@ Test(raft_leader, without_a_voice_it_hands_nothing_over)
 {
     struct rig rig = leader("", 0);
     rig_accept(&rig, 2, 1);
-    raft_set_voice(rig.raft, false);
+    raft_set_may_vote(rig.raft, false);
     cr_assert_eq(rig_step(&rig, (struct raft_event){ .type = RAFT_EV_TRANSFER }),
                  RAFT_E_NOT_LEADER);
     rig_close(&rig);
@@ -570,7 +570,7 @@ Test(raft_leader, loses_its_voice)
                                          .from = 3,
                                          .term = 1,
                                          .read_index = { .context = 77 } });
-    raft_set_voice(rig.raft, false);
+    raft_set_may_vote(rig.raft, false);
     cr_assert_eq(rig_propose(&rig, RAFT_ENTRY_COMMAND, 10), RAFT_E_NOT_LEADER);
     rig_tick(&rig, 1);
     cr_assert(rig.ready.status_changed && rig.ready.status.role == RAFT_FOLLOWER);

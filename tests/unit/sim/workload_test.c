@@ -6,8 +6,8 @@
 #include "tests/sim/workload.h"
 #include "tests/support/etcd_fake.h"
 #include "tests/support/loop_fixture.h"
-#include "tools/history/judge.h"
-#include "tools/history/load.h"
+#include "tools/check/checker.h"
+#include "tools/check/load.h"
 
 enum { ENDPOINTS = 3, TURN_MS = 2 };
 

@@ -319,7 +319,7 @@ Test(http1, an_answer_may_stream_while_the_request_does)
     client_close(fd);
 }
 
-Test(http1, a_large_answer_goes_as_the_client_takes_it)
+Test(http1, a_large_response_goes_as_the_client_takes_it)
 {
     int fd = client_open();
     net.holds_sends = true;

@@ -58,7 +58,7 @@ static void task_done(struct io_job *job)
 static struct bench *bench_open(uint32_t thread_count)
 {
     struct loop_options options = loop_fixture_options();
-    options.thread_counts[IO_LANE_WORK] = thread_count;
+    options.thread_counts[IO_LANE_BACKGROUND] = thread_count;
     struct bench *b = calloc(1, sizeof *b);
     cr_assert(b);
     b->loop = loop_fixture_open(&options);

@@ -103,7 +103,7 @@ static bool all_kinds_came(struct peer_rig *r)
 {
     (void)r;
     return b->formations == 1 && b->forwards == 1 && b->forwards_refused == 1 && b->queries == 1 &&
-           b->reaches == 1 && b->asks == 1 && b->answers == 1 && b->lease_asks == 1 &&
+           b->reaches == 1 && b->asks == 1 && b->answers == 1 && b->lease_rpcs == 1 &&
            b->lease_answers == 1;
 }
 
@@ -121,14 +121,14 @@ Test(peer_link, the_other_kinds_arrive, .init = pair_up, .fini = rig_done)
     cr_assert(peer_net_send_ask(a->net, b->id, &ask));
     struct peer_answer answer = { 12, slice_of_text("no: "), 13, slice_of_text("nobody") };
     cr_assert(peer_net_send_answer(a->net, b->id, &answer));
-    cr_assert(peer_net_send_lease_ask(a->net, b->id, &(struct peer_lease_ask){ 1, -2, true }));
+    cr_assert(peer_net_send_lease_rpc(a->net, b->id, &(struct peer_lease_rpc){ 1, -2, true }));
     struct peer_lease_answer lease = { .context = 3, .found = true, .ttl_s = 60, .remaining_s = 9 };
     peer_net_send_lease_answer(a->net, b->id, &lease);
     peer_rig_run(&rig, all_kinds_came);
     cr_assert(b->ask_id == 11 && b->answer_index == 13);
     cr_assert_str_eq(b->question, "who?");
     cr_assert_str_eq(b->answer, "no: nobody");
-    cr_assert(b->lease_ask.context == 1 && b->lease_ask.id == -2 && b->lease_ask.renews);
+    cr_assert(b->lease_rpc.context == 1 && b->lease_rpc.id == -2 && b->lease_rpc.renews);
     cr_assert(b->lease_answer.context == 3 && b->lease_answer.found && !b->lease_answer.refused &&
               b->lease_answer.ttl_s == 60 && b->lease_answer.remaining_s == 9);
     cr_assert(b->query.term == 4 && b->query.context == 5);

@@ -319,7 +319,7 @@ Test(gateway, an_error_before_a_streams_first_message_has_its_status)
     client_close(fd);
 }
 
-Test(gateway, a_large_answer_takes_no_more_memory_than_the_message)
+Test(gateway, a_large_response_takes_no_more_memory_than_the_message)
 {
     int fd = client_open();
     net.holds_sends = true;

@@ -6,21 +6,21 @@
 #include "server/audit/line.h"
 
 static char text[1 << 20]; /* the lines of a record, joined by line feeds */
-static size_t line_count;
+static size_t timeline_count;
 static Etcdserverpb__PutRequest put = ETCDSERVERPB__PUT_REQUEST__INIT;
 
 TestSuite(audit_line, .timeout = 600);
 
 static void on_line(void *owner, const struct audit_line *line)
 {
-    buffer_add_text(owner, line_count++ > 0 ? "\n" : "");
+    buffer_add_text(owner, timeline_count++ > 0 ? "\n" : "");
     cr_assert(buffer_add(owner, buffer_slice(&line->text)));
 }
 
 static void write_record(const struct audit_call *call)
 {
     struct buffer copy = buffer_text(text, sizeof text);
-    line_count = 0;
+    timeline_count = 0;
     audit_lines_of_call(call, on_line, &copy);
 }
 
@@ -176,7 +176,7 @@ Test(audit_line, long_compares_do_not_hide_a_put)
     txn->n_compare = sizeof compares / sizeof compares[0];
     op_put(txn->failure[0], &put, "hidden");
     write_call(&txn->base);
-    cr_assert(line_count == 1 && strstr(text, "\"hidden\"") && strstr(text, "\"cut\":true"));
+    cr_assert(timeline_count == 1 && strstr(text, "\"hidden\"") && strstr(text, "\"cut\":true"));
 }
 
 Test(audit_line, many_puts_continue_in_further_lines_unless_the_call_was_refused)
@@ -193,12 +193,12 @@ Test(audit_line, many_puts_continue_in_further_lines_unless_the_call_was_refused
     assert_well_formed();
     for (size_t i = 0; i < PUTS; i++)
         cr_assert_eq(count_of(keys[i]), 1, "%s", keys[i]);
-    cr_assert_eq(count_of("\"more\":true\n"), line_count - 1);
-    cr_assert_eq(count_of("\"event\":\"writes\",\"user\":\"ann\""), line_count - 1);
+    cr_assert_eq(count_of("\"more\":true\n"), timeline_count - 1);
+    cr_assert_eq(count_of("\"event\":\"writes\",\"user\":\"ann\""), timeline_count - 1);
     write_record(&(struct audit_call){
         .from = "", .method = "", .request = &txn->base, .limit = AUDIT_LIMIT_DENIED });
     assert_well_formed();
-    cr_assert(line_count == 1 && strstr(text, "\"cut\":true") && !strstr(text, "\"more\""));
+    cr_assert(timeline_count == 1 && strstr(text, "\"cut\":true") && !strstr(text, "\"more\""));
 }
 
 Test(audit_line, a_long_key_is_identified_by_its_hash)
@@ -236,5 +236,5 @@ Test(audit_line, the_largest_write_fits_into_a_line)
     cr_assert(count_of("range_end_sha256") == 1 && count_of("\"cut\"") == 0);
     call.request = &txn->base;
     write_record(&call);
-    cr_assert(count_of("range_end_sha256") == 2 && line_count == 2);
+    cr_assert(count_of("range_end_sha256") == 2 && timeline_count == 2);
 }

@@ -4,8 +4,8 @@
 #include <criterion/criterion.h>
 #include <stdio.h>
 
-#include "server/machine/auth.h"
-#include "server/machine/users.h"
+#include "server/keyspace/auth.h"
+#include "server/keyspace/users.h"
 #include "server/members/era.h"
 #include "tests/support/machine_rig.h"
 
@@ -23,13 +23,13 @@ static void done(void)
 
 TestSuite(log_slot, .init = setup, .fini = done);
 
-static void move(const char *name, const char *from_line, const char *line, uint64_t index)
+static void move(const char *name, const char *from_timeline, const char *timeline, uint64_t index)
 {
     struct machine_log_slot to = { .index = index, .wall_ms = 1000 + index };
     uint8_t bytes[LOG_SLOT_COMMAND_BYTES_MAX];
     snprintf(to.name, sizeof to.name, "%s", name);
-    snprintf(to.line, sizeof to.line, "%s", line);
-    struct slice payload = machine_log_slot_command(&to, from_line, bytes);
+    snprintf(to.timeline, sizeof to.timeline, "%s", timeline);
+    struct slice payload = machine_log_slot_command(&to, from_timeline, bytes);
     cr_assert(machine_moves_log_slot(payload));
     cr_assert_eq(machine_command_level(payload), MACHINE_LEVEL_LOG_SLOTS);
     Holdfastpb__Command *command = holdfastpb__command__unpack(NULL, payload.size, payload.data);
@@ -43,12 +43,12 @@ static const struct machine_log_slot *slot(const char *name)
     return machine_log_slot_find(machine_log_slots(rig.machine), name);
 }
 
-Test(log_slot, moves_forward_on_the_line_that_it_has)
+Test(log_slot, moves_forward_on_the_timeline_that_it_has)
 {
     static const struct {
         const char *what;
-        const char *from_line;
-        const char *line;
+        const char *from_timeline;
+        const char *timeline;
         uint64_t index;
         uint64_t expected;
     } rows[] = {
@@ -60,10 +60,10 @@ Test(log_slot, moves_forward_on_the_line_that_it_has)
     };
     move("archive", "", "a", 10);
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
-        move("archive", rows[i].from_line, rows[i].line, rows[i].index);
+        move("archive", rows[i].from_timeline, rows[i].timeline, rows[i].index);
         cr_assert_eq(slot("archive")->index, rows[i].expected, "%s", rows[i].what);
     }
-    cr_assert_str_eq(slot("archive")->line, "b");
+    cr_assert_str_eq(slot("archive")->timeline, "b");
 }
 
 Test(log_slot, the_slowest_consumer_holds_the_log)
@@ -85,7 +85,7 @@ Test(log_slot, is_there_after_a_restart)
     cr_assert_eq(slot("standby")->index, 30);
     cr_assert_eq(slot("archive")->index, 20);
     cr_assert_eq(slot("archive")->wall_ms, 1020);
-    cr_assert_str_eq(slot("archive")->line, "line");
+    cr_assert_str_eq(slot("archive")->timeline, "line");
 }
 
 Test(log_slot, there_are_only_so_many)
@@ -99,20 +99,20 @@ Test(log_slot, there_are_only_so_many)
     cr_assert_null(slot(name));
 }
 
-Test(log_slot, a_restored_cluster_continues_no_line)
+Test(log_slot, a_restored_cluster_continues_no_timeline)
 {
     move("archive", "", "line", 20);
     int64_t revision = machine_state(rig.machine)->revision;
     uint64_t applied_index = machine_state(rig.machine)->applied.index;
     cr_assert_eq(machine_batch_begin(rig.machine), KV_OK);
-    cr_assert_eq(machine_begin_anew(rig.machine, 1000), MACHINE_OK);
+    cr_assert_eq(machine_reset(rig.machine, 1000), MACHINE_OK);
     machine_batch_end(rig.machine);
     cr_assert(users_auth(machine_users(rig.machine))->revision & AUTH_RANGE_ENDED);
     cr_assert(slot("archive")->has_ended);
     cr_assert_eq(slot("archive")->index, applied_index, "the next line continues it from there");
     cr_assert_eq(machine_state(rig.machine)->revision, revision + 1000);
     cr_assert_eq(machine_state(rig.machine)->compact_revision, revision + 1000);
-    cr_assert_not(slot("archive")->takes_over, "the cluster before it may still be needed");
+    cr_assert_not(slot("archive")->is_failover, "the cluster before it may still be needed");
     machine_rig_restart(&rig);
     cr_assert(slot("archive")->has_ended);
     move("archive", "line", "next", 25);
@@ -142,7 +142,7 @@ Test(log_slot, each_era_begins_a_later_history_even_if_the_clock_is_behind)
     const struct history_id forced = noop_apply(ERA_TERMS, 5000);
     cr_assert(forced.began_ms == first.began_ms && forced.forced_ms == 5000);
     cr_assert_eq(machine_batch_begin(rig.machine), KV_OK);
-    cr_assert_eq(machine_begin_anew(rig.machine, 0), MACHINE_OK);
+    cr_assert_eq(machine_reset(rig.machine, 0), MACHINE_OK);
     machine_batch_end(rig.machine);
     const struct history_id restored = noop_apply(2 * ERA_TERMS, 10);
     cr_assert(restored.began_ms == 5001 && restored.source_ms == first.began_ms);

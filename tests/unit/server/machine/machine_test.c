@@ -488,7 +488,7 @@ Test(machine, the_archives_lines_end_with_the_cluster)
     Holdfastpb__LogSlot slot = HOLDFASTPB__LOG_SLOT__INIT;
     Holdfastpb__Command command = HOLDFASTPB__COMMAND__INIT;
     slot.name = (char[]){ "archive" };
-    slot.line = (char[]){ "a/b" };
+    slot.timeline = (char[]){ "a/b" };
     slot.index = 1;
     command.command_case = HOLDFASTPB__COMMAND__COMMAND_LOG_SLOT;
     command.log_slot = &slot;
@@ -499,7 +499,7 @@ Test(machine, the_archives_lines_end_with_the_cluster)
     cr_assert_not(machine_log_slot_find(slots, "archive")->has_ended);
     change_members(4, 3, true);
     cr_assert(machine_log_slot_find(slots, "archive")->has_ended);
-    cr_assert(machine_log_slot_find(slots, "archive")->takes_over);
+    cr_assert(machine_log_slot_find(slots, "archive")->is_failover);
     cr_assert_eq(machine_log_slot_find(slots, "archive")->index, 1);
 }
 

@@ -112,8 +112,8 @@ Test(journal_write, writing_the_live_tail_again_frees_what_is_older)
     lab_free(lab);
 }
 
-/* Why the caller (server/replica/persist.c) writes its tail again in one batch: recovery ends with
- * it. */
+/* Why the caller (server/node/replica/persist.c) writes its tail again in one batch: recovery ends
+ * with it. */
 Test(journal_write, a_part_of_the_tail_written_again_cuts_off_the_rest)
 {
     struct lab *lab = lab_opened(2);

@@ -4,7 +4,7 @@
 
 #include "base/assert.h"
 #include "storage/kv/internal.h"
-#include "storage/tree/part.h"
+#include "storage/tree/table.h"
 #include "tests/support/store_rig.h"
 
 enum { KEYS = 60, VIEWS_MAX = 4, VALUE_BYTES = 16 };

@@ -14,7 +14,7 @@
 #include "base/assert.h"
 #include "base/bytes.h"
 #include "storage/store/access.h"
-#include "storage/store/guard.h"
+#include "storage/store/fault_handler.h"
 #include "storage/tree/key.h"
 #include "storage/tree/rev.h"
 #include "tests/support/snapshot_rig.h"
@@ -172,8 +172,8 @@ static _Noreturn void child(bool writes)
     /* One that goes in circles uses up its processor time, however busy the machine is. */
     cr_assert_eq(setrlimit(RLIMIT_CPU, &(struct rlimit){ CPU_S_MAX, CPU_S_MAX }), 0);
     int dir_fd = open(snapshot_rig_dir(&rig), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    const struct store_guard_options options = { .dir_fd = dir_fd, .then = then };
-    if (!store_guard_install(&options))
+    const struct store_fault_handler_options options = { .dir_fd = dir_fd, .then = then };
+    if (!store_fault_handler_install(&options))
         _exit(OTHER_ERROR);
     end_unless_ok(store_rig_open(&rig));
     MDB_txn *txn;

@@ -10,7 +10,7 @@
 #include "lock.pb-c.h"
 #include "maintenance.pb-c.h"
 #include "rpc/http/grpc_codec.h"
-#include "tools/bench/answer.h"
+#include "tools/bench/response.h"
 #include "watch.pb-c.h"
 
 static const uint8_t value_bytes[300] = { 'v' };

@@ -1,7 +1,7 @@
 #include <criterion/criterion.h>
 #include <stdlib.h>
 
-#include "tools/ctl/requests.h"
+#include "tools/ctl/etcd/requests.h"
 
 enum { WORDS_MAX = 16 };
 

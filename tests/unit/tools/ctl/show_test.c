@@ -1,8 +1,8 @@
 #include <criterion/criterion.h>
 #include <stdlib.h>
 
-#include "tools/cli/rows.h"
-#include "tools/ctl/kv_form.h"
+#include "tools/ctl/cli/rows.h"
+#include "tools/ctl/etcd/kv_form.h"
 
 #include "cluster.pb-c.h"
 

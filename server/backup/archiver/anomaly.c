@@ -1,0 +1,293 @@
+#include "server/backup/archiver/anomaly.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "base/assert.h"
+#include "base/buffer.h"
+#include "server/backup/format/note.h"
+#include "storage/snapshot/format.h"
+#include "storage/tree/rev.h"
+
+#define RESTORE_POINT_PREFIX "before-" /* and the revision of the suspicious state */
+
+void anomaly_begin(struct anomaly *g)
+{
+    anomaly_done(g);
+    g->rest = buffer_growable(BUFFER_UNCAPPED); /* rows_read bounds it */
+    g->profile = malloc(sizeof *g->profile);
+    if (g->profile != NULL)
+        profile_init(g->profile);
+}
+
+void anomaly_done(struct anomaly *g)
+{
+    free(g->profile);
+    buffer_done(&g->rest);
+    *g = (struct anomaly){ 0 };
+}
+
+/* ---- rows ---- */
+
+/* Reads the row at the beginning, and returns how long it is. 0: there is only a part of it. */
+static size_t row_read(struct anomaly *g, struct slice rows)
+{
+    struct kv_record record;
+    if (rows.size < SNAPSHOT_ROW_HEADER_BYTES ||
+        snapshot_row_decode(rows.data, &record) != SNAPSHOT_OK)
+        return 0;
+    size_t size = SNAPSHOT_ROW_HEADER_BYTES + record.key.size + record.value.size;
+    if (rows.size < size)
+        return 0;
+    const uint8_t *key = rows.data + SNAPSHOT_ROW_HEADER_BYTES;
+    const struct profile_change change = { .key = slice_of(key, record.key.size),
+                                           .value =
+                                               slice_of(key + record.key.size, record.value.size),
+                                           .is_deletion = record.tombstone,
+                                           .is_leased = record.lease != 0 };
+    if (record.mod.main > 0) /* others are no keys of clients */
+        profile_add(g->profile, &change);
+    return size;
+}
+
+static bool rows_read(struct anomaly *g, struct slice rows)
+{
+    if (!buffer_add(&g->rest, rows))
+        return false;
+    struct slice left = buffer_slice(&g->rest);
+    for (size_t size = row_read(g, left); size > 0; size = row_read(g, left))
+        left = slice_of(left.data + size, left.size - size);
+    buffer_consume(&g->rest, g->rest.size - left.size);
+    return left.size <= SNAPSHOT_ROW_HEADER_BYTES + REV_TREE_RECORD_BYTES_MAX;
+}
+
+void anomaly_read(struct anomaly *g, struct slice chunks)
+{
+    struct snapshot_chunk_header header;
+    struct slice meta, rows;
+    bool ok = g->profile != NULL;
+    while (ok && chunks.size > 0) {
+        size_t size = snapshot_chunk_size(chunks);
+        ok = size > 0 &&
+             snapshot_chunk_decode(slice_of(chunks.data, size), &header, &meta, &rows) ==
+                 SNAPSHOT_OK &&
+             rows_read(g, rows);
+        chunks = slice_of(chunks.data + size, chunks.size - size);
+    }
+    if (!ok)
+        anomaly_done(g); /* half a profile would look like a disaster */
+}
+
+/* ---- in the repository ---- */
+
+static struct object_path profile_name(const struct timeline_id *timeline, uint64_t index)
+{
+    return path_base_file(timeline, index, "profile");
+}
+
+static bool profile_get(struct repository *r, const struct backup_keys *keys,
+                        const struct timeline_id *timeline, uint64_t index,
+                        struct profile *ret_profile, int64_t *ret_revision)
+{
+    uint8_t *object, *content;
+    size_t size, content_bytes;
+    Holdfastpb__ArchiveObject *head;
+    if (repository_get_whole(r, profile_name(timeline, index).text,
+                             SEALED_FIRST_BYTES + PROFILE_BYTES_MAX, &object,
+                             &size) != REPOSITORY_OK)
+        return false;
+    enum sealed_err err =
+        object_unpack(keys, slice_of(object, size), HOLDFASTPB__ARCHIVE_OBJECT__OBJECT_PROFILE,
+                      PROFILE_BYTES_MAX, &head, &content, &content_bytes);
+    free(object);
+    if (err != SEALED_OK)
+        return false;
+    *ret_revision = head->profile->revision;
+    bool ok = head->profile->index == index && head->profile->cluster_id == timeline->cluster_id &&
+              strcmp(head->profile->timeline, timeline->name) == 0 &&
+              profile_decode(slice_of(content, content_bytes), ret_profile);
+    object_head_free(head);
+    free(content);
+    return ok;
+}
+
+/* False: something other than a valid profile has the name. */
+static bool profile_put(const struct profile *profile, struct repository *r,
+                        const struct backup_keys *keys, const struct base *base)
+{
+    Holdfastpb__ArchiveObject head = HOLDFASTPB__ARCHIVE_OBJECT__INIT;
+    Holdfastpb__ArchiveProfile m = HOLDFASTPB__ARCHIVE_PROFILE__INIT;
+    uint8_t *object, *bytes = malloc(PROFILE_BYTES_MAX);
+    size_t size;
+    if (bytes == NULL)
+        return true;
+    m.cluster_id = base->timeline.cluster_id;
+    m.timeline = (char *)(uintptr_t)base->timeline.name; /* packing only reads it */
+    m.revision = base->revision;
+    m.index = base->pos.index;
+    head.object_case = HOLDFASTPB__ARCHIVE_OBJECT__OBJECT_PROFILE;
+    head.profile = &m;
+    const struct slice content = slice_of(bytes, profile_encode(profile, bytes));
+    enum repository_err err = REPOSITORY_E_NOMEM;
+    if (object_pack(keys, &head, &content, 1, &object, &size)) {
+        err = repository_create(r, profile_name(&base->timeline, base->pos.index).text,
+                                slice_of(object, size));
+        free(object);
+    }
+    free(bytes);
+    if (err != REPOSITORY_E_EXISTS)
+        return err != REPOSITORY_E_OBSTRUCTED;
+    int64_t revision;
+    struct profile *found = malloc(sizeof *found);
+    bool is_valid =
+        found != NULL && profile_get(r, keys, &base->timeline, base->pos.index, found, &revision);
+    free(found);
+    return is_valid;
+}
+
+/* ---- comparing ---- */
+
+void anomaly_describe(const struct profile_finding *finding,
+                      char ret_text[RESTORE_POINT_REASON_BYTES])
+{
+    static const char *const what[] = {
+        [PROFILE_ORDINARY] = "have changed",
+        [PROFILE_DELETED] = "were deleted",
+        [PROFILE_SCRAMBLED] = "look encrypted",
+        [PROFILE_REWRITTEN] = "were rewritten",
+    };
+    struct buffer text = buffer_text(ret_text, RESTORE_POINT_REASON_BYTES);
+    if (finding->verdict == PROFILE_RUNAWAY)
+        buffer_add_format(
+            &text, "the prefix \"%s\" has grown tenfold or more, to about %u%% of the cluster",
+            finding->prefix, finding->percent);
+    else
+        buffer_add_format(&text, "%u%% of the keys with the prefix \"%s\" %s", finding->percent,
+                          finding->prefix, what[finding->verdict]);
+    if (finding->others > 0)
+        buffer_add_format(&text, " (other findings: %u)", finding->others);
+}
+
+static bool is_alarm(const struct restore_point *restore_point)
+{
+    return restore_point->is_genuine && restore_point->reason[0] != '\0';
+}
+
+/* A name that is occupied by anything but an alarm is passed over for the next one. */
+static void restore_point_before(struct anomaly *g, struct repository *r, const struct base *base,
+                                 int64_t revision, uint64_t index)
+{
+    char why[STORED_DETAIL_BYTES];
+    struct restore_point restore_point = { .revision = revision,
+                                           .index = index,
+                                           .made_ms = base->wall_ms };
+    anomaly_describe(&g->finding, restore_point.reason);
+    g->marked_revision = revision;
+    for (int64_t i = 0; i <= RESTORE_POINTS_MAX; i++) {
+        snprintf(restore_point.name, sizeof restore_point.name, RESTORE_POINT_PREFIX "%" PRId64,
+                 base->revision + i);
+        struct restore_point found = restore_point;
+        if (restore_point_put(r, &base->timeline, &restore_point, why) != STORED_DAMAGED ||
+            (restore_point_read(r, &base->timeline, &found, why) == STORED_OK && is_alarm(&found)))
+            return;
+    }
+}
+
+bool anomaly_end(struct anomaly *g, struct repository *r, const struct base *base,
+                 char detail[STORED_DETAIL_BYTES])
+{
+    if (g->profile == NULL)
+        return true;
+    if (!g->has_ended)
+        profile_end(g->profile);
+    g->has_ended = true;
+    struct backup_keys none = { 0 };
+    struct backup_keys keys = repository_keys(r) != NULL ? keys_with_own(repository_keys(r)) : none;
+    struct profile *before = malloc(sizeof *before);
+    struct base previous;
+    char why[STORED_DETAIL_BYTES];
+    int64_t revision;
+    if (before != NULL &&
+        stored_base_newest(r, &base->timeline, base->pos.index, &previous, why) == STORED_OK &&
+        profile_get(r, &keys, &base->timeline, previous.pos.index, before, &revision)) {
+        g->finding = profile_compare_all(before, g->profile, &g->others);
+        profile_learn(before, g->profile);
+        if (g->finding.verdict != PROFILE_ORDINARY)
+            restore_point_before(g, r, base, revision, previous.pos.index);
+    }
+    free(before);
+    bool ok = profile_put(g->profile, r, &keys, base);
+    explicit_bzero(&keys, sizeof keys);
+    if (!ok)
+        snprintf(detail, STORED_DETAIL_BYTES, "%s exists and is not a valid profile",
+                 profile_name(&base->timeline, base->pos.index).text);
+    return ok;
+}
+
+/* ---- the alarm ---- */
+
+uint64_t anomaly_restore_point_revision(const char *name)
+{
+    char *end;
+    if (strncmp(name, RESTORE_POINT_PREFIX, strlen(RESTORE_POINT_PREFIX)) != 0)
+        return 0;
+    const char *digits = name + strlen(RESTORE_POINT_PREFIX);
+    uint64_t revision = strtoull(digits, &end, 10);
+    return *digits >= '1' && *digits <= '9' && *end == '\0' && revision <= INT64_MAX ? revision : 0;
+}
+
+/* The revisions in the names of restore points that may raise an alarm. */
+struct candidates {
+    size_t folder_bytes;
+    uint64_t revisions[RESTORE_POINTS_MAX];
+    size_t count; /* RESTORE_POINTS_MAX + 1: too many */
+};
+
+static bool on_restore_point_name(void *owner, const struct repository_entry *entry)
+{
+    struct candidates *found = owner;
+    uint64_t revision = anomaly_restore_point_revision(entry->name + found->folder_bytes);
+    if (revision > 0 && found->count++ < RESTORE_POINTS_MAX)
+        found->revisions[found->count - 1] = revision;
+    return found->count <= RESTORE_POINTS_MAX;
+}
+
+/* An operator's restore point may have such a name, too, but it has no reason. `backup mark`
+ * refuses these names, since each one costs a request here. Forged ones are skipped. */
+bool anomaly_alarm_find(struct repository *r, const struct timeline_id *timeline,
+                        struct anomaly_alarm *ret_alarm, char detail[STORED_DETAIL_BYTES])
+{
+    struct object_path folder = path_folder(timeline, "mark");
+    struct candidates found = { .folder_bytes = strlen(folder.text) };
+    uint64_t accepted = 0;
+    *ret_alarm = (struct anomaly_alarm){ .revision = 0 };
+    if (repository_list(r, path_restore_point(timeline, RESTORE_POINT_PREFIX).text, "",
+                        on_restore_point_name, &found) != REPOSITORY_OK ||
+        (found.count > 0 && note_read(r, timeline, NOTE_ACCEPTED, &accepted) != REPOSITORY_OK)) {
+        snprintf(detail, STORED_DETAIL_BYTES, "%s", repository_detail(r));
+        return false;
+    }
+    if (found.count > RESTORE_POINTS_MAX) {
+        snprintf(detail, STORED_DETAIL_BYTES, "%s has more than %d marks: remove some of its files",
+                 folder.text, (int)RESTORE_POINTS_MAX);
+        return false;
+    }
+    for (size_t i = found.count; i-- > 0;) {
+        struct restore_point restore_point = { .revision = 0 };
+        uint64_t revision = found.revisions[i];
+        if (revision <= accepted)
+            continue;
+        snprintf(restore_point.name, sizeof restore_point.name, RESTORE_POINT_PREFIX "%" PRIu64,
+                 revision);
+        enum stored_err err = restore_point_read(r, timeline, &restore_point, detail);
+        if (err == STORED_FAILED || err == STORED_ABSENT)
+            return false;
+        if (err != STORED_OK || !is_alarm(&restore_point))
+            continue;
+        ret_alarm->count++;
+        if (revision > ret_alarm->revision)
+            *ret_alarm = (struct anomaly_alarm){ revision, restore_point, ret_alarm->count };
+    }
+    return true;
+}

@@ -1,0 +1,188 @@
+#include "server/backup/archiver/archive.h"
+
+#include <stdlib.h>
+
+#include "base/assert.h"
+#include "server/backup/archiver/internal.h"
+
+const struct machine_log_slot *archive_slot(const struct archive *a)
+{
+    return machine_log_slot_find(node_log_slots(a->options.node), a->options.slot);
+}
+
+/* ---- the slot ---- */
+
+static void on_slot_moved(struct request *request)
+{
+    struct archive *a = LIST_ENTRY(request, struct archive, slot_request);
+    a->slot_is_moving = false; /* if it failed, the next turn sees that and moves it again */
+}
+
+bool archive_slot_lags(const struct archive *a)
+{
+    const struct machine_log_slot *slot = archive_slot(a);
+    const struct machine_log_slot *wanted = &a->wanted;
+    if (wanted->timeline[0] == '\0')
+        return false;
+    return !slot || strcmp(slot->timeline, wanted->timeline) != 0 || slot->index < wanted->index ||
+           slot->base_index < wanted->base_index;
+}
+
+static void slot_turn(struct archive *a)
+{
+    const struct machine_log_slot *slot = archive_slot(a);
+    bool is_due = archive_slot_lags(a) || (a->slot_needs_entry && a->wanted.timeline[0] != '\0');
+    if (a->slot_is_moving || !is_due || !node_leads(a->options.node))
+        return;
+    a->slot_needs_entry = false;
+    a->slot_request = (struct request){ .done = on_slot_moved };
+    a->slot_request.command =
+        machine_log_slot_command(&a->wanted, slot ? slot->timeline : "", a->slot_command);
+    a->slot_is_moving = true;
+    node_submit(a->options.node, &a->slot_request);
+}
+
+/* ---- life ---- */
+
+static void on_timer(void *owner)
+{
+    struct archive *a = owner;
+    a->wake_ms = UINT64_MAX; /* the end of this turn does the work */
+}
+
+struct archive *archive_open(const struct archive_options *options)
+{
+    struct archive *a = calloc(1, sizeof *a);
+    if (!a)
+        return NULL;
+    a->options = *options;
+    a->opened_ms = options->io->ops->wall_ms(options->io);
+    a->wake_ms = UINT64_MAX;
+    timer_init(&a->timer, on_timer, a);
+    ship_init(a);
+    upload_init(a);
+    return a;
+}
+
+void archive_turn_end(struct archive *a)
+{
+    if (a->is_stopped)
+        return;
+    uint64_t now_ms = io_now_ms(a->options.io);
+    uint64_t was_ms = a->wake_ms;
+    a->wake_ms = UINT64_MAX;
+    ship_turn(a, now_ms);
+    upload_turn(a, now_ms);
+    slot_turn(a);
+    if (a->wake_ms != was_ms && a->wake_ms != UINT64_MAX)
+        IGNORE(!io_timer_set(a->options.io, &a->timer, a->wake_ms), "any other turn will do");
+}
+
+void archive_stop(struct archive *a)
+{
+    if (!a)
+        return;
+    a->is_stopped = true;
+    io_timer_cancel(a->options.io, &a->timer);
+    ship_stop(a);
+    upload_stop(a);
+}
+
+static bool is_quiet(const struct archive *a)
+{
+    return !a->ship.repository_job.is_running && !a->upload.repository_job.is_running &&
+           !a->upload.is_reading;
+}
+
+static void close_if_quiet(struct archive *a)
+{
+    if (!a->closed || !is_quiet(a))
+        return;
+    void (*fn)(void *owner) = a->closed;
+    void *owner = a->closed_owner;
+    ship_close(a);
+    upload_close(a);
+    free(a);
+    fn(owner);
+}
+
+void archive_close(struct archive *a, void (*fn)(void *owner), void *owner)
+{
+    if (!a) {
+        fn(owner);
+        return;
+    }
+    ASSERT(a->is_stopped);
+    a->closed = fn;
+    a->closed_owner = owner;
+    close_if_quiet(a);
+}
+
+void archive_on_job_end(struct archive *a)
+{
+    if (!a->is_stopped)
+        return;
+    ship_stop(a);
+    upload_stop(a);
+    close_if_quiet(a);
+}
+
+/* ---- for the operator ---- */
+
+/* When the oldest change was proposed that the repository lacks. The entries of a long time ago are
+ * not in memory: then it is when the newest one was that the repository has. */
+static uint64_t oldest_waiting_ms(const struct archive *a, const struct machine_log_slot *slot)
+{
+    const struct raft_entry *entry;
+    for (uint64_t i = slot->index + 1; (entry = node_log_entry(a->options.node, i)); i++) {
+        struct entry_header header;
+        struct slice payload;
+        size_t size;
+        enum entry_err err = entry_decode(entry->bytes, &header, &payload, &size);
+        ASSERT(err == ENTRY_OK); /* it was verified before it was applied */
+        if (!machine_moves_log_slot(payload))
+            return header.wall_ms;
+    }
+    return slot->wall_ms;
+}
+
+static uint64_t restorable_until_ms(const struct archive *a, const struct machine_log_slot *slot,
+                                    uint64_t now_ms)
+{
+    if (!slot || slot->has_ended || slot->base_index == 0)
+        return 0;
+    if (sight_lacks(&a->ship.sight, a->ship.before.last.index))
+        return a->ship.sight.until_ms;
+    if (slot->index >= node_log_news(a->options.node).index)
+        return now_ms;
+    uint64_t waiting_ms = oldest_waiting_ms(a, slot);
+    return waiting_ms < now_ms ? waiting_ms : now_ms; /* clocks differ a little */
+}
+
+struct archive_status archive_status(const struct archive *a)
+{
+    const struct machine_log_slot *slot = archive_slot(a);
+    uint64_t now_ms = a->options.io->ops->wall_ms(a->options.io);
+    struct archive_status status = { .counters = a->counters, .trouble = "" };
+    if (slot) {
+        status.index = slot->index;
+        if (!slot->has_ended && slot->base_index > 0 && now_ms > slot->base_ms)
+            status.base_age_ms = now_ms - slot->base_ms;
+    }
+    status.restorable_ms = restorable_until_ms(a, slot, now_ms);
+    uint64_t since_ms = status.restorable_ms > 0 ? status.restorable_ms : a->opened_ms;
+    status.behind_ms = now_ms > since_ms ? now_ms - since_ms : 0;
+    if (a->ship.step == SHIP_GO && a->proved_ms > 0 && now_ms > a->proved_ms)
+        status.verification_age_ms = now_ms - a->proved_ms;
+    status.fence_trouble = a->ship.fence.trouble;
+    status.failing_fence_checks = status.fence_trouble[0] != '\0';
+    status.seen_ms = a->ship.sight.until_ms;
+    status.has_alarm = a->ship.step != SHIP_REST && a->ship.sight.has_alarm;
+    if (a->ship.log)
+        status.waiting_bytes = log_reader_waiting(a->ship.log).bytes;
+    if (a->ship.repository_job.trouble[0] != '\0')
+        status.trouble = a->ship.repository_job.trouble;
+    else if (a->upload.repository_job.trouble[0] != '\0')
+        status.trouble = a->upload.repository_job.trouble;
+    return status;
+}

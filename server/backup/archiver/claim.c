@@ -1,0 +1,243 @@
+#include "server/backup/archiver/claim.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "server/backup/format/object.h"
+#include "server/backup/format/timelines.h"
+#include "server/backup/restore/recovery_target.h"
+#include "server/members/era.h"
+
+void claim_sign(struct claim *claim, const char *name, const char *peer_url)
+{
+    snprintf(claim->name, sizeof claim->name, "%s", name);
+    snprintf(claim->peer_url, sizeof claim->peer_url, "%s", peer_url);
+}
+
+void claim_explain(const struct claim *claim, bool is_promoted, char text[BACKUP_DETAIL_BYTES])
+{
+    char time[TIME_SPEC_TEXT_BYTES];
+    time_spec_format(claim->claimed_ms, time);
+    if (is_promoted)
+        snprintf(text, BACKUP_DETAIL_BYTES,
+                 "%s (%s) was promoted before this one, at %s, and has taken over. This standby "
+                 "follows it. Only if that cluster is lost, too, promote this one again",
+                 claim->name, claim->peer_url, time);
+    else
+        snprintf(text, BACKUP_DETAIL_BYTES,
+                 "%s (%s) was promoted before this one, at %s. This standby follows or joins it by "
+                 "itself. Only if %s is lost, too: standby promote --instead-of=%s",
+                 claim->name, claim->peer_url, time, claim->name, claim->name);
+}
+
+/* The numbers under which the repository has an object, genuine or not. */
+struct numbers {
+    bool is_used[PATH_CLAIM_MAX + 1];
+};
+
+static bool on_name(void *owner, const struct repository_entry *entry)
+{
+    struct numbers *numbers = owner;
+    uint32_t number;
+    if (path_parse_claim(entry->name, &number) && number <= PATH_CLAIM_MAX)
+        numbers->is_used[number] = true;
+    return true;
+}
+
+static bool is_in_path(const Holdfastpb__ArchiveClaim *m, const struct timeline_id *timeline,
+                       uint32_t number)
+{
+    return m->cluster_id == timeline->cluster_id && strcmp(m->timeline, timeline->name) == 0 &&
+           m->number == number;
+}
+
+/* Leaves *claim as it is if the object is not a genuine claim. Without a signer there is no
+ * telling, so an unreadable one is an error. */
+static bool claim_read(struct repository *r, const struct timeline_id *timeline, uint32_t number,
+                       struct claim *claim, char *detail)
+{
+    uint8_t bytes[SEALED_FIRST_BYTES];
+    struct repository_got got;
+    Holdfastpb__ArchiveObject *head;
+    const struct backup_keys *keys = repository_keys(r);
+    struct object_path name = path_claim(timeline, number);
+    if (repository_get(r, name.text, 0, bytes, sizeof bytes, &got) != REPOSITORY_OK)
+        return backup_fail(detail, "%s", repository_detail(r));
+    enum sealed_err err = object_head(keys, slice_of(bytes, got.size),
+                                      HOLDFASTPB__ARCHIVE_OBJECT__OBJECT_CLAIM, &head);
+    if (err != SEALED_OK)
+        return (keys_can_verify(keys) && err != SEALED_E_NOMEM) ||
+               backup_fail(detail, "%s: %s", name.text, sealed_strerror(err));
+    if (!keys_can_verify(keys) || is_in_path(head->claim, timeline, number)) {
+        claim_sign(claim, head->claim->name, head->claim->peer_url);
+        claim->number = number;
+        claim->standby_id = head->claim->standby_id;
+        claim->first_term = head->claim->first_term;
+        claim->claimed_ms = head->claim->claimed_ms;
+    }
+    object_head_free(head);
+    return true;
+}
+
+/* A standby signs its claim before its cluster exists, and may never found it. Only a cluster that
+ * is already running signs one for an era that is not reserved. */
+enum claims { CLAIMS_ALL, CLAIMS_OF_RUNNING_CLUSTERS };
+
+/* *ret_next is the first free number after the newest claim. Standbys that race choose the same
+ * one, so only one of them succeeds. It exceeds PATH_CLAIM_MAX if none is free. */
+static bool claims_scan(struct repository *r, const struct timeline_id *timeline, enum claims which,
+                        struct claim *ret_claim, uint32_t *ret_next, char *detail)
+{
+    struct numbers numbers = { 0 };
+    struct object_path folder = path_folder(timeline, "claim");
+    *ret_claim = (struct claim){ .number = 0 };
+    *ret_next = PATH_CLAIM_MAX + 1;
+    if (repository_list(r, folder.text, "", on_name, &numbers) != REPOSITORY_OK)
+        return backup_fail(detail, "%s", repository_detail(r));
+    for (uint32_t number = PATH_CLAIM_MAX; number > 0 && ret_claim->number == 0; number--) {
+        if (!numbers.is_used[number])
+            *ret_next = number;
+        else if (!claim_read(r, timeline, number, ret_claim, detail))
+            return false;
+        if (which == CLAIMS_OF_RUNNING_CLUSTERS && era_is_claimed(ret_claim->first_term))
+            *ret_claim = (struct claim){ .number = 0 };
+    }
+    return true;
+}
+
+bool claim_find(struct repository *r, const struct timeline_id *timeline, struct claim *ret_claim,
+                char detail[BACKUP_DETAIL_BYTES])
+{
+    uint32_t next;
+    return claims_scan(r, timeline, CLAIMS_ALL, ret_claim, &next, detail);
+}
+
+/* *ret_is_put is false if somebody else was faster. */
+static bool claim_put(struct repository *r, const struct timeline_id *timeline,
+                      const struct claim *claim, bool *ret_is_put, char *detail)
+{
+    uint8_t *bytes;
+    size_t size;
+    Holdfastpb__ArchiveObject head = HOLDFASTPB__ARCHIVE_OBJECT__INIT;
+    Holdfastpb__ArchiveClaim m = HOLDFASTPB__ARCHIVE_CLAIM__INIT;
+    m.cluster_id = timeline->cluster_id;
+    m.timeline = (char *)(uintptr_t)timeline->name; /* packing only reads the texts */
+    m.standby_id = claim->standby_id;
+    m.name = (char *)(uintptr_t)claim->name;
+    m.peer_url = (char *)(uintptr_t)claim->peer_url;
+    m.first_term = claim->first_term;
+    m.claimed_ms = claim->claimed_ms;
+    m.number = claim->number;
+    head.object_case = HOLDFASTPB__ARCHIVE_OBJECT__OBJECT_CLAIM;
+    head.claim = &m;
+    if (!object_pack(repository_keys(r), &head, NULL, 0, &bytes, &size))
+        return backup_fail(detail, "out of memory");
+    enum repository_err err =
+        repository_create(r, path_claim(timeline, claim->number).text, slice_of(bytes, size));
+    free(bytes);
+    *ret_is_put = err == REPOSITORY_OK;
+    return err == REPOSITORY_OK || err == REPOSITORY_E_EXISTS ||
+           backup_fail(detail, "%s", repository_detail(r));
+}
+
+static bool claim_stands(const struct claim *claim, const char *instead_of)
+{
+    return claim->number > 0 && (instead_of[0] == '\0' || strcmp(claim->name, instead_of) != 0);
+}
+
+static bool number_check(const struct timeline_id *timeline, uint32_t number, char *detail)
+{
+    return number <= PATH_CLAIM_MAX ||
+           backup_fail(
+               detail,
+               "%s has no free number for another claim: remove the files that no standby wrote",
+               path_folder(timeline, "claim").text);
+}
+
+bool claim_check(struct repository *r, const struct timeline_id *timeline, uint64_t standby_id,
+                 const char *instead_of, char detail[BACKUP_DETAIL_BYTES])
+{
+    struct claim claim;
+    uint32_t number;
+    if (!claims_scan(r, timeline, CLAIMS_ALL, &claim, &number, detail))
+        return false;
+    if (!claim_stands(&claim, instead_of))
+        return number_check(timeline, number, detail);
+    if (claim.standby_id != standby_id)
+        claim_explain(&claim, false, detail);
+    return claim.standby_id == standby_id;
+}
+
+bool claim_take(struct repository *r, const struct timeline_id *timeline, const struct claim *ours,
+                const char *instead_of, struct claim *ret_claim, char detail[BACKUP_DETAIL_BYTES])
+{
+    bool is_put = false;
+    while (!is_put) {
+        uint32_t number;
+        if (!claims_scan(r, timeline, CLAIMS_ALL, ret_claim, &number, detail))
+            return false;
+        if (claim_stands(ret_claim, instead_of))
+            return true;
+        if (!number_check(timeline, number, detail))
+            return false;
+        struct claim next = *ours;
+        uint64_t behind = ret_claim->number > 0 ? era_next_claimed(ret_claim->first_term) : 0;
+        next.number = number;
+        next.first_term = next.first_term > behind ? next.first_term : behind;
+        if (!claim_put(r, timeline, &next, &is_put, detail))
+            return false;
+        *ret_claim = next;
+    }
+    return true;
+}
+
+uint64_t claim_first_term(uint64_t term, const char *instead_of)
+{
+    return instead_of[0] == '\0' ? era_agreed(term) : era_next_claimed(era_agreed(term));
+}
+
+static bool is_rival(uint64_t first_term, const struct claim *ours)
+{
+    return era_of(first_term) != era_of(ours->first_term) &&
+           !era_overrules(ours->first_term, first_term);
+}
+
+/* The number is chosen before the search for a rival, so of two clusters that race, one either
+ * finds the other's claim or fails to put its own. */
+static bool claim_secure(struct repository *r, const struct timeline_id *timeline,
+                         const struct claim *ours, char *detail)
+{
+    for (bool is_put = false; !is_put;) {
+        struct claim newest, running, next = *ours;
+        uint32_t ignored;
+        if (!claims_scan(r, timeline, CLAIMS_ALL, &newest, &next.number, detail) ||
+            !claims_scan(r, timeline, CLAIMS_OF_RUNNING_CLUSTERS, &running, &ignored, detail))
+            return false;
+        if (running.number > 0 && is_rival(running.first_term, ours))
+            return backup_fail(detail,
+                               "%s (%s) was promoted, too, but has not begun its timeline: if that "
+                               "cluster is lost, remove %.300s",
+                               running.name, running.peer_url,
+                               path_claim(timeline, running.number).text);
+        /* Later standbys derive their era from the newest claim, so a reserved one never drops. */
+        if (newest.number > 0 &&
+            (era_of(newest.first_term) == era_of(ours->first_term) ||
+             (era_is_claimed(ours->first_term) && is_rival(newest.first_term, ours))))
+            return true;
+        if (!number_check(timeline, next.number, detail) ||
+            !claim_put(r, timeline, &next, &is_put, detail))
+            return false;
+    }
+    return true;
+}
+
+bool claim_confirm(struct repository *r, const struct timeline_id *timeline,
+                   const struct claim *ours, bool *ret_gives_way, char detail[BACKUP_DETAIL_BYTES])
+{
+    struct timeline_record successor;
+    bool has_one;
+    if (!timelines_find_successor(r, timeline, &successor, &has_one, detail))
+        return false;
+    *ret_gives_way = has_one && is_rival(successor.first_term, ours);
+    return *ret_gives_way || claim_secure(r, timeline, ours, detail);
+}

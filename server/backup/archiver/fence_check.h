@@ -1,0 +1,27 @@
+/* fence_check.h: tracks whether the leader's checks for a promotion succeed in time. While they do
+ * not, a superseded cluster keeps accepting writes, so the operator has to know.
+ *
+ * Owner:    the archive, in place.
+ * Thread:   the loop's. */
+#ifndef SERVER_BACKUP_ARCHIVER_FENCE_CHECK_H
+#define SERVER_BACKUP_ARCHIVER_FENCE_CHECK_H
+
+#include "server/backup/format/stored.h"
+
+/* The result arrives with the job that also uploads a segment, so this allows for a slow upload. */
+enum { FENCE_CHECK_GRACE_MS = 15000 };
+
+struct fence_check {
+    uint64_t due_ms;                   /* 0: this member does not lead */
+    char trouble[STORED_DETAIL_BYTES]; /* "": none */
+};
+
+/* A check is due from now on, unless one was due earlier. */
+void fence_check_expect(struct fence_check *f, uint64_t now_ms);
+void fence_check_succeed(struct fence_check *f, uint64_t next_ms);
+void fence_check_fail(struct fence_check *f, const char *why);
+
+/* Reports a check that is overdue. */
+void fence_check_turn(struct fence_check *f, uint64_t now_ms);
+
+#endif

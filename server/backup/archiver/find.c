@@ -1,0 +1,199 @@
+/* Finds out what the repository has of a line, since it may have lost something. */
+#include <stdio.h>
+
+#include "server/backup/archiver/internal.h"
+#include "server/backup/format/timelines.h"
+#include "server/backup/format/verification.h"
+
+/* The last segment that begins at or before an entry. */
+struct last_segment {
+    const struct sought *sought;
+    uint64_t first_index; /* 0: there is none */
+    bool has_since;
+    uint64_t later; /* segments behind `since` */
+};
+
+static bool on_segment_name(void *owner, const struct repository_entry *entry)
+{
+    struct last_segment *last = owner;
+    const struct segment *since = &last->sought->since;
+    uint64_t first_index;
+    if (!path_parse_segment(entry->name, &first_index))
+        return true;
+    if (first_index > last->sought->slot.index)
+        return false;
+    last->first_index = first_index;
+    last->has_since |= first_index == since->first_index;
+    last->later += first_index > since->last.index;
+    return true;
+}
+
+/* The segment is one of the newest, unless much was lost. */
+static bool segment_find(struct repository_job *e, const struct timeline_id *timeline,
+                         const struct sought *sought, struct last_segment *ret_last)
+{
+    enum { BACK = 4 * LOG_READER_ENTRIES_MAX };
+    uint64_t from = sought->slot.index > BACK ? sought->slot.index - BACK : 0;
+    if (sought->since.first_index > 0 && sought->since.first_index <= from)
+        from = sought->since.first_index - 1;
+    struct object_path folder = path_folder(timeline, "log");
+    struct object_path after = path_segment(timeline, from);
+    *ret_last = (struct last_segment){ .sought = sought };
+    enum repository_err err =
+        repository_list(e->repository, folder.text, after.text, on_segment_name, ret_last);
+    if (err == REPOSITORY_OK && ret_last->first_index == 0)
+        err = repository_list(e->repository, folder.text, "", on_segment_name, ret_last);
+    return err == REPOSITORY_OK || repository_job_fail(e);
+}
+
+/* Whether the newest valid base backup is as new as it should be. */
+static bool base_find(struct repository_job *e, const struct timeline_id *timeline, uint64_t index,
+                      struct found *found)
+{
+    enum stored_err err =
+        stored_base_newest(e->repository, timeline, UINT64_MAX, &found->base, e->detail);
+    found->has_base = err == STORED_OK && found->base.pos.index >= index;
+    return err != STORED_FAILED;
+}
+
+/* The newest segments up to an entry: about twice as many as are put between two looks. */
+enum { INHERITED_MAX = 128 };
+struct inherited {
+    uint64_t until_index;
+    uint64_t first_indexes[INHERITED_MAX]; /* a ring */
+    size_t count;
+};
+
+static bool on_inherited_name(void *owner, const struct repository_entry *entry)
+{
+    struct inherited *i = owner;
+    uint64_t first_index;
+    if (!path_parse_segment(entry->name, &first_index))
+        return true;
+    if (first_index > i->until_index)
+        return false;
+    i->first_indexes[i->count++ % INHERITED_MAX] = first_index;
+    return true;
+}
+
+/* The previous leader may have put segments after a gap, and failed before it noticed or repaired
+ * that. Each leader therefore checks the end of the log that it has inherited. It does so at its
+ * second look, since these reads would delay archiving after an election. */
+static bool inherited_gap_find(struct repository_job *e, const struct timeline_id *timeline,
+                               const struct sought *sought, struct found *found)
+{
+    if (sought->looks != 1 || !found->has_base || !found->has_all)
+        return true;
+    struct inherited i = { .until_index = sought->since.first_index };
+    uint64_t base_index = found->base.pos.index;
+    if (repository_list(e->repository, path_folder(timeline, "log").text,
+                        path_segment(timeline, base_index).text, on_inherited_name,
+                        &i) != REPOSITORY_OK)
+        return repository_job_fail(e);
+    for (size_t back = 1; back < i.count && back < INHERITED_MAX && found->has_all; back++) {
+        struct segment head;
+        uint64_t next_index = i.first_indexes[(i.count - back) % INHERITED_MAX];
+        uint64_t first_index = i.first_indexes[(i.count - back - 1) % INHERITED_MAX];
+        enum stored_err err =
+            stored_segment_head(e->repository, timeline, first_index, &head, e->detail);
+        if (err != STORED_OK) /* it may have been merged into a bundle meanwhile */
+            return err != STORED_FAILED;
+        found->has_all = head.last.index + 1 >= next_index;
+    }
+    return true;
+}
+
+static bool verification_age_find(struct repository_job *e, const struct timeline_record *timeline,
+                                  uint64_t *ret_ms)
+{
+    if (verification_find(e->repository, &timeline->place, ret_ms) != REPOSITORY_OK)
+        return repository_job_fail(e);
+    if (*ret_ms == 0)
+        *ret_ms = timeline->began_ms;
+    return true;
+}
+
+static void current_check(struct repository_job *e, const struct timelines *t,
+                          const struct timeline_id *place, char why[STORED_DETAIL_BYTES])
+{
+    char detail[BACKUP_DETAIL_BYTES];
+    const struct timeline_record *current =
+        timelines_current(t, e->repository, place->cluster_id, detail);
+    if (!current)
+        snprintf(why, STORED_DETAIL_BYTES, "standbys and restores find no current timeline: %.500s",
+                 detail);
+    else if (strcmp(current->place.name, place->name) != 0)
+        snprintf(why, STORED_DETAIL_BYTES,
+                 "this cluster writes timeline %s, but standbys and restores use %s", place->name,
+                 current->place.name);
+}
+
+/* An unreadable record is an error only if the others do not prove a promotion. */
+static bool fence_find(struct repository_job *e, const struct timeline_id *place,
+                       struct found *found)
+{
+    struct timelines t;
+    bool is_complete = timelines_read(&t, e->repository, place->cluster_id, e->detail);
+    found->is_superseded = timelines_is_superseded(&t, place);
+    found->is_checked = is_complete || found->is_superseded;
+    if (is_complete && !found->is_superseded && timelines_find(&t, place))
+        current_check(e, &t, place, found->why_not_current);
+    timelines_done(&t);
+    return found->is_checked;
+}
+
+bool find_timeline(struct repository_job *e, const struct timeline_id *place,
+                   const struct sought *sought, struct found *ret_found)
+{
+    struct timeline_record timeline;
+    struct last_segment last;
+    *ret_found = (struct found){ .has_timeline = false };
+    /* The fence comes first, so that nothing else that is wrong with the timeline can hide it. */
+    if (!fence_find(e, place, ret_found))
+        return false;
+    enum stored_err err = stored_timeline(e->repository, place, &timeline, ret_found->why);
+    if (err == STORED_OK) {
+        if (!verification_age_find(e, &timeline, &ret_found->proved_ms) ||
+            !segment_find(e, place, sought, &last) ||
+            !base_find(e, place, sought->slot.base_index, ret_found))
+            return false;
+        char why[STORED_DETAIL_BYTES]; /* a mark that cannot be read must not stop the log */
+        ret_found->knows_alarm = anomaly_alarm_find(e->repository, place, &ret_found->alarm, why);
+        ret_found->has_all =
+            (sought->since.first_index == 0 || last.has_since) && last.later >= sought->later;
+        if (!inherited_gap_find(e, place, sought, ret_found))
+            return false;
+        ret_found->history = timeline.history;
+        ret_found->last.last.index = timeline.begin_index;
+        if (last.first_index > 0)
+            err = stored_segment_head(e->repository, place, last.first_index, &ret_found->last,
+                                      ret_found->why);
+    }
+    ret_found->has_timeline = err == STORED_OK;
+    if (err == STORED_FAILED)
+        memcpy(e->detail, ret_found->why, sizeof e->detail);
+    return err != STORED_FAILED;
+}
+
+void sight_take(struct sight *sight, const struct sought *sought, const struct found *found)
+{
+    bool has_base = found->has_timeline && found->has_base;
+    uint64_t base_index = has_base ? found->base.pos.index : 0;
+    uint64_t index = found->last.last.index;
+    if (base_index > sight->base_index)
+        sight->has_loss = false;
+    sight->has_loss |= sought->slot.base_index > 0 && !(has_base && found->has_all);
+    sight->base_index = base_index;
+    sight->due_index =
+        index < sought->slot.index && base_index < sought->slot.index ? sought->slot.index : 0;
+    sight->until_ms = has_base ? found->base.wall_ms : 0;
+    if (has_base && !sight->has_loss && index > base_index)
+        sight->until_ms = found->last.wall_max_ms;
+    if (found->knows_alarm)
+        sight->has_alarm = found->alarm.revision > 0;
+}
+
+bool sight_lacks(const struct sight *sight, uint64_t put_index)
+{
+    return sight->has_loss || put_index < sight->due_index;
+}

@@ -1,0 +1,677 @@
+/* Ships the log to the repository, segment by segment. Only the leader does, but there may be two
+ * for a while, and the last leader may have died between a segment and the move of the slot. So a
+ * segment's name is its first index, and it is put only if that name is free:
+ *   1. SHIP_FIND    The slot says how far the line was known to be. The segment that ends there is
+ *                   read.
+ *   2. SHIP_GO      The next segment is put, if the one before is still there.
+ *   3. SHIP_COMPARE Somebody else has put one at this index. If it holds what our log holds, go on
+ *                   behind it. If not, the line is another history: begin a new one (SHIP_BEGIN).
+ */
+#include <stdlib.h>
+
+#include "base/assert.h"
+#include "base/log.h"
+#include "server/backup/archiver/internal.h"
+#include "server/backup/format/timelines.h"
+#include "server/members/era.h"
+
+static void log_close(struct ship *s)
+{
+    log_reader_close(s->log);
+    s->log = NULL;
+    s->waits_since_ms = 0;
+}
+
+static void lead_forget(struct archive *a)
+{
+    struct ship *s = &a->ship;
+    if (s->is_asking)
+        node_cancel_read(a->options.node, &s->lead_read);
+    s->is_asking = false;
+    s->surely_leads = false;
+}
+
+/* Ships from this entry on. False: no memory. */
+static bool go(struct archive *a, uint64_t next_index)
+{
+    struct ship *s = &a->ship;
+    s->log = log_reader_open(a->options.node, next_index);
+    if (!s->log)
+        return false;
+    s->step = SHIP_GO;
+    s->sought.since = s->before;
+    s->sought.later = 0;
+    s->look_ms = io_now_ms(a->options.io) + ARCHIVE_LOOK_MS;
+    return true;
+}
+
+/* ---- beginnings: a new line, or a gap in the present one ---- */
+
+/* A line begins with a base, and so does the log behind a gap. */
+static void begin_with_base(struct archive *a, const struct timeline_record *timeline,
+                            bool begins_timeline)
+{
+    log_close(&a->ship);
+    a->ship.step = SHIP_BEGIN;
+    upload_begin(a, timeline, begins_timeline);
+}
+
+/* Of the entry behind the fork. A restored cluster does not have that, but its terms are later than
+ * all that were before. */
+static uint64_t first_term(const struct archive *a, uint64_t parent_index)
+{
+    uint64_t term = node_log_term(a->options.node, parent_index + 1);
+    return term != 0 ? term : era_of(node_status(a->options.node).raft.term) * ERA_TERMS;
+}
+
+static bool is_fenced(const struct archive *a)
+{
+    return a->is_moving ||
+           machine_alarm_is_on(node_alarms(a->options.node), 0, MACHINE_ALARM_MOVED);
+}
+
+static void pause_fenced(struct archive *a)
+{
+    struct ship *s = &a->ship;
+    LOG_WARNF("archiving is paused: the timeline cannot be continued, and a fenced cluster does "
+              "not begin a new one",
+              log_text("line", s->timeline.name));
+    log_close(s);
+    s->step = SHIP_FIND;
+    s->resume_ms = io_now_ms(a->options.io) + ARCHIVE_LOOK_MS;
+}
+
+/* The new line continues `parent`, which may be NULL, up to parent_index. */
+static void begin_timeline(struct archive *a, const char *parent, uint64_t parent_index)
+{
+    struct io *io = a->options.io;
+    uint64_t cluster_id = node_status(a->options.node).cluster_id;
+    const struct machine_log_slot *slot = archive_slot(a);
+    struct timeline_record timeline =
+        timeline_begin(cluster_id, parent ? parent : "", io->ops->wall_ms(io), io->ops->random(io));
+    timeline.archive = a->options.position;
+    timeline.history = node_log_slots(a->options.node)->history;
+    timeline.continues = slot && !slot->has_ended;
+    if (timeline.continues && is_fenced(a)) {
+        pause_fenced(a);
+        return;
+    }
+    if (parent) {
+        struct node_digest digest = { 0 };
+        timeline.parent_index = parent_index;
+        timeline.parent_term = node_log_term(a->options.node, parent_index);
+        timeline.is_failover = slot && slot->is_failover;
+        timeline.first_term = first_term(a, parent_index);
+        if (node_digest_at(a->options.node, parent_index, &digest))
+            timeline.parent_hash = digest.state_hash;
+    }
+    LOG_INFOF("the archive begins a new line", log_text("line", timeline.place.name),
+              log_text("parent", timeline.parent.text));
+    begin_with_base(a, &timeline, true);
+}
+
+static void on_contradiction(struct archive *a)
+{
+    struct ship *s = &a->ship;
+    LOG_WARNF("the repository has another history than this cluster: a new line begins",
+              log_text("line", s->timeline.name), log_number("index", s->theirs.first_index));
+    begin_timeline(a, timeline_id_text(&s->timeline).text, s->theirs.first_index - 1);
+}
+
+/* The log was trimmed before it was archived, since the repository was away for too long. */
+static void on_gap(struct archive *a)
+{
+    const struct timeline_record timeline = { .place = a->ship.timeline };
+    a->counters.gaps++;
+    LOG_WARNF(
+        "a part of the log is gone that the archive does not have: there is a gap in what can "
+        "be restored, until the next complete state is uploaded",
+        log_number("from_index", log_reader_next(a->ship.log)));
+    begin_with_base(a, &timeline, false);
+}
+
+/* There was no snapshot, or the record was not stored. A record that was signed may still appear,
+ * so the leader does not return to the timeline that it continues. */
+static void begin_again(struct archive *a)
+{
+    const struct upload *u = &a->upload;
+    if (u->begins_timeline && u->timeline.continues && !u->is_superseded)
+        begin_timeline(a, u->timeline.parent.text, u->timeline.parent_index);
+    else
+        a->ship.step = SHIP_FIND;
+}
+
+/* The snapshot of the base is taken: the log goes on behind it, or behind the fork. */
+static void begin_turn(struct archive *a)
+{
+    struct ship *s = &a->ship;
+    const struct upload *u = &a->upload;
+    if (!upload_has_position(u)) {
+        if (upload_is_over(u))
+            begin_again(a);
+        return;
+    }
+    uint64_t begin = u->timeline.begin_index;
+    s->timeline = u->timeline.place;
+    s->before = (struct segment){ .last = { node_log_term(a->options.node, begin), begin } };
+    if (begin == u->base.pos.index)
+        s->before.revision = u->base.revision;
+    s->begin_index = begin;
+    s->known_index = 0;
+    if (!go(a, begin + 1))
+        return; /* tried again in the next turn */
+    a->options.begins_timeline = false;
+    a->wanted = (struct machine_log_slot){ .index = begin, .wall_ms = u->base.wall_ms };
+    memcpy(a->wanted.name, a->options.slot, strlen(a->options.slot) + 1);
+    memcpy(a->wanted.timeline, timeline_id_text(&s->timeline).text, sizeof a->wanted.timeline);
+}
+
+/* ---- another cluster has taken over ---- */
+
+static void on_moved(struct request *request)
+{
+    struct archive *a = LIST_ENTRY(request, struct archive, moved_request);
+    a->is_moving = false; /* if it failed, the next look at the repository sees the line again */
+}
+
+/* Whoever still writes here would lose it. The archive goes on, so that it has the last writes. */
+void ship_tell_moved(struct archive *a)
+{
+    const struct machine_alarm alarm = { node_status(a->options.node).member_id,
+                                         MACHINE_ALARM_MOVED };
+    if (is_fenced(a))
+        return;
+    LOG_WARNF("another cluster has taken over from this one, which refuses writes from now on",
+              log_text("line", a->ship.timeline.name));
+    a->moved_request = (struct request){ .done = on_moved };
+    a->moved_request.command = machine_alarm_command(&alarm, true, a->moved_command);
+    a->is_moving = true;
+    node_submit(a->options.node, &a->moved_request);
+}
+
+/* Call before a job that checks the fence. The job does not run if the repository cannot be opened.
+ */
+static void fence_begin(struct ship *s, uint64_t now_ms)
+{
+    s->found.is_checked = false;
+    s->found.why[0] = '\0';
+    fence_check_expect(&s->fence, now_ms);
+}
+
+/* A promotion from another timeline would not fence this cluster, so the check also fails for as
+ * long as readers do not choose this one. */
+static void fence_end(struct archive *a, const char *why)
+{
+    const struct found *found = &a->ship.found;
+    if (!found->is_checked)
+        fence_check_fail(&a->ship.fence, why);
+    else if (found->why_not_current[0] != '\0')
+        fence_check_fail(&a->ship.fence, found->why_not_current);
+    else
+        fence_check_succeed(&a->ship.fence, io_now_ms(a->options.io) + ARCHIVE_LOOK_MS);
+}
+
+/* ---- SHIP_FIND ---- */
+
+static bool find_run(struct repository_job *e)
+{
+    struct ship *s = &e->archive->ship;
+    return find_timeline(e, &s->timeline, &s->sought, &s->found);
+}
+
+/* The repository may have been set back, as by a restore of its own. What was put since then does
+ * not continue what is left, so a complete state has to follow. */
+static void losses_tell(struct archive *a)
+{
+    const struct ship *s = &a->ship;
+    bool lacks_base = !s->found.has_base && a->wanted.base_index > 0;
+    if (s->found.has_all && !lacks_base)
+        return;
+    LOG_WARNF("the repository has lost files: a complete state follows",
+              log_text("line", s->timeline.name),
+              log_text("of", lacks_base ? "states" : "the log"));
+    a->wanted.base_index = 0;
+    a->wanted.base_ms = 0;
+}
+
+/* Somebody else may have made a newer complete state (synthetic.h): then no member need upload one.
+ */
+static void base_note(struct archive *a)
+{
+    const struct found *found = &a->ship.found;
+    if (!found->has_base || found->base.pos.index <= a->wanted.base_index)
+        return;
+    /* A base backup is owed after a gap or a loss, and the log may not continue an older one. */
+    if (a->wanted.base_index == 0 && found->base.pos.index < a->wanted.index)
+        return;
+    a->wanted.base_index = found->base.pos.index;
+    a->wanted.base_ms = found->base.wall_ms;
+}
+
+static void on_found(struct repository_job *e, bool ok)
+{
+    struct archive *a = e->archive;
+    struct ship *s = &a->ship;
+    const struct machine_log_slot *slot = archive_slot(a);
+    fence_end(a, e->detail);
+    if (s->found.is_superseded)
+        ship_tell_moved(a);
+    if (!ok || s->step != SHIP_FIND || !slot || strcmp(slot->timeline, a->wanted.timeline) != 0)
+        return;
+    sight_take(&s->sight, &s->sought, &s->found);
+    if (!s->found.has_timeline) {
+        LOG_WARNF("the archive's line cannot be continued: a new one begins",
+                  log_text("line", s->timeline.name), log_text("why", s->found.why));
+        begin_timeline(a, slot->timeline, slot->index);
+        return;
+    }
+    /* A forced cluster may have restarted before it began its timeline. */
+    if (history_compare(&s->found.history, &node_log_slots(a->options.node)->history) !=
+        HISTORY_SAME) {
+        begin_timeline(a, slot->timeline, node_log_fork(a->options.node, slot->index));
+        return;
+    }
+    s->before = s->found.last;
+    s->begin_index = 0;
+    s->known_index = slot->index;
+    a->proved_ms = s->found.proved_ms;
+    base_note(a);
+    losses_tell(a);
+    if (s->rest.first_index == s->before.last.index + 1) /* the look ends at the slot */
+        s->before = s->rest;
+    go(a, s->before.last.index + 1);
+    s->sought.since = s->found.last;
+    s->sought.looks++;
+}
+
+static void find_turn(struct archive *a, uint64_t now_ms)
+{
+    struct ship *s = &a->ship;
+    const struct machine_log_slot *slot = archive_slot(a);
+    if (node_machine_state(a->options.node)->applied.term != s->term)
+        return; /* the history ID may be about to change */
+    if (now_ms < s->resume_ms && is_fenced(a)) {
+        if (s->resume_ms < a->wake_ms)
+            a->wake_ms = s->resume_ms;
+        return;
+    }
+    if (!repository_job_may_begin(&s->repository_job, now_ms, &a->wake_ms))
+        return;
+    if (!slot || slot->has_ended || a->options.begins_timeline ||
+        !timeline_id_parse(slot->timeline, &s->timeline)) {
+        begin_timeline(a, slot ? slot->timeline : NULL,
+                       slot ? node_log_fork(a->options.node, slot->index) : 0);
+        return;
+    }
+    a->wanted = *slot;
+    s->sought.slot = *slot;
+    fence_begin(s, now_ms);
+    repository_job_begin(&s->repository_job, find_run, on_found);
+}
+
+/* ---- SHIP_GO ---- */
+
+/* A repository that was set back has lost its newest segments. One more behind them would hide the
+ * gap from the next leader, who does not know what there was. */
+static bool gap_find(struct repository_job *e)
+{
+    struct ship *s = &e->archive->ship;
+    struct segment there;
+    s->is_behind_gap = false;
+    if (s->before.first_index == 0)
+        return true; /* the line's first one, or a complete state is before it */
+    enum stored_err err =
+        stored_segment_head(e->repository, &s->timeline, s->before.first_index, &there, e->detail);
+    s->is_behind_gap = err == STORED_ABSENT;
+    return err != STORED_FAILED;
+}
+
+/* Whether a rival of the promotion that began this timeline may yet store its record. */
+static bool is_contested(struct repository *r, const struct timeline_record *timeline)
+{
+    struct claim claim;
+    struct timeline_id parent;
+    char ignored[BACKUP_DETAIL_BYTES];
+    return timeline->is_failover && timeline_id_parse(timeline->parent.text, &parent) &&
+           (!claim_find(r, &parent, &claim, ignored) || claim.number > 1);
+}
+
+/* Whether a claim on this timeline, or on an ancestor that this cluster wrote, cannot be ruled out.
+ * The walk ends because a parent's name sorts before its child's. */
+static bool may_be_claimed(struct repository *r, struct timeline_id place)
+{
+    struct claim claim;
+    struct timeline_record timeline;
+    char ignored[BACKUP_DETAIL_BYTES];
+    while (claim_find(r, &place, &claim, ignored) && claim.number == 0 &&
+           stored_timeline(r, &place, &timeline, ignored) == STORED_OK) {
+        if (!timeline.continues)
+            return is_contested(r, &timeline);
+        if (!timeline_id_parse(timeline.parent.text, &place) ||
+            strcmp(place.name, timeline.place.name) >= 0)
+            break;
+    }
+    return true;
+}
+
+/* Each write here is lost once another cluster has taken over, so a cluster that writes does not
+ * wait for its next look. A promotion begins with a claim, and ruling that out is cheaper than
+ * reading all timeline records. */
+static bool is_superseded(struct repository_job *e)
+{
+    struct ship *s = &e->archive->ship;
+    bool is = false;
+    s->found.is_checked =
+        !may_be_claimed(e->repository, s->timeline) ||
+        timelines_check_superseded(e->repository, &s->timeline, &is, s->found.why);
+    return is;
+}
+
+static bool put_run(struct repository_job *e)
+{
+    struct ship *s = &e->archive->ship;
+    uint8_t *bytes;
+    size_t size;
+    s->is_taken = false;
+    s->found.is_superseded = s->asks_for_claim && is_superseded(e);
+    if (!gap_find(e) || s->is_behind_gap)
+        return s->is_behind_gap;
+    if (!segment_pack(repository_keys(e->repository), &s->segment, s->batch.entries, s->batch.count,
+                      &bytes, &size)) {
+        memcpy(e->detail, "out of memory", sizeof "out of memory");
+        return false;
+    }
+    struct object_path name = path_segment(&s->timeline, s->segment.first_index);
+    enum repository_err err = repository_create(e->repository, name.text, slice_of(bytes, size));
+    s->stored_bytes = size;
+    free(bytes);
+    if (err != REPOSITORY_E_EXISTS && err != REPOSITORY_E_OBSTRUCTED)
+        return err == REPOSITORY_OK || repository_job_fail(e);
+    s->is_taken = true;
+    enum stored_err read = err == REPOSITORY_E_OBSTRUCTED
+                               ? STORED_DAMAGED
+                               : stored_segment_head(e->repository, &s->timeline,
+                                                     s->segment.first_index, &s->theirs, e->detail);
+    if (read == STORED_DAMAGED) /* the line cannot be continued: no log has this last entry */
+        s->theirs =
+            (struct segment){ .first_index = s->segment.first_index, .last.index = UINT64_MAX };
+    return read == STORED_OK || read == STORED_DAMAGED;
+}
+
+/* The line is known to hold our log up to the end of this segment. */
+static void move_behind(struct archive *a, const struct segment *segment)
+{
+    a->ship.before = *segment;
+    a->ship.sought.later++;
+    a->wanted.index = segment->last.index;
+    a->wanted.wall_ms = segment->wall_max_ms;
+}
+
+static void on_put(struct repository_job *e, bool ok)
+{
+    struct archive *a = e->archive;
+    struct ship *s = &a->ship;
+    if (!s->log || s->step != SHIP_GO) {
+        log_close(s); /* leadership was lost meanwhile, or the archive ends */
+        return;
+    }
+    if (s->asks_for_claim)
+        fence_end(a, s->found.why[0] != '\0' ? s->found.why : e->detail);
+    if (s->found.is_superseded)
+        ship_tell_moved(a);
+    bool is_put = ok && !s->is_taken && !s->is_behind_gap;
+    log_reader_return(s->log, is_put ? s->segment.last.index + 1 : s->segment.first_index);
+    s->waits_since_ms = 0;
+    if (ok && s->is_behind_gap) {
+        log_close(s);
+        s->rest = (struct segment){ 0 };
+        s->step = SHIP_FIND;
+    } else if (is_put) {
+        a->counters.segments++;
+        a->counters.segment_bytes += s->stored_bytes;
+        if (s->is_rest)
+            s->before = s->rest = s->segment;
+        else
+            move_behind(a, &s->segment);
+    } else if (ok) {
+        a->counters.conflicts++;
+        lead_forget(a);
+        s->compared_sum = s->theirs.sum_before;
+        s->step = SHIP_COMPARE;
+    }
+}
+
+/* The first segment does not wait for a change: there is the entry that has moved the slot. Behind
+ * a gap, only a segment tells followers that they need a new copy, and the next look here that
+ * nothing more is missing. */
+static bool is_first(const struct ship *s)
+{
+    return s->begin_index > 0 && s->before.first_index == 0;
+}
+
+/* Whether entries wait that only move a slot. They follow when the cluster rests, and do not move
+ * it again. Without them, another cluster that takes over would begin before them, and members that
+ * have flushed them could not follow it. Once another one has, nothing more is flushed
+ * (server/node/replica/flush.c). */
+static bool rest_waits(const struct archive *a)
+{
+    const struct node *node = a->options.node;
+    return log_reader_next(a->ship.log) <= node_machine_state(node)->applied.index &&
+           !machine_alarm_is_on(node_alarms(node), 0, MACHINE_ALARM_MOVED);
+}
+
+/* False: nothing that is worth a segment waits, or not for long enough yet. */
+static bool is_due(struct archive *a, uint64_t now_ms)
+{
+    struct ship *s = &a->ship;
+    struct log_reader_waiting waiting = log_reader_waiting(s->log);
+    bool has_news = waiting.any || is_first(s);
+    if (!has_news && !rest_waits(a))
+        return false;
+    if (s->waits_since_ms == 0 || (s->is_rest && has_news))
+        s->waits_since_ms = now_ms;
+    s->is_rest = !has_news;
+    uint64_t due_ms = s->waits_since_ms + (s->is_rest ? ARCHIVE_REST_MS : ARCHIVE_SEGMENT_MS);
+    if (waiting.bytes >= ARCHIVE_SEGMENT_BYTES || now_ms >= due_ms)
+        return true;
+    if (due_ms < a->wake_ms)
+        a->wake_ms = due_ms;
+    return false;
+}
+
+/* Behind a complete state the log begins anew. The next leader has to know where, or its segments
+ * would lie across the ones from there on. So the slot goes first. */
+static bool begin_is_known(const struct archive *a)
+{
+    const struct machine_log_slot *slot = archive_slot(a);
+    return a->ship.begin_index == 0 || (slot && strcmp(slot->timeline, a->wanted.timeline) == 0 &&
+                                        slot->index >= a->ship.begin_index);
+}
+
+/* If the repository has less than the slot says, somebody may have begun anew there. */
+static void batch_cut(struct ship *s)
+{
+    uint64_t next = log_reader_next(s->log);
+    if (next > s->known_index || s->batch.count <= s->known_index + 1 - next)
+        return;
+    s->batch.count = (size_t)(s->known_index + 1 - next);
+    s->batch.digest = (struct node_digest){ 0 }; /* not known there */
+}
+
+/* Now and then the repository is looked at again, or else what it loses would be missed only when
+ * it is needed. */
+static bool look_is_due(const struct archive *a, uint64_t now_ms)
+{
+    return now_ms >= a->ship.look_ms && !archive_slot_lags(a);
+}
+
+static void go_turn(struct archive *a, uint64_t now_ms)
+{
+    struct ship *s = &a->ship;
+    if (!repository_job_may_begin(&s->repository_job, now_ms, &a->wake_ms))
+        return;
+    if (look_is_due(a, now_ms)) {
+        log_close(s);
+        s->step = SHIP_FIND;
+        find_turn(a, now_ms);
+        return;
+    }
+    if (!begin_is_known(a) || !is_due(a, now_ms))
+        return;
+    switch (log_reader_lend(s->log, ARCHIVE_SEGMENT_BYTES_MAX, &s->batch)) {
+    case LOG_READER_BATCH:
+        batch_cut(s);
+        s->segment = (struct segment){
+            .timeline = s->timeline,
+            .first_index = log_reader_next(s->log),
+            .revision_before = s->before.revision,
+            .revision = s->batch.digest.revision,
+            .sum_before = s->before.sum,
+            .state_hash = s->batch.digest.state_hash,
+        };
+        s->asks_for_claim = now_ms >= s->claim_ms;
+        if (s->asks_for_claim) {
+            s->claim_ms = now_ms + ARCHIVE_CLAIM_MS;
+            fence_begin(s, now_ms);
+        }
+        repository_job_begin(&s->repository_job, put_run, on_put);
+        break;
+    case LOG_READER_LATER:
+        break;
+    case LOG_READER_GONE:
+        on_gap(a);
+        break;
+    }
+}
+
+/* ---- SHIP_COMPARE ---- */
+
+static void on_lead_read(struct read *read, enum etcd_error error)
+{
+    struct ship *s = LIST_ENTRY(read, struct ship, lead_read);
+    s->is_asking = false;
+    s->surely_leads = error == ETCD_OK;
+}
+
+/* A leader may be cut off, or have slept, and not know yet that others have elected a new one:
+ *   1. the new leader ships entries that the old one has never seen
+ *   2. the old one finds them, takes them for another history, and begins a new line
+ *   3. a restore takes the newest line, which ends there.
+ * So the others have to confirm it first. False: not known yet; it is asked again until it is, or
+ * until this member hears of the new leader. */
+static bool surely_leads(struct archive *a)
+{
+    struct ship *s = &a->ship;
+    if (!s->surely_leads && !s->is_asking) {
+        s->is_asking = true;
+        s->lead_read.done = on_lead_read;
+        node_read(a->options.node, &s->lead_read);
+    }
+    return s->surely_leads;
+}
+
+/* All that a leader ever shipped was committed, so it is in our log, if it is the same history. */
+static bool may_be_ours(const struct archive *a)
+{
+    const struct ship *s = &a->ship;
+    return (s->theirs.sum_before == s->before.sum || s->theirs.sum_before == 0) &&
+           s->theirs.last.index <= node_status(a->options.node).last_index;
+}
+
+static void compare_turn(struct archive *a)
+{
+    struct ship *s = &a->ship;
+    struct log_reader_batch batch;
+    if (!may_be_ours(a)) {
+        if (surely_leads(a))
+            on_contradiction(a);
+        return;
+    }
+    enum log_reader_outcome outcome = log_reader_lend(s->log, ARCHIVE_SEGMENT_BYTES_MAX, &batch);
+    if (outcome == LOG_READER_GONE)
+        on_gap(a);
+    if (outcome != LOG_READER_BATCH)
+        return;
+    uint64_t next = log_reader_next(s->log);
+    size_t left = (size_t)(s->theirs.last.index + 1 - next);
+    size_t count = batch.count < left ? batch.count : left;
+    s->compared_sum = segment_sum(s->compared_sum, batch.entries, count);
+    log_reader_return(s->log, next + count);
+    if (count < left) {
+        a->wake_ms = 0; /* the next turn goes on */
+    } else if (s->compared_sum == s->theirs.sum) {
+        move_behind(a, &s->theirs);
+        s->step = SHIP_GO;
+    } else {
+        on_contradiction(a);
+    }
+}
+
+/* ---- turns ---- */
+
+void ship_init(struct archive *a)
+{
+    repository_job_init(&a->ship.repository_job, a, "the log");
+}
+
+/* What another leader did meanwhile is not known here. So each term begins with a look. */
+static bool leads(struct archive *a)
+{
+    struct ship *s = &a->ship;
+    bool leads = node_leads(a->options.node) && !node_status(a->options.node).is_forced &&
+                 node_machine_state(a->options.node)->feature_level >= MACHINE_LEVEL_LOG_SLOTS;
+    uint64_t term = leads ? node_status(a->options.node).raft.term : 0;
+    if (term == s->term)
+        return leads;
+    if (s->repository_job.is_running)
+        return false; /* its job uses the log's entries */
+    log_close(s);
+    lead_forget(a);
+    s->term = term;
+    s->sight = (struct sight){ 0 };
+    s->fence = (struct fence_check){ .due_ms = leads ? io_now_ms(a->options.io) : 0 };
+    s->sought = (struct sought){ .later = 0 };
+    s->rest = (struct segment){ 0 };
+    s->step = leads ? SHIP_FIND : SHIP_REST;
+    a->wanted.timeline[0] = '\0';
+    return leads;
+}
+
+void ship_turn(struct archive *a, uint64_t now_ms)
+{
+    if (!leads(a))
+        return;
+    fence_check_turn(&a->ship.fence, now_ms);
+    switch (a->ship.step) {
+    case SHIP_REST:
+        break;
+    case SHIP_FIND:
+        find_turn(a, now_ms);
+        break;
+    case SHIP_BEGIN:
+        begin_turn(a);
+        break;
+    case SHIP_GO:
+        go_turn(a, now_ms);
+        break;
+    case SHIP_COMPARE:
+        compare_turn(a);
+        break;
+    }
+}
+
+void ship_stop(struct archive *a)
+{
+    struct ship *s = &a->ship;
+    repository_job_stop(&s->repository_job);
+    lead_forget(a);
+    s->step = SHIP_REST;
+    if (!s->repository_job.is_running)
+        log_close(s);
+}
+
+void ship_close(struct archive *a)
+{
+    log_close(&a->ship);
+    repository_job_close(&a->ship.repository_job);
+}

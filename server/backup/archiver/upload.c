@@ -1,0 +1,554 @@
+/* Uploads a complete state of this member, as a snapshot for another member would have it. The rows
+ * are read a chunk at a time and put in files of BASE_FILE_BYTES, so memory holds one file. The
+ * manifest comes last. */
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "base/assert.h"
+#include "base/buffer.h"
+#include "base/log.h"
+#include "server/backup/archiver/internal.h"
+#include "server/backup/format/timelines.h"
+#include "server/backup/format/verification.h"
+#include "server/node/replica/export_limit.h"
+
+enum {
+    CHUNK_BYTES = 256 << 10,
+    FILE_ROOM_BYTES = BASE_FILE_BYTES + SNAPSHOT_CHUNK_BYTES_MAX,
+    BYTES_PER_MS = 32 << 10, /* clients need the disk and the cores, too */
+    HOLD_MS = 120000,        /* on the rows; must outlast the longest pause between two tries */
+    FAILURES_MAX = 40,       /* in a row, about three minutes: then the rows are let go */
+    GRACE_MS = 2000,         /* a request to reclaim space does not end a younger attempt */
+    RETRY_MS_MIN = 5000,     /* after an abandoned attempt; doubles */
+    RETRY_DOUBLINGS_MAX = 7,
+};
+
+/* ---- life ---- */
+
+void upload_init(struct archive *a)
+{
+    repository_job_init(&a->upload.repository_job, a, "a complete state");
+    list_init(&a->upload.export.link);
+}
+
+static void object_drop(struct upload *u)
+{
+    free(u->object);
+    u->object = NULL;
+}
+
+static void upload_end(struct upload *u)
+{
+    object_drop(u);
+    node_export_end(&u->export);
+    anomaly_done(&u->anomaly);
+    buffer_done(&u->chunks);
+    u->step = UPLOAD_REST;
+}
+
+static bool is_busy(const struct upload *u)
+{
+    return u->repository_job.is_running || u->is_reading;
+}
+
+/* One that is under way for the same line ends first. Otherwise a repository that is too slow for
+ * the log, so that there is a gap now and then, would never get a complete state. */
+void upload_begin(struct archive *a, const struct timeline_record *timeline, bool begins_timeline)
+{
+    struct upload *u = &a->upload;
+    u->has_next = true;
+    u->next_timeline = *timeline;
+    u->next_begins_timeline = begins_timeline;
+    u->is_dropped |= strcmp(u->timeline.place.name, timeline->place.name) != 0;
+}
+
+bool upload_has_position(const struct upload *u)
+{
+    return !u->has_next && u->step > UPLOAD_TIMELINE;
+}
+
+bool upload_is_over(const struct upload *u)
+{
+    return !u->has_next && u->step == UPLOAD_REST;
+}
+
+/* ---- the snapshot ---- */
+
+/* Behind which entry the log of the line begins. Whoever follows the log can go on in a new line
+ * only if it has everything since the fork. */
+static uint64_t log_begin(const struct upload *u, uint64_t applied_index)
+{
+    const struct timeline_record *timeline = &u->timeline;
+    bool has_all = u->begins_timeline && timeline->parent.text[0] != '\0' &&
+                   node_log_term(u->repository_job.options->node, timeline->parent_index) != 0;
+    return has_all ? timeline->parent_index : applied_index;
+}
+
+static void on_exported(struct node_export *x)
+{
+    struct upload *u = LIST_ENTRY(x, struct upload, export);
+    struct io *io = u->repository_job.options->io;
+    if (x->err != SNAPSHOT_OK) {
+        LOG_WARNF("no complete state can be uploaded", log_text("why", snapshot_strerror(x->err)));
+        upload_end(u);
+        return;
+    }
+    u->base = (struct base){
+        .timeline = u->timeline.place,
+        .snapshot_id = x->source_id,
+        .pos = x->state.applied,
+        .revision = x->state.revision,
+        .wall_ms = io->ops->wall_ms(io),
+        .state_hash = machine_state_hash(&x->state),
+    };
+    u->exported_ms = io_now_ms(io);
+    u->timeline.begin_index = log_begin(u, x->state.applied.index);
+    u->step = u->begins_timeline ? UPLOAD_TIMELINE : UPLOAD_READ;
+}
+
+static void export_begin(struct archive *a)
+{
+    struct upload *u = &a->upload;
+    u->chunks = buffer_growable(FILE_ROOM_BYTES);
+    if (!buffer_reserve(&u->chunks, FILE_ROOM_BYTES))
+        return; /* tried again in the next turn */
+    u->timeline = u->next_timeline;
+    u->begins_timeline = u->next_begins_timeline;
+    u->has_next = u->is_dropped = u->has_last = u->is_name_taken = false;
+    anomaly_begin(&u->anomaly);
+    u->next_seq = 0;
+    u->pace_ms = 0;
+    u->step = UPLOAD_EXPORT;
+    u->export.ready = on_exported;
+    u->export.chunk_bytes = CHUNK_BYTES;
+    node_export_begin(a->options.node, &u->export);
+}
+
+/* ---- the line ---- */
+
+static bool pack_failed(struct repository_job *e)
+{
+    memcpy(e->detail, "out of memory", sizeof "out of memory");
+    return false;
+}
+
+/* Stores u->object. It is kept after a failure, so that the retry recognizes an earlier try whose
+ * response was lost. */
+static bool object_put(struct repository_job *e, const struct object_path *name)
+{
+    struct upload *u = &e->archive->upload;
+    enum repository_err err =
+        repository_create(e->repository, name->text, slice_of(u->object, u->object_bytes));
+    u->is_name_taken = err == REPOSITORY_E_EXISTS || err == REPOSITORY_E_OBSTRUCTED;
+    if (err != REPOSITORY_OK)
+        return repository_job_fail(e);
+    object_drop(u);
+    return true;
+}
+
+/* What a claim says, if this cluster has none yet (claim.h). */
+static void claim_prepare(struct upload *u)
+{
+    const struct node *node = u->repository_job.options->node;
+    const struct membership_member *self =
+        membership_by_id(node_membership(node), node_status(node).member_id);
+    u->claim = (struct claim){ .standby_id = node_status(node).member_id,
+                               .first_term = u->timeline.first_term,
+                               .claimed_ms = u->timeline.began_ms };
+    if (self)
+        claim_sign(&u->claim, self->name, self->peer.count > 0 ? self->peer.urls[0] : "");
+}
+
+static bool timeline_claim(struct repository_job *e)
+{
+    struct upload *u = &e->archive->upload;
+    struct timeline_id parent;
+    char why[BACKUP_DETAIL_BYTES];
+    if (!u->timeline.is_failover || strcmp(e->options->slot, ARCHIVE_SLOT) != 0 ||
+        !timeline_id_parse(u->timeline.parent.text, &parent))
+        return true;
+    if (!claim_confirm(e->repository, &parent, &u->claim, &u->timeline.gives_way, why)) {
+        snprintf(e->detail, sizeof e->detail, "%.600s", why);
+        return false;
+    }
+    u->timeline.is_failover = !u->timeline.gives_way;
+    return true;
+}
+
+/* The cluster may not have heard of a promotion yet. */
+static bool fence_check(struct repository_job *e)
+{
+    struct upload *u = &e->archive->upload;
+    struct timeline_id parent;
+    u->is_superseded = false;
+    return !u->timeline.continues || !timeline_id_parse(u->timeline.parent.text, &parent) ||
+           timelines_check_superseded(e->repository, &parent, &u->is_superseded, e->detail);
+}
+
+static bool record_put(struct repository_job *e)
+{
+    struct upload *u = &e->archive->upload;
+    struct object_path name = path_timeline_object(&u->timeline.place);
+    if (!u->object &&
+        !timeline_pack(repository_keys(e->repository), &u->timeline, &u->object, &u->object_bytes))
+        return pack_failed(e);
+    return object_put(e, &name);
+}
+
+static bool timeline_run(struct repository_job *e)
+{
+    struct upload *u = &e->archive->upload;
+    return fence_check(e) && (u->is_superseded || (timeline_claim(e) && record_put(e)));
+}
+
+static void on_timeline(struct repository_job *e, bool ok)
+{
+    struct upload *u = &e->archive->upload;
+    u->is_dropped |= u->is_superseded || u->is_name_taken;
+    if (u->is_superseded)
+        ship_tell_moved(e->archive);
+    if (!ok || u->is_superseded)
+        return;
+    u->step = UPLOAD_READ;
+    if (!u->timeline.gives_way)
+        return;
+    LOG_WARNF(
+        "another standby was promoted, too, and has taken over: this cluster gives way to it");
+    ship_tell_moved(e->archive);
+}
+
+/* The rows wait until the log names the line. So a line that has any is one in which the cluster
+ * goes on: a leader that is cut off, or dies, leaves an empty one at most. */
+static bool timeline_is_known(const struct archive *a)
+{
+    const struct upload *u = &a->upload;
+    const struct machine_log_slot *slot = archive_slot(a);
+    return !u->begins_timeline ||
+           (slot && strcmp(slot->timeline, timeline_id_text(&u->timeline.place).text) == 0);
+}
+
+/* Another member leads, and begins another line if the log does not name this one. */
+static bool timeline_is_given_up(const struct archive *a)
+{
+    const struct upload *u = &a->upload;
+    return u->step >= UPLOAD_TIMELINE && !timeline_is_known(a) && a->ship.step != SHIP_BEGIN &&
+           strcmp(a->wanted.timeline, timeline_id_text(&u->timeline.place).text) != 0;
+}
+
+/* ---- the hold on the store ---- */
+
+/* Repository jobs use only what was read, so this need not wait for one. A timeline that is being
+ * recorded still begins, and gets its base backup from the next attempt. */
+static void hold_abandon(struct archive *a, const char *why, uint64_t now_ms)
+{
+    struct upload *u = &a->upload;
+    uint32_t doublings = u->abandoned < RETRY_DOUBLINGS_MAX ? u->abandoned : RETRY_DOUBLINGS_MAX;
+    node_export_end(&u->export);
+    u->abandoned++;
+    u->retry_ms = now_ms + ((uint64_t)RETRY_MS_MIN << doublings);
+    a->counters.bases_abandoned++;
+    a->wake_ms = now_ms; /* for the compaction that has waited */
+    LOG_WARNF("a base backup was abandoned and will be retried", log_text("why", why),
+              log_number("retry-in-ms", u->retry_ms - now_ms));
+}
+
+/* Runs in every turn, also while a repository job hangs. Requests end only one attempt per base
+ * backup, or a periodic physical compaction would keep a slow upload from ever completing. */
+static void hold_review(struct archive *a, uint64_t now_ms)
+{
+    struct upload *u = &a->upload;
+    if (!u->export.source || u->is_reading)
+        return;
+    switch (node_export_pressure(a->options.node, &u->export)) {
+    case EXPORT_PRESSURE_NONE:
+        break;
+    case EXPORT_PRESSURE_REQUEST:
+        if (u->has_yielded)
+            break;
+        u->has_yielded = now_ms >= u->exported_ms + GRACE_MS;
+        if (u->has_yielded)
+            hold_abandon(a, "it delays a compaction or defragmentation request", now_ms);
+        else if (u->exported_ms + GRACE_MS < a->wake_ms)
+            a->wake_ms = u->exported_ms + GRACE_MS;
+        break;
+    case EXPORT_PRESSURE_SPACE:
+        hold_abandon(a, "it delays compaction, and the store is using up its quota or disk",
+                     now_ms);
+        break;
+    case EXPORT_PRESSURE_REPLACED:
+        hold_abandon(a, "a snapshot replaces this member's store", now_ms);
+        break;
+    }
+}
+
+/* False: the attempt cannot go on. */
+static bool hold_extend(struct archive *a, uint64_t now_ms)
+{
+    struct upload *u = &a->upload;
+    if (u->step < UPLOAD_READ)
+        return true;
+    if (u->repository_job.failures > FAILURES_MAX) {
+        u->repository_job.failures = 1; /* still failing, but the next attempt gets its own tries */
+        hold_abandon(a, "the repository keeps failing", now_ms);
+        return false;
+    }
+    return u->has_last ||
+           (u->export.source && snapshot_source_hold(u->export.source, now_ms + HOLD_MS));
+}
+
+/* ---- rows ---- */
+
+/* The rest of the upload does not need the store. */
+static void rows_end(struct upload *u)
+{
+    struct snapshot_progress progress = snapshot_source_progress(u->export.source);
+    u->base.row_count = progress.rows;
+    u->base.row_bytes = progress.bytes;
+    node_export_end(&u->export);
+}
+
+static void on_read(struct snapshot_read *read)
+{
+    struct upload *u = LIST_ENTRY(read, struct upload, read);
+    struct archive *a = u->repository_job.archive;
+    u->is_reading = false;
+    if (read->err == SNAPSHOT_OK) {
+        bool fits = buffer_add(&u->chunks, read->chunk);
+        ASSERT(fits);
+        u->has_last = read->last;
+        bool is_acked = snapshot_source_ack(u->export.source, ++u->next_seq);
+        ASSERT(is_acked);
+        if (u->has_last)
+            rows_end(u);
+        if (u->has_last || u->chunks.size >= BASE_FILE_BYTES)
+            u->step = UPLOAD_FILE;
+    } else {
+        LOG_WARNF("a complete state was not uploaded",
+                  log_text("why", snapshot_strerror(read->err)));
+        u->is_dropped = true;
+    }
+    block_unref(read->block);
+    archive_on_job_end(a);
+}
+
+static void read_begin(struct upload *u)
+{
+    u->is_reading = true;
+    u->read = (struct snapshot_read){ .seq = u->next_seq, .done = on_read };
+    snapshot_source_read(u->export.source, &u->read);
+}
+
+static bool file_run(struct repository_job *e)
+{
+    struct upload *u = &e->archive->upload;
+    struct object_path name = base_file_name(&u->base, u->base.file_count);
+    if (!u->object && !base_rows_pack(repository_keys(e->repository), &u->base, u->base.file_count,
+                                      buffer_slice(&u->chunks), &u->object, &u->object_bytes))
+        return pack_failed(e);
+    if (!object_put(e, &name))
+        return false;
+    anomaly_read(&u->anomaly, buffer_slice(&u->chunks));
+    u->base.file_count++;
+    u->base.file_bytes += u->object_bytes;
+    return true;
+}
+
+/* Abandons a base backup one of whose names is occupied. The folder is named after the applied
+ * index, so the next attempt needs a new log entry even in an idle cluster: rewriting the slot
+ * makes one. */
+static void attempt_abandon(struct archive *a)
+{
+    a->upload.is_dropped = true;
+    a->slot_needs_entry = true;
+}
+
+static void on_file(struct repository_job *e, bool ok)
+{
+    struct upload *u = &e->archive->upload;
+    if (u->is_name_taken)
+        attempt_abandon(e->archive);
+    if (!ok)
+        return;
+    u->pace_ms = io_now_ms(e->options->io) + u->chunks.size / BYTES_PER_MS;
+    buffer_truncate(&u->chunks, 0);
+    u->step = u->has_last ? UPLOAD_END : UPLOAD_READ;
+}
+
+/* ---- the end ---- */
+
+struct files {
+    const struct base *base;
+    uint32_t count; /* from the first one on, without a gap */
+};
+
+static bool on_name(void *owner, const struct repository_entry *entry)
+{
+    struct files *files = owner;
+    files->count += strcmp(entry->name, base_file_name(files->base, files->count).text) == 0;
+    return true;
+}
+
+/* The repository may have been set back since the first file was put. */
+static bool files_find(struct repository_job *e)
+{
+    struct upload *u = &e->archive->upload;
+    struct object_path folder = path_base_file(&u->base.timeline, u->base.pos.index, "");
+    struct files files = { .base = &u->base };
+    if (repository_list(e->repository, folder.text, "", on_name, &files) != REPOSITORY_OK)
+        return repository_job_fail(e);
+    u->has_lost_files = files.count < u->base.file_count;
+    if (u->has_lost_files)
+        snprintf(e->detail, sizeof e->detail, "%s has lost files that were just put", folder.text);
+    return !u->has_lost_files;
+}
+
+static bool end_run(struct repository_job *e)
+{
+    struct upload *u = &e->archive->upload;
+    struct object_path name = path_base_manifest(&u->base.timeline, u->base.pos.index);
+    if (!files_find(e))
+        return false;
+    u->is_name_taken = !anomaly_end(&u->anomaly, e->repository, &u->base, e->detail);
+    if (u->is_name_taken)
+        return false;
+    if (verification_find(e->repository, &u->base.timeline, &u->proved_ms) != REPOSITORY_OK)
+        return repository_job_fail(e);
+    if (!u->object &&
+        !base_manifest_pack(repository_keys(e->repository), &u->base, &u->object, &u->object_bytes))
+        return pack_failed(e);
+    return object_put(e, &name);
+}
+
+static void finding_tell(struct archive *a, const struct anomaly *anomaly)
+{
+    if (anomaly->finding.verdict == PROFILE_ORDINARY)
+        return;
+    a->counters.suspicions++;
+    a->ship.sight.has_alarm = true;
+    char what[RESTORE_POINT_REASON_BYTES];
+    anomaly_describe(&anomaly->finding, what);
+    LOG_WARNF("the keys have changed suspiciously since the complete state before, which is marked",
+              log_text("prefix", anomaly->finding.prefix), log_text("what", what),
+              log_number("marked-revision", (uint64_t)anomaly->marked_revision));
+    for (size_t i = 0; i < anomaly->others.count; i++) {
+        anomaly_describe(&anomaly->others.items[i], what);
+        LOG_WARNF("anomaly detection has another finding",
+                  log_text("prefix", anomaly->others.items[i].prefix), log_text("what", what));
+    }
+}
+
+static void on_end(struct repository_job *e, bool ok)
+{
+    struct archive *a = e->archive;
+    struct upload *u = &a->upload;
+    u->is_dropped |= ok || u->has_lost_files; /* the next turn cleans up */
+    if (u->is_name_taken)
+        attempt_abandon(a);
+    if (!ok)
+        return;
+    u->abandoned = 0;
+    u->has_yielded = false;
+    a->counters.bases++;
+    a->counters.base_bytes += u->base.file_bytes;
+    finding_tell(a, &u->anomaly);
+    if (u->proved_ms > 0)
+        a->proved_ms = u->proved_ms;
+    else if (u->begins_timeline)
+        a->proved_ms = u->timeline.began_ms;
+    LOG_INFOF("a complete state is in the archive",
+              log_number("revision", (uint64_t)u->base.revision),
+              log_number("rows", u->base.row_count), log_number("bytes", u->base.file_bytes));
+    if (strcmp(a->wanted.timeline, timeline_id_text(&u->base.timeline).text) == 0) {
+        a->wanted.base_index = u->base.pos.index;
+        a->wanted.base_ms = u->base.wall_ms;
+        a->ship.sight.has_loss = false;
+    }
+}
+
+/* ---- turns ---- */
+
+/* The leader uploads one when the line has none, and then from time to time. */
+static bool is_due(const struct archive *a)
+{
+    struct io *io = a->options.io;
+    uint64_t wall_ms = io->ops->wall_ms(io);
+    return a->ship.step == SHIP_GO && a->ship.repository_job.failures == 0 &&
+           node_leads(a->options.node) &&
+           (a->wanted.base_index == 0 ||
+            wall_ms >= a->wanted.base_ms + a->options.base_interval_ms);
+}
+
+static void rest_turn(struct archive *a, uint64_t now_ms)
+{
+    const struct timeline_record timeline = { .place = a->ship.timeline };
+    if (!node_leads(a->options.node))
+        a->upload.has_next = false;
+    if (!a->upload.has_next && is_due(a)) {
+        if (now_ms >= a->upload.retry_ms)
+            upload_begin(a, &timeline, false);
+        else if (a->upload.retry_ms < a->wake_ms)
+            a->wake_ms = a->upload.retry_ms;
+    }
+    if (a->upload.has_next)
+        export_begin(a);
+}
+
+static void file_turn(struct archive *a, uint64_t now_ms)
+{
+    struct upload *u = &a->upload;
+    if (now_ms >= u->pace_ms)
+        repository_job_begin(&u->repository_job, file_run, on_file);
+    else if (u->pace_ms < a->wake_ms)
+        a->wake_ms = u->pace_ms;
+}
+
+void upload_turn(struct archive *a, uint64_t now_ms)
+{
+    struct upload *u = &a->upload;
+    hold_review(a, now_ms);
+    if (is_busy(u) || !repository_job_may_begin(&u->repository_job, now_ms, &a->wake_ms))
+        return;
+    if (u->step != UPLOAD_REST &&
+        (u->is_dropped || timeline_is_given_up(a) || !hold_extend(a, now_ms)))
+        upload_end(u);
+    switch (u->step) {
+    case UPLOAD_REST:
+        rest_turn(a, now_ms);
+        break;
+    case UPLOAD_EXPORT:
+        break;
+    case UPLOAD_TIMELINE:
+        if (u->timeline.is_failover)
+            claim_prepare(u);
+        repository_job_begin(&u->repository_job, timeline_run, on_timeline);
+        break;
+    case UPLOAD_READ:
+        if (timeline_is_known(a))
+            read_begin(u);
+        break;
+    case UPLOAD_FILE:
+        file_turn(a, now_ms);
+        break;
+    case UPLOAD_END:
+        repository_job_begin(&u->repository_job, end_run, on_end);
+        break;
+    }
+}
+
+/* The node closes only when nobody reads its store any more. It need not wait for a repository that
+ * does not answer: calls of that use only what was read. */
+void upload_stop(struct archive *a)
+{
+    struct upload *u = &a->upload;
+    repository_job_stop(&u->repository_job);
+    u->has_next = false;
+    if (!u->is_reading)
+        node_export_end(&u->export);
+    if (!is_busy(u) && u->step != UPLOAD_REST)
+        upload_end(u);
+}
+
+void upload_close(struct archive *a)
+{
+    repository_job_close(&a->upload.repository_job);
+}

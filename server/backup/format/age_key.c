@@ -1,0 +1,53 @@
+#include "server/backup/format/age_key.h"
+
+#include <openssl/evp.h>
+#include <openssl/rand.h>
+
+#include "server/backup/format/bech32.h"
+
+#define RECIPIENT_WORD "age"
+#define IDENTITY_WORD  "AGE-SECRET-KEY-"
+
+_Static_assert((int)AGE_KEY_BYTES == (int)BECH32_KEY_BYTES, "");
+_Static_assert(sizeof RECIPIENT_WORD + BECH32_LETTERS == AGE_RECIPIENT_TEXT_BYTES, "");
+_Static_assert(sizeof IDENTITY_WORD + BECH32_LETTERS == AGE_IDENTITY_TEXT_BYTES, "");
+
+bool age_recipient_parse(const char *text, struct age_recipient *ret_recipient)
+{
+    return bech32_parse(RECIPIENT_WORD, text, ret_recipient->key);
+}
+
+bool age_identity_parse(const char *text, struct age_identity *ret_identity)
+{
+    return bech32_parse(IDENTITY_WORD, text, ret_identity->key);
+}
+
+void age_recipient_format(const struct age_recipient *recipient,
+                          char ret_text[AGE_RECIPIENT_TEXT_BYTES])
+{
+    bech32_format(RECIPIENT_WORD, recipient->key, ret_text);
+}
+
+void age_identity_format(const struct age_identity *identity,
+                         char ret_text[AGE_IDENTITY_TEXT_BYTES])
+{
+    bech32_format(IDENTITY_WORD, identity->key, ret_text);
+}
+
+/* ---- X25519 ---- */
+
+bool age_identity_make(struct age_identity *ret_identity)
+{
+    return RAND_priv_bytes(ret_identity->key, sizeof ret_identity->key) == 1;
+}
+
+bool age_identity_recipient(const struct age_identity *identity,
+                            struct age_recipient *ret_recipient)
+{
+    size_t size = sizeof ret_recipient->key;
+    EVP_PKEY *key =
+        EVP_PKEY_new_raw_private_key(EVP_PKEY_X25519, NULL, identity->key, sizeof identity->key);
+    bool ok = key != NULL && EVP_PKEY_get_raw_public_key(key, ret_recipient->key, &size) == 1;
+    EVP_PKEY_free(key);
+    return ok;
+}

@@ -1,0 +1,47 @@
+/* base.h: a complete state of a cluster, as objects of the archive.
+ *
+ * The files of a base hold the chunks of a snapshot (storage/snapshot/format.h). They are named
+ * after the snapshot, so an attempt that was interrupted does not disturb the next one. The
+ * manifest is written last, and makes the base valid.
+ *
+ * Thread:   any; no state.
+ * Errors:   as in sealed.h. */
+#ifndef SERVER_BACKUP_FORMAT_BASE_H
+#define SERVER_BACKUP_FORMAT_BASE_H
+
+#include "raft/types.h"
+#include "server/backup/format/object.h"
+#include "server/backup/format/object_path.h"
+
+enum { BASE_FILE_BYTES = 8 << 20 }; /* a file ends with the chunk that reaches this size */
+
+struct base {
+    struct timeline_id timeline;
+    uint64_t snapshot_id;
+    uint32_t file_count;
+    struct raft_pos pos; /* the entry after which the snapshot was taken */
+    int64_t revision;
+    uint64_t wall_ms;    /* when it was taken: no change in it is newer */
+    uint64_t state_hash; /* machine_state_hash; 0 if the reader's keys cannot decrypt it */
+    uint64_t row_count;
+    uint64_t row_bytes;
+    uint64_t file_bytes; /* of all files, as they are stored */
+};
+
+struct object_path base_file_name(const struct base *base, uint32_t number);
+
+/* The caller frees *ret_bytes. False: no memory. */
+bool base_rows_pack(const struct backup_keys *keys, const struct base *base, uint32_t number,
+                    struct slice chunks, uint8_t **ret_bytes, size_t *ret_size) MUST_USE;
+bool base_manifest_pack(const struct backup_keys *keys, const struct base *base,
+                        uint8_t **ret_bytes, size_t *ret_size) MUST_USE;
+
+enum sealed_err base_manifest_unpack(const struct backup_keys *keys, struct slice bytes,
+                                     struct base *ret_base) MUST_USE;
+
+/* Reads a file, and checks that it is this one of the base. The caller frees *ret_chunks. */
+enum sealed_err base_rows_unpack(const struct backup_keys *keys, struct slice bytes,
+                                 const struct base *base, uint32_t number, uint8_t **ret_chunks,
+                                 size_t *ret_size) MUST_USE;
+
+#endif

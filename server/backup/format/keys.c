@@ -1,0 +1,123 @@
+#include "server/backup/format/keys.h"
+
+#include <ctype.h>
+#include <errno.h>
+#include <openssl/evp.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/stat.h>
+
+#include "server/backup/format/bech32.h"
+
+#define SIGNER_WORD      "holdfast"
+#define SIGNING_KEY_WORD "HOLDFAST-SECRET-KEY-"
+
+void signer_format(const struct signer *signer, char ret_text[KEYS_TEXT_BYTES])
+{
+    bech32_format(SIGNER_WORD, signer->key, ret_text);
+}
+
+void signing_key_format(const struct signing_key *key, char ret_text[KEYS_TEXT_BYTES])
+{
+    bech32_format(SIGNING_KEY_WORD, key->secret, ret_text);
+}
+
+/* ---- lines ---- */
+
+static bool begins_with(const char *text, const char *word)
+{
+    return strncmp(text, word, strlen(word)) == 0;
+}
+
+static bool signer_add(struct backup_keys *keys, const char *text)
+{
+    return keys->signer_count < SEALED_RECIPIENTS_MAX &&
+           bech32_parse(SIGNER_WORD, text, keys->signers[keys->signer_count++].key);
+}
+
+bool keys_add(struct backup_keys *keys, const char *line)
+{
+    if (begins_with(line, "# " SIGNER_WORD "1"))
+        return signer_add(keys, line + 2);
+    if (line[0] == '#' || line[0] == '\0')
+        return true;
+    if (begins_with(line, SIGNER_WORD "1"))
+        return signer_add(keys, line);
+    if (begins_with(line, "age1"))
+        return keys->recipient_count < SEALED_RECIPIENTS_MAX &&
+               age_recipient_parse(line, &keys->recipients[keys->recipient_count++]);
+    if (begins_with(line, "AGE-SECRET-KEY-1"))
+        return keys->identity_count < SEALED_RECIPIENTS_MAX &&
+               age_identity_parse(line, &keys->identities[keys->identity_count++]);
+    if (keys->can_sign || keys->signer_count == SEALED_RECIPIENTS_MAX ||
+        !bech32_parse(SIGNING_KEY_WORD, line, keys->signing_key.secret))
+        return false;
+    keys->can_sign = true;
+    return signing_key_signer(&keys->signing_key, &keys->signers[keys->signer_count++]);
+}
+
+struct backup_keys keys_with_own(const struct backup_keys *keys)
+{
+    static const char purpose[] = "holdfast: what members read again";
+    uint8_t text[sizeof purpose + SIGNATURE_KEY_BYTES];
+    struct backup_keys all = *keys;
+    if (!keys->can_sign || all.recipient_count == SEALED_RECIPIENTS_MAX ||
+        all.identity_count == SEALED_RECIPIENTS_MAX || all.recipient_count == 0)
+        return all;
+    memcpy(text, purpose, sizeof purpose);
+    memcpy(text + sizeof purpose, keys->signing_key.secret, SIGNATURE_KEY_BYTES);
+    struct age_identity *own = &all.identities[all.identity_count];
+    if (EVP_Digest(text, sizeof text, own->key, NULL, EVP_sha256(), NULL) == 1 &&
+        age_identity_recipient(own, &all.recipients[all.recipient_count])) {
+        all.identity_count++;
+        all.recipient_count++;
+    }
+    explicit_bzero(text, sizeof text);
+    return all;
+}
+
+/* ---- files ---- */
+
+PRINTF_FORMAT(2, 3) static bool fail(char detail[KEYS_DETAIL_BYTES], const char *format, ...)
+{
+    va_list arguments;
+    va_start(arguments, format);
+    vsnprintf(detail, KEYS_DETAIL_BYTES, format, arguments);
+    va_end(arguments);
+    return false;
+}
+
+static bool lines_read(struct backup_keys *keys, FILE *file, const char *path, char *detail)
+{
+    char *line = NULL;
+    size_t room = 0;
+    bool ok = true;
+    for (int number = 1; ok && getline(&line, &room, file) >= 0; number++) {
+        for (size_t size = strlen(line); size > 0 && isspace((unsigned char)line[size - 1]); size--)
+            line[size - 1] = '\0';
+        ok = keys_add(keys, line) ||
+             fail(detail, "line %d of %.300s is no key, or one too many", number, path);
+    }
+    if (line != NULL)
+        explicit_bzero(line, room);
+    free(line);
+    return ok;
+}
+
+bool keys_read(struct backup_keys *keys, const char *path, char detail[KEYS_DETAIL_BYTES])
+{
+    struct stat st;
+    FILE *file = fopen(path, "re");
+    if (file == NULL || fstat(fileno(file), &st) != 0) {
+        fail(detail, "cannot read the keys in %.300s: %s", path, strerror(errno));
+        if (file != NULL)
+            fclose(file);
+        return false;
+    }
+    bool ok = lines_read(keys, file, path, detail);
+    fclose(file);
+    if (ok && (keys->can_sign || keys->identity_count > 0) && (st.st_mode & S_IROTH) != 0)
+        return fail(detail, "everybody can read the secret keys in %.300s: chmod 600 it", path);
+    return ok;
+}

@@ -1,0 +1,218 @@
+#include "server/backup/format/object_path.h"
+
+#include <inttypes.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "base/assert.h"
+
+#define CLUSTER "%016" PRIx64
+#define NUMBER  "%020" PRIu64
+
+enum { CLUSTER_DIGITS = 16, NUMBER_DIGITS = 20, CLAIM_DIGITS = 4 };
+
+PRINTF_FORMAT(1, 2) static struct object_path name_of(const char *format, ...)
+{
+    struct object_path name;
+    va_list arguments;
+    va_start(arguments, format);
+    int size = vsnprintf(name.text, sizeof name.text, format, arguments);
+    va_end(arguments);
+    ASSERT(size > 0 && (size_t)size < sizeof name.text);
+    return name;
+}
+
+bool timeline_id_of(uint64_t cluster_id, const char *name, struct timeline_id *ret_timeline)
+{
+    size_t size = strlen(name);
+    if (size > TIMELINE_NAME_BYTES_MAX)
+        return false;
+    ret_timeline->cluster_id = cluster_id;
+    memcpy(ret_timeline->name, name, size + 1);
+    return true;
+}
+
+struct timeline_text timeline_id_text(const struct timeline_id *timeline)
+{
+    struct timeline_text text;
+    int size =
+        snprintf(text.text, sizeof text.text, CLUSTER "/%s", timeline->cluster_id, timeline->name);
+    ASSERT(size > 0 && (size_t)size < sizeof text.text);
+    return text;
+}
+
+struct object_path path_folder(const struct timeline_id *timeline, const char *folder)
+{
+    return name_of(CLUSTER "/%s/%s%s", timeline->cluster_id, timeline->name, folder,
+                   folder[0] != '\0' ? "/" : "");
+}
+
+struct object_path path_timeline_object(const struct timeline_id *timeline)
+{
+    return name_of(CLUSTER "/%s/line", timeline->cluster_id, timeline->name);
+}
+
+struct object_path path_segment(const struct timeline_id *timeline, uint64_t first_index)
+{
+    return name_of(CLUSTER "/%s/log/" NUMBER ".seg", timeline->cluster_id, timeline->name,
+                   first_index);
+}
+
+struct object_path path_log(const struct timeline_id *timeline, struct path_log log)
+{
+    return log.last_index == 0
+               ? path_segment(timeline, log.first_index)
+               : name_of(CLUSTER "/%s/hours/" NUMBER "-" NUMBER ".tar", timeline->cluster_id,
+                         timeline->name, log.first_index, log.last_index);
+}
+
+struct object_path path_base_file(const struct timeline_id *timeline, uint64_t index,
+                                  const char *file)
+{
+    return name_of(CLUSTER "/%s/base/" NUMBER "/%s", timeline->cluster_id, timeline->name, index,
+                   file);
+}
+
+struct object_path path_base_manifest(const struct timeline_id *timeline, uint64_t index)
+{
+    return path_base_file(timeline, index, "manifest");
+}
+
+struct object_path path_restore_point(const struct timeline_id *timeline, const char *name)
+{
+    return name_of(CLUSTER "/%s/mark/%s", timeline->cluster_id, timeline->name, name);
+}
+
+struct object_path path_verification(const struct timeline_id *timeline, uint64_t wall_ms)
+{
+    return name_of(CLUSTER "/%s/proof/" NUMBER, timeline->cluster_id, timeline->name, wall_ms);
+}
+
+struct object_path path_note(const struct timeline_id *timeline, const char *note, uint64_t number)
+{
+    return name_of(CLUSTER "/%s/%s/" NUMBER, timeline->cluster_id, timeline->name, note, number);
+}
+
+struct object_path path_claim(const struct timeline_id *timeline, uint32_t number)
+{
+    return name_of(CLUSTER "/%s/claim/%0*" PRIu32, timeline->cluster_id, timeline->name,
+                   CLAIM_DIGITS, number);
+}
+
+/* ---- reading ---- */
+
+/* Reads a number of exactly this many digits that `end` follows. NULL: there is none. */
+static const char *number_read(const char *at, size_t digits, int radix, const char *end,
+                               uint64_t *ret_number)
+{
+    static const char all[] = "0123456789abcdef";
+    char text[NUMBER_DIGITS + 1];
+    for (size_t i = 0; i < digits; i++) {
+        const char *digit = at[i] != '\0' ? strchr(all, at[i]) : NULL;
+        if (digit == NULL || digit - all >= radix)
+            return NULL;
+    }
+    memcpy(text, at, digits);
+    text[digits] = '\0';
+    *ret_number = strtoull(text, NULL, radix);
+    size_t end_bytes = strlen(end);
+    return strncmp(at + digits, end, end_bytes) == 0 ? at + digits + end_bytes : NULL;
+}
+
+/* Returns what follows the line. */
+static const char *timeline_read(const char *name, struct timeline_id *ret_timeline)
+{
+    const char *at = number_read(name, CLUSTER_DIGITS, 16, "/", &ret_timeline->cluster_id);
+    size_t size = at != NULL ? strcspn(at, "/") : 0;
+    if (size == 0 || size > TIMELINE_NAME_BYTES_MAX)
+        return NULL;
+    memcpy(ret_timeline->name, at, size);
+    ret_timeline->name[size] = '\0';
+    return at + size;
+}
+
+bool path_parse_cluster(const char *folder, uint64_t *ret_cluster_id)
+{
+    const char *end = number_read(folder, CLUSTER_DIGITS, 16, "/", ret_cluster_id);
+    return end != NULL && *end == '\0';
+}
+
+bool timeline_id_parse(const char *text, struct timeline_id *ret_timeline)
+{
+    const char *end = timeline_read(text, ret_timeline);
+    return end != NULL && *end == '\0';
+}
+
+bool path_parse_timeline(const char *name, struct timeline_id *ret_timeline)
+{
+    const char *end = timeline_read(name, ret_timeline);
+    return end != NULL && *end == '/';
+}
+
+static const char *after_folder(const char *name, const char *folder,
+                                struct timeline_id *ret_timeline)
+{
+    const char *at = timeline_read(name, ret_timeline);
+    size_t size = strlen(folder);
+    return at != NULL && strncmp(at, folder, size) == 0 ? at + size : NULL;
+}
+
+/* Every parser ends with this comparison, so no two names stand for the same object. */
+static bool is_canonical(const char *name, struct object_path formatted)
+{
+    return strcmp(name, formatted.text) == 0;
+}
+
+bool path_parse_segment(const char *name, uint64_t *ret_first_index)
+{
+    struct timeline_id timeline;
+    const char *at = after_folder(name, "/log/", &timeline);
+    at = at != NULL ? number_read(at, NUMBER_DIGITS, 10, ".seg", ret_first_index) : NULL;
+    return at != NULL && is_canonical(name, path_segment(&timeline, *ret_first_index));
+}
+
+bool path_parse_bundle(const char *name, struct path_log *ret_log)
+{
+    struct timeline_id timeline;
+    const char *at = after_folder(name, "/hours/", &timeline);
+    at = at != NULL ? number_read(at, NUMBER_DIGITS, 10, "-", &ret_log->first_index) : NULL;
+    at = at != NULL ? number_read(at, NUMBER_DIGITS, 10, ".tar", &ret_log->last_index) : NULL;
+    return at != NULL && ret_log->last_index >= ret_log->first_index &&
+           is_canonical(name, path_log(&timeline, *ret_log));
+}
+
+bool path_parse_base_file(const char *name, uint64_t *ret_index)
+{
+    struct timeline_id timeline;
+    const char *at = after_folder(name, "/base/", &timeline);
+    at = at != NULL ? number_read(at, NUMBER_DIGITS, 10, "/", ret_index) : NULL;
+    return at != NULL && strlen(name) < REPOSITORY_NAME_BYTES_MAX &&
+           is_canonical(name, path_base_file(&timeline, *ret_index, strrchr(name, '/') + 1));
+}
+
+bool path_parse_base(const char *name, uint64_t *ret_index)
+{
+    struct timeline_id timeline;
+    return path_parse_timeline(name, &timeline) && path_parse_base_file(name, ret_index) &&
+           is_canonical(name, path_base_manifest(&timeline, *ret_index));
+}
+
+bool path_parse_claim(const char *name, uint32_t *ret_number)
+{
+    struct timeline_id timeline;
+    uint64_t number = 0;
+    const char *at = after_folder(name, "/claim/", &timeline);
+    at = at != NULL ? number_read(at, CLAIM_DIGITS, 10, "", &number) : NULL;
+    *ret_number = (uint32_t)number;
+    return at != NULL && is_canonical(name, path_claim(&timeline, *ret_number));
+}
+
+bool path_parse_numbered(const char *name, const char *folder, uint64_t *ret_number)
+{
+    struct timeline_id timeline;
+    const char *at = after_folder(name, name_of("/%s/", folder).text, &timeline);
+    at = at != NULL ? number_read(at, NUMBER_DIGITS, 10, "", ret_number) : NULL;
+    return at != NULL && *ret_number <= INT64_MAX &&
+           is_canonical(name, path_note(&timeline, folder, *ret_number));
+}

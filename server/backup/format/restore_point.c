@@ -1,0 +1,190 @@
+#include "server/backup/format/restore_point.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "server/backup/format/private.h"
+
+static enum stored_err failed(const struct repository *r, char *detail)
+{
+    snprintf(detail, STORED_DETAIL_BYTES, "%s", repository_detail(r));
+    return STORED_FAILED;
+}
+
+static enum stored_err no_memory(char *detail)
+{
+    snprintf(detail, STORED_DETAIL_BYTES, "out of memory");
+    return STORED_FAILED;
+}
+
+/* The reason names a key prefix. The padding hides its length. */
+static bool reason_pack(const struct backup_keys *keys, const struct restore_point *restore_point,
+                        ProtobufCBinaryData *ret_field)
+{
+    uint8_t padded[RESTORE_POINT_REASON_BYTES] = { 0 };
+    memcpy(padded, restore_point->reason, strnlen(restore_point->reason, sizeof padded));
+    return padded[0] == 0 || private_pack(keys, slice_of(padded, sizeof padded), ret_field);
+}
+
+enum stored_err restore_point_put(struct repository *r, const struct timeline_id *timeline,
+                                  const struct restore_point *restore_point,
+                                  char detail[STORED_DETAIL_BYTES])
+{
+    uint8_t *bytes;
+    size_t size;
+    Holdfastpb__ArchiveObject head = HOLDFASTPB__ARCHIVE_OBJECT__INIT;
+    Holdfastpb__ArchiveRestorePoint m = HOLDFASTPB__ARCHIVE_RESTORE_POINT__INIT;
+    m.cluster_id = timeline->cluster_id;
+    m.timeline = (char *)(uintptr_t)timeline->name; /* packing only reads the texts */
+    m.name = (char *)(uintptr_t)restore_point->name;
+    m.revision = restore_point->revision;
+    m.index = restore_point->index;
+    m.made_ms = restore_point->made_ms;
+    head.object_case = HOLDFASTPB__ARCHIVE_OBJECT__OBJECT_RESTORE_POINT;
+    head.restore_point = &m;
+    bool ok = reason_pack(repository_keys(r), restore_point, &m.private_reason) &&
+              object_pack(repository_keys(r), &head, NULL, 0, &bytes, &size);
+    free(m.private_reason.data);
+    if (!ok)
+        return no_memory(detail);
+    enum repository_err err = repository_create(
+        r, path_restore_point(timeline, restore_point->name).text, slice_of(bytes, size));
+    free(bytes);
+    if (err == REPOSITORY_OK)
+        return STORED_OK;
+    failed(r, detail);
+    return err == REPOSITORY_E_EXISTS || err == REPOSITORY_E_OBSTRUCTED ? STORED_DAMAGED
+                                                                        : STORED_FAILED;
+}
+
+/* ---- reading ---- */
+
+struct names {
+    struct restore_point *restore_points;
+    size_t count;
+    size_t prefix_bytes;
+    bool are_too_many;
+};
+
+static bool on_name(void *owner, const struct repository_entry *entry)
+{
+    struct names *names = owner;
+    const char *name = entry->name + names->prefix_bytes;
+    if (strlen(name) >= RESTORE_POINT_NAME_BYTES)
+        return true;
+    names->are_too_many = names->count == RESTORE_POINTS_MAX;
+    if (!names->are_too_many)
+        snprintf(names->restore_points[names->count++].name, RESTORE_POINT_NAME_BYTES, "%s", name);
+    return !names->are_too_many;
+}
+
+/* An alarm counts whether or not its reason can be read. */
+static void reason_unpack(const struct backup_keys *keys, ProtobufCBinaryData field,
+                          struct restore_point *restore_point)
+{
+    restore_point->reason[0] = '\0';
+    if (field.len > 0 && private_unpack(keys, field, (uint8_t *)restore_point->reason,
+                                        sizeof restore_point->reason) != SEALED_OK)
+        snprintf(restore_point->reason, sizeof restore_point->reason,
+                 "an anomaly was detected (the details need the recovery key)");
+    restore_point->reason[sizeof restore_point->reason - 1] = '\0';
+    repository_text_sanitize(restore_point->reason);
+}
+
+enum stored_err restore_point_read(struct repository *r, const struct timeline_id *timeline,
+                                   struct restore_point *restore_point,
+                                   char detail[STORED_DETAIL_BYTES])
+{
+    uint8_t bytes[SEALED_FIRST_BYTES];
+    struct repository_got got;
+    Holdfastpb__ArchiveObject *head;
+    struct object_path name = path_restore_point(timeline, restore_point->name);
+    enum repository_err get_err = repository_get(r, name.text, 0, bytes, sizeof bytes, &got);
+    if (get_err != REPOSITORY_OK) {
+        failed(r, detail);
+        return get_err == REPOSITORY_E_ABSENT ? STORED_ABSENT : STORED_FAILED;
+    }
+    const object_kind kind = HOLDFASTPB__ARCHIVE_OBJECT__OBJECT_RESTORE_POINT;
+    enum sealed_err err = object_head(repository_keys(r), slice_of(bytes, got.size), kind, &head);
+    bool is_signed = err == SEALED_OK;
+    if (!is_signed)
+        err = object_head(NULL, slice_of(bytes, got.size), kind, &head);
+    if (err != SEALED_OK) {
+        snprintf(detail, STORED_DETAIL_BYTES, "%s: %s", name.text, sealed_strerror(err));
+        return STORED_DAMAGED;
+    }
+    restore_point->is_genuine = is_signed &&
+                                strcmp(head->restore_point->name, restore_point->name) == 0 &&
+                                head->restore_point->cluster_id == timeline->cluster_id &&
+                                strcmp(head->restore_point->timeline, timeline->name) == 0;
+    restore_point->revision = head->restore_point->revision;
+    restore_point->index = head->restore_point->index;
+    restore_point->made_ms = head->restore_point->made_ms;
+    reason_unpack(repository_keys(r), head->restore_point->private_reason, restore_point);
+    object_head_free(head);
+    return STORED_OK;
+}
+
+enum stored_err restore_points_read(struct repository *r, const struct timeline_id *timeline,
+                                    struct restore_point **ret_restore_points, size_t *ret_count,
+                                    char detail[STORED_DETAIL_BYTES])
+{
+    struct object_path folder = path_folder(timeline, "mark");
+    struct names names = { .restore_points =
+                               calloc(RESTORE_POINTS_MAX, sizeof *names.restore_points),
+                           .prefix_bytes = strlen(folder.text) };
+    if (names.restore_points == NULL)
+        return no_memory(detail);
+    enum stored_err err = repository_list(r, folder.text, "", on_name, &names) == REPOSITORY_OK
+                              ? STORED_OK
+                              : failed(r, detail);
+    if (names.are_too_many) {
+        snprintf(detail, STORED_DETAIL_BYTES, "%s has more than %d marks: remove some of its files",
+                 folder.text, (int)RESTORE_POINTS_MAX);
+        err = STORED_FAILED;
+    }
+    for (size_t i = 0; i < names.count && err == STORED_OK; i++)
+        err = restore_point_read(r, timeline, &names.restore_points[i], detail);
+    if (err != STORED_OK) {
+        free(names.restore_points);
+        return err;
+    }
+    *ret_restore_points = names.restore_points;
+    *ret_count = names.count;
+    return STORED_OK;
+}
+
+/* Searches the timeline and its ancestors. */
+static bool history_has_restore_point(struct repository *r, const struct timeline_id *timeline,
+                                      const char *name, bool must_be_genuine)
+{
+    enum { TIMELINES_MAX = 1024 }; /* damaged lines may name each other */
+    struct timeline_id place = *timeline;
+    for (int i = 0; i < TIMELINES_MAX && strlen(name) < RESTORE_POINT_NAME_BYTES; i++) {
+        struct restore_point restore_point;
+        struct timeline_record read;
+        char why[STORED_DETAIL_BYTES];
+        snprintf(restore_point.name, sizeof restore_point.name, "%s", name);
+        enum stored_err err = restore_point_read(r, &place, &restore_point, why);
+        if (must_be_genuine ? err == STORED_OK && restore_point.is_genuine
+                            : err == STORED_OK || err == STORED_DAMAGED)
+            return true;
+        if (stored_timeline(r, &place, &read, why) != STORED_OK ||
+            !timeline_id_parse(read.parent.text, &place))
+            break;
+    }
+    return false;
+}
+
+bool restore_point_is_known(struct repository *r, const struct timeline_id *timeline,
+                            const char *name)
+{
+    return history_has_restore_point(r, timeline, name, false);
+}
+
+bool restore_point_is_overridden(struct repository *r, const struct timeline_id *timeline,
+                                 const struct restore_point *restore_point)
+{
+    return !restore_point->is_genuine &&
+           history_has_restore_point(r, timeline, restore_point->name, true);
+}

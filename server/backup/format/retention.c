@@ -1,0 +1,91 @@
+#include "server/backup/format/retention.h"
+
+#define DAY_MS ((uint64_t)24 * 60 * 60 * 1000)
+
+enum unit { UNIT_DAY, UNIT_WEEK, UNIT_MONTH };
+
+/* The number of the day, week or month (UTC) since 1970. */
+static uint64_t period_of(uint64_t wall_ms, enum unit unit)
+{
+    uint64_t day = wall_ms / DAY_MS;
+    if (unit == UNIT_DAY)
+        return day;
+    if (unit == UNIT_WEEK)
+        return (day + 3) / 7; /* 1970 began on a Thursday, weeks begin on Mondays */
+    /* Counted from a March on, the days before each month follow one formula (Hinnant,
+     * "chrono-Compatible Low-Level Date Algorithms"). */
+    uint64_t shifted = day + 719468;
+    uint64_t of_era = shifted % 146097;
+    uint64_t year = (of_era - of_era / 1460 + of_era / 36524 - of_era / 146096) / 365;
+    uint64_t of_year = of_era - (365 * year + year / 4 - year / 100);
+    return (shifted / 146097 * 400 + year) * 12 + (5 * of_year + 2) / 153;
+}
+
+/* Keeps the last base of each of the newest `count` periods that have any. */
+static void periods_keep(struct retention_base *bases, size_t base_count, enum unit unit,
+                         uint32_t count)
+{
+    for (size_t i = base_count; i > 0 && count > 0; i--) {
+        bool is_last = i == base_count ||
+                       period_of(bases[i - 1].wall_ms, unit) != period_of(bases[i].wall_ms, unit);
+        if (!is_last)
+            continue;
+        bases[i - 1].is_kept = true;
+        count--;
+    }
+}
+
+/* Keeps what restores a moment: the last base before it, and the log from there to it. */
+static void recovery_target_keep(struct retention_base *bases, size_t base_count, uint64_t index)
+{
+    size_t i = base_count;
+    while (i > 0 && bases[i - 1].index > index)
+        i--;
+    if (i == 0)
+        return; /* it was never possible */
+    bases[i - 1].is_kept = true;
+    if (index > bases[i - 1].index && index > bases[i - 1].log_kept_until)
+        bases[i - 1].log_kept_until = index;
+}
+
+/* Whether a base has an earlier time than one before it: then it may be newer than it says. Times
+ * behind the newest change are wrong themselves, and prove nothing. */
+static bool is_backdated(const struct retention_base *bases, size_t number, uint64_t end_ms)
+{
+    for (size_t i = 0; i < number; i++)
+        if (bases[i].wall_ms > bases[number].wall_ms && bases[i].wall_ms <= end_ms)
+            return true;
+    return false;
+}
+
+void retention_judge(const struct retention_rules *rules, uint64_t end_ms,
+                     struct retention_base *bases, size_t base_count,
+                     const struct retention_restore_point *restore_points,
+                     size_t restore_point_count)
+{
+    if (base_count == 0)
+        return;
+    uint64_t begin_ms = end_ms > rules->window_ms ? end_ms - rules->window_ms : 0;
+    size_t first =
+        base_count - 1; /* the newest base from which all of the window can be restored */
+    while (first > 0 && (bases[first].wall_ms > begin_ms || is_backdated(bases, first, end_ms)))
+        first--;
+    for (size_t i = 0; i < base_count; i++) {
+        bases[i].is_kept = i >= first;
+        bases[i].log_kept_until = i >= first ? UINT64_MAX : 0;
+    }
+    periods_keep(bases, base_count, UNIT_DAY, rules->days);
+    periods_keep(bases, base_count, UNIT_WEEK, rules->weeks);
+    periods_keep(bases, base_count, UNIT_MONTH, rules->months);
+    for (size_t i = 0; i < restore_point_count; i++)
+        recovery_target_keep(bases, base_count, restore_points[i].index);
+}
+
+bool retention_keeps_log(const struct retention_base *bases, size_t base_count,
+                         uint64_t first_index, uint64_t last_index)
+{
+    for (size_t i = 0; i < base_count; i++)
+        if (bases[i].log_kept_until >= first_index && last_index > bases[i].index)
+            return true;
+    return false;
+}

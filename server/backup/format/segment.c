@@ -1,0 +1,247 @@
+#include "server/backup/format/segment.h"
+
+#include <stdlib.h>
+
+#include "base/assert.h"
+#include "base/bytes.h"
+#include "base/checksum.h"
+#include "proto/entry.h"
+
+enum { TRAILER_AT_HASH_BEFORE = 0, TRAILER_AT_HASH = 8, TRAILER_BYTES = 16 };
+
+/* ---- writing ---- */
+
+static struct entry_header header_of(const struct raft_entry *entry)
+{
+    struct entry_header header;
+    struct slice payload;
+    size_t size;
+    enum entry_err err = entry_decode(entry->bytes, &header, &payload, &size);
+    ASSERT(err == ENTRY_OK); /* it was verified before it was applied */
+    return header;
+}
+
+static uint64_t sum_extend(uint64_t sum, const struct entry_header *header)
+{
+    uint8_t identity[32];
+    put_le64(identity, header->pos.index);
+    put_le64(identity + 8, header->pos.term);
+    put_le64(identity + 16, header->request_id);
+    put_le64(identity + 24, header->wall_ms);
+    return checksum(slice_of(identity, sizeof identity), sum);
+}
+
+uint64_t segment_sum(uint64_t sum, const struct raft_entry *entries, size_t count)
+{
+    for (size_t i = 0; i < count; i++) {
+        struct entry_header header = header_of(&entries[i]);
+        sum = sum_extend(sum, &header);
+    }
+    return sum;
+}
+
+/* The sum that the segment has up to an entry, or before its first one. */
+static uint64_t sum_at(const struct segment *segment, struct slice entries, uint64_t index)
+{
+    uint64_t sum = segment->sum_before;
+    while (entries.size > 0) {
+        struct entry_header header;
+        struct slice payload;
+        size_t size;
+        enum entry_err err = entry_decode(entries, &header, &payload, &size);
+        ASSERT(err == ENTRY_OK); /* segment_unpack has checked it */
+        if (header.pos.index > index)
+            break;
+        sum = sum_extend(sum, &header);
+        entries = slice_of(entries.data + size, entries.size - size);
+    }
+    return sum;
+}
+
+bool segment_goes_on(const struct segment *segment, struct slice entries, uint64_t index,
+                     uint64_t sum)
+{
+    if (segment->first_index > index + 1)
+        return false;
+    return (segment->first_index == index + 1 && segment->sum_before == 0) ||
+           sum_at(segment, entries, index) == sum;
+}
+
+bool segment_continues(const struct segment *segment, const struct segment *before)
+{
+    return segment->first_index == before->last.index + 1 && segment->sum_before == before->sum;
+}
+
+static uint64_t smaller(uint64_t a, uint64_t b)
+{
+    return a < b ? a : b;
+}
+
+static uint64_t larger(uint64_t a, uint64_t b)
+{
+    return a > b ? a : b;
+}
+
+void segment_join(struct segment *before, const struct segment *segment)
+{
+    ASSERT(segment_continues(segment, before));
+    before->last = segment->last;
+    before->is_tail |= segment->is_tail;
+    before->revision = segment->revision;
+    before->wall_min_ms = smaller(before->wall_min_ms, segment->wall_min_ms);
+    before->wall_max_ms = larger(before->wall_max_ms, segment->wall_max_ms);
+    before->sum = segment->sum;
+    before->state_hash = segment->state_hash;
+    before->entry_bytes += segment->entry_bytes;
+}
+
+static void segment_fill(struct segment *segment, const struct raft_entry *entries, size_t count)
+{
+    segment->first_index = entries[0].pos.index;
+    segment->last = entries[count - 1].pos;
+    ASSERT(segment->last.index - segment->first_index == count - 1);
+    segment->sum = segment->sum_before;
+    segment->wall_min_ms = UINT64_MAX;
+    segment->wall_max_ms = 0;
+    segment->entry_bytes = 0;
+    for (size_t i = 0; i < count; i++) {
+        struct entry_header header = header_of(&entries[i]);
+        segment->sum = sum_extend(segment->sum, &header);
+        segment->wall_min_ms = smaller(segment->wall_min_ms, header.wall_ms);
+        segment->wall_max_ms = larger(segment->wall_max_ms, header.wall_ms);
+        segment->entry_bytes += entries[i].bytes.size;
+    }
+}
+
+static Holdfastpb__ArchiveSegment head_of(const struct segment *segment)
+{
+    Holdfastpb__ArchiveSegment m = HOLDFASTPB__ARCHIVE_SEGMENT__INIT;
+    m.cluster_id = segment->timeline.cluster_id;
+    m.timeline = (char *)(uintptr_t)segment->timeline.name; /* packing only reads it */
+    m.first_index = segment->first_index;
+    m.last_index = segment->last.index;
+    m.last_term = segment->last.term;
+    m.is_tail = segment->is_tail;
+    m.revision_before = segment->revision_before;
+    m.revision = segment->revision;
+    m.wall_min_ms = segment->wall_min_ms;
+    m.wall_max_ms = segment->wall_max_ms;
+    m.sum_before = segment->sum_before;
+    m.sum = segment->sum;
+    m.entry_bytes = segment->entry_bytes;
+    return m;
+}
+
+bool segment_pack(const struct backup_keys *keys, struct segment *segment,
+                  const struct raft_entry *entries, size_t count, uint8_t **ret_bytes,
+                  size_t *ret_size)
+{
+    ASSERT(count > 0);
+    segment_fill(segment, entries, count);
+    Holdfastpb__ArchiveSegment m = head_of(segment);
+    Holdfastpb__ArchiveObject head = HOLDFASTPB__ARCHIVE_OBJECT__INIT;
+    head.object_case = HOLDFASTPB__ARCHIVE_OBJECT__OBJECT_SEGMENT;
+    head.segment = &m;
+    struct slice *parts = calloc(count + 1, sizeof *parts);
+    if (parts == NULL)
+        return false;
+    for (size_t i = 0; i < count; i++)
+        parts[i] = entries[i].bytes;
+    uint8_t trailer[TRAILER_BYTES];
+    put_le64(trailer + TRAILER_AT_HASH_BEFORE, segment->state_hash_before);
+    put_le64(trailer + TRAILER_AT_HASH, segment->state_hash);
+    parts[count] = slice_of(trailer, sizeof trailer);
+    bool ok = object_pack(keys, &head, parts, count + 1, ret_bytes, ret_size);
+    free(parts);
+    return ok;
+}
+
+/* ---- reading ---- */
+
+static enum sealed_err head_read(const Holdfastpb__ArchiveSegment *m, struct segment *ret_segment)
+{
+    *ret_segment = (struct segment){
+        .first_index = m->first_index,
+        .is_tail = m->is_tail,
+        .last = { .term = m->last_term, .index = m->last_index },
+        .revision_before = m->revision_before,
+        .revision = m->revision,
+        .wall_min_ms = m->wall_min_ms,
+        .wall_max_ms = m->wall_max_ms,
+        .sum_before = m->sum_before,
+        .sum = m->sum,
+        .entry_bytes = m->entry_bytes,
+    };
+    bool is_whole = m->first_index > 0 && m->last_index >= m->first_index &&
+                    timeline_id_of(m->cluster_id, m->timeline, &ret_segment->timeline);
+    return is_whole ? SEALED_OK : SEALED_E_DAMAGED;
+}
+
+enum sealed_err segment_head(const struct backup_keys *keys, struct slice first_bytes,
+                             struct segment *ret_segment)
+{
+    Holdfastpb__ArchiveObject *head;
+    enum sealed_err err =
+        object_head(keys, first_bytes, HOLDFASTPB__ARCHIVE_OBJECT__OBJECT_SEGMENT, &head);
+    if (err != SEALED_OK)
+        return err;
+    err = head_read(head->segment, ret_segment);
+    object_head_free(head);
+    return err;
+}
+
+/* Whether the content is the entries that the head promises. */
+static enum sealed_err entries_check(const struct segment *segment, struct slice content)
+{
+    uint64_t index = segment->first_index;
+    uint64_t sum = segment->sum_before;
+    struct raft_pos last = { 0 };
+    while (content.size > 0) {
+        struct entry_header header;
+        struct slice payload;
+        size_t size;
+        enum entry_err err = entry_decode(content, &header, &payload, &size);
+        if (err == ENTRY_E_VERSION || err == ENTRY_E_TYPE)
+            return SEALED_E_VERSION;
+        if (err != ENTRY_OK || header.pos.index != index++)
+            return SEALED_E_DAMAGED;
+        sum = sum_extend(sum, &header);
+        content = slice_of(content.data + size, content.size - size);
+        last = header.pos;
+    }
+    return last.index == segment->last.index && last.term == segment->last.term &&
+                   sum == segment->sum
+               ? SEALED_OK
+               : SEALED_E_DAMAGED;
+}
+
+/* Reduces *size to that of the entries. */
+static enum sealed_err trailer_take(struct segment *segment, const uint8_t *content, size_t *size)
+{
+    if (*size < TRAILER_BYTES)
+        return SEALED_E_DAMAGED;
+    *size -= TRAILER_BYTES;
+    segment->state_hash_before = get_le64(content + *size + TRAILER_AT_HASH_BEFORE);
+    segment->state_hash = get_le64(content + *size + TRAILER_AT_HASH);
+    return SEALED_OK;
+}
+
+enum sealed_err segment_unpack(const struct backup_keys *keys, struct slice bytes,
+                               uint64_t size_max, struct segment *ret_segment,
+                               uint8_t **ret_entries, size_t *ret_size)
+{
+    Holdfastpb__ArchiveObject *head;
+    enum sealed_err err = object_unpack(keys, bytes, HOLDFASTPB__ARCHIVE_OBJECT__OBJECT_SEGMENT,
+                                        size_max + TRAILER_BYTES, &head, ret_entries, ret_size);
+    if (err != SEALED_OK)
+        return err;
+    err = head_read(head->segment, ret_segment);
+    object_head_free(head);
+    if (err == SEALED_OK)
+        err = trailer_take(ret_segment, *ret_entries, ret_size);
+    if (err == SEALED_OK)
+        err = entries_check(ret_segment, slice_of(*ret_entries, *ret_size));
+    if (err != SEALED_OK)
+        free(*ret_entries);
+    return err;
+}

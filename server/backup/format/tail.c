@@ -1,0 +1,67 @@
+#include "server/backup/format/tail.h"
+
+#include <stdlib.h>
+
+#include "base/assert.h"
+
+bool tail_put(struct repository *r, struct segment *end, const struct raft_entry *entries,
+              size_t count, char detail[BACKUP_DETAIL_BYTES])
+{
+    uint8_t *bytes;
+    size_t size;
+    struct segment tail = { .timeline = end->timeline, .sum_before = end->sum, .is_tail = true };
+    ASSERT(count > 0 && entries[0].pos.index == end->last.index + 1);
+    if (!segment_pack(repository_keys(r), &tail, entries, count, &bytes, &size))
+        return backup_fail(detail, "out of memory");
+    uint64_t number = segment_tail_number(&tail);
+    struct object_path name = path_note(&tail.timeline, "tail", number);
+    enum repository_err err = repository_create(r, name.text, slice_of(bytes, size));
+    free(bytes);
+    if (err != REPOSITORY_OK && err != REPOSITORY_E_EXISTS)
+        return backup_fail(detail, "%s", repository_detail(r));
+    struct segment other;
+    if (err != REPOSITORY_OK &&
+        stored_tail_head(r, &tail.timeline, number, &other, detail) != STORED_OK)
+        return false;
+    *end = tail;
+    return true;
+}
+
+static bool on_name(void *owner, const struct repository_entry *entry)
+{
+    struct tails *tails = owner;
+    tails->count += path_parse_numbered(entry->name, "tail", &tails->items[tails->count].number);
+    return tails->count < TAILS_MAX;
+}
+
+static int tail_compare(const void *a, const void *b)
+{
+    struct raft_pos x = ((const struct tail *)a)->last, y = ((const struct tail *)b)->last;
+    return position_is_newer(y, x) - position_is_newer(x, y);
+}
+
+bool tails_list(struct repository *r, const struct timeline_id *line, struct tails *ret_tails,
+                char detail[BACKUP_DETAIL_BYTES])
+{
+    struct object_path folder = path_folder(line, "tail");
+    size_t kept = 0;
+    ret_tails->count = 0;
+    ret_tails->damaged[0] = '\0';
+    if (repository_list(r, folder.text, "", on_name, ret_tails) != REPOSITORY_OK)
+        return backup_fail(detail, "%s", repository_detail(r));
+    if (ret_tails->count == TAILS_MAX)
+        return backup_fail(detail, "%s has %d files or more: remove foreign ones", folder.text,
+                           TAILS_MAX);
+    for (size_t i = 0; i < ret_tails->count; i++) {
+        struct segment head;
+        uint64_t number = ret_tails->items[i].number;
+        enum stored_err err = stored_tail_head(r, line, number, &head, ret_tails->damaged);
+        if (err == STORED_FAILED)
+            return backup_fail(detail, "%s", ret_tails->damaged);
+        if (err == STORED_OK)
+            ret_tails->items[kept++] = (struct tail){ number, head.first_index, head.last };
+    }
+    ret_tails->count = kept;
+    qsort(ret_tails->items, kept, sizeof *ret_tails->items, tail_compare);
+    return true;
+}

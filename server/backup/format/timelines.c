@@ -1,0 +1,537 @@
+#include "server/backup/format/timelines.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "base/buffer.h"
+#include "server/backup/restore/catalog.h"
+#include "server/members/era.h"
+
+/* ---- folders ---- */
+
+enum { FOLDERS_PAGE_BYTES = 4 << 20 };
+
+/* Names are collected a page at a time, because a visitor may not use the repository's handle. */
+struct folders {
+    struct repository *repository;
+    const char *prefix;
+    struct buffer names; /* each with its NUL */
+    size_t offset;       /* of the next one to take */
+    size_t count;        /* on all pages */
+    char last[REPOSITORY_NAME_BYTES_MAX];
+    bool has_more;
+    bool is_short;                       /* of memory */
+    char error[REPOSITORY_DETAIL_BYTES]; /* why the names are incomplete; "": they are not */
+};
+
+static bool on_folder(void *owner, const struct repository_entry *entry)
+{
+    struct folders *f = owner;
+    size_t size = strlen(entry->name) + 1;
+    f->has_more = size > buffer_space(&f->names);
+    if (f->has_more)
+        return false;
+    memcpy(f->last, entry->name, size);
+    f->count++;
+    if (size <= sizeof(struct timeline_text) + 1) /* no cluster or timeline has a longer name */
+        f->is_short = !buffer_add(&f->names, slice_of(entry->name, size));
+    return !f->is_short;
+}
+
+static struct folders folders_begin(struct repository *r, const char *prefix)
+{
+    return (struct folders){ .repository = r,
+                             .prefix = prefix,
+                             .names = buffer_growable(FOLDERS_PAGE_BYTES),
+                             .has_more = true };
+}
+
+static void page_list(struct folders *f)
+{
+    char after[REPOSITORY_NAME_BYTES_MAX];
+    memcpy(after, f->last, sizeof after);
+    buffer_truncate(&f->names, 0);
+    f->offset = 0;
+    f->has_more = false;
+    if (repository_list_folders(f->repository, f->prefix, after, on_folder, f) != REPOSITORY_OK)
+        snprintf(f->error, sizeof f->error, "%s", repository_detail(f->repository));
+    else if (f->is_short)
+        snprintf(f->error, sizeof f->error, "out of memory");
+    else if (f->count > REPOSITORY_LIST_OBJECTS_MAX)
+        snprintf(f->error, sizeof f->error, "\"%s\" has more than %d folders: remove foreign ones",
+                 f->prefix, REPOSITORY_LIST_OBJECTS_MAX);
+    f->has_more &= f->error[0] == '\0';
+}
+
+/* Valid until the next call. NULL after the last one that could be listed. */
+static const char *folders_next(struct folders *f)
+{
+    if (f->offset == f->names.size && f->has_more)
+        page_list(f);
+    if (f->offset == f->names.size)
+        return NULL;
+    const char *name = (const char *)f->names.data + f->offset;
+    f->offset += strlen(name) + 1;
+    return name;
+}
+
+/* False: a listing has failed. */
+static bool folders_end(struct folders *f)
+{
+    buffer_done(&f->names);
+    return f->error[0] == '\0';
+}
+
+/* ---- incarnations ---- */
+
+static int name_compare(const void *place, const void *item)
+{
+    return strcmp(((const struct timeline_id *)place)->name,
+                  ((const struct timeline *)item)->record.place.name);
+}
+
+static struct timeline *item_find(const struct timelines *t, const struct timeline_id *place)
+{
+    return t->count > 0 ? bsearch(place, t->items, t->count, sizeof *t->items, name_compare) : NULL;
+}
+
+/* False: the cluster was new, or was restored under another ID. */
+static bool parent_parse(const struct timeline_record *record, struct timeline_id *ret_parent)
+{
+    return timeline_id_parse(record->parent.text, ret_parent) &&
+           ret_parent->cluster_id == record->place.cluster_id;
+}
+
+static struct timeline *parent_find(const struct timelines *t, const struct timeline_record *record)
+{
+    struct timeline_id parent;
+    return parent_parse(record, &parent) ? item_find(t, &parent) : NULL;
+}
+
+/* A timeline whose record is missing counts as the origin of an incarnation. */
+static struct timeline item_or_default(const struct timelines *t, const struct timeline_id *place)
+{
+    const struct timeline *item = item_find(t, place);
+    return item ? *item : (struct timeline){ .record.place = *place, .origin = *place };
+}
+
+static bool is_child_of(const struct timelines *t, const struct timeline_record *record,
+                        const struct timeline_id *origin)
+{
+    struct timeline_id parent;
+    return parent_parse(record, &parent) &&
+           strcmp(item_or_default(t, &parent).origin.name, origin->name) == 0;
+}
+
+/* The first promotion from an incarnation that no other one overrules, or NULL. */
+static const struct timeline_record *promotion_find(const struct timelines *t,
+                                                    const struct timeline_id *origin)
+{
+    const struct timeline_record *found = NULL;
+    for (size_t i = 0; i < t->count; i++) {
+        const struct timeline_record *record = &t->items[i].record;
+        if (record->is_failover && strcmp(t->items[i].source.name, origin->name) == 0 &&
+            (!found || (era_overrules(record->first_term, found->first_term) &&
+                        is_child_of(t, record, origin))))
+            found = record;
+    }
+    return found;
+}
+
+/* A promotion that is overruled has lost. Otherwise claims decide between promotions from the same
+ * timeline (claim.h), and the first name between those from different ones of an incarnation. */
+static struct timeline item_derive(const struct timelines *t, const struct timeline_record *record)
+{
+    struct timeline item = { .record = *record, .origin = record->place };
+    struct timeline_id place;
+    if (!parent_parse(record, &place))
+        return item;
+    const struct timeline parent = item_or_default(t, &place);
+    if (record->continues) {
+        item.origin = parent.origin;
+        item.source = parent.source;
+        item.has_lost = parent.has_lost;
+    } else if (record->is_failover || record->gives_way) {
+        const struct timeline_record *first = promotion_find(t, &parent.origin);
+        item.source = parent.has_lost ? parent.source : parent.origin;
+        item.has_lost = record->gives_way || parent.has_lost ||
+                        (first && (strcmp(first->parent.text, record->parent.text) != 0 ||
+                                   era_overrules(first->first_term, record->first_term)));
+    }
+    return item;
+}
+
+static bool item_add(struct timelines *t, const struct timeline_record *record)
+{
+    const struct timeline item = item_derive(t, record);
+    struct timeline *items = realloc(t->items, (t->count + 1) * sizeof *items);
+    if (!items)
+        return false;
+    t->items = items;
+    t->items[t->count++] = item;
+    return true;
+}
+
+static void ancestors_restore_point(struct timelines *t)
+{
+    for (size_t i = t->count; i > 0; i--) {
+        const struct timeline *item = &t->items[i - 1];
+        struct timeline *parent = parent_find(t, &item->record);
+        if (parent && (item->precedes_live || !timelines_is_superseded(t, &item->record.place)))
+            parent->precedes_live = true;
+    }
+}
+
+bool timelines_read(struct timelines *t, struct repository *r, uint64_t cluster_id,
+                    char detail[STORED_DETAIL_BYTES])
+{
+    char cluster[32];
+    snprintf(cluster, sizeof cluster, "%016" PRIx64 "/", cluster_id);
+    struct folders folders = folders_begin(r, cluster);
+    bool is_complete = true;
+    *t = (struct timelines){ 0 };
+    for (const char *name; (name = folders_next(&folders)) != NULL;) {
+        struct timeline_id place;
+        struct timeline_record record;
+        char why[STORED_DETAIL_BYTES];
+        if (!path_parse_timeline(name, &place))
+            continue;
+        enum stored_err err = stored_timeline(r, &place, &record, why);
+        if (err == STORED_OK && t->count == TIMELINES_MAX) {
+            snprintf(detail, STORED_DETAIL_BYTES,
+                     "%s has more than %d timelines: remove the folders of old ones", cluster,
+                     TIMELINES_MAX);
+            is_complete = false;
+            break;
+        }
+        if (err == STORED_OK && !item_add(t, &record)) {
+            snprintf(why, sizeof why, "out of memory");
+            err = STORED_FAILED;
+        }
+        if (err == STORED_FAILED) {
+            snprintf(detail, STORED_DETAIL_BYTES, "%s", why);
+            is_complete = false;
+        }
+    }
+    if (!folders_end(&folders)) {
+        snprintf(detail, STORED_DETAIL_BYTES, "%s", folders.error);
+        is_complete = false;
+    }
+    for (size_t i = 0; i < t->count; i++) /* a later record may have overruled an earlier one */
+        t->items[i] = item_derive(t, &t->items[i].record);
+    ancestors_restore_point(t);
+    return is_complete;
+}
+
+void timelines_done(struct timelines *t)
+{
+    free(t->items);
+    *t = (struct timelines){ 0 };
+}
+
+const struct timeline_record *timelines_find(const struct timelines *t,
+                                             const struct timeline_id *place)
+{
+    const struct timeline *item = item_find(t, place);
+    return item ? &item->record : NULL;
+}
+
+const struct timeline_record *timelines_parent(const struct timelines *t,
+                                               const struct timeline_record *record)
+{
+    const struct timeline *parent = parent_find(t, record);
+    return parent ? &parent->record : NULL;
+}
+
+bool timelines_is_superseded(const struct timelines *t, const struct timeline_id *place)
+{
+    const struct timeline item = item_or_default(t, place);
+    return item.has_lost || promotion_find(t, &item.origin) != NULL;
+}
+
+/* The archive that began a timeline here last. It changes when the list of repositories does. */
+static uint32_t newest_archive(const struct timelines *t)
+{
+    for (size_t i = t->count; i > 0; i--)
+        if (!timelines_is_superseded(t, &t->items[i - 1].record.place))
+            return t->items[i - 1].record.archive;
+    return 0;
+}
+
+static bool is_of_other_archive(const struct timelines *t, const struct timeline_id *place,
+                                uint32_t archive)
+{
+    const struct timeline *item = item_find(t, place);
+    return item && item->record.archive != archive;
+}
+
+static bool ranks_higher(const struct timelines *t, uint32_t archive, const struct timeline_id *a,
+                         const struct timeline_id *b)
+{
+    const struct timeline x = item_or_default(t, a), y = item_or_default(t, b);
+    if (is_of_other_archive(t, a, archive) != is_of_other_archive(t, b, archive))
+        return is_of_other_archive(t, b, archive);
+    int order = strcmp(x.origin.name, y.origin.name);
+    return (order != 0 ? order : strcmp(a->name, b->name)) > 0;
+}
+
+size_t timelines_rank(const struct timelines *t, struct timeline_id *places, size_t count)
+{
+    const uint32_t archive = newest_archive(t);
+    size_t kept = 0;
+    for (size_t i = 0; i < count; i++) {
+        const struct timeline_id place = places[i];
+        if (timelines_is_superseded(t, &place) && !item_or_default(t, &place).precedes_live)
+            continue;
+        size_t at = kept++;
+        for (; at > 0 && ranks_higher(t, archive, &places[at - 1], &place); at--)
+            places[at] = places[at - 1];
+        places[at] = place;
+    }
+    return kept;
+}
+
+bool timelines_check_superseded(struct repository *r, const struct timeline_id *place, bool *ret_is,
+                                char detail[STORED_DETAIL_BYTES])
+{
+    struct timelines t;
+    bool is_complete = timelines_read(&t, r, place->cluster_id, detail);
+    *ret_is = timelines_is_superseded(&t, place);
+    timelines_done(&t);
+    return is_complete || *ret_is;
+}
+
+bool timelines_find_successor(struct repository *r, const struct timeline_id *place,
+                              struct timeline_record *ret_timeline, bool *ret_found,
+                              char detail[STORED_DETAIL_BYTES])
+{
+    struct timelines t;
+    bool is_complete = timelines_read(&t, r, place->cluster_id, detail);
+    const struct timeline item = item_or_default(&t, place);
+    const struct timeline_record *successor =
+        promotion_find(&t, item.has_lost ? &item.source : &item.origin);
+    *ret_found = successor != NULL;
+    if (successor)
+        *ret_timeline = *successor;
+    timelines_done(&t);
+    return is_complete || *ret_found;
+}
+
+/* ---- other clusters ---- */
+
+static bool restored_find(struct repository *r, const char *cluster, uint64_t source_id,
+                          uint64_t after_ms, uint64_t *ret_id)
+{
+    char why[STORED_DETAIL_BYTES];
+    struct folders folders = folders_begin(r, cluster);
+    for (const char *name; *ret_id == 0 && (name = folders_next(&folders)) != NULL;) {
+        struct timeline_id place, parent;
+        struct timeline_record record;
+        if (path_parse_timeline(name, &place) &&
+            stored_timeline(r, &place, &record, why) == STORED_OK && record.began_ms > after_ms &&
+            timeline_id_parse(record.parent.text, &parent) && parent.cluster_id == source_id)
+            *ret_id = place.cluster_id;
+    }
+    return folders_end(&folders);
+}
+
+enum repository_err timelines_find_restored(struct repository *r, uint64_t cluster_id,
+                                            uint64_t after_ms, uint64_t *ret_id)
+{
+    uint64_t id;
+    struct folders clusters = folders_begin(r, "");
+    bool ok = true;
+    *ret_id = 0;
+    for (const char *name; *ret_id == 0 && (name = folders_next(&clusters)) != NULL;)
+        if (path_parse_cluster(name, &id) && id != cluster_id)
+            ok &= restored_find(r, name, cluster_id, after_ms, ret_id);
+    ok &= folders_end(&clusters);
+    return ok || *ret_id != 0 ? REPOSITORY_OK : REPOSITORY_E_IO;
+}
+
+/* ---- lines without anything ---- */
+
+/* Takes the next name and ends the listing. */
+static bool on_content(void *owner, const struct repository_entry *entry)
+{
+    struct object_path *name = owner;
+    memcpy(name->text, entry->name, strlen(entry->name) + 1);
+    return false;
+}
+
+/* STORED_ABSENT also for a name that is not that of a segment, a bundle or a manifest. */
+static enum stored_err content_check(struct repository *r, const struct timeline_id *place,
+                                     const char *name)
+{
+    char why[STORED_DETAIL_BYTES];
+    struct path_log log = { 0 };
+    struct segment head;
+    struct base base;
+    uint64_t index;
+    if (path_parse_segment(name, &log.first_index) || path_parse_bundle(name, &log))
+        return stored_log_head(r, place, log, &head, why);
+    return path_parse_base(name, &index) ? stored_base(r, place, index, &base, why) : STORED_ABSENT;
+}
+
+/* Only valid objects count, so that a planted file cannot make an empty timeline current. */
+static enum repository_err content_find(struct repository *r, const struct timeline_id *place,
+                                        bool *ret_found)
+{
+    struct object_path after = { "" };
+    for (*ret_found = false; !*ret_found;) {
+        struct object_path name = { "" };
+        enum repository_err err =
+            repository_list(r, path_folder(place, "").text, after.text, on_content, &name);
+        if (err != REPOSITORY_OK || name.text[0] == '\0')
+            return err;
+        enum stored_err checked = content_check(r, place, name.text);
+        if (checked == STORED_FAILED)
+            return REPOSITORY_E_IO;
+        *ret_found = checked == STORED_OK;
+        after = name;
+    }
+    return REPOSITORY_OK;
+}
+
+enum repository_err timelines_is_abandoned(struct repository *r,
+                                           const struct timeline_record *record,
+                                           const struct timeline_record *other, bool *ret_is)
+{
+    bool has_content = true;
+    bool has_other = false;
+    enum repository_err err = REPOSITORY_OK;
+    if (strcmp(record->parent.text, other->parent.text) == 0 &&
+        history_compare(&record->history, &other->history) == HISTORY_SAME)
+        err = content_find(r, &record->place, &has_content);
+    if (err == REPOSITORY_OK && !has_content)
+        err = content_find(r, &other->place, &has_other);
+    *ret_is = err == REPOSITORY_OK && has_other;
+    return err;
+}
+
+/* ---- the current timeline ---- */
+
+static void position_raise(struct raft_pos *pos, struct raft_pos to)
+{
+    if (position_is_newer(to, *pos))
+        *pos = to;
+}
+
+/* The newest log position that signed objects prove for a timeline. */
+static bool end_find(struct repository *r, const struct timeline_record *record,
+                     struct raft_pos *ret_end, char *detail)
+{
+    struct base base;
+    struct catalog c = { .repository = r,
+                         .detail = detail,
+                         .timeline = *record,
+                         .window = catalog_window_from(UINT64_MAX) };
+    enum stored_err err = catalog_log_list(&c)
+                              ? stored_base_newest(r, &record->place, UINT64_MAX, &base, detail)
+                              : STORED_FAILED;
+    *ret_end = (struct raft_pos){ record->parent_term, record->parent_index };
+    position_raise(ret_end, c.last.last);
+    if (err == STORED_OK)
+        position_raise(ret_end, base.pos);
+    catalog_done(&c);
+    return err != STORED_FAILED;
+}
+
+static bool choice_refuse(const struct timeline_id *place, const struct timeline_record *rival,
+                          const char *reason, char *detail)
+{
+    return backup_fail(detail,
+                       "timeline %s would be current, but %s %s and may belong to another archive "
+                       "of this cluster: remove the folders that were copied from another "
+                       "repository, or choose a timeline with --line",
+                       place->name, rival->place.name, reason);
+}
+
+/* Log positions do not order incarnations, so a rival that began later counts whatever it holds,
+ * even nothing. The chosen timeline is read last, because it may be growing. */
+bool timelines_check_choice(const struct timelines *t, struct repository *r,
+                            const struct timeline_id *place, char detail[BACKUP_DETAIL_BYTES])
+{
+    const struct timeline chosen = item_or_default(t, place);
+    const bool has_record = item_find(t, place) != NULL;
+    const struct timeline_record *rival = NULL;
+    struct raft_pos end, rival_end = { 0 };
+    for (size_t i = 0; i < t->count; i++) {
+        const struct timeline_record *record = &t->items[i].record;
+        if ((has_record && record->archive == chosen.record.archive) ||
+            timelines_is_superseded(t, &record->place))
+            continue;
+        if (strcmp(record->place.name, place->name) > 0)
+            return choice_refuse(place, record, "began later", detail);
+        if (!end_find(r, record, &end, detail))
+            return false;
+        if (position_is_newer(end, rival_end)) {
+            rival = record;
+            rival_end = end;
+        }
+    }
+    if (!rival)
+        return true;
+    if (!end_find(r, &chosen.record, &end, detail))
+        return false;
+    return !position_is_newer(rival_end, end) ||
+           choice_refuse(place, rival, "has later changes", detail);
+}
+
+/* A continuation gets content only after the cluster's log has named it. Until then its record is
+ * only an intent, of which the next leader knows nothing: that one may go on in the parent. */
+static bool parent_went_on(struct repository *r, const struct timelines *timelines,
+                           const struct timeline_record *record, bool *ret_did, char *detail)
+{
+    const struct timeline_record *parent = timelines_parent(timelines, record);
+    struct raft_pos end = { 0 };
+    bool has_content = true;
+    if (record->continues && parent &&
+        content_find(r, &record->place, &has_content) != REPOSITORY_OK)
+        return backup_fail(detail, "%s", repository_detail(r));
+    if (!has_content && !end_find(r, parent, &end, detail))
+        return false;
+    *ret_did = end.index > record->parent_index;
+    return true;
+}
+
+/* Skips the highest-ranking timelines that leaders have begun and left. */
+static bool abandoned_skip(struct repository *r, const struct timelines *timelines,
+                           const struct timeline_id *ranked, size_t *count, char *detail)
+{
+    bool is_abandoned = true;
+    while (is_abandoned && *count > 1) {
+        const struct timeline_record *last = timelines_find(timelines, &ranked[*count - 1]);
+        if (!parent_went_on(r, timelines, last, &is_abandoned, detail))
+            return false;
+        for (size_t i = 0; i < *count - 1 && !is_abandoned; i++)
+            if (timelines_is_abandoned(r, last, timelines_find(timelines, &ranked[i]),
+                                       &is_abandoned) != REPOSITORY_OK)
+                return backup_fail(detail, "%s", repository_detail(r));
+        *count -= is_abandoned;
+    }
+    return true;
+}
+
+const struct timeline_record *timelines_current(const struct timelines *timelines,
+                                                struct repository *r, uint64_t cluster_id,
+                                                char detail[BACKUP_DETAIL_BYTES])
+{
+    const struct timeline_record *current = NULL;
+    struct timeline_id *ranked = calloc(timelines->count + 1, sizeof *ranked);
+    if (!ranked) {
+        backup_fail(detail, "out of memory");
+        return NULL;
+    }
+    for (size_t i = 0; i < timelines->count; i++)
+        ranked[i] = timelines->items[i].record.place;
+    size_t count = timelines_rank(timelines, ranked, timelines->count);
+    if (count == 0)
+        backup_fail(detail, "the archive has nothing of cluster %016" PRIx64, cluster_id);
+    else if (abandoned_skip(r, timelines, ranked, &count, detail) &&
+             timelines_check_choice(timelines, r, &ranked[count - 1], detail))
+        current = timelines_find(timelines, &ranked[count - 1]);
+    free(ranked);
+    return current;
+}

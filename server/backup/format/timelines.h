@@ -1,0 +1,105 @@
+/* timelines.h: the timelines of a cluster: which of them are superseded, and which one is current.
+ *
+ * Members, standbys and tools all take these answers from here, so that they agree.
+ *
+ * A bootstrap, a restore and a promotion each begin an incarnation of the cluster. Timelines that
+ * the cluster then begins on its own (line.continues) belong to the same incarnation. Anyone who
+ * can write to the repository can provoke those, at an index of their choice, by planting a
+ * segment. Both rules therefore apply to incarnations, and ignore fork indexes:
+ *
+ * - A promotion from any timeline of an incarnation supersedes all of its timelines. A promotion
+ *   that lost to another one from the same incarnation is superseded as well.
+ * - The current timeline is the newest one of the newest incarnation that is not superseded.
+ *
+ *   A  |-----+-----+--+-...       superseded by B
+ *   A2       |     |  +--...      continues A, so it is superseded too, although it is newer than B
+ *   B        |     +-------...    promoted; current until R begins
+ *   R        +--------------...   restored by the operator to a point before the promotion
+ *
+ * Each of a cluster's archives has timelines of its own. A repository holds those of several if
+ * the operator has reordered --backup-repository, or if files were copied from another one. The
+ * chosen timeline must then have begun after all those of other archives, and none of them may have
+ * later changes. Otherwise readers refuse to choose.
+ *
+ * Thread:   that of the repository's handle; blocking. */
+#ifndef SERVER_BACKUP_FORMAT_TIMELINES_H
+#define SERVER_BACKUP_FORMAT_TIMELINES_H
+
+#include "server/backup/format/fail.h"
+#include "server/backup/format/stored.h"
+
+struct timeline {
+    struct timeline_record record;
+    struct timeline_id origin; /* the first timeline of its incarnation */
+    struct timeline_id source; /* the incarnation that its own was promoted from; name "": none */
+    bool has_lost;             /* its incarnation lost to another promotion, or descends from one */
+    bool precedes_live;        /* it is an ancestor of a timeline that is not superseded */
+};
+
+enum { TIMELINES_MAX = 4096 };
+
+/* The valid timeline records of one cluster. More than TIMELINES_MAX are an error, so that none is
+ * ignored silently. Owned by the caller; timelines_done frees the items. */
+struct timelines {
+    struct timeline *items; /* by name, so parents come before their children */
+    size_t count;
+};
+
+/* False: a listing or a record could not be read, and `detail` says which. *t then holds the
+ * records that could: they can prove that a timeline is superseded, but not that it is current.
+ * Call timelines_done in either case. */
+bool timelines_read(struct timelines *t, struct repository *r, uint64_t cluster_id,
+                    char detail[STORED_DETAIL_BYTES]) MUST_USE;
+void timelines_done(struct timelines *t);
+
+/* Borrowed from `t`. NULL: there is no valid record. */
+const struct timeline_record *timelines_find(const struct timelines *t,
+                                             const struct timeline_id *place);
+const struct timeline_record *timelines_parent(const struct timelines *t,
+                                               const struct timeline_record *record);
+
+/* Whether the cluster that writes this timeline must refuse writes. `place` needs no record. */
+bool timelines_is_superseded(const struct timelines *t, const struct timeline_id *place);
+
+/* Sorts `places` so that the current timeline is last, and returns how many remain. Superseded ones
+ * are removed, unless they hold the earlier history of one that is not. */
+size_t timelines_rank(const struct timelines *t, struct timeline_id *places, size_t count);
+
+/* Call before using a timeline that timelines_rank chose. Fails if a timeline of another archive
+ * began later or has later changes. A timeline without a valid record could be of any archive. */
+bool timelines_check_choice(const struct timelines *t, struct repository *r,
+                            const struct timeline_id *place, char detail[BACKUP_DETAIL_BYTES])
+    MUST_USE;
+
+/* The timeline that standbys follow, borrowed from `timelines`. NULL: `detail` says why there is
+ * none.
+ */
+const struct timeline_record *timelines_current(const struct timelines *timelines,
+                                                struct repository *r, uint64_t cluster_id,
+                                                char detail[BACKUP_DETAIL_BYTES]);
+
+/* For the fence: reads the records and applies timelines_is_superseded. An unreadable record is an
+ * error only if the others do not settle the question, so a planted one cannot hide a promotion. */
+bool timelines_check_superseded(struct repository *r, const struct timeline_id *place, bool *ret_is,
+                                char detail[STORED_DETAIL_BYTES]) MUST_USE;
+
+/* Likewise, but finds the timeline of the promotion that superseded this one. */
+bool timelines_find_successor(struct repository *r, const struct timeline_id *place,
+                              struct timeline_record *ret_timeline, bool *ret_found,
+                              char detail[STORED_DETAIL_BYTES]) MUST_USE;
+
+/* Finds a cluster with another id that was restored from this one after `after_ms`. *ret_id 0:
+ * there is none. */
+enum repository_err timelines_find_restored(struct repository *r, uint64_t cluster_id,
+                                            uint64_t after_ms, uint64_t *ret_id) MUST_USE;
+
+/* A leader that dies right after it has begun a line leaves an empty one, and the next leader
+ * begins another. Which of the two has the later name depends on their clocks. *ret_is: this line
+ * is the empty one, and `other` is the one that counts. Anyone can empty a timeline, so both
+ * must be of the same history. */
+enum repository_err timelines_is_abandoned(struct repository *r,
+                                           const struct timeline_record *record,
+                                           const struct timeline_record *other, bool *ret_is)
+    MUST_USE;
+
+#endif

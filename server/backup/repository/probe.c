@@ -1,0 +1,81 @@
+#include "server/backup/repository/probe.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/random.h>
+
+#include "base/assert.h"
+
+static enum repository_err failed(const struct repository *r, enum repository_err err,
+                                  char detail[REPOSITORY_DETAIL_BYTES])
+{
+    snprintf(detail, REPOSITORY_DETAIL_BYTES, "%s", repository_detail(r));
+    return err;
+}
+
+static enum repository_err unsuited(char detail[REPOSITORY_DETAIL_BYTES], const char *why)
+{
+    snprintf(detail, REPOSITORY_DETAIL_BYTES, "this place cannot hold a backup: %s", why);
+    return REPOSITORY_E_UNSUITED;
+}
+
+/* Of two writers of a name, the first has to win. */
+static enum repository_err writers_check(struct repository *r, const char *name,
+                                         char detail[REPOSITORY_DETAIL_BYTES])
+{
+    enum repository_err err = repository_put(r, name, REPOSITORY_IF_ABSENT, slice_of_text("first"));
+    if (err != REPOSITORY_OK)
+        return failed(r, err, detail);
+    err = repository_put(r, name, REPOSITORY_IF_ABSENT, slice_of_text("second"));
+    if (err == REPOSITORY_OK)
+        return unsuited(detail, "it replaces files that must not be replaced (it ignores "
+                                "If-None-Match); use another server, or a newer version of it");
+    return err == REPOSITORY_E_EXISTS ? REPOSITORY_OK : failed(r, err, detail);
+}
+
+static enum repository_err content_check(struct repository *r, const char *name,
+                                         char detail[REPOSITORY_DETAIL_BYTES])
+{
+    uint8_t bytes[8];
+    struct repository_got got;
+    enum repository_err err = repository_get(r, name, 1, bytes, sizeof bytes, &got);
+    if (err != REPOSITORY_OK)
+        return failed(r, err, detail);
+    return got.total == 5 && slice_equal(slice_of(bytes, got.size), slice_of_text("irst"))
+               ? REPOSITORY_OK
+               : unsuited(detail, "it does not return what was put");
+}
+
+static bool on_entry(void *owner, const struct repository_entry *entry)
+{
+    (void)entry;
+    *(size_t *)owner += 1;
+    return true;
+}
+
+static enum repository_err list_check(struct repository *r, const char *name,
+                                      char detail[REPOSITORY_DETAIL_BYTES])
+{
+    size_t count = 0;
+    enum repository_err err = repository_list(r, name, "", on_entry, &count);
+    if (err != REPOSITORY_OK)
+        return failed(r, err, detail);
+    return count == 1 ? REPOSITORY_OK : unsuited(detail, "a new file is not in its list");
+}
+
+enum repository_err probe_run(struct repository *r, char detail[REPOSITORY_DETAIL_BYTES])
+{
+    char name[64];
+    uint64_t random;
+    if (getrandom(&random, sizeof random, 0) != sizeof random)
+        return unsuited(detail, "this machine has no random numbers");
+    snprintf(name, sizeof name, "probe/%016" PRIx64, random);
+    enum repository_err err = writers_check(r, name, detail);
+    if (err == REPOSITORY_OK)
+        err = content_check(r, name, detail);
+    if (err == REPOSITORY_OK)
+        err = list_check(r, name, detail);
+    IGNORE(repository_remove(r, name), "whoever writes backups need not be allowed to remove them");
+    return err;
+}

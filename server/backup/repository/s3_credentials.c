@@ -1,0 +1,132 @@
+#include "server/backup/repository/s3_credentials.h"
+
+#include <errno.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+PRINTF_FORMAT(2, 3) static bool fail(char detail[CREDENTIALS_DETAIL_BYTES], const char *format, ...)
+{
+    va_list arguments;
+    va_start(arguments, format);
+    vsnprintf(detail, CREDENTIALS_DETAIL_BYTES, format, arguments);
+    va_end(arguments);
+    return false;
+}
+
+static const char *environment(const char *name)
+{
+    const char *value = getenv(name);
+    return value != NULL && value[0] != '\0' ? value : NULL;
+}
+
+/* ---- a file ---- */
+
+static char *trimmed(char *text)
+{
+    static const char blanks[] = " \t\r\n";
+    text += strspn(text, blanks);
+    for (size_t size = strlen(text); size > 0 && strchr(blanks, text[size - 1]) != NULL; size--)
+        text[size - 1] = '\0';
+    return text;
+}
+
+static bool value_take(char *to, size_t size, const char *value)
+{
+    size_t value_bytes = strlen(value);
+    if (value_bytes >= size)
+        return false;
+    memcpy(to, value, value_bytes + 1);
+    return true;
+}
+
+/* False: the value is too long. */
+static bool line_take(struct credentials *c, char *line)
+{
+    char *value = strchr(line, '=');
+    if (value == NULL || line[0] == '#' || line[0] == ';')
+        return true;
+    *value++ = '\0';
+    const char *name = trimmed(line);
+    value = trimmed(value);
+    if (strcmp(name, "aws_access_key_id") == 0)
+        return value_take(c->key_id, sizeof c->key_id, value);
+    if (strcmp(name, "aws_secret_access_key") == 0)
+        return value_take(c->secret, sizeof c->secret, value);
+    if (strcmp(name, "aws_session_token") == 0)
+        return value_take(c->token, sizeof c->token, value);
+    return true;
+}
+
+static bool profile_read(struct credentials *c, FILE *file, const char *profile)
+{
+    char *line = NULL;
+    size_t room = 0;
+    bool ok = true, is_ours = false;
+    while (ok && getline(&line, &room, file) >= 0) {
+        char *text = trimmed(line);
+        char *end = text[0] == '[' ? strchr(text, ']') : NULL;
+        if (end != NULL) {
+            *end = '\0';
+            is_ours = strcmp(trimmed(text + 1), profile) == 0;
+        } else if (is_ours) {
+            ok = line_take(c, text);
+        }
+    }
+    free(line);
+    return ok && c->key_id[0] != '\0' && c->secret[0] != '\0';
+}
+
+static bool file_find(struct credentials *c, const char *path, char *detail)
+{
+    const char *profile = environment("AWS_PROFILE");
+    profile = profile != NULL ? profile : "default";
+    FILE *file = fopen(path, "re");
+    if (file == NULL)
+        return fail(detail, "cannot read the credentials in %s: %s", path, strerror(errno));
+    bool ok = profile_read(c, file, profile);
+    fclose(file);
+    return ok ||
+           fail(detail, "%s has no aws_access_key_id and aws_secret_access_key in its section [%s]",
+                path, profile);
+}
+
+/* ---- all places ---- */
+
+/* *ret_is_there stays false when the environment has no keys at all. */
+static bool environment_find(struct credentials *c, bool *ret_is_there, char *detail)
+{
+    const char *key_id = environment("AWS_ACCESS_KEY_ID");
+    const char *secret = environment("AWS_SECRET_ACCESS_KEY");
+    const char *token = environment("AWS_SESSION_TOKEN");
+    *ret_is_there = key_id != NULL || secret != NULL;
+    if (key_id == NULL || secret == NULL)
+        return fail(detail, "set both AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY");
+    return (value_take(c->key_id, sizeof c->key_id, key_id) &&
+            value_take(c->secret, sizeof c->secret, secret) &&
+            value_take(c->token, sizeof c->token, token != NULL ? token : "")) ||
+           fail(detail, "the credentials in the environment are too long");
+}
+
+bool credentials_find(struct credentials *ret_credentials, const char *file,
+                      char detail[CREDENTIALS_DETAIL_BYTES])
+{
+    char path[4096];
+    bool is_there;
+    *ret_credentials = (struct credentials){ 0 };
+    if (file != NULL)
+        return file_find(ret_credentials, file, detail);
+    if (environment_find(ret_credentials, &is_there, detail))
+        return true;
+    if (is_there)
+        return false;
+    file = environment("AWS_SHARED_CREDENTIALS_FILE");
+    if (file != NULL)
+        return file_find(ret_credentials, file, detail);
+    const char *home = environment("HOME");
+    snprintf(path, sizeof path, "%s/.aws/credentials", home != NULL ? home : "");
+    if (file_find(ret_credentials, path, detail))
+        return true;
+    return fail(detail, "no credentials: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or add "
+                        "credentials=FILE to the URL (a file like ~/.aws/credentials)");
+}

@@ -1,0 +1,216 @@
+#include "server/backup/repository/s3_role.h"
+
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "base/buffer.h"
+#include "server/backup/repository/s3_exchange.h"
+#include "server/backup/repository/s3_xml.h"
+
+enum {
+    ANSWER_BYTES = 16 << 10,
+    TOKEN_BYTES = 8192,
+    URL_BYTES = 1024,
+    QUICK_MS = 1000, /* a metadata service is next door, or there is none */
+};
+
+struct asking {
+    struct exchange *exchange;
+    char answer[ANSWER_BYTES]; /* with a NUL */
+    char *detail;
+};
+
+PRINTF_FORMAT(2, 3) static bool fail(struct asking *a, const char *format, ...)
+{
+    va_list arguments;
+    va_start(arguments, format);
+    vsnprintf(a->detail, CREDENTIALS_DETAIL_BYTES, format, arguments);
+    va_end(arguments);
+    return false;
+}
+
+static const char *environment(const char *name)
+{
+    const char *value = getenv(name);
+    return value != NULL && value[0] != '\0' ? value : NULL;
+}
+
+/* ---- one question ---- */
+
+/* `header` may be NULL. */
+static bool ask(struct asking *a, const char *method, const char *url, const char *header,
+                const char *body)
+{
+    struct exchange_answer answer;
+    const struct exchange_request request = { .method = method,
+                                              .url = url,
+                                              .headers = &header,
+                                              .header_count = header != NULL,
+                                              .body = slice_of_text(body),
+                                              .to = (uint8_t *)a->answer,
+                                              .room = sizeof a->answer - 1 };
+    enum exchange_err err = exchange_run(a->exchange, &request, &answer);
+    if (err != EXCHANGE_OK || answer.status != 200)
+        return false;
+    a->answer[answer.size] = '\0';
+    return true;
+}
+
+/* Reads a text from a flat JSON object. Keys and tokens need no escapes but that of a slash. */
+static bool json_text(const char *json, const char *name, char *to, size_t size)
+{
+    char quoted[64];
+    snprintf(quoted, sizeof quoted, "\"%s\"", name);
+    const char *at = strstr(json, quoted);
+    at = at != NULL ? strchr(at + strlen(quoted), '"') : NULL;
+    size_t taken = 0;
+    if (at == NULL)
+        return false;
+    for (at++; *at != '"' && *at != '\0' && taken + 1 < size; at++)
+        if (*at != '\\')
+            to[taken++] = *at;
+    to[taken] = '\0';
+    return *at == '"' && taken > 0;
+}
+
+static bool json_take(struct credentials *c, const char *json)
+{
+    return json_text(json, "AccessKeyId", c->key_id, sizeof c->key_id) &&
+           json_text(json, "SecretAccessKey", c->secret, sizeof c->secret) &&
+           json_text(json, "Token", c->token, sizeof c->token);
+}
+
+static bool file_read(const char *path, char *to, size_t size)
+{
+    FILE *file = fopen(path, "re");
+    if (file == NULL)
+        return false;
+    size_t got = fread(to, 1, size - 1, file);
+    fclose(file);
+    to[got] = '\0';
+    to[strcspn(to, "\r\n")] = '\0';
+    return got > 0;
+}
+
+/* ---- the token service ---- */
+
+static bool xml_take(struct credentials *c, const char *text)
+{
+    struct slice xml = slice_of_text(text);
+    struct xml_element element;
+    bool ok = true;
+    while (ok && xml_next(&xml, &element)) {
+        if (xml_is(&element, "AccessKeyId"))
+            ok = xml_text(&element, c->key_id, sizeof c->key_id);
+        if (xml_is(&element, "SecretAccessKey"))
+            ok = xml_text(&element, c->secret, sizeof c->secret);
+        if (xml_is(&element, "SessionToken"))
+            ok = xml_text(&element, c->token, sizeof c->token);
+    }
+    return ok && c->key_id[0] != '\0' && c->secret[0] != '\0';
+}
+
+/* The letters of a role's name and of a token need no encoding in a form, but for these. */
+static void form_add(struct buffer *form, const char *name, const char *value)
+{
+    buffer_add_format(form, "&%s=", name);
+    for (; *value != '\0'; value++)
+        buffer_add_format(form, strchr(":/+=@,", *value) ? "%%%02X" : "%c", (uint8_t)*value);
+}
+
+static bool web_identity_ask(struct asking *a, struct credentials *c, const char *region)
+{
+    static const char begin[] = "Action=AssumeRoleWithWebIdentity&Version=2011-06-15";
+    const char *path = environment("AWS_WEB_IDENTITY_TOKEN_FILE");
+    const char *role = environment("AWS_ROLE_ARN");
+    const char *session = environment("AWS_ROLE_SESSION_NAME");
+    const char *endpoint = environment("AWS_ENDPOINT_URL_STS");
+    char token[TOKEN_BYTES], form[TOKEN_BYTES + 2048], url[URL_BYTES];
+    if (role == NULL)
+        return fail(a, "AWS_ROLE_ARN is missing beside AWS_WEB_IDENTITY_TOKEN_FILE");
+    if (!file_read(path, token, sizeof token))
+        return fail(a, "cannot read AWS_WEB_IDENTITY_TOKEN_FILE %s", path);
+    struct buffer fields = buffer_text(form, sizeof form);
+    buffer_add_text(&fields, begin);
+    form_add(&fields, "RoleArn", role);
+    form_add(&fields, "RoleSessionName", session != NULL ? session : "holdfast");
+    form_add(&fields, "WebIdentityToken", token);
+    if (fields.has_overflowed)
+        return fail(a, "the role name and web identity token are too long");
+    if (endpoint != NULL)
+        snprintf(url, sizeof url, "%s/", endpoint);
+    else
+        snprintf(url, sizeof url, "https://sts.%s.amazonaws.com/", region);
+    return (ask(a, "POST", url, "content-type:application/x-www-form-urlencoded", form) &&
+            xml_take(c, a->answer)) ||
+           fail(a, "%s gives no keys for the role %s", url, role);
+}
+
+/* ---- containers and machines ---- */
+
+static bool container_ask(struct asking *a, struct credentials *c)
+{
+    const char *full = environment("AWS_CONTAINER_CREDENTIALS_FULL_URI");
+    const char *relative = environment("AWS_CONTAINER_CREDENTIALS_RELATIVE_URI");
+    const char *path = environment("AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE");
+    const char *token = environment("AWS_CONTAINER_AUTHORIZATION_TOKEN");
+    char url[URL_BYTES], header[TOKEN_BYTES + 32], read[TOKEN_BYTES];
+    snprintf(url, sizeof url, "%s%s", full != NULL ? "" : "http://169.254.170.2",
+             full != NULL ? full : relative);
+    if (path != NULL)
+        token = file_read(path, read, sizeof read) ? read : NULL;
+    snprintf(header, sizeof header, "authorization:%s", token != NULL ? token : "");
+    return (ask(a, "GET", url, token != NULL ? header : NULL, "") && json_take(c, a->answer)) ||
+           fail(a, "%s gives no keys for this container", url);
+}
+
+/* A token first, then the name of the machine's role, then its keys. */
+static bool machine_ask(struct asking *a, struct credentials *c)
+{
+    static const char folder[] = "latest/meta-data/iam/security-credentials/";
+    const char *endpoint = environment("AWS_EC2_METADATA_SERVICE_ENDPOINT");
+    const char *disabled = environment("AWS_EC2_METADATA_DISABLED");
+    char url[URL_BYTES], header[URL_BYTES], role[128];
+    endpoint = endpoint != NULL ? endpoint : "http://169.254.169.254";
+    if (disabled != NULL && strcmp(disabled, "true") == 0)
+        return false;
+    snprintf(url, sizeof url, "%s/latest/api/token", endpoint);
+    if (!ask(a, "PUT", url, "x-aws-ec2-metadata-token-ttl-seconds:300", ""))
+        return false;
+    snprintf(header, sizeof header, "x-aws-ec2-metadata-token:%.512s", a->answer);
+    snprintf(url, sizeof url, "%s/%s", endpoint, folder);
+    if (!ask(a, "GET", url, header, ""))
+        return fail(a, "this machine has no role; give it one that may use the bucket");
+    snprintf(role, sizeof role, "%.*s", (int)strcspn(a->answer, "\r\n"), a->answer);
+    snprintf(url, sizeof url, "%s/%s%s", endpoint, folder, role);
+    return (ask(a, "GET", url, header, "") && json_take(c, a->answer)) ||
+           fail(a, "%s gives no keys for the role %s", endpoint, role);
+}
+
+/* ---- all of them ---- */
+
+bool role_find(struct credentials *ret_credentials, const char *region,
+               const atomic_bool *is_cancelled, char detail[CREDENTIALS_DETAIL_BYTES])
+{
+    bool is_web = environment("AWS_WEB_IDENTITY_TOKEN_FILE") != NULL;
+    bool is_container = environment("AWS_CONTAINER_CREDENTIALS_FULL_URI") != NULL ||
+                        environment("AWS_CONTAINER_CREDENTIALS_RELATIVE_URI") != NULL;
+    const struct exchange_options options = { .is_cancelled = is_cancelled,
+                                              .ca_file = getenv("AWS_CA_BUNDLE"),
+                                              .connect_ms = is_web ? 0 : QUICK_MS,
+                                              .is_direct = !is_web };
+    struct asking *a = calloc(1, sizeof *a);
+    if (a == NULL)
+        return false;
+    a->detail = detail;
+    a->exchange = exchange_open(&options);
+    *ret_credentials = (struct credentials){ 0 };
+    bool ok = a->exchange != NULL && (is_web         ? web_identity_ask(a, ret_credentials, region)
+                                      : is_container ? container_ask(a, ret_credentials)
+                                                     : machine_ask(a, ret_credentials));
+    exchange_close(a->exchange);
+    explicit_bzero(a->answer, sizeof a->answer);
+    free(a);
+    return ok;
+}

@@ -1,0 +1,41 @@
+/* sigv4.h: signs a request as AWS asks for it (Signature Version 4), so that the server knows who
+ * sends it, and that nobody has changed it.
+ *
+ * Thread: any; no state. Errors: false: libcrypto failed. */
+#ifndef SERVER_BACKUP_REPOSITORY_SIGV4_H
+#define SERVER_BACKUP_REPOSITORY_SIGV4_H
+
+#include "base/assert.h"
+#include "base/slice.h"
+
+enum {
+    SIGV4_TIME_BYTES = 17, /* "20130524T000000Z", with the NUL */
+    SIGV4_HASH_BYTES = 65, /* SHA-256 in hexadecimal digits, with the NUL */
+    SIGV4_HEADERS_MAX = 16,
+    SIGV4_AUTHORIZATION_BYTES = 1024,
+};
+
+struct sigv4_request {
+    const char *method;
+    const char *path;           /* as it is sent: encoded */
+    const char *query;          /* as it is sent: encoded, and sorted by name; "" */
+    const char *const *headers; /* all that are signed: "name:value", in lower case, sorted */
+    size_t header_count;        /* at most SIGV4_HEADERS_MAX */
+    const char *body_hash;
+};
+
+struct sigv4_signer {
+    const char *key_id;
+    const char *secret;
+    const char *region;
+    const char *service; /* "s3" */
+    const char *time;    /* also in the header x-amz-date */
+};
+
+bool sigv4_hash(struct slice bytes, char ret_hash[SIGV4_HASH_BYTES]) MUST_USE;
+
+/* Makes the value of the header Authorization. */
+bool sigv4_sign(const struct sigv4_request *request, const struct sigv4_signer *signer,
+                char ret_authorization[SIGV4_AUTHORIZATION_BYTES]) MUST_USE;
+
+#endif

@@ -1,0 +1,171 @@
+#include "server/backup/restore/bootstrap.h"
+
+#include <inttypes.h>
+
+#include "rpc/loop/loop.h"
+#include "server/backup/restore/directory.h"
+#include "server/backup/restore/fallback.h"
+#include "server/backup/restore/trust.h"
+#include "server/backup/restore/worker_pool.h"
+#include "storage/disk/timeline_file.h"
+
+enum { MEMTABLE_BYTES = 32 << 20 }; /* no more than the process needs later */
+
+struct seed {
+    const struct bootstrap_options *options;
+    struct loop *loop; /* of its own: nobody is served yet, so its jobs need not yield */
+    struct repository *handles[WORKER_POOL_HANDLES_MAX];
+    struct catalog catalog;
+    struct plan plan;
+    bool is_fork; /* its log is played, too */
+    char *detail;
+};
+
+static bool repository_begin(struct seed *s)
+{
+    const struct loop_options options = loop_options_offline(WORKER_POOL_HANDLES_MAX);
+    char why[256] = "";
+    if (loop_open(&s->loop, &options, why, sizeof why) != LOOP_OK)
+        return backup_fail(s->detail, "cannot make an event loop: %s", why);
+    return worker_pool_handles_open(s->handles, s->options->url, s->options->keys, s->detail);
+}
+
+static bool catalog_begin(struct seed *s)
+{
+    const char *cluster = s->options->cluster;
+    return s->is_fork ? catalog_open(&s->catalog, s->handles[0], cluster, "", s->detail)
+                      : catalog_open_newest(&s->catalog, s->handles[0], cluster, s->detail);
+}
+
+static void on_warning(void *owner, const char *text)
+{
+    (void)owner;
+    LOG_WARNF("the archive lacks something for this copy", log_text("what", text));
+}
+
+static bool store_make(struct seed *s, const struct directory *d, struct raft_pos *ret_applied)
+{
+    const struct replay_options options = {
+        .loop = s->loop,
+        .repository = s->handles[0],
+        .dir = d->path,
+        .base = s->plan.base,
+        .keys = d->keys,
+        .memtable_bytes = MEMTABLE_BYTES,
+        .leaves_space = true,
+    };
+    const struct play_options play = { .catalog = &s->catalog,
+                                       .handles = s->handles,
+                                       .handle_count = WORKER_POOL_HANDLES_MAX,
+                                       .loop = s->loop,
+                                       .recovery_target = s->plan.recovery_target };
+    struct play_result played;
+    struct replay *replay;
+    plan_warn(&s->catalog, &s->plan, on_warning, NULL);
+    if (!fallback_open(&replay, &options, &play, d->detail))
+        return false;
+    if (s->catalog.fallback[0] != '\0')
+        on_warning(NULL, s->catalog.fallback);
+    bool ok = !s->is_fork || (play_log(replay, &play, &played, s->detail) && replay_save(replay));
+    *ret_applied = replay_state(replay)->applied;
+    replay_close(replay);
+    return ok;
+}
+
+static bool timeline_save(struct seed *s, const struct directory *d)
+{
+    int err =
+        timeline_file_save(d->io, d->dir_fd, timeline_id_text(&s->catalog.timeline.place).text);
+    return err == 0 || backup_fail(s->detail, "cannot write %.200s: %s", d->path, strerror(-err));
+}
+
+static bool directory_make(struct seed *s)
+{
+    const struct directory_options options = {
+        .loop = s->loop,
+        .data_dir = s->options->data_dir,
+        .encryption_key = s->options->encryption_key,
+    };
+    struct directory d;
+    struct raft_pos applied;
+    directory_open_copy(&d, &options, s->catalog.timeline.place.cluster_id, s->detail);
+    bool ok = directory_begin(&d) && store_make(s, &d, &applied) && timeline_save(s, &d) &&
+              directory_finish(&d, applied);
+    directory_done(&d);
+    return ok;
+}
+
+static void seed_done(struct seed *s)
+{
+    catalog_done(&s->catalog);
+    if (s->loop != NULL)
+        loop_close(s->loop);
+    worker_pool_handles_close(s->handles);
+}
+
+struct history_pos seed_newest_base(const struct catalog *c)
+{
+    struct timeline_record timeline;
+    char ignored[STORED_DETAIL_BYTES];
+    struct history_pos base = { .pos = c->bases[c->base_count - 1].pos };
+    if (stored_timeline(c->repository, &c->timeline.place, &timeline, ignored) == STORED_OK)
+        base.id = timeline_history(&timeline);
+    return base;
+}
+
+static bool base_check(struct seed *s, struct history_pos *ret_base)
+{
+    *ret_base = seed_newest_base(&s->catalog);
+    return history_pos_is_later(ret_base, &s->options->replaces) ||
+           backup_fail(s->detail,
+                       "the newest base backup, of timeline %s, is not later than this standby's "
+                       "data: repair the repository, or delete the data directory to accept it",
+                       s->catalog.timeline.place.name);
+}
+
+bool bootstrap_standby(const struct bootstrap_options *options, struct history_pos *ret_made,
+                       bool *ret_is_early, char detail[BACKUP_DETAIL_BYTES])
+{
+    struct seed s = { .options = options, .detail = detail };
+    *ret_is_early = false;
+    bool is_begun = repository_begin(&s);
+    bool ok = is_begun && catalog_begin(&s);
+    *ret_is_early = is_begun && !ok && !s.catalog.is_ambiguous;
+    ok = ok && trust_check(s.handles[0], detail);
+    if (ok) {
+        s.plan.base = &s.catalog.bases[s.catalog.base_count - 1];
+        ok = base_check(&s, ret_made) && directory_make(&s);
+    }
+    seed_done(&s);
+    return ok;
+}
+
+/* Text that is not a recovery target may name a restore point. A fork enforces the users and roles
+ * of its target and starts unattended, so the repository's writer must not be able to choose it. */
+static bool recovery_target_find(struct seed *s, const char *text, uint64_t now_ms,
+                                 struct recovery_target *ret_target)
+{
+    char why[BACKUP_DETAIL_BYTES];
+    if (recovery_target_parse(text, now_ms, ret_target, why))
+        return recovery_target_timeline_find(ret_target, &s->catalog);
+    if (!recovery_target_restore_point_find(text, &s->catalog, ret_target))
+        return backup_fail(s->detail, "%s", why);
+    return !ret_target->is_unsigned ||
+           backup_fail(s->detail,
+                       "restore point %.64s is not signed by this cluster: if you mean revision "
+                       "%" PRId64 ", pass that number to --fork-at",
+                       text, ret_target->revision);
+}
+
+bool bootstrap_fork(const struct bootstrap_options *options, const char *text, uint64_t now_ms,
+                    char detail[BACKUP_DETAIL_BYTES])
+{
+    struct seed s = { .options = options, .is_fork = true, .detail = detail };
+    struct recovery_target recovery_target;
+    bool ok = repository_begin(&s) && catalog_begin(&s) && trust_check(s.handles[0], detail) &&
+              recovery_target_find(&s, text, now_ms, &recovery_target) &&
+              plan_make(&s.catalog, &recovery_target, &s.plan, detail) &&
+              plan_check_timeline(&s.catalog, &recovery_target, detail) && directory_make(&s);
+    seed_done(&s);
+    return ok;
+}

@@ -1,0 +1,30 @@
+/* build.h: builds the store of a data directory from the chunks of a snapshot, as a member does
+ * with those of its leader.
+ *
+ * Thread:   one at a time; blocking. Runs the loop, which must have no other work.
+ * Bounds:   those of a snapshot_sink.
+ * Errors:   false, and one line in `detail`. */
+#ifndef SERVER_BACKUP_RESTORE_BUILD_H
+#define SERVER_BACKUP_RESTORE_BUILD_H
+
+#include "base/slice.h"
+#include "server/backup/format/fail.h"
+
+struct cipher_keys;
+struct loop;
+
+struct build_options {
+    struct loop *loop;    /* borrowed */
+    const char *data_dir; /* exists, and has no store */
+    uint64_t snapshot_id; /* in the chunks, as is the next one */
+    uint64_t cluster_id;
+    const struct cipher_keys *keys; /* as in store_options */
+    /* Returns the next chunk, which is valid until the next call. False: it has written the reason
+     * to the detail. */
+    bool (*next)(void *owner, struct slice *ret_chunk, bool *ret_last);
+    void *owner;
+};
+
+bool build_store(const struct build_options *options, char detail[BACKUP_DETAIL_BYTES]) MUST_USE;
+
+#endif

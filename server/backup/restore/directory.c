@@ -1,0 +1,245 @@
+#include "server/backup/restore/directory.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <ftw.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <unistd.h>
+
+#include "base/assert.h"
+#include "rpc/loop/loop.h"
+#include "server/backup/restore/wait.h"
+#include "server/members/era.h"
+#include "server/members/formation.h"
+#include "storage/disk/identity.h"
+#include "storage/disk/keyring_owner.h"
+#include "storage/disk/role.h"
+#include "storage/journal/journal.h"
+
+enum {
+    DIRECTORIES_OPEN = 8,
+    SEGMENT_BYTES = 16 << 20, /* the journal keeps them; enough for requests of almost that size */
+    SEGMENTS_MAX = 4,
+};
+
+#define UNFINISHED ".restoring"
+
+/* ---- the flags ---- */
+
+static bool members_read(struct directory *d)
+{
+    const struct directory_options *o = d->options;
+    char why[MEMBERSHIP_WHY_BYTES] = "";
+    enum membership_err err =
+        membership_parse_initial(&d->members, o->initial_cluster, o->initial_cluster_token, why);
+    if (err == MEMBERSHIP_OK)
+        err = membership_check_own(&d->members, o->name, o->initial_advertise_peer_urls, why);
+    if (err != MEMBERSHIP_OK)
+        return backup_fail(d->detail, "--initial-cluster: %s",
+                           why[0] ? why : membership_strerror(err));
+    d->cluster_id = membership_cluster_id(&d->members);
+    d->member_id = membership_by_name(&d->members, o->name)->id;
+    return true;
+}
+
+static void directory_init(struct directory *d, const struct directory_options *options,
+                           char *detail)
+{
+    *d = (struct directory){
+        .options = options, .detail = detail, .io = loop_io(options->loop), .dir_fd = -1
+    };
+    membership_init(&d->members);
+    for (size_t i = 0; i < sizeof d->incarnation; i += sizeof(uint64_t)) {
+        uint64_t random = d->io->ops->random(d->io);
+        memcpy(d->incarnation + i, &random, sizeof random);
+    }
+}
+
+bool directory_open(struct directory *d, const struct directory_options *options,
+                    char detail[BACKUP_DETAIL_BYTES])
+{
+    directory_init(d, options, detail);
+    return members_read(d);
+}
+
+void directory_open_copy(struct directory *d, const struct directory_options *options,
+                         uint64_t cluster_id, char detail[BACKUP_DETAIL_BYTES])
+{
+    directory_init(d, options, detail);
+    d->cluster_id = cluster_id;
+    d->member_id = identity_copy_id(d->incarnation);
+    d->is_copy = true;
+}
+
+/* ---- the directory ---- */
+
+static int entry_remove(const char *path, const struct stat *st, int kind, struct FTW *where)
+{
+    (void)st, (void)kind, (void)where;
+    return remove(path);
+}
+
+void directory_remove(const char *path)
+{
+    IGNORE(nftw(path, entry_remove, DIRECTORIES_OPEN, FTW_DEPTH | FTW_PHYS) != 0,
+           "it is not there, or making it again fails and says why");
+}
+
+static bool keys_make(struct directory *d)
+{
+    struct keyring_owner owner;
+    const char *source = d->options->encryption_key;
+    char why[KEYRING_OWNER_DETAIL_BYTES];
+    if (!source || source[0] == '\0')
+        return true;
+    if (!keyring_owner_read(source, &owner, why))
+        return backup_fail(d->detail, "%s", why);
+    d->keys = &d->made_keys;
+    enum keyring_err err = keyring_make(d->io, d->dir_fd, &owner, &d->made_keys);
+    return err == KEYRING_OK ||
+           backup_fail(d->detail, "cannot write %.200s: %s", d->path, keyring_strerror(err));
+}
+
+bool directory_begin(struct directory *d)
+{
+    const char *data_dir = d->options->data_dir;
+    if (rmdir(data_dir) != 0 && errno != ENOENT)
+        return backup_fail(d->detail, "data-dir \"%.200s\" not empty or could not be read",
+                           data_dir);
+    size_t name_bytes = strlen(data_dir);
+    while (name_bytes > 1 && data_dir[name_bytes - 1] == '/')
+        name_bytes--; /* the unfinished directory is to stand beside it, not within it */
+    int size = name_bytes < sizeof d->path
+                   ? snprintf(d->path, sizeof d->path, "%.*s" UNFINISHED, (int)name_bytes, data_dir)
+                   : -1;
+    if (size < 0 || (size_t)size >= sizeof d->path) {
+        d->path[0] = '\0';
+        return backup_fail(d->detail, "the path of --data-dir is too long");
+    }
+    directory_remove(d->path); /* what an interrupted restore left */
+    d->dir_fd = identity_dir_open(d->io, d->path);
+    if (d->dir_fd < 0)
+        return backup_fail(d->detail, "cannot make %.200s: %s", d->path, strerror(-d->dir_fd));
+    return keys_make(d);
+}
+
+void directory_done(struct directory *d)
+{
+    membership_done(&d->members);
+    if (d->dir_fd >= 0)
+        d->io->ops->file_close(d->io, d->dir_fd);
+    if (d->path[0] != '\0')
+        directory_remove(d->path);
+}
+
+/* ---- the journal ---- */
+
+struct written {
+    struct wait wait;
+    enum journal_err err;
+};
+
+static void on_written(void *owner, enum journal_err err)
+{
+    struct written *written = owner;
+    written->err = err;
+    wait_end(&written->wait);
+}
+
+static enum journal_err reset_write(const struct directory *d, struct journal *journal,
+                                    struct raft_pos applied)
+{
+    const struct journal_batch batch = {
+        .reset = JOURNAL_RESET_DROP,
+        .reset_pos = applied,
+        /* A restored cluster is another one than that which the state is of (era.h). */
+        .hard = { .term = d->is_copy ? applied.term : era_next(applied.term),
+                  .commit = applied.index },
+        .prev = applied,
+    };
+    struct written written = { .wait = { .loop = d->options->loop } };
+    enum journal_err err = journal_write(journal, &batch, on_written, &written);
+    if (err != JOURNAL_OK)
+        return err;
+    return wait_for(&written.wait) ? written.err : JOURNAL_E_IO;
+}
+
+/* Makes a journal which says that a snapshot replaced everything before, as after a snapshot from a
+ * leader. */
+static bool journal_make(const struct directory *d, struct raft_pos applied)
+{
+    const struct journal_options options = {
+        .io = d->io,
+        .dir_fd = d->dir_fd,
+        .segment_bytes = SEGMENT_BYTES,
+        .segment_count_max = SEGMENTS_MAX,
+        .cluster_id = d->cluster_id,
+        .incarnation = slice_of(d->incarnation, sizeof d->incarnation),
+        .keys = d->keys,
+        .direct = true,
+    };
+    struct journal *journal = NULL;
+    struct journal_recovery recovery = { 0 };
+    enum journal_err err = journal_open(&journal, &options, (struct raft_pos){ 0 }, &recovery);
+    journal_recovery_done(&recovery);
+    if (err == JOURNAL_OK) {
+        err = reset_write(d, journal, applied);
+        struct wait wait = { .loop = d->options->loop };
+        journal_close(journal, wait_end, &wait);
+        if (!wait_for(&wait))
+            err = JOURNAL_E_IO;
+    }
+    return err == JOURNAL_OK ||
+           backup_fail(d->detail, "cannot write %.200s: %s", d->path, journal_strerror(err));
+}
+
+/* ---- the end ---- */
+
+static bool identity_make(const struct directory *d)
+{
+    struct identity *identity = calloc(1, sizeof *identity);
+    if (identity == NULL)
+        return backup_fail(d->detail, "out of memory");
+    identity->cluster_id = d->cluster_id;
+    identity->member_id = d->member_id;
+    identity->keys_id = keyring_id(&d->made_keys);
+    memcpy(identity->incarnation, d->incarnation, sizeof d->incarnation);
+    if (d->is_copy) {
+        identity->formed = identity->joined = true;
+        identity->formation_bytes =
+            formation_of_one(d->member_id, d->incarnation, identity->formation).size;
+    }
+    enum identity_err err = identity_save(d->io, d->dir_fd, identity);
+    free(identity);
+    return err == IDENTITY_OK ||
+           backup_fail(d->detail, "cannot write %.200s: %s", d->path, identity_strerror(err));
+}
+
+static bool role_make(const struct directory *d)
+{
+    const struct role role = { .kind = ROLE_STANDBY };
+    int err = d->is_copy ? role_save_at(d->io, d->dir_fd, &role) : 0;
+    return err == 0 || backup_fail(d->detail, "cannot write %.200s: %s", d->path, strerror(-err));
+}
+
+/* Gives the directory its own name, which means that it is complete. */
+static bool name_give(struct directory *d)
+{
+    const char *data_dir = d->options->data_dir;
+    int err = d->io->ops->file_rename(d->io, AT_FDCWD, d->path, data_dir);
+    if (err < 0)
+        return backup_fail(d->detail, "cannot rename %.200s to %.200s: %s", d->path, data_dir,
+                           strerror(-err));
+    d->path[0] = '\0';
+    int fd = identity_dir_open(d->io, data_dir); /* syncs its name */
+    if (fd < 0)
+        return backup_fail(d->detail, "cannot sync %.200s: %s", data_dir, strerror(-fd));
+    d->io->ops->file_close(d->io, fd);
+    return true;
+}
+
+bool directory_finish(struct directory *d, struct raft_pos applied)
+{
+    return journal_make(d, applied) && identity_make(d) && role_make(d) && name_give(d);
+}

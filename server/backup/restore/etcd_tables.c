@@ -1,0 +1,197 @@
+#include "server/backup/restore/etcd_tables.h"
+
+#include <stdio.h>
+
+#include "base/bytes.h"
+#include "proto/pb_arena.h"
+#include "server/keyspace/auth.h"
+#include "server/keyspace/lease_rows.h"
+
+struct parts {
+    struct etcd_file *file;
+    struct memtable *rows;
+    int64_t row_count;
+    uint64_t auth_revision;
+    struct memtable *keys; /* keys that ever had a lease, each with its present lease */
+};
+
+static bool row_add(struct parts *p, enum machine_part_id part, struct slice key, struct slice row)
+{
+    uint8_t bytes[1 + MACHINE_ROW_KEY_BYTES_MAX];
+    bytes[0] = (uint8_t)part;
+    memcpy(bytes + 1, key.data, key.size);
+    const struct kv_record record = { .key = slice_of(bytes, 1 + key.size),
+                                      .value = row,
+                                      .mod = { .main = ++p->row_count } };
+    return memtable_insert(p->rows, &record);
+}
+
+static bool lease_is_there(const struct parts *p, int64_t id)
+{
+    const struct machine_lease lease = { .id = id };
+    uint8_t key[1 + LEASE_KEY_BYTES] = { MACHINE_PART_LEASES };
+    uint8_t row[LEASE_ROW_BYTES_MAX];
+    lease_row_encode(&lease, key + 1, row);
+    return memtable_get(p->rows, slice_of(key, sizeof key), INT64_MAX) != NULL;
+}
+
+/* ---- leases ---- */
+
+static enum bolt_err granted_read(struct parts *p, bool *ret_any)
+{
+    struct bolt_walk walk;
+    bool found;
+    *ret_any = false;
+    enum bolt_err err = bolt_walk_open(&walk, &p->file->bolt, "lease", &found);
+    while (err == BOLT_OK && found) {
+        struct slice key;
+        struct slice value;
+        struct machine_lease lease;
+        uint8_t id[LEASE_KEY_BYTES];
+        uint8_t row[LEASE_ROW_BYTES_MAX];
+        err = bolt_walk_next(&walk, &key, &value, &found);
+        if (err != BOLT_OK || !found)
+            break;
+        *ret_any = true;
+        if (!lease_from_etcd(key, value, &lease)) {
+            snprintf(p->file->bolt.detail, sizeof p->file->bolt.detail, "a lease makes no sense");
+            err = BOLT_E_DAMAGED;
+            break;
+        }
+        struct slice encoded = lease_row_encode(&lease, id, row);
+        if (!row_add(p, MACHINE_PART_LEASES, slice_of(id, sizeof id), encoded))
+            err = BOLT_E_NOMEM;
+    }
+    bolt_walk_close(&walk);
+    return err;
+}
+
+/* A later change may detach a key from its lease, so changes without a lease count as well. */
+static enum bolt_err keys_follow(struct parts *p)
+{
+    struct etcd_walk walk;
+    enum bolt_err err = etcd_walk_open(&walk, p->file);
+    for (bool found = err == BOLT_OK; found;) {
+        struct kv_record record;
+        err = etcd_walk_next(&walk, &record, &found);
+        found = found && err == BOLT_OK;
+        if (!found || (record.lease == 0 && !memtable_get(p->keys, record.key, INT64_MAX)))
+            continue;
+        const struct kv_record now = { .key = record.key,
+                                       .mod = record.mod,
+                                       .lease = record.lease };
+        if (!memtable_insert(p->keys, &now)) {
+            err = BOLT_E_NOMEM;
+            break;
+        }
+    }
+    etcd_walk_close(&walk);
+    return err;
+}
+
+static enum bolt_err keys_attach(struct parts *p)
+{
+    struct slice last = { 0 };
+    const struct memtable_node *at = memtable_seek(p->keys, slice_of(NULL, 0), INT64_MAX);
+    for (; at; at = memtable_next(at)) {
+        struct kv_record key = memtable_record(at);
+        bool is_newest = last.size == 0 || !slice_equal(last, key.key);
+        last = key.key;
+        if (!is_newest || key.lease == 0 || !lease_is_there(p, key.lease))
+            continue;
+        if (key.key.size > MACHINE_LEASE_KEY_BYTES_MAX) {
+            snprintf(p->file->bolt.detail, sizeof p->file->bolt.detail,
+                     "a key with a lease is longer than %d bytes", MACHINE_LEASE_KEY_BYTES_MAX);
+            return BOLT_E_DAMAGED;
+        }
+        struct attached_key attached;
+        struct slice row_key = attached_key_make(&attached, key.lease, key.key);
+        if (!row_add(p, MACHINE_PART_LEASE_KEYS, row_key,
+                     attached.is_cut ? key.key : slice_of(NULL, 0)))
+            return BOLT_E_NOMEM;
+    }
+    return BOLT_OK;
+}
+
+/* ---- users and roles: their rows are etcd's ---- */
+
+static bool row_is_sound(const struct etcd_part *part, struct slice key, struct slice value)
+{
+    struct arena arena;
+    bool is_sound =
+        key.size > 0 && key.size <= AUTH_NAME_BYTES_MAX && value.size <= KV_ROW_BYTES_MAX;
+    const ProtobufCMessageDescriptor *message =
+        part->part == MACHINE_PART_USERS   ? &authpb__user__descriptor
+        : part->part == MACHINE_PART_ROLES ? &authpb__role__descriptor
+                                           : NULL;
+    arena_init(&arena, SIZE_MAX); /* as in struct auth_reader */
+    if (is_sound && message)
+        is_sound = pb_arena_unpack(&arena, message, value) != NULL;
+    arena_done(&arena);
+    return is_sound;
+}
+
+static enum bolt_err bucket_copy(struct parts *p, const struct etcd_part *part)
+{
+    struct bolt_walk walk;
+    bool found;
+    enum bolt_err err = bolt_walk_open(&walk, &p->file->bolt, part->bucket, &found);
+    while (err == BOLT_OK && found) {
+        struct slice key;
+        struct slice value;
+        err = bolt_walk_next(&walk, &key, &value, &found);
+        if (err != BOLT_OK || !found)
+            break;
+        if (!row_is_sound(part, key, value)) {
+            snprintf(p->file->bolt.detail, sizeof p->file->bolt.detail,
+                     "a row of the bucket %s makes no sense, or its name is too long",
+                     part->bucket);
+            err = BOLT_E_DAMAGED;
+        } else if (part->part == MACHINE_PART_AUTH && value.size == sizeof p->auth_revision &&
+                   slice_equal(key, slice_of_text(AUTH_REVISION_KEY))) {
+            p->auth_revision = get_be64(value.data);
+        } else if (!row_add(p, (enum machine_part_id)part->part, key, value)) {
+            err = BOLT_E_NOMEM;
+        }
+    }
+    bolt_walk_close(&walk);
+    return err;
+}
+
+static enum bolt_err users_copy(struct parts *p)
+{
+    enum bolt_err err = BOLT_OK;
+    for (const struct etcd_part *part = machine_etcd_parts; part->bucket && err == BOLT_OK;
+         part++) {
+        if (part->to_etcd == auth_row_to_etcd)
+            err = bucket_copy(p, part);
+    }
+    /* The restored cluster must not reuse the auth revisions that followed the snapshot. */
+    uint8_t row[sizeof p->auth_revision];
+    put_be64(row, p->auth_revision | AUTH_RANGE_ENDED);
+    if (err == BOLT_OK &&
+        !row_add(p, MACHINE_PART_AUTH, slice_of_text(AUTH_REVISION_KEY), slice_of(row, sizeof row)))
+        err = BOLT_E_NOMEM;
+    return err;
+}
+
+enum bolt_err backup_etcd_parts_read(struct etcd_file *file, struct memtable **ret_rows)
+{
+    struct hash_seed seed = hash_seed_random(file->bolt.io);
+    struct parts p = { .file = file, .rows = memtable_new(seed), .keys = memtable_new(seed) };
+    bool any = false;
+    enum bolt_err err = p.rows && p.keys ? granted_read(&p, &any) : BOLT_E_NOMEM;
+    if (err == BOLT_OK && any)
+        err = keys_follow(&p);
+    if (err == BOLT_OK && any)
+        err = keys_attach(&p);
+    if (err == BOLT_OK)
+        err = users_copy(&p);
+    memtable_unref(p.keys);
+    if (err != BOLT_OK) {
+        memtable_unref(p.rows);
+        p.rows = NULL;
+    }
+    *ret_rows = p.rows;
+    return err;
+}

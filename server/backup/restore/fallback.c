@@ -1,0 +1,88 @@
+#include "server/backup/restore/fallback.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+/* An older state does not help against a full disk, or a repository that does not answer. */
+static bool is_damaged(struct repository *r, const struct base *base, char why[STORED_DETAIL_BYTES])
+{
+    enum stored_err err = STORED_OK;
+    for (uint32_t i = 0; i < base->file_count && err == STORED_OK; i++) {
+        uint8_t *chunks;
+        size_t size;
+        err = stored_base_rows(r, base, i, &chunks, &size, why);
+        if (err == STORED_OK)
+            free(chunks);
+    }
+    return err == STORED_ABSENT || err == STORED_DAMAGED;
+}
+
+static bool fail_without_older(const struct catalog *c, const struct base *wanted,
+                               const char *damage, char *detail)
+{
+    if (wanted == &c->bases[c->base_count - 1])
+        return backup_fail(detail,
+                           "%s; this line has no other complete state that can be read: nothing "
+                           "can be restored from it",
+                           damage);
+    return backup_fail(detail,
+                       "%s; no older complete state can be read; the next one can be restored: "
+                       "--revision %" PRId64,
+                       damage, wanted[1].revision);
+}
+
+/* Plays the log up to the wanted state. */
+static bool catch_up(struct replay *replay, const struct base *wanted,
+                     const struct play_options *play, char *detail)
+{
+    struct play_result played;
+    struct play_options options = *play;
+    options.recovery_target =
+        (struct recovery_target){ .kind = RECOVERY_TARGET_ENTRY, .index = wanted->pos.index };
+    options.progress = NULL;
+    options.on_change = NULL;
+    bool ok = play_log(replay, &options, &played, detail);
+    const struct machine_state *state = replay_state(replay);
+    if (!ok && !played.is_broken)
+        return false;
+    /* The entries that the log lacks may have made no revision. */
+    if (state->applied.index == wanted->pos.index ||
+        (play->recovery_target.kind == RECOVERY_TARGET_REVISION &&
+         play->recovery_target.revision == state->revision))
+        return replay_save(replay);
+    return ok && backup_fail(detail,
+                             "the log ends too early; its end can be restored: --revision %" PRId64,
+                             state->revision);
+}
+
+bool fallback_open(struct replay **ret_replay, const struct replay_options *options,
+                   const struct play_options *play, char detail[BACKUP_DETAIL_BYTES])
+{
+    struct catalog *c = play->catalog;
+    struct replay_options older = *options;
+    struct replay *replay;
+    char damage[STORED_DETAIL_BYTES] = "";
+    char why[BACKUP_DETAIL_BYTES];
+    while (!replay_open(&replay, &older, detail)) {
+        if (!is_damaged(c->repository, older.base, older.base == options->base ? damage : why))
+            return false;
+        if (older.base == c->bases)
+            return fail_without_older(c, options->base, damage, detail);
+        older.base--;
+    }
+    if (older.base != options->base) {
+        if (!catch_up(replay, options->base, play, detail)) {
+            replay_close(replay);
+            snprintf(why, sizeof why, "%s", detail);
+            return backup_fail(detail, "%.400s; an older state cannot replace it: %s", damage, why);
+        }
+        bool lacks_entries = replay_state(replay)->applied.index < options->base->pos.index;
+        snprintf(c->fallback, sizeof c->fallback,
+                 "%.600s; the older state of revision %" PRId64 " and the log were used instead%s",
+                 damage, older.base->revision,
+                 lacks_entries ? "; leases and users may be older than the keys" : "");
+    }
+    *ret_replay = replay;
+    return true;
+}

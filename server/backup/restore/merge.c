@@ -1,0 +1,246 @@
+#include "server/backup/restore/merge.h"
+
+#include <stdlib.h>
+
+#include "base/buffer.h"
+#include "server/backup/format/bundle.h"
+
+struct merge {
+    const struct merge_options *options;
+    struct catalog *catalog;
+    struct merge_result result;
+    size_t old_count;    /* the files of the catalog that may be replaced: all but the newest */
+    size_t newest_count; /* valid files after those */
+    size_t *numbers;     /* in the catalog: the single segments at work */
+    size_t count;
+    struct bundle bundle; /* being made */
+    bool is_full;         /* the next segment does not fit, or cannot be read */
+    bool is_read;         /* false: the repository has failed before that */
+    struct slice file;    /* that has the single segments, too */
+    size_t same;          /* so many are equal to what it has */
+    char *detail;
+};
+
+/* A single segment, as it is stored. */
+struct single {
+    enum stored_err err;
+    struct segment segment;
+    uint8_t *bytes;
+    size_t size;
+    char why[STORED_DETAIL_BYTES];
+};
+
+static void single_read(void *owner, struct repository *r, size_t number, void *item)
+{
+    const struct merge *m = owner;
+    const struct catalog *c = m->catalog;
+    struct single *single = item;
+    single->err = stored_log_file(r, &c->timeline.place, c->segments[m->numbers[number]].file,
+                                  &single->segment, &single->bytes, &single->size, single->why);
+}
+
+static bool singles_read(struct merge *m, bool (*take)(void *owner, size_t number, void *item))
+{
+    const struct worker_pool_task task = { .count = m->count,
+                                           .item_bytes = sizeof(struct single),
+                                           .run = single_read,
+                                           .take = take,
+                                           .owner = m };
+    return worker_pool_run(&m->options->worker_pool, &task, m->detail);
+}
+
+/* A later run removes what is still locked: spares_remove. */
+static bool singles_remove(struct merge *m, size_t count)
+{
+    struct catalog_removed removed;
+    return catalog_log_remove(m->catalog, &m->options->worker_pool, m->numbers, count, &removed,
+                              m->detail);
+}
+
+/* ---- which files stay ---- */
+
+/* Numbers count back from the end of the log. */
+static void head_read(void *owner, struct repository *r, size_t number, void *item)
+{
+    const struct catalog *c = ((const struct merge *)owner)->catalog;
+    struct single *single = item;
+    single->err =
+        stored_log_head(r, &c->timeline.place, c->segments[c->segment_count - 1 - number].file,
+                        &single->segment, single->why);
+}
+
+static bool on_head(void *owner, size_t number, void *item)
+{
+    struct merge *m = owner;
+    const struct single *single = item;
+    if (!m->is_read || m->newest_count == m->options->segments_max)
+        return false;
+    if (single->err == STORED_FAILED)
+        m->is_read = backup_fail(m->detail, "%s", single->why);
+    if (single->err == STORED_OK && ++m->newest_count == m->options->segments_max)
+        m->old_count = m->catalog->segment_count - 1 - number;
+    return m->is_read;
+}
+
+/* Anyone can add names, so only files with a valid header count among the newest. */
+static bool old_count_find(struct merge *m)
+{
+    const struct worker_pool_task task = { .count = m->catalog->segment_count,
+                                           .item_bytes = sizeof(struct single),
+                                           .run = head_read,
+                                           .take = on_head,
+                                           .owner = m };
+    m->is_read = true;
+    return task.count <= m->options->segments_max ||
+           worker_pool_run(&m->options->worker_pool, &task, m->detail) ||
+           m->newest_count == m->options->segments_max;
+}
+
+/* ---- making a file ---- */
+
+static bool on_single(void *owner, size_t number, void *item)
+{
+    (void)number;
+    struct merge *m = owner;
+    const struct single *single = item;
+    if (single->err == STORED_FAILED && !m->is_full)
+        m->is_read = backup_fail(m->detail, "%s", single->why);
+    m->is_full = m->is_full || single->err != STORED_OK ||
+                 !bundle_takes(&m->bundle, &single->segment) ||
+                 !bundle_add(&m->bundle, &single->segment, slice_of(single->bytes, single->size));
+    if (single->err == STORED_OK)
+        free(single->bytes);
+    return !m->is_full;
+}
+
+/* The bundle is built from verified segments, and read back before they go. */
+static bool file_put(struct merge *m)
+{
+    uint8_t *bytes;
+    size_t size;
+    struct repository *r = m->catalog->repository;
+    const struct path_log log = { m->bundle.all.first_index, m->bundle.all.last.index };
+    struct object_path name = path_log(&m->catalog->timeline.place, log);
+    if (!bundle_end(&m->bundle))
+        return backup_fail(m->detail, "out of memory");
+    struct slice file = buffer_slice(&m->bundle.file);
+    enum repository_err err = repository_create(r, name.text, file);
+    if (err == REPOSITORY_OK)
+        err = repository_get_whole(r, name.text, file.size, &bytes, &size);
+    if (err != REPOSITORY_OK)
+        return backup_fail(m->detail, "%s", repository_detail(r));
+    bool is_it = slice_equal(slice_of(bytes, size), file);
+    free(bytes);
+    return is_it ||
+           backup_fail(m->detail, "%s: it is damaged; remove it, and run this again", name.text);
+}
+
+/* Takes as many of the segments as fit. */
+static bool file_make(struct merge *m)
+{
+    m->is_full = false;
+    m->is_read = true;
+    bool ok = (singles_read(m, on_single) || m->is_full) && m->is_read;
+    size_t count = m->bundle.count;
+    if (ok && count > 1) {
+        ok = file_put(m) && singles_remove(m, count);
+        m->result.segments += count;
+        m->result.files++;
+    }
+    bundle_done(&m->bundle);
+    m->count = count;
+    return ok;
+}
+
+/* Single segments that follow each other in the catalog. */
+static void singles_find(struct merge *m, size_t from)
+{
+    const struct catalog *c = m->catalog;
+    m->count = 0;
+    while (m->count < m->options->segments_max &&
+           c->segments[from + m->count].file.last_index == 0) {
+        m->numbers[m->count] = from + m->count;
+        m->count++;
+    }
+}
+
+static bool files_make(struct merge *m)
+{
+    size_t at = 0;
+    bool ok = true;
+    while (ok && at + m->options->segments_max <= m->old_count) {
+        singles_find(m, at);
+        ok = m->count == 0 || file_make(m);
+        at += m->count > 0 ? m->count : 1;
+    }
+    return ok;
+}
+
+/* ---- what an interrupted run has left ---- */
+
+static bool on_spare(void *owner, size_t number, void *item)
+{
+    struct merge *m = owner;
+    const struct single *single = item;
+    if (single->err == STORED_FAILED)
+        return backup_fail(m->detail, "%s", single->why);
+    if (single->err == STORED_OK && bundle_has(m->file, slice_of(single->bytes, single->size)))
+        m->numbers[m->same++] = m->numbers[number];
+    if (single->err == STORED_OK)
+        free(single->bytes);
+    return true;
+}
+
+static void spares_find(struct merge *m, struct path_log log)
+{
+    const struct catalog *c = m->catalog;
+    m->count = 0;
+    for (size_t i = c->segment_count; i < c->segment_count + c->spare_count; i++) {
+        struct path_log spare = c->segments[i].file;
+        if (spare.last_index == 0 && spare.first_index >= log.first_index &&
+            spare.first_index <= log.last_index)
+            m->numbers[m->count++] = i;
+    }
+}
+
+/* Removes the segments that the bundle contains byte for byte, once all of it is verified. */
+static bool spares_remove(struct merge *m, struct path_log log)
+{
+    uint8_t *bytes;
+    size_t size;
+    struct segment all;
+    char why[STORED_DETAIL_BYTES];
+    spares_find(m, log);
+    if (m->count == 0)
+        return true;
+    struct catalog *c = m->catalog;
+    if (stored_log_file(c->repository, &c->timeline.place, log, &all, &bytes, &size, why) !=
+        STORED_OK)
+        return backup_fail(m->detail, "%s", why);
+    m->file = slice_of(bytes, size);
+    m->same = 0;
+    bool ok = singles_read(m, on_spare) && singles_remove(m, m->same);
+    free(bytes);
+    return ok;
+}
+
+bool merge_run(const struct merge_options *options, struct merge_result *ret_result,
+               char detail[BACKUP_DETAIL_BYTES])
+{
+    struct catalog *c = options->catalog;
+    struct merge m = { .options = options, .catalog = c, .detail = detail };
+    if (!catalog_log_list(c))
+        return backup_fail(detail, "%s", c->detail);
+    size_t room = options->segments_max + c->spare_count;
+    m.numbers = calloc(room, sizeof *m.numbers);
+    bool ok = m.numbers != NULL || backup_fail(detail, "out of memory");
+    ok = ok && old_count_find(&m);
+    /* The newest segments stay, even if another writer has bundled them. */
+    for (size_t i = 0; i < m.old_count && ok; i++)
+        if (c->segments[i].file.last_index > 0)
+            ok = spares_remove(&m, c->segments[i].file);
+    ok = ok && files_make(&m);
+    free(m.numbers);
+    *ret_result = m.result;
+    return ok;
+}

@@ -1,0 +1,623 @@
+#include "server/backup/restore/play.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "base/assert.h"
+#include "command.pb-c.h"
+#include "rpc/loop/loop.h"
+#include "server/backup/format/tail.h"
+#include "server/backup/format/timelines.h"
+#include "server/backup/restore/wait.h"
+#include "storage/kv/changes.h"
+
+enum { CHANGES_ARENA_BYTES_MAX = 64 << 20 };
+
+/* ---- the plan ---- */
+
+enum { WINDOW_TEXT_BYTES = 320 };
+
+static bool log_has(const struct catalog *c, uint64_t index)
+{
+    struct segment head;
+    char why[STORED_DETAIL_BYTES];
+    size_t i = catalog_find(c, index);
+    if (i == c->segment_count)
+        return false;
+    struct path_log file = c->segments[i].file;
+    if (file.last_index > 0)
+        return file.last_index >= index;
+    return stored_log_head(c->repository, &c->timeline.place, file, &head, why) == STORED_OK &&
+           head.last.index >= index;
+}
+
+/* Pruning and a long outage leave a gap that ends at a complete state, or at the file that has its
+ * last entry. Only that place is looked at: `backup check` finds other gaps. */
+static bool log_leads_to(const struct catalog *c, const struct base *base)
+{
+    uint64_t from = base[-1].pos.index;
+    uint64_t to = base->pos.index < c->last.last.index ? base->pos.index : c->last.last.index;
+    if (to <= from || !log_has(c, to))
+        return false;
+    uint64_t before = c->segments[catalog_find(c, to)].file.first_index - 1;
+    return before <= from || log_has(c, before);
+}
+
+/* The oldest complete state since which the log is kept. */
+static const struct base *window_begin(const struct catalog *c)
+{
+    const struct base *base = &c->bases[c->base_count - 1];
+    while (base > c->bases && log_leads_to(c, base))
+        base--;
+    return base;
+}
+
+static const char *window_text(const struct catalog *c, char text[WINDOW_TEXT_BYTES])
+{
+    const struct base *begin = window_begin(c);
+    const struct catalog_end end = catalog_end(c);
+    char from[TIME_SPEC_TEXT_BYTES];
+    char to[TIME_SPEC_TEXT_BYTES];
+    char revision[32] = "";
+    char older[96] = "";
+    if (end.revision > 0)
+        snprintf(revision, sizeof revision, " to %" PRId64, end.revision);
+    if (begin > c->bases)
+        snprintf(older, sizeof older,
+                 ", and only some moments before that, back to revision %" PRId64,
+                 c->bases[0].revision);
+    snprintf(text, WINDOW_TEXT_BYTES,
+             "it can restore any moment from %s to %s, revisions from %" PRId64 "%s%s",
+             time_spec_format(begin->wall_ms, from), time_spec_format(end.wall_ms, to),
+             begin->revision, revision, older);
+    return text;
+}
+
+static bool is_after_end(const struct recovery_target *recovery_target,
+                         const struct catalog_end *end)
+{
+    if (recovery_target->kind == RECOVERY_TARGET_RESTORE_POINT)
+        return recovery_target->index > end->index;
+    return recovery_target->kind == RECOVERY_TARGET_REVISION && end->revision > 0 &&
+           recovery_target->revision > end->revision;
+}
+
+bool plan_make(const struct catalog *c, const struct recovery_target *recovery_target,
+               struct plan *ret_plan, char detail[BACKUP_DETAIL_BYTES])
+{
+    char window[WINDOW_TEXT_BYTES];
+    struct plan plan = { .recovery_target = *recovery_target, .end = catalog_end(c) };
+    for (size_t i = 0; i < c->base_count && recovery_target_follows(recovery_target, &c->bases[i]);
+         i++)
+        if (recovery_target->fork_index == 0 ||
+            c->bases[i].pos.index <= recovery_target->fork_index)
+            plan.base = &c->bases[i];
+    if (plan.base == NULL || is_after_end(recovery_target, &plan.end))
+        return backup_fail(detail, "the archive does not reach there: %s", window_text(c, window));
+    size_t i = catalog_find(c, plan.base->pos.index + 1);
+    for (i = i < c->segment_count ? i : 0; i < c->segment_count; i++)
+        plan.log_bytes += c->segments[i].bytes;
+    *ret_plan = plan;
+    return true;
+}
+
+bool plan_check_timeline(const struct catalog *c, const struct recovery_target *recovery_target,
+                         char detail[BACKUP_DETAIL_BYTES])
+{
+    char time[TIME_SPEC_TEXT_BYTES];
+    struct timeline_record newer, present;
+    bool is_abandoned = false;
+    if (recovery_target->kind == RECOVERY_TARGET_REVISION ||
+        recovery_target->kind == RECOVERY_TARGET_RESTORE_POINT || c->newer.name[0] == '\0')
+        return true;
+    if (stored_timeline(c->repository, &c->newer, &newer, detail) != STORED_OK)
+        return false;
+    if ((recovery_target->kind == RECOVERY_TARGET_TIME &&
+         recovery_target->wall_ms < c->first_newer.began_ms) ||
+        (stored_timeline(c->repository, &c->timeline.place, &present, detail) == STORED_OK &&
+         timelines_is_abandoned(c->repository, &newer, &present, &is_abandoned) == REPOSITORY_OK &&
+         is_abandoned))
+        return true;
+    return backup_fail(
+        detail,
+        "since %s the cluster goes on in another line, of which the archive has no "
+        "complete state yet: try again in some minutes, or add --line %s for what was "
+        "before (holdfastd: choose an earlier time)",
+        time_spec_format(c->first_newer.began_ms, time), c->timeline.place.name);
+}
+
+void plan_warn(const struct catalog *c, const struct plan *plan,
+               void (*warn)(void *owner, const char *text), void *owner)
+{
+    char window[WINDOW_TEXT_BYTES];
+    char text[BACKUP_DETAIL_BYTES];
+    if (c->damaged[0] != '\0') {
+        snprintf(text, sizeof text, "%.600s; this complete state is not used", c->damaged);
+        warn(owner, text);
+    }
+    if (plan->recovery_target.kind != RECOVERY_TARGET_TIME)
+        return;
+    if (plan->recovery_target.wall_ms > plan->end.wall_ms)
+        snprintf(text, sizeof text,
+                 "the archive ends before this time: %s. Either nothing was written later, or the "
+                 "archive lacks it",
+                 window_text(c, window));
+    else if (plan->base < &c->bases[c->base_count - 1] && plan->base < window_begin(c))
+        snprintf(text, sizeof text, "the archive may lack this time: %s", window_text(c, window));
+    else
+        return;
+    warn(owner, text);
+}
+
+/* ---- reading ahead ---- */
+
+/* Reads one segment at a time, over a handle of its own. */
+struct reader {
+    const struct play_options *options;
+    struct repository *repository;
+    struct path_log file;
+    bool is_used;
+    struct wait wait;
+    struct io_job job;
+    /* Filled by the job. */
+    enum stored_err err;
+    struct segment segment;
+    uint8_t *entries;
+    size_t size;
+    char detail[STORED_DETAIL_BYTES];
+};
+
+static void reader_run(struct io_job *job)
+{
+    struct reader *r = LIST_ENTRY(job, struct reader, job);
+    const struct catalog *c = r->options->catalog;
+    r->err = stored_log(r->repository, &c->timeline.place, r->file, &r->segment, &r->entries,
+                        &r->size, r->detail);
+}
+
+static void reader_done(struct io_job *job)
+{
+    wait_end(&LIST_ENTRY(job, struct reader, job)->wait);
+}
+
+static void reader_begin(struct reader *r, size_t at)
+{
+    r->is_used = at < r->options->catalog->segment_count;
+    if (!r->is_used)
+        return;
+    r->file = r->options->catalog->segments[at].file;
+    r->entries = NULL;
+    r->wait = (struct wait){ .loop = r->options->loop };
+    r->job = (struct io_job){ .run = reader_run, .done = reader_done, .lane = IO_LANE_REMOTE };
+    list_init(&r->job.link);
+    io_offload(loop_io(r->options->loop), &r->job);
+}
+
+/* Lets go of what was read in vain. */
+static void reader_end(struct reader *r)
+{
+    if (!r->is_used)
+        return;
+    IGNORE(!wait_for(&r->wait), "nothing of it is used");
+    if (r->err == STORED_OK)
+        free(r->entries);
+}
+
+static size_t readers_init(struct reader readers[PLAY_HANDLES_MAX],
+                           const struct play_options *options)
+{
+    size_t count = options->handle_count > 0 ? options->handle_count : 1;
+    ASSERT(count <= PLAY_HANDLES_MAX);
+    for (size_t i = 0; i < count; i++)
+        readers[i] = (struct reader){ .options = options,
+                                      .repository = options->handle_count > 0
+                                                        ? options->handles[i]
+                                                        : options->catalog->repository };
+    return count;
+}
+
+/* ---- playing ---- */
+
+/* An entry that made a revision. */
+struct maker {
+    int64_t revision;
+    struct entry_header header;
+};
+
+struct play {
+    const struct play_options *options;
+    struct replay *replay;
+    char *detail;
+    struct play_result result;
+    uint64_t sum; /* of the log so far; 0: not known */
+    bool has_sum;
+    bool is_over;
+    uint64_t done_bytes;
+    size_t state;          /* the next complete one in the catalog */
+    uint64_t looked_index; /* the catalog was last read again at this entry */
+    bool is_stale;         /* it has to be read again */
+    /* For on_change: the entries of the present segment. */
+    struct maker *makers;
+    size_t maker_count;
+    struct arena arena;
+};
+
+/* What the operator can do when the log does not go on. */
+static bool fail_with_rest(struct play *p, const char *what)
+{
+    char time[TIME_SPEC_TEXT_BYTES];
+    const struct machine_state *state = replay_state(p->replay);
+    uint64_t wall_ms = p->result.wall_ms;
+    p->result.is_broken = true;
+    return backup_fail(p->detail,
+                       "%.600s; everything before that can be restored: --revision %" PRId64 "%s%s",
+                       what, state->revision, wall_ms > 0 ? " is of " : "",
+                       wall_ms > 0 ? time_spec_format(wall_ms, time) : "");
+}
+
+static bool is_behind_recovery_target(const struct play *p, const struct entry_header *header)
+{
+    const struct recovery_target *recovery_target = &p->options->recovery_target;
+    switch (recovery_target->kind) {
+    case RECOVERY_TARGET_LATEST:
+        return false;
+    case RECOVERY_TARGET_TIME:
+        return header->wall_ms > recovery_target->wall_ms;
+    case RECOVERY_TARGET_REVISION:
+        return replay_state(p->replay)->revision >= recovery_target->revision;
+    case RECOVERY_TARGET_ENTRY:
+    case RECOVERY_TARGET_RESTORE_POINT:
+        return header->pos.index > recovery_target->index;
+    }
+    return true;
+}
+
+/* Compares with the complete state that was taken here, if one was. */
+static bool state_check(struct play *p)
+{
+    const struct catalog *c = p->options->catalog;
+    uint64_t index = replay_state(p->replay)->applied.index;
+    while (p->state < c->base_count && c->bases[p->state].pos.index < index)
+        p->state++;
+    if (p->state == c->base_count || c->bases[p->state].pos.index > index ||
+        c->bases[p->state].state_hash == 0)
+        return true;
+    p->result.states++;
+    return replay_check(p->replay, c->bases[p->state].state_hash);
+}
+
+static bool is_expiry(struct slice payload)
+{
+    Holdfastpb__Command *command = holdfastpb__command__unpack(NULL, payload.size, payload.data);
+    bool is = command && command->command_case == HOLDFASTPB__COMMAND__COMMAND_LEASE_REVOKE &&
+              command->lease_revoke->expired_in_term != 0;
+    holdfastpb__command__free_unpacked(command, NULL);
+    return is;
+}
+
+/* For a command that has changed the data. */
+static void change_note(struct play *p, uint64_t index, struct slice payload)
+{
+    uint64_t kind = machine_command_case(payload);
+    if (kind == HOLDFASTPB__COMMAND__COMMAND_AUTH)
+        p->result.auth_index = index;
+    else if (kind == HOLDFASTPB__COMMAND__COMMAND_LEASE_GRANT ||
+             (kind == HOLDFASTPB__COMMAND__COMMAND_LEASE_REVOKE && !is_expiry(payload)))
+        p->result.lease_index = index;
+}
+
+static bool entry_play(struct play *p, const struct entry_header *header, struct slice payload)
+{
+    if (header->pos.index <= replay_state(p->replay)->applied.index)
+        return true; /* the base has it */
+    uint64_t fork_index = p->options->recovery_target.fork_index;
+    p->is_over =
+        is_behind_recovery_target(p, header) || (fork_index > 0 && header->pos.index > fork_index);
+    if (p->is_over)
+        return true;
+    if (p->makers != NULL && p->maker_count == 0)
+        replay_keep_history(p->replay); /* until changes_tell has read it */
+    int64_t before = replay_state(p->replay)->revision;
+    uint64_t hash_before = replay_state(p->replay)->state_hash;
+    if (!replay_apply(p->replay, header, payload) || !state_check(p))
+        return false;
+    if (replay_state(p->replay)->state_hash != hash_before)
+        change_note(p, header->pos.index, payload);
+    p->result.entries++;
+    p->result.wall_ms = header->wall_ms;
+    if (p->makers != NULL && replay_state(p->replay)->revision > before)
+        p->makers[p->maker_count++] = (struct maker){ before + 1, *header };
+    return true;
+}
+
+/* A few at a time, whose keys are looked up together. */
+static bool entries_play(struct play *p, struct slice entries)
+{
+    while (entries.size > 0 && !p->is_over) {
+        struct entry_header headers[KV_PREFETCH_MAX];
+        struct slice payloads[KV_PREFETCH_MAX];
+        size_t count = 0;
+        for (; count < KV_PREFETCH_MAX && entries.size > 0; count++) {
+            size_t size;
+            enum entry_err err = entry_decode(entries, &headers[count], &payloads[count], &size);
+            ASSERT(err == ENTRY_OK); /* stored_segment has checked it */
+            entries = slice_of(entries.data + size, entries.size - size);
+        }
+        replay_prefetch(p->replay, payloads, count);
+        for (size_t i = 0; i < count && !p->is_over; i++)
+            if (!entry_play(p, &headers[i], payloads[i]))
+                return false;
+    }
+    return true;
+}
+
+/* ---- changes ---- */
+
+static bool changes_walk(struct play *p, struct kv_view *view)
+{
+    struct kv_changes changes;
+    size_t at = 0;
+    bool found = true;
+    kv_changes_begin(&changes, view, p->makers[0].revision, p->makers[p->maker_count - 1].revision);
+    while (found && !p->is_over) {
+        struct kv_record record;
+        arena_reset(&p->arena);
+        if (kv_changes_next(&changes, &p->arena, &record, &found) != KV_OK)
+            return backup_fail(p->detail, "the replayed state cannot be read");
+        while (found && p->makers[at].revision < record.mod.main)
+            at++;
+        if (found && !p->options->on_change(p->options->owner, &record, &p->makers[at].header))
+            p->is_over = true;
+    }
+    return true;
+}
+
+static bool changes_tell(struct play *p)
+{
+    if (p->maker_count == 0)
+        return true;
+    struct kv_view *view = replay_view(p->replay);
+    bool ok = view != NULL && changes_walk(p, view);
+    kv_view_close(view);
+    p->maker_count = 0;
+    return ok;
+}
+
+/* ---- segments ---- */
+
+/* Only a segment that was replaced or lost breaks the chain of sums. */
+static bool chain_check(struct play *p, const struct segment *segment, struct slice entries)
+{
+    char what[REPOSITORY_NAME_BYTES_MAX + 64];
+    uint64_t index = replay_state(p->replay)->applied.index;
+    bool holds = !p->has_sum || segment_goes_on(segment, entries, index, p->sum);
+    p->sum = segment->sum;
+    p->has_sum = true;
+    snprintf(what, sizeof what, "%s: it does not continue the log before it",
+             path_segment(&segment->timeline, segment->first_index).text);
+    return holds || fail_with_rest(p, what);
+}
+
+/* Then the rest of the log is not needed: it may be damaged, or removed. */
+static bool recovery_target_is_reached(const struct play *p)
+{
+    const struct recovery_target *recovery_target = &p->options->recovery_target;
+    const struct machine_state *state = replay_state(p->replay);
+    return (recovery_target->kind == RECOVERY_TARGET_REVISION &&
+            state->revision >= recovery_target->revision) ||
+           ((recovery_target->kind == RECOVERY_TARGET_ENTRY ||
+             recovery_target->kind == RECOVERY_TARGET_RESTORE_POINT) &&
+            state->applied.index >= recovery_target->index);
+}
+
+static bool segment_play(struct play *p, const struct segment *segment, struct slice entries)
+{
+    char what[REPOSITORY_NAME_BYTES_MAX + 64];
+    uint64_t next = replay_state(p->replay)->applied.index + 1;
+    if (segment->last.index < next)
+        return true; /* the base, or a larger segment before, has all of it */
+    if (segment->first_index > next) {
+        snprintf(what, sizeof what, "%s: it is missing",
+                 path_segment(&segment->timeline, next).text);
+        return fail_with_rest(p, what);
+    }
+    if (!chain_check(p, segment, entries))
+        return false;
+    if (p->options->on_change != NULL) {
+        p->makers =
+            calloc((size_t)(segment->last.index - segment->first_index) + 1, sizeof *p->makers);
+        if (p->makers == NULL)
+            return backup_fail(p->detail, "out of memory");
+    }
+    bool ok = entries_play(p, entries) && changes_tell(p);
+    free(p->makers);
+    p->makers = NULL;
+    if (!ok || p->is_over || segment->state_hash == 0)
+        return ok;
+    return replay_check(p->replay, segment->state_hash);
+}
+
+/* Plays what a damaged file still has at its beginning. Behind that the log has a gap. */
+static bool damaged_play(struct play *p, const struct reader *got)
+{
+    const struct timeline_id *timeline = &p->options->catalog->timeline.place;
+    struct segment segment;
+    uint8_t *entries;
+    size_t size;
+    if (stored_log_salvage(got->repository, timeline, got->file, &segment, &entries, &size)) {
+        bool ok = segment_play(p, &segment, slice_of(entries, size));
+        free(entries);
+        if (!ok || p->is_over || recovery_target_is_reached(p))
+            return ok;
+    }
+    return fail_with_rest(p, got->detail);
+}
+
+/* A segment that is gone may be in a larger file since then (merge.h). If it is still missing after
+ * another look, segment_play says so. */
+static bool got_play(struct play *p, const struct reader *got)
+{
+    uint64_t index = replay_state(p->replay)->applied.index;
+    switch (got->err) {
+    case STORED_OK:
+        return segment_play(p, &got->segment, slice_of(got->entries, got->size));
+    case STORED_FAILED:
+        return backup_fail(p->detail, "%s", got->detail);
+    case STORED_ABSENT:
+        p->is_stale = p->looked_index != index;
+        p->looked_index = index;
+        return p->is_stale || fail_with_rest(p, got->detail);
+    case STORED_DAMAGED:
+        p->is_stale = catalog_log_avoid(p->options->catalog, got->file);
+        return p->is_stale || damaged_play(p, got);
+    }
+    return false;
+}
+
+static bool files_play(struct play *p, struct reader *readers, size_t reader_count)
+{
+    const struct catalog *c = p->options->catalog;
+    size_t first = catalog_find(c, replay_state(p->replay)->applied.index + 1);
+    bool ok = true;
+    first = first < c->segment_count ? first : 0;
+    for (size_t i = 0; i < reader_count; i++)
+        reader_begin(&readers[i], first + i);
+    for (size_t at = first; at < c->segment_count && ok && !p->is_over && !p->is_stale &&
+                            !recovery_target_is_reached(p);
+         at++) {
+        struct reader *reader = &readers[(at - first) % reader_count];
+        if (!wait_for(&reader->wait))
+            return backup_fail(p->detail, "the event loop failed");
+        struct reader got = *reader;
+        if (got.err == STORED_OK) /* otherwise this ends, and its handle may still be needed */
+            reader_begin(reader, at + reader_count);
+        ok = got_play(p, &got);
+        if (got.err == STORED_OK)
+            free(got.entries);
+        p->done_bytes += c->segments[at].bytes;
+        if (p->options->progress != NULL)
+            p->options->progress(p->options->owner, p->done_bytes);
+    }
+    for (size_t i = 0; i < reader_count; i++)
+        reader_end(&readers[i]);
+    return ok;
+}
+
+static bool log_play(struct play *p, struct reader *readers, size_t reader_count)
+{
+    struct catalog *c = p->options->catalog;
+    bool ok = files_play(p, readers, reader_count);
+    while (ok && p->is_stale) {
+        p->is_stale = false;
+        ok = catalog_log_list(c) ? files_play(p, readers, reader_count)
+                                 : backup_fail(p->detail, "%s", c->detail);
+    }
+    return ok;
+}
+
+/* Plays the tail if it continues `*end`, which then moves to its last entry. */
+static bool tail_play(struct play *p, const struct tail *tail, struct segment *end)
+{
+    const struct catalog *c = p->options->catalog;
+    struct segment segment;
+    uint8_t *bytes;
+    size_t size;
+    if (stored_tail(c->repository, &c->timeline.place, tail->number, &segment, &bytes, &size,
+                    p->detail) != STORED_OK)
+        return false;
+    struct slice entries = slice_of(bytes, size);
+    bool ok = true;
+    if (segment_goes_on(&segment, entries, end->last.index, end->sum)) {
+        *end = segment;
+        p->has_sum = false; /* it has just been compared */
+        ok = segment_play(p, &segment, entries);
+    }
+    free(bytes);
+    return ok;
+}
+
+/* Of two tails that conflict, only the more up to date one can hold committed entries. */
+static bool tails_play(struct play *p)
+{
+    const struct catalog *c = p->options->catalog;
+    struct segment end = c->last;
+    struct tails tails;
+    if (!tails_list(c->repository, &c->timeline.place, &tails, p->detail))
+        return false;
+    for (size_t i = 0; i < tails.count && !p->is_over;) {
+        const struct tail *tail = &tails.items[i++];
+        uint64_t index = end.last.index;
+        if (tail->first_index > index + 1 || tail->last.index <= index)
+            continue;
+        if (!tail_play(p, tail, &end))
+            return false;
+        i = end.last.index > index ? 0 : i;
+    }
+    const char *why = tails.damaged;
+    if (tails.count > 0 && !p->is_over &&
+        position_is_newer(tails.items[0].last, replay_state(p->replay)->applied))
+        why = "the log tail of a demoted member does not continue the archive";
+    p->result.is_broken = why[0] != '\0';
+    return !p->result.is_broken || backup_fail(p->detail, "%s", why);
+}
+
+/* A replay that has run out of files has not necessarily reached its target. */
+static bool end_check(struct play *p)
+{
+    char what[128];
+    const struct recovery_target *recovery_target = &p->options->recovery_target;
+    const struct machine_state *state = replay_state(p->replay);
+    uint64_t known_index = p->options->catalog->known_index;
+    if (recovery_target->kind == RECOVERY_TARGET_REVISION &&
+        state->revision < recovery_target->revision)
+        return backup_fail(p->detail, "the archive ends at revision %" PRId64, state->revision);
+    if (recovery_target->kind == RECOVERY_TARGET_RESTORE_POINT && !recovery_target_is_reached(p) &&
+        !p->is_over)
+        return fail_with_rest(p, "the log ends before the restore point");
+    if (recovery_target->kind == RECOVERY_TARGET_RESTORE_POINT && recovery_target_is_reached(p) &&
+        state->revision != recovery_target->revision)
+        return backup_fail(p->detail,
+                           "the restore point was made on another timeline: it has revision "
+                           "%" PRId64 ", but the archive has revision %" PRId64 " at its entry",
+                           recovery_target->revision, state->revision);
+    if (p->is_over || recovery_target_is_reached(p) || state->applied.index >= known_index)
+        return true;
+    snprintf(what, sizeof what,
+             "the entries from %" PRIu64 " to %" PRIu64
+             " were archived, but are missing or damaged",
+             state->applied.index + 1, known_index);
+    return fail_with_rest(p, what);
+}
+
+/* Only a later entry before the fork proves that a time precedes every change of the child. */
+static bool fork_check(struct play *p)
+{
+    const struct recovery_target *recovery_target = &p->options->recovery_target;
+    const struct machine_state *state = replay_state(p->replay);
+    if (recovery_target->fork_index == 0 || recovery_target_is_reached(p) ||
+        (p->is_over && state->applied.index < recovery_target->fork_index))
+        return true;
+    const char *name = p->options->catalog->timeline.place.name;
+    return backup_fail(p->detail,
+                       "cannot restore a point between revision %" PRId64 " of timeline %s and the "
+                       "first base backup of the next timeline: use --revision %" PRId64
+                       ", choose a later point, or read only the old timeline with --line %s",
+                       state->revision, name, state->revision, name);
+}
+
+bool play_log(struct replay *replay, const struct play_options *options,
+              struct play_result *ret_result, char detail[BACKUP_DETAIL_BYTES])
+{
+    struct play p = {
+        .options = options, .replay = replay, .detail = detail, .looked_index = UINT64_MAX
+    };
+    struct reader readers[PLAY_HANDLES_MAX];
+    size_t reader_count = readers_init(readers, options);
+    arena_init(&p.arena, CHANGES_ARENA_BYTES_MAX);
+    bool ok = log_play(&p, readers, reader_count) && fork_check(&p) && end_check(&p) &&
+              (!options->includes_tails || tails_play(&p));
+    arena_done(&p.arena);
+    *ret_result = p.result;
+    return ok;
+}

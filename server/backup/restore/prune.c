@@ -1,0 +1,406 @@
+#include "server/backup/restore/prune.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "server/backup/archiver/anomaly.h"
+#include "server/backup/format/note.h"
+#include "server/backup/restore/verify.h"
+
+struct prune {
+    const struct prune_options *options;
+    const struct catalog *catalog;
+    struct prune_result result;
+    struct retention_base *bases; /* as in the catalog */
+    struct retention_restore_point *restore_points;
+    size_t restore_point_count;
+    uint64_t accepted; /* the revision of the alarm that this run ends; 0: none */
+    bool has_new_window;
+    size_t *old_log; /* the files of the log that go, by their numbers in the catalog */
+    size_t old_log_count;
+    char *detail;
+};
+
+/* ---- whether anything may go ---- */
+
+static bool remember(struct prune *p, const char *note, uint64_t value)
+{
+    struct repository *r = p->catalog->repository;
+    return p->options->is_dry ||
+           note_put(r, &p->catalog->timeline.place, note, value) == REPOSITORY_OK ||
+           backup_fail(p->detail, "%s", repository_detail(r));
+}
+
+/* Retention and removal both go by position, so a duplicate could be kept and removed at once. */
+static bool order_check(struct prune *p)
+{
+    return catalog_is_ordered(p->catalog) ||
+           backup_fail(p->detail,
+                       "nothing is removed: the listing of %s has duplicates or is not sorted",
+                       path_folder(&p->catalog->timeline.place, "").text);
+}
+
+static bool alarm_check(struct prune *p)
+{
+    struct anomaly_alarm alarm;
+    if (!anomaly_alarm_find(p->catalog->repository, &p->catalog->timeline.place, &alarm, p->detail))
+        return false;
+    p->accepted = alarm.revision;
+    if (alarm.revision == 0 || p->options->is_forced)
+        return true;
+    p->result.is_held = true;
+    return backup_fail(p->detail,
+                       "nothing is removed: since the mark %s, %s%s; if that was planned or is "
+                       "repaired, add --force once",
+                       alarm.restore_point.name, alarm.restore_point.reason,
+                       alarm.count > 1 ? "; `backup status` lists earlier alarms" : "");
+}
+
+/* A shorter window is mostly a typing error or a forgotten flag, and what is gone is gone. */
+static bool window_check(struct prune *p)
+{
+    struct repository *r = p->catalog->repository;
+    uint64_t before_ms = p->options->first_window_ms, window_ms = p->options->rules.window_ms;
+    if (note_read(r, &p->catalog->timeline.place, NOTE_WINDOW, &before_ms) != REPOSITORY_OK)
+        return backup_fail(p->detail, "%s", repository_detail(r));
+    if (window_ms < before_ms && !p->options->is_forced)
+        return backup_fail(
+            p->detail,
+            "the window has been %gh, and this --window is shorter; add --force if you mean it",
+            (double)before_ms / 3600000);
+    p->has_new_window = window_ms != before_ms;
+    return true;
+}
+
+/* Notes are put last: a full repository has room for them only then. */
+static bool notes_put(struct prune *p)
+{
+    return (p->accepted == 0 || remember(p, NOTE_ACCEPTED, p->accepted)) &&
+           (!p->has_new_window || remember(p, NOTE_WINDOW, p->options->rules.window_ms));
+}
+
+/* ---- what is kept ---- */
+
+/* The end of the log that leads from a complete state to a revision. Segments that were put long
+ * after their entries do not know their revision: then all of it up to the next state is kept. */
+static bool index_find(struct prune *p, size_t base, int64_t revision, uint64_t *ret_index)
+{
+    const struct catalog *c = p->catalog;
+    size_t begin = 0, end = c->segment_count;
+    *ret_index = base + 1 < c->base_count ? c->bases[base + 1].pos.index - 1 : UINT64_MAX;
+    while (begin < end) {
+        size_t middle = begin + (end - begin) / 2;
+        struct segment segment;
+        char why[STORED_DETAIL_BYTES];
+        if (stored_log_head(c->repository, &c->timeline.place, c->segments[middle].file, &segment,
+                            why) != STORED_OK)
+            return backup_fail(p->detail, "%s", why);
+        if (segment.revision == 0)
+            return true;
+        if (segment.revision < revision) {
+            begin = middle + 1;
+            continue;
+        }
+        if (segment.last.index < *ret_index)
+            *ret_index = segment.last.index;
+        end = middle;
+    }
+    return true;
+}
+
+/* A mark at a complete state needs no log. One before the first state cannot be restored: 0. */
+static bool restore_point_path(struct prune *p, const struct restore_point *restore_point,
+                               uint64_t *ret_index)
+{
+    const struct catalog *c = p->catalog;
+    size_t i = c->base_count;
+    *ret_index = restore_point->index;
+    if (restore_point->index > 0)
+        return true;
+    while (i > 0 && c->bases[i - 1].revision > restore_point->revision)
+        i--;
+    *ret_index = i > 0 ? c->bases[i - 1].pos.index : 0;
+    return i == 0 || c->bases[i - 1].revision == restore_point->revision ||
+           index_find(p, i - 1, restore_point->revision, ret_index);
+}
+
+static bool restore_points_find(struct prune *p)
+{
+    struct restore_point *restore_points;
+    char why[STORED_DETAIL_BYTES];
+    if (restore_points_read(p->catalog->repository, &p->catalog->timeline.place, &restore_points,
+                            &p->restore_point_count, why) != STORED_OK)
+        return backup_fail(p->detail, "%s", why);
+    p->restore_points = calloc(p->restore_point_count + 1, sizeof *p->restore_points);
+    bool ok = p->restore_points != NULL || backup_fail(p->detail, "out of memory");
+    for (size_t i = 0; i < p->restore_point_count && ok; i++)
+        ok = restore_point_path(p, &restore_points[i], &p->restore_points[i].index);
+    free(restore_points);
+    return ok;
+}
+
+static bool judge(struct prune *p)
+{
+    const struct catalog *c = p->catalog;
+    uint64_t end_ms = catalog_end(c).wall_ms;
+    p->bases = calloc(c->base_count, sizeof *p->bases);
+    if (p->bases == NULL)
+        return backup_fail(p->detail, "out of memory");
+    for (size_t i = 0; i < c->base_count; i++)
+        p->bases[i] = (struct retention_base){ .index = c->bases[i].pos.index,
+                                               .wall_ms = c->bases[i].wall_ms };
+    retention_judge(&p->options->rules, end_ms < p->options->now_ms ? end_ms : p->options->now_ms,
+                    p->bases, c->base_count, p->restore_points, p->restore_point_count);
+    for (size_t i = c->base_count; i > 0 && p->bases[i - 1].log_kept_until == UINT64_MAX; i--)
+        p->result.since_ms = c->bases[i - 1].wall_ms;
+    for (size_t i = 0; i < c->base_count; i++) {
+        p->result.bases_kept += p->bases[i].is_kept;
+        p->result.bases_removed += !p->bases[i].is_kept;
+    }
+    return true;
+}
+
+/* ---- removing ---- */
+
+static bool object_remove(struct prune *p, const char *name, uint64_t bytes)
+{
+    struct repository *r = p->catalog->repository;
+    enum repository_err err = p->options->is_dry ? REPOSITORY_OK : repository_remove(r, name);
+    if (err == REPOSITORY_E_LOCKED) {
+        p->result.objects_locked++;
+        return true;
+    }
+    if (err != REPOSITORY_OK)
+        return backup_fail(p->detail, "%s", repository_detail(r));
+    p->result.objects_removed++;
+    p->result.bytes_removed += bytes;
+    return true;
+}
+
+struct files {
+    struct object_path names[64];
+    uint64_t bytes[64];
+    size_t count;
+};
+
+static bool on_file(void *owner, const struct repository_entry *entry)
+{
+    struct files *files = owner;
+    memcpy(files->names[files->count].text, entry->name, strlen(entry->name) + 1);
+    files->bytes[files->count++] = entry->bytes;
+    return files->count < sizeof files->names / sizeof files->names[0];
+}
+
+/* The state in the catalog with this index; NULL: its manifest is not there, or cannot be read. */
+static const struct retention_base *base_find(const struct prune *p, uint64_t index)
+{
+    for (size_t i = 0; i < p->catalog->base_count; i++)
+        if (p->bases[i].index == index)
+            return &p->bases[i];
+    return NULL;
+}
+
+struct states {
+    uint64_t newest; /* it may be on its way, so it stays */
+    uint64_t kept;   /* its manifest is locked, or cannot be read: so all of it stays */
+};
+
+static bool on_state(void *owner, const struct repository_entry *entry)
+{
+    struct states *states = owner;
+    uint64_t index;
+    if (path_parse_base_file(entry->name, &index))
+        states->newest = index;
+    return true;
+}
+
+/* Names come in their order, so a manifest before the other files of its state. */
+static bool file_goes(const struct prune *p, struct states *states, const char *name)
+{
+    uint64_t index;
+    if (!path_parse_base_file(name, &index))
+        return false;
+    const struct retention_base *base = base_find(p, index);
+    if (base == NULL && path_parse_base(name, &index))
+        states->kept = index;
+    return index < states->newest && index != states->kept && (base == NULL || !base->is_kept);
+}
+
+static bool state_file_remove(struct prune *p, struct states *states, const char *name,
+                              uint64_t bytes)
+{
+    uint64_t index;
+    size_t locked = p->result.objects_locked;
+    if (!object_remove(p, name, bytes))
+        return false;
+    if (p->result.objects_locked > locked && path_parse_base(name, &index))
+        states->kept = index;
+    return true;
+}
+
+/* Removes old states, and what uploads have left that did not end. */
+static bool bases_remove(struct prune *p)
+{
+    struct repository *r = p->catalog->repository;
+    struct object_path folder = path_folder(&p->catalog->timeline.place, "base");
+    struct object_path after = { "" };
+    struct states states = { 0 };
+    struct files *files = malloc(sizeof *files);
+    if (files == NULL)
+        return backup_fail(p->detail, "out of memory");
+    bool ok = repository_list(r, folder.text, "", on_state, &states) == REPOSITORY_OK ||
+              backup_fail(p->detail, "%s", repository_detail(r));
+    do {
+        files->count = 0;
+        ok = ok && (repository_list(r, folder.text, after.text, on_file, files) == REPOSITORY_OK ||
+                    backup_fail(p->detail, "%s", repository_detail(r)));
+        for (size_t i = 0; i < files->count && ok; i++)
+            if (file_goes(p, &states, files->names[i].text))
+                ok = state_file_remove(p, &states, files->names[i].text, files->bytes[i]);
+        if (files->count > 0)
+            after = files->names[files->count - 1];
+    } while (ok && files->count > 0);
+    free(files);
+    return ok;
+}
+
+static int number_compare(const void *a, const void *b)
+{
+    size_t x = *(const size_t *)a, y = *(const size_t *)b;
+    return (x > y) - (x < y);
+}
+
+/* Returns which files of the log may go; NULL: no memory. The newest one always stays: its
+ * successor has to continue it.
+ *
+ * A file seems to end where the next name begins, but names are not signed. So the last readable
+ * file before one that stays is judged by its own header. */
+static size_t *old_log_find(const struct prune *p, size_t *ret_count)
+{
+    const struct catalog *c = p->catalog;
+    size_t *numbers = calloc(c->segment_count + 1, sizeof *numbers);
+    bool is_at_boundary = true;
+    *ret_count = 0;
+    for (size_t next = c->segment_count; next-- > 1 && numbers != NULL;) {
+        struct path_log file = c->segments[next - 1].file;
+        bool stays = retention_keeps_log(p->bases, c->base_count, file.first_index,
+                                         c->segments[next].file.first_index - 1);
+        if (!stays && is_at_boundary) {
+            struct segment head;
+            char why[STORED_DETAIL_BYTES];
+            enum stored_err err =
+                stored_log_head(c->repository, &c->timeline.place, file, &head, why);
+            is_at_boundary = err != STORED_OK;
+            stays = err == STORED_FAILED ||
+                    (err == STORED_OK && retention_keeps_log(p->bases, c->base_count,
+                                                             file.first_index, head.last.index));
+        }
+        is_at_boundary |= stays;
+        if (!stays)
+            numbers[(*ret_count)++] = next - 1;
+    }
+    if (numbers != NULL) /* oldest first, so that an interrupted run leaves no gap */
+        qsort(numbers, *ret_count, sizeof *numbers, number_compare);
+    return numbers;
+}
+
+static struct catalog_removed log_count(const struct catalog *c, const size_t *numbers,
+                                        size_t count)
+{
+    struct catalog_removed removed = { .files = count };
+    for (size_t i = 0; i < count; i++)
+        removed.bytes += c->segments[numbers[i]].bytes;
+    return removed;
+}
+
+/* Whether any log between base backup `number` and its predecessor is about to be removed. */
+static bool removes_log_before(const struct prune *p, size_t number)
+{
+    const struct catalog *c = p->catalog;
+    for (size_t i = 0; i < p->old_log_count; i++)
+        if (c->segments[p->old_log[i]].file.first_index <= p->bases[number].index &&
+            c->segments[p->old_log[i] + 1].file.first_index - 1 > p->bases[number - 1].index)
+            return true;
+    return false;
+}
+
+/* Decides which files of the log go, and verifies the base backups that take the place of anything:
+ * each one that follows a removed base backup or removed log, and the one that begins the window.
+ */
+static bool replacements_verify(struct prune *p)
+{
+    const struct catalog *c = p->catalog;
+    char why[BACKUP_DETAIL_BYTES];
+    p->old_log = old_log_find(p, &p->old_log_count);
+    if (p->old_log == NULL)
+        return backup_fail(p->detail, "out of memory");
+    bool removes_any = p->old_log_count > 0 || p->result.bases_removed > 0;
+    for (size_t i = 0; i < c->base_count && removes_any; i++) {
+        bool begins_window = p->bases[i].log_kept_until == UINT64_MAX &&
+                             (i == 0 || p->bases[i - 1].log_kept_until != UINT64_MAX);
+        bool follows_removed =
+            i > 0 && p->bases[i].is_kept && (!p->bases[i - 1].is_kept || removes_log_before(p, i));
+        if ((begins_window || follows_removed) &&
+            !verify_base(&p->options->worker_pool, &c->bases[i], why))
+            return backup_fail(
+                p->detail,
+                "nothing is removed: a base backup that would replace older files "
+                "cannot be verified: %.500s; --keys must be able to decrypt it; if it is "
+                "damaged, remove %.200s",
+                why, path_base_manifest(&c->timeline.place, c->bases[i].pos.index).text);
+    }
+    return true;
+}
+
+static bool log_remove(struct prune *p)
+{
+    struct catalog_removed removed = log_count(p->catalog, p->old_log, p->old_log_count);
+    bool ok =
+        p->options->is_dry || catalog_log_remove(p->catalog, &p->options->worker_pool, p->old_log,
+                                                 p->old_log_count, &removed, p->detail);
+    p->result.objects_removed += removed.files;
+    p->result.bytes_removed += removed.bytes;
+    p->result.objects_locked += removed.locked;
+    return ok;
+}
+
+static bool on_verification(void *owner, const struct repository_entry *entry)
+{
+    uint64_t wall_ms;
+    return !path_parse_numbered(entry->name, "proof", &wall_ms) || on_file(owner, entry);
+}
+
+/* Of the proofs only the last one says something, and the last of a drill, which is not empty. */
+static bool proofs_remove(struct prune *p)
+{
+    struct repository *r = p->catalog->repository;
+    struct object_path folder = path_folder(&p->catalog->timeline.place, "proof");
+    struct files *files = malloc(sizeof *files);
+    if (files == NULL)
+        return backup_fail(p->detail, "out of memory");
+    files->count = 0;
+    bool ok = repository_list(r, folder.text, "", on_verification, files) == REPOSITORY_OK ||
+              backup_fail(p->detail, "%s", repository_detail(r));
+    size_t drill = files->count;
+    for (size_t i = 0; i < files->count; i++)
+        drill = files->bytes[i] > 0 ? i : drill;
+    for (size_t i = 0; i + 1 < files->count && ok; i++)
+        if (i != drill)
+            ok = object_remove(p, files->names[i].text, files->bytes[i]);
+    free(files);
+    return ok;
+}
+
+bool prune_run(const struct prune_options *options, struct prune_result *ret_result,
+               char detail[BACKUP_DETAIL_BYTES])
+{
+    struct prune p = { .options = options, .catalog = options->catalog, .detail = detail };
+    bool ok = order_check(&p) && alarm_check(&p) && window_check(&p) && restore_points_find(&p) &&
+              judge(&p) && replacements_verify(&p) && bases_remove(&p) && log_remove(&p) &&
+              proofs_remove(&p) && notes_put(&p);
+    free(p.old_log);
+    free(p.bases);
+    free(p.restore_points);
+    *ret_result = p.result;
+    return ok;
+}

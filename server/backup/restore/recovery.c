@@ -1,0 +1,70 @@
+#include "server/backup/restore/recovery.h"
+
+#include "server/backup/restore/fallback.h"
+
+static void on_base_progress(void *owner, uint64_t bytes, uint64_t total)
+{
+    const struct recovery_options *o = owner;
+    if (o->progress != NULL)
+        o->progress(o->owner, false, bytes, total);
+}
+
+static void on_log_progress(void *owner, uint64_t bytes)
+{
+    const struct recovery_options *o = owner;
+    if (o->progress != NULL)
+        o->progress(o->owner, true, bytes, o->plan->log_bytes);
+}
+
+/* Makes the store, and returns its position. */
+static bool store_make(const struct recovery_options *o, const struct directory *d,
+                       struct recovery_result *result, struct raft_pos *ret_applied)
+{
+    const struct replay_options replay_options = {
+        .loop = o->directory.loop,
+        .repository = o->catalog->repository,
+        .dir = d->path,
+        .base = o->plan->base,
+        .keys = d->keys,
+        .progress = on_base_progress,
+        .owner = (void *)(uintptr_t)o, /* only read */
+    };
+    const struct play_options play_options = {
+        .catalog = o->catalog,
+        .handles = o->handles,
+        .handle_count = o->handle_count,
+        .loop = o->directory.loop,
+        .recovery_target = o->plan->recovery_target,
+        .progress = on_log_progress,
+        .owner = (void *)(uintptr_t)o,
+    };
+    struct replay *replay;
+    struct play_result played;
+    if (!fallback_open(&replay, &replay_options, &play_options, d->detail))
+        return false;
+    bool ok = play_log(replay, &play_options, &played, d->detail);
+    if (ok) {
+        result->restored_revision = replay_state(replay)->revision;
+        result->wall_ms = played.wall_ms;
+        result->entries = played.entries;
+        ok = replay_found(replay, &d->members, d->cluster_id, o->bump_revisions);
+        result->revision = replay_state(replay)->revision;
+        *ret_applied = replay_state(replay)->applied;
+    }
+    replay_close(replay);
+    return ok;
+}
+
+bool recovery_run(const struct recovery_options *options, struct recovery_result *ret_result,
+                  char detail[BACKUP_DETAIL_BYTES])
+{
+    struct directory d;
+    struct raft_pos applied;
+    bool ok = directory_open(&d, &options->directory, detail) && directory_begin(&d);
+    struct recovery_result result = { .cluster_id = d.cluster_id, .member_id = d.member_id };
+    ok = ok && store_make(options, &d, &result, &applied) && directory_finish(&d, applied);
+    directory_done(&d);
+    if (ok)
+        *ret_result = result;
+    return ok;
+}

@@ -1,0 +1,131 @@
+#include "server/backup/restore/recovery_target.h"
+
+#include <stdlib.h>
+
+#include "server/backup/format/restore_point.h"
+#include "server/backup/restore/time_spec.h"
+
+const char *time_spec_format(uint64_t wall_ms, char text[TIME_SPEC_TEXT_BYTES])
+{
+    log_time_format(wall_ms, text);
+    return text;
+}
+
+static bool revision_parse(const char *text, int64_t *ret_revision)
+{
+    char *end;
+    if (text[0] < '1' || text[0] > '9')
+        return false;
+    *ret_revision = strtoll(text, &end, 10);
+    return *end == '\0' && *ret_revision < INT64_MAX;
+}
+
+bool recovery_target_parse(const char *text, uint64_t now_ms, struct recovery_target *ret_target,
+                           char detail[BACKUP_DETAIL_BYTES])
+{
+    *ret_target = (struct recovery_target){ .kind = RECOVERY_TARGET_LATEST };
+    if (strcmp(text, "latest") == 0)
+        return true;
+    if (revision_parse(text, &ret_target->revision)) {
+        ret_target->kind = RECOVERY_TARGET_REVISION;
+        return true;
+    }
+    ret_target->kind = RECOVERY_TARGET_TIME;
+    if (!when_parse(text, now_ms, &ret_target->wall_ms))
+        return backup_fail(detail,
+                           "\"%.100s\" is no moment; write 2026-12-21T04:01:02Z, \"10m ago\", a "
+                           "revision, or latest",
+                           text);
+    return ret_target->wall_ms / 1000 <= now_ms / 1000 ||
+           backup_fail(detail, "\"%.100s\" is in the future", text);
+}
+
+/* ---- lines ---- */
+
+bool recovery_target_follows(const struct recovery_target *recovery_target, const struct base *base)
+{
+    switch (recovery_target->kind) {
+    case RECOVERY_TARGET_LATEST:
+        return true;
+    case RECOVERY_TARGET_TIME:
+        return base->wall_ms <= recovery_target->wall_ms;
+    case RECOVERY_TARGET_REVISION:
+        return base->revision <= recovery_target->revision;
+    case RECOVERY_TARGET_ENTRY:
+    case RECOVERY_TARGET_RESTORE_POINT:
+        return base->pos.index <= recovery_target->index;
+    }
+    return false;
+}
+
+/* What a restore undid was the cluster's real state until then, and its revisions are never reused,
+ * so it remains a valid target. */
+static void fork_note(struct recovery_target *recovery_target, const struct timeline_record *child)
+{
+    bool is_restore = !child->continues && !child->is_failover && !child->gives_way;
+    bool is_earlier =
+        recovery_target->kind != RECOVERY_TARGET_TIME || recovery_target->wall_ms < child->began_ms;
+    recovery_target->fork_index = is_restore && is_earlier ? 0 : child->parent_index;
+}
+
+bool recovery_target_timeline_find(struct recovery_target *recovery_target, struct catalog *c)
+{
+    uint64_t index;
+    bool found = true;
+    if (recovery_target->kind != RECOVERY_TARGET_LATEST &&
+        strcmp(c->first_newer.parent.text, timeline_id_text(&c->timeline.place).text) == 0)
+        fork_note(recovery_target, &c->first_newer);
+    if (recovery_target->kind == RECOVERY_TARGET_RESTORE_POINT)
+        return true; /* on another timeline, its index would name another entry */
+    while (found && !c->is_chosen && !recovery_target_follows(recovery_target, &c->bases[0])) {
+        struct timeline_record child;
+        if (stored_timeline(c->repository, &c->timeline.place, &child, c->detail) != STORED_OK ||
+            !catalog_go_back(c, &index, &found))
+            return false;
+        fork_note(recovery_target, &child);
+    }
+    return true;
+}
+
+/* Reads only the named mark, so that a damaged one with another name does no harm. */
+static bool restore_point_look(const char *name, const struct catalog *c,
+                               struct recovery_target *recovery_target)
+{
+    struct restore_point restore_point = { .is_genuine = false };
+    char why[STORED_DETAIL_BYTES];
+    if (strlen(name) >= sizeof restore_point.name)
+        return true;
+    memcpy(restore_point.name, name, strlen(name) + 1);
+    enum stored_err err =
+        restore_point_read(c->repository, &c->timeline.place, &restore_point, why);
+    if (err == STORED_ABSENT ||
+        (err == STORED_OK &&
+         restore_point_is_overridden(c->repository, &c->timeline.place, &restore_point)))
+        return true;
+    *recovery_target =
+        (struct recovery_target){ .kind = restore_point.index > 0 ? RECOVERY_TARGET_RESTORE_POINT
+                                                                  : RECOVERY_TARGET_REVISION,
+                                  .revision = restore_point.revision,
+                                  .index = restore_point.index,
+                                  .is_unsigned = !restore_point.is_genuine };
+    return err == STORED_OK || backup_fail(c->detail, "%s", why);
+}
+
+bool recovery_target_restore_point_find(const char *name, struct catalog *c,
+                                        struct recovery_target *ret_target)
+{
+    uint64_t index;
+    bool found = true;
+    *ret_target = (struct recovery_target){ .kind = RECOVERY_TARGET_REVISION };
+    while (found && ret_target->revision == 0)
+        if (!restore_point_look(name, c, ret_target) ||
+            (ret_target->revision == 0 && !catalog_go_back_any(c, &index, &found)))
+            return false;
+    if (found && c->base_count == 0)
+        return backup_fail(c->detail,
+                           "mark %.64s is on timeline %s, which has no readable base backup", name,
+                           c->timeline.place.name);
+    return found ||
+           backup_fail(c->detail, "there is no mark %.64s; `holdfastctl backup status` prints all",
+                       name);
+}

@@ -1,0 +1,420 @@
+#include "server/backup/restore/replay.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/statvfs.h>
+
+#include "base/assert.h"
+#include "base/block.h"
+#include "rpc/loop/loop.h"
+#include "server/backup/restore/build.h"
+#include "server/backup/restore/wait.h"
+#include "storage/snapshot/format.h"
+#include "storage/snapshot/switch.h"
+
+enum {
+    DIRTY_BYTES = 64 << 20,    /* no other work waits for the disk meanwhile */
+    MEMTABLE_BYTES = 96 << 20, /* each flush may write all of the key tree again */
+    VIEWS = 4,
+    BATCH_ENTRIES = 1024, /* the view of a batch pins memory */
+    MEMBERSHIP_BYTES_MAX = 1 << 20,
+    CHUNK_BYTES = 256 << 10,
+    LEFT_BYTES = 128 << 20, /* with so much free, a member raises no alarm (daemon/disk_space.c) */
+    LEFT_SAMPLE = 8,        /* of the free space, if that is less */
+};
+#define MAP_BYTES ((uint64_t)4 << 40)
+
+struct replay {
+    struct replay_options options;
+    char *detail;
+    uint64_t left_bytes;   /* free space that it does not take */
+    int64_t kept_revision; /* nothing from here on is compacted */
+    /* The chunks of the base. */
+    uint32_t file_number;
+    uint8_t *chunks;
+    size_t chunks_bytes;
+    size_t chunks_at;
+    uint64_t read_bytes;
+    /* The state. */
+    struct store *store;
+    struct kv *kv;
+    struct membership membership;
+    struct machine *machine;
+    uint32_t batch_entries; /* 0: no batch is open */
+    /* A flush runs beside the applying. */
+    struct store_flush flush;
+    struct wait flushed;
+    bool is_flushing;
+    struct arena flush_arena;
+};
+
+/* ---- free space ----
+ *
+ * Whoever can delete files from the repository chooses the base backup, and so how much is written.
+ */
+
+/* UINT64_MAX: not known. */
+static uint64_t free_space(const struct replay *r)
+{
+    struct statvfs disk;
+    return statvfs(r->options.dir, &disk) == 0 ? disk.f_bavail * disk.f_frsize : UINT64_MAX;
+}
+
+static bool space_check(struct replay *r, uint64_t bytes)
+{
+    uint64_t free_bytes = r->options.leaves_space ? free_space(r) : UINT64_MAX;
+    return (free_bytes >= bytes && free_bytes - bytes >= r->left_bytes) ||
+           backup_fail(r->detail,
+                       "not enough free space for %.200s: %llu MiB are free, the next step needs "
+                       "%llu MiB, and %llu MiB are left for others",
+                       r->options.dir, (unsigned long long)free_bytes >> 20,
+                       (unsigned long long)bytes >> 20, (unsigned long long)r->left_bytes >> 20);
+}
+
+/* Call while no flush runs. Free pages of the store are used first. */
+static bool flush_space_check(struct replay *r)
+{
+    struct store_usage usage = store_usage(r->store);
+    uint64_t reusable =
+        usage.file_bytes > usage.in_use_bytes ? usage.file_bytes - usage.in_use_bytes : 0;
+    uint64_t bytes = kv_unflushed_bytes(r->kv);
+    return space_check(r, bytes > reusable ? bytes - reusable : 0);
+}
+
+/* ---- the base ---- */
+
+static bool file_next(struct replay *r)
+{
+    const struct base *base = r->options.base;
+    free(r->chunks);
+    r->chunks = NULL;
+    r->chunks_at = 0;
+    if (r->file_number == base->file_count)
+        return backup_fail(r->detail, "%s: its files end too early",
+                           path_base_manifest(&base->timeline, base->pos.index).text);
+    return stored_base_rows(r->options.repository, base, r->file_number++, &r->chunks,
+                            &r->chunks_bytes, r->detail) == STORED_OK;
+}
+
+/* build_store checks the chunks. */
+static bool on_next_chunk(void *owner, struct slice *ret_chunk, bool *ret_last)
+{
+    struct replay *r = owner;
+    if (!space_check(r, CHUNK_BYTES) || (r->chunks_at == r->chunks_bytes && !file_next(r)))
+        return false;
+    size_t left = r->chunks_bytes - r->chunks_at;
+    size_t size = snapshot_chunk_size(slice_of(r->chunks + r->chunks_at, left));
+    if (size == 0)
+        return backup_fail(r->detail, "%s: it is damaged",
+                           base_file_name(r->options.base, r->file_number - 1).text);
+    *ret_chunk = slice_of(r->chunks + r->chunks_at, size);
+    *ret_last = size == left && r->file_number == r->options.base->file_count;
+    r->chunks_at += size;
+    r->read_bytes += size;
+    if (r->options.progress != NULL)
+        r->options.progress(r->options.owner, r->read_bytes, r->options.base->row_bytes);
+    return true;
+}
+
+static bool base_build(struct replay *r)
+{
+    const struct build_options build = { .loop = r->options.loop,
+                                         .data_dir = r->options.dir,
+                                         .snapshot_id = r->options.base->snapshot_id,
+                                         .cluster_id = r->options.base->timeline.cluster_id,
+                                         .keys = r->options.keys,
+                                         .next = on_next_chunk,
+                                         .owner = r };
+    bool ok = build_store(&build, r->detail);
+    free(r->chunks);
+    r->chunks = NULL;
+    return ok;
+}
+
+/* ---- the state ---- */
+
+static bool store_begin(struct replay *r, struct store_state *ret_state)
+{
+    char path[STORE_PATH_BYTES_MAX];
+    char why[256] = "";
+    int size = snprintf(path, sizeof path, "%s/" STORE_DIR, r->options.dir);
+    const struct store_options options = {
+        .io = loop_io(r->options.loop),
+        .path = path,
+        .map_bytes = MAP_BYTES,
+        .dirty_bytes_max = DIRTY_BYTES,
+        .readers_max = 2 * VIEWS,
+        .cluster_id = r->options.base->timeline.cluster_id,
+        .keys = r->options.keys,
+    };
+    if (size < 0 || (size_t)size >= sizeof path)
+        return backup_fail(r->detail, "the path %.200s is too long", r->options.dir);
+    enum store_err err = store_open(&r->store, &options, ret_state, why, sizeof why);
+    return err == STORE_OK ||
+           backup_fail(r->detail, "cannot open %.200s: %s %s", path, store_strerror(err), why);
+}
+
+static bool state_begin(struct replay *r)
+{
+    struct store_state state;
+    if (!store_begin(r, &state))
+        return false;
+    store_flush_demand(r->store, 1000); /* nobody else needs the disk */
+    if (kv_open(&r->kv, r->store, VIEWS) != KV_OK ||
+        membership_decode(&r->membership, state.membership) != MEMBERSHIP_OK)
+        return backup_fail(r->detail, "the state of the base cannot be read");
+    struct machine_state machine_state = machine_state_of(&state);
+    if (state.feature_level > MACHINE_FEATURE_LEVEL_MAX)
+        return backup_fail(r->detail, "the cluster ran a newer version; install that");
+    enum machine_err err = machine_open(&r->machine, r->kv, &r->membership, &machine_state);
+    return err == MACHINE_OK || backup_fail(r->detail, "%s", machine_strerror(err));
+}
+
+bool replay_open(struct replay **ret_replay, const struct replay_options *options,
+                 char detail[BACKUP_DETAIL_BYTES])
+{
+    struct replay *r = calloc(1, sizeof *r);
+    if (r == NULL)
+        return backup_fail(detail, "out of memory");
+    r->options = *options;
+    if (options->memtable_bytes == 0)
+        r->options.memtable_bytes = MEMTABLE_BYTES;
+    r->detail = detail;
+    r->kept_revision = INT64_MAX;
+    uint64_t sample = free_space(r) / LEFT_SAMPLE;
+    r->left_bytes = sample < LEFT_BYTES ? sample : LEFT_BYTES;
+    membership_init(&r->membership);
+    arena_init(&r->flush_arena, MEMBERSHIP_BYTES_MAX);
+    if (!space_check(r, options->base->row_bytes) || !base_build(r) || !state_begin(r) ||
+        !replay_check(r, options->base->state_hash)) {
+        replay_close(r);
+        return false;
+    }
+    *ret_replay = r;
+    return true;
+}
+
+/* ---- flushes ---- */
+
+static void on_flushed(struct store_flush *flush)
+{
+    struct replay *r = flush->owner;
+    r->is_flushing = false;
+    arena_reset(&r->flush_arena);
+    if (flush->err == STORE_OK) {
+        kv_flushed(r->kv);
+        IGNORE(machine_on_flushed(r->machine), "replay_apply has waited for it");
+    }
+    wait_end(&r->flushed);
+}
+
+static bool flush_await(struct replay *r)
+{
+    if (!wait_for(&r->flushed))
+        return backup_fail(r->detail, "the event loop failed");
+    return r->flush.err == STORE_OK || backup_fail(r->detail, "cannot write %.200s: %s",
+                                                   r->options.dir, store_strerror(r->flush.err));
+}
+
+static void batch_end(struct replay *r)
+{
+    if (r->batch_entries > 0)
+        machine_batch_end(r->machine);
+    r->batch_entries = 0;
+}
+
+/* An entry may be half applied: see machine.h. */
+static bool flush_is_due(const struct replay *r)
+{
+    return kv_active_bytes(r->kv) >= r->options.memtable_bytes &&
+           (!machine_is_half(r->machine) || machine_takes_parts(r->machine));
+}
+
+/* Begins to write everything that was applied. The log itself is not kept. */
+static bool flush_begin(struct replay *r, const struct membership *members)
+{
+    batch_end(r);
+    if ((r->is_flushing && !flush_await(r)) || !flush_space_check(r))
+        return false;
+    const struct machine_state *state = machine_flush_state(r->machine);
+    const struct store_state *published = store_published(r->store);
+    struct slice membership;
+    if (!membership_encode(members, &r->flush_arena, &membership) || !kv_freeze(r->kv))
+        return backup_fail(r->detail, "out of memory");
+    r->flush = (struct store_flush){
+        .memtable = kv_frozen(r->kv),
+        .ends_parts = machine_awaits_flush(r->machine),
+        .log_begin = state->applied,
+        .state = *published,
+        .log_keep_index = state->applied.index + 1,
+        .compact_rows_max = UINT64_MAX,
+        .done = on_flushed,
+        .owner = r,
+    };
+    struct store_state *next = &r->flush.state;
+    next->applied = state->applied;
+    next->revision = state->revision;
+    next->compact_revision =
+        state->compact_revision < r->kept_revision ? state->compact_revision : r->kept_revision;
+    next->state_hash = state->state_hash;
+    next->cluster_hash = state->cluster_hash;
+    next->feature_level = state->feature_level;
+    next->membership = membership;
+    r->flushed = (struct wait){ .loop = r->options.loop };
+    r->is_flushing = true;
+    machine_on_flush_begun(r->machine);
+    store_flush_begin(r->store, &r->flush);
+    return true;
+}
+
+/* ---- entries ---- */
+
+static bool apply_failed(struct replay *r, uint64_t index, enum machine_err err)
+{
+    return backup_fail(r->detail, "the entry %llu cannot be applied: %s", (unsigned long long)index,
+                       machine_strerror(err));
+}
+
+static bool batch_begin(struct replay *r)
+{
+    if (r->batch_entries == BATCH_ENTRIES || flush_is_due(r))
+        batch_end(r);
+    if (r->batch_entries == 0 && flush_is_due(r) && !flush_begin(r, &r->membership))
+        return false;
+    if (r->batch_entries == 0 && machine_batch_begin(r->machine) != KV_OK)
+        return backup_fail(r->detail, "cannot read %.200s", r->options.dir);
+    r->batch_entries++;
+    return true;
+}
+
+void replay_keep_history(struct replay *r)
+{
+    r->kept_revision = replay_state(r)->revision;
+}
+
+void replay_prefetch(const struct replay *r, const struct slice *payloads, size_t count)
+{
+    machine_prefetch(r->machine, payloads, count);
+}
+
+bool replay_apply(struct replay *r, const struct entry_header *header, struct slice payload)
+{
+    enum machine_err err = MACHINE_MORE;
+    if (header->pos.index != replay_state(r)->applied.index + 1 ||
+        header->pos.term < replay_state(r)->applied.term)
+        return backup_fail(r->detail, "the entry %llu does not follow the state",
+                           (unsigned long long)header->pos.index);
+    while (err == MACHINE_MORE) {
+        if (!batch_begin(r))
+            return false;
+        err = machine_apply(r->machine, header, payload, NULL);
+        if (err == MACHINE_MORE)
+            batch_end(r);
+    }
+    if (err == MACHINE_FLUSH)
+        return flush_begin(r, &r->membership) && flush_await(r);
+    return err == MACHINE_OK || apply_failed(r, header->pos.index, err);
+}
+
+bool replay_check(struct replay *r, uint64_t state_hash)
+{
+    return machine_state_hash(replay_state(r)) == state_hash ||
+           backup_fail(r->detail,
+                       "the state after entry %llu is not the one that the cluster had: do not use "
+                       "it, and report this",
+                       (unsigned long long)replay_state(r)->applied.index);
+}
+
+const struct machine_state *replay_state(const struct replay *r)
+{
+    return machine_state(r->machine);
+}
+
+struct kv_view *replay_view(struct replay *r)
+{
+    struct kv_view *view;
+    batch_end(r);
+    if (kv_view_open(r->kv, &view) == KV_OK)
+        return view;
+    backup_fail(r->detail, "cannot read %.200s", r->options.dir);
+    return NULL;
+}
+
+/* ---- the end ---- */
+
+bool replay_save(struct replay *r)
+{
+    return flush_begin(r, &r->membership) && flush_await(r);
+}
+
+static void on_chunk_read(struct snapshot_read *read)
+{
+    wait_end(read->owner);
+}
+
+bool replay_export(struct replay *r, uint64_t id,
+                   bool (*take)(void *owner, struct slice chunk, bool is_last), void *owner,
+                   struct snapshot_progress *ret_progress)
+{
+    struct snapshot_source *source = NULL;
+    const struct snapshot_source_options options = { .id = id,
+                                                     .row_bytes_max = CHUNK_BYTES,
+                                                     .hold_until_ms = UINT64_MAX };
+    *ret_progress = (struct snapshot_progress){ .rows = 0 };
+    if (!replay_save(r))
+        return false;
+    enum snapshot_err err = snapshot_source_open(&source, r->store, &options);
+    bool ok = err == SNAPSHOT_OK;
+    struct snapshot_read read = { .last = false };
+    for (uint64_t seq = 0; ok && !read.last; seq++) {
+        struct wait wait = { .loop = r->options.loop };
+        read = (struct snapshot_read){ .seq = seq, .done = on_chunk_read, .owner = &wait };
+        snapshot_source_read(source, &read);
+        if (!wait_for(&wait))
+            return backup_fail(r->detail, "the event loop failed");
+        err = read.err;
+        if (err != SNAPSHOT_OK)
+            break;
+        ok = take(owner, read.chunk, read.last) && snapshot_source_ack(source, seq + 1);
+        block_unref(read.block);
+    }
+    if (err == SNAPSHOT_OK)
+        *ret_progress = snapshot_source_progress(source);
+    snapshot_source_close(source);
+    return ok && (err == SNAPSHOT_OK ||
+                  backup_fail(r->detail, "the state cannot be read: %s", snapshot_strerror(err)));
+}
+
+bool replay_found(struct replay *r, const struct membership *members, uint64_t cluster_id,
+                  uint64_t bump_revisions)
+{
+    batch_end(r);
+    if (r->is_flushing && !flush_await(r))
+        return false;
+    if (!batch_begin(r))
+        return false;
+    enum machine_err err = machine_reset(r->machine, bump_revisions);
+    if (err != MACHINE_OK)
+        return apply_failed(r, replay_state(r)->applied.index, err);
+    batch_end(r);
+    if (r->is_flushing && !flush_await(r))
+        return false;
+    store_set_cluster(r->store, cluster_id);
+    return flush_begin(r, members) && flush_await(r);
+}
+
+void replay_close(struct replay *r)
+{
+    if (r == NULL)
+        return;
+    batch_end(r);
+    if (r->is_flushing)
+        IGNORE(!wait_for(&r->flushed), "nothing of it is used any more");
+    machine_close(r->machine);
+    kv_close(r->kv);
+    store_close(r->store);
+    membership_done(&r->membership);
+    arena_done(&r->flush_arena);
+    free(r->chunks);
+    free(r);
+}

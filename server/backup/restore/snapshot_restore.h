@@ -1,0 +1,41 @@
+/* snapshot_restore.h: makes a blank member's data directory (directory.h) from a snapshot file, as
+ * with `etcdutl snapshot restore`.
+ *
+ * Thread:   one at a time; blocking. Runs the loop, which must have no other work.
+ * Bounds:   those of a snapshot_sink.
+ * Errors:   false, and `detail` says what is wrong and what to do. */
+#ifndef SERVER_BACKUP_RESTORE_SNAPSHOT_RESTORE_H
+#define SERVER_BACKUP_RESTORE_SNAPSHOT_RESTORE_H
+
+#include "server/backup/restore/directory.h"
+
+/* So far above all revisions that clients have seen that no watch can mistake old ones for new
+ * ones. */
+#define RESTORE_BUMP_REVISIONS ((uint64_t)1000000000)
+
+enum restore_stage {
+    RESTORE_CHECKS_FILE, /* checks the file's hash */
+    RESTORE_READS_ROWS,  /* reads all rows, before anything is written */
+    RESTORE_WRITES_ROWS,
+};
+
+struct restore_options {
+    struct directory_options directory;
+    const char *source;      /* a snapshot, or the data directory of an etcd that is not running */
+    bool skip_hash_check;    /* for a copy of a database, which has no hash */
+    uint64_t bump_revisions; /* 0: revisions continue unchanged */
+    /* Reports bytes out of a total; may be NULL. */
+    void (*progress)(void *owner, enum restore_stage stage, uint64_t bytes, uint64_t total);
+    void *progress_owner;
+};
+
+struct restore_result {
+    uint64_t cluster_id;
+    uint64_t member_id;
+    int64_t revision; /* at which the cluster begins */
+};
+
+bool restore_run(const struct restore_options *options, struct restore_result *ret_result,
+                 char detail[BACKUP_DETAIL_BYTES]) MUST_USE;
+
+#endif

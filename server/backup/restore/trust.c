@@ -1,0 +1,58 @@
+#include "server/backup/restore/trust.h"
+
+#include "server/backup/format/keys.h"
+#include "server/backup/format/object_path.h"
+
+struct search {
+    struct timeline_id timeline;
+    bool is_found;
+};
+
+static bool on_name(void *owner, const struct repository_entry *entry)
+{
+    struct search *search = owner;
+    search->is_found = path_parse_timeline(entry->name, &search->timeline);
+    return !search->is_found;
+}
+
+static bool timeline_check_unsigned(struct repository *r, const struct timeline_id *timeline,
+                                    char *detail)
+{
+    uint8_t bytes[SEALED_FIRST_BYTES];
+    struct repository_got got;
+    enum repository_err err =
+        repository_get(r, path_timeline_object(timeline).text, 0, bytes, sizeof bytes, &got);
+    if (err != REPOSITORY_OK)
+        return err == REPOSITORY_E_ABSENT || backup_fail(detail, "%s", repository_detail(r));
+    return !sealed_is_signed(slice_of(bytes, got.size)) ||
+           backup_fail(detail, "the backup is signed, but there is no key to check its signatures: "
+                               "pass the recovery key, or a file with its holdfast1… line, as "
+                               "--keys (holdfastd: --backup-keys)");
+}
+
+static bool timelines_check_unsigned(struct repository *r, char *detail)
+{
+    struct object_path after = { "" };
+    for (;;) {
+        struct search search = { .is_found = false };
+        if (repository_list(r, "", after.text, on_name, &search) != REPOSITORY_OK)
+            return backup_fail(detail, "%s", repository_detail(r));
+        if (!search.is_found)
+            return true;
+        if (!timeline_check_unsigned(r, &search.timeline, detail))
+            return false;
+        after = path_folder(&search.timeline, "");
+        *strrchr(after.text, '/') = '0'; /* '0' follows '/': after all names in the folder */
+    }
+}
+
+bool trust_check(struct repository *r, char detail[BACKUP_DETAIL_BYTES])
+{
+    const struct backup_keys *keys = repository_keys(r);
+    if (keys_can_verify(keys))
+        return true;
+    if (keys != NULL)
+        return backup_fail(detail, "the key file has no signer, so a forged backup would not be "
+                                   "detected: add the recovery key's line \"# holdfast1…\"");
+    return timelines_check_unsigned(r, detail);
+}

@@ -1,0 +1,19 @@
+/* trust.h: whether a reader may use a repository with the keys that it was given.
+ *
+ * With a signer, every object must carry that signer's signature (sealed.h), so removing or
+ * replacing signatures achieves nothing. Without one, nothing can be authenticated. That is
+ * acceptable only for a repository that was never meant to be signed, so any sign of the contrary
+ * is an error: a key file, or a signed timeline.
+ *
+ * Thread:   that of the repository's handle; blocks.
+ * Errors:   false, and one line in `detail` that says what to do. */
+#ifndef SERVER_BACKUP_RESTORE_TRUST_H
+#define SERVER_BACKUP_RESTORE_TRUST_H
+
+#include "server/backup/format/fail.h"
+#include "server/backup/repository/repository.h"
+
+/* Call before anything that was read from the repository is used or shown. */
+bool trust_check(struct repository *r, char detail[BACKUP_DETAIL_BYTES]) MUST_USE;
+
+#endif

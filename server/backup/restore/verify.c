@@ -1,0 +1,395 @@
+#include "server/backup/restore/verify.h"
+
+#include <inttypes.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "storage/snapshot/format.h"
+
+/* The chunks of all files of a base are one chain. */
+struct chain {
+    uint64_t end;
+    uint64_t rows;
+    bool is_broken;
+    bool has_last;
+};
+
+struct verify {
+    const struct verify_options *options;
+    const struct catalog *catalog;
+    struct verify_result result;
+    uint64_t total;       /* bytes of all objects */
+    bool *is_whole;       /* of each complete state */
+    struct segment last;  /* that was whole; last.last.index 0: none was yet */
+    bool last_has_sum;    /* more than its name was read */
+    uint64_t from_index;  /* the log has no gap behind this entry */
+    uint64_t until_index; /* the log leads from the newest whole state to this entry; 0: no state */
+    uint64_t state_index; /* of that state */
+    size_t first;         /* file of the log in the catalog that is read */
+    uint64_t looked_index; /* the catalog was last read again behind this entry */
+    bool is_stale;         /* it has to be read again */
+    char *detail;
+    /* Of the complete state that is being read. */
+    const struct base *base;
+    struct chain chain;
+    bool is_unreadable;
+};
+
+PRINTF_FORMAT(2, 3) static void problem(struct verify *v, const char *format, ...)
+{
+    char text[BACKUP_DETAIL_BYTES];
+    va_list arguments;
+    va_start(arguments, format);
+    vsnprintf(text, sizeof text, format, arguments);
+    va_end(arguments);
+    v->result.problems++;
+    v->options->problem(v->options->owner, text);
+}
+
+static void count(struct verify *v, uint64_t bytes)
+{
+    v->result.objects++;
+    v->result.bytes += bytes;
+    if (v->result.bytes > v->total) /* some was read instead of a damaged file */
+        v->total = v->result.bytes;
+    if (v->options->progress != NULL)
+        v->options->progress(v->options->owner, v->result.bytes, v->total);
+}
+
+/* False: the repository does not answer, so nothing can be said about the object. */
+static bool judge(struct verify *v, enum stored_err err, const char *why)
+{
+    if (err == STORED_FAILED)
+        return backup_fail(v->detail, "%s", why);
+    if (err != STORED_OK)
+        problem(v, "%s", why);
+    return true;
+}
+
+/* What was read of an object. */
+struct item {
+    enum stored_err err;
+    enum sample_depth depth;
+    uint8_t *content; /* if there was no error, and it was read whole */
+    size_t size;
+    struct segment segment;
+    char why[STORED_DETAIL_BYTES];
+};
+
+static bool read_all(struct verify *v, size_t count,
+                     void (*run)(void *owner, struct repository *r, size_t number, void *item),
+                     bool (*take)(void *owner, size_t number, void *item))
+{
+    const struct worker_pool_task task = {
+        .count = count, .item_bytes = sizeof(struct item), .run = run, .take = take, .owner = v
+    };
+    return worker_pool_run(&v->options->worker_pool, &task, v->detail);
+}
+
+/* ---- complete states ---- */
+
+static void chunks_check(struct chain *chain, struct slice chunks)
+{
+    while (chunks.size > 0 && !chain->is_broken) {
+        struct snapshot_chunk_header header;
+        struct slice meta, rows;
+        size_t size = snapshot_chunk_size(chunks);
+        chain->is_broken = size == 0 || chain->has_last ||
+                           snapshot_chunk_decode(slice_of(chunks.data, size), &header, &meta,
+                                                 &rows) != SNAPSHOT_OK ||
+                           !snapshot_chain_holds(&header, meta, rows, chain->end);
+        if (chain->is_broken)
+            break;
+        chain->end = header.chain;
+        chain->rows = header.rows_total;
+        chain->has_last = (header.flags & SNAPSHOT_LAST) != 0;
+        chunks = slice_of(chunks.data + size, chunks.size - size);
+    }
+}
+
+static void file_read(void *owner, struct repository *r, size_t number, void *item)
+{
+    const struct verify *v = owner;
+    struct item *file = item;
+    file->err =
+        stored_base_rows(r, v->base, (uint32_t)number, &file->content, &file->size, file->why);
+}
+
+static bool file_take(void *owner, size_t number, void *item)
+{
+    (void)number;
+    struct verify *v = owner;
+    const struct item *file = item;
+    count(v, v->base->file_bytes / v->base->file_count);
+    if (file->err == STORED_OK) {
+        chunks_check(&v->chain, slice_of(file->content, file->size));
+        free(file->content);
+        return true;
+    }
+    if (v->is_unreadable)
+        return true; /* one file too few is as bad as many */
+    v->is_unreadable = true;
+    return judge(v, file->err, file->why);
+}
+
+/* The files that the repository lists, which have to be those of the manifest. */
+struct listed {
+    const struct base *base;
+    struct object_path manifest;
+    bool has_manifest;
+    uint32_t count;
+    uint64_t bytes;
+};
+
+static bool on_file_name(void *owner, const struct repository_entry *entry)
+{
+    struct listed *listed = owner;
+    listed->has_manifest |= strcmp(entry->name, listed->manifest.text) == 0;
+    if (listed->count < listed->base->file_count &&
+        strcmp(entry->name, base_file_name(listed->base, listed->count).text) == 0) {
+        listed->count++;
+        listed->bytes += entry->bytes;
+    }
+    return true;
+}
+
+static bool base_look(struct verify *v, size_t number)
+{
+    const struct base *base = &v->catalog->bases[number];
+    struct listed listed = { .base = base,
+                             .manifest = path_base_manifest(&base->timeline, base->pos.index) };
+    struct repository *r = v->catalog->repository;
+    struct object_path folder = path_base_file(&base->timeline, base->pos.index, "");
+    if (repository_list(r, folder.text, "", on_file_name, &listed) != REPOSITORY_OK)
+        return backup_fail(v->detail, "%s", repository_detail(r));
+    v->is_whole[number] = listed.count == base->file_count && listed.bytes == base->file_bytes;
+    if (!listed.has_manifest)
+        return true; /* `backup prune` is removing it: the manifest goes first */
+    if (listed.count < base->file_count)
+        problem(v, "%s: it is missing", base_file_name(base, listed.count).text);
+    else if (!v->is_whole[number])
+        problem(v, "%s: its files have another size", listed.manifest.text);
+    return true;
+}
+
+static bool base_read(struct verify *v, const struct base *base, bool *ret_is_whole)
+{
+    v->base = base;
+    v->chain = (struct chain){ .end = snapshot_chain_start(base->snapshot_id) };
+    v->is_unreadable = false;
+    if (!read_all(v, base->file_count, file_read, file_take))
+        return false;
+    *ret_is_whole = !v->is_unreadable && !v->chain.is_broken && v->chain.has_last &&
+                    v->chain.rows == base->row_count;
+    if (!*ret_is_whole && !v->is_unreadable)
+        problem(v, "%s: its files do not make a complete state",
+                path_base_manifest(&base->timeline, base->pos.index).text);
+    return true;
+}
+
+static bool base_verify(struct verify *v, size_t number)
+{
+    const struct base *base = &v->catalog->bases[number];
+    return sample_has_state(&v->options->sample, base) ? base_read(v, base, &v->is_whole[number])
+                                                       : base_look(v, number);
+}
+
+static void on_base_problem(void *detail, const char *text)
+{
+    snprintf(detail, BACKUP_DETAIL_BYTES, "%s", text);
+}
+
+bool verify_base(const struct worker_pool *worker_pool, const struct base *base,
+                 char detail[BACKUP_DETAIL_BYTES])
+{
+    const struct verify_options options = { .worker_pool = *worker_pool,
+                                            .problem = on_base_problem,
+                                            .owner = detail };
+    struct verify v = { .options = &options, .detail = detail };
+    bool is_whole = false;
+    return base_read(&v, base, &is_whole) && is_whole;
+}
+
+/* ---- the log ---- */
+
+/* Where only names or heads were read, an overlap cannot be compared. */
+static bool goes_on(const struct verify *v, const struct item *item)
+{
+    const struct segment *last = &v->last;
+    const struct segment *segment = &item->segment;
+    bool has_sums = v->last_has_sum && item->depth != SAMPLE_NAME;
+    if (has_sums && item->depth == SAMPLE_WHOLE)
+        return segment_goes_on(segment, slice_of(item->content, item->size), last->last.index,
+                               last->sum);
+    if (!has_sums || segment->first_index <= last->last.index)
+        return segment->first_index <= last->last.index + 1;
+    return segment_continues(segment, last) ||
+           (segment->first_index == last->last.index + 1 && segment->sum_before == 0);
+}
+
+static void order_check(struct verify *v, const struct item *item)
+{
+    const struct segment *last = &v->last;
+    const struct segment *segment = &item->segment;
+    bool is_in_window =
+        segment->wall_max_ms + v->options->window_ms > catalog_end(v->catalog).wall_ms;
+    if (last->last.index > 0 ? goes_on(v, item) : segment->first_index == 1)
+        return;
+    v->from_index = segment->first_index - 1;
+    if (last->last.index == 0 || !is_in_window)
+        return;
+    if (last->last.index + 1 >= segment->first_index)
+        problem(v, "%s: it does not continue the segment before",
+                path_segment(&segment->timeline, segment->first_index).text);
+    else
+        problem(v, "the log lacks the entries from %" PRIu64 " to %" PRIu64, last->last.index + 1,
+                segment->first_index - 1);
+}
+
+/* Follows the log behind the newest whole state up to its first gap. Call it after order_check. */
+static void until_move(struct verify *v, const struct segment *segment)
+{
+    if (v->until_index == 0 || v->from_index > v->state_index ||
+        segment->last.index <= v->until_index)
+        return;
+    v->until_index = segment->last.index;
+    v->result.until_ms = segment->last.index == v->catalog->last.last.index
+                             ? v->catalog->last.wall_max_ms
+                             : segment->wall_max_ms;
+}
+
+/* What the names say. A single segment reaches to the next file, as far as they tell. */
+static struct segment segment_of_name(const struct catalog *c, size_t number)
+{
+    const struct path_log *file = &c->segments[number].file;
+    struct segment segment = { .timeline = c->timeline.place,
+                               .first_index = file->first_index,
+                               .last.index = file->last_index,
+                               .wall_max_ms = sample_state_of(c, number)->wall_ms };
+    if (file->last_index == 0)
+        segment.last.index = number + 1 < c->segment_count
+                                 ? c->segments[number + 1].file.first_index - 1
+                                 : file->first_index;
+    return segment;
+}
+
+static void segment_read(void *owner, struct repository *r, size_t number, void *item)
+{
+    const struct verify *v = owner;
+    const struct catalog *c = v->catalog;
+    const struct path_log file = c->segments[v->first + number].file;
+    struct item *segment = item;
+    segment->depth = sample_of_log(&v->options->sample, c, v->first + number);
+    switch (segment->depth) {
+    case SAMPLE_NAME:
+        segment->segment = segment_of_name(c, v->first + number);
+        break;
+    case SAMPLE_HEAD:
+        segment->err =
+            stored_log_head(r, &c->timeline.place, file, &segment->segment, segment->why);
+        break;
+    case SAMPLE_WHOLE:
+        segment->err = stored_log(r, &c->timeline.place, file, &segment->segment, &segment->content,
+                                  &segment->size, segment->why);
+        break;
+    }
+}
+
+static bool segment_take(void *owner, size_t number, void *item)
+{
+    struct verify *v = owner;
+    const struct item *segment = item;
+    if (segment->err == STORED_ABSENT && v->looked_index != v->last.last.index)
+        v->is_stale = true;
+    if (v->is_stale) {
+        if (segment->err == STORED_OK)
+            free(segment->content);
+        return false;
+    }
+    if (segment->depth == SAMPLE_WHOLE)
+        count(v, v->catalog->segments[v->first + number].bytes);
+    struct path_log file = v->catalog->segments[v->first + number].file;
+    if (segment->err == STORED_DAMAGED && file.last_index > 0)
+        v->is_stale = catalog_log_avoid(v->options->catalog, file);
+    if (segment->err != STORED_OK)
+        return judge(v, segment->err, segment->why) && !v->is_stale;
+    order_check(v, segment);
+    until_move(v, &segment->segment);
+    free(segment->content);
+    v->last = segment->segment;
+    v->last_has_sum = segment->depth != SAMPLE_NAME;
+    return true;
+}
+
+/* A segment that is gone may be in a larger file since then (merge.h), and what a damaged file of
+ * many has may still be there as single ones. Then the catalog is read again, once at each place.
+ */
+static bool log_verify(struct verify *v)
+{
+    struct catalog *c = v->options->catalog;
+    bool ok = read_all(v, c->segment_count, segment_read, segment_take);
+    while (v->is_stale) {
+        v->is_stale = false;
+        v->looked_index = v->last.last.index;
+        if (!catalog_log_list(c))
+            return backup_fail(v->detail, "%s", c->detail);
+        v->first = catalog_find(c, v->last.last.index + 1);
+        v->first = v->first < c->segment_count ? v->first : 0;
+        ok = read_all(v, c->segment_count - v->first, segment_read, segment_take);
+    }
+    return ok;
+}
+
+/* ---- all ---- */
+
+/* The oldest complete state from which the log leads to the newest change. */
+static uint64_t since_ms(const struct verify *v)
+{
+    const struct catalog *c = v->catalog;
+    for (size_t i = 0; i < c->base_count; i++)
+        if (v->is_whole[i] && c->bases[i].pos.index >= v->from_index)
+            return c->bases[i].wall_ms;
+    return 0;
+}
+
+static uint64_t total_bytes(const struct sample *sample, const struct catalog *c)
+{
+    uint64_t total = 0;
+    for (size_t i = 0; i < c->base_count; i++)
+        total += sample_has_state(sample, &c->bases[i]) ? c->bases[i].file_bytes : 0;
+    for (size_t i = 0; i < c->segment_count; i++)
+        total += sample_of_log(sample, c, i) == SAMPLE_WHOLE ? c->segments[i].bytes : 0;
+    return total;
+}
+
+bool verify_run(const struct verify_options *options, struct verify_result *ret_result,
+                char detail[BACKUP_DETAIL_BYTES])
+{
+    struct verify v = { .options = options,
+                        .catalog = options->catalog,
+                        .looked_index = UINT64_MAX,
+                        .detail = detail };
+    const struct catalog *c = options->catalog;
+    v.is_whole = calloc(c->base_count, sizeof *v.is_whole);
+    bool ok = v.is_whole != NULL || backup_fail(detail, "out of memory");
+    v.total = total_bytes(&options->sample, c);
+    if (c->damaged[0] != '\0')
+        problem(&v, "%s", c->damaged);
+    for (size_t i = 0; i < c->damaged_log_count; i++)
+        problem(&v, "%s: the file is damaged",
+                path_log(&c->timeline.place, c->damaged_log[i]).text);
+    for (size_t i = 0; i < c->base_count && ok; i++) {
+        ok = base_verify(&v, i);
+        if (v.is_whole[i]) {
+            v.until_index = v.state_index = c->bases[i].pos.index;
+            v.result.until_ms = c->bases[i].wall_ms;
+        }
+    }
+    ok = ok && log_verify(&v);
+    if (ok)
+        v.result.since_ms = since_ms(&v);
+    free(v.is_whole);
+    *ret_result = v.result;
+    return ok;
+}

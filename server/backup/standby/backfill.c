@@ -1,0 +1,67 @@
+#include "server/backup/standby/backfill.h"
+
+#include <stdlib.h>
+
+#include "server/backup/archiver/archive.h"
+#include "server/backup/format/stored.h"
+
+enum { SEGMENT_BYTES_MAX = 4 << 20 };
+
+/* If the log says that the archive was further, there is a gap. Only the leader knows where the
+ * archive goes on behind it. */
+static bool is_lacking(const struct node *node, const struct segment *end)
+{
+    const struct machine_log_slot *slot = machine_log_slot_find(node_log_slots(node), ARCHIVE_SLOT);
+    uint64_t term = node_log_term(node, end->last.index);
+    return term != 0 && (end->last.term == 0 || end->last.term == term) &&
+           end->last.index < node_machine_state(node)->applied.index && slot &&
+           slot->index <= end->last.index &&
+           strcmp(slot->timeline, timeline_id_text(&end->timeline).text) == 0;
+}
+
+enum backfill_step backfill_prepare(struct backfill *h, struct node *node,
+                                    const struct segment *end)
+{
+    bool is_wanted = is_lacking(node, end);
+    if (!is_wanted || h->end.last.index != end->last.index)
+        backfill_end(h);
+    h->end = *end;
+    if (is_wanted && !h->log)
+        h->log = log_reader_open(node, end->last.index + 1);
+    switch (h->log ? log_reader_lend(h->log, SEGMENT_BYTES_MAX, &h->batch) : LOG_READER_GONE) {
+    case LOG_READER_BATCH:
+        return BACKFILL_READY;
+    case LOG_READER_LATER:
+        return BACKFILL_LATER;
+    case LOG_READER_GONE:
+        break;
+    }
+    return BACKFILL_NOTHING;
+}
+
+void backfill_end(struct backfill *h)
+{
+    log_reader_close(h->log);
+    h->log = NULL;
+}
+
+bool backfill_put(struct repository *r, const struct segment *end,
+                  const struct log_reader_batch *batch, char detail[BACKUP_DETAIL_BYTES])
+{
+    uint8_t *bytes;
+    size_t size;
+    struct segment segment = { .timeline = end->timeline,
+                               .revision_before = end->revision,
+                               .revision = batch->digest.revision,
+                               .sum_before = end->sum,
+                               .state_hash = batch->digest.state_hash };
+    if (!segment_pack(repository_keys(r), &segment, batch->entries, batch->count, &bytes, &size))
+        return backup_fail(detail, "out of memory");
+    struct object_path name = path_segment(&segment.timeline, segment.first_index);
+    enum repository_err err = repository_create(r, name.text, slice_of(bytes, size));
+    free(bytes);
+    if (err == REPOSITORY_E_EXISTS) /* the leader or another standby may have been faster */
+        return stored_segment_head(r, &end->timeline, segment.first_index, &segment, detail) ==
+               STORED_OK;
+    return err == REPOSITORY_OK || backup_fail(detail, "%s", repository_detail(r));
+}

@@ -1,0 +1,46 @@
+/* lineage.h: whether a timeline continues a standby's data, checked before anything is applied.
+ *
+ * Two restores or forced restarts from the same point share their terms (server/members/era.h), so
+ * a log position does not identify a history. Timeline names do, and a standby knows two kinds:
+ *   - its replication slots name the timelines that the cluster was writing;
+ *   - the file `timeline` names the one that it was copied from, last read, or wrote as a member.
+ * This covers the first entries of a new timeline, during which the slots still name the parent.
+ * One of these must be in the incarnation (server/backup/format/timelines.h) that is about to be
+ * read, or descend from it. A descendant has a later era, so there the terms do show where it forks
+ * off.
+ *
+ * Thread:   lineage_capture the loop's; lineage_check blocks, in a job. */
+#ifndef SERVER_BACKUP_STANDBY_LINEAGE_H
+#define SERVER_BACKUP_STANDBY_LINEAGE_H
+
+#include "server/backup/standby/timeline_history.h"
+#include "server/node/node.h"
+
+struct lineage {
+    struct io *io;
+    const char *data_dir;
+    struct machine_log_slots slots;
+    uint64_t applied_index;
+    uint64_t last_term;         /* in the log, which may go beyond applied_index */
+    struct timeline_text saved; /* the file's content; "": not read yet, or there is no file */
+};
+
+/* Copies what the job needs from the node. */
+void lineage_capture(struct lineage *l, const struct node *node);
+
+/* Call before anything that timeline_history_find has found is used. On TIMELINE_HISTORY_OK, the
+ * file covers course->line. TIMELINE_HISTORY_STRAYED: the timeline is not known to continue the
+ * data, which alone is no reason to replace it (server/machine/history_id.h).
+ * TIMELINE_HISTORY_FAILED: `detail` says what failed. */
+enum timeline_history_err lineage_check(struct lineage *l, struct repository *r,
+                                        const struct timeline_history *timeline_history,
+                                        char detail[BACKUP_DETAIL_BYTES]) MUST_USE;
+
+/* Reads the file into `saved`, if it can. Blocks. */
+void lineage_load(struct lineage *l);
+
+/* Call before a member becomes a standby: it may restart from a state whose slots still name the
+ * parent of its timeline. Blocks. Returns 0 or -errno. */
+int lineage_save_own(struct lineage *l);
+
+#endif

@@ -1,0 +1,328 @@
+#include "server/backup/standby/log_receiver.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "base/assert.h"
+#include "base/block.h"
+#include "base/log.h"
+#include "rpc/wire/addr.h"
+#include "server/members/era.h"
+#include "server/node/follow.h"
+#include "server/node/min_point.h"
+
+enum {
+    GATHER_MS = 50, /* behind a member's newest entry, so that a segment has many */
+    NEXT_MS = 20,   /* before the next member is asked */
+    RETRY_MS = 1000,
+    FENCED_MS = 500,              /* between two checks whether a fence was lifted */
+    ROOM_MS = 10,                 /* while the log has no room for the rest of a segment */
+    CONTENT_BYTES_MAX = 32 << 20, /* a larger entry comes through the archive */
+    RECENT_MS = 1500,             /* longer than an election */
+};
+
+static uint64_t now_ms(const struct log_receiver *t)
+{
+    return io_now_ms(t->options.io);
+}
+
+/* ---- whom to ask ---- */
+
+static bool is_named(const struct log_receiver *t, const char *url)
+{
+    for (size_t i = 0; i < t->options.url_count; i++)
+        if (strcmp(t->options.urls[i], url) == 0)
+            return true;
+    return false;
+}
+
+static bool is_https(const char *text)
+{
+    struct addr_url url;
+    const char *why;
+    return addr_parse_url(slice_of_text(text), &url, &why) && url.tls;
+}
+
+/* A base backup may predate the cluster's switch to TLS. Whoever answered at one of its http URLs
+ * could tell the standby that it has caught up, and so open it with outdated users and roles. The
+ * log may therefore add a plaintext source only if the operator has named one. */
+static bool may_add(const struct log_receiver *t, const char *url)
+{
+    bool allows_plaintext = false;
+    for (size_t i = 0; i < t->options.url_count; i++)
+        allows_plaintext |= !is_https(t->options.urls[i]);
+    return !is_named(t, url) && (allows_plaintext || is_https(url));
+}
+
+/* NULL: behind the last one. */
+static const char *url_at(const struct log_receiver *t, size_t place)
+{
+    const struct membership *m = node_membership(t->options.node);
+    if (place < t->options.url_count)
+        return t->options.urls[place];
+    place -= t->options.url_count;
+    for (uint32_t i = 0; i < m->member_count; i++) {
+        const struct membership_urls *peer = &m->members[i].peer;
+        if (peer->count > 0 && may_add(t, peer->urls[0]) && place-- == 0)
+            return peer->urls[0];
+    }
+    return NULL;
+}
+
+static void path_take(struct log_receiver *t, uint32_t place)
+{
+    t->place = url_at(t, place) ? place : 0;
+    snprintf(t->url, sizeof t->url, "%s", url_at(t, t->place));
+}
+
+/* One member that is away is no trouble yet. When all are, the first one stands for them: the
+ * operator has named it. */
+static void fail(struct log_receiver *t, const char *why)
+{
+    bool is_round = url_at(t, ++t->failures) == NULL;
+    if (t->place == 0)
+        snprintf(t->why_not_first, sizeof t->why_not_first, "%.200s: %.300s", t->url, why);
+    if (is_round && t->trouble[0] == '\0')
+        LOG_WARNF("no member gives this standby its log: it reads the archive, and asks them again",
+                  log_text("why", t->why_not_first));
+    if (is_round) {
+        memcpy(t->trouble, t->why_not_first, sizeof t->trouble);
+        t->failures = 0;
+        t->answered_ms = 0;
+    }
+    t->not_before_ms = now_ms(t) + (is_round ? RETRY_MS : NEXT_MS);
+    path_take(t, t->place + 1);
+}
+
+/* Compares with the standby's present state, which the archive may have changed since the query. */
+static bool shares_history(const struct log_receiver *t)
+{
+    return t->has_history &&
+           history_compare(&t->history, &node_log_slots(t->options.node)->history) == HISTORY_SAME;
+}
+
+static void succeed(struct log_receiver *t)
+{
+    if (t->answered_ms == 0)
+        LOG_INFOF("this standby follows a member", log_text("url", t->url));
+    t->trouble[0] = '\0';
+    t->failures = 0;
+    t->answered_ms = now_ms(t);
+    t->not_before_ms = t->answered_ms + (t->is_level ? GATHER_MS : 0);
+    if (!t->is_level || !shares_history(t))
+        return;
+    t->level_ms = t->answered_ms;
+    node_follow_on_caught_up(t->options.node);
+}
+
+/* A fenced cluster is about to be superseded, and what it still logs would lead the standby past
+ * the fork. Nor can it confirm that the standby has caught up. The standby keeps asking each member
+ * in turn, though, because the fence may be lifted. */
+static void stay_at_fence(struct log_receiver *t)
+{
+    pending_segment_drop(&t->pending_segment);
+    t->trouble[0] = '\0';
+    t->failures = 0;
+    t->answered_ms = 0;
+    t->not_before_ms = now_ms(t) + FENCED_MS;
+    path_take(t, t->place + 1);
+}
+
+/* ---- a segment ---- */
+
+static void open_run(struct io_job *job)
+{
+    struct log_receiver *t = LIST_ENTRY(job, struct log_receiver, job);
+    uint8_t *content;
+    size_t size;
+    t->err = segment_unpack(t->options.keys, t->sealed, CONTENT_BYTES_MAX,
+                            &t->pending_segment.segment, &content, &size);
+    if (t->err != SEALED_OK)
+        return;
+    if (!pending_segment_fill(&t->pending_segment, slice_of(content, size), UINT64_MAX))
+        t->err = SEALED_E_NOMEM;
+    free(content);
+}
+
+/* Equal terms do not prove that (lineage.h). A member remembers only recent state hashes; further
+ * back, it must be of the standby's own history, or the standby has to read the archive. Timeline
+ * names would not do, because the repository's writer can provoke a new one at any time. */
+static bool continues_state(const struct log_receiver *t)
+{
+    const struct segment *segment = &t->pending_segment.segment;
+    if (segment->state_hash_before != 0)
+        return segment->state_hash_before == t->state_hash;
+    return shares_history(t);
+}
+
+/* NULL: it is what was asked for. */
+static const char *why_unfit(const struct log_receiver *t)
+{
+    const struct segment *segment = &t->pending_segment.segment;
+    const struct peer_log_query *query = &t->ask.query;
+    if (t->err != SEALED_OK)
+        return sealed_strerror(t->err);
+    if (segment->timeline.cluster_id != query->cluster_id ||
+        segment->first_index != query->after.index + 1)
+        return "it sends other entries than were asked for";
+    if (era_of(segment->last.term) != era_of(query->after.term))
+        return "it is of a cluster that has taken over, which the archive has to confirm";
+    if (!continues_state(t))
+        return "its log is not known to continue this standby's data";
+    const struct history_id floor = node_history_floor(t->options.node).id;
+    if (t->has_history && history_compare(&t->history, &floor) == HISTORY_NOT_LATER)
+        return "its history has been superseded";
+    return NULL;
+}
+
+static void open_done(struct io_job *job)
+{
+    struct log_receiver *t = LIST_ENTRY(job, struct log_receiver, job);
+    const char *why = t->is_stopped ? NULL : why_unfit(t); /* the node may be gone */
+    t->is_running = false;
+    block_unref(t->block);
+    t->block = NULL;
+    if (why || t->is_stopped)
+        pending_segment_drop(&t->pending_segment);
+    if (why)
+        fail(t, why);
+    else if (!t->is_stopped && t->is_fenced && t->is_level &&
+             !pending_segment_changes_alarms(&t->pending_segment))
+        stay_at_fence(t);
+    t->options.on_job_end(t->options.owner);
+}
+
+static void feed(struct log_receiver *t)
+{
+    switch (pending_segment_feed(&t->pending_segment, t->options.node)) {
+    case PENDING_SEGMENT_LATER:
+        t->wall_ms = t->pending_segment.segment.wall_min_ms;
+        break;
+    case PENDING_SEGMENT_APPLIED:
+        t->wall_ms = t->pending_segment.segment.wall_max_ms;
+        succeed(t);
+        break;
+    case PENDING_SEGMENT_CONTRADICTS:
+        fail(t, "it has another history than the archive");
+        break;
+    case PENDING_SEGMENT_DIFFERS:
+        t->differs = true;
+        break;
+    }
+}
+
+/* ---- asking ---- */
+
+static void on_answer(struct peer_log_ask *ask, const struct peer_log_answer *answer)
+{
+    struct log_receiver *t = LIST_ENTRY(ask, struct log_receiver, ask);
+    t->is_asking = false;
+    t->is_level = answer->is_level;
+    t->has_history = answer->history.size == HISTORY_ID_BYTES;
+    if (t->has_history)
+        t->history = history_id_decode(answer->history.data);
+    probe_note(t->options.probe, t->url, answer);
+    if (answer->refusal[0] != '\0') {
+        fail(t, answer->refusal);
+    } else if (answer->segment.size == 0 && !answer->is_level) {
+        fail(t, "its answer is empty");
+    } else if (answer->segment.size == 0 && !shares_history(t)) {
+        fail(t, "it has another history than this standby");
+    } else if (answer->segment.size == 0 && t->is_fenced) {
+        stay_at_fence(t);
+    } else if (answer->segment.size == 0) {
+        succeed(t);
+    } else {
+        t->block = block_ref(answer->block);
+        t->sealed = answer->segment;
+        t->is_running = true;
+        t->job = (struct io_job){
+            .run = open_run, .done = open_done, .lane = IO_LANE_CHUNK, .is_first = true
+        };
+        list_init(&t->job.link);
+        io_offload(t->options.io, &t->job);
+    }
+}
+
+static void ask(struct log_receiver *t)
+{
+    struct node *node = t->options.node;
+    if (log_receiver_follows(t)) /* so that readiness depends on the source */
+        IGNORE(!node_follow(node, NULL, 0), "there is nothing to refuse");
+    t->state_hash = machine_state_hash(node_machine_state(node));
+    t->ask = (struct peer_log_ask){
+        .url = t->url,
+        .query = { .cluster_id = node_status(node).cluster_id,
+                   .after = node_machine_state(node)->applied,
+                   .needs_read_index = node_auth_refusal(node) == ETCD_E_AUTH_UNKNOWN },
+        .done = on_answer,
+    };
+    enum peer_err err = node_log_ask(node, &t->ask);
+    t->is_asking = err == PEER_OK;
+    if (err != PEER_OK)
+        fail(t, err == PEER_E_ADDRESS ? "it is no peer URL, or needs --peer-cert-file"
+                                      : peer_strerror(err));
+}
+
+static void hang_up(struct log_receiver *t)
+{
+    node_log_hang_up(t->options.node, t->ask.channel);
+    t->is_asking = false;
+    t->answered_ms = 0;
+    if (!t->is_running)
+        pending_segment_drop(&t->pending_segment);
+}
+
+void log_receiver_turn_end(struct log_receiver *t, bool may_follow, bool is_fenced)
+{
+    t->is_fenced = is_fenced;
+    if (t->options.url_count == 0 || t->is_stopped)
+        return;
+    if (!may_follow || t->differs) {
+        hang_up(t);
+        return;
+    }
+    if (t->is_running || t->is_asking)
+        return;
+    if (t->pending_segment.block)
+        feed(t);
+    uint64_t now = now_ms(t);
+    if (!t->pending_segment.block && now >= t->not_before_ms &&
+        node_follow_is_applied(t->options.node))
+        ask(t);
+    uint64_t wake_ms = t->not_before_ms > now ? t->not_before_ms : now + ROOM_MS;
+    if (!t->is_asking)
+        IGNORE(!io_timer_set(t->options.io, &t->timer, wake_ms), "any other turn will do");
+}
+
+/* ---- life ---- */
+
+static void on_timer(void *owner)
+{
+    (void)owner; /* the end of this turn does the work */
+}
+
+void log_receiver_init(struct log_receiver *t, const struct log_receiver_options *options)
+{
+    *t = (struct log_receiver){ .options = *options };
+    timer_init(&t->timer, on_timer, t);
+    if (options->url_count > 0) /* standbys spread over the members */
+        path_take(t, (uint32_t)(options->io->ops->random(options->io) % options->url_count));
+}
+
+void log_receiver_stop(struct log_receiver *t)
+{
+    t->is_stopped = true;
+    io_timer_cancel(t->options.io, &t->timer);
+    hang_up(t);
+}
+
+bool log_receiver_follows(const struct log_receiver *t)
+{
+    return t->answered_ms != 0 && now_ms(t) < t->answered_ms + RECENT_MS;
+}
+
+bool log_receiver_is_level(const struct log_receiver *t)
+{
+    return log_receiver_follows(t) && t->level_ms != 0 && now_ms(t) < t->level_ms + RECENT_MS;
+}

@@ -1,0 +1,319 @@
+#include "server/backup/standby/log_sender.h"
+
+#include <stdlib.h>
+
+#include "base/assert.h"
+#include "server/backup/archiver/archive.h"
+#include "server/backup/format/segment.h"
+#include "server/node/auth_state.h"
+#include "server/node/follow.h"
+#include "server/node/log_reader.h"
+
+struct query {
+    struct log_sender *log_sender;
+    uint64_t reader; /* 0: this place is free */
+    struct raft_pos after;
+    uint64_t deadline_ms;
+    uint64_t read_deadline_ms;
+    struct read read_index;
+    bool lacks_read_index;  /* the standby needs one, and none has completed */
+    struct log_reader *log; /* NULL: there is no entry for it yet */
+    /* Of the job while it runs. */
+    struct io_job job;
+    bool is_level;
+    struct log_reader_batch batch;
+    struct segment segment;
+    uint8_t *bytes; /* NULL: no memory */
+    size_t size;
+};
+
+struct log_sender {
+    struct log_sender_options options;
+    struct timer timer;
+    struct query queries[LOG_SENDER_QUERIES_MAX];
+    struct query *packing; /* one job at a time: clients need the threads, too. NULL: none */
+    size_t first;          /* the query whose turn it is */
+    struct log_sender_counters counters;
+    bool is_stopped;
+    void (*closed)(void *owner);
+    void *closed_owner;
+};
+
+/* ---- answers ---- */
+
+static void read_index_cancel(struct query *q)
+{
+    if (q->read_index.is_waiting)
+        node_cancel_read(q->log_sender->options.node, &q->read_index);
+}
+
+static void query_drop(struct query *q)
+{
+    read_index_cancel(q);
+    log_reader_close(q->log);
+    free(q->bytes);
+    *q = (struct query){ .reader = 0 };
+}
+
+/* NULL: a standby that has all that is applied here may be told that it has caught up. */
+static const char *why_unconfirmed(const struct query *q)
+{
+    const struct node *node = q->log_sender->options.node;
+    if (node_status(node).raft.leader == 0)
+        return "it has no leader";
+    if (!node_auth_is_known(node))
+        return "it is still catching up";
+    if (node_auth_refusal(node) != ETCD_OK)
+        return "its state differs from another member's";
+    return q->lacks_read_index ? "it cannot confirm that it is up to date" : NULL;
+}
+
+/* Every response, even a refusal, tells the standby whether its users and roles are superseded
+ * (probe.h). What a member has applied is committed, so that needs no leader. */
+static void answer_send(struct node *node, uint64_t reader, const struct peer_log_answer *answer)
+{
+    struct peer_log_answer sent = *answer;
+    uint8_t history[HISTORY_ID_BYTES];
+    if (node_auth_refusal(node) != ETCD_E_CORRUPT) {
+        history_id_encode(&node_log_slots(node)->history, history);
+        sent.history = slice_of(history, sizeof history);
+        sent.applied = node_machine_state(node)->applied;
+        sent.auth_epoch = node_auth_epoch(node);
+    }
+    node_log_answer(node, reader, &sent);
+}
+
+static void query_end(struct query *q, const struct peer_log_answer *answer)
+{
+    answer_send(q->log_sender->options.node, q->reader, answer);
+    query_drop(q);
+}
+
+static void query_refuse(struct query *q, const char *why)
+{
+    query_end(q, &(struct peer_log_answer){ .refusal = why });
+}
+
+/* ---- segments ---- */
+
+static void close_if_quiet(struct log_sender *r)
+{
+    if (!r->closed || r->packing)
+        return;
+    void (*fn)(void *owner) = r->closed;
+    void *owner = r->closed_owner;
+    free(r);
+    fn(owner);
+}
+
+static void pack_run(struct io_job *job)
+{
+    struct query *q = LIST_ENTRY(job, struct query, job);
+    if (!segment_pack(q->log_sender->options.keys, &q->segment, q->batch.entries, q->batch.count,
+                      &q->bytes, &q->size))
+        q->bytes = NULL;
+}
+
+static void pack_done(struct io_job *job)
+{
+    struct query *q = LIST_ENTRY(job, struct query, job);
+    struct log_sender *r = q->log_sender;
+    r->packing = NULL;
+    r->first = (size_t)(q - r->queries) + 1;
+    if (r->is_stopped) { /* the node may be gone */
+        query_drop(q);
+        close_if_quiet(r);
+    } else if (!q->bytes) {
+        query_refuse(q, "it is out of memory");
+    } else {
+        r->counters.sent_bytes += q->size;
+        query_end(q, &(struct peer_log_answer){ .refusal = "",
+                                                .is_level = q->is_level,
+                                                .segment = slice_of(q->bytes, q->size) });
+    }
+}
+
+static void pack_begin(struct query *q)
+{
+    const struct log_sender_options *o = &q->log_sender->options;
+    struct node_digest before;
+    q->segment.state_hash_before =
+        node_digest_at(o->node, q->after.index, &before) ? before.state_hash : 0;
+    q->segment.revision = q->batch.digest.revision;
+    q->segment.state_hash = q->batch.digest.state_hash;
+    q->is_level = !why_unconfirmed(q) &&
+                  q->after.index + q->batch.count == node_machine_state(o->node)->applied.index;
+    q->log_sender->packing = q;
+    q->job = (struct io_job){
+        .run = pack_run, .done = pack_done, .lane = IO_LANE_CHUNK, .is_first = true
+    };
+    list_init(&q->job.link);
+    io_offload(o->io, &q->job);
+}
+
+/* ---- queries ---- */
+
+static const char text_of_gone[] = "its log no longer has what this standby needs";
+
+/* NULL: the terms agree. The standby checks the history itself (log_receiver.c). */
+static const char *why_not_behind(const struct node *node, struct raft_pos pos)
+{
+    uint64_t term = node_log_term(node, pos.index);
+    if (term == 0)
+        return text_of_gone;
+    return term == pos.term ? NULL : "it has another history than this standby";
+}
+
+static void query_wait_end(struct query *q)
+{
+    const struct node *node = q->log_sender->options.node;
+    if (q->after.index > node_machine_state(node)->applied.index)
+        query_refuse(q, "it has less of the log than this standby");
+    else if (why_unconfirmed(q))
+        query_refuse(q, why_unconfirmed(q));
+    else if (!node_follow_is_applied(node))
+        query_refuse(q, "it is behind its leader");
+    else
+        query_end(q, &(struct peer_log_answer){ .refusal = "", .is_level = true });
+}
+
+/* NULL: the query's log is open. */
+static const char *log_open(struct query *q)
+{
+    struct node *node = q->log_sender->options.node;
+    const struct machine_log_slot *slot = machine_log_slot_find(node_log_slots(node), ARCHIVE_SLOT);
+    if (!slot || !timeline_id_parse(slot->timeline, &q->segment.timeline))
+        return "its archive has not begun yet";
+    q->log = log_reader_open(node, q->after.index + 1);
+    return q->log ? NULL : "it is out of memory";
+}
+
+static void query_turn(struct query *q, uint64_t now_ms)
+{
+    const struct node *node = q->log_sender->options.node;
+    if (q->read_index.is_waiting && now_ms < q->read_deadline_ms)
+        return;
+    read_index_cancel(q);
+    uint64_t applied = node_machine_state(node)->applied.index;
+    const char *why = q->after.index <= applied ? why_not_behind(node, q->after) : NULL;
+    if (!why && !q->log && q->after.index < applied)
+        why = log_open(q);
+    if (why) {
+        query_refuse(q, why);
+        return;
+    }
+    if (q->log && q->log_sender->packing)
+        return;
+    switch (q->log ? log_reader_lend(q->log, LOG_SENDER_SEGMENT_BYTES_MAX, &q->batch)
+                   : LOG_READER_LATER) {
+    case LOG_READER_BATCH:
+        pack_begin(q);
+        break;
+    case LOG_READER_GONE:
+        query_refuse(q, text_of_gone);
+        break;
+    case LOG_READER_LATER:
+        if (!q->log && now_ms >= q->deadline_ms)
+            query_wait_end(q);
+        break;
+    }
+}
+
+static void on_read_index(struct read *read, enum etcd_error error)
+{
+    LIST_ENTRY(read, struct query, read_index)->lacks_read_index = error != ETCD_OK;
+}
+
+static void on_query(void *owner, uint64_t reader, const struct peer_log_query *query)
+{
+    struct log_sender *r = owner;
+    if (query->cluster_id != node_status(r->options.node).cluster_id) { /* so: no history */
+        node_log_answer(r->options.node, reader,
+                        &(struct peer_log_answer){ .refusal = "it belongs to another cluster" });
+        return;
+    }
+    if (query->is_probe) {
+        answer_send(r->options.node, reader, &(struct peer_log_answer){ .refusal = "" });
+        return;
+    }
+    struct query *q = r->queries;
+    while (q < r->queries + LOG_SENDER_QUERIES_MAX && q->reader != 0)
+        q++;
+    if (q == r->queries + LOG_SENDER_QUERIES_MAX) {
+        r->counters.refused++;
+        answer_send(r->options.node, reader,
+                    &(struct peer_log_answer){ .refusal = "too many standbys ask it" });
+        return;
+    }
+    *q = (struct query){ .log_sender = r,
+                         .reader = reader,
+                         .after = query->after,
+                         .deadline_ms = io_now_ms(r->options.io) + LOG_SENDER_WAIT_MS,
+                         .read_deadline_ms = io_now_ms(r->options.io) + LOG_SENDER_READ_INDEX_MS,
+                         .read_index = { .done = on_read_index },
+                         .lacks_read_index = query->needs_read_index };
+    if (q->lacks_read_index && node_status(r->options.node).raft.leader != 0)
+        node_read(r->options.node, &q->read_index);
+}
+
+void log_sender_turn_end(struct log_sender *r)
+{
+    uint64_t wake_ms = UINT64_MAX;
+    for (size_t i = 0; r && i < LOG_SENDER_QUERIES_MAX; i++) {
+        struct query *q = &r->queries[(r->first + i) % LOG_SENDER_QUERIES_MAX];
+        if (q->reader != 0 && q != r->packing)
+            query_turn(q, io_now_ms(r->options.io));
+        uint64_t due_ms = q->read_index.is_waiting ? q->read_deadline_ms : q->deadline_ms;
+        if (q->reader != 0 && !q->log && due_ms < wake_ms)
+            wake_ms = due_ms;
+    }
+    if (wake_ms != UINT64_MAX)
+        IGNORE(!io_timer_set(r->options.io, &r->timer, wake_ms), "any other turn will do");
+}
+
+/* ---- life ---- */
+
+static void on_timer(void *owner)
+{
+    (void)owner; /* the end of this turn does the work */
+}
+
+struct log_sender *log_sender_open(const struct log_sender_options *options)
+{
+    struct log_sender *r = calloc(1, sizeof *r);
+    if (!r)
+        return NULL;
+    r->options = *options;
+    timer_init(&r->timer, on_timer, r);
+    node_log_serve(options->node, on_query, r);
+    return r;
+}
+
+void log_sender_stop(struct log_sender *r)
+{
+    if (!r)
+        return;
+    r->is_stopped = true;
+    io_timer_cancel(r->options.io, &r->timer);
+    node_log_serve(r->options.node, NULL, NULL);
+    for (size_t i = 0; i < LOG_SENDER_QUERIES_MAX; i++)
+        if (&r->queries[i] != r->packing)
+            query_drop(&r->queries[i]);
+}
+
+void log_sender_close(struct log_sender *r, void (*fn)(void *owner), void *owner)
+{
+    if (!r) {
+        fn(owner);
+        return;
+    }
+    ASSERT(r->is_stopped);
+    r->closed = fn;
+    r->closed_owner = owner;
+    close_if_quiet(r);
+}
+
+struct log_sender_counters log_sender_counters(const struct log_sender *r)
+{
+    return r ? r->counters : (struct log_sender_counters){ 0 };
+}

@@ -1,0 +1,191 @@
+#include "server/backup/standby/probe.h"
+
+#include "base/assert.h"
+#include "base/log.h"
+#include "server/members/era.h"
+#include "server/node/auth_state.h"
+#include "server/node/follow.h"
+#include "server/node/min_point.h"
+
+/* ---- what members report ---- */
+
+static bool lacks_position(const struct probe *p, const struct probe_report *report)
+{
+    const struct history_pos own = node_history_applied(p->node);
+    return history_pos_is_later(&report->applied, &own);
+}
+
+/* Epochs are comparable only within a history. Until its first entry, a restored cluster shows the
+ * ID of its source with a higher epoch, so the position must be one that the standby can reach. */
+static bool lacks_auth(const struct probe *p, const struct probe_report *report)
+{
+    const struct history_pos own = node_history_applied(p->node);
+    enum history_order order = history_compare(&report->applied.id, &own.id);
+    if (order != HISTORY_SAME)
+        return order == HISTORY_LATER;
+    return era_of(report->applied.pos.term) == era_of(own.pos.term) && lacks_position(p, report) &&
+           report->auth_epoch > node_auth_epoch(p->node);
+}
+
+/* Ordinary writes must not keep moving the point, or a lagging standby would never reach it. */
+static bool is_new(const struct probe *p, const struct probe_report *report)
+{
+    enum history_order order = history_compare(&report->applied.id, &p->raised.applied.id);
+    return order != HISTORY_SAME || report->auth_epoch > p->raised.auth_epoch;
+}
+
+static void point_raise(struct probe *p, const struct probe_report *report)
+{
+    p->raised = *report;
+    node_min_point_raise_to(p->node, &report->applied);
+}
+
+static void standby_shut(struct probe *p, const struct probe_report *report)
+{
+    point_raise(p, report);
+    node_auth_state_on_superseded(p->node);
+}
+
+void probe_note(struct probe *p, const char *url, const struct peer_log_answer *answer)
+{
+    if (answer->history.size != HISTORY_ID_BYTES)
+        return;
+    const struct probe_report report = {
+        .applied = { history_id_decode(answer->history.data), answer->applied },
+        .auth_epoch = answer->auth_epoch,
+        .at_ms = io_now_ms(p->io),
+    };
+    const struct history_pos floor = node_history_floor(p->node);
+    enum history_order order = history_compare(&report.applied.id, &floor.id);
+    if (order == HISTORY_NOT_LATER)
+        return;
+    if (!p->is_ahead) {
+        p->ahead = report;
+        p->is_ahead = lacks_position(p, &report);
+    }
+    if (!lacks_auth(p, &report) || !is_new(p, &report))
+        return;
+    if (order == HISTORY_LATER) {
+        LOG_WARNF("a member has a later history: this standby serves no clients until it has that, "
+                  "too",
+                  log_text("url", url));
+        standby_shut(p, &report);
+    } else if (node_auth_refusal(p->node) == ETCD_E_AUTH_UNKNOWN) {
+        point_raise(p, &report); /* it is closed already, and gets no grace */
+    } else if (!p->is_pending) {
+        p->is_pending = true;
+        p->pending = report;
+    }
+}
+
+static void reports_review(struct probe *p, uint64_t now_ms)
+{
+    p->is_ahead = p->is_ahead && lacks_position(p, &p->ahead);
+    p->is_pending = p->is_pending && lacks_auth(p, &p->pending);
+    if (!p->is_pending || now_ms < p->pending.at_ms + PROBE_GRACE_MS)
+        return;
+    LOG_WARNF("a member has newer users or roles: this standby serves no clients until it has "
+              "them, too",
+              log_number("index", p->pending.applied.pos.index));
+    p->is_pending = false;
+    standby_shut(p, &p->pending);
+}
+
+/* ---- asking ---- */
+
+static bool has_heard_all(const struct probe *p)
+{
+    for (size_t i = 0; i < p->member_count; i++)
+        if (!p->members[i].is_heard)
+            return false;
+    return true;
+}
+
+static void member_end(struct probe_member *m)
+{
+    struct probe *p = m->probe;
+    m->is_asking = false;
+    m->is_heard = true;
+    m->not_before_ms = io_now_ms(p->io) + PROBE_INTERVAL_MS;
+    if (has_heard_all(p))
+        node_auth_state_hold(p->node, false);
+}
+
+static void on_answer(struct peer_log_ask *ask, const struct peer_log_answer *answer)
+{
+    struct probe_member *m = LIST_ENTRY(ask, struct probe_member, ask);
+    probe_note(m->probe, ask->url, answer);
+    member_end(m);
+}
+
+static void member_ask(struct probe_member *m)
+{
+    struct node *node = m->probe->node;
+    m->ask.query =
+        (struct peer_log_query){ .cluster_id = node_status(node).cluster_id, .is_probe = true };
+    m->is_asking = true;
+    if (node_log_ask(node, &m->ask) != PEER_OK)
+        member_end(m);
+}
+
+void probe_turn_end(struct probe *p)
+{
+    uint64_t now_ms = io_now_ms(p->io);
+    reports_review(p, now_ms);
+    uint64_t wake_ms = p->is_pending ? p->pending.at_ms + PROBE_GRACE_MS : UINT64_MAX;
+    for (size_t i = 0; i < p->member_count; i++) {
+        struct probe_member *m = &p->members[i];
+        if (!m->is_asking && now_ms >= m->not_before_ms)
+            member_ask(m);
+        if (!m->is_asking && m->not_before_ms < wake_ms)
+            wake_ms = m->not_before_ms;
+    }
+    if (wake_ms != UINT64_MAX)
+        IGNORE(!io_timer_set(p->io, &p->timer, wake_ms), "any other turn will do");
+}
+
+/* A query that is under way counts. Starting it again would let a client keep it from ending. */
+void probe_refresh(struct probe *p)
+{
+    for (size_t i = 0; i < p->member_count; i++) {
+        p->members[i].is_heard = false;
+        p->members[i].not_before_ms = 0;
+    }
+}
+
+bool probe_is_settled(const struct probe *p)
+{
+    return has_heard_all(p) && !p->is_pending;
+}
+
+uint64_t probe_behind_since_ms(const struct probe *p)
+{
+    return p->is_ahead ? p->ahead.at_ms : UINT64_MAX;
+}
+
+/* ---- life ---- */
+
+static void on_timer(void *owner)
+{
+    (void)owner; /* the end of this turn does the work */
+}
+
+void probe_init(struct probe *p, struct io *io, struct node *node, const char *const *urls,
+                size_t url_count)
+{
+    ASSERT(url_count <= PROBE_MEMBERS_MAX);
+    *p = (struct probe){ .io = io, .node = node, .member_count = url_count };
+    timer_init(&p->timer, on_timer, p);
+    for (uint32_t i = 0; i < url_count; i++)
+        p->members[i] =
+            (struct probe_member){ .probe = p,
+                                   .ask = { .url = urls[i], .channel = i + 1, .done = on_answer } };
+    node_auth_state_hold(node, url_count > 0);
+}
+
+void probe_stop(struct probe *p)
+{
+    io_timer_cancel(p->io, &p->timer);
+    for (size_t i = 0; i < p->member_count; i++)
+        node_log_hang_up(p->node, p->members[i].ask.channel);
+}

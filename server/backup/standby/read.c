@@ -1,0 +1,449 @@
+/* What a standby reads from the archive, and what it puts there when it is ahead of it. */
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "base/assert.h"
+#include "base/log.h"
+#include "server/backup/format/timelines.h"
+#include "server/backup/restore/bootstrap.h"
+#include "server/backup/restore/catalog.h"
+#include "server/backup/standby/internal.h"
+#include "server/members/era.h"
+#include "server/node/auth_state.h"
+#include "server/node/follow.h"
+#include "server/node/min_point.h"
+
+enum {
+    BACKFILL_RETRY_MS = 30000,
+    LOOK_AROUND_POLLS = 25, /* polls in vain, before the log is looked for under other names */
+    MOVED_POLLS = 3,        /* the same once writes have stopped: a take-over is near */
+    LOOK_AROUND_MS = 10000, /* and never less often: another cluster may have taken over */
+    TRAILING_MS = 10000,    /* by which the archive may lag a member before that is suspicious */
+    FIRST_LOOK_MS = 5000, /* then the members are followed, although the archive is still silent */
+};
+
+/* ---- in the job ---- */
+
+/* A restore with other peer URLs makes a cluster with another id. If this one was silent since, its
+ * archive would look complete for ever. After a failure, the next look tries again. */
+static void restored_find(struct standby *s)
+{
+    IGNORE(timelines_find_restored(s->repository, s->cluster_id,
+                                   s->timeline_history.end.wall_max_ms,
+                                   &s->restored_id) != REPOSITORY_OK,
+           "see above");
+}
+
+/* Zero if none can be read. */
+static struct history_pos newest_base_find(const struct standby *s)
+{
+    struct catalog c;
+    struct history_pos pos = { 0 };
+    char cluster[17];
+    char ignored[BACKUP_DETAIL_BYTES];
+    snprintf(cluster, sizeof cluster, "%016" PRIx64, s->cluster_id);
+    if (catalog_open_newest(&c, s->repository, cluster, ignored))
+        pos = seed_newest_base(&c);
+    catalog_done(&c);
+    return pos;
+}
+
+/* Positions in another history say nothing about the standby's log. */
+static enum timeline_history_err timeline_find(struct standby *s)
+{
+    enum timeline_history_err err = timeline_history_find(s->repository, s->cluster_id, s->history,
+                                                          s->at, &s->timeline_history, s->detail);
+    if (err == TIMELINE_HISTORY_FAILED ||
+        (s->timeline_history.known_count == 0 && err != TIMELINE_HISTORY_OK))
+        return err;
+    char why[BACKUP_DETAIL_BYTES];
+    enum timeline_history_err verdict =
+        lineage_check(&s->lineage, s->repository, &s->timeline_history, why);
+    if (verdict != TIMELINE_HISTORY_OK)
+        s->timeline_history.known_count = 0;
+    if (verdict == TIMELINE_HISTORY_OK || err != TIMELINE_HISTORY_OK)
+        return err;
+    memcpy(s->detail, why, sizeof why);
+    return verdict;
+}
+
+static void segment_run(struct io_job *job)
+{
+    struct standby *s = LIST_ENTRY(job, struct standby, job);
+    uint8_t *bytes;
+    size_t size;
+    s->err = STORED_FAILED;
+    s->timeline_history_err = TIMELINE_HISTORY_FAILED;
+    if (!standby_repository_is_open(s))
+        return;
+    s->timeline_history_err = s->is_contradicted ? TIMELINE_HISTORY_STRAYED : TIMELINE_HISTORY_OK;
+    if (s->looks_around && !s->is_contradicted)
+        s->timeline_history_err = timeline_find(s);
+    if (s->timeline_history_err == TIMELINE_HISTORY_STRAYED ||
+        s->timeline_history_err == TIMELINE_HISTORY_GONE || s->seeks_base)
+        s->newest_base = newest_base_find(s);
+    if (s->timeline_history_err != TIMELINE_HISTORY_OK)
+        return;
+    s->err = stored_log(s->repository, &s->timeline_history.timeline, s->timeline_history.file,
+                        &s->pending_segment.segment, &bytes, &size, s->detail);
+    if (s->err == STORED_ABSENT && s->seeks_restored)
+        restored_find(s);
+    if (s->err != STORED_OK)
+        return;
+    if (!pending_segment_fill(&s->pending_segment, slice_of(bytes, size),
+                              s->timeline_history.last_index)) {
+        s->err = STORED_FAILED;
+        snprintf(s->detail, sizeof s->detail, "out of memory");
+    }
+    free(bytes);
+}
+
+/* ---- on the loop ---- */
+
+/* Anyone who can write to the repository can damage or hide files, so only a signed base backup
+ * that is later than the standby's data justifies replacing it. Called at each retry. Nothing
+ * changes until the new copy is ready; standby_turn_end then restarts the process. */
+static void copy_request(struct standby *s, const char *why)
+{
+    const struct history_pos own = node_history_held(s->options.node);
+    if (history_pos_is_later(&s->newest_base, &own) &&
+        (!s->options.copy || s->options.copy(s->options.owner, s->cluster_id, &own)))
+        s->why_copy = why;
+}
+
+/* A member may still have the missing entries, so all of them are tried first. */
+static void on_log_gone(struct standby *s)
+{
+    standby_fail(s, s->detail);
+    if (s->options.member_count == 0 || !standby_may_log_receiver(s) || standby_is_fenced(s) ||
+        s->log_receiver.trouble[0] != '\0')
+        copy_request(s, "the archive no longer has the log that this standby needs: it begins "
+                        "again with a new copy");
+}
+
+/* Only a later history overrules the members. If the standby has followed the old cluster past the
+ * fork, the entries since its last flush may be all that is wrong, and a restart discards them.
+ * Otherwise it needs a new copy. */
+static void on_diverged(struct standby *s, uint64_t now_ms)
+{
+    if (history_compare(&s->timeline_history.history, &node_log_slots(s->options.node)->history) !=
+        HISTORY_LATER) {
+        snprintf(s->detail, sizeof s->detail,
+                 "timeline %s does not continue this standby's data, and it needs a newer base "
+                 "backup",
+                 s->timeline_history.timeline.name);
+        on_log_gone(s);
+        return;
+    }
+    if (s->has_followed || s->log_receiver.wall_ms != 0) {
+        s->options.restart(
+            s->options.owner, EXIT_CODE_REPAIR,
+            "another cluster has taken over from the one that this standby followed: "
+            "it restarts, and follows the new one");
+        return;
+    }
+    s->looked_ms = now_ms;
+    s->era_min = UINT64_MAX; /* no member can continue this log */
+    standby_fail(s, "its log has diverged from the current timeline, and it needs a newer base "
+                    "backup");
+    copy_request(s, "this standby has changes that the cluster does not have: it begins again "
+                    "with a new copy");
+}
+
+/* After a start, the log may have much that the archive has, too. */
+static bool known_take(struct standby *s)
+{
+    for (uint32_t i = 0; i < s->timeline_history.known_count; i++)
+        if (node_follow_known(s->options.node, s->timeline_history.known[i]))
+            return true;
+    return false;
+}
+
+void standby_state_differs(struct standby *s)
+{
+    s->is_wrong = true;
+    node_min_point_invalidate(s->options.node);
+    standby_fail(s, STANDBY_DIFFERS_TEXT);
+}
+
+/* Where a line forks off, the follower has to be as the new cluster was. */
+static bool fork_check(struct standby *s)
+{
+    const struct machine_state *state = node_machine_state(s->options.node);
+    const struct timeline_history *c = &s->timeline_history;
+    if (state->applied.index == c->fork_index && c->fork_hash != 0 &&
+        machine_state_hash(state) != c->fork_hash)
+        standby_state_differs(s);
+    return !s->is_wrong;
+}
+
+/* Since the job began. */
+static bool has_moved(const struct standby *s)
+{
+    return node_machine_state(s->options.node)->applied.index != s->at.index;
+}
+
+bool standby_is_fenced(const struct standby *s)
+{
+    return machine_alarm_is_on(node_alarms(s->options.node), 0, MACHINE_ALARM_MOVED);
+}
+
+bool standby_awaits_fence(const struct standby *s)
+{
+    return node_machine_state(s->options.node)->applied.index < s->fence.index;
+}
+
+/* A first copy has no minimum recovery point to expose a rolled-back repository, so it waits for a
+ * member if the operator has named any (log_receiver.c). */
+static bool awaits_member(const struct standby *s)
+{
+    return s->options.member_count > 0 && !node_auth_state_has_ever_caught_up(s->options.node);
+}
+
+/* A demoted member may find the successor's timeline before its first segment. It stays closed, but
+ * that is no sign of a rollback. */
+static bool is_rolled_back(const struct standby *s)
+{
+    const struct node *node = s->options.node;
+    struct raft_pos timeline_start = { .term = s->timeline_history.first_term };
+    return node_auth_refusal(node) == ETCD_E_AUTH_UNKNOWN && !node_min_point_is_reached(node) &&
+           position_is_newer(node_min_point(node), timeline_start);
+}
+
+/* A member has just raised the minimum recovery point, and the archive always trails the members.
+ */
+static bool trails_member(const struct standby *s, uint64_t now_ms)
+{
+    return s->probe.raised.at_ms != 0 && now_ms < s->probe.raised.at_ms + TRAILING_MS;
+}
+
+/* The standby has everything that a complete listing showed. If a later timeline forks off beyond
+ * that, it may be promoted, since the archive has nothing more that it could use, but it has not
+ * caught up. */
+static void on_end(struct standby *s, uint64_t now_ms)
+{
+    bool is_complete =
+        s->timeline_history.last_index == UINT64_MAX && node_min_point_is_reached(s->options.node);
+    if (awaits_member(s) && is_complete && s->at_end_ms == 0)
+        LOG_INFOF("this standby has read the archive, and serves clients once a member confirms "
+                  "that it has caught up");
+    if (!awaits_member(s) && is_complete)
+        node_follow_on_caught_up(s->options.node);
+    if (s->seeks_base) /* a successor may be lost between its base backup and its first segment */
+        copy_request(s, "the log ends before this standby's minimum recovery point: it begins "
+                        "again with a new copy");
+    if (is_rolled_back(s) && trails_member(s, now_ms)) {
+        s->not_before_ms = now_ms + STANDBY_POLL_MS;
+        return;
+    }
+    if (is_rolled_back(s)) {
+        standby_fail(s, "the archive ends before this standby's minimum recovery point, and may "
+                        "have been rolled back: clients are not served");
+        return;
+    }
+    if (s->seeks_restored && s->restored_id != 0) {
+        char why[BACKUP_DETAIL_BYTES];
+        snprintf(why, sizeof why,
+                 "its cluster is silent, and was restored as cluster %016" PRIx64
+                 ". To follow that, "
+                 "delete the data directory, and start with --archive-cluster %016" PRIx64,
+                 s->restored_id, s->restored_id);
+        standby_fail(s, why);
+        return;
+    }
+    uint32_t polls = standby_is_fenced(s) ? MOVED_POLLS : LOOK_AROUND_POLLS;
+    s->polls_in_vain++;
+    s->ends_seen++;
+    s->looks_around = s->is_promoted || s->polls_in_vain % polls == 0;
+    s->not_before_ms = now_ms + STANDBY_POLL_MS;
+    if (is_complete)
+        s->at_end_ms = now_ms;
+    s->trouble[0] = '\0';
+}
+
+static void on_absent(struct standby *s, uint64_t now_ms)
+{
+    switch (timeline_history_check_end(&s->timeline_history, s->at.index, s->detail)) {
+    case TIMELINE_HISTORY_END_REACHED:
+        on_end(s, now_ms);
+        break;
+    case TIMELINE_HISTORY_END_AHEAD:
+        if (s->looks_around) /* the file was listed a moment ago */
+            standby_fail(s, s->detail);
+        s->looks_around = true;
+        break;
+    case TIMELINE_HISTORY_END_UNKNOWN:
+        standby_fail(s, s->detail);
+        break;
+    }
+}
+
+/* A retry that fails in the same way must not restart a promotion's timeout. */
+static bool has_progressed(const struct standby *s)
+{
+    char why[BACKUP_DETAIL_BYTES];
+    return s->err == STORED_OK || (s->err == STORED_ABSENT &&
+                                   timeline_history_check_end(&s->timeline_history, s->at.index,
+                                                              why) == TIMELINE_HISTORY_END_REACHED);
+}
+
+/* A timeline that merely continues the standby's history is no reason to stop following members. */
+static bool precedes_later_history(const struct standby *s)
+{
+    return s->timeline_history.last_index != UINT64_MAX &&
+           history_compare(&s->timeline_history.history,
+                           &node_log_slots(s->options.node)->history) != HISTORY_SAME;
+}
+
+static void segment_done(struct io_job *job)
+{
+    struct standby *s = LIST_ENTRY(job, struct standby, job);
+    uint64_t now_ms = io_now_ms(s->options.io);
+    s->is_running = false;
+    s->is_contradicted = false;
+    if (s->is_stopped) { /* the node may be gone */
+        standby_close_if_quiet(s);
+        return;
+    }
+    if (s->looks_around && s->timeline_history_err == TIMELINE_HISTORY_OK) {
+        s->looked_ms = now_ms;
+        s->era_min =
+            precedes_later_history(s) ? UINT64_MAX : era_of(s->timeline_history.first_term);
+    }
+    if (s->err == STORED_OK || s->err == STORED_ABSENT)
+        s->answered_ms = now_ms;
+    if (has_progressed(s))
+        s->progress_ms = now_ms;
+    if (s->looks_around && s->timeline_history_err != TIMELINE_HISTORY_FAILED && known_take(s)) {
+        pending_segment_drop(&s->pending_segment); /* the next one comes from behind that */
+    } else if (s->timeline_history_err == TIMELINE_HISTORY_GONE && has_moved(s)) {
+        s->not_before_ms = now_ms + STANDBY_POLL_MS; /* a member may have led it over the gap */
+    } else if (s->timeline_history_err == TIMELINE_HISTORY_GONE) {
+        on_log_gone(s);
+    } else if (s->timeline_history_err == TIMELINE_HISTORY_STRAYED) {
+        on_diverged(s, now_ms);
+    } else if (s->err == STORED_OK && !fork_check(s)) {
+        pending_segment_drop(&s->pending_segment);
+    } else if (s->err == STORED_ABSENT) {
+        on_absent(s, now_ms);
+    } else if (s->err != STORED_OK) {
+        pending_segment_drop(&s->pending_segment);
+        standby_fail(s, s->detail);
+    } else {
+        s->looks_around =
+            s->timeline_history.file.last_index > 0; /* there may be another file of many */
+        s->timeline_history.end = s->pending_segment.segment; /* until another one is found */
+        s->timeline_history.file =
+            (struct path_log){ .first_index = s->timeline_history.end.last.index + 1 };
+        s->polls_in_vain = 0;
+        s->trouble[0] = '\0';
+    }
+    standby_close_if_quiet(s);
+}
+
+void standby_read_begin(struct standby *s, uint64_t now_ms)
+{
+    struct raft_pos at = node_machine_state(s->options.node)->applied;
+    /* A member has led it into the middle of some file. */
+    bool has_jumped = has_moved(s) && at.index + 1 != s->timeline_history.file.first_index;
+    s->cluster_id = node_status(s->options.node).cluster_id;
+    s->history = node_history_floor(s->options.node).id;
+    s->at = at;
+    lineage_capture(&s->lineage, s->options.node);
+    s->looks_around |= has_jumped || at.index >= s->timeline_history.last_index ||
+                       now_ms >= s->looked_ms + LOOK_AROUND_MS;
+    s->seeks_restored =
+        s->looks_around && !s->is_promoted && !log_receiver_follows(&s->log_receiver);
+    s->seeks_base = s->seeks_restored && s->polls_in_vain >= LOOK_AROUND_POLLS &&
+                    !node_min_point_is_reached(s->options.node);
+    standby_job_begin(s, segment_run, segment_done);
+}
+
+/* Terms never fall within a log. A superseded timeline may reach beyond what a member gave. */
+static void on_outdated_segment(struct standby *s)
+{
+    pending_segment_drop(&s->pending_segment);
+    standby_fail(s, "the archive continues a timeline that is older than this standby's data");
+}
+
+void standby_read_feed(struct standby *s)
+{
+    struct raft_pos applied = node_machine_state(s->options.node)->applied;
+    struct raft_pos last = s->pending_segment.segment.last;
+    if (last.term < applied.term && last.index > applied.index) {
+        on_outdated_segment(s);
+        return;
+    }
+    enum pending_segment_outcome outcome =
+        pending_segment_feed(&s->pending_segment, s->options.node);
+    if (outcome == PENDING_SEGMENT_CONTRADICTS) {
+        if (position_is_newer(last, applied))
+            s->is_contradicted = true;
+        else
+            on_outdated_segment(s);
+        return;
+    }
+    s->has_followed = true;
+    if (outcome != PENDING_SEGMENT_LATER)
+        s->wall_ms = s->pending_segment.segment.wall_max_ms;
+    if (outcome == PENDING_SEGMENT_DIFFERS)
+        standby_state_differs(s);
+}
+
+/* ---- ahead of the archive ---- */
+
+/* Members do not know whether another cluster has taken over from theirs, but the archive does. So
+ * they are not followed near the start of a later history, nor before the archive has had time to
+ * respond. This only decides whose entries are applied: members are probed regardless (probe.h). */
+bool standby_may_log_receiver(const struct standby *s)
+{
+    const struct node *node = s->options.node;
+    bool changes_role = s->is_promoted || s->next_role.kind != ROLE_MEMBER;
+    if (s->is_wrong || s->why_copy || (changes_role && !standby_awaits_fence(s)))
+        return false;
+    if (s->looked_ms == 0)
+        return s->trouble[0] != '\0' || io_now_ms(s->options.io) >= s->opened_ms + FIRST_LOOK_MS;
+    return era_of(node_machine_state(node)->applied.term) >= s->era_min;
+}
+
+bool standby_read_rests(const struct standby *s, uint64_t now_ms)
+{
+    return log_receiver_is_level(&s->log_receiver) && !standby_is_fenced(s) &&
+           s->polls_in_vain > 0 && s->trouble[0] == '\0' && now_ms < s->looked_ms + LOOK_AROUND_MS;
+}
+
+static void backfill_run(struct io_job *job)
+{
+    struct standby *s = LIST_ENTRY(job, struct standby, job);
+    bool ok = backfill_put(s->repository, &s->backfill.end, &s->backfill.batch, s->detail);
+    s->err = ok ? STORED_OK : STORED_FAILED;
+}
+
+/* A promotion goes on after a failure: the new cluster's first complete state has the entries. */
+static void backfill_done(struct io_job *job)
+{
+    struct standby *s = LIST_ENTRY(job, struct standby, job);
+    s->is_running = false;
+    backfill_end(&s->backfill);
+    s->polls_in_vain = 0; /* the end has to be seen again */
+    if (s->err != STORED_OK && !s->is_stopped) {
+        LOG_WARNF("this standby has changes that the archive lacks, and cannot put them there",
+                  log_text("why", s->detail));
+        s->backfill_ms = io_now_ms(s->options.io) + BACKFILL_RETRY_MS;
+    }
+    standby_close_if_quiet(s);
+}
+
+bool standby_backfill_turn(struct standby *s, uint64_t now_ms)
+{
+    if (s->options.member_count == 0 || log_receiver_follows(&s->log_receiver) ||
+        s->polls_in_vain == 0 || s->trouble[0] != '\0' ||
+        s->timeline_history.last_index != UINT64_MAX || now_ms < s->backfill_ms)
+        return false;
+    enum backfill_step step =
+        backfill_prepare(&s->backfill, s->options.node, &s->timeline_history.end);
+    if (step == BACKFILL_READY)
+        standby_job_begin(s, backfill_run, backfill_done);
+    return step != BACKFILL_NOTHING;
+}

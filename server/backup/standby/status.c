@@ -1,0 +1,35 @@
+/* What a standby reports about itself. */
+#include "server/backup/standby/internal.h"
+#include "server/members/era.h"
+
+struct standby_status standby_status(const struct standby *s)
+{
+    uint64_t now_ms = io_now_ms(s->options.io);
+    uint64_t level_ms =
+        s->at_end_ms > s->log_receiver.level_ms ? s->at_end_ms : s->log_receiver.level_ms;
+    /* The end of the archive proves nothing while a member is known to have more. */
+    if (level_ms > probe_behind_since_ms(&s->probe))
+        level_ms = probe_behind_since_ms(&s->probe);
+    return (struct standby_status){
+        .index = node_machine_state(s->options.node)->applied.index,
+        .wall_ms = s->wall_ms > s->log_receiver.wall_ms ? s->wall_ms : s->log_receiver.wall_ms,
+        .quiet_ms = level_ms == 0 ? UINT64_MAX : now_ms - level_ms,
+        .behind_ms = now_ms - (level_ms == 0 ? s->opened_ms : level_ms),
+        .member = log_receiver_follows(&s->log_receiver) && s->log_receiver.failures == 0
+                      ? s->log_receiver.url
+                      : "",
+        .members_trouble = s->log_receiver.trouble,
+        .is_promoted = s->is_promoted && !s->is_wrong,
+        .trouble = s->trouble,
+        .refusal = s->is_promoted && s->is_wrong ? STANDBY_DIFFERS_TEXT : s->refusal,
+        .is_checking = s->wants_check || s->is_checking,
+        .obstacle = s->obstacle,
+    };
+}
+
+bool standby_has_fence(const struct standby *s, struct raft_pos fence)
+{
+    struct raft_pos applied = node_machine_state(s->options.node)->applied;
+    return fence.index > 0 && applied.index >= fence.index &&
+           era_of(applied.term) == era_of(fence.term) && standby_is_fenced(s);
+}

@@ -1,0 +1,174 @@
+#include "server/backup/standby/timeline_history.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "server/backup/format/timelines.h"
+#include "server/backup/restore/catalog.h"
+
+/* ---- where in the current timeline ---- */
+
+static void known_add(struct timeline_history *timeline_history, struct raft_pos pos)
+{
+    if (pos.term != 0 && timeline_history->known_count < TIMELINE_HISTORY_KNOWN_MAX)
+        timeline_history->known[timeline_history->known_count++] = pos;
+}
+
+/* Terms tell a timeline from its ancestors (server/members/era.h), but not from its siblings
+ * (lineage.h). */
+static const struct timeline_record *timeline_at(const struct timelines *timelines,
+                                                 const struct timeline_record *timeline,
+                                                 struct raft_pos at,
+                                                 struct timeline_history *timeline_history,
+                                                 bool *ret_strayed)
+{
+    timeline_history->last_index = UINT64_MAX;
+    timeline_history->known_count = 0;
+    for (size_t depth = 0;
+         timeline && at.index < timeline->parent_index && depth < timelines->count; depth++) {
+        timeline_history->last_index = timeline->parent_index;
+        known_add(timeline_history,
+                  (struct raft_pos){ timeline->parent_term, timeline->parent_index });
+        timeline = timelines_parent(timelines, timeline);
+    }
+    if (!timeline)
+        return NULL;
+    *ret_strayed = at.index > timeline->parent_index && at.term < timeline->first_term;
+    timeline_history->timeline = timeline->place;
+    timeline_history->fork_index = timeline->parent_index;
+    timeline_history->first_term = timeline->first_term;
+    timeline_history->fork_hash = timeline->parent_hash;
+    timeline_history->is_failover = timeline->is_failover;
+    timeline_history->parent = timeline->parent;
+    return timeline;
+}
+
+static enum timeline_history_err gone(struct raft_pos at, char *detail)
+{
+    snprintf(detail, BACKUP_DETAIL_BYTES,
+             "the archive does not have the log from entry %" PRIu64 " on", at.index + 1);
+    return TIMELINE_HISTORY_GONE;
+}
+
+/* A timeline may end before the next one forks off: its cluster was lost with entries that only the
+ * promoted standby had. A follower then needs a base backup of a later timeline, once there is one.
+ */
+static enum timeline_history_err gap_check(struct repository *r, const struct timelines *timelines,
+                                           const struct timeline_record *current,
+                                           const struct timeline_record *timeline,
+                                           struct raft_pos at, char *detail)
+{
+    for (const struct timeline_record *later = current; later != timeline;
+         later = timelines_parent(timelines, later)) {
+        struct base base;
+        enum stored_err err = stored_base_newest(r, &later->place, UINT64_MAX, &base, detail);
+        if (err != STORED_ABSENT)
+            return err == STORED_OK ? gone(at, detail) : TIMELINE_HISTORY_FAILED;
+    }
+    return TIMELINE_HISTORY_OK;
+}
+
+/* Judges by name alone, and includes the files that the catalog passes over, so that the result
+ * does not depend on which of them could be read. */
+static struct path_log unreadable_find(const struct catalog *c)
+{
+    for (size_t i = 0; i < c->segment_count + c->spare_count; i++) {
+        struct path_log file = c->segments[i].file;
+        if (file.first_index > c->last.last.index || file.last_index > c->last.last.index)
+            return file;
+    }
+    return (struct path_log){ 0 };
+}
+
+static enum timeline_history_err file_find(struct repository *r,
+                                           const struct timeline_record *timeline,
+                                           struct raft_pos at,
+                                           struct timeline_history *timeline_history, char *detail)
+{
+    struct catalog c = { .repository = r,
+                         .detail = detail,
+                         .timeline = *timeline,
+                         .window = catalog_window_from(at.index + 1) };
+    struct segment head = { 0 };
+    if (!catalog_log_list(&c)) {
+        catalog_done(&c);
+        return TIMELINE_HISTORY_FAILED;
+    }
+    uint64_t next = at.index + 1;
+    enum stored_err err = catalog_log_locate(&c, next, &timeline_history->file, &head);
+    if (err != STORED_OK || head.last.index < next)
+        timeline_history->file = (struct path_log){ .first_index = next };
+    timeline_history->end = c.segment_count > 0
+                                ? c.last
+                                : (struct segment){ .timeline = timeline->place,
+                                                    .last.index = timeline->begin_index,
+                                                    .wall_max_ms = timeline->began_ms };
+    timeline_history->listed_index = timeline_history->end.last.index;
+    timeline_history->unreadable = unreadable_find(&c);
+    bool is_at_end = timeline_history->listed_index < next;
+    if (is_at_end && timeline_history->end.last.index >
+                         0) /* a follower may be ahead of the archive (log_receiver.h) */
+        timeline_history->file.first_index = timeline_history->end.last.index + 1;
+    if (c.last.last.index < timeline_history->last_index)
+        known_add(timeline_history, c.last.last);
+    bool has_it = err == STORED_OK && head.last.index >= next;
+    catalog_done(&c);
+    if (err == STORED_FAILED)
+        return TIMELINE_HISTORY_FAILED;
+    return has_it || is_at_end ? TIMELINE_HISTORY_OK : gone(at, detail);
+}
+
+static bool history_check(const struct timeline_record *current, const struct history_id *own,
+                          char *detail)
+{
+    const struct history_id history = timeline_history(current);
+    return history_compare(&history, own) != HISTORY_NOT_LATER ||
+           backup_fail(detail,
+                       "timeline %s does not continue this standby's data, and is not of a later "
+                       "history: the repository may have been rolled back. Repair it, or stop the "
+                       "standby and delete its data directory to accept that timeline",
+                       current->place.name);
+}
+
+enum timeline_history_err timeline_history_find(struct repository *r, uint64_t cluster_id,
+                                                struct history_id own, struct raft_pos at,
+                                                struct timeline_history *ret_timeline_history,
+                                                char detail[BACKUP_DETAIL_BYTES])
+{
+    struct timelines timelines;
+    enum timeline_history_err err = TIMELINE_HISTORY_FAILED;
+    bool has_strayed = false;
+    const struct timeline_record *current =
+        timelines_read(&timelines, r, cluster_id, detail)
+            ? timelines_current(&timelines, r, cluster_id, detail)
+            : NULL;
+    if (current && history_check(current, &own, detail)) {
+        ret_timeline_history->history = current->history;
+        const struct timeline_record *timeline =
+            timeline_at(&timelines, current, at, ret_timeline_history, &has_strayed);
+        err = !timeline     ? gone(at, detail)
+              : has_strayed ? TIMELINE_HISTORY_STRAYED
+                            : file_find(r, timeline, at, ret_timeline_history, detail);
+        if (err == TIMELINE_HISTORY_OK && ret_timeline_history->listed_index <= at.index)
+            err = gap_check(r, &timelines, current, timeline, at, detail);
+    }
+    timelines_done(&timelines);
+    return err;
+}
+
+enum timeline_history_end timeline_history_check_end(
+    const struct timeline_history *timeline_history, uint64_t index,
+    char detail[BACKUP_DETAIL_BYTES])
+{
+    if (index < timeline_history->listed_index)
+        return TIMELINE_HISTORY_END_AHEAD;
+    if (timeline_history->unreadable.first_index == 0 &&
+        timeline_history->unreadable.last_index == 0)
+        return TIMELINE_HISTORY_END_REACHED;
+    snprintf(detail, BACKUP_DETAIL_BYTES,
+             "the end of the archive is unknown: %.300s cannot be read and may hold newer entries; "
+             "repair it, or remove it if the cluster did not write it",
+             path_log(&timeline_history->timeline, timeline_history->unreadable).text);
+    return TIMELINE_HISTORY_END_UNKNOWN;
+}

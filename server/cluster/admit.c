@@ -1,0 +1,223 @@
+#include "server/cluster/admit.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "base/log.h"
+#include "operations.pb-c.h"
+#include "proto/pb_arena.h"
+#include "server/node/replica/state.h"
+
+enum { QUESTION_BYTES_MAX = 64 << 10 };
+
+/* Asks the leader one question at a time. A process that comes in the meantime asks again. */
+struct node_admit {
+    struct node_call call;
+    struct node_rpc ask;
+    struct arena arena;
+    uint64_t id;         /* the id that the new member will have */
+    uint64_t refused_id; /* the last one that the leader refused, and why */
+    enum etcd_error error;
+};
+
+static bool has_url(const struct membership_member *member, const struct peer_join_query *query)
+{
+    for (uint32_t i = 0; i < member->peer.count; i++)
+        for (uint32_t k = 0; k < query->peer_url_count; k++)
+            if (strcmp(member->peer.urls[i], query->peer_urls[k]) == 0)
+                return true;
+    return false;
+}
+
+static const struct membership_member *member_of(const struct membership *m,
+                                                 const struct peer_join_query *query)
+{
+    for (uint32_t i = 0; i < m->member_count; i++)
+        if (has_url(&m->members[i], query))
+            return &m->members[i];
+    return NULL;
+}
+
+/* Only another flag can help. */
+static bool is_final(enum etcd_error error)
+{
+    return error == ETCD_E_MEMBER_BAD_URLS || error == ETCD_E_PEER_URL_EXIST ||
+           error == ETCD_E_MEMBER_EXIST || error == ETCD_E_TOO_MANY_MEMBERS;
+}
+
+/* ---- asking the leader ---- */
+
+static void on_answered(struct node_rpc *ask, enum etcd_error error, struct slice answer)
+{
+    struct node_admit *a = LIST_ENTRY(ask, struct node_admit, ask);
+    (void)answer;
+    if (error != ETCD_OK)
+        LOG_WARNF("a new member cannot join yet", log_text("why", etcd_error_text(error)));
+    if (is_final(error)) {
+        a->refused_id = a->id;
+        a->error = error;
+    }
+    arena_done(&a->arena);
+    a->id = 0;
+}
+
+/* The same URLs give the same id, so a process is added once, however often it asks. */
+static uint64_t id_for(const struct node *node, const struct peer_join_query *query)
+{
+    struct membership_urls peer = { .count = query->peer_url_count };
+    for (uint32_t i = 0; i < query->peer_url_count; i++)
+        peer.urls[i] = query->peer_urls[i];
+    uint64_t id = membership_member_id(&peer, query->name, node->identity.cluster_id);
+    for (uint64_t salt = 1; membership_is_removed(&node->membership, id); salt++)
+        id = membership_member_id(&peer, query->name, node->identity.cluster_id + salt);
+    return id;
+}
+
+static void ask(struct node *node, const Holdfastpb__Question *question, uint64_t id)
+{
+    struct node_admit *a = node->admit;
+    arena_init(&a->arena, QUESTION_BYTES_MAX);
+    if (!pb_arena_pack(&a->arena, &question->base, &a->ask.question)) {
+        arena_done(&a->arena);
+        return; /* the process asks again */
+    }
+    a->id = id;
+    a->refused_id = 0;
+    a->ask.done = on_answered;
+    node_call_leader(node, &a->ask);
+}
+
+static void add(struct node *node, const struct peer_join_query *query, uint64_t id)
+{
+    Holdfastpb__MemberChange change = HOLDFASTPB__MEMBER_CHANGE__INIT;
+    Holdfastpb__MemberChange *changes[] = { &change };
+    Holdfastpb__ChangeMembers all = HOLDFASTPB__CHANGE_MEMBERS__INIT;
+    Holdfastpb__Question question = HOLDFASTPB__QUESTION__INIT;
+    change.type = MEMBER_ADD_LEARNER;
+    change.aim = MEMBER_AIM_AS_VOTER;
+    change.id = id;
+    change.n_peer_urls = query->peer_url_count;
+    change.peer_urls = (char **)(uintptr_t)query->peer_urls; /* packing only reads them */
+    all.changes = changes;
+    all.n_changes = 1;
+    question.question_case = HOLDFASTPB__QUESTION__QUESTION_CHANGE_MEMBERS;
+    question.change_members = &all;
+    ask(node, &question, id);
+}
+
+static void offer(struct node *node, const struct peer_join_query *query, uint64_t id)
+{
+    Holdfastpb__OfferSpare spare = HOLDFASTPB__OFFER_SPARE__INIT;
+    Holdfastpb__Question question = HOLDFASTPB__QUESTION__INIT;
+    spare.id = id;
+    spare.name = (char *)(uintptr_t)query->name;
+    spare.zone = (char *)(uintptr_t)query->zone;
+    spare.n_peer_urls = query->peer_url_count;
+    spare.peer_urls = (char **)(uintptr_t)query->peer_urls;
+    question.question_case = HOLDFASTPB__QUESTION__QUESTION_OFFER_SPARE;
+    question.offer_spare = &spare;
+    ask(node, &question, id);
+}
+
+/* ---- answering ---- */
+
+static void refuse(struct peer_join_answer *answer, const char *format, const char *a,
+                   const char *b) PRINTF_FORMAT(2, 0);
+
+static void refuse(struct peer_join_answer *answer, const char *format, const char *a,
+                   const char *b)
+{
+    snprintf(answer->refusal, sizeof answer->refusal, format, a, b);
+}
+
+/* The membership of a standby, or of a founder whose cluster does not exist yet, is only what a
+ * repository has shown it. */
+static bool may_confirm_place(const struct node *node)
+{
+    return node->is_serving && !node->options.is_standby && !node->is_forced;
+}
+
+static void answer_stranger(struct node *node, const struct peer_join_query *query,
+                            struct peer_join_answer *answer)
+{
+    uint64_t id = id_for(node, query);
+    if (query->wish == PEER_WISH_KNOWN)
+        refuse(answer,
+               "no member of the cluster has the peer URL %.150s; add it first: holdfastctl member "
+               "add %.60s --peer-urls=URL",
+               query->peer_urls[0], query->name);
+    else if (node->admit->refused_id == id)
+        refuse(answer, "%s%s", "the cluster refuses it: ", etcd_error_text(node->admit->error));
+    else if (node->admit->id == 0 && query->wish == PEER_WISH_SPARE)
+        offer(node, query, id);
+    else if (node->admit->id == 0)
+        add(node, query, id);
+}
+
+/* The standbys of a group name each other in --initial-cluster. If this one is a member by now, it
+ * tells the other its place, which may be in another cluster than the one that that wants to found.
+ */
+static void answer_initial_member(struct node *node, const struct peer_join_query *query,
+                                  struct peer_join_answer *answer)
+{
+    const struct membership_member *member = member_of(&node->membership, query);
+    if (may_confirm_place(node) && member && !member->has_incarnation)
+        answer->member_id = member->id;
+    bool is_initial_member = node->is_forced && node->options.initial_members;
+    if (!(node->options.is_standby || is_initial_member) || node->options.is_fork ||
+        !member_of(node->options.initial, query) ||
+        query->first_term <= node->admit->call.first_term)
+        return;
+    node->admit->call = (struct node_call){ .first_term = query->first_term,
+                                            .point = query->point,
+                                            .raises = query->wish == PEER_WISH_FOUND_HIGHER };
+    node_want_turn(node);
+}
+
+const struct node_call *node_call(const struct node *node)
+{
+    return &node->admit->call;
+}
+
+void node_on_join(void *owner, const struct peer_join_query *query,
+                  struct peer_join_answer *ret_answer)
+{
+    struct node *node = owner;
+    ret_answer->cluster_id = node->identity.cluster_id;
+    if (query->wish >= PEER_WISH_FOUND) {
+        answer_initial_member(node, query, ret_answer);
+        return;
+    }
+    if (!node->is_serving || node->is_leaving)
+        return; /* not now: the process asks again */
+    const struct membership_member *member = member_of(&node->membership, query);
+    if (member && member->has_incarnation)
+        refuse(ret_answer,
+               "the member at %.150s was started with another data directory; start it with that, "
+               "or replace the member%s",
+               query->peer_urls[0], "");
+    else if (member)
+        ret_answer->member_id = may_confirm_place(node) ? member->id : 0;
+    else
+        answer_stranger(node, query, ret_answer);
+}
+
+/* ---- the part ---- */
+
+static bool admit_open(struct node *node)
+{
+    node->admit = calloc(1, sizeof *node->admit);
+    return node->admit;
+}
+
+static void admit_done(struct node *node)
+{
+    if (node->admit)
+        arena_done(&node->admit->arena);
+    free(node->admit);
+}
+
+const struct node_module node_admit_part = {
+    .open = admit_open,
+    .done = admit_done,
+};

@@ -1,0 +1,66 @@
+#include "server/cluster/cluster_state.h"
+
+#include "operations.pb-c.h"
+#include "proto/pb_arena.h"
+#include "server/cluster/feature_level.h"
+#include "server/node/replica/state.h"
+
+static char **urls_to_pb(const struct membership_urls *urls, struct arena *a)
+{
+    char **texts = arena_alloc(a, (urls->count + 1) * sizeof *texts);
+    for (uint32_t i = 0; texts && i < urls->count; i++)
+        texts[i] = (char *)(uintptr_t)urls->urls[i]; /* packing only reads them */
+    return texts;
+}
+
+static void progress_to_pb(const struct node *node, Holdfastpb__MemberState *pb)
+{
+    struct raft_member_progress progress = { 0 };
+    uint64_t last = raft_last_pos(node->raft).index;
+    bool is_self = pb->id == node->identity.member_id;
+    bool is_known = raft_member_progress(node->raft, pb->id, &progress);
+    pb->is_up = is_self || (is_known && progress.active && peer_net_is_up(node->peers, pb->id));
+    pb->entries_behind = is_self || progress.match >= last ? 0 : last - progress.match;
+    pb->is_caught_up = is_self || (pb->is_up && !progress.repairing && !progress.needs_snapshot &&
+                                   pb->entries_behind <= NODE_BATCH_ENTRIES_MAX);
+}
+
+static bool member_to_pb(const struct node *node, const struct membership_member *member,
+                         struct arena *a, Holdfastpb__MemberState *pb)
+{
+    holdfastpb__member_state__init(pb);
+    pb->id = member->id;
+    pb->name = (char *)(uintptr_t)member->name;
+    pb->n_peer_urls = member->peer.count;
+    pb->peer_urls = urls_to_pb(&member->peer, a);
+    pb->n_client_urls = member->client.count;
+    pb->client_urls = urls_to_pb(&member->client, a);
+    pb->zone = (char *)(uintptr_t)member->zone;
+    pb->leader_priority = member->leader_priority;
+    pb->votes = member->roles & RAFT_VOTER;
+    pb->is_started = member->has_incarnation;
+    pb->replaces = member->replaces;
+    pb->is_in_maintenance = member->is_in_maintenance;
+    pb->level_max = node_level_known_by(node, member->id);
+    pb->gets_a_vote = member->aim != MEMBER_AIM_NONE;
+    progress_to_pb(node, pb);
+    return pb->peer_urls && pb->client_urls;
+}
+
+bool node_cluster_state_pack(const struct node *node, struct arena *a, struct slice *ret_bytes)
+{
+    Holdfastpb__MemberState members[RAFT_MEMBERS_MAX];
+    Holdfastpb__MemberState *pointers[RAFT_MEMBERS_MAX];
+    Holdfastpb__ClusterStateResponse response = HOLDFASTPB__CLUSTER_STATE_RESPONSE__INIT;
+    const struct membership *m = &node->membership;
+    response.leader = node->status.leader;
+    response.level = machine_state(node->machine)->feature_level;
+    response.members = pointers;
+    response.n_members = m->member_count;
+    for (uint32_t i = 0; i < m->member_count; i++) {
+        pointers[i] = &members[i];
+        if (!member_to_pb(node, &m->members[i], a, &members[i]))
+            return false;
+    }
+    return pb_arena_pack(a, &response.base, ret_bytes);
+}

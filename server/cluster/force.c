@@ -1,0 +1,328 @@
+/* From the start on, this member is the only one for Raft, whatever configurations the log
+ * contains. So it is elected, and all of its log is committed. Then it records this in two places:
+ * a configuration without the other members, which count as removed from there on; and the file
+ * `forced`, so that the flag does nothing at the next start. After a crash before that, the next
+ * start repeats it, since the flag is still there.
+ *
+ * Entries that a majority had acknowledged, but that this member's log does not have, are lost: the
+ * operator has decided that.
+ *
+ * Standbys that become a cluster do the same together: the founders are the only members for Raft.
+ * A majority of them elects a leader, whose log counts, and it records them all. So however many
+ * of them are told to found a cluster, there is one. Only those that have the promoted standby's
+ * log campaign (server/backup/standby/promotion.h).
+ *
+ * Either way a new history begins, so the leader first moves the auth revision to a new range
+ * (server/keyspace/auth.h). The leader of a restored cluster does only that. */
+#include "server/cluster/force.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "base/assert.h"
+#include "base/log.h"
+#include "rpc/peer/join.h"
+#include "server/cluster/join.h"
+#include "server/keyspace/auth.h"
+#include "server/keyspace/users.h"
+#include "server/node/replica/config.h"
+#include "server/node/replica/propose.h"
+#include "server/node/replica/repair.h"
+#include "server/node/replica/state.h"
+#include "storage/disk/role.h"
+#include "storage/disk/whole_file.h"
+
+enum { ASK_MS = 1000 };
+
+static const char name_of_file[] = "forced";
+static const char name_of_next[] = "forced.new";
+
+struct node_force {
+    struct node *node;
+    uint64_t raised_term; /* in which this member last proposed to raise the revisions */
+    bool is_proposed;
+    uint64_t config_index; /* of the membership before that */
+    struct io_job job;
+    int err;
+};
+
+/* ---- the start ---- */
+
+/* Recovery does the work. The role stops asking for it before this founder can confirm anything. */
+static enum exit_code unproven_data_mark(struct node *node, char *detail)
+{
+    const struct repair_mark mark = { REPAIR_STORE_LOST, REPAIR_CAUSE_UNPROVEN };
+    struct role role = role_load_at(node->io, node->dir_fd);
+    if (role.kind != ROLE_INITIAL_MEMBER)
+        return node_detail_set(detail, EXIT_CODE_IO, "cannot read the file \"role\" in",
+                               node->options.data_dir, "start again");
+    if (!role.discards)
+        return EXIT_CODE_OK;
+    role.discards = false;
+    enum repair_mark_err marked = repair_mark_save(node->io, node->dir_fd, &mark);
+    int err = marked == REPAIR_MARK_OK ? role_save_at(node->io, node->dir_fd, &role) : 0;
+    if (marked == REPAIR_MARK_OK && err == 0)
+        return EXIT_CODE_OK;
+    bool is_full = marked == REPAIR_MARK_E_NOSPACE || err == -ENOSPC;
+    return node_detail_set(detail, is_full ? EXIT_CODE_NO_SPACE : EXIT_CODE_IO,
+                           "cannot set aside the data in", node->options.data_dir,
+                           err != 0 ? strerror(-err) : repair_mark_strerror(marked));
+}
+
+enum exit_code node_force_begin(struct node *node, char *detail)
+{
+    uint8_t byte;
+    if (node->options.is_standby) /* it may become a cluster again */
+        IGNORE(node->io->ops->file_remove(node->io, node->dir_fd, name_of_file) != 0,
+               "there is mostly none");
+    if (!node->options.force_new_cluster)
+        return EXIT_CODE_OK;
+    int64_t got = whole_file_load(node->io, node->dir_fd, name_of_file, &byte, sizeof byte);
+    if (got < 0 && got != -ENOENT)
+        return node_detail_set(detail, EXIT_CODE_IO, "the data directory", node->options.data_dir,
+                               strerror((int)-got));
+    node->is_forced = got == -ENOENT;
+    if (!node->is_forced && !node->options.is_promoted)
+        LOG_WARNF(
+            "--force-new-cluster is ignored: it was already carried out on this data directory. "
+            "Remove the flag. To carry it out again, delete the file \"forced\" first");
+    return node->options.initial_members ? unproven_data_mark(node, detail) : EXIT_CODE_OK;
+}
+
+/* We cannot prove the URL in the query, so a member with TLS refuses it without naming its cluster.
+ * It then counts as one of ours. */
+static bool answers(const struct node *node, const char *url)
+{
+    struct peer_join_query query = { .name = node->options.name, .zone = "" };
+    struct peer_join_answer answer;
+    char why[PEER_JOIN_WHY_BYTES];
+    query.peer_urls[query.peer_url_count++] = url;
+    return peer_join_ask(url, node->options.peer_filter, &query, ASK_MS, &answer, why) &&
+           (answer.cluster_id == node->identity.cluster_id || answer.cluster_id == 0);
+}
+
+enum exit_code node_force_check(struct node *node, char *detail)
+{
+    const struct membership *m = node_config_in_force(node);
+    bool asks = node->is_forced && !node->options.is_promoted;
+    for (uint32_t i = 0; asks && i < m->member_count; i++) {
+        const struct membership_member *member = &m->members[i];
+        for (uint32_t k = 0; member->id != node->identity.member_id && k < member->peer.count;
+             k++) {
+            if (!answers(node, member->peer.urls[k]))
+                continue;
+            snprintf(detail, NODE_DETAIL_BYTES,
+                     "--force-new-cluster: member %.100s still runs and answers at %.150s; stop it "
+                     "first, or start without the flag",
+                     member->name, member->peer.urls[k]);
+            return EXIT_CODE_USAGE;
+        }
+    }
+    return EXIT_CODE_OK;
+}
+
+/* ---- a founder that has more than the others ----
+ *
+ * 1. the old cluster still writes; s1 has read the archive up to entry 100 when it is promoted
+ * 2. it calls s2 and s3, and s3 has 105 on its disk by then
+ * 3. s1 and s2 elect a leader before s3 is there; so 101 is another entry in the new cluster.
+ * For s3 its own 101 is committed, and Raft refuses the leader's. It has acknowledged nothing in
+ * the new cluster, so it may let go of all its data. */
+
+static bool is_other(const struct node *node, struct raft_pos pos)
+{
+    uint64_t term = raft_term_at(node->raft, pos.index);
+    return pos.index <= raft_commit_index(node->raft) && term != 0 && term != pos.term;
+}
+
+void node_force_on_refused(struct node *node, const struct raft_msg *msg)
+{
+    const struct raft_msg_append *a = &msg->append;
+    if (!node->is_forced || !node->options.initial_members || msg->type != RAFT_MSG_APPEND ||
+        !node_config_is_member(node, msg->from))
+        return;
+    bool has_strayed = is_other(node, a->prev);
+    for (uint32_t i = 0; i < a->entry_count && !has_strayed; i++)
+        has_strayed = is_other(node, a->entries[i].pos);
+    if (has_strayed)
+        node_fail_strayed(node);
+}
+
+bool node_force_withdraw(struct node *node)
+{
+    if (!node->is_forced || raft_last_pos(node->raft).term >= node->options.first_term)
+        return false;
+    raft_set_may_vote(node->raft, false);
+    return true;
+}
+
+/* ---- the others go ---- */
+
+/* A standby was no member until now. */
+static enum membership_err self_add(const struct node *node, struct membership *next)
+{
+    struct membership_member self = {
+        .id = node->identity.member_id,
+        .name = node->options.name,
+        .zone = "",
+        .roles = RAFT_VOTER,
+        .has_incarnation = true,
+    };
+    memcpy(self.incarnation, node->identity.incarnation, sizeof self.incarnation);
+    for (; self.peer.count < node->options.peer_url_count && self.peer.count < MEMBERSHIP_URLS_MAX;)
+        self.peer.urls[self.peer.count] = node->options.peer_urls[self.peer.count],
+        self.peer.count++;
+    return membership_put(next, &self);
+}
+
+static bool alone_of(const struct node *node, struct membership *next)
+{
+    const struct membership *m = &node->membership;
+    enum membership_err err = membership_copy(next, m);
+    for (uint32_t i = 0; err == MEMBERSHIP_OK && i < m->member_count; i++) {
+        struct membership_member member = m->members[i];
+        member.roles = RAFT_VOTER;
+        member.aim = MEMBER_AIM_NONE;
+        member.replaces = 0;
+        if (member.id == node->identity.member_id)
+            err = membership_put(next, &member);
+        else
+            membership_remove(next, member.id);
+    }
+    bool is_stranger = !membership_by_id(m, node->identity.member_id);
+    if (err == MEMBERSHIP_OK && is_stranger)
+        err = self_add(node, next);
+    next->begins_cluster = is_stranger;
+    return err == MEMBERSHIP_OK && next->member_count == 1;
+}
+
+static bool initial_members_of(const struct node *node, struct membership *next)
+{
+    const struct membership *initial_members = node->options.initial_members;
+    enum membership_err err = membership_copy(next, &node->membership);
+    while (err == MEMBERSHIP_OK && next->member_count > 0)
+        membership_remove(next, next->members[0].id);
+    for (uint32_t i = 0; err == MEMBERSHIP_OK && i < initial_members->member_count; i++) {
+        struct membership_member member = initial_members->members[i];
+        member.has_incarnation = member.id == node->identity.member_id;
+        memcpy(member.incarnation, node->identity.incarnation, sizeof member.incarnation);
+        node_join_fill(node, &member);
+        err = membership_put(next, &member);
+    }
+    next->begins_cluster = true;
+    return err == MEMBERSHIP_OK;
+}
+
+static bool is_idle_leader(struct node *node)
+{
+    return node->status.role == RAFT_LEADER && node_propose_has_begun(node) &&
+           machine_state(node->machine)->applied.index == raft_last_pos(node->raft).index;
+}
+
+static bool needs_auth_range(struct node *node)
+{
+    return (users_auth(machine_users(node->machine))->revision & AUTH_RANGE_ENDED) &&
+           machine_state(node->machine)->feature_level >= MACHINE_LEVEL_USERS;
+}
+
+static void propose(struct node *node)
+{
+    struct node_force *f = node->force;
+    if (f->is_proposed || !is_idle_leader(node))
+        return;
+    /* A proposal from an earlier term may have been lost. */
+    if (f->raised_term != node->status.term &&
+        machine_state(node->machine)->feature_level >= MACHINE_LEVEL_USERS) {
+        if (node_propose_raise(node, node->options.raises_revision))
+            f->raised_term = node->status.term;
+        return;
+    }
+    struct membership next;
+    membership_init(&next);
+    f->config_index = node->membership.config_index;
+    if ((node->options.initial_members ? initial_members_of : alone_of)(node, &next))
+        f->is_proposed = node_propose_config(node, &next);
+    else
+        node_fail(node, EXIT_CODE_FAILURE, "--force-new-cluster cannot be carried out",
+                  "the member of this data directory is not in the list of members");
+    membership_done(&next);
+}
+
+static void save_run(struct io_job *job)
+{
+    struct node_force *f = LIST_ENTRY(job, struct node_force, job);
+    const struct role role = { .kind = ROLE_MEMBER };
+    f->err = role_save_at(f->node->io, f->node->dir_fd, &role);
+    if (f->err == 0)
+        f->err = whole_file_replace(f->node->io, f->node->dir_fd, name_of_file, name_of_next,
+                                    slice_of_text("1"));
+}
+
+static void save_done(struct io_job *job)
+{
+    struct node_force *f = LIST_ENTRY(job, struct node_force, job);
+    gate_leave(&f->node->gate, GATE_JOB);
+    if (f->err < 0)
+        LOG_WARNF("cannot write the file \"forced\": remove --force-new-cluster before the next "
+                  "start, or that removes the other members again",
+                  log_text("why", strerror(-f->err)));
+}
+
+/* A founder has another id than it ever had before. */
+static bool is_carried_out(const struct node *node)
+{
+    if (node->options.initial_members)
+        return membership_by_id(&node->membership, node->identity.member_id) != NULL;
+    return node->force->is_proposed && node->membership.config_index > node->force->config_index;
+}
+
+static void force_on_turn(struct node *node)
+{
+    struct node_force *f = node->force;
+    if (!node->is_forced) {
+        if (needs_auth_range(node) && is_idle_leader(node))
+            IGNORE(!node_propose_raise(node, 0), "the next turn tries again");
+        return;
+    }
+    if (!is_carried_out(node)) {
+        propose(node);
+        return;
+    }
+    node->is_forced = false;
+    f->is_proposed = false;
+    node_config_refresh(node);
+    if (node->membership.member_count == 1)
+        LOG_WARNF("this member is now the only member: add new members with blank data directories",
+                  log_number("index", node->membership.config_index));
+    else
+        LOG_WARNF("this standby is now a member of a new cluster",
+                  log_number("members", node->membership.member_count));
+    node_job_begin(node, &f->job, save_run, save_done);
+}
+
+bool node_force_holds(struct node *node)
+{
+    return (node->is_forced || needs_auth_range(node)) && node->status.role == RAFT_LEADER &&
+           node_propose_has_begun(node);
+}
+
+static bool force_open(struct node *node)
+{
+    node->force = calloc(1, sizeof *node->force);
+    if (!node->force)
+        return false;
+    node->force->node = node;
+    return true;
+}
+
+static void force_done(struct node *node)
+{
+    free(node->force);
+}
+
+const struct node_module node_force_part = {
+    .open = force_open,
+    .on_turn = force_on_turn,
+    .done = force_done,
+};

@@ -1,0 +1,235 @@
+#include "server/cluster/forming.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "base/assert.h"
+#include "base/checksum.h"
+#include "base/log.h"
+#include "server/node/replica/config.h"
+#include "server/node/replica/core.h"
+#include "server/node/replica/state.h"
+
+enum { FIRST_ELECTION_MS = 20 };
+
+struct node_forming {
+    struct node *node;
+    struct formation formation;
+    struct io_job job;      /* saves the identity */
+    struct identity saving; /* what the job writes */
+    enum identity_err err;
+};
+
+static void save_run(struct io_job *job)
+{
+    struct node *node = LIST_ENTRY(job, struct node_forming, job)->node;
+    node->forming->err = identity_save(node->io, node->dir_fd, &node->forming->saving);
+}
+
+static void save_done(struct io_job *job)
+{
+    struct node *node = LIST_ENTRY(job, struct node_forming, job)->node;
+    gate_leave(&node->gate, GATE_JOB);
+    if (node->forming->err != IDENTITY_OK) {
+        node_fail(node,
+                  node->forming->err == IDENTITY_E_NOSPACE ? EXIT_CODE_NO_SPACE : EXIT_CODE_IO,
+                  "the identity file cannot be written", identity_strerror(node->forming->err));
+        return;
+    }
+    if (node->is_closing)
+        return;
+    node->identity = node->forming->saving;
+    struct formation_effects effects;
+    formation_on_saved(&node->forming->formation, &effects);
+    node_forming_carry_out(node, &effects);
+}
+
+static void save_begin(struct node *node, const struct formation_effects *effects)
+{
+    ASSERT(effects->save_bytes.size <= IDENTITY_FORMATION_BYTES_MAX);
+    node->forming->saving = node->identity;
+    node->forming->saving.formed = effects->save_formed;
+    node->forming->saving.formation_bytes = effects->save_bytes.size;
+    memcpy(node->forming->saving.formation, effects->save_bytes.data, effects->save_bytes.size);
+    node_job_begin(node, &node->forming->job, save_run, save_done);
+}
+
+/* Records in the membership which disk each member has. */
+static void take_incarnations(struct node *node)
+{
+    const struct formation_record *record = &node->forming->formation.durable;
+    for (uint32_t i = 0; i < record->count; i++) {
+        const struct membership_member *known =
+            membership_by_id(&node->membership, record->disks[i].member);
+        if (!known || known->has_incarnation)
+            continue;
+        struct membership_member member = *known;
+        member.has_incarnation = true;
+        memcpy(member.incarnation, record->disks[i].incarnation, sizeof member.incarnation);
+        if (membership_put(&node->membership, &member) != MEMBERSHIP_OK)
+            node_fail(node, EXIT_CODE_FAILURE, "the membership cannot be kept", "out of memory");
+    }
+}
+
+/* A cluster that starts as a whole has no leader to wait for. So once a quorum has met, its members
+ * ask for votes one after the other, slightly apart, instead of after a time-out. */
+static void hurry_first_election(struct node *node)
+{
+    const struct membership *m = node_config_in_force(node);
+    uint32_t voters = 0;
+    uint32_t met = 0;
+    uint32_t rank = 0;
+    for (uint32_t i = 0; i < m->member_count; i++) {
+        uint64_t id = m->members[i].id;
+        if (!(m->members[i].roles & RAFT_VOTER))
+            continue;
+        voters++;
+        rank += id < node->identity.member_id;
+        met += id == node->identity.member_id || peer_net_is_up(node->peers, id);
+    }
+    if (!node->may_vote || node->status.leader != 0 || met <= voters / 2)
+        return;
+    node_core_start_at(node, io_now_ms(node->io) + FIRST_ELECTION_MS * (1 + rank));
+}
+
+static void formed(struct node *node)
+{
+    take_incarnations(node);
+    node->may_vote = true;
+    peer_net_set_cluster_hash(node->peers, formation_hello_hash(&node->forming->formation));
+    raft_set_may_vote(node->raft, true);
+    LOG_INFOF("the cluster has formed", log_id("cluster", node->identity.cluster_id),
+              log_id("member", node->identity.member_id));
+    struct raft_event tick = { .type = RAFT_EV_TICK };
+    node_step(node, &tick);
+    hurry_first_election(node);
+}
+
+void node_forming_carry_out(struct node *node, const struct formation_effects *effects)
+{
+    if (effects->fatal) {
+        node_fail(node, EXIT_CODE_BLANK_DISK, "this member cannot take part", effects->fatal);
+        return;
+    }
+    if (effects->announce_all)
+        node_config_announce(node, effects->announce);
+    else if (effects->announce_to != 0)
+        peer_net_send_formation(node->peers, effects->announce_to, effects->announce);
+    if (effects->formed_now)
+        formed(node);
+    if (effects->save)
+        save_begin(node, effects);
+}
+
+/* ---- what other members say ---- */
+
+const char *node_forming_on_hello(struct node *node, const struct peer_hello *hello,
+                                  enum peer_unwelcome *ret_why)
+{
+    struct formation_effects effects;
+    bool is_final = false;
+    const char *refusal =
+        formation_on_hello(&node->forming->formation, hello->member_id, hello->incarnation,
+                           hello->initial_cluster_hash, &is_final, &effects);
+    *ret_why = is_final ? PEER_UNWELCOME_DISK : PEER_UNWELCOME_NOW;
+    node_forming_carry_out(node, &effects);
+    return refusal;
+}
+
+void node_forming_on_refused(struct node *node, uint64_t member, enum peer_unwelcome why)
+{
+    struct formation_effects effects;
+    formation_on_refused(&node->forming->formation, member, why == PEER_UNWELCOME_DISK, &effects);
+    node_forming_carry_out(node, &effects);
+}
+
+bool node_forming_on_announce(struct node *node, uint64_t member, struct slice bytes)
+{
+    struct formation_effects effects;
+    bool is_possible = formation_on_announce(&node->forming->formation, member, bytes, &effects);
+    node_forming_carry_out(node, &effects);
+    return is_possible;
+}
+
+struct slice node_forming_hello_hash(const struct node *node)
+{
+    return formation_hello_hash(&node->forming->formation);
+}
+
+bool node_forming_is_over(const struct node *node)
+{
+    return node->forming->formation.durable.formed;
+}
+
+/* Two restores may have the same keys, and still end at different entries. 0: not restored. */
+static uint64_t restored_hash(const struct node *node)
+{
+    const struct machine_state *state = machine_state(node->machine);
+    if (node->identity.formed || state->state_hash == 0)
+        return 0;
+    return checksum_u64(state->state_hash, state->applied.index);
+}
+
+/* ---- the part ---- */
+
+enum exit_code node_forming_begin(struct node *node, struct formation_effects *ret_effects,
+                                  char *detail)
+{
+    struct membership nobody;
+    membership_init(&nobody);
+    struct formation_options options = {
+        .own_id = node->identity.member_id,
+        .incarnation = node->identity.incarnation,
+        .initial = node->options.joins ? &nobody : node->options.initial,
+        .joins = node->options.joins,
+        .restored_hash = restored_hash(node),
+        .saved = slice_of(node->identity.formation, node->identity.formation_bytes),
+    };
+    enum formation_err err = formation_open(&node->forming->formation, &options, ret_effects);
+    if (err == FORMATION_OK)
+        return EXIT_CODE_OK;
+    snprintf(detail, NODE_DETAIL_BYTES, "the data directory %s: %s", node->options.data_dir,
+             formation_strerror(err));
+    return err == FORMATION_E_OWN ? EXIT_CODE_USAGE : EXIT_CODE_FOREIGN_DATA;
+}
+
+static void forming_on_link(struct node *node, uint64_t member, bool is_up)
+{
+    if (!is_up)
+        return;
+    hurry_first_election(node);
+    struct formation_effects effects;
+    formation_on_link_up(&node->forming->formation, member, &effects);
+    node_forming_carry_out(node, &effects);
+}
+
+void node_forming_review(struct node *node)
+{
+    struct formation_effects effects;
+    if (node->options.is_standby)
+        return; /* the members are others */
+    formation_on_members(&node->forming->formation, &node->membership,
+                         machine_state(node->machine)->applied.index, &effects);
+    node_forming_carry_out(node, &effects);
+}
+
+static bool forming_open(struct node *node)
+{
+    node->forming = calloc(1, sizeof *node->forming);
+    if (!node->forming)
+        return false;
+    node->forming->node = node;
+    return true;
+}
+
+static void forming_done(struct node *node)
+{
+    free(node->forming);
+}
+
+const struct node_module node_forming_part = {
+    .open = forming_open,
+    .on_link = forming_on_link,
+    .on_members = node_forming_review,
+    .done = forming_done,
+};

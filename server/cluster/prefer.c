@@ -1,0 +1,134 @@
+/* A leader checks from time to time whether another voter should lead instead. That voter has to
+ * have been well for a while: a member that comes and goes would take leadership with it each
+ * time. */
+#include "server/cluster/prefer.h"
+
+#include <stdlib.h>
+
+#include "base/log.h"
+#include "server/node/replica/state.h"
+
+enum {
+    LOOK_MS = 500,
+    STABLE_TIMEOUTS = 5, /* in election time-outs */
+    BEHIND_MAX = 1024,   /* in entries */
+};
+
+struct node_prefer {
+    struct node *node;
+    struct timer timer; /* runs while we lead and another member may be preferred */
+    uint64_t chosen;    /* the member that is to lead; 0: this one */
+    uint64_t since_ms;  /* since when it is chosen, without a break */
+    struct node_transfer transfer;
+};
+
+/* The member with the highest rank leads. */
+static int64_t rank(const struct membership_member *member)
+{
+    return member->is_in_maintenance ? -1 : (int64_t)member->leader_priority;
+}
+
+static bool is_well(const struct node *node, uint64_t id)
+{
+    struct raft_member_progress progress;
+    return peer_net_is_up(node->peers, id) && raft_member_progress(node->raft, id, &progress) &&
+           progress.active && !progress.repairing && !progress.needs_snapshot &&
+           progress.match + BEHIND_MAX >= raft_last_pos(node->raft).index;
+}
+
+/* The best of the members that rank above us; NULL: none. */
+static const struct membership_member *better(const struct node *node, bool must_be_well)
+{
+    const struct membership *m = &node->membership;
+    const struct membership_member *own = membership_by_id(m, node->identity.member_id);
+    const struct membership_member *best = own;
+    for (uint32_t i = 0; own && i < m->member_count; i++) {
+        const struct membership_member *member = &m->members[i];
+        if ((member->roles & RAFT_VOTER) && rank(member) > rank(best) &&
+            (!must_be_well || is_well(node, member->id)))
+            best = member;
+    }
+    return best == own ? NULL : best;
+}
+
+static void look_again(struct node *node)
+{
+    if (node->status.role != RAFT_LEADER || node->is_leaving || !better(node, false))
+        return;
+    if (!io_timer_set(node->io, &node->prefer->timer, io_now_ms(node->io) + LOOK_MS))
+        node_fail(node, EXIT_CODE_FAILURE, "a timer cannot be set", "out of memory");
+}
+
+static void on_transferred(struct node_transfer *transfer, enum etcd_error error)
+{
+    struct node_prefer *p = LIST_ENTRY(transfer, struct node_prefer, transfer);
+    p->chosen = 0; /* after a failure, begin from the start */
+    if (error != ETCD_OK)
+        look_again(p->node);
+}
+
+/* An operator is about to stop a member in maintenance, so any other one is better at once. */
+static uint64_t stable_ms(const struct node *node)
+{
+    const struct membership_member *own =
+        membership_by_id(&node->membership, node->identity.member_id);
+    return own->is_in_maintenance ? 0
+                                  : STABLE_TIMEOUTS * (uint64_t)node->options.election_timeout_ms;
+}
+
+static void on_timer(void *owner)
+{
+    struct node *node = owner;
+    struct node_prefer *p = node->prefer;
+    uint64_t now_ms = io_now_ms(node->io);
+    const struct membership_member *best =
+        node->status.role == RAFT_LEADER && !node->is_leaving ? better(node, true) : NULL;
+    if (!best || best->id != p->chosen) {
+        p->chosen = best ? best->id : 0;
+        p->since_ms = now_ms;
+    } else if (now_ms - p->since_ms >= stable_ms(node) && !p->transfer.node) {
+        LOG_INFOF("transferring leadership to the member with the highest priority",
+                  log_id("member", best->id), log_number("priority", best->leader_priority));
+        p->transfer = (struct node_transfer){ .to = best->id, .done = on_transferred };
+        node_transfer(node, &p->transfer);
+        return;
+    }
+    look_again(node);
+}
+
+static void prefer_on_status(struct node *node, const struct raft_status *before)
+{
+    (void)before;
+    node->prefer->chosen = 0;
+    look_again(node);
+}
+
+static bool prefer_open(struct node *node)
+{
+    node->prefer = calloc(1, sizeof *node->prefer);
+    if (!node->prefer)
+        return false;
+    node->prefer->node = node;
+    timer_init(&node->prefer->timer, on_timer, node);
+    return true;
+}
+
+static void prefer_stop(struct node *node)
+{
+    io_timer_cancel(node->io, &node->prefer->timer);
+}
+
+static void prefer_done(struct node *node)
+{
+    if (node->prefer)
+        prefer_stop(node);
+    free(node->prefer);
+}
+
+const struct node_module node_prefer_part = {
+    .open = prefer_open,
+    .on_status = prefer_on_status,
+    .on_members = look_again,
+    .stop = prefer_stop,
+    .done = prefer_done,
+};

@@ -1,0 +1,120 @@
+#include "server/cluster/publish.h"
+
+#include <stdlib.h>
+
+#include "base/log.h"
+#include "command.pb-c.h"
+#include "proto/pb_arena.h"
+#include "server/node/replica/state.h"
+
+enum { PUBLISH_BYTES_MAX = 16 << 10 };
+
+struct node_publish {
+    bool is_due; /* not published yet, or refused */
+    bool is_settled;
+    uint32_t level; /* the cluster's level then: a newer one has room for more */
+    struct request request;
+    struct arena arena;
+};
+
+/* Older members do not know zones and priorities. */
+static bool may_tell_zone(const struct node *node)
+{
+    return machine_state(node->machine)->feature_level >= MACHINE_LEVEL_PARTS;
+}
+
+static bool attributes_are_known(const struct node *node)
+{
+    const struct membership_member *own =
+        membership_by_id(&node->membership, node->identity.member_id);
+    if (!own || strcmp(own->name, node->options.name) != 0 ||
+        (may_tell_zone(node) && (strcmp(own->zone, node->options.zone) != 0 ||
+                                 own->leader_priority != node->options.leader_priority)) ||
+        own->client.count != node->options.client_url_count)
+        return false;
+    for (size_t i = 0; i < node->options.client_url_count; i++) {
+        if (strcmp(own->client.urls[i], node->options.client_urls[i]) != 0)
+            return false;
+    }
+    return true;
+}
+
+bool node_publish_is_settled(const struct node *node)
+{
+    return node->options.is_standby || node->publish->is_settled;
+}
+
+static void on_published(struct request *request)
+{
+    struct node_publish *p = LIST_ENTRY(request, struct node_publish, request);
+    arena_done(&p->arena);
+    /* Do not publish again from here: if too many requests wait, this runs inside node_submit. */
+    p->is_due |= request->reply.error != ETCD_OK;
+    p->is_settled |= request->reply.error == ETCD_OK;
+}
+
+static void publish_on_turn(struct node *node)
+{
+    struct node_publish *p = node->publish;
+    uint32_t level = machine_state(node->machine)->feature_level;
+    p->is_due |= level != p->level;
+    if (!p->is_due || node->options.is_standby || !node->is_serving || node->is_leaving ||
+        p->request.state != REQUEST_IDLE)
+        return; /* if it is under way, its end leads here again */
+    p->is_due = false;
+    p->level = level;
+    if (attributes_are_known(node)) {
+        p->is_settled = true;
+        return;
+    }
+    Holdfastpb__MemberAttributes attributes = HOLDFASTPB__MEMBER_ATTRIBUTES__INIT;
+    attributes.member_id = node->identity.member_id;
+    attributes.name = (char *)node->options.name;
+    attributes.client_urls = (char **)node->options.client_urls;
+    attributes.n_client_urls = node->options.client_url_count;
+    if (may_tell_zone(node)) {
+        attributes.zone = (char *)node->options.zone;
+        attributes.leader_priority = node->options.leader_priority;
+    }
+    Holdfastpb__Command command = HOLDFASTPB__COMMAND__INIT;
+    command.command_case = HOLDFASTPB__COMMAND__COMMAND_MEMBER_ATTRIBUTES;
+    command.member_attributes = &attributes;
+    arena_init(&p->arena, PUBLISH_BYTES_MAX);
+    p->request = (struct request){ .done = on_published };
+    p->request.reply.arena = &p->arena;
+    if (!pb_arena_pack(&p->arena, &command.base, &p->request.command)) {
+        LOG_WARNF("cannot publish the client URLs to the other members: they are too long");
+        p->is_settled = true;
+        return;
+    }
+    node_submit(node, &p->request);
+}
+
+/* The new membership may not have the name and URLs any more. */
+static void publish_on_members(struct node *node)
+{
+    node->publish->is_due = true;
+}
+
+static bool publish_open(struct node *node)
+{
+    node->publish = calloc(1, sizeof *node->publish);
+    if (!node->publish)
+        return false;
+    node->publish->is_due = true;
+    return true;
+}
+
+static void publish_done(struct node *node)
+{
+    if (node->publish)
+        arena_done(&node->publish->arena);
+    free(node->publish);
+}
+
+const struct node_module node_publish_part = {
+    .open = publish_open,
+    .on_members = publish_on_members,
+    .on_turn = publish_on_turn,
+    .done = publish_done,
+};

@@ -1,0 +1,167 @@
+#include "server/cluster/removal.h"
+
+#include <stdlib.h>
+
+#include "server/cluster/leader_rpc.h"
+#include "server/members/era.h"
+#include "server/node/replica/config.h"
+#include "server/node/replica/state.h"
+
+/* Several times the longest interval between two dials of a member. */
+enum { REPORT_TTL_MS = 5000 };
+
+struct report {
+    uint64_t member;
+    uint64_t expires_ms;
+};
+
+struct node_removal {
+    struct report reports[NODE_LINKS_MAX]; /* the latest one of each member */
+    uint64_t uncontested_ms;               /* since when there have been reports, and no leader */
+    bool is_due;
+    bool is_confirmed;
+    struct timer timer; /* runs until the last messages have left */
+};
+
+/* ---- stopping ---- */
+
+static void end(void *owner)
+{
+    const struct node *node = owner;
+    if (node->removal->is_confirmed)
+        node_fail(owner, EXIT_CODE_REMOVED, "this member was removed",
+                  NODE_REMOVED_TEXT "; to join again, it needs a blank data directory");
+    else
+        node_fail(owner, EXIT_CODE_REMOVED, "another member reports that this one was removed",
+                  NODE_REMOVED_TEXT "; if `holdfastctl member list` confirms it, delete the data "
+                                    "directory to join again");
+}
+
+static void end_in(struct node *node, uint64_t wait_ms, bool is_confirmed)
+{
+    struct node_removal *r = node->removal;
+    if (r->is_due)
+        return;
+    r->is_due = true;
+    r->is_confirmed = is_confirmed;
+    if (!io_timer_set(node->io, &r->timer, io_now_ms(node->io) + wait_ms))
+        end(node);
+}
+
+bool node_removal_is_confirmed(const struct node *node)
+{
+    return node->removal->is_confirmed;
+}
+
+/* ---- reports of other members ---- */
+
+/* Replaces the member's previous report, or else the oldest one. */
+static void report_add(struct node_removal *r, uint64_t member, uint64_t now_ms)
+{
+    struct report *slot = &r->reports[0];
+    bool is_first = true;
+    for (struct report *at = r->reports; at < r->reports + NODE_LINKS_MAX; at++) {
+        is_first &= at->expires_ms <= now_ms;
+        if (slot->member != member && (at->member == member || at->expires_ms < slot->expires_ms))
+            slot = at;
+    }
+    if (is_first)
+        r->uncontested_ms = now_ms;
+    *slot = (struct report){ member, now_ms + REPORT_TTL_MS };
+}
+
+static bool has_reported(const struct node_removal *r, uint64_t member, uint64_t now_ms)
+{
+    for (const struct report *at = r->reports; at < r->reports + NODE_LINKS_MAX; at++) {
+        if (at->member == member)
+            return now_ms < at->expires_ms;
+    }
+    return false;
+}
+
+static bool voters_agree(const struct node *node, uint64_t now_ms)
+{
+    const struct membership *m = node_config_in_force(node);
+    uint32_t voters = 0;
+    uint32_t others = 0;
+    uint32_t reports = 0;
+    for (uint32_t i = 0; i < m->member_count; i++) {
+        if (!(m->members[i].roles & (RAFT_VOTER | RAFT_VOTER_OUTGOING)))
+            continue;
+        voters++;
+        others += m->members[i].id != node->identity.member_id;
+        reports += has_reported(node->removal, m->members[i].id, now_ms);
+    }
+    return reports > others / 2 && (reports >= 2 || voters == 1);
+}
+
+/* The node stops a heartbeat later, since a client that asked it for its own removal may still wait
+ * for the response. */
+void node_removal_on_report(struct node *node, uint64_t member, enum peer_unwelcome why)
+{
+    struct node_removal *r = node->removal;
+    const struct membership *m = node_config_in_force(node);
+    uint64_t now_ms = io_now_ms(node->io);
+    /* A joining member without a log knows only strangers, and has nothing to lose. */
+    if (!node_config_is_member(node, member) && m->member_count > 0)
+        return;
+    report_add(r, member, now_ms);
+    if (node->status.leader != 0)
+        r->uncontested_ms = now_ms;
+    uint64_t patience_ms =
+        REMOVAL_LEADERLESS_TIMEOUTS * (uint64_t)node->options.election_timeout_ms;
+    bool is_fenced = why == PEER_UNWELCOME_FENCED;
+    bool is_expected =
+        node_rpc_on_removed(node) || membership_is_removed(m, node->identity.member_id);
+    bool is_confirmed = !is_fenced && (is_expected || voters_agree(node, now_ms));
+    if (is_confirmed || is_fenced || now_ms - r->uncontested_ms >= patience_ms)
+        end_in(node, node->options.heartbeat_ms, is_confirmed);
+}
+
+/* ---- the part ---- */
+
+static void removal_on_status(struct node *node, const struct raft_status *before)
+{
+    if (before->leader != 0)
+        node->removal->uncontested_ms = io_now_ms(node->io);
+    peer_net_set_era(node->peers, era_of(node->status.term));
+}
+
+/* A leader first hands over leadership (thesis §4.2.2), and the message that does this has to
+ * leave. */
+static void removal_on_members(struct node *node)
+{
+    const struct node_options *o = &node->options;
+    if (membership_is_removed(&node->membership, node->identity.member_id))
+        end_in(node, node->status.role == RAFT_LEADER ? o->election_timeout_ms : o->heartbeat_ms,
+               true);
+}
+
+static bool removal_open(struct node *node)
+{
+    node->removal = calloc(1, sizeof *node->removal);
+    if (!node->removal)
+        return false;
+    timer_init(&node->removal->timer, end, node);
+    return true;
+}
+
+static void removal_stop(struct node *node)
+{
+    io_timer_cancel(node->io, &node->removal->timer);
+}
+
+static void removal_done(struct node *node)
+{
+    if (node->removal)
+        removal_stop(node);
+    free(node->removal);
+}
+
+const struct node_module node_removal_part = {
+    .open = removal_open,
+    .on_status = removal_on_status,
+    .on_members = removal_on_members,
+    .stop = removal_stop,
+    .done = removal_done,
+};

@@ -1,0 +1,31 @@
+/* removal.h: stops a member once it learns that it was removed from the cluster.
+ *
+ * The entry that removes a member need not reach it, so it also listens to the members that refuse
+ * its connections. One report is not enough to stop a working member, or to give up its data:
+ *
+ *   Confirmed    The removal is applied here; or a majority of the other voters reports it, and at
+ *                least two unless the cluster has one voter; or one member reports a removal that
+ *                is in our own log, or that a client has just requested through us.
+ *   Unconfirmed  One member keeps reporting it while we have had no leader for
+ *                REMOVAL_LEADERLESS_TIMEOUTS election timeouts: the other members that we know may
+ *                be gone. Or one member reports it from a later era, which is how
+ *                --force-new-cluster fences the old members off and prevents a split brain.
+ *
+ * In both cases the node fails with EXIT_CODE_REMOVED. Thread: the loop's. */
+#ifndef SERVER_CLUSTER_REMOVAL_H
+#define SERVER_CLUSTER_REMOVAL_H
+
+#include "rpc/peer/peer.h"
+#include "server/node/replica/module.h"
+
+enum { REMOVAL_LEADERLESS_TIMEOUTS = 5 };
+
+/* `member` has refused us as removed or fenced. It repeats that each time we dial it. */
+void node_removal_on_report(struct node *node, uint64_t member, enum peer_unwelcome why);
+
+/* Only a confirmed removal allows the data directory to be set aside. */
+bool node_removal_is_confirmed(const struct node *node);
+
+extern const struct node_module node_removal_part;
+
+#endif

@@ -1,0 +1,178 @@
+#include "server/daemon/disk_space.h"
+
+#include <fcntl.h>
+
+#include "base/assert.h"
+#include "base/log.h"
+#include "server/api/pins.h"
+#include "server/node/replica/flush.h"
+#include "storage/disk/reserve.h"
+
+enum {
+    LOW_BYTES = 3 * RESERVE_BYTES,  /* a flush and some segments still fit */
+    WELL_BYTES = 4 * RESERVE_BYTES, /* no longer low; a reserve may be made */
+    /* Not for the retained log. The smallest flushes alone owe RESERVE_BYTES. */
+    KEPT_FREE_BYTES = WELL_BYTES + RESERVE_BYTES,
+    FILL_BYTES_PER_MS = 400 << 10, /* the fastest rate at which a disk may fill */
+    LOOK_MS_MIN = 100,
+    LOOK_MS_MAX = 60 * 1000,
+};
+
+static void reserve_change(struct io *io, const char *data_dir, bool is_kept)
+{
+    int fd = io->ops->dir_open(io, AT_FDCWD, data_dir, 0);
+    if (fd < 0)
+        return; /* on a first start, the reserve is made later */
+    int err = is_kept ? reserve_keep(io, fd) : reserve_release(io, fd);
+    if (err != 0)
+        LOG_WARNF("cannot create or delete the file \"reserve\"", log_text("why", strerror(-err)));
+    io->ops->file_close(io, fd);
+}
+
+void disk_space_prepare(struct io *io, const char *data_dir, int64_t (*measure)(const char *path))
+{
+    int64_t room = measure ? measure(data_dir) : -1;
+    if (room < 0 || room >= RESERVE_BYTES)
+        return;
+    LOG_WARNF("the disk is full: deleting the file \"reserve\" in order to start; free disk space",
+              log_text("data-dir", data_dir), log_number("room-bytes", (uint64_t)room));
+    reserve_change(io, data_dir, false);
+}
+
+/* ---- measuring ---- */
+
+static void measure_run(struct io_job *job)
+{
+    struct disk_space *r = LIST_ENTRY(job, struct disk_space, job);
+    r->room_bytes = r->measure(r->data_dir);
+    r->old_bytes_found = r->measure_old ? r->measure_old(r->data_dir) : 0;
+    if (r->room_bytes >= WELL_BYTES)
+        reserve_change(r->io, r->data_dir, true);
+    else if (r->room_bytes >= 0 && r->room_bytes < RESERVE_BYTES / 2)
+        reserve_change(r->io, r->data_dir, false);
+}
+
+/* Raises or ends the alarm according to the last measurement. */
+static void tell(struct disk_space *r)
+{
+    uint64_t self = node_status(r->node).member_id;
+    bool is_on = machine_alarm_is_on(node_alarms(r->node), self, MACHINE_ALARM_DISK);
+    if (r->room_bytes < 0 || is_on == r->is_low || r->alarm.is_running ||
+        node_machine_state(r->node)->feature_level < MACHINE_LEVEL_PARTS)
+        return;
+    if (r->is_low)
+        LOG_WARNF("the disk is nearly full", log_number("room-bytes", (uint64_t)r->room_bytes),
+                  log_number("reserved-bytes", node_flush_owed_bytes(r->node)));
+    alarm_submit(r->node, &r->alarm, self, MACHINE_ALARM_DISK, r->is_low);
+}
+
+/* Once after the start, or when it has come. */
+static void old_data_tell(struct disk_space *r)
+{
+    if (r->old_bytes_found > 0 && r->old_bytes == 0)
+        LOG_WARNF(
+            "old data still takes room: delete DATA_DIR.strayed-* and DATA_DIR.removed-* when "
+            "nobody needs them",
+            log_text("data-dir", r->data_dir), log_number("bytes", r->old_bytes_found));
+    r->old_bytes = r->old_bytes_found;
+}
+
+static void look_later(struct disk_space *r)
+{
+    int64_t in_ms = (r->spare_bytes - LOW_BYTES) / FILL_BYTES_PER_MS;
+    if (r->room_bytes < 0 || in_ms > LOOK_MS_MAX)
+        in_ms = LOOK_MS_MAX;
+    else if (in_ms < LOOK_MS_MIN)
+        in_ms = LOOK_MS_MIN;
+    IGNORE(!io_timer_set(r->io, &r->timer, io_now_ms(r->io) + (uint64_t)in_ms),
+           "it has just had a place");
+}
+
+static void measure_done(struct io_job *job)
+{
+    struct disk_space *r = LIST_ENTRY(job, struct disk_space, job);
+    r->is_measuring = false;
+    if (r->closed) {
+        r->closed(r->closed_owner);
+        return;
+    }
+    if (!r->node)
+        return; /* stopped */
+    r->free_bytes = r->room_bytes;
+    r->spare_bytes = r->room_bytes - (int64_t)node_flush_owed_bytes(r->node);
+    r->is_low = r->spare_bytes < (r->is_low ? WELL_BYTES : LOW_BYTES);
+    if (r->room_bytes >= 0)
+        node_flush_on_disk_space(r->node, r->room_bytes > KEPT_FREE_BYTES
+                                              ? (uint64_t)(r->room_bytes - KEPT_FREE_BYTES)
+                                              : 0);
+    tell(r);
+    old_data_tell(r);
+    look_later(r);
+}
+
+static uint64_t claimed_bytes(const struct disk_space *r)
+{
+    return node_used_bytes(r->node) + node_flush_owed_bytes(r->node);
+}
+
+static void on_look(void *owner)
+{
+    struct disk_space *r = owner;
+    r->claimed_bytes = claimed_bytes(r);
+    r->is_measuring = true;
+    r->job = (struct io_job){ .run = measure_run, .done = measure_done };
+    list_init(&r->job.link);
+    io_offload(r->io, &r->job);
+}
+
+void disk_space_turn_end(struct disk_space *r)
+{
+    if (!r->node || !r->measure || r->is_measuring || r->is_low ||
+        claimed_bytes(r) <= r->claimed_bytes + (uint64_t)(r->spare_bytes - LOW_BYTES))
+        return;
+    io_timer_cancel(r->io, &r->timer);
+    on_look(r);
+}
+
+void disk_space_end_pins(struct disk_space *r, struct services *services)
+{
+    if (!r->node || node_flush_disk_space(r->node) > 0) {
+        r->has_ended_views = false;
+        return;
+    }
+    uint64_t flushes = node_counters(r->node).flushes;
+    if (!r->has_ended_views || flushes != r->flushes)
+        pins_end_views(services);
+    r->has_ended_views = true;
+    r->flushes = flushes;
+    pins_end_snapshots(services);
+}
+
+/* ---- life ---- */
+
+void disk_space_open(struct disk_space *r, struct io *io, struct node *node, const char *data_dir,
+                     int64_t (*measure)(const char *path),
+                     uint64_t (*measure_old)(const char *data_dir))
+{
+    *r = (struct disk_space){
+        .io = io, .node = node, .data_dir = data_dir, .measure = measure, .measure_old = measure_old
+    };
+    timer_init(&r->timer, on_look, r);
+    if (measure)
+        on_look(r);
+}
+
+void disk_space_stop(struct disk_space *r)
+{
+    if (r->io)
+        io_timer_cancel(r->io, &r->timer);
+    r->node = NULL;
+}
+
+void disk_space_close(struct disk_space *r, void (*fn)(void *owner), void *owner)
+{
+    r->closed = fn;
+    r->closed_owner = owner;
+    if (!r->is_measuring)
+        fn(owner);
+}

@@ -1,0 +1,33 @@
+/* role_options.h: what the role of a data directory (storage/disk/role.h) means for the flags of a
+ * node.
+ *
+ * Pure; no state. */
+#ifndef SERVER_DAEMON_ROLE_OPTIONS_H
+#define SERVER_DAEMON_ROLE_OPTIONS_H
+
+#include "server/daemon/options.h"
+#include "server/node/node.h"
+#include "storage/disk/role.h"
+
+enum { ROLE_OPTIONS_TOKEN_BYTES_MAX = 4096 };
+
+/* --initial-cluster-token: the founders of a cluster have ids that no member had before, and each
+ * of them knows all. */
+void role_options_token(const struct role *role, const struct options *flags,
+                        char token[ROLE_OPTIONS_TOKEN_BYTES_MAX]);
+
+/* It follows another cluster. */
+bool role_options_is_standby(const struct role *role, const struct options *flags);
+
+/* A standby's data needs a cluster to follow. Without one it would wait for a leader for ever. */
+bool role_options_lacks_source(const struct role *role, const struct options *flags);
+
+/* After its promotion, a standby goes on as a member of a cluster, which `group` founds. */
+void role_options_apply(const struct role *role, const struct options *flags,
+                        const struct membership *group, struct node_options *options);
+
+/* A standby follows the cluster that its data is of, so --archive-cluster must not name another. */
+enum exit_code role_options_check_cluster(const struct options *flags, uint64_t cluster_id,
+                                          char detail[NODE_DETAIL_BYTES]) MUST_USE;
+
+#endif

@@ -1,0 +1,173 @@
+/* Whether the user for whom an entry was proposed may do what it says.
+ *
+ * The member that the user asked has checked that already. What apply adds: it checks again if
+ * users, passwords or roles have changed since, and it looks at the keys of leases, which only here
+ * are those that the entry will meet. */
+#include <stdlib.h>
+
+#include "server/keyspace/lease_access.h"
+#include "server/machine/internal.h"
+
+/* One slice looks at so many leases, and takes so many steps for all their keys (I10). */
+enum { SLICE_LEASES = 16, SLICE_STEPS = 500 };
+
+struct lease_check {
+    struct machine_write *w;
+    const struct user *user;
+    uint64_t steps_left;
+    enum etcd_error error;
+};
+
+/* MACHINE_MORE: keys are left, from m->access.resume on. */
+static enum machine_err keys_check(struct lease_check *check, int64_t lease)
+{
+    struct machine *m = check->w->m;
+    struct lease_access access = {
+        .kind = PERMIT_WRITE, .permits = check->user->permits, .passed = m, .next = m->access.resume
+    };
+    bool is_allowed;
+    enum machine_err err =
+        lease_access_check(&access, m->view, lease, &check->steps_left, &is_allowed);
+    if (err == MACHINE_MORE)
+        return machine_resume_at(&m->resume, access.next, &m->access.resume);
+    if (!is_allowed)
+        check->error = ETCD_E_PERMISSION_DENIED;
+    return err;
+}
+
+static enum machine_err lease_check(struct lease_check *check, int64_t lease)
+{
+    struct machine_write *w = check->w;
+    struct machine *m = w->m;
+    uint64_t epoch = auth_epoch(&m->auth);
+    enum machine_err err = MACHINE_OK;
+    if (!lease_writers_has(m->lease_writers, lease, w->user, epoch)) {
+        uint64_t look = lease_writers_begin(m->lease_writers, lease, w->user, epoch);
+        err = keys_check(check, lease);
+        if (err == MACHINE_OK && check->error == ETCD_OK)
+            lease_writers_end(m->lease_writers, lease, look);
+    }
+    return err;
+}
+
+/* ---- the leases that an entry names ---- */
+
+struct lease_list {
+    int64_t *ids; /* NULL: they are only counted */
+    size_t count;
+};
+
+static void list_lease(struct lease_list *list, int64_t lease)
+{
+    if (lease != 0 && list->ids)
+        list->ids[list->count] = lease;
+    list->count += lease != 0;
+}
+
+static void list_txn(struct lease_list *list, const Etcdserverpb__TxnRequest *r);
+
+static void list_ops(struct lease_list *list, Etcdserverpb__RequestOp *const *ops, size_t count)
+{
+    for (size_t i = 0; i < count; i++) {
+        if (ops[i]->request_case == ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_PUT)
+            list_lease(list, ops[i]->request_put->lease);
+        else if (ops[i]->request_case == ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_TXN)
+            list_txn(list, ops[i]->request_txn);
+    }
+}
+
+static void list_txn(struct lease_list *list, const Etcdserverpb__TxnRequest *r)
+{
+    list_ops(list, r->success, r->n_success);
+    list_ops(list, r->failure, r->n_failure);
+}
+
+static void list_command(struct lease_list *list, const Holdfastpb__Command *command)
+{
+    if (command->command_case == HOLDFASTPB__COMMAND__COMMAND_PUT) {
+        list_lease(list, command->put->lease);
+    } else if (command->command_case == HOLDFASTPB__COMMAND__COMMAND_TXN) {
+        list_txn(list, command->txn);
+    } else if (command->command_case == HOLDFASTPB__COMMAND__COMMAND_LEASE_REVOKE) {
+        for (size_t i = 0; i < command->lease_revoke->n_ids; i++)
+            list_lease(list, command->lease_revoke->ids[i]);
+    }
+}
+
+static int id_compare(const void *a, const void *b)
+{
+    int64_t x = *(const int64_t *)a;
+    int64_t y = *(const int64_t *)b;
+    return (x > y) - (x < y);
+}
+
+/* Sorted, so that the keys of a lease are looked at once, however often the entry names it and
+ * whatever the cache of lease_writers.h forgets. False: no memory. */
+static bool leases_list(struct machine *m, const Holdfastpb__Command *command)
+{
+    struct lease_list list = { 0 };
+    list_command(&list, command);
+    if (list.count == 0)
+        return true;
+    list =
+        (struct lease_list){ .ids = arena_alloc(&m->command_arena, list.count * sizeof(int64_t)) };
+    if (!list.ids)
+        return false;
+    list_command(&list, command);
+    qsort(list.ids, list.count, sizeof(int64_t), id_compare);
+    m->access.leases = list.ids;
+    m->access.lease_count = list.count;
+    return true;
+}
+
+static enum machine_err leases_check(struct machine_write *w, const Holdfastpb__Command *command,
+                                     enum etcd_error *ret_error)
+{
+    struct machine_access *a = &w->m->access;
+    struct lease_check check = { .w = w, .steps_left = SLICE_STEPS };
+    enum machine_err err =
+        machine_err_of_kv(users_find(w->m->users, w->m->view, w->user, &check.user));
+    if (err != MACHINE_OK || check.user->is_root)
+        return err;
+    if (!a->leases && !leases_list(w->m, command))
+        return MACHINE_E_NOMEM;
+    for (uint32_t looked_up = 0; a->leases_done < a->lease_count && check.error == ETCD_OK;) {
+        if (looked_up++ == SLICE_LEASES || check.steps_left == 0)
+            return MACHINE_MORE;
+        int64_t lease = a->leases[a->leases_done];
+        err = lease_check(&check, lease);
+        if (err != MACHINE_OK)
+            return err;
+        a->resume = slice_of(NULL, 0);
+        while (a->leases_done < a->lease_count && a->leases[a->leases_done] == lease)
+            a->leases_done++;
+    }
+    *ret_error = check.error;
+    return MACHINE_OK;
+}
+
+enum machine_err machine_check_access(struct machine_write *w, const Holdfastpb__Command *command,
+                                      enum access_need need, enum etcd_error *ret_error)
+{
+    struct machine *m = w->m;
+    bool is_exempt = w->auth_epoch == 0 || w->auth_epoch == AUTH_EPOCH_EXEMPT;
+    *ret_error = ETCD_OK;
+    if (!m->auth.is_enabled || is_exempt || m->access.is_done)
+        return MACHINE_OK;
+    enum machine_err err = MACHINE_OK;
+    /* An earlier slice that has listed the leases has passed this check. */
+    if (w->auth_epoch != auth_epoch(&m->auth) && !m->access.leases) {
+        const struct access_who who = {
+            .user = w->user,
+            .auth_revision = m->auth.revision,
+            .password_revision = access_password_revision(w->password_epoch),
+        };
+        /* The members of the command's union are pointers to messages. */
+        const ProtobufCMessage *request = &command->put->base;
+        err = machine_err_of_kv(access_check(m->users, m->view, &who, need, request, ret_error));
+    }
+    if (err == MACHINE_OK && *ret_error == ETCD_OK && w->user.size > 0)
+        err = leases_check(w, command, ret_error);
+    m->access.is_done = err == MACHINE_OK;
+    return err;
+}

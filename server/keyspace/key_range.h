@@ -1,0 +1,38 @@
+/* key_range.h: etcd's notation for a set of keys: key and range_end.
+ *
+ * An empty range_end means the key alone; "\0" means every key from `key` on; anything else means
+ * [key, range_end).
+ * Thread:   any; values. */
+#ifndef SERVER_KEYSPACE_KEY_RANGE_H
+#define SERVER_KEYSPACE_KEY_RANGE_H
+
+#include <protobuf-c/protobuf-c.h>
+
+#include "base/slice.h"
+
+struct key_range {
+    struct slice start;
+    struct slice end;
+    bool is_point; /* only the key `start` */
+    bool is_open;  /* no upper bound */
+};
+
+static inline struct slice slice_of_pb(ProtobufCBinaryData bytes)
+{
+    return slice_of(bytes.data, bytes.len);
+}
+
+struct key_range key_range_point(struct slice key);
+struct key_range key_range_of(ProtobufCBinaryData key, ProtobufCBinaryData range_end);
+
+/* A watch without a key begins with the first key. */
+struct key_range key_range_of_watch(ProtobufCBinaryData key, ProtobufCBinaryData range_end);
+
+bool key_range_is_empty(const struct key_range *r);
+
+bool key_range_has(const struct key_range *r, struct slice key);
+
+/* Whether both have keys in common, or could have some. */
+bool key_ranges_meet(const struct key_range *a, const struct key_range *b);
+
+#endif

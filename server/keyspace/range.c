@@ -1,0 +1,553 @@
+#include "server/keyspace/range.h"
+
+#include <stdlib.h>
+
+#include "base/assert.h"
+#include "server/keyspace/key_range.h"
+
+/* Steps of a count, 0.1 us each; a count usually takes a hundred. 16 of them count as one read
+ * step. */
+enum { COUNT_STEPS_MAX = 2048, COUNT_STEPS_A_STEP = 16 };
+
+/* Loading, decrypting, copying or comparing this much of a value takes about one step. */
+enum { VALUE_BYTES_PER_STEP = 4096 };
+
+static ProtobufCBinaryData pb_of_slice(struct slice bytes)
+{
+    return (ProtobufCBinaryData){ .len = bytes.size, .data = (uint8_t *)bytes.data };
+}
+
+Mvccpb__KeyValue *range_key_value(struct arena *arena, const struct kv_record *record)
+{
+    Mvccpb__KeyValue *kv = arena_alloc(arena, sizeof *kv);
+    if (!kv)
+        return NULL;
+    mvccpb__key_value__init(kv);
+    kv->key = pb_of_slice(record->key);
+    kv->value = pb_of_slice(record->value);
+    kv->create_revision = record->create_revision;
+    kv->mod_revision = record->mod.main;
+    kv->version = record->version;
+    kv->lease = record->lease;
+    return kv;
+}
+
+Etcdserverpb__ResponseHeader *range_header(struct arena *arena, int64_t revision)
+{
+    Etcdserverpb__ResponseHeader *header = arena_alloc(arena, sizeof *header);
+    if (!header)
+        return NULL;
+    etcdserverpb__response_header__init(header);
+    header->revision = revision;
+    return header;
+}
+
+static Mvccpb__KeyValue *key_value_copy(struct arena *arena, const Mvccpb__KeyValue *from)
+{
+    Mvccpb__KeyValue *kv = arena_alloc(arena, sizeof *kv);
+    struct slice key;
+    struct slice value;
+    if (!kv || !arena_copy(arena, slice_of_pb(from->key), &key) ||
+        !arena_copy(arena, slice_of_pb(from->value), &value))
+        return NULL;
+    *kv = *from;
+    kv->key = pb_of_slice(key);
+    kv->value = pb_of_slice(value);
+    return kv;
+}
+
+size_t range_bytes(const Etcdserverpb__RangeResponse *response)
+{
+    size_t bytes = 0;
+    for (size_t i = 0; i < response->n_kvs; i++)
+        bytes += response->kvs[i]->key.len + response->kvs[i]->value.len;
+    return bytes;
+}
+
+Etcdserverpb__RangeResponse *range_copy(struct arena *arena,
+                                        const Etcdserverpb__RangeResponse *response)
+{
+    Etcdserverpb__RangeResponse *copy = arena_alloc(arena, sizeof *copy);
+    Mvccpb__KeyValue **kvs = arena_alloc(arena, response->n_kvs * sizeof(Mvccpb__KeyValue *));
+    if (!copy || !kvs)
+        return NULL;
+    *copy = *response;
+    copy->kvs = kvs;
+    copy->header = range_header(arena, response->header->revision);
+    for (size_t i = 0; copy->header && i < copy->n_kvs; i++) {
+        kvs[i] = key_value_copy(arena, response->kvs[i]);
+        if (!kvs[i])
+            return NULL;
+    }
+    return copy->header ? copy : NULL;
+}
+
+/* The result of one walk. */
+struct gathering {
+    const Etcdserverpb__RangeRequest *request;
+    Mvccpb__KeyValue **kvs;
+    size_t count;
+    size_t capacity;
+    size_t wanted; /* stop after this many; the rest is only counted */
+    bool has_more; /* there is a record after the last wanted one */
+    int64_t total;
+    struct kv_batch *batch; /* during a walk: records after kvs, values not loaded yet */
+};
+
+static bool request_has_filters(const Etcdserverpb__RangeRequest *r)
+{
+    return r->min_mod_revision != 0 || r->max_mod_revision != 0 || r->min_create_revision != 0 ||
+           r->max_create_revision != 0;
+}
+
+/* A walk returns keys in ascending order (etcd: IsDefaultOrdering). */
+static bool request_is_in_walk_order(const Etcdserverpb__RangeRequest *r)
+{
+    if (r->sort_order == ETCDSERVERPB__RANGE_REQUEST__SORT_ORDER__NONE)
+        return r->sort_target == ETCDSERVERPB__RANGE_REQUEST__SORT_TARGET__KEY;
+    return r->sort_target == ETCDSERVERPB__RANGE_REQUEST__SORT_TARGET__KEY &&
+           r->sort_order == ETCDSERVERPB__RANGE_REQUEST__SORT_ORDER__ASCEND;
+}
+
+/* Whether the limit already applies during the walk. It does when the request has no sort order,
+ * whatever the sort target: then only the first keys, one more than the limit, are sorted (etcd:
+ * rangeLimit). */
+static bool request_limits_walk(const Etcdserverpb__RangeRequest *r)
+{
+    return !request_has_filters(r) &&
+           (r->sort_order == ETCDSERVERPB__RANGE_REQUEST__SORT_ORDER__NONE ||
+            request_is_in_walk_order(r));
+}
+
+static bool request_takes(const Etcdserverpb__RangeRequest *r, const struct kv_record *record)
+{
+    if (r->max_mod_revision != 0 && record->mod.main > r->max_mod_revision)
+        return false;
+    if (r->min_mod_revision != 0 && record->mod.main < r->min_mod_revision)
+        return false;
+    if (r->max_create_revision != 0 && record->create_revision > r->max_create_revision)
+        return false;
+    return r->min_create_revision == 0 || record->create_revision >= r->min_create_revision;
+}
+
+static bool request_needs_values(const Etcdserverpb__RangeRequest *r)
+{
+    return !r->keys_only || r->sort_target == ETCDSERVERPB__RANGE_REQUEST__SORT_TARGET__VALUE;
+}
+
+static bool gathering_add(struct gathering *g, struct arena *arena, Mvccpb__KeyValue *kv)
+{
+    if (g->count == g->capacity) {
+        size_t capacity = g->capacity ? g->capacity * 2 : 16;
+        Mvccpb__KeyValue **grown = arena_alloc(arena, capacity * sizeof(Mvccpb__KeyValue *));
+        if (!grown)
+            return false;
+        if (g->count > 0)
+            memcpy(grown, g->kvs, g->count * sizeof(Mvccpb__KeyValue *));
+        g->kvs = grown;
+        g->capacity = capacity;
+    }
+    g->kvs[g->count++] = kv;
+    return true;
+}
+
+/* ---- sorting ---- */
+
+static int compare_numbers(int64_t a, int64_t b)
+{
+    return a < b ? -1 : a > b;
+}
+
+static int compare_by(Etcdserverpb__RangeRequest__SortTarget target, const Mvccpb__KeyValue *a,
+                      const Mvccpb__KeyValue *b)
+{
+    switch (target) {
+    case ETCDSERVERPB__RANGE_REQUEST__SORT_TARGET__VERSION:
+        return compare_numbers(a->version, b->version);
+    case ETCDSERVERPB__RANGE_REQUEST__SORT_TARGET__CREATE:
+        return compare_numbers(a->create_revision, b->create_revision);
+    case ETCDSERVERPB__RANGE_REQUEST__SORT_TARGET__MOD:
+        return compare_numbers(a->mod_revision, b->mod_revision);
+    case ETCDSERVERPB__RANGE_REQUEST__SORT_TARGET__VALUE:
+        return slice_compare(slice_of_pb(a->value), slice_of_pb(b->value));
+    case ETCDSERVERPB__RANGE_REQUEST__SORT_TARGET__KEY:
+    case _ETCDSERVERPB__RANGE_REQUEST__SORT_TARGET_IS_INT_SIZE:
+        break;
+    }
+    return slice_compare(slice_of_pb(a->key), slice_of_pb(b->key));
+}
+
+struct sorting {
+    Etcdserverpb__RangeRequest__SortTarget target;
+    bool descends;
+};
+
+static int compare_sorted(const void *a, const void *b, void *owner)
+{
+    const struct sorting *sorting = owner;
+    const Mvccpb__KeyValue *const *x = a;
+    const Mvccpb__KeyValue *const *y = b;
+    int order = compare_by(sorting->target, *x, *y);
+    return sorting->descends ? -order : order;
+}
+
+/* A merge sort compares each value about log2(count) times, to its end if the values are equal. */
+static uint64_t sort_steps(const struct gathering *g)
+{
+    if (g->request->sort_target != ETCDSERVERPB__RANGE_REQUEST__SORT_TARGET__VALUE)
+        return 0;
+    uint64_t bytes = 0;
+    for (size_t i = 0; i < g->count; i++)
+        bytes += g->kvs[i]->value.len;
+    uint64_t steps = 0;
+    for (size_t sorted = 1; sorted < g->count; sorted *= 2)
+        steps += bytes / VALUE_BYTES_PER_STEP;
+    return steps;
+}
+
+/* A sort cannot pause, so it is charged in advance. False: too few steps are left. */
+static bool gathering_sort(struct range_context *c, struct gathering *g)
+{
+    uint64_t steps = sort_steps(g);
+    if (steps > c->steps_max)
+        return false;
+    range_steps_use(c, steps);
+    struct sorting sorting = {
+        .target = g->request->sort_target,
+        .descends = g->request->sort_order == ETCDSERVERPB__RANGE_REQUEST__SORT_ORDER__DESCEND,
+    };
+    if (g->count > 1)
+        qsort_r(g->kvs, g->count, sizeof(Mvccpb__KeyValue *), compare_sorted, &sorting);
+    return true;
+}
+
+/* ---- gathering ---- */
+
+static enum range_outcome fail(enum kv_err err, enum kv_err *ret_kv_err)
+{
+    if (err == KV_E_NOMEM)
+        return RANGE_TOO_LARGE;
+    *ret_kv_err = err;
+    return RANGE_FAILED;
+}
+
+bool range_step_take(struct range_context *c)
+{
+    if (c->is_given_up && atomic_load_explicit(c->is_given_up, memory_order_relaxed))
+        return false;
+    if (c->steps_max == UINT64_MAX)
+        return true;
+    if (c->steps_max == 0)
+        return false;
+    c->steps_max--;
+    return true;
+}
+
+void range_steps_use(struct range_context *c, uint64_t steps)
+{
+    if (c->steps_max == UINT64_MAX)
+        return;
+    uint64_t covered = steps < c->steps_max ? steps : c->steps_max;
+    c->steps_max -= covered;
+    c->steps_over += steps - covered;
+}
+
+static bool record_add(struct range_context *c, struct gathering *g, const struct kv_record *record)
+{
+    Mvccpb__KeyValue *kv = range_key_value(c->arena, record);
+    return kv && gathering_add(g, c->arena, kv);
+}
+
+static enum range_outcome gather_point(struct range_context *c, struct gathering *g,
+                                       int64_t revision, enum kv_err *ret_kv_err)
+{
+    if (!range_step_take(c))
+        return RANGE_TOO_LONG;
+    const Etcdserverpb__RangeRequest *r = g->request;
+    struct kv_record record;
+    bool found;
+    bool want_value = !r->keys_only && !r->count_only; /* one record needs no sorting */
+    enum kv_err err =
+        kv_view_get(c->view, slice_of_pb(r->key), revision, want_value, c->arena, &record, &found);
+    if (err != KV_OK)
+        return fail(err, ret_kv_err);
+    range_steps_use(c, kv_key_steps(r->key.len));
+    if (!found)
+        return RANGE_DONE;
+    if (want_value)
+        range_steps_use(c, record.value_bytes / VALUE_BYTES_PER_STEP);
+    g->total = 1;
+    if (r->count_only || !request_takes(r, &record))
+        return RANGE_DONE;
+    /* Without its value, a record may point to the key in the request. The reply outlives the
+     * request: the memory that a transaction was unpacked into is reused before the reply is
+     * sent. */
+    if (!want_value && !arena_copy(c->arena, record.key, &record.key))
+        return RANGE_TOO_LARGE;
+    return record_add(c, g, &record) ? RANGE_DONE : RANGE_TOO_LARGE;
+}
+
+static enum range_outcome batch_take(struct range_context *c, struct gathering *g,
+                                     enum kv_err *ret_kv_err)
+{
+    struct kv_batch *batch = g->batch;
+    enum kv_err err = kv_batch_load(c->view, c->arena, batch);
+    if (err != KV_OK)
+        return fail(err, ret_kv_err);
+    for (size_t i = 0; i < batch->count; i++) {
+        if (!record_add(c, g, &batch->records[i]))
+            return RANGE_TOO_LARGE;
+    }
+    batch->count = 0;
+    return RANGE_DONE;
+}
+
+static inline enum range_outcome gather_record(struct range_context *c, struct gathering *g,
+                                               struct kv_cursor *cursor, struct kv_record *record,
+                                               enum kv_err *ret_kv_err)
+{
+    if (!request_needs_values(g->request)) {
+        bool added = arena_copy(c->arena, record->key, &record->key) && record_add(c, g, record);
+        return added ? RANGE_DONE : RANGE_TOO_LARGE;
+    }
+    /* Charged before the batch is loaded, so that the walk ends before it has too many values. */
+    range_steps_use(c, record->value_bytes / VALUE_BYTES_PER_STEP);
+    enum kv_err err = kv_cursor_value_later(cursor, c->arena, g->batch);
+    if (err != KV_OK)
+        return fail(err, ret_kv_err);
+    return g->batch->count == KV_BATCH_MAX ? batch_take(c, g, ret_kv_err) : RANGE_DONE;
+}
+
+static enum range_outcome walk(struct range_context *c, struct gathering *g,
+                               struct kv_cursor *cursor, enum kv_err *ret_kv_err)
+{
+    for (;;) {
+        struct kv_record record;
+        bool found;
+        enum kv_err err = kv_cursor_next(cursor, &record, &found);
+        range_steps_use(c, kv_cursor_take_steps(cursor));
+        if (err != KV_OK)
+            return fail(err, ret_kv_err);
+        if (!found)
+            return batch_take(c, g, ret_kv_err);
+        if (!range_step_take(c))
+            return RANGE_TOO_LONG;
+        if (record.tombstone)
+            continue;
+        g->has_more = g->count + g->batch->count >= g->wanted;
+        if (g->has_more)
+            return batch_take(c, g, ret_kv_err);
+        g->total++;
+        if (!request_takes(g->request, &record))
+            continue;
+        enum range_outcome outcome = gather_record(c, g, cursor, &record, ret_kv_err);
+        if (outcome != RANGE_DONE)
+            return outcome;
+    }
+}
+
+/* Counts all keys of the range, including filtered ones (etcd: rangeKeys counts before it
+ * filters). */
+static enum range_outcome count_range(struct range_context *c, struct gathering *g,
+                                      const struct kv_range *range, enum kv_err *ret_kv_err)
+{
+    if (c->count_ahead) {
+        g->total = *c->count_ahead;
+        return RANGE_DONE;
+    }
+    uint64_t steps_max = c->steps_max == UINT64_MAX ? UINT64_MAX : COUNT_STEPS_MAX;
+    struct kv_counting counting = { .on_loop = c->on_loop, .steps_max = steps_max };
+    uint64_t count;
+    bool known;
+    enum kv_err err = kv_view_count(c->view, range, &counting, &count, &known);
+    if (err != KV_OK)
+        return fail(err, ret_kv_err);
+    range_steps_use(c, (steps_max - counting.steps_max) / COUNT_STEPS_A_STEP);
+    g->total = (int64_t)count;
+    return known ? RANGE_DONE : RANGE_TOO_LONG;
+}
+
+struct kv_range range_of_keys(const struct key_range *keys, int64_t revision)
+{
+    return (struct kv_range){
+        .start = keys->start,
+        .end = keys->is_open ? (struct slice){ 0 } : keys->end,
+        .end_is_open = keys->is_open,
+        .revision = revision,
+        .shows_deleted = true,
+    };
+}
+
+static enum range_outcome gather_range(struct range_context *c, struct gathering *g,
+                                       int64_t revision, enum kv_err *ret_kv_err)
+{
+    struct key_range keys = key_range_of(g->request->key, g->request->range_end);
+    if (!range_step_take(c))
+        return RANGE_TOO_LONG;
+    if (key_range_is_empty(&keys))
+        return RANGE_DONE;
+    struct kv_range range = range_of_keys(&keys, revision);
+    if (g->request->count_only)
+        return count_range(c, g, &range, ret_kv_err);
+    struct kv_batch batch;
+    batch.count = 0;
+    g->batch = &batch;
+    struct kv_cursor *cursor;
+    enum kv_err err = kv_cursor_open(c->view, &range, c->arena, &cursor);
+    if (err != KV_OK)
+        return fail(err, ret_kv_err);
+    enum range_outcome outcome = walk(c, g, cursor, ret_kv_err);
+    kv_cursor_close(cursor);
+    return outcome == RANGE_DONE && g->has_more ? count_range(c, g, &range, ret_kv_err) : outcome;
+}
+
+/* ---- in the middle of a transaction ----
+ *
+ * A transaction changes a key only once. So a key is as in the transaction's revision if one of the
+ * first changes was its own, and otherwise as in the revision before. */
+
+static enum kv_err revision_of_key(struct range_context *c, struct slice key, int64_t *ret_revision)
+{
+    struct kv_record record = { 0 };
+    bool found;
+    enum kv_err err = kv_view_get(c->view, key, c->revision, false, c->arena, &record, &found);
+    bool is_changed = record.mod.main == c->revision && record.mod.sub < c->first_changes;
+    *ret_revision = is_changed ? c->revision : c->revision - 1;
+    return err;
+}
+
+/* Counts the keys that are as in the cursor's revision, and gathers the first of them. */
+static enum range_outcome walk_midway(struct range_context *c, struct gathering *g,
+                                      struct kv_cursor *cursor, int64_t revision,
+                                      enum kv_err *ret_kv_err)
+{
+    size_t taken = 0;
+    while (range_step_take(c)) {
+        struct kv_record record;
+        bool found;
+        int64_t visible = -1;
+        enum kv_err err = kv_cursor_next(cursor, &record, &found);
+        range_steps_use(c, kv_cursor_take_steps(cursor));
+        if (err == KV_OK && found && !record.tombstone)
+            err = revision_of_key(c, record.key, &visible);
+        if (err != KV_OK)
+            return fail(err, ret_kv_err);
+        if (!found)
+            return batch_take(c, g, ret_kv_err);
+        if (visible != revision)
+            continue;
+        g->total++;
+        if (g->request->count_only || !request_takes(g->request, &record) || taken++ > g->wanted)
+            continue;
+        enum range_outcome outcome = gather_record(c, g, cursor, &record, ret_kv_err);
+        if (outcome != RANGE_DONE)
+            return outcome;
+    }
+    return RANGE_TOO_LONG;
+}
+
+static enum range_outcome gather_midway(struct range_context *c, struct gathering *g,
+                                        enum kv_err *ret_kv_err)
+{
+    struct key_range keys = key_range_of(g->request->key, g->request->range_end);
+    int64_t revision = c->revision - 1;
+    if (keys.is_point) {
+        enum kv_err err = revision_of_key(c, keys.start, &revision);
+        return err == KV_OK ? gather_point(c, g, revision, ret_kv_err) : fail(err, ret_kv_err);
+    }
+    struct kv_batch batch;
+    batch.count = 0;
+    for (; revision <= c->revision && !key_range_is_empty(&keys); revision++) {
+        struct kv_range range = range_of_keys(&keys, revision);
+        struct kv_cursor *cursor;
+        enum kv_err err = kv_cursor_open(c->view, &range, c->arena, &cursor);
+        if (err != KV_OK)
+            return fail(err, ret_kv_err);
+        g->batch = &batch;
+        enum range_outcome outcome = walk_midway(c, g, cursor, revision, ret_kv_err);
+        g->batch = NULL;
+        kv_cursor_close(cursor);
+        if (outcome != RANGE_DONE)
+            return outcome;
+    }
+    struct sorting by_key = { .target = ETCDSERVERPB__RANGE_REQUEST__SORT_TARGET__KEY };
+    if (g->count > 1)
+        qsort_r(g->kvs, g->count, sizeof(Mvccpb__KeyValue *), compare_sorted, &by_key);
+    g->has_more = g->count > g->wanted;
+    if (g->has_more)
+        g->count = g->wanted;
+    return RANGE_DONE;
+}
+
+/* ---- the whole request ---- */
+
+/* The order of the checks is etcd's (mvcc/kvstore_txn.go). */
+static enum etcd_error revision_check(const struct range_context *c, int64_t *revision)
+{
+    if (*revision > c->revision)
+        return ETCD_E_FUTURE_REVISION;
+    if (*revision <= 0)
+        *revision = c->revision;
+    return *revision < c->compact_revision ? ETCD_E_COMPACTED : ETCD_OK;
+}
+
+int64_t range_count_ahead(struct range_context *c, const Etcdserverpb__RangeRequest *r)
+{
+    struct key_range keys = key_range_of(r->key, r->range_end);
+    int64_t revision = r->revision;
+    struct gathering g = { .request = r };
+    enum kv_err kv_err;
+    if (r->limit <= 0 || key_range_is_empty(&keys) || revision_check(c, &revision) != ETCD_OK)
+        return -1;
+    struct kv_range range = range_of_keys(&keys, revision);
+    return count_range(c, &g, &range, &kv_err) == RANGE_DONE ? g.total : -1;
+}
+
+static Etcdserverpb__RangeResponse *assemble(struct range_context *c, struct gathering *g)
+{
+    Etcdserverpb__RangeResponse *response = arena_alloc(c->arena, sizeof *response);
+    if (!response)
+        return NULL;
+    etcdserverpb__range_response__init(response);
+    response->header = range_header(c->arena, c->revision);
+    if (!response->header)
+        return NULL;
+    const Etcdserverpb__RangeRequest *r = g->request;
+    response->more = g->has_more;
+    if (r->limit > 0 && g->count > (uint64_t)r->limit) {
+        g->count = (size_t)r->limit;
+        response->more = true;
+    }
+    for (size_t i = 0; r->keys_only && i < g->count; i++)
+        g->kvs[i]->value = (ProtobufCBinaryData){ 0 };
+    response->kvs = g->kvs;
+    response->n_kvs = g->count;
+    response->count = g->total;
+    return response;
+}
+
+enum range_outcome range_execute(struct range_context *context,
+                                 const Etcdserverpb__RangeRequest *request,
+                                 Etcdserverpb__RangeResponse **ret_response,
+                                 enum etcd_error *ret_error, enum kv_err *ret_kv_err)
+{
+    bool is_midway = context->first_changes > 0 && request->revision <= 0;
+    int64_t revision = is_midway ? context->revision - 1 : request->revision;
+    *ret_error = revision_check(context, &revision);
+    if (*ret_error != ETCD_OK)
+        return RANGE_REFUSED;
+    struct gathering g = { .request = request, .wanted = SIZE_MAX };
+    if (request->limit > 0 && request_limits_walk(request))
+        g.wanted =
+            (size_t)request->limit + !request_is_in_walk_order(request); /* sorted, then cut */
+    enum range_outcome outcome = is_midway ? gather_midway(context, &g, ret_kv_err)
+                                 : request->range_end.len == 0
+                                     ? gather_point(context, &g, revision, ret_kv_err)
+                                     : gather_range(context, &g, revision, ret_kv_err);
+    if (outcome != RANGE_DONE)
+        return outcome;
+    if (!request_is_in_walk_order(request) && !gathering_sort(context, &g))
+        return RANGE_TOO_LONG;
+    *ret_response = assemble(context, &g);
+    return *ret_response ? RANGE_DONE : RANGE_TOO_LARGE;
+}

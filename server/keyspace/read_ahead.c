@@ -1,0 +1,182 @@
+#include "server/keyspace/read_ahead.h"
+
+#include "base/assert.h"
+#include "proto/pb_arena.h"
+#include "server/keyspace/compare.h"
+#include "server/machine/internal.h"
+
+struct read_ahead {
+    struct kv_view *view;
+    struct arena *scratch;
+    uint64_t keys_left;
+    struct arena value; /* for one at a time */
+    uint64_t value_bytes;
+};
+
+static bool takes_value(struct read_ahead *t)
+{
+    arena_reset(&t->value);
+    return t->value_bytes < READ_AHEAD_VALUE_BYTES_MAX;
+}
+
+static void steps_use(struct read_ahead *t, uint64_t steps)
+{
+    t->keys_left -= steps < t->keys_left ? steps : t->keys_left;
+}
+
+/* Errors are not handled: apply meets them again, where they count. */
+static void read_ahead_key(struct read_ahead *t, ProtobufCBinaryData key, bool want_value)
+{
+    struct kv_record record;
+    bool found;
+    want_value = want_value && takes_value(t);
+    enum kv_err err =
+        kv_view_get(t->view, slice_of_pb(key), INT64_MAX, want_value, &t->value, &record, &found);
+    if (err == KV_OK && want_value)
+        t->value_bytes += record.value_bytes;
+}
+
+static void read_ahead_keys(struct read_ahead *t, ProtobufCBinaryData key,
+                            ProtobufCBinaryData range_end, bool want_values)
+{
+    struct key_range keys = key_range_of(key, range_end);
+    if (keys.is_point) {
+        read_ahead_key(t, key, want_values);
+        return;
+    }
+    struct kv_range range = {
+        .start = keys.start,
+        .end = keys.is_open ? (struct slice){ 0 } : keys.end,
+        .end_is_open = keys.is_open,
+        .revision = INT64_MAX,
+        .shows_deleted = true,
+    };
+    struct kv_cursor *cursor;
+    bool found = t->keys_left > 0 && !key_range_is_empty(&keys);
+    if (!found || kv_cursor_open(t->view, &range, t->scratch, &cursor) != KV_OK)
+        return;
+    while (found && t->keys_left > 0) {
+        struct kv_record record;
+        found = kv_cursor_next(cursor, &record, &found) == KV_OK && found;
+        steps_use(t, 1 + kv_cursor_take_steps(cursor));
+        if (found && want_values && !record.tombstone && takes_value(t) &&
+            kv_cursor_value(cursor, &t->value, &record) == KV_OK)
+            t->value_bytes += record.value_bytes;
+    }
+    kv_cursor_close(cursor);
+}
+
+static void read_ahead_lease(struct read_ahead *t, int64_t id)
+{
+    struct machine_lease lease;
+    bool found;
+    IGNORE(machine_lease_find(t->view, id, &lease, &found), "see touch_key");
+}
+
+static void read_ahead_put(struct read_ahead *t, const Etcdserverpb__PutRequest *r)
+{
+    read_ahead_key(t, r->key, r->prev_kv || r->ignore_value);
+    if (r->lease != 0)
+        read_ahead_lease(t, r->lease);
+}
+
+static void read_ahead_txn(struct read_ahead *t, const Etcdserverpb__TxnRequest *r);
+
+static void read_ahead_ops(struct read_ahead *t, Etcdserverpb__RequestOp **ops, size_t count)
+{
+    for (size_t i = 0; i < count; i++) {
+        const Etcdserverpb__RequestOp *op = ops[i];
+        if (op->request_case == ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_RANGE)
+            read_ahead_keys(t, op->request_range->key, op->request_range->range_end,
+                            !op->request_range->keys_only && !op->request_range->count_only);
+        else if (op->request_case == ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_PUT)
+            read_ahead_put(t, op->request_put);
+        else if (op->request_case == ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_DELETE_RANGE)
+            read_ahead_keys(t, op->request_delete_range->key, op->request_delete_range->range_end,
+                            op->request_delete_range->prev_kv);
+        else if (op->request_case == ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_TXN)
+            read_ahead_txn(t, op->request_txn);
+    }
+}
+
+/* Reads the keys of both branches, since another entry may still change which one is taken. */
+static void read_ahead_txn(struct read_ahead *t, const Etcdserverpb__TxnRequest *r)
+{
+    for (size_t i = 0; i < r->n_compare; i++)
+        read_ahead_keys(t, r->compare[i]->key, r->compare[i]->range_end,
+                        compare_is_on_value(r->compare[i]));
+    read_ahead_ops(t, r->success, r->n_success);
+    read_ahead_ops(t, r->failure, r->n_failure);
+}
+
+/* The keys that end with the lease. */
+static void read_ahead_attached(struct read_ahead *t, int64_t lease)
+{
+    struct machine_rows walk;
+    struct machine_lease_key attached;
+    if (t->keys_left == 0)
+        return;
+    bool found = machine_lease_keys_open(&walk, t->view, lease, slice_of(NULL, 0), &t->keys_left) ==
+                 MACHINE_OK;
+    while (found && machine_lease_keys_next(&walk, &attached, &found) == MACHINE_OK && found) {
+        struct slice key = attached.key;
+        read_ahead_key(t, (ProtobufCBinaryData){ key.size, (uint8_t *)(uintptr_t)key.data }, false);
+    }
+    machine_rows_close(&walk);
+}
+
+static void read_ahead_command(struct read_ahead *t, const Holdfastpb__Command *command)
+{
+    switch (command->command_case) {
+    case HOLDFASTPB__COMMAND__COMMAND_PUT:
+        read_ahead_put(t, command->put);
+        break;
+    case HOLDFASTPB__COMMAND__COMMAND_DELETE_RANGE:
+        read_ahead_keys(t, command->delete_range->key, command->delete_range->range_end,
+                        command->delete_range->prev_kv);
+        break;
+    case HOLDFASTPB__COMMAND__COMMAND_TXN:
+        read_ahead_txn(t, command->txn);
+        break;
+    case HOLDFASTPB__COMMAND__COMMAND_REPLAY:
+        if (command->replay->txn)
+            read_ahead_txn(t, command->replay->txn);
+        break;
+    case HOLDFASTPB__COMMAND__COMMAND_LEASE_GRANT:
+        read_ahead_lease(t, command->lease_grant->id);
+        break;
+    case HOLDFASTPB__COMMAND__COMMAND_LEASE_REVOKE:
+        for (size_t i = 0; i < command->lease_revoke->n_ids; i++) {
+            read_ahead_lease(t, command->lease_revoke->ids[i]);
+            read_ahead_attached(t, command->lease_revoke->ids[i]);
+        }
+        break;
+    case HOLDFASTPB__COMMAND__COMMAND_LEASE_CHECKPOINT:
+        for (size_t i = 0; i < command->lease_checkpoint->n_ids; i++)
+            read_ahead_lease(t, command->lease_checkpoint->ids[i]);
+        break;
+    case HOLDFASTPB__COMMAND__COMMAND_COMPACTION:
+    case HOLDFASTPB__COMMAND__COMMAND_MEMBER_ATTRIBUTES:
+    case HOLDFASTPB__COMMAND__COMMAND_FEATURE_LEVEL:
+    case HOLDFASTPB__COMMAND__COMMAND_ALARM:
+    case HOLDFASTPB__COMMAND__COMMAND_LOG_SLOT:
+    case HOLDFASTPB__COMMAND__COMMAND_RAISE_REVISION:
+    case HOLDFASTPB__COMMAND__COMMAND_AUTH: /* rare */
+    case HOLDFASTPB__COMMAND__COMMAND_TOKEN_KEY:
+    case HOLDFASTPB__COMMAND__COMMAND__NOT_SET:
+    case _HOLDFASTPB__COMMAND__COMMAND__CASE_IS_INT_SIZE:
+        break;
+    }
+}
+
+void machine_read_ahead(struct kv_view *view, struct slice payload, struct arena *scratch)
+{
+    struct read_ahead t = { .view = view, .scratch = scratch, .keys_left = READ_AHEAD_KEYS_MAX };
+    arena_init(&t.value, scratch->bytes_max);
+    arena_reset(scratch);
+    ProtobufCMessage *command;
+    if (pb_arena_decode(scratch, &holdfastpb__command__descriptor, payload, PB_LOG_DEPTH_MAX,
+                        &command) == PB_OK)
+        read_ahead_command(&t, (const Holdfastpb__Command *)command);
+    arena_done(&t.value);
+}

@@ -1,0 +1,688 @@
+/* Transactions, in etcd's three steps (etcd: server/etcdserver/txn/txn.go). First, all compares,
+ * including those of nested transactions, are evaluated against the state before the transaction.
+ * Then every check that could refuse the transaction is made. Only then the operations run, which
+ * can no longer fail. So a refused transaction changes nothing, and every replica refuses it.
+ *
+ * In the log, a transaction may take several slices (I10). Each slice visits the whole request, and
+ * passes over what earlier ones have done. */
+#include "base/assert.h"
+#include "server/keyspace/compare.h"
+#include "server/keyspace/deferred.h"
+#include "server/machine/internal.h"
+
+/* The branch that each transaction takes, in the order in which the transactions are visited. */
+struct txn_path {
+    bool *taken;
+    size_t count;
+    size_t capacity;
+};
+
+enum {
+    /* Keys that one slice compares, and keys that it changes; each takes well under a millisecond.
+     * As many keys are read for all ranges of a transaction in the log. */
+    TXN_SLICE_KEYS = 500,
+    BYTES_A_KEY = 4096, /* so much of a value takes as long as a key */
+    /* Each slice visits the whole request. So a slice of a huge request takes more keys, one for so
+     * many of its bytes, or the visits would cost more than the work. */
+    REQUEST_BYTES_A_KEY = 512,
+};
+
+/* Where a transaction runs: in the log (`write` is set), or read-only over a reader's view. */
+struct txn_run {
+    struct range_context range;
+    struct machine_write *write; /* NULL: read-only */
+    struct arena *keep;          /* for the path */
+    struct txn_path path;
+    size_t path_next;
+    bool wants_reply;
+    enum etcd_error error;
+    enum kv_err kv_err;
+    uint64_t deletes;  /* keys that its ranges to delete have now */
+    uint64_t compares; /* keys that its ranges to compare had so far */
+    uint64_t compared_bytes;
+    uint64_t key_bytes;    /* in its ranges to compare and delete */
+    uint64_t copied_bytes; /* by its puts with ignore_value */
+    bool is_too_long;      /* range.steps_max is used up */
+    /* How far it is; for the next slice. */
+    size_t compare;         /* of the transaction behind the path's end */
+    struct slice walk_from; /* the next key of the range being compared or counted */
+    bool compare_found;     /* live keys before that */
+    bool is_checked;
+    size_t ops_checked;
+    size_t ops_done;
+    struct machine_delete deletion; /* the next operation, if it has begun */
+    uint32_t sub;
+    Etcdserverpb__TxnResponse *response;
+    bool has_later;      /* something is left out of it */
+    uint64_t steps_left; /* for ranges */
+    /* In this slice. */
+    size_t op_next;
+    uint64_t keys_left;
+};
+
+static Etcdserverpb__RequestOp **branch_ops(const Etcdserverpb__TxnRequest *r, bool taken,
+                                            size_t *ret_count)
+{
+    *ret_count = taken ? r->n_success : r->n_failure;
+    return taken ? r->success : r->failure;
+}
+
+/* ---- step 1: compares ---- */
+
+/* False when the reader has no steps left, or has left. */
+static bool step_take(struct txn_run *run)
+{
+    run->is_too_long = !range_step_take(&run->range);
+    return !run->is_too_long;
+}
+
+/* Adds the size of a key or value to a sum. False: the sum is above its cap. */
+static bool bytes_fit(const struct txn_run *run, uint64_t *sum, uint32_t bytes, uint64_t max)
+{
+    *sum += bytes;
+    return *sum <= max || *sum == bytes || !run->write ||
+           run->write->m->state.feature_level < MACHINE_LEVEL_TXN_BYTES;
+}
+
+static bool record_holds(struct txn_run *run, const Etcdserverpb__Compare *c,
+                         const struct kv_record *record)
+{
+    if (!compare_is_on_value(c))
+        return compare_holds(c, record);
+    range_steps_use(&run->range, record->value_bytes / BYTES_A_KEY);
+    if (bytes_fit(run, &run->compared_bytes, record->value_bytes, MACHINE_TXN_COMPARED_BYTES_MAX))
+        return compare_holds(c, record);
+    run->error = ETCD_E_TXN_COMPARES;
+    return false;
+}
+
+static enum kv_err compare_point(struct txn_run *run, const Etcdserverpb__Compare *c,
+                                 bool *ret_holds)
+{
+    struct kv_record record;
+    bool found;
+    struct arena value = { .bytes_max = run->range.arena->bytes_max };
+    enum kv_err err = kv_view_get(run->range.view, slice_of_pb(c->key), run->range.revision,
+                                  compare_is_on_value(c), &value, &record, &found);
+    if (err == KV_OK)
+        *ret_holds = found ? record_holds(run, c, &record) : compare_absent(c);
+    arena_done(&value);
+    return err;
+}
+
+/* Opens a cursor at the start of the range, or where the last slice has paused in it. */
+static enum kv_err walk_open(struct txn_run *run, const struct key_range *keys,
+                             struct kv_cursor **ret_cursor)
+{
+    struct kv_range range = range_of_keys(keys, run->range.revision);
+    bool resumes = run->walk_from.size > 0;
+    if (resumes)
+        range.start = run->walk_from;
+    run->walk_from = (struct slice){ 0 };
+    enum kv_err err = kv_cursor_open(run->range.view, &range, run->range.arena, ret_cursor);
+    /* Finding the place again is not charged, or a long key ahead would leave each slice no steps.
+     */
+    if (err == KV_OK && resumes)
+        kv_cursor_take_steps(*ret_cursor);
+    return err;
+}
+
+/* *ret_found is false at the end of the range, and when the slice is over (is_too_long). The work
+ * is charged after that decision, so every slice gets past at least one key, however long. */
+static enum kv_err walk_next(struct txn_run *run, struct kv_cursor *cursor,
+                             struct kv_record *ret_record, bool *ret_found)
+{
+    enum kv_err err = kv_cursor_next(cursor, ret_record, ret_found);
+    if (err != KV_OK)
+        return err;
+    *ret_found = *ret_found && step_take(run);
+    range_steps_use(&run->range, kv_cursor_take_steps(cursor));
+    if (!run->is_too_long || !run->write)
+        return KV_OK;
+    struct arena *keep = &run->write->m->resume;
+    return machine_resume_at(keep, ret_record->key, &run->walk_from) == MACHINE_MORE ? KV_OK
+                                                                                     : KV_E_NOMEM;
+}
+
+/* Counts only what the cursor returns on every member (I5): live keys, and the tombstones of long
+ * keys that no compaction may have removed yet. */
+static bool key_fits(struct txn_run *run, const struct kv_record *record)
+{
+    if (record->tombstone &&
+        (record->key.size < KV_LONG_KEY_BYTES || record->mod.main <= run->range.compact_revision))
+        return true;
+    return bytes_fit(run, &run->key_bytes, (uint32_t)record->key.size, MACHINE_TXN_KEY_BYTES_MAX);
+}
+
+/* Counts only live keys, of which all members have the same. CHECK_TXN_OVERLAP_MAX bounds the work
+ * for deleted ones. */
+static bool compares_are_too_many(struct txn_run *run)
+{
+    return run->write && run->write->m->state.feature_level >= MACHINE_LEVEL_TXN_DELETES &&
+           ++run->compares > MACHINE_TXN_COMPARES_MAX;
+}
+
+/* values: reset for each record. Otherwise comparing a large range would collect all its values in
+ * memory, on every member at once. */
+static enum kv_err compare_walk(struct txn_run *run, const Etcdserverpb__Compare *c,
+                                struct kv_cursor *cursor, struct arena *values, bool *ret_holds)
+{
+    for (;;) {
+        struct kv_record record;
+        bool found;
+        enum kv_err err = walk_next(run, cursor, &record, &found);
+        if (err != KV_OK || run->is_too_long)
+            return err;
+        if (!found) {
+            *ret_holds = run->compare_found || compare_absent(c);
+            return KV_OK;
+        }
+        if (!key_fits(run, &record) || (!record.tombstone && compares_are_too_many(run))) {
+            run->error = ETCD_E_TXN_COMPARES;
+            *ret_holds = false;
+            return KV_OK;
+        }
+        if (record.tombstone)
+            continue;
+        run->compare_found = true;
+        arena_reset(values);
+        if (compare_is_on_value(c))
+            err = kv_cursor_value(cursor, values, &record);
+        if (err != KV_OK)
+            return err;
+        if (!record_holds(run, c, &record)) {
+            *ret_holds = false;
+            return KV_OK;
+        }
+    }
+}
+
+static enum kv_err compare_range(struct txn_run *run, const Etcdserverpb__Compare *c,
+                                 bool *ret_holds)
+{
+    struct key_range keys = key_range_of(c->key, c->range_end);
+    if (key_range_is_empty(&keys)) {
+        *ret_holds = compare_absent(c);
+        return KV_OK;
+    }
+    struct kv_cursor *cursor;
+    enum kv_err err = walk_open(run, &keys, &cursor);
+    if (err != KV_OK)
+        return err;
+    struct arena values;
+    arena_init(&values, run->range.arena->bytes_max);
+    err = compare_walk(run, c, cursor, &values, ret_holds);
+    arena_done(&values);
+    kv_cursor_close(cursor);
+    if (!run->is_too_long)
+        run->compare_found = false;
+    return err;
+}
+
+static bool path_add(struct txn_run *run, bool taken)
+{
+    struct txn_path *p = &run->path;
+    if (p->count == p->capacity) {
+        size_t capacity = p->capacity ? p->capacity * 2 : 16;
+        bool *grown = arena_alloc(run->keep, capacity * sizeof *grown);
+        if (!grown)
+            return false;
+        if (p->count > 0)
+            memcpy(grown, p->taken, p->count * sizeof *grown);
+        p->taken = grown;
+        p->capacity = capacity;
+    }
+    p->taken[p->count++] = taken;
+    return true;
+}
+
+static bool path_step(struct txn_run *run)
+{
+    ASSERT(run->path_next < run->path.count);
+    return run->path.taken[run->path_next++];
+}
+
+/* Evaluates the compares of one transaction. */
+static enum kv_err find_branch(struct txn_run *run, const Etcdserverpb__TxnRequest *r)
+{
+    bool taken = true;
+    for (; run->compare < r->n_compare && taken && run->error == ETCD_OK; run->compare++) {
+        const Etcdserverpb__Compare *c = r->compare[run->compare];
+        if (!step_take(run))
+            return KV_OK;
+        enum kv_err err =
+            c->range_end.len == 0 ? compare_point(run, c, &taken) : compare_range(run, c, &taken);
+        if (err != KV_OK || run->is_too_long)
+            return err;
+    }
+    run->compare = 0;
+    return path_add(run, taken) ? KV_OK : KV_E_NOMEM;
+}
+
+static enum kv_err find_path(struct txn_run *run, const Etcdserverpb__TxnRequest *r)
+{
+    enum kv_err err = run->path_next < run->path.count ? KV_OK : find_branch(run, r);
+    if (err != KV_OK || run->is_too_long)
+        return err;
+    size_t count;
+    Etcdserverpb__RequestOp **ops = branch_ops(r, path_step(run), &count);
+    for (size_t i = 0; i < count; i++) {
+        if (ops[i]->request_case != ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_TXN)
+            continue;
+        err = find_path(run, ops[i]->request_txn);
+        if (err != KV_OK || run->is_too_long)
+            return err;
+    }
+    return KV_OK;
+}
+
+/* ---- step 2: what could refuse it ---- */
+
+static enum etcd_error check_range_revision(const struct txn_run *run, int64_t revision)
+{
+    if (revision == 0)
+        return ETCD_OK;
+    if (revision > run->range.revision)
+        return ETCD_E_FUTURE_REVISION;
+    int64_t first = machine_compact_revision_shown(run->range.compact_revision);
+    return revision < first ? ETCD_E_COMPACTED : ETCD_OK;
+}
+
+/* Counts the keys and their bytes, until the slice ends or they are too many. */
+static enum kv_err deletes_walk(struct txn_run *run, struct kv_cursor *cursor)
+{
+    while (run->error == ETCD_OK) {
+        struct kv_record record;
+        bool found;
+        enum kv_err err = walk_next(run, cursor, &record, &found);
+        if (err != KV_OK || !found)
+            return err;
+        run->deletes += !record.tombstone;
+        if (run->deletes > MACHINE_TXN_DELETES_MAX)
+            run->error = ETCD_E_TXN_DELETES;
+        if (!key_fits(run, &record))
+            run->error = ETCD_E_TXN_DELETES;
+    }
+    return KV_OK;
+}
+
+/* A huge delete is flushed in parts, but not inside a transaction, which reads what it has
+ * changed. */
+static enum machine_err check_delete(struct txn_run *run, const Etcdserverpb__DeleteRangeRequest *r)
+{
+    struct key_range keys = key_range_of(r->key, r->range_end);
+    if (keys.is_point || key_range_is_empty(&keys) ||
+        run->write->m->state.feature_level < MACHINE_LEVEL_TXN_DELETES)
+        return MACHINE_OK;
+    struct kv_cursor *cursor;
+    enum kv_err err = walk_open(run, &keys, &cursor);
+    if (err != KV_OK)
+        return machine_err_of_kv(err);
+    err = deletes_walk(run, cursor);
+    kv_cursor_close(cursor);
+    return err == KV_OK && run->is_too_long ? MACHINE_MORE : machine_err_of_kv(err);
+}
+
+static enum machine_err check_put_op(struct txn_run *run, const Etcdserverpb__PutRequest *r)
+{
+    enum machine_err err = machine_check_put(run->write, r, &run->error);
+    if (err != MACHINE_OK || run->error != ETCD_OK || !r->ignore_value)
+        return err;
+    struct kv_record prev;
+    bool found;
+    err = machine_get(run->write, slice_of_pb(r->key), false, run->range.arena, &prev, &found);
+    if (err == MACHINE_OK &&
+        !bytes_fit(run, &run->copied_bytes, prev.value_bytes, MACHINE_TXN_COPIED_BYTES_MAX))
+        run->error = ETCD_E_REQUEST_TOO_LARGE;
+    return err;
+}
+
+/* Checks the operation if no earlier slice has done so. */
+static enum machine_err check_next(struct txn_run *run, const Etcdserverpb__RequestOp *op)
+{
+    if (run->op_next++ < run->ops_checked)
+        return MACHINE_OK;
+    if (run->write && !step_take(run))
+        return MACHINE_MORE;
+    enum machine_err err = MACHINE_OK;
+    if (op->request_case == ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_PUT)
+        err = check_put_op(run, op->request_put);
+    else if (op->request_case == ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_DELETE_RANGE)
+        err = check_delete(run, op->request_delete_range);
+    else if (op->request_case == ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_RANGE)
+        run->error = check_range_revision(run, op->request_range->revision);
+    run->ops_checked += err == MACHINE_OK;
+    return err;
+}
+
+static enum machine_err check_ops(struct txn_run *run, const Etcdserverpb__TxnRequest *r)
+{
+    size_t count;
+    Etcdserverpb__RequestOp **ops = branch_ops(r, path_step(run), &count);
+    for (size_t i = 0; i < count && run->error == ETCD_OK; i++) {
+        bool is_txn = ops[i]->request_case == ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_TXN;
+        enum machine_err err =
+            is_txn ? check_ops(run, ops[i]->request_txn) : check_next(run, ops[i]);
+        if (err != MACHINE_OK)
+            return err;
+    }
+    return MACHINE_OK;
+}
+
+/* ---- step 3: the operations ---- */
+
+/* A reply that does not fit is dropped; the operations continue. */
+static void reply_give_up(struct txn_run *run)
+{
+    run->wants_reply = false;
+}
+
+static void keys_take(struct txn_run *run, uint64_t keys)
+{
+    run->keys_left -= keys < run->keys_left ? keys : run->keys_left;
+}
+
+static enum machine_err read_range(struct txn_run *run, const Etcdserverpb__RangeRequest *r,
+                                   Etcdserverpb__ResponseOp *op)
+{
+    enum etcd_error error;
+    enum range_outcome outcome =
+        range_execute(&run->range, r, &op->response_range, &error, &run->kv_err);
+    if (outcome == RANGE_FAILED)
+        return machine_err_of_kv(run->kv_err);
+    run->is_too_long = outcome == RANGE_TOO_LONG;
+    /* Step 2 accepted the range's revision, and a negative revision means the newest. */
+    if (outcome != RANGE_DONE)
+        reply_give_up(run);
+    return MACHINE_OK;
+}
+
+/* Reads at most steps_left keys. On RANGE_DONE the answer is in the reply's arena, or NULL. */
+static enum range_outcome range_try(struct txn_run *run, const Etcdserverpb__RangeRequest *r,
+                                    Etcdserverpb__RangeResponse **ret_response)
+{
+    struct arena *scratch = &run->write->m->range_arena;
+    struct range_context context = run->range;
+    Etcdserverpb__RangeResponse *response;
+    enum etcd_error error;
+    context.arena = scratch;
+    context.revision = machine_write_revision(run->write);
+    context.steps_max = run->steps_left;
+    enum range_outcome outcome = range_execute(&context, r, &response, &error, &run->kv_err);
+    run->steps_left = context.steps_max;
+    if (outcome == RANGE_DONE && !later_is_better(run->range.arena, range_bytes(response)))
+        *ret_response = range_copy(run->range.arena, response);
+    arena_reset(scratch);
+    return outcome;
+}
+
+/* A range could read all keys, and everybody else would wait. So only a short one is read while the
+ * entry is applied (deferred.h). */
+static enum machine_err read_range_in_entry(struct txn_run *run,
+                                            const Etcdserverpb__RangeRequest *r,
+                                            Etcdserverpb__ResponseOp *op)
+{
+    if (range_try(run, r, &op->response_range) == RANGE_FAILED)
+        return machine_err_of_kv(run->kv_err);
+    if (op->response_range)
+        return MACHINE_OK;
+    run->steps_left = 0;
+    op->response_range = later_range(run->write, run->range.arena);
+    if (!op->response_range)
+        reply_give_up(run);
+    return MACHINE_OK;
+}
+
+static enum machine_err run_range(struct txn_run *run, const Etcdserverpb__RangeRequest *r,
+                                  Etcdserverpb__ResponseOp *op)
+{
+    if (!run->wants_reply)
+        return MACHINE_OK;
+    op->response_case = ETCDSERVERPB__RESPONSE_OP__RESPONSE_RESPONSE_RANGE;
+    keys_take(run, 1);
+    return run->write ? read_range_in_entry(run, r, op) : read_range(run, r, op);
+}
+
+static enum machine_err run_put(struct txn_run *run, const Etcdserverpb__PutRequest *r,
+                                Etcdserverpb__ResponseOp *op)
+{
+    bool replies = run->wants_reply;
+    if (replies)
+        op->response_case = ETCDSERVERPB__RESPONSE_OP__RESPONSE_RESPONSE_PUT;
+    Etcdserverpb__PutRequest without_prev;
+    bool is_later = replies && r->prev_kv && later_is_better(run->range.arena, 0);
+    if (is_later) {
+        without_prev = *r;
+        without_prev.prev_kv = false;
+        r = &without_prev;
+    }
+    const struct machine_counts *counts = &run->write->m->counts;
+    uint64_t before = counts->copied_bytes;
+    enum machine_err err =
+        machine_put(run->write, r, run->range.arena, replies ? &op->response_put : NULL);
+    keys_take(run, 1 + (counts->copied_bytes - before) / BYTES_A_KEY);
+    if (replies && op->response_put && op->response_put->prev_kv)
+        keys_take(run, op->response_put->prev_kv->value.len / BYTES_A_KEY);
+    if (replies && err == MACHINE_OK && !op->response_put)
+        reply_give_up(run);
+    else if (is_later && err == MACHINE_OK)
+        later_mark(run->write, op->response_put->header, run->write->sub - 1);
+    return err;
+}
+
+static enum machine_err run_delete(struct txn_run *run, const Etcdserverpb__DeleteRangeRequest *r,
+                                   Etcdserverpb__ResponseOp *op)
+{
+    bool replies = run->wants_reply;
+    if (replies)
+        op->response_case = ETCDSERVERPB__RESPONSE_OP__RESPONSE_RESPONSE_DELETE_RANGE;
+    uint64_t before = run->deletion.steps;
+    enum machine_err err =
+        machine_delete_range(run->write, r, run->keys_left, &run->deletion, run->range.arena,
+                             replies ? &op->response_delete_range : NULL);
+    if (err == MACHINE_MORE)
+        return err;
+    keys_take(run, 1 + run->deletion.steps - before);
+    run->deletion = (struct machine_delete){ 0 };
+    if (replies && err == MACHINE_OK && !op->response_delete_range)
+        reply_give_up(run);
+    return err;
+}
+
+static Etcdserverpb__TxnResponse *txn_response(struct arena *arena, bool succeeded, size_t count)
+{
+    Etcdserverpb__TxnResponse *response = arena_alloc(arena, sizeof *response);
+    Etcdserverpb__ResponseOp **list =
+        arena_alloc(arena, count * sizeof(Etcdserverpb__ResponseOp *));
+    Etcdserverpb__ResponseOp *ops = arena_alloc(arena, count * sizeof *ops);
+    if (!response || !list || !ops)
+        return NULL;
+    etcdserverpb__txn_response__init(response);
+    for (size_t i = 0; i < count; i++) {
+        etcdserverpb__response_op__init(&ops[i]);
+        list[i] = &ops[i];
+    }
+    response->header = range_header(arena, 0);
+    response->succeeded = succeeded;
+    response->responses = list;
+    response->n_responses = count;
+    return response->header ? response : NULL;
+}
+
+static enum machine_err run_txn(struct txn_run *run, const Etcdserverpb__TxnRequest *r,
+                                Etcdserverpb__TxnResponse **response);
+
+static enum machine_err run_op(struct txn_run *run, const Etcdserverpb__RequestOp *request,
+                               Etcdserverpb__ResponseOp *op)
+{
+    switch (request->request_case) {
+    case ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_RANGE:
+        return run_range(run, request->request_range, op);
+    case ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_PUT:
+        return run_put(run, request->request_put, op);
+    case ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_DELETE_RANGE:
+        return run_delete(run, request->request_delete_range, op);
+    case ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_TXN:
+    case ETCDSERVERPB__REQUEST_OP__REQUEST__NOT_SET:
+    case _ETCDSERVERPB__REQUEST_OP__REQUEST__CASE_IS_INT_SIZE:
+        break;
+    }
+    return MACHINE_OK;
+}
+
+/* Runs the operation if no earlier slice has done so. */
+static enum machine_err run_next(struct txn_run *run, const Etcdserverpb__RequestOp *request,
+                                 Etcdserverpb__ResponseOp *op)
+{
+    if (request->request_case == ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_TXN) {
+        if (run->wants_reply)
+            op->response_case = ETCDSERVERPB__RESPONSE_OP__RESPONSE_RESPONSE_TXN;
+        return run_txn(run, request->request_txn, &op->response_txn);
+    }
+    if (run->op_next++ < run->ops_done)
+        return MACHINE_OK;
+    if (run->write && run->keys_left == 0)
+        return MACHINE_MORE;
+    enum machine_err err = run_op(run, request, op);
+    run->ops_done += err == MACHINE_OK;
+    return err;
+}
+
+/* *response is NULL, or what earlier slices have made of it. */
+static enum machine_err run_txn(struct txn_run *run, const Etcdserverpb__TxnRequest *r,
+                                Etcdserverpb__TxnResponse **response)
+{
+    bool taken = path_step(run);
+    size_t count;
+    Etcdserverpb__RequestOp **ops = branch_ops(r, taken, &count);
+    if (run->wants_reply && !*response) {
+        *response = txn_response(run->range.arena, taken, count);
+        if (!*response)
+            reply_give_up(run);
+    }
+    for (size_t i = 0; i < count; i++) {
+        Etcdserverpb__ResponseOp unwanted = ETCDSERVERPB__RESPONSE_OP__INIT;
+        enum machine_err err =
+            run_next(run, ops[i], run->wants_reply ? (*response)->responses[i] : &unwanted);
+        if (err != MACHINE_OK)
+            return err;
+    }
+    return MACHINE_OK;
+}
+
+/* The response is in the arena. */
+static enum machine_err run_slice(struct txn_run *run, const Etcdserverpb__TxnRequest *r,
+                                  struct arena *arena)
+{
+    run->path_next = 0;
+    if (!run->is_checked) {
+        enum machine_err err = machine_err_of_kv(find_path(run, r));
+        if (err == MACHINE_OK && run->is_too_long)
+            return MACHINE_MORE;
+        run->path_next = 0;
+        run->op_next = 0;
+        if (err == MACHINE_OK && run->error == ETCD_OK)
+            err = check_ops(run, r);
+        if (err != MACHINE_OK || run->error != ETCD_OK)
+            return err;
+        run->is_checked = true;
+        run->path_next = 0;
+    }
+    run->op_next = 0;
+    run->range.arena = arena;
+    return run_txn(run, r, &run->response);
+}
+
+/* Returns the transaction that the last slice has left, or begins one. */
+static struct txn_run *run_of(struct machine_write *w, bool wants_reply)
+{
+    struct machine *m = w->m;
+    if (m->txn) {
+        m->txn->wants_reply = m->txn->wants_reply && wants_reply;
+        return m->txn;
+    }
+    struct txn_run *run = arena_zalloc(&m->txn_arena, sizeof *run);
+    if (!run)
+        return NULL;
+    run->keep = &m->txn_arena;
+    run->wants_reply = wants_reply;
+    run->range.revision = machine_write_revision(w);
+    run->range.compact_revision = m->state.compact_revision;
+    run->range.on_loop = true;
+    run->steps_left = TXN_SLICE_KEYS;
+    m->txn = run;
+    return run;
+}
+
+enum machine_err machine_txn(struct machine_write *w, const Etcdserverpb__TxnRequest *r,
+                             struct machine_reply *reply, enum etcd_error *ret_error)
+{
+    struct machine *m = w->m;
+    struct txn_run *run = run_of(w, reply != NULL);
+    if (!run)
+        return MACHINE_E_NOMEM;
+    w->sub = run->sub;
+    run->write = w;
+    run->range.view = m->view;
+    run->range.arena = &m->scratch;
+    uint64_t keys = w->payload.size / REQUEST_BYTES_A_KEY;
+    run->keys_left = keys > TXN_SLICE_KEYS ? keys : TXN_SLICE_KEYS;
+    run->range.steps_max = run->keys_left;
+    run->is_too_long = false;
+    enum machine_err err = run_slice(run, r, reply ? reply->arena : NULL);
+    run->sub = w->sub;
+    run->has_later |= w->has_later;
+    if (err == MACHINE_MORE)
+        return err;
+    *ret_error = run->error;
+    if (reply)
+        reply->txn = run->wants_reply ? run->response : NULL;
+    if (reply && reply->txn) {
+        reply->txn->header->revision = machine_write_revision(w);
+        reply->has_later = run->has_later;
+    }
+    m->counts.txns += run->error == ETCD_OK;
+    m->txn = NULL;
+    arena_reset(&m->txn_arena);
+    return err;
+}
+
+static enum range_outcome read_txn(struct txn_run *run, const Etcdserverpb__TxnRequest *request,
+                                   Etcdserverpb__TxnResponse **ret_response,
+                                   enum etcd_error *ret_error, enum kv_err *ret_kv_err)
+{
+    *ret_response = NULL;
+    *ret_kv_err = find_path(run, request);
+    if (*ret_kv_err != KV_OK)
+        return *ret_kv_err == KV_E_NOMEM ? RANGE_TOO_LARGE : RANGE_FAILED;
+    if (run->is_too_long)
+        return RANGE_TOO_LONG;
+    run->path_next = 0;
+    enum machine_err err = check_ops(run, request);
+    ASSERT(err == MACHINE_OK); /* it has only ranges, whose check reads nothing */
+    *ret_error = run->error;
+    if (run->error != ETCD_OK)
+        return RANGE_REFUSED;
+    run->path_next = 0;
+    run->op_next = 0;
+    err = run_txn(run, request, ret_response);
+    *ret_kv_err = run->kv_err;
+    if (err != MACHINE_OK)
+        return RANGE_FAILED;
+    if (!run->wants_reply)
+        return run->is_too_long ? RANGE_TOO_LONG : RANGE_TOO_LARGE;
+    (*ret_response)->header->revision = run->range.revision;
+    return RANGE_DONE;
+}
+
+enum range_outcome machine_read_txn(struct range_context *context,
+                                    const Etcdserverpb__TxnRequest *request,
+                                    Etcdserverpb__TxnResponse **ret_response,
+                                    enum etcd_error *ret_error, enum kv_err *ret_kv_err)
+{
+    struct txn_run run = { .range = *context, .keep = context->arena, .wants_reply = true };
+    enum range_outcome outcome = read_txn(&run, request, ret_response, ret_error, ret_kv_err);
+    context->steps_max = run.range.steps_max;
+    context->steps_over = run.range.steps_over;
+    return outcome;
+}

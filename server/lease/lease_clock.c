@@ -1,0 +1,639 @@
+/* The clock of the leases. Only the leader has it; for all other members no time passes.
+ *
+ * Once everything before its term is applied, a new leader reads all leases in a job. It gives each
+ * lease its full time, or what remained at the last checkpoint, plus an election time-out. So a
+ * lease never ends before the time that was last promised, whichever leader promised it, and it
+ * ends later by at most one checkpoint interval, one election and the time of that job.
+ *
+ * Time in which the leader does not answer a renewal never counts against a lease, since other
+ * users can make it long. The clock stands still until the job is done, and a lease does not expire
+ * while a renewal of it waits.
+ *
+ * The clock writes its findings to the log: the ends of leases in batches, one after the other, and
+ * checkpoints of leases that run for long. Both name the term in which they were found. In the log
+ * of another term they have no effect, since the next leader may have renewed the lease (etcd issue
+ * 15247). Both also name how far the log was applied. They have no effect on a lease with the same
+ * id that was granted later. The owners of the waiting leases share each batch equally.
+ *
+ * While another cluster is copied into this one (`holdfastctl migrate`), only the copier renews
+ * leases. When it pauses, the clock renews them for a while: if one ended here alone, the clusters
+ * would differ, and the copy be lost. */
+#include "server/lease/lease_clock.h"
+
+#include <stdlib.h>
+
+#include "base/assert.h"
+#include "base/log.h"
+#include "command.pb-c.h"
+#include "server/keyspace/lease.h"
+#include "server/node/replica/apply.h"
+#include "server/node/replica/state.h"
+
+enum {
+    BATCH_MAX = 250,
+    EXPIRY_RETRY_MS = 10,
+    STEPS_A_TURN = 2000, /* leases checked per turn: well under a millisecond */
+    CHANGES_MIN = 64,
+    COPIER_PAUSE_MS = 60 * 60 * 1000,
+    MS_PER_S = 1000,
+};
+
+/* Leases that are written to the log together. */
+struct lease_batch {
+    struct request request;
+    struct node *node;
+    bool is_running;
+    uint64_t seen_index; /* applied when the first lease was put in */
+    uint32_t count;
+    int64_t ids[BATCH_MAX];
+    int64_t remaining_s[BATCH_MAX]; /* for checkpoints only */
+    uint8_t command[BATCH_MAX * 20 + 64];
+};
+
+enum lease_change_type { LEASE_GRANTED, LEASE_ENDED, LEASE_CHECKPOINTED };
+
+struct lease_change {
+    enum lease_change_type type;
+    struct machine_lease lease;
+};
+
+struct node_lease_clock {
+    struct lease_table *table; /* set while the clock runs, on the leader */
+    bool is_loading;
+    uint64_t term; /* term that the clock runs in */
+    uint64_t news;
+    uint64_t paused_ms;           /* how long the load took: the table's times lag by that much */
+    struct lease_change *changes; /* changes applied since the load began */
+    size_t change_count;
+    size_t change_capacity;
+    struct lease_batch expired;
+    struct lease_batch checkpoints;
+    int64_t copied_revision; /* the newest one that another cluster had, as it was seen last */
+    uint64_t copied_ms;      /* when it was seen first */
+    struct timer timer;
+};
+
+/* The job that reads all leases. */
+struct lease_load {
+    struct io_job job;
+    struct node *node;
+    struct kv_view *view;
+    struct hash_seed seed;
+    uint64_t term;
+    uint64_t now_ms;
+    uint64_t extra_ms;
+    uint64_t checkpoint_interval_ms;
+    struct lease_table *table; /* made by the job */
+    enum machine_err err;
+};
+
+/* The job that frees a table. */
+struct lease_release {
+    struct io_job job;
+    struct node *node;
+    struct lease_table *table;
+};
+
+/* ---- one lease ---- */
+
+static uint64_t clock_now_ms(const struct node *node)
+{
+    return io_now_ms(node->io) - node->lease_clock->paused_ms;
+}
+
+/* Only a lease that runs for longer than an interval is worth a checkpoint. */
+static void entry_start(struct lease_entry *e, uint64_t now_ms, uint64_t lasts_ms,
+                        uint64_t interval_ms)
+{
+    e->expires_ms = now_ms + lasts_ms;
+    e->checkpoint_ms = lasts_ms > interval_ms ? now_ms + interval_ms : UINT64_MAX;
+}
+
+static bool table_take(struct lease_table *t, const struct machine_lease *lease, uint64_t now_ms,
+                       uint64_t extra_ms, uint64_t interval_ms)
+{
+    struct lease_entry *e = lease_table_find(t, lease->id);
+    if (!e)
+        e = lease_table_add(t, lease->id);
+    if (!e)
+        return false;
+    int64_t lasts_s = lease->remaining_s > 0 ? lease->remaining_s : lease->ttl_s;
+    e->ttl_s = lease->ttl_s;
+    e->owner = lease->owner;
+    e->remaining_s = lease->remaining_s;
+    entry_start(e, now_ms, (uint64_t)lasts_s * MS_PER_S + extra_ms, interval_ms);
+    lease_table_schedule(t, e);
+    return true;
+}
+
+void node_lease_renew(struct node *node, struct lease_entry *e)
+{
+    entry_start(e, clock_now_ms(node), (uint64_t)e->ttl_s * MS_PER_S,
+                node->options.lease_checkpoint_ms);
+}
+
+/* ---- a table goes ---- */
+
+static void release_run(struct io_job *job)
+{
+    lease_table_free(LIST_ENTRY(job, struct lease_release, job)->table);
+}
+
+static void release_done(struct io_job *job)
+{
+    struct lease_release *release = LIST_ENTRY(job, struct lease_release, job);
+    gate_leave(&release->node->gate, GATE_JOB);
+    free(release);
+}
+
+/* Frees the table in a job, since a million leases take a while. */
+static void table_release(struct node *node, struct lease_table *table)
+{
+    struct lease_release *release = table ? calloc(1, sizeof *release) : NULL;
+    if (!release) {
+        lease_table_free(table);
+        return;
+    }
+    release->node = node;
+    release->table = table;
+    node_job_begin(node, &release->job, release_run, release_done);
+}
+
+static void clock_stop(struct node *node)
+{
+    struct node_lease_clock *l = node->lease_clock;
+    if (l->table)
+        LOG_DEBUGF("this member no longer expires leases", log_number("leases", l->table->count));
+    table_release(node, l->table);
+    l->table = NULL;
+    l->is_loading = false; /* a load that is still under way belongs to another term */
+    l->change_count = 0;
+    if (!l->checkpoints.is_running)
+        l->checkpoints.count = 0; /* what was gathered during the load */
+    io_timer_cancel(node->io, &l->timer);
+    node->lease_clock->news++;
+}
+
+/* ---- what is applied ---- */
+
+/* Keeps changes that are applied while the job reads, for when it is done. */
+static void change_keep(struct node *node, struct lease_change change)
+{
+    struct node_lease_clock *l = node->lease_clock;
+    if (!l->is_loading)
+        return;
+    if (l->change_count == l->change_capacity) {
+        size_t capacity = l->change_capacity ? 2 * l->change_capacity : CHANGES_MIN;
+        struct lease_change *grown = realloc(l->changes, capacity * sizeof *grown);
+        if (!grown) {
+            clock_stop(node); /* a later turn begins again */
+            return;
+        }
+        l->changes = grown;
+        l->change_capacity = capacity;
+    }
+    l->changes[l->change_count++] = change;
+}
+
+static void change_apply(struct node *node, const struct lease_change *change)
+{
+    struct node_lease_clock *l = node->lease_clock;
+    struct lease_entry *e = lease_table_find(l->table, change->lease.id);
+    switch (change->type) {
+    case LEASE_GRANTED:
+        if (!table_take(l->table, &change->lease, clock_now_ms(node), 0,
+                        node->options.lease_checkpoint_ms))
+            node_fail(node, EXIT_CODE_FAILURE, "a lease cannot be kept", "out of memory");
+        break;
+    case LEASE_ENDED:
+        if (e)
+            lease_table_remove(l->table, e);
+        break;
+    case LEASE_CHECKPOINTED:
+        if (e)
+            e->remaining_s = change->lease.remaining_s;
+        break;
+    }
+}
+
+static void on_change(struct node *node, enum lease_change_type type, struct machine_lease lease)
+{
+    struct lease_change change = { type, lease };
+    if (node->lease_clock->table)
+        change_apply(node, &change);
+    else
+        change_keep(node, change);
+}
+
+static void on_granted(void *owner, const struct machine_lease *lease)
+{
+    on_change(owner, LEASE_GRANTED, *lease);
+}
+
+static void on_ended(void *owner, int64_t id)
+{
+    on_change(owner, LEASE_ENDED, (struct machine_lease){ .id = id });
+}
+
+static void on_checkpointed(void *owner, int64_t id, int64_t remaining_s)
+{
+    on_change(owner, LEASE_CHECKPOINTED,
+              (struct machine_lease){ .id = id, .remaining_s = remaining_s });
+}
+
+static const struct machine_lease_events events = { .granted = on_granted,
+                                                    .ended = on_ended,
+                                                    .checkpointed = on_checkpointed };
+
+/* ---- a term begins ---- */
+
+static void load_run(struct io_job *job)
+{
+    struct lease_load *load = LIST_ENTRY(job, struct lease_load, job);
+    struct machine_rows walk;
+    struct machine_lease lease;
+    bool found = true;
+    load->table = lease_table_new(load->seed, load->now_ms);
+    load->err = load->table ? machine_leases_open(&walk, load->view) : MACHINE_E_NOMEM;
+    if (load->err != MACHINE_OK)
+        return;
+    while (found) {
+        load->err = machine_leases_next(&walk, &lease, &found);
+        found = found && load->err == MACHINE_OK;
+        if (found && !table_take(load->table, &lease, load->now_ms, load->extra_ms,
+                                 load->checkpoint_interval_ms))
+            load->err = MACHINE_E_NOMEM;
+    }
+    machine_rows_close(&walk);
+}
+
+/* A checkpoint that changes during the load is cleared for a renewal, which the store has answered
+ * with the full time. */
+static void change_replay(struct node *node, const struct lease_change *change, uint64_t extra_ms)
+{
+    struct lease_table *t = node->lease_clock->table;
+    change_apply(node, change);
+    struct lease_entry *e = lease_table_find(t, change->lease.id);
+    if (!e)
+        return;
+    entry_start(e, clock_now_ms(node), (uint64_t)e->ttl_s * MS_PER_S + extra_ms,
+                node->options.lease_checkpoint_ms);
+    lease_table_schedule(t, e);
+}
+
+static void load_take(struct node *node, struct lease_load *load)
+{
+    struct node_lease_clock *l = node->lease_clock;
+    l->is_loading = false;
+    l->table = load->table;
+    load->table = NULL;
+    l->paused_ms = io_now_ms(node->io) - load->now_ms;
+    for (size_t i = 0; i < l->change_count; i++)
+        change_replay(node, &l->changes[i], load->extra_ms);
+    l->change_count = 0;
+    LOG_INFOF("this leader now expires leases", log_number("leases", l->table->count),
+              log_number("term", l->term));
+    node->lease_clock->news++;
+    node_want_turn(node);
+}
+
+static void load_done(struct io_job *job)
+{
+    struct lease_load *load = LIST_ENTRY(job, struct lease_load, job);
+    struct node *node = load->node;
+    struct node_lease_clock *l = node->lease_clock;
+    struct kv *kv = kv_view_kv(load->view);
+    kv_view_close(load->view);
+    gate_leave(&node->gate, GATE_JOB);
+    bool is_wanted = l->is_loading && l->term == load->term && !node->has_failed;
+    if (is_wanted && load->err == MACHINE_OK)
+        load_take(node, load);
+    else if (is_wanted && load->err == MACHINE_E_NOMEM)
+        node_fail(node, EXIT_CODE_FAILURE, "the leases cannot be read", "out of memory");
+    else if (is_wanted)
+        node_fail_store(node, kv, kv_err_of_machine(load->err));
+    table_release(node, load->table);
+    free(load);
+}
+
+static void load_begin(struct node *node)
+{
+    struct node_lease_clock *l = node->lease_clock;
+    struct lease_load *load = calloc(1, sizeof *load);
+    if (!load || kv_view_open(node->kv, &load->view) != KV_OK) {
+        free(load);
+        node_want_turn_in(node, 1); /* all views are in use, or memory is short */
+        return;
+    }
+    struct machine_lease_events ours = events;
+    ours.owner = node;
+    machine_on_leases(node->machine, &ours);
+    l->term = node->status.term;
+    l->is_loading = true;
+    l->change_count = 0;
+    load->node = node;
+    load->seed = hash_seed_random(node->io);
+    load->term = l->term;
+    load->now_ms = io_now_ms(node->io);
+    load->extra_ms = node->options.election_timeout_ms;
+    load->checkpoint_interval_ms = node->options.lease_checkpoint_ms;
+    node_job_begin(node, &load->job, load_run, load_done);
+    l->news++;
+}
+
+/* ---- into the log ---- */
+
+static bool batch_is_open(const struct lease_batch *b)
+{
+    return !b->is_running && b->count < BATCH_MAX;
+}
+
+static void batch_add(struct lease_batch *b, int64_t id, int64_t remaining_s)
+{
+    if (b->count == 0)
+        b->seen_index = machine_newest(b->node->machine)->applied.index;
+    b->ids[b->count] = id;
+    b->remaining_s[b->count++] = remaining_s;
+}
+
+static void batch_submit(struct node *node, struct lease_batch *b, Holdfastpb__Command *command)
+{
+    size_t size = holdfastpb__command__get_packed_size(command);
+    ASSERT(size <= sizeof b->command);
+    holdfastpb__command__pack(command, b->command);
+    b->request.command = slice_of(b->command, size);
+    b->is_running = true;
+    node_submit(node, &b->request);
+    node_want_turn(node); /* the turn proposes it */
+}
+
+static void batch_end(struct lease_batch *b)
+{
+    struct node *node = b->node;
+    b->count = 0;
+    b->is_running = false;
+    node->lease_clock->news++;
+    if (node->is_closing || node->has_failed)
+        return;
+    if (b->request.reply.error == ETCD_OK)
+        node_want_turn(node);
+    else
+        node_want_turn_in(node, 1); /* it may have been refused inside node_submit */
+}
+
+static void on_checkpoints_applied(struct request *request)
+{
+    batch_end(LIST_ENTRY(request, struct lease_batch, request));
+}
+
+static void on_expired_applied(struct request *request)
+{
+    struct lease_batch *b = LIST_ENTRY(request, struct lease_batch, request);
+    struct node *node = b->node;
+    struct lease_table *t = node->lease_clock->table;
+    /* Leases that are still in the table did not get into the log, or not in our term. */
+    for (uint32_t i = 0; i < b->count && t; i++) {
+        struct lease_entry *e = lease_table_find(t, b->ids[i]);
+        if (e)
+            lease_table_schedule(t, e);
+    }
+    batch_end(b);
+}
+
+static void expired_propose(struct node *node)
+{
+    struct lease_batch *b = &node->lease_clock->expired;
+    if (b->count == 0 || b->is_running)
+        return;
+    Holdfastpb__LeaseRevoke revoke = HOLDFASTPB__LEASE_REVOKE__INIT;
+    revoke.ids = b->ids;
+    revoke.n_ids = b->count;
+    revoke.expired_in_term = node->lease_clock->term;
+    revoke.seen_index = b->seen_index;
+    Holdfastpb__Command command = HOLDFASTPB__COMMAND__INIT;
+    command.command_case = HOLDFASTPB__COMMAND__COMMAND_LEASE_REVOKE;
+    command.lease_revoke = &revoke;
+    node->counters.leases_expired += b->count;
+    batch_submit(node, b, &command);
+}
+
+static void checkpoints_propose(struct node *node)
+{
+    struct lease_batch *b = &node->lease_clock->checkpoints;
+    if (b->count == 0 || b->is_running)
+        return;
+    Holdfastpb__LeaseCheckpoint checkpoint = HOLDFASTPB__LEASE_CHECKPOINT__INIT;
+    checkpoint.ids = b->ids;
+    checkpoint.n_ids = b->count;
+    checkpoint.remaining_s = b->remaining_s;
+    checkpoint.n_remaining_s = b->count;
+    checkpoint.term = node->lease_clock->term;
+    checkpoint.seen_index = b->seen_index;
+    Holdfastpb__Command command = HOLDFASTPB__COMMAND__INIT;
+    command.command_case = HOLDFASTPB__COMMAND__COMMAND_LEASE_CHECKPOINT;
+    command.lease_checkpoint = &checkpoint;
+    batch_submit(node, b, &command);
+}
+
+/* ---- time passes ---- */
+
+static void queue_push(struct node *node, struct lease_queue *q, struct lease_entry *e,
+                       bool is_urgent)
+{
+    if (!lease_queue_push(q, e, is_urgent))
+        node_fail(node, EXIT_CODE_FAILURE, "a lease cannot be kept", "out of memory");
+}
+
+/* A checkpoint counts from here on, not only once it is applied. Otherwise:
+ *   1. the checkpoint is proposed;
+ *   2. the lease is renewed;
+ *   3. the checkpoint is applied, and we lose leadership.
+ * If the renewal did not know of the checkpoint, the next leader would give the lease too little
+ * time. */
+static void checkpoint_take(struct node *node, struct lease_entry *e, uint64_t now_ms)
+{
+    struct node_lease_clock *l = node->lease_clock;
+    uint64_t interval_ms = node->options.lease_checkpoint_ms;
+    if (e->renewal != 0 && e->remaining_s > 0) {
+        batch_add(&l->checkpoints, e->id, 0);
+    } else if (e->checkpoint_ms <= now_ms && now_ms < e->expires_ms) {
+        uint64_t left_ms = e->expires_ms - now_ms;
+        int64_t left_s = (int64_t)((left_ms + MS_PER_S - 1) / MS_PER_S); /* rounded up */
+        if (left_s < e->ttl_s && e->renewal == 0) {
+            e->remaining_s = left_s;
+            batch_add(&l->checkpoints, e->id, left_s);
+        }
+        e->checkpoint_ms = left_ms > interval_ms ? now_ms + interval_ms : UINT64_MAX;
+    }
+    lease_table_schedule(l->table, e);
+}
+
+/* Whether leases have to live on without being renewed. */
+static bool waits_for_copier(struct node *node)
+{
+    uint64_t now_ms = io_now_ms(node->io);
+    struct node_lease_clock *l = node->lease_clock;
+    int64_t revision = machine_state(node->machine)->revision;
+    if (!machine_is_copy(node->machine))
+        return false;
+    if (l->copied_revision != revision) {
+        l->copied_revision = revision;
+        l->copied_ms = now_ms;
+    }
+    return now_ms - l->copied_ms < COPIER_PAUSE_MS;
+}
+
+static void expired_take(struct node *node, struct lease_entry *e)
+{
+    struct node_lease_clock *l = node->lease_clock;
+    if (!waits_for_copier(node)) {
+        batch_add(&l->expired, e->id, 0);
+        return;
+    }
+    node_lease_renew(node, e);
+    lease_table_schedule(l->table, e);
+    l->news++; /* somebody may wait for the end of this lease */
+    node_want_turn(node);
+}
+
+static void due_take(struct node *node, struct lease_entry *e, uint64_t now_ms)
+{
+    struct lease_table *t = node->lease_clock->table;
+    if (e->expires_ms > now_ms) {
+        queue_push(node, &t->checkpoints, e, e->renewal != 0);
+    } else if (e->renewal == 0) {
+        queue_push(node, &t->expired, e, false);
+    } else {
+        node_lease_renew(node, e);
+        lease_table_schedule(t, e);
+    }
+}
+
+/* The ring goes on while batches are under way, so that a lease does not wait for the backlog of
+ * another owner before it reaches its queue. */
+static void clock_turn(struct node *node)
+{
+    struct node_lease_clock *l = node->lease_clock;
+    struct lease_table *t = l->table;
+    uint64_t now_ms = clock_now_ms(node);
+    uint32_t steps = STEPS_A_TURN;
+    uint32_t taken = 0;
+    struct lease_entry *e;
+    while ((e = lease_table_due(t, now_ms, &steps)) != NULL)
+        due_take(node, e, now_ms);
+    bool may_expire = node_apply_admits_expiries(node);
+    if (!may_expire)
+        node_want_turn_in(node, EXPIRY_RETRY_MS);
+    for (; may_expire && taken < STEPS_A_TURN / 2 && batch_is_open(&l->expired) &&
+           (e = lease_queue_pop(&t->expired)) != NULL;
+         taken++)
+        expired_take(node, e);
+    for (; taken < STEPS_A_TURN && batch_is_open(&l->checkpoints) &&
+           (e = lease_queue_pop(&t->checkpoints)) != NULL;
+         taken++)
+        checkpoint_take(node, e, now_ms);
+    expired_propose(node);
+    checkpoints_propose(node);
+    /* What is left in the queues waits for the end of a batch, which begins a turn. */
+    uint64_t next_ms = steps == 0 || taken == STEPS_A_TURN ? now_ms : lease_table_next_ms(t);
+    if (next_ms != UINT64_MAX && !io_timer_set(node->io, &l->timer, next_ms + l->paused_ms))
+        node_fail(node, EXIT_CODE_FAILURE, "a timer cannot be set", "out of memory");
+}
+
+static void clock_on_turn(struct node *node)
+{
+    struct node_lease_clock *l = node->lease_clock;
+    uint64_t term = node->status.term;
+    bool leads = node->status.role == RAFT_LEADER &&
+                 machine_newest(node->machine)->applied.term == term && !node->is_leaving;
+    bool has_clock = l->table || l->is_loading;
+    if (has_clock && (!leads || l->term != term))
+        clock_stop(node);
+    else if (leads && !has_clock)
+        load_begin(node);
+    else if (l->table)
+        clock_turn(node);
+    else if (l->is_loading)
+        checkpoints_propose(node);
+}
+
+/* ---- for lease_rpc.c ---- */
+
+enum lease_clock_state node_lease_clock_state(const struct node *node)
+{
+    const struct node_lease_clock *l = node->lease_clock;
+    if (node->status.role != RAFT_LEADER || l->term != node->status.term)
+        return LEASE_CLOCK_STOPPED; /* or it is about to stop */
+    if (l->table)
+        return LEASE_CLOCK_RUNNING;
+    return l->is_loading ? LEASE_CLOCK_LOADING : LEASE_CLOCK_STOPPED;
+}
+
+struct lease_entry *node_lease_find(const struct node *node, int64_t id)
+{
+    if (node_lease_clock_state(node) != LEASE_CLOCK_RUNNING)
+        return NULL;
+    return lease_table_find(node->lease_clock->table, id);
+}
+
+uint64_t node_lease_left_ms(const struct node *node, const struct lease_entry *e)
+{
+    uint64_t now_ms = clock_now_ms(node);
+    if (e->expires_ms > now_ms)
+        return e->expires_ms - now_ms;
+    return e->renewal != 0 ? 1 : 0;
+}
+
+void node_lease_clear_checkpoint(struct node *node, int64_t id)
+{
+    struct node_lease_clock *l = node->lease_clock;
+    struct lease_entry *e = node_lease_find(node, id);
+    if (e)
+        queue_push(node, &l->table->checkpoints, e, true);
+    else if (batch_is_open(&l->checkpoints))
+        batch_add(&l->checkpoints, id, 0);
+    node_want_turn(node);
+}
+
+uint64_t node_lease_clock_news(const struct node *node)
+{
+    return node->lease_clock->news;
+}
+
+/* ---- life ---- */
+
+static void on_timer(void *owner)
+{
+    (void)owner; /* the turn that the timer begins does the rest */
+}
+
+static bool clock_open(struct node *node)
+{
+    struct node_lease_clock *l = calloc(1, sizeof *l);
+    node->lease_clock = l;
+    if (!l)
+        return false;
+    timer_init(&l->timer, on_timer, node);
+    l->expired.node = l->checkpoints.node = node;
+    l->expired.request.done = on_expired_applied;
+    l->checkpoints.request.done = on_checkpoints_applied;
+    return true;
+}
+
+static void clock_done(struct node *node)
+{
+    struct node_lease_clock *l = node->lease_clock;
+    if (!l)
+        return;
+    io_timer_cancel(node->io, &l->timer);
+    lease_table_free(l->table);
+    free(l->changes);
+    free(l);
+}
+
+const struct node_module node_lease_clock_part = {
+    .open = clock_open,
+    .on_turn = clock_on_turn,
+    .stop = clock_stop,
+    .done = clock_done,
+};

@@ -1,0 +1,284 @@
+#include "server/monitor/endpoints.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "base/buffer.h"
+#include "rpc/http/path.h"
+#include "server/monitor/history.h"
+#include "server/monitor/metrics.h"
+#include "server/monitor/stats.h"
+
+static const char headers[] =
+    "Access-Control-Allow-Headers: accept, content-type, authorization\r\n"
+    "Access-Control-Allow-Methods: POST, GET, OPTIONS, PUT, DELETE\r\n"
+    "Access-Control-Allow-Origin: *\r\n";
+static const char text_type[] = "text/plain; charset=utf-8";
+
+static bool path_is(const struct http1 *h, const char *path)
+{
+    return slice_equal(http1_path(h), slice_of_text(path));
+}
+
+static bool path_begins(const struct http1 *h, const char *with)
+{
+    struct slice path = http1_path(h);
+    size_t size = strlen(with);
+    return path.size >= size && memcmp(path.data, with, size) == 0;
+}
+
+/* ---- small pages ---- */
+
+/* False: the client has been told so. */
+static bool is_get(struct http1 *h)
+{
+    if (http1_method(h) == HTTP1_GET)
+        return true;
+    http1_answer_text(h, 405, text_type, "Allow: GET\r\nX-Content-Type-Options: nosniff\r\n",
+                      slice_of_text("Method Not Allowed\n"));
+    return false;
+}
+
+static void answer_version(const struct pages *p, struct http1 *h)
+{
+    char text[256];
+    int size = snprintf(
+        text, sizeof text, "{\"etcdserver\":\"%s\",\"etcdcluster\":\"%s\",\"storage\":\"%s\"}",
+        p->services->options.version, SERVICE_STORAGE_VERSION, SERVICE_STORAGE_VERSION);
+    if (is_get(h))
+        http1_answer_text(h, 200, "application/json", NULL, slice_of(text, (size_t)size));
+}
+
+static void answer_not_found(struct http1 *h)
+{
+    http1_answer_text(h, 404, text_type, "X-Content-Type-Options: nosniff\r\n",
+                      slice_of_text("404 page not found\n"));
+}
+
+/* ---- written as a whole, however long ---- */
+
+static void render(const struct pages *p, struct rendering *r,
+                   void (*write)(const struct pages *p, FILE *out))
+{
+    free(r->text);
+    *r = (struct rendering){ .rendered_ms = io_now_ms(p->services->options.io) };
+    FILE *out = open_memstream(&r->text, &r->size);
+    if (out)
+        write(p, out);
+    if (!out || fclose(out) != 0) {
+        free(r->text);
+        r->text = NULL;
+    }
+}
+
+/* Rendering takes about a millisecond, far more than any other anonymous request. While anonymous
+ * callers queue up, they therefore share one rendering. */
+static void answer_written(struct pages *p, struct http1 *h, const char *type, struct rendering *r,
+                           void (*write)(const struct pages *p, FILE *out))
+{
+    enum { REUSE_MS = 100 };
+    if (!r->text || !conn_is_contended(h->conn) ||
+        io_now_ms(p->services->options.io) - r->rendered_ms >= REUSE_MS)
+        render(p, r, write);
+    if (r->text)
+        http1_answer_text(h, 200, type, NULL, slice_of(r->text, r->size));
+    else
+        http1_answer_text(h, 503, text_type, NULL, slice_of_text("out of memory\n"));
+}
+
+/* ---- other ways to write a path ---- */
+
+static void on_redirected_closed(struct http1 *h)
+{
+    free(h->request);
+}
+
+static const struct http1_handler redirected = { .closed = on_redirected_closed };
+
+/* The path without its detours, and with the slash behind the gateway's root. */
+static struct slice path_better(const struct http1 *h, uint8_t to[HTTP1_HEAD_BYTES_MAX + 1])
+{
+    struct buffer path = buffer_fixed(to, HTTP1_HEAD_BYTES_MAX + 1);
+    path_clean(http1_path(h), &path);
+    if (slice_equal(buffer_slice(&path), slice_of_text("/v3")))
+        buffer_add_byte(&path, '/');
+    return buffer_slice(&path);
+}
+
+/* Sends the client there, as Go's server does (net/http: ServeMux). False: the path is good. */
+static bool redirect(struct http1 *h)
+{
+    enum { LOCATION_BYTES_MAX = 1024 };
+    uint8_t better[HTTP1_HEAD_BYTES_MAX + 1];
+    struct slice path = path_better(h, better);
+    struct slice query = http1_query(h);
+    if (http1_method(h) == HTTP1_CONNECT || slice_equal(path, http1_path(h)))
+        return false;
+    struct buffer location = buffer_growable(LOCATION_BYTES_MAX);
+    buffer_add_text(&location, "Location: ");
+    path_encode(path, &location);
+    buffer_add_text(&location, query.size > 0 ? "?" : "");
+    buffer_add(&location, query);
+    if (!buffer_add_text(&location, "\r\n")) {
+        buffer_done(&location);
+        return false;
+    }
+    char *header = (char *)location.data;
+    http1_handle(h, &redirected, header);
+    http1_answer_text(h, 307, NULL, header, slice_of("", 0));
+    return true;
+}
+
+/* ---- who may ask ---- */
+
+/* In a list with commas. */
+static bool list_names(const char *list, struct slice word)
+{
+    for (const char *at = list; *at != '\0';) {
+        struct slice each = slice_of(at, strcspn(at, ","));
+        if (slice_equal(each, word))
+            return true;
+        at += each.size + (at[each.size] == ',');
+    }
+    return false;
+}
+
+/* An empty list and "*" have everything. */
+static bool list_has(const char *list, struct slice word)
+{
+    return list[0] == '\0' || list_names(list, slice_of_text("*")) || list_names(list, word);
+}
+
+/* The name in the Host header, without its port. */
+static struct slice host_of(const struct http1 *h)
+{
+    struct slice host = http1_header(h, "host");
+    const uint8_t *colon = host.size > 0 ? memrchr(host.data, ':', host.size) : NULL;
+    if (colon && memchr(colon, ']', host.size - (size_t)(colon - host.data)) == NULL)
+        host.size = (size_t)(colon - host.data);
+    bool has_brackets = host.size > 1 && host.data[0] == '[' && host.data[host.size - 1] == ']';
+    return has_brackets ? slice_of(host.data + 1, host.size - 2) : host;
+}
+
+/* A page of another site cannot reach this member by a name that it points here (CVE-2018-5702).
+ * False: refused. */
+static bool host_is_allowed(const struct pages *p, struct http1 *h)
+{
+    if (wire_is_encrypted(&h->conn->stream) || (h->conn->kind & CONN_CONTROL) ||
+        list_has(p->hosts, host_of(h)))
+        return true;
+    http1_answer_text(h, 421, text_type, "X-Content-Type-Options: nosniff\r\n",
+                      slice_of_text("the Host header is not allowed: use TLS, or add the name to "
+                                    "--host-whitelist\n"));
+    return false;
+}
+
+static bool origin_is(struct slice origin, const char *scheme, struct slice host)
+{
+    size_t size = strlen(scheme);
+    return origin.size > size && memcmp(origin.data, scheme, size) == 0 &&
+           slice_equal(slice_of(origin.data + size, origin.size - size), host);
+}
+
+/* Whether a browser sends the request for a page that is not this member's. Browsers put an Origin
+ * on every POST and WebSocket handshake, and pages can forge neither that nor Sec-Fetch-Site. The
+ * latter identifies the console behind a proxy that rewrites Host. A proxy may also terminate TLS,
+ * so an https origin is accepted over plaintext, but not the reverse. */
+static bool is_cross_origin(const struct http1 *h)
+{
+    struct slice origin = http1_header(h, "origin");
+    struct slice host = http1_header(h, "host");
+    if (origin.size == 0 ||
+        slice_equal(http1_header(h, "sec-fetch-site"), slice_of_text("same-origin")))
+        return false;
+    return !origin_is(origin, "https://", host) &&
+           (wire_is_encrypted(&h->conn->stream) || !origin_is(origin, "http://", host));
+}
+
+/* CORS only keeps a page from reading the response: a browser sends a form-like POST or a WebSocket
+ * handshake for any site. So an origin that --cors does not name may only read public endpoints,
+ * and not even those if the browser attaches the user's client certificate. False: refused. */
+static bool origin_is_allowed(const struct pages *p, struct http1 *h)
+{
+    bool has_cert = p->services->options.client_cert_auth && wire_is_encrypted(&h->conn->stream);
+    bool only_reads = (http1_method(h) == HTTP1_GET || http1_method(h) == HTTP1_HEAD) &&
+                      !http1_asks_for_websocket(h);
+    if (!is_cross_origin(h) || list_names(p->origins, http1_header(h, "origin")) ||
+        (only_reads && !has_cert))
+        return true;
+    http1_answer_text(h, 403, text_type, "X-Content-Type-Options: nosniff\r\n",
+                      slice_of_text("cross-origin request refused: add the origin to --cors\n"));
+    return false;
+}
+
+/* ---- which is which ---- */
+
+/* Where users have to log in, the page is for all machines. */
+static enum console_mode console_mode_now(const struct pages *p)
+{
+    bool auth_is_enabled = services_auth(p->services)->is_enabled;
+    return p->console == CONSOLE_AUTO && auth_is_enabled ? CONSOLE_ON : p->console;
+}
+
+static void on_request(struct http1 *h)
+{
+    struct pages *p = h->env->owner;
+    bool has_all = !(h->conn->kind & CONN_ONLY_PAGES);
+    h->is_bare = !list_has(p->origins, http1_header(h, "origin"));
+    if ((has_all && !host_is_allowed(p, h)) || !origin_is_allowed(p, h))
+        return;
+    if (has_all && http1_method(h) == HTTP1_OPTIONS)
+        http1_answer_text(h, 200, NULL, NULL, slice_of("", 0));
+    else if (redirect(h))
+        return;
+    else if (has_all && (path_begins(h, "/v3/") || path_begins(h, "/v3beta/")))
+        gateway_on_request(&p->gateway, h);
+    else if (has_all && console_on_request(console_mode_now(p), h))
+        return;
+    else if (has_all && path_is(h, "/version"))
+        answer_version(p, h);
+    else if (has_all && path_is(h, "/debug/vars") && is_get(h))
+        answer_written(p, h, "application/json; charset=utf-8", &p->vars, metrics_write_json);
+    else if (path_is(h, "/metrics"))
+        answer_written(p, h, "text/plain; version=0.0.4; charset=utf-8", &p->metrics,
+                       metrics_write);
+    else if (h->status == 0 && !probes_on_request(&p->probes, h))
+        answer_not_found(h);
+}
+
+bool pages_init(struct pages *p, struct services *services, const struct loop_counters *loop)
+{
+    *p = (struct pages){
+        .http1 = { .on_request = on_request, .owner = p, .headers = headers },
+        .probes = { .services = services },
+        .services = services,
+        .loop = loop,
+        .origins = "*",
+        .hosts = "*",
+        .started_s = services->options.io->ops->wall_ms(services->options.io) / 1000,
+        .history = history_new(loop),
+    };
+    return p->history;
+}
+
+void pages_serve(struct pages *p, struct grpc_server *grpc, uint32_t message_bytes_max)
+{
+    p->gateway = (struct gateway){ .grpc = grpc, .message_bytes_max = message_bytes_max };
+    p->gateway.methods = api_methods(&p->gateway.method_count);
+    stats_begin(p);
+}
+
+void pages_turn_end(struct pages *p)
+{
+    history_turn_end(p->history, p->services, p->gateway.grpc);
+}
+
+void pages_stop(struct pages *p)
+{
+    stats_end(p);
+    history_free(p->history);
+    p->history = NULL;
+    free(p->metrics.text);
+    free(p->vars.text);
+    p->metrics = p->vars = (struct rendering){ 0 };
+}

@@ -1,0 +1,143 @@
+#include "server/monitor/history.h"
+
+#include <stdlib.h>
+
+#include "rpc/loop/loop.h"
+#include "server/monitor/process.h"
+
+/* The counters as of the last sample. */
+struct totals {
+    uint64_t now_us;
+    uint64_t reads;
+    uint64_t writes;
+    uint64_t watch_events;
+    uint64_t cpu_us;
+    struct histogram calls;
+    struct histogram syncs;
+    struct histogram trips;
+    struct histogram turns;
+};
+
+struct history {
+    const struct loop_counters *loop;
+    struct totals last;
+    uint64_t sample_count; /* of all times; the ring holds the last of them */
+    uint64_t reign_count;
+    Holdfastpb__Sample samples[HISTORY_SAMPLES];
+    Holdfastpb__Reign reigns[HISTORY_REIGNS];
+};
+
+struct history *history_new(const struct loop_counters *loop)
+{
+    struct history *h = calloc(1, sizeof *h);
+    if (h)
+        h->loop = loop;
+    return h;
+}
+
+void history_free(struct history *h)
+{
+    free(h);
+}
+
+/* ---- writing ---- */
+
+static void histogram_join(struct histogram *to, const struct histogram *from)
+{
+    for (size_t i = 0; i <= HISTOGRAM_BOUNDS; i++)
+        to->counts[i] += from->counts[i];
+}
+
+static void read_calls(struct totals *t, const struct grpc_server *grpc)
+{
+    const struct grpc_method_counters *counters = grpc_server_method_counters(grpc);
+    size_t count;
+    const struct api_method *methods = api_methods(&count);
+    for (size_t i = 0; i < count; i++) {
+        static const char keys[] = "/etcdserverpb.KV/";
+        if (strncmp(methods[i].grpc_path, keys, sizeof keys - 1) != 0)
+            continue;
+        *(methods[i].access == API_READS_KEYS ? &t->reads : &t->writes) += counters[i].started;
+        if (!(methods[i].traits & API_SERVER_STREAMS))
+            histogram_join(&t->calls, &counters[i].times);
+    }
+}
+
+static void add_sample(struct history *h, const struct services *s, const struct grpc_server *grpc,
+                       uint64_t now_us)
+{
+    struct io *io = s->options.io;
+    struct node_counters node = node_counters(s->options.node);
+    struct totals now = {
+        .now_us = now_us,
+        .watch_events = hub_counters(s->watches.hub).events,
+        .syncs = node.journal_times,
+        .trips = node.peers.round_trips,
+        .cpu_us = process_cpu_us(),
+    };
+    const struct totals *last = &h->last;
+    read_calls(&now, grpc);
+    if (h->loop)
+        now.turns = h->loop->turn_times;
+    Holdfastpb__Sample *sample = &h->samples[h->sample_count++ % HISTORY_SAMPLES];
+    holdfastpb__sample__init(sample);
+    sample->unix_ms = io->ops->wall_ms(io);
+    sample->span_ms = (uint32_t)((now_us - last->now_us) / 1000);
+    sample->reads = (uint32_t)(now.reads - last->reads);
+    sample->writes = (uint32_t)(now.writes - last->writes);
+    sample->watch_events = (uint32_t)(now.watch_events - last->watch_events);
+    sample->call_p50_us = (uint32_t)histogram_quantile_us(&now.calls, &last->calls, 0.5);
+    sample->call_p99_us = (uint32_t)histogram_quantile_us(&now.calls, &last->calls, 0.99);
+    sample->sync_p99_us = (uint32_t)histogram_quantile_us(&now.syncs, &last->syncs, 0.99);
+    sample->trip_p99_us = (uint32_t)histogram_quantile_us(&now.trips, &last->trips, 0.99);
+    sample->pause_us = (uint32_t)histogram_quantile_us(&now.turns, &last->turns, 1);
+    sample->cpu_us = (uint32_t)(now.cpu_us - last->cpu_us);
+    sample->store_bytes = node_status(s->options.node).db_in_use_bytes;
+    h->last = now;
+}
+
+static void add_reign(struct history *h, const struct services *s, struct raft_status raft)
+{
+    const Holdfastpb__Reign *last =
+        h->reign_count > 0 ? &h->reigns[(h->reign_count - 1) % HISTORY_REIGNS] : NULL;
+    if (last ? last->term == raft.term && last->leader == raft.leader : raft.leader == 0)
+        return;
+    Holdfastpb__Reign *reign = &h->reigns[h->reign_count++ % HISTORY_REIGNS];
+    holdfastpb__reign__init(reign);
+    reign->unix_ms = s->options.io->ops->wall_ms(s->options.io);
+    reign->term = raft.term;
+    reign->leader = raft.leader;
+}
+
+void history_turn_end(struct history *h, const struct services *s, const struct grpc_server *grpc)
+{
+    struct io *io = s->options.io;
+    uint64_t now_us = io_now_ms(io) * 1000;
+    add_reign(h, s, node_status(s->options.node).raft);
+    if (h->last.now_us == 0)
+        h->last.now_us = now_us;
+    else if (now_us - h->last.now_us >= HISTORY_STEP_MS * UINT64_C(1000))
+        add_sample(h, s, grpc, now_us);
+}
+
+/* ---- reading ---- */
+
+bool history_fill(const struct history *h, uint64_t after_ms, struct arena *a,
+                  Holdfastpb__MemberStatsResponse *response)
+{
+    uint64_t sample = h->sample_count > HISTORY_SAMPLES ? h->sample_count - HISTORY_SAMPLES : 0;
+    uint64_t reign = h->reign_count > HISTORY_REIGNS ? h->reign_count - HISTORY_REIGNS : 0;
+    response->samples = arena_alloc(a, HISTORY_SAMPLES * sizeof *response->samples);
+    response->reigns = arena_alloc(a, HISTORY_REIGNS * sizeof *response->reigns);
+    if (!response->samples || !response->reigns)
+        return false;
+    for (; sample < h->sample_count; sample++) {
+        const Holdfastpb__Sample *one = &h->samples[sample % HISTORY_SAMPLES];
+        if (one->unix_ms > after_ms) /* packing only reads it */
+            response->samples[response->n_samples++] = (Holdfastpb__Sample *)(uintptr_t)one;
+    }
+    for (; reign < h->reign_count; reign++)
+        response->reigns[response->n_reigns++] =
+            (Holdfastpb__Reign *)(uintptr_t)&h->reigns[reign % HISTORY_REIGNS];
+    return true;
+}

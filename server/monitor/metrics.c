@@ -1,0 +1,669 @@
+#include "server/monitor/metrics.h"
+
+#include <inttypes.h>
+
+#include "base/log.h"
+#include "rpc/http/grpc.h"
+#include "rpc/loop/loop.h"
+#include "rpc/wire/tls.h"
+#include "server/backup/archiver/archives.h"
+#include "server/backup/standby/log_sender.h"
+#include "server/backup/standby/standby.h"
+#include "server/keyspace/auth.h"
+#include "server/monitor/metrics_internal.h"
+#include "server/monitor/process.h"
+
+/* ---- values, all as of one moment ---- */
+
+struct values {
+    struct node_status status;
+    struct node_counters node;
+    struct grpc_counters grpc;
+    struct grpc_usage usage;
+    struct loop_counters loop;
+    uint64_t has_leader;
+    uint64_t is_leader;
+    uint64_t is_learner;
+    uint64_t alarm_nospace;
+    uint64_t alarm_moved;
+    uint64_t state_differs;
+    uint64_t alarm_corrupt;
+    uint64_t disk_low;
+    uint64_t disk_free_bytes;
+    uint64_t old_data_bytes;
+    uint64_t revision;
+    uint64_t compact_revision;
+    uint64_t writes_waiting;
+    uint64_t reads_waiting;
+    uint64_t waiting_max;
+    uint64_t cold_reads;
+    uint64_t jobs_running;
+    uint64_t jobs_refused;
+    uint64_t slow_calls;
+    uint64_t read_waits;
+    uint64_t views_open;
+    uint64_t views_refused;
+    uint64_t snapshots_refused;
+    uint64_t lock_cleanups_refused;
+    uint64_t auth_revision;
+    uint64_t auth_is_known;
+    uint64_t auth_unknown_refused;
+    uint64_t low_disk_aborts;
+    uint64_t sessions;
+    uint64_t logins_failed;
+    uint64_t logins_refused;
+    uint64_t logins_waiting;
+    uint64_t password_guesses;
+    uint64_t passwords_refused;
+    struct hub_counters hub;
+    uint64_t memtable_bytes;
+    uint64_t health_passed;
+    uint64_t health_failed;
+    struct audit_counters audit;
+    uint64_t peer_failures;
+    struct archive_status archive;
+    uint64_t archive_behind_us;
+    uint64_t is_standby;
+    uint64_t standby_quiet_us;
+    uint64_t standby_follows_member;
+    struct log_sender_counters log_sender;
+    uint64_t archive_base_age_us;
+    uint64_t archive_proof_age_us;
+    uint64_t archive_alarm;
+    uint64_t archive_seen_s;
+    struct process_usage process;
+    uint64_t started_s;
+};
+
+static void read_alarms(struct values *v, const struct machine_alarms *alarms)
+{
+    uint64_t self = v->status.member_id;
+    v->state_differs = v->status.is_corrupt;
+    v->alarm_nospace = machine_alarm_is_on(alarms, 0, MACHINE_ALARM_NOSPACE);
+    v->alarm_moved = machine_alarm_is_on(alarms, 0, MACHINE_ALARM_MOVED);
+    v->alarm_corrupt = machine_alarm_is_on(alarms, self, MACHINE_ALARM_CORRUPT);
+    v->disk_low = machine_alarm_is_on(alarms, self, MACHINE_ALARM_DISK);
+}
+
+static void read_standby(struct values *v, const struct standby *standby)
+{
+    if (!standby)
+        return;
+    struct standby_status status = standby_status(standby);
+    v->is_standby = true;
+    v->standby_quiet_us = status.behind_ms * 1000;
+    v->standby_follows_member = status.member[0] != '\0';
+}
+
+static void read_archive(struct values *v, const struct archives *archive)
+{
+    if (!archive)
+        return;
+    v->archive = archives_status(archive);
+    v->archive_alarm = v->archive.has_alarm;
+    v->archive_seen_s = v->archive.seen_ms / 1000;
+    v->archive_behind_us = v->archive.behind_ms * 1000;
+    v->archive_base_age_us = v->archive.base_age_ms * 1000;
+    v->archive_proof_age_us = v->archive.verification_age_ms * 1000;
+}
+
+static void read_values(const struct pages *p, struct values *v)
+{
+    struct node *node = p->services->options.node;
+    const struct machine_state *state = node_machine_state(node);
+    const struct membership_member *self;
+    struct node_waiting waiting = node_waiting(node);
+    *v = (struct values){
+        .status = node_status(node),
+        .node = node_counters(node),
+        .grpc = *grpc_server_counters(p->gateway.grpc),
+        .usage = grpc_server_usage(p->gateway.grpc),
+        .revision = (uint64_t)state->revision,
+        .compact_revision = (uint64_t)state->compact_revision,
+        .writes_waiting = waiting.writes,
+        .reads_waiting = waiting.reads,
+        .waiting_max = waiting.max,
+        .cold_reads = p->services->cold_reads,
+        .jobs_running = p->services->jobs_running,
+        .jobs_refused = p->services->jobs_refused,
+        .slow_calls = p->services->slow_calls,
+        .read_waits = p->services->read_wait_count,
+        .views_open = kv_views_open(node_kv(node)),
+        .views_refused = p->services->views_refused,
+        .snapshots_refused = p->services->snapshots_refused,
+        .lock_cleanups_refused = p->services->lock_cleanups_refused,
+        .auth_revision = services_auth(p->services)->revision,
+        .auth_is_known = node_auth_refusal(p->services->options.node) == ETCD_OK,
+        .auth_unknown_refused = p->services->auth_unknown_refused,
+        .low_disk_aborts = p->services->low_disk_aborts,
+        .sessions = p->services->sessions.by_token.count,
+        .logins_failed = p->services->logins_failed,
+        .logins_refused = p->services->logins_refused,
+        .logins_waiting = verifier_waiting(&p->services->verifier),
+        .password_guesses = p->services->verifier.guesses,
+        .passwords_refused = p->services->passwords_refused,
+        .hub = hub_counters(p->services->watches.hub),
+        .memtable_bytes = kv_memtable_bytes(node_kv(node)),
+        .health_passed = p->probes.health_passed,
+        .health_failed = p->probes.health_failed,
+        .started_s = p->started_s,
+    };
+    read_alarms(v, node_alarms(node));
+    if (p->loop)
+        v->loop = *p->loop;
+    if (p->services->options.audit)
+        v->audit = *audit_counters(p->services->options.audit);
+    self = membership_by_id(node_membership(node), v->status.member_id);
+    v->has_leader = v->status.raft.leader != 0;
+    v->is_leader = v->has_leader && v->status.raft.leader == v->status.member_id;
+    v->is_learner = self && (self->roles & RAFT_LEARNER);
+    v->peer_failures = v->node.peers.dials_failed + v->node.peers.connections_silent;
+    if (p->disk_free_bytes && *p->disk_free_bytes > 0)
+        v->disk_free_bytes = (uint64_t)*p->disk_free_bytes;
+    v->old_data_bytes = p->old_data_bytes ? *p->old_data_bytes : 0;
+    read_archive(v, p->archive);
+    read_standby(v, p->standby);
+    v->log_sender = log_sender_counters(p->log_sender);
+    v->process = process_usage();
+}
+
+enum metric_type {
+    COUNTER,
+    GAUGE,
+    SECONDS, /* a counter of microseconds */
+    AGE,     /* a gauge of microseconds */
+    TIMES,
+};
+
+struct metric {
+    const char *name;
+    enum metric_type type;
+    size_t offset; /* in struct values: a uint64_t, or TIMES: a struct histogram */
+    const char *help;
+};
+
+#define AT(member) offsetof(struct values, member)
+
+static const struct metric metrics[] = {
+    { "etcd_server_has_leader", GAUGE, AT(has_leader), "Whether a leader is known: 1 or 0." },
+    { "etcd_server_is_leader", GAUGE, AT(is_leader), "Whether this member leads: 1 or 0." },
+    { "etcd_server_is_learner", GAUGE, AT(is_learner), "Whether this member has no vote: 1 or 0." },
+    { "etcd_server_leader_changes_seen_total", COUNTER, AT(node.leader_changes),
+      "Changes of the leader that this member has seen." },
+    { "etcd_server_proposals_committed_total", GAUGE, AT(status.commit_index),
+      "The index up to which entries are committed." },
+    { "etcd_server_proposals_applied_total", GAUGE, AT(status.applied_index),
+      "The index up to which entries are applied here." },
+    { "etcd_server_proposals_pending", GAUGE, AT(writes_waiting), "Writes that wait here." },
+    { "etcd_server_proposals_failed_total", COUNTER, AT(node.proposals_failed),
+      "Writes that ended without a result." },
+    { "etcd_server_health_success", COUNTER, AT(health_passed), "Questions to /health: healthy." },
+    { "etcd_server_health_failures", COUNTER, AT(health_failed),
+      "Questions to /health: not healthy." },
+    { "etcd_disk_wal_fsync_duration_seconds", TIMES, AT(node.journal_times),
+      "A write to the journal, until it is durable." },
+    { "etcd_disk_backend_commit_duration_seconds", TIMES, AT(node.commit_times),
+      "A commit of the store, without the rests that it takes." },
+    { "etcd_disk_wal_write_bytes_total", GAUGE, AT(node.journal_written_bytes),
+      "Bytes written to the journal." },
+    { "etcd_mvcc_db_total_size_in_bytes", GAUGE, AT(status.db_bytes), "Size of the store's file." },
+    { "etcd_mvcc_db_total_size_in_use_in_bytes", GAUGE, AT(status.db_in_use_bytes),
+      "What of it is in use." },
+    { "etcd_server_quota_backend_bytes", GAUGE, AT(status.quota_bytes),
+      "How much of it may be in use before puts are refused; 0: any." },
+    { "etcd_mvcc_db_open_read_transactions", GAUGE, AT(views_open), "Reads under way." },
+    { "etcd_debugging_mvcc_current_revision", GAUGE, AT(revision), "The newest revision." },
+    { "etcd_debugging_mvcc_compact_revision", GAUGE, AT(compact_revision),
+      "The revision of the last compaction." },
+    { "etcd_network_client_grpc_received_bytes_total", COUNTER, AT(grpc.connections.received_bytes),
+      "Bytes received from clients." },
+    { "etcd_network_client_grpc_sent_bytes_total", COUNTER, AT(grpc.connections.sent_bytes),
+      "Bytes sent to clients." },
+    { "etcd_network_peer_received_bytes_total", COUNTER, AT(node.peers.received_bytes),
+      "Bytes received from members." },
+    { "etcd_network_peer_sent_bytes_total", COUNTER, AT(node.peers.sent_bytes),
+      "Bytes sent to members." },
+    { "etcd_network_peer_sent_failures_total", COUNTER, AT(peer_failures),
+      "Members that could not be reached, or fell silent." },
+    { "etcd_network_peer_round_trip_time_seconds", TIMES, AT(node.peers.round_trips),
+      "From a ping to its answer, to all members." },
+    { "process_cpu_seconds_total", SECONDS, AT(process.cpu_us), "CPU time of this process." },
+    { "process_start_time_seconds", GAUGE, AT(started_s), "When it began, since 1970." },
+    { "process_virtual_memory_bytes", GAUGE, AT(process.virtual_bytes),
+      "Addresses that it uses; most are LMDB's map, which takes no memory." },
+    { "process_resident_memory_bytes", GAUGE, AT(process.resident_bytes), "Memory that it holds." },
+    { "process_open_fds", GAUGE, AT(process.fds_open), "Its open file descriptors." },
+    { "process_max_fds", GAUGE, AT(process.fds_max), "How many it may have." },
+
+    { "holdfast_apply_duration_seconds", TIMES, AT(node.apply_times),
+      "Applying what was committed, each time." },
+    { "holdfast_flush_duration_seconds", TIMES, AT(node.flush_times),
+      "A flush to the store, which nobody waits for and which paces itself." },
+    { "holdfast_deletes_passed_total", COUNTER, AT(node.deletes_passed),
+      "Deletes of so many keys that later writes went on meanwhile." },
+    { "holdfast_flushes_total", COUNTER, AT(node.flushes), "Flushes to the store." },
+    { "holdfast_journal_writes_total", COUNTER, AT(node.journal_writes), "Writes to the journal." },
+    { "holdfast_journal_segments", GAUGE, AT(node.journal_segments),
+      "Segments of the journal in use." },
+    { "holdfast_memtable_bytes", GAUGE, AT(memtable_bytes), "Records that are not flushed yet." },
+    { "holdfast_state_differs", GAUGE, AT(state_differs),
+      "Whether the state's hash differed from another member's." },
+    { "holdfast_alarm_corrupt", GAUGE, AT(alarm_corrupt),
+      "Whether this member's state is wrong, so that it refuses its clients." },
+    { "holdfast_alarm_moved", GAUGE, AT(alarm_moved),
+      "Whether the cluster refuses writes because another cluster has taken over." },
+    { "holdfast_alarm_nospace", GAUGE, AT(alarm_nospace),
+      "Whether the cluster refuses puts for want of space." },
+    { "holdfast_disk_low", GAUGE, AT(disk_low), "Whether this member's disk is nearly full." },
+    { "holdfast_disk_free_bytes", GAUGE, AT(disk_free_bytes),
+      "Free space on the disk with the data directory." },
+    { "holdfast_old_data_bytes", GAUGE, AT(old_data_bytes),
+      "Data directories beside this one that were set aside, and that nobody has deleted." },
+    { "holdfast_writes_waiting", GAUGE, AT(writes_waiting), "Writes that wait here." },
+    { "holdfast_reads_waiting", GAUGE, AT(reads_waiting), "Linearizable reads that wait here." },
+    { "holdfast_reads_served_total", COUNTER, AT(node.reads_served), "Linearizable reads." },
+    { "holdfast_waiting_max", GAUGE, AT(waiting_max), "How many of each may." },
+    { "holdfast_requests_refused_total", COUNTER, AT(node.requests_refused),
+      "Writes and reads refused: too many waited." },
+    { "holdfast_requests_timed_out_total", COUNTER, AT(node.requests_timed_out),
+      "Writes and reads that waited too long." },
+    { "holdfast_forwards_refused_total", COUNTER, AT(node.forwards_refused),
+      "Writes of other members refused: not the leader, or no room." },
+    { "holdfast_raft_refused_total", COUNTER, AT(node.raft_refused),
+      "Events that raft refused: proposals without room, impossible messages." },
+    { "holdfast_configs_applied_total", COUNTER, AT(node.configs_applied),
+      "Changes of the membership, both steps of a joint one." },
+    { "holdfast_leader_transfers_total", COUNTER, AT(node.transfers),
+      "Leadership handed over on request." },
+    { "holdfast_removed_members_refused_total", COUNTER, AT(node.removed_refused),
+      "Connections of members that were removed." },
+    { "holdfast_repairs_started_total", COUNTER, AT(node.repairs_started),
+      "Repairs of lost data from other members." },
+    { "holdfast_repairs_finished_total", COUNTER, AT(node.repairs_finished),
+      "Those that are over." },
+    { "holdfast_snapshots_sent_total", COUNTER, AT(node.snapshots_sent), "Snapshots sent." },
+    { "holdfast_snapshots_received_total", COUNTER, AT(node.snapshots_received),
+      "Snapshots received and installed." },
+    { "holdfast_snapshots_failed_total", COUNTER, AT(node.snapshots_failed),
+      "Snapshots that failed, either way." },
+    { "holdfast_cold_reads_total", COUNTER, AT(cold_reads),
+      "Short reads that ran as jobs, since pages were not in memory." },
+    { "holdfast_cold_writes_total", COUNTER, AT(node.entries_read_ahead),
+      "Writes whose pages were read by jobs before they were applied." },
+    { "holdfast_read_jobs_running", GAUGE, AT(jobs_running), "Long reads under way." },
+    { "holdfast_read_jobs_waiting", GAUGE, AT(read_waits), "Long reads that wait for one to end." },
+    { "holdfast_read_jobs_refused_total", COUNTER, AT(jobs_refused),
+      "Long reads refused: too many waited." },
+    { "holdfast_views_refused_total", COUNTER, AT(views_refused),
+      "Reads refused: too many were under way." },
+    { "holdfast_snapshots_refused_total", COUNTER, AT(snapshots_refused),
+      "Snapshot files refused: too many clients were getting one." },
+    { "holdfast_lock_cleanups_refused_total", COUNTER, AT(lock_cleanups_refused),
+      "Keys of cancelled lock or election calls left to their leases: too many writes waited." },
+
+    { "holdfast_auth_state_known", GAUGE, AT(auth_is_known),
+      "Whether this process has an authentication state with which it serves clients: 1 or 0." },
+    { "holdfast_auth_state_refused_total", COUNTER, AT(auth_unknown_refused),
+      "Requests refused while holdfast_auth_state_known was 0." },
+    { "holdfast_low_disk_reads_aborted_total", COUNTER, AT(low_disk_aborts),
+      "Long reads aborted because they kept a nearly full disk from reusing space." },
+    { "etcd_debugging_auth_revision", GAUGE, AT(auth_revision),
+      "Changes of users and roles so far." },
+    { "holdfast_sessions", GAUGE, AT(sessions), "Tokens that clients have shown here lately." },
+    { "holdfast_logins_failed_total", COUNTER, AT(logins_failed),
+      "Logins with a wrong name or password." },
+    { "holdfast_password_guesses_total", COUNTER, AT(password_guesses),
+      "Distinct wrong passwords. A client that repeats a stale password counts once." },
+    { "holdfast_logins_waiting", GAUGE, AT(logins_waiting),
+      "Logins that are waiting for a rate limit or for bcrypt." },
+    { "holdfast_logins_refused_total", COUNTER, AT(logins_refused),
+      "Logins refused after too many wrong passwords for the user or from the address." },
+    { "holdfast_passwords_refused_total", COUNTER, AT(passwords_refused),
+      "Logins and new passwords refused because too many were in progress." },
+
+    { "etcd_debugging_mvcc_watcher_total", GAUGE, AT(hub.watchers), "Watches." },
+    { "etcd_debugging_mvcc_slow_watcher_total", GAUGE, AT(hub.behind),
+      "Watches that have not got all events yet." },
+    { "holdfast_watches_lost_total", COUNTER, AT(hub.lost),
+      "Watches cancelled: what they wanted was compacted." },
+    { "holdfast_watch_events_total", COUNTER, AT(hub.events), "Events for watches." },
+    { "holdfast_watch_history_reads_total", COUNTER, AT(hub.history_reads),
+      "Reads of history, each for some watches." },
+
+    { "holdfast_connections_open", GAUGE, AT(grpc.connections.open), "Connections of clients." },
+    { "holdfast_connections_max", GAUGE, AT(usage.connections_max),
+      "How many connections of clients may be open." },
+    { "holdfast_connections_accepted_total", COUNTER, AT(grpc.connections.accepted),
+      "Connections accepted." },
+    { "holdfast_connections_refused_total", COUNTER, AT(grpc.connections.refused),
+      "Connections refused: too many were open." },
+    { "holdfast_connections_evicted_total", COUNTER, AT(grpc.connections.evicted),
+      "Connections closed to reclaim resources, above all anonymous ones." },
+    { "holdfast_connections_deferred_total", COUNTER, AT(grpc.connections.deferred),
+      "Times that a connection's input had to wait for its share of the event loop." },
+    { "holdfast_connections_broken_total", COUNTER, AT(grpc.connections.broken),
+      "Connections ended for bad bytes." },
+    { "holdfast_connections_stalled_total", COUNTER, AT(grpc.connections.stalled),
+      "Connections ended: the client did not read." },
+    { "holdfast_connections_silent_total", COUNTER, AT(grpc.connections.silent),
+      "Connections ended: the client said nothing." },
+    { "holdfast_connections_pinging_total", COUNTER, AT(grpc.connections.pinging),
+      "Connections ended: too many pings." },
+    { "holdfast_connections_held_total", COUNTER, AT(grpc.connections.held),
+      "How often a connection was not read for a while, for want of room." },
+    { "holdfast_calls_open", GAUGE, AT(grpc.calls_open), "Calls under way." },
+    { "holdfast_calls_max", GAUGE, AT(usage.calls_max), "How many calls may be under way." },
+    { "holdfast_calls_slow_total", COUNTER, AT(slow_calls),
+      "Calls above --warning-unary-request-duration, but no streams." },
+    { "holdfast_calls_started_total", COUNTER, AT(grpc.calls_started), "Calls begun." },
+    { "holdfast_calls_busy_total", COUNTER, AT(grpc.calls_busy),
+      "Calls refused: too many requests." },
+    { "holdfast_calls_too_large_total", COUNTER, AT(grpc.calls_too_large),
+      "Calls refused: too large a message." },
+    { "holdfast_calls_refused_total", COUNTER, AT(grpc.calls_refused),
+      "Calls refused: no memory for more requests, or too many on a connection." },
+    { "holdfast_responses_refused_total", COUNTER, AT(grpc.responses_refused),
+      "Answers refused: too many bytes waited for clients." },
+    { "holdfast_request_bytes", GAUGE, AT(usage.request_bytes),
+      "Requests that are being received, or wait for an answer." },
+    { "holdfast_request_bytes_max", GAUGE, AT(usage.request_bytes_max),
+      "How large these may be together." },
+    { "holdfast_response_bytes", GAUGE, AT(usage.response_bytes),
+      "Answers that wait for clients to take them." },
+    { "holdfast_response_bytes_max", GAUGE, AT(usage.response_bytes_max),
+      "How large these may be together." },
+    { "holdfast_calls_malformed_total", COUNTER, AT(grpc.calls_malformed),
+      "Requests that were reset for what their headers or their length say." },
+    { "holdfast_calls_stalled_total", COUNTER, AT(grpc.calls_stalled),
+      "Requests that were ended because their clients had stopped sending them." },
+    { "holdfast_calls_anonymous_expired_total", COUNTER, AT(grpc.calls_anonymous),
+      "Calls without valid credentials that were ended at their deadline." },
+    { "holdfast_calls_gone_total", COUNTER, AT(grpc.calls_gone),
+      "Calls that ended without an answer: cancelled, too late, or lost." },
+
+    { "holdfast_audit_lines_total", COUNTER, AT(audit.lines), "Lines of the audit log written." },
+    { "holdfast_audit_lines_lost_total", COUNTER, AT(audit.lost),
+      "Lines of the audit log that were lost, because it could not be written." },
+    { "holdfast_audit_lines_suppressed_total", COUNTER, AT(audit.suppressed),
+      "Audit lines of anonymous or denied calls that exceeded their rate limit." },
+    { "holdfast_audit_calls_refused_total", COUNTER, AT(audit.refused),
+      "Calls refused because the audit log could not be written." },
+    { "holdfast_audit_failing", GAUGE, AT(audit.is_failing),
+      "Whether the last write to the audit log failed." },
+
+    { "holdfast_peer_frames_sent_total", COUNTER, AT(node.peers.frames_sent),
+      "Frames sent to members." },
+    { "holdfast_peer_frames_received_total", COUNTER, AT(node.peers.frames_received),
+      "Frames received from members." },
+    { "holdfast_peer_frames_dropped_total", COUNTER, AT(node.peers.frames_dropped),
+      "Frames dropped: too many waited for a member." },
+    { "holdfast_peer_frames_bad_total", COUNTER, AT(node.peers.frames_bad),
+      "Frames that were malformed." },
+    { "holdfast_peer_hellos_refused_total", COUNTER, AT(node.peers.hellos_refused),
+      "Members refused at the handshake." },
+    { "holdfast_peer_connects_total", COUNTER, AT(node.peers.connects),
+      "Links to members established." },
+    { "holdfast_peer_dials_failed_total", COUNTER, AT(node.peers.dials_failed),
+      "Attempts to reach a member that failed." },
+    { "holdfast_peer_authentications_failed_total", COUNTER, AT(node.peers.authentications_failed),
+      "Requests at the peer port whose sender could not prove its identity." },
+    { "holdfast_peer_accepts_refused_total", COUNTER, AT(node.peers.accepts_refused),
+      "Connections of members refused: too many." },
+    { "holdfast_peer_connections_silent_total", COUNTER, AT(node.peers.connections_silent),
+      "Links given up: no answer." },
+
+    { "holdfast_standby", GAUGE, AT(is_standby), "1 on a standby, which follows another cluster." },
+    { "holdfast_standby_behind_seconds", AGE, AT(standby_quiet_us),
+      "Time since this standby last caught up with its source, or started; 0 on members." },
+    { "holdfast_standby_follows_member", GAUGE, AT(standby_follows_member),
+      "1 on a standby that reads the log from a member, and so is ahead of the archive." },
+    { "holdfast_standby_sent_bytes_total", COUNTER, AT(log_sender.sent_bytes),
+      "Bytes of the log that this member has given to standbys, as they were sent." },
+    { "holdfast_standby_refused_total", COUNTER, AT(log_sender.refused),
+      "Queries of standbys that this member refused, since too many were under way." },
+    { "holdfast_archive_behind_seconds", AGE, AT(archive_behind_us),
+      "Age of the oldest change that the backup repository lacks; 0 without --backup-repository." },
+    { "holdfast_archive_base_age_seconds", AGE, AT(archive_base_age_us),
+      "Age of the newest complete state in the backup repository; 0: there is none." },
+    { "holdfast_archive_proof_age_seconds", AGE, AT(archive_proof_age_us),
+      "On the leader: time since somebody last opened the backup and found it good." },
+    { "holdfast_archive_seen_timestamp_seconds", GAUGE, AT(archive_seen_s),
+      "On the leader: the newest restorable moment that its last look at the repository saw." },
+    { "holdfast_archive_waiting_bytes", GAUGE, AT(archive.waiting_bytes),
+      "Log that this member, as leader, has to put into the backup repository." },
+    { "holdfast_archive_segments_total", COUNTER, AT(archive.counters.segments),
+      "Pieces of the log put into the backup repository." },
+    { "holdfast_archive_segment_bytes_total", COUNTER, AT(archive.counters.segment_bytes),
+      "Their bytes." },
+    { "holdfast_archive_bases_total", COUNTER, AT(archive.counters.bases),
+      "Complete states put into the backup repository." },
+    { "holdfast_archive_base_bytes_total", COUNTER, AT(archive.counters.base_bytes),
+      "Their bytes." },
+    { "holdfast_archive_bases_abandoned_total", COUNTER, AT(archive.counters.bases_abandoned),
+      "Base backups that were abandoned so that the store could reclaim space." },
+    { "holdfast_archive_suspicions_total", COUNTER, AT(archive.counters.suspicions),
+      "Complete states of this member that showed a mass deletion, rewrite or growth." },
+    { "holdfast_archive_alarm", GAUGE, AT(archive_alarm),
+      "1 on the leader while the backup shows a suspicious change that nobody has accepted." },
+    { "holdfast_archive_fence_check_failing", GAUGE, AT(archive.failing_fence_checks),
+      "On the leader: repositories whose check for a promoted standby fails or is overdue." },
+    { "holdfast_archive_failures_total", COUNTER, AT(archive.counters.failures),
+      "Calls of the backup repository that failed, and were repeated." },
+    { "holdfast_archive_conflicts_total", COUNTER, AT(archive.counters.conflicts),
+      "Pieces of the log that another leader had put already." },
+    { "holdfast_archive_gaps_total", COUNTER, AT(archive.counters.gaps),
+      "Times that the log had to be trimmed before the backup repository had it." },
+
+    { "holdfast_loop_turns_total", COUNTER, AT(loop.turns), "Turns of the event loop." },
+    { "holdfast_loop_turn_duration_seconds", TIMES, AT(loop.turn_times),
+      "One turn of the event loop. Everybody waits for a long one." },
+    { "holdfast_loop_completions_total", COUNTER, AT(loop.completions), "Operations completed." },
+    { "holdfast_loop_operations_refused_total", COUNTER, AT(loop.operations_refused),
+      "Operations refused: too many in flight." },
+    { "holdfast_loop_timers_refused_total", COUNTER, AT(loop.timers_refused),
+      "Timers refused: too many." },
+    { "holdfast_loop_recv_without_buffer_total", COUNTER, AT(loop.recv_without_buffer),
+      "Receives that found all shared buffers in use." },
+    { "holdfast_loop_accept_rests_total", COUNTER, AT(loop.accept_rests),
+      "How often accepting failed and rested." },
+    { "holdfast_loop_jobs_total", COUNTER, AT(loop.jobs_started), "Jobs of other threads." },
+};
+
+static uint64_t value_of(const struct values *v, const struct metric *m)
+{
+    uint64_t value;
+    memcpy(&value, (const uint8_t *)v + m->offset, sizeof value);
+    return value;
+}
+
+static const struct histogram *times_of(const struct values *v, const struct metric *m)
+{
+    return (const void *)((const uint8_t *)v + m->offset);
+}
+
+/* Whether the value is in microseconds, which are shown as seconds. */
+static bool is_time(const struct metric *m)
+{
+    return m->type == SECONDS || m->type == AGE;
+}
+
+static void write_value(FILE *out, const struct metric *m, const struct values *v)
+{
+    uint64_t value = value_of(v, m);
+    if (is_time(m))
+        fprintf(out, "%" PRIu64 ".%06" PRIu64, value / 1000000, value % 1000000);
+    else
+        fprintf(out, "%" PRIu64, value);
+}
+
+/* ---- Prometheus' text ---- */
+
+void metrics_write_head(FILE *out, const char *name, const char *type, const char *help)
+{
+    fprintf(out, "# HELP %s %s\n# TYPE %s %s\n", name, help, name, type);
+}
+
+void metrics_write_times(FILE *out, const char *name, const char *labels, const struct histogram *h)
+{
+    uint64_t count = 0;
+    uint64_t bound_ns = HISTOGRAM_FIRST_NS;
+    int labels_size = (int)strlen(labels) - (labels[0] != '\0'); /* without the last comma */
+    for (size_t i = 0; i < HISTOGRAM_BOUNDS; i++) {
+        count += h->counts[i];
+        fprintf(out, "%s_bucket{%sle=\"%g\"} %" PRIu64 "\n", name, labels, (double)bound_ns / 1e9,
+                count);
+        bound_ns *= 2;
+    }
+    count += h->counts[HISTOGRAM_BOUNDS];
+    fprintf(out, "%s_bucket{%sle=\"+Inf\"} %" PRIu64 "\n", name, labels, count);
+    const char *open = labels[0] ? "{" : "";
+    const char *close = labels[0] ? "}" : "";
+    fprintf(out, "%s_sum%s%.*s%s %" PRIu64 ".%06" PRIu64 "\n", name, open, labels_size, labels,
+            close, h->sum_us / 1000000, h->sum_us % 1000000);
+    fprintf(out, "%s_count%s%.*s%s %" PRIu64 "\n", name, open, labels_size, labels, close, count);
+}
+
+static void write_metric(FILE *out, const struct metric *m, const struct values *v)
+{
+    static const char *const types[] = { [COUNTER] = "counter",
+                                         [GAUGE] = "gauge",
+                                         [SECONDS] = "counter",
+                                         [AGE] = "gauge",
+                                         [TIMES] = "histogram" };
+    metrics_write_head(out, m->name, types[m->type], m->help);
+    if (m->type == TIMES) {
+        metrics_write_times(out, m->name, "", times_of(v, m));
+        return;
+    }
+    fprintf(out, "%s ", m->name);
+    write_value(out, m, v);
+    fputc('\n', out);
+}
+
+static void write_identity(FILE *out, const struct pages *p, const struct values *v)
+{
+    metrics_write_head(out, "etcd_server_id", "gauge", "1, with this member's id.");
+    fprintf(out, "etcd_server_id{server_id=\"%" PRIx64 "\"} 1\n", v->status.member_id);
+    metrics_write_head(out, "etcd_server_version", "gauge", "1, with the version of the API.");
+    fprintf(out, "etcd_server_version{server_version=\"%s\"} 1\n", p->services->options.version);
+    metrics_write_head(out, "etcd_cluster_version", "gauge",
+                       "1, with the version that members agree on.");
+    fprintf(out, "etcd_cluster_version{cluster_version=\"%.3s\"} 1\n", SERVICE_STORAGE_VERSION);
+    metrics_write_head(out, "holdfast_version", "gauge", "1, with the program's own version.");
+    fprintf(out, "holdfast_version{version=\"%s\"} 1\n", HOLDFAST_VERSION);
+}
+
+static void write_tls(FILE *out, const struct pages *p)
+{
+    static const char name[] = "holdfast_tls_certificate_days_left";
+    if (!p->tls_clients && !p->tls_members)
+        return;
+    metrics_write_head(out, name, "gauge",
+                       "Until the certificate in use expires; below 0: it has.");
+    if (p->tls_clients)
+        fprintf(out, "%s{of=\"clients\"} %" PRId64 "\n", name, tls_days_left(p->tls_clients));
+    if (p->tls_members)
+        fprintf(out, "%s{of=\"members\"} %" PRId64 "\n", name, tls_days_left(p->tls_members));
+}
+
+void metrics_write(const struct pages *p, FILE *out)
+{
+    struct values v;
+    read_values(p, &v);
+    for (size_t i = 0; i < sizeof metrics / sizeof metrics[0]; i++)
+        write_metric(out, &metrics[i], &v);
+    write_identity(out, p, &v);
+    write_tls(out, p);
+    metrics_write_methods(out, grpc_server_method_counters(p->gateway.grpc));
+    metrics_write_etcd(p, out);
+}
+
+/* ---- JSON ---- */
+
+void metrics_write_json(const struct pages *p, FILE *out)
+{
+    static const char *const roles[] = { [RAFT_FOLLOWER] = "StateFollower",
+                                         [RAFT_PRE_CANDIDATE] = "StatePreCandidate",
+                                         [RAFT_CANDIDATE] = "StateCandidate",
+                                         [RAFT_LEADER] = "StateLeader" };
+    struct values v;
+    read_values(p, &v);
+    fprintf(out, "{\n\"metrics\": {");
+    const char *comma = "";
+    for (size_t i = 0; i < sizeof metrics / sizeof metrics[0]; i++) {
+        if (metrics[i].type == TIMES)
+            continue;
+        fprintf(out, "%s\"%s\":", comma, metrics[i].name);
+        write_value(out, &metrics[i], &v);
+        comma = ",";
+    }
+    fprintf(out,
+            "},\n\"raft.status\": {\"id\":\"%" PRIx64 "\",\"term\":%" PRIu64 ",\"commit\":%" PRIu64
+            ",\"lead\":\"%" PRIx64 "\",\"raftState\":\"%s\",\"applied\":%" PRIu64 "}\n}\n",
+            v.status.member_id, v.status.raft.term, v.status.commit_index, v.status.raft.leader,
+            roles[v.status.raft.role], v.status.applied_index);
+}
+
+/* ---- protobuf ---- */
+
+bool metrics_fill(const struct pages *p, struct arena *a, Holdfastpb__MemberStatsResponse *to)
+{
+    enum { ROWS = sizeof metrics / sizeof metrics[0] };
+    struct values *v = arena_alloc(a, sizeof *v); /* the histograms stay in it */
+    Holdfastpb__Statistic *stats = arena_alloc(a, ROWS * sizeof *stats);
+    Holdfastpb__Times *times = arena_alloc(a, ROWS * sizeof *times);
+    to->stats = arena_alloc(a, ROWS * sizeof *to->stats);
+    to->times = arena_alloc(a, ROWS * sizeof *to->times);
+    if (!v || !stats || !times || !to->stats || !to->times)
+        return false;
+    read_values(p, v);
+    for (size_t i = 0; i < ROWS; i++) {
+        char *name = (char *)(uintptr_t)metrics[i].name; /* packing only reads it */
+        if (metrics[i].type == TIMES) {
+            Holdfastpb__Times *one = &times[to->n_times];
+            metrics_fill_times(one, times_of(v, &metrics[i]));
+            one->name = name;
+            to->times[to->n_times++] = one;
+        } else {
+            Holdfastpb__Statistic *one = &stats[to->n_stats];
+            holdfastpb__statistic__init(one);
+            one->name = name;
+            one->value = value_of(v, &metrics[i]);
+            to->stats[to->n_stats++] = one;
+        }
+    }
+    return true;
+}
+
+void metrics_fill_times(Holdfastpb__Times *to, const struct histogram *from)
+{
+    holdfastpb__times__init(to);
+    to->counts = (uint64_t *)(uintptr_t)from->counts; /* packing only reads them */
+    to->n_counts = HISTOGRAM_BOUNDS + 1;
+    to->sum_us = from->sum_us;
+}
+
+/* ---- the log ---- */
+
+void metrics_log(const struct pages *p)
+{
+    enum { LINE_FIELDS = 20 }; /* so that no line is cut */
+    struct log_field fields[LINE_FIELDS + 1];
+    size_t count = 0;
+    struct values v;
+    if (!log_is_on(LOG_INFO))
+        return;
+    read_values(p, &v);
+    for (size_t i = 0; i < sizeof metrics / sizeof metrics[0]; i++) {
+        uint64_t value = metrics[i].type == TIMES ? 0 : value_of(&v, &metrics[i]);
+        if (is_time(&metrics[i]))
+            fields[count++] = log_seconds(metrics[i].name, value);
+        else if (metrics[i].type != TIMES)
+            fields[count++] = log_number(metrics[i].name, value);
+        if (count < LINE_FIELDS && i + 1 < sizeof metrics / sizeof metrics[0])
+            continue;
+        fields[count] = (struct log_field){ 0 };
+        log_event(LOG_INFO, __FILE__, __LINE__, "metrics", fields);
+        count = 0;
+    }
+}

@@ -1,0 +1,22 @@
+/* metrics_internal.h: Prometheus' text, for the files of metrics.h. */
+#ifndef SERVER_MONITOR_METRICS_INTERNAL_H
+#define SERVER_MONITOR_METRICS_INTERNAL_H
+
+#include <stdio.h>
+
+#include "base/histogram.h"
+#include "rpc/http/grpc.h"
+#include "server/monitor/endpoints.h"
+
+void metrics_write_head(FILE *out, const char *name, const char *type, const char *help);
+
+/* labels: "", or a list in which each label is followed by a comma. */
+void metrics_write_times(FILE *out, const char *name, const char *labels,
+                         const struct histogram *h);
+
+/* counters: one for each of api_methods. */
+void metrics_write_methods(FILE *out, const struct grpc_method_counters *counters);
+
+void metrics_write_etcd(const struct pages *p, FILE *out);
+
+#endif

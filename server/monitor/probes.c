@@ -1,0 +1,323 @@
+#include "server/monitor/probes.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "base/assert.h"
+#include "base/buffer.h"
+#include "base/log.h"
+#include "server/backup/archiver/archives.h"
+
+enum { REPORT_BYTES_MAX = 2048 };
+
+static const char text_type[] = "text/plain; charset=utf-8";
+static const char no_sniffing[] = "X-Content-Type-Options: nosniff\r\n";
+
+static const char *const check_names[] = {
+    [PROBE_SERIALIZABLE_READ] = "serializable_read",
+    [PROBE_DATA_CORRUPTION] = "data_corruption",
+    [PROBE_LINEARIZABLE_READ] = "linearizable_read",
+    [PROBE_NON_LEARNER] = "non_learner",
+};
+static const char *const page_names[] = {
+    [PROBE_LIVEZ] = "livez",
+    [PROBE_READYZ] = "readyz",
+    [PROBE_HEALTH] = "health",
+};
+static const unsigned page_checks[] = {
+    [PROBE_LIVEZ] = 1 << PROBE_SERIALIZABLE_READ,
+    [PROBE_READYZ] = (1 << PROBE_CHECK_COUNT) - 1,
+};
+
+const char *probe_check_name(enum probe_check check)
+{
+    return check_names[check];
+}
+
+const char *probe_page_name(enum probe_page page)
+{
+    return page_names[page];
+}
+
+/* One request, until it is answered. */
+struct probe {
+    struct read read;
+    struct probes *probes;
+    struct http1 *http;
+    enum probe_page page;
+    unsigned checks;
+    bool is_reading;
+    bool is_verbose;
+};
+
+/* ---- checks ---- */
+
+/* Too many readers are not a failure of the store. */
+static const char *check_serializable_read(struct services *s)
+{
+    struct kv_view *view;
+    enum kv_err err = kv_view_open(node_kv(s->options.node), &view);
+    if (err == KV_OK)
+        kv_view_close(view);
+    return err == KV_OK || err == KV_E_BUSY ? NULL : kv_strerror(err);
+}
+
+/* A restart does not help, so this is no matter of liveness. */
+static bool lacks_auth(const struct services *s)
+{
+    return node_auth_refusal(s->options.node) == ETCD_E_NO_AUTH;
+}
+
+static bool is_learner(const struct services *s)
+{
+    const struct node *node = s->options.node;
+    const struct membership_member *self =
+        membership_by_id(node_membership(node), node_status(node).member_id);
+    return self && (self->roles & RAFT_LEARNER);
+}
+
+/* NULL: passed. `read_error` is the result of the linearizable read. */
+static const char *check_run(const struct probe *p, enum probe_check check,
+                             enum etcd_error read_error)
+{
+    struct services *s = p->probes->services;
+    switch (check) {
+    case PROBE_SERIALIZABLE_READ:
+        return p->page == PROBE_READYZ && lacks_auth(s) ? etcd_error_text(ETCD_E_NO_AUTH)
+                                                        : check_serializable_read(s);
+    case PROBE_DATA_CORRUPTION:
+        return node_is_out(s->options.node) ? "alarm activated: CORRUPT" : NULL;
+    case PROBE_LINEARIZABLE_READ:
+        return read_error == ETCD_OK ? NULL : etcd_error_text(read_error);
+    case PROBE_NON_LEARNER:
+        return is_learner(s) ? "not supported for learner" : NULL;
+    case PROBE_CHECK_COUNT:
+        break;
+    }
+    return NULL;
+}
+
+/* ---- answers ---- */
+
+static void answer_unavailable(struct http1 *h, struct slice text)
+{
+    http1_answer_text(h, 503, text_type, no_sniffing, text);
+}
+
+/* /health: gives at most one reason. */
+static void answer_health(struct probe *p, const char *reason, const char *detail)
+{
+    char text[REPORT_BYTES_MAX];
+    int size = snprintf(text, sizeof text, "{\"health\":\"%s\",\"reason\":\"%s%s\"}%s",
+                        reason ? "false" : "true", reason ? reason : "", detail ? detail : "",
+                        reason ? "\n" : "");
+    ASSERT(size > 0 && (size_t)size < sizeof text);
+    *(reason ? &p->probes->health_failed : &p->probes->health_passed) += 1;
+    if (reason)
+        answer_unavailable(p->http, slice_of(text, (size_t)size));
+    else
+        http1_answer_text(p->http, 200, text_type, NULL, slice_of(text, (size_t)size));
+}
+
+static void write_warnings(const struct services *s, struct buffer *out)
+{
+    for (const char *const *warning = s->options.warnings; warning && *warning; warning++)
+        buffer_add_format(out, "[!]%s\n", *warning);
+}
+
+/* What would be left if all members were lost now. */
+static void write_backup(const struct archives *archive, struct buffer *out)
+{
+    char time[LOG_TIME_BYTES];
+    struct archive_status status = archives_status(archive);
+    log_time_format(status.restorable_ms, time);
+    if (status.restorable_ms > 0)
+        buffer_add_format(out, "[+]backup restorable until %s\n", time);
+    else
+        buffer_add_text(out, "[!]backup has no complete state yet\n");
+    log_time_format(status.seen_ms, time);
+    if (status.seen_ms > 0)
+        buffer_add_format(out, "[+]backup seen in the repository until %s\n", time);
+    if (status.has_alarm)
+        buffer_add_text(
+            out, "[!]backup alarm: an anomaly was detected; run `holdfastctl backup status`\n");
+    if (status.fence_trouble[0] != '\0')
+        buffer_add_format(out, "[!]fence check is failing: %s\n", status.fence_trouble);
+}
+
+/* /livez, /readyz: a line for each check when one failed, or on request. */
+static void answer_checks(struct probe *p, enum etcd_error read_error)
+{
+    char storage[REPORT_BYTES_MAX];
+    struct buffer text = buffer_text(storage, sizeof storage);
+    bool passed = true;
+    for (enum probe_check check = 0; check < PROBE_CHECK_COUNT; check++) {
+        struct probe_tally *tally = &p->probes->tallies[p->page][check];
+        if (!(p->checks >> check & 1))
+            continue;
+        const char *why = check_run(p, check, read_error);
+        if (why)
+            buffer_add_format(&text, "[-]%s failed: %s\n", check_names[check], why);
+        else
+            buffer_add_format(&text, "[+]%s ok\n", check_names[check]);
+        *(why ? &tally->failed : &tally->passed) += 1;
+        tally->last_passed = !why;
+        passed &= !why;
+    }
+    if (passed && !p->is_verbose)
+        buffer_truncate(&text, 0);
+    else if (p->page == PROBE_READYZ)
+        write_warnings(p->probes->services, &text);
+    if (text.size > 0 && p->page == PROBE_READYZ && p->probes->archive)
+        write_backup(p->probes->archive, &text);
+    buffer_add_text(&text, passed ? "ok\n" : "\n");
+    if (passed)
+        http1_answer_text(p->http, 200, text_type, no_sniffing, buffer_slice(&text));
+    else
+        answer_unavailable(p->http, buffer_slice(&text));
+}
+
+/* A probe takes no BUDGET_READS: its connection bounds it, and it must neither be refused nor
+ * displace a read. */
+static void reading_set(struct probe *p, bool is_reading)
+{
+    p->probes->services->probes_waiting += is_reading - p->is_reading;
+    p->is_reading = is_reading;
+}
+
+static void on_read(struct read *read, enum etcd_error error)
+{
+    struct probe *p = LIST_ENTRY(read, struct probe, read);
+    reading_set(p, false);
+    if (p->page != PROBE_HEALTH)
+        answer_checks(p, error);
+    else if (error == ETCD_OK)
+        answer_health(p, NULL, NULL);
+    else
+        answer_health(p, "RANGE ERROR:", etcd_error_text(error));
+}
+
+static void read_begin(struct probe *p)
+{
+    p->read.done = on_read;
+    p->read.passes = read_needs_no_keys;
+    reading_set(p, true);
+    node_read(p->probes->services->options.node, &p->read);
+}
+
+static void on_closed(struct http1 *h)
+{
+    struct probe *p = h->request;
+    if (p->is_reading)
+        node_cancel_read(p->probes->services->options.node, &p->read);
+    reading_set(p, false);
+    free(p);
+}
+
+static const struct http1_handler handler = { .closed = on_closed };
+
+/* ---- questions ---- */
+
+static bool is_text(struct slice a, const char *text)
+{
+    return slice_equal(a, slice_of_text(text));
+}
+
+/* ?exclude=CORRUPT, ?exclude=NOSPACE, ?serializable=true */
+static void ask_health(struct probe *p, struct slice query)
+{
+    struct node_status status = node_status(p->probes->services->options.node);
+    bool is_corrupt = node_is_out(
+        p->probes->services->options.node); /* another member's alarm says nothing about this one */
+    bool lacks_space = machine_alarm_is_on(node_alarms(p->probes->services->options.node), 0,
+                                           MACHINE_ALARM_NOSPACE);
+    bool serializable = false;
+    struct slice name;
+    struct slice value;
+    while (http1_parameter(&query, &name, &value)) {
+        if (is_text(name, "exclude") && is_text(value, "CORRUPT"))
+            is_corrupt = false;
+        if (is_text(name, "exclude") && is_text(value, "NOSPACE"))
+            lacks_space = false;
+        serializable |= is_text(name, "serializable") && is_text(value, "true");
+    }
+    if (lacks_space)
+        answer_health(p, "ALARM NOSPACE", NULL);
+    else if (is_corrupt)
+        answer_health(p, "ALARM CORRUPT", NULL);
+    else if (!serializable && lacks_auth(p->probes->services))
+        answer_health(p, "RANGE ERROR:", etcd_error_text(ETCD_E_NO_AUTH));
+    else if (!serializable && status.raft.leader == 0)
+        answer_health(p, "RAFT NO LEADER", NULL);
+    else if (!serializable)
+        read_begin(p);
+    else
+        answer_health(p, check_serializable_read(p->probes->services), NULL);
+}
+
+static void exclude(struct probe *p, struct slice name)
+{
+    for (enum probe_check check = 0; check < PROBE_CHECK_COUNT; check++) {
+        if (is_text(name, check_names[check]))
+            p->checks &= ~(1u << check);
+    }
+}
+
+static void ask_checks(struct probe *p, struct slice query)
+{
+    struct slice name;
+    struct slice value;
+    while (http1_parameter(&query, &name, &value)) {
+        p->is_verbose |= is_text(name, "verbose");
+        if (is_text(name, "exclude"))
+            exclude(p, value);
+    }
+    if (p->checks >> PROBE_LINEARIZABLE_READ & 1)
+        read_begin(p);
+    else
+        answer_checks(p, ETCD_OK);
+}
+
+/* "/readyz" has all checks of the page, "/readyz/non_learner" one. 0: no such page. */
+static unsigned checks_of(struct slice path, enum probe_page page)
+{
+    size_t size = strlen(page_names[page]);
+    if (path.size <= size || memcmp(path.data + 1, page_names[page], size) != 0)
+        return 0;
+    struct slice rest = slice_of(path.data + 1 + size, path.size - 1 - size);
+    if (rest.size == 0)
+        return page == PROBE_HEALTH ? 1 : page_checks[page];
+    for (enum probe_check check = 0; check < PROBE_CHECK_COUNT && page != PROBE_HEALTH; check++) {
+        if ((page_checks[page] >> check & 1) && rest.data[0] == '/' &&
+            is_text(slice_of(rest.data + 1, rest.size - 1), check_names[check]))
+            return 1u << check;
+    }
+    return 0;
+}
+
+bool probes_on_request(struct probes *probes, struct http1 *h)
+{
+    enum probe_page page = 0;
+    unsigned checks = 0;
+    while (page < PROBE_PAGE_COUNT && !(checks = checks_of(http1_path(h), page)))
+        page++;
+    if (checks == 0)
+        return false;
+    if (http1_method(h) != HTTP1_GET) {
+        http1_answer_text(h, 405, text_type, "Allow: GET\r\nX-Content-Type-Options: nosniff\r\n",
+                          slice_of_text("Method Not Allowed\n"));
+        return true;
+    }
+    struct probe *p = calloc(1, sizeof *p);
+    if (!p) {
+        answer_unavailable(h, slice_of_text("out of memory\n"));
+        return true;
+    }
+    *p = (struct probe){ .probes = probes, .http = h, .page = page, .checks = checks };
+    http1_handle(h, &handler, p);
+    if (page == PROBE_HEALTH)
+        ask_health(p, http1_query(h));
+    else
+        ask_checks(p, http1_query(h));
+    return true;
+}

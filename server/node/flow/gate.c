@@ -1,0 +1,52 @@
+#include "server/node/flow/gate.h"
+
+#include "base/assert.h"
+
+enum {
+    JOURNAL = 1 << GATE_JOURNAL,
+    FLUSH = 1 << GATE_FLUSH,
+    LOG_READ = 1 << GATE_LOG_READ,
+    SNAPSHOT_READ = 1 << GATE_SNAPSHOT_READ,
+    OLD_STORE = 1 << GATE_OLD_STORE,
+    INSTALL_WAITS = 1 << GATE_INSTALL_WAITS,
+    INSTALL = 1 << GATE_INSTALL,
+    JOB = 1 << GATE_JOB,
+
+    JOBS = FLUSH | LOG_READ | SNAPSHOT_READ | JOB,
+};
+
+/* The activities that prevent each activity from beginning. */
+static const uint32_t shut_by[GATE_COUNT] = {
+    /* The state is about to be replaced, so what is applied now would be lost. */
+    [GATE_APPLY] = INSTALL_WAITS | INSTALL,
+    [GATE_JOURNAL] = JOURNAL | INSTALL,
+    [GATE_FLUSH] = FLUSH | INSTALL_WAITS | INSTALL,
+    [GATE_LOG_READ] = INSTALL,
+    [GATE_SNAPSHOT_READ] = INSTALL,
+    /* Only one old store at a time is kept for its last readers. */
+    [GATE_INSTALL] = JOURNAL | FLUSH | LOG_READ | SNAPSHOT_READ | OLD_STORE | INSTALL,
+};
+
+bool gate_admits(const struct gate *gate, enum gate_activity activity)
+{
+    return (gate->busy & shut_by[activity]) == 0;
+}
+
+void gate_enter(struct gate *gate, enum gate_activity activity)
+{
+    ASSERT(gate->under_way[activity] < GATE_UNDER_WAY_MAX);
+    gate->under_way[activity]++;
+    gate->busy |= 1u << activity;
+}
+
+void gate_leave(struct gate *gate, enum gate_activity activity)
+{
+    ASSERT(gate->under_way[activity] > 0);
+    if (--gate->under_way[activity] == 0)
+        gate->busy &= ~(1u << activity);
+}
+
+bool gate_is_quiet(const struct gate *gate)
+{
+    return (gate->busy & JOBS) == 0;
+}

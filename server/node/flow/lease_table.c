@@ -1,0 +1,198 @@
+#include "server/node/flow/lease_table.h"
+
+#include <stdlib.h>
+
+#include "base/assert.h"
+
+/* ---- fair queues ---- */
+
+/* One owner's part of a queue. It is freed when its turn comes and it is empty. */
+struct owner_queue {
+    struct list link;
+    uint64_t owner;
+    struct list leases;
+};
+
+static void queue_init(struct lease_queue *q, struct hash_seed seed)
+{
+    map_init(&q->by_owner, seed, SIZE_MAX / 4);
+    list_init(&q->owners);
+}
+
+static void queue_done(struct lease_queue *q)
+{
+    while (!list_is_empty(&q->owners))
+        free(LIST_ENTRY(list_pop_front(&q->owners), struct owner_queue, link));
+    map_done(&q->by_owner);
+}
+
+bool lease_queue_push(struct lease_queue *q, struct lease_entry *e, bool is_urgent)
+{
+    struct owner_queue *o = map_get(&q->by_owner, e->owner);
+    if (!o) {
+        o = calloc(1, sizeof *o);
+        if (!o || !map_put(&q->by_owner, e->owner, o)) {
+            free(o);
+            return false;
+        }
+        o->owner = e->owner;
+        list_init(&o->link);
+        list_init(&o->leases);
+        list_push_back(&q->owners, &o->link);
+    }
+    list_remove(&e->link);
+    if (is_urgent)
+        list_push_front(&o->leases, &e->link);
+    else
+        list_push_back(&o->leases, &e->link);
+    return true;
+}
+
+struct lease_entry *lease_queue_pop(struct lease_queue *q)
+{
+    while (!list_is_empty(&q->owners)) {
+        struct owner_queue *o = LIST_ENTRY(list_pop_front(&q->owners), struct owner_queue, link);
+        struct list *first = list_pop_front(&o->leases);
+        if (first) {
+            list_push_back(&q->owners, &o->link);
+            return LIST_ENTRY(first, struct lease_entry, link);
+        }
+        map_remove(&q->by_owner, o->owner);
+        free(o);
+    }
+    return NULL;
+}
+
+/* ---- the table ---- */
+
+struct lease_table *lease_table_new(struct hash_seed seed, uint64_t now_ms)
+{
+    struct lease_table *t = calloc(1, sizeof *t);
+    if (!t)
+        return NULL;
+    for (size_t i = 0; i < LEASE_MAPS; i++)
+        map_init(&t->maps[i], seed, SIZE_MAX / 4);
+    for (size_t i = 0; i < LEASE_SLOTS; i++)
+        list_init(&t->slots[i]);
+    list_init(&t->due);
+    queue_init(&t->expired, seed);
+    queue_init(&t->checkpoints, seed);
+    t->next_slot = now_ms / LEASE_SLOT_MS;
+    return t;
+}
+
+void lease_table_free(struct lease_table *t)
+{
+    if (!t)
+        return;
+    for (size_t i = 0; i < LEASE_MAPS; i++) {
+        size_t position = 0;
+        struct lease_entry *e;
+        while ((e = map_next(&t->maps[i], &position)) != NULL)
+            free(e);
+        map_done(&t->maps[i]);
+    }
+    queue_done(&t->expired);
+    queue_done(&t->checkpoints);
+    free(t);
+}
+
+/* Uses the upper half of the hash, because the map places the id by the lower one. */
+static struct map *map_of(const struct lease_table *t, int64_t id)
+{
+    uint64_t hash = hash_u64(t->maps[0].seed, (uint64_t)id);
+    return (struct map *)(uintptr_t)&t->maps[hash >> 32 & (LEASE_MAPS - 1)];
+}
+
+struct lease_entry *lease_table_add(struct lease_table *t, int64_t id)
+{
+    struct lease_entry *e = calloc(1, sizeof *e);
+    if (!e)
+        return NULL;
+    e->id = id;
+    e->checkpoint_ms = UINT64_MAX;
+    list_init(&e->link);
+    if (!map_put(map_of(t, id), (uint64_t)id, e)) {
+        free(e);
+        return NULL;
+    }
+    t->count++;
+    return e;
+}
+
+struct lease_entry *lease_table_find(const struct lease_table *t, int64_t id)
+{
+    return map_get(map_of(t, id), (uint64_t)id);
+}
+
+void lease_table_remove(struct lease_table *t, struct lease_entry *e)
+{
+    list_remove(&e->link);
+    ASSERT(map_remove(map_of(t, e->id), (uint64_t)e->id) == e);
+    t->count--;
+    free(e);
+}
+
+static uint64_t due_ms(const struct lease_entry *e)
+{
+    return e->expires_ms < e->checkpoint_ms ? e->expires_ms : e->checkpoint_ms;
+}
+
+void lease_table_schedule(struct lease_table *t, struct lease_entry *e)
+{
+    uint64_t slot = due_ms(e) / LEASE_SLOT_MS;
+    list_remove(&e->link);
+    if (slot < t->next_slot) {
+        list_push_back(&t->due, &e->link);
+        return;
+    }
+    if (slot - t->next_slot >= LEASE_SLOTS) /* the last slot of this lap */
+        slot = t->next_slot + LEASE_SLOTS - 1;
+    list_push_back(&t->slots[slot % LEASE_SLOTS], &e->link);
+    if (slot < t->first_slot)
+        t->first_slot = slot;
+}
+
+/* Appends the slot's leases to those that are due. */
+static void slot_pass(struct lease_table *t)
+{
+    struct list *slot = &t->slots[t->next_slot % LEASE_SLOTS];
+    list_splice_back(&t->due, slot);
+    t->next_slot++;
+}
+
+struct lease_entry *lease_table_due(struct lease_table *t, uint64_t now_ms, uint32_t *steps)
+{
+    uint64_t now_slot = now_ms / LEASE_SLOT_MS; /* this slot has not passed yet */
+    if (now_slot > t->next_slot + LEASE_SLOTS) {
+        for (size_t i = 0; i < LEASE_SLOTS; i++) /* this process was stopped for a while */
+            slot_pass(t);
+        t->next_slot = now_slot;
+    }
+    while (*steps > 0) {
+        while (list_is_empty(&t->due) && t->next_slot < now_slot)
+            slot_pass(t);
+        struct list *first = list_pop_front(&t->due);
+        if (!first)
+            return NULL;
+        (*steps)--;
+        struct lease_entry *e = LIST_ENTRY(first, struct lease_entry, link);
+        if (due_ms(e) <= now_ms)
+            return e;
+        lease_table_schedule(t, e); /* the lease was renewed */
+    }
+    return NULL;
+}
+
+uint64_t lease_table_next_ms(struct lease_table *t)
+{
+    if (!list_is_empty(&t->due))
+        return t->next_slot * LEASE_SLOT_MS;
+    if (t->first_slot < t->next_slot)
+        t->first_slot = t->next_slot;
+    for (; t->first_slot < t->next_slot + LEASE_SLOTS; t->first_slot++) {
+        if (!list_is_empty(&t->slots[t->first_slot % LEASE_SLOTS]))
+            return (t->first_slot + 1) * LEASE_SLOT_MS;
+    }
+    return UINT64_MAX;
+}

@@ -1,0 +1,169 @@
+#include "server/node/flow/short_reads.h"
+
+#include "base/assert.h"
+
+static void on_again(void *owner)
+{
+    (void)owner;
+}
+
+void short_reads_init(struct short_reads *set, struct io *io, struct cold *cold)
+{
+    *set = (struct short_reads){ .io = io, .cold = cold };
+    timer_init(&set->again, on_again, set);
+}
+
+void short_reads_done(struct short_reads *set)
+{
+    ASSERT(set->conn_count == 0);
+    io_timer_cancel(set->io, &set->again);
+}
+
+static void want_turn(struct short_reads *set)
+{
+    if (set->again.heap_i == 0)
+        IGNORE(io_timer_set(set->io, &set->again, io_now_ms(set->io)), "the next tick is a turn");
+}
+
+static uint64_t steps_of(const struct short_reads *set, const struct conn_usage *conn)
+{
+    return conn->round == set->round ? conn->steps : 0;
+}
+
+static bool may_run(const struct short_reads *set, const struct short_read *read)
+{
+    return steps_of(set, read->conn) < SHORT_READS_CONN_STEPS && !read->is_blocked(read);
+}
+
+static bool round_has_room(const struct short_reads *set)
+{
+    bool lacks_job = set->cold->is_cold && set->cold_running >= COLD_JOBS_MAX;
+    return set->steps < SHORT_READS_ROUND_STEPS && !lacks_job;
+}
+
+/* Without this all reads of a turn would wait for the disk, one after the other. */
+static void look_for_cold(struct short_reads *set, uint64_t steps)
+{
+    set->steps_since_look += steps;
+    if (set->steps_since_look < SHORT_READS_LOOK_STEPS)
+        return;
+    set->steps_since_look = 0;
+    cold_on_turn(set->cold, set->io->ops->page_waits(set->io));
+}
+
+/* Charges the steps that the read reports, or the microseconds that it took if those are more, so
+ * that miscounted work cannot repeat within a round. Returns the charge, but at least one. */
+static uint64_t run(struct short_reads *set, struct short_read *read)
+{
+    struct conn_usage *conn = read->conn;
+    uint64_t began_us = set->io->ops->now_us(set->io);
+    uint64_t steps = read->run(read);
+    uint64_t elapsed_us = set->io->ops->now_us(set->io) - began_us;
+    look_for_cold(set, steps);
+    if (steps < elapsed_us)
+        steps = elapsed_us;
+    if (steps <= SHORT_READ_FREE_STEPS)
+        return 1;
+    steps -= SHORT_READ_FREE_STEPS;
+    set->steps += steps;
+    conn->steps = steps_of(set, conn) + steps;
+    conn->round = set->round;
+    return steps;
+}
+
+bool short_reads_add(struct short_reads *set, struct short_read *read)
+{
+    struct conn_usage *conn = read->conn;
+    /* A job that has become free in this turn belongs to those who wait. */
+    bool is_next = set->cold->is_cold ? set->conn_count == 0 : conn->waiting_count == 0;
+    if (is_next && round_has_room(set) && may_run(set, read)) {
+        run(set, read);
+        return true;
+    }
+    if (conn->waiting_count++ == 0) {
+        list_init(&conn->waiting);
+        list_init(&conn->skipped_link);
+        budget_enqueue(&conn->account, BUDGET_QUEUE_READS, BUDGET_BACK);
+        set->budget = conn->account.budget;
+        set->conn_count++;
+    }
+    read->is_waiting = true;
+    list_init(&read->link);
+    list_push_back(&conn->waiting, &read->link);
+    want_turn(set);
+    return false;
+}
+
+void short_reads_cancel(struct short_reads *set, struct short_read *read)
+{
+    if (!read->is_waiting)
+        return;
+    read->is_waiting = false;
+    list_remove(&read->link);
+    if (--read->conn->waiting_count > 0)
+        return;
+    budget_dequeue(&read->conn->account, BUDGET_QUEUE_READS);
+    list_remove(&read->conn->skipped_link);
+    set->conn_count--;
+}
+
+static struct short_read *first_of(const struct conn_usage *conn)
+{
+    return LIST_ENTRY(conn->waiting.next, struct short_read, link);
+}
+
+/* Many small reads of one connection get as much time as one large read of another. */
+static void run_pass(struct short_reads *set, struct conn_usage *conn)
+{
+    uint64_t steps = 0;
+    do {
+        struct short_read *read = first_of(conn);
+        short_reads_cancel(set, read);
+        steps += run(set, read);
+    } while (steps < SHORT_READS_PASS_STEPS && !set->cold->is_cold && conn->waiting_count > 0 &&
+             round_has_room(set) && may_run(set, first_of(conn)));
+}
+
+static struct conn_usage *next_conn(struct short_reads *set)
+{
+    struct budget_account *a =
+        budget_next(set->budget, BUDGET_POOL_AUTHENTICATED, BUDGET_QUEUE_READS);
+    if (!a) /* they were allowed to read only after their connections had been classified */
+        a = budget_next(set->budget, BUDGET_POOL_ANONYMOUS, BUDGET_QUEUE_READS);
+    return a ? LIST_ENTRY(a, struct conn_usage, account) : NULL;
+}
+
+static void run_waiting(struct short_reads *set)
+{
+    struct list skipped;
+    struct list *node;
+    struct conn_usage *conn;
+    list_init(&skipped);
+    while (round_has_room(set) && (conn = next_conn(set))) {
+        if (!may_run(set, first_of(conn))) {
+            list_push_back(&skipped, &conn->skipped_link);
+            continue;
+        }
+        budget_enqueue(&conn->account, BUDGET_QUEUE_READS, BUDGET_BACK);
+        run_pass(set, conn);
+    }
+    while ((node = list_pop_front(&skipped))) {
+        conn = LIST_ENTRY(node, struct conn_usage, skipped_link);
+        budget_enqueue(&conn->account, BUDGET_QUEUE_READS, BUDGET_BACK);
+    }
+}
+
+void short_reads_turn_end(struct short_reads *set)
+{
+    set->round++;
+    set->steps = 0;
+    set->steps_since_look = 0;
+    if (set->conn_count == 0)
+        return;
+    run_waiting(set);
+    /* Reads that wait for a job or for their client get a turn from that event. */
+    if (set->steps > 0 && set->conn_count > 0)
+        want_turn(set);
+    else
+        io_timer_cancel(set->io, &set->again);
+}

@@ -1,0 +1,49 @@
+#include "server/node/inspect.h"
+
+#include "server/cluster/forming.h"
+#include "server/node/replica/apply.h"
+#include "server/node/replica/repair.h"
+#include "server/node/replica/snapshot_install.h"
+#include "server/node/replica/snapshot_receive.h"
+#include "server/node/replica/state.h"
+
+static enum node_snapshot_stage snapshot_stage(const struct node *node)
+{
+    if (gate_is_busy(&node->gate, GATE_INSTALL))
+        return node_snapshot_install_switches(node) ? NODE_SNAPSHOT_SWITCHES : NODE_SNAPSHOT_RESETS;
+    if (gate_is_busy(&node->gate, GATE_INSTALL_WAITS))
+        return NODE_SNAPSHOT_COMPLETE;
+    return node_snapshot_receive_chunks(node) > 0 ? NODE_SNAPSHOT_TAKEN : NODE_SNAPSHOT_NONE;
+}
+
+bool node_window(const struct node *node, struct node_window *ret_window)
+{
+    if (node->closing_parts > 0 || !node->raft)
+        return false;
+    *ret_window = (struct node_window){
+        .cluster_id = node->identity.cluster_id,
+        .member_id = node->identity.member_id,
+        .options = &node->options,
+        .status = node->status,
+        .raft = node->raft,
+        .state = machine_state(node->machine),
+        .membership = &node->membership,
+        .store = node->store,
+        .kv = node->kv,
+        .journal = node->journal,
+        .hashes = node_apply_hashes(node),
+        .hash_count = NODE_HASHES,
+        .snapshot_stage = snapshot_stage(node),
+        .snapshot_chunks = node_snapshot_receive_chunks(node),
+        .is_flushing = gate_is_busy(&node->gate, GATE_FLUSH),
+        .is_writing = gate_is_busy(&node->gate, GATE_JOURNAL),
+        .has_formed = node_forming_is_over(node),
+        .may_vote = node->may_vote,
+        .is_serving = node->is_serving,
+        .is_corrupt = node->is_corrupt,
+        .is_marked = node->repair.state != REPAIR_NONE,
+        .mark_is_changing = node_repair_is_saving(node),
+        .has_failed = node->has_failed,
+    };
+    return true;
+}

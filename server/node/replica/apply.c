@@ -1,0 +1,565 @@
+/* Applies committed entries to the state machine, a slice per turn, and hands the results to the
+ * requests that wait for them here. */
+#include "server/node/replica/apply.h"
+
+#include <stdlib.h>
+
+#include "base/assert.h"
+#include "base/log.h"
+#include "server/members/agreement.h"
+#include "server/node/flow/write_order.h"
+#include "server/node/replica/core.h"
+#include "server/node/replica/read_ahead.h"
+#include "server/node/replica/repair.h"
+#include "server/node/replica/state.h"
+
+enum {
+    SLICE_COPIED_BYTES_MAX = 1 << 20,
+    REPLAY_US_MAX = 5 * 1000 * 1000,
+    SHARE_US_MAX = 20 * 1000, /* of one turn */
+    CATCH_UP_AFTER_US = 200 * 1000,
+    CATCH_UP_FACTOR = 5,
+    SLICE_US_MIN = 50, /* what a slice counts as, however coarse the clock is */
+};
+
+struct node_apply {
+    uint64_t to_index; /* committed, and durable here: may be applied */
+    uint64_t term;     /* of the last applied entry */
+    uint64_t unflushed_bytes;
+    uint64_t unflushed_us;   /* spent on applying since the last flush began */
+    uint64_t copied_bytes;   /* the machine's count when the last flush began */
+    uint64_t passed_bytes;   /* of entries that have passed a long delete: not flushed with it */
+    uint64_t long_index;     /* of the long delete that is being passed; 0: none */
+    struct timer next_slice; /* set while it rests */
+    bool is_held;            /* the next entry waits for its end */
+    bool has_more;           /* the last slice ended only to let other work run, */
+    uint64_t yielded_us;     /* at this time */
+    uint64_t behind_us;      /* since when has_more has been set after every turn */
+    uint64_t membership_changes; /* the machine's count, as the parts were last told */
+    struct raft_state_hash hashes[NODE_HASHES];
+    int64_t revisions[NODE_HASHES]; /* beside the hashes */
+    struct node_log_news news;
+    struct node_log_news newest;     /* with what has passed a long delete */
+    struct raft_state_hash expected; /* the leader's, not reached here yet; index 0: none */
+    uint64_t disputed_by;            /* the leader whose hash differed from ours; 0: none */
+    uint64_t disputed_index;
+    struct agreement agreement; /* on the leader: which members have the same state as we do */
+    struct time_share user_times[WRITE_ORDER_USER_QUEUES];
+    struct time_share expiry_time;
+};
+
+void node_apply_begin(struct node *node, const struct machine_state *state)
+{
+    struct node_apply *a = node->apply;
+    uint64_t index = state->applied.index;
+    a->to_index = index;
+    a->term = state->applied.term;
+    a->news.index = a->newest.index = index;
+    a->hashes[index % NODE_HASHES] = (struct raft_state_hash){ index, machine_state_hash(state) };
+    a->revisions[index % NODE_HASHES] = state->revision;
+}
+
+void node_apply_add(struct node *node, struct raft_range committed)
+{
+    ASSERT(committed.first == node->apply->to_index + 1);
+    node->apply->to_index = committed.last;
+}
+
+/* ---- I5: equal state at equal index ---- */
+
+static void report_difference(struct node *node, uint64_t member, struct raft_state_hash ours)
+{
+    if (!node->is_corrupt)
+        LOG_ERRORF("state differs from another member's at the same index: one of them is corrupt",
+                   log_id("member", member), log_number("index", ours.index));
+    node->is_corrupt = true;
+    if (node->status.role == RAFT_LEADER)
+        return;
+    node->apply->disputed_by = member;
+    node->apply->disputed_index = ours.index;
+}
+
+/* Equal hashes from before the difference prove nothing. */
+static void report_agreement(struct node *node, uint64_t index)
+{
+    if (index >= node->apply->disputed_index)
+        node->apply->disputed_by = 0;
+}
+
+static void remember_hash(struct node *node, struct raft_state_hash ours)
+{
+    node->apply->hashes[ours.index % NODE_HASHES] = ours;
+    node->apply->revisions[ours.index % NODE_HASHES] = machine_newest(node->machine)->revision;
+    if (node->apply->expected.index != ours.index)
+        return;
+    if (node->apply->expected.hash != ours.hash)
+        report_difference(node, node->status.leader, ours);
+    else
+        report_agreement(node, ours.index);
+    node->apply->expected.index = 0;
+}
+
+void node_apply_compare(struct node *node, uint64_t member, struct raft_state_hash theirs)
+{
+    if (theirs.index == 0)
+        return;
+    const struct machine_state *state = machine_newest(node->machine);
+    if (theirs.index > state->applied.index) {
+        if (node->apply->expected.index == 0)
+            node->apply->expected = theirs; /* compared once we have applied that index */
+        return;
+    }
+    struct raft_state_hash ours = node->apply->hashes[theirs.index % NODE_HASHES];
+    if (ours.index != theirs.index)
+        return;
+    bool differs = ours.hash != theirs.hash;
+    if (differs)
+        report_difference(node, member, ours);
+    else
+        report_agreement(node, ours.index);
+    if (node->status.role == RAFT_LEADER)
+        agreement_note(&node->apply->agreement, member, theirs.index, differs);
+}
+
+uint64_t node_odd_member(const struct node *node)
+{
+    return node->is_corrupt && node->status.role == RAFT_LEADER
+               ? agreement_odd_one(&node->apply->agreement, &node->membership,
+                                   node->identity.member_id)
+               : 0;
+}
+
+bool node_apply_is_disputed(const struct node *node)
+{
+    uint64_t other = node->apply->disputed_by;
+    if (!node->is_corrupt)
+        return false;
+    return node_odd_member(node) == node->identity.member_id ||
+           (other != 0 && !machine_alarm_is_on(node_alarms(node), other, MACHINE_ALARM_CORRUPT));
+}
+
+/* ---- applying ---- */
+
+static void fail_machine(struct node *node, enum machine_err err)
+{
+    static const char what[] = "the log cannot be applied";
+    if (err == MACHINE_E_CORRUPT)
+        node_fail_damaged(node, what, machine_strerror(err));
+    else if (err == MACHINE_E_UNKNOWN)
+        node_fail(node, EXIT_CODE_VERSION, what, machine_strerror(err));
+    else
+        node_fail(node, err == MACHINE_E_STORE ? EXIT_CODE_IO : EXIT_CODE_FAILURE, what,
+                  machine_strerror(err));
+}
+
+static void finish_request(struct node *node, struct request *request)
+{
+    node->counters.proposals_committed++;
+    if (request->reply.error != ETCD_OK)
+        node->counters.proposals_failed++;
+    requests_finish(&node->requests, request);
+}
+
+/* The entry was verified when it came in, and is verified again before it takes effect. */
+static struct slice open_entry(const struct node *node, uint64_t index,
+                               struct entry_header *ret_header)
+{
+    const struct raft_entry *entry = raft_entry_at(node->raft, index);
+    ASSERT(entry && entry->pos.index == index);
+    struct slice payload;
+    size_t size;
+    enum entry_err bad = entry_decode(entry->bytes, ret_header, &payload, &size);
+    ASSERT(bad == ENTRY_OK && ret_header->pos.index == index && size == entry->bytes.size);
+    return payload;
+}
+
+static void note_applied(struct node *node, uint64_t index, struct slice payload)
+{
+    struct node_apply *a = node->apply;
+    uint64_t bytes = raft_entry_at(node->raft, index)->bytes.size;
+    *(kv_has_lower(node->kv) ? &a->passed_bytes : &a->unflushed_bytes) += bytes;
+    if (!machine_moves_log_slot(payload)) {
+        a->newest.index = index;
+        a->newest.bytes += bytes;
+    }
+    if (a->long_index == 0)
+        a->news = a->newest;
+    remember_hash(
+        node, (struct raft_state_hash){ index, machine_state_hash(machine_newest(node->machine)) });
+}
+
+/* Passes on what an entry has changed, once it has taken effect. */
+static void tell_applied(struct node *node, const struct entry_header *header, struct slice payload)
+{
+    note_applied(node, header->pos.index, payload);
+    if (header->type == RAFT_ENTRY_CONFIG)
+        node_parts_on_config(node, header->pos);
+    uint64_t changes = machine_membership_changes(node->machine);
+    if (changes != node->apply->membership_changes) {
+        node->apply->membership_changes = changes;
+        node_parts_on_members(node);
+    }
+    struct request *request = requests_find(&node->requests, header->request_id);
+    if (request)
+        finish_request(node, request);
+    if (header->pos.term > node->apply->term) {
+        node->apply->term = header->pos.term;
+        requests_on_term_applied(&node->requests, header->pos.term);
+    }
+}
+
+static bool is_expiry(const struct entry_header *header, struct slice payload)
+{
+    return header->auth_revision == 0 &&
+           machine_command_case(payload) == HOLDFASTPB__COMMAND__COMMAND_LEASE_REVOKE;
+}
+
+/* MACHINE_OK: applied, go on with the next entry. Moves *now_us to the end of this work. */
+static enum machine_err apply_one(struct node *node, uint64_t index, uint64_t *now_us)
+{
+    struct entry_header header;
+    struct slice payload = open_entry(node, index, &header);
+    struct request *request = requests_find(&node->requests, header.request_id);
+    bool is_answered = request != NULL;
+    enum machine_err err =
+        machine_apply(node->machine, &header, payload, request ? &request->reply : NULL);
+    if (err == MACHINE_OK)
+        tell_applied(node, &header, payload);
+    uint64_t began_us = *now_us;
+    *now_us = node->io->ops->now_us(node->io);
+    uint64_t spent_us = *now_us - began_us;
+    if (header.user.size > 0 && (is_answered || node->status.role == RAFT_LEADER))
+        time_share_spend(node_apply_time_of(node, header.user), *now_us, spent_us);
+    else if (is_answered && is_expiry(&header, payload)) /* counted twice: a quarter, not half */
+        time_share_spend(&node->apply->expiry_time, *now_us, 2 * spent_us);
+    return err;
+}
+
+/* Looking up keys in random order costs a cache miss at every step. So the next few keys are looked
+ * up together, before their entries are applied. */
+static void prefetch(const struct node *node, uint64_t index, uint64_t last)
+{
+    struct slice payloads[KV_PREFETCH_MAX];
+    size_t count = 0;
+    for (; index <= last && count < KV_PREFETCH_MAX; index++)
+        payloads[count++] = entry_payload(raft_entry_at(node->raft, index)->bytes);
+    if (count > 1)
+        machine_prefetch(node->machine, payloads, count);
+}
+
+/* Reads the clock after every entry, and returns after a slice of a long one. So work that
+ * the state machine miscounts delays the loop by one slice at most (I10). */
+static void apply_slice(struct node *node, uint64_t last)
+{
+    uint64_t now_us = node->io->ops->now_us(node->io);
+    uint64_t end_us = now_us + NODE_APPLY_SLICE_US;
+    uint64_t index = machine_newest(node->machine)->applied.index + 1;
+    const struct machine_counts *counts = machine_counts(node->machine);
+    uint64_t copied_bytes_max = counts->copied_bytes + SLICE_COPIED_BYTES_MAX;
+    for (uint32_t n = 1; index <= last; index++, n++) {
+        if ((n - 1) % KV_PREFETCH_MAX == 0)
+            prefetch(node, index, last);
+        enum machine_err err = apply_one(node, index, &now_us);
+        node->apply->is_held = err == MACHINE_WAITS;
+        if (err == MACHINE_MORE || err == MACHINE_FLUSH || err == MACHINE_WAITS)
+            break;
+        if (err != MACHINE_OK) {
+            fail_machine(node, err);
+            return;
+        }
+        if (counts->copied_bytes > copied_bytes_max || now_us >= end_us) {
+            index++;
+            break;
+        }
+    }
+    if (index <= last && !machine_awaits_flush(node->machine) && !node->apply->is_held) {
+        node->apply->has_more = true;
+        node_want_turn(node);
+    }
+}
+
+static void tell_raft(struct node *node)
+{
+    const struct machine_state *state = machine_newest(node->machine);
+    struct raft_event applied = {
+        .type = RAFT_EV_APPLIED,
+        .applied = { state->applied.index, machine_state_hash(state) },
+    };
+    node_step(node, &applied);
+}
+
+uint32_t node_apply_part_memtables(const struct node *node)
+{
+    return kv_has_lower(node->kv) || gate_is_busy(&node->gate, GATE_FLUSH) ? 1 : 2;
+}
+
+/* A put with ignore_value is small in the log, so the caps of the log do not limit its copies. */
+static bool copies_fill_memtable(const struct node *node)
+{
+    uint64_t copied = machine_counts(node->machine)->copied_bytes - node->apply->copied_bytes;
+    return copied >= node->options.memtable_bytes_max && !machine_is_half(node->machine);
+}
+
+/* An entry that changes more than memory holds goes on after a flush, which is due now. Entries
+ * that pass a long delete are flushed after it, so they wait when they have filled their memtable.
+ */
+static bool waits_for_flush(const struct node *node)
+{
+    size_t bytes = kv_active_bytes(node->kv);
+    size_t bytes_max = node->options.memtable_bytes_max;
+    return machine_awaits_flush(node->machine) ||
+           (bytes >= bytes_max && (kv_has_lower(node->kv) || copies_fill_memtable(node))) ||
+           (machine_takes_parts(node->machine) &&
+            bytes >= bytes_max * node_apply_part_memtables(node));
+}
+
+/* ---- a long delete ---- */
+
+/* The entry that is half applied may turn out to be one. Asks at once: a flush at the end of this
+ * turn could take a part of the delete, and then nothing may pass it any more. */
+static void let_pass(struct node *node)
+{
+    if (!machine_let_pass(node->machine))
+        return;
+    struct entry_header header;
+    uint64_t index = machine_newest(node->machine)->applied.index;
+    node->apply->long_index = index;
+    note_applied(node, index, open_entry(node, index, &header));
+    struct request *request = requests_find(&node->requests, header.request_id);
+    if (request)
+        requests_on_passed(&node->requests, request);
+    node->counters.deletes_passed++;
+    tell_raft(node);
+}
+
+static bool may_delete_on(const struct node *node)
+{
+    return machine_is_passed(node->machine) && node->apply->next_slice.heap_i == 0 &&
+           kv_next_bytes(node->kv) < node->options.memtable_bytes_max;
+}
+
+static void long_delete_end(struct node *node)
+{
+    struct entry_header header;
+    open_entry(node, node->apply->long_index, &header);
+    node->apply->long_index = 0;
+    node->apply->is_held = false;
+    node->apply->news = node->apply->newest;
+    struct request *request = requests_find(&node->requests, header.request_id);
+    if (request)
+        finish_request(node, request);
+    node_want_turn(node);
+}
+
+static void delete_on_later(struct node *node)
+{
+    uint32_t apart_ms = node->options.slices.apart_ms;
+    if (apart_ms == 0 ||
+        !io_timer_set(node->io, &node->apply->next_slice, io_now_ms(node->io) + apart_ms))
+        node_want_turn(node);
+}
+
+static void delete_on(struct node *node)
+{
+    struct entry_header header;
+    open_entry(node, node->apply->long_index, &header);
+    struct request *request = requests_find(&node->requests, header.request_id);
+    enum machine_err err = machine_delete_on(node->machine, request ? &request->reply : NULL);
+    if (err == MACHINE_OK)
+        long_delete_end(node);
+    else if (err == MACHINE_MORE)
+        delete_on_later(node);
+    else if (err != MACHINE_FLUSH)
+        fail_machine(node, err);
+    node->apply->has_more = err == MACHINE_MORE;
+}
+
+/* ---- a turn ---- */
+
+/* Returns the microseconds that it took. */
+static uint64_t apply_batch(struct node *node)
+{
+    node->apply->has_more = false;
+    node_read_ahead_ahead(node);
+    uint64_t last = node_read_ahead_limit(node, node->apply->to_index);
+    if (!gate_admits(&node->gate, GATE_APPLY))
+        return 0;
+    uint64_t before = machine_newest(node->machine)->applied.index;
+    bool deletes = may_delete_on(node);
+    bool applies = before < last && !node->apply->is_held && !waits_for_flush(node);
+    if (!deletes && !applies)
+        return 0;
+    enum kv_err err = machine_batch_begin(node->machine);
+    if (err == KV_E_BUSY) {
+        node_want_turn(node); /* all views are in use: the end of the next job frees one */
+        return 0;
+    }
+    if (err != KV_OK) {
+        node_fail_store(node, node->kv, err);
+        return 0;
+    }
+    uint64_t began_us = node->io->ops->now_us(node->io);
+    if (deletes)
+        delete_on(node);
+    if (applies && !node->has_failed)
+        apply_slice(node, last);
+    uint64_t took_us = node->io->ops->now_us(node->io) - began_us;
+    histogram_add(&node->counters.apply_times, took_us);
+    node->apply->unflushed_us += took_us;
+    machine_batch_end(node->machine);
+    if (node->has_failed)
+        return took_us;
+    if (machine_newest(node->machine)->applied.index > before)
+        tell_raft(node);
+    let_pass(node);
+    return took_us;
+}
+
+/* Every write, linearizable read and probe waits for apply. With one slice per turn, a client could
+ * slow it down at will by making turns long. So while apply is behind, it runs for as long as it
+ * has just had to wait. A follower cannot slow down what it is sent, so if it stays behind, apply
+ * takes several times that, but only a small part of an election timeout. */
+static uint64_t share_us_of(const struct node *node, uint64_t now_us)
+{
+    const struct node_apply *a = node->apply;
+    uint64_t share_us = now_us - a->yielded_us, share_us_max = SHARE_US_MAX;
+    if (node->status.role != RAFT_LEADER && now_us - a->behind_us > CATCH_UP_AFTER_US) {
+        uint64_t tenth_us = (uint64_t)node->options.election_timeout_ms * 100;
+        share_us *= CATCH_UP_FACTOR;
+        share_us_max *= CATCH_UP_FACTOR;
+        if (share_us_max > tenth_us)
+            share_us_max = tenth_us > SHARE_US_MAX ? tenth_us : SHARE_US_MAX;
+    }
+    return share_us < share_us_max ? share_us : share_us_max;
+}
+
+void node_apply_committed(struct node *node)
+{
+    struct node_apply *a = node->apply;
+    bool was_behind = a->has_more;
+    uint64_t share_us = was_behind ? share_us_of(node, node->io->ops->now_us(node->io)) : 0;
+    uint64_t used_us = 0;
+    do {
+        used_us += apply_batch(node) + SLICE_US_MIN;
+    } while (a->has_more && !node->has_failed && used_us < share_us);
+    if (a->has_more)
+        a->yielded_us = node->io->ops->now_us(node->io);
+    if (!was_behind)
+        a->behind_us = a->yielded_us;
+}
+
+void node_apply_on_flushed(struct node *node)
+{
+    struct entry_header header;
+    uint64_t index = machine_flush_state(node->machine)->applied.index;
+    if (!machine_on_flushed(node->machine))
+        return;
+    if (index == node->apply->long_index) {
+        long_delete_end(node);
+        return;
+    }
+    struct slice payload = open_entry(node, index, &header);
+    tell_applied(node, &header, payload);
+    tell_raft(node);
+    node_want_turn(node);
+}
+
+/* ---- for others ---- */
+
+struct time_share *node_apply_time_of(struct node *node, struct slice user)
+{
+    return &node->apply->user_times[write_order_queue_of(user)];
+}
+
+bool node_apply_admits_expiries(const struct node *node)
+{
+    return time_share_admits(&node->apply->expiry_time, io_now_ms(node->io) * 1000);
+}
+
+const struct raft_state_hash *node_apply_hashes(const struct node *node)
+{
+    return node->apply->hashes;
+}
+
+bool node_digest_at(const struct node *node, uint64_t index, struct node_digest *ret_mark)
+{
+    const struct node_apply *a = node->apply;
+    if (a->hashes[index % NODE_HASHES].index != index)
+        return false;
+    *ret_mark = (struct node_digest){ .revision = a->revisions[index % NODE_HASHES],
+                                      .state_hash = a->hashes[index % NODE_HASHES].hash };
+    return true;
+}
+
+struct node_log_news node_log_news(const struct node *node)
+{
+    return node->apply->news;
+}
+
+uint64_t node_apply_unflushed_bytes(const struct node *node)
+{
+    return node->apply->unflushed_bytes;
+}
+
+bool node_apply_is_slow_to_replay(const struct node *node)
+{
+    return node->apply->unflushed_us >= REPLAY_US_MAX;
+}
+
+void node_apply_on_flush_begun(struct node *node)
+{
+    struct node_apply *a = node->apply;
+    machine_on_flush_begun(node->machine);
+    a->copied_bytes = machine_counts(node->machine)->copied_bytes;
+    a->unflushed_bytes = 0;
+    a->unflushed_us = 0;
+    if (!kv_has_lower(node->kv)) {
+        a->unflushed_bytes = a->passed_bytes;
+        a->passed_bytes = 0;
+    }
+    if (machine_is_half(node->machine) ||
+        machine_newest(node->machine)->applied.index < a->to_index)
+        node_want_turn(node); /* there is room for more changes */
+}
+
+/* The timer has begun a turn, which does the rest. */
+static void on_next_slice(void *owner)
+{
+    (void)owner;
+}
+
+static void apply_on_replaced(struct node *node, struct raft_pos pos)
+{
+    struct raft_state_hash expected = node->apply->expected;
+    io_timer_cancel(node->io, &node->apply->next_slice);
+    *node->apply = (struct node_apply){
+        .to_index = pos.index,
+        .term = pos.term,
+        .news = { .index = pos.index, .bytes = node->apply->newest.bytes },
+    };
+    node->apply->newest = node->apply->news;
+    timer_init(&node->apply->next_slice, on_next_slice, node);
+    if (expected.index > pos.index)
+        node->apply->expected = expected;
+}
+
+static bool apply_open(struct node *node)
+{
+    node->apply = calloc(1, sizeof *node->apply);
+    if (node->apply)
+        timer_init(&node->apply->next_slice, on_next_slice, node);
+    return node->apply;
+}
+
+static void apply_done(struct node *node)
+{
+    if (node->apply)
+        io_timer_cancel(node->io, &node->apply->next_slice);
+    free(node->apply);
+}
+
+const struct node_module node_apply_part = {
+    .open = apply_open,
+    .on_replaced = apply_on_replaced,
+    .done = apply_done,
+};

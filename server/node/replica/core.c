@@ -1,0 +1,302 @@
+/* The interface to the Raft core: events in, effects out. */
+#include "server/node/replica/core.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "base/assert.h"
+#include "base/log.h"
+#include "proto/config.h"
+#include "server/members/era.h"
+#include "server/node/replica/state.h"
+
+enum {
+    APPEND_BYTES_MAX = 1 << 20,
+    APPENDS_INFLIGHT_MAX = 64,
+    START_RETRY_MS = 150,
+    STARTS_MAX = 16,
+};
+#define UNCOMMITTED_BYTES_MAX ((uint64_t)32 << 20)
+#define INFLIGHT_BYTES_MAX    ((uint64_t)16 << 20)
+
+struct node_core {
+    void *memory; /* the Raft core's */
+    struct timer timer;
+    struct timer start_timer; /* begins the first election without waiting for a time-out */
+    uint32_t starts;          /* rounds of the first election so far */
+};
+
+uint64_t node_uncommitted_bytes_max(const struct node *node)
+{
+    uint64_t uncommitted = UNCOMMITTED_BYTES_MAX;
+    /* Entries without a quorum can be neither flushed nor freed: they must leave room in the
+     * ring. */
+    uint64_t ring = node->options.journal_segment_bytes * node->options.journal_segment_count_max;
+    if (uncommitted > ring / 4)
+        uncommitted = ring / 4;
+    /* At least a few requests fit, whatever the size limit of one is. */
+    if (uncommitted < 4ull * node->options.request_bytes_max)
+        uncommitted = 4ull * node->options.request_bytes_max;
+    /* One batch must hold them, so that they can be written again (persist.c). The rest of that
+     * batch is for the first entries of later leaders, and for changes of the membership. */
+    uint64_t batch = journal_batch_bytes_max(node->journal) / 16 * 15;
+    return uncommitted < batch ? uncommitted : batch;
+}
+
+static struct raft_options raft_options_of(const struct node *node)
+{
+    uint64_t uncommitted = node_uncommitted_bytes_max(node);
+    return (struct raft_options){
+        .id = node->identity.member_id,
+        .seed = node->io->ops->random(node->io),
+        .election_timeout_ms = node->options.election_timeout_ms,
+        .heartbeat_ms = node->options.heartbeat_ms,
+        .window_entries_max = node->options.window_entries_max,
+        .window_bytes_max = 3 * node->options.unflushed_bytes_max + 2 * uncommitted,
+        .window_bytes_keep = node->options.window_bytes_keep,
+        .uncommitted_bytes_max = uncommitted,
+        .append_bytes_max = APPEND_BYTES_MAX,
+        .inflight_max = APPENDS_INFLIGHT_MAX,
+        .inflight_bytes_max = INFLIGHT_BYTES_MAX,
+        .pre_vote = node->options.pre_vote,
+    };
+}
+
+/* What follows the flushed state may be of a cluster that this member has left, so it is not
+ * committed before a leader, or the archive, says so. In a new cluster no old member's vote counts
+ * any more, so none of their terms may come again (era.h). */
+static void leave_others(const struct node *node, struct raft_hard_state *hard)
+{
+    if (node->is_forced || node->options.is_standby)
+        hard->commit = 0;
+    if (!node->is_forced)
+        return;
+    uint64_t first = node->options.initial_members
+                         ? node->options.first_term
+                         : era_alone(hard->term, node->identity.member_id);
+    if (hard->term < first) /* the founders have voted since, if it is not */
+        *hard = (struct raft_hard_state){ .term = first };
+}
+
+/* --force-new-cluster: this member alone decides, whatever the log says, or the founders do
+ * (force.c). */
+static void forget_others(const struct node *node, struct raft_config *config)
+{
+    if (!node->is_forced)
+        return;
+    *config = (struct raft_config){ .member_count = 1 };
+    config->members[0] = (struct raft_member){ node->identity.member_id, RAFT_VOTER };
+    if (node->options.initial_members)
+        *config = membership_to_raft_config(node->options.initial_members);
+}
+
+static enum raft_err restore(const struct node *node, const struct raft_entry *entry)
+{
+    struct raft *r = node->raft;
+    struct raft_config config;
+    if (entry->type != RAFT_ENTRY_CONFIG)
+        return raft_restore_entry(r, entry, NULL);
+    if (!config_of_entry(entry->bytes, &config))
+        return RAFT_E_STATE;
+    forget_others(node, &config);
+    return raft_restore_entry(r, entry, &config);
+}
+
+enum exit_code node_core_recover(struct node *node, const struct store_state *state,
+                                 struct journal_recovery *recovery, bool awaits_repair,
+                                 char *detail)
+{
+    struct raft_options options = raft_options_of(node);
+    size_t bytes = raft_memory_bytes(&options);
+    node->core->memory = bytes ? calloc(1, bytes) : NULL;
+    if (!node->core->memory) {
+        snprintf(detail, NODE_DETAIL_BYTES, "%s",
+                 bytes ? "out of memory" : "heartbeat or election timeout out of bounds");
+        return bytes ? EXIT_CODE_FAILURE : EXIT_CODE_USAGE;
+    }
+    leave_others(node, &recovery->hard);
+    struct raft_start start = {
+        .hard = recovery->hard,
+        .config = membership_to_raft_config(&node->membership),
+        .log_start = state->log_start,
+        .flushed = state->applied,
+        .term_starts = state->term_starts,
+        .term_start_count = state->term_start_count,
+        .now_ms = io_now_ms(node->io),
+        .awaits_repair = awaits_repair,
+        .campaign_floor =
+            node->options.initial_members ? node->options.promoted_at : (struct raft_pos){ 0 },
+    };
+    forget_others(node, &start.config);
+    enum raft_err err = raft_open(&node->raft, node->core->memory, &options, &start);
+    for (size_t i = 0; err == RAFT_OK && i < recovery->entry_count; i++)
+        err = restore(node, &recovery->entries[i]);
+    if (err != RAFT_OK) {
+        snprintf(detail, NODE_DETAIL_BYTES, "the persisted log cannot be used: %s",
+                 raft_strerror(err));
+        return err == RAFT_E_OPTIONS ? EXIT_CODE_USAGE : EXIT_CODE_CORRUPT;
+    }
+    node->status = raft_status(node->raft);
+    return EXIT_CODE_OK;
+}
+
+/* ---- effects ---- */
+
+static const char *role_name(enum raft_role role)
+{
+    switch (role) {
+    case RAFT_FOLLOWER:
+        return "follower";
+    case RAFT_PRE_CANDIDATE:
+        return "pre-candidate";
+    case RAFT_CANDIDATE:
+        return "candidate";
+    case RAFT_LEADER:
+        return "leader";
+    }
+    return "?";
+}
+
+static void on_status(struct node *node, const struct raft_status *status)
+{
+    struct raft_status before = node->status;
+    node->status = *status;
+    LOG_INFOF("raft role", log_text("role", role_name(status->role)),
+              log_number("term", status->term), log_id("leader", status->leader));
+    if (before.leader != 0 && status->leader != before.leader) {
+        node->requests.leader_was_lost = true;
+        node->reads.leader_was_lost = true;
+    }
+    if (status->leader != 0 && status->leader != before.leader)
+        node->counters.leader_changes++;
+    node->effects->on_status(node, &before);
+}
+
+static void on_reads(struct node *node, const struct raft_ready *ready)
+{
+    for (uint32_t i = 0; i < ready->read_count; i++) {
+        const struct raft_read_result *result = &ready->reads[i];
+        if (result->refused)
+            reads_on_refused(&node->reads, result->context);
+        else
+            reads_on_confirmed(&node->reads, result->context, result->index);
+    }
+}
+
+static void on_ready(struct node *node, const struct raft_ready *ready)
+{
+    const struct core_effects *effects = node->effects;
+    effects->persist(node, ready);
+    if (ready->config_changed)
+        effects->on_config(node);
+    if (ready->leave_joint_due && !node->leave_joint_due)
+        node_want_turn(node);
+    node->leave_joint_due = ready->leave_joint_due;
+    for (uint32_t i = 0; i < ready->message_count; i++)
+        effects->send(node, &ready->messages[i]);
+    if (ready->committed.first <= ready->committed.last)
+        effects->apply(node, ready->committed);
+    if (ready->whole)
+        effects->on_whole(node);
+    on_reads(node, ready);
+    for (uint32_t i = 0; i < ready->fetch_count; i++)
+        effects->fetch(node, &ready->fetches[i]);
+    for (uint32_t i = 0; i < ready->snapshot_count; i++)
+        effects->send_snapshot(node, ready->snapshots[i].member);
+    if (ready->deadline_ms == UINT64_MAX)
+        io_timer_cancel(node->io, &node->core->timer);
+    else if (!io_timer_set(node->io, &node->core->timer, ready->deadline_ms))
+        node_fail(node, EXIT_CODE_FAILURE, "a timer cannot be set", "out of memory");
+    /* Last, since it may step the core again, which invalidates this ready. */
+    if (ready->status_changed)
+        on_status(node, &ready->status);
+}
+
+/* A late message or timer must not act on parts that are already closed, or that a snapshot is just
+ * replacing. The event is then dropped, as if it had been lost on its way. */
+static bool is_deaf(const struct node *node, const struct raft_event *event)
+{
+    return node->has_failed || node->closing_parts > 0 ||
+           (gate_is_busy(&node->gate, GATE_INSTALL) && event->type != RAFT_EV_LINK);
+}
+
+static enum raft_err step(struct node *node, struct raft_event *event)
+{
+    event->now_ms = io_now_ms(node->io);
+    struct raft_ready ready;
+    enum raft_err err = raft_step(node->raft, event, &ready);
+    if (err == RAFT_OK)
+        on_ready(node, &ready);
+    else
+        node->counters.raft_refused++;
+    return err;
+}
+
+bool node_step(struct node *node, struct raft_event *event)
+{
+    return !is_deaf(node, event) && step(node, event) == RAFT_OK;
+}
+
+bool node_step_message(struct node *node, const struct raft_msg *msg)
+{
+    struct raft_event event = { .type = RAFT_EV_MESSAGE, .message = *msg };
+    return is_deaf(node, &event) || step(node, &event) != RAFT_E_MESSAGE;
+}
+
+static void on_start_timer(void *owner)
+{
+    struct node *node = owner;
+    struct raft_event started = { .type = RAFT_EV_STARTED };
+    node_step(node, &started);
+    /* Our older log may have been refused, or the votes were split: try again after a random
+     * delay. */
+    if (node->status.leader != 0 || node->core->starts == STARTS_MAX)
+        return;
+    node->core->starts++;
+    uint64_t apart_ms = START_RETRY_MS + node->io->ops->random(node->io) % START_RETRY_MS;
+    node_core_start_at(node, io_now_ms(node->io) + apart_ms);
+}
+
+void node_core_start_at(struct node *node, uint64_t at_ms)
+{
+    IGNORE(!io_timer_set(node->io, &node->core->start_timer, at_ms),
+           "the election time-out remains");
+}
+
+static void on_timer(void *owner)
+{
+    struct raft_event tick = { .type = RAFT_EV_TICK };
+    node_step(owner, &tick);
+}
+
+static bool core_open(struct node *node)
+{
+    node->core = calloc(1, sizeof *node->core);
+    if (!node->core)
+        return false;
+    timer_init(&node->core->timer, on_timer, node);
+    timer_init(&node->core->start_timer, on_start_timer, node);
+    return true;
+}
+
+static void core_stop(struct node *node)
+{
+    io_timer_cancel(node->io, &node->core->timer);
+    io_timer_cancel(node->io, &node->core->start_timer);
+}
+
+static void core_done(struct node *node)
+{
+    if (!node->core)
+        return;
+    core_stop(node);
+    raft_close(node->raft);
+    free(node->core->memory);
+    free(node->core);
+}
+
+const struct node_module node_core_part = {
+    .open = core_open,
+    .stop = core_stop,
+    .done = core_done,
+};

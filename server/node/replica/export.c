@@ -1,0 +1,148 @@
+#include "server/node/replica/export.h"
+
+#include <stdlib.h>
+
+#include "server/keyspace/lease_rows.h"
+#include "server/node/replica/export_limit.h"
+#include "server/node/replica/flush.h"
+#include "server/node/replica/state.h"
+
+enum { HOLD_MS = 60000 }; /* by then the file's reader has extended the deadline */
+
+struct node_exports {
+    struct list waiting; /* struct node_export */
+    struct export_limit limit;
+};
+
+void node_export_begin(struct node *node, struct node_export *x)
+{
+    x->err = SNAPSHOT_OK;
+    x->file = NULL;
+    x->source = NULL;
+    x->kv = NULL;
+    x->index = machine_newest(node->machine)->applied.index; /* with all that was acknowledged */
+    list_push_back(&node->exports->waiting, &x->link);
+    node_want_turn(node);
+}
+
+void node_export_end(struct node_export *x)
+{
+    list_remove(&x->link);
+    snapshot_export_close(x->file);
+    snapshot_source_close(x->source);
+    x->file = NULL;
+    x->source = NULL;
+    if (x->kv != NULL)
+        kv_let_go(x->kv);
+    x->kv = NULL;
+}
+
+/* An export waits for data that is not flushed yet. */
+static bool export_wants_flush(const struct node *node)
+{
+    const struct list *waiting = &node->exports->waiting;
+    uint64_t flushed = store_published(node->store)->applied.index;
+    for (const struct list *at = waiting->next; at != waiting; at = at->next) {
+        if (LIST_ENTRY(at, struct node_export, link)->index > flushed)
+            return true;
+    }
+    return false;
+}
+
+static struct export_space space_of(const struct node *node)
+{
+    return (struct export_space){
+        .used_bytes = node_used_bytes(node),
+        .quota_bytes = node->options.quota_bytes,
+        .disk_space_bytes = node_flush_disk_space(node),
+        .has_alarm = machine_alarm_is_on(node_alarms(node), 0, MACHINE_ALARM_NOSPACE),
+        .is_awaited = node_flush_has_reclaim_requests(node),
+        .compact_revision = machine_state(node->machine)->compact_revision,
+        .compacted_revision = store_published(node->store)->compacted_revision,
+    };
+}
+
+enum export_pressure node_export_pressure(struct node *node, const struct node_export *x)
+{
+    if (x->kv != node->kv || gate_is_busy(&node->gate, GATE_INSTALL_WAITS))
+        return EXPORT_PRESSURE_REPLACED;
+    const struct export_space space = space_of(node);
+    return export_limit_check(&node->exports->limit, &space);
+}
+
+static enum snapshot_err source_open(struct node *node, struct node_export *x, uint64_t until_ms)
+{
+    const struct export_space space = space_of(node);
+    export_limit_begin(&node->exports->limit, &space);
+    x->source_id = node->io->ops->random(node->io);
+    const struct snapshot_source_options options = { .id = x->source_id,
+                                                     .row_bytes_max = x->chunk_bytes,
+                                                     .hold_until_ms = until_ms };
+    return snapshot_source_open(&x->source, node->store, &options);
+}
+
+/* False: a flush is running, and its compaction does not know of this hold. */
+static bool snapshot_open(struct node *node, struct node_export *x)
+{
+    uint64_t until_ms = io_now_ms(node->io) + HOLD_MS;
+    x->state = machine_state_of(store_published(node->store));
+    x->err = x->chunk_bytes > 0
+                 ? source_open(node, x, until_ms)
+                 : snapshot_export_open(&x->file, node->store, machine_etcd_parts, until_ms);
+    if (x->err == SNAPSHOT_E_BUSY)
+        return false;
+    if (x->err == SNAPSHOT_OK) {
+        x->kv = node->kv;
+        kv_keep(x->kv);
+    }
+    return true;
+}
+
+/* Runs before the end of the turn, which may begin another flush. */
+static void export_on_turn(struct node *node)
+{
+    struct list *waiting = &node->exports->waiting;
+    struct list ready;
+    list_init(&ready);
+    for (struct list *at = waiting->next; at != waiting;) {
+        struct list *next = at->next;
+        struct node_export *x = LIST_ENTRY(at, struct node_export, link);
+        if (x->index <= store_published(node->store)->applied.index && snapshot_open(node, x)) {
+            list_remove(at);
+            list_push_back(&ready, at);
+        }
+        at = next;
+    }
+    struct list *link;
+    while ((link = list_pop_front(&ready)) != NULL) {
+        struct node_export *x = LIST_ENTRY(link, struct node_export, link);
+        x->ready(x);
+    }
+}
+
+static bool export_awaits_flush(const struct node *node)
+{
+    return !list_is_empty(&node->exports->waiting);
+}
+
+static bool export_open(struct node *node)
+{
+    node->exports = calloc(1, sizeof *node->exports);
+    if (!node->exports)
+        return false;
+    list_init(&node->exports->waiting);
+    return true;
+}
+
+static void export_done(struct node *node)
+{
+    free(node->exports);
+}
+
+const struct node_module node_export_part = {
+    .open = export_open,
+    .on_turn = export_on_turn,
+    .wants_flush = export_wants_flush,
+    .awaits_flush = export_awaits_flush,
+    .done = export_done,
+};

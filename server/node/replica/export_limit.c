@@ -1,0 +1,35 @@
+#include "server/node/replica/export_limit.h"
+
+enum {
+    GROWTH_BYTES_MIN = 1 << 20, /* a full store that takes no writes can still be backed up */
+    TIGHT_PERCENT = 90,
+};
+
+void export_limit_begin(struct export_limit *limit, const struct export_space *space)
+{
+    uint64_t used = space->used_bytes;
+    uint64_t room = space->disk_space_bytes;
+    uint64_t below_quota = space->quota_bytes > used ? space->quota_bytes - used : 0;
+    if (space->quota_bytes > 0 && below_quota < room)
+        room = below_quota;
+    uint64_t most = used + (room / 2 > GROWTH_BYTES_MIN ? room / 2 : GROWTH_BYTES_MIN);
+    if (space->compacted_revision >= limit->delayed_revision || most < limit->used_bytes_max)
+        limit->used_bytes_max = most;
+}
+
+static bool is_tight(const struct export_space *space)
+{
+    return space->has_alarm || space->disk_space_bytes == 0 ||
+           (space->quota_bytes > 0 &&
+            space->used_bytes >= space->quota_bytes / 100 * TIGHT_PERCENT);
+}
+
+enum export_pressure export_limit_check(struct export_limit *limit,
+                                        const struct export_space *space)
+{
+    bool is_pending = space->compacted_revision < space->compact_revision;
+    limit->delayed_revision = space->compact_revision;
+    if (space->used_bytes > limit->used_bytes_max || (is_pending && is_tight(space)))
+        return EXPORT_PRESSURE_SPACE;
+    return is_pending && space->is_awaited ? EXPORT_PRESSURE_REQUEST : EXPORT_PRESSURE_NONE;
+}

@@ -1,0 +1,697 @@
+/* Turns requests into proposals. On the leader, all requests of a turn become one batch of entries,
+ * in one block. On a follower, each request is forwarded to the leader, with the term in which the
+ * leader may take it. */
+#include "server/node/replica/propose.h"
+
+#include <stdlib.h>
+
+#include "base/assert.h"
+#include "proto/entry.h"
+#include "proto/pb_arena.h"
+#include "server/keyspace/check.h"
+#include "server/node/flow/backlog.h"
+#include "server/node/replica/apply.h"
+#include "server/node/replica/batch.h"
+#include "server/node/replica/commit_notice.h"
+#include "server/node/replica/core.h"
+#include "server/node/replica/flush.h"
+#include "server/node/replica/state.h"
+#include "server/node/replica/write_policy.h"
+
+enum {
+    FORWARDED_BYTES_MAX = 64 << 20,    /* while a journal write or the backlog delays them */
+    FORWARDED_RESERVE_BYTES = 4 << 20, /* on top of that, for each higher priority */
+    FORWARDED_BYTES_MIN = 4096,        /* the least charge, since every batch walks all of them */
+    READING_WRITES_MAX = 256,          /* of one user, between sending and applying them here */
+    CHECK_US_MAX = 5 * 1000,           /* per turn, for the forwarded commands of users */
+    SHARE_RETRY_MS = 1,
+    CONFIG_BYTES_MAX = 1 << 20,
+    FORWARD_RETRY_MS = 10, /* after the leader refused one */
+    /* Memory for a decoded forwarded command: as much as the largest command may take at the member
+     * that received it first. */
+    SCRATCH_BYTES_MAX = 256 << 20,
+};
+
+/* A write that another member forwarded; kept until it is proposed or refused. */
+struct forwarded {
+    struct list link;
+    uint64_t member;
+    uint64_t request_id;
+    uint64_t term;
+    uint64_t auth_revision;
+    uint64_t password_epoch;
+    uint64_t received_ms;
+    bool is_checked;
+    struct machine_cost cost; /* once it is checked */
+    size_t user_bytes;
+    size_t command_bytes;
+    uint8_t bytes[]; /* the user, then the command */
+};
+
+struct forward_query {
+    uint64_t member;
+    struct peer_forward_query query;
+};
+
+/* For the users of one queue (write_order.h). */
+struct user_usage {
+    size_t forwarded_bytes;
+    uint32_t reading_writes; /* see reading_writes_count */
+    uint64_t forward_not_before_ms;
+};
+
+struct node_propose {
+    struct batch batch;      /* under construction */
+    struct batch noop_batch; /* separate: a step that proposes `batch` may need a NOOP */
+    uint64_t noop_term;      /* the last term that we led and whose NOOP is in the log */
+    struct arena scratch;    /* for decoding one forwarded command */
+    struct list forwarded;   /* struct forwarded */
+    size_t forwarded_bytes;
+    uint64_t checked_us; /* in this turn */
+    struct user_usage users[WRITE_ORDER_USER_QUEUES];
+    struct backlog backlog;
+    bool awaits_apply; /* the backlog has no capacity for the next request */
+    struct write_order order;
+    struct write_throttle throttle;
+    bool has_counted_reading;                     /* in this round of serve_writes */
+    bool query_is_due;                            /* a link was lost with forwards under way */
+    struct forward_query queries[NODE_LINKS_MAX]; /* by other members, until the turn's end */
+    uint32_t query_count;
+};
+
+/* Proposes a single entry, whose commit the other members are told of at once. */
+static bool propose_alone(struct node *node, struct batch *b, enum raft_entry_type type,
+                          struct slice payload)
+{
+    batch_add(b, (struct entry_header){ .type = type }, payload);
+    bool is_proposed = batch_propose(node, b);
+    if (is_proposed)
+        node_commit_notice_await(node, raft_last_pos(node->raft).index);
+    return is_proposed;
+}
+
+static void propose_noop(struct node *node)
+{
+    struct batch *b = batch_begin(node, &node->propose->noop_batch);
+    if (propose_alone(node, b, RAFT_ENTRY_NOOP, slice_of(NULL, 0)))
+        node->propose->noop_term = node->status.term;
+}
+
+static bool propose_small(struct node *node, const Holdfastpb__Command *command)
+{
+    uint8_t payload[32];
+    ASSERT(holdfastpb__command__get_packed_size(command) <= sizeof payload);
+    size_t size = holdfastpb__command__pack(command, payload);
+    return propose_alone(node, batch_begin(node, &node->propose->batch), RAFT_ENTRY_COMMAND,
+                         slice_of(payload, size));
+}
+
+bool node_propose_level(struct node *node, uint32_t level)
+{
+    Holdfastpb__FeatureLevel feature_level = HOLDFASTPB__FEATURE_LEVEL__INIT;
+    feature_level.level = level;
+    Holdfastpb__Command command = HOLDFASTPB__COMMAND__INIT;
+    command.command_case = HOLDFASTPB__COMMAND__COMMAND_FEATURE_LEVEL;
+    command.feature_level = &feature_level;
+    return propose_small(node, &command);
+}
+
+bool node_propose_raise(struct node *node, uint64_t by)
+{
+    Holdfastpb__RaiseRevision raise = HOLDFASTPB__RAISE_REVISION__INIT;
+    raise.by = by;
+    raise.auth_random = node->io->ops->random(node->io);
+    Holdfastpb__Command command = HOLDFASTPB__COMMAND__INIT;
+    command.command_case = HOLDFASTPB__COMMAND__COMMAND_RAISE_REVISION;
+    command.raise_revision = &raise;
+    return propose_small(node, &command);
+}
+
+bool node_propose_config(struct node *node, const struct membership *next)
+{
+    struct batch *b = batch_begin(node, &node->propose->batch);
+    struct arena encoded;
+    struct slice payload;
+    arena_init(&encoded, CONFIG_BYTES_MAX);
+    bool is_proposed = false;
+    if (membership_encode(next, &encoded, &payload)) {
+        b->config.config = membership_to_raft_config(next);
+        is_proposed = propose_alone(node, b, RAFT_ENTRY_CONFIG, payload);
+    }
+    arena_done(&encoded);
+    return is_proposed;
+}
+
+/* ---- on the leader ---- */
+
+static struct user_usage *usage_of(struct node *node, struct slice user)
+{
+    return &node->propose->users[write_order_queue_of(user)];
+}
+
+static size_t forwarded_charge(size_t user_bytes, size_t command_bytes)
+{
+    size_t bytes = sizeof(struct forwarded) + user_bytes + command_bytes;
+    return bytes > FORWARDED_BYTES_MIN ? bytes : FORWARDED_BYTES_MIN;
+}
+
+static void forwarded_free(struct node *node, struct forwarded *f)
+{
+    size_t bytes = forwarded_charge(f->user_bytes, f->command_bytes);
+    list_remove(&f->link);
+    node->propose->forwarded_bytes -= bytes;
+    usage_of(node, slice_of(f->bytes, f->user_bytes))->forwarded_bytes -= bytes;
+    free(f);
+}
+
+static void forwarded_refuse(struct node *node, struct forwarded *f, enum peer_refusal why)
+{
+    struct peer_forward_refused refused = { f->request_id, f->term, why };
+    node->counters.forwards_refused++;
+    peer_net_send_forward_refused(node->peers, f->member, &refused);
+    forwarded_free(node, f);
+}
+
+static void forwarded_refuse_all(struct node *node, enum peer_refusal why)
+{
+    while (!list_is_empty(&node->propose->forwarded))
+        forwarded_refuse(node, LIST_ENTRY(node->propose->forwarded.next, struct forwarded, link),
+                         why);
+}
+
+/* The term may have changed since these writes came:
+ *   1. a member forwards a write in term 5;
+ *   2. we lose leadership and win it again in term 7, all in one turn;
+ *   3. the member sees that term 7 is applied, and forwards the write again.
+ * If we took the first one in term 7, both would be applied. */
+static void refuse_other_terms(struct node *node)
+{
+    for (struct list *at = node->propose->forwarded.next; at != &node->propose->forwarded;) {
+        struct forwarded *f = LIST_ENTRY(at, struct forwarded, link);
+        at = at->next;
+        if (f->term != node->status.term)
+            forwarded_refuse(node, f, PEER_REFUSED_NOT_LEADER);
+    }
+}
+
+/* Refuses commands that are newer than the cluster's feature level: an older member would stop at
+ * them. */
+static void refuse_other_levels(struct node *node)
+{
+    uint32_t level = machine_state(node->machine)->feature_level;
+    if (level == MACHINE_FEATURE_LEVEL_MAX)
+        return;
+    for (struct list *at = node->propose->forwarded.next; at != &node->propose->forwarded;) {
+        struct forwarded *f = LIST_ENTRY(at, struct forwarded, link);
+        at = at->next;
+        if (machine_command_level(slice_of(f->bytes + f->user_bytes, f->command_bytes)) > level)
+            forwarded_refuse(node, f, PEER_REFUSED_LEVEL);
+    }
+    /* Take them off the list first: requests that `done` sends are added to the end of it. */
+    struct list refused;
+    list_init(&refused);
+    for (struct list *at = node->requests.queued.next; at != &node->requests.queued;) {
+        struct list *next = at->next;
+        if (machine_command_level(LIST_ENTRY(at, struct request, link)->command) > level) {
+            list_remove(at);
+            list_push_back(&refused, at);
+        }
+        at = next;
+    }
+    while (!list_is_empty(&refused)) {
+        struct request *request = LIST_ENTRY(refused.next, struct request, link);
+        request->reply.error = ETCD_E_NOT_CAPABLE;
+        requests_finish(&node->requests, request);
+    }
+}
+
+/* In the log, a bad command could stop every member. So the leader checks it again, as the member
+ * that received it first did (I9). */
+static bool command_is_sound(struct node *node, struct slice bytes, struct machine_cost *ret_cost)
+{
+    struct arena *scratch = &node->propose->scratch;
+    ProtobufCMessage *command;
+    arena_reset(scratch);
+    if (pb_arena_decode(scratch, &holdfastpb__command__descriptor, bytes, PB_DEPTH_MAX + 1,
+                        &command) != PB_OK ||
+        check_command((const Holdfastpb__Command *)command, scratch) != ETCD_OK)
+        return false;
+    *ret_cost = machine_command_cost((const Holdfastpb__Command *)command);
+    return true;
+}
+
+/* Only copies the command. Its sender decides what decoding it costs, and acknowledgements wait on
+ * the same connection, so it is checked when its turn comes. */
+void node_on_forward(void *owner, uint64_t member, const struct peer_forward *forward)
+{
+    struct node *node = owner;
+    bool leads = node->status.role == RAFT_LEADER && forward->term == node->status.term;
+    struct forwarded *f = NULL;
+    size_t bytes = forwarded_charge(forward->user.size, forward->command.size);
+    struct user_usage *usage = usage_of(node, forward->user);
+    /* An alarm must not wait for the writes that it is meant to stop. */
+    bool is_alarm = machine_command_case(forward->command) == HOLDFASTPB__COMMAND__COMMAND_ALARM;
+    enum write_priority priority = node_write_priority(node, &(struct write_priority_cache){ 0 },
+                                                       forward->auth_revision, forward->user);
+    size_t reserves = (size_t)(WRITE_PRIORITY_USER - priority) + is_alarm;
+    size_t bytes_max = FORWARDED_BYTES_MAX + reserves * FORWARDED_RESERVE_BYTES;
+    /* A user has to leave as much to the others as it holds. */
+    bool is_limited = priority == WRITE_PRIORITY_USER && forward->user.size > 0;
+    size_t left_bytes = is_limited ? usage->forwarded_bytes : 0;
+    bool has_room = node->propose->forwarded_bytes + bytes + left_bytes <= bytes_max &&
+                    forward->command.size <= node->options.request_bytes_max + 1024u;
+    if (leads && has_room)
+        f = malloc(sizeof *f + forward->user.size + forward->command.size);
+    if (!f) {
+        struct peer_forward_refused refused = {
+            .request_id = forward->request_id,
+            .term = forward->term,
+            .why = leads ? PEER_REFUSED_BUSY : PEER_REFUSED_NOT_LEADER,
+        };
+        node->counters.forwards_refused++;
+        peer_net_send_forward_refused(node->peers, member, &refused);
+        return;
+    }
+    *f = (struct forwarded){
+        .member = member,
+        .request_id = forward->request_id,
+        .term = forward->term,
+        .auth_revision = forward->auth_revision,
+        .password_epoch = forward->password_epoch,
+        .received_ms = io_now_ms(node->io),
+        .user_bytes = forward->user.size,
+        .command_bytes = forward->command.size,
+    };
+    if (forward->user.size > 0)
+        memcpy(f->bytes, forward->user.data, forward->user.size);
+    if (forward->command.size > 0)
+        memcpy(f->bytes + forward->user.size, forward->command.data, forward->command.size);
+    list_init(&f->link);
+    list_push_back(is_alarm ? node->propose->forwarded.next : &node->propose->forwarded, &f->link);
+    node->propose->forwarded_bytes += bytes;
+    usage->forwarded_bytes += bytes;
+}
+
+/* Their senders have stopped waiting. */
+static void refuse_expired(struct node *node)
+{
+    while (!list_is_empty(&node->propose->forwarded)) {
+        struct forwarded *f = LIST_ENTRY(node->propose->forwarded.next, struct forwarded, link);
+        if (io_now_ms(node->io) - f->received_ms < node->requests.timeout_ms)
+            return;
+        forwarded_refuse(node, f, PEER_REFUSED_BUSY);
+    }
+}
+
+/* Adds a request if Raft, the batch and the backlog have capacity. A member's own requests, such as
+ * alarms and expiries, are not charged. */
+static bool batch_admit(struct node *node, const struct waiting_write *write,
+                        struct entry_header header, struct slice command,
+                        struct machine_cost counts)
+{
+    struct node_propose *p = node->propose;
+    struct batch *b = &p->batch;
+    struct backlog_cost cost = { 0 };
+    bool is_limited = write->priority == WRITE_PRIORITY_USER && header.user.size > 0;
+    if (!is_limited)
+        counts.leases = 0; /* no permissions are checked */
+    if (write->priority != WRITE_PRIORITY_MEMBER)
+        cost =
+            backlog_cost_of(counts, command.size, node->options.request_bytes_max, b->store_bytes);
+    cost.user_read_bytes = is_limited ? cost.user_read_bytes : 0;
+    uint64_t unapplied_bytes = p->backlog.total.log_bytes + b->cost.log_bytes;
+    if (!batch_has_room(node, b, write->priority, header, command) ||
+        !backlog_admits(&p->backlog, &b->cost, &cost) ||
+        (cost.log_bytes > 0 && !node_flush_admits(node, unapplied_bytes))) {
+        p->awaits_apply = true;
+        return false;
+    }
+    if (write->priority == WRITE_PRIORITY_USER && !node_throttle_admits(node, &p->throttle, &cost))
+        return false;
+    batch_add(b, header, command);
+    b->writes[b->count - 1] = *write;
+    backlog_cost_add(&b->cost, &cost);
+    return true;
+}
+
+/* False: the write has to wait, and a turn is scheduled to try again. */
+static bool has_time_left(struct node *node, const struct waiting_write *write, struct slice user)
+{
+    if (write->priority != WRITE_PRIORITY_USER || user.size == 0 ||
+        time_share_admits(node_apply_time_of(node, user), io_now_ms(node->io) * 1000))
+        return true;
+    node_want_turn_in(node, SHARE_RETRY_MS);
+    return false;
+}
+
+static void reading_writes_count(struct node *node)
+{
+    const struct list *sent = &node->requests.sent;
+    for (size_t i = 0; i < WRITE_ORDER_USER_QUEUES; i++)
+        node->propose->users[i].reading_writes = 0;
+    for (const struct list *at = sent->next; at != sent; at = at->next) {
+        const struct request *request = LIST_ENTRY(at, struct request, link);
+        if (request->cost.values > 0)
+            usage_of(node, request->user)->reading_writes++;
+    }
+    node->propose->has_counted_reading = true;
+}
+
+/* Only the member that answers a write carries out its reads, and it does so in apply. The leader's
+ * backlog does not see that work, so each member limits what a user can have on its way. False: as
+ * in has_time_left. */
+static bool may_send(struct node *node, const struct waiting_write *write)
+{
+    const struct request *request = write->request;
+    if (!has_time_left(node, write, request->user))
+        return false;
+    if (write->priority != WRITE_PRIORITY_USER || request->user.size == 0 ||
+        request->cost.values == 0)
+        return true;
+    if (!node->propose->has_counted_reading)
+        reading_writes_count(node);
+    if (usage_of(node, request->user)->reading_writes++ < READING_WRITES_MAX)
+        return true;
+    node_want_turn_in(node, SHARE_RETRY_MS);
+    return false;
+}
+
+static bool gather_forwarded(struct node *node, const struct waiting_write *write)
+{
+    struct forwarded *f = write->request;
+    struct slice command = slice_of(f->bytes + f->user_bytes, f->command_bytes);
+    const struct entry_header header = { .type = RAFT_ENTRY_COMMAND,
+                                         .request_id = f->request_id,
+                                         .auth_revision = f->auth_revision,
+                                         .password_epoch = f->password_epoch,
+                                         .user = slice_of(f->bytes, f->user_bytes) };
+    if (!has_time_left(node, write, header.user))
+        return false;
+    if (!f->is_checked) {
+        if (write->priority == WRITE_PRIORITY_USER && node->propose->checked_us >= CHECK_US_MAX) {
+            node_want_turn(node);
+            return false;
+        }
+        uint64_t began_us = node->io->ops->now_us(node->io);
+        f->is_checked = command_is_sound(node, command, &f->cost);
+        uint64_t now_us = node->io->ops->now_us(node->io);
+        node->propose->checked_us += now_us - began_us;
+        time_share_spend(node_apply_time_of(node, header.user), now_us, now_us - began_us);
+    }
+    if (f->is_checked)
+        return batch_admit(node, write, header, command, f->cost);
+    forwarded_refuse(node, f, PEER_REFUSED_BUSY);
+    return true;
+}
+
+static bool gather_one(void *node, const struct waiting_write *write)
+{
+    if (write->is_forwarded)
+        return gather_forwarded(node, write);
+    const struct request *request = write->request;
+    const struct entry_header header = { .type = RAFT_ENTRY_COMMAND,
+                                         .request_id = request->id,
+                                         .auth_revision = request->auth_epoch,
+                                         .password_epoch = request->password_epoch,
+                                         .user = request->user };
+    return may_send(node, write) &&
+           batch_admit(node, write, header, request->command, request->cost);
+}
+
+/* Offers the waiting writes to `take`, by priority and round-robin (write_order.h). */
+static void serve_writes(struct node *node, bool (*take)(void *, const struct waiting_write *))
+{
+    struct node_propose *p = node->propose;
+    struct write_priority_cache cache = { 0 };
+    struct list *queued = &node->requests.queued;
+    bool fits = true;
+    p->has_counted_reading = false;
+    write_order_begin(&p->order);
+    for (struct list *at = p->forwarded.next; fits && at != &p->forwarded; at = at->next) {
+        struct forwarded *f = LIST_ENTRY(at, struct forwarded, link);
+        struct slice user = slice_of(f->bytes, f->user_bytes);
+        enum write_priority priority = node_write_priority(node, &cache, f->auth_revision, user);
+        fits = write_order_add(&p->order, (struct waiting_write){ f, priority, true }, user);
+    }
+    for (struct list *at = queued->next; fits && at != queued; at = at->next) {
+        struct request *r = LIST_ENTRY(at, struct request, link);
+        enum write_priority priority = node_write_priority(node, &cache, r->auth_epoch, r->user);
+        fits = write_order_add(&p->order, (struct waiting_write){ r, priority, false }, r->user);
+    }
+    if (!fits)
+        node_want_turn_in(node, 1);
+    write_order_serve(&p->order, take, node);
+}
+
+/* These entries are in the log now: remove them from the lists that they came from. */
+static void batch_was_taken(struct node *node, const struct batch *b, uint64_t term)
+{
+    bool has_forwarded = false;
+    for (uint32_t i = 0; i < b->count; i++) {
+        has_forwarded |= b->writes[i].is_forwarded;
+        if (b->writes[i].is_forwarded)
+            forwarded_free(node, b->writes[i].request);
+        else
+            requests_sent(&node->requests, b->writes[i].request, term);
+    }
+    if (has_forwarded)
+        node_commit_notice_await(node, raft_last_pos(node->raft).index);
+}
+
+/* When memory is full ahead of the flush, proposals wait; applying never does. */
+static bool admits_proposals(const struct node *node)
+{
+    return kv_memtable_bytes(node->kv) < 3 * node->options.memtable_bytes_max;
+}
+
+/* One batch means one journal write and one append to each follower. Requests that come in during a
+ * write are gathered. Proposed at once they would not be applied earlier: they need a journal write
+ * here, which cannot begin before this one ends. But every few entries would cost a message, a
+ * write and an answer of their own. */
+static void propose_as_leader(struct node *node)
+{
+    struct batch *b = &node->propose->batch;
+    refuse_other_terms(node);
+    refuse_other_levels(node);
+    refuse_expired(node);
+    node->propose->checked_us = 0;
+    if (gate_is_busy(&node->gate, GATE_JOURNAL))
+        return;
+    while (node->status.role == RAFT_LEADER && admits_proposals(node)) {
+        uint64_t room = node_flush_capacity(node);
+        if (room == 0) {
+            node_want_turn_in(node, 1);
+            return;
+        }
+        batch_begin(node, b);
+        if (room < b->count_max)
+            b->count_max = (uint32_t)room;
+        b->store_bytes = node_used_bytes(node);
+        node_throttle_review(node, &node->propose->throttle);
+        node->propose->awaits_apply = false;
+        serve_writes(node, gather_one);
+        uint64_t term = node->status.term;
+        if (b->count == 0)
+            return;
+        /* Change the lists only after the step: its effects must not find them half empty. */
+        if (!batch_propose(node, b))
+            break;
+        backlog_on_proposed(&node->propose->backlog, b->first.index + b->count - 1, &b->cost);
+        batch_was_taken(node, b, term);
+    }
+    forwarded_refuse_all(node, node->status.role == RAFT_LEADER ? PEER_REFUSED_BUSY
+                                                                : PEER_REFUSED_NOT_LEADER);
+}
+
+/* ---- after a lost link ---- */
+
+void node_on_forward_query(void *owner, uint64_t member, const struct peer_forward_query *query)
+{
+    struct node *node = owner;
+    uint32_t i = 0;
+    for (struct list *at = node->propose->forwarded.next; at != &node->propose->forwarded;) {
+        struct forwarded *f = LIST_ENTRY(at, struct forwarded, link);
+        at = at->next;
+        if (f->member == member) /* the answer must not wait for a user who is held back */
+            forwarded_refuse(node, f, PEER_REFUSED_BUSY);
+    }
+    while (i < node->propose->query_count && node->propose->queries[i].member != member)
+        i++;
+    if (i == NODE_LINKS_MAX)
+        return; /* the member's requests wait for their time-out */
+    if (i == node->propose->query_count)
+        node->propose->query_count++;
+    node->propose->queries[i] = (struct forward_query){ member, *query };
+}
+
+/* Everything that was forwarded before these queries is in the log, or refused. */
+static void answer_queries(struct node *node)
+{
+    for (uint32_t i = 0; i < node->propose->query_count; i++) {
+        const struct forward_query *q = &node->propose->queries[i];
+        struct peer_forward_reach reach = { q->query.term, q->query.context,
+                                            raft_last_pos(node->raft).index };
+        if (node->status.role == RAFT_LEADER && node->status.term == q->query.term)
+            peer_net_send_forward_reach(node->peers, q->member, &reach);
+    }
+    node->propose->query_count = 0;
+}
+
+void node_on_forward_reach(void *owner, uint64_t member, const struct peer_forward_reach *reach)
+{
+    struct node *node = owner;
+    (void)member; /* in one term one member leads, and answers */
+    requests_on_reach(&node->requests, reach->term, reach->context, reach->last_index);
+}
+
+/* ---- on a follower ---- */
+
+/* The sender and the reason do not matter: a term has only one leader. */
+void node_on_forward_refused(void *owner, uint64_t member,
+                             const struct peer_forward_refused *refused)
+{
+    struct node *node = owner;
+    (void)member;
+    if (refused->why == PEER_REFUSED_LEVEL) {
+        requests_on_impossible(&node->requests, refused->request_id, refused->term,
+                               ETCD_E_NOT_CAPABLE);
+        return;
+    }
+    /* Only its own user backs off, or a stream of refusals would hold up everyone's writes. */
+    const struct request *request = requests_find(&node->requests, refused->request_id);
+    if (request)
+        usage_of(node, request->user)->forward_not_before_ms =
+            io_now_ms(node->io) + FORWARD_RETRY_MS;
+    requests_on_refused(&node->requests, refused->request_id, refused->term);
+}
+
+static bool forward_one(void *owner, const struct waiting_write *write)
+{
+    struct node *node = owner;
+    struct request *request = write->request;
+    struct peer_forward forward = {
+        .request_id = request->id,
+        .term = node->status.term,
+        .auth_revision = request->auth_epoch,
+        .password_epoch = request->password_epoch,
+        .user = request->user,
+        .command = request->command,
+    };
+    uint64_t not_before_ms = usage_of(node, request->user)->forward_not_before_ms;
+    if (io_now_ms(node->io) < not_before_ms) {
+        node_want_turn_in(node, (uint32_t)(not_before_ms - io_now_ms(node->io)));
+        return false;
+    }
+    if (!may_send(node, write))
+        return false;
+    if (!peer_net_send_forward(node->peers, node->status.leader, &forward)) {
+        node_want_turn_in(node, 1);
+        return false;
+    }
+    requests_sent(&node->requests, request, node->status.term);
+    return true;
+}
+
+static void forward_to_leader(struct node *node)
+{
+    if (!peer_net_is_up(node->peers, node->status.leader))
+        return;
+    if (node->propose->query_is_due) {
+        struct peer_forward_query query = { node->status.term, node->requests.losses };
+        peer_net_send_forward_query(node->peers, node->status.leader, &query);
+        node->propose->query_is_due = false;
+    }
+    serve_writes(node, forward_one);
+}
+
+void node_propose_on_link_lost(struct node *node)
+{
+    if (requests_on_link_lost(&node->requests, node->status.term))
+        node->propose->query_is_due = true;
+}
+
+/* ---- the turn ---- */
+
+bool node_propose_has_begun(struct node *node)
+{
+    /* If there was no room for the NOOP when the term began, propose it now: it must come first. */
+    if (node->propose->noop_term != node->status.term)
+        propose_noop(node);
+    return node->propose->noop_term == node->status.term;
+}
+
+static void lead_proposals(struct node *node, bool is_held)
+{
+    if (!node_propose_has_begun(node))
+        return;
+    if (is_held)
+        forwarded_refuse_all(node, PEER_REFUSED_BUSY);
+    else
+        propose_as_leader(node);
+    answer_queries(node);
+}
+
+void node_propose_gathered(struct node *node, bool is_held)
+{
+    requests_on_applied(&node->requests, machine_newest(node->machine)->applied.index);
+    requests_alarms_first(&node->requests);
+    if (node->status.role == RAFT_LEADER) {
+        lead_proposals(node, is_held);
+        return;
+    }
+    node->propose->query_count = 0;
+    if (!list_is_empty(&node->propose->forwarded))
+        forwarded_refuse_all(node, PEER_REFUSED_NOT_LEADER);
+    if (node->status.leader != 0)
+        forward_to_leader(node);
+}
+
+void node_propose_on_applied(struct node *node)
+{
+    struct node_propose *p = node->propose;
+    if (backlog_on_applied(&p->backlog, machine_newest(node->machine)->applied.index) &&
+        p->awaits_apply)
+        node_want_turn(node);
+}
+
+/* ---- the part ---- */
+
+static void propose_on_status(struct node *node, const struct raft_status *before)
+{
+    if (node->status.leader != 0 && node->status.leader != before->leader) {
+        for (size_t i = 0; i < WRITE_ORDER_USER_QUEUES; i++)
+            node->propose->users[i].forward_not_before_ms = 0;
+    }
+    if (node->status.role == RAFT_LEADER && before->role != RAFT_LEADER) {
+        backlog_begin(&node->propose->backlog, raft_last_pos(node->raft).index);
+        propose_noop(node);
+    }
+}
+
+static bool propose_open(struct node *node)
+{
+    node->propose = calloc(1, sizeof *node->propose);
+    if (!node->propose)
+        return false;
+    arena_init(&node->propose->scratch, SCRATCH_BYTES_MAX);
+    list_init(&node->propose->forwarded);
+    write_order_init(&node->propose->order);
+    return true;
+}
+
+static void propose_done(struct node *node)
+{
+    if (!node->propose)
+        return;
+    while (!list_is_empty(&node->propose->forwarded))
+        forwarded_free(node, LIST_ENTRY(node->propose->forwarded.next, struct forwarded, link));
+    arena_done(&node->propose->scratch);
+    write_order_done(&node->propose->order);
+    free(node->propose);
+}
+
+const struct node_module node_propose_part = {
+    .open = propose_open,
+    .on_status = propose_on_status,
+    .done = propose_done,
+};

@@ -1,0 +1,33 @@
+/* propose.h: turns requests into proposals, on the leader or by forwarding them to it. */
+#ifndef SERVER_NODE_REPLICA_PROPOSE_H
+#define SERVER_NODE_REPLICA_PROPOSE_H
+
+#include "rpc/peer/peer.h"
+#include "server/members/membership.h"
+#include "server/node/replica/module.h"
+
+/* Called once per turn. is_held: a raise of the feature level or a change of the membership comes
+ * first. */
+void node_propose_gathered(struct node *node, bool is_held);
+
+/* Call after apply: releases what the applied entries had reserved (server/node/flow/backlog.h). */
+void node_propose_on_applied(struct node *node);
+
+/* The first entry of our term is in the log: others may follow. */
+bool node_propose_has_begun(struct node *node);
+/* Both return false if Raft does not take the entry now. */
+bool node_propose_level(struct node *node, uint32_t level);
+bool node_propose_raise(struct node *node, uint64_t by); /* also begins an auth range */
+bool node_propose_config(struct node *node, const struct membership *next);
+
+/* Requests that other members forward, and their answers to forwarded ones: see peer_handlers. */
+void node_on_forward(void *owner, uint64_t member, const struct peer_forward *forward);
+void node_on_forward_refused(void *owner, uint64_t member,
+                             const struct peer_forward_refused *refused);
+void node_on_forward_query(void *owner, uint64_t member, const struct peer_forward_query *query);
+void node_on_forward_reach(void *owner, uint64_t member, const struct peer_forward_reach *reach);
+void node_propose_on_link_lost(struct node *node);
+
+extern const struct node_module node_propose_part;
+
+#endif

@@ -1,0 +1,126 @@
+#include "server/node/replica/read_ahead.h"
+
+#include <stdlib.h>
+
+#include "base/assert.h"
+#include "proto/entry.h"
+#include "server/keyspace/read_ahead.h"
+#include "server/node/flow/read_ahead_window.h"
+#include "server/node/replica/state.h"
+
+enum { SCRATCH_BYTES_MAX = 256 << 20 }; /* for one decoded command and the values that it needs */
+
+struct read_ahead_job {
+    struct io_job job;
+    struct node *node;
+    struct kv_view *view;
+    struct raft_entry entries[READ_AHEAD_WINDOW_ENTRIES_MAX]; /* each with a block reference */
+    uint32_t entry_count;
+    bool has_waited;
+};
+
+struct node_read_ahead {
+    struct read_ahead_window read_ahead_window;
+    struct read_ahead_job jobs[READ_AHEAD_WINDOW_JOBS_MAX];
+};
+
+static void read_ahead_run(struct io_job *io_job)
+{
+    struct read_ahead_job *job = LIST_ENTRY(io_job, struct read_ahead_job, job);
+    struct io *io = job->node->io;
+    uint64_t waits = io->ops->page_waits(io);
+    struct arena scratch;
+    arena_init(&scratch, SCRATCH_BYTES_MAX);
+    for (uint32_t i = 0; i < job->entry_count; i++) {
+        if (job->entries[i].type == RAFT_ENTRY_COMMAND)
+            machine_read_ahead(job->view, entry_payload(job->entries[i].bytes), &scratch);
+    }
+    arena_done(&scratch);
+    job->has_waited = io->ops->page_waits(io) != waits;
+}
+
+static void read_ahead_done(struct io_job *io_job)
+{
+    struct read_ahead_job *job = LIST_ENTRY(io_job, struct read_ahead_job, job);
+    struct node_read_ahead *t = job->node->read_ahead;
+    kv_view_close(job->view);
+    for (uint32_t i = 0; i < job->entry_count; i++)
+        block_unref(job->entries[i].block);
+    read_ahead_window_end(&t->read_ahead_window, (int)(job - t->jobs), job->has_waited);
+    gate_leave(&job->node->gate, GATE_JOB);
+}
+
+/* Takes over the view. */
+static void read_ahead_begin(struct node *node, int number, struct kv_view *view)
+{
+    const struct read_ahead_window_job *run = &node->read_ahead->read_ahead_window.jobs[number];
+    struct read_ahead_job *job = &node->read_ahead->jobs[number];
+    job->job =
+        (struct io_job){ .run = read_ahead_run, .done = read_ahead_done, .lane = IO_LANE_COLD };
+    job->node = node;
+    job->view = view;
+    job->entry_count = run->count;
+    for (uint32_t i = 0; i < run->count; i++) {
+        const struct raft_entry *entry = raft_entry_at(node->raft, run->first + i);
+        ASSERT(entry); /* not applied, so still in the window */
+        job->entries[i] = *entry;
+        block_ref(entry->block);
+    }
+    list_init(&job->job.link);
+    node->counters.entries_read_ahead += run->count;
+    gate_enter(&node->gate, GATE_JOB);
+    io_offload(node->io, &job->job);
+}
+
+void node_read_ahead_ahead(struct node *node)
+{
+    struct read_ahead_window *t = &node->read_ahead->read_ahead_window;
+    uint64_t applied = machine_newest(node->machine)->applied.index;
+    uint64_t last = raft_last_pos(node->raft).index;
+    while (read_ahead_window_is_due(t, applied, last)) {
+        struct kv_view *view;
+        enum kv_err err = kv_view_open(node->kv, &view);
+        if (err == KV_OK) {
+            read_ahead_begin(node, read_ahead_window_begin(t, last), view);
+            continue;
+        }
+        if (err == KV_E_BUSY)
+            node_want_turn(node); /* the end of a read frees a view */
+        else
+            node_fail_store(node, node->kv, err);
+        return;
+    }
+}
+
+uint64_t node_read_ahead_limit(const struct node *node, uint64_t last)
+{
+    return read_ahead_window_limit(&node->read_ahead->read_ahead_window, last);
+}
+
+void node_read_ahead_on_turn(struct node *node)
+{
+    cold_on_turn(&node->read_ahead->read_ahead_window.cold, node->io->ops->page_waits(node->io));
+}
+
+uint64_t node_page_waits(const struct node *node)
+{
+    return node->read_ahead->read_ahead_window.cold.loop_waits;
+}
+
+/* ---- the part ---- */
+
+static bool read_ahead_open(struct node *node)
+{
+    node->read_ahead = calloc(1, sizeof *node->read_ahead);
+    return node->read_ahead;
+}
+
+static void read_ahead_free(struct node *node)
+{
+    free(node->read_ahead);
+}
+
+const struct node_module node_read_ahead_part = {
+    .open = read_ahead_open,
+    .done = read_ahead_free,
+};

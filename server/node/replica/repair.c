@@ -1,0 +1,198 @@
+#include "server/node/replica/repair.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "base/assert.h"
+#include "base/log.h"
+#include "server/node/replica/config.h"
+#include "server/node/replica/core.h"
+#include "server/node/replica/state.h"
+#include "storage/snapshot/switch.h"
+
+struct node_repair {
+    struct node *node;
+    struct io_job job; /* saves or clears the mark */
+    bool is_saving;
+    bool is_over; /* the repair is done, but Raft has not been told yet */
+    enum repair_mark_err err;
+    char text[NODE_DETAIL_BYTES]; /* the reason, for on_fatal */
+};
+
+/* This node is the only voter: no other member could restore its data. */
+static bool is_alone(const struct node *node)
+{
+    const struct membership *m = node_config_in_force(node);
+    uint32_t others = 0;
+    for (uint32_t i = 0; i < m->member_count; i++)
+        others += m->members[i].id != node->identity.member_id &&
+                  (m->members[i].roles & (RAFT_VOTER | RAFT_VOTER_OUTGOING));
+    return others == 0;
+}
+
+static void job_begin(struct node *node, void (*run)(struct io_job *),
+                      void (*done)(struct io_job *))
+{
+    ASSERT(!node->repairing->is_saving);
+    node->repairing->is_saving = true;
+    node_job_begin(node, &node->repairing->job, run, done);
+}
+
+static void job_end(struct node *node)
+{
+    node->repairing->is_saving = false;
+    gate_leave(&node->gate, GATE_JOB);
+}
+
+/* ---- damaged ---- */
+
+static void mark_run(struct io_job *job)
+{
+    struct node *node = LIST_ENTRY(job, struct node_repair, job)->node;
+    node->repairing->err = repair_mark_save(node->io, node->dir_fd, &node->repair);
+}
+
+static void mark_done(struct io_job *job)
+{
+    struct node *node = LIST_ENTRY(job, struct node_repair, job)->node;
+    job_end(node);
+    bool is_marked = node->repairing->err == REPAIR_MARK_OK;
+    node->options.on_fatal(node->options.owner, is_marked ? EXIT_CODE_REPAIR : EXIT_CODE_CORRUPT,
+                           node->repairing->text);
+}
+
+static void fail_marked(struct node *node, enum repair_cause cause, const char *what,
+                        const char *why)
+{
+    if (node->has_failed)
+        return;
+    if (is_alone(node)) {
+        node_fail(node, EXIT_CODE_CORRUPT, what, why);
+        return;
+    }
+    node->has_failed = true; /* stops all output at once, even while the mark is being written */
+    snprintf(node->repairing->text, sizeof node->repairing->text,
+             "%s: %s; this node starts again and gets its data from the others", what, why);
+    node->repair = (struct repair_mark){ REPAIR_STORE_LOST, cause };
+    if (!node->repairing->is_saving)
+        job_begin(node, mark_run, mark_done); /* else clear_done does it */
+}
+
+void node_fail_store(struct node *node, const struct kv *kv, enum kv_err err)
+{
+    if (kv != node->kv)
+        return;
+    if (err == KV_E_CORRUPT)
+        node_fail_damaged(node, "the store cannot be read", kv_strerror(err));
+    else
+        node_fail(node, EXIT_CODE_IO, "the store cannot be read", kv_strerror(err));
+}
+
+enum etcd_error node_read_error(struct node *node, const struct kv *kv, enum kv_err err)
+{
+    if (err == KV_OK)
+        return ETCD_OK;
+    if (err == KV_E_BUSY || err == KV_E_NOMEM)
+        return ETCD_E_TOO_MANY_REQUESTS;
+    node_fail_store(node, kv, err);
+    return ETCD_E_STOPPED;
+}
+
+void node_fail_damaged(struct node *node, const char *what, const char *why)
+{
+    fail_marked(node, REPAIR_CAUSE_ROW, what, why);
+}
+
+void node_fail_strayed(struct node *node)
+{
+    fail_marked(node, REPAIR_CAUSE_STRAYED, "the new cluster began without this standby",
+                repair_cause_text(REPAIR_CAUSE_STRAYED));
+}
+
+/* A founder or joiner that has set its data aside has confirmed nothing under its new ID. It must
+ * not go on alone, though: the cluster would be empty. */
+bool node_repair_is_needed(const struct node *node)
+{
+    bool goes_on_alone = node->is_forced && !node->options.initial_members;
+    return node->repair.state != REPAIR_NONE &&
+           (node->repair.cause != REPAIR_CAUSE_UNPROVEN || goes_on_alone);
+}
+
+/* ---- repaired ---- */
+
+/* The data that was set aside is removed before the mark: if the mark were gone first, the next
+ * start would use that data again. As long as the mark exists this node does not vote, so going
+ * back to an older state would do no harm. */
+static void clear_run(struct io_job *job)
+{
+    struct node *node = LIST_ENTRY(job, struct node_repair, job)->node;
+    bool ok = journal_lost_remove(node->io, node->dir_fd) == JOURNAL_OK &&
+              store_lost_remove(node->store_parent) == STORE_OK;
+    node->repairing->err = ok ? repair_mark_clear(node->io, node->dir_fd) : REPAIR_MARK_E_IO;
+}
+
+static void clear_done(struct io_job *job)
+{
+    struct node *node = LIST_ENTRY(job, struct node_repair, job)->node;
+    job_end(node);
+    if (node->has_failed && node->repair.state == REPAIR_STORE_LOST) {
+        job_begin(node, mark_run, mark_done); /* damage was found in the meantime */
+        return;
+    }
+    if (node->repairing->err != REPAIR_MARK_OK) {
+        node_fail(node, EXIT_CODE_IO, "the repair mark cannot be removed",
+                  repair_mark_strerror(node->repairing->err));
+        return;
+    }
+    node->repair.state = REPAIR_NONE;
+    node->repairing->is_over = true;
+}
+
+void node_repair_on_whole(struct node *node)
+{
+    job_begin(node, clear_run, clear_done);
+}
+
+/* Raft takes no events while a snapshot is installed: then this is tried again in a later turn. */
+static void repair_on_turn(struct node *node)
+{
+    struct raft_event repaired = { .type = RAFT_EV_REPAIRED };
+    if (node->repair.state == REPAIR_CATCH_UP && !node_repair_is_needed(node) && !node->is_forced &&
+        !node->options.is_standby && !node->repairing->is_saving && !node->has_failed &&
+        !node->is_leaving && membership_by_id(&node->membership, node->identity.member_id))
+        node_repair_on_whole(node); /* it has applied the start of the new cluster */
+    if (!node->repairing->is_over || !node_step(node, &repaired))
+        return;
+    node->repairing->is_over = false;
+    node->counters.repairs_finished++;
+    LOG_INFOF("repaired: what was lost here is back from the other members",
+              log_text("cause", repair_cause_text(node->repair.cause)),
+              log_number("last-index", raft_last_pos(node->raft).index));
+}
+
+/* ---- the part ---- */
+
+bool node_repair_is_saving(const struct node *node)
+{
+    return node->repairing->is_saving;
+}
+
+static bool repair_open(struct node *node)
+{
+    node->repairing = calloc(1, sizeof *node->repairing);
+    if (!node->repairing)
+        return false;
+    node->repairing->node = node;
+    return true;
+}
+
+static void repair_done(struct node *node)
+{
+    free(node->repairing);
+}
+
+const struct node_module node_repair_part = {
+    .open = repair_open,
+    .on_turn = repair_on_turn,
+    .done = repair_done,
+};

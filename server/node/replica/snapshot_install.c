@@ -1,0 +1,314 @@
+/* Replaces the state with a complete snapshot (storage/snapshot/switch.h describes the steps on
+ * the disk, and what a crash after each one leaves).
+ *
+ * This is done only if the log does not contain the snapshot's position: then nothing of the log
+ * is needed, and it begins anew. From the reset of the journal until the core knows of the
+ * snapshot, the core takes no events: entries that it appended in between would follow a log
+ * that the journal has dropped.
+ *
+ * Reads that are under way keep the old store open until the last one has ended (struct
+ * retired). */
+#include "server/node/replica/snapshot_install.h"
+
+#include <stdlib.h>
+
+#include "base/assert.h"
+#include "base/log.h"
+#include "server/node/replica/core.h"
+#include "server/node/replica/persist.h"
+#include "server/node/replica/snapshot_receive.h"
+#include "server/node/replica/state.h"
+#include "storage/snapshot/switch.h"
+
+/* The old store, until the last read of it has ended: while GATE_OLD_STORE is busy. */
+struct retired {
+    struct node *node;
+    struct store *store;
+    struct kv *kv;
+    bool is_closing;
+    struct io_job job;
+};
+
+struct node_snapshot_install {
+    struct node *node;
+    uint64_t persist_seq; /* the core's persist_seq that the reset of the journal covers */
+    bool is_switching;    /* the job is putting the new environment in place and opening it */
+    struct io_job job;
+    struct store *store; /* what the job opened */
+    struct kv *kv;
+    struct store_state published;
+    enum store_err err;
+    char detail[160];
+    struct retired retired;
+};
+
+/* ---- the store before ---- */
+
+static void retired_run(struct io_job *job)
+{
+    struct retired *retired = LIST_ENTRY(job, struct retired, job);
+    kv_close(retired->kv);
+    store_close(retired->store);
+}
+
+static void retired_done(struct io_job *job)
+{
+    struct node *node = LIST_ENTRY(job, struct retired, job)->node;
+    node->snapshot_install->retired = (struct retired){ .node = node };
+    gate_leave(&node->gate, GATE_OLD_STORE);
+    gate_leave(&node->gate, GATE_JOB);
+}
+
+static void retired_close(struct node *node)
+{
+    struct retired *retired = &node->snapshot_install->retired;
+    if (!retired->store || retired->is_closing || kv_views_open(retired->kv) > 0)
+        return;
+    retired->is_closing = true;
+    node_job_begin(node, &retired->job, retired_run, retired_done);
+}
+
+bool node_snapshot_old_store_is_read(const struct node *node)
+{
+    const struct retired *retired = &node->snapshot_install->retired;
+    return retired->kv && !retired->is_closing && kv_views_open(retired->kv) > 0;
+}
+
+/* ---- waiting for the moment ---- */
+
+static void install_drop(struct node *node, enum peer_snapshot_status status)
+{
+    struct node_received received = node_snapshot_received(node);
+    struct peer_snapshot_ack ack = { .snapshot_id = received.id, .status = status };
+    peer_net_send_snapshot_ack(node->peers, received.member, &ack);
+    gate_leave(&node->gate, GATE_INSTALL_WAITS);
+    node_snapshot_receive_end(node, false);
+    node_want_turn(node);
+}
+
+static void switch_begin(struct node *node);
+
+static void on_reset(void *owner, enum journal_err err)
+{
+    struct node *node = owner;
+    if (err != JOURNAL_OK)
+        node_fail(node, err == JOURNAL_E_NOSPACE ? EXIT_CODE_NO_SPACE : EXIT_CODE_IO,
+                  "a journal write failed", journal_strerror(err));
+    else if (!node->has_failed && !node->is_closing)
+        switch_begin(node); /* else the next start switches */
+}
+
+static void reset_begin(struct node *node)
+{
+    struct node_snapshot_install *install = node->snapshot_install;
+    struct raft_pos pos = node_snapshot_received(node).pos;
+    enum journal_err err = node_persist_reset(node, pos, on_reset, &install->persist_seq);
+    if (err == JOURNAL_E_FULL) {
+        install_drop(node, PEER_SNAPSHOT_FAILED); /* needs a flush, which this blocks */
+        return;
+    }
+    if (err != JOURNAL_OK) {
+        node_fail(node, EXIT_CODE_IO, "the journal cannot be written", journal_strerror(err));
+        return;
+    }
+    gate_leave(&node->gate, GATE_INSTALL_WAITS);
+    gate_enter(&node->gate, GATE_INSTALL);
+}
+
+/* Checked before the reset of the journal, since after it the core has to accept the snapshot. */
+static bool is_possible(const struct node *node, const struct node_received *received)
+{
+    struct membership membership;
+    membership_init(&membership);
+    bool is_good =
+        membership_decode(&membership, received->meta->state.membership) == MEMBERSHIP_OK;
+    struct raft_config_at config = { .index = membership.config_index,
+                                     .config = membership_to_raft_config(&membership) };
+    membership_done(&membership);
+    return is_good && raft_snapshot_check(node->raft, received->pos, &config) == RAFT_OK;
+}
+
+static void install_advance(struct node *node)
+{
+    struct node_received received = node_snapshot_received(node);
+    if (node->status.role == RAFT_LEADER || node_snapshot_is_needless(node, received.pos)) {
+        install_drop(node, PEER_SNAPSHOT_INSTALLED);
+        return;
+    }
+    if (gate_is_busy(&node->gate, GATE_JOURNAL) && journal_usage(node->journal).is_stuck) {
+        install_drop(node, PEER_SNAPSHOT_FAILED); /* waits for a flush, which this blocks */
+        return;
+    }
+    if (!gate_admits(&node->gate, GATE_INSTALL))
+        return; /* whatever is in the way begins a turn when it ends */
+    if (!is_possible(node, &received)) {
+        LOG_WARNF("a snapshot is not installed: it contradicts the log",
+                  log_id("member", received.member), log_number("index", received.pos.index));
+        node->counters.snapshots_failed++;
+        install_drop(node, PEER_SNAPSHOT_FAILED);
+        return;
+    }
+    reset_begin(node);
+}
+
+/* ---- the switch ---- */
+
+static void switch_run(struct io_job *job)
+{
+    struct node_snapshot_install *install = LIST_ENTRY(job, struct node_snapshot_install, job);
+    const struct node *node = install->node;
+    struct store_options options = node_store_options(node);
+    install->err = store_switch(node->store_parent);
+    if (install->err != STORE_OK)
+        return;
+    install->err = store_open(&install->store, &options, &install->published, install->detail,
+                              sizeof install->detail);
+    if (install->err != STORE_OK)
+        return;
+    if (kv_open(&install->kv, install->store, node->options.views_max) != KV_OK)
+        install->err = STORE_E_NOMEM;
+}
+
+static void opened_close(struct node_snapshot_install *install)
+{
+    kv_close(install->kv);
+    store_close(install->store);
+    install->kv = NULL;
+    install->store = NULL;
+}
+
+/* Replaces the state machine. False: out of memory, or worse. */
+static bool machine_replace(struct node *node)
+{
+    struct node_snapshot_install *install = node->snapshot_install;
+    const struct store_state *published = &install->published;
+    struct machine_state state = machine_state_of(published);
+    struct machine *machine = NULL;
+    if (membership_decode(&node->membership, published->membership) != MEMBERSHIP_OK ||
+        machine_open(&machine, install->kv, &node->membership, &state) != MACHINE_OK)
+        return false;
+    machine_set_slices(machine, &node->options.slices);
+    machine_close(node->machine);
+    node->machine = machine;
+    install->retired = (struct retired){ .node = node, .store = node->store, .kv = node->kv };
+    gate_enter(&node->gate, GATE_OLD_STORE);
+    node->store = install->store;
+    node->kv = install->kv;
+    install->store = NULL;
+    install->kv = NULL;
+    return true;
+}
+
+static void core_renew(struct node *node)
+{
+    const struct machine_state *state = machine_state(node->machine);
+    struct raft_event installed = {
+        .type = RAFT_EV_SNAPSHOT_INSTALLED,
+        .snapshot_installed = {
+            .pos = state->applied,
+            .config = { .index = node->membership.config_index,
+                        .config = membership_to_raft_config(&node->membership) },
+            .hash = machine_state_hash(state),
+        },
+    };
+    if (!node_step(node, &installed)) {
+        node_fail(node, EXIT_CODE_CORRUPT, "a snapshot cannot be installed",
+                  "it contradicts the log");
+        return;
+    }
+    /* Only now: what the core asked to persist before belongs to the log that is gone. */
+    struct raft_event durable = { .type = RAFT_EV_DURABLE,
+                                  .persist_seq = node->snapshot_install->persist_seq };
+    node_step(node, &durable);
+}
+
+static void install_finish(struct node *node)
+{
+    struct raft_pos pos = node->snapshot_install->published.applied;
+    struct node_received received = node_snapshot_received(node);
+    struct peer_snapshot_ack ack = { .snapshot_id = received.id,
+                                     .status = PEER_SNAPSHOT_INSTALLED };
+    /* The snapshot may contain a forwarded write that the leader applied before it sent the
+     * snapshot. This node never sees the write's entry, so if the write were sent again it could be
+     * applied twice. */
+    requests_on_skipped(&node->requests, pos.term);
+    node_parts_on_replaced(node, pos);
+    core_renew(node);
+    journal_release(node->journal, pos.index);
+    node_parts_on_members(node);
+    node_snapshot_receive_end(node, true);
+    peer_net_send_snapshot_ack(node->peers, received.member, &ack);
+    node->counters.snapshots_received++;
+    LOG_INFOF("a snapshot was installed", log_id("member", received.member),
+              log_number("index", pos.index),
+              log_number("revision", (uint64_t)machine_state(node->machine)->revision));
+    node_want_turn(node);
+}
+
+static void switch_done(struct io_job *job)
+{
+    struct node_snapshot_install *install = LIST_ENTRY(job, struct node_snapshot_install, job);
+    struct node *node = install->node;
+    install->is_switching = false;
+    gate_leave(&node->gate, GATE_INSTALL);
+    gate_leave(&node->gate, GATE_JOB);
+    if (node->has_failed || node->is_closing) {
+        opened_close(install); /* the snapshot is on the disk; the next start opens it */
+        return;
+    }
+    if (install->err != STORE_OK || !machine_replace(node)) {
+        const char *why = install->detail[0] ? install->detail : store_strerror(install->err);
+        opened_close(install);
+        node_fail(node, install->err == STORE_E_NOSPACE ? EXIT_CODE_NO_SPACE : EXIT_CODE_IO,
+                  "an installed snapshot cannot be opened", why);
+        return;
+    }
+    install_finish(node);
+}
+
+static void switch_begin(struct node *node)
+{
+    struct node_snapshot_install *install = node->snapshot_install;
+    install->is_switching = true;
+    install->detail[0] = '\0';
+    node_job_begin(node, &install->job, switch_run, switch_done);
+}
+
+/* ---- the part ---- */
+
+bool node_snapshot_install_switches(const struct node *node)
+{
+    return node->snapshot_install->is_switching;
+}
+
+static void install_on_turn(struct node *node)
+{
+    if (gate_is_busy(&node->gate, GATE_INSTALL_WAITS))
+        install_advance(node);
+    retired_close(node);
+}
+
+static bool install_open(struct node *node)
+{
+    node->snapshot_install = calloc(1, sizeof *node->snapshot_install);
+    if (!node->snapshot_install)
+        return false;
+    node->snapshot_install->node = node;
+    node->snapshot_install->retired.node = node;
+    return true;
+}
+
+static void install_done(struct node *node)
+{
+    if (!node->snapshot_install)
+        return;
+    kv_close(node->snapshot_install->retired.kv);
+    store_close(node->snapshot_install->retired.store);
+    free(node->snapshot_install);
+}
+
+const struct node_module node_snapshot_install_part = {
+    .open = install_open,
+    .on_turn = install_on_turn,
+    .done = install_done,
+};

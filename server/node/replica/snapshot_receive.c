@@ -1,0 +1,362 @@
+#include "server/node/replica/snapshot_receive.h"
+
+#include <stdlib.h>
+
+#include "base/assert.h"
+#include "base/log.h"
+#include "proto/config.h"
+#include "server/node/replica/snapshot_send.h"
+#include "server/node/replica/state.h"
+
+enum {
+    SILENT_MS = 5000,   /* without a chunk: another sender's snapshot may replace it */
+    GIVE_UP_MS = 60000, /* without a chunk: it is dropped in any case */
+};
+
+enum receive_state {
+    RECEIVE_NONE,
+    RECEIVE_TAKES,
+    RECEIVE_INSTALLS, /* complete, and about to become the store */
+    RECEIVE_ENDS,     /* the sink is closing */
+};
+
+struct chunk {
+    struct block *block;
+    struct slice bytes;
+};
+
+struct node_snapshot_receive {
+    struct timer timer;
+    enum receive_state state;
+    uint64_t member;
+    uint64_t id;
+    uint64_t term;
+    struct raft_pos pos;
+    struct snapshot_sink *sink;
+    struct snapshot_add add;
+    bool is_adding;
+    bool ends;         /* close the sink as soon as the chunk under way is added */
+    uint64_t next_seq; /* the next chunk to accept */
+    uint64_t heard_ms;
+    struct chunk chunks[NODE_SNAPSHOT_WINDOW]; /* the first one is being added */
+    uint32_t chunk_count;
+};
+
+static void receive_pump(struct node *node);
+
+static void answer(struct node *node, uint64_t member, uint64_t id, uint64_t next_seq,
+                   enum peer_snapshot_status status)
+{
+    struct peer_snapshot_ack ack = { .snapshot_id = id, .next_seq = next_seq, .status = status };
+    peer_net_send_snapshot_ack(node->peers, member, &ack);
+}
+
+static void answer_current(struct node *node, enum peer_snapshot_status status)
+{
+    const struct node_snapshot_receive *r = node->snapshot_receive;
+    answer(node, r->member, r->id, r->next_seq - r->chunk_count, status);
+}
+
+/* ---- the end ---- */
+
+static void chunks_free(struct node_snapshot_receive *r)
+{
+    for (uint32_t i = 0; i < r->chunk_count; i++)
+        block_unref(r->chunks[i].block);
+    r->chunk_count = 0;
+}
+
+static void on_ended(void *owner)
+{
+    struct node *node = owner;
+    node->snapshot_receive->state = RECEIVE_NONE;
+    node->snapshot_receive->sink = NULL;
+    gate_leave(&node->gate, GATE_JOB);
+}
+
+/* keep: leaves a complete environment on the disk, since the journal may refer to it. */
+static void sink_end(struct node *node, bool keep)
+{
+    struct node_snapshot_receive *r = node->snapshot_receive;
+    ASSERT(!r->is_adding);
+    chunks_free(r);
+    r->state = RECEIVE_ENDS;
+    gate_enter(&node->gate, GATE_JOB);
+    snapshot_sink_end(r->sink, keep, on_ended, node);
+}
+
+void node_snapshot_receive_end(struct node *node, bool keep)
+{
+    struct node_snapshot_receive *r = node->snapshot_receive;
+    if (r->state == RECEIVE_NONE || r->state == RECEIVE_ENDS)
+        return;
+    if (r->is_adding)
+        r->ends = true;
+    else
+        sink_end(node, keep);
+}
+
+static void receive_fail(struct node *node, const char *why)
+{
+    node->counters.snapshots_failed++;
+    LOG_WARNF("a snapshot was not taken", log_id("member", node->snapshot_receive->member),
+              log_text("why", why));
+    answer_current(node, PEER_SNAPSHOT_FAILED);
+    sink_end(node, false);
+}
+
+static void receive_drop(struct node *node, const char *why)
+{
+    node->counters.snapshots_failed++;
+    LOG_WARNF("a snapshot is not taken to its end",
+              log_id("member", node->snapshot_receive->member), log_text("why", why));
+    node_snapshot_receive_end(node, false);
+}
+
+/* ---- chunks into the sink ---- */
+
+/* NULL: the snapshot's metadata matches its announcement, and it can be installed. */
+static const char *meta_judge(struct node *node)
+{
+    const struct snapshot_meta *meta = snapshot_sink_meta(node->snapshot_receive->sink);
+    struct raft_pos pos = node->snapshot_receive->pos;
+    if (meta->state.applied.index != pos.index || meta->state.applied.term != pos.term)
+        return "it is of another position than announced";
+    if (meta->state.feature_level > MACHINE_FEATURE_LEVEL_MAX)
+        return "it is of a newer feature level; install the version that the other members run";
+    struct membership membership;
+    membership_init(&membership);
+    struct raft_config config;
+    bool is_good = membership_decode(&membership, meta->state.membership) == MEMBERSHIP_OK &&
+                   config_of_payload(meta->state.membership, &config) &&
+                   membership.config_index <= pos.index;
+    membership_done(&membership);
+    return is_good ? NULL : "its membership cannot be read";
+}
+
+static void on_complete(struct node *node)
+{
+    const char *why = meta_judge(node);
+    if (why) {
+        receive_fail(node, why);
+        return;
+    }
+    node->snapshot_receive->state = RECEIVE_INSTALLS;
+    gate_enter(&node->gate, GATE_INSTALL_WAITS);
+    node_want_turn(node);
+}
+
+static const char *why_of(enum snapshot_err err)
+{
+    if (err != SNAPSHOT_E_NOSPACE)
+        return snapshot_strerror(err);
+    return "no room on the disk for it beside the old data: enlarge the disk, or replace this "
+           "member (runbook.md, HoldfastSnapshotsFail)";
+}
+
+static void on_added(struct snapshot_add *add)
+{
+    struct node *node = add->owner;
+    struct node_snapshot_receive *r = node->snapshot_receive;
+    r->is_adding = false;
+    gate_leave(&node->gate, GATE_JOB);
+    block_unref(r->chunks[0].block);
+    r->chunk_count--;
+    memmove(&r->chunks[0], &r->chunks[1], r->chunk_count * sizeof r->chunks[0]);
+    if (r->ends || node->has_failed || node->is_closing) {
+        sink_end(node, node->has_failed || node->is_closing);
+        return;
+    }
+    if (add->err != SNAPSHOT_OK) {
+        receive_fail(node, why_of(add->err));
+        return;
+    }
+    r->heard_ms = io_now_ms(node->io);
+    answer_current(node, PEER_SNAPSHOT_OK);
+    if (add->complete)
+        on_complete(node);
+    else
+        receive_pump(node);
+}
+
+static void receive_pump(struct node *node)
+{
+    struct node_snapshot_receive *r = node->snapshot_receive;
+    if (r->state != RECEIVE_TAKES || r->is_adding || r->chunk_count == 0)
+        return;
+    r->is_adding = true;
+    gate_enter(&node->gate, GATE_JOB);
+    r->add = (struct snapshot_add){
+        .chunk = r->chunks[0].bytes,
+        .done = on_added,
+        .owner = node,
+    };
+    snapshot_sink_add(r->sink, &r->add);
+}
+
+static void take(struct node *node, const struct peer_snapshot_chunk *chunk)
+{
+    struct node_snapshot_receive *r = node->snapshot_receive;
+    r->heard_ms = io_now_ms(node->io);
+    if (chunk->seq < r->next_seq) {
+        answer_current(node, PEER_SNAPSHOT_OK); /* a repeated chunk: our answer to it was lost */
+        return;
+    }
+    if (chunk->seq > r->next_seq) {
+        answer(node, r->member, r->id, r->next_seq, PEER_SNAPSHOT_RESUME_AT);
+        return;
+    }
+    if (r->chunk_count == NODE_SNAPSHOT_WINDOW || !chunk->block)
+        return; /* the sender repeats it */
+    r->chunks[r->chunk_count++] = (struct chunk){ block_ref(chunk->block), chunk->bytes };
+    r->next_seq++;
+    receive_pump(node);
+}
+
+/* ---- which one ---- */
+
+static void receive_begin(struct node *node, uint64_t member,
+                          const struct peer_snapshot_chunk *chunk)
+{
+    struct node_snapshot_receive *r = node->snapshot_receive;
+    struct snapshot_sink_options options = {
+        .io = node->io,
+        .data_dir = node->store_parent,
+        .id = chunk->snapshot_id,
+        .cluster_id = node->identity.cluster_id,
+        .map_bytes = node->options.map_bytes,
+        .dirty_bytes_max = node->options.store_dirty_bytes_max,
+        .batch_bytes = node->options.memtable_bytes_max,
+        .keys = node_keys(node),
+    };
+    r->member = member;
+    r->id = chunk->snapshot_id;
+    r->term = chunk->term;
+    r->pos = chunk->pos;
+    r->ends = false;
+    r->next_seq = 0;
+    r->chunk_count = 0;
+    if (snapshot_sink_open(&r->sink, &options) != SNAPSHOT_OK) {
+        answer(node, member, chunk->snapshot_id, 0, PEER_SNAPSHOT_BUSY);
+        return;
+    }
+    r->state = RECEIVE_TAKES;
+    IGNORE(
+        !io_timer_set(node->io, &node->snapshot_receive->timer, io_now_ms(node->io) + GIVE_UP_MS),
+        "it stays until the next one comes");
+    LOG_INFOF("receiving a snapshot", log_id("member", member),
+              log_number("index", chunk->pos.index));
+    take(node, chunk);
+}
+
+/* The snapshot is not needed if its position is committed here, or if the log contains the position
+ * and therefore everything before it (Raft §5.3). */
+bool node_snapshot_is_needless(const struct node *node, struct raft_pos pos)
+{
+    return pos.index <= raft_commit_index(node->raft) ||
+           raft_term_at(node->raft, pos.index) == pos.term;
+}
+
+static void on_other(struct node *node, uint64_t member, const struct peer_snapshot_chunk *chunk)
+{
+    struct node_snapshot_receive *r = node->snapshot_receive;
+    bool is_idle = r->state == RECEIVE_NONE;
+    if (is_idle && chunk->seq == 0) {
+        receive_begin(node, member, chunk);
+    } else if (is_idle) {
+        answer(node, member, chunk->snapshot_id, 0, PEER_SNAPSHOT_FAILED); /* its start is lost */
+    } else if (r->state == RECEIVE_TAKES &&
+               (chunk->term > r->term || io_now_ms(node->io) - r->heard_ms >= SILENT_MS)) {
+        receive_drop(node, "another one takes its place"); /* the sender's next try begins it */
+    } else if (r->state == RECEIVE_TAKES) {
+        answer(node, member, chunk->snapshot_id, 0, PEER_SNAPSHOT_BUSY);
+    }
+}
+
+void node_on_snapshot_chunk(void *owner, uint64_t member, const struct peer_snapshot_chunk *chunk)
+{
+    struct node *node = owner;
+    if (node->has_failed || node->is_leaving || !node->may_vote || chunk->term != node->status.term)
+        return; /* if this leader's first heartbeat is still to come, it sends the chunk again */
+    if (node->status.role == RAFT_LEADER)
+        return;
+    if (node->status.leader != 0 && node->status.leader != member)
+        return; /* a term has one leader, and only that one sends its state */
+    const struct node_snapshot_receive *r = node->snapshot_receive;
+    bool is_current = r->state != RECEIVE_NONE && r->id == chunk->snapshot_id &&
+                      r->member == member && r->pos.index == chunk->pos.index;
+    if (is_current && r->state == RECEIVE_TAKES && !r->ends)
+        take(node, chunk);
+    else if (is_current)
+        return; /* it is being installed or dropped */
+    else if (node_snapshot_is_needless(node, chunk->pos))
+        answer(node, member, chunk->snapshot_id, 0, PEER_SNAPSHOT_INSTALLED);
+    else
+        on_other(node, member, chunk);
+}
+
+static void on_timer(void *owner)
+{
+    struct node *node = owner;
+    struct node_snapshot_receive *r = node->snapshot_receive;
+    if (r->state != RECEIVE_TAKES)
+        return;
+    if (io_now_ms(node->io) - r->heard_ms >= GIVE_UP_MS) {
+        receive_drop(node, "its sender is silent");
+        return;
+    }
+    IGNORE(!io_timer_set(node->io, &node->snapshot_receive->timer, r->heard_ms + GIVE_UP_MS),
+           "it stays until the next one comes");
+}
+
+/* ---- for others ---- */
+
+struct node_received node_snapshot_received(const struct node *node)
+{
+    const struct node_snapshot_receive *r = node->snapshot_receive;
+    return (struct node_received){ r->member, r->id, r->pos, snapshot_sink_meta(r->sink) };
+}
+
+uint64_t node_snapshot_receive_chunks(const struct node *node)
+{
+    const struct node_snapshot_receive *r = node->snapshot_receive;
+    return r->state == RECEIVE_TAKES ? r->next_seq : 0;
+}
+
+/* ---- the part ---- */
+
+static void receive_on_status(struct node *node, const struct raft_status *before)
+{
+    (void)before;
+    if (node->status.role == RAFT_LEADER && node->snapshot_receive->state == RECEIVE_TAKES)
+        node_snapshot_receive_end(node, false);
+}
+
+static bool receive_open(struct node *node)
+{
+    node->snapshot_receive = calloc(1, sizeof *node->snapshot_receive);
+    if (!node->snapshot_receive)
+        return false;
+    timer_init(&node->snapshot_receive->timer, on_timer, node);
+    return true;
+}
+
+static void receive_stop(struct node *node)
+{
+    node_snapshot_receive_end(node, true);
+    io_timer_cancel(node->io, &node->snapshot_receive->timer);
+}
+
+static void receive_done(struct node *node)
+{
+    if (node->snapshot_receive)
+        io_timer_cancel(node->io, &node->snapshot_receive->timer);
+    free(node->snapshot_receive);
+}
+
+const struct node_module node_snapshot_receive_part = {
+    .open = receive_open,
+    .on_status = receive_on_status,
+    .stop = receive_stop,
+    .done = receive_done,
+};

@@ -1,0 +1,503 @@
+#include "server/node/replica/snapshot_send.h"
+
+#include <stdlib.h>
+
+#include "base/assert.h"
+#include "base/log.h"
+#include "server/node/replica/config.h"
+#include "server/node/replica/core.h"
+#include "server/node/replica/repair.h"
+#include "server/node/replica/state.h"
+#include "storage/snapshot/source.h"
+
+enum {
+    SENDS_MAX = 2,
+    RETRY_MS = 1000,    /* without an answer for that long, chunks are sent again */
+    GIVE_UP_MS = 30000, /* without progress for that long, the session ends */
+    HOLD_MS = 60000,    /* hold on the store's rows; must outlast GIVE_UP_MS */
+};
+
+enum send_state {
+    SEND_NONE,
+    SEND_QUEUED, /* waits for another session to end */
+    SEND_RUNS,
+    SEND_TRAILS, /* installed; the log after it is kept until the member has caught up */
+    SEND_ENDS,   /* ends when its read is done */
+};
+
+struct node_snapshot_send {
+    struct node *node;
+    enum send_state state;
+    uint64_t member;
+    uint64_t term;
+    uint64_t id;
+    struct raft_pos pos;
+    struct snapshot_source *source;
+    struct snapshot_read read;
+    bool is_reading; /* counted in GATE_SNAPSHOT_READ */
+    bool has_last;   /* last_seq is known */
+    uint64_t last_seq;
+    uint64_t next_seq;  /* the next chunk to read and send */
+    uint64_t acked_seq; /* the member has all chunks before this one */
+    uint64_t began_ms;
+    uint64_t trail_ms;    /* when the log is no longer kept, at the latest */
+    uint64_t trail_index; /* what the member needed next when last checked */
+    uint64_t resumed_ms;  /* when sending last went back to an earlier chunk */
+    uint64_t progress_ms; /* when the receiver last made progress */
+    uint64_t pace_ms;     /* the rate limit allows no chunk before this time */
+    struct timer timer;
+};
+
+static void send_pump(struct node_snapshot_send *s);
+
+static void timer_set(struct node_snapshot_send *s, uint64_t at_ms)
+{
+    if (!io_timer_set(s->node->io, &s->timer, at_ms))
+        node_fail(s->node, EXIT_CODE_FAILURE, "a timer cannot be set", "out of memory");
+}
+
+/* ---- the end ---- */
+
+static void send_free(struct node_snapshot_send *s)
+{
+    struct node *node = s->node;
+    ASSERT(!s->is_reading);
+    io_timer_cancel(node->io, &s->timer);
+    snapshot_source_close(s->source);
+    *s = (struct node_snapshot_send){ .node = node };
+}
+
+static void start_queued(struct node *node);
+
+/* Without this a member could need one snapshot after another:
+ *   1. sending a snapshot takes longer than the log is retained for, since writes go on;
+ *   2. the snapshot is installed, and the next flush trims the log behind it;
+ *   3. the member needs another snapshot, and so on.
+ * So the log is kept for twice as long as the sending took. By then a member has caught up if it
+ * takes entries 1.5 times as fast as they are written. */
+static void trail_begin(struct node_snapshot_send *s)
+{
+    uint64_t now_ms = io_now_ms(s->node->io);
+    uint64_t took_ms = now_ms - s->began_ms;
+    snapshot_source_close(s->source);
+    s->source = NULL;
+    s->state = SEND_TRAILS;
+    s->trail_ms = now_ms + (2 * took_ms > GIVE_UP_MS ? 2 * took_ms : GIVE_UP_MS);
+    s->progress_ms = now_ms;
+    timer_set(s, now_ms + RETRY_MS);
+}
+
+/* The index that the member needs next. False: the log that is kept for all members is enough for
+ * it, or the log cannot help it. */
+static bool trail_next(const struct node_snapshot_send *s, uint64_t *ret_index)
+{
+    const struct node *node = s->node;
+    struct raft_member_progress progress;
+    if (!raft_member_progress(node->raft, s->member, &progress) || progress.needs_snapshot)
+        return false;
+    uint64_t has = progress.match > s->pos.index ? progress.match : s->pos.index;
+    *ret_index = has + 1;
+    return has + node->options.log_keep_entries < machine_state(node->machine)->applied.index;
+}
+
+static void trail_on_timer(struct node_snapshot_send *s)
+{
+    uint64_t now_ms = io_now_ms(s->node->io);
+    uint64_t next = s->trail_index;
+    bool is_needed = trail_next(s, &next);
+    if (next > s->trail_index)
+        s->progress_ms = now_ms;
+    s->trail_index = next;
+    if (is_needed && now_ms < s->trail_ms && now_ms - s->progress_ms < GIVE_UP_MS)
+        timer_set(s, now_ms + RETRY_MS);
+    else
+        send_free(s);
+}
+
+/* why: the reason for a failure; NULL: the snapshot was installed. */
+static void send_end(struct node_snapshot_send *s, const char *why)
+{
+    struct node *node = s->node;
+    bool was_current = s->term == node->status.term && node->status.role == RAFT_LEADER;
+    struct raft_event event = {
+        .type = RAFT_EV_SNAPSHOT_SENT,
+        .snapshot_sent = { .member = s->member, .pos = s->pos, .ok = !why },
+    };
+    if (why) {
+        node->counters.snapshots_failed++;
+        LOG_WARNF("a snapshot was not sent", log_id("member", s->member), log_text("why", why));
+    } else {
+        node->counters.snapshots_sent++;
+        LOG_INFOF("a snapshot was sent", log_id("member", s->member),
+                  log_number("index", s->pos.index),
+                  log_number("bytes", snapshot_source_progress(s->source).bytes));
+    }
+    io_timer_cancel(node->io, &s->timer);
+    if (s->is_reading)
+        s->state = SEND_ENDS;
+    else if (!why && was_current)
+        trail_begin(s);
+    else
+        send_free(s);
+    if (was_current)
+        node_step(node, &event);
+    start_queued(node);
+}
+
+static void send_drop(struct node_snapshot_send *s)
+{
+    io_timer_cancel(s->node->io, &s->timer);
+    if (s->is_reading)
+        s->state = SEND_ENDS;
+    else
+        send_free(s);
+}
+
+/* ---- chunks ---- */
+
+static void on_read(struct snapshot_read *read)
+{
+    struct node_snapshot_send *s = read->owner;
+    struct node *node = s->node;
+    s->is_reading = false;
+    gate_leave(&node->gate, GATE_SNAPSHOT_READ);
+    if (s->state == SEND_ENDS || node->has_failed || node->is_closing) {
+        if (read->err == SNAPSHOT_OK)
+            block_unref(read->block);
+        send_free(s);
+        if (!node->has_failed && !node->is_closing)
+            start_queued(node);
+        return;
+    }
+    if (read->err == SNAPSHOT_E_CORRUPT) {
+        node_fail_damaged(node, "a snapshot cannot be sent", snapshot_strerror(read->err));
+        return;
+    }
+    if (read->err != SNAPSHOT_OK) {
+        send_end(s, snapshot_strerror(read->err));
+        return;
+    }
+    struct peer_snapshot_chunk chunk = {
+        .snapshot_id = s->id,
+        .term = s->term,
+        .seq = read->seq,
+        .pos = s->pos,
+        .last = read->last,
+        .bytes = read->chunk,
+    };
+    bool is_sent = peer_net_send_snapshot_chunk(node->peers, s->member, &chunk);
+    if (read->last) {
+        s->has_last = true;
+        s->last_seq = read->seq;
+    }
+    uint64_t now_ms = io_now_ms(node->io);
+    if (is_sent && s->next_seq == read->seq)
+        s->next_seq++; /* else sending has gone back to an earlier chunk meanwhile */
+    s->pace_ms = now_ms + read->chunk.size * 1000 / node->options.snapshot_bytes_per_s;
+    block_unref(read->block);
+    if (is_sent)
+        send_pump(s); /* else it goes on when the link is up, or after RETRY_MS */
+}
+
+static bool may_read(const struct node_snapshot_send *s)
+{
+    return s->state == SEND_RUNS && !s->is_reading &&
+           s->next_seq < s->acked_seq + NODE_SNAPSHOT_WINDOW &&
+           (!s->has_last || s->next_seq <= s->last_seq) &&
+           snapshot_source_may_read(s->source, s->next_seq) &&
+           peer_net_is_up(s->node->peers, s->member);
+}
+
+static void send_pump(struct node_snapshot_send *s)
+{
+    uint64_t now_ms = io_now_ms(s->node->io);
+    if (!may_read(s)) {
+        timer_set(s, now_ms + RETRY_MS);
+        return;
+    }
+    if (now_ms < s->pace_ms) {
+        timer_set(s, s->pace_ms);
+        return;
+    }
+    timer_set(s, now_ms + RETRY_MS);
+    s->is_reading = true;
+    gate_enter(&s->node->gate, GATE_SNAPSHOT_READ);
+    s->read = (struct snapshot_read){ .seq = s->next_seq, .done = on_read, .owner = s };
+    snapshot_source_read(s->source, &s->read);
+}
+
+/* Sends again from the first chunk that is not acknowledged. */
+static void send_again(struct node_snapshot_send *s)
+{
+    s->next_seq = s->acked_seq;
+    s->resumed_ms = io_now_ms(s->node->io);
+    send_pump(s);
+}
+
+static void on_timer(void *owner)
+{
+    struct node_snapshot_send *s = owner;
+    uint64_t now_ms = io_now_ms(s->node->io);
+    if (now_ms - s->progress_ms >= GIVE_UP_MS)
+        send_end(s, "the member takes no more of it");
+    else if (s->is_reading || may_read(s))
+        send_pump(s);
+    else if (peer_net_is_up(s->node->peers, s->member))
+        send_again(s);
+    else
+        timer_set(s, now_ms + RETRY_MS);
+}
+
+/* ---- answers ---- */
+
+static struct node_snapshot_send *send_find(struct node *node, uint64_t member)
+{
+    for (size_t i = 0; i < RAFT_MEMBERS_MAX; i++) {
+        struct node_snapshot_send *s = &node->snapshot_send[i];
+        if ((s->state == SEND_QUEUED || s->state == SEND_RUNS) && s->member == member)
+            return s;
+    }
+    return NULL;
+}
+
+/* The source must be able to give the last chunk again until the snapshot is installed: sending
+ * that chunk asks the member for its final answer. */
+static void on_taken(struct node_snapshot_send *s, uint64_t next_seq)
+{
+    struct node *node = s->node;
+    uint64_t now_ms = io_now_ms(node->io);
+    if (s->has_last && next_seq > s->last_seq)
+        next_seq = s->last_seq;
+    if (next_seq > s->acked_seq) {
+        if (!snapshot_source_ack(s->source, next_seq)) {
+            send_end(s, "the member acknowledges what it was not sent");
+            return;
+        }
+        s->acked_seq = next_seq;
+        if (s->next_seq < next_seq)
+            s->next_seq = next_seq;
+        s->progress_ms = now_ms;
+        if (!snapshot_source_hold(s->source, now_ms + HOLD_MS)) {
+            send_end(s, "it was held for too long");
+            return;
+        }
+    }
+    send_pump(s);
+}
+
+/* The member may report the same gap several times. */
+static void on_gap(struct node_snapshot_send *s, uint64_t next_seq)
+{
+    uint64_t now_ms = io_now_ms(s->node->io);
+    if (next_seq < s->acked_seq)
+        send_end(s, "the member has lost what it took");
+    else if (now_ms - s->resumed_ms >= RETRY_MS / 2)
+        send_again(s);
+}
+
+void node_on_snapshot_ack(void *owner, uint64_t member, const struct peer_snapshot_ack *ack)
+{
+    struct node *node = owner;
+    struct node_snapshot_send *s = send_find(node, member);
+    if (!s || s->state != SEND_RUNS || s->id != ack->snapshot_id || node->has_failed)
+        return; /* belongs to an earlier session */
+    switch (ack->status) {
+    case PEER_SNAPSHOT_OK:
+        on_taken(s, ack->next_seq);
+        return;
+    case PEER_SNAPSHOT_RESUME_AT:
+        on_gap(s, ack->next_seq);
+        return;
+    case PEER_SNAPSHOT_BUSY:
+        send_end(s, "the member takes another one");
+        return;
+    case PEER_SNAPSHOT_FAILED:
+        send_end(s, "the member cannot take it");
+        return;
+    case PEER_SNAPSHOT_INSTALLED:
+        send_end(s, NULL);
+        return;
+    }
+}
+
+static void send_on_link(struct node *node, uint64_t member, bool is_up)
+{
+    struct node_snapshot_send *s = send_find(node, member);
+    if (is_up && s && s->state == SEND_RUNS)
+        send_again(s);
+}
+
+/* ---- the beginning ---- */
+
+static void send_start(struct node_snapshot_send *s)
+{
+    struct node *node = s->node;
+    uint64_t now_ms = io_now_ms(node->io);
+    struct snapshot_source_options options = {
+        .id = node->io->ops->random(node->io),
+        .row_bytes_max = node->options.snapshot_chunk_bytes,
+        .hold_until_ms = now_ms + HOLD_MS,
+    };
+    enum snapshot_err err = SNAPSHOT_E_EXPIRED; /* nothing published, nothing missing */
+    if (store_published(node->store)->applied.index > 0)
+        err = snapshot_source_open(&s->source, node->store, &options);
+    if (err == SNAPSHOT_E_BUSY) {
+        timer_set(s, now_ms + RETRY_MS); /* or earlier, when the flush is done */
+        return;
+    }
+    s->state = SEND_RUNS;
+    s->id = options.id;
+    s->began_ms = now_ms;
+    s->progress_ms = now_ms;
+    if (err != SNAPSHOT_OK) {
+        send_end(s, snapshot_strerror(err));
+        return;
+    }
+    s->pos = snapshot_source_pos(s->source);
+    LOG_INFOF("sending a snapshot", log_id("member", s->member), log_number("index", s->pos.index),
+              log_number("bytes", snapshot_source_progress(s->source).bytes_estimate));
+    send_pump(s);
+}
+
+static void start_queued(struct node *node)
+{
+    uint32_t running = 0;
+    for (size_t i = 0; i < RAFT_MEMBERS_MAX; i++) {
+        enum send_state state = node->snapshot_send[i].state;
+        running += state == SEND_RUNS || state == SEND_ENDS;
+    }
+    for (size_t i = 0; i < RAFT_MEMBERS_MAX && running < SENDS_MAX; i++) {
+        if (node->snapshot_send[i].state != SEND_QUEUED)
+            continue;
+        running++;
+        timer_set(&node->snapshot_send[i],
+                  io_now_ms(node->io)); /* by timer, not inside the step that asked for it */
+    }
+}
+
+/* For a queued session: its turn has come. */
+static void on_any_timer(void *owner)
+{
+    struct node_snapshot_send *s = owner;
+    if (s->state == SEND_QUEUED)
+        send_start(s);
+    else if (s->state == SEND_RUNS)
+        on_timer(s);
+    else if (s->state == SEND_TRAILS)
+        trail_on_timer(s);
+}
+
+/* The session's turn had come, but a flush was in the way. */
+static bool awaits_flush(const struct node_snapshot_send *s)
+{
+    return s->state == SEND_QUEUED && s->timer.heap_i != 0;
+}
+
+static bool send_awaits_flush(const struct node *node)
+{
+    for (size_t i = 0; i < RAFT_MEMBERS_MAX; i++)
+        if (awaits_flush(&node->snapshot_send[i]))
+            return true;
+    return false;
+}
+
+/* The flush that was in the way is done, and the next has not begun. */
+static void send_on_flushed(struct node *node)
+{
+    for (size_t i = 0; i < RAFT_MEMBERS_MAX; i++) {
+        struct node_snapshot_send *s = &node->snapshot_send[i];
+        if (awaits_flush(s))
+            send_start(s);
+    }
+}
+
+/* Returns NULL if no session is free. Ends a trailing session of the same member, since the log
+ * kept for it was not enough. */
+static struct node_snapshot_send *send_new(struct node *node, uint64_t member)
+{
+    struct node_snapshot_send *found = NULL;
+    for (size_t i = 0; i < RAFT_MEMBERS_MAX; i++) {
+        struct node_snapshot_send *s = &node->snapshot_send[i];
+        if (s->state == SEND_TRAILS && s->member == member)
+            send_free(s);
+        if (s->state == SEND_NONE)
+            found = s;
+    }
+    return found;
+}
+
+void node_snapshot_send(struct node *node, uint64_t member)
+{
+    if (send_find(node, member))
+        return; /* already under way; its end is reported */
+    struct node_snapshot_send *s = send_new(node, member);
+    if (!s)
+        return;
+    s->state = SEND_QUEUED;
+    s->member = member;
+    s->term = node->status.term;
+    timer_init(&s->timer, on_any_timer, s);
+    start_queued(node);
+}
+
+/* ---- what ends all ---- */
+
+static bool is_void(const struct node *node, const struct node_snapshot_send *s)
+{
+    return node->has_failed || node->is_closing || node->status.role != RAFT_LEADER ||
+           node->status.term != s->term || !membership_by_id(node_config_in_force(node), s->member);
+}
+
+static void send_review(struct node *node)
+{
+    for (size_t i = 0; i < RAFT_MEMBERS_MAX; i++) {
+        struct node_snapshot_send *s = &node->snapshot_send[i];
+        if (s->state != SEND_NONE && s->state != SEND_ENDS && is_void(node, s))
+            send_drop(s);
+    }
+}
+
+static uint64_t send_keep_index(const struct node *node)
+{
+    uint64_t keep = UINT64_MAX;
+    for (size_t i = 0; i < RAFT_MEMBERS_MAX; i++) {
+        const struct node_snapshot_send *s = &node->snapshot_send[i];
+        uint64_t next = s->pos.index + 1;
+        bool holds = s->state == SEND_RUNS || (s->state == SEND_TRAILS && trail_next(s, &next));
+        if (holds && next < keep)
+            keep = next;
+    }
+    return keep;
+}
+
+/* ---- the part ---- */
+
+static void send_on_status(struct node *node, const struct raft_status *before)
+{
+    (void)before;
+    send_review(node);
+}
+
+static bool send_open(struct node *node)
+{
+    node->snapshot_send = calloc(RAFT_MEMBERS_MAX, sizeof *node->snapshot_send);
+    for (size_t i = 0; node->snapshot_send && i < RAFT_MEMBERS_MAX; i++)
+        node->snapshot_send[i].node = node;
+    return node->snapshot_send;
+}
+
+static void send_done(struct node *node)
+{
+    free(node->snapshot_send);
+}
+
+const struct node_module node_snapshot_send_part = {
+    .open = send_open,
+    .on_status = send_on_status,
+    .on_link = send_on_link,
+    .on_flushed = send_on_flushed,
+    .keep_index = send_keep_index,
+    .awaits_flush = send_awaits_flush,
+    .stop = send_review,
+    .done = send_done,
+};

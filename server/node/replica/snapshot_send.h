@@ -1,0 +1,20 @@
+/* snapshot_send.h: sends snapshots to members that need entries which the log no longer has.
+ *
+ * There is a session for each member that Raft asks for, and SENDS_MAX of them run at a time. At
+ * most NODE_SNAPSHOT_WINDOW chunks are unacknowledged, and the rate is limited to
+ * options.snapshot_bytes_per_s. Afterwards the log behind the snapshot is kept for a while, until
+ * the member has caught up with what was written in the meantime. */
+#ifndef SERVER_NODE_REPLICA_SNAPSHOT_SEND_H
+#define SERVER_NODE_REPLICA_SNAPSHOT_SEND_H
+
+#include "rpc/peer/peer.h"
+#include "server/node/replica/module.h"
+
+enum { NODE_SNAPSHOT_WINDOW = 4 }; /* chunks under way; a receiver has room for as many */
+
+void node_snapshot_send(struct node *node, uint64_t member); /* may be called inside a step */
+void node_on_snapshot_ack(void *owner, uint64_t member, const struct peer_snapshot_ack *ack);
+
+extern const struct node_module node_snapshot_send_part;
+
+#endif

@@ -1,0 +1,165 @@
+#include "server/node/replica/state.h"
+
+#include <stdio.h>
+
+void node_fail(struct node *node, enum exit_code code, const char *what, const char *why)
+{
+    if (node->has_failed)
+        return;
+    node->has_failed = true;
+    char text[NODE_DETAIL_BYTES];
+    snprintf(text, sizeof text, "%s: %s; this node stops, the others go on", what, why);
+    node->options.on_fatal(node->options.owner, code, text);
+}
+
+void node_halt(struct node *node)
+{
+    node->has_failed = true;
+}
+
+void node_want_turn_in(struct node *node, uint64_t ms)
+{
+    uint64_t at_ms = io_now_ms(node->io) + ms;
+    if (node->turn_timer.heap_i != 0 && node->turn_timer.deadline_ms <= at_ms)
+        return; /* an earlier wish must not be postponed */
+    if (!io_timer_set(node->io, &node->turn_timer, at_ms))
+        node_fail(node, EXIT_CODE_FAILURE, "a timer cannot be set", "out of memory");
+}
+
+void node_want_turn(struct node *node)
+{
+    node_want_turn_in(node, 0);
+}
+
+void node_job_begin(struct node *node, struct io_job *job, void (*run)(struct io_job *),
+                    void (*done)(struct io_job *))
+{
+    gate_enter(&node->gate, GATE_JOB);
+    /* The node waits for it. In IO_LANE_BACKGROUND it would hardly get on when cores are scarce. */
+    *job = (struct io_job){ .run = run, .done = done, .lane = IO_LANE_COLD };
+    list_init(&job->link);
+    io_offload(node->io, job);
+}
+
+enum exit_code node_detail_set(char *detail, enum exit_code code, const char *what,
+                               const char *path, const char *why)
+{
+    snprintf(detail, NODE_DETAIL_BYTES, "%.80s %.150s: %.250s", what, path, why);
+    return code;
+}
+
+void node_random_fill(struct io *io, uint8_t *bytes, size_t size)
+{
+    for (size_t i = 0; i < size; i += sizeof(uint64_t)) {
+        uint64_t random = io->ops->random(io);
+        memcpy(bytes + i, &random, size - i < sizeof random ? size - i : sizeof random);
+    }
+}
+
+const struct cipher_keys *node_keys(const struct node *node)
+{
+    return node->keys.count > 0 ? &node->keys : NULL;
+}
+
+struct store_options node_store_options(const struct node *node)
+{
+    return (struct store_options){
+        .io = node->io,
+        .path = node->options.store_path,
+        .map_bytes = node->options.map_bytes,
+        .dirty_bytes_max = node->options.store_dirty_bytes_max,
+        .readers_max = node->options.views_max + 16,
+        .cluster_id = node->identity.cluster_id,
+        .keys = node_keys(node),
+    };
+}
+
+/* ---- the parts ---- */
+
+void node_parts_on_status(struct node *node, const struct raft_status *before)
+{
+    for (const struct node_module *const *part = node->parts; *part; part++)
+        if ((*part)->on_status)
+            (*part)->on_status(node, before);
+}
+
+void node_parts_on_link(struct node *node, uint64_t member, bool is_up)
+{
+    for (const struct node_module *const *part = node->parts; *part; part++)
+        if ((*part)->on_link)
+            (*part)->on_link(node, member, is_up);
+}
+
+void node_parts_on_config(struct node *node, struct raft_pos pos)
+{
+    for (const struct node_module *const *part = node->parts; *part; part++)
+        if ((*part)->on_config)
+            (*part)->on_config(node, pos);
+}
+
+void node_parts_on_members(struct node *node)
+{
+    for (const struct node_module *const *part = node->parts; *part; part++)
+        if ((*part)->on_members)
+            (*part)->on_members(node);
+}
+
+void node_parts_on_replaced(struct node *node, struct raft_pos pos)
+{
+    for (const struct node_module *const *part = node->parts; *part; part++)
+        if ((*part)->on_replaced)
+            (*part)->on_replaced(node, pos);
+}
+
+void node_parts_on_flushed(struct node *node)
+{
+    for (const struct node_module *const *part = node->parts; *part; part++)
+        if ((*part)->on_flushed)
+            (*part)->on_flushed(node);
+}
+
+void node_parts_on_turn(struct node *node)
+{
+    for (const struct node_module *const *part = node->turning; *part; part++)
+        (*part)->on_turn(node);
+}
+
+void node_parts_leave(struct node *node)
+{
+    for (const struct node_module *const *part = node->parts; *part; part++)
+        if ((*part)->leave)
+            (*part)->leave(node);
+}
+
+void node_parts_stop(struct node *node)
+{
+    for (const struct node_module *const *part = node->parts; *part; part++)
+        if ((*part)->stop)
+            (*part)->stop(node);
+}
+
+uint64_t node_parts_keep_index(const struct node *node)
+{
+    uint64_t keep = UINT64_MAX;
+    for (const struct node_module *const *part = node->parts; *part; part++) {
+        uint64_t index = (*part)->keep_index ? (*part)->keep_index(node) : UINT64_MAX;
+        keep = index < keep ? index : keep;
+    }
+    return keep;
+}
+
+bool node_parts_want_flush(const struct node *node)
+{
+    for (const struct node_module *const *part = node->parts; *part; part++)
+        if ((*part)->wants_flush && (*part)->wants_flush(node))
+            return true;
+    return false;
+}
+
+bool node_parts_await_flush(const struct node *node)
+{
+    for (const struct node_module *const *part = node->parts; *part; part++)
+        if ((*part)->awaits_flush && (*part)->awaits_flush(node))
+            return true;
+    return false;
+}

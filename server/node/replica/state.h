@@ -1,0 +1,139 @@
+/* state.h: the state that the parts of a member share, and how the member stops.
+ *
+ * State that only one part needs is in that part's file. A pointer `struct node_x *x` is the state
+ * of x.c, opaque to all others. */
+#ifndef SERVER_NODE_REPLICA_STATE_H
+#define SERVER_NODE_REPLICA_STATE_H
+
+#include "server/machine/machine.h"
+#include "server/node/flow/gate.h"
+#include "server/node/node.h"
+#include "server/node/replica/module.h"
+#include "storage/disk/cipher.h"
+#include "storage/disk/identity.h"
+#include "storage/disk/repair_mark.h"
+#include "storage/journal/journal.h"
+#include "storage/kv/kv.h"
+
+enum {
+    NODE_APPLY_SLICE_US = 500, /* for applying entries in one turn (I10) */
+    NODE_BATCH_BYTES_MAX = 4 << 20,
+    NODE_BATCH_ENTRIES_MAX = 4096, /* at most half a window, or a batch might never fit */
+    NODE_PATH_BYTES_MAX = 4096,
+    NODE_TURNING_MAX = 16,                 /* parts that have an on_turn, and a NULL */
+    NODE_LINKS_MAX = RAFT_MEMBERS_MAX + 8, /* members, and some that are not known as members yet */
+};
+
+/* The same text as etcd's. */
+#define NODE_REMOVED_TEXT "the member has been permanently removed from the cluster"
+
+struct core_effects;
+
+struct node {
+    struct node_options options;
+    struct io *io;
+    int dir_fd;
+    int lock_fd;
+    char store_parent[NODE_PATH_BYTES_MAX]; /* holds the store, and a snapshot beside it */
+    struct identity identity;
+    struct cipher_keys keys;   /* of the data directory; none: it is not encrypted */
+    struct repair_mark repair; /* the same as on the disk */
+
+    /* The first three are replaced when a snapshot is installed. */
+    struct store *store;
+    struct kv *kv;
+    struct machine *machine;
+    struct membership membership; /* the applied one */
+    struct journal *journal;
+    struct raft *raft;
+    struct peer_net *peers;
+    struct raft_status status;
+    bool leave_joint_due; /* from the core's last ready */
+    struct requests requests;
+    struct reads reads;
+
+    struct gate gate;
+    const struct core_effects *effects;                  /* what the core asks for */
+    const struct node_module *const *parts;              /* the list in open.c, ended by NULL */
+    const struct node_module *turning[NODE_TURNING_MAX]; /* those with an on_turn, ended by NULL */
+    struct node_core *core;
+    struct node_propose *propose;
+    struct node_persist *persist;
+    struct node_apply *apply;
+    struct node_read_ahead *read_ahead;
+    struct node_flush *flush;
+    struct node_commit_notice *commit_notice;
+    struct node_config *config;
+    struct node_change *change;
+    struct node_promote *promote;
+    struct node_force *force;
+    struct node_prefer *prefer;
+    struct node_spare *spare;
+    struct node_rpcs *asks;
+    struct node_forming *forming;
+    struct node_admit *admit;
+    struct node_min_point *min_point;
+    struct node_auth_state *auth_state;
+    struct node_join *join;
+    struct node_level *level;
+    struct node_publish *publish;
+    struct node_removal *removal;
+    struct node_transfers *transfers;
+    struct node_repair *repairing;
+    struct node_exports *exports;
+    struct node_snapshot_send *snapshot_send; /* RAFT_MEMBERS_MAX */
+    struct node_snapshot_receive *snapshot_receive;
+    struct node_snapshot_install *snapshot_install;
+    struct node_lease_clock *lease_clock;
+    struct node_lease_rpcs *lease_rpcs;
+
+    struct timer turn_timer;
+    bool may_vote;
+    bool is_forced; /* --force-new-cluster is being carried out */
+    bool is_serving;
+    bool is_announced; /* the owner knows that it serves */
+    bool is_corrupt;   /* a state hash differed from another member's (I5) */
+    bool has_failed;
+    bool is_leaving; /* node_close was called: no new work is accepted */
+    bool is_closing; /* leadership is handed over, or was not ours: the parts stop */
+    void (*closed)(void *owner);
+    void *closed_owner;
+    int closing_parts; /* parts that have not reported back yet */
+    struct node_counters counters;
+};
+
+void node_fail(struct node *node, enum exit_code code, const char *what, const char *why);
+
+/* Begins another turn at once, for work that was left over. */
+void node_want_turn(struct node *node);
+/* Begins another turn after `ms` milliseconds, to check again whether something has moved on
+ * elsewhere. */
+void node_want_turn_in(struct node *node, uint64_t ms);
+
+/* Writes the line for the operator into `detail`; returns the code. */
+enum exit_code node_detail_set(char *detail, enum exit_code code, const char *what,
+                               const char *path, const char *why);
+void node_random_fill(struct io *io, uint8_t *bytes, size_t size);
+struct store_options node_store_options(const struct node *node);
+/* What encrypts the data directory; NULL: nothing does. */
+const struct cipher_keys *node_keys(const struct node *node);
+
+/* Begins a job that has no kind of its own in gate.h. Its `done` must call gate_leave(GATE_JOB). */
+void node_job_begin(struct node *node, struct io_job *job, void (*run)(struct io_job *),
+                    void (*done)(struct io_job *));
+
+/* Tells all parts, in the order of their list, what has happened (module.h). */
+void node_parts_on_status(struct node *node, const struct raft_status *before);
+void node_parts_on_link(struct node *node, uint64_t member, bool is_up);
+void node_parts_on_config(struct node *node, struct raft_pos pos);
+void node_parts_on_members(struct node *node);
+void node_parts_on_replaced(struct node *node, struct raft_pos pos);
+void node_parts_on_flushed(struct node *node);
+void node_parts_on_turn(struct node *node);
+void node_parts_leave(struct node *node);
+void node_parts_stop(struct node *node);
+uint64_t node_parts_keep_index(const struct node *node);
+bool node_parts_want_flush(const struct node *node);
+bool node_parts_await_flush(const struct node *node);
+
+#endif

@@ -1,0 +1,107 @@
+/* etcdserverpb.Cluster: who the members are. */
+#include "base/assert.h"
+#include "cluster.pb-c.h"
+#include "server/api/api.h"
+#include "server/api/slow.h"
+
+/* In its call's arena. */
+struct list_call {
+    struct read read;
+    struct api_call *call;
+};
+
+static void url_list(const struct membership_urls *urls, char **texts)
+{
+    for (uint32_t i = 0; i < urls->count; i++)
+        texts[i] = (char *)urls->urls[i];
+}
+
+/* One member as clients see it; NULL when the arena is full. */
+static Etcdserverpb__Member *member_message(struct arena *arena,
+                                            const struct membership_member *member)
+{
+    Etcdserverpb__Member *message = arena_alloc(arena, sizeof *message);
+    char **peer = arena_alloc(arena, member->peer.count * sizeof(char *));
+    char **client = arena_alloc(arena, member->client.count * sizeof(char *));
+    if (!message || !peer || !client)
+        return NULL;
+    url_list(&member->peer, peer);
+    url_list(&member->client, client);
+    etcdserverpb__member__init(message);
+    message->id = member->id;
+    /* An empty name is etcd's sign for "not started": the member has published nothing yet. */
+    message->name = member->client.count > 0 ? (char *)member->name : (char *)"";
+    message->peerurls = peer;
+    message->n_peerurls = member->peer.count;
+    message->clienturls = client;
+    message->n_clienturls = member->client.count;
+    message->islearner = membership_is_shown_as_learner(member);
+    return message;
+}
+
+bool service_members_fill(struct api_call *call, Etcdserverpb__Member **members, size_t *ret_count)
+{
+    const struct membership *membership = node_membership(call->services->options.node);
+    for (uint32_t i = 0; i < membership->member_count; i++) {
+        members[i] = member_message(call->arena, &membership->members[i]);
+        if (!members[i])
+            return false;
+    }
+    *ret_count = membership->member_count;
+    return true;
+}
+
+static void answer(struct api_call *call)
+{
+    struct services *s = call->services;
+    Etcdserverpb__Member *members[RAFT_MEMBERS_MAX];
+    size_t count;
+    if (!service_members_fill(call, members, &count)) {
+        api_call_finish(call, ETCD_E_RESPONSE_TOO_LARGE);
+        return;
+    }
+    Etcdserverpb__ResponseHeader header = ETCDSERVERPB__RESPONSE_HEADER__INIT;
+    service_fill_header(s, &header);
+    header.revision = 0; /* etcd's member lists carry none */
+    Etcdserverpb__MemberListResponse response = ETCDSERVERPB__MEMBER_LIST_RESPONSE__INIT;
+    response.header = &header;
+    response.members = members;
+    response.n_members = count;
+    api_call_reply(call, &response.base);
+}
+
+static void on_confirmed(struct read *read, enum etcd_error error)
+{
+    struct list_call *l = LIST_ENTRY(read, struct list_call, read);
+    service_wait_end(l->call);
+    if (error != ETCD_OK)
+        api_call_finish(l->call, error);
+    else
+        answer(l->call);
+}
+
+static void on_gone(void *owner, struct api_call *call)
+{
+    struct list_call *l = owner;
+    ASSERT(l->call == call);
+    node_cancel_read(l->call->services->options.node, &l->read);
+}
+
+void service_cluster_member_list(struct api_call *call, const ProtobufCMessage *request)
+{
+    const Etcdserverpb__MemberListRequest *r = (const Etcdserverpb__MemberListRequest *)request;
+    if (!r->linearizable || service_answers_alone(call)) {
+        answer(call);
+        return;
+    }
+    struct list_call *l = arena_zalloc(call->arena, sizeof *l);
+    if (!l) {
+        api_call_finish(call, ETCD_E_REQUEST_TOO_LARGE);
+        return;
+    }
+    l->call = call;
+    l->read.done = on_confirmed;
+    l->read.passes = read_needs_no_keys;
+    api_call_on_gone(call, on_gone, l);
+    service_read(call, &l->read);
+}

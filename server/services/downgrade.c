@@ -1,0 +1,115 @@
+/* Maintenance.Downgrade: whether the version before this one could run the cluster again.
+ *
+ * The feature level decides that, and it never falls (server/cluster/feature_level.h). While the
+ * cluster is at a level that the earlier version knows, its members can join at any time. So there
+ * is nothing to enable or to cancel, and no member remembers that somebody asked. */
+#include <ctype.h>
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/assert.h"
+#include "base/log.h"
+#include "maintenance.pb-c.h"
+#include "server/api/api.h"
+#include "server/cluster/feature_level.h"
+
+struct version {
+    long long major;
+    long long minor;
+};
+
+static char cluster_version[] = "3.7"; /* SERVICE_STORAGE_VERSION without the patch */
+static const struct version version_before = { 3, 6 };
+
+/* In its call's arena. */
+struct downgrade_call {
+    struct read read;
+    struct api_call *call;
+    bool has_target; /* false: the downgrade is cancelled */
+    struct version target;
+};
+
+/* MAJOR.MINOR, or also .PATCH with a suffix (etcd: convertToClusterVersion). */
+static bool version_parse(const char *text, struct version *ret_version)
+{
+    static const char suffix[] =
+        "+-.0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz";
+    long long numbers[3] = { 0 };
+    for (int i = 0; i < 3; i++) {
+        if (i == 2 && *text == '\0')
+            break;
+        if (i > 0 && *text++ != '.')
+            return false;
+        char *end;
+        errno = 0;
+        numbers[i] = strtoll(text, &end, 10);
+        if (!isdigit((unsigned char)*text) || errno != 0)
+            return false;
+        text = end;
+    }
+    *ret_version = (struct version){ numbers[0], numbers[1] };
+    return *text == '\0' || ((*text == '-' || *text == '+') && text[strspn(text, suffix)] == '\0');
+}
+
+static enum etcd_error target_check(const struct node *node, const struct version *target)
+{
+    if (target->major != version_before.major || target->minor != version_before.minor)
+        return ETCD_E_DOWNGRADE_TARGET;
+    if (node_level_is_known_before(node))
+        return ETCD_OK;
+    LOG_WARNF("a downgrade is refused: the version before this one does not know the cluster's "
+              "feature level, which never falls",
+              log_number("feature-level", node_machine_state(node)->feature_level));
+    return ETCD_E_DOWNGRADE_TARGET;
+}
+
+static void on_confirmed(struct read *read, enum etcd_error error)
+{
+    struct downgrade_call *d = LIST_ENTRY(read, struct downgrade_call, read);
+    service_wait_end(d->call);
+    struct services *s = d->call->services;
+    if (error == ETCD_OK && d->has_target)
+        error = target_check(s->options.node, &d->target);
+    if (error != ETCD_OK) {
+        api_call_finish(d->call, error);
+        return;
+    }
+    Etcdserverpb__ResponseHeader header = ETCDSERVERPB__RESPONSE_HEADER__INIT;
+    service_fill_header(s, &header);
+    Etcdserverpb__DowngradeResponse response = ETCDSERVERPB__DOWNGRADE_RESPONSE__INIT;
+    response.header = &header;
+    response.version = cluster_version;
+    api_call_reply(d->call, &response.base);
+}
+
+static void on_gone(void *owner, struct api_call *call)
+{
+    struct downgrade_call *d = owner;
+    ASSERT(d->call == call);
+    node_cancel_read(call->services->options.node, &d->read);
+}
+
+void service_maintenance_downgrade(struct api_call *call, const ProtobufCMessage *request)
+{
+    const Etcdserverpb__DowngradeRequest *r = (const Etcdserverpb__DowngradeRequest *)request;
+    struct downgrade_call *d = arena_zalloc(call->arena, sizeof *d);
+    if (!d) {
+        api_call_finish(call, ETCD_E_REQUEST_TOO_LARGE);
+        return;
+    }
+    /* An enum of the wire may have any number. */
+    if ((uint32_t)r->action > ETCDSERVERPB__DOWNGRADE_REQUEST__DOWNGRADE_ACTION__CANCEL) {
+        api_call_finish(call, ETCD_E_UNKNOWN_ACTION);
+        return;
+    }
+    d->call = call;
+    d->has_target = r->action != ETCDSERVERPB__DOWNGRADE_REQUEST__DOWNGRADE_ACTION__CANCEL;
+    if (d->has_target && !version_parse(r->version, &d->target)) {
+        api_call_finish(call, ETCD_E_DOWNGRADE_FORMAT);
+        return;
+    }
+    d->read.done = on_confirmed;
+    api_call_on_gone(call, on_gone, d);
+    service_read(call, &d->read);
+}

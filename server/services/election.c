@@ -1,0 +1,201 @@
+/* v3electionpb.Election: the owner of the oldest key in the queue leads, and the key's value is
+ * what it proclaims. */
+#include "election.pb-c.h"
+#include "server/api/api.h"
+#include "server/services/lock_queue.h"
+#include "watch.pb-c.h"
+
+enum { OBSERVE_BYTES_MAX = 1 << 20 }; /* waiting for one client */
+
+static const char no_leader_key[] = "\"leader\" field must be provided";
+
+static void reply(struct queue_place *p, const ProtobufCMessage *response)
+{
+    api_call_reply(p->inner.outer, response);
+    queue_done(p);
+}
+
+/* ---- Campaign ---- */
+
+static void on_elected(struct queue_place *p)
+{
+    V3electionpb__LeaderKey leader = V3ELECTIONPB__LEADER_KEY__INIT;
+    V3electionpb__CampaignResponse response = V3ELECTIONPB__CAMPAIGN_RESPONSE__INIT;
+    leader.name = (ProtobufCBinaryData){ p->prefix.size - 1, (uint8_t *)(uintptr_t)p->prefix.data };
+    leader.key = (ProtobufCBinaryData){ p->key.size, (uint8_t *)(uintptr_t)p->key.data };
+    leader.rev = p->revision;
+    leader.lease = p->lease;
+    response.header = &p->header;
+    response.leader = &leader;
+    reply(p, &response.base);
+}
+
+void service_election_campaign(struct api_call *call, const ProtobufCMessage *request)
+{
+    const V3electionpb__CampaignRequest *r = (const V3electionpb__CampaignRequest *)request;
+    struct queue_place *p = queue_place_new(call, r->name);
+    if (p)
+        queue_join(p, r->lease, r->value, on_elected);
+}
+
+/* ---- Proclaim, Resign: of who leads by this key ---- */
+
+static bool on_proclaimed(void *owner, const ProtobufCMessage *answer)
+{
+    struct queue_place *p = owner;
+    const Etcdserverpb__TxnResponse *r = (const Etcdserverpb__TxnResponse *)answer;
+    if (!r->succeeded) {
+        api_call_abort_unknown(p->inner.outer, "election: not leader");
+        return false;
+    }
+    V3electionpb__ProclaimResponse response = V3ELECTIONPB__PROCLAIM_RESPONSE__INIT;
+    response.header = r->header;
+    reply(p, &response.base);
+    return false;
+}
+
+void service_election_proclaim(struct api_call *call, const ProtobufCMessage *request)
+{
+    const V3electionpb__ProclaimRequest *r = (const V3electionpb__ProclaimRequest *)request;
+    if (!r->leader) {
+        api_call_abort_unknown(call, no_leader_key);
+        return;
+    }
+    struct queue_place *p = queue_place_new(call, r->leader->name);
+    if (!p)
+        return;
+    struct queue_txn txn;
+    queue_txn_init(&txn, r->leader->key, r->leader->rev);
+    queue_txn_put(&txn, r->value, r->leader->lease);
+    inner_begin(&p->inner, "/etcdserverpb.KV/Txn", &txn.request.base, on_proclaimed);
+}
+
+static bool on_resigned(void *owner, const ProtobufCMessage *answer)
+{
+    V3electionpb__ResignResponse response = V3ELECTIONPB__RESIGN_RESPONSE__INIT;
+    response.header = ((const Etcdserverpb__TxnResponse *)answer)->header;
+    reply(owner, &response.base);
+    return false;
+}
+
+void service_election_resign(struct api_call *call, const ProtobufCMessage *request)
+{
+    const V3electionpb__ResignRequest *r = (const V3electionpb__ResignRequest *)request;
+    if (!r->leader) {
+        api_call_abort_unknown(call, no_leader_key);
+        return;
+    }
+    struct queue_place *p = queue_place_new(call, r->leader->name);
+    if (!p)
+        return;
+    struct queue_txn txn;
+    queue_txn_init(&txn, r->leader->key, r->leader->rev);
+    queue_txn_delete(&txn);
+    inner_begin(&p->inner, "/etcdserverpb.KV/Txn", &txn.request.base, on_resigned);
+}
+
+/* ---- Leader ---- */
+
+static bool on_leader(void *owner, const ProtobufCMessage *answer)
+{
+    struct queue_place *p = owner;
+    const Etcdserverpb__RangeResponse *r = (const Etcdserverpb__RangeResponse *)answer;
+    if (r->n_kvs == 0) {
+        api_call_abort_unknown(p->inner.outer, "election: no leader");
+        return false;
+    }
+    V3electionpb__LeaderResponse response = V3ELECTIONPB__LEADER_RESPONSE__INIT;
+    response.header = r->header;
+    response.kv = r->kvs[0];
+    reply(p, &response.base);
+    return false;
+}
+
+void service_election_leader(struct api_call *call, const ProtobufCMessage *request)
+{
+    struct queue_place *p =
+        queue_place_new(call, ((const V3electionpb__LeaderRequest *)request)->name);
+    if (p)
+        queue_ask_first(p, on_leader);
+}
+
+/* ---- Observe: the leader, each value that it proclaims, and who comes after it ---- */
+
+static bool observe_first(void *owner, const ProtobufCMessage *answer);
+
+/* False: the call has ended. */
+static bool tell(struct queue_place *p, Etcdserverpb__ResponseHeader *header, Mvccpb__KeyValue *kv)
+{
+    V3electionpb__LeaderResponse response = V3ELECTIONPB__LEADER_RESPONSE__INIT;
+    response.header = header;
+    response.kv = kv;
+    struct api_call *call = p->inner.outer;
+    if (api_call_waiting_bytes(call) <= OBSERVE_BYTES_MAX && api_call_send(call, &response.base))
+        return true;
+    api_call_abort(call, ETCD_E_TOO_MANY_REQUESTS);
+    return false;
+}
+
+static void watch(struct queue_place *p, ProtobufCBinaryData key, ProtobufCBinaryData end,
+                  int64_t revision, bool (*fn)(void *owner, const ProtobufCMessage *answer))
+{
+    Etcdserverpb__WatchCreateRequest create = ETCDSERVERPB__WATCH_CREATE_REQUEST__INIT;
+    create.key = key;
+    create.range_end = end;
+    create.start_revision = revision;
+    Etcdserverpb__WatchRequest request = ETCDSERVERPB__WATCH_REQUEST__INIT;
+    request.request_union_case = ETCDSERVERPB__WATCH_REQUEST__REQUEST_UNION_CREATE_REQUEST;
+    request.create_request = &create;
+    inner_begin(&p->inner, "/etcdserverpb.Watch/Watch", &request.base, fn);
+}
+
+/* Handles events of the leader's key. When the key is deleted, or the watch is lost to a
+ * compaction, the oldest key is asked for again. */
+static bool on_leader_event(void *owner, const ProtobufCMessage *answer)
+{
+    struct queue_place *p = owner;
+    const Etcdserverpb__WatchResponse *r = (const Etcdserverpb__WatchResponse *)answer;
+    bool is_over = r->canceled;
+    for (size_t i = 0; i < r->n_events && !is_over; i++) {
+        is_over = r->events[i]->type == MVCCPB__EVENT__EVENT_TYPE__DELETE;
+        if (!is_over && !tell(p, r->header, r->events[i]->kv))
+            return false;
+    }
+    if (is_over)
+        queue_ask_first(p, observe_first);
+    return !is_over;
+}
+
+/* A leader may have come. The queue is asked which one it is. */
+static bool on_queue_event(void *owner, const ProtobufCMessage *answer)
+{
+    const Etcdserverpb__WatchResponse *r = (const Etcdserverpb__WatchResponse *)answer;
+    if (r->n_events == 0 && !r->canceled)
+        return true;
+    queue_ask_first(owner, observe_first);
+    return false;
+}
+
+static bool observe_first(void *owner, const ProtobufCMessage *answer)
+{
+    struct queue_place *p = owner;
+    const Etcdserverpb__RangeResponse *r = (const Etcdserverpb__RangeResponse *)answer;
+    int64_t next = r->header->revision + 1;
+    if (r->n_kvs == 0) {
+        watch(p, (ProtobufCBinaryData){ p->prefix.size, (uint8_t *)(uintptr_t)p->prefix.data },
+              (ProtobufCBinaryData){ p->end.size, (uint8_t *)(uintptr_t)p->end.data }, next,
+              on_queue_event);
+        return false;
+    }
+    if (tell(p, r->header, r->kvs[0]))
+        watch(p, r->kvs[0]->key, (ProtobufCBinaryData){ 0 }, next, on_leader_event);
+    return false;
+}
+
+void service_election_observe(struct api_call *call, const ProtobufCMessage *request)
+{
+    struct queue_place *p =
+        queue_place_new(call, ((const V3electionpb__LeaderRequest *)request)->name);
+    if (p)
+        queue_ask_first(p, observe_first);
+}

@@ -1,0 +1,107 @@
+/* grpc.health.v1.Health: serving while a leader is known. */
+#include "health.pb-c.h"
+#include "server/api/api.h"
+
+typedef Grpc__Health__V1__HealthCheckResponse__ServingStatus serving_status;
+
+enum { SLICE_US = 1000 };
+
+/* In its call's arena. */
+struct health_watch {
+    struct api_call *call;
+    struct list link; /* in one of the two lists of services, if its service is known */
+    serving_status told;
+};
+
+static serving_status status_now(const struct services *s)
+{
+    struct node_status status = node_status(s->options.node);
+    return status.is_serving && status.raft.leader != 0
+               ? GRPC__HEALTH__V1__HEALTH_CHECK_RESPONSE__SERVING_STATUS__SERVING
+               : GRPC__HEALTH__V1__HEALTH_CHECK_RESPONSE__SERVING_STATUS__NOT_SERVING;
+}
+
+void service_health_check(struct api_call *call, const ProtobufCMessage *request)
+{
+    const Grpc__Health__V1__HealthCheckRequest *r =
+        (const Grpc__Health__V1__HealthCheckRequest *)request;
+    if (r->service[0] != '\0') {
+        api_call_finish(call, ETCD_E_UNKNOWN_SERVICE);
+        return;
+    }
+    Grpc__Health__V1__HealthCheckResponse response = GRPC__HEALTH__V1__HEALTH_CHECK_RESPONSE__INIT;
+    response.status = status_now(call->services);
+    api_call_reply(call, &response.base);
+}
+
+/* ---- Watch ---- */
+
+static void tell(struct health_watch *w, serving_status status)
+{
+    Grpc__Health__V1__HealthCheckResponse response = GRPC__HEALTH__V1__HEALTH_CHECK_RESPONSE__INIT;
+    response.status = status;
+    w->told = status;
+    if (!api_call_send(w->call, &response.base))
+        api_call_abort(w->call, ETCD_E_TOO_MANY_REQUESTS);
+}
+
+static void on_drained(void *owner, struct api_call *call)
+{
+    struct health_watch *w = owner;
+    list_remove(&w->link);
+    list_push_back(&call->services->health_watches_due, &w->link);
+    hub_want_turn(call->services->watches.hub);
+}
+
+/* Anyone may open these watches, so they are told in slices (I10). A client that has not taken its
+ * last message costs nothing until it has, and is then told the status at that time. */
+void service_health_turn_end(struct services *s)
+{
+    struct io *io = s->options.io;
+    struct list *node;
+    if (list_is_empty(&s->health_watches) && list_is_empty(&s->health_watches_due))
+        return;
+    serving_status status = status_now(s);
+    if (s->health_status != (int)status)
+        list_splice_back(&s->health_watches_due, &s->health_watches);
+    s->health_status = (int)status;
+    uint64_t end_us = io->ops->now_us(io) + SLICE_US;
+    while ((node = list_pop_front(&s->health_watches_due))) {
+        struct health_watch *w = LIST_ENTRY(node, struct health_watch, link);
+        list_push_back(&s->health_watches, node);
+        if (w->told != status && api_call_waiting_bytes(w->call) > 0)
+            api_call_on_drained(w->call, on_drained);
+        else if (w->told != status)
+            tell(w, status);
+        if (io->ops->now_us(io) >= end_us) {
+            hub_want_turn(s->watches.hub);
+            return;
+        }
+    }
+}
+
+static void on_gone(void *owner, struct api_call *call)
+{
+    struct health_watch *w = owner;
+    (void)call;
+    list_remove(&w->link);
+}
+
+void service_health_watch(struct api_call *call, const ProtobufCMessage *request)
+{
+    const Grpc__Health__V1__HealthCheckRequest *r =
+        (const Grpc__Health__V1__HealthCheckRequest *)request;
+    struct health_watch *w = arena_zalloc(call->arena, sizeof *w);
+    if (!w) {
+        api_call_finish(call, ETCD_E_REQUEST_TOO_LARGE);
+        return;
+    }
+    w->call = call;
+    bool is_known = r->service[0] == '\0';
+    list_init(&w->link);
+    if (is_known)
+        list_push_back(&call->services->health_watches_due, &w->link);
+    api_call_on_gone(call, on_gone, w);
+    tell(w, is_known ? status_now(call->services)
+                     : GRPC__HEALTH__V1__HEALTH_CHECK_RESPONSE__SERVING_STATUS__SERVICE_UNKNOWN);
+}

@@ -1,0 +1,111 @@
+#include "server/services/inner_call.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "base/assert.h"
+#include "proto/pb_arena.h"
+#include "server/api/api.h"
+#include "watch.pb-c.h"
+
+enum { ERROR_TEXT_BYTES_MAX = 1024 };
+
+void inner_init(struct inner_call *inner, struct api_call *outer, void *owner)
+{
+    *inner = (struct inner_call){ .outer = outer, .owner = owner };
+}
+
+void inner_close(struct inner_call *inner)
+{
+    grpc_local_close(&inner->local);
+}
+
+/* etcd's handlers pass on the error text of their client, without its code (v3lock/lock.go).
+ * The audit log still needs the error, to record and rate-limit denials. */
+static void fail(struct inner_call *inner, struct slice text)
+{
+    char message[ERROR_TEXT_BYTES_MAX];
+    snprintf(message, sizeof message, "%.*s", (int)text.size, (const char *)text.data);
+    inner->outer->audit.error = etcd_error_of_text(text);
+    api_call_abort_unknown(inner->outer, message);
+}
+
+/* A watch is refused with a response, not with a status. NULL: this is no such response. */
+static const char *watch_refusal(const ProtobufCMessage *answer)
+{
+    if (answer->descriptor != &etcdserverpb__watch_response__descriptor)
+        return NULL;
+    const Etcdserverpb__WatchResponse *r = (const Etcdserverpb__WatchResponse *)answer;
+    return r->created && r->canceled ? r->cancel_reason : NULL;
+}
+
+/* False: `inner` may be gone. The decoded response is charged to no budget, so it must not outlive
+ * the callback: an observer may wait for the next one indefinitely. */
+static bool deliver(struct inner_call *inner, struct slice message)
+{
+    bool is_stream = inner->method->traits & API_SERVER_STREAMS;
+    bool goes_on = false;
+    struct arena arena;
+    arena_init(&arena, inner->outer->services->options.response_bytes_max);
+    const ProtobufCMessage *answer = pb_arena_unpack(&arena, inner->method->response, message);
+    const char *error = answer ? watch_refusal(answer) : etcd_error_text(ETCD_E_RESPONSE_TOO_LARGE);
+    if (!error) {
+        inner->outer->audit.may_have_written = true;
+        if (!is_stream)
+            grpc_local_close(&inner->local); /* the status that follows is OK */
+        goes_on = inner->fn(inner->owner, answer) && is_stream;
+    } else {
+        fail(inner, slice_of_text(error));
+    }
+    arena_done(&arena);
+    return goes_on;
+}
+
+static void on_answer(void *owner)
+{
+    struct inner_call *inner = owner;
+    struct slice message;
+    while (grpc_local_next(&inner->local, &message)) {
+        if (!deliver(inner, message))
+            return;
+    }
+    enum grpc_status status;
+    struct slice text;
+    if (grpc_local_has_ended(&inner->local, &status, &text))
+        fail(inner, text);
+}
+
+static const struct api_method *method_find(const char *grpc_path)
+{
+    size_t count;
+    const struct api_method *methods = api_methods(&count);
+    for (size_t i = 0; i < count; i++) {
+        if (strcmp(methods[i].grpc_path, grpc_path) == 0)
+            return &methods[i];
+    }
+    ASSERT(!"there is such a method");
+    return NULL;
+}
+
+void inner_begin(struct inner_call *inner, const char *grpc_path, const ProtobufCMessage *request,
+                 bool (*fn)(void *owner, const ProtobufCMessage *answer))
+{
+    size_t size = protobuf_c_message_get_packed_size(request);
+    uint8_t *packed = malloc(size + 1);
+    grpc_local_close(&inner->local);
+    inner->method = method_find(grpc_path);
+    inner->fn = fn;
+    if (!packed || !grpc_local_open_within(&inner->local, inner->outer->grpc,
+                                           slice_of_text(grpc_path), on_answer, inner)) {
+        free(packed);
+        fail(inner, slice_of_text(etcd_error_text(ETCD_E_TOO_MANY_REQUESTS)));
+        return;
+    }
+    protobuf_c_message_pack(request, packed);
+    grpc_local_start(&inner->local);
+    if (inner->local.stream) { /* else the outer call was refused, and has closed this one */
+        grpc_local_send(&inner->local, slice_of(packed, size));
+        grpc_local_half_close(&inner->local);
+    }
+    free(packed);
+}

@@ -1,0 +1,414 @@
+/* etcdserverpb.Lease/LeaseKeepAlive: a stream of requests, each of which the leader's clock answers
+ * (server/lease/lease.h).
+ *
+ * The lives of a lease's keys depend on it. So while authentication is enabled, a user may renew
+ * a lease only with the permission to write all its keys (etcd: checkLeaseRenew). */
+#include <stdlib.h>
+
+#include "lease.pb-c.h"
+#include "rpc/wire/conn_usage.h"
+#include "server/api/api.h"
+#include "server/api/caller.h"
+#include "server/api/pins.h"
+#include "server/keyspace/lease_access.h"
+#include "server/keyspace/lease_writers.h"
+#include "server/lease/lease.h"
+
+enum {
+    RENEWALS_MAX = 4096,        /* unanswered requests of one stream */
+    ANSWER_BYTES_MAX = 1 << 20, /* answers that its client has not taken */
+    LOOP_STEPS_MAX = 500,       /* for the keys of a lease; a longer check is a job (I10) */
+};
+
+struct check_job;
+
+struct renewal {
+    struct lease_rpc ask;
+    struct keep_alive *stream;     /* NULL: it is gone, but the node still has the request */
+    struct budget_detached charge; /* once the stream is gone */
+    struct list link;
+    struct check_job *check; /* NULL: none runs */
+    struct list wait_link;   /* in its connection's renewals, until a job may begin */
+    uint64_t look;           /* at the lease's keys (lease_writers.h) */
+    int64_t revision; /* at the request; the lease never ends before it (etcd: leaseKeepAlive) */
+    bool is_asked;
+    bool is_done;
+};
+
+/* A stream, in its call's arena. Answers go out in the order of the requests. */
+struct keep_alive {
+    struct api_call *call;
+    struct list renewals;
+    uint32_t count;
+    bool has_ended; /* the client sends no more requests */
+};
+
+/* Checks a lease with many or long keys, or one whose keys may have to be read from the disk. */
+struct check_job {
+    struct io_job job;
+    struct list link; /* in services->lease_checks */
+    uint64_t principal_id;
+    atomic_bool is_given_up; /* the renewal is gone */
+    struct services *services;
+    struct renewal *renewal; /* NULL: the stream is gone */
+    struct kv_view *view;
+    struct caller_keys keys;
+    struct lease_access access;
+    int64_t lease;
+    bool is_allowed;
+    bool has_waited; /* for a page */
+    enum machine_err err;
+};
+
+static void check_wait_end(struct services *s, struct renewal *renewal)
+{
+    struct conn_usage *usage = api_call_usage(renewal->stream->call);
+    list_remove(&renewal->wait_link);
+    if (--usage->renewal_count == 0)
+        budget_dequeue(&usage->account, BUDGET_QUEUE_LEASE_CHECKS);
+    s->lease_check_wait_count--;
+}
+
+/* A renewal that the node still has stays charged to its principal, and on_renewed frees it. */
+static void renewal_release(struct renewal *renewal)
+{
+    if (renewal->check) {
+        atomic_store_explicit(&renewal->check->is_given_up, true, memory_order_relaxed);
+        renewal->check->renewal = NULL;
+    }
+    if (!list_is_empty(&renewal->wait_link))
+        check_wait_end(renewal->stream->call->services, renewal);
+    list_remove(&renewal->link);
+    renewal->stream->count--;
+    struct budget_account *account = api_call_account(renewal->stream->call);
+    renewal->stream = NULL;
+    if (renewal->is_asked && !renewal->is_done) {
+        budget_detach(&renewal->charge, account, BUDGET_LEASE_RPCS, 1);
+    } else {
+        budget_release(account, BUDGET_LEASE_RPCS, 1);
+        free(renewal);
+    }
+}
+
+static void keep_alive_gone(void *owner, struct api_call *call)
+{
+    struct keep_alive *k = owner;
+    (void)call;
+    while (!list_is_empty(&k->renewals))
+        renewal_release(LIST_ENTRY(k->renewals.next, struct renewal, link));
+}
+
+static bool renewal_send(struct renewal *renewal)
+{
+    struct api_call *call = renewal->stream->call;
+    if (api_call_waiting_bytes(call) > ANSWER_BYTES_MAX)
+        return false;
+    Etcdserverpb__ResponseHeader header = ETCDSERVERPB__RESPONSE_HEADER__INIT;
+    Etcdserverpb__LeaseKeepAliveResponse response = ETCDSERVERPB__LEASE_KEEP_ALIVE_RESPONSE__INIT;
+    header.revision = renewal->revision;
+    service_fill_header(call->services, &header);
+    response.header = &header;
+    response.id = renewal->ask.id;
+    response.ttl = renewal->ask.answer.found ? renewal->ask.answer.ttl_s : 0;
+    return api_call_send(call, &response.base);
+}
+
+static void keep_alive_advance(struct keep_alive *k)
+{
+    while (!list_is_empty(&k->renewals)) {
+        struct renewal *renewal = LIST_ENTRY(k->renewals.next, struct renewal, link);
+        if (!renewal->is_done)
+            return;
+        if (!renewal_send(renewal)) {
+            api_call_abort(k->call, ETCD_E_TOO_MANY_REQUESTS);
+            return;
+        }
+        renewal_release(renewal);
+    }
+    if (k->has_ended)
+        api_call_finish(k->call, ETCD_OK);
+}
+
+static void on_renewed(struct lease_rpc *ask, enum etcd_error error)
+{
+    struct renewal *renewal = LIST_ENTRY(ask, struct renewal, ask);
+    struct keep_alive *k = renewal->stream;
+    if (!k) {
+        budget_detached_release(&renewal->charge, 1);
+        free(renewal);
+        return;
+    }
+    renewal->is_done = true;
+    if (error != ETCD_OK)
+        api_call_abort(k->call, error);
+    else
+        keep_alive_advance(k);
+}
+
+/* ---- whether the caller may ---- */
+
+static struct lease_writers *writers_of(const struct services *s)
+{
+    return machine_lease_writers(node_machine(s->options.node));
+}
+
+static void renewal_ask(struct renewal *renewal)
+{
+    renewal->is_asked = true;
+    node_lease_rpc(renewal->stream->call->services->options.node, &renewal->ask);
+}
+
+static void on_checked(struct renewal *renewal, enum machine_err err, bool is_allowed)
+{
+    struct api_call *call = renewal->stream->call;
+    struct services *s = call->services;
+    if (err != MACHINE_OK) {
+        api_call_abort(call, err == MACHINE_E_NOMEM ? ETCD_E_TOO_MANY_REQUESTS : ETCD_E_STOPPED);
+    } else if (!is_allowed) {
+        api_call_abort(call, ETCD_E_PERMISSION_DENIED);
+    } else {
+        lease_writers_end(writers_of(s), renewal->ask.id, renewal->look);
+        renewal_ask(renewal);
+    }
+}
+
+static void check_free(struct services *s, struct kv_view *view, struct caller_keys *keys,
+                       enum machine_err err)
+{
+    const struct kv *kv = kv_view_kv(view);
+    kv_view_close(view);
+    caller_keys_drop(keys);
+    s->jobs_refused +=
+        node_read_error(s->options.node, kv, kv_err_of_machine(err)) == ETCD_E_TOO_MANY_REQUESTS;
+}
+
+static void refuse_busy(struct renewal *renewal)
+{
+    struct api_call *call = renewal->stream->call;
+    call->services->jobs_refused++;
+    api_call_abort(call, ETCD_E_TOO_MANY_REQUESTS);
+}
+
+static void checks_advance(struct services *s);
+
+/* Waits without a view, so it pins nothing. */
+static void check_wait(struct renewal *renewal)
+{
+    struct services *s = renewal->stream->call->services;
+    struct conn_usage *usage = api_call_usage(renewal->stream->call);
+    if (usage->renewal_count++ == 0)
+        list_init(&usage->renewals);
+    list_push_back(&usage->renewals, &renewal->wait_link);
+    budget_enqueue(&usage->account, BUDGET_QUEUE_LEASE_CHECKS, BUDGET_BACK);
+    s->lease_check_budget = usage->account.budget;
+    s->lease_check_wait_count++;
+    checks_advance(s);
+}
+
+static void check_run(struct io_job *io_job)
+{
+    struct check_job *job = LIST_ENTRY(io_job, struct check_job, job);
+    struct io *io = job->services->options.io;
+    uint64_t waits = io->ops->page_waits(io);
+    job->err = lease_access_check(&job->access, job->view, job->lease, NULL, &job->is_allowed);
+    job->has_waited = io->ops->page_waits(io) != waits;
+}
+
+static void check_done(struct io_job *io_job)
+{
+    struct check_job *job = LIST_ENTRY(io_job, struct check_job, job);
+    struct services *s = job->services;
+    s->lease_checks_running--;
+    list_remove(&job->link);
+    cold_on_reads(&s->cold, 1, job->has_waited);
+    if (job->renewal) {
+        job->renewal->check = NULL;
+        on_checked(job->renewal, job->err, job->is_allowed);
+    }
+    check_free(s, job->view, &job->keys, job->err);
+    free(job);
+    checks_advance(s);
+}
+
+/* Takes over view and keys. */
+static void check_begin_job(struct renewal *renewal, struct kv_view *view, struct caller_keys *keys,
+                            const struct lease_access *access)
+{
+    struct services *s = renewal->stream->call->services;
+    struct check_job *job = calloc(1, sizeof *job);
+    if (!job) {
+        check_free(s, view, keys, MACHINE_OK);
+        refuse_busy(renewal);
+        return;
+    }
+    *job = (struct check_job){
+        .job = { .run = check_run, .done = check_done, .lane = IO_LANE_COLD },
+        .principal_id = api_call_account(renewal->stream->call)->principal->identity.id,
+        .services = s,
+        .renewal = renewal,
+        .view = view,
+        .keys = *keys,
+        .access = *access,
+        .lease = renewal->ask.id,
+    };
+    list_init(&job->job.link);
+    job->access.is_given_up = &job->is_given_up;
+    renewal->check = job;
+    s->lease_checks_running++;
+    list_init(&job->link);
+    list_push_back(&s->lease_checks, &job->link);
+    io_offload(s->options.io, &job->job);
+}
+
+static void check_begin(struct renewal *renewal, struct caller_keys *keys, bool as_job)
+{
+    struct api_call *call = renewal->stream->call;
+    struct services *s = call->services;
+    struct kv_view *view;
+    bool is_allowed;
+    if (kv_view_open(node_kv(s->options.node), &view) != KV_OK) {
+        s->views_refused++;
+        caller_keys_drop(keys);
+        api_call_abort(call, ETCD_E_TOO_MANY_REQUESTS);
+        return;
+    }
+    struct lease_access access = { .kind = PERMIT_WRITE, .permits = keys->permits };
+    renewal->look =
+        lease_writers_begin(writers_of(s), renewal->ask.id, call->user, call->auth_epoch);
+    if (as_job) {
+        check_begin_job(renewal, view, keys, &access);
+        return;
+    }
+    uint64_t steps_left = LOOP_STEPS_MAX;
+    enum machine_err err =
+        lease_access_check(&access, view, renewal->ask.id, &steps_left, &is_allowed);
+    check_free(s, view, keys, err);
+    if (err == MACHINE_MORE)
+        check_wait(renewal);
+    else
+        on_checked(renewal, err, is_allowed);
+}
+
+/* as_job: it has waited for its turn as one. */
+static void renewal_begin(struct renewal *renewal, bool as_job)
+{
+    struct api_call *call = renewal->stream->call;
+    struct services *s = call->services;
+    struct caller_keys keys;
+    if (lease_writers_has(writers_of(s), renewal->ask.id, call->user, call->auth_epoch)) {
+        renewal_ask(renewal);
+        return;
+    }
+    enum etcd_error error = caller_keys_take(call, &keys);
+    if (error != ETCD_OK) {
+        api_call_abort(call, error);
+    } else if (keys.has_all) {
+        caller_keys_drop(&keys);
+        renewal_ask(renewal);
+    } else if (s->cold.is_cold && !as_job) {
+        caller_keys_drop(&keys);
+        check_wait(renewal);
+    } else {
+        check_begin(renewal, &keys, as_job);
+    }
+}
+
+uint32_t pins_end_lease_checks(struct services *s)
+{
+    uint32_t count = 0;
+    /* A job stays in the list until it is done. */
+    for (struct list *at = s->lease_checks.next; at != &s->lease_checks; at = at->next) {
+        struct renewal *renewal = LIST_ENTRY(at, struct check_job, link)->renewal;
+        count += renewal != NULL;
+        if (renewal)
+            api_call_abort(renewal->stream->call, ETCD_E_NO_SPACE);
+    }
+    return count;
+}
+
+/* A check of a huge lease takes seconds, so a user must leave jobs for the others. */
+static bool has_its_share(const struct services *s, const struct budget_account *account)
+{
+    uint32_t count = 0;
+    for (const struct list *at = s->lease_checks.next; at != &s->lease_checks; at = at->next)
+        count +=
+            LIST_ENTRY(at, struct check_job, link)->principal_id == account->principal->identity.id;
+    return count >= SERVICE_LEASE_CHECKS_MAX / 2;
+}
+
+/* Users take turns, and so do the connections of each. NULL: no waiting renewal may begin. */
+static struct renewal *check_next(struct services *s)
+{
+    const enum budget_queue q = BUDGET_QUEUE_LEASE_CHECKS;
+    struct budget_account *account = NULL;
+    struct list skipped;
+    list_init(&skipped);
+    for (enum budget_pool_id pool = 0; pool < BUDGET_POOL_COUNT && !account; pool++) {
+        while ((account = budget_next(s->lease_check_budget, pool, q)) && has_its_share(s, account))
+            budget_skip(account, q, &skipped);
+    }
+    budget_unskip(s->lease_check_budget, q, &skipped);
+    if (!account)
+        return NULL;
+    budget_enqueue(account, q, BUDGET_BACK);
+    struct conn_usage *usage = LIST_ENTRY(account, struct conn_usage, account);
+    return LIST_ENTRY(usage->renewals.next, struct renewal, wait_link);
+}
+
+static void checks_advance(struct services *s)
+{
+    struct renewal *renewal;
+    while (s->lease_checks_running < SERVICE_LEASE_CHECKS_MAX && s->lease_check_wait_count > 0 &&
+           (renewal = check_next(s))) {
+        check_wait_end(s, renewal);
+        renewal_begin(renewal, true);
+    }
+}
+
+/* ---- the stream ---- */
+
+static struct keep_alive *keep_alive_open(struct api_call *call)
+{
+    struct keep_alive *k = arena_zalloc(call->arena, sizeof *k);
+    if (!k)
+        return NULL;
+    k->call = call;
+    list_init(&k->renewals);
+    api_call_on_gone(call, keep_alive_gone, k);
+    return k;
+}
+
+void service_lease_keep_alive(struct api_call *call, const ProtobufCMessage *request)
+{
+    struct keep_alive *k = call->owner ? call->owner : keep_alive_open(call);
+    struct renewal *renewal = k && k->count < RENEWALS_MAX ? calloc(1, sizeof *renewal) : NULL;
+    if (!renewal || !budget_take(api_call_account(call), BUDGET_LEASE_RPCS, 1)) {
+        free(renewal);
+        if (k)
+            api_call_abort(call, ETCD_E_TOO_MANY_REQUESTS);
+        else
+            api_call_finish(call, ETCD_E_TOO_MANY_REQUESTS);
+        return;
+    }
+    renewal->stream = k;
+    renewal->revision = node_revision(call->services->options.node);
+    renewal->ask.id = ((const Etcdserverpb__LeaseKeepAliveRequest *)request)->id;
+    renewal->ask.renews = true;
+    renewal->ask.done = on_renewed;
+    list_init(&renewal->link);
+    list_init(&renewal->wait_link);
+    list_push_back(&k->renewals, &renewal->link);
+    k->count++;
+    renewal_begin(renewal, false);
+}
+
+void service_lease_keep_alive_end(struct api_call *call)
+{
+    struct keep_alive *k = call->owner;
+    if (!k) {
+        api_call_finish(call, ETCD_OK);
+        return;
+    }
+    k->has_ended = true;
+    keep_alive_advance(k);
+}

@@ -1,0 +1,237 @@
+/* The writing half of etcdserverpb.KV. A request is checked, wrapped as a command, proposed, and
+ * answered from the result of applying it (I1). */
+#include "base/assert.h"
+#include "command.pb-c.h"
+#include "proto/pb_arena.h"
+#include "server/api/api.h"
+#include "server/api/audit.h"
+#include "server/api/caller.h"
+#include "server/api/large_response.h"
+#include "server/api/slow.h"
+#include "server/keyspace/check.h"
+
+/* What a DeleteRange deletes may be far larger than its request. */
+enum { DELETED_BYTES_MAX = 32 << 20, PACKED_ON_LOOP_MAX = 1 << 20 };
+
+/* The cap of other responses, in multiples of the cap of the call's arena. Keys and values end at
+ * half of it (server/keyspace/deferred.h). The rest of a response is at most twice its request. */
+enum { REPLY_ARENAS = 4 };
+
+/* Such a Put and its response fit into the part of the call's arena that is never refused. */
+enum { SMALL_PUT_BYTES = 1024 };
+
+/* One write in flight, in its call's arena. */
+struct write_call {
+    struct request request;
+    /* Apply builds the response here. It is not charged, because a write that has taken effect must
+     * not fail for want of budget. So it must not outlive the response's packing. */
+    struct arena reply;
+    struct api_call *call;
+    void (*answer)(struct write_call *w);
+    bool waits_for_disk; /* a physical compaction that has been applied */
+    struct node_wait wait;
+};
+
+/* holdfastpb.Command is a single field that holds the client's message as it was received: a tag, a
+ * length, the bytes. So a command costs one copy and no encoding. */
+static bool wrap_command(struct arena *arena, uint32_t field, struct slice message,
+                         struct slice *ret_command)
+{
+    enum { LENGTH_DELIMITED = 2, HEAD_BYTES_MAX = 1 + 5 };
+    ASSERT(field < 16);
+    uint8_t *bytes = arena_alloc(arena, HEAD_BYTES_MAX + message.size);
+    if (!bytes)
+        return false;
+    size_t at = 0;
+    bytes[at++] = (uint8_t)(field << 3 | LENGTH_DELIMITED);
+    size_t left = message.size;
+    for (; left >= 0x80; left >>= 7)
+        bytes[at++] = (uint8_t)(left | 0x80);
+    bytes[at++] = (uint8_t)left;
+    if (message.size > 0)
+        memcpy(bytes + at, message.data, message.size);
+    *ret_command = slice_of(bytes, at + message.size);
+    return true;
+}
+
+static void on_gone(void *owner, struct api_call *call)
+{
+    struct write_call *w = owner;
+    ASSERT(w->call == call);
+    node_cancel(w->call->services->options.node, &w->request);
+    list_remove(&w->wait.link);
+    arena_done(&w->reply);
+}
+
+static void on_done(struct request *request)
+{
+    struct write_call *w = LIST_ENTRY(request, struct write_call, request);
+    service_wait_end(w->call);
+    if (request->reply.error == ETCD_OK) {
+        w->answer(w);
+        return;
+    }
+    arena_done(&w->reply);
+    api_call_finish(w->call, request->reply.error);
+}
+
+/* The call may wait long for a job, so the partial response moves to memory that is charged. */
+static void complete_later(struct api_call *call, const ProtobufCMessage *response)
+{
+    struct slice packed;
+    call->arena->bytes_max *= 1 + REPLY_ARENAS;
+    if (pb_arena_pack(call->arena, response, &packed))
+        service_complete_write(call, response->descriptor, packed);
+    else
+        api_call_finish(call, ETCD_E_RESPONSE_TOO_LARGE);
+}
+
+/* Ends the write, and frees the memory that the response was built in. */
+static void respond(struct write_call *w, const ProtobufCMessage *response,
+                    Etcdserverpb__ResponseHeader *header)
+{
+    struct api_call *call = w->call;
+    struct arena reply = w->reply; /* `w` ends with its call */
+    w->reply = (struct arena){ 0 };
+    if (w->request.reply.has_later) {
+        api_audit_applied(call, header->revision);
+        complete_later(call, response); /* the header may hold a mark; the job fills it in */
+    } else {
+        service_fill_header(call->services, header);
+        if (response->descriptor != &etcdserverpb__put_response__descriptor &&
+            reply.total_bytes > PACKED_ON_LOOP_MAX && api_reply_large(call, response, &reply))
+            return;
+        api_call_reply(call, response);
+    }
+    if (reply.chunks)
+        arena_done(&reply);
+}
+
+static void delete_range_answer(struct write_call *w)
+{
+    Etcdserverpb__DeleteRangeResponse *response = w->request.reply.delete_range;
+    w->call->keys = (uint64_t)response->deleted;
+    respond(w, &response->base, response->header);
+}
+
+/* Most writes are these, and they save an allocation by using their call's arena. */
+static bool is_small_put(const struct api_call *call, uint32_t field)
+{
+    return field == HOLDFASTPB__COMMAND__COMMAND_PUT && call->message.size <= SMALL_PUT_BYTES &&
+           !((const Etcdserverpb__PutRequest *)call->request)->prev_kv;
+}
+
+/* `field` is the request's field number in holdfastpb.Command. */
+static void propose(struct api_call *call, uint32_t field, void (*answer)(struct write_call *w))
+{
+    struct services *s = call->services;
+    struct arena *arena = call->arena;
+    struct write_call *w = arena_zalloc(arena, sizeof *w);
+    if (call->message.size > s->options.request_bytes_max || !w ||
+        !wrap_command(arena, field, call->message, &w->request.command)) {
+        api_call_finish(call, ETCD_E_REQUEST_TOO_LARGE);
+        return;
+    }
+    /* Apply would refuse it, too. But clients that try again would fill log and archive. */
+    if (field != HOLDFASTPB__COMMAND__COMMAND_COMPACTION &&
+        machine_alarm_is_on(node_alarms(s->options.node), 0, MACHINE_ALARM_MOVED)) {
+        api_call_finish(call, ETCD_E_MOVED);
+        return;
+    }
+    call->audit.was_proposed = true;
+    w->call = call;
+    w->answer = answer;
+    caller_attribute(call, &w->request);
+    w->request.cost = machine_request_cost(call->request);
+    w->reply.bytes_max = field == HOLDFASTPB__COMMAND__COMMAND_DELETE_RANGE
+                             ? DELETED_BYTES_MAX
+                             : REPLY_ARENAS * arena->bytes_max;
+    w->request.reply.arena = is_small_put(call, field) ? arena : &w->reply;
+    w->request.done = on_done;
+    list_init(&w->wait.link);
+    api_call_on_gone(call, on_gone, w);
+    service_submit(call, &w->request);
+}
+
+/* ---- Put ---- */
+
+static void put_answer(struct write_call *w)
+{
+    respond(w, &w->request.reply.put->base, w->request.reply.put->header);
+}
+
+void service_kv_put(struct api_call *call, const ProtobufCMessage *request)
+{
+    const Etcdserverpb__PutRequest *r = (const Etcdserverpb__PutRequest *)request;
+    enum etcd_error error = check_put(r);
+    if (error != ETCD_OK)
+        api_call_finish(call, error);
+    else
+        propose(call, 1, put_answer);
+}
+
+/* ---- DeleteRange ---- */
+
+void service_kv_delete_range(struct api_call *call, const ProtobufCMessage *request)
+{
+    const Etcdserverpb__DeleteRangeRequest *r = (const Etcdserverpb__DeleteRangeRequest *)request;
+    enum etcd_error error = check_delete_range(r);
+    if (error != ETCD_OK)
+        api_call_finish(call, error);
+    else
+        propose(call, 2, delete_range_answer);
+}
+
+/* ---- Txn ---- */
+
+static void txn_answer(struct write_call *w)
+{
+    respond(w, &w->request.reply.txn->base, w->request.reply.txn->header);
+}
+
+void service_kv_txn(struct api_call *call, const ProtobufCMessage *request)
+{
+    const Etcdserverpb__TxnRequest *r = (const Etcdserverpb__TxnRequest *)request;
+    enum etcd_error error = check_txn(r, call->services->options.txn_ops_max, call->arena);
+    if (error != ETCD_OK)
+        api_call_finish(call, error);
+    else if (txn_is_read_only(r))
+        service_read_txn(call, r);
+    else
+        propose(call, 3, txn_answer);
+}
+
+/* ---- Compact ---- */
+
+static void compact_reply(struct write_call *w)
+{
+    respond(w, &w->request.reply.compaction->base, w->request.reply.compaction->header);
+}
+
+static void on_compacted(struct node_wait *wait)
+{
+    compact_reply(LIST_ENTRY(wait, struct write_call, wait));
+}
+
+static void compact_answer(struct write_call *w)
+{
+    if (w->waits_for_disk)
+        node_wait_compacted(w->call->services->options.node, &w->wait);
+    else
+        compact_reply(w);
+}
+
+static void compact_physical_answer(struct write_call *w)
+{
+    w->waits_for_disk = true;
+    w->wait.done = on_compacted;
+    w->wait.revision =
+        machine_newest(node_machine(w->call->services->options.node))->compact_revision;
+    compact_answer(w);
+}
+
+void service_kv_compact(struct api_call *call, const ProtobufCMessage *request)
+{
+    const Etcdserverpb__CompactionRequest *r = (const Etcdserverpb__CompactionRequest *)request;
+    propose(call, 4, r->physical ? compact_physical_answer : compact_answer);
+}

@@ -1,0 +1,250 @@
+/* etcdserverpb.Lease, except LeaseKeepAlive (keep_alive.c). Granting and revoking are commands.
+ * Questions about time go to the leader's clock (server/lease/lease.h). Lists are read by jobs. */
+#include "lease.pb-c.h"
+
+#include <stdlib.h>
+
+#include "server/api/lookup.h"
+#include "server/api/propose.h"
+#include "server/api/slow.h"
+#include "server/keyspace/lease_access.h"
+#include "server/lease/lease.h"
+
+/* ---- grant, revoke ---- */
+
+static void on_granted(struct api_call *call, const struct machine_reply *reply)
+{
+    Etcdserverpb__ResponseHeader header = ETCDSERVERPB__RESPONSE_HEADER__INIT;
+    Etcdserverpb__LeaseGrantResponse response = ETCDSERVERPB__LEASE_GRANT_RESPONSE__INIT;
+    service_fill_header(call->services, &header);
+    response.header = &header;
+    response.id = reply->lease.id;
+    response.ttl = reply->lease.ttl_s;
+    api_call_reply(call, &response.base);
+}
+
+/* A lease has to outlive an election (etcd: minLeaseTTL). */
+static int64_t ttl_s_min(const struct services *s)
+{
+    return ((int64_t)s->options.election_timeout_ms * 3 / 2 + 999) / 1000;
+}
+
+static int64_t id_choose(struct io *io)
+{
+    int64_t id;
+    do
+        id = (int64_t)(io->ops->random(io) >> 1);
+    while (id == 0);
+    return id;
+}
+
+void service_lease_grant(struct api_call *call, const ProtobufCMessage *request)
+{
+    const Etcdserverpb__LeaseGrantRequest *r = (const Etcdserverpb__LeaseGrantRequest *)request;
+    int64_t ttl_s = ttl_s_min(call->services);
+    Holdfastpb__LeaseGrant grant = HOLDFASTPB__LEASE_GRANT__INIT;
+    grant.id = r->id != 0 ? r->id : id_choose(call->services->options.io);
+    grant.ttl_s = r->ttl > ttl_s ? r->ttl : ttl_s;
+    Holdfastpb__Command command = HOLDFASTPB__COMMAND__INIT;
+    command.command_case = HOLDFASTPB__COMMAND__COMMAND_LEASE_GRANT;
+    command.lease_grant = &grant;
+    if (grant.ttl_s > MACHINE_LEASE_TTL_S_MAX)
+        api_call_finish(call, ETCD_E_LEASE_TTL_TOO_LARGE);
+    else
+        api_propose(call, &command, on_granted);
+}
+
+static void on_revoked(struct api_call *call, const struct machine_reply *reply)
+{
+    (void)reply;
+    Etcdserverpb__ResponseHeader header = ETCDSERVERPB__RESPONSE_HEADER__INIT;
+    Etcdserverpb__LeaseRevokeResponse response = ETCDSERVERPB__LEASE_REVOKE_RESPONSE__INIT;
+    service_fill_header(call->services, &header);
+    response.header = &header;
+    api_call_reply(call, &response.base);
+}
+
+void service_lease_revoke(struct api_call *call, const ProtobufCMessage *request)
+{
+    int64_t id = ((const Etcdserverpb__LeaseRevokeRequest *)request)->id;
+    Holdfastpb__LeaseRevoke revoke = HOLDFASTPB__LEASE_REVOKE__INIT;
+    revoke.ids = &id;
+    revoke.n_ids = 1;
+    Holdfastpb__Command command = HOLDFASTPB__COMMAND__INIT;
+    command.command_case = HOLDFASTPB__COMMAND__COMMAND_LEASE_REVOKE;
+    command.lease_revoke = &revoke;
+    api_propose(call, &command, on_revoked);
+}
+
+/* ---- lists: all leases, or the keys of one ---- */
+
+/* Those who may not read a key may not know that a lease has it (etcd: checkLeaseLeases). */
+static enum machine_err keys_are_readable(struct lookup_job *job, int64_t lease)
+{
+    struct lease_access access = { .kind = PERMIT_READ,
+                                   .permits = job->keys.permits,
+                                   .is_given_up = &job->is_given_up };
+    bool is_allowed = true;
+    enum machine_err err = MACHINE_OK;
+    if (!job->keys.has_all)
+        err = lease_access_check(&access, job->view, lease, NULL, &is_allowed);
+    if (!is_allowed)
+        job->error = ETCD_E_PERMISSION_DENIED;
+    return err;
+}
+
+static enum machine_err leases_list(struct lookup_job *job)
+{
+    struct machine_rows walk;
+    struct machine_lease lease;
+    void *leases = NULL;
+    size_t count = 0;
+    bool found = true;
+    enum machine_err err = machine_leases_open(&walk, job->view);
+    while (err == MACHINE_OK && found && job->error == ETCD_OK) {
+        err = machine_leases_next(&walk, &lease, &found);
+        if (err != MACHINE_OK || !found)
+            break;
+        Etcdserverpb__LeaseStatus *status = arena_alloc(&job->arena, sizeof *status);
+        if (!status || !lookup_grow(job, &leases, sizeof status, count)) {
+            machine_rows_close(&walk);
+            return MACHINE_OK;
+        }
+        etcdserverpb__lease_status__init(status);
+        status->id = lease.id;
+        ((Etcdserverpb__LeaseStatus **)leases)[count++] = status;
+        err = keys_are_readable(job, lease.id);
+    }
+    machine_rows_close(&walk);
+    Etcdserverpb__LeaseLeasesResponse response = ETCDSERVERPB__LEASE_LEASES_RESPONSE__INIT;
+    response.header = &job->header;
+    response.leases = leases;
+    response.n_leases = count;
+    if (err == MACHINE_OK)
+        lookup_pack(job, &response.base);
+    return err;
+}
+
+void service_lease_leases(struct api_call *call, const ProtobufCMessage *request)
+{
+    (void)request;
+    api_lookup(call, leases_list, NULL, 0);
+}
+
+/* ---- how long it runs ---- */
+
+/* In the heap, since the call may be gone before the leader answers. */
+struct time_call {
+    struct api_call *call;         /* NULL: it is gone */
+    struct budget_detached charge; /* once the call is gone */
+    bool wants_keys;
+    struct lease_rpc ask;
+};
+
+struct keys_question {
+    int64_t lease;
+    struct lease_answer clock;
+};
+
+static void time_fill(Etcdserverpb__LeaseTimeToLiveResponse *response,
+                      Etcdserverpb__ResponseHeader *header, int64_t lease,
+                      const struct lease_answer *clock)
+{
+    etcdserverpb__lease_time_to_live_response__init(response);
+    response->header = header;
+    response->id = lease;
+    response->ttl = clock->found ? clock->remaining_s : -1;
+    response->grantedttl = clock->ttl_s;
+}
+
+static enum machine_err keys_list(struct lookup_job *job)
+{
+    const struct keys_question *q = job->question;
+    struct machine_rows walk;
+    struct machine_lease_key attached;
+    void *keys = NULL;
+    size_t count = 0;
+    bool found = true;
+    enum machine_err err = keys_are_readable(job, q->lease);
+    if (err != MACHINE_OK || job->error != ETCD_OK)
+        return err;
+    err = machine_lease_keys_open(&walk, job->view, q->lease, slice_of(NULL, 0), NULL);
+    while (err == MACHINE_OK && found) {
+        err = machine_lease_keys_next(&walk, &attached, &found);
+        if (err != MACHINE_OK || !found)
+            break;
+        if (!arena_copy(&job->arena, attached.key, &attached.key) ||
+            !lookup_grow(job, &keys, sizeof(ProtobufCBinaryData), count)) {
+            machine_rows_close(&walk);
+            return MACHINE_OK;
+        }
+        ((ProtobufCBinaryData *)keys)[count++] =
+            (ProtobufCBinaryData){ attached.key.size, (uint8_t *)(uintptr_t)attached.key.data };
+    }
+    machine_rows_close(&walk);
+    Etcdserverpb__LeaseTimeToLiveResponse response;
+    time_fill(&response, &job->header, q->lease, &q->clock);
+    response.keys = keys;
+    response.n_keys = count;
+    if (err == MACHINE_OK)
+        lookup_pack(job, &response.base);
+    return err;
+}
+
+static void time_reply(const struct time_call *t, enum etcd_error error)
+{
+    const struct lease_rpc *ask = &t->ask;
+    budget_release(api_call_account(t->call), BUDGET_LEASE_RPCS, 1);
+    slow_wait_end(t->call);
+    if (error == ETCD_OK)
+        error = caller_check_again(t->call);
+    if (error != ETCD_OK) {
+        api_call_finish(t->call, error);
+        return;
+    }
+    if (t->wants_keys && ask->answer.found) {
+        const struct keys_question question = { ask->id, ask->answer };
+        api_lookup(t->call, keys_list, &question, sizeof question); /* shows a put just before */
+        return;
+    }
+    Etcdserverpb__ResponseHeader header = ETCDSERVERPB__RESPONSE_HEADER__INIT;
+    Etcdserverpb__LeaseTimeToLiveResponse response;
+    service_fill_header(t->call->services, &header);
+    time_fill(&response, &header, ask->id, &ask->answer);
+    api_call_reply(t->call, &response.base);
+}
+
+static void on_time_to_live(struct lease_rpc *ask, enum etcd_error error)
+{
+    struct time_call *t = LIST_ENTRY(ask, struct time_call, ask);
+    if (t->call)
+        time_reply(t, error);
+    budget_detached_release(&t->charge, 1);
+    free(t);
+}
+
+static void time_gone(void *owner, struct api_call *call)
+{
+    struct time_call *t = owner;
+    budget_detach(&t->charge, api_call_account(call), BUDGET_LEASE_RPCS, 1);
+    t->call = NULL;
+}
+
+void service_lease_time_to_live(struct api_call *call, const ProtobufCMessage *request)
+{
+    const Etcdserverpb__LeaseTimeToLiveRequest *r =
+        (const Etcdserverpb__LeaseTimeToLiveRequest *)request;
+    struct time_call *t = calloc(1, sizeof *t);
+    if (!t || !budget_take(api_call_account(call), BUDGET_LEASE_RPCS, 1)) {
+        free(t);
+        api_call_finish(call, ETCD_E_TOO_MANY_REQUESTS);
+        return;
+    }
+    t->call = call;
+    t->wants_keys = r->keys;
+    t->ask.id = r->id;
+    t->ask.done = on_time_to_live;
+    api_call_on_gone(call, time_gone, t);
+    slow_wait_begin(call);
+    node_lease_rpc(call->services->options.node, &t->ask);
+}

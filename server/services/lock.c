@@ -1,0 +1,78 @@
+/* v3lockpb.Lock. The answer contains the key, and its header the revision at which the lock was
+ * taken. A client that writes under the lock compares the key's create revision in the same
+ * transaction. */
+#include "lock.pb-c.h"
+#include "server/api/api.h"
+#include "server/services/lock_queue.h"
+
+static void reply(struct queue_place *p, Etcdserverpb__ResponseHeader *header)
+{
+    V3lockpb__LockResponse response = V3LOCKPB__LOCK_RESPONSE__INIT;
+    response.header = header;
+    response.key = (ProtobufCBinaryData){ p->key.size, (uint8_t *)(uintptr_t)p->key.data };
+    api_call_reply(p->inner.outer, &response.base);
+    queue_done(p);
+}
+
+static bool on_looked(void *owner, const ProtobufCMessage *answer)
+{
+    struct queue_place *p = owner;
+    const Etcdserverpb__RangeResponse *r = (const Etcdserverpb__RangeResponse *)answer;
+    if (r->n_kvs > 0 && r->kvs[0]->create_revision == p->revision)
+        reply(p, r->header);
+    else
+        api_call_abort_unknown(p->inner.outer, "mutex: session is expired");
+    return false;
+}
+
+/* No older key is left. But the lease may have ended while its key waited. */
+static void on_reached(struct queue_place *p)
+{
+    if (!p->has_waited) {
+        reply(p, &p->header);
+        return;
+    }
+    Etcdserverpb__RangeRequest request = ETCDSERVERPB__RANGE_REQUEST__INIT;
+    request.key = (ProtobufCBinaryData){ p->key.size, (uint8_t *)(uintptr_t)p->key.data };
+    inner_begin(&p->inner, "/etcdserverpb.KV/Range", &request.base, on_looked);
+}
+
+void service_lock_lock(struct api_call *call, const ProtobufCMessage *request)
+{
+    const V3lockpb__LockRequest *r = (const V3lockpb__LockRequest *)request;
+    struct queue_place *p = queue_place_new(call, r->name);
+    if (p)
+        queue_join(p, r->lease, (ProtobufCBinaryData){ 0 }, on_reached);
+}
+
+/* ---- Unlock ---- */
+
+static void unlock_on_gone(void *owner, struct api_call *call)
+{
+    (void)call;
+    inner_close(owner);
+}
+
+static bool on_deleted(void *owner, const ProtobufCMessage *answer)
+{
+    struct inner_call *inner = owner;
+    V3lockpb__UnlockResponse response = V3LOCKPB__UNLOCK_RESPONSE__INIT;
+    response.header = ((const Etcdserverpb__DeleteRangeResponse *)answer)->header;
+    api_call_reply(inner->outer, &response.base);
+    inner_close(inner);
+    return false;
+}
+
+void service_lock_unlock(struct api_call *call, const ProtobufCMessage *request)
+{
+    struct inner_call *inner = arena_alloc(call->arena, sizeof *inner);
+    if (!inner) {
+        api_call_finish(call, ETCD_E_REQUEST_TOO_LARGE);
+        return;
+    }
+    inner_init(inner, call, inner);
+    api_call_on_gone(call, unlock_on_gone, inner);
+    Etcdserverpb__DeleteRangeRequest delete_range = ETCDSERVERPB__DELETE_RANGE_REQUEST__INIT;
+    delete_range.key = ((const V3lockpb__UnlockRequest *)request)->key;
+    inner_begin(inner, "/etcdserverpb.KV/DeleteRange", &delete_range.base, on_deleted);
+}

@@ -1,0 +1,56 @@
+/* holdfastpb.Operations/LogPosition: the position that `holdfastctl backup mark` stores. */
+#include "base/assert.h"
+#include "operations.pb-c.h"
+#include "server/api/api.h"
+
+/* In its call's arena. */
+struct position_call {
+    struct read read;
+    struct api_call *call;
+};
+
+/* Trailing entries that only move a log slot are left out, since they are archived late. */
+static void reply(struct api_call *call)
+{
+    const struct node *node = call->services->options.node;
+    struct node_digest mark;
+    Etcdserverpb__ResponseHeader header = ETCDSERVERPB__RESPONSE_HEADER__INIT;
+    Holdfastpb__LogPositionResponse response = HOLDFASTPB__LOG_POSITION_RESPONSE__INIT;
+    response.index = node_log_news(node).index;
+    if (node_digest_at(node, response.index, &mark))
+        header.revision = mark.revision;
+    service_fill_header(call->services, &header);
+    response.header = &header;
+    api_call_reply(call, &response.base);
+}
+
+static void on_confirmed(struct read *read, enum etcd_error error)
+{
+    struct position_call *p = LIST_ENTRY(read, struct position_call, read);
+    service_wait_end(p->call);
+    if (error != ETCD_OK)
+        api_call_finish(p->call, error);
+    else
+        reply(p->call);
+}
+
+static void on_gone(void *owner, struct api_call *call)
+{
+    struct position_call *p = owner;
+    ASSERT(p->call == call);
+    node_cancel_read(call->services->options.node, &p->read);
+}
+
+void service_operations_log_position(struct api_call *call, const ProtobufCMessage *request)
+{
+    (void)request;
+    struct position_call *p = arena_zalloc(call->arena, sizeof *p);
+    if (!p) {
+        api_call_finish(call, ETCD_E_REQUEST_TOO_LARGE);
+        return;
+    }
+    p->call = call;
+    p->read.done = on_confirmed;
+    api_call_on_gone(call, on_gone, p);
+    service_read(call, &p->read);
+}

@@ -1,0 +1,385 @@
+/* etcdserverpb.Auth/Authenticate: a name and a password for a token.
+ *
+ * server/auth/verifier.h checks the password, and decides when. Simple tokens are signed with a key
+ * that all members have (server/auth/token.h). When the newest key is too old, the login first
+ * proposes another one. A JWT is signed in a job, for which users take turns: the verifier admits
+ * any number of logins with a cached password. */
+#include <stdlib.h>
+
+#include "auth.pb-c.h"
+#include "base/log.h"
+#include "command.pb-c.h"
+#include "proto/pb_arena.h"
+#include "rpc/wire/addr.h"
+#include "rpc/wire/conn_usage.h"
+#include "server/api/api.h"
+#include "server/api/slow.h"
+
+/* In its call's arena. */
+struct login {
+    struct api_call *call;
+    const Etcdserverpb__AuthenticateRequest *asked;
+    struct read read;
+    struct addr_source source;
+    struct verifier_attempt attempt;
+    bool is_verifying;          /* the attempt is submitted and not done */
+    uint64_t password_revision; /* these two: as of when the stored hash was read */
+    uint64_t auth_revision;
+    struct request key_request; /* for another token key */
+    struct signee *signee;      /* NULL: it does not wait for a signature */
+    struct list link;           /* in signee->logins */
+    struct sign_job *job;       /* NULL: none runs */
+};
+
+/* A user with logins that wait for a signature. */
+struct signee {
+    struct list link; /* in services->signature_waits */
+    uint64_t key;     /* in services->signees */
+    struct list logins;
+};
+
+struct sign_job {
+    struct io_job job;
+    struct services *services;
+    struct login *login; /* NULL: the call is gone */
+    uint64_t auth_revision;
+    uint64_t wall_ms;
+    size_t token_bytes; /* 0: signing failed */
+    char token[JWT_BYTES_MAX + 1];
+    char name[];
+};
+
+static void login_begin(struct login *l);
+
+/* ---- simple tokens ---- */
+
+static void reply(struct login *l, char *token)
+{
+    Etcdserverpb__ResponseHeader header = ETCDSERVERPB__RESPONSE_HEADER__INIT;
+    Etcdserverpb__AuthenticateResponse response = ETCDSERVERPB__AUTHENTICATE_RESPONSE__INIT;
+    service_fill_header(l->call->services, &header);
+    response.header = &header;
+    response.token = token;
+    api_call_reply(l->call, &response.base);
+}
+
+static void simple_sign(struct login *l)
+{
+    struct services *s = l->call->services;
+    char text[TOKEN_TEXT_BYTES_MAX + 1];
+    const struct auth_token_key *key = &services_auth(s)->token_keys[0];
+    const struct token token = {
+        .key_id = key->id,
+        .password_revision = l->password_revision,
+        .key_age_s = sessions_key_age_s(&s->sessions, key),
+        .random = (uint32_t)s->options.io->ops->random(s->options.io),
+        .user = slice_of_text(l->asked->name),
+    };
+    size_t size = token_sign(&token, key, text);
+    text[size] = '\0';
+    if (size == 0)
+        api_call_finish(l->call, ETCD_E_TOO_MANY_REQUESTS);
+    else
+        reply(l, text);
+}
+
+static void on_key(struct request *request)
+{
+    struct login *l = LIST_ENTRY(request, struct login, key_request);
+    service_wait_end(l->call);
+    if (request->reply.error != ETCD_OK)
+        api_call_finish(l->call, request->reply.error);
+    else
+        simple_sign(l); /* with our key, or with that of another log-in, which was faster */
+}
+
+static void key_propose(struct login *l)
+{
+    struct io *io = l->call->services->options.io;
+    uint64_t secret[AUTH_SECRET_BYTES / sizeof(uint64_t)];
+    for (size_t i = 0; i < sizeof secret / sizeof secret[0]; i++)
+        secret[i] = io->ops->random(io);
+    Holdfastpb__TokenKey key = HOLDFASTPB__TOKEN_KEY__INIT;
+    key.id = services_auth(l->call->services)->token_keys[0].id + 1;
+    key.made_ms = io->ops->wall_ms(io);
+    key.secret = (ProtobufCBinaryData){ sizeof secret, (uint8_t *)secret };
+    Holdfastpb__Command command = HOLDFASTPB__COMMAND__INIT;
+    command.command_case = HOLDFASTPB__COMMAND__COMMAND_TOKEN_KEY;
+    command.token_key = &key;
+    if (!pb_arena_pack(l->call->arena, &command.base, &l->key_request.command)) {
+        api_call_finish(l->call, ETCD_E_REQUEST_TOO_LARGE);
+        return;
+    }
+    l->key_request.reply.arena = l->call->arena;
+    l->key_request.done = on_key;
+    service_submit(l->call, &l->key_request);
+}
+
+static void simple_give(struct login *l)
+{
+    struct services *s = l->call->services;
+    if (sessions_need_key(&s->sessions, services_auth(s)))
+        key_propose(l);
+    else
+        simple_sign(l);
+}
+
+/* ---- JWTs ---- */
+
+static void signatures_start(struct services *s);
+
+static void sign_run(struct io_job *io_job)
+{
+    struct sign_job *job = LIST_ENTRY(io_job, struct sign_job, job);
+    job->token_bytes = jwt_sign(job->services->options.jwt, job->name, job->auth_revision,
+                                job->wall_ms, job->token);
+    job->token[job->token_bytes] = '\0';
+}
+
+static void sign_answer(struct sign_job *job, struct login *l)
+{
+    l->job = NULL;
+    if (services_auth(job->services)->revision != job->auth_revision)
+        login_begin(l); /* the token is already out of date */
+    else if (job->token_bytes == 0)
+        api_call_finish(l->call, ETCD_E_TOO_MANY_REQUESTS);
+    else
+        reply(l, job->token);
+}
+
+static void sign_done(struct io_job *io_job)
+{
+    struct sign_job *job = LIST_ENTRY(io_job, struct sign_job, job);
+    struct services *s = job->services;
+    if (job->login)
+        sign_answer(job, job->login);
+    free(job);
+    s->signatures_running--;
+    signatures_start(s);
+    services_on_job_done(s);
+}
+
+static void sign_start(struct login *l)
+{
+    struct services *s = l->call->services;
+    size_t name_bytes = strlen(l->asked->name) + 1;
+    struct sign_job *job = calloc(1, sizeof *job + name_bytes);
+    if (!job) {
+        api_call_finish(l->call, ETCD_E_TOO_MANY_REQUESTS);
+        return;
+    }
+    job->job = (struct io_job){ .run = sign_run, .done = sign_done, .lane = IO_LANE_PASSWORD };
+    list_init(&job->job.link);
+    job->services = s;
+    job->login = l;
+    job->auth_revision = l->auth_revision;
+    job->wall_ms = s->options.io->ops->wall_ms(s->options.io);
+    memcpy(job->name, l->asked->name, name_bytes);
+    l->job = job;
+    s->signatures_running++;
+    io_offload(s->options.io, &job->job);
+}
+
+static void sign_wait_end(struct login *l)
+{
+    struct signee *signee = l->signee;
+    list_remove(&l->link);
+    l->signee = NULL;
+    if (!list_is_empty(&signee->logins))
+        return;
+    map_remove(&l->call->services->signees, signee->key);
+    list_remove(&signee->link);
+    free(signee);
+}
+
+static void signatures_start(struct services *s)
+{
+    while (s->signatures_running < SERVICE_SIGNATURES_MAX && !list_is_empty(&s->signature_waits)) {
+        struct signee *signee =
+            LIST_ENTRY(list_pop_front(&s->signature_waits), struct signee, link);
+        struct login *l = LIST_ENTRY(signee->logins.next, struct login, link);
+        list_push_back(&s->signature_waits, &signee->link);
+        sign_wait_end(l);
+        sign_start(l);
+    }
+}
+
+/* NULL: out of memory. */
+static struct signee *signee_of(struct services *s, const char *name)
+{
+    uint64_t key = map_key_of(&s->signees, slice_of_text(name));
+    struct signee *signee = map_get(&s->signees, key);
+    if (signee)
+        return signee;
+    signee = malloc(sizeof *signee);
+    if (!signee || !map_put(&s->signees, key, signee)) {
+        free(signee);
+        return NULL;
+    }
+    signee->key = key;
+    list_init(&signee->logins);
+    list_push_back(&s->signature_waits, &signee->link);
+    return signee;
+}
+
+static void jwt_give(struct login *l)
+{
+    struct services *s = l->call->services;
+    l->signee = signee_of(s, l->asked->name);
+    if (!l->signee) {
+        api_call_finish(l->call, ETCD_E_TOO_MANY_REQUESTS);
+        return;
+    }
+    list_push_back(&l->signee->logins, &l->link);
+    signatures_start(s);
+}
+
+/* ---- the password ---- */
+
+static void failure_log(struct login *l)
+{
+    struct services *s = l->call->services;
+    struct io_remote remote;
+    char address[ADDR_TEXT_BYTES_MAX];
+    if (!log_limit_passes(&s->login_lines, l->attempt.user, io_now_ms(s->options.io)))
+        return;
+    grpc_call_remote(l->call->grpc, &remote);
+    addr_format(&remote.addr, address);
+    if (l->is_verifying)
+        LOG_WARNF("a login was cancelled before its password was verified",
+                  log_text("user", l->asked->name), log_text("from", address));
+    else
+        LOG_WARNF("a login failed", log_text("user", l->asked->name), log_text("from", address));
+}
+
+static void on_verified(struct verifier_attempt *attempt, enum verifier_result result)
+{
+    struct login *l = LIST_ENTRY(attempt, struct login, attempt);
+    struct services *s = l->call->services;
+    l->is_verifying = false;
+    slow_queue_end(l->call);
+    switch (result) {
+    case VERIFIER_CORRECT:
+        if (s->options.jwt)
+            jwt_give(l);
+        else
+            simple_give(l);
+        break;
+    case VERIFIER_WRONG:
+        s->logins_failed++;
+        failure_log(l);
+        api_call_finish(l->call, ETCD_E_AUTH_FAILED);
+        break;
+    case VERIFIER_THROTTLED:
+        s->logins_refused++;
+        api_call_finish(l->call, ETCD_E_TOO_MANY_LOGINS);
+        break;
+    case VERIFIER_BUSY:
+        s->passwords_refused++;
+        api_call_finish(l->call, ETCD_E_TOO_MANY_REQUESTS);
+        break;
+    }
+}
+
+/* The user's hash, or nobody's: so it takes as long to find out that a name is wrong as that a
+ * password is. */
+static enum etcd_error hash_read(struct login *l, char hash[PASSWORD_HASH_BYTES + 1])
+{
+    struct services *s = l->call->services;
+    struct kv *kv = node_kv(s->options.node);
+    struct kv_view *view;
+    struct auth_reader reader = { 0 };
+    Authpb__User *user = NULL;
+    enum kv_err err = kv_view_open(kv, &view);
+    if (err == KV_OK) {
+        err = auth_user_read(view, slice_of_text(l->asked->name), &reader, &user);
+        kv_view_close(view);
+    }
+    enum etcd_error error = node_read_error(s->options.node, kv, err);
+    s->views_refused += error == ETCD_E_TOO_MANY_REQUESTS;
+    if (user && user->options && user->options->no_password)
+        error = ETCD_E_NO_PASSWORD_USER;
+    password_hash_of_nobody(s->options.bcrypt_cost, hash);
+    if (user && user->password.len == PASSWORD_HASH_BYTES)
+        memcpy(hash, user->password.data, PASSWORD_HASH_BYTES);
+    l->password_revision = user ? user->password_revision : 0;
+    auth_reader_done(&reader);
+    return error;
+}
+
+static void login_begin(struct login *l)
+{
+    struct services *s = l->call->services;
+    const struct auth_status *auth = services_auth(s);
+    l->attempt = (struct verifier_attempt){
+        .source = slice_of(l->source.bytes, sizeof l->source.bytes),
+        .user = slice_of_text(l->asked->name),
+        .password = slice_of_text(l->asked->password),
+        .deadline_ms = grpc_call_deadline_ms(l->call->grpc),
+        .done = on_verified,
+    };
+    l->auth_revision = auth->revision;
+    enum etcd_error error =
+        auth->is_enabled ? hash_read(l, l->attempt.hash) : ETCD_E_AUTH_NOT_ENABLED;
+    if (error != ETCD_OK) {
+        api_call_finish(l->call, error);
+        return;
+    }
+    slow_queue_begin(l->call);
+    l->is_verifying = true;
+    verifier_submit(&s->verifier, &l->attempt);
+}
+
+/* ---- the call ---- */
+
+static void on_confirmed(struct read *read, enum etcd_error error)
+{
+    struct login *l = LIST_ENTRY(read, struct login, read);
+    struct io *io = l->call->services->options.io;
+    struct conn_usage *usage = api_call_usage(l->call); /* outlives the call */
+    uint64_t began_us = io->ops->now_us(io);
+    service_wait_end(l->call);
+    if (error != ETCD_OK)
+        api_call_finish(l->call, error);
+    else
+        login_begin(l);
+    conn_usage_charge_time(usage, io->ops->now_us(io) - began_us);
+}
+
+static void on_gone(void *owner, struct api_call *call)
+{
+    struct login *l = owner;
+    node_cancel_read(call->services->options.node, &l->read);
+    node_cancel(call->services->options.node, &l->key_request);
+    if (l->is_verifying)
+        failure_log(l); /* or a client could guess without leaving a trace in the log */
+    verifier_cancel(&call->services->verifier, &l->attempt);
+    if (l->signee)
+        sign_wait_end(l);
+    if (l->job)
+        l->job->login = NULL;
+}
+
+void service_auth_authenticate(struct api_call *call, const ProtobufCMessage *request)
+{
+    const struct jwt *jwt = call->services->options.jwt;
+    struct login *l = arena_zalloc(call->arena, sizeof *l);
+    if (!l) {
+        api_call_finish(call, ETCD_E_REQUEST_TOO_LARGE);
+        return;
+    }
+    if (jwt && !jwt_can_sign(jwt)) {
+        api_call_abort_unknown(call, "auth: token signing attempted with verify-only key");
+        return;
+    }
+    struct io_remote remote;
+    grpc_call_remote(call->grpc, &remote);
+    l->source = addr_source_of(&remote);
+    list_init(&l->link);
+    l->call = call;
+    l->asked = (const Etcdserverpb__AuthenticateRequest *)request;
+    l->read.done = on_confirmed;
+    l->read.passes = read_needs_no_keys;
+    api_call_on_gone(call, on_gone, l);
+    service_read(call, &l->read);
+}

@@ -1,0 +1,166 @@
+/* etcdserverpb.Maintenance: Status, MoveLeader and Defragment. */
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "base/assert.h"
+#include "maintenance.pb-c.h"
+#include "server/api/api.h"
+#include "server/api/caller.h"
+#include "server/cluster/feature_level.h"
+
+static char storage_version[] = SERVICE_STORAGE_VERSION;
+static char storage_version_before[] = SERVICE_STORAGE_VERSION_BEFORE;
+
+enum { STATUS_ERRORS_MAX = 1 + MACHINE_ALARMS_MAX, ALARM_TEXT_BYTES = 64 };
+
+/* As etcd prints them (prototext). */
+static void alarm_text(const struct machine_alarm *alarm, char text[ALARM_TEXT_BYTES])
+{
+    IGNORE(snprintf(text, ALARM_TEXT_BYTES, "memberID:%llu alarm:%s ",
+                    (unsigned long long)alarm->member, machine_alarm_name(alarm->type)) < 0,
+           "there is room for it");
+}
+
+static bool is_learner(const struct node *node, uint64_t member_id)
+{
+    const struct membership_member *self = membership_by_id(node_membership(node), member_id);
+    return self && membership_is_shown_as_learner(self);
+}
+
+void service_maintenance_status(struct api_call *call, const ProtobufCMessage *request)
+{
+    struct services *s = call->services;
+    (void)request;
+    struct node_status status = node_status(s->options.node);
+    Etcdserverpb__ResponseHeader header = ETCDSERVERPB__RESPONSE_HEADER__INIT;
+    service_fill_header(s, &header);
+    char *errors[STATUS_ERRORS_MAX];
+    size_t error_count = 0;
+    char no_leader[] = "etcdserver: no leader";
+    if (status.raft.leader == 0)
+        errors[error_count++] = no_leader;
+    const struct machine_alarms *alarms = node_alarms(s->options.node);
+    char alarm_texts[MACHINE_ALARMS_MAX][ALARM_TEXT_BYTES];
+    for (uint32_t i = 0; i < alarms->count; i++) {
+        if (!machine_alarm_is_shown(alarms->items[i].type))
+            continue;
+        alarm_text(&alarms->items[i], alarm_texts[i]);
+        errors[error_count++] = alarm_texts[i];
+    }
+    Etcdserverpb__DowngradeInfo no_downgrade = ETCDSERVERPB__DOWNGRADE_INFO__INIT;
+    Etcdserverpb__StatusResponse response = ETCDSERVERPB__STATUS_RESPONSE__INIT;
+    response.header = &header;
+    response.downgradeinfo = &no_downgrade;
+    response.version = (char *)s->options.version;
+    response.dbsize = (int64_t)status.db_bytes;
+    response.dbsizequota = (int64_t)status.quota_bytes;
+    response.dbsizeinuse = (int64_t)status.db_in_use_bytes;
+    response.leader = status.raft.leader;
+    response.raftindex = status.commit_index;
+    response.raftterm = status.raft.term;
+    response.raftappliedindex = status.applied_index;
+    response.errors = errors;
+    response.n_errors = error_count;
+    response.islearner = is_learner(s->options.node, status.member_id);
+    /* As in etcd, it is the older one until the upgrade is finished. */
+    response.storageversion =
+        node_level_is_known_before(s->options.node) ? storage_version_before : storage_version;
+    api_call_reply(call, &response.base);
+}
+
+/* ---- leadership ---- */
+
+/* In its call's arena. */
+struct move_call {
+    struct read read;
+    struct node_transfer transfer;
+    struct api_call *call;
+};
+
+static void move_done(struct node_transfer *transfer, enum etcd_error error)
+{
+    struct move_call *m = LIST_ENTRY(transfer, struct move_call, transfer);
+    if (error != ETCD_OK) {
+        api_call_finish(m->call, error);
+        return;
+    }
+    Etcdserverpb__MoveLeaderResponse response = ETCDSERVERPB__MOVE_LEADER_RESPONSE__INIT;
+    api_call_reply(m->call, &response.base);
+}
+
+static void move_on_gone(void *owner, struct api_call *call)
+{
+    struct move_call *m = owner;
+    ASSERT(m->call == call);
+    node_cancel_read(call->services->options.node, &m->read);
+    node_cancel_transfer(call->services->options.node, &m->transfer);
+}
+
+static void move_on_confirmed(struct read *read, enum etcd_error error)
+{
+    struct move_call *m = LIST_ENTRY(read, struct move_call, read);
+    service_wait_end(m->call);
+    if (error != ETCD_OK)
+        api_call_finish(m->call, error);
+    else
+        node_transfer(m->call->services->options.node, &m->transfer);
+}
+
+void service_maintenance_move_leader(struct api_call *call, const ProtobufCMessage *request)
+{
+    const Etcdserverpb__MoveLeaderRequest *r = (const Etcdserverpb__MoveLeaderRequest *)request;
+    struct move_call *m = arena_zalloc(call->arena, sizeof *m);
+    if (!m) {
+        api_call_finish(call, ETCD_E_REQUEST_TOO_LARGE);
+        return;
+    }
+    m->call = call;
+    m->transfer.to = r->targetid;
+    m->transfer.done = move_done;
+    m->read = (struct read){ .done = move_on_confirmed, .passes = read_needs_no_keys };
+    api_call_on_gone(call, move_on_gone, m);
+    /* Even a leader may not have applied the latest change of users yet. Other members refuse. */
+    struct node *node = call->services->options.node;
+    if (node_status(node).raft.role == RAFT_LEADER && caller_identity(call).is_client)
+        service_read(call, &m->read);
+    else
+        node_transfer(node, &m->transfer);
+}
+
+/* ---- free pages ---- */
+
+/* In its call's arena. */
+struct defragment_call {
+    struct node_wait wait;
+    struct api_call *call;
+};
+
+static void defragment_done(struct node_wait *wait)
+{
+    struct defragment_call *d = LIST_ENTRY(wait, struct defragment_call, wait);
+    /* etcd answers this and MoveLeader without a header. */
+    Etcdserverpb__DefragmentResponse response = ETCDSERVERPB__DEFRAGMENT_RESPONSE__INIT;
+    api_call_reply(d->call, &response.base);
+}
+
+static void defragment_on_gone(void *owner, struct api_call *call)
+{
+    struct defragment_call *d = owner;
+    ASSERT(d->call == call);
+    list_remove(&d->wait.link);
+}
+
+void service_maintenance_defragment(struct api_call *call, const ProtobufCMessage *request)
+{
+    (void)request;
+    struct defragment_call *d = arena_zalloc(call->arena, sizeof *d);
+    if (!d) {
+        api_call_finish(call, ETCD_E_REQUEST_TOO_LARGE);
+        return;
+    }
+    d->call = call;
+    d->wait.done = defragment_done;
+    list_init(&d->wait.link);
+    api_call_on_gone(call, defragment_on_gone, d);
+    node_reclaim(call->services->options.node, &d->wait);
+}

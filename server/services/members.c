@@ -1,0 +1,348 @@
+/* etcdserverpb.Cluster, the calls that change the members, and the state of the cluster
+ * (holdfastpb.Operations). Any member accepts these calls; the leader carries them out
+ * (node_call_leader), and authorises the caller again, because this member's state may be stale. */
+#include <stdlib.h>
+
+#include "base/assert.h"
+#include "cluster.pb-c.h"
+#include "operations.pb-c.h"
+#include "proto/pb_arena.h"
+#include "server/api/api.h"
+#include "server/api/caller.h"
+
+enum { CHANGES_MAX = 2 };
+
+/* In its call's arena. */
+struct change_call {
+    struct api_call *call;
+    struct node_rpc ask;
+    uint64_t new_id; /* of an added member */
+    void (*reply)(struct change_call *c, Etcdserverpb__ResponseHeader *header,
+                  Etcdserverpb__Member **members, size_t count);
+};
+
+static void on_gone(void *owner, struct api_call *call)
+{
+    struct change_call *c = owner;
+    ASSERT(c->call == call);
+    node_cancel_rpc(&c->ask);
+}
+
+/* False: the call has been refused. */
+static bool ask(struct change_call *c, const Holdfastpb__Question *question,
+                void (*done)(struct node_rpc *, enum etcd_error, struct slice))
+{
+    struct node_caller identity = caller_identity(c->call);
+    Holdfastpb__Caller caller = HOLDFASTPB__CALLER__INIT;
+    caller.user =
+        (ProtobufCBinaryData){ identity.user.size, (uint8_t *)(uintptr_t)identity.user.data };
+    caller.password_revision = identity.password_revision;
+    Holdfastpb__Question sent = *question;
+    sent.caller = identity.is_client ? &caller : NULL;
+    if (!pb_arena_pack(c->call->arena, &sent.base, &c->ask.question)) {
+        api_call_finish(c->call, ETCD_E_REQUEST_TOO_LARGE);
+        return false;
+    }
+    c->ask.done = done;
+    api_call_on_gone(c->call, on_gone, c);
+    node_call_leader(c->call->services->options.node, &c->ask);
+    return true;
+}
+
+static struct change_call *change_call_new(struct api_call *call)
+{
+    struct change_call *c = arena_zalloc(call->arena, sizeof *c);
+    if (c)
+        c->call = call;
+    else
+        api_call_finish(call, ETCD_E_REQUEST_TOO_LARGE);
+    return c;
+}
+
+/* ---- changes ---- */
+
+static void on_changed(struct node_rpc *asked, enum etcd_error error, struct slice answer)
+{
+    struct change_call *c = LIST_ENTRY(asked, struct change_call, ask);
+    Etcdserverpb__Member *members[RAFT_MEMBERS_MAX];
+    size_t count = 0;
+    (void)answer;
+    if (error == ETCD_OK && !service_members_fill(c->call, members, &count))
+        error = ETCD_E_RESPONSE_TOO_LARGE;
+    if (error != ETCD_OK) {
+        api_call_finish(c->call, error);
+        return;
+    }
+    Etcdserverpb__ResponseHeader header = ETCDSERVERPB__RESPONSE_HEADER__INIT;
+    service_fill_header(c->call->services, &header);
+    header.revision = 0; /* as in etcd's answers */
+    c->reply(c, &header, members, count);
+}
+
+static void change(struct change_call *c, Holdfastpb__MemberChange *changes, size_t count)
+{
+    Holdfastpb__MemberChange *pointers[CHANGES_MAX];
+    Holdfastpb__ChangeMembers all = HOLDFASTPB__CHANGE_MEMBERS__INIT;
+    Holdfastpb__Question question = HOLDFASTPB__QUESTION__INIT;
+    ASSERT(count <= CHANGES_MAX);
+    for (size_t i = 0; i < count; i++)
+        pointers[i] = &changes[i];
+    all.changes = pointers;
+    all.n_changes = count;
+    question.question_case = HOLDFASTPB__QUESTION__QUESTION_CHANGE_MEMBERS;
+    question.change_members = &all;
+    IGNORE(!ask(c, &question, on_changed), "refused already");
+}
+
+static int compare_urls(const void *a, const void *b)
+{
+    return strcmp(*(char *const *)a, *(char *const *)b);
+}
+
+/* An added member's id is a hash of its URLs and a random number. etcd uses the time instead. */
+static uint64_t choose_id(const struct change_call *c, char **urls, size_t count)
+{
+    struct io *io = c->call->services->options.io;
+    struct membership_urls peer = { .count = (uint32_t)count };
+    for (size_t i = 0; i < count; i++)
+        peer.urls[i] = urls[i];
+    return membership_member_id(&peer, "", io->ops->random(io));
+}
+
+/* False: the call has been refused. */
+static bool urls_sort(struct api_call *call, char **urls, size_t count)
+{
+    if (count == 0 || count > MEMBERSHIP_URLS_MAX) {
+        api_call_finish(call, ETCD_E_MEMBER_BAD_URLS);
+        return false;
+    }
+    qsort(urls, count, sizeof *urls, compare_urls);
+    return true;
+}
+
+static void reply_add(struct change_call *c, Etcdserverpb__ResponseHeader *header,
+                      Etcdserverpb__Member **members, size_t count)
+{
+    Etcdserverpb__MemberAddResponse response = ETCDSERVERPB__MEMBER_ADD_RESPONSE__INIT;
+    response.header = header;
+    response.members = members;
+    response.n_members = count;
+    for (size_t i = 0; i < count; i++)
+        if (members[i]->id == c->new_id)
+            response.member = members[i];
+    api_call_reply(c->call, &response.base);
+}
+
+void service_cluster_member_add(struct api_call *call, const ProtobufCMessage *request)
+{
+    const Etcdserverpb__MemberAddRequest *r = (const Etcdserverpb__MemberAddRequest *)request;
+    struct change_call *c =
+        urls_sort(call, r->peerurls, r->n_peerurls) ? change_call_new(call) : NULL;
+    if (!c)
+        return;
+    c->new_id = choose_id(c, r->peerurls, r->n_peerurls);
+    c->reply = reply_add;
+    Holdfastpb__MemberChange add = HOLDFASTPB__MEMBER_CHANGE__INIT;
+    add.type = MEMBER_ADD_LEARNER;
+    add.aim = r->islearner ? MEMBER_AIM_NONE : MEMBER_AIM_AS_VOTER;
+    add.id = c->new_id;
+    add.peer_urls = r->peerurls;
+    add.n_peer_urls = r->n_peerurls;
+    change(c, &add, 1);
+}
+
+/* A member that was removed itself may not have applied that, and still has itself in its list. */
+static void reply_remove(struct change_call *c, Etcdserverpb__ResponseHeader *header,
+                         Etcdserverpb__Member **members, size_t count)
+{
+    size_t left = 0;
+    for (size_t i = 0; i < count; i++) {
+        if (members[i]->id != c->ask.removes)
+            members[left++] = members[i];
+    }
+    Etcdserverpb__MemberRemoveResponse response = ETCDSERVERPB__MEMBER_REMOVE_RESPONSE__INIT;
+    response.header = header;
+    response.members = members;
+    response.n_members = left;
+    api_call_reply(c->call, &response.base);
+}
+
+void service_cluster_member_remove(struct api_call *call, const ProtobufCMessage *request)
+{
+    const Etcdserverpb__MemberRemoveRequest *r = (const Etcdserverpb__MemberRemoveRequest *)request;
+    struct change_call *c = change_call_new(call);
+    if (!c)
+        return;
+    c->reply = reply_remove;
+    c->ask.removes = r->id;
+    Holdfastpb__MemberChange removal = HOLDFASTPB__MEMBER_CHANGE__INIT;
+    removal.type = MEMBER_REMOVE;
+    removal.id = r->id;
+    change(c, &removal, 1);
+}
+
+static void reply_update(struct change_call *c, Etcdserverpb__ResponseHeader *header,
+                         Etcdserverpb__Member **members, size_t count)
+{
+    Etcdserverpb__MemberUpdateResponse response = ETCDSERVERPB__MEMBER_UPDATE_RESPONSE__INIT;
+    response.header = header;
+    response.members = members;
+    response.n_members = count;
+    api_call_reply(c->call, &response.base);
+}
+
+void service_cluster_member_update(struct api_call *call, const ProtobufCMessage *request)
+{
+    const Etcdserverpb__MemberUpdateRequest *r = (const Etcdserverpb__MemberUpdateRequest *)request;
+    struct change_call *c =
+        urls_sort(call, r->peerurls, r->n_peerurls) ? change_call_new(call) : NULL;
+    if (!c)
+        return;
+    c->reply = reply_update;
+    Holdfastpb__MemberChange update = HOLDFASTPB__MEMBER_CHANGE__INIT;
+    update.type = MEMBER_SET_PEER_URLS;
+    update.id = r->id;
+    update.peer_urls = r->peerurls;
+    update.n_peer_urls = r->n_peerurls;
+    change(c, &update, 1);
+}
+
+static void reply_promote(struct change_call *c, Etcdserverpb__ResponseHeader *header,
+                          Etcdserverpb__Member **members, size_t count)
+{
+    Etcdserverpb__MemberPromoteResponse response = ETCDSERVERPB__MEMBER_PROMOTE_RESPONSE__INIT;
+    response.header = header;
+    response.members = members;
+    response.n_members = count;
+    api_call_reply(c->call, &response.base);
+}
+
+void service_cluster_member_promote(struct api_call *call, const ProtobufCMessage *request)
+{
+    const Etcdserverpb__MemberPromoteRequest *r =
+        (const Etcdserverpb__MemberPromoteRequest *)request;
+    struct change_call *c = change_call_new(call);
+    if (!c)
+        return;
+    c->reply = reply_promote;
+    Holdfastpb__MemberChange promotion = HOLDFASTPB__MEMBER_CHANGE__INIT;
+    promotion.type = MEMBER_PROMOTE;
+    promotion.id = r->id;
+    change(c, &promotion, 1);
+}
+
+/* ---- beyond etcd's ---- */
+
+static void reply_replace(struct change_call *c, Etcdserverpb__ResponseHeader *header,
+                          Etcdserverpb__Member **members, size_t count)
+{
+    Holdfastpb__MemberReplaceResponse response = HOLDFASTPB__MEMBER_REPLACE_RESPONSE__INIT;
+    response.header = header;
+    response.id = c->new_id;
+    response.members = members;
+    response.n_members = count;
+    api_call_reply(c->call, &response.base);
+}
+
+void service_operations_member_replace(struct api_call *call, const ProtobufCMessage *request)
+{
+    const Holdfastpb__MemberReplaceRequest *r = (const Holdfastpb__MemberReplaceRequest *)request;
+    const struct membership *present = node_membership(call->services->options.node);
+    if (!membership_by_id(present, r->id)) {
+        api_call_finish(call, ETCD_E_MEMBER_NOT_FOUND);
+        return;
+    }
+    struct change_call *c =
+        urls_sort(call, r->peer_urls, r->n_peer_urls) ? change_call_new(call) : NULL;
+    if (!c)
+        return;
+    c->new_id = choose_id(c, r->peer_urls, r->n_peer_urls);
+    c->reply = reply_replace;
+    Holdfastpb__MemberChange add = HOLDFASTPB__MEMBER_CHANGE__INIT;
+    add.type = MEMBER_ADD_LEARNER;
+    add.aim = MEMBER_AIM_VOTER;
+    add.replaces = r->id;
+    add.id = c->new_id;
+    add.peer_urls = r->peer_urls;
+    add.n_peer_urls = r->n_peer_urls;
+    change(c, &add, 1);
+}
+
+static void reply_maintenance(struct change_call *c, Etcdserverpb__ResponseHeader *header,
+                              Etcdserverpb__Member **members, size_t count)
+{
+    Holdfastpb__MaintenanceResponse response = HOLDFASTPB__MAINTENANCE_RESPONSE__INIT;
+    (void)members, (void)count;
+    response.header = header;
+    api_call_reply(c->call, &response.base);
+}
+
+void service_operations_maintenance(struct api_call *call, const ProtobufCMessage *request)
+{
+    const Holdfastpb__MaintenanceRequest *r = (const Holdfastpb__MaintenanceRequest *)request;
+    struct change_call *c = change_call_new(call);
+    if (!c)
+        return;
+    c->reply = reply_maintenance;
+    Holdfastpb__MemberChange set = HOLDFASTPB__MEMBER_CHANGE__INIT;
+    set.type = MEMBER_SET_MAINTENANCE;
+    set.id = r->id;
+    set.in_maintenance = r->is_on;
+    change(c, &set, 1);
+}
+
+static void on_state(struct node_rpc *asked, enum etcd_error error, struct slice answer)
+{
+    struct change_call *c = LIST_ENTRY(asked, struct change_call, ask);
+    Holdfastpb__ClusterStateResponse *response = NULL;
+    if (error == ETCD_OK) {
+        response = (Holdfastpb__ClusterStateResponse *)pb_arena_unpack(
+            c->call->arena, &holdfastpb__cluster_state_response__descriptor, answer);
+        error = response ? ETCD_OK : ETCD_E_RESPONSE_TOO_LARGE;
+    }
+    if (error != ETCD_OK) {
+        api_call_finish(c->call, error);
+        return;
+    }
+    Etcdserverpb__ResponseHeader header = ETCDSERVERPB__RESPONSE_HEADER__INIT;
+    service_fill_header(c->call->services, &header);
+    response->header = &header;
+    api_call_reply(c->call, &response->base);
+}
+
+void service_operations_cluster_state(struct api_call *call, const ProtobufCMessage *request)
+{
+    struct change_call *c = change_call_new(call);
+    Holdfastpb__ClusterStateRequest state = HOLDFASTPB__CLUSTER_STATE_REQUEST__INIT;
+    Holdfastpb__Question question = HOLDFASTPB__QUESTION__INIT;
+    (void)request;
+    question.question_case = HOLDFASTPB__QUESTION__QUESTION_CLUSTER_STATE;
+    question.cluster_state = &state;
+    if (c)
+        IGNORE(!ask(c, &question, on_state), "refused already");
+}
+
+static void on_upgrade_finished(struct node_rpc *asked, enum etcd_error error, struct slice answer)
+{
+    struct change_call *c = LIST_ENTRY(asked, struct change_call, ask);
+    Holdfastpb__FinishUpgradeResponse response = HOLDFASTPB__FINISH_UPGRADE_RESPONSE__INIT;
+    Etcdserverpb__ResponseHeader header = ETCDSERVERPB__RESPONSE_HEADER__INIT;
+    (void)answer;
+    if (error != ETCD_OK) {
+        api_call_finish(c->call, error);
+        return;
+    }
+    service_fill_header(c->call->services, &header);
+    response.header = &header;
+    api_call_reply(c->call, &response.base);
+}
+
+void service_operations_finish_upgrade(struct api_call *call, const ProtobufCMessage *request)
+{
+    struct change_call *c = change_call_new(call);
+    Holdfastpb__Question question = HOLDFASTPB__QUESTION__INIT;
+    question.question_case = HOLDFASTPB__QUESTION__QUESTION_FINISH_UPGRADE;
+    question.finish_upgrade = (Holdfastpb__FinishUpgradeRequest *)(uintptr_t)request;
+    if (c)
+        IGNORE(!ask(c, &question, on_upgrade_finished), "refused already");
+}

@@ -1,0 +1,415 @@
+/* etcdserverpb.KV/RangeStream: a range in chunks, all as of one revision.
+ *
+ * A chunk is made when the client has taken the previous one, so a range of any size needs the
+ * memory of one chunk. The first chunk is small and made on the loop, unless the store is cold or
+ * the connection is congested; the others are made by jobs. Nothing is pinned between two chunks:
+ * when the revision is compacted meanwhile, the stream ends with that error, as in etcd. */
+#include <stdlib.h>
+
+#include "base/assert.h"
+#include "proto/field.h"
+#include "proto/pb_arena.h"
+#include "proto/range_response.h"
+#include "server/api/api.h"
+#include "server/api/caller.h"
+#include "server/keyspace/check.h"
+#include "server/keyspace/range.h"
+
+enum {
+    KEYS_FIRST = 10, /* in the first chunk, whose keys may be of any size */
+    KEYS_GROWTH = 16,
+    LOOP_STEPS_MAX = 64,
+    CHUNK_BYTES = 512 << 10,    /* about */
+    CHUNK_BYTES_MAX = 16 << 20, /* a larger chunk is cut, unless it is a single key */
+    SMALL_KEY_BYTES = 1024,     /* not charged, like a request of this size */
+    STREAM_RESPONSE_RANGE = 1,  /* a field of RangeStreamResponse */
+};
+
+struct chunk;
+
+/* In its call's arena. */
+struct range_stream {
+    struct read read;
+    struct short_read first; /* the first chunk */
+    struct api_call *call;
+    Etcdserverpb__RangeRequest request; /* of the next chunk */
+    uint8_t *key;                       /* start of the next chunk; NULL: the client's start */
+    uint64_t key_charged_bytes;         /* as BUDGET_REQUEST_BYTES */
+    int64_t left;                       /* keys left of the client's limit */
+    int64_t sent;                       /* keys sent so far */
+    int64_t revision;                   /* newest when the first chunk was made; 0: no chunk yet */
+    struct chunk *chunk;                /* being made; NULL: none */
+    struct long_read long_read;
+};
+
+/* In the heap, since the call may be gone before the chunk is made. */
+struct chunk {
+    struct io_job job;
+    struct services *services;
+    struct range_stream *stream; /* NULL: the stream is gone */
+    struct budget_detached slot; /* once the stream is gone */
+    atomic_bool is_given_up;     /* the stream is gone */
+    struct kv_view *view;
+    struct arena arena;
+    Etcdserverpb__RangeRequest request; /* keys are in the arena */
+    struct range_context context;
+    Etcdserverpb__ResponseHeader header;
+    int64_t sent_before;
+    bool may_be_last; /* the client's limit ends with this chunk */
+    /* The outcome. */
+    enum range_outcome outcome;
+    enum etcd_error error;
+    enum kv_err kv_err;
+    bool is_last;
+    size_t count;
+    struct slice last_key;
+    uint8_t *block; /* the response, behind GRPC_BLOCK_BYTES_BEFORE spare bytes */
+    size_t block_bytes;
+};
+
+/* ---- making a chunk: on any thread ---- */
+
+static enum range_outcome chunk_pack(struct chunk *c, const Etcdserverpb__RangeResponse *response)
+{
+    size_t range_bytes = range_response_size(response);
+    size_t size = field_message_size(range_bytes);
+    if (size > CHUNK_BYTES_MAX && response->n_kvs > 1)
+        return RANGE_TOO_LARGE;
+    c->block = malloc(GRPC_BLOCK_BYTES_BEFORE + size);
+    if (!c->block)
+        return RANGE_TOO_LARGE;
+    uint8_t *to = c->block + GRPC_BLOCK_BYTES_BEFORE;
+    range_response_pack(response, field_length_put(to, STREAM_RESPONSE_RANGE, range_bytes));
+    c->block_bytes = size;
+    return RANGE_DONE;
+}
+
+/* Only the last chunk says how many keys there are, whether more follow, and which member
+ * answers. */
+static enum range_outcome chunk_make(struct chunk *c)
+{
+    static const int64_t not_counted = 0;
+    Etcdserverpb__RangeResponse *response;
+    c->context.count_ahead = c->may_be_last ? NULL : &not_counted;
+    enum range_outcome outcome =
+        range_execute(&c->context, &c->request, &response, &c->error, &c->kv_err);
+    if (outcome != RANGE_DONE)
+        return outcome;
+    c->count = response->n_kvs;
+    c->is_last = !response->more || c->may_be_last;
+    if (c->count > 0)
+        c->last_key = slice_of_pb(response->kvs[c->count - 1]->key);
+    if (c->is_last) {
+        response->header = &c->header;
+        response->count =
+            c->sent_before +
+            (response->more || c->request.count_only ? response->count : (int64_t)c->count);
+    } else {
+        response->header = NULL;
+        response->more = false;
+        response->count = 0;
+    }
+    return chunk_pack(c, response);
+}
+
+static void chunk_run(struct io_job *job)
+{
+    struct chunk *c = LIST_ENTRY(job, struct chunk, job);
+    c->outcome = chunk_make(c);
+}
+
+/* ---- from chunk to chunk ---- */
+
+static void chunk_free(struct chunk *c)
+{
+    kv_view_close(c->view);
+    arena_done(&c->arena);
+    free(c->block);
+    free(c);
+}
+
+static void key_free(struct range_stream *s)
+{
+    budget_adjust(api_call_account(s->call), BUDGET_REQUEST_BYTES, &s->key_charged_bytes, 0);
+    free(s->key);
+    s->key = NULL;
+}
+
+static void stream_end(struct range_stream *s, enum etcd_error error)
+{
+    key_free(s);
+    api_call_finish(s->call, error);
+}
+
+static void chunk_begin(struct range_stream *s);
+
+static void on_drained(void *owner, struct api_call *call)
+{
+    (void)call;
+    chunk_begin(owner);
+}
+
+/* Moves on to the keys after the last one sent. The next chunk asks for as many keys as should fill
+ * it, judging by the size of these. */
+static bool stream_move(struct range_stream *s, const struct chunk *c)
+{
+    size_t charge = c->last_key.size > SMALL_KEY_BYTES ? c->last_key.size : 0;
+    if (!budget_resize(api_call_account(s->call), BUDGET_REQUEST_BYTES, &s->key_charged_bytes,
+                       charge))
+        return false;
+    uint8_t *key = malloc(c->last_key.size + 1);
+    if (!key)
+        return false;
+    memcpy(key, c->last_key.data, c->last_key.size);
+    key[c->last_key.size] = 0;
+    free(s->key);
+    s->key = key;
+    s->request.key = (ProtobufCBinaryData){ .len = c->last_key.size + 1, .data = key };
+    s->sent += (int64_t)c->count;
+    s->left -= (int64_t)c->count;
+    int64_t fitting = (int64_t)((uint64_t)CHUNK_BYTES * c->count / c->block_bytes);
+    int64_t most = (int64_t)c->count * KEYS_GROWTH;
+    s->request.limit = fitting < 1 ? 1 : fitting < most ? fitting : most;
+    return true;
+}
+
+static void stream_on_chunk(struct range_stream *s, struct chunk *c)
+{
+    bool is_last = c->is_last;
+    if (!is_last && !stream_move(s, c)) {
+        stream_end(s, ETCD_E_TOO_MANY_REQUESTS);
+        return;
+    }
+    uint8_t *block = c->block;
+    c->block = NULL;
+    if (!api_call_send_block(s->call, block, c->block_bytes))
+        stream_end(s, ETCD_E_TOO_MANY_REQUESTS);
+    else if (is_last)
+        stream_end(s, ETCD_OK);
+    else
+        api_call_on_drained(s->call, on_drained);
+}
+
+/* Ends the chunk, whatever its outcome. */
+static void chunk_end(struct chunk *c)
+{
+    struct range_stream *s = c->stream;
+    if (c->outcome == RANGE_FAILED)
+        node_fail_store(c->services->options.node, kv_view_kv(c->view), c->kv_err);
+    if (s) {
+        s->chunk = NULL;
+        if (c->outcome == RANGE_DONE) {
+            stream_on_chunk(s, c);
+        } else if (c->outcome == RANGE_TOO_LARGE && c->request.limit > 1) {
+            s->request.limit = 1 + c->request.limit / KEYS_GROWTH;
+            chunk_begin(s);
+        } else {
+            stream_end(s, c->outcome == RANGE_REFUSED  ? c->error
+                          : c->outcome == RANGE_FAILED ? ETCD_E_STOPPED
+                                                       : ETCD_E_RESPONSE_TOO_LARGE);
+        }
+    }
+    chunk_free(c);
+}
+
+static void chunk_done(struct io_job *job)
+{
+    struct chunk *c = LIST_ENTRY(job, struct chunk, job);
+    long_read_job_end(c->services, c->stream ? &c->stream->long_read : NULL);
+    budget_detached_release(&c->slot, 1);
+    chunk_end(c);
+}
+
+/* NULL: no memory, or all views are in use. */
+static struct chunk *chunk_new(struct range_stream *s)
+{
+    struct services *services = s->call->services;
+    const struct machine_state *state = machine_newest(node_machine(services->options.node));
+    struct chunk *c = calloc(1, sizeof *c);
+    if (!c)
+        return NULL;
+    arena_init(&c->arena, CHUNK_BYTES_MAX + 2 * (size_t)services->options.request_bytes_max);
+    c->services = services;
+    c->request = s->request;
+    if (c->request.revision <= 0)
+        c->request.revision = s->revision;
+    struct slice key;
+    struct slice end;
+    if (!arena_copy(&c->arena, slice_of_pb(s->request.key), &key) ||
+        !arena_copy(&c->arena, slice_of_pb(s->request.range_end), &end) ||
+        kv_view_open(node_kv(services->options.node), &c->view) != KV_OK) {
+        chunk_free(c);
+        return NULL;
+    }
+    c->request.key.data = (uint8_t *)(uintptr_t)key.data;
+    c->request.range_end.data = (uint8_t *)(uintptr_t)end.data;
+    c->context = (struct range_context){ .view = c->view,
+                                         .arena = &c->arena,
+                                         .is_given_up = &c->is_given_up,
+                                         .revision = state->revision,
+                                         .compact_revision = state->compact_revision };
+    c->job = (struct io_job){ .run = chunk_run, .done = chunk_done, .lane = IO_LANE_READ };
+    list_init(&c->job.link);
+    return c;
+}
+
+static bool passes(const struct read *read)
+{
+    const struct range_stream *s = LIST_ENTRY(read, struct range_stream, read);
+    return !machine_hides_range(node_machine(s->call->services->options.node), &s->request);
+}
+
+/* All chunks are read at the revision that is the newest when the view of the first one opens,
+ * unless the client asked for another one. False: the stream begins again after a long delete. */
+static bool revision_pin(struct range_stream *s)
+{
+    struct node *node = s->call->services->options.node;
+    if (!passes(&s->read)) {
+        service_read_later(s->call, &s->read);
+        return false;
+    }
+    s->revision = node_revision(node);
+    return true;
+}
+
+/* NULL: the stream has ended, or waits for a long delete. */
+static struct chunk *chunk_next(struct range_stream *s)
+{
+    if (!s->key && !revision_pin(s))
+        return NULL;
+    enum etcd_error error = caller_check_again(s->call);
+    if (error != ETCD_OK) {
+        stream_end(s, error);
+        return NULL;
+    }
+    if (s->request.limit >= s->left)
+        s->request.limit = s->left;
+    struct chunk *c = chunk_new(s);
+    if (!c) {
+        stream_end(s, ETCD_E_TOO_MANY_REQUESTS);
+        return NULL;
+    }
+    c->stream = s;
+    s->chunk = c;
+    c->sent_before = s->sent;
+    c->may_be_last = s->request.limit == s->left || s->request.count_only;
+    etcdserverpb__response_header__init(&c->header);
+    c->header.revision = s->revision;
+    service_fill_header(s->call->services, &c->header);
+    return c;
+}
+
+/* Returns the steps that it took (short_reads.h). */
+static uint64_t chunk_try_on_loop(struct range_stream *s)
+{
+    struct chunk *c = chunk_next(s);
+    if (!c)
+        return 0;
+    c->context.on_loop = true;
+    c->context.steps_max = LOOP_STEPS_MAX;
+    c->outcome = chunk_make(c);
+    uint64_t steps = LOOP_STEPS_MAX - c->context.steps_max + c->context.steps_over +
+                     c->block_bytes / SHORT_READ_STEP_BYTES;
+    if (c->outcome != RANGE_TOO_LONG) {
+        chunk_end(c);
+        return steps;
+    }
+    s->chunk = NULL;
+    chunk_free(c); /* it may have to wait for a job, and must not keep a view meanwhile */
+    chunk_begin(s);
+    return steps;
+}
+
+static void on_slot(struct long_read *read)
+{
+    struct range_stream *s = LIST_ENTRY(read, struct range_stream, long_read);
+    struct budget_account *account = api_call_account(s->call); /* it outlives the call */
+    struct chunk *c = chunk_next(s);
+    if (!c) {
+        budget_release(account, BUDGET_LONG_READS, 1);
+        return;
+    }
+    c->context.steps_max = UINT64_MAX;
+    long_read_job_begin(read, &c->job);
+}
+
+static void chunk_begin(struct range_stream *s)
+{
+    if (!long_read_begin(&s->long_read))
+        stream_end(s, ETCD_E_TOO_MANY_REQUESTS);
+}
+
+/* ---- the call ---- */
+
+static uint64_t first_run(struct short_read *read)
+{
+    struct range_stream *s = LIST_ENTRY(read, struct range_stream, first);
+    if (!s->call->services->cold.is_cold && !api_call_is_congested(s->call))
+        return chunk_try_on_loop(s);
+    chunk_begin(s);
+    return 0;
+}
+
+static bool first_is_blocked(const struct short_read *read)
+{
+    return api_call_is_blocked(LIST_ENTRY(read, struct range_stream, first)->call);
+}
+
+static void stream_begin(struct range_stream *s)
+{
+    s->first = (struct short_read){
+        .conn = api_call_usage(s->call),
+        .run = first_run,
+        .is_blocked = first_is_blocked,
+    };
+    short_reads_add(&s->call->services->short_reads, &s->first);
+}
+
+static void on_confirmed(struct read *read, enum etcd_error error)
+{
+    struct range_stream *s = LIST_ENTRY(read, struct range_stream, read);
+    service_wait_end(s->call);
+    if (error != ETCD_OK)
+        stream_end(s, error);
+    else
+        stream_begin(s);
+}
+
+static void on_gone(void *owner, struct api_call *call)
+{
+    struct range_stream *s = owner;
+    node_cancel_read(call->services->options.node, &s->read);
+    short_reads_cancel(&s->call->services->short_reads, &s->first);
+    long_read_cancel(&s->long_read);
+    if (s->chunk) {
+        budget_detach(&s->chunk->slot, api_call_account(call), BUDGET_LONG_READS, 1);
+        atomic_store_explicit(&s->chunk->is_given_up, true, memory_order_relaxed);
+        s->chunk->stream = NULL;
+    }
+    key_free(s);
+}
+
+void service_kv_range_stream(struct api_call *call, const ProtobufCMessage *request)
+{
+    const Etcdserverpb__RangeRequest *r = (const Etcdserverpb__RangeRequest *)request;
+    enum etcd_error error = check_range_stream(r);
+    struct range_stream *s = error == ETCD_OK ? arena_zalloc(call->arena, sizeof *s) : NULL;
+    if (!s) {
+        api_call_finish(call, error != ETCD_OK ? error : ETCD_E_REQUEST_TOO_LARGE);
+        return;
+    }
+    s->call = call;
+    s->request = *r;
+    s->left = r->limit > 0 ? r->limit : INT64_MAX;
+    s->request.limit = KEYS_FIRST;
+    s->read.done = on_confirmed;
+    s->read.passes = passes;
+    s->long_read = (struct long_read){ .call = call, .begin = on_slot };
+    list_init(&s->long_read.link);
+    api_call_on_gone(call, on_gone, s);
+    if (r->serializable) {
+        stream_begin(s);
+        return;
+    }
+    service_read(call, &s->read);
+}

@@ -1,0 +1,117 @@
+/* holdfastpb.Operations/Replay: changes of another cluster, with its revisions. `holdfastctl
+ * migrate` follows a cluster with it.
+ *
+ * Each change is a log entry of its own, which takes effect only as the next revision
+ * (machine_apply_replay). All are submitted at once, so they share journal writes and messages. If
+ * the leader changes meanwhile, they may arrive in another order: then some are refused, and the
+ * caller sends the rest again. */
+#include "base/assert.h"
+#include "operations.pb-c.h"
+#include "proto/pb_arena.h"
+#include "server/api/api.h"
+#include "server/api/caller.h"
+#include "server/keyspace/check.h"
+
+enum { CHANGES_MAX = 1024 };
+
+struct replay_change {
+    struct request request;
+    struct replay_call *of;
+    bool is_waiting;
+};
+
+/* In its call's arena. */
+struct replay_call {
+    struct api_call *call;
+    size_t count;
+    size_t waiting;
+    enum etcd_error error; /* the first one */
+    struct replay_change changes[];
+};
+
+static void on_gone(void *owner, struct api_call *call)
+{
+    struct replay_call *r = owner;
+    for (size_t i = 0; i < r->count; i++) {
+        if (r->changes[i].is_waiting)
+            node_cancel(call->services->options.node, &r->changes[i].request);
+    }
+}
+
+static void finish(struct replay_call *r)
+{
+    Holdfastpb__ReplayResponse response = HOLDFASTPB__REPLAY_RESPONSE__INIT;
+    Etcdserverpb__ResponseHeader header = ETCDSERVERPB__RESPONSE_HEADER__INIT;
+    if (r->error != ETCD_OK) {
+        api_call_finish(r->call, r->error);
+        return;
+    }
+    service_fill_header(r->call->services, &header);
+    response.header = &header;
+    api_call_reply(r->call, &response.base);
+}
+
+static void on_done(struct request *request)
+{
+    struct replay_change *change = LIST_ENTRY(request, struct replay_change, request);
+    struct replay_call *r = change->of;
+    /* Nobody reads the answer of the transaction, so it may be larger than its room. */
+    if (request->reply.error != ETCD_OK && request->reply.error != ETCD_E_RESPONSE_TOO_LARGE &&
+        r->error == ETCD_OK)
+        r->error = request->reply.error;
+    change->is_waiting = false;
+    if (--r->waiting == 0)
+        finish(r);
+}
+
+static enum etcd_error change_prepare(struct replay_change *change, Holdfastpb__Replay *replay,
+                                      struct arena *arena)
+{
+    Holdfastpb__Command command = HOLDFASTPB__COMMAND__INIT;
+    enum etcd_error error = check_replay(replay, arena);
+    if (error != ETCD_OK)
+        return error;
+    command.command_case = HOLDFASTPB__COMMAND__COMMAND_REPLAY;
+    command.replay = replay;
+    change->request.reply.arena = arena;
+    change->request.done = on_done;
+    return pb_arena_pack(arena, &command.base, &change->request.command) ? ETCD_OK
+                                                                         : ETCD_E_REQUEST_TOO_LARGE;
+}
+
+void service_operations_replay(struct api_call *call, const ProtobufCMessage *request)
+{
+    const Holdfastpb__ReplayRequest *asked = (const Holdfastpb__ReplayRequest *)request;
+    size_t count = asked->n_changes;
+    struct replay_call *r = NULL;
+    enum etcd_error error = ETCD_OK;
+    if (count > 0 && count <= CHANGES_MAX)
+        r = arena_zalloc(call->arena, sizeof *r + count * sizeof r->changes[0]);
+    if (!r) {
+        api_call_finish(call, count == 0 ? ETCD_E_BAD_MESSAGE : ETCD_E_REQUEST_TOO_LARGE);
+        return;
+    }
+    r->call = call;
+    for (size_t i = 0; i < count && error == ETCD_OK; i++)
+        error = change_prepare(&r->changes[i], asked->changes[i], call->arena);
+    if (error != ETCD_OK) {
+        api_call_finish(call, error);
+        return;
+    }
+    if (!service_wait_begin(call, BUDGET_WRITES)) {
+        api_call_finish(call, ETCD_E_TOO_MANY_REQUESTS);
+        return;
+    }
+    api_call_on_gone(call, on_gone, r);
+    r->count = r->waiting = count;
+    call->audit.was_proposed = true;
+    for (size_t i = 0; i < count; i++) {
+        r->changes[i].of = r;
+        r->changes[i].is_waiting = true;
+        caller_attribute(call, &r->changes[i].request);
+    }
+    /* A refused request is done at once; the call may end with the last one. */
+    struct node *node = call->services->options.node;
+    for (size_t i = 0; i < count; i++)
+        node_submit(node, &r->changes[i].request);
+}

@@ -1,0 +1,339 @@
+/* etcdserverpb.Maintenance/Snapshot: a snapshot file, sent piece by piece, as fast as the client
+ * takes it and the rate limit allows.
+ *
+ * A client that asked for this may lose its connection and continue where it was. The file is kept
+ * for it for RETURN_MS, and delays compaction meanwhile. */
+#include <stdlib.h>
+
+#include "base/assert.h"
+#include "base/log.h"
+#include "maintenance.pb-c.h"
+#include "server/api/api.h"
+#include "server/api/caller.h"
+#include "server/api/pins.h"
+
+enum {
+    WAITING_BYTES_MAX = 1 << 20, /* on their way to the client */
+    RETURN_MS = 60000,
+    TELL_MS = 1000,              /* interval of messages while there is no data to send yet */
+    HOLD_MS = RETURN_MS + 60000, /* a stalled client is disconnected before that (grpc_options) */
+};
+
+struct snapshot_call {
+    struct services *services;
+    struct api_call *call; /* NULL: the call is gone */
+    struct list link;      /* in services.snapshots */
+    uint64_t id;
+    bool is_resumable;
+    bool is_ready; /* source.file is available */
+    bool is_reading;
+    uint64_t offset;      /* of the data that the client needs next */
+    uint64_t read_offset; /* of the data that is being read */
+    uint64_t told_ms;     /* when something was last sent */
+    uint64_t pace_ms;     /* the rate limit allows no piece before this time */
+    struct timer timer;   /* for the rate; without a call: gives up the client */
+    struct node_export source;
+    struct snapshot_export_read read;
+};
+
+static void snapshot_pump(struct snapshot_call *c);
+
+/* ---- the end ---- */
+
+static void snapshot_free(struct snapshot_call *c)
+{
+    struct services *s = c->services;
+    ASSERT(!c->is_reading);
+    io_timer_cancel(s->options.io, &c->timer);
+    node_export_end(&c->source);
+    list_remove(&c->link);
+    s->snapshot_count--;
+    free(c);
+}
+
+/* Without a call, the snapshot is freed as soon as no read is under way. */
+static void snapshot_drop(struct snapshot_call *c)
+{
+    c->is_resumable = false;
+    if (!c->is_reading)
+        snapshot_free(c);
+}
+
+static enum etcd_error error_of(enum snapshot_err err)
+{
+    switch (err) {
+    case SNAPSHOT_OK:
+        return ETCD_OK;
+    case SNAPSHOT_E_NOMEM:
+        return ETCD_E_TOO_MANY_REQUESTS;
+    case SNAPSHOT_E_CORRUPT:
+        return ETCD_E_CORRUPT;
+    case SNAPSHOT_E_EXPIRED:
+        return ETCD_E_TIMEOUT;
+    case SNAPSHOT_E_SEQ:
+        return ETCD_E_BAD_MESSAGE; /* the client claims to have more than the file contains */
+    case SNAPSHOT_E_IO:
+    case SNAPSHOT_E_NOSPACE:
+    case SNAPSHOT_E_BUSY:
+    case SNAPSHOT_E_BAD:
+    case SNAPSHOT_E_VERSION:
+    case SNAPSHOT_E_FOREIGN:
+        break;
+    }
+    return ETCD_E_STOPPED;
+}
+
+static void snapshot_end(struct snapshot_call *c, enum snapshot_err err)
+{
+    if (err != SNAPSHOT_OK)
+        LOG_WARNF("a snapshot was not sent to a client", log_text("why", snapshot_strerror(err)));
+    api_call_finish(c->call, error_of(err));
+    c->call = NULL;
+    snapshot_drop(c);
+}
+
+static void on_gone(void *owner, struct api_call *call)
+{
+    struct snapshot_call *c = owner;
+    struct io *io = c->services->options.io;
+    ASSERT(c->call == call);
+    c->call = NULL;
+    if (!c->is_resumable || !c->is_ready || c->services->is_ending ||
+        !io_timer_set(io, &c->timer, io_now_ms(io) + RETURN_MS))
+        snapshot_drop(c);
+}
+
+static void on_timer(void *owner)
+{
+    struct snapshot_call *c = owner;
+    if (c->call != NULL)
+        snapshot_pump(c);
+    else
+        snapshot_drop(c);
+}
+
+/* ---- pieces ---- */
+
+static bool piece_send(struct snapshot_call *c, const struct snapshot_export_read *read)
+{
+    char version[] = SERVICE_STORAGE_VERSION;
+    Etcdserverpb__SnapshotResponse response = ETCDSERVERPB__SNAPSHOT_RESPONSE__INIT;
+    response.remaining_bytes = read->remaining_bytes;
+    response.blob = (ProtobufCBinaryData){ .len = read->bytes.size,
+                                           .data = (uint8_t *)(uintptr_t)read->bytes.data };
+    response.version = version;
+    response.snapshot_id = c->is_resumable ? c->id : 0;
+    response.offset = c->is_resumable ? c->offset : 0;
+    return api_call_send(c->call, &response.base);
+}
+
+static void on_piece(struct snapshot_call *c, const struct snapshot_export_read *read)
+{
+    struct services *s = c->services;
+    if (read->err == SNAPSHOT_E_CORRUPT) {
+        struct kv *kv = c->source.kv;
+        snapshot_end(c, read->err);
+        node_fail_store(s->options.node, kv, KV_E_CORRUPT);
+        return;
+    }
+    if (read->err != SNAPSHOT_OK) {
+        snapshot_end(c, read->err);
+        return;
+    }
+    /* The file may hold changes from after the request, such as the one that forbids it. */
+    enum etcd_error denial = caller_check_again(c->call);
+    if (denial != ETCD_OK) {
+        api_call_finish(c->call, denial);
+        c->call = NULL;
+        snapshot_drop(c);
+        return;
+    }
+    /* Measuring a large store takes time, so a resumable client is sent messages without data
+     * meanwhile. Other clients may mistake a response that says that nothing remains for the
+     * end. */
+    uint64_t now_ms = io_now_ms(s->options.io);
+    bool tells = read->bytes.size > 0 || (c->is_resumable && now_ms - c->told_ms >= TELL_MS);
+    if (tells && !piece_send(c, read)) {
+        snapshot_end(c, SNAPSHOT_E_NOMEM);
+        return;
+    }
+    c->told_ms = tells ? now_ms : c->told_ms;
+    c->offset += read->bytes.size;
+    c->pace_ms = now_ms + read->bytes.size * 1000 / s->options.snapshot_bytes_per_s;
+    if (read->last)
+        snapshot_end(c, SNAPSHOT_OK);
+    else
+        snapshot_pump(c);
+}
+
+/* Data that was read for a lost call may not be the data that the next call continues with. */
+static void on_read(struct snapshot_export_read *read)
+{
+    struct snapshot_call *c = read->owner;
+    c->is_reading = false;
+    if (c->call == NULL && !c->is_resumable)
+        snapshot_free(c);
+    else if (c->call != NULL && c->offset != c->read_offset)
+        snapshot_pump(c);
+    else if (c->call != NULL)
+        on_piece(c, read);
+}
+
+static void on_drained(void *owner, struct api_call *call)
+{
+    (void)call;
+    snapshot_pump(owner);
+}
+
+/* On a busy disk the flush before a snapshot takes long, and so does each read. A client that hears
+ * nothing meanwhile gives up. */
+static void snapshot_wait(struct snapshot_call *c)
+{
+    static const struct snapshot_export_read nothing;
+    struct io *io = c->services->options.io;
+    uint64_t now_ms = io_now_ms(io);
+    if (!c->is_resumable)
+        return;
+    if (now_ms - c->told_ms >= TELL_MS) {
+        c->told_ms = now_ms;
+        if (!piece_send(c, &nothing)) {
+            snapshot_end(c, SNAPSHOT_E_NOMEM);
+            return;
+        }
+    }
+    IGNORE(!io_timer_set(io, &c->timer, c->told_ms + TELL_MS), "then it may give up");
+}
+
+static void snapshot_pump(struct snapshot_call *c)
+{
+    struct io *io = c->services->options.io;
+    uint64_t now_ms = io_now_ms(io);
+    if (!c->is_ready || c->is_reading) {
+        snapshot_wait(c);
+        return;
+    }
+    if (api_call_waiting_bytes(c->call) >= WAITING_BYTES_MAX) {
+        api_call_on_drained(c->call, on_drained);
+        return;
+    }
+    if (now_ms < c->pace_ms && io_timer_set(io, &c->timer, c->pace_ms))
+        return;
+    if (!snapshot_export_hold(c->source.file, now_ms + HOLD_MS)) {
+        snapshot_end(c, SNAPSHOT_E_EXPIRED);
+        return;
+    }
+    c->is_reading = true;
+    c->read_offset = c->offset;
+    c->read = (struct snapshot_export_read){ .done = on_read, .owner = c };
+    snapshot_export_seek(c->source.file, c->offset);
+    snapshot_export_read(c->source.file, &c->read);
+    snapshot_wait(c);
+}
+
+/* ---- the beginning ---- */
+
+static void on_ready(struct node_export *source)
+{
+    struct snapshot_call *c = LIST_ENTRY(source, struct snapshot_call, source);
+    if (source->err != SNAPSHOT_OK) {
+        snapshot_end(c, source->err);
+        return;
+    }
+    c->is_ready = true;
+    LOG_INFOF(
+        "sending a snapshot to a client",
+        log_number("revision", (uint64_t)node_machine_state(c->services->options.node)->revision));
+    snapshot_pump(c);
+}
+
+/* Makes room for a client that is here, by dropping a snapshot whose client may not come back. */
+static bool room_make(struct services *s)
+{
+    for (struct list *at = s->snapshots.next;
+         s->snapshot_count == SERVICE_SNAPSHOTS_MAX && at != &s->snapshots; at = at->next) {
+        struct snapshot_call *c = LIST_ENTRY(at, struct snapshot_call, link);
+        if (c->call == NULL && !c->is_reading) {
+            snapshot_free(c);
+            break;
+        }
+    }
+    return s->snapshot_count < SERVICE_SNAPSHOTS_MAX;
+}
+
+static struct snapshot_call *snapshot_find(struct services *s, uint64_t id)
+{
+    for (struct list *at = s->snapshots.next; at != &s->snapshots; at = at->next) {
+        struct snapshot_call *c = LIST_ENTRY(at, struct snapshot_call, link);
+        if (c->id == id && c->call == NULL && c->is_resumable)
+            return c;
+    }
+    return NULL;
+}
+
+static struct snapshot_call *snapshot_new(struct services *s)
+{
+    struct snapshot_call *c = room_make(s) ? calloc(1, sizeof *c) : NULL;
+    if (c == NULL)
+        return NULL;
+    c->services = s;
+    c->id = s->options.io->ops->random(s->options.io) | 1; /* not 0 */
+    c->told_ms = io_now_ms(s->options.io);
+    c->source.ready = on_ready;
+    timer_init(&c->timer, on_timer, c);
+    list_push_back(&s->snapshots, &c->link);
+    s->snapshot_count++;
+    node_export_begin(s->options.node, &c->source);
+    return c;
+}
+
+void service_maintenance_snapshot(struct api_call *call, const ProtobufCMessage *request)
+{
+    struct services *s = call->services;
+    const Etcdserverpb__SnapshotRequest *r = (const Etcdserverpb__SnapshotRequest *)request;
+    struct snapshot_call *c = r->resume_id != 0 ? snapshot_find(s, r->resume_id) : NULL;
+    if (c != NULL) {
+        io_timer_cancel(s->options.io, &c->timer);
+        c->offset = r->resume_offset;
+    } else {
+        c = snapshot_new(s);
+    }
+    if (c == NULL) {
+        s->snapshots_refused++;
+        api_call_finish(call, ETCD_E_TOO_MANY_REQUESTS);
+        return;
+    }
+    c->call = call;
+    c->is_resumable = r->is_resumable;
+    api_call_on_gone(call, on_gone, c);
+    snapshot_pump(c);
+}
+
+void service_snapshots_end(struct services *s)
+{
+    for (struct list *at = s->snapshots.next; at != &s->snapshots;) {
+        struct list *next = at->next;
+        struct snapshot_call *c = LIST_ENTRY(at, struct snapshot_call, link);
+        if (c->call == NULL)
+            snapshot_drop(c);
+        at = next;
+    }
+}
+
+void pins_end_snapshots(struct services *s)
+{
+    int64_t compact_revision = node_machine_state(s->options.node)->compact_revision;
+    for (struct list *at = s->snapshots.next; at != &s->snapshots;) {
+        struct snapshot_call *c = LIST_ENTRY(at, struct snapshot_call, link);
+        at = at->next;
+        if (!c->is_ready || c->source.state.compact_revision >= compact_revision)
+            continue;
+        if (c->call != NULL) {
+            LOG_WARNF("the disk is nearly full: aborted a snapshot that delayed compaction",
+                      log_number("compact-revision", (uint64_t)compact_revision));
+            api_call_finish(c->call, ETCD_E_NO_SPACE);
+            c->call = NULL;
+        }
+        io_timer_cancel(s->options.io, &c->timer);
+        snapshot_drop(c);
+    }
+}

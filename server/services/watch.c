@@ -1,0 +1,695 @@
+/* etcdserverpb.Watch: streams of watches, each of which follows the feed.
+ *
+ * Responses wait in their call until the client takes them. A stream gets new events only while
+ * little data waits. So a stalled client costs little memory, and does not hold up other
+ * streams. */
+#include "server/services/watch.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "base/assert.h"
+#include "base/large_map.h"
+#include "proto/watch_response.h"
+#include "server/api/api.h"
+#include "server/api/audit.h"
+#include "server/api/caller.h"
+
+enum {
+    /* A client that takes much data may have more on the way than watches_options.waiting_bytes. */
+    WAITING_BYTES_MAX = 512 << 10,
+    TAKEN_PER_WAITING = 8,
+    /* Answers to the requests of a client that sends requests but does not take the answers. */
+    ANSWER_BYTES_MAX = 1 << 20,
+    GRPC_OVERHEAD_BYTES = 512 << 10, /* etcd: grpcOverheadBytes, on top of --max-request-bytes */
+    SLICE_US = 250,                  /* for removing watches, and again for notifying them */
+    STEPS_BETWEEN_CLOCKS = 32,
+    KEY_BYTES_PER_STEP = 1024,
+    ID_PROBES_MAX = 4096,
+    WATCH_ID_INVALID = -1,
+    REFUSAL_BYTES = 256,
+};
+
+struct watch_stream;
+
+struct watch {
+    struct watcher watcher; /* must be first */
+    struct watch_stream *stream;
+    struct list link; /* in stream->all or stream->unvisited */
+    int64_t id;
+    int64_t start_revision;
+    uint64_t key_bytes;
+    bool is_lost; /* to a compaction; the id stays taken until cancelled, as in etcd */
+    bool fragments;
+    bool notifies;
+    bool was_quiet;        /* no event since the last notification was due */
+    uint64_t auth_epoch;   /* at which it was checked */
+    struct list forbidden; /* in the stream's list of that name */
+    struct list inactive;  /* likewise */
+};
+
+/* It outlives its call until its watches are removed. */
+struct watch_stream {
+    struct hub_client client; /* must be first */
+    struct watches *watches;
+    struct api_call *call; /* NULL: it is gone */
+    struct list link;      /* in watches->due or watches->gone */
+    struct large_map by_id;
+    struct list all; /* in order of creation; the order of by_id would reveal its hashes */
+    int64_t id_next;
+    uint64_t sent_bytes;
+    uint64_t charged_count; /* to the connection's account, until the call is gone */
+    uint64_t charged_key_bytes;
+    struct budget_detached gone_count; /* from then on, until the watches are removed */
+    struct budget_detached gone_key_bytes;
+    bool awaits_drained;
+    bool is_failed; /* no room for a response: the stream ends with the turn */
+    bool owes_progress;
+    int64_t newest_revision; /* that a watch has been sent, or was created after */
+    struct list inactive;    /* watches that are lost, or may begin after hub_revision */
+    struct list forbidden;   /* watches whose permission is gone; they are about to end */
+    struct timer notify;
+    struct list unvisited;   /* watches that this round of notifications has not reached yet */
+    struct list notify_link; /* in watches->notifying */
+};
+
+/* ---- responses ---- */
+
+static void header_fill(struct watch_stream *s, Etcdserverpb__ResponseHeader *header,
+                        int64_t revision)
+{
+    *header = s->watches->header;
+    header->revision = revision;
+}
+
+/* Registers the stream for work at the end of the turn. */
+static void stream_is_due(struct watch_stream *s)
+{
+    if (list_is_empty(&s->link))
+        list_push_back(&s->watches->due, &s->link);
+}
+
+static void stream_fail(struct watch_stream *s)
+{
+    s->is_failed = true;
+    stream_is_due(s);
+}
+
+static void answer(struct watch_stream *s, const Etcdserverpb__WatchResponse *without_header,
+                   int64_t revision)
+{
+    Etcdserverpb__ResponseHeader header;
+    header_fill(s, &header, revision);
+    Etcdserverpb__WatchResponse response = *without_header;
+    response.header = &header;
+    if (s->is_failed)
+        return;
+    if (api_call_waiting_bytes(s->call) > ANSWER_BYTES_MAX ||
+        !api_call_send(s->call, &response.base))
+        stream_fail(s);
+}
+
+static int64_t revision_now(const struct watch_stream *s)
+{
+    return node_revision(s->call->services->options.node);
+}
+
+static bool send_revisions(struct watch *w, struct hub_event *const *events, size_t count,
+                           int64_t revision)
+{
+    struct watch_stream *s = w->stream;
+    struct watches *watches = s->watches;
+    struct watch_response batch = {
+        .call = s->call,
+        .header = watches->header,
+        .watch_id = w->id,
+        .events = events,
+        .count = count,
+        .fragment_bytes = w->fragments ? watches->fragment_bytes : SIZE_MAX,
+    };
+    batch.header.revision = revision;
+    size_t size = watch_send(&batch, &watches->copy);
+    if (size == 0)
+        return false;
+    if (watches->copy.batch.call)
+        hub_pause(watches->hub);
+    s->sent_bytes += size;
+    if (revision > s->newest_revision)
+        s->newest_revision = revision;
+    return true;
+}
+
+/* ---- from the feed ---- */
+
+static size_t room_for(const struct watch_stream *s)
+{
+    size_t waiting = api_call_waiting_bytes(s->call);
+    /* `waiting` also counts framing and responses without events, so it can be the larger. */
+    uint64_t taken = s->sent_bytes > waiting ? s->sent_bytes - waiting : 0;
+    uint64_t most = taken / TAKEN_PER_WAITING;
+    if (most < s->watches->waiting_bytes || api_call_is_congested(s->call))
+        most = s->watches->waiting_bytes;
+    if (most > WAITING_BYTES_MAX)
+        most = WAITING_BYTES_MAX;
+    return waiting < most ? (size_t)most - waiting : 0;
+}
+
+/* How many events have room. Only whole revisions are counted. When nothing waits, one revision of
+ * any size has room. */
+static size_t count_fitting(const struct watch_stream *s, const struct hub_events *events)
+{
+    size_t room = room_for(s);
+    size_t bytes = 0;
+    size_t whole = 0;
+    for (size_t i = 0; i < events->count; i++) {
+        bytes += events->events[i]->bytes.size;
+        if (i > 0 && events->events[i]->revision != events->events[i - 1]->revision)
+            whole = i;
+        if (bytes > room && (whole > 0 || api_call_waiting_bytes(s->call) > 0))
+            return whole;
+    }
+    return events->count;
+}
+
+static void on_drained(void *owner, struct api_call *call)
+{
+    struct watch_stream *s = owner;
+    (void)call;
+    s->awaits_drained = false;
+    hub_resume(s->watches->hub, &s->client);
+}
+
+static void await_drained(struct watch_stream *s)
+{
+    if (s->awaits_drained)
+        return;
+    s->awaits_drained = true;
+    api_call_on_drained(s->call, on_drained);
+}
+
+static void audit_revoked(const struct watch *w)
+{
+    const struct key_range *range = hub_range_of(&w->watcher);
+    struct slice end = range->is_open ? slice_of("", 1) : range->end;
+    Etcdserverpb__WatchCreateRequest request = ETCDSERVERPB__WATCH_CREATE_REQUEST__INIT;
+    request.watch_id = w->id;
+    request.key = (ProtobufCBinaryData){ range->start.size, (uint8_t *)range->start.data };
+    if (!range->is_point)
+        request.range_end = (ProtobufCBinaryData){ end.size, (uint8_t *)end.data };
+    api_audit_denial(w->stream->call, AUDIT_REVOKED, &request.base, ETCD_E_PERMISSION_DENIED);
+}
+
+static int64_t on_events(struct watcher *watcher, const struct hub_events *events)
+{
+    struct watch *w = (struct watch *)watcher;
+    struct watch_stream *s = w->stream;
+    /* A forbidden watch has missed events, so it gets no more even if the permission returns. */
+    if (!s->call || s->is_failed || !list_is_empty(&w->forbidden))
+        return events->revision + 1;
+    if (!caller_still_reads(s->call, hub_range_of(watcher), &w->auth_epoch)) {
+        audit_revoked(w);
+        list_push_back(&s->forbidden, &w->forbidden);
+        stream_is_due(s);
+        return events->revision + 1;
+    }
+    size_t count = count_fitting(s, events);
+    bool is_all = count == events->count;
+    if (count > 0) {
+        int64_t revision = is_all ? events->revision : events->events[count - 1]->revision;
+        if (!send_revisions(w, events->events, count, revision)) {
+            stream_fail(s);
+            return events->revision + 1;
+        }
+        w->was_quiet = false;
+    }
+    if (is_all)
+        return events->revision + 1;
+    await_drained(s);
+    return events->events[count]->revision;
+}
+
+static void on_lost(struct watcher *watcher, int64_t compact_revision)
+{
+    struct watch *w = (struct watch *)watcher;
+    w->is_lost = true;
+    if (list_is_empty(&w->inactive))
+        list_push_back(&w->stream->inactive, &w->inactive);
+    if (!w->stream->call)
+        return;
+    if (compact_revision == 0) {
+        stream_fail(w->stream);
+        return;
+    }
+    Etcdserverpb__WatchResponse response = ETCDSERVERPB__WATCH_RESPONSE__INIT;
+    response.watch_id = w->id;
+    response.canceled = true;
+    response.compact_revision = compact_revision;
+    answer(w->stream, &response, 0);
+}
+
+/* ---- progress ---- */
+
+static void progress_send(struct watch_stream *s, int64_t id)
+{
+    Etcdserverpb__WatchResponse response = ETCDSERVERPB__WATCH_RESPONSE__INIT;
+    response.watch_id = id;
+    answer(s, &response, hub_revision(s->watches->hub));
+}
+
+/* Whether the watch has been sent everything up to hub_revision, and nothing newer. With newer
+ * events sent, the notification would take the client back. */
+static bool watch_is_current(const struct watch *w)
+{
+    return !w->is_lost && list_is_empty(&w->forbidden) && w->watcher.is_live &&
+           w->watcher.next_revision <= hub_revision(w->stream->watches->hub) + 1;
+}
+
+/* Takes amortised constant time: a client can ask in every turn, and have a million watches. */
+static bool has_inactive_watch(struct watch_stream *s, int64_t revision)
+{
+    while (!list_is_empty(&s->inactive)) {
+        struct watch *w = LIST_ENTRY(s->inactive.next, struct watch, inactive);
+        if (w->is_lost || w->start_revision > revision)
+            return true;
+        list_remove(&w->inactive);
+    }
+    return false;
+}
+
+/* Sends a progress notification for the whole stream, once all events were sent. Sends none when a
+ * watch is lost or begins later (etcd: progressIfSync). */
+static void progress_settle(struct watch_stream *s)
+{
+    if (!s->owes_progress || s->client.behind_count > 0)
+        return;
+    int64_t revision = hub_revision(s->watches->hub);
+    bool is_answered = s->by_id.count > 0 && !has_inactive_watch(s, revision);
+    if (is_answered && s->newest_revision > revision)
+        return;
+    s->owes_progress = false;
+    if (is_answered)
+        progress_send(s, WATCH_ID_INVALID);
+}
+
+static void on_notify(void *owner)
+{
+    struct watch_stream *s = owner;
+    list_splice_back(&s->unvisited, &s->all);
+    if (list_is_empty(&s->notify_link))
+        list_push_back(&s->watches->notifying, &s->notify_link);
+    struct io *io = s->call->services->options.io;
+    IGNORE(io_timer_set(io, &s->notify, io_now_ms(io) + s->watches->notify_ms),
+           "it has just had a place");
+}
+
+/* A stream may have a million watches, so streams take turns in slices (I10). False: there are
+ * more. */
+static bool notify_advance(struct watches *watches, struct io *io)
+{
+    struct list *node;
+    if (list_is_empty(&watches->notifying))
+        return true;
+    uint64_t end_us = io->ops->now_us(io) + SLICE_US;
+    while (io->ops->now_us(io) < end_us && (node = list_pop_front(&watches->notifying))) {
+        struct watch_stream *s = LIST_ENTRY(node, struct watch_stream, notify_link);
+        for (int i = 0; i < STEPS_BETWEEN_CLOCKS && (node = list_pop_front(&s->unvisited)); i++) {
+            struct watch *w = LIST_ENTRY(node, struct watch, link);
+            list_push_back(&s->all, node);
+            if (w->notifies && w->was_quiet && watch_is_current(w))
+                progress_send(s, w->id);
+            w->was_quiet = true;
+        }
+        if (!list_is_empty(&s->unvisited))
+            list_push_back(&watches->notifying, &s->notify_link);
+    }
+    return list_is_empty(&watches->notifying);
+}
+
+/* Starts the timer for the next notification. As in etcd, up to a tenth is added at random, so that
+ * streams that began together do not stay in step. */
+static bool notify_begin(struct watch_stream *s)
+{
+    struct io *io = s->call->services->options.io;
+    uint64_t interval_ms = s->watches->notify_ms;
+    uint64_t chance_ms = io->ops->random(io) % (interval_ms / 10 + 1);
+    return s->notify.heap_i != 0 ||
+           io_timer_set(io, &s->notify, io_now_ms(io) + interval_ms + chance_ms);
+}
+
+/* ---- requests ---- */
+
+static void watches_refresh(struct watches *watches, const struct services *services)
+{
+    etcdserverpb__response_header__init(&watches->header);
+    service_fill_header(services, &watches->header);
+}
+
+static void answer_created(struct watch_stream *s, int64_t id, const char *refusal)
+{
+    Etcdserverpb__WatchResponse response = ETCDSERVERPB__WATCH_RESPONSE__INIT;
+    response.watch_id = refusal ? WATCH_ID_INVALID : id;
+    response.created = true;
+    response.canceled = refusal != NULL;
+    response.cancel_reason = (char *)(refusal ? refusal : "");
+    answer(s, &response, revision_now(s));
+}
+
+/* The text that grpc-go makes of a status. Clients compare all of it to find out whether they
+ * should log in again. */
+static void refusal_print(char text[REFUSAL_BYTES], enum etcd_error error)
+{
+    snprintf(text, REFUSAL_BYTES, "rpc error: code = %s desc = %s",
+             grpc_status_name(etcd_error_status(error)), etcd_error_text(error));
+}
+
+static void answer_forbidden(struct watch_stream *s, enum etcd_error error)
+{
+    char text[REFUSAL_BYTES];
+    refusal_print(text, error);
+    answer_created(s, 0, text);
+}
+
+static uint32_t kind_of(const Etcdserverpb__WatchCreateRequest *r)
+{
+    uint32_t kind = r->prev_kv ? HUB_PREV_KV : 0;
+    for (size_t i = 0; i < r->n_filters; i++) {
+        if (r->filters[i] == ETCDSERVERPB__WATCH_CREATE_REQUEST__FILTER_TYPE__NOPUT)
+            kind |= HUB_NO_PUTS;
+        if (r->filters[i] == ETCDSERVERPB__WATCH_CREATE_REQUEST__FILTER_TYPE__NODELETE)
+            kind |= HUB_NO_DELETES;
+    }
+    return kind;
+}
+
+/* Takes the next free ID, as etcd does. But the client may have chosen the next million itself, so
+ * a long search continues at a random place. */
+static int64_t id_choose(struct watch_stream *s, int64_t wanted)
+{
+    struct io *io = s->call->services->options.io;
+    if (wanted != 0)
+        return wanted;
+    for (uint32_t probes = 1; large_map_get(&s->by_id, (uint64_t)s->id_next); probes++)
+        s->id_next = probes % ID_PROBES_MAX ? s->id_next + 1 : (int64_t)(io->ops->random(io) >> 12);
+    return s->id_next++;
+}
+
+static bool watch_is_affordable(struct watch_stream *s, uint64_t key_bytes)
+{
+    const struct budget_account *account = api_call_account(s->call);
+    return budget_available(account, BUDGET_WATCHES) > 0 &&
+           budget_available(account, BUDGET_WATCH_KEY_BYTES) >= key_bytes;
+}
+
+static void stream_charge(struct watch_stream *s, uint64_t count, uint64_t key_bytes)
+{
+    struct budget_account *account = api_call_account(s->call);
+    budget_adjust(account, BUDGET_WATCHES, &s->charged_count, count);
+    budget_adjust(account, BUDGET_WATCH_KEY_BYTES, &s->charged_key_bytes, key_bytes);
+}
+
+/* Returns NULL, or the reason for refusing the watch. */
+static const char *watch_begin(struct watch_stream *s, const Etcdserverpb__WatchCreateRequest *r,
+                               const struct key_range *range, int64_t id)
+{
+    uint64_t key_bytes = r->key.len + r->range_end.len;
+    struct watch *w = watch_is_affordable(s, key_bytes) ? calloc(1, sizeof *w) : NULL;
+    if (!w)
+        return etcd_error_text(ETCD_E_TOO_MANY_REQUESTS);
+    w->stream = s;
+    w->id = id;
+    w->key_bytes = key_bytes;
+    w->start_revision = r->start_revision;
+    w->fragments = r->fragment;
+    w->notifies = r->progress_notify;
+    w->was_quiet = true;
+    w->auth_epoch = s->call->auth_epoch;
+    list_init(&w->forbidden);
+    list_init(&w->inactive);
+    bool has_place = !r->progress_notify || notify_begin(s);
+    if (!has_place || !large_map_put(&s->by_id, (uint64_t)id, w)) {
+        free(w);
+        return etcd_error_text(ETCD_E_TOO_MANY_REQUESTS);
+    }
+    if (hub_add(s->watches->hub, &w->watcher, &s->client, range, kind_of(r), r->start_revision)) {
+        list_push_back(&s->all, &w->link);
+        if (r->start_revision == 0)
+            s->newest_revision = revision_now(s);
+        else if (r->start_revision > hub_revision(s->watches->hub))
+            list_push_back(&s->inactive, &w->inactive);
+        stream_charge(s, s->charged_count + 1, s->charged_key_bytes + key_bytes);
+        return NULL;
+    }
+    large_map_remove(&s->by_id, (uint64_t)id);
+    free(w);
+    return etcd_error_text(ETCD_E_TOO_MANY_REQUESTS);
+}
+
+static void on_create(struct watch_stream *s, const Etcdserverpb__WatchCreateRequest *r)
+{
+    if (r->start_revision < 0) {
+        answer_created(s, 0, etcd_error_text(ETCD_E_COMPACTED));
+        return;
+    }
+    struct key_range range = key_range_of_watch(r->key, r->range_end);
+    enum etcd_error error = caller_check(s->call, ACCESS_KEYS, &r->base);
+    if (error != ETCD_OK) {
+        api_audit_denial(s->call, AUDIT_REFUSED, &r->base, error);
+        answer_forbidden(s, error);
+        return;
+    }
+    if (key_range_is_empty(&range)) {
+        answer_created(s, 0, "mvcc: watcher range is empty");
+        return;
+    }
+    int64_t id = id_choose(s, r->watch_id);
+    if (large_map_get(&s->by_id, (uint64_t)id)) {
+        answer_created(s, 0, "mvcc: duplicate watch ID provided on the WatchStream");
+        return;
+    }
+    const char *refusal = watch_begin(s, r, &range, id);
+    answer_created(s, id, refusal);
+}
+
+static void watch_free(struct watch_stream *s, struct watch *w)
+{
+    list_remove(&w->link);
+    list_remove(&w->forbidden);
+    list_remove(&w->inactive);
+    if (s->call) {
+        stream_charge(s, s->charged_count - 1, s->charged_key_bytes - w->key_bytes);
+    } else {
+        budget_detached_release(&s->gone_count, 1);
+        budget_detached_release(&s->gone_key_bytes, w->key_bytes);
+    }
+    if (!w->is_lost)
+        hub_remove(s->watches->hub, &w->watcher);
+    free(w);
+}
+
+static void on_cancel(struct watch_stream *s, int64_t id)
+{
+    struct watch *w = large_map_remove(&s->by_id, (uint64_t)id);
+    if (!w)
+        return;
+    watch_free(s, w);
+    Etcdserverpb__WatchResponse response = ETCDSERVERPB__WATCH_RESPONSE__INIT;
+    response.watch_id = id;
+    response.canceled = true;
+    answer(s, &response, revision_now(s));
+}
+
+/* The time for removing watches in one turn. It covers all streams, since each may have few. */
+struct removal_slice {
+    struct io *io;
+    uint64_t end_us;
+    uint64_t steps; /* since the clock was read */
+    bool is_over;
+};
+
+static struct removal_slice removal_slice_begin(struct io *io)
+{
+    return (struct removal_slice){ .io = io, .end_us = io->ops->now_us(io) + SLICE_US };
+}
+
+static void watch_free_in(struct removal_slice *slice, struct watch_stream *s, struct watch *w)
+{
+    slice->steps += 1 + w->key_bytes / KEY_BYTES_PER_STEP;
+    watch_free(s, w);
+    if (slice->steps < STEPS_BETWEEN_CLOCKS)
+        return;
+    slice->steps = 0;
+    slice->is_over = slice->io->ops->now_us(slice->io) >= slice->end_us;
+}
+
+/* Ends the watches whose permission was taken away. False: there are more. */
+static bool forbidden_cancel(struct watch_stream *s, struct removal_slice *slice)
+{
+    char text[REFUSAL_BYTES];
+    struct list *node;
+    while (!slice->is_over && (node = list_pop_front(&s->forbidden))) {
+        struct watch *w = LIST_ENTRY(node, struct watch, forbidden);
+        refusal_print(text, ETCD_E_PERMISSION_DENIED);
+        Etcdserverpb__WatchResponse response = ETCDSERVERPB__WATCH_RESPONSE__INIT;
+        response.watch_id = w->id;
+        response.canceled = true;
+        response.cancel_reason = text;
+        large_map_remove(&s->by_id, (uint64_t)w->id);
+        watch_free_in(slice, s, w);
+        answer(s, &response, revision_now(s));
+    }
+    return list_is_empty(&s->forbidden);
+}
+
+/* ---- streams ---- */
+
+/* A million clients' watches may go at once, with a load balancer. So they are removed in slices
+ * (I10). False: there are more. */
+static bool gone_remove(struct watches *watches, struct removal_slice slice)
+{
+    struct list *node;
+    while ((node = list_pop_front(&watches->gone))) {
+        struct watch_stream *s = LIST_ENTRY(node, struct watch_stream, link);
+        while (!list_is_empty(&s->all)) {
+            watch_free_in(&slice, s, LIST_ENTRY(s->all.next, struct watch, link));
+            if (slice.is_over) {
+                list_push_back(&watches->gone, &s->link);
+                return false;
+            }
+        }
+        free(s);
+    }
+    return true;
+}
+
+void watches_end(struct watches *watches, const struct services *services)
+{
+    struct removal_slice unlimited = { .io = services->options.io, .end_us = UINT64_MAX };
+    bool is_done = gone_remove(watches, unlimited);
+    ASSERT(is_done);
+}
+
+static void on_gone(void *owner, struct api_call *call)
+{
+    struct watch_stream *s = owner;
+    io_timer_cancel(call->services->options.io, &s->notify);
+    struct budget_account *account = api_call_account(call);
+    budget_detach(&s->gone_count, account, BUDGET_WATCHES, s->charged_count);
+    budget_detach(&s->gone_key_bytes, account, BUDGET_WATCH_KEY_BYTES, s->charged_key_bytes);
+    if (s->watches->copy.batch.call == call) {
+        s->watches->copy.batch.call = NULL;
+        hub_unpause(s->watches->hub);
+    }
+    large_map_done(&s->by_id);
+    s->call = NULL;
+    list_splice_back(&s->all, &s->unvisited);
+    list_remove(&s->notify_link);
+    list_remove(&s->link);
+    list_push_back(&s->watches->gone, &s->link);
+    if (call->services->is_ending)
+        watches_end(s->watches, call->services);
+}
+
+static struct watch_stream *stream_new(struct api_call *call)
+{
+    struct watch_stream *s = calloc(1, sizeof *s);
+    if (!s)
+        return NULL;
+    s->watches = &call->services->watches;
+    s->call = call;
+    hub_client_init(&s->client);
+    list_init(&s->link);
+    list_init(&s->forbidden);
+    list_init(&s->inactive);
+    list_init(&s->all);
+    list_init(&s->unvisited);
+    list_init(&s->notify_link);
+    large_map_init(&s->by_id, hash_seed_random(call->services->options.io));
+    timer_init(&s->notify, on_notify, s);
+    api_call_on_gone(call, on_gone, s);
+    return s;
+}
+
+void service_watch_watch(struct api_call *call, const ProtobufCMessage *request)
+{
+    const Etcdserverpb__WatchRequest *r = (const Etcdserverpb__WatchRequest *)request;
+    struct watch_stream *s = call->owner ? call->owner : stream_new(call);
+    if (!s) {
+        api_call_finish(call, ETCD_E_TOO_MANY_REQUESTS);
+        return;
+    }
+    watches_refresh(s->watches, call->services);
+    switch (r->request_union_case) {
+    case ETCDSERVERPB__WATCH_REQUEST__REQUEST_UNION_CREATE_REQUEST:
+        on_create(s, r->create_request);
+        break;
+    case ETCDSERVERPB__WATCH_REQUEST__REQUEST_UNION_CANCEL_REQUEST:
+        on_cancel(s, r->cancel_request->watch_id);
+        break;
+    case ETCDSERVERPB__WATCH_REQUEST__REQUEST_UNION_PROGRESS_REQUEST:
+        s->owes_progress = true;
+        stream_is_due(s);
+        break;
+    case ETCDSERVERPB__WATCH_REQUEST__REQUEST_UNION__NOT_SET:
+    case _ETCDSERVERPB__WATCH_REQUEST__REQUEST_UNION__CASE_IS_INT_SIZE:
+        break; /* as in etcd, the stream continues */
+    }
+}
+
+/* ---- all of them ---- */
+
+bool watches_open(struct watches *watches, const struct watches_options *options)
+{
+    const struct hub_options hub = {
+        .io = options->io,
+        .node = options->node,
+        .watchers_max = options->watches_max,
+        .memory_max = options->memory_max,
+        .on_events = on_events,
+        .on_lost = on_lost,
+    };
+    *watches = (struct watches){
+        .notify_ms = options->notify_ms,
+        .waiting_bytes = options->waiting_bytes,
+        .fragment_bytes = options->request_bytes_max + GRPC_OVERHEAD_BYTES,
+        .hub = hub_open(&hub),
+    };
+    list_init(&watches->due);
+    list_init(&watches->gone);
+    list_init(&watches->notifying);
+    return watches->hub != NULL;
+}
+
+void watches_close(struct watches *watches)
+{
+    hub_close(watches->hub);
+}
+
+void watches_turn_end(struct watches *watches, const struct services *services)
+{
+    watches_refresh(watches, services);
+    if (watches->copy.batch.call && watch_copy_advance(&watches->copy))
+        hub_unpause(watches->hub);
+    hub_turn_end(watches->hub);
+    struct io *io = services->options.io;
+    bool is_done = gone_remove(watches, removal_slice_begin(io));
+    if (!notify_advance(watches, io) || !is_done || watches->copy.batch.call)
+        hub_want_turn(watches->hub);
+    struct list waiting;
+    struct list *node;
+    list_init(&waiting);
+    struct removal_slice slice = removal_slice_begin(io);
+    while ((node = list_pop_front(&watches->due))) {
+        struct watch_stream *s = LIST_ENTRY(node, struct watch_stream, link);
+        bool has_forbidden = !forbidden_cancel(s, &slice);
+        if (has_forbidden)
+            hub_want_turn(watches->hub);
+        else
+            progress_settle(s);
+        if (s->is_failed)
+            api_call_abort(s->call, ETCD_E_TOO_MANY_REQUESTS);
+        else if (s->owes_progress || has_forbidden)
+            list_push_back(&waiting, &s->link);
+    }
+    while ((node = list_pop_front(&waiting)))
+        list_push_back(&watches->due, node);
+}

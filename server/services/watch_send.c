@@ -1,0 +1,91 @@
+#include "server/services/watch_send.h"
+
+#include "proto/watch_response.h"
+#include "rpc/http/grpc_codec.h"
+
+enum { SLICE_BYTES = 2 << 20 };
+
+/* One response. */
+struct fragment {
+    Etcdserverpb__WatchResponse head;
+    size_t end; /* the first event that is not in it */
+    size_t bytes;
+};
+
+/* Takes as many events as one of etcd's responses would hold, and at least one. */
+static void fragment_at(const struct watch_response *b, size_t first, struct fragment *f)
+{
+    f->bytes = b->events[first]->bytes.size;
+    for (f->end = first + 1; f->end < b->count; f->end++) {
+        size_t bytes = f->bytes + b->events[f->end]->bytes.size;
+        if (bytes >= b->fragment_bytes)
+            break;
+        f->bytes = bytes;
+    }
+    f->head = (Etcdserverpb__WatchResponse)ETCDSERVERPB__WATCH_RESPONSE__INIT;
+    f->head.header = (Etcdserverpb__ResponseHeader *)&b->header;
+    f->head.watch_id = b->watch_id;
+    f->head.fragment = f->end < b->count;
+    f->bytes += watch_head_size(&f->head);
+}
+
+static uint8_t *event_put(uint8_t *to, const struct hub_event *event)
+{
+    memcpy(to, event->bytes.data, event->bytes.size);
+    return to + event->bytes.size;
+}
+
+/* `f` is the first fragment. */
+static size_t copy_begin(const struct watch_response *batch, struct fragment *f,
+                         struct watch_copy *copy)
+{
+    size_t count = 1;
+    size_t bytes = f->bytes;
+    for (; f->end < batch->count; count++) {
+        fragment_at(batch, f->end, f);
+        bytes += f->bytes;
+    }
+    if (!grpc_call_reserve(batch->call->grpc, count, bytes + count * GRPC_PREFIX_BYTES))
+        return 0;
+    *copy = (struct watch_copy){ .batch = *batch };
+    return bytes;
+}
+
+size_t watch_send(const struct watch_response *batch, struct watch_copy *copy)
+{
+    struct fragment f;
+    fragment_at(batch, 0, &f);
+    if (f.end < batch->count || f.bytes > SLICE_BYTES)
+        return copy_begin(batch, &f, copy);
+    uint8_t *to = api_call_room(batch->call, f.bytes);
+    if (!to)
+        return 0;
+    to += watch_head_pack(&f.head, to);
+    for (size_t i = 0; i < f.end; i++)
+        to = event_put(to, batch->events[i]);
+    return f.bytes;
+}
+
+bool watch_copy_advance(struct watch_copy *copy)
+{
+    struct watch_response *batch = &copy->batch;
+    uint8_t *begin = grpc_call_reserved(batch->call->grpc) + copy->written_bytes;
+    uint8_t *to = begin;
+    while (copy->next < batch->count && to - begin < SLICE_BYTES) {
+        if (copy->next == copy->fragment_end) {
+            struct fragment f;
+            fragment_at(batch, copy->next, &f);
+            copy->fragment_end = f.end;
+            grpc_prefix_put(to, (uint32_t)f.bytes);
+            to += GRPC_PREFIX_BYTES;
+            to += watch_head_pack(&f.head, to);
+        }
+        to = event_put(to, batch->events[copy->next++]);
+    }
+    copy->written_bytes += (size_t)(to - begin);
+    if (copy->next < batch->count)
+        return false;
+    grpc_call_commit(batch->call->grpc);
+    batch->call = NULL;
+    return true;
+}

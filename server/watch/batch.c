@@ -1,0 +1,251 @@
+#include "server/watch/batch.h"
+
+#include "proto/watch_response.h"
+
+enum { EVENTS_MIN = 4 };
+
+void watch_batch_init(struct watch_batch *b, const struct watch_batch_options *options)
+{
+    *b = (struct watch_batch){ .options = *options };
+    arena_init(&b->events, options->memory_max);
+    arena_init(&b->scratch, options->memory_max);
+    arena_init(&b->pause_keys, options->memory_max);
+}
+
+void watch_batch_done(struct watch_batch *b)
+{
+    arena_done(&b->events);
+    arena_done(&b->scratch);
+    arena_done(&b->pause_keys);
+}
+
+void watch_batch_begin(struct watch_batch *b, const struct range_index *index, struct kv_view *view,
+                       int64_t first, int64_t last, int64_t compact_revision)
+{
+    b->index = index;
+    b->compact_revision = compact_revision;
+    b->first = first;
+    b->revision = first - 1;
+    b->records = 0;
+    b->matches = 0;
+    b->bytes = 0;
+    b->is_paused = false;
+    b->is_full = false;
+    kv_changes_begin(&b->changes, view, first, last);
+}
+
+static void step_take(struct watch_batch *b, size_t bytes)
+{
+    uint64_t steps = 1 + bytes / HUB_BYTES_PER_STEP;
+    b->steps_left -= steps < b->steps_left ? steps : b->steps_left;
+}
+
+/* ---- one event ---- */
+
+static Mvccpb__KeyValue key_value(const struct kv_record *record)
+{
+    Mvccpb__KeyValue kv = MVCCPB__KEY_VALUE__INIT;
+    kv.key = (ProtobufCBinaryData){ .len = record->key.size, .data = (uint8_t *)record->key.data };
+    kv.mod_revision = record->mod.main;
+    if (record->tombstone)
+        return kv;
+    kv.create_revision = record->create_revision;
+    kv.version = record->version;
+    kv.value =
+        (ProtobufCBinaryData){ .len = record->value.size, .data = (uint8_t *)record->value.data };
+    kv.lease = record->lease;
+    return kv;
+}
+
+static struct hub_event *event_make(struct watch_batch *b, const Mvccpb__KeyValue *prev)
+{
+    const struct kv_record *record = &b->record;
+    Mvccpb__KeyValue kv = key_value(record);
+    Mvccpb__Event event = MVCCPB__EVENT__INIT;
+    event.type =
+        record->tombstone ? MVCCPB__EVENT__EVENT_TYPE__DELETE : MVCCPB__EVENT__EVENT_TYPE__PUT;
+    event.kv = &kv;
+    event.prev_kv = (Mvccpb__KeyValue *)prev;
+    size_t size = watch_event_size(&event);
+    struct hub_event *made = arena_alloc(&b->events, sizeof *made + size);
+    if (!made)
+        return NULL;
+    uint8_t *bytes = (uint8_t *)(made + 1);
+    watch_event_pack(&event, bytes);
+    *made = (struct hub_event){ record->mod.main, slice_of(bytes, size) };
+    b->bytes += size;
+    step_take(b, size);
+    return made;
+}
+
+/* As in etcd, the event has no previous state when the key is new, or when that state was
+ * compacted. */
+static struct hub_event *event_with_prev(struct watch_batch *b)
+{
+    int64_t before = b->record.mod.main - 1;
+    bool is_new = !b->record.tombstone && b->record.version == 1;
+    struct kv_record record;
+    bool found = false;
+    if (!is_new && before >= b->compact_revision)
+        b->kv_err =
+            kv_view_get(b->changes.view, b->record.key, before, true, &b->scratch, &record, &found);
+    if (!found)
+        return event_make(b, NULL);
+    Mvccpb__KeyValue prev = key_value(&record);
+    return event_make(b, &prev);
+}
+
+/* Each event is encoded once for all ranges that want it in the same form. */
+static struct hub_event *event_for(struct watch_batch *b, uint32_t kind)
+{
+    if (!(kind & HUB_PREV_KV)) {
+        if (!b->plain)
+            b->plain = event_make(b, NULL);
+        return b->plain;
+    }
+    if (!b->with_prev)
+        b->with_prev = event_with_prev(b);
+    return b->with_prev;
+}
+
+/* ---- matching ---- */
+
+static bool events_grow(struct watch_batch *b, struct hub_range *range)
+{
+    size_t capacity = range->event_capacity > 0 ? range->event_capacity * 2 : EVENTS_MIN;
+    struct hub_event **grown = arena_alloc(&b->events, capacity * sizeof(struct hub_event *));
+    if (!grown)
+        return false;
+    if (range->event_count > 0)
+        memcpy(grown, range->events, range->event_count * sizeof(struct hub_event *));
+    range->events = grown;
+    range->event_capacity = capacity;
+    return true;
+}
+
+/* False: the batch is full. */
+static bool event_add(struct watch_batch *b, struct hub_range *range)
+{
+    struct hub_event *event = event_for(b, range->node.kind);
+    if (!event || (range->event_count == range->event_capacity && !events_grow(b, range)))
+        return false;
+    if (range->event_count == 0) {
+        range->next = b->found;
+        b->found = range;
+        if (b->options.on_found)
+            b->options.on_found(range);
+    }
+    range->events[range->event_count++] = event;
+    return true;
+}
+
+/* Counts a match whether or not its event is filtered out, since finding it is the work. A single
+ * range has no limit: it matches each change at most once, and cannot be split. */
+static bool match_fits(struct watch_batch *b)
+{
+    b->matches++;
+    bool has_several_ranges = b->matches > b->records || (b->found && b->found->next);
+    return b->matches <= b->options.matches_max || !has_several_ranges;
+}
+
+static bool on_match(void *owner, struct range_node *node, bool has_key)
+{
+    struct watch_batch *b = owner;
+    step_take(b, b->record.key.size);
+    bool is_wanted =
+        has_key && !(node->kind & (b->record.tombstone ? HUB_NO_DELETES : HUB_NO_PUTS));
+    if (!match_fits(b) || (is_wanted && !event_add(b, (struct hub_range *)node)))
+        b->is_full = true;
+    return b->steps_left > 0 && !b->is_full && b->kv_err == KV_OK;
+}
+
+/* Matches the current change, or as much of it as the steps allow. */
+static void match(struct watch_batch *b)
+{
+    const struct range_node *stop = range_index_match(
+        b->index, b->record.key, b->is_paused ? &b->paused_at : NULL, on_match, b);
+    b->is_paused = stop != NULL;
+    if (!stop)
+        return;
+    struct key_range *range = &b->paused_at.range;
+    b->paused_at =
+        (struct range_node){ .range = stop->range, .kind = stop->kind, .tiebreak = stop->tiebreak };
+    arena_reset(&b->pause_keys);
+    if (!arena_copy(&b->pause_keys, range->start, &range->start) ||
+        !arena_copy(&b->pause_keys, range->end, &range->end))
+        b->is_full = true;
+}
+
+/* Ends the batch after an error, or when it is full. A record that does not fit into memory fills
+ * it, too; that is no fault of the store. */
+static enum watch_batch_result batch_stop(struct watch_batch *b)
+{
+    if (b->kv_err != KV_OK && b->kv_err != KV_E_NOMEM)
+        return WATCH_BATCH_FAILED;
+    b->is_full = true;
+    return b->revision >= b->first ? WATCH_BATCH_DONE : WATCH_BATCH_FULL;
+}
+
+/* Reads the next change. WATCH_BATCH_MORE: it is to be matched. */
+static enum watch_batch_result record_next(struct watch_batch *b)
+{
+    bool found;
+    arena_reset(&b->scratch);
+    b->kv_err = kv_changes_next(&b->changes, &b->scratch, &b->record, &found);
+    if (b->kv_err != KV_OK)
+        return batch_stop(b);
+    if (!found) {
+        b->revision = b->changes.last;
+        return WATCH_BATCH_DONE;
+    }
+    if (b->record.mod.main - 1 > b->revision) {
+        b->revision = b->record.mod.main - 1;
+        if (b->records >= b->options.records_max || b->bytes >= b->options.bytes_max)
+            return WATCH_BATCH_DONE;
+    }
+    b->plain = NULL;
+    b->with_prev = NULL;
+    b->records++;
+    step_take(b, b->record.key.size);
+    return WATCH_BATCH_MORE;
+}
+
+enum watch_batch_result watch_batch_fill(struct watch_batch *b, uint64_t steps)
+{
+    for (b->steps_left = steps; b->steps_left > 0;) {
+        enum watch_batch_result result = b->is_paused ? WATCH_BATCH_MORE : record_next(b);
+        if (result != WATCH_BATCH_MORE)
+            return result;
+        match(b);
+        if (b->kv_err != KV_OK || b->is_full)
+            return batch_stop(b);
+    }
+    return WATCH_BATCH_MORE;
+}
+
+/* Leaves out the events of a revision that did not fit completely. */
+struct hub_range *watch_batch_take(struct watch_batch *b)
+{
+    struct hub_range *range = b->found;
+    if (!range)
+        return NULL;
+    b->found = range->next;
+    while (range->event_count > 0 && range->events[range->event_count - 1]->revision > b->revision)
+        range->event_count--;
+    return range;
+}
+
+void hub_range_clear(struct hub_range *range)
+{
+    range->events = NULL;
+    range->event_count = 0;
+    range->event_capacity = 0;
+}
+
+void watch_batch_end(struct watch_batch *b)
+{
+    b->found = NULL;
+    arena_reset(&b->events);
+    arena_reset(&b->pause_keys);
+    arena_reset(&b->scratch);
+}

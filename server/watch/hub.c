@@ -1,0 +1,454 @@
+#include "server/watch/internal.h"
+
+#include <stdlib.h>
+
+#include "base/assert.h"
+#include "base/reclaim.h"
+
+enum {
+    POINT_BUCKETS = 1 << 18,  /* those that are never used take no memory */
+    LIVE_RECORDS_MAX = 16384, /* per batch; a batch ends with a whole revision */
+    LIVE_BYTES_MAX = 4 << 20,
+    STEPS_BETWEEN_CLOCKS = 128,
+    STEPS_PER_DELIVERY = 8, /* without its bytes */
+    NEAR_REVISIONS = 256,
+};
+
+static struct hub_group *group_of(struct hub_range *range)
+{
+    return (struct hub_group *)range;
+}
+
+int64_t hub_revision(const struct hub *hub)
+{
+    return hub->revision;
+}
+
+int64_t hub_live_to(const struct hub *hub)
+{
+    return hub->live.phase != HUB_LIVE_IDLE ? hub->live.batch.changes.last : hub->revision;
+}
+
+struct hub_counters hub_counters(const struct hub *hub)
+{
+    struct hub_counters counters = hub->counters;
+    counters.behind = counters.watchers - hub->live_count;
+    return counters;
+}
+
+/* Does nothing: the timer only makes the next turn begin at once, and the work is done in that
+ *               turn. */
+static void on_turn(void *owner)
+{
+    (void)owner;
+}
+
+void hub_want_turn(struct hub *hub)
+{
+    struct io *io = hub->options.io;
+    IGNORE(io_timer_set(io, &hub->turn, io_now_ms(io)), "another turn will come then");
+}
+
+void hub_pause(struct hub *hub)
+{
+    hub->is_paused = true;
+}
+
+void hub_unpause(struct hub *hub)
+{
+    hub->is_paused = false;
+    hub_want_turn(hub);
+}
+
+/* ---- time slices ---- */
+
+struct hub_slice hub_slice_begin(const struct hub *hub)
+{
+    struct io *io = hub->options.io;
+    return (struct hub_slice){ .io = io, .end_us = io->ops->now_us(io) + HUB_SLICE_US };
+}
+
+bool hub_slice_spend(struct hub_slice *slice, uint64_t steps)
+{
+    slice->steps += steps;
+    if (slice->steps < STEPS_BETWEEN_CLOCKS)
+        return false;
+    slice->steps = 0;
+    return slice->io->ops->now_us(slice->io) >= slice->end_us;
+}
+
+uint64_t hub_group_steps(const struct hub_group *group)
+{
+    return 1 + group->keys_bytes / HUB_BYTES_PER_STEP;
+}
+
+uint64_t hub_delivery_steps(const struct watch_batch *batch, const struct hub_group *group)
+{
+    return STEPS_PER_DELIVERY + (batch->bytes + group->keys_bytes) / HUB_BYTES_PER_STEP;
+}
+
+/* ---- groups ---- */
+
+static struct hub_group *group_new(struct hub *hub, const struct key_range *range, uint32_t kind)
+{
+    size_t end_bytes = range->is_point || range->is_open ? 0 : range->end.size;
+    size_t keys_bytes = range->start.size + end_bytes;
+    bool fits = keys_bytes <= HUB_KEYS_BYTES_MAX - hub->keys_bytes;
+    struct hub_group *group = fits ? calloc(1, sizeof *group + keys_bytes) : NULL;
+    if (!group)
+        return NULL;
+    group->keys_bytes = keys_bytes;
+    hub->keys_bytes += keys_bytes;
+    if (range->start.size > 0)
+        memcpy(group->keys, range->start.data, range->start.size);
+    if (end_bytes > 0)
+        memcpy(group->keys + range->start.size, range->end.data, end_bytes);
+    struct slice start = slice_of(group->keys, range->start.size);
+    group->range.node.range =
+        range->is_point ? key_range_point(start)
+                        : (struct key_range){ .start = start,
+                                              .end = slice_of(group->keys + start.size, end_bytes),
+                                              .is_open = range->is_open };
+    group->range.node.kind = kind;
+    list_init(&group->link);
+    list_init(&group->live);
+    list_init(&group->served);
+    range_index_add(&hub->index, &group->range.node);
+    return group;
+}
+
+static struct hub_group *group_ref(struct hub *hub, const struct key_range *range, uint32_t kind)
+{
+    struct range_node *node = range_index_find(&hub->index, range, kind);
+    struct hub_group *group =
+        node ? group_of((struct hub_range *)node) : group_new(hub, range, kind);
+    if (group)
+        group->refs++;
+    return group;
+}
+
+void hub_group_unref(struct hub *hub, struct hub_group *group)
+{
+    ASSERT(group->refs > 0);
+    if (--group->refs > 0)
+        return;
+    range_index_remove(&hub->index, &group->range.node);
+    hub->keys_bytes -= group->keys_bytes;
+    free(group);
+}
+
+/* ---- live followers ---- */
+
+static void live_enter(struct hub *hub, struct watcher *f)
+{
+    struct hub_group *group = f->group;
+    f->is_live = true;
+    f->client->behind_count--;
+    hub->live_count++;
+    list_push_back(&group->live, &f->link);
+    if (list_is_empty(&group->link))
+        list_push_back(&hub->live_groups, &group->link);
+}
+
+static void live_leave(struct hub *hub, struct watcher *f)
+{
+    struct hub_group *group = f->group;
+    f->is_live = false;
+    f->client->behind_count++;
+    hub->live_count--;
+    list_remove(&f->link);
+    if (list_is_empty(&group->live) && list_is_empty(&group->served))
+        list_remove(&group->link);
+}
+
+void hub_place(struct hub *hub, struct watcher *f)
+{
+    int64_t missing = hub_live_to(hub) + 1 - f->next_revision;
+    if (missing <= 0) {
+        live_enter(hub, f);
+        return;
+    }
+    list_push_back(missing <= NEAR_REVISIONS ? &hub->near : &hub->far, &f->link);
+    hub_want_turn(hub);
+}
+
+bool hub_deliver(struct hub *hub, struct watcher *f, const struct hub_range *range,
+                 int64_t revision)
+{
+    size_t skipped = 0;
+    for (size_t end = range->event_count; skipped < end;) {
+        size_t middle = skipped + (end - skipped) / 2;
+        if (range->events[middle]->revision < f->next_revision)
+            skipped = middle + 1;
+        else
+            end = middle;
+    }
+    struct hub_events events = { NULL, range->event_count - skipped, revision };
+    if (events.count > 0) /* else the range may have no array */
+        events.events = range->events + skipped;
+    hub->counters.events += events.count;
+    int64_t next = events.count > 0 ? hub->options.on_events(f, &events) : revision + 1;
+    if (next > f->next_revision)
+        f->next_revision = next;
+    return next > revision;
+}
+
+const struct key_range *hub_range_of(const struct watcher *watcher)
+{
+    return &watcher->group->range.node.range;
+}
+
+/* ---- what was just applied ---- */
+
+/* Keeps the group until its events are handed out. */
+static void on_found(struct hub_range *range)
+{
+    group_of(range)->refs++;
+}
+
+static void group_served(struct hub *hub, struct hub_group *group)
+{
+    list_splice_back(&group->live, &group->served);
+    hub_range_clear(&group->range);
+    hub_group_unref(hub, group);
+}
+
+/* The next group that has events; NULL: none is left. */
+static struct hub_group *live_group(struct hub_live *live)
+{
+    if (!live->group)
+        live->group = group_of(watch_batch_take(&live->batch));
+    return live->group;
+}
+
+/* Releases the current group. True: the slice is over. */
+static bool live_group_end(struct hub *hub, struct hub_slice *slice)
+{
+    uint64_t steps = hub_group_steps(hub->live.group);
+    group_served(hub, hub->live.group);
+    hub->live.group = NULL;
+    return hub_slice_spend(slice, steps);
+}
+
+/* The events are copies, so only the search needs the view. */
+static void live_find_end(struct hub_live *live, enum hub_live_phase next)
+{
+    kv_view_close(live->view);
+    live->view = NULL;
+    live->phase = next;
+}
+
+static void live_end(struct hub *hub, int64_t revision)
+{
+    reclaim_arena_if_large(hub->options.io, &hub->live.batch.events);
+    watch_batch_end(&hub->live.batch);
+    hub->live.phase = HUB_LIVE_IDLE;
+    hub->revision = revision;
+}
+
+/* So many watches of each stream catch up first, ahead of the rest of a stream with thousands. */
+enum { PRIORITY_WATCHES_MAX = 16 };
+
+/* The applied changes are no longer in memory (a snapshot replaced the state), or there are too
+ * many. So all live followers read them as history, each at its own pace. */
+static void live_give_up(struct hub *hub, struct hub_slice *slice)
+{
+    while (live_group(&hub->live)) {
+        if (live_group_end(hub, slice))
+            return;
+    }
+    while (!list_is_empty(&hub->live_groups)) {
+        if (hub_slice_spend(slice, 1))
+            return;
+        struct hub_group *group = LIST_ENTRY(hub->live_groups.next, struct hub_group, link);
+        struct watcher *f = LIST_ENTRY(group->live.next, struct watcher, link);
+        live_leave(hub, f);
+        if (f->next_revision <= hub->revision)
+            f->next_revision = hub->revision + 1;
+        if (f->client->behind_count <= PRIORITY_WATCHES_MAX)
+            list_push_front(&hub->far, &f->link);
+        else
+            list_push_back(&hub->far, &f->link);
+    }
+    live_end(hub, hub->live.batch.changes.last);
+}
+
+/* False: not now. */
+static bool live_begin(struct hub *hub)
+{
+    struct hub_live *live = &hub->live;
+    const struct machine_state *state = node_machine_state(hub->options.node);
+    if (state->revision <= hub->revision)
+        return false;
+    if (hub->live_count == 0) {
+        hub->revision = state->revision;
+        return false;
+    }
+    enum kv_err err = kv_view_open(node_kv(hub->options.node), &live->view);
+    if (err != KV_OK) {
+        hub_want_turn(hub);
+        return false;
+    }
+    watch_batch_begin(&live->batch, &hub->index, live->view, hub->revision + 1, state->revision,
+                      state->compact_revision);
+    live->phase = HUB_LIVE_FINDING;
+    if (kv_changes_need_store(&live->batch.changes))
+        live_find_end(live, HUB_LIVE_GIVING_UP);
+    return true;
+}
+
+static void live_find(struct hub *hub, struct hub_slice *slice)
+{
+    struct hub_live *live = &hub->live;
+    enum watch_batch_result result;
+    while ((result = watch_batch_fill(&live->batch, STEPS_BETWEEN_CLOCKS)) == WATCH_BATCH_MORE) {
+        if (hub_slice_spend(slice, STEPS_BETWEEN_CLOCKS))
+            return;
+    }
+    if (result == WATCH_BATCH_FAILED)
+        node_fail_store(hub->options.node, kv_view_kv(live->view), live->batch.kv_err);
+    live_find_end(live, result == WATCH_BATCH_DONE ? HUB_LIVE_HANDING_OUT : HUB_LIVE_GIVING_UP);
+}
+
+/* True: all followers of this group have got their events. */
+static bool group_hand_out(struct hub *hub, struct hub_group *group, struct hub_slice *slice)
+{
+    const struct watch_batch *batch = &hub->live.batch;
+    struct list *node;
+    while ((node = list_pop_front(&group->live))) {
+        struct watcher *f = LIST_ENTRY(node, struct watcher, link);
+        list_push_back(&group->served, node);
+        if (!hub_deliver(hub, f, &group->range, batch->revision)) {
+            live_leave(hub, f);
+            list_push_back(&f->client->parked, &f->link);
+        }
+        if (hub_slice_spend(slice, hub_delivery_steps(batch, group)) || hub->is_paused)
+            return false;
+    }
+    return true;
+}
+
+static void live_hand_out(struct hub *hub, struct hub_slice *slice)
+{
+    for (struct hub_group *group; (group = live_group(&hub->live));) {
+        if (!group_hand_out(hub, group, slice) || live_group_end(hub, slice))
+            return;
+    }
+    live_end(hub, hub->live.batch.revision);
+}
+
+static void live_advance(struct hub *hub)
+{
+    struct hub_live *live = &hub->live;
+    if (live->phase == HUB_LIVE_IDLE && !live_begin(hub))
+        return;
+    struct hub_slice slice = hub_slice_begin(hub);
+    if (live->phase == HUB_LIVE_FINDING)
+        live_find(hub, &slice);
+    if (live->phase == HUB_LIVE_HANDING_OUT)
+        live_hand_out(hub, &slice);
+    if (live->phase == HUB_LIVE_GIVING_UP)
+        live_give_up(hub, &slice);
+    if (live->phase != HUB_LIVE_IDLE ||
+        hub->revision < node_machine_state(hub->options.node)->revision)
+        hub_want_turn(hub);
+}
+
+void hub_turn_end(struct hub *hub)
+{
+    if (!hub->is_paused)
+        live_advance(hub);
+    /* Followers that caught up now would only be sent back to history. */
+    if (hub->live.phase != HUB_LIVE_GIVING_UP && !hub->is_paused)
+        hub_history_advance(hub);
+}
+
+/* ---- for owners of followers ---- */
+
+struct hub *hub_open(const struct hub_options *options)
+{
+    struct hub *hub = calloc(1, sizeof *hub);
+    struct range_node **buckets = calloc(POINT_BUCKETS, sizeof(struct range_node *));
+    if (!hub || !buckets) {
+        free(hub);
+        free(buckets);
+        return NULL;
+    }
+    hub->options = *options;
+    hub->revision = node_machine_state(options->node)->revision;
+    range_index_init(&hub->index, buckets, POINT_BUCKETS, hash_seed_random(options->io));
+    watch_batch_init(&hub->live.batch,
+                     &(struct watch_batch_options){ .records_max = LIVE_RECORDS_MAX,
+                                                    .matches_max = HUB_MATCHES_MAX,
+                                                    .bytes_max = LIVE_BYTES_MAX,
+                                                    .memory_max = options->memory_max,
+                                                    .on_found = on_found });
+    list_init(&hub->live_groups);
+    list_init(&hub->near);
+    list_init(&hub->far);
+    list_init(&hub->resumed);
+    list_init(&hub->ready);
+    hub->pass_watchers_max = HUB_PASS_WATCHERS_MAX;
+    timer_init(&hub->turn, on_turn, hub);
+    return hub;
+}
+
+void hub_close(struct hub *hub)
+{
+    if (!hub)
+        return;
+    ASSERT(hub->counters.watchers == 0);
+    hub_history_close(hub);
+    ASSERT(hub->pass_count == 0);
+    if (hub->live.phase != HUB_LIVE_IDLE)
+        live_give_up(hub, &(struct hub_slice){ .io = hub->options.io, .end_us = UINT64_MAX });
+    io_timer_cancel(hub->options.io, &hub->turn);
+    watch_batch_done(&hub->live.batch);
+    free(hub->index.buckets);
+    free(hub);
+}
+
+void hub_client_init(struct hub_client *client)
+{
+    *client = (struct hub_client){ 0 };
+    list_init(&client->parked);
+}
+
+bool hub_add(struct hub *hub, struct watcher *f, struct hub_client *client,
+             const struct key_range *range, uint32_t kind, int64_t start_revision)
+{
+    if (hub->counters.watchers == hub->options.watchers_max)
+        return false;
+    struct hub_group *group = group_ref(hub, range, kind);
+    if (!group)
+        return false;
+    *f = (struct watcher){
+        .client = client,
+        .group = group,
+        .next_revision = start_revision > 0 ? start_revision : node_revision(hub->options.node) + 1,
+    };
+    client->behind_count++;
+    hub->counters.watchers++;
+    hub_place(hub, f);
+    return true;
+}
+
+void hub_remove(struct hub *hub, struct watcher *f)
+{
+    if (f->is_live)
+        live_leave(hub, f);
+    else
+        list_remove(&f->link);
+    f->client->behind_count--;
+    hub->counters.watchers--;
+    hub_group_unref(hub, f->group);
+    /* When the server ends, nothing else would close the view. */
+    if (hub->live_count == 0 && hub->live.phase == HUB_LIVE_FINDING)
+        live_find_end(&hub->live, HUB_LIVE_GIVING_UP);
+}
+
+void hub_resume(struct hub *hub, struct hub_client *client)
+{
+    list_splice_back(&hub->resumed, &client->parked);
+    hub_want_turn(hub);
+}

@@ -1,0 +1,70 @@
+/* range_index.h: which of many key ranges contain a key, in time that grows with the matches.
+ *
+ * Single keys are in a hash table, which grows by one bucket at a time (linear hashing, Litwin
+ * 1980), so that no addition takes long. Ranges are in a tree, sorted by their start, in which each
+ * node knows how far its subtree reaches (an interval tree, balanced as a treap).
+ *
+ * The tree orders ranges by the first RANGE_INDEX_PREFIX_BYTES of their bounds, and then by a hash.
+ * So the cost of adding or removing a range does not depend on the length of other ranges' keys.
+ *
+ * Owner:    the nodes, and the bytes of their ranges, are in their owners' objects; both must not
+ *           change while the node is in an index.
+ * Thread:   one at a time. Nothing is allocated after the start, so nothing fails. */
+#ifndef SERVER_WATCH_RANGE_INDEX_H
+#define SERVER_WATCH_RANGE_INDEX_H
+
+#include "base/hash.h"
+#include "server/keyspace/key_range.h"
+
+enum { RANGE_INDEX_PREFIX_BYTES = 1024 };
+
+struct range_node {
+    struct key_range range; /* must not be empty */
+    uint32_t kind;          /* distinguishes nodes with the same range */
+    uint64_t hash;
+    uint64_t tiebreak;       /* orders ranges whose bounds have the same prefixes */
+    struct range_node *left; /* for a single key: the next node in its bucket */
+    struct range_node *right;
+    const struct range_node *farthest; /* the node in this subtree whose range ends last */
+};
+
+struct range_index {
+    struct range_node **buckets; /* for single keys */
+    size_t bucket_count;         /* the most that there may be */
+    size_t buckets_used;
+    size_t bucket_mask; /* the smallest that has all buckets in use */
+    size_t point_count; /* single keys */
+    struct range_node *root;
+    struct hash_seed seed; /* so that nobody can choose keys that collide */
+};
+
+/* buckets: an array of bucket_count zeroed elements, owned by the caller. As many are used as there
+ * have been single keys at a time. */
+void range_index_init(struct range_index *index, struct range_node **buckets, size_t bucket_count,
+                      struct hash_seed seed);
+
+/* The node with exactly this range and kind; NULL: none. */
+struct range_node *range_index_find(const struct range_index *index, const struct key_range *range,
+                                    uint32_t kind);
+
+/* range and kind must be set, and must not be in the index yet. */
+void range_index_add(struct range_index *index, struct range_node *node);
+void range_index_remove(struct range_index *index, struct range_node *node);
+
+typedef bool range_match_fn(void *owner, struct range_node *node, bool has_key);
+
+/* Runs fn for each node whose range contains the key: first for single keys, then for ranges in the
+ * order of the tree. fn must not change the index. If it returns false for a range, the search
+ * stops and returns that node; otherwise the result is NULL. The few nodes of a single key never
+ * stop it.
+ *
+ * If the prefixes cannot tell, the whole key is compared. fn then runs even if the range does not
+ * contain the key, with has_key false, so that the caller can count the work and stop.
+ *
+ * after: NULL, or the range, kind and tiebreak of the node at which an earlier search stopped. The
+ * search continues after that position, even if the index has changed and the node is gone. */
+const struct range_node *range_index_match(const struct range_index *index, struct slice key,
+                                           const struct range_node *after, range_match_fn *fn,
+                                           void *owner);
+
+#endif

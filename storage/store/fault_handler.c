@@ -1,0 +1,282 @@
+#include "storage/store/fault_handler.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <inttypes.h>
+#include <link.h>
+#include <lmdb.h>
+#include <signal.h>
+#include <stdatomic.h>
+#include <stdint.h>
+#include <stdio.h>
+#include <sys/stat.h>
+#include <ucontext.h>
+#include <unistd.h>
+
+#include "base/assert.h"
+#include "base/shortage.h"
+#include "storage/disk/repair_mark.h"
+
+enum { LOW_ADDRESSES = 1 << 20 }; /* near NULL: a bug of ours, whatever the disk holds */
+
+/* A slot is free when its size is 0. The size is written last and read first. */
+struct map {
+    _Atomic uintptr_t address;
+    _Atomic size_t size;
+    _Atomic int fd;
+};
+
+static struct map maps[STORE_FAULT_HANDLER_MAPS_MAX];
+static _Thread_local int depth;
+
+static struct store_fault_handler_options guard;
+static uint8_t mark_bytes[REPAIR_MARK_BYTES];
+static const int signals[] = { SIGSEGV, SIGBUS, SIGABRT };
+enum { SIGNALS = sizeof signals / sizeof signals[0] };
+static struct sigaction before[SIGNALS];
+static atomic_bool is_installed;
+static atomic_flag is_acting = ATOMIC_FLAG_INIT;
+
+/* ---- maps ---- */
+
+void store_fault_handler_add_map(int fd, const void *address, size_t size)
+{
+    for (size_t i = 0; i < STORE_FAULT_HANDLER_MAPS_MAX; i++) {
+        uintptr_t free_slot = 0;
+        if (!atomic_compare_exchange_strong(&maps[i].address, &free_slot, (uintptr_t)address))
+            continue;
+        atomic_store(&maps[i].fd, fd);
+        atomic_store(&maps[i].size, size);
+        return;
+    }
+}
+
+void store_fault_handler_remove_map(const void *address)
+{
+    for (size_t i = 0; i < STORE_FAULT_HANDLER_MAPS_MAX; i++) {
+        if (atomic_load(&maps[i].address) != (uintptr_t)address)
+            continue;
+        atomic_store(&maps[i].size, (size_t)0);
+        atomic_store(&maps[i].address, (uintptr_t)0);
+        return;
+    }
+}
+
+static struct map *map_of(uintptr_t address)
+{
+    for (size_t i = 0; i < STORE_FAULT_HANDLER_MAPS_MAX; i++) {
+        size_t size = atomic_load(&maps[i].size);
+        uintptr_t start = atomic_load(&maps[i].address);
+        if (size > 0 && address >= start && address - start < size)
+            return &maps[i];
+    }
+    return NULL;
+}
+
+bool store_fault_handler_find_map(int fd, size_t size_min, const void **ret_address,
+                                  size_t *ret_size)
+{
+    struct stat file;
+    struct shortage shortage = { 0 };
+    FILE *list;
+    do
+        list = fstat(fd, &file) == 0 ? fopen("/proc/self/maps", "re") : NULL;
+    while (list == NULL && shortage_wait(&shortage, errno));
+    bool found = false;
+    char line[512];
+    while (list != NULL && !found && fgets(line, sizeof line, list) != NULL) {
+        uintptr_t start;
+        uintptr_t end;
+        unsigned long inode;
+        if (sscanf(line, "%" SCNxPTR "-%" SCNxPTR " %*s %*s %*s %lu", &start, &end, &inode) != 3)
+            continue;
+        found = inode == file.st_ino && end - start >= size_min;
+        if (found) {
+            *ret_address = (const void *)start;
+            *ret_size = end - start;
+        }
+    }
+    if (list != NULL)
+        IGNORE(fclose(list), "it was read alone");
+    return found;
+}
+
+void store_fault_handler_enter(void)
+{
+    depth++;
+}
+
+void store_fault_handler_leave(void)
+{
+    ASSERT(depth > 0);
+    depth--;
+}
+
+/* ---- LMDB's own code ---- */
+
+static struct {
+    uintptr_t start;
+    uintptr_t end;
+} library;
+
+/* Finds the segments of the shared object that contains LMDB's functions. */
+static int library_find(struct dl_phdr_info *info, size_t size, void *wanted)
+{
+    (void)size;
+    uintptr_t function = *(uintptr_t *)wanted;
+    for (size_t i = 0; i < info->dlpi_phnum; i++) {
+        const ElfW(Phdr) *header = &info->dlpi_phdr[i];
+        uintptr_t start = info->dlpi_addr + header->p_vaddr;
+        if (header->p_type != PT_LOAD || (header->p_flags & PF_X) == 0 || function < start ||
+            function - start >= header->p_memsz)
+            continue;
+        library.start = start;
+        library.end = start + header->p_memsz;
+        return 1;
+    }
+    return 0;
+}
+
+/* Notes where LMDB's code is, unless it is linked into the program: then it cannot be told from
+ * ours. */
+static void library_note(void)
+{
+    uintptr_t lmdb = (uintptr_t)mdb_env_create;
+    uintptr_t own = (uintptr_t)library_note;
+    dl_iterate_phdr(library_find, &lmdb);
+    if (own >= library.start && own < library.end)
+        library.start = library.end = 0;
+}
+
+static bool is_in_library(const ucontext_t *context)
+{
+#if defined(__x86_64__)
+    uintptr_t at = (uintptr_t)context->uc_mcontext.gregs[REG_RIP];
+#elif defined(__aarch64__)
+    uintptr_t at = (uintptr_t)context->uc_mcontext.pc;
+#else
+    uintptr_t at = 0;
+    (void)context;
+#endif
+    return at >= library.start && at < library.end;
+}
+
+/* ---- in the handler: async-signal-safe alone ---- */
+
+static bool mark_write(void)
+{
+    int fd =
+        openat(guard.dir_fd, REPAIR_MARK_NAME_NEXT, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
+    if (fd < 0)
+        return false;
+    bool ok =
+        write(fd, mark_bytes, sizeof mark_bytes) == (ssize_t)sizeof mark_bytes && fsync(fd) == 0;
+    close(fd);
+    return ok &&
+           renameat(guard.dir_fd, REPAIR_MARK_NAME_NEXT, guard.dir_fd, REPAIR_MARK_NAME) == 0 &&
+           fsync(guard.dir_fd) == 0;
+}
+
+static void signals_unblock(void)
+{
+    sigset_t set;
+    sigemptyset(&set);
+    for (size_t i = 0; i < SIGNALS; i++)
+        sigaddset(&set, signals[i]);
+    pthread_sigmask(SIG_UNBLOCK, &set, NULL);
+}
+
+static _Noreturn void act(bool is_damage)
+{
+    while (atomic_flag_test_and_set(&is_acting))
+        pause(); /* another thread ends the process */
+    enum store_fault fault = STORE_FAULT_DISK;
+    if (is_damage)
+        fault = mark_write() ? STORE_FAULT_MARKED : STORE_FAULT_UNMARKED;
+    signals_unblock();
+    guard.then(fault);
+    _exit(1); /* `then` does not return */
+}
+
+/* An allocator that finds its memory corrupted aborts. That happens in the section whose writes
+ * corrupted it. A failed ASSERT of ours is a bug of ours instead. */
+static bool abort_is_damage(const siginfo_t *info)
+{
+    return depth > 0 && info->si_code == SI_TKILL && info->si_pid == getpid() &&
+           !assert_is_failing();
+}
+
+/* SIGBUS is the only way for a map to report that the disk cannot read. The page may also belong to
+ * LMDB's lock file, which holds mutexes, so libc can run into it, too. Whatever code it was, it
+ * cannot go on. Whether the disk can read the page by now says nothing about the page's contents,
+ * so the read is not tried again. Past the end of the store's file there is nothing to read: then a
+ * damaged page has sent LMDB there. */
+static bool fault_is_of_the_disk(int number, const siginfo_t *info)
+{
+    bool is_page = info->si_code == BUS_ADRERR || info->si_code == BUS_MCEERR_AR;
+    if (number != SIGBUS || !is_page)
+        return false;
+    uintptr_t address = (uintptr_t)info->si_addr;
+    struct map *map = map_of(address);
+    struct stat file;
+    return !map || (fstat(atomic_load(&map->fd), &file) == 0 &&
+                    address - atomic_load(&map->address) < (uintptr_t)file.st_size);
+}
+
+static bool fault_is_damage(const siginfo_t *info, const ucontext_t *context)
+{
+    uintptr_t address = (uintptr_t)info->si_addr;
+    if (info->si_code <= 0)
+        return false; /* sent by kill */
+    /* For an address that no machine has, the kernel does not report the address, but sets
+     * SI_KERNEL. */
+    bool is_wild = address >= LOW_ADDRESSES || info->si_code == SI_KERNEL;
+    return map_of(address) != NULL || is_in_library(context) || (depth > 0 && is_wild);
+}
+
+static void on_fault(int number, siginfo_t *info, void *context)
+{
+    if (fault_is_of_the_disk(number, info))
+        act(false);
+    if (number == SIGABRT ? abort_is_damage(info) : fault_is_damage(info, context))
+        act(true);
+    /* Restores the previous handler. The instruction then runs and faults again, and that handler
+     * gets the signal. */
+    for (size_t i = 0; i < SIGNALS; i++)
+        if (signals[i] == number)
+            sigaction(number, &before[i], NULL);
+    if (info->si_code <= 0)
+        raise(number);
+}
+
+void store_fault_handler_on_assert(void)
+{
+    if (atomic_load(&is_installed))
+        act(true);
+}
+
+/* ---- life ---- */
+
+bool store_fault_handler_install(const struct store_fault_handler_options *options)
+{
+    ASSERT(!atomic_load(&is_installed));
+    guard = *options;
+    library_note();
+    const struct repair_mark mark = { REPAIR_STORE_LOST, REPAIR_CAUSE_FAULT };
+    repair_mark_encode(mark_bytes, &mark);
+    struct sigaction action = { .sa_sigaction = on_fault, .sa_flags = SA_SIGINFO };
+    sigemptyset(&action.sa_mask);
+    for (size_t i = 0; i < SIGNALS; i++)
+        if (sigaction(signals[i], &action, &before[i]) != 0)
+            return false; /* cannot happen for a signal that exists */
+    atomic_store(&is_installed, true);
+    return true;
+}
+
+void store_fault_handler_uninstall(void)
+{
+    if (!atomic_exchange(&is_installed, false))
+        return;
+    for (size_t i = 0; i < SIGNALS; i++)
+        IGNORE(sigaction(signals[i], &before[i], NULL), "what fails leaves the guard where it is");
+}

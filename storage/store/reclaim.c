@@ -1,0 +1,185 @@
+#include "storage/store/reclaim.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <stdlib.h>
+
+#include "base/assert.h"
+
+enum {
+    META_PAGES = 2,
+    /* Smaller runs of free pages stay: they would cut the file into too many pieces. */
+    RUN_PAGES_MIN = 4,
+    HOLES_MAX = 8192, /* per call: about 100 ms, during which no flush can write */
+};
+
+/* ---- which pages are free ---- */
+
+/* One line of mdb_reader_list ends with the transaction that a reader sees, or with "-" when it
+ * sees none. Anything unknown counts as a reader of the first transaction, so that nothing is given
+ * back. */
+static int on_reader(const char *line, void *oldest_txn)
+{
+    uint64_t *oldest = oldest_txn;
+    const char *last = strrchr(line, ' ');
+    if (last == NULL || strcmp(last, " -\n") == 0 || strcmp(last, " txnid\n") == 0 ||
+        strcmp(last, " readers)\n") == 0)
+        return 0;
+    char *end;
+    uint64_t txn = strtoull(last + 1, &end, 10);
+    if (end == last + 1 || *end != '\n')
+        txn = 0;
+    if (txn < *oldest)
+        *oldest = txn;
+    return 0;
+}
+
+/* The oldest transaction whose state is still needed: by a reader, or after a crash. The pages that
+ * earlier ones freed may be overwritten. This is LMDB's own rule (mdb_find_oldest). */
+static uint64_t oldest_needed(const struct store *s, MDB_txn *txn)
+{
+    uint64_t oldest = mdb_txn_id(txn) - 1;
+    return mdb_reader_list(s->env, on_reader, &oldest) < 0 ? 0 : oldest;
+}
+
+/* One bit per page of the file. */
+struct free_pages {
+    uint8_t *bits;
+    uint64_t page_count;
+};
+
+static bool is_free(const struct free_pages *pages, uint64_t page)
+{
+    return pages->bits[page / 8] >> (page % 8) & 1;
+}
+
+/* A row of LMDB's list of free pages: their number, then the pages. */
+static enum store_err row_note(struct free_pages *pages, const MDB_val *row)
+{
+    const uint8_t *at = row->mv_data;
+    size_t count;
+    if (row->mv_size < sizeof count)
+        return STORE_E_CORRUPT;
+    memcpy(&count, at, sizeof count);
+    if (count > row->mv_size / sizeof(size_t) - 1)
+        return STORE_E_CORRUPT;
+    for (size_t i = 1; i <= count; i++) {
+        size_t page;
+        memcpy(&page, at + i * sizeof page, sizeof page);
+        if (page < META_PAGES || page >= pages->page_count)
+            return STORE_E_CORRUPT;
+        pages->bits[page / 8] |= (uint8_t)(1 << (page % 8));
+    }
+    return STORE_OK;
+}
+
+/* The list is LMDB's tree 0, with transactions as its keys. */
+static enum store_err rows_note(struct free_pages *pages, MDB_txn *txn, uint64_t before_txn)
+{
+    MDB_cursor *cursor;
+    int rc = mdb_cursor_open(txn, 0, &cursor);
+    if (rc != MDB_SUCCESS)
+        return store_err_of_mdb(rc);
+    enum store_err err = STORE_OK;
+    MDB_val key;
+    MDB_val row;
+    rc = mdb_cursor_get(cursor, &key, &row, MDB_FIRST);
+    while (rc == MDB_SUCCESS && err == STORE_OK) {
+        size_t freed_by = SIZE_MAX;
+        if (key.mv_size == sizeof freed_by)
+            memcpy(&freed_by, key.mv_data, sizeof freed_by);
+        if (freed_by >= before_txn)
+            break;
+        err = row_note(pages, &row);
+        rc = mdb_cursor_get(cursor, &key, &row, MDB_NEXT);
+    }
+    mdb_cursor_close(cursor);
+    if (err == STORE_OK && rc != MDB_SUCCESS && rc != MDB_NOTFOUND)
+        err = store_err_of_mdb(rc);
+    return err;
+}
+
+/* LMDB shows the list to read transactions only. */
+static enum store_err free_pages_read(struct free_pages *pages, MDB_env *env, uint64_t before_txn)
+{
+    MDB_txn *txn;
+    int rc = mdb_txn_begin(env, NULL, MDB_RDONLY, &txn);
+    if (rc != MDB_SUCCESS)
+        return store_err_of_mdb(rc);
+    enum store_err err = rows_note(pages, txn, before_txn);
+    mdb_txn_abort(txn);
+    return err;
+}
+
+/* ---- holes ---- */
+
+/* Finds the next run of free pages from *at on. Returns its length; 0: there is none. */
+static uint64_t run_next(const struct free_pages *pages, uint64_t *at)
+{
+    while (*at < pages->page_count) {
+        uint64_t end = *at;
+        while (end < pages->page_count && is_free(pages, end))
+            end++;
+        if (end - *at >= RUN_PAGES_MIN)
+            return end - *at;
+        *at = end + 1;
+    }
+    return 0;
+}
+
+/* Continues where the last call ended, up to the end of the file. */
+static void holes_make(struct store *s, const struct free_pages *pages, struct store_flush *flush)
+{
+    int fd;
+    if (mdb_env_get_fd(s->env, &fd) != MDB_SUCCESS)
+        return;
+    uint64_t at = s->reclaim_page;
+    s->reclaim_page = 0;
+    for (int holes = 0; holes < HOLES_MAX; holes++) {
+        uint64_t count = run_next(pages, &at);
+        if (count == 0)
+            return;
+        if (fallocate(fd, FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE, (off_t)(at * s->page_bytes),
+                      (off_t)(count * s->page_bytes)) != 0) {
+            flush->reclaim_errno = errno;
+            return;
+        }
+        at += count;
+    }
+    s->reclaim_page = at;
+    flush->reclaim_pending = true;
+}
+
+static enum store_err in_txn(struct store_writer *w, struct store_flush *flush)
+{
+    struct store *s = w->store;
+    MDB_envinfo info;
+    int rc = mdb_env_info(s->env, &info);
+    if (rc != MDB_SUCCESS)
+        return store_err_of_mdb(rc);
+    struct free_pages pages = { .page_count = info.me_last_pgno + 1 };
+    pages.bits = calloc(pages.page_count / 8 + 1, 1);
+    if (pages.bits == NULL) {
+        flush->reclaim_errno = ENOMEM;
+        return STORE_OK;
+    }
+    enum store_err err = free_pages_read(&pages, s->env, oldest_needed(s, w->txn));
+    if (err == STORE_OK)
+        holes_make(s, &pages, flush);
+    free(pages.bits);
+    return err;
+}
+
+enum store_err store_reclaim(struct store_writer *w, struct store_flush *flush)
+{
+    enum store_err err = store_writer_next(w);
+    if (err == STORE_OK)
+        err = store_writer_commit(w);
+    /* While this transaction is open, LMDB gives no free page to anybody else. */
+    if (err == STORE_OK)
+        err = store_writer_next(w);
+    if (err == STORE_OK)
+        err = in_txn(w, flush);
+    store_writer_abort(w);
+    return err;
+}

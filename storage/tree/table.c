@@ -1,0 +1,370 @@
+#include "storage/tree/table.h"
+
+#include "base/assert.h"
+#include "base/bytes.h"
+#include "storage/tree/row.h"
+
+enum { INDEX_BYTES = 8, NOTE_HEAD_BYTES = 1 + INDEX_BYTES };
+enum { AT_SUM = 0, AT_FLAGS = 8, AT_ROW = 9 };
+enum { FLAG_TOMBSTONE = 1 };
+
+/* A key of LMDB. */
+struct path {
+    uint8_t bytes[PART_TREE_PATH_BYTES_MAX];
+    size_t size;
+};
+
+static MDB_val val_of(const struct path *path)
+{
+    /* LMDB takes keys without const and does not write to them. */
+    return (MDB_val){ .mv_size = path->size, .mv_data = (void *)(uintptr_t)path->bytes };
+}
+
+static void path_make(struct path *path, struct slice key, int64_t index)
+{
+    ASSERT(key.size > 0 && key.size <= PART_TREE_KEY_BYTES_MAX);
+    ASSERT(index >= 0);
+    memcpy(path->bytes, key.data, key.size);
+    put_be64(path->bytes + key.size, ~(uint64_t)index);
+    path->size = key.size + INDEX_BYTES;
+}
+
+static void note_make(struct path *path, struct slice key, int64_t index)
+{
+    path->bytes[0] = 0;
+    put_be64(path->bytes + 1, (uint64_t)index);
+    memcpy(path->bytes + NOTE_HEAD_BYTES, key.data, key.size);
+    memset(path->bytes + NOTE_HEAD_BYTES + key.size, 0, INDEX_BYTES);
+    path->size = NOTE_HEAD_BYTES + key.size + INDEX_BYTES;
+}
+
+static struct slice key_of(const MDB_val *path)
+{
+    return slice_of(path->mv_data, path->mv_size - INDEX_BYTES);
+}
+
+static int64_t index_of(const MDB_val *path)
+{
+    const uint8_t *end = (const uint8_t *)path->mv_data + path->mv_size;
+    return (int64_t)~get_be64(end - INDEX_BYTES);
+}
+
+/* Orders by row key, then newest first. LMDB's own order would mix the rows of a key with those of
+ * longer keys that begin with it. */
+static int path_compare(const MDB_val *a, const MDB_val *b)
+{
+    if (a->mv_size < INDEX_BYTES || b->mv_size < INDEX_BYTES) /* damaged keys: any order will do */
+        return slice_compare(slice_of(a->mv_data, a->mv_size), slice_of(b->mv_data, b->mv_size));
+    int order = slice_compare(key_of(a), key_of(b));
+    if (order != 0)
+        return order;
+    int64_t x = index_of(a);
+    int64_t y = index_of(b);
+    return (x < y) - (x > y);
+}
+
+enum store_err part_tree_open(MDB_txn *txn, unsigned flags, MDB_dbi *ret_dbi)
+{
+    int rc = mdb_dbi_open(txn, "part", flags, ret_dbi);
+    if (rc == MDB_SUCCESS)
+        rc = mdb_set_compare(txn, *ret_dbi, path_compare);
+    return store_err_of_mdb(rc);
+}
+
+/* ---- reading ---- */
+
+/* Returns STORE_OK with *ret_found false when LMDB finds nothing. */
+static enum store_err cursor_get(MDB_cursor *cursor, MDB_val *path, MDB_val *value,
+                                 MDB_cursor_op op, bool *ret_found)
+{
+    int rc = mdb_cursor_get(cursor, path, value, op);
+    *ret_found = rc == MDB_SUCCESS;
+    if (rc == MDB_SUCCESS && path->mv_size <= INDEX_BYTES)
+        return STORE_E_CORRUPT;
+    return rc == MDB_NOTFOUND ? STORE_OK : store_err_of_mdb(rc);
+}
+
+/* Replaces the row's value and checksum, as they are on the disk, by what they mean. */
+static enum store_err row_decrypt(const struct cipher *cipher, const MDB_val *path,
+                                  struct arena *arena, struct kv_record *row)
+{
+    struct slice piece = row->value;
+    if (piece.size < CIPHER_BYTES)
+        return STORE_E_CORRUPT;
+    row->value.size -= CIPHER_BYTES;
+    uint8_t *plain = arena_alloc(arena, row->value.size);
+    if (plain == NULL)
+        return STORE_E_NOMEM;
+    row->value.data = plain;
+    row->sum = cipher_show(cipher, row->sum, (uint64_t)index_of(path));
+    return cipher_decrypt(cipher, piece, slice_of(path->mv_data, path->mv_size), plain)
+               ? STORE_OK
+               : STORE_E_CORRUPT;
+}
+
+static enum store_err row_decode(MDB_cursor *cursor, const MDB_val *path, const MDB_val *value,
+                                 struct arena *arena, struct kv_record *ret_row)
+{
+    const struct cipher *cipher = store_row_cipher(mdb_cursor_txn(cursor));
+    const uint8_t *bytes = value->mv_data;
+    if (value->mv_size < AT_ROW || value->mv_size > AT_ROW + PART_TREE_ROW_BYTES_MAX + CIPHER_BYTES)
+        return STORE_E_CORRUPT;
+    struct kv_record row = {
+        .key = key_of(path),
+        .value = slice_of(bytes + AT_ROW, value->mv_size - AT_ROW),
+        .tombstone = (bytes[AT_FLAGS] & FLAG_TOMBSTONE) != 0,
+        .sum = get_le64(bytes + AT_SUM),
+    };
+    enum store_err err = cipher != NULL ? row_decrypt(cipher, path, arena, &row) : STORE_OK;
+    if (err != STORE_OK)
+        return err;
+    if (row.value.size > PART_TREE_ROW_BYTES_MAX || kv_record_sum(&row) != row.sum)
+        return STORE_E_CORRUPT;
+    row.mod.main = index_of(path);
+    row.value_bytes = (uint32_t)row.value.size;
+    *ret_row = row;
+    return STORE_OK;
+}
+
+/* Starts at the cursor's row and looks at the newest change of each key up to `index`. Returns the
+ * first of them that is not a tombstone. */
+static enum store_err live_find(MDB_cursor *cursor, MDB_val path, MDB_val value, bool found,
+                                int64_t index, struct arena *arena, struct kv_record *ret_row,
+                                bool *ret_found)
+{
+    enum store_err err = STORE_OK;
+    struct slice ended = { 0 }; /* key of the last tombstone: its further changes are older */
+    while (err == STORE_OK && found) {
+        bool is_over = ended.size > 0 && slice_equal(key_of(&path), ended);
+        if (!is_over && index_of(&path) <= index) {
+            err = row_decode(cursor, &path, &value, arena, ret_row);
+            if (err != STORE_OK || !ret_row->tombstone)
+                break;
+            ended = ret_row->key;
+        }
+        err = cursor_get(cursor, &path, &value, MDB_NEXT, &found);
+    }
+    *ret_found = err == STORE_OK && found;
+    return err;
+}
+
+enum store_err part_tree_seek(MDB_cursor *cursor, struct slice key, enum part_tree_from from,
+                              int64_t index, struct arena *arena, struct kv_record *ret_row,
+                              bool *ret_found)
+{
+    struct path at;
+    path_make(&at, key, from == PART_TREE_AT ? index : 0); /* index 0: behind all changes */
+    MDB_val path = val_of(&at);
+    MDB_val value;
+    bool found;
+    enum store_err err = cursor_get(cursor, &path, &value, MDB_SET_RANGE, &found);
+    return err == STORE_OK ? live_find(cursor, path, value, found, index, arena, ret_row, ret_found)
+                           : err;
+}
+
+/* Moves to the first change at or after this one. */
+static enum store_err change_find(MDB_cursor *cursor, struct slice key, int64_t index,
+                                  struct kv_record *ret_row, bool *ret_found)
+{
+    struct path at;
+    path_make(&at, key, index);
+    MDB_val path = val_of(&at);
+    MDB_val value;
+    enum store_err err = cursor_get(cursor, &path, &value, MDB_SET_RANGE, ret_found);
+    if (err != STORE_OK || !*ret_found)
+        return err;
+    *ret_row = (struct kv_record){ .key = key_of(&path),
+                                   .value = slice_of(value.mv_data, value.mv_size),
+                                   .mod.main = index_of(&path) };
+    return ret_row->key.size <= PART_TREE_KEY_BYTES_MAX ? STORE_OK : STORE_E_CORRUPT;
+}
+
+enum store_err part_tree_find(MDB_cursor *cursor, struct slice key, enum part_tree_from from,
+                              int64_t index, struct kv_record *ret_row, bool *ret_found)
+{
+    enum store_err err =
+        change_find(cursor, key, from == PART_TREE_AT ? index : 0, ret_row, ret_found);
+    if (err != STORE_OK || !*ret_found || ret_row->mod.main <= index)
+        return err;
+    struct slice newer = ret_row->key;
+    bool found;
+    err = change_find(cursor, newer, index, ret_row, &found);
+    if (err == STORE_OK && !(found && slice_equal(ret_row->key, newer)))
+        *ret_row = (struct kv_record){ .key = newer, .tombstone = true };
+    return err;
+}
+
+enum store_err part_tree_load(MDB_cursor *cursor, struct arena *arena, struct kv_record *row)
+{
+    if (row->tombstone) /* it did not exist yet */
+        return STORE_OK;
+    /* The key is a view into LMDB's key, so the index follows it. */
+    const MDB_val path = { row->key.size + INDEX_BYTES, (void *)(uintptr_t)row->key.data };
+    const MDB_val value = { row->value.size, (void *)(uintptr_t)row->value.data };
+    return row_decode(cursor, &path, &value, arena, row);
+}
+
+enum store_err part_tree_get(MDB_txn *txn, MDB_dbi dbi, struct slice key, int64_t index,
+                             struct arena *arena, struct kv_record *ret_row, bool *ret_found)
+{
+    MDB_cursor *cursor;
+    int rc = mdb_cursor_open(txn, dbi, &cursor);
+    if (rc != MDB_SUCCESS)
+        return store_err_of_mdb(rc);
+    struct path at;
+    path_make(&at, key, index);
+    MDB_val path = val_of(&at);
+    MDB_val value;
+    enum store_err err = cursor_get(cursor, &path, &value, MDB_SET_RANGE, ret_found);
+    *ret_found = *ret_found && err == STORE_OK && slice_equal(key_of(&path), key);
+    if (*ret_found)
+        err = row_decode(cursor, &path, &value, arena, ret_row);
+    *ret_found = *ret_found && err == STORE_OK && !ret_row->tombstone;
+    mdb_cursor_close(cursor);
+    return err;
+}
+
+/* ---- writing ---- */
+
+static enum store_err row_write(MDB_cursor *cursor, const struct kv_record *row)
+{
+    struct path at;
+    path_make(&at, row->key, row->mod.main);
+    MDB_val path = val_of(&at);
+    struct cipher *cipher = store_row_cipher(mdb_cursor_txn(cursor));
+    struct slice stored = row->value;
+    uint64_t sum = row->sum;
+    if (cipher != NULL) {
+        sum = cipher_hide(cipher, sum, (uint64_t)row->mod.main);
+        if (!cipher_encrypt_parts(cipher, &row->value, 1, slice_of(at.bytes, at.size), &stored))
+            return STORE_E_NOMEM;
+    }
+    MDB_val value = { .mv_size = AT_ROW + stored.size };
+    int rc = mdb_cursor_put(cursor, &path, &value, MDB_RESERVE);
+    if (rc != MDB_SUCCESS)
+        return store_err_of_mdb(rc);
+    uint8_t *bytes = value.mv_data;
+    put_le64(bytes + AT_SUM, sum);
+    bytes[AT_FLAGS] = row->tombstone ? FLAG_TOMBSTONE : 0;
+    if (stored.size > 0)
+        memcpy(bytes + AT_ROW, stored.data, stored.size);
+    return STORE_OK;
+}
+
+static enum store_err note_write(MDB_txn *txn, MDB_dbi dbi, const struct kv_record *row)
+{
+    struct path note;
+    note_make(&note, row->key, row->mod.main);
+    MDB_val path = val_of(&note);
+    MDB_val nothing = { 0 };
+    return store_err_of_mdb(mdb_put(txn, dbi, &path, &nothing, 0));
+}
+
+/* Whether the tree has the row in any state. The cursor is then at the row, otherwise behind its
+ * place. */
+static enum store_err row_is_there(MDB_cursor *cursor, struct slice key, bool *ret_found)
+{
+    struct path at;
+    path_make(&at, key, INT64_MAX);
+    MDB_val path = val_of(&at);
+    MDB_val value;
+    enum store_err err = cursor_get(cursor, &path, &value, MDB_SET_RANGE, ret_found);
+    *ret_found = *ret_found && err == STORE_OK && slice_equal(key_of(&path), key);
+    return err;
+}
+
+/* Whether the row that was just put, where the cursor is, stands right behind the one that was put
+ * before. */
+static enum store_err is_beside_last(struct part_tree_writer *w, MDB_cursor *cursor,
+                                     const struct kv_record *row, bool *ret_is_beside)
+{
+    MDB_val path;
+    MDB_val value;
+    bool found;
+    enum store_err err = cursor_get(cursor, &path, &value, MDB_PREV, &found);
+    *ret_is_beside = err == STORE_OK && found && w->last_bytes > 0 &&
+                     slice_equal(key_of(&path), slice_of(w->last, w->last_bytes));
+    memcpy(w->last, row->key.data, row->key.size);
+    w->last_bytes = row->key.size;
+    return err;
+}
+
+enum store_err part_tree_put(struct part_tree_writer *w, MDB_txn *txn, MDB_dbi dbi,
+                             const struct kv_record *row, bool *ret_is_beside)
+{
+    ASSERT(row->mod.main > 0);
+    ASSERT(row->value.size <= PART_TREE_ROW_BYTES_MAX);
+    MDB_cursor *cursor;
+    int rc = mdb_cursor_open(txn, dbi, &cursor);
+    if (rc != MDB_SUCCESS)
+        return store_err_of_mdb(rc);
+    bool is_there;
+    enum store_err err = row_is_there(cursor, row->key, &is_there);
+    bool is_written = is_there || !row->tombstone;
+    *ret_is_beside = !is_written;
+    if (err == STORE_OK && is_written)
+        err = row_write(cursor, row);
+    if (err == STORE_OK && is_written)
+        err = is_beside_last(w, cursor, row, ret_is_beside);
+    mdb_cursor_close(cursor);
+    return err == STORE_OK && is_there ? note_write(txn, dbi, row) : err;
+}
+
+/* ---- cleaning ---- */
+
+/* Removes the changes of a row that no reader at index `limit` or later needs. */
+static enum store_err row_clean(MDB_cursor *cursor, struct slice key, int64_t limit,
+                                struct arena *arena, uint32_t *removed)
+{
+    struct path at;
+    path_make(&at, key, limit);
+    MDB_val path = val_of(&at);
+    MDB_val value;
+    struct kv_record newest = { 0 };
+    bool found;
+    enum store_err err = cursor_get(cursor, &path, &value, MDB_SET_RANGE, &found);
+    for (bool is_first = true; err == STORE_OK && found; is_first = false) {
+        if (!slice_equal(key_of(&path), key))
+            break;
+        if (is_first)
+            err = row_decode(cursor, &path, &value, arena, &newest);
+        if (err == STORE_OK && (!is_first || newest.tombstone)) {
+            err = store_err_of_mdb(mdb_cursor_del(cursor, 0));
+            (*removed)++;
+        }
+        if (err == STORE_OK) /* after a deletion, this finds the row that followed */
+            err = cursor_get(cursor, &path, &value, MDB_NEXT, &found);
+    }
+    return err;
+}
+
+enum store_err part_tree_clean(MDB_txn *txn, MDB_dbi dbi, int64_t limit, uint32_t *ret_removed)
+{
+    *ret_removed = 0;
+    MDB_cursor *cursor;
+    int rc = mdb_cursor_open(txn, dbi, &cursor);
+    if (rc != MDB_SUCCESS)
+        return store_err_of_mdb(rc);
+    MDB_val path;
+    MDB_val value;
+    bool found;
+    enum store_err err = cursor_get(cursor, &path, &value, MDB_FIRST, &found);
+    const uint8_t *bytes = found ? path.mv_data : NULL;
+    bool is_due = err == STORE_OK && found && bytes[0] == 0 &&
+                  path.mv_size > NOTE_HEAD_BYTES + INDEX_BYTES &&
+                  path.mv_size <= PART_TREE_PATH_BYTES_MAX && (int64_t)get_be64(bytes + 1) <= limit;
+    if (is_due) {
+        uint8_t key[PART_TREE_KEY_BYTES_MAX]; /* a copy: the page changes */
+        size_t key_bytes = path.mv_size - NOTE_HEAD_BYTES - INDEX_BYTES;
+        memcpy(key, bytes + NOTE_HEAD_BYTES, key_bytes);
+        err = store_err_of_mdb(mdb_cursor_del(cursor, 0));
+        *ret_removed = 1;
+        struct arena arena;
+        arena_init(&arena, 2 * PART_TREE_ROW_BYTES_MAX);
+        if (err == STORE_OK)
+            err = row_clean(cursor, slice_of(key, key_bytes), limit, &arena, ret_removed);
+        arena_done(&arena);
+    }
+    mdb_cursor_close(cursor);
+    return err;
+}

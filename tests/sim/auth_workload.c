@@ -1,0 +1,269 @@
+#include "tests/sim/auth_workload.h"
+
+#include <stdio.h>
+
+#include "auth.pb-c.h"
+#include "base/assert.h"
+#include "tests/sim/fleet.h"
+#include "tests/sim/guests.h"
+
+enum {
+    REQUEST_BYTES = 128,
+    TIMEOUT_MS = 3000,
+    RETRY_MS = 200,
+    WORK_MS = 600,
+    REST_MS = 3000,     /* a member that is cut off has time to come back */
+    LOGIN_US = 5000000, /* a token is good for 20 s */
+    GUESTS = 3,
+};
+
+/* What the operator does, one after the other; the last ones again and again. */
+enum step {
+    ROOT_ADD,
+    ROOT_ROLE_ADD,
+    ROOT_ROLE_GIVE,
+    GUEST_ADD,
+    ENABLE,
+    ROLE_ADD, /* each time a new one: a request that was given up may still arrive much later */
+    ROLE_PERMIT,
+    ROLE_GIVE, /* from here on the guests may read and write */
+    ROLE_TAKE, /* and now not any more */
+    LOOK,      /* which revision is the newest then, unless the answer has said it */
+    LOOK_AGAIN,
+};
+
+struct auth_workload {
+    struct fleet fleet;
+    struct {
+        struct fleet_client base; /* the operator */
+    } root;
+    struct guests *guests; /* NULL: they were not allowed anything yet */
+    bool may_write;
+    enum step step;
+    uint32_t round;
+    bool may_be_done; /* the answer to the step was lost */
+    bool is_busy;
+    bool is_stopping;
+    uint64_t login_us; /* when the token was given */
+    uint8_t request[REQUEST_BYTES];
+};
+
+static char root_name[] = "root";
+static char guest_name[] = GUESTS_USER;
+
+/* ---- requests ---- */
+
+union message {
+    ProtobufCMessage base;
+    Etcdserverpb__AuthUserAddRequest user_add;
+    Etcdserverpb__AuthRoleAddRequest role_add;
+    Etcdserverpb__AuthUserGrantRoleRequest role_give;
+    Etcdserverpb__AuthEnableRequest enable;
+    Etcdserverpb__AuthRoleGrantPermissionRequest permit;
+    Etcdserverpb__AuthRoleDeleteRequest role_take;
+    Etcdserverpb__AuthenticateRequest login;
+    Etcdserverpb__RangeRequest look;
+};
+
+static const char *user_add(union message *m, char *name)
+{
+    etcdserverpb__auth_user_add_request__init(&m->user_add);
+    m->user_add.name = m->user_add.password = name;
+    return "/etcdserverpb.Auth/UserAdd";
+}
+
+static const char *role_add(union message *m, char *name)
+{
+    etcdserverpb__auth_role_add_request__init(&m->role_add);
+    m->role_add.name = name;
+    return "/etcdserverpb.Auth/RoleAdd";
+}
+
+static const char *role_give(union message *m, char *user, char *role)
+{
+    etcdserverpb__auth_user_grant_role_request__init(&m->role_give);
+    m->role_give.user = user;
+    m->role_give.role = role;
+    return "/etcdserverpb.Auth/UserGrantRole";
+}
+
+static const char *permit(union message *m, char *role)
+{
+    static Authpb__Permission permission;
+    authpb__permission__init(&permission);
+    permission.permtype = AUTHPB__PERMISSION__TYPE__READWRITE;
+    permission.key = (ProtobufCBinaryData){ strlen(GUESTS_PREFIX), (uint8_t *)GUESTS_PREFIX };
+    permission.range_end = (ProtobufCBinaryData){ strlen(GUESTS_END), (uint8_t *)GUESTS_END };
+    etcdserverpb__auth_role_grant_permission_request__init(&m->permit);
+    m->permit.name = role;
+    m->permit.perm = &permission;
+    return "/etcdserverpb.Auth/RoleGrantPermission";
+}
+
+/* Returns the path of the step's call. */
+static const char *message_make(const struct auth_workload *w, union message *m, char role[16])
+{
+    snprintf(role, 16, "round %u", w->round);
+    switch (w->step) {
+    case ROOT_ADD:
+        return user_add(m, root_name);
+    case ROOT_ROLE_ADD:
+        return role_add(m, root_name);
+    case ROOT_ROLE_GIVE:
+        return role_give(m, root_name, root_name);
+    case GUEST_ADD:
+        return user_add(m, guest_name);
+    case ENABLE: /* from now on, other clients expect that they may be refused */
+        memcpy(w->fleet.sim->token, "none", sizeof "none");
+        etcdserverpb__auth_enable_request__init(&m->enable);
+        return "/etcdserverpb.Auth/AuthEnable";
+    case ROLE_ADD:
+        return role_add(m, role);
+    case ROLE_PERMIT:
+        return permit(m, role);
+    case ROLE_GIVE:
+        return role_give(m, guest_name, role);
+    case ROLE_TAKE:
+        etcdserverpb__auth_role_delete_request__init(&m->role_take);
+        m->role_take.role = role;
+        return "/etcdserverpb.Auth/RoleDelete";
+    case LOOK:
+    case LOOK_AGAIN:
+        break;
+    }
+    etcdserverpb__range_request__init(&m->look);
+    m->look.key = (ProtobufCBinaryData){ 1, (uint8_t *)root_name };
+    return "/etcdserverpb.KV/Range";
+}
+
+/* ---- answers ---- */
+
+static int64_t revision_of(struct slice response)
+{
+    Etcdserverpb__RangeResponse *r = /* all answers have the same header */
+        etcdserverpb__range_response__unpack(NULL, response.size, response.data);
+    ASSERT(r && r->header);
+    int64_t revision = r->header->revision;
+    etcdserverpb__range_response__free_unpacked(r, NULL);
+    return revision;
+}
+
+/* Returns how long the operator waits, at most. */
+static uint64_t step_end(struct auth_workload *w, struct slice response)
+{
+    enum step step = w->step++;
+    w->may_be_done = false;
+    if (step == ROLE_GIVE && w->guests == NULL && !w->is_stopping)
+        w->guests = guests_open(w->fleet.sim, GUESTS, w->may_write);
+    if (step == ROLE_TAKE && response.size > 0)
+        step = w->step++;
+    if (step == LOOK && w->guests != NULL)
+        guests_forbid(w->guests, revision_of(response));
+    if (step == LOOK_AGAIN) {
+        if (w->guests != NULL)
+            guests_allow(w->guests, revision_of(response));
+        w->step = ROLE_ADD;
+        w->round++;
+    }
+    return step == ROLE_GIVE ? WORK_MS : step == LOOK ? REST_MS : RETRY_MS;
+}
+
+static void on_step_done(void *owner, struct sim_call *call)
+{
+    struct auth_workload *w = owner;
+    uint64_t pause_ms = RETRY_MS;
+    bool is_answer = call->outcome == SIM_ANSWERED;
+    w->is_busy = false;
+    if (is_answer &&
+        (call->status == GRPC_OK || (call->status == GRPC_FAILED_PRECONDITION && w->may_be_done)))
+        pause_ms = step_end(w, call->response);
+    else if (is_answer &&
+             (call->status == GRPC_UNAUTHENTICATED || call->status == GRPC_INVALID_ARGUMENT))
+        w->login_us = 0;
+    else
+        w->may_be_done |= call->outcome != SIM_NOT_SENT;
+    fleet_pause(&w->root.base, pause_ms);
+}
+
+static void on_login(void *owner, struct sim_call *call)
+{
+    struct auth_workload *w = owner;
+    struct sim *sim = w->fleet.sim;
+    w->is_busy = false;
+    if (call->outcome == SIM_ANSWERED && call->status == GRPC_OK) {
+        Etcdserverpb__AuthenticateResponse *r = etcdserverpb__authenticate_response__unpack(
+            NULL, call->response.size, call->response.data);
+        ASSERT(r && strlen(r->token) < sizeof sim->token);
+        memcpy(sim->token, r->token, strlen(r->token) + 1);
+        w->login_us = sim->now_us;
+        etcdserverpb__authenticate_response__free_unpacked(r, NULL);
+    }
+    fleet_pause(&w->root.base, RETRY_MS);
+}
+
+/* ---- calls ---- */
+
+static void begin(void *owner)
+{
+    struct auth_workload *w = LIST_ENTRY(owner, struct auth_workload, root);
+    union message m;
+    char role[16];
+    struct sim_call *call = &w->root.base.call;
+    bool is_login = w->step > ENABLE && w->fleet.sim->now_us >= w->login_us + LOGIN_US;
+    if (is_login) {
+        etcdserverpb__authenticate_request__init(&m.login);
+        m.login.name = m.login.password = root_name;
+        call->path = "/etcdserverpb.Auth/Authenticate";
+    } else if (w->is_stopping) {
+        fleet_pause(&w->root.base, RETRY_MS);
+        return;
+    } else {
+        call->path = message_make(w, &m, role);
+    }
+    ASSERT(protobuf_c_message_get_packed_size(&m.base) <= sizeof w->request);
+    call->request = slice_of(w->request, protobuf_c_message_pack(&m.base, w->request));
+    call->token = is_login ? NULL : sim_token(w->fleet.sim);
+    call->timeout_ms = TIMEOUT_MS;
+    call->done = is_login ? on_login : on_step_done;
+    call->owner = w;
+    w->is_busy = sim_client_call(w->root.base.client, call);
+    if (!w->is_busy)
+        fleet_pause(&w->root.base, RETRY_MS);
+}
+
+/* ---- life ---- */
+
+struct auth_workload *auth_workload_open(struct sim *sim, bool may_write)
+{
+    struct auth_workload *w = fleet_open(sim, sizeof *w);
+    w->may_write = may_write;
+    fleet_add(&w->fleet, &w->root.base,
+              &(struct fleet_options){ .kind = 5,
+                                       .node_count = sim->options.node_count,
+                                       .response_bytes_max = 1 << 16,
+                                       .begin = begin });
+    fleet_pause(&w->root.base, WORK_MS);
+    return w;
+}
+
+static void on_guests_closed(void *owner)
+{
+    ((struct auth_workload *)owner)->guests = NULL;
+}
+
+void auth_workload_stop(struct auth_workload *w)
+{
+    w->is_stopping = true;
+    if (w->guests != NULL)
+        guests_close(w->guests, on_guests_closed, w);
+}
+
+bool auth_workload_is_drained(const struct auth_workload *w)
+{
+    return w->guests == NULL && !w->is_busy;
+}
+
+void auth_workload_close(struct auth_workload *w, void (*fn)(void *owner), void *owner)
+{
+    fleet_close(&w->fleet, fn, owner);
+}

@@ -1,0 +1,622 @@
+#include "tests/sim/fake_repository.h"
+
+#include <ftw.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "base/assert.h"
+#include "rpc/loop/loop.h"
+#include "server/backup/archiver/internal.h"
+#include "server/backup/format/tail.h"
+#include "server/backup/repository/kind.h"
+#include "server/backup/restore/merge.h"
+#include "server/backup/restore/play.h"
+#include "tests/sim/host.h"
+
+enum {
+    SPELL_US = 3000000, /* it is away for whole spells */
+    AWAY_IN = 5,        /* one spell in so many */
+    FAIL_IN = 20,       /* one call in so many fails before it has an effect */
+    LOSE_IN = 30,       /* and as many after it */
+    SET_BACK_IN = 3,    /* one vault in so many loses its newest objects */
+    REPAIR_MS = 15000,  /* for the archive to put them there again */
+    MERGE_US = 5000000, /* between two tries to put segments together */
+    MERGED_SEGMENTS = 4,
+    SLOW_US = 12000000, /* for a put, with FAKE_REPOSITORY_SLOW */
+};
+
+struct object {
+    uint64_t number;  /* in the order in which they were put */
+    uint64_t gone_at; /* so many had been put when it was removed */
+    const struct sim_host *writer;
+    char name[REPOSITORY_NAME_BYTES_MAX];
+    uint8_t *bytes;
+    size_t size;
+};
+
+struct trap {
+    enum fake_repository_harm harm;
+    const char *part;
+    uint64_t met; /* by so many puts */
+    const struct sim_host *victim;
+};
+
+struct fake_repository {
+    struct trap trap;
+    uint64_t delay_us; /* of the job that runs */
+    uint64_t races;
+    struct sim *sim;
+    struct prng chance;
+    uint64_t spells; /* seed of the spells */
+    bool is_healthy;
+    uint64_t put_count;
+    uint64_t level_us;      /* not before this, the archive has made good what was lost */
+    uint64_t merge_us;      /* when segments are put together next */
+    struct object *objects; /* by name */
+    size_t count;
+    size_t capacity;
+    struct object *gone; /* removed since the vault was last set back */
+    size_t gone_count;
+    size_t gone_capacity;
+};
+
+struct handle {
+    struct repository repository;
+    struct fake_repository *fake_repository;
+    const struct sim_host *host; /* that uses it; NULL: none */
+    bool may_remove;             /* members must not */
+};
+
+struct handle_put {
+    struct repository_put put;
+    uint8_t *bytes;
+    size_t size;
+};
+
+static struct fake_repository *fake_repository_of(struct repository *r)
+{
+    return ((struct handle *)r)->fake_repository;
+}
+
+/* ---- faults ---- */
+
+static bool is_away(const struct fake_repository *v)
+{
+    struct prng spell = prng_seeded(v->spells + v->sim->now_us / SPELL_US);
+    return prng_below(&spell, AWAY_IN) == 0;
+}
+
+static bool fails(struct fake_repository *v, const struct sim_host *host, uint64_t in)
+{
+    if (host && v->trap.met > 0 &&
+        (v->trap.harm == FAKE_REPOSITORY_AWAY || (host == v->trap.victim && !sim_host_is_up(host))))
+        return true;
+    return (host && host->is_cut_off) ||
+           (!v->is_healthy && (is_away(v) || prng_below(&v->chance, in) == 0));
+}
+
+static bool call_fails(struct repository *r, uint64_t in)
+{
+    return fails(fake_repository_of(r), ((const struct handle *)r)->host, in);
+}
+
+static enum repository_err away(struct repository *r)
+{
+    return repository_fail(r, REPOSITORY_E_UNAVAILABLE, "the vault does not answer");
+}
+
+/* What happens to this put. */
+static enum fake_repository_harm trap_meet(struct fake_repository *v, const struct sim_host *host,
+                                           const char *name)
+{
+    struct trap *t = &v->trap;
+    if (!host || t->harm == FAKE_REPOSITORY_WELL || t->victim ||
+        (t->met == 0 && !strstr(name, t->part)))
+        return FAKE_REPOSITORY_WELL;
+    t->met++;
+    if (t->harm == FAKE_REPOSITORY_SLOW)
+        v->delay_us += SLOW_US;
+    if (t->harm == FAKE_REPOSITORY_KILL_BEFORE || t->harm == FAKE_REPOSITORY_KILL_AFTER) {
+        t->victim = host;
+        sim_proc_kill(host->proc);
+        sim_host_on_death(host->proc->host);
+    }
+    return t->harm;
+}
+
+/* ---- objects ---- */
+
+/* The first object whose name is not before this one. */
+static size_t object_seek(const struct fake_repository *v, const char *name)
+{
+    size_t i = 0;
+    while (i < v->count && strcmp(v->objects[i].name, name) < 0)
+        i++;
+    return i;
+}
+
+static struct object *object_find(const struct fake_repository *v, const char *name)
+{
+    size_t i = object_seek(v, name);
+    return i < v->count && strcmp(v->objects[i].name, name) == 0 ? &v->objects[i] : NULL;
+}
+
+static void objects_grow(struct object **objects, size_t count, size_t *capacity)
+{
+    if (count < *capacity)
+        return;
+    *capacity = *capacity == 0 ? 64 : 2 * *capacity;
+    *objects = realloc(*objects, *capacity * sizeof **objects);
+    ASSERT(*objects != NULL);
+}
+
+static void object_insert(struct fake_repository *v, const struct object *object)
+{
+    size_t i = object_seek(v, object->name);
+    objects_grow(&v->objects, v->count, &v->capacity);
+    memmove(&v->objects[i + 1], &v->objects[i], (v->count - i) * sizeof *v->objects);
+    v->count++;
+    v->objects[i] = *object;
+}
+
+static struct object object_take(struct fake_repository *v, size_t i)
+{
+    struct object object = v->objects[i];
+    v->count--;
+    memmove(&v->objects[i], &v->objects[i + 1], (v->count - i) * sizeof *v->objects);
+    return object;
+}
+
+/* ---- the kind of repository ---- */
+
+static void kind_close(struct repository *r)
+{
+    free(r);
+}
+
+static enum repository_err kind_put_begin(struct repository *r, const char *name,
+                                          enum repository_mode mode,
+                                          struct repository_put **ret_put)
+{
+    ASSERT(name != NULL && mode == REPOSITORY_IF_ABSENT);
+    if (call_fails(r, FAIL_IN))
+        return away(r);
+    struct handle_put *p = calloc(1, sizeof *p);
+    ASSERT(p != NULL);
+    *ret_put = &p->put;
+    return REPOSITORY_OK;
+}
+
+static enum repository_err kind_put_write(struct repository_put *put, struct slice bytes)
+{
+    struct handle_put *p = (struct handle_put *)put;
+    p->bytes = realloc(p->bytes, p->size + bytes.size);
+    ASSERT(p->bytes != NULL);
+    memcpy(p->bytes + p->size, bytes.data, bytes.size);
+    p->size += bytes.size;
+    return REPOSITORY_OK;
+}
+
+static enum repository_err kind_put_commit(struct repository_put *put)
+{
+    struct handle_put *p = (struct handle_put *)put;
+    struct fake_repository *v = fake_repository_of(put->repository);
+    const struct sim_host *host = ((const struct handle *)put->repository)->host;
+    enum fake_repository_harm harm = trap_meet(v, host, put->name);
+    if (harm == FAKE_REPOSITORY_KILL_BEFORE || harm == FAKE_REPOSITORY_AWAY)
+        return away(put->repository);
+    if (harm == FAKE_REPOSITORY_FULL)
+        return repository_fail(put->repository, REPOSITORY_E_FULL, "the vault is full");
+    const struct object *there = object_find(v, put->name);
+    v->races += there && there->writer != host;
+    if (there || harm == FAKE_REPOSITORY_TAKEN)
+        return repository_fail(put->repository, REPOSITORY_E_EXISTS, "%s exists", put->name);
+    struct object object = {
+        .number = v->put_count++, .writer = host, .bytes = p->bytes, .size = p->size
+    };
+    memcpy(object.name, put->name, strlen(put->name) + 1);
+    object_insert(v, &object);
+    p->bytes = NULL;
+    return call_fails(put->repository, LOSE_IN) ? away(put->repository) : REPOSITORY_OK;
+}
+
+static void kind_put_free(struct repository_put *put)
+{
+    free(((struct handle_put *)put)->bytes);
+    free(put);
+}
+
+static enum repository_err kind_get(struct repository *r, const char *name, uint64_t offset,
+                                    uint8_t *to, size_t size, struct repository_got *ret_got)
+{
+    struct fake_repository *v = fake_repository_of(r);
+    const struct object *object = object_find(v, name);
+    if (call_fails(r, FAIL_IN))
+        return away(r);
+    if (!object)
+        return repository_fail(r, REPOSITORY_E_ABSENT, "%s is not there", name);
+    size_t left = offset < object->size ? object->size - (size_t)offset : 0;
+    *ret_got = (struct repository_got){ size < left ? size : left, object->size };
+    if (ret_got->size > 0)
+        memcpy(to, object->bytes + offset, ret_got->size);
+    return REPOSITORY_OK;
+}
+
+static enum repository_err kind_list(struct repository *r, const char *prefix, const char *after,
+                                     repository_visit_fn *visit, void *owner)
+{
+    struct fake_repository *v = fake_repository_of(r);
+    if (call_fails(r, FAIL_IN))
+        return away(r);
+    for (size_t i = object_seek(v, prefix); i < v->count; i++) {
+        const struct object *object = &v->objects[i];
+        if (strncmp(object->name, prefix, strlen(prefix)) != 0)
+            break;
+        const struct repository_entry entry = { object->name, object->size };
+        if (strcmp(object->name, after) > 0 && !visit(owner, &entry))
+            break;
+    }
+    return REPOSITORY_OK;
+}
+
+static enum repository_err kind_remove(struct repository *r, const char *name)
+{
+    struct fake_repository *v = fake_repository_of(r);
+    if (!((const struct handle *)r)->may_remove)
+        return repository_fail(r, REPOSITORY_E_DENIED, "%s: members remove nothing here", name);
+    if (call_fails(r, FAIL_IN))
+        return away(r);
+    if (object_find(v, name)) {
+        objects_grow(&v->gone, v->gone_count, &v->gone_capacity);
+        v->gone[v->gone_count] = object_take(v, object_seek(v, name));
+        v->gone[v->gone_count++].gone_at = v->put_count;
+    }
+    return call_fails(r, LOSE_IN) ? away(r) : REPOSITORY_OK;
+}
+
+static const struct repository_kind fake_repository_kind = {
+    .scheme = "vault:",
+    .form = "vault:",
+    .close = kind_close,
+    .put_begin = kind_put_begin,
+    .put_write = kind_put_write,
+    .put_commit = kind_put_commit,
+    .put_free = kind_put_free,
+    .get = kind_get,
+    .list = kind_list,
+    .remove = kind_remove,
+};
+
+static struct repository *handle_new(struct fake_repository *v, const struct sim_host *host)
+{
+    struct handle *h = calloc(1, sizeof *h);
+    ASSERT(h != NULL);
+    h->fake_repository = v;
+    h->host = host;
+    h->repository.kind = &fake_repository_kind;
+    return &h->repository;
+}
+
+enum repository_err fake_repository_open(struct repository **ret_repository, const char *url,
+                                         char detail[REPOSITORY_DETAIL_BYTES])
+{
+    const struct sim_host *host = sim_proc_current()->host;
+    struct fake_repository *v = host->sim->fake_repository;
+    ASSERT(strcmp(url, "vault:") == 0);
+    if (fails(v, host, FAIL_IN)) {
+        snprintf(detail, REPOSITORY_DETAIL_BYTES, "the vault does not answer");
+        return REPOSITORY_E_UNAVAILABLE;
+    }
+    *ret_repository = handle_new(v, host);
+    return REPOSITORY_OK;
+}
+
+struct repository *fake_repository_reader_open(struct fake_repository *v)
+{
+    return handle_new(v, NULL);
+}
+
+/* ---- life ---- */
+
+struct fake_repository *fake_repository_new(struct sim *sim)
+{
+    struct prng chance = sim_chance(sim, SIM_CHANCE_FAKE_REPOSITORY, 0, 0);
+    if (prng_below(&chance, 2) == 0 && !sim->options.must_archive &&
+        sim->options.standby_count == 0)
+        return NULL;
+    struct fake_repository *v = calloc(1, sizeof *v);
+    ASSERT(v != NULL);
+    v->sim = sim;
+    v->chance = chance;
+    v->spells = prng_next(&v->chance);
+    return v;
+}
+
+void fake_repository_free(struct fake_repository *v)
+{
+    for (size_t i = 0; v && i < v->count; i++)
+        free(v->objects[i].bytes);
+    for (size_t i = 0; v && i < v->gone_count; i++)
+        free(v->gone[i].bytes);
+    free(v ? v->gone : NULL);
+    free(v ? v->objects : NULL);
+    free(v);
+}
+
+void fake_repository_heal(struct fake_repository *v)
+{
+    if (!v)
+        return;
+    v->is_healthy = true;
+}
+
+void fake_repository_strike(struct fake_repository *v)
+{
+    v->is_healthy = false;
+}
+
+uint64_t fake_repository_puts(const struct fake_repository *v)
+{
+    return v->put_count;
+}
+
+void fake_repository_lose(struct fake_repository *v, uint64_t kept)
+{
+    for (size_t i = v->count; i > 0; i--) {
+        if (v->objects[i - 1].number >= kept)
+            free(object_take(v, i - 1).bytes);
+    }
+    for (size_t i = 0; i < v->gone_count; i++) {
+        if (v->gone[i].number < kept && v->gone[i].gone_at >= kept)
+            object_insert(v, &v->gone[i]);
+        else
+            free(v->gone[i].bytes);
+    }
+    v->gone_count = 0;
+    v->level_us = v->sim->now_us + 1000 * (ARCHIVE_LOOK_MS + REPAIR_MS);
+}
+
+void fake_repository_set_back(struct fake_repository *v)
+{
+    if (v && prng_below(&v->chance, SET_BACK_IN) == 0)
+        fake_repository_lose(v, prng_below(&v->chance, v->put_count + 1));
+}
+
+void fake_repository_forge_forks(struct fake_repository *v)
+{
+    for (size_t i = 0; i < v->count; i++) {
+        struct object *object = &v->objects[i];
+        struct timeline_record timeline;
+        if (!strstr(object->name, "/line") ||
+            timeline_unpack(NULL, slice_of(object->bytes, object->size), &timeline) != SEALED_OK ||
+            timeline.parent_hash == 0)
+            continue;
+        timeline.parent_hash ^= 1;
+        free(object->bytes);
+        ASSERT(timeline_pack(NULL, &timeline, &object->bytes, &object->size));
+    }
+}
+
+/* ---- faults that a story chooses ---- */
+
+void fake_repository_trap(struct fake_repository *v, enum fake_repository_harm harm,
+                          const char *part)
+{
+    v->trap = (struct trap){ .harm = harm, .part = part };
+}
+
+uint64_t fake_repository_trapped(const struct fake_repository *v)
+{
+    return v->trap.met;
+}
+
+uint64_t fake_repository_races(const struct fake_repository *v)
+{
+    return v->races;
+}
+
+uint64_t fake_repository_delay_take(struct fake_repository *v)
+{
+    if (!v)
+        return 0;
+    uint64_t us = v->delay_us;
+    v->delay_us = 0;
+    return us;
+}
+
+struct object_path fake_repository_name(const struct fake_repository *v, const char *part,
+                                        size_t skipped)
+{
+    struct object_path name = { "" };
+    for (size_t i = v->count; i > 0 && name.text[0] == '\0'; i--)
+        if (strstr(v->objects[i - 1].name, part) && skipped-- == 0)
+            memcpy(name.text, v->objects[i - 1].name, sizeof name.text);
+    return name;
+}
+
+size_t fake_repository_objects(const struct fake_repository *v)
+{
+    return v->count;
+}
+
+void fake_repository_remove(struct fake_repository *v, const char *name)
+{
+    ASSERT(object_find(v, name));
+    free(object_take(v, object_seek(v, name)).bytes);
+}
+
+void fake_repository_flip(struct fake_repository *v, const char *name, uint64_t offset)
+{
+    struct object *object = object_find(v, name);
+    ASSERT(object);
+    object->bytes[offset % object->size] ^= 1;
+}
+
+/* ---- what it has ---- */
+
+static const struct node *leader_find(const struct sim *sim)
+{
+    const struct node *leader = NULL;
+    for (uint32_t i = 0; i < sim->host_count; i++) {
+        const struct node *node = sim_host_node(&sim->hosts[i]);
+        if (node && node_leads(node) &&
+            (!leader || node_status(node).raft.term > node_status(leader).raft.term))
+            leader = node;
+    }
+    return leader;
+}
+
+static size_t count_of(const struct fake_repository *v, const char *name)
+{
+    size_t count = 0;
+    for (size_t i = 0; i < v->count; i++) {
+        const char *file = strrchr(v->objects[i].name, '/');
+        count += file && strcmp(file, name) == 0;
+    }
+    return count;
+}
+
+size_t fake_repository_timelines(const struct fake_repository *v)
+{
+    return count_of(v, "/line");
+}
+
+size_t fake_repository_states(const struct fake_repository *v)
+{
+    return count_of(v, "/manifest");
+}
+
+static const struct machine_log_slot *slot_find(const struct node *leader)
+{
+    return leader ? machine_log_slot_find(node_log_slots(leader), ARCHIVE_SLOT) : NULL;
+}
+
+uint64_t fake_repository_index(const struct sim *sim)
+{
+    const struct machine_log_slot *slot = slot_find(leader_find(sim));
+    return slot ? slot->index : 0;
+}
+
+bool fake_repository_has_state(const struct sim *sim)
+{
+    const struct machine_log_slot *slot = slot_find(leader_find(sim));
+    return slot && slot->base_index > 0;
+}
+
+bool fake_repository_is_level(const struct sim *sim)
+{
+    const struct node *leader = leader_find(sim);
+    if (!sim->fake_repository)
+        return true;
+    if (!leader || sim->now_us < sim->fake_repository->level_us)
+        return false;
+    const struct machine_log_slot *slot = slot_find(leader);
+    return slot && slot->base_index > 0 && slot->index >= node_log_news(leader).index;
+}
+
+struct loop *fake_repository_loop_open(void)
+{
+    const struct loop_options options = loop_options_offline(1);
+    struct loop *loop;
+    char detail[BACKUP_DETAIL_BYTES];
+    enum loop_err err = loop_open(&loop, &options, detail, sizeof detail);
+    ASSERT(err == LOOP_OK);
+    return loop;
+}
+
+/* What `backup prune` does, until a fault interrupts it. */
+void fake_repository_merge(struct fake_repository *v)
+{
+    char detail[BACKUP_DETAIL_BYTES];
+    struct catalog catalog;
+    struct merge_result result;
+    if (!v || v->sim->now_us < v->merge_us)
+        return;
+    v->merge_us = v->sim->now_us + MERGE_US;
+    struct loop *loop = fake_repository_loop_open();
+    struct repository *repository = handle_new(v, NULL);
+    ((struct handle *)repository)->may_remove = true;
+    const struct merge_options options = { .catalog = &catalog,
+                                           .worker_pool = { loop, &repository, 1 },
+                                           .segments_max = MERGED_SEGMENTS };
+    bool ok =
+        catalog_open(&catalog, repository, "", "", detail) && merge_run(&options, &result, detail);
+    if (!ok && v->is_healthy)
+        sim_fail(v->sim, "archive: its log cannot be merged: %s", detail);
+    catalog_done(&catalog);
+    loop_close(loop);
+    repository_close(repository);
+}
+
+static uint64_t timeline_end(const struct sim *sim, const char *timeline, bool includes_tails)
+{
+    struct tails tails;
+    char detail[BACKUP_DETAIL_BYTES] = "";
+    struct catalog catalog;
+    bool was_healthy = sim->fake_repository->is_healthy;
+    sim->fake_repository->is_healthy = true;
+    struct repository *repository = handle_new(sim->fake_repository, NULL);
+    uint64_t end =
+        catalog_open(&catalog, repository, "", timeline, detail) ? catalog.last.last.index : 0;
+    if (includes_tails && tails_list(repository, &catalog.timeline.place, &tails, detail) &&
+        tails.count > 0 && tails.items[0].last.index > end)
+        end = tails.items[0].last.index;
+    catalog_done(&catalog);
+    repository_close(repository);
+    sim->fake_repository->is_healthy = was_healthy;
+    return end;
+}
+
+uint64_t fake_repository_end(const struct sim *sim)
+{
+    return timeline_end(sim, "", false);
+}
+
+uint64_t fake_repository_first_end(const struct sim *sim)
+{
+    struct timeline_id timeline;
+    bool has_one = sim->fake_repository->count > 0 &&
+                   path_parse_timeline(sim->fake_repository->objects[0].name, &timeline);
+    return has_one ? timeline_end(sim, timeline.name, true) : 0;
+}
+
+void fake_repository_plant_segments(const struct sim *sim)
+{
+    enum { PLANTED = 40 };
+    struct timeline_id timeline;
+    uint64_t end = fake_repository_first_end(sim);
+    if (end == 0 || !path_parse_timeline(sim->fake_repository->objects[0].name, &timeline))
+        return; /* the scenario has failed */
+    struct repository *repository = handle_new(sim->fake_repository, NULL);
+    for (uint64_t index = end + 1; index <= end + PLANTED; index++) {
+        enum repository_err err = repository_put(repository, path_segment(&timeline, index).text,
+                                                 REPOSITORY_IF_ABSENT, slice_of_text("junk"));
+        ASSERT(err == REPOSITORY_OK);
+    }
+    repository_close(repository);
+}
+
+bool fake_repository_store_make(struct fake_repository *v, const char *dir,
+                                const struct cipher_keys *keys, struct base *ret_base)
+{
+    char detail[BACKUP_DETAIL_BYTES] = "";
+    struct loop *loop = fake_repository_loop_open();
+    struct repository *repository = handle_new(v, NULL);
+    struct catalog catalog;
+    struct replay *replay = NULL;
+    bool ok = catalog_open(&catalog, repository, "", "", detail);
+    if (ok) {
+        *ret_base = catalog.bases[catalog.base_count - 1];
+        const struct replay_options options = {
+            .loop = loop, .repository = repository, .dir = dir, .base = ret_base, .keys = keys
+        };
+        ok = replay_open(&replay, &options, detail);
+    }
+    replay_close(replay);
+    catalog_done(&catalog);
+    loop_close(loop);
+    repository_close(repository);
+    return ok;
+}

@@ -1,0 +1,139 @@
+/* Restores from the vault, and judges the state or the message. */
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/stat.h>
+
+#include "base/assert.h"
+#include "rpc/loop/loop.h"
+#include "server/backup/restore/directory.h"
+#include "server/backup/restore/fallback.h"
+#include "tests/sim/check_internal.h"
+#include "tests/sim/fake_repository.h"
+
+static void state_compare(struct sim *sim, const struct machine_state *state)
+{
+    struct check_timeline *timeline = check_timeline_of(sim->check, state->applied.term);
+    uint64_t index = state->applied.index;
+    /* Members of a superseded cluster add entries of which nobody knows whether they are committed.
+     */
+    if (index > timeline->log_count && timeline != check_timeline_newest(sim->check))
+        return;
+    if (index > timeline->log_count)
+        sim_fail(sim, "archive: it holds entry %llu, which no member has applied",
+                 (unsigned long long)index);
+    else if (timeline->log[index - 1].hash != 0 &&
+             timeline->log[index - 1].hash != machine_state_hash(state))
+        sim_fail(sim, "archive: the restored state differs from the members' at entry %llu",
+                 (unsigned long long)index);
+}
+
+static void say(void *owner, const char *text)
+{
+    struct fake_repository_restored *r = owner;
+    size_t size = strlen(r->said);
+    snprintf(r->said + size, sizeof r->said - size, "%s%s", size > 0 ? " " : "", text);
+}
+
+static struct fake_repository_restored restore(struct sim *sim,
+                                               struct recovery_target recovery_target)
+{
+    struct fake_repository_restored r = { .is_ok = false };
+    char detail[BACKUP_DETAIL_BYTES] = "";
+    struct loop *loop = fake_repository_loop_open();
+    struct repository *repository = fake_repository_reader_open(sim->fake_repository);
+    struct catalog catalog;
+    struct plan plan = { .base = NULL };
+    struct replay *replay;
+    struct play_result result;
+    ASSERT(mkdir("restored", 0700) == 0);
+    if (catalog_open(&catalog, repository, "", "", detail) &&
+        plan_make(&catalog, &recovery_target, &plan, detail))
+        plan_warn(&catalog, &plan, say, &r);
+    const struct replay_options options = {
+        .loop = loop, .repository = repository, .dir = "restored", .base = plan.base
+    };
+    const struct play_options play = { .catalog = &catalog,
+                                       .loop = loop,
+                                       .recovery_target = recovery_target };
+    if (plan.base && fallback_open(&replay, &options, &play, detail)) {
+        say(&r, catalog.fallback);
+        r.is_ok = play_log(replay, &play, &result, detail);
+        if (r.is_ok)
+            state_compare(sim, replay_state(replay));
+        r.index = replay_state(replay)->applied.index;
+        r.revision = replay_state(replay)->revision;
+        replay_close(replay);
+    }
+    if (!r.is_ok)
+        say(&r, detail);
+    catalog_done(&catalog);
+    directory_remove("restored");
+    loop_close(loop);
+    repository_close(repository);
+    return r;
+}
+
+struct fake_repository_restored fake_repository_restore(struct sim *sim)
+{
+    static const char promise[] = "can be restored: --revision ";
+    struct fake_repository_restored r =
+        restore(sim, (struct recovery_target){ .kind = RECOVERY_TARGET_LATEST });
+    const char *promised = strstr(r.said, promise);
+    r.has_promise = promised != NULL;
+    if (promised) {
+        int64_t revision = strtoll(promised + sizeof promise - 1, NULL, 10);
+        struct fake_repository_restored rest =
+            restore(sim, (struct recovery_target){ .kind = RECOVERY_TARGET_REVISION,
+                                                   .revision = revision });
+        if (!rest.is_ok || rest.revision != revision)
+            sim_fail(sim, "archive: a promise is not kept: %s; but: %s", r.said, rest.said);
+    } else if (!r.is_ok && !strstr(r.said, "nothing can be restored") &&
+               !strstr(r.said, "the repository has no archive")) {
+        sim_fail(sim, "archive: a failure does not say what can be restored: %s", r.said);
+    }
+    return r;
+}
+
+/* Only the files of rows are listed anywhere. Other files that are gone show as a gap in the log,
+ * or as a line without a manifest. */
+static bool names(const char *said, const char *name, bool is_removed)
+{
+    if (!is_removed || strstr(name, "/rows-"))
+        return strstr(said, name);
+    return strstr(said, ".seg: it is missing") ||
+           (strstr(name, "/manifest") && strstr(said, "has no manifest"));
+}
+
+/* Any one object is damaged, or missing. Then a restore succeeds without it, or names it. */
+static void damage_any(struct sim *sim)
+{
+    struct fake_repository *v = sim->fake_repository;
+    struct prng chance = sim_chance(sim, SIM_CHANCE_FAKE_REPOSITORY, 1, 0);
+    struct object_path name =
+        fake_repository_name(v, "", (size_t)prng_below(&chance, fake_repository_objects(v)));
+    bool is_removed = prng_below(&chance, 2) == 0;
+    if (is_removed)
+        fake_repository_remove(v, name.text);
+    else
+        fake_repository_flip(v, name.text, prng_next(&chance));
+    struct fake_repository_restored r = fake_repository_restore(sim);
+    if (!r.is_ok && !names(r.said, name.text, is_removed))
+        sim_fail(sim, "archive: a failure does not name %s: %s", name.text, r.said);
+    else if (!r.is_ok && !r.has_promise && !strstr(name.text, "/base/"))
+        sim_fail(sim, "archive: nothing is restored without %s: %s", name.text, r.said);
+}
+
+void fake_repository_check(struct sim *sim)
+{
+    if (!sim->fake_repository)
+        return;
+    struct fake_repository_restored r =
+        restore(sim, (struct recovery_target){ .kind = RECOVERY_TARGET_LATEST });
+    if (!r.is_ok || r.said[0] != '\0')
+        sim_fail(sim, "archive: it cannot be restored: %s", r.said);
+    else if (r.index < fake_repository_index(sim))
+        sim_fail(sim, "archive: it ends at entry %llu, but should have %llu",
+                 (unsigned long long)r.index, (unsigned long long)fake_repository_index(sim));
+    else
+        damage_any(sim);
+}

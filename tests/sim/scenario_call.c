@@ -1,0 +1,302 @@
+/* Sends one request at a time, through a real gRPC client, to the node that the story chooses. */
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "base/assert.h"
+#include "rpc.pb-c.h"
+#include "tests/sim/scenario_run.h"
+
+enum {
+    CALL_TIMEOUT_MS = 5000,
+    CONNECT_TIMEOUT_MS = 500,
+    RECONNECT_MIN_MS = 5,
+    RECONNECT_MAX_MS = 100,
+    RESPONSE_BYTES_MAX = 1 << 20,
+    RECONNECT_PATIENCE_MS = 10000,
+};
+
+static struct sim_client *client_of(struct scenario_run *s, uint32_t node)
+{
+    if (!s->clients[node]) {
+        s->clients[node] = sim_client_open(&(struct sim_client_options){
+            .io = sim_host_io(&s->sim->hosts[s->sim->options.node_count]),
+            .endpoints = &scenario_run_host(s, node)->client_addr,
+            .endpoint_count = 1,
+            .connect_timeout_ms = CONNECT_TIMEOUT_MS,
+            .pause_min_ms = RECONNECT_MIN_MS,
+            .pause_max_ms = RECONNECT_MAX_MS,
+            .calls_max = SCENE_CALLS_MAX,
+            .response_bytes_max = RESPONSE_BYTES_MAX,
+        });
+        ASSERT(s->clients[node]);
+        s->clients_open++;
+    }
+    return s->clients[node];
+}
+
+/* ---- answers ---- */
+
+static void header_take(struct scenario_run_answer *a, const Etcdserverpb__ResponseHeader *header)
+{
+    a->revision = header ? header->revision : 0;
+}
+
+static void range_take(struct scenario_run_answer *a, const Etcdserverpb__RangeResponse *range)
+{
+    a->count = (int64_t)range->n_kvs;
+    if (range->n_kvs == 0)
+        return;
+    const Mvccpb__KeyValue *kv = range->kvs[0];
+    a->mod_revision = kv->mod_revision;
+    a->version = kv->version;
+    size_t size = kv->value.len < sizeof a->value - 1 ? kv->value.len : sizeof a->value - 1;
+    if (size > 0)
+        memcpy(a->value, kv->value.data, size);
+}
+
+/* These answers are so small that a stream has one chunk. */
+static bool stream_decode(struct scenario_run_answer *a, struct slice bytes)
+{
+    Etcdserverpb__RangeStreamResponse *chunk =
+        etcdserverpb__range_stream_response__unpack(NULL, bytes.size, bytes.data);
+    bool has_range = chunk && chunk->range_response;
+    if (has_range) {
+        header_take(a, chunk->range_response->header);
+        range_take(a, chunk->range_response);
+    }
+    etcdserverpb__range_stream_response__free_unpacked(chunk, NULL);
+    return has_range;
+}
+
+static bool answer_decode(struct scenario_run_op *op)
+{
+    struct slice bytes = op->call.response;
+    struct scenario_run_answer *a = &op->answer;
+    if (strcmp(op->call.path, "/etcdserverpb.KV/RangeStream") == 0)
+        return stream_decode(a, bytes);
+    bool is_range = strcmp(op->call.path, "/etcdserverpb.KV/Range") == 0;
+    if (!is_range) {
+        /* The header is field 1 of all responses; the other fields are skipped. */
+        Etcdserverpb__CompactionResponse *any =
+            etcdserverpb__compaction_response__unpack(NULL, bytes.size, bytes.data);
+        if (!any)
+            return false;
+        header_take(a, any->header);
+        etcdserverpb__compaction_response__free_unpacked(any, NULL);
+        return true;
+    }
+    Etcdserverpb__RangeResponse *range =
+        etcdserverpb__range_response__unpack(NULL, bytes.size, bytes.data);
+    if (!range)
+        return false;
+    header_take(a, range->header);
+    range_take(a, range);
+    etcdserverpb__range_response__free_unpacked(range, NULL);
+    return true;
+}
+
+static void on_done(void *owner, struct sim_call *call)
+{
+    struct scenario_run_op *op = owner;
+    struct scenario_run_answer *a = &op->answer;
+    struct sim *sim = op->scenario_run->sim;
+    op->is_done = true;
+    op->ended_us = sim->now_us;
+    a->status = call->status;
+    a->is_unknown = call->outcome == SIM_UNKNOWN;
+    snprintf(a->text, sizeof a->text, "%s", call->text);
+    a->is_ok = call->outcome == SIM_ANSWERED && call->status == GRPC_OK;
+    if (a->is_ok && !answer_decode(op))
+        sim_fail(sim, "an answer to %s does not decode", call->path);
+    if (op->done)
+        op->done(op);
+}
+
+/* ---- requests ---- */
+
+static ProtobufCBinaryData bytes_of(const char *text)
+{
+    return (ProtobufCBinaryData){ .data = (uint8_t *)(uintptr_t)text, .len = strlen(text) };
+}
+
+struct scenario_run_op *scenario_run_begin(struct scenario_run *s, uint32_t node, const char *path,
+                                           const ProtobufCMessage *message)
+{
+    size_t size = protobuf_c_message_get_packed_size(message);
+    struct scenario_run_op *op = calloc(1, sizeof *op + size);
+    ASSERT(op);
+    protobuf_c_message_pack(message, op->request);
+    op->scenario_run = s;
+    op->node = node;
+    op->began_us = s->sim->now_us;
+    op->call = (struct sim_call){ .path = path,
+                                  .request = slice_of(op->request, size),
+                                  .token = s->token,
+                                  .timeout_ms = CALL_TIMEOUT_MS,
+                                  .done = on_done,
+                                  .owner = op };
+    list_push_back(&s->ops, &op->link);
+    if (scenario_run_has_failed(s) || !sim_client_call(client_of(s, node), &op->call)) {
+        op->is_done = true;
+        op->ended_us = op->began_us;
+    }
+    return op;
+}
+
+struct scenario_run_op *scenario_run_begin_put(struct scenario_run *s, uint32_t node,
+                                               const char *key, const char *value)
+{
+    Etcdserverpb__PutRequest put = ETCDSERVERPB__PUT_REQUEST__INIT;
+    put.key = bytes_of(key);
+    put.value = bytes_of(value);
+    return scenario_run_begin(s, node, "/etcdserverpb.KV/Put", &put.base);
+}
+
+static struct scenario_run_op *begin_range(struct scenario_run *s, uint32_t node, const char *key,
+                                           int64_t revision, bool serializable)
+{
+    Etcdserverpb__RangeRequest get = ETCDSERVERPB__RANGE_REQUEST__INIT;
+    get.key = bytes_of(key);
+    get.revision = revision;
+    get.serializable = serializable;
+    return scenario_run_begin(s, node, "/etcdserverpb.KV/Range", &get.base);
+}
+
+struct scenario_run_op *scenario_run_begin_get(struct scenario_run *s, uint32_t node,
+                                               const char *key)
+{
+    return begin_range(s, node, key, 0, false);
+}
+
+struct scenario_run_op *scenario_run_begin_txn(struct scenario_run *s, uint32_t node,
+                                               const char *get_key, int64_t get_revision,
+                                               const char *put_key, const char *value)
+{
+    Etcdserverpb__RangeRequest get = ETCDSERVERPB__RANGE_REQUEST__INIT;
+    get.key = bytes_of(get_key);
+    get.revision = get_revision;
+    Etcdserverpb__PutRequest put = ETCDSERVERPB__PUT_REQUEST__INIT;
+    put.key = bytes_of(put_key);
+    put.value = bytes_of(value);
+    Etcdserverpb__RequestOp ops[2] = { ETCDSERVERPB__REQUEST_OP__INIT,
+                                       ETCDSERVERPB__REQUEST_OP__INIT };
+    ops[0].request_case = ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_RANGE;
+    ops[0].request_range = &get;
+    ops[1].request_case = ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_PUT;
+    ops[1].request_put = &put;
+    Etcdserverpb__RequestOp *list[2] = { &ops[0], &ops[1] };
+    Etcdserverpb__TxnRequest txn = ETCDSERVERPB__TXN_REQUEST__INIT;
+    txn.n_success = 2;
+    txn.success = list;
+    return scenario_run_begin(s, node, "/etcdserverpb.KV/Txn", &txn.base);
+}
+
+struct scenario_run_op *scenario_run_begin_delete(struct scenario_run *s, uint32_t node,
+                                                  const char *key, const char *end)
+{
+    Etcdserverpb__DeleteRangeRequest del = ETCDSERVERPB__DELETE_RANGE_REQUEST__INIT;
+    del.key = bytes_of(key);
+    del.range_end = bytes_of(end);
+    return scenario_run_begin(s, node, "/etcdserverpb.KV/DeleteRange", &del.base);
+}
+
+struct scenario_run_op *scenario_run_begin_compact(struct scenario_run *s, uint32_t node,
+                                                   int64_t revision, bool physical)
+{
+    Etcdserverpb__CompactionRequest compact = ETCDSERVERPB__COMPACTION_REQUEST__INIT;
+    compact.revision = revision;
+    compact.physical = physical;
+    return scenario_run_begin(s, node, "/etcdserverpb.KV/Compact", &compact.base);
+}
+
+void scenario_run_reconnect(struct scenario_run *s)
+{
+    for (uint32_t i = 0; i < s->sim->options.node_count; i++) {
+        if (!s->clients[i] || scenario_run_has_failed(s))
+            continue;
+        sim_client_move(s->clients[i]);
+        for (uint64_t ms = 0; !sim_client_is_up(s->clients[i]) && !scenario_run_has_failed(s);
+             ms++) {
+            scenario_run_expect(s, ms < RECONNECT_PATIENCE_MS, "%s takes no connection",
+                                scenario_run_host(s, i)->name);
+            scenario_run_run(s, 1);
+        }
+    }
+}
+
+/* ---- to the end ---- */
+
+const struct scenario_run_answer *scenario_run_end(struct scenario_run *s,
+                                                   struct scenario_run_op *op)
+{
+    while (!op->is_done && !scenario_run_has_failed(s))
+        scenario_run_run_us(s, 200);
+    return &op->answer;
+}
+
+static struct scenario_run_answer end_well(struct scenario_run *s, struct scenario_run_op *op)
+{
+    const struct scenario_run_answer *a = scenario_run_end(s, op);
+    scenario_run_expect(s, a->is_ok, "%s at %s: status %d, %s", op->call.path,
+                        scenario_run_host(s, op->node)->name, (int)a->status, a->text);
+    return *a;
+}
+
+int64_t scenario_run_put(struct scenario_run *s, uint32_t node, const char *key, const char *value)
+{
+    return end_well(s, scenario_run_begin_put(s, node, key, value)).revision;
+}
+
+int64_t scenario_run_delete(struct scenario_run *s, uint32_t node, const char *key)
+{
+    return end_well(s, scenario_run_begin_delete(s, node, key, "")).revision;
+}
+
+struct scenario_run_answer scenario_run_get(struct scenario_run *s, uint32_t node, const char *key)
+{
+    return end_well(s, begin_range(s, node, key, 0, false));
+}
+
+struct scenario_run_answer scenario_run_get_at(struct scenario_run *s, uint32_t node,
+                                               const char *key, int64_t revision)
+{
+    return end_well(s, begin_range(s, node, key, revision, false));
+}
+
+struct scenario_run_answer scenario_run_get_serializable(struct scenario_run *s, uint32_t node,
+                                                         const char *key)
+{
+    return end_well(s, begin_range(s, node, key, 0, true));
+}
+
+struct scenario_run_answer scenario_run_get_streamed(struct scenario_run *s, uint32_t node,
+                                                     const char *key)
+{
+    Etcdserverpb__RangeRequest get = ETCDSERVERPB__RANGE_REQUEST__INIT;
+    get.key = bytes_of(key);
+    return end_well(s, scenario_run_begin(s, node, "/etcdserverpb.KV/RangeStream", &get.base));
+}
+
+void scenario_run_compact(struct scenario_run *s, uint32_t node, int64_t revision)
+{
+    end_well(s, scenario_run_begin_compact(s, node, revision, true));
+}
+
+void scenario_run_write_much(struct scenario_run *s, uint32_t node)
+{
+    enum { WRITES = 800, VALUE_BYTES = 12 << 10, IN_FLIGHT = 20 };
+    static char value[VALUE_BYTES + 1];
+    memset(value, 'v', VALUE_BYTES);
+    struct scenario_run_op *ops[IN_FLIGHT] = { NULL };
+    for (uint32_t i = 0; i < WRITES && !scenario_run_has_failed(s); i++) {
+        char key[16];
+        snprintf(key, sizeof key, "k%04u", (unsigned)prng_below(&s->chance, 1000));
+        struct scenario_run_op **op = &ops[i % IN_FLIGHT];
+        if (*op)
+            scenario_run_expect(s, scenario_run_end(s, *op)->is_ok, "a write fails: %s",
+                                (*op)->answer.text);
+        *op = scenario_run_begin_put(s, node, key, value);
+    }
+    for (uint32_t i = 0; i < IN_FLIGHT; i++)
+        scenario_run_end(s, ops[i]);
+}

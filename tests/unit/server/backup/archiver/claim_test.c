@@ -1,0 +1,293 @@
+/* Which of several standbys takes over. */
+#include "server/backup/archiver/claim.h"
+
+#include <criterion/criterion.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "server/backup/format/timelines.h"
+#include "server/members/era.h"
+#include "tests/support/archive_rig.h"
+
+static struct archive_rig rig;
+
+static void setup(void)
+{
+    archive_rig_begin(&rig);
+}
+
+static void teardown(void)
+{
+    archive_rig_end(&rig);
+}
+
+TestSuite(claim, .init = setup, .fini = teardown);
+
+/* Returns who has it then. */
+static struct claim take(uint64_t standby_id, const char *instead_of)
+{
+    char detail[BACKUP_DETAIL_BYTES] = "", name[8];
+    struct claim claim, ours = { .standby_id = standby_id, .first_term = 2 * ERA_TERMS };
+    snprintf(name, sizeof name, "s%d", (int)standby_id);
+    claim_sign(&ours, name, "http://s:2380");
+    cr_assert(claim_take(rig.repository, &rig.timeline, &ours, instead_of, &claim, detail), "%s",
+              detail);
+    return claim;
+}
+
+Test(claim, the_newest_one_counts)
+{
+    static const struct {
+        const char *rule;
+        uint64_t standby_id;
+        const char *instead_of;
+        uint64_t winner;
+        uint32_t number;
+        uint64_t era;
+    } rows[] = {
+        { "the first one gets it", 1, "", 1, 1, 2 },
+        { "and nobody else", 2, "", 1, 1, 2 },
+        { "it finds it again", 1, "", 1, 1, 2 },
+        { "who names another one does not know who has it", 2, "s3", 1, 1, 2 },
+        { "the operator puts one in the place of a lost one", 2, "s1", 2, 2, ERAS_APART },
+        { "which that hears when it is back", 1, "", 2, 2, ERAS_APART },
+        { "a repeated call changes nothing", 2, "s1", 2, 2, ERAS_APART },
+    };
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+        struct claim claim = take(rows[i].standby_id, rows[i].instead_of);
+        cr_assert_eq(claim.standby_id, rows[i].winner, "%s", rows[i].rule);
+        cr_assert_eq(claim.number, rows[i].number, "%s", rows[i].rule);
+        cr_assert_eq(era_of(claim.first_term), rows[i].era, "%s", rows[i].rule);
+    }
+}
+
+Test(claim, a_check_predicts_the_outcome_and_takes_nothing)
+{
+    char detail[BACKUP_DETAIL_BYTES] = "";
+    cr_assert(claim_check(rig.repository, &rig.timeline, 2, "", detail), "%s", detail);
+    cr_assert_eq(take(1, "").standby_id, 1);
+    cr_assert(claim_check(rig.repository, &rig.timeline, 1, "", detail), "%s", detail);
+    cr_assert(claim_check(rig.repository, &rig.timeline, 2, "s1", detail), "%s", detail);
+    cr_assert_not(claim_check(rig.repository, &rig.timeline, 2, "", detail));
+    cr_assert_not_null(strstr(detail, "--instead-of=s1"), "%s", detail);
+}
+
+/* A member has no name until it has started. */
+Test(claim, needs_no_name_to_count)
+{
+    char detail[BACKUP_DETAIL_BYTES] = "";
+    struct claim claim;
+    const struct claim ours = { .standby_id = 1 };
+    cr_assert(claim_take(rig.repository, &rig.timeline, &ours, "", &claim, detail), "%s", detail);
+    cr_assert_eq(take(2, "").standby_id, 1);
+}
+
+/* Two clusters that begin without a claim, and do not know of each other, have to be told apart. */
+Test(claim, each_initial_member_begins_another_era)
+{
+    uint64_t first = era_alone(5, 0x1234), second = era_alone(5, 0x1235);
+    cr_assert_neq(era_of(first), era_of(second));
+    cr_assert_gt(era_of(first), era_of(5));
+    cr_assert_gt(era_agreed(5), era_alone(5, ERAS_APART - 1));
+}
+
+Test(claim, says_what_to_do)
+{
+    char text[BACKUP_DETAIL_BYTES];
+    const struct claim claim = take(1, "");
+    claim_explain(&claim, false, text);
+    cr_assert_not_null(strstr(text, "s1 (http://s:2380)"), "%s", text);
+    cr_assert_not_null(strstr(text, "--instead-of=s1"), "%s", text);
+}
+
+/* Nobody takes over on a guess. */
+Test(claim, a_damaged_one_is_named)
+{
+    char detail[BACKUP_DETAIL_BYTES];
+    struct claim claim;
+    const struct claim ours = { .standby_id = 1 };
+    struct object_path name = path_claim(&rig.timeline, 1);
+    cr_assert_eq(repository_put(rig.repository, name.text, REPOSITORY_IF_ABSENT,
+                                slice_of_text("not a claim")),
+                 REPOSITORY_OK);
+    cr_assert_not(claim_take(rig.repository, &rig.timeline, &ours, "", &claim, detail));
+    cr_assert_not_null(strstr(detail, name.text), "%s", detail);
+}
+
+/* Two standbys were promoted without the archive. Whoever comes later hears of the other one. */
+Test(claim, who_gives_way_has_a_successor)
+{
+    struct timeline_record successor;
+    bool has_one;
+    char detail[STORED_DETAIL_BYTES];
+    struct timeline_id old = rig.timeline;
+    archive_rig_fork(&rig, (struct timeline_record){ .began_ms = 2000000, .is_failover = true });
+    struct timeline_id new = rig.timeline;
+    rig.timeline = old;
+    archive_rig_fork(&rig, (struct timeline_record){ .began_ms = 3000000, .gives_way = true });
+    cr_assert(
+        timelines_find_successor(rig.repository, &rig.timeline, &successor, &has_one, detail));
+    cr_assert(has_one);
+    cr_assert_str_eq(successor.place.name, new.name);
+    cr_assert(timelines_find_successor(rig.repository, &new, &successor, &has_one, detail));
+    cr_assert_not(has_one);
+}
+
+Test(claim, who_gives_way_is_not_restored)
+{
+    struct catalog catalog;
+    struct timeline_id old = rig.timeline;
+    archive_rig_fork(&rig, (struct timeline_record){ .began_ms = 2000000, .is_failover = true });
+    archive_rig_log(&rig, 3, 1);
+    archive_rig_base(&rig, 1);
+    struct timeline_id new = rig.timeline;
+    rig.timeline = old;
+    archive_rig_fork(&rig, (struct timeline_record){ .began_ms = 3000000, .gives_way = true });
+    archive_rig_log(&rig, 3, 1);
+    archive_rig_base(&rig, 1);
+    archive_rig_catalog(&rig, &catalog);
+    cr_assert_str_eq(catalog.timeline.place.name, new.name);
+    catalog_done(&catalog);
+}
+
+/* ---- a signed repository ---- */
+
+static void keys_use(uint8_t secret)
+{
+    static struct backup_keys keys;
+    keys = (struct backup_keys){ .signing_key.secret = { secret },
+                                 .can_sign = true,
+                                 .signer_count = 1 };
+    cr_assert(signing_key_signer(&keys.signing_key, &keys.signers[0]));
+    repository_keys_set(rig.repository, &keys);
+}
+
+static void copy(struct object_path from, struct object_path to)
+{
+    uint8_t *bytes;
+    size_t size;
+    cr_assert_eq(repository_get_whole(rig.repository, from.text, 1 << 20, &bytes, &size),
+                 REPOSITORY_OK);
+    cr_assert_eq(
+        repository_put(rig.repository, to.text, REPOSITORY_IF_ABSENT, slice_of(bytes, size)),
+        REPOSITORY_OK);
+    free(bytes);
+}
+
+Test(claim, planted_ones_do_not_count_in_a_signed_repository)
+{
+    take(7, ""); /* unsigned */
+    keys_use(2);
+    cr_assert_eq(take(8, "").standby_id, 8); /* signed by a stranger */
+    cr_assert_eq(repository_put(rig.repository, path_claim(&rig.timeline, PATH_CLAIM_MAX).text,
+                                REPOSITORY_IF_ABSENT, slice_of_text("not a claim")),
+                 REPOSITORY_OK);
+    keys_use(1);
+    struct claim claim = take(1, "");
+    cr_assert_eq(claim.standby_id, 1);
+    cr_assert_eq(claim.number, 3);
+    cr_assert_eq(take(2, "").standby_id, 1, "the genuine claim still excludes others");
+}
+
+Test(claim, a_signed_one_counts_only_in_its_own_path)
+{
+    keys_use(1);
+    take(1, "");
+    take(2, "s1");
+    copy(path_claim(&rig.timeline, 1), path_claim(&rig.timeline, 3));
+    cr_assert_eq(take(2, "").standby_id, 2, "a superseded claim cannot be replayed");
+    const struct timeline_id old = rig.timeline;
+    archive_rig_fork(&rig, (struct timeline_record){ .began_ms = 2000000 });
+    copy(path_claim(&old, 1), path_claim(&rig.timeline, 1));
+    cr_assert_eq(take(3, "").standby_id, 3, "nor can that of another timeline");
+}
+
+Test(claim, a_planted_successor_does_not_stop_a_cluster_that_signs)
+{
+    struct timeline_record successor;
+    bool has_one;
+    char detail[STORED_DETAIL_BYTES];
+    const struct timeline_id live = rig.timeline;
+    archive_rig_fork(&rig, (struct timeline_record){ .began_ms = 2000000, .is_failover = true });
+    keys_use(1);
+    cr_assert(timelines_find_successor(rig.repository, &live, &successor, &has_one, detail));
+    cr_assert_not(has_one);
+}
+
+static bool confirm(uint64_t first_term, bool *ret_gives_way, char detail[BACKUP_DETAIL_BYTES])
+{
+    const struct claim ours = { .standby_id = 9, .first_term = first_term };
+    return claim_confirm(rig.repository, &rig.timeline, &ours, ret_gives_way, detail);
+}
+
+static bool gives_way(uint64_t first_term)
+{
+    char detail[BACKUP_DETAIL_BYTES] = "";
+    bool does;
+    cr_assert(confirm(first_term, &does, detail), "%s", detail);
+    return does;
+}
+
+static void record_add(uint64_t first_term)
+{
+    static uint64_t now_ms = 2000000;
+    const struct timeline_id old = rig.timeline;
+    now_ms += 10000;
+    archive_rig_fork(&rig, (struct timeline_record){
+                               .began_ms = now_ms, .is_failover = true, .first_term = first_term });
+    rig.timeline = old;
+}
+
+static struct claim take_reserved(const char *instead_of)
+{
+    char detail[BACKUP_DETAIL_BYTES] = "";
+    struct claim claim, ours = { .standby_id = 1, .first_term = claim_first_term(1, instead_of) };
+    cr_assert(claim_take(rig.repository, &rig.timeline, &ours, instead_of, &claim, detail), "%s",
+              detail);
+    return claim;
+}
+
+Test(claim, deleting_a_claim_does_not_revive_the_one_that_it_replaced)
+{
+    const struct claim lost = take(1, ""), winner = take(2, "s1");
+    record_add(lost.first_term);
+    cr_assert_eq(repository_remove(rig.repository, path_claim(&rig.timeline, winner.number).text),
+                 REPOSITORY_OK);
+    cr_assert_not(gives_way(winner.first_term));
+    cr_assert_eq(take(3, "").first_term, winner.first_term, "the winner has put its claim again");
+    record_add(winner.first_term);
+    cr_assert(gives_way(lost.first_term));
+}
+
+Test(claim, a_cluster_without_a_claim_gives_way_to_any_that_has_begun)
+{
+    record_add(take_reserved("").first_term);
+    cr_assert(gives_way(era_alone(1, 7)));
+    cr_assert(gives_way(era_alone(1, ERAS_APART - 1)));
+}
+
+Test(claim, a_cancelled_one_fences_nobody)
+{
+    take_reserved("s7");
+    cr_assert_not(gives_way(claim_first_term(1, "")));
+    cr_assert_not(gives_way(era_alone(1, 7)));
+}
+
+Test(claim, a_cluster_does_not_give_way_to_its_own_record)
+{
+    record_add(era_alone(1, 7));
+    cr_assert_not(gives_way(era_alone(1, 7)));
+}
+
+Test(claim, of_two_clusters_without_one_the_second_waits_for_the_record_of_the_first)
+{
+    char detail[BACKUP_DETAIL_BYTES] = "";
+    bool does;
+    take_reserved("");
+    cr_assert_not(gives_way(era_alone(1, 7)));
+    cr_assert_not(confirm(era_alone(1, 8), &does, detail));
+    cr_assert_not_null(strstr(detail, path_claim(&rig.timeline, 2).text), "%s", detail);
+    record_add(era_alone(1, 7));
+    cr_assert(gives_way(era_alone(1, 8)));
+    cr_assert_not(gives_way(era_alone(1, 7)));
+}

@@ -1,0 +1,128 @@
+/* What a repository makes of a command that does not do as it should. */
+#include <criterion/criterion.h>
+#include <fcntl.h>
+#include <pthread.h>
+#include <stdio.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "server/backup/repository/repository.h"
+
+TestSuite(repository_exec, .timeout = 600);
+
+static struct repository *command(const char *script)
+{
+    struct repository *repository;
+    char url[512], detail[REPOSITORY_DETAIL_BYTES];
+    snprintf(url, sizeof url, "exec:f() { %s; }; f", script);
+    cr_assert_eq(repository_open(&repository, url, detail), REPOSITORY_OK);
+    return repository;
+}
+
+static bool on_entry(void *owner, const struct repository_entry *entry)
+{
+    (void)owner, (void)entry;
+    return true;
+}
+
+static const struct {
+    const char *script;
+    enum repository_err err;
+    const char *says;
+} rows[] = {
+    { "exit 42", REPOSITORY_E_DENIED, "denies access" },
+    { "exit 44", REPOSITORY_E_UNAVAILABLE, "cannot be reached" },
+    { "echo one >&2; echo the disk sleeps >&2; exit 1", REPOSITORY_E_IO, "the disk sleeps" },
+    { "no-such-program", REPOSITORY_E_IO, "not found" },
+    { "kill -9 $$", REPOSITORY_E_IO, "cannot list the repository" },
+    { "echo '1 b'; echo '1 a'", REPOSITORY_E_IO, "does not sort" },
+    { "echo a", REPOSITORY_E_IO, "lines like" },
+    { "head -c 2000 /dev/zero", REPOSITORY_E_IO, "lines like" },
+    { "echo '1 a'; printf '1 b'", REPOSITORY_E_IO, "lines like" },
+};
+
+Test(repository_exec, says_what_is_wrong)
+{
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+        struct repository *repository = command(rows[i].script);
+        cr_assert_eq(repository_list(repository, "", "", on_entry, NULL), rows[i].err, "%s: %s",
+                     rows[i].script, repository_detail(repository));
+        cr_assert_not_null(strstr(repository_detail(repository), rows[i].says), "%s: %s",
+                           rows[i].script, repository_detail(repository));
+        repository_close(repository);
+    }
+}
+
+static bool on_name(void *owner, const struct repository_entry *entry)
+{
+    size_t size = strlen(owner);
+    snprintf((char *)owner + size, 64 - size, "%s ", entry->name);
+    return true;
+}
+
+Test(repository_exec, skips_names_that_no_object_can_have)
+{
+    char names[64] = "";
+    struct repository *repository = command("printf 'junk\\n1 a\\n1 b%0900d\\n\\n1 c\\n' 0");
+    cr_assert_eq(repository_list(repository, "", "", on_name, names), REPOSITORY_OK, "%s",
+                 repository_detail(repository));
+    cr_assert_str_eq(names, "a c ");
+    repository_close(repository);
+}
+
+Test(repository_exec, refuses_more_than_it_asked_for)
+{
+    uint8_t bytes[4];
+    struct repository_got got;
+    struct repository *repository = command("echo 9; echo 123456789");
+    cr_assert_eq(repository_get(repository, "a", 0, bytes, sizeof bytes, &got), REPOSITORY_E_IO);
+    cr_assert_not_null(strstr(repository_detail(repository), "more than it was asked for"), "%s",
+                       repository_detail(repository));
+    repository_close(repository);
+}
+
+static char fifo[64];
+
+static struct repository *command_with_fifo(const char *format)
+{
+    char script[128];
+    snprintf(fifo, sizeof fifo, "/tmp/holdfast-exec-%d", getpid());
+    cr_assert_eq(mkfifo(fifo, 0600), 0);
+    snprintf(script, sizeof script, format, fifo);
+    return command(script);
+}
+
+/* As ssh does with a connection that later calls share. */
+Test(repository_exec, waits_for_the_command_not_for_what_it_leaves_behind)
+{
+    struct repository *repository = command_with_fifo("(cat <%s &)");
+    cr_assert_eq(repository_remove(repository, "a"), REPOSITORY_OK, "%s",
+                 repository_detail(repository));
+    close(open(fifo, O_WRONLY | O_CLOEXEC)); /* what was left behind ends */
+    repository_close(repository);
+    unlink(fifo);
+}
+
+/* Opening the fifo waits for the child that writes to it; it ends when that child has. */
+static void *cancel_when_begun(void *repository)
+{
+    char byte;
+    int fd = open(fifo, O_RDONLY | O_CLOEXEC);
+    repository_cancel(repository);
+    ssize_t got = read(fd, &byte, 1);
+    close(fd);
+    return got == 0 ? repository : NULL;
+}
+
+Test(repository_exec, ends_a_command_that_never_ends_and_its_children)
+{
+    pthread_t thread;
+    void *ended;
+    struct repository *repository = command_with_fifo("sleep 1000 >%s | cat");
+    cr_assert_eq(pthread_create(&thread, NULL, cancel_when_begun, repository), 0);
+    cr_assert_eq(repository_remove(repository, "a"), REPOSITORY_E_CANCELLED);
+    cr_assert_eq(pthread_join(thread, &ended), 0);
+    cr_assert_eq(ended, repository);
+    repository_close(repository);
+    unlink(fifo);
+}

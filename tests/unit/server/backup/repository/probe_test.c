@@ -1,0 +1,52 @@
+#include "server/backup/repository/probe.h"
+
+#include <criterion/criterion.h>
+#include <ftw.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+static char root[] = "/tmp/holdfast-probe-XXXXXX";
+
+static int entry_remove(const char *path, const struct stat *st, int kind, struct FTW *where)
+{
+    (void)st, (void)kind, (void)where;
+    return remove(path);
+}
+
+/* Probes a folder behind a shell function, which may change what the command is asked for. */
+static enum repository_err probe(const char *changes, char detail[REPOSITORY_DETAIL_BYTES])
+{
+    char url[1024];
+    struct repository *repository;
+    cr_assert_not_null(mkdtemp(root));
+    snprintf(url, sizeof url, "exec:f() { %s examples/backup/store %s \"$@\"; }; f", changes, root);
+    cr_assert_eq(repository_open(&repository, url, detail), REPOSITORY_OK);
+    enum repository_err err = probe_run(repository, detail);
+    repository_close(repository);
+    nftw(root, entry_remove, 8, FTW_DEPTH | FTW_PHYS);
+    memcpy(strrchr(root, '-'), "-XXXXXX", 7);
+    return err;
+}
+
+Test(probe, slow_accepts_what_keeps_its_promises)
+{
+    char detail[REPOSITORY_DETAIL_BYTES] = "";
+    cr_assert_eq(probe("", detail), REPOSITORY_OK, "%s", detail);
+    cr_assert_eq(probe("test $1 != remove || return 42;", detail), REPOSITORY_OK, "%s", detail);
+}
+
+Test(probe, slow_finds_out_what_does_not)
+{
+    static const struct {
+        const char *changes, *says;
+    } rows[] = {
+        { "test $1 != create || { shift; set -- replace \"$@\"; };", "If-None-Match" },
+        { "test $1 != list || return 0;", "not in its list" },
+        { "test $1 != get || { echo 5; printf abcd; return; };", "does not return" },
+    };
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+        char detail[REPOSITORY_DETAIL_BYTES] = "";
+        cr_assert_eq(probe(rows[i].changes, detail), REPOSITORY_E_UNSUITED, "%s", detail);
+        cr_assert_not_null(strstr(detail, rows[i].says), "%s", detail);
+    }
+}

@@ -1,0 +1,99 @@
+#include "server/backup/repository/s3_role.h"
+
+#include <criterion/criterion.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <unistd.h>
+
+#include "tests/support/http_script.h"
+
+static const atomic_bool is_cancelled;
+
+/* Sets the variable to the script's server. */
+static void begin(const char *variable, const char *path, const struct http_step *steps)
+{
+    char url[128];
+    snprintf(url, sizeof url, "http://127.0.0.1:%d%s", http_script_begin(steps), path);
+    setenv(variable, url, 1);
+}
+
+static void expect_keys(void)
+{
+    struct credentials found;
+    char detail[CREDENTIALS_DETAIL_BYTES] = "";
+    cr_assert(role_find(&found, "home", &is_cancelled, detail), "%s", detail);
+    http_script_end();
+    cr_assert_str_eq(found.key_id, "id");
+    cr_assert_str_eq(found.secret, "a/secret+");
+    cr_assert_str_eq(found.token, "token==");
+}
+
+#define JSON                                                                      \
+    "{\"Code\" : \"Success\", \"AccessKeyId\" : \"id\",\n \"SecretAccessKey\" : " \
+    "\"a\\/secret+\", \"Token\":\"token==\"}"
+
+Test(s3_role, of_a_machine)
+{
+    static const struct http_step steps[] = {
+        { .expected = { "PUT /latest/api/token", "ttl-seconds:300" },
+          .answer = "200 OK",
+          .body = "T" },
+        { .expected = { "GET /latest/meta-data/iam/security-credentials/ HTTP",
+                        "x-aws-ec2-metadata-token:T\r\n" },
+          .answer = "200 OK",
+          .body = "backup\n" },
+        { .expected = { "/security-credentials/backup HTTP", "x-aws-ec2-metadata-token:T\r\n" },
+          .answer = "200 OK",
+          .body = JSON },
+        { .expected = { 0 } },
+    };
+    begin("AWS_EC2_METADATA_SERVICE_ENDPOINT", "", steps);
+    expect_keys();
+}
+
+Test(s3_role, of_a_container)
+{
+    static const struct http_step steps[] = {
+        { .expected = { "GET /v1/credentials HTTP", "authorization:who I am\r\n" },
+          .answer = "200 OK",
+          .body = JSON },
+        { .expected = { 0 } },
+    };
+    setenv("AWS_CONTAINER_AUTHORIZATION_TOKEN", "who I am", 1);
+    begin("AWS_CONTAINER_CREDENTIALS_FULL_URI", "/v1/credentials", steps);
+    expect_keys();
+}
+
+Test(s3_role, of_a_pod)
+{
+    static const struct http_step steps[] = {
+        { .expected = { "POST / HTTP", "Action=AssumeRoleWithWebIdentity&",
+                        "&WebIdentityToken=a.b-c",
+                        "&RoleArn=arn%3Aaws%3Aiam%3A%3A1%3Arole%2Fbackup&" },
+          .answer = "200 OK",
+          .body = "<R><Credentials><AccessKeyId>id</AccessKeyId><SecretAccessKey>a/secret+"
+                  "</SecretAccessKey><SessionToken>token==</SessionToken></Credentials></R>" },
+        { .expected = { 0 } },
+    };
+    char path[] = "/tmp/holdfast-role-XXXXXX";
+    int fd = mkstemp(path);
+    cr_assert_eq(write(fd, "a.b-c\n", 6), 6);
+    close(fd);
+    setenv("AWS_WEB_IDENTITY_TOKEN_FILE", path, 1);
+    setenv("AWS_ROLE_ARN", "arn:aws:iam::1:role/backup", 1);
+    begin("AWS_ENDPOINT_URL_STS", "", steps);
+    expect_keys();
+    unlink(path);
+}
+
+Test(s3_role, says_who_refuses)
+{
+    static const struct http_step steps[] = { { .expected = { "GET" }, .answer = "403 Forbidden" },
+                                              { .expected = { 0 } } };
+    struct credentials found;
+    char detail[CREDENTIALS_DETAIL_BYTES] = "";
+    begin("AWS_CONTAINER_CREDENTIALS_FULL_URI", "/x", steps);
+    cr_assert_not(role_find(&found, "home", &is_cancelled, detail));
+    http_script_end();
+    cr_assert_not_null(strstr(detail, "/x gives no keys for this container"), "%s", detail);
+}

@@ -1,0 +1,46 @@
+#include "server/backup/repository/s3_xml.h"
+
+#include <criterion/criterion.h>
+#include <stdio.h>
+
+/* "name=text;" of each element. */
+static void expect(const char *xml, const char *expected)
+{
+    char all[256] = "";
+    struct slice rest = slice_of_text(xml);
+    struct xml_element element;
+    while (xml_next(&rest, &element)) {
+        char text[32];
+        size_t size = strlen(all);
+        cr_assert(xml_text(&element, text, sizeof text));
+        snprintf(all + size, sizeof all - size, "%.*s=%s;", (int)element.name.size,
+                 (const char *)element.name.data, text);
+    }
+    cr_assert_str_eq(all, expected, "%s", xml);
+}
+
+Test(xml, gives_each_element_at_its_end)
+{
+    expect("<?xml version=\"1.0\"?><List xmlns=\"http://x/\"><Item><Key>a/b</Key><Size>5</Size>"
+           "</Item><Prefix/></List>",
+           "Key=a/b;Size=5;Item=;Prefix=;List=;");
+    expect("<Key>a&amp;lt;b&quot;&#39;&unknown;</Key>", "Key=a&lt;b\"'&unknown;;");
+}
+
+Test(xml, what_is_no_xml_has_no_elements)
+{
+    static const char *const texts[] = {
+        "", "<", "<a", "a>b", "<>", "</>", "not found", "<a>text"
+    };
+    for (size_t i = 0; i < sizeof texts / sizeof texts[0]; i++)
+        expect(texts[i], "");
+}
+
+Test(xml, says_when_a_text_does_not_fit)
+{
+    char text[4];
+    struct slice rest = slice_of_text("<a>123</a><b>1234</b>");
+    struct xml_element element;
+    cr_assert(xml_next(&rest, &element) && xml_text(&element, text, sizeof text));
+    cr_assert(xml_next(&rest, &element) && !xml_text(&element, text, sizeof text));
+}

@@ -1,0 +1,54 @@
+#include "server/backup/restore/catalog.h"
+
+#include <criterion/criterion.h>
+#include <stdlib.h>
+
+#include "tests/support/archive_rig.h"
+
+enum { STEP = 1000 };
+
+static struct archive_rig rig;
+
+/* Begins a line under this id, whose log goes on behind the revision. */
+static void timeline_add(uint64_t cluster_id, const char *parent, uint64_t revision)
+{
+    uint8_t *bytes;
+    size_t size;
+    const struct timeline_record timeline = timeline_begin(cluster_id, parent, 1000, revision);
+    cr_assert(timeline_pack(NULL, &timeline, &bytes, &size));
+    cr_assert_eq(repository_put(rig.repository, path_timeline_object(&timeline.place).text,
+                                REPOSITORY_IF_ABSENT, slice_of(bytes, size)),
+                 REPOSITORY_OK);
+    free(bytes);
+    rig.timeline = timeline.place;
+    rig.index = revision;
+    archive_rig_log(&rig, 10, 1000);
+}
+
+static uint64_t bump_of(const struct catalog *c)
+{
+    uint64_t bump;
+    cr_assert(catalog_bump_find(c, &c->bases[0], STEP, &bump), "%s", c->detail);
+    return bump;
+}
+
+Test(catalog, a_restore_begins_above_every_timeline_of_its_cluster)
+{
+    struct catalog first;
+    archive_rig_begin(&rig);
+    archive_rig_log(&rig, 10, 1000);
+    archive_rig_base(&rig, 1000);
+    archive_rig_log(&rig, 10, 1000);
+    archive_rig_catalog(&rig, &first);
+    cr_assert_eq(bump_of(&first), STEP);
+    timeline_add(rig.timeline.cluster_id, timeline_id_text(&rig.timeline).text, STEP + 20);
+    cr_assert_eq(bump_of(&first), 2 * STEP);
+    archive_rig_log(&rig, 50, 1000); /* between the restores of two members */
+    cr_assert_eq(bump_of(&first), 2 * STEP);
+    timeline_add(7, timeline_id_text(&rig.timeline).text, 2 * STEP + 20);
+    timeline_add(5, timeline_id_text(&rig.timeline).text, 3 * STEP + 20);
+    timeline_add(6, "", 9 * STEP); /* another cluster */
+    cr_assert_eq(bump_of(&first), 4 * STEP);
+    catalog_done(&first);
+    archive_rig_end(&rig);
+}

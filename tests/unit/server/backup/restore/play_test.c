@@ -1,0 +1,70 @@
+/* What a plan says about the window of the archive. */
+#include "server/backup/restore/play.h"
+
+#include <criterion/criterion.h>
+#include <stdio.h>
+
+#include "tests/support/archive_rig.h"
+
+static struct archive_rig rig;
+
+/* Complete states at 1, 4 and 7 s, which are revisions 10, 40 and 70. The log ends at 8 s. */
+static void setup(void)
+{
+    archive_rig_begin(&rig);
+    for (uint64_t second = 1; second <= 8; second++) {
+        archive_rig_log(&rig, 10, second * 1000);
+        if (second % 3 == 1)
+            archive_rig_base(&rig, second * 1000);
+    }
+}
+
+static void teardown(void)
+{
+    archive_rig_end(&rig);
+}
+
+TestSuite(play, .init = setup, .fini = teardown);
+
+static void on_warning(void *owner, const char *text)
+{
+    snprintf(owner, BACKUP_DETAIL_BYTES, "warning: %s", text);
+}
+
+static const char *said_of(uint64_t wall_ms)
+{
+    static char said[BACKUP_DETAIL_BYTES];
+    struct catalog catalog;
+    struct plan plan;
+    said[0] = '\0';
+    archive_rig_catalog(&rig, &catalog);
+    if (plan_make(&catalog,
+                  &(struct recovery_target){ .kind = RECOVERY_TARGET_TIME, .wall_ms = wall_ms },
+                  &plan, said))
+        plan_warn(&catalog, &plan, on_warning, said);
+    catalog_done(&catalog);
+    return said;
+}
+
+Test(play, a_time_behind_the_end_gets_a_warning)
+{
+    cr_assert_str_empty(said_of(2000));
+    cr_assert_str_empty(said_of(8000));
+    cr_assert(strstr(said_of(8001), "warning: the archive ends before this time"));
+    cr_assert(strstr(said_of(8001), "00:00:08.000Z, revisions from 10 to 80. "));
+}
+
+/* At first the log behind the oldest state stays, as it does for a mark. */
+Test(play, the_window_begins_behind_what_was_pruned)
+{
+    static const uint64_t removed[] = { 21, 31, 11, 1 };
+    for (size_t i = 0; i < sizeof removed / sizeof removed[0]; i++) {
+        cr_assert_eq(
+            repository_remove(rig.repository, path_segment(&rig.timeline, removed[i]).text),
+            REPOSITORY_OK);
+        cr_assert(strstr(said_of(500), "revisions from 40 to 80, and only some"), "%s",
+                  said_of(500));
+        cr_assert(strstr(said_of(3000), "warning: the archive may lack this time"));
+        cr_assert_str_empty(said_of(5000));
+    }
+}

@@ -1,0 +1,169 @@
+/* A replay of the log: what it makes of entries that change more than its memory holds. */
+#include "server/backup/restore/replay.h"
+
+#include <criterion/criterion.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/stat.h>
+
+#include "proto/pb_arena.h"
+#include "storage/snapshot/format.h"
+#include "tests/support/archive_rig.h"
+#include "tests/support/machine_rig.h"
+#include "tests/support/snapshot_rig.h"
+
+static struct archive_rig archive;
+static struct machine_rig member; /* in memory: the state must be the same as here */
+static struct base base;
+static struct replay *replay;
+static char dir[sizeof archive.root + 16];
+static char detail[BACKUP_DETAIL_BYTES];
+
+/* Puts the member's state into the archive. */
+static void base_make(void)
+{
+    const struct machine_state *state = machine_state(member.machine);
+    machine_rig_flush(&member);
+    struct snapshot_source *source = snapshot_rig_source(&member.store, SNAPSHOT_ROW_BYTES_MAX);
+    struct snapshot_read read = snapshot_rig_read(source, 0);
+    cr_assert(read.last);
+    archive.timeline.cluster_id = STORE_RIG_CLUSTER;
+    base = (struct base){ .timeline = archive.timeline,
+                          .snapshot_id = SNAPSHOT_RIG_ID,
+                          .file_count = 1,
+                          .pos = state->applied,
+                          .revision = state->revision,
+                          .state_hash = machine_state_hash(state) };
+    uint8_t *bytes;
+    size_t size;
+    cr_assert(base_rows_pack(NULL, &base, 0, read.chunk, &bytes, &size));
+    base.file_bytes = size;
+    cr_assert_eq(repository_put(archive.repository, base_file_name(&base, 0).text,
+                                REPOSITORY_IF_ABSENT, slice_of(bytes, size)),
+                 REPOSITORY_OK);
+    free(bytes);
+    block_unref(read.block);
+    snapshot_source_close(source);
+}
+
+static void setup(void)
+{
+    archive_rig_begin(&archive);
+    machine_rig_init(&member);
+    cr_assert_eq(machine_rig_put(&member, make_put(&member.arena, "first", "v")), ETCD_OK);
+    base_make();
+    snprintf(dir, sizeof dir, "%s/restored", archive.root);
+    cr_assert_eq(mkdir(dir, 0700), 0);
+    const struct replay_options options = {
+        .loop = archive.worker_pool.loop,
+        .repository = archive.repository,
+        .dir = dir,
+        .base = &base,
+        .memtable_bytes = 1, /* each entry fills it, and each slice of one */
+    };
+    cr_assert(replay_open(&replay, &options, detail), "%s", detail);
+}
+
+static void teardown(void)
+{
+    replay_close(replay);
+    machine_rig_done(&member);
+    archive_rig_end(&archive);
+}
+
+TestSuite(replay, .init = setup, .fini = teardown);
+
+/* Applies the command here and there. */
+static void apply(const Holdfastpb__Command *command)
+{
+    struct slice payload;
+    const struct entry_header header = {
+        .type = RAFT_ENTRY_COMMAND,
+        .pos = { .term = 1, .index = replay_state(replay)->applied.index + 1 },
+    };
+    cr_assert_eq(machine_rig_apply(&member, command, NULL), MACHINE_OK);
+    cr_assert(pb_arena_pack(&member.arena, &command->base, &payload));
+    cr_assert(replay_apply(replay, &header, payload), "%s", detail);
+    arena_reset(&member.arena);
+}
+
+static void put(const char *key, const char *value)
+{
+    Holdfastpb__Command command = HOLDFASTPB__COMMAND__INIT;
+    command.command_case = HOLDFASTPB__COMMAND__COMMAND_PUT;
+    command.put = make_put(&member.arena, key, value);
+    apply(&command);
+}
+
+/* Makes 900 keys from "k" on, and one more. */
+static void fill(void)
+{
+    static char keys[900][8];
+    put("last", "v");
+    Holdfastpb__Command command = HOLDFASTPB__COMMAND__INIT;
+    command.command_case = HOLDFASTPB__COMMAND__COMMAND_TXN;
+    command.txn = make_txn_empty(&member.arena);
+    for (int i = 0; i < 900; i++) {
+        snprintf(keys[i], sizeof keys[i], "k%03d", i);
+        make_then(&member.arena, command.txn, make_op_put(&member.arena, keys[i], "v"));
+    }
+    apply(&command);
+}
+
+/* Two keys are left, here and in what was restored. */
+static void expect_the_same(void)
+{
+    struct kv_range all = { .end_is_open = true };
+    struct kv_counting counting = { .on_loop = true, .steps_max = UINT64_MAX };
+    uint64_t count;
+    bool is_known;
+    cr_assert(replay_check(replay, machine_state_hash(machine_state(member.machine))), "%s",
+              detail);
+    cr_assert(replay_found(replay, &member.membership, 7, 0), "%s", detail);
+    struct kv_view *view = replay_view(replay);
+    all.revision = replay_state(replay)->revision;
+    cr_assert_eq(kv_view_count(view, &all, &counting, &count, &is_known), KV_OK);
+    kv_view_close(view);
+    cr_assert_eq(count, 2);
+}
+
+Test(replay, a_large_delete_is_flushed_in_parts)
+{
+    fill();
+    Holdfastpb__Command command = HOLDFASTPB__COMMAND__INIT;
+    command.command_case = HOLDFASTPB__COMMAND__COMMAND_DELETE_RANGE;
+    command.delete_range = make_delete(&member.arena, "k", "l");
+    apply(&command);
+    put("first", "again");
+    expect_the_same();
+}
+
+Test(replay, a_large_transaction_still_reads_what_it_has_changed)
+{
+    fill();
+    make_txn *txn = make_txn_empty(&member.arena);
+    make_then(&member.arena, txn, make_op_delete(&member.arena, "k", "l"));
+    make_then(&member.arena, txn, make_op_delete(&member.arena, "k", "l"));
+    Holdfastpb__Command command = HOLDFASTPB__COMMAND__INIT;
+    command.command_case = HOLDFASTPB__COMMAND__COMMAND_TXN;
+    command.txn = txn;
+    apply(&command);
+    expect_the_same();
+}
+
+/* A second flush waits for the first one, so the file shows that there were some. */
+Test(replay, flushes_when_few_entries_fill_the_memtable)
+{
+    static uint8_t value[1 << 20];
+    char path[sizeof dir + 32];
+    struct stat file;
+    Holdfastpb__Command command = HOLDFASTPB__COMMAND__INIT;
+    command.command_case = HOLDFASTPB__COMMAND__COMMAND_PUT;
+    command.put = make_put(&member.arena, "large", "");
+    command.put->value = (ProtobufCBinaryData){ sizeof value, value };
+    for (int i = 0; i < 4; i++)
+        apply(&command);
+    snprintf(path, sizeof path, "%s/store/data.mdb", dir);
+    cr_assert_eq(stat(path, &file), 0);
+    cr_assert_gt((size_t)file.st_size, sizeof value);
+}

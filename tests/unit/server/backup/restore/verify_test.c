@@ -1,0 +1,222 @@
+#include "server/backup/restore/verify.h"
+
+#include <criterion/criterion.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "tests/support/archive_rig.h"
+
+#define DAY_MS ((uint64_t)24 * 60 * 60 * 1000)
+
+static struct archive_rig rig;
+static struct base bases[2];
+
+static void setup(void)
+{
+    archive_rig_begin(&rig);
+    archive_rig_log(&rig, 5, DAY_MS);
+    bases[0] = archive_rig_base(&rig, DAY_MS);
+    archive_rig_log(&rig, 5, 2 * DAY_MS);
+    archive_rig_log(&rig, 5, 2 * DAY_MS);
+    bases[1] = archive_rig_base(&rig, 3 * DAY_MS);
+    archive_rig_log(&rig, 5, 3 * DAY_MS);
+}
+
+static void teardown(void)
+{
+    archive_rig_end(&rig);
+}
+
+TestSuite(verify, .init = setup, .fini = teardown);
+
+static char problems[4096];
+
+static void on_problem(void *owner, const char *text)
+{
+    (void)owner;
+    size_t size = strlen(problems);
+    snprintf(problems + size, sizeof problems - size, "%s\n", text);
+}
+
+static void on_progress(void *owner, uint64_t bytes, uint64_t total)
+{
+    (void)owner;
+    cr_assert_leq(bytes, total);
+}
+
+static struct verify_result verify_catalog(struct catalog *catalog, uint64_t window_ms,
+                                           struct sample sample)
+{
+    struct verify_result result;
+    char detail[BACKUP_DETAIL_BYTES] = "";
+    const struct verify_options options = { .catalog = catalog,
+                                            .worker_pool = rig.worker_pool,
+                                            .sample = sample,
+                                            .window_ms = window_ms,
+                                            .problem = on_problem,
+                                            .progress = on_progress };
+    problems[0] = '\0';
+    cr_assert(verify_run(&options, &result, detail), "%s", detail);
+    return result;
+}
+
+static struct verify_result verify_sample(uint64_t window_ms, struct sample sample)
+{
+    struct catalog catalog;
+    archive_rig_catalog(&rig, &catalog);
+    struct verify_result result = verify_catalog(&catalog, window_ms, sample);
+    catalog_done(&catalog);
+    return result;
+}
+
+static struct verify_result verify(uint64_t window_ms)
+{
+    return verify_sample(window_ms, (struct sample){ .days = 1 });
+}
+
+/* Replaces a byte in the middle. */
+static void damage(struct object_path name)
+{
+    uint8_t *bytes;
+    size_t size;
+    cr_assert_eq(repository_get_whole(rig.repository, name.text, 1 << 20, &bytes, &size),
+                 REPOSITORY_OK);
+    bytes[size / 2] ^= 1;
+    cr_assert_eq(
+        repository_put(rig.repository, name.text, REPOSITORY_REPLACE, slice_of(bytes, size)),
+        REPOSITORY_OK);
+    free(bytes);
+}
+
+Test(verify, finds_nothing_wrong_with_a_whole_backup)
+{
+    struct verify_result result = verify(14 * DAY_MS);
+    cr_assert_str_eq(problems, "");
+    cr_assert_eq(result.objects, 6);
+    cr_assert_eq(result.since_ms, DAY_MS);
+}
+
+Test(verify, names_a_damaged_file_and_what_is_left)
+{
+    damage(path_segment(&rig.timeline, 11));
+    struct verify_result result = verify(14 * DAY_MS);
+    cr_assert_eq(result.problems, 2, "%s", problems);
+    cr_assert_not_null(strstr(problems, "log/00000000000000000011.seg: "), "%s", problems);
+    cr_assert_not_null(strstr(problems, "lacks the entries from 11 to 15"), "%s", problems);
+    cr_assert_eq(result.since_ms, 3 * DAY_MS);
+}
+
+Test(verify, a_missing_part_of_the_log_is_a_problem_in_the_window_alone)
+{
+    cr_assert_eq(repository_remove(rig.repository, path_segment(&rig.timeline, 6).text),
+                 REPOSITORY_OK);
+    cr_assert_eq(verify(2 * DAY_MS).problems, 1, "%s", problems);
+    cr_assert_eq(verify(DAY_MS).problems, 0, "%s", problems);
+}
+
+/* One leader had a gap, and began the log anew behind it. The next one had what was missing. */
+Test(verify, a_gap_that_was_filled_is_none)
+{
+    rig.sum = 0;
+    archive_rig_log(&rig, 5, 3 * DAY_MS);
+    cr_assert_eq(verify(14 * DAY_MS).problems, 0, "%s", problems);
+    rig.sum = 1;
+    archive_rig_log(&rig, 5, 3 * DAY_MS);
+    cr_assert_eq(verify(14 * DAY_MS).problems, 1, "%s", problems);
+}
+
+Test(verify, a_damaged_state_does_not_count)
+{
+    damage(path_base_manifest(&rig.timeline, bases[0].pos.index));
+    cr_assert_eq(verify(14 * DAY_MS).problems, 1, "%s", problems);
+    damage(path_base_manifest(&rig.timeline, bases[0].pos.index)); /* and back */
+    damage(base_file_name(&bases[0], 0));
+    struct verify_result result = verify(14 * DAY_MS);
+    cr_assert_eq(result.problems, 1, "%s", problems);
+    cr_assert_eq(result.since_ms, 3 * DAY_MS);
+}
+
+/* ---- shares ---- */
+
+static struct verify_result check(void)
+{
+    return verify_sample(14 * DAY_MS, (struct sample){ .days = 0 });
+}
+
+/* The first state has two files of the log behind it and one before it, the second one has one. */
+Test(verify, each_file_has_its_day)
+{
+    enum { DAYS = 7 };
+    const size_t objects[DAYS] = { 0, 0, 4, 0, 2, 0, 0 };
+    for (uint64_t day = DAYS; day < 3 * DAYS; day++) {
+        const struct sample sample = { .days = DAYS, .wall_ms = day * DAY_MS + 1 };
+        struct verify_result result = verify_sample(14 * DAY_MS, sample);
+        cr_assert_eq(result.objects, objects[day % DAYS], "day %d: %zu", (int)day, result.objects);
+        cr_assert_eq(result.problems, 0, "%s", problems);
+        cr_assert_eq(result.since_ms, DAY_MS);
+    }
+}
+
+Test(verify, a_damaged_file_is_found_on_its_day)
+{
+    damage(path_segment(&rig.timeline, 11));
+    cr_assert_eq(check().problems, 0, "%s", problems);
+    cr_assert_eq(verify_sample(14 * DAY_MS, (struct sample){ 7, 10 * DAY_MS }).problems, 0);
+    cr_assert_eq(verify_sample(14 * DAY_MS, (struct sample){ 7, 9 * DAY_MS }).problems, 2);
+}
+
+static void lose(struct object_path name)
+{
+    cr_assert_eq(repository_remove(rig.repository, name.text), REPOSITORY_OK);
+}
+
+Test(verify, a_check_finds_what_is_missing)
+{
+    struct verify_result result = check();
+    cr_assert_eq(result.problems, 0, "%s", problems);
+    cr_assert_eq(result.objects, 0);
+    cr_assert_eq(result.since_ms, DAY_MS);
+    lose(base_file_name(&bases[1], 0));
+    cr_assert_eq(check().problems, 1, "%s", problems);
+    cr_assert_not_null(strstr(problems, "-000000: it is missing"), "%s", problems);
+    lose(path_segment(&rig.timeline, 11));
+    cr_assert_eq(check().problems, 2, "%s", problems);
+    cr_assert_not_null(strstr(problems, "lacks the entries from 11 to 15"), "%s", problems);
+}
+
+/* `backup prune` removes a state after the check has begun. */
+Test(verify, a_check_misses_nothing_that_is_being_pruned)
+{
+    struct catalog catalog;
+    archive_rig_catalog(&rig, &catalog);
+    lose(path_base_manifest(&rig.timeline, bases[0].pos.index));
+    lose(base_file_name(&bases[0], 0));
+    struct verify_result result =
+        verify_catalog(&catalog, 14 * DAY_MS, (struct sample){ .days = 0 });
+    catalog_done(&catalog);
+    cr_assert_eq(result.problems, 0, "%s", problems);
+    cr_assert_eq(result.since_ms, 3 * DAY_MS);
+}
+
+/* Somebody put the log of another time there. */
+Test(verify, a_check_compares_the_sums_of_neighbours)
+{
+    rig.sum = 1;
+    archive_rig_log(&rig, 5, 3 * DAY_MS);
+    cr_assert_eq(check().problems, 1, "%s", problems);
+    cr_assert_not_null(strstr(problems, "does not continue"), "%s", problems);
+}
+
+Test(verify, what_can_be_restored_ends_at_the_first_gap_behind_a_whole_state)
+{
+    for (uint64_t day = 4; day <= 6; day++)
+        archive_rig_log(&rig, 5, day * DAY_MS);
+    lose(path_segment(&rig.timeline, 11));
+    cr_assert_eq(check().until_ms, 6 * DAY_MS);
+    lose(path_segment(&rig.timeline, 26));
+    cr_assert_eq(check().until_ms, 4 * DAY_MS);
+    lose(base_file_name(&bases[1], 0));
+    cr_assert_eq(check().until_ms, 2 * DAY_MS);
+    lose(base_file_name(&bases[0], 0));
+    cr_assert_eq(check().until_ms, 0);
+}

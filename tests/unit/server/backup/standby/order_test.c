@@ -1,0 +1,187 @@
+/* Whatever part of a repository is hidden, a standby is never led or copied backwards. */
+#include <criterion/criterion.h>
+#include <stdio.h>
+
+#include "server/backup/restore/bootstrap.h"
+#include "server/backup/standby/timeline_history.h"
+#include "server/members/era.h"
+#include "tests/support/archive_rig.h"
+
+enum { STEPS_MAX = 4, PARTS = 3, ENTRIES = 10, NONE = -1 };
+
+#define CLAIMED (2 * ERAS_APART)
+#define INSTEAD (3 * ERAS_APART)
+
+enum kind { END, BOOTSTRAP, RESTORE, PROMOTION, GIVES_WAY, FORCE, GAP };
+
+/* A timeline. A story lists them in their true order, whatever their clocks and terms say. */
+struct step {
+    enum kind kind;
+    int parent;
+    uint64_t era;
+    uint64_t began_s;
+};
+
+static struct archive_rig rig;
+static struct timeline_id places[STEPS_MAX];
+static struct history_pos ends[STEPS_MAX]; /* of a standby that has all of a timeline */
+static struct history_pos bases[STEPS_MAX];
+static const struct step *steps;
+static int count;
+
+static struct history_id history_of(const struct step *step)
+{
+    struct history_id id = step->parent == NONE ? (struct history_id){ 0 } : ends[step->parent].id;
+    if (step->kind == FORCE)
+        id.forced_ms = step->began_s * 1000;
+    if (step->kind == FORCE || step->kind == GAP)
+        return id;
+    return (struct history_id){ .began_ms = step->began_s * 1000,
+                                .source_ms = id.began_ms,
+                                .first_term = step->era * ERA_TERMS + 1,
+                                .is_promoted = step->kind == PROMOTION || step->kind == GIVES_WAY };
+}
+
+/* Each timeline forks off the end of its parent, and has a base backup halfway. */
+static void timeline_add(int i)
+{
+    const struct step *step = &steps[i];
+    struct raft_pos fork = step->parent == NONE ? (struct raft_pos){ 0 } : ends[step->parent].pos;
+    rig.term = rig.base_term = step->era * ERA_TERMS + 1;
+    struct timeline_record timeline = { .began_ms = step->began_s * 1000,
+                                        .parent_index = fork.index,
+                                        .parent_term = fork.term,
+                                        .first_term = rig.term,
+                                        .is_failover = step->kind == PROMOTION,
+                                        .gives_way = step->kind == GIVES_WAY,
+                                        .continues = step->kind == FORCE || step->kind == GAP,
+                                        .history = history_of(step) };
+    if (step->parent != NONE)
+        rig.timeline = places[step->parent];
+    archive_rig_fork(&rig, timeline);
+    if (step->kind == GAP)
+        rig.index += ENTRIES;
+    archive_rig_log(&rig, ENTRIES, 1);
+    bases[i] = (struct history_pos){ timeline.history, archive_rig_base(&rig, 1).pos };
+    archive_rig_log(&rig, ENTRIES, 1);
+    places[i] = rig.timeline;
+    ends[i] = (struct history_pos){ timeline.history, { rig.term, rig.index } };
+}
+
+static void part_toggle(int part)
+{
+    static const char *const names[PARTS] = { "line", "log", "base" };
+    char shown[512], hidden[512];
+    snprintf(shown, sizeof shown, "%s/%s/%s", rig.root,
+             timeline_id_text(&places[part / PARTS]).text, names[part % PARTS]);
+    snprintf(hidden, sizeof hidden, "%s/hidden-%d", rig.root, part);
+    cr_assert(rename(shown, hidden) == 0 || rename(hidden, shown) == 0);
+}
+
+static bool is_of(const struct history_id *id, int i)
+{
+    uint8_t a[HISTORY_ID_BYTES], b[HISTORY_ID_BYTES];
+    history_id_encode(id, a);
+    history_id_encode(&ends[i].id, b);
+    return memcmp(a, b, sizeof a) == 0;
+}
+
+static bool may_follow(int own, unsigned hidden)
+{
+    struct timeline_history timeline_history = { 0 };
+    char detail[BACKUP_DETAIL_BYTES];
+    if (timeline_history_find(rig.repository, rig.timeline.cluster_id, ends[own].id, ends[own].pos,
+                              &timeline_history, detail) == TIMELINE_HISTORY_FAILED)
+        return false;
+    bool is_forward = false;
+    for (int i = own; i < count; i++)
+        is_forward |= is_of(&timeline_history.history, i) && steps[i].kind != GIVES_WAY;
+    if (!is_forward)
+        cr_assert_fail("a standby of timeline %d is led back; hidden: %#x", own, hidden);
+    return true;
+}
+
+static bool may_copy(const struct history_pos *base, int own, unsigned hidden)
+{
+    if (!history_pos_is_later(base, &ends[own]))
+        return false;
+    bool is_forward = false;
+    for (int i = own + 1; i < count; i++)
+        is_forward |= is_of(&base->id, i) && base->pos.index == bases[i].pos.index &&
+                      steps[i].kind != GIVES_WAY;
+    if (!is_forward)
+        cr_assert_fail("a standby of timeline %d is copied back; hidden: %#x", own, hidden);
+    return true;
+}
+
+static void decisions_check(unsigned hidden)
+{
+    struct catalog c;
+    struct history_pos base = { 0 };
+    char detail[BACKUP_DETAIL_BYTES];
+    if (catalog_open_newest(&c, rig.repository, "", detail))
+        base = seed_newest_base(&c);
+    catalog_done(&c);
+    for (int own = 0; own < count; own++) {
+        if (steps[own].kind == GIVES_WAY) /* no standby ever has its data */
+            continue;
+        bool follows = may_follow(own, hidden), copies = may_copy(&base, own, hidden);
+        if (hidden == 0)
+            cr_assert(follows && (copies || own == count - 1),
+                      "a standby of timeline %d is stuck in an intact repository", own);
+    }
+}
+
+/* Visits the subsets in Gray code order, so that each differs from the last by one rename. */
+static void story_check(const struct step story[STEPS_MAX])
+{
+    archive_rig_begin(&rig);
+    cr_assert_eq(repository_remove(rig.repository, path_timeline_object(&rig.timeline).text),
+                 REPOSITORY_OK);
+    steps = story;
+    for (count = 0; count < STEPS_MAX && story[count].kind != END; count++)
+        timeline_add(count);
+    for (unsigned i = 0; i < 1u << (count * PARTS); i++) {
+        if (i > 0)
+            part_toggle(__builtin_ctz(i));
+        decisions_check(i ^ (i >> 1));
+    }
+    archive_rig_end(&rig);
+}
+
+#define STORY(name, ...)                                                                  \
+    Test(order, name)                                                                     \
+    {                                                                                     \
+        story_check((struct step[STEPS_MAX]){ { BOOTSTRAP, NONE, 0, 10 }, __VA_ARGS__ }); \
+    }
+
+STORY(undone_promotion, { PROMOTION, 0, CLAIMED, 20 }, { RESTORE, 0, 1, 30 })
+STORY(sibling_restores, { RESTORE, 0, 1, 20 }, { GAP, 1, 1, 30 }, { RESTORE, 0, 1, 40 })
+STORY(promotion_after_a_restore, { RESTORE, 0, 1, 20 }, { PROMOTION, 0, CLAIMED, 30 })
+STORY(instead_of_one_that_began_later, { PROMOTION, 0, CLAIMED, 30 }, { PROMOTION, 0, INSTEAD, 20 })
+STORY(promotion_that_gave_way, { GIVES_WAY, 0, 9, 30 }, { PROMOTION, 0, 5, 20 })
+STORY(gaps, { GAP, 0, 0, 20 }, { GAP, 1, 0, 30 })
+STORY(forced_twice, { FORCE, 0, 9, 20 }, { FORCE, 0, 5, 30 })
+STORY(forced_after_a_promotion, { FORCE, 0, 9, 30 }, { PROMOTION, 0, CLAIMED, 20 })
+
+Test(order, a_bootstrap_succeeds_nothing)
+{
+    const struct history_id old = { .began_ms = 1000, .first_term = 1 };
+    const struct history_id new = { .began_ms = 2000, .first_term = 1 };
+    cr_assert_eq(history_compare(&new, &old), HISTORY_NOT_LATER);
+    cr_assert_eq(history_compare(&old, &new), HISTORY_NOT_LATER);
+}
+
+Test(order, an_abandoned_incarnation_does_not_outrank_a_later_forced_restart)
+{
+    const struct history_id forced = { .began_ms = 1000, .first_term = 1, .forced_ms = 4000 };
+    struct history_id restored = { .began_ms = 2000, .source_ms = 1000, .first_term = ERA_TERMS };
+    const struct history_id its_promotion = {
+        .began_ms = 3000, .source_ms = 2000, .first_term = 2 * ERA_TERMS, .is_promoted = true
+    };
+    cr_assert_eq(history_compare(&restored, &forced), HISTORY_NOT_LATER);
+    cr_assert_eq(history_compare(&its_promotion, &forced), HISTORY_NOT_LATER);
+    cr_assert_eq(history_compare(&forced, &restored), HISTORY_NOT_LATER);
+    restored.forced_ms = 5000;
+    cr_assert_eq(history_compare(&restored, &forced), HISTORY_LATER);
+}

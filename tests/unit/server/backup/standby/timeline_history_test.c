@@ -1,0 +1,177 @@
+/* Where a follower of the archive goes on, when another cluster has taken over. */
+#include "server/backup/standby/timeline_history.h"
+
+#include <criterion/criterion.h>
+#include <stdio.h>
+#include <unistd.h>
+
+#include "tests/support/archive_rig.h"
+
+enum { FORK = 20, NEW_TERM = 1000001 };
+
+static struct archive_rig rig;
+static struct timeline_id old, new;
+
+/* The old cluster has written ten more entries behind the fork, and then begun one more line. */
+static void setup(void)
+{
+    archive_rig_begin(&rig);
+    for (int i = 0; i < 3; i++)
+        archive_rig_log(&rig, 10, 1);
+    old = rig.timeline;
+    archive_rig_fork(&rig, (struct timeline_record){ .began_ms = 2000000,
+                                                     .parent_index = FORK,
+                                                     .parent_term = 1,
+                                                     .parent_hash = 99,
+                                                     .first_term = NEW_TERM,
+                                                     .is_failover = true });
+    new = rig.timeline;
+    rig.term = NEW_TERM;
+    archive_rig_log(&rig, 10, 1);
+    archive_rig_log(&rig, 10, 1);
+    rig.timeline = old;
+    archive_rig_fork(&rig, (struct timeline_record){
+                               .began_ms = 3000000, .parent_index = 30, .continues = true });
+}
+
+static void teardown(void)
+{
+    archive_rig_end(&rig);
+}
+
+TestSuite(timeline_history, .init = setup, .fini = teardown);
+
+static enum timeline_history_err find(struct raft_pos at,
+                                      struct timeline_history *ret_timeline_history)
+{
+    char detail[BACKUP_DETAIL_BYTES] = "";
+    return timeline_history_find(rig.repository, old.cluster_id, (struct history_id){ 0 }, at,
+                                 ret_timeline_history, detail);
+}
+
+Test(timeline_history, leads_over_the_fork)
+{
+    static const struct {
+        const char *rule;
+        struct raft_pos at;
+        enum timeline_history_err err;
+        const struct timeline_id *timeline;
+        uint64_t first_index, last_index;
+    } rows[] = {
+        { "before the fork, the old line counts", { 1, 5 }, TIMELINE_HISTORY_OK, &old, 1, FORK },
+        { "up to the fork", { 1, 19 }, TIMELINE_HISTORY_OK, &old, 11, FORK },
+        { "and behind it the new one", { 1, FORK }, TIMELINE_HISTORY_OK, &new, 21, UINT64_MAX },
+        { "what the old cluster has written since",
+          { 1, 25 },
+          TIMELINE_HISTORY_STRAYED,
+          NULL,
+          0,
+          0 },
+        { "and the new one", { NEW_TERM, 25 }, TIMELINE_HISTORY_OK, &new, 21, UINT64_MAX },
+        { "the end", { NEW_TERM, 40 }, TIMELINE_HISTORY_OK, &new, 41, UINT64_MAX },
+    };
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+        struct timeline_history timeline_history;
+        cr_assert_eq(find(rows[i].at, &timeline_history), rows[i].err, "%s", rows[i].rule);
+        if (rows[i].err != TIMELINE_HISTORY_OK)
+            continue;
+        cr_assert_str_eq(timeline_history.timeline.name, rows[i].timeline->name, "%s",
+                         rows[i].rule);
+        cr_assert_eq(timeline_history.file.first_index, rows[i].first_index, "%s", rows[i].rule);
+        cr_assert_eq(timeline_history.last_index, rows[i].last_index, "%s", rows[i].rule);
+    }
+}
+
+/* So a member that comes back need not read what it has. */
+Test(timeline_history, names_the_fork)
+{
+    struct timeline_history timeline_history;
+    cr_assert_eq(find((struct raft_pos){ 1, 5 }, &timeline_history), TIMELINE_HISTORY_OK);
+    cr_assert_eq(timeline_history.known[0].index, FORK);
+    cr_assert_eq(timeline_history.known[0].term, 1);
+    cr_assert_eq(find((struct raft_pos){ 1, FORK }, &timeline_history), TIMELINE_HISTORY_OK);
+    cr_assert_eq(timeline_history.fork_index, FORK);
+    cr_assert_eq(timeline_history.fork_hash, 99);
+}
+
+Test(timeline_history, says_when_the_log_is_gone)
+{
+    struct timeline_history timeline_history;
+    cr_assert_eq(repository_remove(rig.repository, path_segment(&old, 1).text), REPOSITORY_OK);
+    cr_assert_eq(find((struct raft_pos){ 1, 5 }, &timeline_history), TIMELINE_HISTORY_GONE);
+    cr_assert_eq(find((struct raft_pos){ 1, 10 }, &timeline_history), TIMELINE_HISTORY_OK);
+}
+
+Test(timeline_history, says_when_a_timeline_ends_before_the_fork)
+{
+    struct timeline_history timeline_history;
+    for (uint64_t first = 11; first <= 21; first += 10)
+        cr_assert_eq(repository_remove(rig.repository, path_segment(&old, first).text),
+                     REPOSITORY_OK);
+    cr_assert_eq(find((struct raft_pos){ 1, 10 }, &timeline_history), TIMELINE_HISTORY_OK,
+                 "there is nothing to copy yet");
+    rig.timeline = new;
+    archive_rig_base(&rig, 2000000);
+    cr_assert_eq(find((struct raft_pos){ 1, 10 }, &timeline_history), TIMELINE_HISTORY_GONE);
+    cr_assert_eq(find((struct raft_pos){ 1, 5 }, &timeline_history), TIMELINE_HISTORY_OK);
+}
+
+/* Its clock was ahead of the next leader's. */
+Test(timeline_history, passes_a_timeline_that_its_leader_has_left)
+{
+    struct timeline_history timeline_history;
+    rig.timeline = old;
+    archive_rig_fork(&rig, (struct timeline_record){ .began_ms = 9000000,
+                                                     .parent_index = FORK,
+                                                     .parent_term = 1,
+                                                     .first_term = NEW_TERM,
+                                                     .is_failover = true });
+    cr_assert_eq(find((struct raft_pos){ NEW_TERM, 25 }, &timeline_history), TIMELINE_HISTORY_OK);
+    cr_assert_str_eq(timeline_history.timeline.name, new.name);
+    rig.term = NEW_TERM;
+    archive_rig_log(&rig, 10, 1); /* it was not left */
+    cr_assert_eq(find((struct raft_pos){ NEW_TERM, 25 }, &timeline_history), TIMELINE_HISTORY_OK);
+    cr_assert_str_eq(timeline_history.timeline.name, rig.timeline.name);
+}
+
+static enum timeline_history_end end_check(uint64_t index)
+{
+    struct timeline_history timeline_history;
+    char detail[BACKUP_DETAIL_BYTES];
+    if (find((struct raft_pos){ NEW_TERM, index }, &timeline_history) != TIMELINE_HISTORY_OK)
+        return TIMELINE_HISTORY_END_UNKNOWN;
+    return timeline_history_check_end(&timeline_history, index, detail);
+}
+
+static void plant(struct path_log file)
+{
+    cr_assert_eq(repository_put(rig.repository, path_log(&new, file).text, REPOSITORY_IF_ABSENT,
+                                slice_of_text("junk")),
+                 REPOSITORY_OK);
+}
+
+Test(timeline_history, the_end_is_unknown_while_a_damaged_file_may_lie_beyond_it)
+{
+    static const struct path_log files[] = { { 41, 0 }, { 99, 0 }, { 21, 99 }, { 0, 99 } };
+    plant((struct path_log){ .first_index = 25 });
+    cr_assert_eq(end_check(30), TIMELINE_HISTORY_END_AHEAD);
+    cr_assert_eq(end_check(40), TIMELINE_HISTORY_END_REACHED);
+    for (size_t i = 0; i < sizeof files / sizeof files[0]; i++) {
+        plant(files[i]);
+        cr_assert_eq(end_check(40), TIMELINE_HISTORY_END_UNKNOWN, "file %zu", i);
+        cr_assert_eq(repository_remove(rig.repository, path_log(&new, files[i]).text),
+                     REPOSITORY_OK);
+    }
+}
+
+Test(timeline_history, an_error_does_not_prove_that_a_later_timeline_has_no_base_backup)
+{
+    struct timeline_history timeline_history;
+    char link[1024];
+    for (uint64_t first = 11; first <= 21; first += 10)
+        cr_assert_eq(repository_remove(rig.repository, path_segment(&old, first).text),
+                     REPOSITORY_OK);
+    snprintf(link, sizeof link, "%s/%s/base", rig.root, timeline_id_text(&new).text);
+    cr_assert_eq(symlink("nowhere", link), 0);
+    cr_assert_eq(find((struct raft_pos){ 1, 10 }, &timeline_history), TIMELINE_HISTORY_FAILED);
+}

@@ -1,0 +1,57 @@
+/* Who may write all keys of a lease, while members look at its keys and others change them. */
+#include "server/keyspace/lease_writers.h"
+
+#include <criterion/criterion.h>
+
+enum { LEASE = 7, EPOCH = 3 };
+
+static struct lease_writers *writers;
+
+static void setup(void)
+{
+    writers = lease_writers_new(hash_seed_fixed(1), hash_seed_fixed(2));
+}
+
+static void done(void)
+{
+    lease_writers_free(writers);
+}
+
+TestSuite(lease_writers, .init = setup, .fini = done);
+
+static uint64_t begin(const char *user, uint64_t epoch)
+{
+    return lease_writers_begin(writers, LEASE, slice_of_text(user), epoch);
+}
+
+static bool knows(const char *user, uint64_t epoch)
+{
+    return lease_writers_has(writers, LEASE, slice_of_text(user), epoch);
+}
+
+Test(lease_writers, a_look_is_remembered_for_its_user_and_epoch)
+{
+    uint64_t look = begin("ann", EPOCH);
+    cr_assert_not(knows("ann", EPOCH));
+    lease_writers_end(writers, LEASE, look);
+    cr_assert(knows("ann", EPOCH));
+    cr_assert_not(knows("ann", EPOCH + 1));
+    cr_assert_not(knows("bob", EPOCH));
+    lease_writers_on_attach(writers, LEASE, slice_of_text("ann"));
+    cr_assert(knows("ann", EPOCH));
+    lease_writers_on_attach(writers, LEASE, slice_of_text("bob"));
+    cr_assert_not(knows("ann", EPOCH));
+}
+
+/* A client may renew again before the first look has ended. */
+Test(lease_writers, an_older_look_says_nothing_about_a_newer_one)
+{
+    uint64_t first = begin("ann", EPOCH);
+    lease_writers_on_attach(writers, LEASE, slice_of_text("bob"));
+    uint64_t second = begin("ann", EPOCH);
+    lease_writers_end(writers, LEASE, first); /* it has not seen bob's key */
+    cr_assert_not(knows("ann", EPOCH));
+    cr_assert_neq(begin("ann", EPOCH + 1), second);
+    lease_writers_end(writers, LEASE, second); /* permissions have changed since */
+    cr_assert_not(knows("ann", EPOCH + 1));
+}

@@ -1,0 +1,244 @@
+/* State beside the keys: rows, alarms, the feature level, and what of it the hashes cover. */
+#include "server/keyspace/table.h"
+
+#include <criterion/criterion.h>
+
+#include "proto/pb_arena.h"
+#include "tests/support/machine_rig.h"
+
+static struct machine_rig rig;
+
+static void setup(void)
+{
+    machine_rig_init(&rig);
+}
+
+static void done(void)
+{
+    machine_rig_done(&rig);
+}
+
+TestSuite(machine_part, .init = setup, .fini = done);
+
+/* Whether the alarm was there, or is now. */
+static bool alarm_change(struct machine_rig *r, uint64_t member, uint32_t type, bool is_on)
+{
+    Holdfastpb__AlarmChange change = HOLDFASTPB__ALARM_CHANGE__INIT;
+    change.member_id = member;
+    change.type = type;
+    change.is_on = is_on;
+    Holdfastpb__Command command = HOLDFASTPB__COMMAND__INIT;
+    command.command_case = HOLDFASTPB__COMMAND__COMMAND_ALARM;
+    command.alarm = &change;
+    struct machine_reply reply = { .arena = &r->arena };
+    cr_assert_eq(machine_rig_apply(r, &command, &reply), MACHINE_OK);
+    cr_assert_eq(reply.error, ETCD_OK);
+    return reply.alarm.type != MACHINE_ALARM_NONE;
+}
+
+static bool is_on(uint64_t member, enum machine_alarm_type type)
+{
+    return machine_alarm_is_on(machine_alarms(rig.machine), member, type);
+}
+
+static struct machine_state state(void)
+{
+    return *machine_state(rig.machine);
+}
+
+Test(machine_part, an_alarm_is_of_a_member_and_a_type)
+{
+    cr_assert(alarm_change(&rig, 7, MACHINE_ALARM_NOSPACE, true));
+    cr_assert(alarm_change(&rig, 7, MACHINE_ALARM_NOSPACE, true), "again: it is on");
+    cr_assert(alarm_change(&rig, 3, MACHINE_ALARM_CORRUPT, true));
+    cr_assert_not(alarm_change(&rig, 3, MACHINE_ALARM_NONE, true));
+    cr_assert_not(alarm_change(&rig, 3, 9, true), "a type that nobody knows");
+    cr_assert_eq(machine_alarms(rig.machine)->count, 2);
+    cr_assert(is_on(0, MACHINE_ALARM_NOSPACE) && is_on(7, MACHINE_ALARM_NOSPACE));
+    cr_assert_not(is_on(3, MACHINE_ALARM_NOSPACE));
+    cr_assert_not(alarm_change(&rig, 3, MACHINE_ALARM_NOSPACE, false), "it was not on");
+    cr_assert(alarm_change(&rig, 7, MACHINE_ALARM_NOSPACE, false));
+    cr_assert_not(is_on(0, MACHINE_ALARM_NOSPACE));
+    cr_assert(is_on(3, MACHINE_ALARM_CORRUPT));
+}
+
+Test(machine_part, a_removed_member_gets_no_alarm)
+{
+    cr_assert(membership_remove(&rig.membership, 1));
+    cr_assert_not(alarm_change(&rig, 1, MACHINE_ALARM_NOSPACE, true));
+    cr_assert_not(is_on(0, MACHINE_ALARM_NOSPACE));
+}
+
+Test(machine_part, without_space_nothing_is_put)
+{
+    struct arena *a = &rig.arena;
+    cr_assert_eq(machine_rig_put(&rig, make_put(a, "k", "v")), ETCD_OK);
+    alarm_change(&rig, 7, MACHINE_ALARM_NOSPACE, true);
+    cr_assert_eq(machine_rig_put(&rig, make_put(a, "k", "w")), ETCD_E_NO_SPACE);
+    int64_t deleted;
+    cr_assert_eq(machine_rig_delete(&rig, make_delete(a, "k", NULL), &deleted), ETCD_OK);
+    cr_assert_eq(deleted, 1);
+    cr_assert_eq(machine_rig_compact(&rig, state().revision), ETCD_OK);
+    alarm_change(&rig, 7, MACHINE_ALARM_NOSPACE, false);
+    cr_assert_eq(machine_rig_put(&rig, make_put(a, "k", "w")), ETCD_OK);
+}
+
+static enum etcd_error revoke(uint64_t expired_in_term)
+{
+    int64_t id = 7;
+    Holdfastpb__LeaseRevoke r = HOLDFASTPB__LEASE_REVOKE__INIT;
+    r.ids = &id;
+    r.n_ids = 1;
+    r.expired_in_term = expired_in_term;
+    Holdfastpb__Command command = HOLDFASTPB__COMMAND__INIT;
+    command.command_case = HOLDFASTPB__COMMAND__COMMAND_LEASE_REVOKE;
+    command.lease_revoke = &r;
+    struct machine_reply reply = { .arena = &rig.arena };
+    cr_assert_eq(machine_rig_apply(&rig, &command, &reply), MACHINE_OK);
+    return reply.error;
+}
+
+/* Leases end all the same, or their keys would live for ever. */
+Test(machine_part, behind_another_cluster_clients_change_nothing)
+{
+    struct arena *a = &rig.arena;
+    int64_t deleted;
+    cr_assert_eq(machine_rig_put(&rig, make_put(a, "k", "v")), ETCD_OK);
+    cr_assert(alarm_change(&rig, 7, MACHINE_ALARM_MOVED, true));
+    cr_assert_eq(machine_rig_put(&rig, make_put(a, "k", "w")), ETCD_E_MOVED);
+    cr_assert_eq(machine_rig_delete(&rig, make_delete(a, "k", NULL), &deleted), ETCD_E_MOVED);
+    cr_assert_eq(revoke(0), ETCD_E_MOVED);
+    cr_assert_neq(revoke(1), ETCD_E_MOVED);
+    cr_assert_str_eq(machine_rig_value(&rig, "k"), "v");
+    cr_assert(alarm_change(&rig, 7, MACHINE_ALARM_MOVED, false));
+    cr_assert_eq(machine_rig_put(&rig, make_put(a, "k", "w")), ETCD_OK);
+}
+
+Test(machine_part, a_start_brings_the_rows_back)
+{
+    for (uint64_t member = 20; member > 0; member--)
+        alarm_change(&rig, member, member % 2 ? MACHINE_ALARM_NOSPACE : MACHINE_ALARM_CORRUPT,
+                     true);
+    alarm_change(&rig, 9, MACHINE_ALARM_NOSPACE, false);
+    struct machine_alarms before = *machine_alarms(rig.machine);
+    uint64_t hash = machine_state_hash(machine_state(rig.machine));
+    machine_rig_restart(&rig);
+    const struct machine_alarms *after = machine_alarms(rig.machine);
+    cr_assert_eq(after->count, 19);
+    for (uint32_t i = 0; i < after->count; i++) {
+        cr_assert_eq(after->items[i].member, before.items[i].member, "the order is the same");
+        cr_assert_eq(after->items[i].type, before.items[i].type);
+    }
+    cr_assert_eq(machine_state_hash(machine_state(rig.machine)), hash);
+}
+
+Test(machine_part, alarms_have_a_cap)
+{
+    for (uint64_t member = 1; member <= MACHINE_ALARMS_MAX + 5; member++)
+        alarm_change(&rig, member, MACHINE_ALARM_CORRUPT, true);
+    cr_assert_eq(machine_alarms(rig.machine)->count, MACHINE_ALARMS_MAX);
+    machine_rig_restart(&rig);
+    cr_assert_eq(machine_alarms(rig.machine)->count, MACHINE_ALARMS_MAX);
+}
+
+Test(machine_part, each_hash_has_its_own_part_of_the_state)
+{
+    struct machine_state before = state();
+    alarm_change(&rig, 7, MACHINE_ALARM_NOSPACE, true);
+    cr_assert_eq(state().state_hash, before.state_hash);
+    cr_assert_neq(state().cluster_hash, before.cluster_hash);
+    alarm_change(&rig, 7, MACHINE_ALARM_NOSPACE, false);
+    before = state();
+    cr_assert_eq(machine_rig_put(&rig, make_put(&rig.arena, "k", "v")), ETCD_OK);
+    cr_assert_neq(state().state_hash, before.state_hash);
+    cr_assert_eq(state().cluster_hash, before.cluster_hash);
+}
+
+Test(machine_part, what_members_say_of_themselves_is_in_the_hash)
+{
+    Holdfastpb__MemberAttributes attributes = HOLDFASTPB__MEMBER_ATTRIBUTES__INIT;
+    attributes.member_id = 1;
+    attributes.name = "another";
+    Holdfastpb__Command command = HOLDFASTPB__COMMAND__INIT;
+    command.command_case = HOLDFASTPB__COMMAND__COMMAND_MEMBER_ATTRIBUTES;
+    command.member_attributes = &attributes;
+    struct machine_state before = state();
+    cr_assert_eq(machine_rig_apply(&rig, &command, NULL), MACHINE_OK);
+    cr_assert_neq(state().cluster_hash, before.cluster_hash);
+    cr_assert_eq(state().state_hash, before.state_hash);
+}
+
+/* ---- the feature level ---- */
+
+static void begin_at_level_1(void)
+{
+    machine_close(rig.machine);
+    struct machine_state old = { .revision = 1, .feature_level = 1 };
+    cr_assert_eq(machine_open(&rig.machine, rig.kv, &rig.membership, &old), MACHINE_OK);
+}
+
+static void raise_level(uint32_t to)
+{
+    Holdfastpb__FeatureLevel level = HOLDFASTPB__FEATURE_LEVEL__INIT;
+    level.level = to;
+    Holdfastpb__Command command = HOLDFASTPB__COMMAND__INIT;
+    command.command_case = HOLDFASTPB__COMMAND__COMMAND_FEATURE_LEVEL;
+    command.feature_level = &level;
+    cr_assert_eq(machine_rig_apply(&rig, &command, NULL), MACHINE_OK);
+}
+
+/* The version before had one hash: of what each record, each configuration and each index add. */
+Test(machine_part, at_level_1_the_hash_is_what_it_was)
+{
+    begin_at_level_1();
+    cr_assert_eq(machine_rig_put(&rig, make_put(&rig.arena, "key", "value")), ETCD_OK);
+    cr_assert_eq(machine_rig_compact(&rig, 2), ETCD_OK);
+    cr_assert_eq(machine_state_hash(machine_state(rig.machine)), 0xc74f03bd688014d8, "%lx",
+                 machine_state_hash(machine_state(rig.machine)));
+    cr_assert_eq(state().cluster_hash, 0);
+}
+
+Test(machine_part, raising_the_level_begins_the_second_hash)
+{
+    begin_at_level_1();
+    cr_assert_eq(machine_rig_put(&rig, make_put(&rig.arena, "key", "value")), ETCD_OK);
+    uint64_t data = state().state_hash;
+    raise_level(MACHINE_LEVEL_PARTS);
+    cr_assert_eq(state().state_hash, data, "it goes on from there");
+    cr_assert_neq(state().cluster_hash, 0);
+    cr_assert(alarm_change(&rig, 7, MACHINE_ALARM_NOSPACE, true));
+}
+
+Test(machine_part, what_the_level_does_not_have_takes_no_effect)
+{
+    begin_at_level_1();
+    Holdfastpb__AlarmChange change = HOLDFASTPB__ALARM_CHANGE__INIT;
+    change.type = MACHINE_ALARM_NOSPACE;
+    change.is_on = true;
+    Holdfastpb__Command command = HOLDFASTPB__COMMAND__INIT;
+    command.command_case = HOLDFASTPB__COMMAND__COMMAND_ALARM;
+    command.alarm = &change;
+    struct machine_reply reply = { .arena = &rig.arena };
+    cr_assert_eq(machine_rig_apply(&rig, &command, &reply), MACHINE_OK);
+    cr_assert_eq(reply.error, ETCD_E_NOT_CAPABLE);
+    cr_assert_eq(machine_alarms(rig.machine)->count, 0);
+}
+
+Test(machine_part, a_payload_says_which_level_it_needs)
+{
+    struct slice payload;
+    Holdfastpb__Command command = HOLDFASTPB__COMMAND__INIT;
+    Holdfastpb__AlarmChange change = HOLDFASTPB__ALARM_CHANGE__INIT;
+    command.command_case = HOLDFASTPB__COMMAND__COMMAND_ALARM;
+    command.alarm = &change;
+    cr_assert(pb_arena_pack(&rig.arena, &command.base, &payload));
+    cr_assert_eq(machine_command_level(payload), MACHINE_LEVEL_PARTS);
+    static const struct {
+        const char *bytes;
+        uint32_t level;
+    } cases[] = { { "\x0a", 1 },          { "", UINT32_MAX },     { "\xff", UINT32_MAX },
+                  { "\x01", UINT32_MAX }, { "\x7a", UINT32_MAX }, { "\xfa\x7f", UINT32_MAX } };
+    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++)
+        cr_assert_eq(machine_command_level(slice_of_text(cases[i].bytes)), cases[i].level,
+                     "case %zu", i);
+}

@@ -1,0 +1,145 @@
+#include "server/node/flow/lease_table.h"
+
+#include <criterion/criterion.h>
+
+#include "base/prng.h"
+
+static struct lease_table *table;
+
+static void setup(void)
+{
+    table = lease_table_new(hash_seed_fixed(1), 1000000);
+    cr_assert_not_null(table);
+}
+
+static void done(void)
+{
+    lease_table_free(table);
+}
+
+TestSuite(lease_table, .init = setup, .fini = done);
+
+static struct lease_entry *add(int64_t id, uint64_t expires_ms)
+{
+    struct lease_entry *e = lease_table_add(table, id);
+    cr_assert_not_null(e);
+    e->expires_ms = expires_ms;
+    lease_table_schedule(table, e);
+    return e;
+}
+
+/* The id of what is due; 0: nothing. */
+static int64_t due(uint64_t now_ms)
+{
+    uint32_t steps = UINT32_MAX;
+    const struct lease_entry *e = lease_table_due(table, now_ms, &steps);
+    return e ? e->id : 0;
+}
+
+Test(lease_table, gives_out_what_is_due_and_not_before)
+{
+    cr_assert_eq(lease_table_next_ms(table), UINT64_MAX);
+    add(7, 1002000);
+    cr_assert_eq(due(1001999), 0);
+    uint64_t next_ms = lease_table_next_ms(table);
+    cr_assert(next_ms >= 1002000 && next_ms <= 1002000 + LEASE_SLOT_MS);
+    cr_assert_eq(due(next_ms), 7);
+    cr_assert_eq(due(next_ms), 0, "once");
+    cr_assert_not_null(lease_table_find(table, 7), "it is there until it is removed");
+    lease_table_remove(table, lease_table_find(table, 7));
+    cr_assert_null(lease_table_find(table, 7));
+    cr_assert_eq(table->count, 0);
+}
+
+Test(lease_table, a_renewal_only_writes_down_the_time)
+{
+    add(7, 1002000)->expires_ms = 1009000;
+    cr_assert_eq(due(1008000), 0);
+    cr_assert_eq(due(1009000 + LEASE_SLOT_MS), 7);
+}
+
+Test(lease_table, the_checkpoint_may_come_first)
+{
+    add(7, 1900000);
+    struct lease_entry *e = lease_table_find(table, 7);
+    e->checkpoint_ms = 1003000;
+    lease_table_schedule(table, e);
+    cr_assert_eq(due(1003000 + LEASE_SLOT_MS), 7);
+    e->checkpoint_ms = UINT64_MAX;
+    lease_table_schedule(table, e);
+    cr_assert_eq(due(1899000), 0);
+    cr_assert_eq(due(1900000 + LEASE_SLOT_MS), 7);
+}
+
+Test(lease_table, steps_are_bounded)
+{
+    for (int64_t id = 1; id <= 100; id++)
+        add(id, 1002000)->expires_ms = 1090000;
+    uint32_t steps = 60;
+    cr_assert_null(lease_table_due(table, 1005000, &steps));
+    cr_assert_eq(steps, 0);
+    cr_assert_leq(lease_table_next_ms(table), 1005000, "there is more to look at");
+    steps = 60;
+    cr_assert_null(lease_table_due(table, 1005000, &steps));
+    cr_assert_eq(steps, 20);
+}
+
+/* Times of all sizes, renewals, ends, a clock that moves in leaps: against a plain list. */
+Test(lease_table, agrees_with_a_plain_list)
+{
+    enum { IDS = 300 };
+    uint64_t expires_ms[IDS] = { 0 };
+    struct prng p = prng_seeded(3);
+    uint64_t now_ms = 1000000;
+    for (int round = 0; round < 20000; round++) {
+        uint64_t i = prng_below(&p, IDS);
+        struct lease_entry *e = lease_table_find(table, (int64_t)i + 1);
+        cr_assert_eq(e != NULL, expires_ms[i] > 0);
+        uint64_t lasts_ms = 1 + prng_below(&p, prng_below(&p, 10) == 0 ? 5000000 : 20000);
+        if (!e) {
+            expires_ms[i] = now_ms + lasts_ms;
+            add((int64_t)i + 1, expires_ms[i]);
+        } else if (prng_below(&p, 4) == 0) {
+            lease_table_remove(table, e);
+            expires_ms[i] = 0;
+        } else if (now_ms + lasts_ms > e->expires_ms) {
+            e->expires_ms = expires_ms[i] = now_ms + lasts_ms;
+        }
+        now_ms += prng_below(&p, prng_below(&p, 2000) == 0 ? 2000000 : 60);
+        int64_t id;
+        while ((id = due(now_ms)) != 0) {
+            cr_assert(expires_ms[id - 1] > 0 && expires_ms[id - 1] <= now_ms, "never early");
+            lease_table_remove(table, lease_table_find(table, id));
+            expires_ms[id - 1] = 0;
+        }
+        uint64_t next_ms = lease_table_next_ms(table);
+        for (int k = 0; k < IDS; k++) {
+            if (expires_ms[k] == 0)
+                continue;
+            cr_assert(expires_ms[k] + LEASE_SLOT_MS > now_ms, "always");
+            cr_assert(expires_ms[k] + LEASE_SLOT_MS >= next_ms, "in time");
+        }
+    }
+}
+
+static void queue_add(int64_t id, uint64_t owner, bool is_urgent)
+{
+    struct lease_entry *e = add(id, 1002000);
+    e->owner = owner;
+    cr_assert(lease_queue_push(&table->expired, e, is_urgent));
+}
+
+Test(lease_table, a_queue_serves_owners_in_turn)
+{
+    for (int64_t id = 1; id <= 1000; id++)
+        queue_add(id, 77, false);
+    queue_add(2001, 0, false);
+    queue_add(2002, 0, true);
+    queue_add(3001, 5, false);
+    lease_table_remove(table, lease_table_find(table, 3001));
+    cr_assert_eq(due(1009000), 0, "queued leases have left the ring");
+    const int64_t order[] = { 1, 2002, 2, 2001, 3, 4 };
+    for (size_t i = 0; i < sizeof order / sizeof order[0]; i++)
+        cr_assert_eq(lease_queue_pop(&table->expired)->id, order[i]);
+    cr_assert_null(lease_queue_pop(&table->checkpoints));
+}

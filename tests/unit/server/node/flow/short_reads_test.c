@@ -1,0 +1,205 @@
+#include "server/node/flow/short_reads.h"
+
+#include <criterion/criterion.h>
+
+#include "tests/support/fake_net.h"
+
+enum {
+    CLIENTS = 40,
+    READS_MAX = 8192,
+    RANGE_STEPS = 256 + SHORT_READ_FREE_STEPS,
+    RANGES_OF_CONN = SHORT_READS_CONN_STEPS / 256,
+    RANGES_OF_ROUND = SHORT_READS_ROUND_STEPS / 256,
+};
+
+struct client {
+    struct conn_usage conn; /* must be first */
+    uint64_t steps;         /* of each read */
+    uint64_t duration_us;   /* of each read */
+    int served;
+    bool is_blocked;
+};
+
+static struct fake_net net;
+static struct io_ops ops;
+static struct budget budget;
+static struct cold cold;
+static struct short_reads set;
+static struct client clients[CLIENTS];
+static struct short_read reads[READS_MAX];
+static size_t read_count;
+static int on_loop;
+static bool is_on_disk;
+static uint64_t clock_us;
+
+static uint64_t now_us(struct io *io)
+{
+    (void)io;
+    return clock_us;
+}
+
+static uint64_t page_waits(struct io *io)
+{
+    (void)io;
+    return is_on_disk ? (uint64_t)on_loop : 0;
+}
+
+static uint64_t run(struct short_read *read)
+{
+    struct client *c = (struct client *)read->conn;
+    c->served++;
+    if (cold.is_cold) {
+        set.cold_running++;
+        return 0;
+    }
+    on_loop++;
+    clock_us += c->duration_us;
+    return c->steps;
+}
+
+static bool is_blocked(const struct short_read *read)
+{
+    return ((const struct client *)read->conn)->is_blocked;
+}
+
+static void ask(struct client *c, int count, uint64_t steps)
+{
+    c->steps = steps;
+    for (int i = 0; i < count; i++) {
+        struct short_read *read = &reads[read_count++];
+        *read = (struct short_read){ .conn = &c->conn, .run = run, .is_blocked = is_blocked };
+        short_reads_add(&set, read);
+    }
+}
+
+/* True: it has asked for another one. */
+static bool turn(void)
+{
+    fake_net_advance(&net, 0);
+    short_reads_turn_end(&set);
+    return set.again.heap_i != 0;
+}
+
+static void setup(void)
+{
+    fake_net_init(&net);
+    ops = *net.io.ops;
+    ops.page_waits = page_waits;
+    ops.now_us = now_us;
+    net.io.ops = &ops;
+    budget_init(&budget, hash_seed_random(&net.io));
+    budget_set_limit(&budget, BUDGET_CONNECTIONS, (struct budget_limit){ .max = CLIENTS });
+    for (int i = 0; i < CLIENTS; i++)
+        cr_assert(budget_open(&clients[i].conn.account, &budget,
+                              (struct budget_identity){ .tier = BUDGET_USER, .id = 1 }));
+    short_reads_init(&set, &net.io, &cold);
+}
+
+static void teardown(void)
+{
+    for (size_t i = 0; i < read_count; i++)
+        short_reads_cancel(&set, &reads[i]);
+    short_reads_done(&set);
+    for (int i = 0; i < CLIENTS; i++)
+        budget_close(&clients[i].conn.account);
+    budget_done(&budget);
+    fake_net_done(&net);
+}
+
+TestSuite(short_reads, .init = setup, .fini = teardown);
+
+Test(short_reads, a_connection_has_a_share_of_each_turn)
+{
+    ask(&clients[0], 1000, RANGE_STEPS);
+    cr_assert_eq(clients[0].served, RANGES_OF_CONN);
+    cr_assert(turn());
+    cr_assert_eq(clients[0].served, 2 * RANGES_OF_CONN);
+    ask(&clients[1], 1, RANGE_STEPS);
+    cr_assert_eq(clients[1].served, 1, "another one does not wait");
+    short_reads_cancel(&set, &reads[500]);
+    while (turn())
+        continue;
+    cr_assert_eq(clients[0].served, 999);
+}
+
+Test(short_reads, many_connections_take_turns)
+{
+    for (int i = 0; i < CLIENTS; i++)
+        ask(&clients[i], 100, RANGE_STEPS);
+    for (int turns = 1; on_loop < RANGES_OF_ROUND + CLIENTS; turns++) {
+        cr_assert_eq(on_loop, turns * RANGES_OF_ROUND);
+        cr_assert(turn());
+    }
+    cr_assert_eq(clients[CLIENTS - 1].served, 1);
+}
+
+Test(short_reads, a_principal_does_not_wait_for_all_connections_of_another)
+{
+    struct client *root = &clients[CLIENTS - 1];
+    cr_assert(
+        budget_move(&root->conn.account, (struct budget_identity){ .tier = BUDGET_ROOT, .id = 1 }));
+    for (int i = 0; i < CLIENTS; i++)
+        ask(&clients[i], 100, RANGE_STEPS);
+    cr_assert(turn());
+    cr_assert_eq(root->served, RANGES_OF_CONN);
+}
+
+Test(short_reads, single_keys_get_as_much_time_as_the_ranges_of_others)
+{
+    for (int i = 1; i <= 4; i++)
+        ask(&clients[i], 100, RANGE_STEPS);
+    ask(&clients[0], 2000, 1);
+    cr_assert(turn());
+    cr_assert_eq(clients[0].served, (RANGES_OF_CONN - 1) * SHORT_READS_PASS_STEPS);
+}
+
+Test(short_reads, single_keys_use_up_no_share)
+{
+    ask(&clients[0], READS_MAX, 2);
+    cr_assert_eq(clients[0].served, READS_MAX);
+    cr_assert_not(turn());
+}
+
+Test(short_reads, a_client_that_takes_no_answers_gets_no_more)
+{
+    clients[0].is_blocked = true;
+    ask(&clients[0], 10, 1);
+    cr_assert_not(turn(), "the loop may rest");
+    ask(&clients[1], 1, 1);
+    cr_assert_eq(clients[0].served, 0);
+    cr_assert_eq(clients[1].served, 1);
+    clients[0].is_blocked = false;
+    turn();
+    cr_assert_eq(clients[0].served, 10);
+}
+
+Test(short_reads, a_cold_store_is_noticed_within_the_turn)
+{
+    is_on_disk = true;
+    ask(&clients[0], 1000, 1);
+    cr_assert_eq(on_loop, SHORT_READS_LOOK_STEPS);
+    cr_assert_eq(set.cold_running, COLD_JOBS_MAX);
+    cr_assert_not(turn(), "the end of a job starts the next turn");
+}
+
+Test(short_reads, connections_take_turns_for_cold_jobs)
+{
+    cold.is_cold = true;
+    ask(&clients[0], 1000, 1);
+    ask(&clients[1], 1, 1);
+    set.cold_running -= 2;
+    ask(&clients[2], 2, 1);
+    turn();
+    cr_assert_eq(clients[0].served, COLD_JOBS_MAX + 1);
+    cr_assert_eq(clients[1].served, 1);
+    cr_assert_eq(clients[2].served, 0, "it came last");
+}
+
+Test(short_reads, a_read_that_reports_too_few_steps_is_charged_its_time)
+{
+    clients[0].duration_us = 2 * (uint64_t)SHORT_READS_ROUND_STEPS;
+    ask(&clients[0], 100, 1);
+    cr_assert_eq(clients[0].served, 1);
+    cr_assert(turn());
+    cr_assert_eq(clients[0].served, 2);
+}

@@ -1,0 +1,242 @@
+/* Free pages go back to the filesystem, and everything else stays readable: for the next start, for
+ * readers of an older state, and for the state that a crash brings back. */
+#include <criterion/criterion.h>
+#include <dlfcn.h>
+#include <fcntl.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "base/checksum.h"
+#include "storage/store/write.h"
+#include "tests/support/store_model.h"
+
+enum { KEYS = 400, VALUE_BYTES = 6000, LMDB_PAGE_BYTES_MAX = 32 << 10 };
+
+static struct store_rig rig;
+static int64_t revision = 1;
+
+/* LMDB takes the page size of a new file from sysconf. 0: that of the real kernel. */
+static long kernel_page_bytes;
+
+long sysconf(int name)
+{
+    if (name == _SC_PAGESIZE && kernel_page_bytes != 0)
+        return kernel_page_bytes;
+    long (*real)(int) = dlsym(RTLD_NEXT, "sysconf");
+    return real(name);
+}
+
+static void setup(void)
+{
+    store_rig_init(&rig);
+    cr_assert_eq(store_rig_open(&rig), STORE_OK, "%s", rig.detail);
+}
+
+static void teardown(void)
+{
+    store_rig_done(&rig);
+}
+
+TestSuite(store_reclaim, .init = setup, .fini = teardown);
+
+static struct store_flush flush(struct memtable *memtable, int64_t compact_revision, bool reclaim)
+{
+    struct store_flush f = store_rig_flush_of(&rig, memtable, NULL, 0);
+    f.state.revision = revision;
+    f.state.compact_revision = compact_revision;
+    f.reclaim = reclaim;
+    enum store_err err = store_rig_flush(&rig, &f);
+    cr_assert_eq(err, STORE_OK, "%s", store_strerror(err));
+    return f;
+}
+
+/* Puts all keys once. */
+static void fill(char letter)
+{
+    static uint8_t value[VALUE_BYTES];
+    memset(value, letter, sizeof value);
+    struct memtable *memtable = memtable_new(hash_seed_fixed(1));
+    revision++;
+    for (int i = 0; i < KEYS; i++) {
+        char key[16];
+        int size = snprintf(key, sizeof key, "key%05d", i);
+        struct kv_record record =
+            store_rig_record(slice_of(key, (size_t)size), slice_of(value, sizeof value),
+                             (struct kv_revision){ revision, (uint32_t)i });
+        record.create_revision = 2; /* the first fill */
+        record.version = revision - 1;
+        record.sum = kv_record_sum(&record);
+        cr_assert(memtable_insert(memtable, &record));
+    }
+    flush(memtable, store_published(rig.store)->compact_revision, false);
+    memtable_unref(memtable);
+}
+
+static uint64_t rows_hash(MDB_txn *txn, MDB_dbi tree, uint64_t hash)
+{
+    MDB_cursor *cursor;
+    MDB_val key;
+    MDB_val row;
+    cr_assert_eq(mdb_cursor_open(txn, tree, &cursor), MDB_SUCCESS);
+    while (mdb_cursor_get(cursor, &key, &row, MDB_NEXT) == MDB_SUCCESS) {
+        hash = hash * 31 + checksum(slice_of(key.mv_data, key.mv_size), 0);
+        hash = hash * 31 + checksum(slice_of(row.mv_data, row.mv_size), 0);
+    }
+    mdb_cursor_close(cursor);
+    return hash;
+}
+
+/* Of all rows that a transaction sees. */
+static uint64_t state_hash(MDB_txn *txn)
+{
+    const struct store_trees *t = &rig.store->trees;
+    uint64_t hash = rows_hash(txn, t->rev, 0);
+    hash = rows_hash(txn, t->key, hash);
+    hash = rows_hash(txn, t->count, hash);
+    return rows_hash(txn, t->meta, hash);
+}
+
+static MDB_txn *reader(void)
+{
+    MDB_txn *txn;
+    cr_assert_eq(mdb_txn_begin(rig.store->env, NULL, MDB_RDONLY, &txn), MDB_SUCCESS);
+    return txn;
+}
+
+static uint64_t hash_now(void)
+{
+    MDB_txn *txn = reader();
+    uint64_t hash = state_hash(txn);
+    mdb_txn_abort(txn);
+    return hash;
+}
+
+static uint64_t disk_bytes(void)
+{
+    return store_usage(rig.store).file_bytes;
+}
+
+/* Gives back until nothing more can be. */
+static void reclaim(void)
+{
+    struct store_flush f;
+    do {
+        f = flush(NULL, store_published(rig.store)->compact_revision, true);
+        cr_assert_eq(f.reclaim_errno, 0);
+    } while (f.reclaim_pending);
+}
+
+/* Overwrites all values twice and drops the old ones: two thirds of the file become free. */
+static void make_free_pages(void)
+{
+    fill('a');
+    fill('b');
+    fill('c');
+    flush(NULL, revision, false);
+}
+
+static void expect_reclaim_keeps_live_data(void)
+{
+    make_free_pages();
+    uint64_t before = disk_bytes();
+    uint64_t hash = hash_now();
+    reclaim();
+    cr_expect_lt(disk_bytes(), before / 2);
+    cr_expect_eq(hash_now(), hash);
+    store_rig_reopen(&rig);
+    cr_expect_eq(hash_now(), hash);
+    fill('d'); /* LMDB writes into the holes */
+    flush(NULL, revision, true);
+    cr_expect_lt(disk_bytes(), before + before / 10);
+}
+
+/* Replaces the store with one that was created on a kernel with this page size. The test goes on
+ * with the real kernel's, as it would after the data directory has moved to another machine. */
+static void recreate_on_kernel(long page_bytes)
+{
+    teardown();
+    kernel_page_bytes = page_bytes;
+    setup();
+    kernel_page_bytes = 0;
+    MDB_stat stat;
+    cr_assert_eq(mdb_env_stat(rig.store->env, &stat), MDB_SUCCESS);
+    cr_assert_geq(stat.ms_psize,
+                  page_bytes < LMDB_PAGE_BYTES_MAX ? page_bytes : LMDB_PAGE_BYTES_MAX);
+    cr_assert_leq(stat.ms_psize, page_bytes);
+}
+
+Test(store_reclaim, the_file_shrinks_with_pages_of_4_kib)
+{
+    recreate_on_kernel(4 << 10);
+    expect_reclaim_keeps_live_data();
+}
+
+Test(store_reclaim, the_file_shrinks_with_pages_of_16_kib)
+{
+    recreate_on_kernel(16 << 10);
+    expect_reclaim_keeps_live_data();
+}
+
+Test(store_reclaim, the_file_shrinks_with_pages_of_64_kib)
+{
+    recreate_on_kernel(64 << 10);
+    expect_reclaim_keeps_live_data();
+}
+
+Test(store_reclaim, the_smallest_transactions_work_with_large_pages)
+{
+    recreate_on_kernel(64 << 10);
+    rig.options.dirty_bytes_max = STORE_DIRTY_BYTES_MIN;
+    store_rig_reopen(&rig);
+    cr_expect_geq(rig.store->dirty_bytes_max, STORE_DIRTY_PAGES_MIN * LMDB_PAGE_BYTES_MAX);
+    fill('a');
+}
+
+Test(store_reclaim, a_reader_keeps_its_state)
+{
+    fill('a');
+    MDB_txn *old = reader();
+    uint64_t hash = state_hash(old);
+    make_free_pages();
+    reclaim();
+    cr_expect_eq(state_hash(old), hash);
+    uint64_t held = disk_bytes();
+    mdb_txn_abort(old);
+    reclaim();
+    cr_expect_lt(disk_bytes(), held);
+}
+
+/* LMDB has two meta pages. Without the newer one, it opens the state before the last commit. */
+static void lose_last_commit(size_t page_bytes)
+{
+    enum { TXN_OFFSET = 16 + 24 + 2 * 48 + 8 }; /* page header, MDB_meta up to mm_txnid */
+    char path[STORE_RIG_PATH_BYTES + 16];
+    static uint8_t pages[2][LMDB_PAGE_BYTES_MAX];
+    snprintf(path, sizeof path, "%s/data.mdb", rig.path);
+    int fd = open(path, O_RDWR);
+    uint64_t txns[2];
+    for (int i = 0; i < 2; i++) {
+        cr_assert_eq(pread(fd, pages[i], page_bytes, i * (off_t)page_bytes), (ssize_t)page_bytes);
+        memcpy(&txns[i], pages[i] + TXN_OFFSET, sizeof txns[i]);
+    }
+    int newer = txns[1] > txns[0];
+    cr_assert_eq(txns[newer], txns[!newer] + 1);
+    cr_assert_eq(pwrite(fd, pages[!newer], page_bytes, newer * (off_t)page_bytes),
+                 (ssize_t)page_bytes);
+    close(fd);
+}
+
+Test(store_reclaim, a_crash_finds_the_state_before_it)
+{
+    make_free_pages();
+    uint64_t hash = hash_now();
+    struct store_flush f = flush(NULL, revision, true);
+    cr_assert_not(f.reclaim_pending);
+    size_t page_bytes = rig.store->page_bytes;
+    store_rig_close(&rig);
+    lose_last_commit(page_bytes);
+    cr_assert_eq(store_rig_open(&rig), STORE_OK, "%s", rig.detail);
+    cr_expect_eq(hash_now(), hash);
+}

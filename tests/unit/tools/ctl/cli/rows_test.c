@@ -1,0 +1,28 @@
+#include "tools/ctl/cli/rows.h"
+
+#include <criterion/criterion.h>
+#include <stdlib.h>
+
+/* Widths are counted in characters, and no line ends with spaces. */
+Test(rows, columns)
+{
+    static const char *const headings[] = { "NAME", "ZONE", "TOOK", "N" };
+    struct ctl_rows rows = ctl_rows_make(headings, 4, 2);
+    char *text = NULL;
+    size_t size = 0;
+    FILE *out = open_memstream(&text, &size);
+    ctl_rows_set(&rows, 0, 0, "n1");
+    ctl_rows_set(&rows, 0, 1, "-");
+    ctl_rows_set(&rows, 0, 2, "250 µs");
+    ctl_rows_set(&rows, 0, 3, "1");
+    ctl_rows_set(&rows, 1, 0, "member");
+    ctl_rows_set(&rows, 1, 1, "rack-a");
+    ctl_rows_set(&rows, 1, 2, "1 s");
+    ctl_rows_set(&rows, 1, 3, "100");
+    ctl_rows_print_columns(out, rows, 2);
+    fclose(out);
+    cr_assert_str_eq(text, "NAME    ZONE      TOOK    N\n"
+                           "n1      -       250 µs    1\n"
+                           "member  rack-a     1 s  100\n");
+    free(text);
+}

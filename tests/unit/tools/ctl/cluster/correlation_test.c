@@ -1,0 +1,92 @@
+/* Which members slow down together. */
+#include "tools/ctl/cluster/correlation.h"
+
+#include <criterion/criterion.h>
+
+#include "base/prng.h"
+
+static struct correlation t;
+static struct prng chance;
+
+/* Three members under a load that changes, and whose disks hiccup now and then: those of 0 and 1 at
+ * the same times if they share one. */
+static void fill(size_t steps, bool is_shared)
+{
+    t = (struct correlation){ .member_count = 3 };
+    chance = prng_seeded(7);
+    for (size_t step = 0; step < steps; step++) {
+        uint32_t load = 100 + (uint32_t)(step % 60) * 20;
+        bool hiccup = prng_below(&chance, 10) == 0;
+        for (size_t i = 0; i < 3; i++) {
+            bool own = is_shared && i < 2 ? hiccup : prng_below(&chance, 10) == 0;
+            t.us[i][step] = (load + (uint32_t)prng_below(&chance, 50)) * (own ? 20 : 1);
+        }
+    }
+}
+
+Test(correlation, a_shared_disk_shows)
+{
+    fill(CORRELATION_STEPS, true);
+    cr_assert_gt(correlation_of(&t, 0, 1), 0.9);
+    cr_assert_lt(correlation_of(&t, 0, 2), 0.5);
+    cr_assert_lt(correlation_of(&t, 1, 2), 0.5);
+}
+
+Test(correlation, a_common_load_does_not)
+{
+    fill(CORRELATION_STEPS, false);
+    for (size_t i = 0; i < 3; i++)
+        cr_assert_lt(correlation_of(&t, i, (i + 1) % 3), 0.5);
+}
+
+Test(correlation, little_says_nothing)
+{
+    fill(CORRELATION_STEPS_MIN - 1, true);
+    cr_assert_eq(correlation_of(&t, 0, 1), 0);
+    t = (struct correlation){ .member_count = 2 };
+    cr_assert_eq(correlation_of(&t, 0, 1), 0);
+}
+
+/* Adds a member that had so many troubles of one kind, in every tenth step. */
+static void member_add(enum correlation_sign kind, size_t troubles)
+{
+    static Holdfastpb__Sample samples[CORRELATION_STEPS], *sample_list[CORRELATION_STEPS];
+    static Holdfastpb__Reign reigns[CORRELATION_STEPS], *reign_list[CORRELATION_STEPS];
+    Holdfastpb__MemberStatsResponse stats = { .samples = sample_list, .reigns = reign_list };
+    for (size_t i = 0; i < CORRELATION_STEPS; i++) {
+        uint32_t us[CORRELATION_SIGNS];
+        bool is_bad = i % 10 == 0 && i / 10 < troubles;
+        for (size_t k = 0; k < CORRELATION_SIGNS; k++)
+            us[k] = is_bad && k == kind ? 400000 : 500 + (uint32_t)prng_below(&chance, 100);
+        samples[i] = (Holdfastpb__Sample){ .unix_ms = i * 10000,
+                                           .sync_p99_us = us[CORRELATION_DISK],
+                                           .trip_p99_us = us[CORRELATION_TRIP],
+                                           .pause_us = us[CORRELATION_PAUSE] };
+        sample_list[stats.n_samples++] = &samples[i];
+        reigns[i].unix_ms = i * 10000 + 5;
+        if (is_bad && kind == CORRELATION_LOSS)
+            reign_list[stats.n_reigns++] = &reigns[i];
+    }
+    correlation_add(&t, &stats);
+}
+
+static bool shows(enum correlation_sign sign, enum correlation_sign kind, size_t of_two,
+                  size_t of_third)
+{
+    t = (struct correlation){ .sign = sign };
+    chance = prng_seeded(7);
+    for (size_t i = 0; i < 3; i++)
+        member_add(kind, i < 2 ? of_two : of_third);
+    return correlation_of(&t, 0, 1) > 0.8;
+}
+
+Test(correlation, each_sign_shows_its_own_trouble)
+{
+    for (enum correlation_sign sign = 0; sign < CORRELATION_SIGNS; sign++) {
+        for (enum correlation_sign kind = 0; kind < CORRELATION_SIGNS; kind++)
+            cr_assert_eq(shows(sign, kind, 5, 0), sign == kind, "%d, %d", sign, kind);
+        cr_assert_not(shows(sign, sign, 5, 5), "all had it: %d", sign);
+    }
+    cr_assert_not(shows(CORRELATION_PAUSE, CORRELATION_PAUSE, 1, 0));
+    cr_assert_not(shows(CORRELATION_LOSS, CORRELATION_LOSS, 5, 4));
+}

@@ -1,0 +1,52 @@
+/* What speaks against a restart. */
+#include "tools/ctl/cluster/restart_check.h"
+
+#include <criterion/criterion.h>
+
+enum { MEMBERS = 3 };
+
+static Holdfastpb__MemberState members[MEMBERS];
+static Holdfastpb__MemberState *pointers[MEMBERS];
+
+static Holdfastpb__ClusterStateResponse all_well(void)
+{
+    static char names[MEMBERS][3] = { "n1", "n2", "n3" };
+    Holdfastpb__ClusterStateResponse state = HOLDFASTPB__CLUSTER_STATE_RESPONSE__INIT;
+    for (size_t i = 0; i < MEMBERS; i++) {
+        holdfastpb__member_state__init(&members[i]);
+        members[i].name = names[i];
+        members[i].votes = members[i].is_up = members[i].is_caught_up = true;
+        pointers[i] = &members[i];
+    }
+    state.members = pointers;
+    state.n_members = MEMBERS;
+    return state;
+}
+
+Test(restart_check, a_member_that_is_behind_is_not_called_down)
+{
+    const Holdfastpb__ClusterStateResponse state = all_well();
+    cr_assert_eq(restart_check_of(&state).type, RESTART_CHECK_NOTHING);
+    members[2].is_caught_up = false;
+    members[2].entries_behind = 2000;
+    struct restart_check restart_check = restart_check_of(&state);
+    cr_assert_eq(restart_check.type, RESTART_CHECK_BEHIND);
+    cr_assert_str_eq(restart_check.text, "n3 is behind the others (2000 entries)");
+}
+
+Test(restart_check, a_member_that_is_down_comes_first)
+{
+    const Holdfastpb__ClusterStateResponse state = all_well();
+    members[1].is_up = members[1].is_caught_up = false;
+    members[0].is_caught_up = members[2].is_caught_up = false;
+    struct restart_check restart_check = restart_check_of(&state);
+    cr_assert_eq(restart_check.type, RESTART_CHECK_DOWN);
+    cr_assert_str_eq(restart_check.text, "n2 is down");
+}
+
+Test(restart_check, learners_may_be_behind)
+{
+    const Holdfastpb__ClusterStateResponse state = all_well();
+    members[1].votes = members[1].is_up = false;
+    cr_assert_eq(restart_check_of(&state).type, RESTART_CHECK_NOTHING);
+}

@@ -1,0 +1,116 @@
+#include "tools/check/clock.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "base/assert.h"
+
+enum { LINE_BYTES = 300 };
+
+bool check_clock_is_moved(const struct check_calls *calls, const struct check_call *c)
+{
+    bool makes = (c->kind == CALL_WRITE || c->kind == CALL_CAS) && c->to != 0;
+    for (uint32_t i = 0; i < c->parts.count && !makes; i++) {
+        const struct check_call *part = &calls->parts[c->parts.first + i];
+        makes = part->kind == CALL_APPEND || (part->kind == CALL_WRITE && part->to != 0);
+    }
+    return makes && c->revision > 0;
+}
+
+static int order(uint64_t x, uint64_t y)
+{
+    return x < y ? -1 : x > y;
+}
+
+static int by_revision(const void *a, const void *b)
+{
+    const struct check_call *const *x = a, *const *y = b;
+    return order((uint64_t)(*x)->revision, (uint64_t)(*y)->revision);
+}
+
+static int by_invocation(const void *a, const void *b)
+{
+    const struct check_call *const *x = a, *const *y = b;
+    return order((*x)->invoke_i, (*y)->invoke_i);
+}
+
+static int by_end(const void *a, const void *b)
+{
+    const struct check_call *const *x = a, *const *y = b;
+    return order((*x)->end_i, (*y)->end_i);
+}
+
+static enum check_verdict refuse(const struct check_calls *calls, const char *rule,
+                                 const struct check_call *first, const struct check_call *second,
+                                 struct check_report *report)
+{
+    char lines[2][LINE_BYTES];
+    check_call_describe(calls, first, lines[0], LINE_BYTES);
+    check_call_describe(calls, second, lines[1], LINE_BYTES);
+    IGNORE(snprintf(report->text, sizeof report->text, "%s\n%s", lines[0], lines[1]) < 0,
+           "a cut text still says enough");
+    report->rule = rule;
+    report->op = (uint32_t)(second - calls->calls);
+    return CHECK_INVALID;
+}
+
+static enum check_verdict uses_judge(const struct check_calls *calls,
+                                     const struct check_call **answers, size_t count,
+                                     struct check_report *report)
+{
+    const struct check_call *last = NULL; /* write */
+    qsort(answers, count, sizeof *answers, by_revision);
+    for (size_t i = 0; i < count; i++) {
+        if (!check_clock_is_moved(calls, answers[i]))
+            continue;
+        /* Calls that began at the same moment are one transaction, cut into its keys (keys.h). */
+        if (last && last->revision == answers[i]->revision &&
+            last->invoke_i != answers[i]->invoke_i)
+            return refuse(calls, "two writes with one revision", last, answers[i], report);
+        last = answers[i];
+    }
+    return CHECK_VALID;
+}
+
+/* Each answer against the newest one that had come before the call began. */
+static enum check_verdict order_judge(const struct check_calls *calls,
+                                      const struct check_call **begun,
+                                      const struct check_call **ended, size_t count,
+                                      struct check_report *report)
+{
+    const struct check_call *newest = NULL;
+    qsort(begun, count, sizeof *begun, by_invocation);
+    qsort(ended, count, sizeof *ended, by_end);
+    for (size_t i = 0, k = 0; i < count; i++) {
+        for (; k < count && ended[k]->end_i < begun[i]->invoke_i; k++) {
+            if (!newest || ended[k]->revision > newest->revision)
+                newest = ended[k];
+        }
+        if (newest && begun[i]->revision < newest->revision + check_clock_is_moved(calls, begun[i]))
+            return refuse(calls, "revision went back", newest, begun[i], report);
+    }
+    return CHECK_VALID;
+}
+
+enum check_verdict check_clock(const struct check_calls *calls, struct check_report *report)
+{
+    size_t count = 0;
+    const struct check_call **begun = malloc((calls->count + 1) * sizeof *begun);
+    const struct check_call **ended = malloc((calls->count + 1) * sizeof *ended);
+    enum check_verdict verdict = begun && ended ? CHECK_VALID : CHECK_UNKNOWN;
+    if (verdict == CHECK_UNKNOWN)
+        report->rule = "out of memory";
+    for (size_t i = 0; i < calls->count && verdict == CHECK_VALID; i++) {
+        if (calls->calls[i].revision == 0)
+            continue;
+        begun[count] = ended[count] = &calls->calls[i];
+        count++;
+    }
+    if (verdict == CHECK_VALID)
+        verdict = uses_judge(calls, begun, count, report);
+    if (verdict == CHECK_VALID)
+        verdict = order_judge(calls, begun, ended, count, report);
+    free(begun);
+    free(ended);
+    return verdict;
+}

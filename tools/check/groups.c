@@ -1,0 +1,61 @@
+#include "tools/check/groups.h"
+
+#include <stdlib.h>
+
+static uint32_t root_of(const struct check_groups *g, uint32_t key)
+{
+    while (g->parents[key] != key) {
+        g->parents[key] = g->parents[g->parents[key]]; /* the next search is shorter */
+        key = g->parents[key];
+    }
+    return key;
+}
+
+static void places_give(struct check_groups *g, const struct check_calls *c, uint32_t *counts)
+{
+    bool *is_placed = (bool *)(counts + c->key_count + 1);
+    for (size_t i = 0; i < c->part_count; i++) {
+        uint32_t key = c->parts[i].key, root = root_of(g, key);
+        if (is_placed[key])
+            continue;
+        is_placed[key] = true;
+        g->places[key] = counts[root]++;
+        if (counts[root] > g->key_count_max)
+            g->key_count_max = counts[root];
+    }
+}
+
+bool check_groups_open(struct check_groups *g, const struct check_calls *c)
+{
+    size_t count = (size_t)c->key_count + 1;
+    *g = (struct check_groups){ 0 };
+    g->parents = malloc(count * sizeof *g->parents);
+    g->places = calloc(count, sizeof *g->places);
+    uint32_t *counts = calloc(count, sizeof *counts + sizeof(bool));
+    bool has_room = g->parents && g->places && counts;
+    for (uint32_t k = 0; has_room && k < count; k++)
+        g->parents[k] = k;
+    for (size_t i = 0; has_room && i < c->count; i++) {
+        struct check_part parts = c->calls[i].parts;
+        for (uint32_t n = 1; n < parts.count; n++)
+            g->parents[root_of(g, c->parts[parts.first + n].key)] =
+                root_of(g, c->parts[parts.first].key);
+    }
+    if (has_room)
+        places_give(g, c, counts);
+    free(counts);
+    return has_room;
+}
+
+void check_groups_close(struct check_groups *g)
+{
+    free(g->parents);
+    free(g->places);
+    *g = (struct check_groups){ 0 };
+}
+
+uint32_t check_groups_of(const struct check_groups *g, const struct check_calls *c,
+                         const struct check_call *txn)
+{
+    return txn->parts.count > 0 ? root_of(g, c->parts[txn->parts.first].key) : 0;
+}

@@ -1,0 +1,43 @@
+/* revision_internal.h: the order of a history (revision.c) and the states that its
+ * replay goes through (replay.c).
+ */
+#ifndef TOOLS_CHECK_REVISION_INTERNAL_H
+#define TOOLS_CHECK_REVISION_INTERNAL_H
+
+#include "base/assert.h"
+#include "tools/check/revision.h"
+
+enum { CHECK_MAYBE_MAX = 32 };
+
+/* The possible states of a key at the revision that the replay has reached. */
+struct check_maybe {
+    bool any; /* too many states to list */
+    uint32_t count;
+    struct check_seen list[CHECK_MAYBE_MAX]; /* version 0: the key is absent */
+};
+
+struct check_replay {
+    const struct check_history *history;
+    struct check_report *report;
+    struct check_maybe *keys;
+    int64_t revision;
+};
+
+/* All keys are absent at first. False: out of memory. */
+bool check_replay_open(struct check_replay *r, const struct check_history *h,
+                       struct check_report *report);
+void check_replay_close(struct check_replay *r);
+
+/* Replays an operation that took this branch at revision r->revision, as the write that made the
+ * revision or as a read of it. False: that is impossible, and the report says why. */
+bool check_replay_op(struct check_replay *r, uint32_t op, bool branch);
+
+/* Replays an operation that may have made this revision, in either branch. `before`: the states of
+ * all keys before the revision. */
+void check_replay_maybe(struct check_replay *r, const struct check_maybe *before, uint32_t op);
+
+/* Fills the report; always false. */
+bool check_refuse(const struct check_history *h, struct check_report *report, const char *rule,
+                  uint32_t op, const char *format, ...) PRINTF_FORMAT(5, 6);
+
+#endif

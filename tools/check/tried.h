@@ -1,0 +1,52 @@
+/* tried.h: the set of configurations that a search has visited. A configuration is the set of
+ * operations placed so far and the state after them.
+ *
+ * Operations of known and of unknown outcome are numbered separately, each from 0 in the order of
+ * their invocation. So the bits of the known ones are a run of ones, a short mixed part and zeros;
+ * only the mixed part is kept. The unknown ones add a few bits.
+ *
+ * Owner: the search. Bounds: bytes_max. */
+#ifndef TOOLS_CHECK_TRIED_H
+#define TOOLS_CHECK_TRIED_H
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+struct check_bits {
+    uint64_t *words;
+    size_t word_count;
+    size_t low;  /* all words before this one are all ones */
+    size_t high; /* this word and all after it are zero */
+};
+
+struct check_tried {
+    struct check_bits known;
+    struct check_bits unknown;
+    uint64_t *scratch;
+    uint64_t *kept; /* configurations, each as its size in words and then the words */
+    size_t kept_words;
+    size_t kept_capacity;
+    size_t *slots; /* 1 + position in kept; 0: empty */
+    size_t slot_count;
+    size_t count;
+    size_t bytes_max;
+};
+
+enum check_tried_answer { CHECK_TRIED_NEW, CHECK_TRIED_BEFORE, CHECK_TRIED_FULL };
+
+/* False: out of memory. */
+bool check_tried_open(struct check_tried *t, size_t known_count, size_t unknown_count,
+                      size_t bytes_max);
+void check_tried_close(struct check_tried *t);
+
+void check_bits_set(struct check_bits *b, size_t i);
+void check_bits_clear(struct check_bits *b, size_t i);
+
+/* Adds the configuration: the bits that are set now, with this state. */
+enum check_tried_answer check_tried_add(struct check_tried *t, uint64_t state);
+
+/* Iterates over the states of the kept configurations. *position is 0 at first; false: no more. */
+bool check_tried_next_state(const struct check_tried *t, size_t *position, uint64_t *ret_state);
+
+#endif

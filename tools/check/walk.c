@@ -1,0 +1,176 @@
+#include "tools/check/walk.h"
+
+#include <stdarg.h>
+#include <stdio.h>
+
+#include "base/assert.h"
+#include "base/buffer.h"
+
+#define MEMORY_BYTES_MAX ((size_t)4 << 30)
+
+enum { PROCESSES_MAX = 1 << 20, KNOWN_MAX = 1 << 28 };
+
+struct open {
+    uint64_t i, ns;
+};
+
+bool walk_refuse(struct check_walk *w, const char *rule, const char *format, ...)
+{
+    struct buffer text = buffer_text(w->report->text, sizeof w->report->text);
+    if (w->event)
+        buffer_add_format(&text, "line %zu: ", w->event->line);
+    va_list arguments;
+    va_start(arguments, format);
+    buffer_add_vformat(&text, format, arguments);
+    va_end(arguments);
+    w->report->verdict = CHECK_INVALID;
+    w->report->rule = rule;
+    return false;
+}
+
+bool walk_malformed(struct check_walk *w, const char *what)
+{
+    IGNORE(snprintf(w->error, CHECK_LOAD_ERROR_BYTES, "line %zu: %s", w->event ? w->event->line : 0,
+                    what) < 0,
+           "a cut text still says where");
+    return false;
+}
+
+bool walk_undecided(struct check_walk *w, const char *why)
+{
+    w->report->verdict = CHECK_UNKNOWN;
+    w->report->rule = why;
+    return false;
+}
+
+void *walk_alloc(struct check_walk *w, size_t size)
+{
+    void *made = arena_zalloc(&w->arena, size);
+    if (!made)
+        walk_undecided(w, "out of memory");
+    return made;
+}
+
+void *walk_known(struct check_walk *w, uint64_t id, size_t size, bool *ret_is_new)
+{
+    void *known = map_get(&w->known, id);
+    if (ret_is_new)
+        *ret_is_new = !known;
+    if (known)
+        return known;
+    known = walk_alloc(w, size);
+    if (known && !map_put(&w->known, id, known)) {
+        walk_undecided(w, "out of memory");
+        return NULL;
+    }
+    return known;
+}
+
+bool walk_numbers(struct check_walk *w, const struct edn *row, uint32_t count, int64_t *ret)
+{
+    if (!edn_is_row(row) || row->count != count)
+        return walk_malformed(w, "a :value that this model does not know");
+    for (const struct edn *e = row->first; e; e = e->next) {
+        if (e->kind != EDN_INTEGER)
+            return walk_malformed(w, "a whole number is missing");
+        *ret++ = e->integer;
+    }
+    return true;
+}
+
+/* ---- events ---- */
+
+static uint64_t number_of(const struct edn *form, const char *keyword)
+{
+    const struct edn *e = edn_get(form, keyword);
+    return e && e->kind == EDN_INTEGER && e->integer > 0 ? (uint64_t)e->integer : 0;
+}
+
+static bool end_of(const struct edn *type, enum check_end *ret_end)
+{
+    static const char *const names[] = {
+        [CHECK_OPEN] = "invoke", [CHECK_OK] = "ok", [CHECK_FAIL] = "fail", [CHECK_INFO] = "info"
+    };
+    for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
+        *ret_end = (enum check_end)i;
+        if (edn_is_keyword(type, names[i]))
+            return true;
+    }
+    return false;
+}
+
+/* Matches the completion with its invocation. */
+static bool event_pair(struct check_walk *w, struct map *opens, struct check_event *e)
+{
+    struct open *open = map_remove(opens, e->process);
+    if (e->end == CHECK_OPEN) {
+        if (open)
+            return walk_malformed(w, "the process has not completed what it invoked before");
+        open = walk_alloc(w, sizeof *open);
+        if (!open || !map_put(opens, e->process, open))
+            return walk_malformed(w, "too many processes, or out of memory");
+        *open = (struct open){ e->i, e->ns };
+    } else if (!open) {
+        return walk_malformed(w, "a completion of nothing that was invoked");
+    }
+    e->invoke_i = open->i;
+    e->invoke_ns = open->ns;
+    return true;
+}
+
+static bool form_take(struct check_walk *w, const struct check_walk_model *model, struct map *opens,
+                      struct check_event *e, const struct edn *form)
+{
+    static const struct edn nil = { .kind = EDN_NIL };
+    const struct edn *process = edn_get(form, "process");
+    w->event = e;
+    if (form->kind != EDN_MAP)
+        return walk_malformed(w, "an operation is a map");
+    if (!process || process->kind != EDN_INTEGER)
+        return true;
+    e->process = (uint64_t)process->integer;
+    e->f = edn_get(form, "f");
+    e->value = edn_get(form, "value");
+    e->value = e->value ? e->value : &nil;
+    e->revision = (int64_t)number_of(form, "revision");
+    e->ns = number_of(form, "time");
+    if (!end_of(edn_get(form, "type"), &e->end))
+        return walk_malformed(w, "the :type is :invoke, :ok, :fail or :info");
+    return event_pair(w, opens, e) && model->take(w, e);
+}
+
+bool check_walk(const struct check_walk_model *model, struct slice text,
+                struct check_report *ret_report, size_t *ret_count,
+                char error[CHECK_LOAD_ERROR_BYTES])
+{
+    struct check_walk w = { .report = ret_report, .error = error };
+    struct edn_reader reader;
+    struct map opens;
+    const struct edn *form;
+    struct check_event event = { 0 };
+    *ret_report = (struct check_report){ .verdict = CHECK_VALID, .op = UINT32_MAX };
+    *ret_count = 0;
+    error[0] = '\0';
+    edn_open(&reader, text);
+    map_init(&opens, hash_seed_fixed(1), PROCESSES_MAX);
+    map_init(&w.known, hash_seed_fixed(1), KNOWN_MAX);
+    arena_init(&w.arena, MEMORY_BYTES_MAX);
+    bool goes_on = true;
+    while (goes_on && (form = edn_next(&reader)) != NULL) {
+        event.line = edn_line(&reader, form);
+        goes_on = form_take(&w, model, &opens, &event, form);
+        *ret_count += event.end != CHECK_OPEN;
+        event.i++;
+    }
+    w.event = NULL;
+    if (goes_on && reader.error[0] != '\0')
+        IGNORE(snprintf(error, CHECK_LOAD_ERROR_BYTES, "line %s", reader.error) < 0,
+               "a cut text still says where");
+    else if (goes_on && model->finish)
+        IGNORE(!model->finish(&w), "the report has it");
+    edn_close(&reader);
+    map_done(&opens);
+    map_done(&w.known);
+    arena_done(&w.arena);
+    return error[0] == '\0';
+}

@@ -1,0 +1,66 @@
+/* Leases: :grant [lease seconds], :renew [lease seconds], :look [lease n], where n is how many keys
+ * it has. By :time: none ends before its seconds are over since its last renewal was invoked; by
+ * the end of the history each has ended. */
+#include <inttypes.h>
+
+#include "tools/check/walk.h"
+
+struct lease {
+    struct lease *next;
+    int64_t id;
+    uint64_t until_ns; /* it lives at least as long */
+    bool has_ended;
+};
+
+static bool look_take(struct check_walk *w, const struct check_event *e, struct lease *lease,
+                      bool is_there)
+{
+    if (is_there && lease->has_ended)
+        return walk_refuse(w, "ended lease is back", "lease %" PRId64, lease->id);
+    if (!is_there && !lease->has_ended && e->ns < lease->until_ns)
+        return walk_refuse(w, "lease ended early", "lease %" PRId64 " by %" PRIu64 " ms", lease->id,
+                           (lease->until_ns - e->ns) / 1000000);
+    lease->has_ended = !is_there;
+    return true;
+}
+
+static bool take(struct check_walk *w, const struct check_event *e)
+{
+    int64_t at[2];
+    bool is_new, is_look = edn_is_keyword(e->f, "look");
+    if (!is_look && !edn_is_keyword(e->f, "grant") && !edn_is_keyword(e->f, "renew"))
+        return walk_malformed(w, "an :f that this model does not know");
+    if (e->end != CHECK_OK)
+        return true;
+    if (!walk_numbers(w, e->value, 2, at))
+        return false;
+    struct lease *lease = walk_known(w, (uint64_t)at[0], sizeof *lease, &is_new);
+    if (!lease)
+        return false;
+    if (is_new) {
+        *lease = (struct lease){ .next = w->state, .id = at[0] };
+        w->state = lease;
+    }
+    if (is_look)
+        return look_take(w, e, lease, at[1] > 0);
+    if (lease->has_ended)
+        return walk_refuse(w, "ended lease renewed", "lease %" PRId64, lease->id);
+    uint64_t until_ns = e->invoke_ns + (uint64_t)at[1] * 1000000000;
+    lease->until_ns = until_ns > lease->until_ns ? until_ns : lease->until_ns;
+    return true;
+}
+
+static bool finish(struct check_walk *w)
+{
+    for (const struct lease *lease = w->state; lease; lease = lease->next) {
+        if (!lease->has_ended)
+            return walk_refuse(w, "lease never ended", "lease %" PRId64, lease->id);
+    }
+    return true;
+}
+
+const struct check_walk_model check_walk_lease = {
+    .name = "lease",
+    .take = take,
+    .finish = finish,
+};

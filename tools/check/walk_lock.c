@@ -1,0 +1,83 @@
+/* Locks with fencing, and elections: :acquire [lock token], :work [lock token]. A token is larger
+ * the later its lock was asked for. Work is a write that holds only while the lock's key is there,
+ * so by :revision: once a lock was acquired with one token, nobody works with an older one. */
+#include <inttypes.h>
+#include <stdlib.h>
+
+#include "tools/check/walk.h"
+
+struct deed {
+    struct deed *next;
+    bool is_work;
+    int64_t lock, token;
+    int64_t revision;
+    size_t line;
+};
+
+static bool take(struct check_walk *w, const struct check_event *e)
+{
+    int64_t at[2];
+    bool is_work = edn_is_keyword(e->f, "work");
+    if (!is_work && !edn_is_keyword(e->f, "acquire") && !edn_is_keyword(e->f, "release"))
+        return walk_malformed(w, "an :f that this model does not know");
+    if (e->end != CHECK_OK || edn_is_keyword(e->f, "release"))
+        return true;
+    if (e->revision == 0)
+        return walk_malformed(w, "a completion without :revision");
+    struct deed *deed = walk_alloc(w, sizeof *deed);
+    if (!deed || !walk_numbers(w, e->value, 2, at))
+        return false;
+    *deed = (struct deed){ .next = w->state,
+                           .is_work = is_work,
+                           .lock = at[0],
+                           .token = at[1],
+                           .revision = e->revision,
+                           .line = e->line };
+    w->state = deed;
+    return true;
+}
+
+/* By lock, then by revision; a lock was acquired before what was written at the same revision. */
+static int deed_order(const void *a, const void *b)
+{
+    const struct deed *x = *(struct deed *const *)a, *y = *(struct deed *const *)b;
+    if (x->lock != y->lock)
+        return x->lock < y->lock ? -1 : 1;
+    if (x->revision != y->revision)
+        return x->revision < y->revision ? -1 : 1;
+    return (x->is_work ? 1 : 0) - (y->is_work ? 1 : 0);
+}
+
+static bool finish(struct check_walk *w)
+{
+    size_t count = 0;
+    for (const struct deed *d = w->state; d; d = d->next)
+        count++;
+    struct deed **deeds = walk_alloc(w, (count + 1) * sizeof *deeds);
+    if (!deeds)
+        return false;
+    count = 0;
+    for (struct deed *d = w->state; d; d = d->next)
+        deeds[count++] = d;
+    qsort(deeds, count, sizeof *deeds, deed_order);
+    const struct deed *holder = NULL;
+    for (size_t i = 0; i < count; i++) {
+        const struct deed *d = deeds[i];
+        bool is_other = !holder || holder->lock != d->lock;
+        if (!is_other && d->token < holder->token)
+            return walk_refuse(w, "two hold the lock",
+                               "lock %" PRId64 ": token %" PRId64 " at revision %" PRId64
+                               " (line %zu), after token %" PRId64 " at revision %" PRId64
+                               " (line %zu)",
+                               d->lock, d->token, d->revision, d->line, holder->token,
+                               holder->revision, holder->line);
+        holder = d;
+    }
+    return true;
+}
+
+const struct check_walk_model check_walk_lock = {
+    .name = "lock",
+    .take = take,
+    .finish = finish,
+};

@@ -1,0 +1,57 @@
+/* Permissions that come and go: :grant permission, :revoke permission, :try [permission n], where n
+ * is 1 when the call was allowed, and 0 when it was refused. One process at a time changes a
+ * permission. A call that begins behind a change sees it. Once the outcome of a change is unknown,
+ * nothing more is said of the permission. */
+#include <inttypes.h>
+
+#include "tools/check/walk.h"
+
+struct permission {
+    bool is_granted; /* at first it is not */
+    bool is_open;    /* a change is under way, or nobody knows how one went */
+    uint64_t since_i;
+};
+
+static bool change_take(struct check_walk *w, const struct check_event *e, bool grants)
+{
+    if (e->value->kind != EDN_INTEGER)
+        return walk_malformed(w, "a change has the number of a permission");
+    struct permission *p = walk_known(w, (uint64_t)e->value->integer, sizeof *p, NULL);
+    if (!p)
+        return false;
+    p->is_open = e->end == CHECK_OPEN || e->end == CHECK_INFO;
+    if (e->end == CHECK_OK)
+        p->is_granted = grants;
+    p->since_i = e->i;
+    return true;
+}
+
+static bool try_take(struct check_walk *w, const struct check_event *e)
+{
+    int64_t at[2];
+    if (!walk_numbers(w, e->value, 2, at))
+        return false;
+    const struct permission *p = walk_known(w, (uint64_t)at[0], sizeof *p, NULL);
+    if (!p)
+        return false;
+    bool is_allowed = at[1] != 0;
+    if (p->is_open || e->invoke_i < p->since_i || is_allowed == p->is_granted)
+        return true;
+    return walk_refuse(w, is_allowed ? "revoked permission works" : "granted permission refused",
+                       "permission %" PRId64, at[0]);
+}
+
+static bool take(struct check_walk *w, const struct check_event *e)
+{
+    if (edn_is_keyword(e->f, "try"))
+        return e->end != CHECK_OK || try_take(w, e);
+    bool grants = edn_is_keyword(e->f, "grant");
+    if (!grants && !edn_is_keyword(e->f, "revoke"))
+        return walk_malformed(w, "an :f that this model does not know");
+    return change_take(w, e, grants);
+}
+
+const struct check_walk_model check_walk_permission = {
+    .name = "permission",
+    .take = take,
+};

@@ -1,0 +1,117 @@
+/* A queue: :enqueue n, :dequeue n, each number once. A :dequeue says already as it is invoked what
+ * it is about to take. Each element comes out at most once and, before somebody found the queue
+ * :empty at the end, at least once; with the :revision of the completions also in the order in
+ * which they went in. If some did not come out and nobody found it :empty, the history is
+ * undecided. */
+#include <inttypes.h>
+#include <stdlib.h>
+
+#include "tools/check/walk.h"
+
+struct element {
+    struct element *next;
+    int64_t number;
+    bool is_in, has_failed;
+    bool is_out, may_be_out;
+    int64_t in_revision, out_revision; /* 0: unknown */
+};
+
+struct state {
+    struct element *elements;
+    bool is_empty;
+};
+
+static bool enqueue_take(struct check_walk *w, const struct check_event *e, struct element *element)
+{
+    element->is_in = element->is_in || e->end == CHECK_OK;
+    element->has_failed = element->has_failed || e->end == CHECK_FAIL;
+    element->in_revision = e->revision;
+    if (element->has_failed && element->is_out)
+        return walk_refuse(w, "failed enqueue seen", "element %" PRId64, element->number);
+    return true;
+}
+
+static bool dequeue_take(struct check_walk *w, const struct check_event *e, struct element *element)
+{
+    element->may_be_out = element->may_be_out || e->end == CHECK_INFO;
+    if (e->end != CHECK_OK)
+        return true;
+    if (element->is_out)
+        return walk_refuse(w, "element taken twice", "%" PRId64, element->number);
+    if (element->has_failed)
+        return walk_refuse(w, "failed enqueue seen", "element %" PRId64, element->number);
+    element->is_out = true;
+    element->out_revision = e->revision;
+    return true;
+}
+
+static bool take(struct check_walk *w, const struct check_event *e)
+{
+    struct state *s = w->state ? w->state : walk_alloc(w, sizeof *s);
+    w->state = s;
+    if (!s)
+        return false;
+    bool is_new, is_enqueue = edn_is_keyword(e->f, "enqueue");
+    if (edn_is_keyword(e->f, "empty")) {
+        s->is_empty = s->is_empty || e->end == CHECK_OK;
+        return true;
+    }
+    if (!is_enqueue && !edn_is_keyword(e->f, "dequeue"))
+        return walk_malformed(w, "an :f that this model does not know");
+    if (e->value->kind != EDN_INTEGER)
+        return walk_malformed(w, "an element of a queue is a whole number");
+    struct element *element = walk_known(w, (uint64_t)e->value->integer, sizeof *element, &is_new);
+    if (!element)
+        return false;
+    if (is_new) {
+        *element = (struct element){ .next = s->elements, .number = e->value->integer };
+        s->elements = element;
+        if (!is_enqueue)
+            return walk_refuse(w, "element nobody enqueued", "%" PRId64, element->number);
+    }
+    return is_enqueue ? enqueue_take(w, e, element) : dequeue_take(w, e, element);
+}
+
+static int out_order(const void *a, const void *b)
+{
+    const struct element *x = *(struct element *const *)a, *y = *(struct element *const *)b;
+    return x->out_revision < y->out_revision ? -1 : x->out_revision > y->out_revision;
+}
+
+static bool order_check(struct check_walk *w, struct element **outs, size_t count)
+{
+    qsort(outs, count, sizeof *outs, out_order);
+    for (size_t i = 1; i < count; i++) {
+        if (outs[i]->in_revision < outs[i - 1]->in_revision)
+            return walk_refuse(w, "out of order",
+                               "%" PRId64 " went in before %" PRId64 ", and came out after it",
+                               outs[i]->number, outs[i - 1]->number);
+    }
+    return true;
+}
+
+static bool finish(struct check_walk *w)
+{
+    size_t count = 0;
+    bool is_left = false;
+    struct element **outs = walk_alloc(w, (w->known.count + 1) * sizeof *outs);
+    if (!outs)
+        return false;
+    const struct state *s = w->state;
+    for (struct element *e = s ? s->elements : NULL; e; e = e->next) {
+        bool is_inside = e->is_in && !e->is_out && !e->may_be_out;
+        if (is_inside && s->is_empty)
+            return walk_refuse(w, "element lost", "%" PRId64 " never came out", e->number);
+        is_left = is_left || is_inside;
+        if (e->in_revision > 0 && e->out_revision > 0)
+            outs[count++] = e;
+    }
+    return order_check(w, outs, count) &&
+           (!is_left || walk_undecided(w, "nobody found the queue empty"));
+}
+
+const struct check_walk_model check_walk_queue = {
+    .name = "queue",
+    .take = take,
+    .finish = finish,
+};

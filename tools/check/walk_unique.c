@@ -1,0 +1,57 @@
+/* Unique numbers: :generate n. None comes twice, and each is larger than all that had been given
+ * when it was asked for. */
+#include <inttypes.h>
+
+#include "tools/check/walk.h"
+
+struct state {
+    int64_t newest;
+};
+
+struct number {
+    size_t line;
+};
+
+struct asked {
+    int64_t newest; /* when the process asked */
+};
+
+static uint64_t process_id(uint64_t process)
+{
+    return UINT64_MAX - process;
+}
+
+static bool take(struct check_walk *w, const struct check_event *e)
+{
+    bool is_new;
+    struct state *s = w->state ? w->state : walk_alloc(w, sizeof *s);
+    w->state = s;
+    if (!edn_is_keyword(e->f, "generate"))
+        return walk_malformed(w, "an :f that this model does not know");
+    struct asked *asked = s ? walk_known(w, process_id(e->process), sizeof *asked, NULL) : NULL;
+    if (!asked)
+        return false;
+    if (e->end == CHECK_OPEN)
+        asked->newest = s->newest;
+    if (e->end != CHECK_OK)
+        return true;
+    if (e->value->kind != EDN_INTEGER)
+        return walk_malformed(w, "a whole number is missing");
+    struct number *number = walk_known(w, (uint64_t)e->value->integer, sizeof *number, &is_new);
+    if (!number)
+        return false;
+    if (!is_new)
+        return walk_refuse(w, "number given twice", "%" PRId64 ", first at line %zu",
+                           e->value->integer, number->line);
+    number->line = e->line;
+    if (e->value->integer <= asked->newest)
+        return walk_refuse(w, "number went back", "%" PRId64 ", after %" PRId64 " had been given",
+                           e->value->integer, asked->newest);
+    s->newest = e->value->integer > s->newest ? e->value->integer : s->newest;
+    return true;
+}
+
+const struct check_walk_model check_walk_unique = {
+    .name = "unique",
+    .take = take,
+};

@@ -1,0 +1,401 @@
+#include "tools/check/wgl.h"
+
+#include <stdlib.h>
+
+#include "base/assert.h"
+#include "tools/check/tried.h"
+
+enum {
+    WINDOW_STATES_MAX = 64, /* states to start from; a window must fail from each of them */
+    FIRST_ATTEMPT_PART = 8, /* the first attempt gets 1/8 of the budget's steps */
+    WINDOW_OPS_MAX = 2048,
+    WINDOW_MEMORY_BYTES = 32 << 20,
+    WINDOW_STEPS_MAX = 2000000, /* for all attempts together */
+};
+
+/* An invocation or a completion, in a list ordered by time. */
+struct entry {
+    struct entry *next;
+    struct entry *prev;
+    struct entry *end; /* for an invocation: its completion, or NULL */
+    uint64_t i;
+    size_t op;
+    size_t bit; /* index in tried.known or tried.unknown */
+    bool is_end;
+};
+
+struct placed {
+    struct entry *entry;
+    uint64_t state; /* before the operation */
+    bool is_only_choice;
+};
+
+struct search {
+    const struct check_wgl_op *ops;
+    size_t count;
+    const struct check_model *model;
+    struct entry *entries;
+    struct entry head;
+    struct placed *placed;
+    size_t placed_count;
+    size_t unplaced; /* operations of known outcome that are not placed yet */
+    bool unknown_last;
+    uint64_t steps_left;
+    struct check_tried tried;
+    struct entry *stuck; /* the latest completion that the search could not pass */
+};
+
+struct check_wgl_budget check_wgl_budget_usual(void)
+{
+    return (struct check_wgl_budget){ .steps_max = 20 * 1000 * 1000,
+                                      .memory_bytes = (size_t)256 << 20 };
+}
+
+/* ---- the list ---- */
+
+static int entry_order(const void *a, const void *b)
+{
+    const struct entry *const *x = a, *const *y = b;
+    return (*x)->i < (*y)->i ? -1 : (*x)->i > (*y)->i;
+}
+
+static bool entries_link(struct search *s, size_t entry_count)
+{
+    struct entry **order = malloc((entry_count + 1) * sizeof(struct entry *));
+    if (!order)
+        return false;
+    for (size_t i = 0; i < entry_count; i++)
+        order[i] = &s->entries[i];
+    if (entry_count > 0)
+        qsort(order, entry_count, sizeof(struct entry *), entry_order);
+    struct entry *last = &s->head;
+    for (size_t i = 0; i < entry_count; i++) {
+        last->next = order[i];
+        order[i]->prev = last;
+        last = order[i];
+    }
+    last->next = NULL;
+    free(order);
+    return true;
+}
+
+static bool search_open(struct search *s, const struct check_wgl_budget *budget)
+{
+    size_t known = 0, unknown = 0, made = 0;
+    s->entries = calloc(2 * s->count + 1, sizeof *s->entries);
+    s->placed = malloc((s->count + 1) * sizeof *s->placed);
+    if (!s->entries || !s->placed)
+        return false;
+    for (size_t i = 0; i < s->count; i++) {
+        bool is_known = s->ops[i].end_i != UINT64_MAX;
+        struct entry *begin = &s->entries[made++];
+        *begin = (struct entry){ .i = s->ops[i].invoke_i,
+                                 .op = i,
+                                 .bit = is_known ? known++ : unknown++ };
+        if (is_known) {
+            begin->end = &s->entries[made++];
+            *begin->end = (struct entry){ .i = s->ops[i].end_i, .op = i, .is_end = true };
+        }
+    }
+    s->unplaced = known;
+    s->steps_left = budget->steps_max;
+    return entries_link(s, made) &&
+           check_tried_open(&s->tried, known, unknown, budget->memory_bytes);
+}
+
+static void search_close(struct search *s)
+{
+    free(s->entries);
+    free(s->placed);
+    check_tried_close(&s->tried);
+}
+
+static void entry_remove(struct entry *e)
+{
+    e->prev->next = e->next;
+    if (e->next)
+        e->next->prev = e->prev;
+}
+
+static void entry_restore(struct entry *e)
+{
+    e->prev->next = e;
+    if (e->next)
+        e->next->prev = e;
+}
+
+static struct check_bits *bits_of(struct search *s, const struct entry *e)
+{
+    return e->end ? &s->tried.known : &s->tried.unknown;
+}
+
+static void place(struct search *s, struct entry *e, uint64_t state_before, bool is_only_choice)
+{
+    s->placed[s->placed_count++] =
+        (struct placed){ .entry = e, .state = state_before, .is_only_choice = is_only_choice };
+    entry_remove(e);
+    if (e->end) {
+        entry_remove(e->end);
+        s->unplaced--;
+    }
+}
+
+/* Puts the operation placed last back into the list. Operations must come back in the reverse order
+ * of their removal. */
+static struct entry *unplace(struct search *s, uint64_t *ret_state)
+{
+    struct placed *last = &s->placed[--s->placed_count];
+    struct entry *e = last->entry;
+    *ret_state = last->state;
+    if (e->end) {
+        entry_restore(e->end);
+        s->unplaced++;
+    }
+    entry_restore(e);
+    check_bits_clear(bits_of(s, e), e->bit);
+    return e;
+}
+
+/* ---- the search ---- */
+
+static struct entry *unknown_before(const struct search *s, struct entry *e)
+{
+    for (e = e->prev; e != &s->head; e = e->prev) {
+        if (!e->end)
+            return e;
+    }
+    return NULL;
+}
+
+static void stuck_note(struct search *s, struct entry *e)
+{
+    if (!s->stuck || e->i > s->stuck->i)
+        s->stuck = e;
+}
+
+/* The next operation that may be placed after `e`, which is the last one tried, or the head. NULL:
+ * there are no more.
+ * By default these are the operations up to the next completion, in the order of invocation. With
+ * unknown_last, those of known outcome come first, then those of unknown outcome, newest first.
+ * Which order is faster depends on the history: on whether most operations of unknown outcome took
+ * effect at once, late or never. */
+static struct entry *choice_after(struct search *s, struct entry *e)
+{
+    if (s->unknown_last && e != &s->head && !e->end)
+        return unknown_before(s, e);
+    do
+        e = e->next;
+    while (s->unknown_last && !e->is_end && !e->end);
+    if (!e->is_end)
+        return e;
+    stuck_note(s, e);
+    return s->unknown_last ? unknown_before(s, e) : NULL;
+}
+
+/* Goes back to the last point with another choice. NULL: there is none. */
+static struct entry *go_back(struct search *s, uint64_t *ret_state)
+{
+    struct entry *next = NULL;
+    while (!next && s->placed_count > 0) {
+        bool is_only_choice = s->placed[s->placed_count - 1].is_only_choice;
+        struct entry *e = unplace(s, ret_state);
+        if (!is_only_choice)
+            next = choice_after(s, e);
+    }
+    return next;
+}
+
+static bool is_read(const struct search *s, const struct entry *e)
+{
+    return e->end && s->model->is_read && s->model->is_read(s->model->owner, s->ops[e->op].id);
+}
+
+/* Whether the next operation to complete could never be placed after e. False when that operation
+ * is e's own. */
+static bool is_dead_end(const struct search *s, const struct entry *e, uint64_t after)
+{
+    if (!s->model->is_too_late)
+        return false;
+    const struct entry *next = s->head.next;
+    while (!next->is_end)
+        next = next->next;
+    return next != e->end && s->model->is_too_late(s->model->owner, s->ops[next->op].id, after);
+}
+
+/* Places e if the model allows it: CHECK_TRIED_NEW. Otherwise another choice must be tried
+ * (CHECK_TRIED_BEFORE). is_final: there is no other choice and the search must go back, since e has
+ * no better place than this one, from which everything was tried. */
+static enum check_tried_answer entry_try(struct search *s, struct entry *e, uint64_t *state,
+                                         bool *is_final)
+{
+    uint64_t after;
+    *is_final = false;
+    if (!s->model->step(s->model->owner, s->ops[e->op].id, *state, &after))
+        return *s->model->has_failed ? CHECK_TRIED_FULL : CHECK_TRIED_BEFORE;
+    /* An operation of unknown outcome that changes nothing need not be placed: leaving it out keeps
+     * more choices open. */
+    if ((!e->end && after == *state) || is_dead_end(s, e, after))
+        return CHECK_TRIED_BEFORE;
+    bool is_only_choice = after == *state && is_read(s, e);
+    check_bits_set(bits_of(s, e), e->bit);
+    enum check_tried_answer answer = check_tried_add(&s->tried, after);
+    if (answer == CHECK_TRIED_NEW) {
+        place(s, e, *state, is_only_choice);
+        *state = after;
+    } else {
+        check_bits_clear(bits_of(s, e), e->bit);
+        *is_final = is_only_choice;
+    }
+    return answer;
+}
+
+static enum check_verdict search_run(struct search *s, uint64_t state)
+{
+    struct entry *e = s->unplaced > 0 ? choice_after(s, &s->head) : NULL;
+    while (s->unplaced > 0) {
+        bool is_final = true;
+        enum check_tried_answer answer = CHECK_TRIED_BEFORE;
+        if (e) {
+            if (s->steps_left == 0)
+                return CHECK_UNKNOWN;
+            s->steps_left--;
+            answer = entry_try(s, e, &state, &is_final);
+        }
+        switch (answer) {
+        case CHECK_TRIED_FULL:
+            return CHECK_UNKNOWN;
+        case CHECK_TRIED_NEW:
+            e = s->unplaced > 0 ? choice_after(s, &s->head) : NULL;
+            break;
+        case CHECK_TRIED_BEFORE:
+            e = is_final ? NULL : choice_after(s, e);
+            if (!e)
+                e = go_back(s, &state);
+            if (!e)
+                return CHECK_INVALID;
+            break;
+        }
+    }
+    return CHECK_VALID;
+}
+
+/* ---- the window ---- */
+
+struct window {
+    const struct check_wgl_op *ops;
+    const struct check_model *model;
+    uint64_t end_i; /* when the stuck operation ends */
+    size_t count;   /* number of ops that begin before that */
+    uint64_t states[WINDOW_STATES_MAX];
+    size_t state_count;
+    struct check_wgl_op *part;
+    uint64_t steps_left;
+};
+
+static bool states_gather(struct window *w, const struct check_tried *tried)
+{
+    size_t position = 0;
+    uint64_t state;
+    w->states[w->state_count++] = w->model->initial;
+    while (check_tried_next_state(tried, &position, &state)) {
+        size_t i = 0;
+        while (i < w->state_count && w->states[i] != state)
+            i++;
+        if (i < w->state_count)
+            continue;
+        if (w->state_count == WINDOW_STATES_MAX)
+            return false;
+        w->states[w->state_count++] = state;
+    }
+    return true;
+}
+
+/* Takes the operations that end after `from`. Those that end after the stuck one get an unknown
+ * outcome. Returns their number. */
+static size_t window_take(const struct window *w, uint64_t from)
+{
+    size_t count = 0;
+    for (size_t i = 0; i < w->count; i++) {
+        if (w->ops[i].end_i <= from)
+            continue;
+        w->part[count] = w->ops[i];
+        if (w->part[count].end_i > w->end_i)
+            w->part[count].end_i = UINT64_MAX;
+        count++;
+    }
+    return count;
+}
+
+static bool window_fails(struct window *w, uint64_t from)
+{
+    size_t count = window_take(w, from);
+    bool fails = count <= WINDOW_OPS_MAX;
+    for (size_t i = 0; fails && i < w->state_count; i++) {
+        struct search s = { .ops = w->part, .count = count, .model = w->model };
+        const struct check_wgl_budget budget = { .steps_max = w->steps_left,
+                                                 .memory_bytes = WINDOW_MEMORY_BYTES };
+        fails = search_open(&s, &budget) && search_run(&s, w->states[i]) == CHECK_INVALID;
+        w->steps_left = s.steps_left;
+        search_close(&s);
+    }
+    return fails;
+}
+
+/* Finds the latest start from which the window still fails, by bisection. The later the start, the
+ * fewer operations the window holds and the less likely it fails. */
+static void window_find(const struct search *s, struct check_wgl_result *result)
+{
+    struct window w = {
+        .ops = s->ops, .model = s->model, .end_i = s->stuck->i, .steps_left = WINDOW_STEPS_MAX
+    };
+    while (w.count < s->count && s->ops[w.count].invoke_i < w.end_i)
+        w.count++;
+    result->window_count = w.count;
+    w.part = malloc((w.count + 1) * sizeof *w.part);
+    if (w.part && states_gather(&w, &s->tried)) {
+        uint64_t fails = 0, holds = w.end_i;
+        while (holds - fails > 1) {
+            uint64_t middle = fails + (holds - fails) / 2;
+            if (window_fails(&w, middle))
+                fails = middle;
+            else
+                holds = middle;
+        }
+        result->window_i = fails;
+        result->window_count = window_take(&w, fails);
+    }
+    free(w.part);
+}
+
+/* Runs one search, with one order of choices. */
+static enum check_verdict attempt(const struct check_wgl_op *ops, size_t count,
+                                  const struct check_model *model,
+                                  const struct check_wgl_budget *budget, bool unknown_last,
+                                  struct check_wgl_result *ret_result)
+{
+    struct search s = { .ops = ops, .count = count, .model = model, .unknown_last = unknown_last };
+    *ret_result = (struct check_wgl_result){ .verdict = CHECK_UNKNOWN };
+    if (search_open(&s, budget))
+        ret_result->verdict = search_run(&s, model->initial);
+    if (ret_result->verdict == CHECK_INVALID) {
+        ret_result->stuck = s.stuck->op;
+        window_find(&s, ret_result);
+    }
+    search_close(&s);
+    return ret_result->verdict;
+}
+
+enum check_verdict check_wgl(const struct check_wgl_op *ops, size_t count,
+                             const struct check_model *model, const struct check_wgl_budget *budget,
+                             struct check_wgl_result *ret_result)
+{
+    for (size_t i = 1; i < count; i++)
+        ASSERT(ops[i - 1].invoke_i < ops[i].invoke_i);
+    struct check_wgl_budget first = *budget, second = *budget;
+    first.steps_max = budget->steps_max / FIRST_ATTEMPT_PART;
+    second.steps_max -= first.steps_max;
+    enum check_verdict verdict = attempt(ops, count, model, &first, false, ret_result);
+    if (verdict == CHECK_UNKNOWN && !*model->has_failed)
+        verdict = attempt(ops, count, model, &second, true, ret_result);
+    return verdict;
+}

@@ -1,0 +1,89 @@
+#include "tools/ctl/backup/before_delete.h"
+
+#include <inttypes.h>
+
+struct search {
+    struct slice key;
+    int64_t revision; /* of the last deletion so far; 0: none */
+    uint64_t wall_ms;
+    uint64_t index;         /* of its entry; 0: that entry made earlier revisions, too */
+    uint64_t entry_index;   /* of the entry that is being visited, */
+    int64_t entry_revision; /* and its first revision */
+};
+
+static bool on_change(void *owner, const struct kv_record *change, const struct entry_header *entry)
+{
+    struct search *search = owner;
+    if (entry->pos.index != search->entry_index) {
+        search->entry_index = entry->pos.index;
+        search->entry_revision = change->mod.main;
+    }
+    if (change->tombstone && slice_equal(change->key, search->key)) {
+        search->revision = change->mod.main;
+        search->wall_ms = entry->wall_ms;
+        search->index = change->mod.main == search->entry_revision ? entry->pos.index : 0;
+    }
+    return true;
+}
+
+/* Plays the log behind each complete state of the line, the newest first, until it has one. */
+static bool timeline_search(struct source *s, struct search *search, struct recovery_target until,
+                            struct ctl_error *ret_error)
+{
+    const struct catalog *c = &s->catalog;
+    for (size_t i = c->base_count; i > 0 && search->revision == 0; i--) {
+        if (!recovery_target_follows(&until, &c->bases[i - 1]))
+            continue; /* taken after the fork */
+        const struct plan plan = { .recovery_target = until, .base = &c->bases[i - 1] };
+        struct replay *replay;
+        s->played.is_broken = false;
+        if (source_replay(s, &plan, on_change, search, &replay, ret_error))
+            replay_close(replay);
+        else if (s->played.is_broken)
+            fprintf(s->ctl->errors, "Warning: a later deletion may be missing: %s\n", s->detail);
+        else
+            return false;
+        if (!s->played.is_broken && s->played_index < until.index)
+            fprintf(s->ctl->errors, "Warning: a later deletion may be missing: the log ends before "
+                                    "the next complete state\n");
+        until = (struct recovery_target){ .kind = RECOVERY_TARGET_ENTRY,
+                                          .index = c->bases[i - 1].pos.index };
+    }
+    return true;
+}
+
+bool before_delete(struct source *s, struct slice key, struct recovery_target *ret_target,
+                   struct ctl_error *ret_error)
+{
+    struct search search = { .key = key };
+    bool has_timeline = true;
+    struct recovery_target until = { .kind = RECOVERY_TARGET_LATEST };
+    if (!plan_check_timeline(&s->catalog, &until, s->detail))
+        return ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", s->detail);
+    while (has_timeline && search.revision == 0) {
+        if (!timeline_search(s, &search, until, ret_error) ||
+            (search.revision == 0 && !source_go_back(s, &until.index, &has_timeline, ret_error)))
+            return false;
+        if (s->gap[0] != '\0')
+            return ctl_fail(ret_error, CTL_EXIT_ERROR,
+                            "%s; the last deletion may be among them: use --revision, or search "
+                            "only the older timeline with --line %s",
+                            s->gap, s->catalog.timeline.place.name);
+        until.kind = RECOVERY_TARGET_ENTRY;
+    }
+    if (search.revision == 0)
+        return ctl_fail(ret_error, CTL_EXIT_ERROR,
+                        "the archive has no deletion of this key since revision %" PRId64
+                        "; `holdfastctl blame PREFIX` lists the keys that were deleted",
+                        s->catalog.bases[0].revision);
+    char time[TIME_SPEC_TEXT_BYTES];
+    fprintf(s->ctl->out, "Deleted   at revision %" PRId64 ", %s\n", search.revision,
+            time_spec_format(search.wall_ms, time));
+    *ret_target = (struct recovery_target){ .kind = RECOVERY_TARGET_REVISION,
+                                            .revision = search.revision - 1 };
+    if (search.index > 0) { /* includes users, roles and leases since the previous revision */
+        ret_target->kind = RECOVERY_TARGET_RESTORE_POINT;
+        ret_target->index = search.index - 1;
+    }
+    return true;
+}

@@ -1,0 +1,152 @@
+/* diff: which keys differ between two moments of the archive. */
+#include <inttypes.h>
+#include <string.h>
+
+#include "base/arena.h"
+#include "tools/ctl/backup/restore_commands.h"
+#include "tools/ctl/backup/source.h"
+#include "tools/ctl/cli/text.h"
+
+enum { ARENA_BYTES_MAX = 256 << 20 };
+
+/* The live keys at one of the two moments. */
+struct side {
+    struct kv_view *view;
+    struct kv_cursor *cursor;
+    struct arena arena;
+    struct kv_record record; /* the next key */
+    bool found;
+};
+
+struct diff {
+    FILE *out;
+    struct slice prefix;
+    struct side before;
+    struct side after;
+    uint64_t added;
+    uint64_t removed;
+    uint64_t changed;
+};
+
+static bool side_next(const struct diff *d, struct side *side)
+{
+    if (kv_cursor_next(side->cursor, &side->record, &side->found) != KV_OK)
+        return false;
+    struct slice key = side->record.key;
+    side->found = side->found && key.size >= d->prefix.size &&
+                  (d->prefix.size == 0 || memcmp(key.data, d->prefix.data, d->prefix.size) == 0);
+    return true;
+}
+
+static bool side_open(const struct diff *d, struct side *side, struct replay *replay,
+                      int64_t revision)
+{
+    const struct kv_range range = { .start = d->prefix, .end_is_open = true, .revision = revision };
+    arena_init(&side->arena, ARENA_BYTES_MAX);
+    side->view = replay_view(replay);
+    return side->view != NULL &&
+           kv_cursor_open(side->view, &range, &side->arena, &side->cursor) == KV_OK &&
+           side_next(d, side);
+}
+
+static void side_close(struct side *side)
+{
+    kv_cursor_close(side->cursor);
+    kv_view_close(side->view);
+    arena_done(&side->arena);
+}
+
+static void tell(struct diff *d, const char *what, struct slice key, uint64_t *count)
+{
+    fputs(what, d->out);
+    text_print_safe(d->out, key);
+    fputc('\n', d->out);
+    (*count)++;
+}
+
+/* Walks over both sides in the order of the keys. */
+static bool walk(struct diff *d)
+{
+    while (d->before.found || d->after.found) {
+        int order = !d->before.found  ? 1
+                    : !d->after.found ? -1
+                                      : slice_compare(d->before.record.key, d->after.record.key);
+        if (order < 0)
+            tell(d, "- ", d->before.record.key, &d->removed);
+        else if (order > 0)
+            tell(d, "+ ", d->after.record.key, &d->added);
+        else if (d->before.record.mod.main != d->after.record.mod.main)
+            tell(d, "~ ", d->after.record.key, &d->changed);
+        if ((order <= 0 && !side_next(d, &d->before)) || (order >= 0 && !side_next(d, &d->after)))
+            return false;
+    }
+    return true;
+}
+
+static bool compare(struct diff *d, struct replay *replay, int64_t from, int64_t to,
+                    struct ctl_error *ret_error)
+{
+    bool ok =
+        side_open(d, &d->before, replay, from) && side_open(d, &d->after, replay, to) && walk(d);
+    side_close(&d->before);
+    side_close(&d->after);
+    if (!ok)
+        return ctl_fail(ret_error, CTL_EXIT_ERROR, "the replayed state cannot be read");
+    fprintf(d->out,
+            "%" PRIu64 " added, %" PRIu64 " removed, %" PRIu64 " changed, from revision %" PRId64
+            " to %" PRId64 "\n",
+            d->added, d->removed, d->changed, from, to);
+    return true;
+}
+
+static bool moments_read(const struct ctl *ctl, struct recovery_target *ret_from,
+                         struct recovery_target *ret_to, struct ctl_error *ret_error)
+{
+    if (!source_recovery_target(ctl_argument(ctl, 0), ret_from, ret_error) ||
+        !source_recovery_target(ctl_argument(ctl, 1), ret_to, ret_error))
+        return false;
+    bool is_swapped = ret_from->kind == RECOVERY_TARGET_LATEST ||
+                      (ret_from->kind == ret_to->kind && (ret_from->revision > ret_to->revision ||
+                                                          ret_from->wall_ms > ret_to->wall_ms));
+    return !is_swapped || ctl_fail(ret_error, CTL_EXIT_BAD_ARGS, "name the earlier moment first");
+}
+
+static bool run(struct source *s, struct ctl_error *ret_error)
+{
+    const struct ctl *ctl = s->ctl;
+    struct recovery_target from;
+    struct recovery_target to;
+    struct plan plan;
+    struct plan last;
+    struct replay *replay;
+    struct diff d = { .out = ctl->out, .prefix = ctl->args.arguments[2] };
+    if (!moments_read(ctl, &from, &to, ret_error))
+        return false;
+    if (!plan_make(&s->catalog, &from, &plan, s->detail) ||
+        !plan_make(&s->catalog, &to, &last, s->detail) ||
+        !plan_check_timeline(&s->catalog, &to, s->detail))
+        return ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", s->detail);
+    source_plan_warn(s, &plan);
+    s->catalog.damaged[0] = '\0'; /* said once */
+    source_plan_warn(s, &last);
+    if (!source_replay(s, &plan, NULL, NULL, &replay, ret_error))
+        return false;
+    replay_keep_history(replay);
+    int64_t revision = replay_state(replay)->revision;
+    bool ok = source_play_on(s, replay, &to, NULL, NULL, ret_error) &&
+              compare(&d, replay, revision, replay_state(replay)->revision, ret_error);
+    replay_close(replay);
+    return ok;
+}
+
+enum ctl_exit ctl_diff_run(struct ctl *ctl)
+{
+    struct ctl_error error;
+    struct source s = { 0 };
+    bool ok = ctl->args.argument_count == 2 || ctl->args.argument_count == 3 ||
+              ctl_fail(&error, CTL_EXIT_BAD_ARGS,
+                       "diff takes two moments (times, revisions, or latest) and perhaps a prefix");
+    ok = ok && source_open(&s, ctl, &error) && run(&s, &error);
+    source_close(&s);
+    return ok ? CTL_EXIT_SUCCESS : ctl_report(ctl, &error);
+}

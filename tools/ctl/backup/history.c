@@ -1,0 +1,365 @@
+/* history and blame: who changed a key, and when, as far as the archive reaches. Compaction does
+ * not matter, since the log is played again.
+ * standby lost: what was still written to the old cluster after a standby had taken over. */
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/arena.h"
+#include "server/backup/format/timelines.h"
+#include "tools/ctl/backup/restore_commands.h"
+#include "tools/ctl/backup/source.h"
+#include "tools/ctl/cli/show.h"
+#include "tools/ctl/cli/text.h"
+
+enum { ARENA_BYTES_MAX = 1 << 30 };
+
+struct change {
+    struct kv_record record; /* in the arena, as is the user */
+    struct slice user;
+    uint64_t wall_ms;
+    uint64_t request_id;
+};
+
+enum question { ASK_HISTORY, ASK_BLAME, ASK_LOST };
+
+struct history {
+    struct ctl *ctl;
+    struct slice key;
+    bool is_prefix;
+    uint64_t first_index; /* of the present line: entries up to this one are left out */
+    uint64_t last_index;  /* as are those behind this one */
+    uint64_t auth_index;  /* as in struct play_result */
+    uint64_t lease_index;
+    struct change *changes;
+    size_t count;
+    size_t capacity;
+    struct arena arena;
+    bool is_full;
+    bool is_incomplete; /* a warning has named changes that are missing */
+};
+
+/* ---- gathering ---- */
+
+static void missing_warn(struct history *h, const char *why)
+{
+    fprintf(h->ctl->errors, "Warning: changes are missing: %s\n", why);
+    h->is_incomplete = true;
+}
+
+static bool is_wanted(const struct history *h, struct slice key)
+{
+    if (!h->is_prefix)
+        return slice_equal(key, h->key);
+    return key.size >= h->key.size &&
+           (h->key.size == 0 || memcmp(key.data, h->key.data, h->key.size) == 0);
+}
+
+static bool change_keep(struct history *h, const struct kv_record *record,
+                        const struct entry_header *entry)
+{
+    if (h->count == h->capacity) {
+        size_t capacity = h->capacity == 0 ? 64 : 2 * h->capacity;
+        struct change *larger = realloc(h->changes, capacity * sizeof *larger);
+        if (larger == NULL)
+            return false;
+        h->changes = larger;
+        h->capacity = capacity;
+    }
+    struct change *change = &h->changes[h->count];
+    *change = (struct change){ .record = *record,
+                               .wall_ms = entry->wall_ms,
+                               .request_id = entry->request_id };
+    bool has_values = h->ctl->args.values[CTL_FLAG_ARCHIVE_VALUES].is_true;
+    if (!has_values)
+        change->record.value.data = NULL;
+    if (!arena_copy(&h->arena, record->key, &change->record.key) ||
+        !arena_copy(&h->arena, entry->user, &change->user) ||
+        (has_values && !arena_copy(&h->arena, record->value, &change->record.value)))
+        return false;
+    h->count++;
+    return true;
+}
+
+static bool on_change(void *owner, const struct kv_record *record, const struct entry_header *entry)
+{
+    struct history *h = owner;
+    if (entry->pos.index > h->last_index)
+        return false;
+    if (entry->pos.index > h->first_index && is_wanted(h, record->key))
+        h->is_full = !change_keep(h, record, entry);
+    return !h->is_full;
+}
+
+static int change_compare(const void *a, const void *b)
+{
+    const struct kv_record *x = &((const struct change *)a)->record;
+    const struct kv_record *y = &((const struct change *)b)->record;
+    int order = slice_compare(x->key, y->key);
+    return order != 0 ? order : (x->mod.main > y->mod.main) - (x->mod.main < y->mod.main);
+}
+
+/* The first complete state behind what was played. NULL: there is none. */
+static const struct base *next_base(const struct source *s)
+{
+    const struct catalog *c = &s->catalog;
+    for (size_t i = 0; i < c->base_count; i++)
+        if (c->bases[i].pos.index > s->played_index)
+            return &c->bases[i];
+    return NULL;
+}
+
+/* Begins with the last complete state before `since`, or else the first one. Where the log is
+ * broken, it goes on with the next one. */
+static bool timeline_gather(struct history *h, struct source *s,
+                            const struct recovery_target *since, struct ctl_error *ret_error)
+{
+    const struct base *base = &s->catalog.bases[0];
+    const struct recovery_target first = { .kind = RECOVERY_TARGET_ENTRY,
+                                           .index = base->pos.index };
+    struct plan plan;
+    if (!plan_make(&s->catalog, recovery_target_follows(since, base) ? since : &first, &plan,
+                   s->detail))
+        return ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", s->detail);
+    plan.recovery_target = (struct recovery_target){ .kind = RECOVERY_TARGET_LATEST };
+    while (plan.base != NULL && !h->is_full) {
+        struct replay *replay;
+        s->played = (struct play_result){ 0 };
+        bool ok = source_replay(s, &plan, on_change, h, &replay, ret_error);
+        h->auth_index = s->played.auth_index > 0 ? s->played.auth_index : h->auth_index;
+        h->lease_index = s->played.lease_index > 0 ? s->played.lease_index : h->lease_index;
+        if (ok) {
+            replay_close(replay);
+            break;
+        }
+        if (!s->played.is_broken)
+            return false;
+        missing_warn(h, s->detail);
+        plan.base = next_base(s);
+    }
+    return !h->is_full ||
+           ctl_fail(ret_error, CTL_EXIT_ERROR,
+                    "out of memory: there are too many changes; name a later --since");
+}
+
+/* Takes each line up to where the next one continues it: what was after that was undone. */
+static bool changes_gather(struct history *h, struct source *s, struct ctl_error *ret_error)
+{
+    struct recovery_target since = { .kind = RECOVERY_TARGET_TIME };
+    const char *time = source_text(h->ctl, CTL_FLAG_ARCHIVE_SINCE);
+    bool has_timeline = true;
+    if (time[0] != '\0' && !source_recovery_target(time, &since, ret_error))
+        return false;
+    h->last_index = UINT64_MAX;
+    if (!plan_check_timeline(
+            &s->catalog, &(struct recovery_target){ .kind = RECOVERY_TARGET_LATEST }, s->detail))
+        missing_warn(h, s->detail);
+    while (has_timeline) {
+        if (!timeline_gather(h, s, &since, ret_error))
+            return false;
+        has_timeline = !recovery_target_follows(&since, &s->catalog.bases[0]);
+        if (has_timeline && !source_go_back(s, &h->last_index, &has_timeline, ret_error))
+            return false;
+        if (has_timeline && s->gap[0] != '\0')
+            missing_warn(h, s->gap);
+    }
+    if (h->count > 1)
+        qsort(h->changes, h->count, sizeof *h->changes, change_compare);
+    return true;
+}
+
+/* Moves the catalog to the timeline from which the current incarnation was promoted. */
+static bool promotion_find(struct catalog *c, uint64_t *ret_fork_index)
+{
+    struct timeline_record timeline = { .continues = true };
+    bool found = true;
+    if (!plan_check_timeline(c, &(struct recovery_target){ .kind = RECOVERY_TARGET_LATEST },
+                             c->detail))
+        return false;
+    while (found && timeline.continues && !timeline.is_failover)
+        if (stored_timeline(c->repository, &c->timeline.place, &timeline, c->detail) != STORED_OK ||
+            !catalog_go_back_any(c, ret_fork_index, &found))
+            return false;
+    if (!found || !timeline.is_failover)
+        return backup_fail(c->detail,
+                           "the cluster in this repository has not taken over from another one");
+    return c->base_count > 0 ||
+           backup_fail(c->detail, "timeline %s of the old cluster has no readable base backup",
+                       c->timeline.place.name);
+}
+
+/* The old cluster may have moved on to further timelines, which are not listed. */
+static void continuations_warn(struct history *h, struct source *s)
+{
+    const struct timeline_id *old = &s->catalog.timeline.place;
+    struct timelines all;
+    if (!timelines_read(&all, s->repository, old->cluster_id, s->detail))
+        missing_warn(h, s->detail);
+    for (size_t i = 0; i < all.count; i++) {
+        const struct timeline_record *timeline = &all.items[i].record;
+        if (!timeline->continues || timeline->is_failover ||
+            strcmp(timeline->parent.text, timeline_id_text(old).text) != 0)
+            continue;
+        snprintf(s->detail, sizeof s->detail,
+                 "after entry %" PRIu64 " the old cluster wrote to timeline %s; read it with "
+                 "`holdfastctl blame \"\" --line %s`",
+                 timeline->parent_index, timeline->place.name, timeline->place.name);
+        missing_warn(h, s->detail);
+    }
+    timelines_done(&all);
+}
+
+/* The old cluster went on with its line, which the newest one continues up to the fork. */
+static bool lost_gather(struct history *h, struct source *s, struct ctl_error *ret_error)
+{
+    if (!promotion_find(&s->catalog, &h->first_index))
+        return ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", s->detail);
+    continuations_warn(h, s);
+    const struct recovery_target fork = { .kind = RECOVERY_TARGET_ENTRY, .index = h->first_index };
+    if (!recovery_target_follows(&fork, &s->catalog.bases[0]))
+        missing_warn(h, "the old cluster's first base backup is newer than the promotion");
+    h->last_index = UINT64_MAX;
+    s->includes_tails = true;
+    if (!timeline_gather(h, s, &fork, ret_error))
+        return false;
+    if (h->auth_index > h->first_index)
+        missing_warn(h, "users, roles or authentication were changed on the old cluster after the "
+                        "promotion; only keys are listed");
+    if (h->lease_index > h->first_index)
+        missing_warn(h, "leases were granted or revoked on the old cluster after the promotion; "
+                        "only keys are listed");
+    return true;
+}
+
+/* ---- printing ---- */
+
+static void change_print_json(FILE *out, const struct change *c)
+{
+    char time[TIME_SPEC_TEXT_BYTES];
+    fprintf(out, "{\"revision\":%" PRId64 ",\"time\":\"%s\",\"type\":\"%s\",\"key\":\"",
+            c->record.mod.main, time_spec_format(c->wall_ms, time),
+            c->record.tombstone ? "DELETE" : "PUT");
+    text_print_base64(out, c->record.key);
+    fprintf(out, "\",\"version\":%" PRId64 ",\"bytes\":%zu,\"lease\":%" PRId64 ",\"user\":",
+            c->record.version, c->record.value.size, c->record.lease);
+    text_print_json(out, c->user);
+    fprintf(out, ",\"request\":\"%016" PRIx64 "\"", c->request_id);
+    if (c->record.value.data != NULL) {
+        fputs(",\"value\":\"", out);
+        text_print_base64(out, c->record.value);
+        fputc('"', out);
+    }
+    fputc('}', out);
+}
+
+/* "4711  2026-12-21T04:01:02.345Z  put     version 3, 12 bytes  request 00c4e1f07a2b0019  by alice"
+ */
+static void change_print(FILE *out, const struct change *c, bool has_key)
+{
+    char time[TIME_SPEC_TEXT_BYTES];
+    fprintf(out, "%-10" PRId64 " %s  ", c->record.mod.main, time_spec_format(c->wall_ms, time));
+    if (c->record.tombstone)
+        fputs("delete", out);
+    else
+        fprintf(out, "put     version %" PRId64 ", %zu bytes", c->record.version,
+                c->record.value.size);
+    if (c->record.lease != 0)
+        fprintf(out, ", lease %016" PRIx64, (uint64_t)c->record.lease);
+    if (c->request_id != 0)
+        fprintf(out, "  request %016" PRIx64, c->request_id);
+    if (c->user.size > 0) {
+        fputs("  by ", out);
+        text_print_safe(out, c->user);
+    }
+    if (has_key) {
+        fputs("  ", out);
+        text_print_safe(out, c->record.key);
+    }
+    fputc('\n', out);
+    if (c->record.value.data != NULL) {
+        text_print_safe(out, c->record.value);
+        fputc('\n', out);
+    }
+}
+
+static void changes_print(const struct history *h)
+{
+    FILE *out = h->ctl->out;
+    bool is_json = h->ctl->format == CTL_JSON;
+    if (is_json)
+        fputc('[', out);
+    for (size_t i = 0; i < h->count; i++) {
+        if (is_json && i > 0)
+            fputc(',', out);
+        if (is_json)
+            change_print_json(out, &h->changes[i]);
+        else
+            change_print(out, &h->changes[i], h->is_prefix);
+    }
+    if (is_json)
+        fputs("]\n", out);
+}
+
+/* ---- commands ---- */
+
+/* Keeps the last change of each key. */
+static void changes_reduce(struct history *h)
+{
+    size_t kept = 0;
+    for (size_t i = 0; i < h->count; i++) {
+        if (i + 1 == h->count ||
+            !slice_equal(h->changes[i].record.key, h->changes[i + 1].record.key))
+            h->changes[kept++] = h->changes[i];
+    }
+    h->count = kept;
+}
+
+static bool arguments_check(struct history *h, enum question question, struct ctl_error *ret_error)
+{
+    static const char *const misuses[] = {
+        [ASK_HISTORY] = "history takes one key",
+        [ASK_BLAME] = "blame takes one prefix",
+        [ASK_LOST] = "standby lost takes no arguments",
+    };
+    const struct ctl_args *args = &h->ctl->args;
+    if (args->argument_count != (question == ASK_LOST ? 0 : 1))
+        return ctl_fail(ret_error, CTL_EXIT_BAD_ARGS, "%s", misuses[question]);
+    if (args->argument_count > 0)
+        h->key = args->arguments[0];
+    return true;
+}
+
+static enum ctl_exit run(struct ctl *ctl, enum question question)
+{
+    struct ctl_error error;
+    struct source s = { 0 };
+    struct history h = { .ctl = ctl, .is_prefix = question != ASK_HISTORY };
+    arena_init(&h.arena, ARENA_BYTES_MAX);
+    bool ok = arguments_check(&h, question, &error) && source_open(&s, ctl, &error) &&
+              (question == ASK_LOST ? lost_gather : changes_gather)(&h, &s, &error);
+    source_close(&s);
+    if (ok && question == ASK_BLAME)
+        changes_reduce(&h);
+    if (ok)
+        changes_print(&h);
+    if (ok && question == ASK_LOST && h.count == 0 && !h.is_incomplete)
+        fputs("Nothing was written to the old cluster after the take-over\n", ctl->errors);
+    arena_done(&h.arena);
+    free(h.changes);
+    return ok ? CTL_EXIT_SUCCESS : ctl_report(ctl, &error);
+}
+
+enum ctl_exit ctl_history_run(struct ctl *ctl)
+{
+    return run(ctl, ASK_HISTORY);
+}
+
+enum ctl_exit ctl_blame_run(struct ctl *ctl)
+{
+    return run(ctl, ASK_BLAME);
+}
+
+enum ctl_exit ctl_lost_run(struct ctl *ctl)
+{
+    return run(ctl, ASK_LOST);
+}

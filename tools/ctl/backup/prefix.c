@@ -1,0 +1,361 @@
+#include "tools/ctl/backup/prefix.h"
+
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/arena.h"
+#include "base/assert.h"
+#include "tools/client/methods.h"
+#include "tools/ctl/cli/text.h"
+
+enum {
+    BATCH_KEYS = 100, /* a server takes 128 operations in a transaction */
+    BATCH_BYTES = 512 << 10,
+    ARENA_BYTES_MAX = 256 << 20,
+};
+
+/* A key of the archive, and what the cluster has under its name. */
+struct item {
+    struct kv_record record;
+    int64_t mod_revision; /* 0: the cluster does not have the key */
+    bool is_same;
+};
+
+struct prefix {
+    struct source *source;
+    struct client *client;
+    struct slice prefix;
+    bool is_dry;
+    bool overwrites;
+    bool takes_leased;
+    struct kv_view *view;
+    struct kv_cursor *cursor;
+    struct arena arena; /* of the cursor */
+    struct arena batch_arena;
+    struct item items[BATCH_KEYS];
+    size_t count;
+    struct {
+        uint64_t keys;
+        uint64_t same;
+        uint64_t missing;
+        uint64_t changed;
+        uint64_t leased;
+        uint64_t written;
+        uint64_t beaten; /* changed by a client in the same moment */
+    } tally;
+};
+
+/* ---- the archive's side ---- */
+
+/* True if the key has the prefix. */
+static bool is_within(const struct prefix *p, struct slice key)
+{
+    return key.size >= p->prefix.size &&
+           (p->prefix.size == 0 || memcmp(key.data, p->prefix.data, p->prefix.size) == 0);
+}
+
+/* Copies the key, since the cursor moves on. */
+static bool item_add(struct prefix *p, struct kv_record *record, struct ctl_error *ret_error)
+{
+    if (kv_cursor_value(p->cursor, &p->batch_arena, record) != KV_OK ||
+        !arena_copy(&p->batch_arena, record->key, &record->key) ||
+        !arena_copy(&p->batch_arena, record->value, &record->value))
+        return ctl_fail(ret_error, CTL_EXIT_ERROR, "the replayed state cannot be read");
+    p->items[p->count++] = (struct item){ .record = *record };
+    return true;
+}
+
+/* Gathers the next keys. None: *ret_end. */
+static bool batch_gather(struct prefix *p, bool *ret_end, struct ctl_error *ret_error)
+{
+    size_t bytes = 0;
+    p->count = 0;
+    arena_reset(&p->batch_arena);
+    while (p->count < BATCH_KEYS && bytes < BATCH_BYTES) {
+        struct kv_record record;
+        bool found;
+        if (kv_cursor_next(p->cursor, &record, &found) != KV_OK)
+            return ctl_fail(ret_error, CTL_EXIT_ERROR, "the replayed state cannot be read");
+        *ret_end = !found || !is_within(p, record.key);
+        if (*ret_end)
+            return true;
+        p->tally.keys++;
+        if (record.lease != 0 && !p->takes_leased) {
+            p->tally.leased++;
+            continue;
+        }
+        if (!item_add(p, &record, ret_error))
+            return false;
+        bytes += record.key.size + record.value.size;
+    }
+    return true;
+}
+
+/* ---- the cluster's side ---- */
+
+static bool txn_call(struct prefix *p, Etcdserverpb__TxnRequest *request,
+                     Etcdserverpb__TxnResponse **ret_response, struct ctl_error *ret_error)
+{
+    struct client_error why;
+    ProtobufCMessage *response;
+    if (!client_call(p->client, &client_kv_txn, &request->base, &response, &why)) {
+        ctl_error_of_call(&why, ret_error);
+        return false;
+    }
+    *ret_response = (Etcdserverpb__TxnResponse *)response;
+    return true;
+}
+
+static void *make(struct prefix *p, size_t size)
+{
+    void *made = arena_zalloc(&p->batch_arena, size);
+    ASSERT(made != NULL); /* ARENA_BYTES_MAX has room for BATCH_KEYS of everything */
+    return made;
+}
+
+static Etcdserverpb__RequestOp *get_make(struct prefix *p, struct slice key)
+{
+    Etcdserverpb__RequestOp *op = make(p, sizeof *op);
+    Etcdserverpb__RangeRequest *get = make(p, sizeof *get);
+    etcdserverpb__request_op__init(op);
+    etcdserverpb__range_request__init(get);
+    get->key = ctl_pb_of_slice(key);
+    op->request_case = ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_RANGE;
+    op->request_range = get;
+    return op;
+}
+
+/* Reads what the cluster has under the names of the batch. */
+static bool batch_compare(struct prefix *p, struct ctl_error *ret_error)
+{
+    Etcdserverpb__RequestOp *gets[BATCH_KEYS];
+    Etcdserverpb__TxnRequest request = ETCDSERVERPB__TXN_REQUEST__INIT;
+    Etcdserverpb__TxnResponse *response;
+    for (size_t i = 0; i < p->count; i++)
+        gets[i] = get_make(p, p->items[i].record.key);
+    request.success = gets;
+    request.n_success = p->count;
+    if (!txn_call(p, &request, &response, ret_error))
+        return false;
+    for (size_t i = 0; i < p->count && i < response->n_responses; i++) {
+        const Etcdserverpb__RangeResponse *got = response->responses[i]->response_range;
+        struct item *item = &p->items[i];
+        if (got == NULL || got->n_kvs == 0)
+            continue;
+        item->mod_revision = got->kvs[0]->mod_revision;
+        item->is_same = slice_equal(slice_of_pb(got->kvs[0]->value), item->record.value);
+    }
+    protobuf_c_message_free_unpacked(&response->base, NULL);
+    return true;
+}
+
+static bool is_wanted(const struct prefix *p, const struct item *item)
+{
+    return item->mod_revision == 0 || (!item->is_same && p->overwrites);
+}
+
+static Etcdserverpb__Compare *compare_make(struct prefix *p, const struct item *item)
+{
+    Etcdserverpb__Compare *compare = make(p, sizeof *compare);
+    etcdserverpb__compare__init(compare);
+    compare->key = ctl_pb_of_slice(item->record.key);
+    compare->result = ETCDSERVERPB__COMPARE__COMPARE_RESULT__EQUAL;
+    compare->target = ETCDSERVERPB__COMPARE__COMPARE_TARGET__MOD;
+    compare->target_union_case = ETCDSERVERPB__COMPARE__TARGET_UNION_MOD_REVISION;
+    compare->mod_revision = item->mod_revision;
+    return compare;
+}
+
+static Etcdserverpb__RequestOp *put_make(struct prefix *p, const struct item *item)
+{
+    Etcdserverpb__RequestOp *op = make(p, sizeof *op);
+    Etcdserverpb__PutRequest *put = make(p, sizeof *put);
+    etcdserverpb__request_op__init(op);
+    etcdserverpb__put_request__init(put);
+    put->key = ctl_pb_of_slice(item->record.key);
+    put->value = ctl_pb_of_slice(item->record.value);
+    op->request_case = ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_PUT;
+    op->request_put = put;
+    return op;
+}
+
+/* Puts the wanted keys of items[from, to) if none of them has changed since it was compared. */
+static bool items_put(struct prefix *p, size_t from, size_t to, bool *ret_done,
+                      struct ctl_error *ret_error)
+{
+    Etcdserverpb__Compare *compares[BATCH_KEYS];
+    Etcdserverpb__RequestOp *puts[BATCH_KEYS];
+    Etcdserverpb__TxnRequest request = ETCDSERVERPB__TXN_REQUEST__INIT;
+    Etcdserverpb__TxnResponse *response;
+    size_t count = 0;
+    *ret_done = true;
+    for (size_t i = from; i < to; i++) {
+        if (!is_wanted(p, &p->items[i]))
+            continue;
+        compares[count] = compare_make(p, &p->items[i]);
+        puts[count++] = put_make(p, &p->items[i]);
+    }
+    if (count == 0)
+        return true;
+    request.compare = compares;
+    request.n_compare = count;
+    request.success = puts;
+    request.n_success = count;
+    if (!txn_call(p, &request, &response, ret_error))
+        return false;
+    *ret_done = response->succeeded;
+    p->tally.written += *ret_done ? count : 0;
+    protobuf_c_message_free_unpacked(&response->base, NULL);
+    return true;
+}
+
+/* If a client has changed one of the keys in this moment, the others are put one by one. */
+static bool part_put(struct prefix *p, size_t from, size_t to, struct ctl_error *ret_error)
+{
+    bool is_done;
+    if (!items_put(p, from, to, &is_done, ret_error))
+        return false;
+    for (size_t i = from; i < to && !is_done; i++) {
+        bool is_put;
+        if (!items_put(p, i, i + 1, &is_put, ret_error))
+            return false;
+        p->tally.beaten += !is_put;
+    }
+    return true;
+}
+
+/* A transaction has BATCH_BYTES at most, or one key. It names each key twice. */
+static bool batch_put(struct prefix *p, struct ctl_error *ret_error)
+{
+    size_t from = 0, bytes = 0;
+    for (size_t i = 0; i < p->count; i++) {
+        size_t size = 2 * p->items[i].record.key.size + p->items[i].record.value.size;
+        if (bytes + size > BATCH_BYTES) {
+            if (!part_put(p, from, i, ret_error))
+                return false;
+            from = i;
+            bytes = 0;
+        }
+        bytes += size;
+    }
+    return part_put(p, from, p->count, ret_error);
+}
+
+/* ---- all of it ---- */
+
+static void batch_tell(struct prefix *p)
+{
+    FILE *out = p->source->ctl->out;
+    for (size_t i = 0; i < p->count; i++) {
+        const struct item *item = &p->items[i];
+        p->tally.missing += item->mod_revision == 0;
+        p->tally.same += item->is_same;
+        p->tally.changed += item->mod_revision != 0 && !item->is_same;
+        if (!p->is_dry || item->is_same)
+            continue;
+        fputs(item->mod_revision == 0 ? "missing   " : "changed   ", out);
+        text_print_safe(out, item->record.key);
+        fputc('\n', out);
+    }
+}
+
+static bool keys_restore(struct prefix *p, struct ctl_error *ret_error)
+{
+    bool is_end = false;
+    while (!is_end) {
+        if (!batch_gather(p, &is_end, ret_error))
+            return false;
+        if (p->count == 0)
+            continue;
+        if (!batch_compare(p, ret_error))
+            return false;
+        batch_tell(p);
+        if (!p->is_dry && !batch_put(p, ret_error))
+            return false;
+    }
+    return true;
+}
+
+static void summary_print(const struct prefix *p)
+{
+    FILE *out = p->source->ctl->out;
+    fprintf(out, "%s %" PRIu64 " of %" PRIu64 " keys\n", p->is_dry ? "Would put" : "Restored ",
+            p->is_dry ? p->tally.missing + (p->overwrites ? p->tally.changed : 0)
+                      : p->tally.written,
+            p->tally.keys);
+    if (p->tally.same > 0)
+        fprintf(out, "          %" PRIu64 " are there with the same value\n", p->tally.same);
+    if (p->tally.changed > 0 && !p->overwrites)
+        fprintf(out,
+                "          %" PRIu64 " have another value now, and keep it (--overwrite replaces "
+                "it)\n",
+                p->tally.changed);
+    if (p->tally.leased > 0)
+        fprintf(out,
+                "          %" PRIu64
+                " had a lease and were skipped (--with-leased takes them: they "
+                "never expire then)\n",
+                p->tally.leased);
+    if (p->tally.beaten > 0)
+        fprintf(out, "          %" PRIu64 " were written by a client meanwhile, and stay so\n",
+                p->tally.beaten);
+}
+
+static bool client_begin(struct prefix *p, struct ctl_error *ret_error)
+{
+    struct slice endpoints[CTL_ENDPOINT_COUNT_MAX];
+    size_t count = 0;
+    const char *at = source_text(p->source->ctl, CTL_FLAG_ARCHIVE_INTO);
+    while (*at != '\0' && count < CTL_ENDPOINT_COUNT_MAX) {
+        size_t size = strcspn(at, ",");
+        if (size > 0)
+            endpoints[count++] = slice_of(at, size);
+        at += size + (at[size] == ',');
+    }
+    return ctl_client_open(p->source->ctl, endpoints, count, &p->client, ret_error);
+}
+
+static bool restore(struct prefix *p, struct replay *replay, struct ctl_error *ret_error)
+{
+    const struct kv_range range = { .start = p->prefix,
+                                    .end_is_open = true,
+                                    .revision = replay_state(replay)->revision };
+    p->view = replay_view(replay);
+    if (p->view == NULL)
+        return ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", p->source->detail);
+    bool ok = kv_cursor_open(p->view, &range, &p->arena, &p->cursor) == KV_OK ||
+              ctl_fail(ret_error, CTL_EXIT_ERROR, "the replayed state cannot be read");
+    ok = ok && keys_restore(p, ret_error);
+    kv_cursor_close(p->cursor);
+    kv_view_close(p->view);
+    if (ok)
+        summary_print(p);
+    return ok;
+}
+
+bool prefix_restore(struct source *s, const struct plan *plan, struct ctl_error *ret_error)
+{
+    const struct ctl_value *values = s->ctl->args.values;
+    struct prefix *p = calloc(1, sizeof *p);
+    struct replay *replay;
+    if (p == NULL)
+        return ctl_fail(ret_error, CTL_EXIT_ERROR, "out of memory");
+    p->source = s;
+    p->prefix = values[CTL_FLAG_ARCHIVE_PREFIX].text;
+    p->is_dry = values[CTL_FLAG_ARCHIVE_DRY_RUN].is_true;
+    p->overwrites = values[CTL_FLAG_ARCHIVE_OVERWRITE].is_true;
+    p->takes_leased = values[CTL_FLAG_ARCHIVE_WITH_LEASED].is_true;
+    arena_init(&p->arena, ARENA_BYTES_MAX);
+    arena_init(&p->batch_arena, ARENA_BYTES_MAX);
+    bool ok = client_begin(p, ret_error);
+    if (ok && (ok = source_replay(s, plan, NULL, NULL, &replay, ret_error))) {
+        ok = restore(p, replay, ret_error);
+        replay_close(replay);
+    }
+    client_close(p->client);
+    arena_done(&p->arena);
+    arena_done(&p->batch_arena);
+    free(p);
+    return ok;
+}

@@ -1,0 +1,118 @@
+/* backup mark: keeps a moment restorable, however old it gets, and other services' data with it. */
+#include "server/backup/format/restore_point.h"
+
+#include <inttypes.h>
+#include <sys/time.h>
+
+#include "operations.pb-c.h"
+#include "server/backup/archiver/anomaly.h"
+#include "tools/ctl/backup/commands.h"
+#include "tools/ctl/backup/services.h"
+#include "tools/ctl/backup/source.h"
+
+/* Sets the restore point to the cluster's current position. */
+static bool position_fetch(const struct source *s, struct restore_point *restore_point,
+                           struct ctl_error *ret_error)
+{
+    Holdfastpb__LogPositionRequest request = HOLDFASTPB__LOG_POSITION_REQUEST__INIT;
+    ProtobufCMessage *message;
+    if (!ctl_call(s->ctl, &client_log_position, &request.base, &message, ret_error))
+        return false;
+    const Holdfastpb__LogPositionResponse *response =
+        (const Holdfastpb__LogPositionResponse *)message;
+    bool ok = source_cluster_check(s, response->header, ret_error);
+    if (ok) {
+        restore_point->revision = response->header->revision;
+        restore_point->index = response->index;
+    }
+    protobuf_c_message_free_unpacked(message, NULL);
+    return ok;
+}
+
+static bool name_take(const struct ctl *ctl, struct restore_point *ret_restore_point,
+                      struct ctl_error *ret_error)
+{
+    const char *name = ctl->args.argument_count == 1 ? ctl_argument(ctl, 0) : "";
+    *ret_restore_point =
+        (struct restore_point){ .revision = ctl->args.values[CTL_FLAG_ARCHIVE_REVISION].number };
+    if (name[0] == '\0' || strchr(name, '/') != NULL ||
+        strlen(name) >= sizeof ret_restore_point->name)
+        return ctl_fail(ret_error, CTL_EXIT_BAD_ARGS,
+                        "backup mark needs a name, of up to %zu letters, digits and -_.",
+                        sizeof ret_restore_point->name - 1);
+    if (anomaly_restore_point_revision(name) > 0)
+        return ctl_fail(ret_error, CTL_EXIT_BAD_ARGS,
+                        "Holdfast gives names like %s to its own marks; choose another name", name);
+    memcpy(ret_restore_point->name, name, strlen(name) + 1);
+    return true;
+}
+
+/* While the current timeline has no base backup, the catalog is that of an older one. */
+static bool timeline_check(struct source *s, struct ctl_error *ret_error)
+{
+    const struct recovery_target latest = { .kind = RECOVERY_TARGET_LATEST };
+    return plan_check_timeline(&s->catalog, &latest, s->detail) ||
+           ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", s->detail);
+}
+
+static bool fail_taken(const struct restore_point *restore_point, struct ctl_error *ret_error)
+{
+    return ctl_fail(ret_error, CTL_EXIT_ERROR, "there is a mark %s already; choose another name",
+                    restore_point->name);
+}
+
+/* With a name that is taken, the commands would replace what belongs to the old mark. */
+static bool services_restore_point(const struct source *s,
+                                   const struct restore_point *restore_point,
+                                   struct ctl_error *ret_error)
+{
+    static struct services services; /* large */
+    uint8_t byte;
+    struct repository_got got;
+    if (!services_read(&services, source_text(s->ctl, CTL_FLAG_BACKUP_SERVICES), ret_error))
+        return false;
+    if (services.count == 0)
+        return true;
+    struct object_path name = path_restore_point(&s->catalog.timeline.place, restore_point->name);
+    enum repository_err err = repository_get(s->repository, name.text, 0, &byte, sizeof byte, &got);
+    if (err == REPOSITORY_OK)
+        return fail_taken(restore_point, ret_error);
+    if (err != REPOSITORY_E_ABSENT)
+        return ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", repository_detail(s->repository));
+    return services_run(&services, s->ctl->out, "mark", restore_point->name, ret_error);
+}
+
+static bool recovery_target_take(const struct source *s, struct restore_point *restore_point,
+                                 struct ctl_error *ret_error)
+{
+    struct timeval now;
+    if (gettimeofday(&now, NULL) != 0)
+        return ctl_fail(ret_error, CTL_EXIT_ERROR, "this machine has no clock");
+    restore_point->made_ms = (uint64_t)now.tv_sec * 1000;
+    return restore_point->revision > 0 || position_fetch(s, restore_point, ret_error);
+}
+
+static bool restore_point(struct source *s, const struct restore_point *restore_point,
+                          struct ctl_error *ret_error)
+{
+    char why[STORED_DETAIL_BYTES];
+    enum stored_err err =
+        restore_point_put(s->repository, &s->catalog.timeline.place, restore_point, why);
+    if (err == STORED_DAMAGED)
+        return fail_taken(restore_point, ret_error);
+    return err == STORED_OK || ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", why);
+}
+
+enum ctl_exit ctl_backup_restore_point_run(struct ctl *ctl)
+{
+    struct ctl_error error;
+    struct source s = { 0 };
+    struct restore_point made;
+    bool ok = name_take(ctl, &made, &error) && source_open(&s, ctl, &error) &&
+              timeline_check(&s, &error) && services_restore_point(&s, &made, &error) &&
+              recovery_target_take(&s, &made, &error) && restore_point(&s, &made, &error);
+    source_close(&s);
+    if (ok)
+        fprintf(ctl->out, "Marked revision %" PRId64 " as %s\n", made.revision, made.name);
+    return ok ? CTL_EXIT_SUCCESS : ctl_report(ctl, &error);
+}

@@ -1,0 +1,285 @@
+#include "tools/ctl/backup/source.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/time.h>
+
+#include "rpc/loop/loop.h"
+#include "server/backup/format/verification.h"
+#include "server/backup/restore/directory.h"
+#include "server/backup/restore/fallback.h"
+#include "server/backup/restore/snapshot_restore.h"
+#include "server/backup/restore/trust.h"
+
+const char *source_text(const struct ctl *ctl, enum ctl_flag_id id)
+{
+    return (const char *)ctl->args.values[id].text.data;
+}
+
+struct directory_options source_directory(const struct ctl *ctl, struct loop *loop,
+                                          const char *data_dir)
+{
+    return (struct directory_options){
+        .loop = loop,
+        .data_dir = data_dir,
+        .name = source_text(ctl, CTL_FLAG_RESTORE_NAME),
+        .initial_cluster = source_text(ctl, CTL_FLAG_RESTORE_CLUSTER),
+        .initial_cluster_token = source_text(ctl, CTL_FLAG_RESTORE_TOKEN),
+        .initial_advertise_peer_urls = source_text(ctl, CTL_FLAG_RESTORE_PEER_URLS),
+        .encryption_key = source_text(ctl, CTL_FLAG_ENCRYPTION_KEY),
+    };
+}
+
+static bool fail(const struct source *s, struct ctl_error *ret_error)
+{
+    return ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", s->detail);
+}
+
+static bool loop_begin(struct source *s, struct ctl_error *ret_error)
+{
+    const struct loop_options options = loop_options_offline(PLAY_HANDLES_MAX);
+    return loop_open(&s->loop, &options, s->detail, sizeof s->detail) == LOOP_OK ||
+           ctl_fail(ret_error, CTL_EXIT_ERROR, "cannot make an event loop: %s", s->detail);
+}
+
+bool source_open(struct source *s, struct ctl *ctl, struct ctl_error *ret_error)
+{
+    *s = (struct source){ .ctl = ctl };
+    ctl_progress_init(&s->progress);
+    const char *url = source_text(ctl, CTL_FLAG_ARCHIVE_REPOSITORY);
+    if (url[0] == '\0')
+        return ctl_fail(ret_error, CTL_EXIT_BAD_ARGS,
+                        "--repository is missing: the URL that holdfastd has as "
+                        "--backup-repository");
+    if (!loop_begin(s, ret_error))
+        return false;
+    const char *keys = source_text(ctl, CTL_FLAG_BACKUP_KEYS);
+    if ((keys[0] != '\0' && !keys_read(&s->keys, keys, s->detail)) ||
+        !worker_pool_handles_open(s->handles, url, keys[0] != '\0' ? &s->keys : NULL, s->detail))
+        return fail(s, ret_error);
+    s->repository = s->handles[0];
+    if (!ctl->args.values[CTL_FLAG_BACKUP_UNVERIFIED].is_true &&
+        !trust_check(s->repository, s->detail))
+        return fail(s, ret_error);
+    if (!keys_can_verify(&s->keys))
+        fputs("Warning: signatures are not checked: anyone who can write to the repository may "
+              "have forged this backup\n",
+              ctl->errors);
+    return catalog_open(&s->catalog, s->repository, source_text(ctl, CTL_FLAG_ARCHIVE_CLUSTER),
+                        source_text(ctl, CTL_FLAG_ARCHIVE_TIMELINE), s->detail) ||
+           fail(s, ret_error);
+}
+
+static void fallback_tell(struct source *s)
+{
+    if (s->catalog.fallback[0] != '\0')
+        fprintf(s->ctl->errors, "Warning: %s\n", s->catalog.fallback);
+    s->catalog.fallback[0] = '\0';
+}
+
+void source_close(struct source *s)
+{
+    fallback_tell(s);
+    catalog_done(&s->catalog);
+    if (s->loop != NULL)
+        loop_close(s->loop);
+    worker_pool_handles_close(s->handles);
+    if (s->scratch[0] != '\0')
+        directory_remove(s->scratch);
+}
+
+/* The revision at an entry or, if the log ends earlier, at its end. 0: it cannot be replayed. */
+static int64_t revision_at(struct source *s, uint64_t index)
+{
+    const struct recovery_target recovery_target = { .kind = RECOVERY_TARGET_ENTRY,
+                                                     .index = index };
+    struct plan plan;
+    struct replay *replay;
+    struct ctl_error error;
+    if (!plan_make(&s->catalog, &recovery_target, &plan, s->detail) ||
+        !source_replay(s, &plan, NULL, NULL, &replay, &error))
+        return 0;
+    int64_t revision = replay_state(replay)->revision;
+    replay_close(replay);
+    return revision;
+}
+
+bool source_go_back(struct source *s, uint64_t *ret_index, bool *ret_found,
+                    struct ctl_error *ret_error)
+{
+    const struct base first = s->catalog.bases[0];
+    fallback_tell(s);
+    s->gap[0] = '\0';
+    if (!catalog_go_back(&s->catalog, ret_index, ret_found))
+        return fail(s, ret_error);
+    if (!*ret_found || first.pos.index <= *ret_index)
+        return true;
+    /* No key changed if the revision is the same, apart from the whole steps that a restore adds.
+     */
+    int64_t revision = revision_at(s, *ret_index);
+    if (revision == 0)
+        snprintf(s->gap, sizeof s->gap,
+                 "cannot read the changes that precede revision %" PRId64 " of timeline %s: %.600s",
+                 first.revision, first.timeline.name, s->detail);
+    else if ((first.revision - revision) % (int64_t)RESTORE_BUMP_REVISIONS != 0)
+        snprintf(s->gap, sizeof s->gap,
+                 "cannot read revisions %" PRId64 " to %" PRId64
+                 ", between timeline %s and the first base backup of timeline %s",
+                 revision + 1, first.revision, s->catalog.timeline.place.name, first.timeline.name);
+    return true;
+}
+
+bool source_cluster_check(const struct source *s, const Etcdserverpb__ResponseHeader *header,
+                          struct ctl_error *ret_error)
+{
+    uint64_t id = header != NULL ? header->cluster_id : 0;
+    return (header != NULL && id == s->catalog.timeline.place.cluster_id) ||
+           ctl_fail(ret_error, CTL_EXIT_ERROR,
+                    "the archive is of cluster %016" PRIx64 ", but cluster %016" PRIx64
+                    " has answered: name a member of the first with --endpoints",
+                    s->catalog.timeline.place.cluster_id, id);
+}
+
+struct worker_pool source_worker_pool(const struct source *s)
+{
+    return (struct worker_pool){ .loop = s->loop,
+                                 .handles = s->handles,
+                                 .handle_count = PLAY_HANDLES_MAX };
+}
+
+_Static_assert((int)PLAY_HANDLES_MAX == (int)WORKER_POOL_HANDLES_MAX, "");
+
+/* ---- moments ---- */
+
+uint64_t source_now_ms(void)
+{
+    struct timeval now;
+    return gettimeofday(&now, NULL) == 0
+               ? (uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_usec / 1000
+               : 0;
+}
+
+bool source_recovery_target(const char *text, struct recovery_target *ret_target,
+                            struct ctl_error *ret_error)
+{
+    char detail[BACKUP_DETAIL_BYTES];
+    return recovery_target_parse(text, source_now_ms(), ret_target, detail) ||
+           ctl_fail(ret_error, CTL_EXIT_BAD_ARGS, "%s", detail);
+}
+
+static void on_warning(void *owner, const char *text)
+{
+    fprintf(owner, "Warning: %s\n", text);
+}
+
+void source_plan_warn(const struct source *s, const struct plan *plan)
+{
+    plan_warn(&s->catalog, plan, on_warning, s->ctl->errors);
+}
+
+void source_prove(const struct source *s, uint64_t restore_ms)
+{
+    if (verification_put(s->repository, &s->catalog.timeline.place, source_now_ms(), restore_ms) !=
+        REPOSITORY_OK)
+        fprintf(s->ctl->errors, "The members do not hear of this: %s\n",
+                repository_detail(s->repository));
+}
+
+/* ---- replays ---- */
+
+bool source_scratch_make(struct source *s, struct ctl_error *ret_error)
+{
+    const char *parent = getenv("TMPDIR");
+    if (s->scratch[0] != '\0')
+        directory_remove(s->scratch); /* of the replay before */
+    int size = snprintf(s->scratch, sizeof s->scratch, "%s/holdfast-XXXXXX",
+                        parent != NULL && parent[0] != '\0' ? parent : "/tmp");
+    if (size > 0 && (size_t)size < sizeof s->scratch && mkdtemp(s->scratch) != NULL)
+        return true;
+    ctl_fail(ret_error, CTL_EXIT_IO, "cannot make %s: %s; name another folder in TMPDIR",
+             s->scratch, strerror(errno));
+    s->scratch[0] = '\0';
+    return false;
+}
+
+static void on_base_progress(void *owner, uint64_t bytes, uint64_t total)
+{
+    struct source *s = owner;
+    ctl_progress_show(&s->progress, "state", bytes, total);
+}
+
+struct listener {
+    struct source *source;
+    play_change_fn *on_change;
+    void *owner;
+};
+
+static void on_log_progress(void *owner, uint64_t bytes)
+{
+    struct listener *listener = owner;
+    ctl_progress_show(&listener->source->progress, "log", bytes, listener->source->log_bytes);
+}
+
+static bool on_change(void *owner, const struct kv_record *change, const struct entry_header *entry)
+{
+    struct listener *listener = owner;
+    return listener->on_change(listener->owner, change, entry);
+}
+
+bool source_play_on(struct source *s, struct replay *replay,
+                    const struct recovery_target *recovery_target, play_change_fn *listen,
+                    void *owner, struct ctl_error *ret_error)
+{
+    struct listener listener = { s, listen, owner };
+    const struct play_options options = {
+        .includes_tails = s->includes_tails,
+        .catalog = &s->catalog,
+        .handles = s->handles,
+        .handle_count = PLAY_HANDLES_MAX,
+        .loop = s->loop,
+        .recovery_target = *recovery_target,
+        .progress = on_log_progress,
+        .on_change = listen != NULL ? on_change : NULL,
+        .owner = &listener,
+    };
+    bool ok = play_log(replay, &options, &s->played, s->detail);
+    s->played_index = replay_state(replay)->applied.index;
+    ctl_progress_end(&s->progress);
+    return ok || fail(s, ret_error);
+}
+
+bool source_replay(struct source *s, const struct plan *plan, play_change_fn *listen, void *owner,
+                   struct replay **ret_replay, struct ctl_error *ret_error)
+{
+    if (!source_scratch_make(s, ret_error))
+        return false;
+    const struct replay_options options = {
+        .loop = s->loop,
+        .repository = s->repository,
+        .dir = s->scratch,
+        .base = plan->base,
+        .leaves_space = true,
+        .progress = on_base_progress,
+        .owner = s,
+    };
+    const struct play_options play = { .catalog = &s->catalog,
+                                       .handles = s->handles,
+                                       .handle_count = PLAY_HANDLES_MAX,
+                                       .loop = s->loop,
+                                       .recovery_target = plan->recovery_target };
+    struct replay *replay;
+    s->log_bytes = plan->log_bytes;
+    if (!fallback_open(&replay, &options, &play, s->detail)) {
+        ctl_progress_end(&s->progress);
+        return fail(s, ret_error);
+    }
+    if (!source_play_on(s, replay, &plan->recovery_target, listen, owner, ret_error)) {
+        replay_close(replay);
+        return false;
+    }
+    *ret_replay = replay;
+    return true;
+}

@@ -1,0 +1,135 @@
+/* backup status: what can be restored, from the repository itself. */
+#include <inttypes.h>
+#include <stdlib.h>
+
+#include "server/backup/archiver/anomaly.h"
+#include "server/backup/format/restore_point.h"
+#include "server/backup/format/verification.h"
+#include "server/backup/restore/verify.h"
+#include "tools/ctl/backup/commands.h"
+#include "tools/ctl/backup/object_lock.h"
+#include "tools/ctl/backup/source.h"
+#include "tools/ctl/cli/text.h"
+
+static void totals_print(const struct source *s)
+{
+    const struct catalog *c = &s->catalog;
+    char time[TIME_SPEC_TEXT_BYTES], size[TEXT_SIZE_BYTES_MAX];
+    uint64_t base_bytes = 0, log_bytes = 0;
+    FILE *out = s->ctl->out;
+    for (size_t i = 0; i < c->base_count; i++)
+        base_bytes += c->bases[i].file_bytes;
+    for (size_t i = 0; i < c->segment_count; i++)
+        log_bytes += c->segments[i].bytes;
+    fprintf(out, "Cluster   %016" PRIx64 ", line %s\n", c->timeline.place.cluster_id,
+            c->timeline.place.name);
+    text_format_bytes(size, base_bytes);
+    fprintf(out, "States    %zu complete ones, %s, the oldest of %s\n", c->base_count, size,
+            time_spec_format(c->bases[0].wall_ms, time));
+    text_format_bytes(size, log_bytes);
+    fprintf(out, "Log       %zu files, %s\n", c->segment_count, size);
+}
+
+static void on_problem(void *owner, const char *text)
+{
+    fprintf(owner, "Problem   %s\n", text);
+}
+
+static void on_progress(void *owner, uint64_t bytes, uint64_t total)
+{
+    (void)owner, (void)bytes, (void)total;
+}
+
+/* Looks for gaps as `backup check` does. */
+static bool restorable_print(struct source *s, struct ctl_error *ret_error)
+{
+    char time[TIME_SPEC_TEXT_BYTES];
+    FILE *out = s->ctl->out;
+    struct verify_result result;
+    const struct verify_options options = { .catalog = &s->catalog,
+                                            .worker_pool = source_worker_pool(s),
+                                            .problem = on_problem,
+                                            .progress = on_progress,
+                                            .owner = out };
+    if (!verify_run(&options, &result, s->detail))
+        return ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", s->detail);
+    if (result.until_ms == 0) {
+        fputs("Nothing can be restored: no complete state has all its files\n", out);
+        return true;
+    }
+    fprintf(out, "Restorable until %s", time_spec_format(result.until_ms, time));
+    if (result.since_ms > 0)
+        fprintf(out, ", every moment since %s\n", time_spec_format(result.since_ms, time));
+    else
+        fputs(": the log has a gap behind that, which `backup check` names\n", out);
+    return true;
+}
+
+static bool verification_print(const struct source *s, struct ctl_error *ret_error)
+{
+    uint64_t proved_ms, drilled_ms, restore_ms = 0;
+    char time[TIME_SPEC_TEXT_BYTES];
+    const struct timeline_id *timeline = &s->catalog.timeline.place;
+    if (verification_find(s->repository, timeline, &proved_ms) != REPOSITORY_OK ||
+        verification_find_drill(s->repository, timeline, &drilled_ms) != REPOSITORY_OK ||
+        (drilled_ms > 0 &&
+         verification_read(s->repository, timeline, drilled_ms, &restore_ms) != REPOSITORY_OK))
+        return ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", repository_detail(s->repository));
+    if (proved_ms == 0) {
+        fputs("Checked   never: run `holdfastctl backup drill`\n", s->ctl->out);
+        return true;
+    }
+    fprintf(s->ctl->out, "Checked   %s\n", time_spec_format(proved_ms, time));
+    if (restore_ms > 0)
+        fprintf(s->ctl->out, "Drill     %s: a server answered after %" PRIu64 ".%" PRIu64 " s\n",
+                time_spec_format(drilled_ms, time), restore_ms / 1000, restore_ms % 1000 / 100);
+    return true;
+}
+
+static bool restore_points_print(struct source *s, struct ctl_error *ret_error)
+{
+    struct restore_point *restore_points;
+    size_t count;
+    char why[STORED_DETAIL_BYTES], time[TIME_SPEC_TEXT_BYTES];
+    if (restore_points_read(s->repository, &s->catalog.timeline.place, &restore_points, &count,
+                            why) != STORED_OK)
+        return ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", why);
+    for (size_t i = 0; i < count; i++)
+        fprintf(s->ctl->out, "Mark      %s: revision %" PRId64 ", made %s%s%s\n",
+                restore_points[i].name, restore_points[i].revision,
+                time_spec_format(restore_points[i].made_ms, time),
+                restore_points[i].reason[0] != '\0' ? ": " : "", restore_points[i].reason);
+    free(restore_points);
+    return true;
+}
+
+static bool alarm_print(struct source *s, struct ctl_error *ret_error)
+{
+    struct anomaly_alarm alarm;
+    if (!anomaly_alarm_find(s->repository, &s->catalog.timeline.place, &alarm, s->detail))
+        return ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", s->detail);
+    if (alarm.revision > 0)
+        fprintf(s->ctl->out,
+                "Alarm     since the mark %s, %s\n"
+                "          Nothing is pruned until `backup prune --force` accepts this\n",
+                alarm.restore_point.name, alarm.restore_point.reason);
+    if (alarm.count > 1)
+        fprintf(s->ctl->out, "          Earlier alarms that it also accepts: %u (see the marks)\n",
+                (unsigned)alarm.count - 1);
+    return true;
+}
+
+enum ctl_exit ctl_backup_status_run(struct ctl *ctl)
+{
+    struct ctl_error error;
+    struct source s = { 0 };
+    bool ok = source_open(&s, ctl, &error);
+    if (ok) {
+        totals_print(&s);
+        lock_print(s.repository, ctl->out);
+        ok = restorable_print(&s, &error) && verification_print(&s, &error) &&
+             restore_points_print(&s, &error) && alarm_print(&s, &error);
+    }
+    source_close(&s);
+    return ok ? CTL_EXIT_SUCCESS : ctl_report(ctl, &error);
+}

@@ -1,0 +1,136 @@
+/* backup roll: makes a new complete state of a backup from the one before and the log. */
+#include "server/backup/restore/synthetic.h"
+
+#include <inttypes.h>
+
+#include "proto/etcd_error.h"
+#include "rpc/loop/loop.h"
+#include "server/api/hash.h"
+#include "server/backup/archiver/anomaly.h"
+#include "tools/ctl/backup/commands.h"
+#include "tools/ctl/backup/source.h"
+#include "tools/ctl/cli/text.h"
+
+/* Whoever reads an encrypted backup must not write a state that everybody can read. */
+static bool keys_check(const struct backup_keys *keys, struct ctl_error *ret_error)
+{
+    bool has_keys = keys->identity_count > 0 || keys->signer_count > 0;
+    return !has_keys || (keys->recipient_count > 0 && keys->can_sign) ||
+           ctl_fail(ret_error, CTL_EXIT_BAD_ARGS,
+                    "the new files have to be encrypted and signed, too: put the recovery key and "
+                    "the members' keys into one file, and name it with --keys");
+}
+
+static void on_progress(void *owner, uint64_t bytes, uint64_t total)
+{
+    struct source *s = owner;
+    ctl_progress_show(&s->progress, "state", bytes, total);
+}
+
+/* Compares the keys with those that a member has at this revision. */
+static bool on_confirm(void *owner, int64_t revision, uint64_t hash)
+{
+    struct source *s = owner;
+    struct ctl_error error;
+    ProtobufCMessage *message;
+    Etcdserverpb__HashKVRequest request = ETCDSERVERPB__HASH_KVREQUEST__INIT;
+    request.revision = revision;
+    ctl_progress_end(&s->progress);
+    if (!ctl_call(s->ctl, &client_maintenance_hash_kv, &request.base, &message, &error)) {
+        if (strstr(error.text, etcd_error_text(ETCD_E_COMPACTED)) == NULL)
+            return backup_fail(s->detail, "the state cannot be compared with a member's: %s",
+                               error.text);
+        fprintf(s->ctl->errors,
+                "Warning: the keys were not compared: the member has compacted revision %" PRId64
+                "\n",
+                revision);
+        return true;
+    }
+    const Etcdserverpb__HashKVResponse *response = (const Etcdserverpb__HashKVResponse *)message;
+    bool is_ours = source_cluster_check(s, response->header, &error);
+    bool is_equal = response->hash == hash_shown(hash);
+    protobuf_c_message_free_unpacked(message, NULL);
+    if (!is_ours)
+        return backup_fail(s->detail, "%s", error.text);
+    if (!is_equal)
+        return backup_fail(
+            s->detail,
+            "the archive and the member have different keys at revision %" PRId64
+            ": no state was made; compare the members with `holdfastctl endpoint hashkv --cluster`",
+            revision);
+    fprintf(s->ctl->out, "Compared  a member has the same keys at revision %" PRId64 "\n",
+            revision);
+    return true;
+}
+
+static void result_print(FILE *out, const struct synthetic_result *result)
+{
+    char time[TIME_SPEC_TEXT_BYTES], size[TEXT_SIZE_BYTES_MAX];
+    const struct base *base = &result->base;
+    if (base->file_count == 0) {
+        fputs("Nothing is new since the newest complete state\n", out);
+        return;
+    }
+    text_format_bytes(size, base->file_bytes);
+    fprintf(out, "Made      a complete state of %s, revision %" PRId64 ": %" PRIu64 " rows, %s\n",
+            time_spec_format(base->wall_ms, time), base->revision, base->row_count, size);
+}
+
+static void others_print(FILE *out, const struct profile_findings *others)
+{
+    for (size_t i = 0; i < others->count; i++) {
+        char what[RESTORE_POINT_REASON_BYTES];
+        anomaly_describe(&others->items[i], what);
+        fprintf(out, "Finding   %s\n", what);
+    }
+}
+
+static bool finding_check(const struct profile_finding *finding, struct ctl_error *ret_error)
+{
+    char what[RESTORE_POINT_REASON_BYTES];
+    if (finding->verdict == PROFILE_ORDINARY)
+        return true;
+    anomaly_describe(finding, what);
+    return ctl_fail(
+        ret_error, CTL_EXIT_ERROR,
+        "since the state before, which is marked, %s; `holdfastctl blame PREFIX` prints who wrote",
+        what);
+}
+
+static bool synthetic(struct source *s, struct ctl_error *ret_error)
+{
+    struct synthetic_result result;
+    struct io *io = loop_io(s->loop);
+    const struct play_options play = {
+        .catalog = &s->catalog,
+        .handles = s->handles,
+        .handle_count = PLAY_HANDLES_MAX,
+        .loop = s->loop,
+        .recovery_target = { .kind = RECOVERY_TARGET_LATEST },
+    };
+    if (!keys_check(&s->keys, ret_error) || !source_scratch_make(s, ret_error))
+        return false;
+    bool compares = s->ctl->args.values[CTL_FLAG_ENDPOINTS].given;
+    const struct synthetic_options options = { .play = &play,
+                                               .dir = s->scratch,
+                                               .id = io->ops->random(io),
+                                               .progress = on_progress,
+                                               .confirm = compares ? on_confirm : NULL,
+                                               .owner = s };
+    bool ok = synthetic_run(&options, &result, s->detail);
+    ctl_progress_end(&s->progress);
+    if (!ok)
+        return ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", s->detail);
+    result_print(s->ctl->out, &result);
+    others_print(s->ctl->out, &result.others);
+    return finding_check(&result.finding, ret_error);
+}
+
+enum ctl_exit ctl_backup_synthetic_run(struct ctl *ctl)
+{
+    struct ctl_error error;
+    struct source s = { 0 };
+    bool ok = source_open(&s, ctl, &error) && synthetic(&s, &error);
+    source_close(&s);
+    return ok ? CTL_EXIT_SUCCESS : ctl_report(ctl, &error);
+}

@@ -1,0 +1,124 @@
+#include "tools/ctl/backup/target.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "tools/ctl/backup/before_delete.h"
+#include "tools/ctl/cli/text.h"
+
+/* ---- the moment ---- */
+
+static int moments_count(const struct ctl *ctl)
+{
+    const struct ctl_value *values = ctl->args.values;
+    return (values[CTL_FLAG_ARCHIVE_TIME].text.size > 0) +
+           (values[CTL_FLAG_ARCHIVE_BEFORE_DELETE].text.size > 0) +
+           (values[CTL_FLAG_ARCHIVE_REVISION].number != 0) +
+           (values[CTL_FLAG_ARCHIVE_MARK].text.size > 0);
+}
+
+bool wanted_is_named(const struct ctl *ctl)
+{
+    return moments_count(ctl) > 0;
+}
+
+static bool restore_point_find(struct source *s, const char *name,
+                               struct recovery_target *ret_target, struct ctl_error *ret_error)
+{
+    if (!recovery_target_restore_point_find(name, &s->catalog, ret_target))
+        return ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", s->detail);
+    if (ret_target->is_unsigned)
+        fprintf(s->ctl->errors,
+                "Warning: the mark %s is not signed by this cluster: check that you mean revision "
+                "%" PRId64 "\n",
+                name, ret_target->revision);
+    return true;
+}
+
+static bool recovery_target_choose(struct source *s, struct recovery_target *ret_target,
+                                   struct ctl_error *ret_error)
+{
+    const struct ctl *ctl = s->ctl;
+    const char *time = source_text(ctl, CTL_FLAG_ARCHIVE_TIME);
+    struct slice key = ctl->args.values[CTL_FLAG_ARCHIVE_BEFORE_DELETE].text;
+    int64_t revision = ctl->args.values[CTL_FLAG_ARCHIVE_REVISION].number;
+    const char *restore_point = source_text(ctl, CTL_FLAG_ARCHIVE_MARK);
+    *ret_target = (struct recovery_target){ .kind = RECOVERY_TARGET_LATEST };
+    if (moments_count(ctl) > 1)
+        return ctl_fail(ret_error, CTL_EXIT_BAD_ARGS,
+                        "--time, --revision, --mark and --before-delete-of each name a moment: "
+                        "choose one");
+    if (revision < 0)
+        return ctl_fail(ret_error, CTL_EXIT_BAD_ARGS, "--revision is a number above 0");
+    if (revision > 0)
+        *ret_target =
+            (struct recovery_target){ .kind = RECOVERY_TARGET_REVISION, .revision = revision };
+    if (restore_point[0] != '\0')
+        return restore_point_find(s, restore_point, ret_target, ret_error);
+    if (time[0] != '\0')
+        return source_recovery_target(time, ret_target, ret_error);
+    return key.size == 0 || before_delete(s, key, ret_target, ret_error);
+}
+
+/* ---- the plan ---- */
+
+static void recovery_target_print(FILE *out, const struct plan *plan)
+{
+    char time[TIME_SPEC_TEXT_BYTES];
+    const struct recovery_target *recovery_target = &plan->recovery_target;
+    if (recovery_target->kind == RECOVERY_TARGET_REVISION ||
+        recovery_target->kind == RECOVERY_TARGET_RESTORE_POINT)
+        fprintf(out, "Until     revision %" PRId64 "\n", recovery_target->revision);
+    else if (recovery_target->kind == RECOVERY_TARGET_TIME &&
+             recovery_target->wall_ms < plan->end.wall_ms)
+        fprintf(out, "Until     %s\n", time_spec_format(recovery_target->wall_ms, time));
+    else
+        fprintf(out, "Until     %s, the last change in the archive\n",
+                time_spec_format(plan->end.wall_ms, time));
+}
+
+/* A rough guess, for a small machine near the repository. */
+static uint64_t seconds_guess(const struct catalog *c, const struct plan *plan)
+{
+    enum { BYTES_PER_MS = 50000, ENTRIES_PER_MS = 100 };
+    const struct base *base = plan->base;
+    uint64_t all = plan->end.index - base->pos.index;
+    uint64_t entries =
+        base + 1 < c->bases + c->base_count ? base[1].pos.index - base->pos.index : all;
+    uint64_t bytes = base->row_bytes + (all > 0 ? plan->log_bytes / all * entries : 0);
+    return 1 + (bytes / BYTES_PER_MS + entries / ENTRIES_PER_MS) / 1000;
+}
+
+static void plan_print(const struct source *s, const struct plan *plan)
+{
+    char time[TIME_SPEC_TEXT_BYTES];
+    char base_bytes[TEXT_SIZE_BYTES_MAX];
+    char log_bytes[TEXT_SIZE_BYTES_MAX];
+    FILE *out = s->ctl->out;
+    text_format_bytes(base_bytes, plan->base->file_bytes);
+    text_format_bytes(log_bytes, plan->log_bytes);
+    fprintf(out, "Archive   cluster %016" PRIx64 ", line %s\n",
+            s->catalog.timeline.place.cluster_id, s->catalog.timeline.place.name);
+    recovery_target_print(out, plan);
+    fprintf(out, "From      the state of %s, revision %" PRId64 ": %" PRIu64 " rows, %s\n",
+            time_spec_format(plan->base->wall_ms, time), plan->base->revision,
+            plan->base->row_count, base_bytes);
+    fprintf(out, "Then      up to %s of log\n", log_bytes);
+    fprintf(out, "Takes     about %" PRIu64 " s, by these sizes\n",
+            seconds_guess(&s->catalog, plan));
+    fflush(out);
+}
+
+bool wanted_plan(struct source *s, struct plan *ret_plan, struct ctl_error *ret_error)
+{
+    struct recovery_target recovery_target;
+    if (!recovery_target_choose(s, &recovery_target, ret_error))
+        return false;
+    if (!recovery_target_timeline_find(&recovery_target, &s->catalog) ||
+        !plan_make(&s->catalog, &recovery_target, ret_plan, s->detail))
+        return ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", s->detail);
+    plan_print(s, ret_plan);
+    source_plan_warn(s, ret_plan);
+    return true;
+}

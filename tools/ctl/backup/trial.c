@@ -1,0 +1,123 @@
+#include "tools/ctl/backup/trial.h"
+
+#include <errno.h>
+#include <limits.h>
+#include <signal.h>
+#include <stdlib.h>
+#include <string.h>
+#include <time.h>
+#include <unistd.h>
+
+#include "cluster.pb-c.h"
+#include "server/backup/restore/directory.h"
+#include "tools/client/methods.h"
+#include "tools/ctl/cli/program.h"
+
+enum { LOOK_MS = 20, PATIENCE_MS = 10 * 60 * 1000 };
+
+/* The server that was installed with this program, or else the one in PATH. */
+static void program_find(char path[PATH_MAX])
+{
+    static const char name[] = "holdfastd";
+    ssize_t size = readlink("/proc/self/exe", path, PATH_MAX - sizeof name);
+    path[size > 0 ? size : 0] = '\0';
+    char *slash = strrchr(path, '/');
+    memcpy(slash != NULL ? slash + 1 : path, name, sizeof name);
+    if (access(path, X_OK) != 0)
+        memcpy(path, name, sizeof name);
+}
+
+/* A question that only a serving cluster answers. */
+static bool answers(const struct ctl *ctl)
+{
+    struct ctl_error error;
+    ProtobufCMessage *response = NULL;
+    Etcdserverpb__MemberListRequest request = ETCDSERVERPB__MEMBER_LIST_REQUEST__INIT;
+    request.linearizable = true;
+    bool ok = ctl_call(ctl, &client_cluster_member_list, &request.base, &response, &error);
+    if (ok)
+        protobuf_c_message_free_unpacked(response, NULL);
+    return ok;
+}
+
+/* The server must not outlive this command. */
+static volatile sig_atomic_t is_interrupted;
+
+static void on_signal(int number)
+{
+    (void)number;
+    is_interrupted = 1;
+}
+
+static void signals_handle(void)
+{
+    static const int numbers[] = { SIGINT, SIGTERM, SIGHUP };
+    const struct sigaction action = { .sa_handler = on_signal };
+    for (size_t i = 0; i < sizeof numbers / sizeof numbers[0]; i++)
+        sigaction(numbers[i], &action, NULL);
+}
+
+static bool wait_for_answer(const struct ctl *ctl, int pid)
+{
+    const struct timespec pause = { 0, LOOK_MS * 1000000L };
+    uint64_t end_ms = client_now_ms() + PATIENCE_MS;
+    while (!answers(ctl)) {
+        if (is_interrupted || ctl_program_has_ended(pid) || client_now_ms() > end_ms)
+            return false;
+        nanosleep(&pause, NULL);
+    }
+    return true;
+}
+
+static bool server_try(const struct ctl *ctl, const char *data_dir, const char *sockets,
+                       struct ctl_error *ret_error)
+{
+    static struct ctl own; /* large */
+    char program[PATH_MAX], dir[PATH_MAX + 16], client[128], control[128], peer[128];
+    program_find(program);
+    snprintf(dir, sizeof dir, "--data-dir=%s", data_dir);
+    snprintf(client, sizeof client, "--listen-client-urls=unix://%s/client", sockets);
+    snprintf(control, sizeof control, "--control-socket=%s/control", sockets);
+    /* Other local users can reach any TCP port, and this server holds decrypted data. */
+    snprintf(peer, sizeof peer, "--listen-peer-urls=unix://%s/peer", sockets);
+    char *words[] = { program,
+                      dir,
+                      client,
+                      control,
+                      peer,
+                      (char[]){ "--advertise-client-urls=http://localhost:2379" },
+                      (char[]){ "--name=" TRIAL_NAME },
+                      (char[]){ "--initial-cluster=" TRIAL_CLUSTER },
+                      (char[]){ "--initial-cluster-token=" TRIAL_NAME },
+                      (char[]){ "--initial-advertise-peer-urls=" TRIAL_PEER },
+                      (char[]){ "--log-level=error" },
+                      NULL };
+    int pid;
+    own = *ctl;
+    own.args.values[CTL_FLAG_DIAL_TIMEOUT].ms = 4 * LOOK_MS;
+    snprintf(own.control, sizeof own.control, "unix://%s/control", sockets);
+    own.args.endpoints[0] = slice_of_text(own.control); /* needs no password */
+    own.args.endpoint_count = 1;
+    signals_handle();
+    if (!ctl_program_begin(words, &pid))
+        return ctl_fail(ret_error, CTL_EXIT_ERROR, "cannot start %s", program);
+    bool ok = wait_for_answer(&own, pid);
+    ctl_program_end(pid);
+    if (is_interrupted)
+        return ctl_fail(ret_error, CTL_EXIT_INTERRUPTED, "interrupted");
+    return ok || ctl_fail(ret_error, CTL_EXIT_ERROR,
+                          "the state was restored, but a server that was started from it did not "
+                          "answer");
+}
+
+/* The path of a socket has at most 107 bytes, and that of the data may be longer. */
+bool trial_run(const struct ctl *ctl, const char *data_dir, struct ctl_error *ret_error)
+{
+    char sockets[] = "/tmp/holdfast-XXXXXX";
+    if (mkdtemp(sockets) == NULL)
+        return ctl_fail(ret_error, CTL_EXIT_IO, "cannot make a folder in /tmp: %s",
+                        strerror(errno));
+    bool ok = server_try(ctl, data_dir, sockets, ret_error);
+    directory_remove(sockets);
+    return ok;
+}

@@ -1,0 +1,129 @@
+/* backup verify, backup check: read a backup or a part of it, and say whether it is good. */
+#include "server/backup/restore/verify.h"
+
+#include "tools/ctl/backup/commands.h"
+#include "tools/ctl/backup/source.h"
+#include "tools/ctl/cli/text.h"
+
+enum { DAYS_MAX = 365 };
+
+static void on_problem(void *owner, const char *text)
+{
+    struct source *s = owner;
+    ctl_progress_end(&s->progress);
+    fprintf(s->ctl->out, "Problem   %s\n", text);
+}
+
+static void on_progress(void *owner, uint64_t bytes, uint64_t total)
+{
+    struct source *s = owner;
+    ctl_progress_show(&s->progress, "backup", bytes, total);
+}
+
+static bool verify(struct source *s, const struct sample *sample, struct verify_result *ret_result,
+                   struct ctl_error *ret_error)
+{
+    const struct verify_options options = {
+        .catalog = &s->catalog,
+        .worker_pool = source_worker_pool(s),
+        .sample = *sample,
+        .window_ms = s->ctl->args.values[CTL_FLAG_BACKUP_WINDOW].ms,
+        .problem = on_problem,
+        .progress = on_progress,
+        .owner = s,
+    };
+    bool ok = verify_run(&options, ret_result, s->detail);
+    ctl_progress_end(&s->progress);
+    return ok || ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", s->detail);
+}
+
+/* ---- states ---- */
+
+/* The log behind a state that is older than the window may be gone. */
+static struct recovery_target next_state(const struct source *s, size_t number)
+{
+    const struct catalog *c = &s->catalog;
+    const struct base *base = &c->bases[number];
+    uint64_t window_ms = s->ctl->args.values[CTL_FLAG_BACKUP_WINDOW].ms;
+    if (base->wall_ms + window_ms < catalog_end(c).wall_ms)
+        return (struct recovery_target){ .kind = RECOVERY_TARGET_ENTRY, .index = base->pos.index };
+    if (number + 1 == c->base_count)
+        return (struct recovery_target){ .kind = RECOVERY_TARGET_LATEST };
+    return (struct recovery_target){ .kind = RECOVERY_TARGET_ENTRY, .index = base[1].pos.index };
+}
+
+/* Plays the log from each state of today's share to the next one, and so compares their hashes. */
+static bool states_replay(struct source *s, const struct sample *sample,
+                          struct ctl_error *ret_error)
+{
+    size_t count = 0, equal = 0;
+    for (size_t i = 0; i < s->catalog.base_count; i++) {
+        struct replay *replay;
+        const struct plan plan = { .recovery_target = next_state(s, i),
+                                   .base = &s->catalog.bases[i] };
+        if (!sample_has_state(sample, plan.base))
+            continue;
+        if (!source_replay(s, &plan, NULL, NULL, &replay, ret_error))
+            return false;
+        replay_close(replay);
+        equal += s->played.states;
+        count++;
+    }
+    fprintf(s->ctl->out, "Replayed  %zu complete states; %zu followed from the one before\n", count,
+            equal);
+    return true;
+}
+
+/* ---- both commands ---- */
+
+/* Only who has read everything can say what can be restored. */
+static void result_print(const struct source *s, uint32_t days, const struct verify_result *result)
+{
+    char size[TEXT_SIZE_BYTES_MAX], since[TIME_SPEC_TEXT_BYTES], end[TIME_SPEC_TEXT_BYTES];
+    FILE *out = s->ctl->out;
+    text_format_bytes(size, result->bytes);
+    if (days > 0)
+        fprintf(out, "Read      %zu files, %s\n", result->objects, size);
+    if (result->since_ms > 0)
+        fprintf(out, "%s from %s to %s%s\n",
+                days == 1 ? "Can be restored: every moment" : "Nothing is missing",
+                time_spec_format(result->since_ms, since), time_spec_format(result->until_ms, end),
+                keys_can_verify(&s->keys) ? "" : " (not authenticated)");
+}
+
+/* days: as in struct sample. */
+static enum ctl_exit run(struct ctl *ctl, uint32_t days)
+{
+    struct ctl_error error;
+    struct source s = { 0 };
+    struct verify_result result;
+    const struct sample sample = { .days = days, .wall_ms = source_now_ms() };
+    bool replays = days > 0 && ctl->args.values[CTL_FLAG_VERIFY_REPLAY].is_true;
+    bool ok = source_open(&s, ctl, &error) && verify(&s, &sample, &result, &error);
+    if (ok) {
+        result_print(&s, days, &result);
+        if (result.problems > 0)
+            ok = ctl_fail(&error, CTL_EXIT_ERROR, "the backup has problems: %zu", result.problems);
+        else
+            ok = !replays || states_replay(&s, &sample, &error);
+        if (ok && result.objects > 0) /* the keys have opened them */
+            source_prove(&s, 0);
+    }
+    source_close(&s);
+    return ok ? CTL_EXIT_SUCCESS : ctl_report(ctl, &error);
+}
+
+enum ctl_exit ctl_backup_verify_run(struct ctl *ctl)
+{
+    struct ctl_error error;
+    int64_t days = ctl->args.values[CTL_FLAG_VERIFY_DAYS].number;
+    if (days >= 1 && days <= DAYS_MAX)
+        return run(ctl, (uint32_t)days);
+    ctl_fail(&error, CTL_EXIT_BAD_ARGS, "--days is a number from 1 to %d", DAYS_MAX);
+    return ctl_report(ctl, &error);
+}
+
+enum ctl_exit ctl_backup_check_run(struct ctl *ctl)
+{
+    return run(ctl, 0);
+}

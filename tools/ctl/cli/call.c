@@ -1,0 +1,91 @@
+#include "tools/ctl/cli/call.h"
+
+#include <stdlib.h>
+
+#include "tools/ctl/cli/text.h"
+
+/* Prints the call's text `says` with the arguments filled in. */
+static void show_said(const struct ctl *ctl, const void *answer)
+{
+    (void)answer;
+    for (const char *at = ctl->args.command->call->says; *at != '\0'; at++) {
+        if (*at == '%') {
+            at++;
+            text_print(ctl->out, ctl->args.arguments[*at - '1']);
+        } else {
+            fputc(*at, ctl->out);
+        }
+    }
+    fputc('\n', ctl->out);
+}
+
+const struct ctl_form ctl_form_said = { {
+    [CTL_SIMPLE] = show_said,
+    [CTL_JSON] = ctl_show_json,
+    [CTL_FIELDS] = ctl_show_fields_header,
+    [CTL_PROTOBUF] = ctl_show_protobuf,
+} };
+
+const struct ctl_form ctl_form_said_only = { {
+    [CTL_SIMPLE] = show_said,
+    [CTL_JSON] = ctl_show_json,
+    [CTL_PROTOBUF] = ctl_show_protobuf,
+} };
+
+static bool call_fails(const struct ctl_call *call, struct ctl_error *error)
+{
+    struct ctl_error inner = *error;
+    enum ctl_exit code = call->failure_code != 0 ? call->failure_code : inner.code;
+    if (call->failure == NULL)
+        return ctl_fail(error, code, "%s", inner.text);
+    return ctl_fail(error, code, "%s (%.1024s)", call->failure, inner.text);
+}
+
+enum ctl_exit ctl_call_run(struct ctl *ctl)
+{
+    const struct ctl_call *call = ctl->args.command->call;
+    struct ctl_error error;
+    ProtobufCMessage *response = NULL;
+    size_t count = ctl->args.argument_count;
+    if (count < call->argument_min || count > call->argument_max) {
+        ctl_fail(&error, CTL_EXIT_BAD_ARGS, "%s", call->misuse);
+        return ctl_report(ctl, &error);
+    }
+    ProtobufCMessage *request = calloc(1, call->method->request->sizeof_message);
+    bool ok = request != NULL || ctl_fail(&error, CTL_EXIT_ERROR, "out of memory");
+    if (ok)
+        protobuf_c_message_init(call->method->request, request);
+    ok = ok && (call->fill == NULL || call->fill(ctl, request, &error)) &&
+         ctl_form_check(ctl, call->form, &error);
+    bool is_refused = ok && !ctl_call(ctl, call->method, request, &response, &error);
+    if (is_refused)
+        ok = call_fails(call, &error);
+    enum ctl_exit code = ok ? CTL_EXIT_SUCCESS : ctl_report(ctl, &error);
+    if (is_refused && call->explain != NULL)
+        call->explain(ctl, request, &error);
+    free(request);
+    if (!ok)
+        return code;
+    ctl_show(ctl, call->form, response);
+    protobuf_c_message_free_unpacked(response, NULL);
+    return CTL_EXIT_SUCCESS;
+}
+
+bool ctl_lease_parse(const char *text, int64_t *ret_id, struct ctl_error *ret_error)
+{
+    const char *why = NULL;
+    return text_parse_int(text, 16, ret_id, &why) ||
+           ctl_fail(ret_error, CTL_EXIT_BAD_ARGS,
+                    "bad lease ID arg (strconv.ParseInt: parsing \"%s\": %s), expecting ID in Hex",
+                    text, why);
+}
+
+bool ctl_member_parse(const char *text, uint64_t *ret_id, struct ctl_error *ret_error)
+{
+    const char *why = NULL;
+    return text_parse_uint(text, 16, ret_id, &why) ||
+           ctl_fail(
+               ret_error, CTL_EXIT_BAD_ARGS,
+               "bad member ID arg (strconv.ParseUint: parsing \"%s\": %s), expecting ID in Hex",
+               text, why);
+}

@@ -1,0 +1,52 @@
+#include "tools/ctl/cli/control.h"
+
+#include <errno.h>
+#include <string.h>
+#include <sys/socket.h>
+#include <sys/stat.h>
+#include <sys/un.h>
+#include <unistd.h>
+
+#include "rpc/wire/addr.h"
+
+static const char of_package[] = "/var/lib/holdfast/data/control.sock"; /* deploy/holdfast.yaml */
+
+static bool is_served(const char *path)
+{
+    struct io_addr addr;
+    if (!addr_of_path(path, &addr))
+        return false;
+    int fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
+    bool is_open = fd >= 0 && connect(fd, (const struct sockaddr *)&addr.sa, addr.sa_size) == 0;
+    if (fd >= 0)
+        close(fd);
+    return is_open;
+}
+
+static void use(struct ctl *ctl, const char *path, const char *name)
+{
+    snprintf(ctl->control, sizeof ctl->control, "unix://%s%s", path, name);
+    ctl->args.endpoints[0] = slice_of_text(ctl->control);
+    ctl->args.endpoint_count = 1;
+}
+
+bool ctl_control_choose(struct ctl *ctl, struct ctl_error *ret_error)
+{
+    const struct ctl_value *values = ctl->args.values;
+    const char *path = (const char *)values[CTL_FLAG_SOCKET].text.data;
+    struct stat st;
+    if (path[0] == '\0') {
+        bool is_anybody = values[CTL_FLAG_ENDPOINTS].given || values[CTL_FLAG_USER].given ||
+                          values[CTL_FLAG_DISCOVERY_SRV].given;
+        if (!is_anybody && geteuid() == 0 && is_served(of_package))
+            use(ctl, of_package, "");
+        return true;
+    }
+    if (values[CTL_FLAG_ENDPOINTS].given)
+        return ctl_fail(ret_error, CTL_EXIT_BAD_ARGS, "give either --socket or --endpoints");
+    if (stat(path, &st) != 0)
+        return ctl_fail(ret_error, CTL_EXIT_BAD_CONNECTION, "--socket: %s: %s", path,
+                        strerror(errno));
+    use(ctl, path, S_ISDIR(st.st_mode) ? "/control.sock" : "");
+    return true;
+}

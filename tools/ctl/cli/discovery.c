@@ -1,0 +1,31 @@
+#include "tools/ctl/cli/discovery.h"
+
+#include "rpc/wire/srv.h"
+
+bool ctl_discovery_choose(struct ctl *ctl, struct ctl_error *ret_error)
+{
+    static struct srv_record records[SRV_RECORDS_MAX];
+    static char urls[SRV_RECORDS_MAX][SRV_URL_BYTES_MAX];
+    const struct ctl_value *values = ctl->args.values;
+    const struct srv_query query = {
+        .service = "etcd-client",
+        .name = (const char *)values[CTL_FLAG_DISCOVERY_SRV_NAME].text.data,
+        .domain = (const char *)values[CTL_FLAG_DISCOVERY_SRV].text.data,
+    };
+    const char *why;
+    if (query.domain[0] == '\0')
+        return true;
+    size_t found = srv_lookup(&query, records, &why);
+    size_t count = 0;
+    for (size_t i = 0; i < found; i++) {
+        if (!records[i].is_tls && !values[CTL_FLAG_INSECURE_DISCOVERY].is_true)
+            continue;
+        srv_url(&records[i], urls[count]);
+        ctl->args.endpoints[count] = slice_of_text(urls[count]);
+        count++;
+    }
+    ctl->args.endpoint_count = count;
+    return count > 0 || ctl_fail(ret_error, CTL_EXIT_ERROR,
+                                 "--discovery-srv: the SRV records of %s for etcd-client: %s",
+                                 query.domain, found > 0 ? "only servers without TLS" : why);
+}

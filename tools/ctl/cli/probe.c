@@ -1,0 +1,122 @@
+#include "tools/ctl/cli/probe.h"
+
+#include <pthread.h>
+#include <stdlib.h>
+#include <string.h>
+#include <time.h>
+
+#include "base/assert.h"
+
+#include "cluster.pb-c.h"
+#include "maintenance.pb-c.h"
+
+static uint64_t now_ns(void)
+{
+    struct timespec now;
+    clock_gettime(CLOCK_MONOTONIC, &now);
+    return (uint64_t)now.tv_sec * 1000000000 + (uint64_t)now.tv_nsec;
+}
+
+/* The second part of a health check: a member with an alarm answers, but is not healthy. */
+static void probe_check_alarms(struct ctl_probe *p, struct client *client)
+{
+    Etcdserverpb__StatusRequest request = ETCDSERVERPB__STATUS_REQUEST__INIT;
+    ProtobufCMessage *response = NULL;
+    struct client_error error;
+    if (!client_call(client, &client_maintenance_status, &request.base, &response, &error)) {
+        ctl_fail(&p->error, CTL_EXIT_ERROR, "Unable to fetch the alarm list");
+        return;
+    }
+    const Etcdserverpb__StatusResponse *status = (const Etcdserverpb__StatusResponse *)response;
+    bool no_space = false;
+    bool corrupt = false;
+    for (size_t i = 0; i < status->n_errors; i++) {
+        no_space = no_space || strstr(status->errors[i], "NOSPACE") != NULL;
+        corrupt = corrupt || strstr(status->errors[i], "CORRUPT") != NULL;
+    }
+    if (no_space || corrupt)
+        ctl_fail(&p->error, CTL_EXIT_ERROR, "Active Alarm(s): %s%s", no_space ? "NOSPACE " : "",
+                 corrupt ? "CORRUPT " : "");
+    protobuf_c_message_free_unpacked(response, NULL);
+}
+
+static void *probe_run(void *argument)
+{
+    struct ctl_probe *p = argument;
+    struct client *client = NULL;
+    struct client_error error;
+    if (!ctl_client_open(p->ctl, &p->endpoint, 1, &client, &p->error))
+        return NULL;
+    uint64_t start_ns = now_ns();
+    bool ok = client_call(client, p->method, p->request, &p->response, &error);
+    p->took_ns = now_ns() - start_ns;
+    if (!ok)
+        ctl_error_of_call(&error, &p->error);
+    else if (p->checks_alarms)
+        probe_check_alarms(p, client);
+    client_close(client);
+    return NULL;
+}
+
+struct ctl_probes ctl_probes_run(const struct ctl *ctl, const struct slice *endpoints, size_t count,
+                                 const struct ctl_probe *shape)
+{
+    struct ctl_probes probes = { .items = calloc(count + 1, sizeof *probes.items), .count = count };
+    if (probes.items == NULL)
+        return (struct ctl_probes){ 0 };
+    for (size_t i = 0; i < count; i++) {
+        struct ctl_probe *p = &probes.items[i];
+        *p = *shape;
+        p->ctl = ctl;
+        p->endpoint = endpoints[i];
+        size_t size = endpoints[i].size < sizeof p->name ? endpoints[i].size : sizeof p->name - 1;
+        memcpy(p->name, endpoints[i].data, size);
+        p->has_thread = pthread_create(&p->thread, NULL, probe_run, p) == 0;
+        if (!p->has_thread)
+            probe_run(p);
+    }
+    for (size_t i = 0; i < count; i++) {
+        if (probes.items[i].has_thread)
+            pthread_join(probes.items[i].thread, NULL);
+    }
+    return probes;
+}
+
+void ctl_probes_done(struct ctl_probes *probes)
+{
+    for (size_t i = 0; i < probes->count; i++) {
+        if (probes->items[i].response != NULL)
+            protobuf_c_message_free_unpacked(probes->items[i].response, NULL);
+    }
+    free(probes->items);
+}
+
+bool ctl_endpoints_choose(const struct ctl *ctl, struct slice *ret_endpoints, size_t *ret_count,
+                          ProtobufCMessage **ret_members, struct ctl_error *ret_error)
+{
+    const struct ctl_args *args = &ctl->args;
+    *ret_members = NULL;
+    if (!args->values[CTL_FLAG_ENDPOINT_CLUSTER].is_true) {
+        memcpy(ret_endpoints, args->endpoints, args->endpoint_count * sizeof *ret_endpoints);
+        *ret_count = args->endpoint_count;
+        return true;
+    }
+    Etcdserverpb__MemberListRequest request = ETCDSERVERPB__MEMBER_LIST_REQUEST__INIT;
+    struct ctl_error error;
+    request.linearizable = true;
+    if (!ctl_call(ctl, &client_cluster_member_list, &request.base, ret_members, &error))
+        return ctl_fail(ret_error, CTL_EXIT_ERROR,
+                        "failed to fetch endpoints from etcd cluster member list: %.1024s",
+                        error.text);
+    const Etcdserverpb__MemberListResponse *list =
+        (const Etcdserverpb__MemberListResponse *)*ret_members;
+    *ret_count = 0;
+    for (size_t i = 0; i < list->n_members; i++) {
+        for (size_t url = 0; url < list->members[i]->n_clienturls; url++) {
+            if (*ret_count == CTL_ENDPOINT_COUNT_MAX)
+                return ctl_fail(ret_error, CTL_EXIT_ERROR, "the cluster has too many endpoints");
+            ret_endpoints[(*ret_count)++] = slice_of_text(list->members[i]->clienturls[url]);
+        }
+    }
+    return true;
+}

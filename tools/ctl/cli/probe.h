@@ -1,0 +1,39 @@
+/* probe.h: makes the same call to several endpoints at once, each on its own thread. So even with
+ * dead endpoints the command ends after one time-out.
+ *
+ * Owner: ctl_probes_done frees the responses. */
+#ifndef TOOLS_CTL_CLI_PROBE_H
+#define TOOLS_CTL_CLI_PROBE_H
+
+#include <pthread.h>
+
+#include "tools/ctl/cli/run.h"
+
+struct ctl_probe {
+    /* The call. */
+    const struct client_method *method;
+    const ProtobufCMessage *request;
+    bool checks_alarms; /* a member with an alarm counts as failed */
+
+    /* The result. */
+    char name[CLIENT_ENDPOINT_BYTES_MAX + 1];
+    ProtobufCMessage *response; /* NULL: the call failed, error says why */
+    struct ctl_error error;
+    uint64_t took_ns;
+
+    const struct ctl *ctl;
+    struct slice endpoint;
+    pthread_t thread;
+    bool has_thread;
+};
+
+struct ctl_probes {
+    struct ctl_probe *items; /* NULL: out of memory */
+    size_t count;
+};
+
+struct ctl_probes ctl_probes_run(const struct ctl *ctl, const struct slice *endpoints, size_t count,
+                                 const struct ctl_probe *shape);
+void ctl_probes_done(struct ctl_probes *probes);
+
+#endif

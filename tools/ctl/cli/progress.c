@@ -1,0 +1,56 @@
+#include "tools/ctl/cli/progress.h"
+
+#include <stdio.h>
+#include <unistd.h>
+
+#include "tools/client/client.h"
+#include "tools/ctl/cli/text.h"
+
+enum { BAR_WIDTH = 30, DRAW_EVERY_MS = 100 };
+
+void ctl_progress_init(struct ctl_progress *progress)
+{
+    *progress = (struct ctl_progress){ .is_shown = isatty(STDERR_FILENO) == 1 };
+}
+
+static void draw(const struct ctl_progress *progress, uint64_t bytes, uint64_t total)
+{
+    static const char full[BAR_WIDTH + 1] = "##############################";
+    char is[TEXT_SIZE_BYTES_MAX];
+    char of[TEXT_SIZE_BYTES_MAX];
+    char rate[TEXT_SIZE_BYTES_MAX];
+    uint64_t took_ms = client_now_ms() - progress->began_ms;
+    uint64_t since = bytes > progress->began_bytes ? bytes - progress->began_bytes : 0;
+    text_format_bytes(is, bytes);
+    text_format_bytes(of, total);
+    text_format_bytes(rate, took_ms == 0 ? 0 : since * 1000 / took_ms);
+    double share = total == 0 || bytes >= total ? 1 : (double)bytes / (double)total;
+    fprintf(stderr, "\r%-8s [%-*.*s] %3d%%  %s of %s, %s/s \x1b[K", progress->what, BAR_WIDTH,
+            (int)(share * BAR_WIDTH), full, (int)(share * 100), is, of, rate);
+    fflush(stderr);
+}
+
+void ctl_progress_show(struct ctl_progress *progress, const char *what, uint64_t bytes,
+                       uint64_t total)
+{
+    if (!progress->is_shown)
+        return;
+    uint64_t now_ms = client_now_ms();
+    if (progress->what != what) {
+        ctl_progress_end(progress);
+        progress->what = what;
+        progress->began_ms = now_ms;
+        progress->began_bytes = bytes;
+    } else if (now_ms - progress->drawn_ms < DRAW_EVERY_MS && bytes < total) {
+        return;
+    }
+    progress->drawn_ms = now_ms;
+    draw(progress, bytes, total);
+}
+
+void ctl_progress_end(struct ctl_progress *progress)
+{
+    if (progress->what != NULL)
+        fputc('\n', stderr);
+    progress->what = NULL;
+}

@@ -1,0 +1,128 @@
+#include "tools/ctl/cli/run.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/assert.h"
+#include "base/buffer.h"
+
+static const int64_t RECEIVE_BYTES_MAX = INT32_MAX; /* etcdctl's default */
+
+_Static_assert((int)CTL_ENDPOINT_COUNT_MAX <= (int)CLIENT_ENDPOINT_COUNT_MAX,
+               "every endpoint that parses fits a client");
+
+/* A member has taken the call, and had no answer in time. A reason would stand behind a colon. */
+static bool is_unanswered(const char *text)
+{
+    static const char late[] = "context deadline exceeded";
+    const char *at = strstr(text, late);
+    return at != NULL && at[strlen(late)] != ':';
+}
+
+enum ctl_exit ctl_report(const struct ctl *ctl, const struct ctl_error *error)
+{
+    fflush(ctl->out);
+    fprintf(ctl->errors, "Error: %s\n", error->text);
+    if (is_unanswered(error->text))
+        fputs("\nperhaps no majority runs: `holdfastctl top --once` shows which members do\n",
+              ctl->errors);
+    return error->code;
+}
+
+void ctl_error_of_call(const struct client_error *error, struct ctl_error *ret_error)
+{
+    static const char ours[] = "etcdserver: ";
+    bool is_known =
+        strncmp(error->message, ours, strlen(ours)) == 0 || error->code == GRPC_DEADLINE_EXCEEDED;
+    if (is_known)
+        ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", error->message);
+    else
+        ctl_fail(ret_error, CTL_EXIT_ERROR, "rpc error: code = %s desc = %s",
+                 grpc_status_name(error->code), error->message);
+}
+
+static uint32_t timeout_ms(const struct ctl *ctl, enum ctl_flag_id id)
+{
+    uint64_t ms = ctl->args.values[id].ms;
+    ASSERT(ms <= INT32_MAX);
+    return ms == 0 ? 1 : (uint32_t)ms;
+}
+
+static const char *flag_text(const struct ctl *ctl, enum ctl_flag_id id)
+{
+    return (const char *)ctl->args.values[id].text.data;
+}
+
+bool ctl_client_open(const struct ctl *ctl, const struct slice *endpoints, size_t count,
+                     struct client **ret_client, struct ctl_error *ret_error)
+{
+    char texts[CTL_ENDPOINT_COUNT_MAX][CLIENT_ENDPOINT_BYTES_MAX + 1];
+    const char *pointers[CTL_ENDPOINT_COUNT_MAX];
+    ASSERT(count <= CTL_ENDPOINT_COUNT_MAX);
+    for (size_t i = 0; i < count; i++) {
+        if (endpoints[i].size > CLIENT_ENDPOINT_BYTES_MAX)
+            return ctl_fail(ret_error, CTL_EXIT_BAD_ARGS, "endpoint is too long: %.64s...",
+                            (const char *)endpoints[i].data);
+        memcpy(texts[i], endpoints[i].data, endpoints[i].size);
+        texts[i][endpoints[i].size] = '\0';
+        pointers[i] = texts[i];
+    }
+    int64_t receive_bytes = ctl->args.values[CTL_FLAG_MAX_RECV_BYTES].number;
+    const struct client_options options = {
+        .endpoints = pointers,
+        .endpoint_count = count,
+        .dial_timeout_ms = timeout_ms(ctl, CTL_FLAG_DIAL_TIMEOUT),
+        .call_timeout_ms = timeout_ms(ctl, CTL_FLAG_COMMAND_TIMEOUT),
+        .receive_bytes_max =
+            (uint64_t)(receive_bytes > 0 && receive_bytes < RECEIVE_BYTES_MAX ? receive_bytes
+                                                                              : RECEIVE_BYTES_MAX),
+        .tls = { .ca_file = flag_text(ctl, CTL_FLAG_CACERT),
+                 .cert_file = flag_text(ctl, CTL_FLAG_CERT),
+                 .key_file = flag_text(ctl, CTL_FLAG_KEY),
+                 .skips_verify = ctl->args.values[CTL_FLAG_INSECURE_SKIP].is_true,
+                 .is_for_plain = !ctl->args.values[CTL_FLAG_INSECURE_TRANSPORT].is_true },
+        .trace = ctl->args.values[CTL_FLAG_DEBUG].is_true,
+    };
+    struct client_error error;
+    if (!client_open(ret_client, &options, &error))
+        return ctl_fail(ret_error, CTL_EXIT_BAD_CONNECTION, "%s", error.message);
+    if (ctl->user[0] == '\0' || client_log_in(*ret_client, ctl->user, ctl->password, &error))
+        return true;
+    client_close(*ret_client);
+    *ret_client = NULL;
+    ctl_error_of_call(&error, ret_error);
+    ret_error->code = CTL_EXIT_BAD_CONNECTION;
+    return false;
+}
+
+bool ctl_call(const struct ctl *ctl, const struct client_method *method,
+              const ProtobufCMessage *request, ProtobufCMessage **ret_response,
+              struct ctl_error *ret_error)
+{
+    struct client *client = NULL;
+    struct client_error error;
+    if (!ctl_client_open(ctl, ctl->args.endpoints, ctl->args.endpoint_count, &client, ret_error))
+        return false;
+    bool ok = client_call(client, method, request, ret_response, &error);
+    client_close(client);
+    if (!ok)
+        ctl_error_of_call(&error, ret_error);
+    return ok;
+}
+
+bool ctl_read_all(FILE *in, uint8_t **ret_bytes, size_t *ret_size)
+{
+    struct buffer all = buffer_growable(CTL_INPUT_BYTES_MAX);
+    uint8_t piece[BUFSIZ];
+    size_t got;
+    bool ok = buffer_reserve(&all, 0); /* empty input has a block, too */
+    while (ok && (got = fread(piece, 1, sizeof piece, in)) > 0)
+        ok = buffer_add(&all, slice_of(piece, got));
+    if (!ok || ferror(in)) {
+        buffer_done(&all);
+        return false;
+    }
+    *ret_bytes = all.data;
+    *ret_size = all.size;
+    return true;
+}

@@ -1,0 +1,86 @@
+/* run.h: the state of one run of holdfastctl that its commands use.
+ *
+ * Owner:    main owns the run; a command opens and closes its own clients and frees its responses.
+ * Thread:   one. Endpoint commands start one more per endpoint, and a session starts one that keeps
+ *           its lease alive; each has its own client.
+ * Bounds:   CTL_INPUT_BYTES_MAX of standard input.
+ * Errors:   a command prints "Error: ..." on stderr and returns its exit code. */
+#ifndef TOOLS_CTL_CLI_RUN_H
+#define TOOLS_CTL_CLI_RUN_H
+
+#include <stdio.h>
+
+#include "tools/client/client.h"
+#include "tools/ctl/cli/flags.h"
+
+#include "rpc.pb-c.h"
+
+enum { CTL_INPUT_BYTES_MAX = 64 << 20, CTL_USER_BYTES_MAX = 1024 };
+
+/* The output formats of -w. */
+enum ctl_format { CTL_SIMPLE, CTL_JSON, CTL_FIELDS, CTL_TABLE, CTL_PROTOBUF, CTL_FORMAT_COUNT };
+
+struct ctl {
+    struct ctl_args args;
+    enum ctl_format format;
+    const char *alias; /* etcd's name that the program was called by; NULL: it was its own */
+    bool hex;
+    bool values_only;              /* in the simple format, print no keys */
+    char user[CTL_USER_BYTES_MAX]; /* "": no user */
+    char password[CTL_USER_BYTES_MAX];
+    char control[CLIENT_ENDPOINT_BYTES_MAX]; /* the endpoint that control.h chose */
+    FILE *in;
+    FILE *out;
+    FILE *errors;
+};
+
+/* Prints the error and returns its code. */
+enum ctl_exit ctl_report(const struct ctl *ctl, const struct ctl_error *error);
+
+/* Formats the error of a failed call as etcdctl prints it: etcd's own errors as the server's text
+ * alone, others with their code. */
+void ctl_error_of_call(const struct client_error *error, struct ctl_error *ret_error);
+
+/* Opens a client for these endpoints, with the time-outs of the global flags, logged in as
+ * --user. */
+bool ctl_client_open(const struct ctl *ctl, const struct slice *endpoints, size_t count,
+                     struct client **ret_client, struct ctl_error *ret_error) MUST_USE;
+
+/* Makes one call to --endpoints. The caller frees the response. */
+bool ctl_call(const struct ctl *ctl, const struct client_method *method,
+              const ProtobufCMessage *request, ProtobufCMessage **ret_response,
+              struct ctl_error *ret_error) MUST_USE;
+
+/* Returns --endpoints, or with --cluster the client URLs of all members. Those live in
+ * *ret_members, which the caller frees when it is not NULL. `ret_endpoints` has room for
+ * CTL_ENDPOINT_COUNT_MAX. */
+bool ctl_endpoints_choose(const struct ctl *ctl, struct slice *ret_endpoints, size_t *ret_count,
+                          ProtobufCMessage **ret_members, struct ctl_error *ret_error) MUST_USE;
+
+/* Reads the whole stream. The caller frees the bytes with free. */
+bool ctl_read_all(FILE *in, uint8_t **ret_bytes, size_t *ret_size) MUST_USE;
+
+/* An argument as it was typed, NUL-terminated. */
+static inline const char *ctl_argument(const struct ctl *ctl, size_t i)
+{
+    return (const char *)ctl->args.arguments[i].data;
+}
+
+static inline ProtobufCBinaryData ctl_pb_of_slice(struct slice bytes)
+{
+    /* protobuf-c's type is not const, but packing only reads the bytes. */
+    return (ProtobufCBinaryData){ .len = bytes.size, .data = (uint8_t *)(uintptr_t)bytes.data };
+}
+
+static inline struct slice slice_of_pb(ProtobufCBinaryData bytes)
+{
+    return slice_of(bytes.data, bytes.len);
+}
+
+/* For the strings of a request, which protobuf-c only reads, too. */
+static inline char *ctl_pb_of_text(const char *text)
+{
+    return (char *)(uintptr_t)text;
+}
+
+#endif

@@ -1,0 +1,166 @@
+/* audit verify: checks that no line of an audit log was changed, removed, added or moved. */
+#include <errno.h>
+#include <inttypes.h>
+#include <stdlib.h>
+
+#include "server/audit/chain.h"
+#include "tools/ctl/cluster/commands.h"
+
+enum { TIME_BYTES = 24 }; /* "2026-12-21T03:55:13.123Z" */
+
+struct log_file {
+    const char *name;
+    FILE *in;
+    uint64_t line; /* of the file, from 1 */
+    char *text;    /* the current line, by getline */
+    size_t text_bytes;
+    struct slice event; /* in text: without what syslog put in front */
+    bool is_complete;
+};
+
+struct verification {
+    struct log_file files[CTL_ARGUMENT_COUNT_MAX];
+    size_t file_count;
+    struct audit_chain chain;
+    bool has_begun;
+    uint64_t lines;
+};
+
+static bool next_timeline(struct log_file *f)
+{
+    static const char begin[] = "{\"n\":";
+    ssize_t size = getline(&f->text, &f->text_bytes, f->in);
+    if (size <= 0)
+        return false;
+    f->line++;
+    f->is_complete = f->text[size - 1] == '\n';
+    const char *at = memmem(f->text, (size_t)size, begin, sizeof begin - 1);
+    at = at ? at : f->text;
+    f->event = slice_of(at, (size_t)(f->text + size - at) - f->is_complete);
+    return true;
+}
+
+/* The older file first: by the time in its first line. */
+static int compare_files(const void *a, const void *b)
+{
+    static const char key[] = "\"ts\":\"";
+    const struct log_file *files[] = { a, b };
+    struct slice times[2] = { 0 };
+    for (size_t i = 0; i < 2; i++) {
+        struct slice event = files[i]->event;
+        const uint8_t *at =
+            event.size > 0 ? memmem(event.data, event.size, key, sizeof key - 1) : NULL;
+        if (at && (size_t)(event.data + event.size - at) > sizeof key - 1 + TIME_BYTES)
+            times[i] = slice_of(at + sizeof key - 1, TIME_BYTES);
+    }
+    return slice_compare(times[0], times[1]);
+}
+
+static bool bad_line(const struct log_file *f, struct ctl_error *ret_error, const char *why)
+{
+    return ctl_fail(ret_error, CTL_EXIT_ERROR, "%s:%" PRIu64 ": %s", f->name, f->line, why);
+}
+
+/* A log begins anew where its process could not see the last line: with syslog and journald. */
+static void begin_if_new(struct verification *v, const struct log_file *f)
+{
+    static const uint8_t none[AUDIT_HASH_BYTES];
+    struct audit_chain after;
+    if (!audit_chain_is_begin(f->event, &after))
+        return;
+    bool is_new = after.next == 1 && memcmp(after.hash, none, sizeof none) == 0;
+    if (v->has_begun && is_new && v->chain.next != 1)
+        printf("%s:%" PRIu64 ": a new log begins here; lines missing before it do not show\n",
+               f->name, f->line);
+    if (!v->has_begun || is_new)
+        v->chain = after;
+    v->has_begun = true;
+}
+
+static bool check_timeline(struct verification *v, const struct log_file *f,
+                           struct ctl_error *ret_error)
+{
+    uint64_t number = 0;
+    char why[160];
+    begin_if_new(v, f);
+    if (!v->has_begun)
+        return bad_line(f, ret_error, "the first line is missing, or this is no audit log");
+    switch (audit_chain_check(&v->chain, f->event, &number)) {
+    case AUDIT_LINE_GOOD:
+        v->lines++;
+        return true;
+    case AUDIT_LINE_UNREADABLE:
+        return bad_line(f, ret_error, "this is no line of an audit log");
+    case AUDIT_LINE_CHANGED:
+        return bad_line(f, ret_error, "this line was changed, or the one before it");
+    case AUDIT_LINE_MISSING:
+        break;
+    }
+    if (number > v->chain.next)
+        snprintf(why, sizeof why, "%" PRIu64 " lines are missing here, from number %" PRIu64 " on",
+                 number - v->chain.next, v->chain.next);
+    else
+        snprintf(why, sizeof why,
+                 "this is number %" PRIu64 ", and number %" PRIu64 " should follow: a line was "
+                 "moved or added",
+                 number, v->chain.next);
+    return bad_line(f, ret_error, why);
+}
+
+/* The first line has been read already. */
+static bool check_file(struct verification *v, struct log_file *f, struct ctl_error *ret_error)
+{
+    for (bool is_there = f->line > 0; is_there; is_there = next_timeline(f)) {
+        if (!f->is_complete) {
+            printf("%s:%" PRIu64 ": the last line is incomplete: the machine stopped while it was "
+                   "written\n",
+                   f->name, f->line);
+            return true;
+        }
+        if (!check_timeline(v, f, ret_error))
+            return false;
+    }
+    return !ferror(f->in) ||
+           ctl_fail(ret_error, CTL_EXIT_IO, "%s: cannot be read to its end", f->name);
+}
+
+static bool open_files(struct ctl *ctl, struct verification *v, struct ctl_error *ret_error)
+{
+    if (ctl->args.argument_count == 0)
+        return ctl_fail(ret_error, CTL_EXIT_BAD_ARGS,
+                        "audit verify takes the files of the log, or - for standard input");
+    for (; v->file_count < ctl->args.argument_count; v->file_count++) {
+        struct log_file *f = &v->files[v->file_count];
+        f->name = ctl_argument(ctl, v->file_count);
+        f->in = strcmp(f->name, "-") == 0 ? ctl->in : fopen(f->name, "re");
+        if (!f->in)
+            return ctl_fail(ret_error, CTL_EXIT_IO, "%s: %s", f->name, strerror(errno));
+        next_timeline(f);
+    }
+    qsort(v->files, v->file_count, sizeof v->files[0], compare_files);
+    return true;
+}
+
+enum ctl_exit ctl_audit_verify_run(struct ctl *ctl)
+{
+    struct verification v = { 0 };
+    struct ctl_error error;
+    char hash[AUDIT_HASH_TEXT_BYTES];
+    bool is_good = open_files(ctl, &v, &error);
+    for (size_t i = 0; i < v.file_count && is_good; i++)
+        is_good = check_file(&v, &v.files[i], &error);
+    for (size_t i = 0; i < v.file_count; i++) {
+        free(v.files[i].text);
+        if (v.files[i].in && v.files[i].in != ctl->in)
+            fclose(v.files[i].in);
+    }
+    if (is_good && v.lines == 0)
+        is_good = ctl_fail(&error, CTL_EXIT_ERROR, "there are no lines to check");
+    if (!is_good)
+        return ctl_report(ctl, &error);
+    audit_chain_text(&v.chain, hash);
+    printf("%" PRIu64 " lines are as they were written; the last has the number %" PRIu64
+           " and the hash %s\n",
+           v.lines, v.chain.next - 1, hash);
+    return CTL_EXIT_SUCCESS;
+}

@@ -1,0 +1,109 @@
+#include "tools/ctl/cluster/correlation.h"
+
+#include <math.h>
+
+enum {
+    STEP_MS = 10000,
+    CALM_US = 50000, /* a step without a pause or a loss */
+    LOSS_US = 1000000,
+};
+
+/* Each change counts. All members see an election, so that is nothing that two have in common. */
+static bool has_lost_leader(const Holdfastpb__MemberStatsResponse *stats, uint64_t step)
+{
+    for (size_t i = 0; i < stats->n_reigns; i++)
+        if (stats->reigns[i]->unix_ms / STEP_MS == step)
+            return true;
+    return false;
+}
+
+void correlation_add(struct correlation *t, const Holdfastpb__MemberStatsResponse *stats)
+{
+    for (size_t i = 0; i < stats->n_samples; i++) {
+        const Holdfastpb__Sample *s = stats->samples[i];
+        uint64_t step = s->unix_ms / STEP_MS;
+        const uint32_t us[CORRELATION_SIGNS] = {
+            [CORRELATION_DISK] = s->sync_p99_us,
+            [CORRELATION_TRIP] = s->trip_p99_us,
+            [CORRELATION_PAUSE] = s->pause_us == 0 || s->pause_us > CALM_US ? s->pause_us : CALM_US,
+            [CORRELATION_LOSS] = has_lost_leader(stats, step) ? LOSS_US : CALM_US,
+        };
+        t->us[t->member_count][step % CORRELATION_STEPS] = us[t->sign];
+    }
+    t->member_count++;
+}
+
+/* The steps in which both had a pause or a loss, and some other member had none. */
+static size_t events_count(const struct correlation *t, size_t a, size_t b)
+{
+    size_t count = 0;
+    for (size_t step = 0; step < CORRELATION_STEPS; step++) {
+        bool has_calm = false;
+        for (size_t i = 0; i < t->member_count; i++)
+            has_calm |= t->us[i][step] == CALM_US;
+        count += has_calm && t->us[a][step] > CALM_US && t->us[b][step] > CALM_US;
+    }
+    return count;
+}
+
+/* Times differ by factors, so their logarithms are compared. */
+static double level_of(uint32_t us)
+{
+    return log((double)us);
+}
+
+/* What the others do on average. False: not all are known. */
+static bool rest_at(const struct correlation *t, size_t a, size_t b, size_t step, double *ret_rest)
+{
+    double sum = 0;
+    for (size_t i = 0; i < t->member_count; i++) {
+        if (t->us[i][step] == 0)
+            return false;
+        if (i != a && i != b)
+            sum += level_of(t->us[i][step]);
+    }
+    *ret_rest = t->member_count > 2 ? sum / (double)(t->member_count - 2) : 0;
+    return true;
+}
+
+/* Sums over pairs of two series. */
+struct sums {
+    double n, x, y, xx, yy, xy;
+};
+
+static void sums_add(struct sums *s, double x, double y)
+{
+    s->n++;
+    s->x += x;
+    s->y += y;
+    s->xx += x * x;
+    s->yy += y * y;
+    s->xy += x * y;
+}
+
+static double pearson(const struct sums *s)
+{
+    double x = s->n * s->xx - s->x * s->x;
+    double y = s->n * s->yy - s->y * s->y;
+    return x > 1e-9 && y > 1e-9 ? (s->n * s->xy - s->x * s->y) / sqrt(x * y) : 0;
+}
+
+double correlation_of(const struct correlation *t, size_t a, size_t b)
+{
+    struct sums ab = { 0 }, a_rest = { 0 }, b_rest = { 0 };
+    for (size_t step = 0; step < CORRELATION_STEPS; step++) {
+        double rest;
+        if (!rest_at(t, a, b, step, &rest))
+            continue;
+        double x = level_of(t->us[a][step]), y = level_of(t->us[b][step]);
+        sums_add(&ab, x, y);
+        sums_add(&a_rest, x, rest);
+        sums_add(&b_rest, y, rest);
+    }
+    bool is_rare = t->sign == CORRELATION_PAUSE || t->sign == CORRELATION_LOSS;
+    if (ab.n < CORRELATION_STEPS_MIN || (is_rare && events_count(t, a, b) < CORRELATION_EVENTS_MIN))
+        return 0;
+    double with_a = pearson(&a_rest), with_b = pearson(&b_rest);
+    double left = (1 - with_a * with_a) * (1 - with_b * with_b);
+    return left > 1e-9 ? (pearson(&ab) - with_a * with_b) / sqrt(left) : 0;
+}

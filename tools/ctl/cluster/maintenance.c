@@ -1,0 +1,29 @@
+/* Marks a member that an operator works on. */
+#include <string.h>
+
+#include "tools/ctl/cluster/commands.h"
+#include "tools/ctl/cluster/state.h"
+
+enum ctl_exit ctl_maintenance_run(struct ctl *ctl)
+{
+    struct ctl_error error;
+    Holdfastpb__ClusterStateResponse *state = NULL;
+    size_t count = ctl->args.argument_count;
+    const char *wanted = count == 2 ? ctl_argument(ctl, 1) : "on";
+    if (count < 1 || count > 2 || (strcmp(wanted, "on") != 0 && strcmp(wanted, "off") != 0)) {
+        ctl_fail(&error, CTL_EXIT_BAD_ARGS, "maintenance takes a member, and on or off");
+        return ctl_report(ctl, &error);
+    }
+    if (!ctl_state_get(ctl, &state, &error))
+        return ctl_report(ctl, &error);
+    const Holdfastpb__MemberState *member = ctl_state_find(state, ctl_argument(ctl, 0), &error);
+    bool is_on = strcmp(wanted, "on") == 0;
+    bool ok = member && ctl_maintenance_set(ctl, member->id, is_on, &error);
+    if (ok && is_on)
+        printf("%s is in maintenance: it gives leadership away, and no spare takes its place\n",
+               ctl_state_name(member));
+    else if (ok)
+        printf("%s is a member like the others again\n", ctl_state_name(member));
+    protobuf_c_message_free_unpacked(&state->base, NULL);
+    return ok ? CTL_EXIT_SUCCESS : ctl_report(ctl, &error);
+}

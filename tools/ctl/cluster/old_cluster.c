@@ -1,0 +1,104 @@
+#include "tools/ctl/cluster/old_cluster.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+
+#include "maintenance.pb-c.h"
+#include "tools/ctl/cli/probe.h"
+#include "tools/ctl/migrate/source.h"
+
+enum { SOURCE_MS_MAX = 5000 };
+
+Etcdserverpb__MemberListResponse *old_cluster_members(const struct ctl *ctl,
+                                                      struct ctl_error *ret_error)
+{
+    Etcdserverpb__MemberListRequest request = ETCDSERVERPB__MEMBER_LIST_REQUEST__INIT;
+    ProtobufCMessage *response = NULL;
+    return ctl_call(ctl, &client_cluster_member_list, &request.base, &response, ret_error)
+               ? (Etcdserverpb__MemberListResponse *)response
+               : NULL;
+}
+
+/* Asks each member for its status. Most likely none answers, so a long --command-timeout is not for
+ * them. */
+static struct ctl_probes source_probe(const struct ctl *ctl,
+                                      const Etcdserverpb__MemberListResponse *list)
+{
+    static struct ctl hasty; /* large */
+    static const Etcdserverpb__StatusRequest status = ETCDSERVERPB__STATUS_REQUEST__INIT;
+    hasty = *ctl;
+    struct ctl_value *timeout = &hasty.args.values[CTL_FLAG_COMMAND_TIMEOUT];
+    timeout->ms = timeout->ms > SOURCE_MS_MAX ? SOURCE_MS_MAX : timeout->ms;
+    const struct ctl_probe shape = { .method = &client_maintenance_status,
+                                     .request = &status.base };
+    struct slice urls[CTL_ENDPOINT_COUNT_MAX];
+    size_t count = 0;
+    for (size_t i = 0; i < list->n_members; i++)
+        for (size_t k = 0; k < list->members[i]->n_clienturls && count < CTL_ENDPOINT_COUNT_MAX;
+             k++)
+            urls[count++] = slice_of_text(list->members[i]->clienturls[k]);
+    return ctl_probes_run(&hasty, urls, count, &shape);
+}
+
+bool old_cluster_is_gone(const struct ctl *ctl, const Etcdserverpb__MemberListResponse *list,
+                         struct ctl_error *ret_error)
+{
+    struct ctl_probes probes = source_probe(ctl, list);
+    bool is_gone = true;
+    for (size_t i = 0; i < probes.count && probes.items && is_gone; i++)
+        is_gone =
+            probes.items[i].response == NULL ||
+            ctl_fail(ret_error, CTL_EXIT_ERROR,
+                     "the cluster still answers at %s: two clusters would take writes. Stop it "
+                     "first, or add --force",
+                     probes.items[i].name);
+    ctl_probes_done(&probes);
+    return is_gone;
+}
+
+static bool answers_for(const struct ctl_probe *probe, const Etcdserverpb__MemberListResponse *list)
+{
+    const Etcdserverpb__StatusResponse *r = (const Etcdserverpb__StatusResponse *)probe->response;
+    for (size_t i = 0; r != NULL && i < list->n_members; i++)
+        if (list->members[i]->id == r->header->member_id)
+            return list->header->cluster_id == r->header->cluster_id;
+    return false;
+}
+
+static bool writes_stop_at(const struct ctl_probe *probe)
+{
+    int64_t revision;
+    struct client *client = NULL;
+    struct client_error why;
+    struct ctl_error error;
+    bool ok = ctl_client_open(probe->ctl, &probe->endpoint, 1, &client, &error) &&
+              ctl_writes_stop(client, ETCDSERVERPB__ALARM_TYPE__MOVED, &revision, &why);
+    client_close(client);
+    if (ok)
+        printf("The old cluster refuses writes now. It ends at revision %" PRId64 ".\n", revision);
+    else
+        fprintf(probe->ctl->errors,
+                "Warning: the old member at %s does not confirm that it refuses writes: stop it\n",
+                probe->name);
+    return ok;
+}
+
+/* The old members would hear of the new cluster from the repository only after up to a minute. Who
+ * answers is checked: an address may have moved to the new cluster, and a standby that comes late
+ * joins the very cluster that it has followed. */
+void old_cluster_stop(const struct ctl *ctl, const Etcdserverpb__MemberListResponse *old)
+{
+    struct ctl_error error;
+    Etcdserverpb__MemberListResponse *now = old ? old_cluster_members(ctl, &error) : NULL;
+    if (now == NULL) {
+        fputs("Warning: the old members were not told: stop them\n", ctl->errors);
+        return;
+    }
+    struct ctl_probes probes = source_probe(ctl, old);
+    bool is_stopped = false;
+    for (size_t i = 0; i < probes.count && probes.items && !is_stopped; i++)
+        is_stopped = answers_for(&probes.items[i], old) && !answers_for(&probes.items[i], now) &&
+                     writes_stop_at(&probes.items[i]);
+    ctl_probes_done(&probes);
+    protobuf_c_message_free_unpacked(&now->base, NULL);
+}

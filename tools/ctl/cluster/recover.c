@@ -1,0 +1,136 @@
+/* recover plan: after the quorum is lost, finds which of the remaining data directories to continue
+ * from. */
+#include <inttypes.h>
+#include <stdlib.h>
+#include <time.h>
+
+#include "rpc/loop/loop.h"
+#include "server/daemon/survey.h"
+#include "storage/disk/keyring_owner.h"
+#include "tools/ctl/cli/text.h"
+#include "tools/ctl/cluster/commands.h"
+
+static bool loop_make(struct loop **ret_loop, struct ctl_error *ret_error)
+{
+    struct loop_options options = {
+        .op_count_max = 64,
+        .timer_count_max = 64,
+        .recv_buffer_count = 1,
+        .recv_buffer_bytes = 4096,
+    };
+    for (size_t lane = 0; lane < IO_LANE_COUNT; lane++)
+        options.thread_counts[lane] = 1;
+    char detail[256] = "";
+    enum loop_err err = loop_open(ret_loop, &options, detail, sizeof detail);
+    return err == LOOP_OK || ctl_fail(ret_error, CTL_EXIT_IO, "%s: %s", loop_strerror(err), detail);
+}
+
+static void print_survey(const struct survey *s)
+{
+    printf("%s\n", s->dir);
+    if (s->why[0] != '\0') {
+        printf("    cannot be used: %s\n", s->why);
+        return;
+    }
+    const struct membership_member *self = membership_by_id(&s->members, s->member_id);
+    printf("    member %" PRIx64 "%s%s of cluster %" PRIx64 "\n", s->member_id, self ? ", " : "",
+           self ? self->name : "", s->cluster_id);
+    printf("    log up to index %" PRIu64 " of term %" PRIu64 "; committed up to %" PRIu64
+           " at least\n",
+           s->last.index, s->last.term, s->commit);
+}
+
+static void print_time(const char *what, uint64_t unix_ms)
+{
+    char text[64];
+    struct tm utc;
+    time_t seconds = (time_t)(unix_ms / 1000);
+    if (unix_ms != 0 && gmtime_r(&seconds, &utc) &&
+        strftime(text, sizeof text, "%Y-%m-%d %H:%M:%S UTC", &utc) > 0)
+        printf("%s%s\n", what, text);
+}
+
+static void print_plan(const struct survey *best, size_t usable)
+{
+    uint32_t voters = 0;
+    for (uint32_t i = 0; i < best->members.member_count; i++)
+        voters += (best->members.members[i].roles & RAFT_VOTER) != 0;
+    printf("\nGo on from %s: its log is the longest of the newest term.\n", best->dir);
+    if (voters > 0 && usable > voters / 2) {
+        printf("%zu of %" PRIu32 " voters' directories are there: that is a majority. Nothing is "
+               "lost, and nothing has to be given up: start these members as they are.\n",
+               usable, voters);
+        return;
+    }
+    printf("Nothing up to index %" PRIu64 " is lost. If the members that are gone had later "
+           "writes, those are lost.\n",
+           best->last.index);
+    print_time("The last write here is of ", best->last_ms);
+    for (size_t i = 0; i < best->key_count; i++) {
+        fputs(i == 0 ? "The newest keys here: " : ", ", stdout);
+        text_print_quoted(stdout, best->keys[i]);
+    }
+    puts(best->key_count > 0 ? "" : "");
+    printf(
+        "\n1. Make sure that no other member runs, or comes back by itself.\n"
+        "2. Keep a copy: cp -a %s %s.before\n"
+        "3. Start this member as before, with --force-new-cluster in addition. It does that once.\n"
+        "   If it has a configuration file, such as the package's, write there instead:\n"
+        "   force-new-cluster: true\n"
+        "4. Add members on blank disks: holdfastd --join PEER_URL_OF_THIS_MEMBER\n",
+        best->dir, best->dir);
+}
+
+static bool plan_choose(const struct survey *all, size_t count, struct ctl_error *ret_error)
+{
+    size_t usable = 0;
+    bool is_mixed;
+    for (size_t i = 0; i < count; i++) {
+        if (all[i].is_closed)
+            return ctl_fail(ret_error, CTL_EXIT_ERROR,
+                            "there is no plan until %s can be read: it may have the newest writes",
+                            all[i].dir);
+        usable += all[i].why[0] == '\0';
+    }
+    const struct survey *best = survey_best(all, count, &is_mixed);
+    if (!best)
+        return ctl_fail(ret_error, CTL_EXIT_ERROR,
+                        is_mixed ? "these directories are of different clusters"
+                                 : "none of these directories can be used; restore a snapshot");
+    print_plan(best, usable);
+    return true;
+}
+
+enum ctl_exit ctl_recover_plan_run(struct ctl *ctl)
+{
+    struct ctl_error error;
+    struct loop *loop = NULL;
+    size_t count = ctl->args.argument_count;
+    if (count == 0) {
+        ctl_fail(&error, CTL_EXIT_BAD_ARGS,
+                 "recover plan takes the data directories that are left");
+        return ctl_report(ctl, &error);
+    }
+    const char *key = (const char *)ctl->args.values[CTL_FLAG_ENCRYPTION_KEY].text.data;
+    struct keyring_owner owner = { 0 };
+    char detail[KEYRING_OWNER_DETAIL_BYTES];
+    if (key[0] != '\0' && !keyring_owner_read(key, &owner, detail)) {
+        ctl_fail(&error, CTL_EXIT_BAD_ARGS, "%s", detail);
+        return ctl_report(ctl, &error);
+    }
+    struct survey *all = calloc(count, sizeof *all);
+    if (!all || !loop_make(&loop, &error)) {
+        free(all);
+        return ctl_report(ctl, &error);
+    }
+    for (size_t i = 0; i < count; i++) {
+        survey_take(&all[i], loop_io(loop), ctl_argument(ctl, i), &owner);
+        print_survey(&all[i]);
+    }
+    bool ok = plan_choose(all, count, &error);
+    for (size_t i = 0; i < count; i++)
+        survey_done(&all[i]);
+    free(all);
+    loop_close(loop);
+    return ok ? CTL_EXIT_SUCCESS : ctl_report(ctl, &error);
+}

@@ -1,0 +1,116 @@
+/* Replaces a member by a new one. At another address that is one step, and the old member keeps its
+ * vote until then. At the same address the old member has to go first. */
+#include <inttypes.h>
+#include <string.h>
+
+#include "cluster.pb-c.h"
+#include "tools/ctl/cluster/commands.h"
+#include "tools/ctl/cluster/explain.h"
+#include "tools/ctl/cluster/state.h"
+
+static const struct client_method member_replace = {
+    .path = "/holdfastpb.Operations/MemberReplace",
+    .response = &holdfastpb__member_replace_response__descriptor,
+};
+
+static void print_start(const Holdfastpb__MemberReplaceResponse *r, const char *old,
+                        const char *url)
+{
+    const char *separator = "";
+    printf("Member %16" PRIx64 " takes the place of %s when it has caught up. Start it on a blank "
+           "disk with\n\n    --initial-cluster-state existing --initial-advertise-peer-urls %s\n"
+           "    --initial-cluster ",
+           r->id, old, url);
+    for (size_t i = 0; i < r->n_members; i++) {
+        const Etcdserverpb__Member *m = r->members[i];
+        for (size_t k = 0; k < m->n_peerurls; k++) {
+            printf("%s%s=%s", separator, m->id == r->id ? "NAME" : m->name, m->peerurls[k]);
+            separator = ",";
+        }
+    }
+    puts("\n\nor with --join and any member's peer URL.");
+}
+
+static bool replace_elsewhere(const struct ctl *ctl, const Holdfastpb__MemberState *old,
+                              const char *url, struct ctl_error *ret_error)
+{
+    ProtobufCMessage *response = NULL;
+    Holdfastpb__MemberReplaceRequest request = HOLDFASTPB__MEMBER_REPLACE_REQUEST__INIT;
+    char *urls[] = { (char *)(uintptr_t)url };
+    request.id = old->id;
+    request.peer_urls = urls;
+    request.n_peer_urls = 1;
+    if (!ctl_call(ctl, &member_replace, &request.base, &response, ret_error))
+        return false;
+    print_start((const Holdfastpb__MemberReplaceResponse *)response, ctl_state_name(old), url);
+    protobuf_c_message_free_unpacked(response, NULL);
+    return true;
+}
+
+/* ---- at the same address ---- */
+
+static bool has_url(const Holdfastpb__MemberState *member, const char *url)
+{
+    for (size_t i = 0; i < member->n_peer_urls; i++)
+        if (strcmp(member->peer_urls[i], url) == 0)
+            return true;
+    return false;
+}
+
+/* Any member that the new one can join. */
+static const char *url_to_join(const Holdfastpb__ClusterStateResponse *state, uint64_t but)
+{
+    for (size_t i = 0; i < state->n_members; i++)
+        if (state->members[i]->id != but && ctl_state_is_well(state->members[i]))
+            return state->members[i]->peer_urls[0];
+    return "PEER_URL_OF_ANY_MEMBER";
+}
+
+static bool replace_in_place(const struct ctl *ctl, const Holdfastpb__ClusterStateResponse *state,
+                             const Holdfastpb__MemberState *old, struct ctl_error *ret_error)
+{
+    ProtobufCMessage *response = NULL;
+    Etcdserverpb__MemberRemoveRequest request = ETCDSERVERPB__MEMBER_REMOVE_REQUEST__INIT;
+    const char *name = ctl_state_name(old);
+    if (old->is_up)
+        return ctl_fail(ret_error, CTL_EXIT_ERROR,
+                        "%s is up: stop it first, or give the peer URL of another machine", name);
+    request.id = old->id;
+    if (!ctl_call(ctl, &client_cluster_member_remove, &request.base, &response, ret_error))
+        return false;
+    protobuf_c_message_free_unpacked(response, NULL);
+    const char *url = url_to_join(state, old->id);
+    printf("%s is removed, and can begin anew at its address. Delete what is left of its data "
+           "directory, and\nstart it with this flag in addition to the others:\n\n    --join %s\n\n"
+           "If it has a configuration file, write there instead:\n\n    join: %s\n",
+           name, url, url);
+    return true;
+}
+
+enum ctl_exit ctl_member_replace_run(struct ctl *ctl)
+{
+    struct ctl_error error;
+    Holdfastpb__ClusterStateResponse *state = NULL;
+    size_t count = ctl->args.argument_count;
+    if (count != 1 && count != 2) {
+        ctl_fail(
+            &error, CTL_EXIT_BAD_ARGS,
+            "member replace takes who goes, by name or ID, and the new member's peer URL if it "
+            "has another one");
+        return ctl_report(ctl, &error);
+    }
+    if (!ctl_state_get(ctl, &state, &error))
+        return ctl_report(ctl, &error);
+    const char *url = count == 2 ? ctl_argument(ctl, 1) : NULL;
+    const Holdfastpb__MemberState *old = ctl_state_find(state, ctl_argument(ctl, 0), &error);
+    bool ok = old && (!url || has_url(old, url) ? replace_in_place(ctl, state, old, &error)
+                                                : replace_elsewhere(ctl, old, url, &error));
+    Etcdserverpb__MemberRemoveRequest change = ETCDSERVERPB__MEMBER_REMOVE_REQUEST__INIT;
+    change.id = old ? old->id : 0;
+    protobuf_c_message_free_unpacked(&state->base, NULL);
+    if (ok)
+        return CTL_EXIT_SUCCESS;
+    enum ctl_exit code = ctl_report(ctl, &error);
+    ctl_explain_removal(ctl, &change, &error);
+    return code;
+}

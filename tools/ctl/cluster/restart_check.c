@@ -1,0 +1,25 @@
+#include "tools/ctl/cluster/restart_check.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+
+#include "tools/ctl/cluster/state.h"
+
+struct restart_check restart_check_of(const Holdfastpb__ClusterStateResponse *state)
+{
+    struct restart_check restart_check = { .type = RESTART_CHECK_NOTHING };
+    for (size_t i = 0; i < state->n_members && restart_check.type != RESTART_CHECK_DOWN; i++) {
+        const Holdfastpb__MemberState *m = state->members[i];
+        if (!m->votes || ctl_state_is_well(m))
+            continue;
+        restart_check.type = m->is_up ? RESTART_CHECK_BEHIND : RESTART_CHECK_DOWN;
+        if (m->is_up)
+            snprintf(restart_check.text, sizeof restart_check.text,
+                     "%s is behind the others (%" PRIu64 " entries)", ctl_state_name(m),
+                     m->entries_behind);
+        else
+            snprintf(restart_check.text, sizeof restart_check.text, "%s is down",
+                     ctl_state_name(m));
+    }
+    return restart_check;
+}

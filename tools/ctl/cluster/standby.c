@@ -1,0 +1,631 @@
+/* Shows how far a standby is, and makes it a cluster. */
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+#include <time.h>
+
+#include "cluster.pb-c.h"
+#include "maintenance.pb-c.h"
+#include "server/backup/restore/snapshot_restore.h"
+#include "tools/ctl/cli/probe.h"
+#include "tools/ctl/cluster/commands.h"
+#include "tools/ctl/cluster/old_cluster.h"
+#include "tools/ctl/cluster/state.h"
+#include "tools/ctl/migrate/source.h"
+
+enum {
+    QUIET_MS_MAX = 5000,
+    LOOK_MS = 50,
+    PATIENCE_MS = 60000,
+    EXPLAIN_MS = 5000,
+    STUCK_MS = 5000 /* a standby retries twice in this time */
+};
+
+static const struct client_method standby = {
+    .path = "/holdfastpb.Operations/Standby",
+    .response = &holdfastpb__standby_response__descriptor,
+    .reads_only = true, /* repeating the call changes nothing */
+};
+
+static const char text_of_waiting[] =
+    "it has taken over, and waits for a majority of its group: start the others that its "
+    "--initial-cluster names";
+
+static const char text_of_no_auth[] =
+    "it serves no clients while authentication is disabled: enable authentication on the cluster, "
+    "or restart the standby with --standby-allow-no-auth";
+
+static const char *text_of_member(const Holdfastpb__StandbyResponse *r)
+{
+    return r->awaits_group ? text_of_waiting : "this is a member of a cluster, not a standby";
+}
+
+enum standby_wish {
+    STANDBY_LOOK,
+    STANDBY_PROMOTE,
+    STANDBY_PROMOTE_AS_IS,
+    STANDBY_CHECK,
+    STANDBY_SWITCH, /* as is, and never repeated: a second request could outlive a cancellation */
+    STANDBY_CANCEL,
+};
+
+static bool ask_with_fence(const struct ctl *ctl, enum standby_wish wish, struct raft_pos fence,
+                           Holdfastpb__StandbyResponse **ret_response, struct ctl_error *ret_error)
+{
+    Holdfastpb__StandbyRequest request = HOLDFASTPB__STANDBY_REQUEST__INIT;
+    ProtobufCMessage *response = NULL;
+    struct client_method method = standby;
+    method.reads_only = wish != STANDBY_SWITCH;
+    request.keeps_revisions = wish == STANDBY_PROMOTE_AS_IS || wish == STANDBY_SWITCH;
+    request.promotes = wish == STANDBY_PROMOTE || request.keeps_revisions;
+    request.fence_index = fence.index;
+    request.fence_term = fence.term;
+    request.checks_claim = wish == STANDBY_CHECK;
+    request.cancels = wish == STANDBY_CANCEL;
+    request.without_archive = ctl->args.values[CTL_FLAG_STANDBY_WITHOUT_ARCHIVE].is_true;
+    request.instead_of = (char *)(uintptr_t)ctl->args.values[CTL_FLAG_STANDBY_INSTEAD_OF].text.data;
+    if (!ctl_call(ctl, &method, &request.base, &response, ret_error))
+        return false;
+    *ret_response = (Holdfastpb__StandbyResponse *)response;
+    if ((*ret_response)->is_standby)
+        return true;
+    ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", text_of_member(*ret_response));
+    protobuf_c_message_free_unpacked(response, NULL);
+    return false;
+}
+
+static bool ask(const struct ctl *ctl, enum standby_wish wish,
+                Holdfastpb__StandbyResponse **ret_response, struct ctl_error *ret_error)
+{
+    return ask_with_fence(ctl, wish, (struct raft_pos){ 0 }, ret_response, ret_error);
+}
+
+/* The newest change that a standby has. */
+struct received {
+    int64_t revision;
+    uint64_t wall_ms; /* 0: not known */
+    uint64_t standby_id;
+};
+
+static struct received received_of(const Holdfastpb__StandbyResponse *r)
+{
+    return (struct received){ r->header->revision, r->wall_ms, r->header->member_id };
+}
+
+static void print_received(struct received received)
+{
+    printf("revision %" PRId64, received.revision);
+    if (received.wall_ms > 0) {
+        char text[32];
+        time_t seconds = (time_t)(received.wall_ms / 1000);
+        struct tm utc;
+        strftime(text, sizeof text, "%Y-%m-%dT%H:%M:%SZ", gmtime_r(&seconds, &utc));
+        printf(", of %s", text);
+    }
+    puts("");
+}
+
+static void print_state(const Holdfastpb__StandbyResponse *r)
+{
+    print_received(received_of(r));
+    if (r->member[0] != '\0')
+        printf("it follows the member at %s\n", r->member);
+    else if (r->members_trouble[0] != '\0')
+        printf("it follows no member: %s\n", r->members_trouble);
+    if (r->trouble[0] != '\0')
+        printf("it cannot follow%s: %s\n", r->member[0] != '\0' ? " the archive" : "", r->trouble);
+    else if (!r->has_read_all)
+        puts("it is still catching up");
+    else if (r->quiet_ms > QUIET_MS_MAX)
+        printf("it had everything %" PRIu64 " s ago\n", r->quiet_ms / 1000);
+    else
+        printf("it has everything that %s has\n",
+               r->member[0] != '\0' ? "this member" : "the archive");
+    if (r->lacks_auth)
+        puts(text_of_no_auth);
+    if (r->refusal[0] != '\0')
+        printf("it was not promoted: %s\n", r->refusal);
+}
+
+/* ---- the status ---- */
+
+/* Each standby of a group follows by itself. */
+static enum ctl_exit probe_print(struct ctl *ctl, const struct ctl_probe *probe,
+                                 bool is_one_of_many)
+{
+    const Holdfastpb__StandbyResponse *r = (const Holdfastpb__StandbyResponse *)probe->response;
+    if (r == NULL)
+        return ctl_report(ctl, &probe->error);
+    if (is_one_of_many)
+        printf("%s: ", probe->name);
+    if (r->is_standby)
+        print_state(r);
+    else
+        puts(text_of_member(r));
+    return r->is_standby && r->trouble[0] == '\0' ? CTL_EXIT_SUCCESS : CTL_EXIT_ERROR;
+}
+
+enum ctl_exit ctl_standby_status_run(struct ctl *ctl)
+{
+    Holdfastpb__StandbyRequest request = HOLDFASTPB__STANDBY_REQUEST__INIT;
+    const struct ctl_probe shape = { .method = &standby, .request = &request.base };
+    struct ctl_probes probes =
+        ctl_probes_run(ctl, ctl->args.endpoints, ctl->args.endpoint_count, &shape);
+    enum ctl_exit worst = probes.items != NULL ? CTL_EXIT_SUCCESS : CTL_EXIT_ERROR;
+    for (size_t i = 0; i < probes.count && probes.items != NULL; i++) {
+        enum ctl_exit exit = probe_print(ctl, &probes.items[i], probes.count > 1);
+        worst = exit != CTL_EXIT_SUCCESS ? exit : worst;
+    }
+    ctl_probes_done(&probes);
+    return worst;
+}
+
+/* ---- the take-over ---- */
+
+static void rest(void)
+{
+    const struct timespec time = { 0, LOOK_MS * 1000000L };
+    nanosleep(&time, NULL);
+}
+
+static bool revision_get(const struct ctl *ctl, int64_t *ret_revision, struct ctl_error *ret_error)
+{
+    struct client *client = NULL;
+    struct client_error why;
+    if (!ctl_client_open(ctl, ctl->args.endpoints, ctl->args.endpoint_count, &client, ret_error))
+        return false;
+    bool ok = ctl_revision_get(client, ret_revision, &why);
+    client_close(client);
+    if (!ok)
+        ctl_error_of_call(&why, ret_error);
+    return ok;
+}
+
+/* The state in which the new cluster has come up. */
+struct outcome {
+    int64_t revision;
+    bool has_auth;
+};
+
+/* A new leader answers reads before it has raised the revision and replaced the old members. */
+static bool is_founded(const struct ctl *ctl, bool *ret_has_auth, struct ctl_error *ret_error)
+{
+    Holdfastpb__StandbyRequest request = HOLDFASTPB__STANDBY_REQUEST__INIT;
+    ProtobufCMessage *response = NULL;
+    if (!ctl_call(ctl, &standby, &request.base, &response, ret_error))
+        return false;
+    const Holdfastpb__StandbyResponse *r = (const Holdfastpb__StandbyResponse *)response;
+    bool waits = r->awaits_group || r->is_standby;
+    *ret_has_auth = r->has_auth;
+    protobuf_c_message_free_unpacked(response, NULL);
+    return !waits || ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", text_of_waiting);
+}
+
+/* Says once what a wait that ends at end_ms is for, when it has taken some seconds. */
+static void wait_explain(uint64_t end_ms, const char *what, const char *advice, bool *is_said)
+{
+    if (*is_said || what[0] == '\0' || client_now_ms() + PATIENCE_MS < end_ms + EXPLAIN_MS)
+        return;
+    printf("This takes longer: %s. %s\nIf you end this command, the promotion goes on.\n", what,
+           advice);
+    fflush(stdout);
+    *is_said = true;
+}
+
+/* Until the standby is a cluster, which confirms its revision. */
+static bool wait_for_cluster(const struct ctl *ctl, struct outcome *ret_outcome,
+                             struct ctl_error *ret_error)
+{
+    uint64_t end_ms = client_now_ms() + PATIENCE_MS;
+    bool is_said = false;
+    while (!is_founded(ctl, &ret_outcome->has_auth, ret_error) ||
+           !revision_get(ctl, &ret_outcome->revision, ret_error)) {
+        wait_explain(end_ms, text_of_waiting, "The old cluster must stay stopped.", &is_said);
+        if (client_now_ms() > end_ms)
+            return false;
+        rest();
+    }
+    return true;
+}
+
+/* Until it restarts as a member, or is refused. After any other restart it has forgotten that it
+ * was promoted. `last` follows what it reads meanwhile. */
+static bool wait_for_claim(const struct ctl *ctl, struct received *last,
+                           struct ctl_error *ret_error)
+{
+    struct ctl_error over;
+    Holdfastpb__StandbyResponse *response;
+    uint64_t end_ms = client_now_ms() + PATIENCE_MS;
+    bool ok = true;
+    bool is_said = false;
+    while (ok && ask(ctl, STANDBY_LOOK, &response, &over)) {
+        wait_explain(end_ms, response->trouble, "If the archive is lost, add --without-archive.",
+                     &is_said);
+        if (response->header->member_id == last->standby_id &&
+            response->header->revision >= last->revision)
+            *last = received_of(response);
+        if (response->refusal[0] != '\0')
+            ok = ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", response->refusal);
+        else if (!response->is_promoted && ctl->args.endpoint_count == 1) /* not another one */
+            ok = ctl_fail(ret_error, CTL_EXIT_ERROR,
+                          "it has restarted before it took over, and is a standby as before. If no "
+                          "other cluster has taken over, promote it again");
+        else if (client_now_ms() > end_ms)
+            ok = ctl_fail(ret_error, CTL_EXIT_ERROR,
+                          "it has not taken over yet, and goes on trying: %s. If the archive is "
+                          "lost, add --without-archive",
+                          response->trouble);
+        protobuf_c_message_free_unpacked(&response->base, NULL);
+        rest();
+    }
+    return ok;
+}
+
+/* Possible only if another standby of the group was promoted, too, and prevailed. */
+static bool outcome_check(const struct outcome *outcome, int64_t least, struct ctl_error *ret_error)
+{
+    return outcome->revision >= least ||
+           ctl_fail(ret_error, CTL_EXIT_ERROR,
+                    "the new cluster is at revision %" PRId64
+                    ", but this standby's data would have "
+                    "made that %" PRId64 ": check the data before you send clients to it",
+                    outcome->revision, least);
+}
+
+static bool promote(const struct ctl *ctl, struct ctl_error *ret_error)
+{
+    struct outcome outcome;
+    Holdfastpb__StandbyResponse *response;
+    bool keeps = ctl->args.values[CTL_FLAG_STANDBY_KEEP].is_true;
+    if (!ask(ctl, keeps ? STANDBY_PROMOTE_AS_IS : STANDBY_PROMOTE, &response, ret_error))
+        return false;
+    struct received last = received_of(response);
+    if (response->trouble[0] != '\0')
+        printf("It cannot follow: %s\n", response->trouble);
+    if (response->is_below_min_point && ctl->args.values[CTL_FLAG_STANDBY_WITHOUT_ARCHIVE].is_true)
+        fputs("Warning: this standby is behind its minimum recovery point, so the new cluster may "
+              "accept revoked credentials. Review its users and roles before clients connect.\n",
+              ctl->errors);
+    bool expects_auth = response->requires_auth;
+    protobuf_c_message_free_unpacked(&response->base, NULL);
+    puts("It takes the rest of the archive, and calls the other standbys of its group.");
+    fflush(stdout);
+    if (!wait_for_claim(ctl, &last, ret_error))
+        return false;
+    if (!wait_for_cluster(ctl, &outcome, ret_error))
+        return wait_for_claim(ctl, &last, ret_error) &&
+               ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", text_of_waiting);
+    if (expects_auth && !outcome.has_auth)
+        fputs("Warning: authentication is disabled in the new cluster, which will serve anonymous "
+              "clients. If the old cluster required users, the backup was rolled back.\n",
+              ctl->errors);
+    int64_t least = last.revision + (keeps ? 0 : (int64_t)RESTORE_BUMP_REVISIONS);
+    if (!outcome_check(&outcome, least, ret_error))
+        return false;
+    /* It may have read more after the last look, or another one of its group may have. */
+    printf("It has received everything up to %s", outcome.revision == least ? "" : "at least ");
+    print_received(last);
+    puts("It is the cluster now. Give clients the new addresses.");
+    fflush(stdout);
+    return true;
+}
+
+enum ctl_exit ctl_standby_promote_run(struct ctl *ctl)
+{
+    struct ctl_error error;
+    bool is_forced = ctl->args.values[CTL_FLAG_STANDBY_FORCE].is_true;
+    Etcdserverpb__MemberListResponse *old = old_cluster_members(ctl, &error);
+    bool ok = (is_forced || (old && old_cluster_is_gone(ctl, old, &error))) && promote(ctl, &error);
+    if (ok && is_forced)
+        old_cluster_stop(ctl, old);
+    etcdserverpb__member_list_response__free_unpacked(old, NULL);
+    return ok ? CTL_EXIT_SUCCESS : ctl_report(ctl, &error);
+}
+
+/* ---- the planned switch ---- */
+
+static bool follows_source(const struct ctl *ctl, struct client *source,
+                           struct ctl_error *ret_error)
+{
+    struct client_error why;
+    Holdfastpb__ClusterStateResponse *state;
+    Holdfastpb__StandbyResponse *response;
+    if (!ctl_state_read(source, &state, &why)) {
+        ctl_error_of_call(&why, ret_error);
+        return false;
+    }
+    uint64_t source_id = state->header->cluster_id;
+    protobuf_c_message_free_unpacked(&state->base, NULL);
+    if (!ask(ctl, STANDBY_LOOK, &response, ret_error))
+        return false;
+    uint64_t id = response->header->cluster_id;
+    protobuf_c_message_free_unpacked(&response->base, NULL);
+    return id == source_id ||
+           ctl_fail(ret_error, CTL_EXIT_ERROR,
+                    "nothing was stopped, since the standby follows cluster %016" PRIx64
+                    ", and --from names cluster %016" PRIx64,
+                    id, source_id);
+}
+
+/* Writers must not stand still for a standby that cannot follow, or that is far behind. */
+static bool wait_for_level(const struct ctl *ctl, struct ctl_error *ret_error)
+{
+    uint64_t end_ms = client_now_ms() + PATIENCE_MS;
+    bool ok = true;
+    bool is_level = false;
+    while (ok && !is_level) {
+        Holdfastpb__StandbyResponse *response;
+        if (!ask(ctl, STANDBY_LOOK, &response, ret_error))
+            return false;
+        is_level = response->has_read_all && response->quiet_ms <= QUIET_MS_MAX;
+        if (response->trouble[0] != '\0')
+            ok = ctl_fail(ret_error, CTL_EXIT_ERROR,
+                          "nothing was stopped, since the standby cannot follow: %s",
+                          response->trouble);
+        else if (!is_level && client_now_ms() > end_ms)
+            ok =
+                ctl_fail(ret_error, CTL_EXIT_ERROR,
+                         "nothing was stopped, since the standby is still behind: try again later");
+        else if (!is_level)
+            rest();
+        protobuf_c_message_free_unpacked(&response->base, NULL);
+    }
+    return ok;
+}
+
+/* The cluster is asked too: if `auth disable` is still on its way to the standby, that would shut
+ * this command out after it has stopped the writes. */
+static bool auth_check(const struct ctl *ctl, struct client *source, struct ctl_error *ret_error)
+{
+    Holdfastpb__StandbyResponse *response;
+    if (!ask(ctl, STANDBY_LOOK, &response, ret_error))
+        return false;
+    bool requires_auth = response->requires_auth;
+    protobuf_c_message_free_unpacked(&response->base, NULL);
+    if (!requires_auth)
+        return true;
+    Etcdserverpb__AuthStatusRequest request = ETCDSERVERPB__AUTH_STATUS_REQUEST__INIT;
+    ProtobufCMessage *status = NULL;
+    struct client_error why;
+    if (!client_call(source, &client_auth_status, &request.base, &status, &why)) {
+        ctl_error_of_call(&why, ret_error);
+        return false;
+    }
+    bool is_enabled = ((const Etcdserverpb__AuthStatusResponse *)status)->enabled;
+    protobuf_c_message_free_unpacked(status, NULL);
+    return is_enabled ||
+           ctl_fail(ret_error, CTL_EXIT_ERROR,
+                    "nothing was stopped, since the standby is not ready: %s", text_of_no_auth);
+}
+
+static bool promotion_check(const struct ctl *ctl, struct ctl_error *ret_error)
+{
+    uint64_t end_ms = client_now_ms() + PATIENCE_MS;
+    bool ok = true;
+    bool is_checking = true;
+    for (enum standby_wish wish = STANDBY_CHECK; ok && is_checking; wish = STANDBY_LOOK) {
+        Holdfastpb__StandbyResponse *response;
+        if (!ask(ctl, wish, &response, ret_error))
+            return false;
+        is_checking = response->is_checking;
+        if (is_checking ? client_now_ms() > end_ms : response->obstacle[0] != '\0')
+            ok = ctl_fail(ret_error, CTL_EXIT_ERROR,
+                          "nothing was stopped, since the standby cannot be promoted: %s",
+                          is_checking ? "checking the repository timed out" : response->obstacle);
+        else if (is_checking)
+            rest();
+        protobuf_c_message_free_unpacked(&response->base, NULL);
+    }
+    return ok;
+}
+
+/* Where this command has stopped writes. A revision would miss users, roles and leases, and the
+ * alarm on a standby may be that of an earlier switch. */
+static bool fence_get(struct client *source, struct raft_pos *ret_fence,
+                      struct ctl_error *ret_error)
+{
+    Holdfastpb__LogPositionRequest request = HOLDFASTPB__LOG_POSITION_REQUEST__INIT;
+    ProtobufCMessage *message;
+    struct client_error why;
+    if (!client_call(source, &client_log_position, &request.base, &message, &why)) {
+        ctl_error_of_call(&why, ret_error);
+        return false;
+    }
+    const Holdfastpb__LogPositionResponse *r = (const Holdfastpb__LogPositionResponse *)message;
+    *ret_fence = (struct raft_pos){ .term = r->header->raft_term, .index = r->index };
+    protobuf_c_message_free_unpacked(message, NULL);
+    return true;
+}
+
+/* Asks all of --endpoints, since any of them may get the request to take over. The one that does
+ * checks the fence itself, and the rest of its group gets its log. */
+static bool wait_for_fence(const struct ctl *ctl, struct raft_pos fence,
+                           struct ctl_error *ret_error)
+{
+    Holdfastpb__StandbyRequest request = HOLDFASTPB__STANDBY_REQUEST__INIT;
+    const struct ctl_probe shape = { .method = &standby, .request = &request.base };
+    uint64_t end_ms = client_now_ms() + PATIENCE_MS;
+    request.fence_index = fence.index;
+    request.fence_term = fence.term;
+    for (; client_now_ms() <= end_ms; rest()) {
+        struct ctl_probes probes =
+            ctl_probes_run(ctl, ctl->args.endpoints, ctl->args.endpoint_count, &shape);
+        size_t standbys = 0;
+        size_t fenced = 0;
+        for (size_t i = 0; i < probes.count && probes.items; i++) {
+            const Holdfastpb__StandbyResponse *r =
+                (const Holdfastpb__StandbyResponse *)probes.items[i].response;
+            standbys += r && r->is_standby;
+            fenced += r && r->has_fence;
+        }
+        ctl_probes_done(&probes);
+        if (standbys == 0)
+            return ctl_fail(ret_error, CTL_EXIT_ERROR, "no standby responds any more");
+        if (fenced == standbys)
+            return true;
+    }
+    return ctl_fail(ret_error, CTL_EXIT_ERROR,
+                    "a standby does not get the last changes: writes stopped at log index %" PRIu64,
+                    fence.index);
+}
+
+/* Whether the standby confirms that no promotion is pending. */
+static bool is_unpromoted(const struct ctl *ctl)
+{
+    struct ctl_error ignored;
+    Holdfastpb__StandbyResponse *response;
+    if (!ask(ctl, STANDBY_LOOK, &response, &ignored))
+        return false;
+    bool is_promoted = response->is_promoted;
+    protobuf_c_message_free_unpacked(&response->base, NULL);
+    return !is_promoted;
+}
+
+/* Watches the promotion of the standby `id`, and cancels it if it is stuck. Returns true only if
+ * that standby confirms the cancellation; *ret_error then says why the switch failed. */
+static bool promotion_cancel_if_stuck(const struct ctl *ctl, uint64_t id,
+                                      struct ctl_error *ret_error)
+{
+    struct ctl_error ignored;
+    Holdfastpb__StandbyResponse *r;
+    uint64_t healthy_ms = client_now_ms();
+    uint64_t end_ms = healthy_ms + PATIENCE_MS;
+    enum standby_wish wish = STANDBY_LOOK;
+    bool is_pending = true;
+    bool is_cancelled = false;
+    while (is_pending && ask(ctl, wish, &r, &ignored)) {
+        uint64_t now_ms = client_now_ms();
+        is_pending = r->is_promoted && now_ms < end_ms + STUCK_MS;
+        is_cancelled = r->is_cancelled && r->header->member_id == id;
+        if (is_cancelled)
+            ctl_fail(ret_error, CTL_EXIT_ERROR, "the promotion was cancelled: %s",
+                     r->trouble[0] != '\0' ? r->trouble : "it timed out");
+        if (r->trouble[0] == '\0')
+            healthy_ms = now_ms;
+        wish = now_ms > healthy_ms + STUCK_MS || now_ms > end_ms ? STANDBY_CANCEL : STANDBY_LOOK;
+        protobuf_c_message_free_unpacked(&r->base, NULL);
+        rest();
+    }
+    return is_cancelled;
+}
+
+/* After a failure, *ret_may_resume says whether it is certain that the standby will not take over
+ * because of this command. */
+static bool cut_over(const struct ctl *ctl, struct client *source, int64_t *revision,
+                     bool *ret_may_resume, struct ctl_error *ret_error)
+{
+    Holdfastpb__StandbyResponse *response;
+    struct received last = { 0 };
+    struct outcome outcome;
+    struct raft_pos fence;
+    *ret_may_resume = false;
+    if (!fence_get(source, &fence, ret_error) || !wait_for_fence(ctl, fence, ret_error)) {
+        *ret_may_resume = is_unpromoted(ctl);
+        return false;
+    }
+    puts("The standby takes over now. From here on, writes to the old cluster must not go on.");
+    fflush(stdout);
+    if (!ask_with_fence(ctl, STANDBY_SWITCH, fence, &response, ret_error))
+        return false;
+    uint64_t id = response->header->member_id;
+    protobuf_c_message_free_unpacked(&response->base, NULL);
+    *ret_may_resume = promotion_cancel_if_stuck(ctl, id, ret_error);
+    if (*ret_may_resume || !wait_for_claim(ctl, &last, ret_error) ||
+        !wait_for_cluster(ctl, &outcome, ret_error) ||
+        !outcome_check(&outcome, *revision, ret_error))
+        return false;
+    *revision = outcome.revision;
+    return true;
+}
+
+/* Counts the MOVED alarms of the old cluster, and disarms them if asked to. Other alarms stay. */
+static bool moved_alarms_visit(struct client *source, bool disarms, size_t *ret_count,
+                               struct client_error *ret_error)
+{
+    Etcdserverpb__AlarmRequest request = ETCDSERVERPB__ALARM_REQUEST__INIT;
+    ProtobufCMessage *message = NULL;
+    struct client_method list = client_maintenance_alarm;
+    list.reads_only = true;
+    if (!client_call(source, &list, &request.base, &message, ret_error))
+        return false;
+    const Etcdserverpb__AlarmResponse *r = (const Etcdserverpb__AlarmResponse *)message;
+    request.action = ETCDSERVERPB__ALARM_REQUEST__ALARM_ACTION__DEACTIVATE;
+    request.alarm = ETCDSERVERPB__ALARM_TYPE__MOVED;
+    bool ok = true;
+    *ret_count = 0;
+    for (size_t i = 0; i < r->n_alarms && ok; i++) {
+        ProtobufCMessage *reply = NULL;
+        if (r->alarms[i]->alarm != request.alarm)
+            continue;
+        ++*ret_count;
+        request.memberid = r->alarms[i]->memberid;
+        ok = !disarms ||
+             client_call(source, &client_maintenance_alarm, &request.base, &reply, ret_error);
+        protobuf_c_message_free_unpacked(reply, NULL);
+    }
+    protobuf_c_message_free_unpacked(message, NULL);
+    return ok;
+}
+
+static void roll_back(const struct ctl *ctl, struct client *source, bool may_resume)
+{
+    size_t count;
+    struct client_error why;
+    struct slice from = ctl->args.values[CTL_FLAG_MIGRATE_FROM].text;
+    if (may_resume && moved_alarms_visit(source, true, &count, &why)) {
+        puts("The switch was rolled back: the old cluster accepts writes again.");
+        return;
+    }
+    fprintf(ctl->errors,
+            "Warning: the old cluster may still refuse writes, and a standby may yet take over.\n"
+            "To abandon the switch, restart the standbys, which discards a pending promotion.\n"
+            "Only if `standby status` then shows that every one is still a standby, run:\n"
+            "    holdfastctl --endpoints %.*s alarm disarm\n",
+            (int)from.size, (const char *)from.data);
+}
+
+static bool switch_over(struct ctl *ctl, struct client *source, struct ctl_error *ret_error)
+{
+    int64_t revision;
+    struct client_error why;
+    size_t earlier_alarms; /* of another switch or a failover, which this command must not undo */
+    bool may_resume;
+    if (!follows_source(ctl, source, ret_error) || !wait_for_level(ctl, ret_error) ||
+        !promotion_check(ctl, ret_error) || !auth_check(ctl, source, ret_error))
+        return false;
+    if (!moved_alarms_visit(source, false, &earlier_alarms, &why)) {
+        ctl_error_of_call(&why, ret_error);
+        return false;
+    }
+    uint64_t began_ms = client_now_ms();
+    ctl_writes_stop_announce(ctl);
+    if (!ctl_writes_stop(source, ETCDSERVERPB__ALARM_TYPE__MOVED, &revision, &why)) {
+        ctl_error_of_call(&why, ret_error);
+        return false;
+    }
+    if (!cut_over(ctl, source, &revision, &may_resume, ret_error)) {
+        roll_back(ctl, source, may_resume && earlier_alarms == 0);
+        return false;
+    }
+    printf(
+        "Switched at revision %" PRId64 ". Writers stood still for %" PRIu64 " ms.\n"
+        "Give clients the new addresses. The old cluster refuses writes. Its members follow this\n"
+        "one, if they have the flag --standby-of; otherwise restart them with it.\n",
+        revision, client_now_ms() - began_ms);
+    return true;
+}
+
+enum ctl_exit ctl_standby_switch_run(struct ctl *ctl)
+{
+    static struct ctl source; /* large */
+    struct client *client = NULL;
+    struct ctl_error error;
+    bool ok = ctl->args.values[CTL_FLAG_MIGRATE_FROM].text.size > 0 ||
+              ctl_fail(&error, CTL_EXIT_BAD_ARGS, "--from has to name the cluster's endpoints");
+    ok = ok && ctl_source_of(ctl, &source, &error) &&
+         ctl_client_open(&source, source.args.endpoints, source.args.endpoint_count, &client,
+                         &error) &&
+         switch_over(ctl, client, &error);
+    client_close(client);
+    return ok ? CTL_EXIT_SUCCESS : ctl_report(ctl, &error);
+}

@@ -1,0 +1,138 @@
+#include "tools/ctl/cluster/state.h"
+
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+
+static const struct client_method cluster_state = {
+    .path = "/holdfastpb.Operations/ClusterState",
+    .response = &holdfastpb__cluster_state_response__descriptor,
+    .reads_only = true,
+};
+
+static const struct client_method maintenance = {
+    .path = "/holdfastpb.Operations/Maintenance",
+    .response = &holdfastpb__maintenance_response__descriptor,
+    .reads_only = true, /* repeating the call changes nothing */
+};
+
+const struct client_method ctl_member_stats = {
+    .path = "/holdfastpb.Operations/MemberStats",
+    .response = &holdfastpb__member_stats_response__descriptor,
+    .reads_only = true,
+};
+
+static int compare_names(const void *a, const void *b)
+{
+    const Holdfastpb__MemberState *const *one = a;
+    const Holdfastpb__MemberState *const *other = b;
+    return strcmp((*one)->name, (*other)->name);
+}
+
+bool ctl_state_read(struct client *client, Holdfastpb__ClusterStateResponse **ret_state,
+                    struct client_error *ret_error)
+{
+    Holdfastpb__ClusterStateRequest request = HOLDFASTPB__CLUSTER_STATE_REQUEST__INIT;
+    ProtobufCMessage *response = NULL;
+    if (!client_call(client, &cluster_state, &request.base, &response, ret_error))
+        return false;
+    Holdfastpb__ClusterStateResponse *state = (Holdfastpb__ClusterStateResponse *)response;
+    if (state->n_members > 0)
+        qsort(state->members, state->n_members, sizeof *state->members, compare_names);
+    *ret_state = state;
+    return true;
+}
+
+bool ctl_state_get(const struct ctl *ctl, Holdfastpb__ClusterStateResponse **ret_state,
+                   struct ctl_error *ret_error)
+{
+    struct client *client = NULL;
+    struct client_error error;
+    if (!ctl_client_open(ctl, ctl->args.endpoints, ctl->args.endpoint_count, &client, ret_error))
+        return false;
+    bool ok = ctl_state_read(client, ret_state, &error);
+    client_close(client);
+    if (!ok)
+        ctl_error_of_call(&error, ret_error);
+    return ok;
+}
+
+const char *ctl_state_name(const Holdfastpb__MemberState *member)
+{
+    if (member->name[0] != '\0')
+        return member->name;
+    return member->n_peer_urls > 0 ? member->peer_urls[0] : "?";
+}
+
+const Holdfastpb__MemberState *ctl_state_find(const Holdfastpb__ClusterStateResponse *state,
+                                              const char *name_or_id, struct ctl_error *ret_error)
+{
+    char *end;
+    errno = 0;
+    uint64_t id = strtoull(name_or_id, &end, 16);
+    bool is_id = errno == 0 && end != name_or_id && *end == '\0';
+    for (size_t i = 0; i < state->n_members; i++)
+        if (strcmp(state->members[i]->name, name_or_id) == 0)
+            return state->members[i];
+    for (size_t i = 0; i < state->n_members && is_id; i++)
+        if (state->members[i]->id == id)
+            return state->members[i];
+    ctl_fail(ret_error, CTL_EXIT_BAD_ARGS, "no member has the name or ID %s; see member list",
+             name_or_id);
+    return NULL;
+}
+
+bool ctl_state_id_of(const struct ctl *ctl, const char *name, uint64_t *ret_id)
+{
+    Holdfastpb__ClusterStateResponse *state = NULL;
+    struct ctl_error ignored;
+    if (!ctl_state_get(ctl, &state, &ignored))
+        return false;
+    const Holdfastpb__MemberState *member = ctl_state_find(state, name, &ignored);
+    if (member)
+        *ret_id = member->id;
+    protobuf_c_message_free_unpacked(&state->base, NULL);
+    return member != NULL;
+}
+
+bool ctl_state_is_well(const Holdfastpb__MemberState *member)
+{
+    return member->is_up && member->is_caught_up;
+}
+
+uint64_t ctl_state_statistic(const Holdfastpb__MemberStatsResponse *r, const char *name)
+{
+    for (size_t i = 0; i < r->n_stats; i++) {
+        if (strcmp(r->stats[i]->name, name) == 0)
+            return r->stats[i]->value;
+    }
+    return 0;
+}
+
+uint64_t ctl_state_began_s(const struct ctl *ctl, uint64_t id)
+{
+    Holdfastpb__MemberStatsRequest request = HOLDFASTPB__MEMBER_STATS_REQUEST__INIT;
+    ProtobufCMessage *response = NULL;
+    struct ctl_error ignored;
+    request.id = id;
+    request.after_ms = UINT64_MAX;
+    if (!ctl_call(ctl, &ctl_member_stats, &request.base, &response, &ignored))
+        return 0;
+    uint64_t began_s = ctl_state_statistic((const Holdfastpb__MemberStatsResponse *)response,
+                                           "process_start_time_seconds");
+    protobuf_c_message_free_unpacked(response, NULL);
+    return began_s;
+}
+
+bool ctl_maintenance_set(const struct ctl *ctl, uint64_t id, bool is_on,
+                         struct ctl_error *ret_error)
+{
+    Holdfastpb__MaintenanceRequest request = HOLDFASTPB__MAINTENANCE_REQUEST__INIT;
+    ProtobufCMessage *response = NULL;
+    request.id = id;
+    request.is_on = is_on;
+    if (!ctl_call(ctl, &maintenance, &request.base, &response, ret_error))
+        return false;
+    protobuf_c_message_free_unpacked(response, NULL);
+    return true;
+}

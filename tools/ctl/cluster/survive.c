@@ -1,0 +1,169 @@
+/* Shows what may fail now without loss of service: each member, each zone, each pair. */
+#include <stdio.h>
+
+#include "server/members/survival.h"
+#include "tools/ctl/cluster/commands.h"
+#include "tools/ctl/cluster/correlation.h"
+#include "tools/ctl/cluster/state.h"
+
+struct cluster {
+    const Holdfastpb__ClusterStateResponse *state;
+    struct survival_member members[SURVIVAL_MEMBERS_MAX];
+    size_t count;
+    bool stands_any_member;
+};
+
+static size_t voters_left(const struct cluster *c, uint32_t lost)
+{
+    size_t left = 0;
+    for (size_t i = 0; i < c->count; i++)
+        left += c->members[i].votes && c->members[i].is_well && !(lost >> i & 1);
+    return left;
+}
+
+static size_t voter_count(const struct cluster *c)
+{
+    size_t count = 0;
+    for (size_t i = 0; i < c->count; i++)
+        count += c->members[i].votes;
+    return count;
+}
+
+static bool print_loss(const struct cluster *c, const char *what, uint32_t lost)
+{
+    bool holds = survival_holds(c->members, c->count, lost);
+    size_t voters = voter_count(c);
+    printf("%-32s ", what);
+    if (holds)
+        puts("goes on");
+    else
+        printf("STOPS: %zu of %zu voters would be left, %zu are needed\n", voters_left(c, lost),
+               voters, voters / 2 + 1);
+    return holds;
+}
+
+static void print_members(struct cluster *c)
+{
+    c->stands_any_member = true;
+    for (size_t i = 0; i < c->count; i++)
+        c->stands_any_member &= print_loss(c, ctl_state_name(c->state->members[i]), 1u << i);
+}
+
+static void print_zones(const struct cluster *c)
+{
+    char what[128];
+    for (size_t i = 0; i < c->count; i++) {
+        uint32_t zone = survival_zone_of(c->members, c->count, i);
+        bool is_first = (zone & ((1u << i) - 1)) == 0;
+        if (c->members[i].zone[0] == '\0' || !is_first)
+            continue;
+        snprintf(what, sizeof what, "zone %s", c->members[i].zone);
+        print_loss(c, what, zone);
+    }
+}
+
+static void print_pairs(const struct cluster *c)
+{
+    char what[256];
+    for (size_t i = 0; i < c->count; i++) {
+        for (size_t k = i + 1; k < c->count; k++) {
+            snprintf(what, sizeof what, "%s and %s", ctl_state_name(c->state->members[i]),
+                     ctl_state_name(c->state->members[k]));
+            print_loss(c, what, 1u << i | 1u << k);
+        }
+    }
+}
+
+static void print_restart_check(const struct cluster *c)
+{
+    for (size_t i = 0; i < c->count; i++) {
+        const Holdfastpb__MemberState *m = c->state->members[i];
+        if (!m->is_started)
+            printf("%s was never started\n", ctl_state_name(m));
+        else if (!m->is_up)
+            printf("%s is down\n", ctl_state_name(m));
+        else if (!m->is_caught_up)
+            printf("%s is %llu entries behind\n", ctl_state_name(m),
+                   (unsigned long long)m->entries_behind);
+        if (!m->votes)
+            printf("%s is a learner%s\n", ctl_state_name(m),
+                   m->gets_a_vote ? ", and gets a vote when it has caught up" : "");
+        if (m->is_in_maintenance)
+            printf("%s is in maintenance\n", ctl_state_name(m));
+    }
+}
+
+/* ---- what the zones do not say ---- */
+
+enum { CORRELATION_PERCENT = 80 };
+
+/* Reads what the member went through in the last hour. */
+static bool signs_read(const struct ctl *ctl, uint64_t id,
+                       struct correlation signs[CORRELATION_SIGNS])
+{
+    struct ctl_error error;
+    ProtobufCMessage *response = NULL;
+    Holdfastpb__MemberStatsRequest request = HOLDFASTPB__MEMBER_STATS_REQUEST__INIT;
+    request.id = id;
+    if (!ctl_call(ctl, &ctl_member_stats, &request.base, &response, &error))
+        return false; /* a member that is down is told of above */
+    for (enum correlation_sign sign = 0; sign < CORRELATION_SIGNS; sign++) {
+        signs[sign].sign = sign;
+        correlation_add(&signs[sign], (const Holdfastpb__MemberStatsResponse *)response);
+    }
+    protobuf_c_message_free_unpacked(response, NULL);
+    return true;
+}
+
+static void print_sign(const struct cluster *c, const struct correlation *t)
+{
+    static const char *const what[CORRELATION_SIGNS] = {
+        [CORRELATION_DISK] = "had slow disks",
+        [CORRELATION_TRIP] = "had slow links",
+        [CORRELATION_PAUSE] = "paused",
+        [CORRELATION_LOSS] = "lost the leader",
+    };
+    for (size_t i = 0; i < c->count; i++)
+        for (size_t k = i + 1; k < c->count; k++) {
+            int percent = (int)(100 * correlation_of(t, i, k));
+            if (percent >= CORRELATION_PERCENT &&
+                !(survival_zone_of(c->members, c->count, i) >> k & 1))
+                printf("\n%s and %s %s at the same times in the last hour "
+                       "(correlation 0.%02d).\nThey may share hardware, and fail together.\n",
+                       ctl_state_name(c->state->members[i]), ctl_state_name(c->state->members[k]),
+                       what[t->sign], percent < 100 ? percent : 99);
+        }
+}
+
+static void print_correlation(const struct ctl *ctl, const struct cluster *c)
+{
+    static struct correlation signs[CORRELATION_SIGNS]; /* large */
+    for (size_t i = 0; i < c->count; i++)
+        if (!c->state->members[i]->is_up || !signs_read(ctl, c->state->members[i]->id, signs))
+            return; /* the others do not tell two that belong together from two under load */
+    for (size_t sign = 0; sign < CORRELATION_SIGNS; sign++)
+        print_sign(c, &signs[sign]);
+}
+
+enum ctl_exit ctl_survive_run(struct ctl *ctl)
+{
+    struct ctl_error error;
+    Holdfastpb__ClusterStateResponse *state = NULL;
+    if (!ctl_state_get(ctl, &state, &error))
+        return ctl_report(ctl, &error);
+    struct cluster c = { .state = state };
+    for (; c.count < state->n_members && c.count < SURVIVAL_MEMBERS_MAX; c.count++) {
+        const Holdfastpb__MemberState *m = state->members[c.count];
+        c.members[c.count] = (struct survival_member){ m->zone, m->votes, ctl_state_is_well(m) };
+    }
+    printf("%zu of %zu voters are well, %zu are needed\n", voters_left(&c, 0), voter_count(&c),
+           voter_count(&c) / 2 + 1);
+    print_restart_check(&c);
+    printf("\n%-32s %s\n", "WHEN THIS FAILS", "SERVICE");
+    print_members(&c);
+    print_zones(&c);
+    print_pairs(&c);
+    print_correlation(ctl, &c);
+    protobuf_c_message_free_unpacked(&state->base, NULL);
+    return c.stands_any_member ? CTL_EXIT_SUCCESS : CTL_EXIT_ERROR;
+}

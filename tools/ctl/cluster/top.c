@@ -1,0 +1,140 @@
+/* Shows what all members do, again and again: in a terminal until q is pressed, otherwise once. */
+#include "tools/ctl/cluster/top.h"
+
+#include <poll.h>
+#include <signal.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/ioctl.h>
+#include <termios.h>
+#include <unistd.h>
+
+#include "tools/ctl/cluster/commands.h"
+
+/* ---- the terminal ---- */
+
+static volatile sig_atomic_t is_over;
+
+/* A change of the window's size only ends the waiting, so that all is drawn anew. */
+static void on_signal(int number)
+{
+    if (number != SIGWINCH)
+        is_over = 1;
+}
+
+static void catch_signals(void)
+{
+    static const int numbers[] = { SIGINT, SIGTERM, SIGHUP, SIGWINCH };
+    struct sigaction action = { .sa_handler = on_signal }; /* without SA_RESTART: poll returns */
+    for (size_t i = 0; i < sizeof numbers / sizeof numbers[0]; i++)
+        sigaction(numbers[i], &action, NULL);
+}
+
+/* Keys arrive at once and are not shown; the text that was there comes back at the end. */
+static void screen_open(struct termios *ret_before)
+{
+    tcgetattr(STDIN_FILENO, ret_before);
+    struct termios raw = *ret_before;
+    raw.c_lflag &= ~(tcflag_t)(ICANON | ECHO);
+    tcsetattr(STDIN_FILENO, TCSANOW, &raw);
+    fputs("\x1b[?1049h\x1b[?25l\x1b[?7l", stdout); /* other page, no cursor, long lines are cut */
+}
+
+static void screen_close(const struct termios *before)
+{
+    fputs("\x1b[?7h\x1b[?25h\x1b[?1049l", stdout);
+    fflush(stdout);
+    tcsetattr(STDIN_FILENO, TCSANOW, before);
+}
+
+/* As many lines as there is room for. */
+static void screen_draw(const char *text)
+{
+    struct winsize size;
+    int rows = ioctl(STDOUT_FILENO, TIOCGWINSZ, &size) == 0 && size.ws_row > 0 ? size.ws_row : 24;
+    fputs("\x1b[H", stdout);
+    for (int row = 1; *text != '\0' && row < rows; row++) {
+        const char *end = strchrnul(text, '\n');
+        printf("%.*s\x1b[K\n", (int)(end - text), text);
+        text = *end == '\0' ? end : end + 1;
+    }
+    fputs("\x1b[J", stdout);
+    fflush(stdout);
+}
+
+/* ---- what is shown ---- */
+
+static char *frame_of(const struct top *t, const struct ctl_error *error, bool is_coloured)
+{
+    char *text = NULL;
+    size_t size = 0;
+    FILE *out = open_memstream(&text, &size);
+    if (!out)
+        return NULL;
+    if (error)
+        fprintf(out, "%s: %s\n", t->count > 0 ? "What you see is old" : "No member answers",
+                error->text);
+    if (t->count > 0)
+        top_show(out, t, is_coloured);
+    return fclose(out) == 0 ? text : NULL;
+}
+
+/* Until the interval has passed or q was pressed. */
+static void wait_for_key(uint64_t interval_ms)
+{
+    struct pollfd keys = { .fd = STDIN_FILENO, .events = POLLIN };
+    char key;
+    if (poll(&keys, 1, (int)interval_ms) > 0 && (read(STDIN_FILENO, &key, 1) <= 0 || key == 'q'))
+        is_over = 1;
+}
+
+static void show_again_and_again(struct top *t, uint64_t interval_ms)
+{
+    struct termios before;
+    struct ctl_error error;
+    bool is_coloured = getenv("NO_COLOR") == NULL;
+    catch_signals();
+    screen_open(&before);
+    while (!is_over) {
+        bool ok = top_read(t, &error);
+        char *frame = frame_of(t, ok ? NULL : &error, is_coloured);
+        screen_draw(frame ? frame : "");
+        free(frame);
+        /* The rates need a second answer: it comes soon. */
+        wait_for_key(ok && t->count > 0 && !t->members[0].before ? 500 : interval_ms);
+    }
+    screen_close(&before);
+}
+
+static bool show_once(struct top *t, uint64_t interval_ms, struct ctl_error *ret_error)
+{
+    if (!top_read(t, ret_error))
+        return false;
+    poll(NULL, 0, (int)interval_ms);
+    if (!top_read(t, ret_error))
+        return false;
+    top_show(stdout, t, false);
+    return true;
+}
+
+enum ctl_exit ctl_top_run(struct ctl *ctl)
+{
+    struct ctl_error error;
+    struct top t = { 0 };
+    uint64_t interval_ms = ctl->args.values[CTL_FLAG_TOP_INTERVAL].ms;
+    bool is_live = isatty(STDIN_FILENO) && isatty(STDOUT_FILENO);
+    bool ok = true;
+    if (interval_ms < 100 || interval_ms > 3600000) {
+        ctl_fail(&error, CTL_EXIT_BAD_ARGS, "--interval is from 100ms to 1h");
+        return ctl_report(ctl, &error);
+    }
+    if (!ctl_client_open(ctl, ctl->args.endpoints, ctl->args.endpoint_count, &t.client, &error))
+        return ctl_report(ctl, &error);
+    if (is_live && !ctl->args.values[CTL_FLAG_TOP_ONCE].is_true)
+        show_again_and_again(&t, interval_ms);
+    else
+        ok = show_once(&t, interval_ms, &error);
+    top_done(&t);
+    client_close(t.client);
+    return ok ? CTL_EXIT_SUCCESS : ctl_report(ctl, &error);
+}

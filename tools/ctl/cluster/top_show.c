@@ -1,0 +1,490 @@
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+#include <time.h>
+
+#include "base/buffer.h"
+#include "base/histogram.h"
+#include "tools/ctl/cli/rows.h"
+#include "tools/ctl/cli/text.h"
+#include "tools/ctl/cluster/state.h"
+#include "tools/ctl/cluster/top.h"
+
+enum { METHODS_MAX = 64, METHODS_SHOWN = 8, SLOWEST_SHOWN = 8, STRIP_WIDTH = 40 };
+enum { STRIP_BYTES = STRIP_WIDTH * 3 + 1 };
+
+/* ---- figures of one member ---- */
+
+static void add_times(struct histogram *to, const Holdfastpb__Times *from)
+{
+    for (size_t i = 0; from && i < from->n_counts && i <= HISTOGRAM_BOUNDS; i++)
+        to->counts[i] += from->counts[i];
+}
+
+static struct histogram times_of(const Holdfastpb__MemberStatsResponse *r, const char *name)
+{
+    struct histogram h = { 0 };
+    for (size_t i = 0; i < r->n_times; i++) {
+        if (strcmp(r->times[i]->name, name) == 0)
+            add_times(&h, r->times[i]);
+    }
+    return h;
+}
+
+/* Whether there are two answers of one process to compare. */
+static bool has_span(const struct top_member *m)
+{
+    return m->now && m->before && m->now->unix_ms > m->before->unix_ms &&
+           ctl_state_statistic(m->now, "process_cpu_seconds_total") >=
+               ctl_state_statistic(m->before, "process_cpu_seconds_total");
+}
+
+static double seconds_of(const struct top_member *m)
+{
+    return (double)(m->now->unix_ms - m->before->unix_ms) / 1000;
+}
+
+/* ---- calls of all members, by method ---- */
+
+struct method {
+    const char *path;
+    double rate;
+    double failed;
+    struct histogram now;
+    struct histogram before;
+};
+
+static bool is_of_keys(const char *path)
+{
+    return strncmp(path, "/etcdserverpb.KV/", strlen("/etcdserverpb.KV/")) == 0;
+}
+
+/* What this command itself asks. */
+static bool is_own(const char *path)
+{
+    return strncmp(path, "/holdfastpb.", strlen("/holdfastpb.")) == 0;
+}
+
+static const Holdfastpb__MethodStats *method_of(const Holdfastpb__MemberStatsResponse *r,
+                                                const char *path)
+{
+    for (size_t i = 0; i < r->n_methods; i++) {
+        if (strcmp(r->methods[i]->path, path) == 0)
+            return r->methods[i];
+    }
+    return NULL;
+}
+
+static void add_method(struct method *to, const struct top_member *m,
+                       const Holdfastpb__MethodStats *now)
+{
+    const Holdfastpb__MethodStats *before = method_of(m->before, now->path);
+    to->rate += (double)(now->started - (before ? before->started : 0)) / seconds_of(m);
+    to->failed += (double)(now->failed - (before ? before->failed : 0)) / seconds_of(m);
+    add_times(&to->now, now->times);
+    add_times(&to->before, before ? before->times : NULL);
+}
+
+static size_t sum_methods(const struct top *t, struct method *ret_methods)
+{
+    size_t count = 0;
+    for (size_t i = 0; i < t->count; i++) {
+        const struct top_member *m = &t->members[i];
+        for (size_t k = 0; has_span(m) && k < m->now->n_methods; k++) {
+            const Holdfastpb__MethodStats *one = m->now->methods[k];
+            size_t at = 0;
+            while (at < count && strcmp(ret_methods[at].path, one->path) != 0)
+                at++;
+            if (is_own(one->path) || at == METHODS_MAX)
+                continue;
+            if (at == count)
+                ret_methods[count++] = (struct method){ .path = one->path };
+            add_method(&ret_methods[at], m, one);
+        }
+    }
+    return count;
+}
+
+/* ---- cells ---- */
+
+struct cell {
+    char text[32];
+};
+
+static struct cell rate_cell(double rate)
+{
+    struct cell c;
+    snprintf(c.text, sizeof c.text, rate > 0 && rate < 100 ? "%.1f" : "%.0f", rate);
+    return c;
+}
+
+static struct cell time_cell(uint64_t us)
+{
+    struct cell c = { "-" };
+    if (us >= 1000000)
+        snprintf(c.text, sizeof c.text, "%.2f s", (double)us / 1e6);
+    else if (us >= 1000)
+        snprintf(c.text, sizeof c.text, us < 100000 ? "%.1f ms" : "%.0f ms", (double)us / 1e3);
+    else if (us > 0)
+        snprintf(c.text, sizeof c.text, "%" PRIu64 " µs", us);
+    return c;
+}
+
+static struct cell bytes_cell(uint64_t bytes)
+{
+    struct cell c;
+    text_format_bytes(c.text, bytes);
+    return c;
+}
+
+static struct cell local_cell(uint64_t unix_ms, const char *format)
+{
+    struct cell c;
+    time_t seconds = (time_t)(unix_ms / 1000);
+    struct tm local;
+    localtime_r(&seconds, &local);
+    strftime(c.text, sizeof c.text, format, &local);
+    return c;
+}
+
+static struct cell clock_cell(uint64_t unix_ms)
+{
+    return local_cell(unix_ms, "%H:%M:%S");
+}
+
+/* As `restore --time` takes it. */
+static struct cell moment_cell(uint64_t unix_ms)
+{
+    return local_cell(unix_ms, "%Y-%m-%d %H:%M:%S");
+}
+
+static const char *method_name(const char *path)
+{
+    const char *slash = strrchr(path, '/');
+    return slash ? slash + 1 : path;
+}
+
+/* ---- what may fail ---- */
+
+static size_t voters_of(const struct top *t, bool only_well)
+{
+    size_t count = 0;
+    for (size_t i = 0; i < t->count; i++) {
+        const struct top_member *m = &t->members[i];
+        count += m->votes && (!only_well || (m->is_up && m->is_caught_up));
+    }
+    return count;
+}
+
+static void print_zones(FILE *out, const struct top *t)
+{
+    struct survival_member members[SURVIVAL_MEMBERS_MAX];
+    for (size_t i = 0; i < t->count; i++) {
+        const struct top_member *m = &t->members[i];
+        members[i] = (struct survival_member){ m->zone, m->votes, m->is_up && m->is_caught_up };
+    }
+    for (size_t i = 0; i < t->count; i++) {
+        uint32_t zone = survival_zone_of(members, t->count, i);
+        bool is_first = (zone & ((1u << i) - 1)) == 0;
+        if (members[i].zone[0] != '\0' && is_first && !survival_holds(members, t->count, zone))
+            fprintf(out, " Zone %s must not fail.", members[i].zone);
+    }
+}
+
+static void show_verdict(FILE *out, const struct top *t, bool is_coloured)
+{
+    enum { GREEN = 32, YELLOW = 33, RED = 31 };
+    size_t voters = voters_of(t, false);
+    size_t well = voters_of(t, true);
+    size_t needed = voters / 2 + 1;
+    char text[64] = "No member may fail now";
+    int colour = YELLOW;
+    if (well < needed || t->leader == 0) {
+        snprintf(text, sizeof text, "%s",
+                 well < needed ? "The cluster takes no writes" : "No leader is known");
+        colour = RED;
+    } else if (well > needed) {
+        static const char *const numbers[] = { "", "one member", "two members", "three members" };
+        if (well - needed < sizeof numbers / sizeof numbers[0])
+            snprintf(text, sizeof text, "Any %s may fail", numbers[well - needed]);
+        else
+            snprintf(text, sizeof text, "Any %zu members may fail", well - needed);
+        colour = GREEN;
+    }
+    if (is_coloured)
+        fprintf(out, "\x1b[1;%dm%s\x1b[0m", colour, text);
+    else
+        fputs(text, out);
+    fprintf(out, ". %zu of %zu voters are well, %zu %s needed.", well, voters, needed,
+            needed == 1 ? "is" : "are");
+    if (well >= needed)
+        print_zones(out, t);
+    fprintf(out, "\nRevision %" PRIu64 ", term %" PRIu64 "\n", t->revision, t->term);
+}
+
+/* ---- alarms ---- */
+
+static void show_alarms(FILE *out, const struct top *t)
+{
+    static const struct {
+        const char *statistic;
+        const char *text;
+        const char *section; /* of docs/runbook.md */
+    } alarms[] = {
+        { "holdfast_alarm_nospace", "the cluster refuses puts", "HoldfastNoSpace" },
+        { "holdfast_alarm_moved", "another cluster has taken over", "HoldfastMoved" },
+        { "holdfast_alarm_corrupt", "its data differs from the majority's",
+          "HoldfastStateDiffers" },
+        { "holdfast_disk_low", "its disk is nearly full", "HoldfastDiskLow" },
+    };
+    for (size_t i = 0; i < t->count; i++) {
+        const struct top_member *m = &t->members[i];
+        for (size_t k = 0; m->now && k < sizeof alarms / sizeof alarms[0]; k++) {
+            if (ctl_state_statistic(m->now, alarms[k].statistic) != 0)
+                fprintf(out, "%s: %s (runbook: %s)\n", m->name, alarms[k].text, alarms[k].section);
+        }
+    }
+}
+
+/* ---- backups ---- */
+
+/* The leader's word; without a leader that of any member. NULL: none has an archive. */
+static const Holdfastpb__BackupStats *backup_of(const struct top *t)
+{
+    const Holdfastpb__BackupStats *found = NULL;
+    for (size_t i = 0; i < t->count; i++) {
+        const struct top_member *m = &t->members[i];
+        if (m->now && m->now->backup && (!found || m->id == t->leader))
+            found = m->now->backup;
+    }
+    return found;
+}
+
+static void show_backup(FILE *out, const struct top *t)
+{
+    const Holdfastpb__BackupStats *backup = backup_of(t);
+    if (!backup) {
+        fputs("There is no archive: nothing that is deleted can be restored\n", out);
+        return;
+    }
+    if (backup->restorable_ms == 0)
+        fputs("Nothing can be restored yet\n", out);
+    else
+        fprintf(out, "Restorable until %s\n", moment_cell(backup->restorable_ms).text);
+    if (backup->trouble[0] != '\0') {
+        fputs("The backup repository fails: ", out);
+        text_print_quoted(out, slice_of_text(backup->trouble)); /* a terminal would obey it */
+        fputs(" (runbook: HoldfastArchiveBehind)\n", out);
+    }
+}
+
+/* ---- tables ---- */
+
+static struct cell state_cell(const struct top_member *m)
+{
+    struct cell c = { "well" };
+    if (!m->is_started)
+        snprintf(c.text, sizeof c.text, "never started");
+    else if (!m->is_up)
+        snprintf(c.text, sizeof c.text, "down");
+    else if (m->is_in_maintenance)
+        snprintf(c.text, sizeof c.text, "in maintenance");
+    else if (!m->is_caught_up)
+        snprintf(c.text, sizeof c.text, "%" PRIu64 " behind", m->entries_behind);
+    return c;
+}
+
+enum { MEMBER, ZONE, ROLE, STATE, RATE, P50, P99, JOURNAL, PEERS, STORE, MEMORY, CPU, COLUMNS };
+
+static void set_rates(struct ctl_rows *rows, size_t row, const struct top_member *m)
+{
+    static const char journal[] = "etcd_disk_wal_fsync_duration_seconds";
+    static const char peers[] = "etcd_network_peer_round_trip_time_seconds";
+    struct method keys = { 0 };
+    for (size_t k = 0; k < m->now->n_methods; k++) {
+        if (is_of_keys(m->now->methods[k]->path))
+            add_method(&keys, m, m->now->methods[k]);
+    }
+    struct histogram now = times_of(m->now, journal);
+    struct histogram before = times_of(m->before, journal);
+    uint64_t journal_us = histogram_quantile_us(&now, &before, 0.99);
+    now = times_of(m->now, peers);
+    before = times_of(m->before, peers);
+    uint64_t peers_us = histogram_quantile_us(&now, &before, 0.99);
+    double cpu_us = (double)(ctl_state_statistic(m->now, "process_cpu_seconds_total") -
+                             ctl_state_statistic(m->before, "process_cpu_seconds_total"));
+    ctl_rows_set(rows, row, RATE, "%s", rate_cell(keys.rate).text);
+    ctl_rows_set(rows, row, P50, "%s",
+                 time_cell(histogram_quantile_us(&keys.now, &keys.before, 0.5)).text);
+    ctl_rows_set(rows, row, P99, "%s",
+                 time_cell(histogram_quantile_us(&keys.now, &keys.before, 0.99)).text);
+    ctl_rows_set(rows, row, JOURNAL, "%s", time_cell(journal_us).text);
+    ctl_rows_set(rows, row, PEERS, "%s", time_cell(peers_us).text);
+    ctl_rows_set(rows, row, CPU, "%.0f %%", cpu_us / 1e4 / seconds_of(m));
+}
+
+static void show_members(FILE *out, const struct top *t)
+{
+    static const char *const headings[] = {
+        [MEMBER] = "MEMBER",  [ZONE] = "ZONE",   [ROLE] = "ROLE",     [STATE] = "STATE",
+        [RATE] = "CALLS/S",   [P50] = "P50",     [P99] = "P99",       [JOURNAL] = "JOURNAL P99",
+        [PEERS] = "PING P99", [STORE] = "STORE", [MEMORY] = "MEMORY", [CPU] = "CPU",
+    };
+    struct ctl_rows rows = ctl_rows_make(headings, COLUMNS, t->count);
+    for (size_t i = 0; i < t->count; i++) {
+        const struct top_member *m = &t->members[i];
+        ctl_rows_set(&rows, i, MEMBER, "%s", m->name);
+        ctl_rows_set(&rows, i, ZONE, "%s", m->zone[0] ? m->zone : "-");
+        const char *voter = t->leader == 0 ? "voter" : "follower";
+        ctl_rows_set(&rows, i, ROLE, "%s",
+                     m->id == t->leader ? "leader" : (m->votes ? voter : "learner"));
+        ctl_rows_set(&rows, i, STATE, "%s", state_cell(m).text);
+        if (has_span(m)) {
+            set_rates(&rows, i, m);
+        } else {
+            for (size_t column = RATE; column < COLUMNS; column++)
+                if (column != STORE && column != MEMORY)
+                    ctl_rows_set(&rows, i, column, "-");
+        }
+        uint64_t store =
+            m->now ? ctl_state_statistic(m->now, "etcd_mvcc_db_total_size_in_use_in_bytes") : 0;
+        uint64_t memory = m->now ? ctl_state_statistic(m->now, "process_resident_memory_bytes") : 0;
+        ctl_rows_set(&rows, i, STORE, "%s", m->now ? bytes_cell(store).text : "-");
+        ctl_rows_set(&rows, i, MEMORY, "%s", m->now ? bytes_cell(memory).text : "-");
+    }
+    ctl_rows_print_columns(out, rows, RATE);
+}
+
+static int compare_rates(const void *a, const void *b)
+{
+    const struct method *one = a;
+    const struct method *other = b;
+    return (one->rate < other->rate) - (one->rate > other->rate);
+}
+
+static void show_methods(FILE *out, const struct top *t)
+{
+    static const char *const headings[] = { "METHOD", "CALLS/S", "P50", "P99", "FAILED/S" };
+    struct method methods[METHODS_MAX];
+    size_t count = sum_methods(t, methods);
+    size_t shown = 0;
+    qsort(methods, count, sizeof *methods, compare_rates);
+    while (shown < count && shown < METHODS_SHOWN && methods[shown].rate > 0)
+        shown++;
+    struct ctl_rows rows = ctl_rows_make(headings, 5, shown);
+    for (size_t i = 0; i < shown; i++) {
+        const struct method *m = &methods[i];
+        ctl_rows_set(&rows, i, 0, "%s", method_name(m->path));
+        ctl_rows_set(&rows, i, 1, "%s", rate_cell(m->rate).text);
+        ctl_rows_set(&rows, i, 2, "%s",
+                     time_cell(histogram_quantile_us(&m->now, &m->before, 0.5)).text);
+        ctl_rows_set(&rows, i, 3, "%s",
+                     time_cell(histogram_quantile_us(&m->now, &m->before, 0.99)).text);
+        ctl_rows_set(&rows, i, 4, "%s", rate_cell(m->failed).text);
+    }
+    ctl_rows_print_columns(out, rows, 1);
+}
+
+/* ---- the slowest calls ---- */
+
+struct slow {
+    const struct top_member *member;
+    const Holdfastpb__SlowRequest *call;
+};
+
+static int compare_slow(const void *a, const void *b)
+{
+    uint64_t one = ((const struct slow *)a)->call->took_us;
+    uint64_t other = ((const struct slow *)b)->call->took_us;
+    return (one < other) - (one > other);
+}
+
+static void show_slowest(FILE *out, const struct top *t)
+{
+    static const char *const headings[] = { "SLOWEST OF 5 MIN", "MEMBER", "AT", "TOOK",
+                                            "WAITED FOR MEMBERS" };
+    struct slow calls[SURVIVAL_MEMBERS_MAX * SLOWEST_SHOWN];
+    size_t count = 0;
+    for (size_t i = 0; i < t->count; i++) {
+        const struct top_member *m = &t->members[i];
+        size_t taken = 0;
+        for (size_t k = 0; m->now && k < m->now->n_slowest && taken < SLOWEST_SHOWN; k++) {
+            if (is_own(m->now->slowest[k]->method))
+                continue;
+            calls[count++] = (struct slow){ m, m->now->slowest[k] };
+            taken++;
+        }
+    }
+    qsort(calls, count, sizeof *calls, compare_slow);
+    count = count < SLOWEST_SHOWN ? count : SLOWEST_SHOWN;
+    struct ctl_rows rows = ctl_rows_make(headings, 5, count);
+    for (size_t i = 0; i < count; i++) {
+        const Holdfastpb__SlowRequest *call = calls[i].call;
+        ctl_rows_set(&rows, i, 0, "%s", method_name(call->method));
+        ctl_rows_set(&rows, i, 1, "%s", calls[i].member->name);
+        ctl_rows_set(&rows, i, 2, "%s", clock_cell(call->unix_ms).text);
+        ctl_rows_set(&rows, i, 3, "%s", time_cell(call->took_us).text);
+        ctl_rows_set(&rows, i, 4, "%s", time_cell(call->waited_ms * 1000).text);
+    }
+    ctl_rows_print_columns(out, rows, 3);
+}
+
+/* ---- the last minutes ---- */
+
+static uint32_t calls_at(const Holdfastpb__Sample *s)
+{
+    return s->reads + s->writes;
+}
+
+static uint32_t p99_at(const Holdfastpb__Sample *s)
+{
+    return s->call_p99_us;
+}
+
+/* The last samples as a row of bars; the highest is the largest of them. */
+static void draw_strip(char to[STRIP_BYTES], const Holdfastpb__MemberStatsResponse *r,
+                       uint32_t (*value)(const Holdfastpb__Sample *s))
+{
+    static const char bars[][4] = { "▁", "▂", "▃", "▄", "▅", "▆", "▇", "█" };
+    size_t first = r->n_samples > STRIP_WIDTH ? r->n_samples - STRIP_WIDTH : 0;
+    struct buffer strip = buffer_text(to, STRIP_BYTES);
+    uint64_t top = 1;
+    for (size_t i = first; i < r->n_samples; i++)
+        top = value(r->samples[i]) > top ? value(r->samples[i]) : top;
+    for (size_t i = first; i < r->n_samples; i++)
+        buffer_add_text(&strip, bars[value(r->samples[i]) * 7ull / top]);
+}
+
+static void show_strips(FILE *out, const struct top *t)
+{
+    static const char *const headings[] = { "LAST MINUTES", "CALLS", "P99" };
+    char strip[STRIP_BYTES];
+    struct ctl_rows rows = ctl_rows_make(headings, 3, t->count);
+    for (size_t i = 0; i < t->count; i++) {
+        const struct top_member *m = &t->members[i];
+        ctl_rows_set(&rows, i, 0, "%s", m->name);
+        strip[0] = '\0';
+        if (m->now)
+            draw_strip(strip, m->now, calls_at);
+        ctl_rows_set(&rows, i, 1, "%s", strip);
+        if (m->now)
+            draw_strip(strip, m->now, p99_at);
+        ctl_rows_set(&rows, i, 2, "%s", strip);
+    }
+    ctl_rows_print_columns(out, rows, 3);
+}
+
+void top_show(FILE *out, const struct top *t, bool is_coloured)
+{
+    show_verdict(out, t, is_coloured);
+    show_alarms(out, t);
+    show_backup(out, t);
+    fputc('\n', out);
+    show_members(out, t);
+    fputc('\n', out);
+    show_strips(out, t);
+    fputc('\n', out);
+    show_methods(out, t);
+    fputc('\n', out);
+    show_slowest(out, t);
+}

@@ -1,0 +1,107 @@
+#include <inttypes.h>
+#include <string.h>
+
+#include "base/assert.h"
+#include "tools/ctl/cli/call.h"
+#include "tools/ctl/commands.h"
+
+#include "auth.pb-c.h"
+
+/* ---- status ---- */
+
+static void status_simple(const struct ctl *ctl, const void *answer)
+{
+    const Etcdserverpb__AuthStatusResponse *r = answer;
+    fprintf(ctl->out, "Authentication Status: %s\nAuthRevision: %" PRIu64 "\n",
+            r->enabled ? "true" : "false", r->authrevision);
+}
+
+static const struct ctl_form status_form = { {
+    [CTL_SIMPLE] = status_simple,
+    [CTL_JSON] = ctl_show_json,
+    [CTL_PROTOBUF] = ctl_show_protobuf,
+} };
+
+static const struct ctl_call status = {
+    .method = &client_auth_status,
+    .form = &status_form,
+    .misuse = "auth status command does not accept any arguments",
+};
+
+/* ---- enable, disable ---- */
+
+/* Makes a call whose answer holds no information. */
+static bool call_plainly(const struct ctl *ctl, const struct client_method *method,
+                         const ProtobufCMessage *request, struct ctl_error *ret_error)
+{
+    ProtobufCMessage *response = NULL;
+    if (!ctl_call(ctl, method, request, &response, ret_error))
+        return false;
+    protobuf_c_message_free_unpacked(response, NULL);
+    return true;
+}
+
+static enum ctl_exit enable_run(struct ctl *ctl)
+{
+    struct ctl_error error;
+    Etcdserverpb__AuthEnableRequest enable = ETCDSERVERPB__AUTH_ENABLE_REQUEST__INIT;
+    Etcdserverpb__AuthRoleAddRequest role = ETCDSERVERPB__AUTH_ROLE_ADD_REQUEST__INIT;
+    Etcdserverpb__AuthUserGrantRoleRequest grant = ETCDSERVERPB__AUTH_USER_GRANT_ROLE_REQUEST__INIT;
+    role.name = ctl_pb_of_text("root");
+    grant.user = ctl_pb_of_text("root");
+    grant.role = ctl_pb_of_text("root");
+    bool ok =
+        ctl->args.argument_count == 0 ||
+        ctl_fail(&error, CTL_EXIT_BAD_ARGS, "auth enable command does not accept any arguments");
+    if (ok && !call_plainly(ctl, &client_auth_enable, &enable.base, &error)) {
+        /* Root needs the role root. Create and grant it, as etcdctl does. */
+        ok = strcmp(error.text, "etcdserver: root user does not have root role") == 0 &&
+             call_plainly(ctl, &client_auth_role_add, &role.base, &error) &&
+             call_plainly(ctl, &client_auth_user_grant_role, &grant.base, &error) &&
+             call_plainly(ctl, &client_auth_enable, &enable.base, &error);
+    }
+    if (!ok) {
+        enum ctl_exit code = ctl_report(ctl, &error);
+        if (strstr(error.text, "root user does not exist"))
+            fputs("\nadd it first: `holdfastctl user add root`\n", ctl->errors);
+        return code;
+    }
+    fputs("Authentication Enabled\n", ctl->out);
+    return CTL_EXIT_SUCCESS;
+}
+
+static enum ctl_exit disable_run(struct ctl *ctl)
+{
+    struct ctl_error error;
+    Etcdserverpb__AuthDisableRequest request = ETCDSERVERPB__AUTH_DISABLE_REQUEST__INIT;
+    bool ok =
+        ctl->args.argument_count == 0 ||
+        ctl_fail(&error, CTL_EXIT_BAD_ARGS, "auth disable command does not accept any arguments");
+    if (!ok || !call_plainly(ctl, &client_auth_disable, &request.base, &error))
+        return ctl_report(ctl, &error);
+    fputs("Authentication Disabled\n", ctl->out);
+    return CTL_EXIT_SUCCESS;
+}
+
+const struct ctl_command ctl_auth_commands[] = {
+    {
+        .name = "auth enable",
+        .arguments = "",
+        .summary = "Turns authentication on; the user root must exist",
+        .run = enable_run,
+    },
+    {
+        .name = "auth disable",
+        .arguments = "",
+        .summary = "Turns authentication off",
+        .run = disable_run,
+    },
+    {
+        .name = "auth status",
+        .arguments = "",
+        .summary = "Prints whether authentication is on",
+        .run = ctl_call_run,
+        .call = &status,
+    },
+    { 0 },
+};

@@ -1,0 +1,421 @@
+#include <inttypes.h>
+#include <string.h>
+
+#include "tools/ctl/cli/probe.h"
+#include "tools/ctl/cli/rows.h"
+#include "tools/ctl/cli/show.h"
+#include "tools/ctl/cli/text.h"
+#include "tools/ctl/commands.h"
+
+#include "maintenance.pb-c.h"
+
+/* The answer of one endpoint. The fields are views; the response is NULL when only health is asked
+ * for. */
+struct result {
+    const char *endpoint;
+    const ProtobufCMessage *response;
+    const char *error; /* "": no error */
+    uint64_t took_ns;
+};
+
+/* The answers that the forms below print. */
+struct results {
+    struct result items[CTL_ENDPOINT_COUNT_MAX];
+    size_t count;
+};
+
+/* How to report an endpoint that failed: apart, on stderr, or among the others, as health does. */
+enum failures { FAILURES_APART, FAILURES_SHOWN };
+
+/* Collects the results. *ret_failed is the last failure, or NULL. */
+static void probes_collect(const struct ctl *ctl, const struct ctl_probes *probes,
+                           enum failures failures, const char *what, struct results *ret_results,
+                           const struct ctl_error **ret_failed)
+{
+    ret_results->count = 0;
+    *ret_failed = NULL;
+    for (size_t i = 0; i < probes->count; i++) {
+        const struct ctl_probe *p = &probes->items[i];
+        bool failed = p->error.code != CTL_EXIT_SUCCESS;
+        if (failed)
+            *ret_failed = &p->error;
+        if (failed && failures == FAILURES_APART) {
+            fprintf(ctl->errors, "Failed to get the %s of endpoint %s (%s)\n", what, p->name,
+                    p->error.text);
+            continue;
+        }
+        ret_results->items[ret_results->count++] = (struct result){
+            .endpoint = p->name,
+            .response = p->response,
+            .error = p->error.text,
+            .took_ns = p->took_ns,
+        };
+    }
+}
+
+static enum ctl_exit endpoint_run(struct ctl *ctl, const struct ctl_probe *shape,
+                                  const struct ctl_form *form, enum failures failures,
+                                  const char *what, const struct ctl_error **ret_failed)
+{
+    static struct ctl_error error;
+    static struct results results;
+    struct slice endpoints[CTL_ENDPOINT_COUNT_MAX];
+    size_t count = 0;
+    ProtobufCMessage *members = NULL;
+    struct ctl_probes probes = { 0 };
+    const struct ctl_error *failed = NULL;
+    bool ok = ctl_form_check(ctl, form, &error) &&
+              ctl_endpoints_choose(ctl, endpoints, &count, &members, &error);
+    if (ok) {
+        probes = ctl_probes_run(ctl, endpoints, count, shape);
+        ok = probes.items != NULL || ctl_fail(&error, CTL_EXIT_ERROR, "out of memory");
+    }
+    if (ok) {
+        probes_collect(ctl, &probes, failures, what, &results, &failed);
+        ctl_show(ctl, form, &results);
+    }
+    if (failed != NULL)
+        error = *failed; /* *failed is freed with the probes */
+    *ret_failed = failed == NULL ? NULL : &error;
+    ctl_probes_done(&probes);
+    if (members != NULL)
+        protobuf_c_message_free_unpacked(members, NULL);
+    return ok ? CTL_EXIT_SUCCESS : ctl_report(ctl, &error);
+}
+
+/* Prints [{"Endpoint":"a:1","Status":{...}}] */
+static void results_json(const struct ctl *ctl, const struct results *results, const char *name)
+{
+    for (size_t i = 0; i < results->count; i++) {
+        fputs(i == 0 ? "[{\"Endpoint\":" : ",{\"Endpoint\":", ctl->out);
+        text_print_json(ctl->out, slice_of_text(results->items[i].endpoint));
+        fprintf(ctl->out, ",\"%s\":", name);
+        ctl_json_message(ctl, results->items[i].response);
+        fputc('}', ctl->out);
+    }
+    fputs(results->count == 0 ? "null\n" : "]\n", ctl->out);
+}
+
+#define COUNT(array) (sizeof(array) / sizeof(array)[0])
+
+/* ---- health ---- */
+
+static void health_simple(const struct ctl *ctl, const void *answer)
+{
+    const struct results *results = answer;
+    for (size_t i = 0; i < results->count; i++) {
+        const struct result *r = &results->items[i];
+        char took[TEXT_DURATION_BYTES_MAX];
+        text_format_duration(took, r->took_ns);
+        if (r->error[0] == '\0')
+            fprintf(ctl->out, "%s is healthy: successfully committed proposal: took = %s\n",
+                    r->endpoint, took);
+        else
+            fprintf(ctl->errors, "%s is unhealthy: failed to commit proposal: %s\n", r->endpoint,
+                    r->error);
+    }
+}
+
+static void health_json(const struct ctl *ctl, const void *answer)
+{
+    const struct results *results = answer;
+    for (size_t i = 0; i < results->count; i++) {
+        const struct result *r = &results->items[i];
+        char took[TEXT_DURATION_BYTES_MAX];
+        text_format_duration(took, r->took_ns);
+        fputs(i == 0 ? "[{\"endpoint\":" : ",{\"endpoint\":", ctl->out);
+        text_print_json(ctl->out, slice_of_text(r->endpoint));
+        fprintf(ctl->out, ",\"health\":%s,\"took\":", r->error[0] == '\0' ? "true" : "false");
+        text_print_json(ctl->out, slice_of_text(took));
+        if (r->error[0] != '\0') {
+            fputs(",\"error\":", ctl->out);
+            text_print_json(ctl->out, slice_of_text(r->error));
+        }
+        fputc('}', ctl->out);
+    }
+    fputs("]\n", ctl->out);
+}
+
+static void health_fields(const struct ctl *ctl, const void *answer)
+{
+    const struct results *results = answer;
+    for (size_t i = 0; i < results->count; i++) {
+        const struct result *r = &results->items[i];
+        char took[TEXT_DURATION_BYTES_MAX];
+        text_format_duration(took, r->took_ns);
+        ctl_field_quoted(ctl, "Endpoint", slice_of_text(r->endpoint));
+        ctl_field_bool(ctl, "Health", r->error[0] == '\0');
+        fprintf(ctl->out, "\"Took\" : %s\n\"Error\" : %s\n\n", took, r->error);
+    }
+}
+
+static void health_table(const struct ctl *ctl, const void *answer)
+{
+    static const char *const headings[] = { "ENDPOINT", "HEALTH", "TOOK", "ERROR" };
+    const struct results *results = answer;
+    struct ctl_rows rows = ctl_rows_make(headings, COUNT(headings), results->count);
+    for (size_t i = 0; i < results->count; i++) {
+        const struct result *r = &results->items[i];
+        char took[TEXT_DURATION_BYTES_MAX];
+        text_format_duration(took, r->took_ns);
+        ctl_rows_set(&rows, i, 0, "%s", r->endpoint);
+        ctl_rows_set(&rows, i, 1, "%s", r->error[0] == '\0' ? "true" : "false");
+        ctl_rows_set(&rows, i, 2, "%s", took);
+        ctl_rows_set(&rows, i, 3, "%s", r->error);
+    }
+    ctl_rows_print_table(ctl->out, rows);
+}
+
+static const struct ctl_form health_form = { {
+    [CTL_SIMPLE] = health_simple,
+    [CTL_JSON] = health_json,
+    [CTL_FIELDS] = health_fields,
+    [CTL_TABLE] = health_table,
+} };
+
+static enum ctl_exit health_run(struct ctl *ctl)
+{
+    /* Any key will do: an answer to a linearizable read shows that a majority works. */
+    Etcdserverpb__RangeRequest request = ETCDSERVERPB__RANGE_REQUEST__INIT;
+    request.key = ctl_pb_of_slice(slice_of_text("health"));
+    const struct ctl_error *failed = NULL;
+    const struct ctl_probe shape = {
+        .method = &client_kv_range,
+        .request = &request.base,
+        .checks_alarms = true,
+    };
+    enum ctl_exit code = endpoint_run(ctl, &shape, &health_form, FAILURES_SHOWN, "health", &failed);
+    if (failed == NULL)
+        return code;
+    struct ctl_error error;
+    ctl_fail(&error, CTL_EXIT_ERROR, "unhealthy cluster");
+    return ctl_report(ctl, &error);
+}
+
+/* ---- status ---- */
+
+static struct ctl_rows status_rows(const struct results *results)
+{
+    static const char *const headings[] = {
+        "ENDPOINT",
+        "ID",
+        "VERSION",
+        "STORAGE VERSION",
+        "DB SIZE",
+        "IN USE",
+        "PERCENTAGE NOT IN USE",
+        "QUOTA",
+        "IS LEADER",
+        "IS LEARNER",
+        "RAFT TERM",
+        "RAFT INDEX",
+        "RAFT APPLIED INDEX",
+        "ERRORS",
+        "DOWNGRADE TARGET VERSION",
+        "DOWNGRADE ENABLED",
+    };
+    static const Etcdserverpb__DowngradeInfo no_downgrade = ETCDSERVERPB__DOWNGRADE_INFO__INIT;
+    struct ctl_rows rows = ctl_rows_make(headings, COUNT(headings), results->count);
+    for (size_t i = 0; i < results->count; i++) {
+        const Etcdserverpb__StatusResponse *s = (const void *)results->items[i].response;
+        const Etcdserverpb__DowngradeInfo *d = s->downgradeinfo ? s->downgradeinfo : &no_downgrade;
+        uint64_t member_id = s->header == NULL ? 0 : s->header->member_id;
+        int64_t used = s->dbsize > 0 ? s->dbsizeinuse * 100 / s->dbsize : 100;
+        char sizes[3][TEXT_SIZE_BYTES_MAX];
+        text_format_bytes(sizes[0], (uint64_t)s->dbsize);
+        text_format_bytes(sizes[1], (uint64_t)s->dbsizeinuse);
+        text_format_bytes(sizes[2], (uint64_t)s->dbsizequota);
+        ctl_rows_set(&rows, i, 0, "%s", results->items[i].endpoint);
+        ctl_rows_set(&rows, i, 1, "%" PRIx64, member_id);
+        ctl_rows_set(&rows, i, 2, "%s", s->version);
+        ctl_rows_set(&rows, i, 3, "%s", s->storageversion);
+        ctl_rows_set(&rows, i, 4, "%s", sizes[0]);
+        ctl_rows_set(&rows, i, 5, "%s", sizes[1]);
+        ctl_rows_set(&rows, i, 6, "%" PRId64 "%%", 100 - used);
+        ctl_rows_set(&rows, i, 7, "%s", sizes[2]);
+        ctl_rows_set(&rows, i, 8, "%s", s->leader == member_id ? "true" : "false");
+        ctl_rows_set(&rows, i, 9, "%s", s->islearner ? "true" : "false");
+        ctl_rows_set(&rows, i, 10, "%" PRIu64, s->raftterm);
+        ctl_rows_set(&rows, i, 11, "%" PRIu64, s->raftindex);
+        ctl_rows_set(&rows, i, 12, "%" PRIu64, s->raftappliedindex);
+        ctl_rows_join(&rows, i, 13, s->errors, s->n_errors, ", ");
+        ctl_rows_set(&rows, i, 14, "%s", d->targetversion);
+        ctl_rows_set(&rows, i, 15, "%s", d->enabled ? "true" : "false");
+    }
+    return rows;
+}
+
+/* Without the patch, since the storage version has none. */
+static bool is_same_minor(const char *a, const char *b)
+{
+    const char *a_patch = strrchr(a, '.');
+    const char *b_patch = strrchr(b, '.');
+    return a_patch && b_patch && a_patch - a == b_patch - b &&
+           memcmp(a, b, (size_t)(a_patch - a)) == 0;
+}
+
+/* The storage version stays behind until the old version cannot come back. */
+static void hint_at_upgrade(const struct ctl *ctl, const struct results *results)
+{
+    for (size_t i = 0; i < results->count; i++) {
+        const Etcdserverpb__StatusResponse *s = (const void *)results->items[i].response;
+        if (s->storageversion[0] == '\0' || is_same_minor(s->version, s->storageversion))
+            continue;
+        fputs("An upgrade is not finished yet; `holdfastctl upgrade` says what is next.\n",
+              ctl->errors);
+        return;
+    }
+}
+
+static void status_simple(const struct ctl *ctl, const void *answer)
+{
+    ctl_rows_print_simple(ctl->out, status_rows(answer));
+    hint_at_upgrade(ctl, answer);
+}
+
+static void status_table(const struct ctl *ctl, const void *answer)
+{
+    ctl_rows_print_table(ctl->out, status_rows(answer));
+    hint_at_upgrade(ctl, answer);
+}
+
+static void status_json(const struct ctl *ctl, const void *answer)
+{
+    results_json(ctl, answer, "Status");
+}
+
+static void status_fields(const struct ctl *ctl, const void *answer)
+{
+    const struct results *results = answer;
+    for (size_t i = 0; i < results->count; i++) {
+        const Etcdserverpb__StatusResponse *s = (const void *)results->items[i].response;
+        const Etcdserverpb__DowngradeInfo *downgrade = s->downgradeinfo;
+        ctl_field_header(ctl, s->header);
+        ctl_field_quoted(ctl, "Version", slice_of_text(s->version));
+        ctl_field_quoted(ctl, "StorageVersion", slice_of_text(s->storageversion));
+        ctl_field_i64(ctl, "DBSize", s->dbsize);
+        ctl_field_i64(ctl, "DBSizeInUse", s->dbsizeinuse);
+        ctl_field_i64(ctl, "DBSizeQuota", s->dbsizequota);
+        ctl_field_u64(ctl, "Leader", s->leader);
+        ctl_field_bool(ctl, "IsLearner", s->islearner);
+        ctl_field_u64(ctl, "RaftIndex", s->raftindex);
+        ctl_field_u64(ctl, "RaftTerm", s->raftterm);
+        ctl_field_u64(ctl, "RaftAppliedIndex", s->raftappliedindex);
+        fputs("\"Errors\" : [", ctl->out);
+        for (size_t e = 0; e < s->n_errors; e++)
+            fprintf(ctl->out, "%s%s", e == 0 ? "" : " ", s->errors[e]);
+        fputs("]\n", ctl->out);
+        ctl_field_quoted(ctl, "Endpoint", slice_of_text(results->items[i].endpoint));
+        ctl_field_quoted(ctl, "DowngradeTargetVersion",
+                         slice_of_text(downgrade == NULL ? "" : downgrade->targetversion));
+        ctl_field_bool(ctl, "DowngradeEnabled", downgrade != NULL && downgrade->enabled);
+        fputc('\n', ctl->out);
+    }
+}
+
+static const struct ctl_form status_form = { {
+    [CTL_SIMPLE] = status_simple,
+    [CTL_JSON] = status_json,
+    [CTL_FIELDS] = status_fields,
+    [CTL_TABLE] = status_table,
+} };
+
+static enum ctl_exit status_run(struct ctl *ctl)
+{
+    const struct ctl_error *failed = NULL;
+    Etcdserverpb__StatusRequest request = ETCDSERVERPB__STATUS_REQUEST__INIT;
+    const struct ctl_probe shape = { .method = &client_maintenance_status,
+                                     .request = &request.base };
+    enum ctl_exit code = endpoint_run(ctl, &shape, &status_form, FAILURES_APART, "status", &failed);
+    return failed == NULL ? code : CTL_EXIT_ERROR;
+}
+
+/* ---- hashkv ---- */
+
+static struct ctl_rows hash_rows(const struct results *results)
+{
+    static const char *const headings[] = { "ENDPOINT", "HASH", "HASH REVISION" };
+    struct ctl_rows rows = ctl_rows_make(headings, COUNT(headings), results->count);
+    for (size_t i = 0; i < results->count; i++) {
+        const Etcdserverpb__HashKVResponse *h = (const void *)results->items[i].response;
+        ctl_rows_set(&rows, i, 0, "%s", results->items[i].endpoint);
+        ctl_rows_set(&rows, i, 1, "%" PRIu32, h->hash);
+        ctl_rows_set(&rows, i, 2, "%" PRId64, h->hash_revision);
+    }
+    return rows;
+}
+
+static void hash_simple(const struct ctl *ctl, const void *answer)
+{
+    ctl_rows_print_simple(ctl->out, hash_rows(answer));
+}
+
+static void hash_table(const struct ctl *ctl, const void *answer)
+{
+    ctl_rows_print_table(ctl->out, hash_rows(answer));
+}
+
+static void hash_json(const struct ctl *ctl, const void *answer)
+{
+    results_json(ctl, answer, "HashKV");
+}
+
+static void hash_fields(const struct ctl *ctl, const void *answer)
+{
+    const struct results *results = answer;
+    for (size_t i = 0; i < results->count; i++) {
+        const Etcdserverpb__HashKVResponse *h = (const void *)results->items[i].response;
+        ctl_field_header(ctl, h->header);
+        ctl_field_quoted(ctl, "Endpoint", slice_of_text(results->items[i].endpoint));
+        ctl_field_u64(ctl, "Hash", h->hash);
+        ctl_field_i64(ctl, "HashRevision", h->hash_revision);
+        fputc('\n', ctl->out);
+    }
+}
+
+static const struct ctl_form hash_form = { {
+    [CTL_SIMPLE] = hash_simple,
+    [CTL_JSON] = hash_json,
+    [CTL_FIELDS] = hash_fields,
+    [CTL_TABLE] = hash_table,
+} };
+
+static enum ctl_exit hash_run(struct ctl *ctl)
+{
+    const struct ctl_error *failed = NULL;
+    Etcdserverpb__HashKVRequest request = ETCDSERVERPB__HASH_KVREQUEST__INIT;
+    request.revision = ctl->args.values[CTL_FLAG_HASHKV_REV].number;
+    const struct ctl_probe shape = { .method = &client_maintenance_hash_kv,
+                                     .request = &request.base };
+    enum ctl_exit code = endpoint_run(ctl, &shape, &hash_form, FAILURES_APART, "hash", &failed);
+    return failed == NULL ? code : ctl_report(ctl, failed);
+}
+
+const struct ctl_command ctl_endpoint_commands[] = {
+    {
+        .name = "endpoint status",
+        .arguments = "",
+        .summary = "Prints version, size, leader and raft index of each of --endpoints",
+        .details = "The columns of the simple format are those of -w table, which has headings.\n"
+                   "VERSION is that of etcd whose API the member has: clients look at it.",
+        .run = status_run,
+        .flags = CTL_COMMAND_FLAGS(CTL_FLAG_ENDPOINT_CLUSTER),
+    },
+    {
+        .name = "endpoint health",
+        .arguments = "",
+        .summary = "Checks whether each of --endpoints can serve requests",
+        .details = "Each is asked for a linearizable read; exits with 1 when one does not answer.",
+        .run = health_run,
+        .flags = CTL_COMMAND_FLAGS(CTL_FLAG_ENDPOINT_CLUSTER),
+    },
+    {
+        .name = "endpoint hashkv",
+        .arguments = "",
+        .summary = "Prints the hash of all keys and their history on each of --endpoints",
+        .details = "Members with the same history up to a revision print the same hash.",
+        .run = hash_run,
+        .flags = CTL_COMMAND_FLAGS(CTL_FLAG_ENDPOINT_CLUSTER, CTL_FLAG_HASHKV_REV),
+    },
+    { 0 },
+};

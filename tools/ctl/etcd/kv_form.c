@@ -1,0 +1,152 @@
+#include "tools/ctl/etcd/kv_form.h"
+
+#include <inttypes.h>
+
+#include "tools/ctl/cli/text.h"
+
+static void print_bytes_line(const struct ctl *ctl, ProtobufCBinaryData bytes)
+{
+    if (ctl->hex)
+        text_print_hex(ctl->out, slice_of_pb(bytes));
+    else
+        text_print(ctl->out, slice_of_pb(bytes));
+    fputc('\n', ctl->out);
+}
+
+void ctl_print_kv(const struct ctl *ctl, const Mvccpb__KeyValue *kv)
+{
+    if (!ctl->values_only)
+        print_bytes_line(ctl, kv->key);
+    print_bytes_line(ctl, kv->value);
+}
+
+void ctl_field_kv(const struct ctl *ctl, const char *prefix, const Mvccpb__KeyValue *kv)
+{
+    fprintf(ctl->out, "\"%sKey\" : ", prefix);
+    text_print_quoted(ctl->out, slice_of_pb(kv->key));
+    fprintf(ctl->out, "\n\"%sCreateRevision\" : %" PRId64 "\n", prefix, kv->create_revision);
+    fprintf(ctl->out, "\"%sModRevision\" : %" PRId64 "\n", prefix, kv->mod_revision);
+    fprintf(ctl->out, "\"%sVersion\" : %" PRId64 "\n", prefix, kv->version);
+    fprintf(ctl->out, "\"%sValue\" : ", prefix);
+    text_print_quoted(ctl->out, slice_of_pb(kv->value));
+    fprintf(ctl->out, "\n\"%sLease\" : ", prefix);
+    fprintf(ctl->out, ctl->hex ? "%016" PRIx64 "\n" : "%" PRId64 "\n", kv->lease);
+}
+
+/* ---- put ---- */
+
+static void put_simple(const struct ctl *ctl, const void *answer)
+{
+    const Etcdserverpb__PutResponse *r = answer;
+    fputs("OK\n", ctl->out);
+    if (r->prev_kv != NULL)
+        ctl_print_kv(ctl, r->prev_kv);
+}
+
+static void put_fields(const struct ctl *ctl, const void *answer)
+{
+    const Etcdserverpb__PutResponse *r = answer;
+    ctl_field_header(ctl, r->header);
+    if (r->prev_kv != NULL)
+        ctl_field_kv(ctl, "Prev", r->prev_kv);
+}
+
+const struct ctl_form ctl_form_put = { {
+    [CTL_SIMPLE] = put_simple,
+    [CTL_JSON] = ctl_show_json,
+    [CTL_FIELDS] = put_fields,
+    [CTL_PROTOBUF] = ctl_show_protobuf,
+} };
+
+/* ---- get ---- */
+
+static void get_simple(const struct ctl *ctl, const void *answer)
+{
+    const Etcdserverpb__RangeResponse *r = answer;
+    for (size_t i = 0; i < r->n_kvs; i++)
+        ctl_print_kv(ctl, r->kvs[i]);
+}
+
+static void get_fields(const struct ctl *ctl, const void *answer)
+{
+    const Etcdserverpb__RangeResponse *r = answer;
+    ctl_field_header(ctl, r->header);
+    for (size_t i = 0; i < r->n_kvs; i++)
+        ctl_field_kv(ctl, "", r->kvs[i]);
+    ctl_field_bool(ctl, "More", r->more);
+    ctl_field_i64(ctl, "Count", r->count);
+}
+
+const struct ctl_form ctl_form_get = { {
+    [CTL_SIMPLE] = get_simple,
+    [CTL_JSON] = ctl_show_json,
+    [CTL_FIELDS] = get_fields,
+    [CTL_PROTOBUF] = ctl_show_protobuf,
+} };
+
+/* ---- del ---- */
+
+static void del_simple(const struct ctl *ctl, const void *answer)
+{
+    const Etcdserverpb__DeleteRangeResponse *r = answer;
+    fprintf(ctl->out, "%" PRId64 "\n", r->deleted);
+    for (size_t i = 0; i < r->n_prev_kvs; i++)
+        ctl_print_kv(ctl, r->prev_kvs[i]);
+}
+
+static void del_fields(const struct ctl *ctl, const void *answer)
+{
+    const Etcdserverpb__DeleteRangeResponse *r = answer;
+    ctl_field_header(ctl, r->header);
+    ctl_field_i64(ctl, "Deleted", r->deleted);
+    for (size_t i = 0; i < r->n_prev_kvs; i++)
+        ctl_field_kv(ctl, "Prev", r->prev_kvs[i]);
+}
+
+const struct ctl_form ctl_form_del = { {
+    [CTL_SIMPLE] = del_simple,
+    [CTL_JSON] = ctl_show_json,
+    [CTL_FIELDS] = del_fields,
+    [CTL_PROTOBUF] = ctl_show_protobuf,
+} };
+
+/* ---- txn ---- */
+
+/* Prints one operation's answer in the format of that operation's own command. */
+static void show_response(const struct ctl *ctl, const Etcdserverpb__ResponseOp *op)
+{
+    if (op->response_case == ETCDSERVERPB__RESPONSE_OP__RESPONSE_RESPONSE_RANGE)
+        ctl_show(ctl, &ctl_form_get, op->response_range);
+    else if (op->response_case == ETCDSERVERPB__RESPONSE_OP__RESPONSE_RESPONSE_PUT)
+        ctl_show(ctl, &ctl_form_put, op->response_put);
+    else if (op->response_case == ETCDSERVERPB__RESPONSE_OP__RESPONSE_RESPONSE_DELETE_RANGE)
+        ctl_show(ctl, &ctl_form_del, op->response_delete_range);
+    else if (op->response_case == ETCDSERVERPB__RESPONSE_OP__RESPONSE_RESPONSE_TXN)
+        ctl_show(ctl, &ctl_form_txn, op->response_txn);
+}
+
+static void txn_simple(const struct ctl *ctl, const void *answer)
+{
+    const Etcdserverpb__TxnResponse *r = answer;
+    fputs(r->succeeded ? "SUCCESS\n" : "FAILURE\n", ctl->out);
+    for (size_t i = 0; i < r->n_responses; i++) {
+        fputc('\n', ctl->out);
+        show_response(ctl, r->responses[i]);
+    }
+}
+
+static void txn_fields(const struct ctl *ctl, const void *answer)
+{
+    const Etcdserverpb__TxnResponse *r = answer;
+    ctl_field_header(ctl, r->header);
+    ctl_field_bool(ctl, "Succeeded", r->succeeded);
+    for (size_t i = 0; i < r->n_responses; i++)
+        show_response(ctl, r->responses[i]);
+}
+
+const struct ctl_form ctl_form_txn = { {
+    [CTL_SIMPLE] = txn_simple,
+    [CTL_JSON] = ctl_show_json,
+    [CTL_FIELDS] = txn_fields,
+    [CTL_PROTOBUF] = ctl_show_protobuf,
+} };

@@ -1,0 +1,18 @@
+/* kv_form.h: how keys and the answers of the KV service are printed. */
+#ifndef TOOLS_CTL_ETCD_KV_FORM_H
+#define TOOLS_CTL_ETCD_KV_FORM_H
+
+#include "tools/ctl/cli/show.h"
+
+extern const struct ctl_form ctl_form_put; /* PutResponse */
+extern const struct ctl_form ctl_form_get; /* RangeResponse */
+extern const struct ctl_form ctl_form_del; /* DeleteRangeResponse */
+extern const struct ctl_form ctl_form_txn; /* TxnResponse */
+
+/* Prints the key and the value, each on its own line. */
+void ctl_print_kv(const struct ctl *ctl, const Mvccpb__KeyValue *kv);
+
+/* Prints fields such as "PrevKey" : "a". `prefix` is "" or "Prev". */
+void ctl_field_kv(const struct ctl *ctl, const char *prefix, const Mvccpb__KeyValue *kv);
+
+#endif

@@ -1,0 +1,326 @@
+#include <inttypes.h>
+
+#include "tools/ctl/cli/call.h"
+#include "tools/ctl/cli/keep.h"
+#include "tools/ctl/cli/text.h"
+#include "tools/ctl/commands.h"
+
+#include "lease.pb-c.h"
+
+/* Go's client puts the header's fields next to the others, and so does the JSON of these answers.
+ * The protobuf format prints only the header. */
+static void json_begin(const struct ctl *ctl, const Etcdserverpb__ResponseHeader *header)
+{
+    fputc('{', ctl->out);
+    if (header != NULL) {
+        ctl_json_fields(ctl, &header->base);
+        fputc(',', ctl->out);
+    }
+}
+
+static void show_protobuf_header(const struct ctl *ctl, const void *answer)
+{
+    const Etcdserverpb__LeaseGrantResponse *r = answer; /* they all begin with the header */
+    if (r->header != NULL)
+        ctl_show_protobuf(ctl, r->header);
+}
+
+/* ---- grant ---- */
+
+static bool grant_fill(const struct ctl *ctl, void *request, struct ctl_error *ret_error)
+{
+    Etcdserverpb__LeaseGrantRequest *r = request;
+    const char *why = NULL;
+    return text_parse_int(ctl_argument(ctl, 0), 10, &r->ttl, &why) ||
+           ctl_fail(ret_error, CTL_EXIT_BAD_ARGS, "bad TTL (strconv.ParseInt: parsing \"%s\": %s)",
+                    ctl_argument(ctl, 0), why);
+}
+
+static void grant_simple(const struct ctl *ctl, const void *answer)
+{
+    const Etcdserverpb__LeaseGrantResponse *r = answer;
+    fprintf(ctl->out, "lease %016" PRIx64 " granted with TTL(%" PRId64 "s)\n", r->id, r->ttl);
+}
+
+static void grant_json(const struct ctl *ctl, const void *answer)
+{
+    const Etcdserverpb__LeaseGrantResponse *r = answer;
+    json_begin(ctl, r->header);
+    fprintf(ctl->out, "\"ID\":%" PRId64 ",\"TTL\":%" PRId64 ",\"Error\":", r->id, r->ttl);
+    text_print_json(ctl->out, slice_of_text(r->error));
+    fputs("}\n", ctl->out);
+}
+
+static void grant_fields(const struct ctl *ctl, const void *answer)
+{
+    const Etcdserverpb__LeaseGrantResponse *r = answer;
+    ctl_field_header(ctl, r->header);
+    ctl_field_lease(ctl, "ID", r->id);
+    ctl_field_i64(ctl, "TTL", r->ttl);
+}
+
+static const struct ctl_form grant_form = { {
+    [CTL_SIMPLE] = grant_simple,
+    [CTL_JSON] = grant_json,
+    [CTL_FIELDS] = grant_fields,
+    [CTL_PROTOBUF] = show_protobuf_header,
+} };
+
+static const struct ctl_call grant = {
+    .method = &client_lease_grant,
+    .form = &grant_form,
+    .argument_min = 1,
+    .argument_max = 1,
+    .misuse = "lease grant command needs TTL argument",
+    .fill = grant_fill,
+    .failure = "failed to grant lease",
+};
+
+/* ---- revoke ---- */
+
+static bool revoke_fill(const struct ctl *ctl, void *request, struct ctl_error *ret_error)
+{
+    return ctl_lease_parse(ctl_argument(ctl, 0), &((Etcdserverpb__LeaseRevokeRequest *)request)->id,
+                           ret_error);
+}
+
+static void revoke_simple(const struct ctl *ctl, const void *answer)
+{
+    (void)answer;
+    int64_t id = 0;
+    struct ctl_error error;
+    if (ctl_lease_parse(ctl_argument(ctl, 0), &id, &error))
+        fprintf(ctl->out, "lease %016" PRIx64 " revoked\n", id);
+}
+
+static const struct ctl_form revoke_form = { {
+    [CTL_SIMPLE] = revoke_simple,
+    [CTL_JSON] = ctl_show_json,
+    [CTL_FIELDS] = ctl_show_fields_header,
+    [CTL_PROTOBUF] = ctl_show_protobuf,
+} };
+
+static const struct ctl_call revoke = {
+    .method = &client_lease_revoke,
+    .form = &revoke_form,
+    .argument_min = 1,
+    .argument_max = 1,
+    .misuse = "lease revoke command needs 1 argument",
+    .fill = revoke_fill,
+    .failure = "failed to revoke lease",
+};
+
+/* ---- timetolive ---- */
+
+static bool ttl_fill(const struct ctl *ctl, void *request, struct ctl_error *ret_error)
+{
+    Etcdserverpb__LeaseTimeToLiveRequest *r = request;
+    r->keys = ctl->args.values[CTL_FLAG_LEASE_KEYS].is_true;
+    return ctl_lease_parse(ctl_argument(ctl, 0), &r->id, ret_error);
+}
+
+static void ttl_simple(const struct ctl *ctl, const void *answer)
+{
+    const Etcdserverpb__LeaseTimeToLiveResponse *r = answer;
+    if (r->grantedttl == 0 && r->ttl == -1) {
+        fprintf(ctl->out, "lease %016" PRIx64 " already expired\n", r->id);
+        return;
+    }
+    fprintf(ctl->out,
+            "lease %016" PRIx64 " granted with TTL(%" PRId64 "s), remaining(%" PRId64 "s)", r->id,
+            r->grantedttl, r->ttl);
+    if (ctl->args.values[CTL_FLAG_LEASE_KEYS].is_true) {
+        fputs(", attached keys([", ctl->out);
+        for (size_t i = 0; i < r->n_keys; i++) {
+            fputs(i == 0 ? "" : " ", ctl->out);
+            text_print(ctl->out, slice_of_pb(r->keys[i]));
+        }
+        fputs("])", ctl->out);
+    }
+    fputc('\n', ctl->out);
+}
+
+static void ttl_json(const struct ctl *ctl, const void *answer)
+{
+    const Etcdserverpb__LeaseTimeToLiveResponse *r = answer;
+    json_begin(ctl, r->header);
+    fprintf(ctl->out,
+            "\"id\":%" PRId64 ",\"ttl\":%" PRId64 ",\"granted-ttl\":%" PRId64 ",\"keys\":", r->id,
+            r->ttl, r->grantedttl);
+    for (size_t i = 0; i < r->n_keys; i++) {
+        fputs(i == 0 ? "[\"" : ",\"", ctl->out);
+        text_print_base64(ctl->out, slice_of_pb(r->keys[i]));
+        fputc('"', ctl->out);
+    }
+    fputs(r->n_keys == 0 ? "null}\n" : "]}\n", ctl->out);
+}
+
+static void ttl_fields(const struct ctl *ctl, const void *answer)
+{
+    const Etcdserverpb__LeaseTimeToLiveResponse *r = answer;
+    ctl_field_header(ctl, r->header);
+    ctl_field_lease(ctl, "ID", r->id);
+    ctl_field_i64(ctl, "TTL", r->ttl);
+    ctl_field_i64(ctl, "GrantedTTL", r->grantedttl);
+    for (size_t i = 0; i < r->n_keys; i++)
+        ctl_field_quoted(ctl, "Key", slice_of_pb(r->keys[i]));
+}
+
+static const struct ctl_form ttl_form = { {
+    [CTL_SIMPLE] = ttl_simple,
+    [CTL_JSON] = ttl_json,
+    [CTL_FIELDS] = ttl_fields,
+    [CTL_PROTOBUF] = show_protobuf_header,
+} };
+
+static const struct ctl_call time_to_live = {
+    .method = &client_lease_time_to_live,
+    .form = &ttl_form,
+    .argument_min = 1,
+    .argument_max = 1,
+    .misuse = "lease timetolive command needs lease ID as argument",
+    .fill = ttl_fill,
+    .failure_code = CTL_EXIT_BAD_CONNECTION,
+};
+
+/* ---- list ---- */
+
+static void list_simple(const struct ctl *ctl, const void *answer)
+{
+    const Etcdserverpb__LeaseLeasesResponse *r = answer;
+    fprintf(ctl->out, "found %zu leases\n", r->n_leases);
+    for (size_t i = 0; i < r->n_leases; i++)
+        fprintf(ctl->out, "%016" PRIx64 "\n", r->leases[i]->id);
+}
+
+static void list_json(const struct ctl *ctl, const void *answer)
+{
+    const Etcdserverpb__LeaseLeasesResponse *r = answer;
+    json_begin(ctl, r->header);
+    fputs("\"leases\":[", ctl->out);
+    for (size_t i = 0; i < r->n_leases; i++)
+        fprintf(ctl->out, "%s{\"id\":%" PRId64 "}", i == 0 ? "" : ",", r->leases[i]->id);
+    fputs("]}\n", ctl->out);
+}
+
+static void list_fields(const struct ctl *ctl, const void *answer)
+{
+    const Etcdserverpb__LeaseLeasesResponse *r = answer;
+    ctl_field_header(ctl, r->header);
+    for (size_t i = 0; i < r->n_leases; i++)
+        ctl_field_lease(ctl, "ID", r->leases[i]->id);
+}
+
+static const struct ctl_form list_form = { {
+    [CTL_SIMPLE] = list_simple,
+    [CTL_JSON] = list_json,
+    [CTL_FIELDS] = list_fields,
+    [CTL_PROTOBUF] = show_protobuf_header,
+} };
+
+static const struct ctl_call list = {
+    .method = &client_lease_leases,
+    .form = &list_form,
+    .argument_max = CTL_ARGUMENT_COUNT_MAX,
+    .failure_code = CTL_EXIT_BAD_CONNECTION,
+};
+
+/* ---- keep-alive ---- */
+
+static void keep_simple(const struct ctl *ctl, const void *answer)
+{
+    const Etcdserverpb__LeaseKeepAliveResponse *r = answer;
+    fprintf(ctl->out, "lease %016" PRIx64 " keepalived with TTL(%" PRId64 ")\n", r->id, r->ttl);
+}
+
+static void keep_json(const struct ctl *ctl, const void *answer)
+{
+    const Etcdserverpb__LeaseKeepAliveResponse *r = answer;
+    json_begin(ctl, r->header);
+    fprintf(ctl->out, "\"ID\":%" PRId64 ",\"TTL\":%" PRId64 "}\n", r->id, r->ttl);
+}
+
+static void keep_fields(const struct ctl *ctl, const void *answer)
+{
+    const Etcdserverpb__LeaseKeepAliveResponse *r = answer;
+    ctl_field_header(ctl, r->header);
+    ctl_field_lease(ctl, "ID", r->id);
+    ctl_field_i64(ctl, "TTL", r->ttl);
+}
+
+static const struct ctl_form keep_form = { {
+    [CTL_SIMPLE] = keep_simple,
+    [CTL_JSON] = keep_json,
+    [CTL_FIELDS] = keep_fields,
+    [CTL_PROTOBUF] = show_protobuf_header,
+} };
+
+static bool on_renewed(void *owner, const Etcdserverpb__LeaseKeepAliveResponse *response)
+{
+    const struct ctl *ctl = owner;
+    ctl_show(ctl, &keep_form, response);
+    fflush(ctl->out);
+    return !ctl->args.values[CTL_FLAG_LEASE_ONCE].is_true;
+}
+
+static enum ctl_exit keep_alive_run(struct ctl *ctl)
+{
+    struct ctl_error error;
+    int64_t id = 0;
+    bool ok =
+        ctl->args.argument_count == 1 ||
+        ctl_fail(&error, CTL_EXIT_BAD_ARGS, "lease keep-alive command needs lease ID as argument");
+    ok = ok && ctl_lease_parse(ctl_argument(ctl, 0), &id, &error) &&
+         ctl_form_check(ctl, &keep_form, &error);
+    if (!ok)
+        return ctl_report(ctl, &error);
+    enum ctl_keep_end end = ctl_lease_keep(ctl, id, -1, on_renewed, ctl, &error);
+    if (end == CTL_KEEP_FAILED ||
+        (end == CTL_KEEP_LOST && ctl->args.values[CTL_FLAG_LEASE_ONCE].is_true)) {
+        error.code = CTL_EXIT_BAD_CONNECTION;
+        return ctl_report(ctl, &error);
+    }
+    if (end == CTL_KEEP_LOST && ctl->format == CTL_SIMPLE)
+        fprintf(ctl->out, "lease %016" PRIx64 " expired or revoked.\n", id);
+    return CTL_EXIT_SUCCESS;
+}
+
+const struct ctl_command ctl_lease_commands[] = {
+    {
+        .name = "lease grant",
+        .arguments = "<ttl>",
+        .summary = "Creates a lease with a time to live in seconds",
+        .run = ctl_call_run,
+        .call = &grant,
+    },
+    {
+        .name = "lease revoke",
+        .arguments = "<leaseID>",
+        .summary = "Revokes a lease, and deletes the keys attached to it",
+        .run = ctl_call_run,
+        .call = &revoke,
+    },
+    {
+        .name = "lease timetolive",
+        .arguments = "<leaseID>",
+        .summary = "Prints the remaining time of a lease",
+        .run = ctl_call_run,
+        .flags = CTL_COMMAND_FLAGS(CTL_FLAG_LEASE_KEYS),
+        .call = &time_to_live,
+    },
+    {
+        .name = "lease list",
+        .arguments = "",
+        .summary = "Lists all leases",
+        .run = ctl_call_run,
+        .call = &list,
+    },
+    {
+        .name = "lease keep-alive",
+        .arguments = "<leaseID>",
+        .summary = "Renews a lease as long as this program runs",
+        .run = keep_alive_run,
+        .flags = CTL_COMMAND_FLAGS(CTL_FLAG_LEASE_ONCE),
+    },
+    { 0 },
+};

@@ -1,0 +1,221 @@
+/* lock and elect. Both use a session and the cluster's Lock and Election services. */
+#include <inttypes.h>
+#include <signal.h>
+#include <stdlib.h>
+#include <unistd.h>
+
+#include "base/assert.h"
+#include "tools/client/stream.h"
+#include "tools/ctl/cli/keep.h"
+#include "tools/ctl/cli/program.h"
+#include "tools/ctl/commands.h"
+#include "tools/ctl/etcd/kv_form.h"
+
+#include "election.pb-c.h"
+#include "lock.pb-c.h"
+
+enum { ELECTION_TTL_S = 60 };
+
+/* Prints the key that represents the lock or the leadership, in the format of `get`. */
+static bool key_show(struct ctl *ctl, ProtobufCBinaryData key, struct ctl_error *ret_error)
+{
+    ProtobufCMessage *response = NULL;
+    Etcdserverpb__RangeRequest request = ETCDSERVERPB__RANGE_REQUEST__INIT;
+    request.key = key;
+    if (!ctl_call(ctl, &client_kv_range, &request.base, &response, ret_error))
+        return false;
+    bool is_there = ((const Etcdserverpb__RangeResponse *)(const void *)response)->n_kvs > 0;
+    if (is_there)
+        ctl_show(ctl, &ctl_form_get, response);
+    protobuf_c_message_free_unpacked(response, NULL);
+    fflush(ctl->out);
+    return is_there || ctl_fail(ret_error, CTL_EXIT_ERROR, "lock lost on init");
+}
+
+/* ---- lock ---- */
+
+static bool unlock(struct ctl *ctl, ProtobufCBinaryData key, struct ctl_error *ret_error)
+{
+    ProtobufCMessage *response = NULL;
+    V3lockpb__UnlockRequest request = V3LOCKPB__UNLOCK_REQUEST__INIT;
+    request.key = key;
+    if (!ctl_call(ctl, &client_unlock, &request.base, &response, ret_error))
+        return false;
+    protobuf_c_message_free_unpacked(response, NULL);
+    return true;
+}
+
+/* Runs the rest of the command line as a program while the lock is held. */
+static bool run_locked(struct ctl *ctl, const V3lockpb__LockResponse *held,
+                       struct ctl_error *ret_error)
+{
+    char *key = NULL;
+    char *revision = NULL;
+    struct ctl_error unlocked;
+    int made = asprintf(&key, "ETCD_LOCK_KEY=%.*s", (int)held->key.len, (char *)held->key.data);
+    if (made >= 0)
+        made = asprintf(&revision, "ETCD_LOCK_REV=%" PRId64, held->header->revision);
+    bool ok = made >= 0 || ctl_fail(ret_error, CTL_EXIT_ERROR, "out of memory");
+    ok = ok && ctl_program_run(ctl->args.arguments + 1, ctl->args.argument_count - 1,
+                               (char *[]){ key, revision, NULL }, ret_error);
+    if (!unlock(ctl, held->key, &unlocked) && ok) {
+        *ret_error = unlocked;
+        ok = false;
+    }
+    free(key);
+    free(revision);
+    return ok;
+}
+
+static bool hold_lock(struct ctl *ctl, struct ctl_session *session,
+                      const V3lockpb__LockResponse *held, struct ctl_error *ret_error)
+{
+    if (ctl->args.argument_count > 1)
+        return run_locked(ctl, held, ret_error);
+    if (!key_show(ctl, held->key, ret_error))
+        return false;
+    if (!ctl_session_wait(session))
+        return ctl_fail(ret_error, CTL_EXIT_ERROR, "session expired");
+    return unlock(ctl, held->key, ret_error);
+}
+
+static enum ctl_exit lock_run(struct ctl *ctl)
+{
+    struct ctl_error error;
+    struct ctl_session *session = NULL;
+    ProtobufCMessage *response = NULL;
+    V3lockpb__LockRequest request = V3LOCKPB__LOCK_REQUEST__INIT;
+    bool ok = ctl->args.argument_count > 0 ||
+              ctl_fail(&error, CTL_EXIT_BAD_ARGS,
+                       "lock takes a lock name argument and an optional command to execute");
+    ok = ok && ctl_form_check(ctl, &ctl_form_get, &error) &&
+         ctl_session_open(ctl, ctl->args.values[CTL_FLAG_LOCK_TTL].number, &session, &error);
+    if (ok) {
+        request.name = ctl_pb_of_slice(ctl->args.arguments[0]);
+        request.lease = ctl_session_lease(session);
+        ok = ctl_session_call(session, &client_lock, &request.base, &response, &error);
+    }
+    if (ok) {
+        ok = hold_lock(ctl, session, (const void *)response, &error);
+        protobuf_c_message_free_unpacked(response, NULL);
+    }
+    ctl_session_close(session);
+    return ok ? CTL_EXIT_SUCCESS : ctl_report(ctl, &error);
+}
+
+/* ---- elect ---- */
+
+static bool lead(struct ctl *ctl, struct ctl_session *session, V3electionpb__LeaderKey *leader,
+                 struct ctl_error *ret_error)
+{
+    ProtobufCMessage *response = NULL;
+    V3electionpb__ResignRequest request = V3ELECTIONPB__RESIGN_REQUEST__INIT;
+    request.leader = leader;
+    if (!key_show(ctl, leader->key, ret_error))
+        return false;
+    if (!ctl_session_wait(session))
+        return ctl_fail(ret_error, CTL_EXIT_ERROR, "elect: session expired");
+    if (!ctl_call(ctl, &client_election_resign, &request.base, &response, ret_error))
+        return false;
+    protobuf_c_message_free_unpacked(response, NULL);
+    return true;
+}
+
+static bool campaign(struct ctl *ctl, struct ctl_error *ret_error)
+{
+    struct ctl_session *session = NULL;
+    ProtobufCMessage *response = NULL;
+    V3electionpb__CampaignRequest request = V3ELECTIONPB__CAMPAIGN_REQUEST__INIT;
+    if (!ctl_session_open(ctl, ELECTION_TTL_S, &session, ret_error))
+        return false;
+    request.name = ctl_pb_of_slice(ctl->args.arguments[0]);
+    request.value = ctl_pb_of_slice(ctl->args.arguments[1]);
+    request.lease = ctl_session_lease(session);
+    bool ok =
+        ctl_session_call(session, &client_election_campaign, &request.base, &response, ret_error);
+    if (ok) {
+        ok = lead(ctl, session, ((V3electionpb__CampaignResponse *)(void *)response)->leader,
+                  ret_error);
+        protobuf_c_message_free_unpacked(response, NULL);
+    }
+    ctl_session_close(session);
+    return ok;
+}
+
+static void end_well(int signal_number)
+{
+    (void)signal_number;
+    _exit(CTL_EXIT_SUCCESS); /* all output is already flushed */
+}
+
+/* Prints each new leader until a signal ends the program. */
+static bool observe(struct ctl *ctl, struct ctl_error *ret_error)
+{
+    struct client *client = NULL;
+    struct client_stream *stream = NULL;
+    struct client_error why;
+    ProtobufCMessage *response = NULL;
+    V3electionpb__LeaderRequest request = V3ELECTIONPB__LEADER_REQUEST__INIT;
+    request.name = ctl_pb_of_slice(ctl->args.arguments[0]);
+    signal(SIGINT, end_well);
+    signal(SIGTERM, end_well);
+    if (!ctl_client_open(ctl, ctl->args.endpoints, ctl->args.endpoint_count, &client, ret_error))
+        return false;
+    if (client_stream_open(client, &client_election_observe, &stream, &why))
+        IGNORE(client_stream_send(stream, &request.base, true), "the stream's end has the error");
+    while (stream != NULL &&
+           client_stream_next(stream, UINT64_MAX, &response, &why) == CLIENT_STREAM_MESSAGE) {
+        V3electionpb__LeaderResponse *leader = (void *)response;
+        Etcdserverpb__RangeResponse shown = ETCDSERVERPB__RANGE_RESPONSE__INIT;
+        shown.header = leader->header;
+        shown.kvs = &leader->kv;
+        shown.n_kvs = 1;
+        ctl_show(ctl, &ctl_form_get, &shown);
+        fflush(ctl->out);
+        protobuf_c_message_free_unpacked(response, NULL);
+    }
+    client_stream_close(stream);
+    client_close(client);
+    return ctl_fail(ret_error, CTL_EXIT_ERROR, "elect: observer lost\n\n%s", why.message);
+}
+
+static enum ctl_exit elect_run(struct ctl *ctl)
+{
+    struct ctl_error error;
+    size_t count = ctl->args.argument_count;
+    bool listens = ctl->args.values[CTL_FLAG_ELECT_LISTEN].is_true;
+    const char *misuse = NULL;
+    if (count != 1 && count != 2)
+        misuse = "elect takes one election name argument and an optional proposal argument";
+    else if (count == 1 && !listens)
+        misuse = "no proposal argument but -l not set";
+    else if (count == 2 && listens)
+        misuse = "proposal given but -l is set";
+    bool ok = misuse == NULL || ctl_fail(&error, CTL_EXIT_BAD_ARGS, "%s", misuse);
+    ok = ok && ctl_form_check(ctl, &ctl_form_get, &error) &&
+         (listens ? observe(ctl, &error) : campaign(ctl, &error));
+    return ok ? CTL_EXIT_SUCCESS : ctl_report(ctl, &error);
+}
+
+const struct ctl_command ctl_lock_commands[] = {
+    {
+        .name = "lock",
+        .arguments = "<name> [program argument...]",
+        .summary = "Acquires a named lock, and holds it until a program or holdfastctl itself ends",
+        .details =
+            "The program finds the lock's key in ETCD_LOCK_KEY and its revision in ETCD_LOCK_REV.\n"
+            "Its own flags go after '--':\n"
+            "    holdfastctl lock nightly -- sh -c 'make backup'",
+        .run = lock_run,
+        .flags = CTL_COMMAND_FLAGS(CTL_FLAG_LOCK_TTL),
+    },
+    {
+        .name = "elect",
+        .arguments = "<election> [proposal]",
+        .summary = "Stands for election until it wins, then leads until it ends",
+        .details = "With --listen it prints who leads, and each new leader.",
+        .run = elect_run,
+        .flags = CTL_COMMAND_FLAGS(CTL_FLAG_ELECT_LISTEN),
+    },
+    { 0 },
+};

@@ -1,0 +1,256 @@
+#include <inttypes.h>
+#include <stdio.h>
+
+#include "tools/ctl/cli/call.h"
+#include "tools/ctl/cli/text.h"
+#include "tools/ctl/commands.h"
+
+#include "maintenance.pb-c.h"
+
+/* ---- alarms ---- */
+
+static const char *alarm_name(Etcdserverpb__AlarmType alarm)
+{
+    const ProtobufCEnumValue *value =
+        protobuf_c_enum_descriptor_get_value(&etcdserverpb__alarm_type__descriptor, (int)alarm);
+    return value == NULL ? "UNKNOWN" : value->name;
+}
+
+/* Prints an alarm as Go prints a message: memberID:1 alarm:NOSPACE. */
+static void alarm_simple(const struct ctl *ctl, const void *answer)
+{
+    const Etcdserverpb__AlarmResponse *r = answer;
+    for (size_t i = 0; i < r->n_alarms; i++) {
+        const Etcdserverpb__AlarmMember *a = r->alarms[i];
+        const char *separator = "";
+        if (a->memberid != 0) {
+            fprintf(ctl->out, "memberID:%" PRIu64, a->memberid);
+            separator = " ";
+        }
+        if (a->alarm != ETCDSERVERPB__ALARM_TYPE__NONE)
+            fprintf(ctl->out, "%salarm:%s", separator, alarm_name(a->alarm));
+        fputc('\n', ctl->out);
+    }
+}
+
+static void alarm_fields(const struct ctl *ctl, const void *answer)
+{
+    const Etcdserverpb__AlarmResponse *r = answer;
+    ctl_field_header(ctl, r->header);
+    for (size_t i = 0; i < r->n_alarms; i++) {
+        ctl_field_member(ctl, "MemberID", r->alarms[i]->memberid);
+        fprintf(ctl->out, "\"AlarmType\" : %s\n\n", alarm_name(r->alarms[i]->alarm));
+    }
+}
+
+static const struct ctl_form alarm_form = { {
+    [CTL_SIMPLE] = alarm_simple,
+    [CTL_JSON] = ctl_show_json,
+    [CTL_FIELDS] = alarm_fields,
+    [CTL_PROTOBUF] = ctl_show_protobuf,
+} };
+
+static const struct ctl_call alarm_list = {
+    .method = &client_maintenance_alarm,
+    .form = &alarm_form,
+    .misuse = "alarm list command accepts no arguments",
+};
+
+/* Each active alarm is ended by a separate call; the answers are shown as one. */
+static enum ctl_exit alarm_disarm_run(struct ctl *ctl)
+{
+    struct ctl_error error;
+    ProtobufCMessage *listed = NULL;
+    Etcdserverpb__AlarmRequest request = ETCDSERVERPB__ALARM_REQUEST__INIT;
+    Etcdserverpb__AlarmResponse disarmed = ETCDSERVERPB__ALARM_RESPONSE__INIT;
+    bool ok = ctl->args.argument_count == 0 ||
+              ctl_fail(&error, CTL_EXIT_BAD_ARGS, "alarm disarm command accepts no arguments");
+    ok = ok && ctl_form_check(ctl, &alarm_form, &error) &&
+         ctl_call(ctl, &client_maintenance_alarm, &request.base, &listed, &error);
+    if (!ok)
+        return ctl_report(ctl, &error);
+    const Etcdserverpb__AlarmResponse *alarms = (const void *)listed;
+    for (size_t i = 0; i < alarms->n_alarms && ok; i++) {
+        ProtobufCMessage *response = NULL;
+        request.action = ETCDSERVERPB__ALARM_REQUEST__ALARM_ACTION__DEACTIVATE;
+        request.memberid = alarms->alarms[i]->memberid;
+        request.alarm = alarms->alarms[i]->alarm;
+        ok = ctl_call(ctl, &client_maintenance_alarm, &request.base, &response, &error);
+        if (ok)
+            protobuf_c_message_free_unpacked(response, NULL);
+    }
+    disarmed.alarms = alarms->alarms;
+    disarmed.n_alarms = alarms->n_alarms;
+    if (ok)
+        ctl_show(ctl, &alarm_form, &disarmed);
+    protobuf_c_message_free_unpacked(listed, NULL);
+    return ok ? CTL_EXIT_SUCCESS : ctl_report(ctl, &error);
+}
+
+/* ---- defrag ---- */
+
+static bool defrag_one(struct ctl *ctl, struct slice endpoint)
+{
+    struct client *client = NULL;
+    struct ctl_error error;
+    struct client_error why;
+    ProtobufCMessage *response = NULL;
+    char took[TEXT_DURATION_BYTES_MAX];
+    Etcdserverpb__DefragmentRequest request = ETCDSERVERPB__DEFRAGMENT_REQUEST__INIT;
+    uint64_t began_ms = client_now_ms();
+    bool ok = ctl_client_open(ctl, &endpoint, 1, &client, &error);
+    if (ok &&
+        !client_call(client, &client_maintenance_defragment, &request.base, &response, &why)) {
+        ctl_error_of_call(&why, &error);
+        ok = false;
+    }
+    text_format_duration(took, (client_now_ms() - began_ms) * 1000000);
+    if (ok) {
+        protobuf_c_message_free_unpacked(response, NULL);
+        fprintf(ctl->out, "Finished defragmenting etcd member[%.*s]. took %s\n", (int)endpoint.size,
+                (const char *)endpoint.data, took);
+    } else {
+        fprintf(ctl->errors, "Failed to defragment etcd member[%.*s]. took %s. (%s)\n",
+                (int)endpoint.size, (const char *)endpoint.data, took, error.text);
+    }
+    client_close(client);
+    return ok;
+}
+
+/* Defragments one endpoint after the other, so that the others can serve meanwhile. */
+static enum ctl_exit defrag_run(struct ctl *ctl)
+{
+    struct ctl_error error;
+    struct slice endpoints[CTL_ENDPOINT_COUNT_MAX];
+    size_t count = 0;
+    ProtobufCMessage *members = NULL;
+    enum ctl_exit code = CTL_EXIT_SUCCESS;
+    if (ctl->args.values[CTL_FLAG_OFFLINE_DATA_DIR].given)
+        return ctl_offline_run(ctl);
+    if (!ctl_endpoints_choose(ctl, endpoints, &count, &members, &error))
+        code = ctl_report(ctl, &error);
+    for (size_t i = 0; i < count; i++) {
+        if (!defrag_one(ctl, endpoints[i]))
+            code = CTL_EXIT_ERROR;
+    }
+    if (members != NULL)
+        protobuf_c_message_free_unpacked(members, NULL);
+    return code;
+}
+
+/* ---- downgrade ---- */
+
+static void downgrade_simple(const struct ctl *ctl, const void *answer)
+{
+    const Etcdserverpb__DowngradeResponse *r = answer;
+    fprintf(ctl->out, "Downgrade %s success, cluster version %s\n",
+            ctl->args.command->name + sizeof "downgrade", r->version);
+}
+
+static const struct ctl_form downgrade_form = { {
+    [CTL_SIMPLE] = downgrade_simple,
+    [CTL_JSON] = ctl_show_json,
+    [CTL_PROTOBUF] = ctl_show_protobuf,
+} };
+
+static bool target_fill(const struct ctl *ctl, Etcdserverpb__DowngradeRequest *request,
+                        struct ctl_error *ret_error)
+{
+    if (ctl->args.argument_count > 1)
+        return ctl_fail(ret_error, CTL_EXIT_BAD_ARGS, "too many arguments");
+    if (ctl->args.arguments[0].size == 0)
+        return ctl_fail(ret_error, CTL_EXIT_BAD_ARGS, "target version not provided");
+    request->version = ctl_pb_of_text(ctl_argument(ctl, 0));
+    return true;
+}
+
+static bool validate_fill(const struct ctl *ctl, void *request, struct ctl_error *ret_error)
+{
+    return target_fill(ctl, request, ret_error);
+}
+
+static bool enable_fill(const struct ctl *ctl, void *request, struct ctl_error *ret_error)
+{
+    Etcdserverpb__DowngradeRequest *r = request;
+    r->action = ETCDSERVERPB__DOWNGRADE_REQUEST__DOWNGRADE_ACTION__ENABLE;
+    return target_fill(ctl, r, ret_error);
+}
+
+static bool cancel_fill(const struct ctl *ctl, void *request, struct ctl_error *ret_error)
+{
+    (void)ctl;
+    (void)ret_error;
+    Etcdserverpb__DowngradeRequest *r = request;
+    r->action = ETCDSERVERPB__DOWNGRADE_REQUEST__DOWNGRADE_ACTION__CANCEL;
+    return true;
+}
+
+static const struct ctl_call downgrade_validate = {
+    .method = &client_maintenance_downgrade,
+    .form = &downgrade_form,
+    .argument_min = 1,
+    .argument_max = CTL_ARGUMENT_COUNT_MAX,
+    .misuse = "TARGET_VERSION not provided",
+    .fill = validate_fill,
+};
+
+static const struct ctl_call downgrade_enable = {
+    .method = &client_maintenance_downgrade,
+    .form = &downgrade_form,
+    .argument_min = 1,
+    .argument_max = CTL_ARGUMENT_COUNT_MAX,
+    .misuse = "TARGET_VERSION not provided",
+    .fill = enable_fill,
+};
+
+static const struct ctl_call downgrade_cancel = {
+    .method = &client_maintenance_downgrade,
+    .form = &downgrade_form,
+    .argument_max = CTL_ARGUMENT_COUNT_MAX,
+    .fill = cancel_fill,
+};
+
+const struct ctl_command ctl_maintenance_commands[] = {
+    {
+        .name = "alarm list",
+        .arguments = "",
+        .summary = "Lists all alarms",
+        .run = ctl_call_run,
+        .call = &alarm_list,
+    },
+    {
+        .name = "alarm disarm",
+        .arguments = "",
+        .summary = "Ends all alarms",
+        .run = alarm_disarm_run,
+    },
+    {
+        .name = "defrag",
+        .arguments = "",
+        .summary = "Returns unused space in the stores of --endpoints to the disk",
+        .run = defrag_run,
+        .flags = CTL_COMMAND_FLAGS(CTL_FLAG_ENDPOINT_CLUSTER, CTL_FLAG_OFFLINE_DATA_DIR),
+    },
+    {
+        .name = "downgrade validate",
+        .arguments = "<version>",
+        .summary = "Checks whether the cluster can be downgraded to this version",
+        .run = ctl_call_run,
+        .call = &downgrade_validate,
+    },
+    {
+        .name = "downgrade enable",
+        .arguments = "<version>",
+        .summary = "Starts a downgrade to this version",
+        .run = ctl_call_run,
+        .call = &downgrade_enable,
+    },
+    {
+        .name = "downgrade cancel",
+        .arguments = "",
+        .summary = "Cancels a downgrade",
+        .run = ctl_call_run,
+        .call = &downgrade_cancel,
+    },
+    { 0 },
+};

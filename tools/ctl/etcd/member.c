@@ -1,0 +1,338 @@
+#include <inttypes.h>
+#include <string.h>
+
+#include "base/buffer.h"
+#include "tools/ctl/cli/call.h"
+#include "tools/ctl/cli/rows.h"
+#include "tools/ctl/cli/text.h"
+#include "tools/ctl/cluster/explain.h"
+#include "tools/ctl/cluster/state.h"
+#include "tools/ctl/commands.h"
+#include "tools/ctl/etcd/requests.h"
+
+#include "cluster.pb-c.h"
+
+/* The most URLs that --peer-urls can list. */
+enum { PEER_URL_COUNT_MAX = 64 };
+
+/* ---- list ---- */
+
+static struct ctl_rows member_rows(const Etcdserverpb__MemberListResponse *r)
+{
+    static const char *const headings[] = { "ID",         "STATUS",       "NAME",
+                                            "PEER ADDRS", "CLIENT ADDRS", "IS LEARNER" };
+    struct ctl_rows rows =
+        ctl_rows_make(headings, sizeof headings / sizeof headings[0], r->n_members);
+    for (size_t i = 0; i < r->n_members; i++) {
+        const Etcdserverpb__Member *m = r->members[i];
+        ctl_rows_set(&rows, i, 0, "%" PRIx64, m->id);
+        ctl_rows_set(&rows, i, 1, "%s", m->name[0] == '\0' ? "unstarted" : "started");
+        ctl_rows_set(&rows, i, 2, "%s", m->name);
+        ctl_rows_join(&rows, i, 3, m->peerurls, m->n_peerurls, ",");
+        ctl_rows_join(&rows, i, 4, m->clienturls, m->n_clienturls, ",");
+        ctl_rows_set(&rows, i, 5, "%s", m->islearner ? "true" : "false");
+    }
+    return rows;
+}
+
+static void list_simple(const struct ctl *ctl, const void *answer)
+{
+    ctl_rows_print_simple(ctl->out, member_rows(answer));
+}
+
+static void list_table(const struct ctl *ctl, const void *answer)
+{
+    ctl_rows_print_table(ctl->out, member_rows(answer));
+}
+
+static void list_fields(const struct ctl *ctl, const void *answer)
+{
+    const Etcdserverpb__MemberListResponse *r = answer;
+    ctl_field_header(ctl, r->header);
+    for (size_t i = 0; i < r->n_members; i++) {
+        const Etcdserverpb__Member *m = r->members[i];
+        ctl_field_member(ctl, "ID", m->id);
+        ctl_field_quoted(ctl, "Name", slice_of_text(m->name));
+        for (size_t url = 0; url < m->n_peerurls; url++)
+            ctl_field_quoted(ctl, "PeerURL", slice_of_text(m->peerurls[url]));
+        for (size_t url = 0; url < m->n_clienturls; url++)
+            ctl_field_quoted(ctl, "ClientURL", slice_of_text(m->clienturls[url]));
+        ctl_field_bool(ctl, "IsLearner", m->islearner);
+        fputc('\n', ctl->out);
+    }
+}
+
+static const struct ctl_form list_form = { {
+    [CTL_SIMPLE] = list_simple,
+    [CTL_JSON] = ctl_show_json_ids,
+    [CTL_FIELDS] = list_fields,
+    [CTL_TABLE] = list_table,
+    [CTL_PROTOBUF] = ctl_show_protobuf,
+} };
+
+static bool list_fill(const struct ctl *ctl, void *request, struct ctl_error *ret_error)
+{
+    Etcdserverpb__MemberListRequest *r = request;
+    bool serializable = false;
+    struct slice consistency = ctl->args.values[CTL_FLAG_MEMBER_CONSISTENCY].text;
+    if (!ctl_consistency_parse(consistency, &serializable, ret_error))
+        return false;
+    r->linearizable = !serializable;
+    return true;
+}
+
+static const struct ctl_call list = {
+    .method = &client_cluster_member_list,
+    .form = &list_form,
+    .argument_max = CTL_ARGUMENT_COUNT_MAX,
+    .fill = list_fill,
+};
+
+/* ---- changes ---- */
+
+/* Fills the request's list from --peer-urls. The list points into static memory, which lasts for
+ * this run. */
+static bool peer_urls_parse(const struct ctl *ctl, char ***ret_urls, size_t *ret_count,
+                            struct ctl_error *ret_error)
+{
+    static char text[CTL_ERROR_BYTES_MAX];
+    static char *urls[PEER_URL_COUNT_MAX];
+    struct slice given = ctl->args.values[CTL_FLAG_MEMBER_PEER_URLS].text;
+    if (given.size == 0)
+        return ctl_fail(ret_error, CTL_EXIT_BAD_ARGS, "member peer urls not provided");
+    if (given.size >= sizeof text)
+        return ctl_fail(ret_error, CTL_EXIT_BAD_ARGS, "--peer-urls is too long");
+    memcpy(text, given.data, given.size);
+    text[given.size] = '\0';
+    char *rest = text;
+    for (*ret_count = 0; rest != NULL; *ret_count += 1) {
+        if (*ret_count == PEER_URL_COUNT_MAX)
+            return ctl_fail(ret_error, CTL_EXIT_BAD_ARGS, "--peer-urls has too many URLs");
+        char *url = strsep(&rest, ",");
+        if (strncmp(url, "http://", 7) != 0 && strncmp(url, "https://", 8) != 0 &&
+            strncmp(url, "unix", 4) != 0)
+            return ctl_fail(ret_error, CTL_EXIT_ERROR,
+                            "URL scheme must be http, https, unix, or unixs: %s", url);
+        urls[*ret_count] = url;
+    }
+    *ret_urls = urls;
+    return true;
+}
+
+static bool add_fill(const struct ctl *ctl, void *request, struct ctl_error *ret_error)
+{
+    Etcdserverpb__MemberAddRequest *r = request;
+    char hints[512];
+    struct buffer text = buffer_text(hints, sizeof hints);
+    for (size_t i = 0; ctl->args.argument_count > 1 && i < ctl->args.argument_count; i++) {
+        if (strncasecmp(ctl_argument(ctl, i), "http", 4) == 0)
+            buffer_add_format(&text, ", did you mean --peer-urls=%s", ctl_argument(ctl, i));
+    }
+    if (ctl->args.argument_count > 1)
+        return ctl_fail(ret_error, CTL_EXIT_BAD_ARGS, "too many arguments%s", hints);
+    /* With auto-promotion, the new member gets its vote only once it has caught up: it is added as
+     * a learner and promoted later. */
+    r->islearner = ctl->args.values[CTL_FLAG_MEMBER_LEARNER].is_true &&
+                   !ctl->args.values[CTL_FLAG_MEMBER_AUTO_PROMOTE].is_true;
+    return peer_urls_parse(ctl, &r->peerurls, &r->n_peerurls, ret_error);
+}
+
+/* Prints the settings to start the new member with, as environment variables. */
+static void add_simple(const struct ctl *ctl, const void *answer)
+{
+    const Etcdserverpb__MemberAddResponse *r = answer;
+    struct slice name = ctl->args.arguments[0];
+    const char *separator = "\"";
+    fprintf(ctl->out,
+            "Member %16" PRIx64 " added%sto cluster %16" PRIx64 "\n\nETCD_NAME=", r->member->id,
+            r->member->islearner ? " as learner " : " ", r->header->cluster_id);
+    text_print_quoted(ctl->out, name);
+    fputs("\nETCD_INITIAL_CLUSTER=", ctl->out);
+    for (size_t i = 0; i < r->n_members; i++) {
+        const Etcdserverpb__Member *m = r->members[i];
+        for (size_t url = 0; url < m->n_peerurls; url++) {
+            fputs(separator, ctl->out);
+            separator = ",";
+            text_print(ctl->out, m->id == r->member->id ? name : slice_of_text(m->name));
+            fprintf(ctl->out, "=%s", m->peerurls[url]);
+        }
+    }
+    fputs("\"\nETCD_INITIAL_ADVERTISE_PEER_URLS=", ctl->out);
+    text_print_quoted(ctl->out, ctl->args.values[CTL_FLAG_MEMBER_PEER_URLS].text);
+    fputs("\nETCD_INITIAL_CLUSTER_STATE=\"existing\"\n", ctl->out);
+}
+
+static const struct ctl_form add_form = { {
+    [CTL_SIMPLE] = add_simple,
+    [CTL_JSON] = ctl_show_json_ids,
+    [CTL_PROTOBUF] = ctl_show_protobuf,
+} };
+
+static const struct ctl_call add = {
+    .method = &client_cluster_member_add,
+    .form = &add_form,
+    .argument_min = 1,
+    .argument_max = CTL_ARGUMENT_COUNT_MAX,
+    .misuse = "member name not provided",
+    .fill = add_fill,
+    .explain = ctl_explain_addition,
+};
+
+/* A random ID is hardly ever as short as that, but names are, and `a1` is a number, too. */
+enum { NAME_LIKE_DIGITS_MAX = 12 };
+
+/* Reads the member's ID as etcdctl does; but a member's name is fine, too. */
+bool ctl_member_read(const struct ctl *ctl, const char *text, uint64_t *ret_id,
+                     struct ctl_error *ret_error)
+{
+    bool is_id = ctl_member_parse(text, ret_id, ret_error);
+    if (is_id && strlen(text) > NAME_LIKE_DIGITS_MAX)
+        return true;
+    return ctl_state_id_of(ctl, text, ret_id) || is_id;
+}
+
+static uint64_t changed_id; /* of the member that this run changes */
+
+static bool member_read(const struct ctl *ctl, uint64_t *ret_id, struct ctl_error *ret_error)
+{
+    bool is_known = ctl_member_read(ctl, ctl_argument(ctl, 0), &changed_id, ret_error);
+    *ret_id = changed_id;
+    return is_known;
+}
+
+static void print_changed(const struct ctl *ctl, const char *change,
+                          const Etcdserverpb__ResponseHeader *header)
+{
+    fprintf(ctl->out, "Member %16" PRIx64 " %s cluster %16" PRIx64 "\n", changed_id, change,
+            header->cluster_id);
+}
+
+static bool remove_fill(const struct ctl *ctl, void *request, struct ctl_error *ret_error)
+{
+    Etcdserverpb__MemberRemoveRequest *r = request;
+    return member_read(ctl, &r->id, ret_error);
+}
+
+static void remove_simple(const struct ctl *ctl, const void *answer)
+{
+    print_changed(ctl, "removed from",
+                  ((const Etcdserverpb__MemberRemoveResponse *)answer)->header);
+}
+
+static const struct ctl_form remove_form = { {
+    [CTL_SIMPLE] = remove_simple,
+    [CTL_JSON] = ctl_show_json_ids,
+    [CTL_PROTOBUF] = ctl_show_protobuf,
+} };
+
+static const struct ctl_call removal = {
+    .method = &client_cluster_member_remove,
+    .form = &remove_form,
+    .argument_min = 1,
+    .argument_max = 1,
+    .misuse = "member ID is not provided",
+    .fill = remove_fill,
+    .explain = ctl_explain_removal,
+};
+
+static bool update_fill(const struct ctl *ctl, void *request, struct ctl_error *ret_error)
+{
+    Etcdserverpb__MemberUpdateRequest *r = request;
+    return member_read(ctl, &r->id, ret_error) &&
+           peer_urls_parse(ctl, &r->peerurls, &r->n_peerurls, ret_error);
+}
+
+static void update_simple(const struct ctl *ctl, const void *answer)
+{
+    print_changed(ctl, "updated in", ((const Etcdserverpb__MemberUpdateResponse *)answer)->header);
+}
+
+static const struct ctl_form update_form = { {
+    [CTL_SIMPLE] = update_simple,
+    [CTL_JSON] = ctl_show_json_ids,
+    [CTL_PROTOBUF] = ctl_show_protobuf,
+} };
+
+static const struct ctl_call update = {
+    .method = &client_cluster_member_update,
+    .form = &update_form,
+    .argument_min = 1,
+    .argument_max = 1,
+    .misuse = "member ID is not provided",
+    .fill = update_fill,
+    .explain = ctl_explain_member,
+};
+
+static bool promote_fill(const struct ctl *ctl, void *request, struct ctl_error *ret_error)
+{
+    Etcdserverpb__MemberPromoteRequest *r = request;
+    return member_read(ctl, &r->id, ret_error);
+}
+
+static void promote_simple(const struct ctl *ctl, const void *answer)
+{
+    print_changed(ctl, "promoted in",
+                  ((const Etcdserverpb__MemberPromoteResponse *)answer)->header);
+}
+
+static const struct ctl_form promote_form = { {
+    [CTL_SIMPLE] = promote_simple,
+    [CTL_JSON] = ctl_show_json_ids,
+    [CTL_PROTOBUF] = ctl_show_protobuf,
+} };
+
+static const struct ctl_call promote = {
+    .method = &client_cluster_member_promote,
+    .form = &promote_form,
+    .argument_min = 1,
+    .argument_max = 1,
+    .misuse = "member ID is not provided",
+    .fill = promote_fill,
+    .explain = ctl_explain_member,
+};
+
+const struct ctl_command ctl_member_commands[] = {
+    {
+        .name = "member list",
+        .arguments = "",
+        .summary = "Lists all members in the cluster",
+        .details =
+            "The columns are ID, status, name, peer addresses, client addresses, is learner.",
+        .run = ctl_call_run,
+        .flags = CTL_COMMAND_FLAGS(CTL_FLAG_MEMBER_CONSISTENCY),
+        .call = &list,
+    },
+    {
+        .name = "member add",
+        .arguments = "<name>",
+        .summary = "Adds a member to the cluster; start the member afterwards",
+        .details = "Prints the settings that the new member is to be started with.",
+        .run = ctl_call_run,
+        .flags = CTL_COMMAND_FLAGS(CTL_FLAG_MEMBER_PEER_URLS, CTL_FLAG_MEMBER_LEARNER,
+                                   CTL_FLAG_MEMBER_AUTO_PROMOTE),
+        .call = &add,
+    },
+    {
+        .name = "member remove",
+        .arguments = "<memberID or name>",
+        .summary = "Removes a member from the cluster",
+        .run = ctl_call_run,
+        .call = &removal,
+    },
+    {
+        .name = "member update",
+        .arguments = "<memberID or name>",
+        .summary = "Changes the peer URLs of a member",
+        .run = ctl_call_run,
+        .flags = CTL_COMMAND_FLAGS(CTL_FLAG_MEMBER_PEER_URLS),
+        .call = &update,
+    },
+    {
+        .name = "member promote",
+        .arguments = "<memberID or name>",
+        .summary = "Promotes a learner to a voter",
+        .run = ctl_call_run,
+        .call = &promote,
+    },
+    { 0 },
+};

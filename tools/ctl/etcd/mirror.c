@@ -1,0 +1,280 @@
+/* make-mirror: copies all keys of one cluster to another, and then each change as it comes. The
+ * changes of one revision go into one transaction. */
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/arena.h"
+#include "base/assert.h"
+#include "tools/ctl/cli/password.h"
+#include "tools/ctl/cli/watcher.h"
+#include "tools/ctl/commands.h"
+#include "tools/ctl/etcd/requests.h"
+
+enum {
+    PAGE_KEYS = 1000,
+    REPORT_MS = 30000,
+    TRANSACTION_BYTES_MAX = 256 << 20,
+    MAX_OPS_LIMIT = 1 << 20,
+};
+
+struct mirror {
+    struct ctl *ctl;
+    struct ctl there; /* the same run, but with the user of the other cluster */
+    struct client *from;
+    struct client *to;
+    struct slice prefix; /* in the source cluster */
+    struct slice to_prefix;
+    uint8_t *end; /* end of the prefix's range; owned */
+    struct slice range_end;
+    int64_t revision;   /* everything up to this revision is copied */
+    struct arena arena; /* memory of the transaction that is being gathered */
+    Etcdserverpb__RequestOp **ops;
+    size_t op_count;
+    size_t op_max;
+    uint64_t total;
+    uint64_t report_ms;
+};
+
+/* Prints the number of copied keys every REPORT_MS. */
+static void mirror_report(struct mirror *m)
+{
+    if (client_now_ms() < m->report_ms)
+        return;
+    fprintf(m->ctl->out, "%" PRIu64 "\n", m->total);
+    fflush(m->ctl->out);
+    m->report_ms = client_now_ms() + REPORT_MS;
+}
+
+static bool transaction_send(struct mirror *m, struct ctl_error *ret_error)
+{
+    struct client_error why;
+    ProtobufCMessage *response = NULL;
+    Etcdserverpb__TxnRequest request = ETCDSERVERPB__TXN_REQUEST__INIT;
+    request.success = m->ops;
+    request.n_success = m->op_count;
+    if (m->op_count == 0)
+        return true;
+    m->op_count = 0;
+    bool ok = client_call(m->to, &client_kv_txn, &request.base, &response, &why);
+    arena_reset(&m->arena);
+    if (!ok) {
+        ctl_error_of_call(&why, ret_error);
+        return false;
+    }
+    protobuf_c_message_free_unpacked(response, NULL);
+    mirror_report(m);
+    return true;
+}
+
+/* The key in the other cluster: its prefix replaces ours. */
+static bool key_translate(struct mirror *m, ProtobufCBinaryData key, ProtobufCBinaryData *ret_key)
+{
+    size_t rest = key.len - m->prefix.size;
+    uint8_t *made = arena_alloc(&m->arena, m->to_prefix.size + rest + 1);
+    if (made == NULL)
+        return false;
+    if (m->to_prefix.size > 0)
+        memcpy(made, m->to_prefix.data, m->to_prefix.size);
+    memcpy(made + m->to_prefix.size, key.data + m->prefix.size, rest);
+    *ret_key = (ProtobufCBinaryData){ .len = m->to_prefix.size + rest, .data = made };
+    return true;
+}
+
+/* Adds a put, or a deletion when `value` is NULL. Its bytes live until the transaction is sent. */
+static bool op_add(struct mirror *m, ProtobufCBinaryData key, const ProtobufCBinaryData *value,
+                   struct ctl_error *ret_error)
+{
+    if (m->op_count == m->op_max && !transaction_send(m, ret_error))
+        return false;
+    Etcdserverpb__RequestOp *op = arena_alloc(&m->arena, sizeof *op);
+    Etcdserverpb__PutRequest *put = arena_alloc(&m->arena, sizeof *put);
+    Etcdserverpb__DeleteRangeRequest *del = arena_alloc(&m->arena, sizeof *del);
+    struct slice copy = { 0 };
+    ProtobufCBinaryData there = { 0 };
+    if (op == NULL || put == NULL || del == NULL || !key_translate(m, key, &there) ||
+        (value != NULL && !arena_copy(&m->arena, slice_of_pb(*value), &copy)))
+        return ctl_fail(ret_error, CTL_EXIT_ERROR, "out of memory");
+    etcdserverpb__request_op__init(op);
+    if (value != NULL) {
+        etcdserverpb__put_request__init(put);
+        put->key = there;
+        put->value = ctl_pb_of_slice(copy);
+        op->request_case = ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_PUT;
+        op->request_put = put;
+    } else {
+        etcdserverpb__delete_range_request__init(del);
+        del->key = there;
+        op->request_case = ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_DELETE_RANGE;
+        op->request_delete_range = del;
+    }
+    m->ops[m->op_count++] = op;
+    m->total++;
+    return true;
+}
+
+/* ---- what is there already ---- */
+
+/* Copies a page of keys, starting at `first`. It reads at the mirror's revision, which the first
+ * page sets. */
+static bool page_copy(struct mirror *m, ProtobufCBinaryData first, uint8_t **ret_next,
+                      size_t *ret_next_size, struct ctl_error *ret_error)
+{
+    struct client_error why;
+    ProtobufCMessage *response = NULL;
+    Etcdserverpb__RangeRequest request = ETCDSERVERPB__RANGE_REQUEST__INIT;
+    request.key = first;
+    request.range_end = ctl_pb_of_slice(m->range_end);
+    request.limit = PAGE_KEYS;
+    request.revision = m->revision;
+    *ret_next = NULL;
+    if (!client_call(m->from, &client_kv_range, &request.base, &response, &why)) {
+        ctl_error_of_call(&why, ret_error);
+        return false;
+    }
+    const Etcdserverpb__RangeResponse *r = (const void *)response;
+    m->revision = m->revision == 0 ? r->header->revision : m->revision;
+    bool ok = true;
+    for (size_t i = 0; i < r->n_kvs && ok; i++)
+        ok = op_add(m, r->kvs[i]->key, &r->kvs[i]->value, ret_error);
+    if (ok && r->more && r->n_kvs > 0) {
+        ProtobufCBinaryData last = r->kvs[r->n_kvs - 1]->key;
+        *ret_next = calloc(1, last.len + 1); /* the first key after the last one of the page */
+        *ret_next_size = last.len + 1;
+        if (*ret_next != NULL)
+            memcpy(*ret_next, last.data, last.len);
+        else
+            ok = ctl_fail(ret_error, CTL_EXIT_ERROR, "out of memory");
+    }
+    protobuf_c_message_free_unpacked(response, NULL);
+    return ok && transaction_send(m, ret_error);
+}
+
+static bool keys_copy(struct mirror *m, struct ctl_error *ret_error)
+{
+    static const uint8_t lowest[1] = { 0 };
+    uint8_t *next = NULL;
+    size_t next_size = 0;
+    struct slice first = m->prefix.size > 0 ? m->prefix : slice_of(lowest, 1);
+    bool ok = page_copy(m, ctl_pb_of_slice(first), &next, &next_size, ret_error);
+    while (ok && next != NULL) {
+        uint8_t *at = next;
+        ok = page_copy(m, (ProtobufCBinaryData){ .len = next_size, .data = at }, &next, &next_size,
+                       ret_error);
+        free(at);
+    }
+    return ok;
+}
+
+/* ---- what comes ---- */
+
+static bool changes_copy(struct mirror *m, const Etcdserverpb__WatchResponse *r,
+                         struct ctl_error *ret_error)
+{
+    int64_t revision = 0;
+    if (r->canceled)
+        return ctl_fail(ret_error, CTL_EXIT_ERROR, "%s",
+                        r->compact_revision != 0
+                            ? "etcdserver: mvcc: required revision has been compacted"
+                            : r->cancel_reason);
+    for (size_t i = 0; i < r->n_events; i++) {
+        const Mvccpb__Event *event = r->events[i];
+        bool is_put = event->type == MVCCPB__EVENT__EVENT_TYPE__PUT;
+        if (event->kv->mod_revision != revision && !transaction_send(m, ret_error))
+            return false;
+        revision = event->kv->mod_revision;
+        if (!op_add(m, event->kv->key, is_put ? &event->kv->value : NULL, ret_error))
+            return false;
+    }
+    return transaction_send(m, ret_error);
+}
+
+static bool changes_follow(struct mirror *m, struct ctl_error *ret_error)
+{
+    static const uint8_t lowest[1] = { 0 };
+    struct client_error why;
+    struct ctl_watcher *watcher = NULL;
+    Etcdserverpb__WatchResponse *response = NULL;
+    Etcdserverpb__WatchCreateRequest request = ETCDSERVERPB__WATCH_CREATE_REQUEST__INIT;
+    request.key = ctl_pb_of_slice(m->prefix.size > 0 ? m->prefix : slice_of(lowest, 1));
+    request.range_end = ctl_pb_of_slice(m->range_end);
+    request.start_revision = m->revision + 1;
+    if (!ctl_watcher_open(m->ctl, &watcher, ret_error))
+        return false;
+    bool ok = ctl_watcher_add(watcher, 1, &request);
+    while (ok) {
+        ok = ctl_watcher_next(watcher, -1, &response, &why);
+        if (!ok) {
+            ctl_error_of_call(&why, ret_error);
+            break;
+        }
+        ok = changes_copy(m, response, ret_error);
+        protobuf_c_message_free_unpacked(&response->base, NULL);
+    }
+    ctl_watcher_close(watcher);
+    return ok;
+}
+
+/* ---- the command ---- */
+
+static bool mirror_open(struct mirror *m, struct ctl_error *ret_error)
+{
+    static const uint8_t lowest[1] = { 0 };
+    struct ctl *ctl = m->ctl;
+    const struct ctl_value *values = ctl->args.values;
+    int64_t op_max = values[CTL_FLAG_MIRROR_MAX_OPS].number;
+    m->prefix = values[CTL_FLAG_MIRROR_PREFIX].text;
+    m->to_prefix = values[CTL_FLAG_MIRROR_DEST_PREFIX].text;
+    bool is_bare = values[CTL_FLAG_MIRROR_NO_DEST_PREFIX].is_true;
+    if (ctl->args.argument_count != 1)
+        return ctl_fail(ret_error, CTL_EXIT_BAD_ARGS, "make-mirror takes one destination argument");
+    if (is_bare && m->to_prefix.size > 0)
+        return ctl_fail(
+            ret_error, CTL_EXIT_BAD_ARGS,
+            "`--dest-prefix` and `--no-dest-prefix` cannot be set at the same time, choose one");
+    if (op_max < 1 || op_max > MAX_OPS_LIMIT)
+        return ctl_fail(ret_error, CTL_EXIT_BAD_ARGS, "--max-txn-ops is from 1 to %d",
+                        MAX_OPS_LIMIT);
+    if (!is_bare && m->to_prefix.size == 0)
+        m->to_prefix = m->prefix;
+    m->op_max = (size_t)op_max;
+    m->ops = calloc(m->op_max, sizeof *m->ops);
+    m->end = malloc(m->prefix.size + 1);
+    if (m->ops == NULL || m->end == NULL)
+        return ctl_fail(ret_error, CTL_EXIT_ERROR, "out of memory");
+    m->range_end = m->prefix.size > 0 ? ctl_prefix_end(m->prefix, m->end) : slice_of(lowest, 1);
+    if (!ctl_client_open(ctl, ctl->args.endpoints, ctl->args.endpoint_count, &m->from, ret_error))
+        return false;
+    m->there = *ctl;
+    static const struct {
+        enum ctl_flag_id here;
+        enum ctl_flag_id there;
+    } own[] = { { CTL_FLAG_USER, CTL_FLAG_MIRROR_USER },
+                { CTL_FLAG_PASSWORD, CTL_FLAG_MIRROR_PASSWORD },
+                { CTL_FLAG_CACERT, CTL_FLAG_MIRROR_CACERT },
+                { CTL_FLAG_CERT, CTL_FLAG_MIRROR_CERT },
+                { CTL_FLAG_KEY, CTL_FLAG_MIRROR_KEY },
+                { CTL_FLAG_INSECURE_TRANSPORT, CTL_FLAG_MIRROR_INSECURE } };
+    for (size_t i = 0; i < sizeof own / sizeof own[0]; i++)
+        m->there.args.values[own[i].here] = values[own[i].there];
+    return ctl_user_parse(&m->there, ret_error) &&
+           ctl_client_open(&m->there, ctl->args.arguments, 1, &m->to, ret_error);
+}
+
+enum ctl_exit ctl_make_mirror_run(struct ctl *ctl)
+{
+    struct ctl_error error;
+    static struct mirror m;
+    int64_t first = ctl->args.values[CTL_FLAG_MIRROR_REV].number;
+    m = (struct mirror){ .ctl = ctl, .report_ms = client_now_ms() + REPORT_MS };
+    arena_init(&m.arena, TRANSACTION_BYTES_MAX);
+    bool ok = mirror_open(&m, &error);
+    m.revision = first > 1 ? first - 1 : 0;
+    ok = ok && (m.revision > 0 || keys_copy(&m, &error)) && changes_follow(&m, &error);
+    client_close(m.from);
+    client_close(m.to);
+    arena_done(&m.arena);
+    free(m.ops);
+    free(m.end);
+    return ok ? CTL_EXIT_SUCCESS : ctl_report(ctl, &error);
+}

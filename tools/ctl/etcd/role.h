@@ -1,0 +1,12 @@
+/* role.h: prints a role; `user get --detail` uses it, too. */
+#ifndef TOOLS_CTL_ETCD_ROLE_H
+#define TOOLS_CTL_ETCD_ROLE_H
+
+#include "tools/ctl/cli/show.h"
+
+#include "auth.pb-c.h"
+
+void ctl_print_role(const struct ctl *ctl, const char *name,
+                    const Etcdserverpb__AuthRoleGetResponse *r);
+
+#endif

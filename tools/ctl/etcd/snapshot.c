@@ -1,0 +1,252 @@
+/* snapshot save: saves the state of one member to a file. The file gets its final name once it is
+ * complete and durable and its hash is right. */
+#include <errno.h>
+#include <fcntl.h>
+#include <poll.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "base/assert.h"
+#include "rpc/loop/plain_files.h"
+#include "storage/snapshot/seal.h"
+#include "tools/client/stream.h"
+#include "tools/ctl/cli/progress.h"
+#include "tools/ctl/commands.h"
+
+#include "maintenance.pb-c.h"
+
+enum {
+    VERSION_BYTES_MAX = 64,
+    SILENCE_MS = 30000,
+    RETURN_MS = 50000, /* a server keeps the file for one minute after the client is lost */
+    RETRY_MS = 200,
+    STEP_BYTES = 256 << 10,
+};
+
+struct save {
+    const struct ctl *ctl;
+    struct ctl_error *error;
+    int fd;
+    uint64_t bytes;
+    uint64_t id;          /* of the file on the server; 0: the server cannot resume it */
+    uint64_t progress_ms; /* when data last came */
+    uint64_t deadline_ms; /* from --command-timeout, if given */
+    char version[VERSION_BYTES_MAX];
+    struct ctl_progress progress;
+};
+
+static bool save_fail(struct save *save, const char *what)
+{
+    return ctl_fail(save->error, CTL_EXIT_INTERRUPTED, "could not %s snapshot: %s", what,
+                    strerror(errno));
+}
+
+/* The file is often on a member's disk, whose journal would wait behind one sync of all of it. So
+ * each step that is complete goes to the disk at once. */
+static void steps_start(int fd, uint64_t bytes_before, size_t added)
+{
+    uint64_t from = bytes_before / STEP_BYTES * STEP_BYTES;
+    uint64_t to = (bytes_before + added) / STEP_BYTES * STEP_BYTES;
+    if (to > from)
+        IGNORE(sync_file_range(fd, (off_t)from, (off_t)(to - from), SYNC_FILE_RANGE_WRITE),
+               "it does not wait, so the sync at the end reports errors");
+}
+
+static bool blob_write(struct save *save, ProtobufCBinaryData blob)
+{
+    for (size_t at = 0; at < blob.len;) {
+        ssize_t part = pwrite(save->fd, blob.data + at, blob.len - at, (off_t)(save->bytes + at));
+        if (part < 0 && errno != EINTR)
+            return save_fail(save, "write");
+        at += part < 0 ? 0 : (size_t)part;
+    }
+    steps_start(save->fd, save->bytes, blob.len);
+    save->bytes += blob.len;
+    return true;
+}
+
+/* Writes one piece. A server that cannot resume the file starts another one. */
+static bool piece_take(struct save *save, const Etcdserverpb__SnapshotResponse *piece)
+{
+    if (piece->snapshot_id != save->id) {
+        if (save->bytes > 0 && ftruncate(save->fd, 0) != 0)
+            return save_fail(save, "write");
+        save->bytes = 0;
+        save->id = piece->snapshot_id;
+    }
+    if (save->id != 0 && piece->blob.len > 0 && piece->offset != save->bytes)
+        return ctl_fail(save->error, CTL_EXIT_INTERRUPTED,
+                        "the server sent a different part than requested");
+    if (piece->version[0] != '\0')
+        IGNORE(snprintf(save->version, sizeof save->version, "%s", piece->version) < 0,
+               "for people");
+    save->progress_ms = client_now_ms();
+    if (!blob_write(save, piece->blob))
+        return false;
+    if (piece->blob.len > 0)
+        ctl_progress_show(&save->progress, "saving", save->bytes,
+                          save->bytes + piece->remaining_bytes);
+    return true;
+}
+
+enum received { RECEIVED_ALL, RECEIVED_PART, RECEIVED_FAILED };
+
+/* RECEIVED_PART: the connection was lost, and *ret_why gives the reason. */
+static enum received stream_receive(struct save *save, struct client_stream *stream,
+                                    struct client_error *ret_why)
+{
+    for (;;) {
+        ProtobufCMessage *message = NULL;
+        uint64_t until_ms = client_now_ms() + SILENCE_MS;
+        until_ms = until_ms < save->deadline_ms ? until_ms : save->deadline_ms;
+        enum client_stream_event event = client_stream_next(stream, until_ms, &message, ret_why);
+        if (event == CLIENT_STREAM_ENDED)
+            return ret_why->code == GRPC_OK ? RECEIVED_ALL : RECEIVED_PART;
+        if (event == CLIENT_STREAM_QUIET) {
+            ret_why->code = GRPC_UNAVAILABLE;
+            IGNORE(snprintf(ret_why->message, sizeof ret_why->message, "the server is silent") < 0,
+                   "it fits");
+            return RECEIVED_PART;
+        }
+        bool ok = piece_take(save, (const void *)message);
+        protobuf_c_message_free_unpacked(message, NULL);
+        if (!ok)
+            return RECEIVED_FAILED;
+    }
+}
+
+static enum received call_once(struct save *save, struct client *client,
+                               struct client_error *ret_why)
+{
+    struct client_stream *stream = NULL;
+    Etcdserverpb__SnapshotRequest request = ETCDSERVERPB__SNAPSHOT_REQUEST__INIT;
+    request.is_resumable = true;
+    request.resume_id = save->id;
+    request.resume_offset = save->bytes;
+    if (!client_stream_open(client, &client_maintenance_snapshot, &stream, ret_why))
+        return RECEIVED_PART;
+    IGNORE(client_stream_send(stream, &request.base, true), "the stream's end has the error");
+    enum received received = stream_receive(save, stream, ret_why);
+    client_stream_close(stream);
+    return received;
+}
+
+/* Fetches the file. After a lost connection it resumes, as long as the server may still have the
+ * file. */
+static bool fetch(struct save *save, struct client *client)
+{
+    for (;;) {
+        struct client_error why;
+        enum received received = call_once(save, client, &why);
+        if (received != RECEIVED_PART)
+            return received == RECEIVED_ALL;
+        uint64_t now_ms = client_now_ms();
+        if (now_ms >= save->deadline_ms)
+            return ctl_fail(save->error, CTL_EXIT_INTERRUPTED, "context deadline exceeded");
+        bool is_lost = why.code == GRPC_UNAVAILABLE || why.code == GRPC_DEADLINE_EXCEEDED;
+        if (save->id == 0 || !is_lost || now_ms - save->progress_ms > RETURN_MS) {
+            ctl_error_of_call(&why, save->error);
+            save->error->code = CTL_EXIT_INTERRUPTED;
+            return false;
+        }
+        IGNORE(poll(NULL, 0, RETRY_MS) < 0, "an interrupted pause is a shorter pause");
+    }
+}
+
+static void on_check(void *owner, uint64_t bytes)
+{
+    struct save *save = owner;
+    ctl_progress_show(&save->progress, "checking", bytes, save->bytes);
+}
+
+/* Checks the hash of the file on disk, not of the received bytes. */
+static bool hash_check(struct save *save)
+{
+    char why[SEAL_DETAIL_BYTES];
+    enum seal_verdict verdict =
+        seal_check(plain_files_io(), save->fd, save->bytes, on_check, save, why);
+    if (verdict == SEAL_WHOLE)
+        return true;
+    if (verdict == SEAL_NO_HASH)
+        return ctl_fail(save->error, CTL_EXIT_INTERRUPTED,
+                        "sha256 checksum not found [bytes: %llu]", (unsigned long long)save->bytes);
+    return ctl_fail(save->error, CTL_EXIT_INTERRUPTED, "the received snapshot is damaged: %s", why);
+}
+
+static bool save_to(struct save *save, const char *part, const char *path)
+{
+    const struct ctl *ctl = save->ctl;
+    struct client *client = NULL;
+    save->fd = open(part, O_RDWR | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
+    if (save->fd < 0)
+        return ctl_fail(save->error, CTL_EXIT_INTERRUPTED, "could not open %s (%s)", part,
+                        strerror(errno));
+    bool ok = ctl_client_open(ctl, ctl->args.endpoints, 1, &client, save->error) &&
+              fetch(save, client) && hash_check(save);
+    client_close(client);
+    ctl_progress_end(&save->progress);
+    if (ok && fsync(save->fd) != 0)
+        ok = save_fail(save, "fsync");
+    if (ok && rename(part, path) != 0)
+        ok = ctl_fail(save->error, CTL_EXIT_INTERRUPTED, "could not rename %s to %s (%s)", part,
+                      path, strerror(errno));
+    close(save->fd);
+    if (!ok)
+        IGNORE(unlink(part) != 0, "the error that is reported came first");
+    return ok;
+}
+
+static bool save_run_checked(struct save *save, const char *path)
+{
+    char *part = NULL;
+    if (asprintf(&part, "%s.part", path) < 0)
+        return ctl_fail(save->error, CTL_EXIT_INTERRUPTED, "out of memory");
+    bool ok = save_to(save, part, path);
+    free(part);
+    return ok;
+}
+
+static enum ctl_exit save_run(struct ctl *ctl)
+{
+    struct ctl_error error;
+    const struct ctl_value *timeout = &ctl->args.values[CTL_FLAG_COMMAND_TIMEOUT];
+    struct save save = {
+        .ctl = ctl,
+        .error = &error,
+        .deadline_ms = timeout->given ? client_now_ms() + timeout->ms : UINT64_MAX,
+    };
+    bool ok = ctl->args.argument_count == 1 ||
+              ctl_fail(&error, CTL_EXIT_BAD_ARGS, "snapshot save expects one argument <filename>");
+    ok = ok && (ctl->args.endpoint_count == 1 ||
+                ctl_fail(&error, CTL_EXIT_INTERRUPTED,
+                         "snapshot must be requested to one selected node, not multiple"));
+    ctl_progress_init(&save.progress);
+    if (!ok || !save_run_checked(&save, ctl_argument(ctl, 0)))
+        return ctl_report(ctl, &error);
+    fprintf(ctl->out, "Snapshot saved at %s\n", ctl_argument(ctl, 0));
+    if (save.version[0] != '\0')
+        fprintf(ctl->out, "Server version %s\n", save.version);
+    return CTL_EXIT_SUCCESS;
+}
+
+const struct ctl_command ctl_snapshot_commands[] = {
+    {
+        .name = "snapshot save",
+        .arguments = "<file>",
+        .summary = "Stores a snapshot of the one member in --endpoints",
+        .details = "It has all that the member has applied, with or without a quorum. A lost\n"
+                   "connection is taken up again.",
+        .run = save_run,
+    },
+    {
+        .name = "snapshot export",
+        .arguments = "--etcd <file>",
+        .summary = "Stores a snapshot that etcd can be restored from",
+        .details = "The same as snapshot save, whose files have etcd's format. In etcd:\n"
+                   "    etcdutl snapshot restore <file> --data-dir <directory>",
+        .run = save_run,
+        .flags = CTL_COMMAND_FLAGS(CTL_FLAG_EXPORT_ETCD),
+    },
+    { 0 },
+};

@@ -1,0 +1,217 @@
+/* snapshot status and hashkv: print what a snapshot file contains. Holdfast's snapshots have etcd's
+ * file format, so these commands work for both. */
+#include <errno.h>
+#include <fcntl.h>
+#include <inttypes.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "rpc/loop/plain_files.h"
+#include "storage/snapshot/etcd_status.h"
+#include "tools/ctl/cli/rows.h"
+#include "tools/ctl/cli/show.h"
+#include "tools/ctl/cli/text.h"
+#include "tools/ctl/commands.h"
+
+#define COUNT(array) (sizeof(array) / sizeof(array)[0])
+
+/* ---- forms; etcdutl writes them whole, zeros too ---- */
+
+static struct ctl_rows status_rows(const struct etcd_status *status)
+{
+    static const char *const headings[] = { "HASH", "REVISION", "TOTAL KEYS", "TOTAL SIZE",
+                                            "VERSION" };
+    struct ctl_rows rows = ctl_rows_make(headings, COUNT(headings), 1);
+    char size[TEXT_SIZE_BYTES_MAX];
+    text_format_bytes(size, status->size_bytes);
+    ctl_rows_set(&rows, 0, 0, "%" PRIx32, status->hash);
+    ctl_rows_set(&rows, 0, 1, "%" PRId64, status->revision);
+    ctl_rows_set(&rows, 0, 2, "%" PRIu64, status->key_count);
+    ctl_rows_set(&rows, 0, 3, "%s", size);
+    ctl_rows_set(&rows, 0, 4, "%s", status->version);
+    return rows;
+}
+
+static void status_simple(const struct ctl *ctl, const void *answer)
+{
+    ctl_rows_print_simple(ctl->out, status_rows(answer));
+}
+
+static void status_table(const struct ctl *ctl, const void *answer)
+{
+    ctl_rows_print_table(ctl->out, status_rows(answer));
+}
+
+static void status_json(const struct ctl *ctl, const void *answer)
+{
+    const struct etcd_status *s = answer;
+    fprintf(ctl->out,
+            "{\"hash\":%" PRIu32 ",\"revision\":%" PRId64 ",\"totalKey\":%" PRIu64
+            ",\"totalSize\":%" PRIu64 ",\"version\":\"%s\"}\n",
+            s->hash, s->revision, s->key_count, s->size_bytes, s->version);
+}
+
+static void status_fields(const struct ctl *ctl, const void *answer)
+{
+    const struct etcd_status *s = answer;
+    ctl_field_u64(ctl, "Hash", s->hash);
+    ctl_field_i64(ctl, "Revision", s->revision);
+    ctl_field_u64(ctl, "Keys", s->key_count);
+    ctl_field_u64(ctl, "Size", s->size_bytes);
+    fprintf(ctl->out, "\"Version\" : %s\n", s->version);
+}
+
+static const struct ctl_form status_form = { {
+    [CTL_SIMPLE] = status_simple,
+    [CTL_JSON] = status_json,
+    [CTL_FIELDS] = status_fields,
+    [CTL_TABLE] = status_table,
+} };
+
+static struct ctl_rows hash_rows(const struct etcd_hash_kv *hash)
+{
+    static const char *const headings[] = { "HASH", "HASH REVISION", "COMPACT REVISION" };
+    struct ctl_rows rows = ctl_rows_make(headings, COUNT(headings), 1);
+    ctl_rows_set(&rows, 0, 0, "%" PRIu32, hash->hash);
+    ctl_rows_set(&rows, 0, 1, "%" PRId64, hash->revision);
+    ctl_rows_set(&rows, 0, 2, "%" PRId64, hash->compact_revision);
+    return rows;
+}
+
+static void hash_simple(const struct ctl *ctl, const void *answer)
+{
+    ctl_rows_print_simple(ctl->out, hash_rows(answer));
+}
+
+static void hash_table(const struct ctl *ctl, const void *answer)
+{
+    ctl_rows_print_table(ctl->out, hash_rows(answer));
+}
+
+static void hash_json(const struct ctl *ctl, const void *answer)
+{
+    const struct etcd_hash_kv *h = answer;
+    fprintf(ctl->out,
+            "{\"hash\":%" PRIu32 ",\"hashRevision\":%" PRId64 ",\"compactRevision\":%" PRId64 "}\n",
+            h->hash, h->revision, h->compact_revision);
+}
+
+static void hash_fields(const struct ctl *ctl, const void *answer)
+{
+    const struct etcd_hash_kv *h = answer;
+    ctl_field_u64(ctl, "Hash", h->hash);
+    ctl_field_i64(ctl, "Hash revision", h->revision);
+    ctl_field_i64(ctl, "Compact revision", h->compact_revision);
+}
+
+static const struct ctl_form hash_form = { {
+    [CTL_SIMPLE] = hash_simple,
+    [CTL_JSON] = hash_json,
+    [CTL_FIELDS] = hash_fields,
+    [CTL_TABLE] = hash_table,
+} };
+
+/* ---- files ---- */
+
+static bool file_fail(const struct ctl *ctl, const struct etcd_file *file, enum bolt_err err,
+                      struct ctl_error *ret_error)
+{
+    const char *why = file->bolt.detail;
+    return ctl_fail(ret_error, CTL_EXIT_ERROR, "%s: %s%s%s", ctl_argument(ctl, 0),
+                    bolt_strerror(err), why[0] ? ": " : "", why);
+}
+
+/* Opens the file named by the only argument. The caller closes *ret_fd. */
+static bool file_open(const struct ctl *ctl, const struct ctl_form *form, struct etcd_file *file,
+                      int *ret_fd, struct ctl_error *ret_error)
+{
+    if (ctl->args.argument_count != 1)
+        return ctl_fail(ret_error, CTL_EXIT_BAD_ARGS, "%s requires exactly one argument",
+                        ctl->args.command->name);
+    if (!ctl_form_check(ctl, form, ret_error))
+        return false;
+    int fd = open(ctl_argument(ctl, 0), O_RDONLY | O_CLOEXEC);
+    if (fd < 0)
+        return ctl_fail(ret_error, CTL_EXIT_ERROR, "cannot open %s: %s", ctl_argument(ctl, 0),
+                        strerror(errno));
+    enum bolt_err err = etcd_file_open(file, plain_files_io(), fd);
+    if (err == BOLT_OK) {
+        *ret_fd = fd;
+        return true;
+    }
+    close(fd);
+    return file_fail(ctl, file, err, ret_error);
+}
+
+static enum ctl_exit status_run(struct ctl *ctl)
+{
+    struct ctl_error error;
+    struct etcd_file file;
+    struct etcd_status status;
+    int fd;
+    if (!file_open(ctl, &status_form, &file, &fd, &error))
+        return ctl_report(ctl, &error);
+    enum bolt_err err = etcd_status_read(&file, &status);
+    close(fd);
+    if (err != BOLT_OK) {
+        file_fail(ctl, &file, err, &error);
+        return ctl_report(ctl, &error);
+    }
+    ctl_show(ctl, &status_form, &status);
+    return CTL_EXIT_SUCCESS;
+}
+
+static enum ctl_exit hash_run(struct ctl *ctl)
+{
+    struct ctl_error error;
+    struct etcd_file file;
+    struct etcd_hash_kv hash;
+    int fd;
+    if (!file_open(ctl, &hash_form, &file, &fd, &error))
+        return ctl_report(ctl, &error);
+    enum bolt_err err =
+        etcd_hash_kv_read(&file, ctl->args.values[CTL_FLAG_HASHKV_REV].number, &hash);
+    close(fd);
+    if (err != BOLT_OK) {
+        file_fail(ctl, &file, err, &error);
+        return ctl_report(ctl, &error);
+    }
+    ctl_show(ctl, &hash_form, &hash);
+    return CTL_EXIT_SUCCESS;
+}
+
+const struct ctl_command ctl_snapshot_file_commands[] = {
+    {
+        .name = "snapshot status",
+        .arguments = "<file>",
+        .summary = "Prints revision, number of keys and size of a snapshot file",
+        .details =
+            "The columns are hash, revision, total keys, total size, version: of a snapshot\n"
+            "of Holdfast or etcd, or of etcd's database.",
+        .run = status_run,
+    },
+    {
+        .name = "snapshot restore",
+        .arguments = "<file> --data-dir <directory>",
+        .summary = "Restores a snapshot to the data directory of a new cluster's member",
+        .details =
+            "Once for each member, with the same file and the same --initial-cluster; then start\n"
+            "them with these flags. <file> is a snapshot of Holdfast or etcd, or the data\n"
+            "directory of an etcd that was stopped.",
+        .run = ctl_snapshot_restore_run,
+        .flags = CTL_COMMAND_FLAGS(
+            CTL_FLAG_RESTORE_DATA_DIR, CTL_FLAG_RESTORE_NAME, CTL_FLAG_RESTORE_CLUSTER,
+            CTL_FLAG_RESTORE_TOKEN, CTL_FLAG_RESTORE_PEER_URLS, CTL_FLAG_RESTORE_BUMP,
+            CTL_FLAG_RESTORE_KEEP, CTL_FLAG_RESTORE_SKIP_HASH, CTL_FLAG_RESTORE_COMPACTED,
+            CTL_FLAG_RESTORE_WAL_DIR, CTL_FLAG_RESTORE_MMAP, CTL_FLAG_ENCRYPTION_KEY),
+    },
+    {
+        .name = "hashkv",
+        .arguments = "<file>",
+        .summary = "Prints the KV history hash of a given file",
+        .details = "The hash is etcd's: snapshots with the same history have the same.",
+        .run = hash_run,
+        .flags = CTL_COMMAND_FLAGS(CTL_FLAG_HASHKV_REV),
+    },
+    { 0 },
+};

@@ -1,0 +1,104 @@
+#include <inttypes.h>
+
+#include "tools/ctl/cli/show.h"
+#include "tools/ctl/cli/text.h"
+#include "tools/ctl/commands.h"
+#include "tools/ctl/etcd/requests.h"
+
+#include "maintenance.pb-c.h"
+
+static bool id_read(struct ctl *ctl, uint64_t *ret_id, struct ctl_error *ret_error)
+{
+    const char *why = NULL;
+    struct ctl_error ignored; /* etcdctl has other words for it here */
+    if (ctl->args.argument_count != 1)
+        return ctl_fail(ret_error, CTL_EXIT_BAD_ARGS, "move-leader command needs 1 argument");
+    const char *text = ctl_argument(ctl, 0);
+    return ctl_member_read(ctl, text, ret_id, &ignored) ||
+           text_parse_uint(text, 16, ret_id, &why) ||
+           ctl_fail(ret_error, CTL_EXIT_BAD_ARGS, "strconv.ParseUint: parsing \"%s\": %s", text,
+                    why);
+}
+
+/* Returns a client of the endpoint if that is the leader, otherwise NULL, which is not an error. */
+static struct client *leader_client(struct ctl *ctl, size_t i, uint64_t *ret_leader)
+{
+    struct client *client = NULL;
+    struct ctl_error error;
+    struct client_error why;
+    ProtobufCMessage *response = NULL;
+    Etcdserverpb__StatusRequest request = ETCDSERVERPB__STATUS_REQUEST__INIT;
+    if (!ctl_client_open(ctl, &ctl->args.endpoints[i], 1, &client, &error))
+        return NULL;
+    bool leads = false;
+    if (client_call(client, &client_maintenance_status, &request.base, &response, &why)) {
+        const Etcdserverpb__StatusResponse *status = (const Etcdserverpb__StatusResponse *)response;
+        leads = status->leader != 0 && status->header->member_id == status->leader;
+        *ret_leader = status->leader;
+        protobuf_c_message_free_unpacked(response, NULL);
+    }
+    if (leads)
+        return client;
+    client_close(client);
+    return NULL;
+}
+
+/* The answer together with both ids, which it does not contain. */
+struct moved {
+    uint64_t from;
+    uint64_t to;
+    const ProtobufCMessage *response;
+};
+
+static void moved_simple(const struct ctl *ctl, const void *answer)
+{
+    const struct moved *moved = answer;
+    fprintf(ctl->out, "Leadership transferred from %" PRIx64 " to %" PRIx64 "\n", moved->from,
+            moved->to);
+}
+
+static void moved_json(const struct ctl *ctl, const void *answer)
+{
+    ctl_show_json(ctl, ((const struct moved *)answer)->response);
+}
+
+static void moved_protobuf(const struct ctl *ctl, const void *answer)
+{
+    ctl_show_protobuf(ctl, ((const struct moved *)answer)->response);
+}
+
+static const struct ctl_form moved_form = { {
+    [CTL_SIMPLE] = moved_simple,
+    [CTL_JSON] = moved_json,
+    [CTL_PROTOBUF] = moved_protobuf,
+} };
+
+/* Only the leader can hand over its leadership. So the command looks for it among the endpoints, as
+ * etcdctl does. */
+enum ctl_exit ctl_move_leader_run(struct ctl *ctl)
+{
+    struct ctl_error error = { 0 };
+    Etcdserverpb__MoveLeaderRequest request = ETCDSERVERPB__MOVE_LEADER_REQUEST__INIT;
+    uint64_t leader = 0;
+    if (!id_read(ctl, &request.targetid, &error) || !ctl_form_check(ctl, &moved_form, &error))
+        return ctl_report(ctl, &error);
+    struct client *client = NULL;
+    for (size_t i = 0; i < ctl->args.endpoint_count && !client; i++)
+        client = leader_client(ctl, i, &leader);
+    if (!client) {
+        ctl_fail(&error, CTL_EXIT_BAD_ARGS, "no leader endpoint given among --endpoints");
+        return ctl_report(ctl, &error);
+    }
+    struct client_error why;
+    ProtobufCMessage *response = NULL;
+    bool ok = client_call(client, &client_maintenance_move_leader, &request.base, &response, &why);
+    if (!ok)
+        ctl_error_of_call(&why, &error);
+    client_close(client);
+    if (!ok)
+        return ctl_report(ctl, &error);
+    ctl_show(ctl, &moved_form,
+             &(struct moved){ .from = leader, .to = request.targetid, .response = response });
+    protobuf_c_message_free_unpacked(response, NULL);
+    return CTL_EXIT_SUCCESS;
+}

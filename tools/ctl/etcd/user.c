@@ -1,0 +1,294 @@
+#include <string.h>
+
+#include "base/assert.h"
+#include "tools/ctl/cli/call.h"
+#include "tools/ctl/cli/password.h"
+#include "tools/ctl/cli/text.h"
+#include "tools/ctl/commands.h"
+#include "tools/ctl/etcd/role.h"
+
+#include "auth.pb-c.h"
+
+/* The name and password of the one user that a run adds or changes. */
+static char new_user[CTL_PASSWORD_BYTES_MAX];
+static char new_password[CTL_PASSWORD_BYTES_MAX];
+
+static bool password_get(const struct ctl *ctl, const char *user, struct ctl_error *ret_error)
+{
+    if (ctl->args.values[CTL_FLAG_USER_INTERACTIVE].is_true)
+        return ctl_password_choose(user, new_password, ret_error);
+    ctl_password_read(ctl->in, new_password);
+    return true;
+}
+
+/* ---- add ---- */
+
+/* Takes the name and password from "name", "name:password" and the flags. */
+static bool new_user_parse(const struct ctl *ctl, struct ctl_error *ret_error)
+{
+    const struct ctl_value *values = ctl->args.values;
+    struct slice given = values[CTL_FLAG_USER_NEW_PASSWORD].text;
+    const char *name = ctl_argument(ctl, 0);
+    const char *colon = strchr(name, ':');
+    bool is_name_alone = values[CTL_FLAG_USER_NO_PASSWORD].is_true || given.size > 0;
+    size_t size = colon == NULL || is_name_alone ? strlen(name) : (size_t)(colon - name);
+    if (size >= sizeof new_user || given.size >= sizeof new_password ||
+        (colon != NULL && strlen(colon + 1) >= sizeof new_password))
+        return ctl_fail(ret_error, CTL_EXIT_BAD_ARGS, "the name or the password is too long");
+    memcpy(new_user, name, size);
+    new_user[size] = '\0';
+    if (values[CTL_FLAG_USER_NO_PASSWORD].is_true)
+        return true;
+    if (given.size > 0) {
+        memcpy(new_password, given.data, given.size);
+        new_password[given.size] = '\0';
+        return true;
+    }
+    if (colon == NULL)
+        return password_get(ctl, new_user, ret_error);
+    memcpy(new_password, colon + 1, strlen(colon + 1) + 1);
+    return size > 0 || ctl_fail(ret_error, CTL_EXIT_BAD_ARGS, "empty user name is not allowed");
+}
+
+static bool add_fill(const struct ctl *ctl, void *request, struct ctl_error *ret_error)
+{
+    static Authpb__UserAddOptions options;
+    Etcdserverpb__AuthUserAddRequest *r = request;
+    if (!new_user_parse(ctl, ret_error))
+        return false;
+    authpb__user_add_options__init(&options);
+    options.no_password = ctl->args.values[CTL_FLAG_USER_NO_PASSWORD].is_true;
+    r->name = new_user;
+    r->password = new_password;
+    r->options = &options;
+    return true;
+}
+
+static void add_simple(const struct ctl *ctl, const void *answer)
+{
+    (void)answer;
+    fprintf(ctl->out, "User %s created\n", new_user);
+}
+
+static const struct ctl_form add_form = { {
+    [CTL_SIMPLE] = add_simple,
+    [CTL_JSON] = ctl_show_json,
+    [CTL_FIELDS] = ctl_show_fields_header,
+    [CTL_PROTOBUF] = ctl_show_protobuf,
+} };
+
+static const struct ctl_call add = {
+    .method = &client_auth_user_add,
+    .form = &add_form,
+    .argument_min = 1,
+    .argument_max = 1,
+    .misuse = "user add command requires user name as its argument",
+    .fill = add_fill,
+};
+
+/* ---- passwd, delete, roles ---- */
+
+static bool passwd_fill(const struct ctl *ctl, void *request, struct ctl_error *ret_error)
+{
+    Etcdserverpb__AuthUserChangePasswordRequest *r = request;
+    r->name = ctl_pb_of_text(ctl_argument(ctl, 0));
+    r->password = new_password;
+    return password_get(ctl, r->name, ret_error);
+}
+
+static const struct ctl_call passwd = {
+    .method = &client_auth_user_change_password,
+    .form = &ctl_form_said,
+    .argument_min = 1,
+    .argument_max = 1,
+    .misuse = "user passwd command requires user name as its argument",
+    .fill = passwd_fill,
+    .says = "Password updated",
+};
+
+static bool delete_fill(const struct ctl *ctl, void *request, struct ctl_error *ret_error)
+{
+    (void)ret_error;
+    ((Etcdserverpb__AuthUserDeleteRequest *)request)->name = ctl_pb_of_text(ctl_argument(ctl, 0));
+    return true;
+}
+
+static const struct ctl_call deletion = {
+    .method = &client_auth_user_delete,
+    .form = &ctl_form_said,
+    .argument_min = 1,
+    .argument_max = 1,
+    .misuse = "user delete command requires user name as its argument",
+    .fill = delete_fill,
+    .says = "User %1 deleted",
+};
+
+static bool grant_fill(const struct ctl *ctl, void *request, struct ctl_error *ret_error)
+{
+    (void)ret_error;
+    Etcdserverpb__AuthUserGrantRoleRequest *r = request;
+    r->user = ctl_pb_of_text(ctl_argument(ctl, 0));
+    r->role = ctl_pb_of_text(ctl_argument(ctl, 1));
+    return true;
+}
+
+static const struct ctl_call grant = {
+    .method = &client_auth_user_grant_role,
+    .form = &ctl_form_said,
+    .argument_min = 2,
+    .argument_max = 2,
+    .misuse = "user grant command requires user name and role name as its argument",
+    .fill = grant_fill,
+    .says = "Role %2 is granted to user %1",
+};
+
+static bool revoke_fill(const struct ctl *ctl, void *request, struct ctl_error *ret_error)
+{
+    (void)ret_error;
+    Etcdserverpb__AuthUserRevokeRoleRequest *r = request;
+    r->name = ctl_pb_of_text(ctl_argument(ctl, 0));
+    r->role = ctl_pb_of_text(ctl_argument(ctl, 1));
+    return true;
+}
+
+static const struct ctl_call revoke = {
+    .method = &client_auth_user_revoke_role,
+    .form = &ctl_form_said,
+    .argument_min = 2,
+    .argument_max = 2,
+    .misuse = "user revoke-role requires user name and role name as its argument",
+    .fill = revoke_fill,
+    .says = "Role %2 is revoked from user %1",
+};
+
+/* ---- get, list ---- */
+
+static void get_simple(const struct ctl *ctl, const void *answer)
+{
+    const Etcdserverpb__AuthUserGetResponse *r = answer;
+    fprintf(ctl->out, "User: %s\nRoles:", ctl_argument(ctl, 0));
+    for (size_t i = 0; i < r->n_roles; i++)
+        fprintf(ctl->out, " %s", r->roles[i]);
+    fputc('\n', ctl->out);
+}
+
+static const struct ctl_form get_form = { {
+    [CTL_SIMPLE] = get_simple,
+    [CTL_JSON] = ctl_show_json,
+    [CTL_PROTOBUF] = ctl_show_protobuf,
+} };
+
+/* Prints the permissions of the user's roles, one role after the other. */
+static enum ctl_exit show_details(struct ctl *ctl, const Etcdserverpb__AuthUserGetResponse *user)
+{
+    fprintf(ctl->out, "User: %s\n", ctl_argument(ctl, 0));
+    for (size_t i = 0; i < user->n_roles; i++) {
+        struct ctl_error error;
+        ProtobufCMessage *role = NULL;
+        Etcdserverpb__AuthRoleGetRequest request = ETCDSERVERPB__AUTH_ROLE_GET_REQUEST__INIT;
+        request.role = user->roles[i];
+        fputc('\n', ctl->out);
+        if (!ctl_call(ctl, &client_auth_role_get, &request.base, &role, &error))
+            return ctl_report(ctl, &error);
+        ctl_print_role(ctl, user->roles[i], (const void *)role);
+        protobuf_c_message_free_unpacked(role, NULL);
+    }
+    return CTL_EXIT_SUCCESS;
+}
+
+static enum ctl_exit get_run(struct ctl *ctl)
+{
+    struct ctl_error error;
+    ProtobufCMessage *response = NULL;
+    Etcdserverpb__AuthUserGetRequest request = ETCDSERVERPB__AUTH_USER_GET_REQUEST__INIT;
+    bool ok =
+        ctl->args.argument_count == 1 ||
+        ctl_fail(&error, CTL_EXIT_BAD_ARGS, "user get command requires user name as its argument");
+    if (ok)
+        request.name = ctl_pb_of_text(ctl_argument(ctl, 0));
+    if (!ok || !ctl_form_check(ctl, &get_form, &error) ||
+        !ctl_call(ctl, &client_auth_user_get, &request.base, &response, &error))
+        return ctl_report(ctl, &error);
+    enum ctl_exit code = CTL_EXIT_SUCCESS;
+    if (ctl->args.values[CTL_FLAG_USER_DETAIL].is_true)
+        code = show_details(ctl, (const void *)response);
+    else
+        ctl_show(ctl, &get_form, response);
+    protobuf_c_message_free_unpacked(response, NULL);
+    return code;
+}
+
+static void list_simple(const struct ctl *ctl, const void *answer)
+{
+    const Etcdserverpb__AuthUserListResponse *r = answer;
+    for (size_t i = 0; i < r->n_users; i++)
+        fprintf(ctl->out, "%s\n", r->users[i]);
+}
+
+static const struct ctl_form list_form = { {
+    [CTL_SIMPLE] = list_simple,
+    [CTL_JSON] = ctl_show_json,
+    [CTL_PROTOBUF] = ctl_show_protobuf,
+} };
+
+static const struct ctl_call list = {
+    .method = &client_auth_user_list,
+    .form = &list_form,
+    .misuse = "user list command requires no arguments",
+};
+
+const struct ctl_command ctl_user_commands[] = {
+    {
+        .name = "user add",
+        .arguments = "<name>[:<password>]",
+        .summary = "Adds a user",
+        .run = ctl_call_run,
+        .flags = CTL_COMMAND_FLAGS(CTL_FLAG_USER_INTERACTIVE, CTL_FLAG_USER_NEW_PASSWORD,
+                                   CTL_FLAG_USER_NO_PASSWORD),
+        .call = &add,
+    },
+    {
+        .name = "user delete",
+        .arguments = "<name>",
+        .summary = "Deletes a user",
+        .run = ctl_call_run,
+        .call = &deletion,
+    },
+    {
+        .name = "user get",
+        .arguments = "<name>",
+        .summary = "Prints the roles of a user",
+        .run = get_run,
+        .flags = CTL_COMMAND_FLAGS(CTL_FLAG_USER_DETAIL),
+    },
+    {
+        .name = "user list",
+        .arguments = "",
+        .summary = "Lists all users",
+        .run = ctl_call_run,
+        .call = &list,
+    },
+    {
+        .name = "user passwd",
+        .arguments = "<name>",
+        .summary = "Changes the password of a user",
+        .run = ctl_call_run,
+        .flags = CTL_COMMAND_FLAGS(CTL_FLAG_USER_INTERACTIVE),
+        .call = &passwd,
+    },
+    {
+        .name = "user grant-role",
+        .arguments = "<name> <role>",
+        .summary = "Gives a role to a user",
+        .run = ctl_call_run,
+        .call = &grant,
+    },
+    {
+        .name = "user revoke-role",
+        .arguments = "<name> <role>",
+        .summary = "Takes a role from a user",
+        .run = ctl_call_run,
+        .call = &revoke,
+    },
+    { 0 },
+};

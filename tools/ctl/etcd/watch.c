@@ -1,0 +1,357 @@
+#include "base/buffer.h"
+#include "tools/ctl/cli/watcher.h"
+
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "base/assert.h"
+#include "tools/ctl/cli/program.h"
+#include "tools/ctl/cli/text.h"
+#include "tools/ctl/commands.h"
+#include "tools/ctl/etcd/kv_form.h"
+#include "tools/ctl/etcd/requests.h"
+#include "tools/ctl/etcd/txn_parse.h"
+
+/* Reads an environment variable. The variables may name the key and the range end to watch, but not
+ * together with a key on the command line. */
+static const char *variable(const char *name)
+{
+    const char *value = getenv(name);
+    return value == NULL ? "" : value;
+}
+
+/* ---- responses ---- */
+
+static const char *event_name(const Mvccpb__Event *event)
+{
+    return event->type == MVCCPB__EVENT__EVENT_TYPE__PUT ? "PUT" : "DELETE";
+}
+
+static void watch_simple(const struct ctl *ctl, const void *answer)
+{
+    const Etcdserverpb__WatchResponse *r = answer;
+    for (size_t i = 0; i < r->n_events; i++) {
+        fprintf(ctl->out, "%s\n", event_name(r->events[i]));
+        if (r->events[i]->prev_kv != NULL)
+            ctl_print_kv(ctl, r->events[i]->prev_kv);
+        ctl_print_kv(ctl, r->events[i]->kv);
+    }
+}
+
+static void watch_fields(const struct ctl *ctl, const void *answer)
+{
+    const Etcdserverpb__WatchResponse *r = answer;
+    ctl_field_header(ctl, r->header);
+    for (size_t i = 0; i < r->n_events; i++) {
+        fprintf(ctl->out, "\"Type\" : %s\n", event_name(r->events[i]));
+        if (r->events[i]->prev_kv != NULL)
+            ctl_field_kv(ctl, "Prev", r->events[i]->prev_kv);
+        ctl_field_kv(ctl, "", r->events[i]->kv);
+    }
+}
+
+/* The field names are those of Go's client, not those of the message. */
+static void watch_json(const struct ctl *ctl, const void *answer)
+{
+    static const Etcdserverpb__ResponseHeader none = ETCDSERVERPB__RESPONSE_HEADER__INIT;
+    const Etcdserverpb__WatchResponse *r = answer;
+    fputs("{\"Header\":", ctl->out);
+    ctl_json_message(ctl, r->header == NULL ? &none.base : &r->header->base);
+    fputs(r->n_events == 0 ? ",\"Events\":null" : ",\"Events\":[", ctl->out);
+    for (size_t i = 0; i < r->n_events; i++) {
+        fputs(i == 0 ? "" : ",", ctl->out);
+        ctl_json_message(ctl, &r->events[i]->base);
+    }
+    fprintf(ctl->out,
+            "%s,\"CompactRevision\":%" PRId64 ",\"Canceled\":%s,\"Created\":%s,"
+            "\"CancelReason\":\"\"}\n",
+            r->n_events == 0 ? "" : "]", r->compact_revision, r->canceled ? "true" : "false",
+            r->created ? "true" : "false");
+}
+
+static void watch_protobuf(const struct ctl *ctl, const void *answer)
+{
+    Etcdserverpb__WatchResponse shown = *(const Etcdserverpb__WatchResponse *)answer;
+    shown.watch_id = 0; /* watch_id and reason are for this program only */
+    shown.cancel_reason = ctl_pb_of_text("");
+    ctl_show_protobuf(ctl, &shown);
+}
+
+static const struct ctl_form watch_form = { {
+    [CTL_SIMPLE] = watch_simple,
+    [CTL_JSON] = watch_json,
+    [CTL_FIELDS] = watch_fields,
+    [CTL_PROTOBUF] = watch_protobuf,
+} };
+
+/* ---- one watch ---- */
+
+struct plan {
+    Etcdserverpb__WatchCreateRequest request;
+    uint8_t *range_end; /* owned, may be NULL */
+    struct slice program[CTL_ARGUMENT_COUNT_MAX];
+    size_t program_count; /* 0: no program */
+};
+
+/* Parses [key] [range_end] [--] [program argument...]. Key and end may come from the
+ * environment. */
+static bool plan_parse(const struct ctl_args *args, struct plan *ret_plan,
+                       struct ctl_error *ret_error)
+{
+    const char *key = variable("ETCDCTL_WATCH_KEY");
+    const char *end = variable("ETCDCTL_WATCH_RANGE_END");
+    struct ctl_args keys = *args;
+    bool has_program = args->dashes_at <= args->argument_count;
+    *ret_plan = (struct plan){ 0 };
+    if (has_program) {
+        keys.argument_count = args->dashes_at;
+        ret_plan->program_count = args->argument_count - args->dashes_at;
+        memcpy(ret_plan->program, args->arguments + args->dashes_at,
+               ret_plan->program_count * sizeof args->arguments[0]);
+        if (ret_plan->program_count == 0)
+            return ctl_fail(ret_error, CTL_EXIT_BAD_ARGS,
+                            "bad number of arguments (found separator --, but no commands)");
+    }
+    if (key[0] != '\0') {
+        if (keys.argument_count > 0)
+            return ctl_fail(ret_error, CTL_EXIT_BAD_ARGS,
+                            "bad number of arguments (found conflicting environment key)");
+        keys.arguments[keys.argument_count++] = slice_of_text(key);
+        if (end[0] != '\0')
+            keys.arguments[keys.argument_count++] = slice_of_text(end);
+    }
+    if (keys.argument_count == 0)
+        return ctl_fail(ret_error, CTL_EXIT_BAD_ARGS, "bad number of arguments");
+    const struct ctl_value *values = args->values;
+    Etcdserverpb__WatchCreateRequest request = ETCDSERVERPB__WATCH_CREATE_REQUEST__INIT;
+    if (keys.argument_count > 1 && values[CTL_FLAG_WATCH_PREFIX].is_true)
+        return ctl_fail(ret_error, CTL_EXIT_BAD_ARGS,
+                        "`range_end` and `--prefix` are mutually exclusive");
+    request.start_revision = values[CTL_FLAG_WATCH_REV].number;
+    request.prev_kv = values[CTL_FLAG_WATCH_PREV_KV].is_true;
+    request.progress_notify = values[CTL_FLAG_WATCH_PROGRESS].is_true;
+    bool ok = ctl_range_parse(&keys, values[CTL_FLAG_WATCH_PREFIX].is_true, false, &request.key,
+                              &request.range_end, &ret_plan->range_end, ret_error);
+    ret_plan->request = request;
+    return ok;
+}
+
+/* ---- events ---- */
+
+/* Makes NAME="value", quoted as Go does. */
+static char *variable_make(const char *name, struct slice value)
+{
+    char *text = NULL;
+    size_t size = 0;
+    FILE *out = open_memstream(&text, &size);
+    if (out == NULL)
+        return NULL;
+    fprintf(out, "%s=", name);
+    text_print_quoted(out, value);
+    return fclose(out) == 0 ? text : NULL;
+}
+
+static bool program_run(const struct ctl *ctl, const struct plan *plan, int64_t revision,
+                        const Mvccpb__Event *event)
+{
+    struct ctl_error error;
+    char number[64];
+    IGNORE(snprintf(number, sizeof number, "ETCD_WATCH_REVISION=%" PRId64, revision) < 0,
+           "it fits");
+    char *variables[] = {
+        number,
+        variable_make("ETCD_WATCH_EVENT_TYPE", slice_of_text(event_name(event))),
+        variable_make("ETCD_WATCH_KEY", slice_of_pb(event->kv->key)),
+        variable_make("ETCD_WATCH_VALUE", slice_of_pb(event->kv->value)),
+        NULL,
+    };
+    bool ok = ctl_program_run(plan->program, plan->program_count, variables, &error);
+    for (size_t i = 1; i < 4; i++)
+        free(variables[i]);
+    if (ok)
+        return true;
+    fputs("command [", ctl->errors);
+    for (size_t i = 0; i < plan->program_count; i++) {
+        fputs(i == 0 ? "" : " ", ctl->errors);
+        text_print_quoted(ctl->errors, plan->program[i]);
+    }
+    fprintf(ctl->errors, "] error (%s)\n", error.text);
+    return false;
+}
+
+/* Prints a response and runs the program for its events. False: the program failed, which ends the
+ * command. */
+static bool response_show(const struct ctl *ctl, const struct plan *plan,
+                          const Etcdserverpb__WatchResponse *r)
+{
+    bool is_progress = r->n_events == 0 && !r->canceled && r->compact_revision == 0;
+    if (r->canceled)
+        fprintf(ctl->errors, "watch was canceled (%s)\n",
+                r->compact_revision != 0 ? "etcdserver: mvcc: required revision has been compacted"
+                                         : r->cancel_reason);
+    if (is_progress)
+        fprintf(ctl->out, "progress notify: %" PRId64 "\n", r->header->revision);
+    ctl_show(ctl, &watch_form, r);
+    fflush(ctl->out);
+    for (size_t i = 0; plan->program_count > 0 && i < r->n_events; i++) {
+        if (!program_run(ctl, plan, r->header->revision, r->events[i]))
+            return false;
+    }
+    return true;
+}
+
+static enum ctl_exit watch_one(struct ctl *ctl, struct plan *plan)
+{
+    struct ctl_error error;
+    struct client_error why;
+    struct ctl_watcher *watcher = NULL;
+    Etcdserverpb__WatchResponse *response = NULL;
+    if (!ctl_watcher_open(ctl, &watcher, &error))
+        return ctl_report(ctl, &error);
+    bool ok = ctl_watcher_add(watcher, 1, &plan->request);
+    bool is_canceled = false;
+    while (ok && !is_canceled && ctl_watcher_next(watcher, -1, &response, &why)) {
+        ok = response_show(ctl, plan, response);
+        is_canceled = response->canceled;
+        protobuf_c_message_free_unpacked(&response->base, NULL);
+    }
+    ctl_watcher_close(watcher);
+    if (!ok)
+        return CTL_EXIT_ERROR;
+    if (!is_canceled)
+        fprintf(ctl->errors, "watch was canceled (%s)\n", why.message);
+    ctl_fail(&error, CTL_EXIT_INTERRUPTED, "watch is canceled by the server");
+    return ctl_report(ctl, &error);
+}
+
+/* ---- interactive ---- */
+
+struct session {
+    struct ctl *ctl;
+    struct ctl_watcher *watcher;
+    struct plan *plans[CTL_WATCH_COUNT_MAX + 1];
+    int64_t plan_count;
+    struct arena arena;  /* holds the words of the lines; the watches point to them */
+    struct buffer input; /* an incomplete line */
+};
+
+/* Runs a line `watch ...`. False: the command ends with the error. */
+static bool line_watch(struct session *s, const struct slice *words, size_t count, const char *line,
+                       struct ctl_error *ret_error)
+{
+    static struct ctl_args args;
+    struct plan *plan = arena_zalloc(&s->arena, sizeof *plan);
+    struct ctl_error why;
+    if (count < 2 && variable("ETCDCTL_WATCH_KEY")[0] == '\0') {
+        fprintf(s->ctl->errors, "Invalid command %s (command type or key is not provided)\n", line);
+        return true;
+    }
+    if (!ctl_parse(&args, words, count, &why))
+        return ctl_fail(ret_error, CTL_EXIT_BAD_ARGS, "%s", why.text);
+    if (plan == NULL || s->plan_count == CTL_WATCH_COUNT_MAX)
+        return ctl_fail(ret_error, CTL_EXIT_ERROR, "too many watches");
+    if (!plan_parse(&args, plan, &why) ||
+        !ctl_watcher_add(s->watcher, s->plan_count + 1, &plan->request)) {
+        fprintf(s->ctl->errors, "Invalid command %s (%s)\n", line, why.text);
+        return true;
+    }
+    s->plans[++s->plan_count] = plan;
+    return true;
+}
+
+static bool line_run(struct session *s, const char *line, struct ctl_error *ret_error)
+{
+    struct slice words[CTL_TXN_WORD_COUNT_MAX];
+    size_t count = 0;
+    if (!ctl_txn_split(&s->arena, slice_of_text(line), words, &count, ret_error))
+        return false;
+    if (count == 0)
+        fprintf(s->ctl->errors, "Invalid command: %s (watch and progress supported)\n", line);
+    else if (slice_equal(words[0], slice_of_text("watch")))
+        return line_watch(s, words, count, line, ret_error);
+    else if (slice_equal(words[0], slice_of_text("progress")))
+        ctl_watcher_ask_progress(s->watcher);
+    else
+        fprintf(s->ctl->errors, "Invalid command %s (only support watch)\n", line);
+    return true;
+}
+
+/* Reads what standard input has, and runs the complete lines. */
+static bool input_run(struct session *s, struct ctl_error *ret_error)
+{
+    char piece[BUFSIZ];
+    ssize_t got = read(fileno(s->ctl->in), piece, sizeof piece);
+    if (got <= 0)
+        return ctl_fail(ret_error, CTL_EXIT_INVALID_INPUT, "error reading watch request line: EOF");
+    if (!buffer_add(&s->input, slice_of(piece, (size_t)got)))
+        return ctl_fail(ret_error, CTL_EXIT_INVALID_INPUT, "the watch request line is too long");
+    char *line = (char *)s->input.data;
+    char *newline = NULL;
+    while ((newline = memchr(line, '\n', s->input.size)) != NULL) {
+        *newline = '\0';
+        if (!line_run(s, line, ret_error))
+            return false;
+        buffer_consume(&s->input, (size_t)(newline - line) + 1);
+    }
+    return true;
+}
+
+static bool interactive_show(struct session *s, const Etcdserverpb__WatchResponse *r)
+{
+    if (r->watch_id >= 1 && r->watch_id <= s->plan_count)
+        return response_show(s->ctl, s->plans[r->watch_id], r);
+    for (int64_t i = 1; i <= s->plan_count; i++) { /* a progress response is for all watches */
+        if (!response_show(s->ctl, s->plans[i], r))
+            return false;
+    }
+    return true;
+}
+
+static enum ctl_exit watch_interactive(struct ctl *ctl)
+{
+    static struct session s;
+    struct ctl_error error = { 0 };
+    struct client_error why;
+    Etcdserverpb__WatchResponse *response = NULL;
+    s = (struct session){ .ctl = ctl, .input = buffer_growable(CTL_INPUT_BYTES_MAX) };
+    arena_init(&s.arena, CTL_TXN_BYTES_MAX);
+    bool ok = ctl_watcher_open(ctl, &s.watcher, &error);
+    while (ok) {
+        ok = ctl_watcher_next(s.watcher, fileno(ctl->in), &response, &why);
+        if (!ok)
+            ctl_fail(&error, CTL_EXIT_INTERRUPTED, "watch is canceled by the server\n\n%s",
+                     why.message);
+        else if (response == NULL)
+            ok = input_run(&s, &error);
+        else
+            ok = interactive_show(&s, response);
+        if (response != NULL)
+            protobuf_c_message_free_unpacked(&response->base, NULL);
+    }
+    ctl_watcher_close(s.watcher);
+    for (int64_t i = 1; i <= s.plan_count; i++)
+        free(s.plans[i]->range_end);
+    buffer_done(&s.input);
+    arena_done(&s.arena);
+    return error.code == CTL_EXIT_SUCCESS ? CTL_EXIT_ERROR : ctl_report(ctl, &error);
+}
+
+enum ctl_exit ctl_watch_run(struct ctl *ctl)
+{
+    struct ctl_error error;
+    struct plan plan = { 0 };
+    const char *end = variable("ETCDCTL_WATCH_RANGE_END");
+    bool ok = variable("ETCDCTL_WATCH_KEY")[0] != '\0' || end[0] == '\0' ||
+              ctl_fail(&error, CTL_EXIT_BAD_ARGS,
+                       "ETCDCTL_WATCH_KEY is empty but got ETCDCTL_WATCH_RANGE_END=\"%s\"", end);
+    ok = ok && ctl_form_check(ctl, &watch_form, &error);
+    if (ok && ctl->args.values[CTL_FLAG_WATCH_INTERACTIVE].is_true)
+        return watch_interactive(ctl);
+    if (!ok || !plan_parse(&ctl->args, &plan, &error))
+        return ctl_report(ctl, &error);
+    enum ctl_exit code = watch_one(ctl, &plan);
+    free(plan.range_end);
+    return code;
+}

@@ -1,0 +1,276 @@
+/* The changes of the source, as changes of the target with the same revisions. */
+#include <inttypes.h>
+#include <string.h>
+
+#include "operations.pb-c.h"
+#include "tools/ctl/migrate/migrate.h"
+#include "tools/ctl/migrate/source.h"
+
+enum {
+    BATCH_BYTES_MAX = 1 << 20,
+    DELETES_SINGLE_MAX = 64, /* more are sent as ranges: one request may have deleted millions */
+};
+
+static const struct client_method replay_method = {
+    .path = "/holdfastpb.Operations/Replay",
+    .response = &holdfastpb__replay_response__descriptor,
+};
+
+static bool no_memory(struct ctl_error *ret_error)
+{
+    return ctl_fail(ret_error, CTL_EXIT_ERROR, "out of memory");
+}
+
+/* ---- sending ---- */
+
+static void batch_clear(struct migrate_changes *c)
+{
+    c->count = c->bytes = 0;
+    arena_reset(&c->arena);
+}
+
+static bool send_replay(struct migration *m, size_t from, struct client_error *ret_why)
+{
+    struct migrate_changes *c = &m->changes;
+    Holdfastpb__ReplayRequest request = HOLDFASTPB__REPLAY_REQUEST__INIT;
+    ProtobufCMessage *response = NULL;
+    request.changes = c->items + from;
+    request.n_changes = c->count - from;
+    if (!client_call(m->target, &replay_method, &request.base, &response, ret_why))
+        return false;
+    protobuf_c_message_free_unpacked(response, NULL);
+    return true;
+}
+
+/* For a target that is etcd, which does not check the revisions. */
+static bool send_transactions(struct migration *m, size_t from, struct client_error *ret_why)
+{
+    struct migrate_changes *c = &m->changes;
+    for (size_t i = from; i < c->count; i++) {
+        ProtobufCMessage *response = NULL;
+        if (!client_call(m->target, &client_kv_txn, &c->items[i]->txn->base, &response, ret_why))
+            return false;
+        int64_t revision = ((const Etcdserverpb__TxnResponse *)response)->header->revision;
+        protobuf_c_message_free_unpacked(response, NULL);
+        if (revision != c->items[i]->revision) {
+            *ret_why = (struct client_error){
+                .code = GRPC_FAILED_PRECONDITION,
+                .message = "the target differs from the source: somebody else writes to it, or a "
+                           "lease has ended there. Make it anew from a snapshot",
+            };
+            return false;
+        }
+    }
+    return true;
+}
+
+/* A call may fail after some of its changes were made. The target's revision says where to go on,
+ * but not whose changes it has: somebody else may have written there. So all keys are compared
+ * anew. */
+static bool batch_review(struct migration *m, const struct client_error *why,
+                         struct ctl_error *ret_error)
+{
+    int64_t before = m->revision;
+    if (!migrate_revision_get(m, m->target, &m->revision, ret_error))
+        return false;
+    migrate_compare_restart(&m->compare);
+    if (m->revision > before || migrate_waits(m, why))
+        return true;
+    ctl_error_of_call(why, ret_error);
+    return false;
+}
+
+bool migrate_changes_send(struct migration *m, struct ctl_error *ret_error)
+{
+    struct migrate_changes *c = &m->changes;
+    struct client_error why = { 0 };
+    size_t from = 0;
+    while (from < c->count) {
+        bool ok = c->is_plain ? send_transactions(m, from, &why) : send_replay(m, from, &why);
+        if (!ok && why.code == GRPC_UNIMPLEMENTED && !c->is_plain) {
+            c->is_plain = true;
+            continue;
+        }
+        if (ok)
+            m->revision = c->items[c->count - 1]->revision;
+        else if (!batch_review(m, &why, ret_error))
+            return false;
+        while (from < c->count && c->items[from]->revision <= m->revision)
+            from++;
+        if (m->revision > c->items[c->count - 1]->revision)
+            return ctl_fail(ret_error, CTL_EXIT_ERROR,
+                            "somebody else writes to the target: it has revision %" PRId64
+                            " after the source's %" PRId64
+                            ". Make the target anew from a snapshot, and keep clients away from it",
+                            m->revision, c->items[c->count - 1]->revision);
+    }
+    batch_clear(c);
+    return true;
+}
+
+/* ---- gathering ---- */
+
+static bool copy(struct arena *arena, ProtobufCBinaryData from, ProtobufCBinaryData *ret_to)
+{
+    struct slice copied = { 0 };
+    bool ok = arena_copy(arena, slice_of_pb(from), &copied);
+    *ret_to = ctl_pb_of_slice(copied);
+    return ok;
+}
+
+/* A new operation at the end of the change. NULL: no memory. The change has room for it. */
+static Etcdserverpb__RequestOp *op_add(struct migrate_changes *c, Holdfastpb__Replay *change)
+{
+    Etcdserverpb__RequestOp *op = arena_alloc(&c->arena, sizeof *op);
+    if (op == NULL)
+        return NULL;
+    etcdserverpb__request_op__init(op);
+    change->txn->success[change->txn->n_success++] = op;
+    return op;
+}
+
+static bool put_add(struct migration *m, Holdfastpb__Replay *change, const Mvccpb__KeyValue *kv,
+                    struct ctl_error *ret_error)
+{
+    struct migrate_changes *c = &m->changes;
+    Etcdserverpb__RequestOp *op = op_add(c, change);
+    Etcdserverpb__PutRequest *put = arena_alloc(&c->arena, sizeof *put);
+    if (op == NULL || put == NULL)
+        return no_memory(ret_error);
+    etcdserverpb__put_request__init(put);
+    put->lease = kv->lease;
+    op->request_case = ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_PUT;
+    op->request_put = put;
+    c->bytes += kv->key.len + kv->value.len;
+    if (!copy(&c->arena, kv->key, &put->key) || !copy(&c->arena, kv->value, &put->value))
+        return no_memory(ret_error);
+    return kv->lease == 0 || migrate_lease_need(m, kv->lease, ret_error);
+}
+
+/* Deletes the key, or the range from it to `last`, which is part of it. */
+static bool delete_add(struct migrate_changes *c, Holdfastpb__Replay *change,
+                       ProtobufCBinaryData key, const ProtobufCBinaryData *last,
+                       struct ctl_error *ret_error)
+{
+    Etcdserverpb__RequestOp *op = op_add(c, change);
+    Etcdserverpb__DeleteRangeRequest *del = arena_alloc(&c->arena, sizeof *del);
+    if (op == NULL || del == NULL)
+        return no_memory(ret_error);
+    etcdserverpb__delete_range_request__init(del);
+    op->request_case = ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_DELETE_RANGE;
+    op->request_delete_range = del;
+    c->bytes += key.len;
+    if (!copy(&c->arena, key, &del->key))
+        return no_memory(ret_error);
+    if (last == NULL)
+        return true;
+    del->range_end.data = arena_zalloc(&c->arena, last->len + 1);
+    del->range_end.len = last->len + 1;
+    if (del->range_end.data == NULL)
+        return no_memory(ret_error);
+    memcpy(del->range_end.data, last->data, last->len);
+    return true;
+}
+
+/* How many keys the target has in the range of the last operation. */
+static bool deletes_match(struct migration *m, const Holdfastpb__Replay *change, size_t wanted,
+                          bool *ret_match, struct ctl_error *ret_error)
+{
+    const Etcdserverpb__DeleteRangeRequest *del =
+        change->txn->success[change->txn->n_success - 1]->request_delete_range;
+    struct client_error why;
+    ProtobufCMessage *response = NULL;
+    Etcdserverpb__RangeRequest request = ETCDSERVERPB__RANGE_REQUEST__INIT;
+    request.key = del->key;
+    request.range_end = del->range_end;
+    request.count_only = true;
+    if (!migrate_call(m, m->target, &client_kv_range, &request.base, &response, &why)) {
+        ctl_error_of_call(&why, ret_error);
+        return false;
+    }
+    *ret_match = (size_t)((const Etcdserverpb__RangeResponse *)response)->count == wanted;
+    protobuf_c_message_free_unpacked(response, NULL);
+    return true;
+}
+
+/* Deletes these keys, which ascend: as one range where the target has no other key between them,
+ * else the halves. Earlier changes have arrived there. */
+static bool deletes_add(struct migration *m, Holdfastpb__Replay *change,
+                        Mvccpb__Event *const *events, size_t count, struct ctl_error *ret_error)
+{
+    struct migrate_changes *c = &m->changes;
+    bool matches = true;
+    if (count == 1)
+        return delete_add(c, change, events[0]->kv->key, NULL, ret_error);
+    if (!delete_add(c, change, events[0]->kv->key, &events[count - 1]->kv->key, ret_error) ||
+        !deletes_match(m, change, count, &matches, ret_error))
+        return false;
+    if (matches)
+        return true;
+    change->txn->n_success--;
+    return deletes_add(m, change, events, count / 2, ret_error) &&
+           deletes_add(m, change, events + count / 2, count - count / 2, ret_error);
+}
+
+/* How many of the events are deletes with ascending keys. */
+static size_t deletes_count(Mvccpb__Event *const *events, size_t count)
+{
+    size_t i = 0;
+    while (i < count && events[i]->type == MVCCPB__EVENT__EVENT_TYPE__DELETE &&
+           (i == 0 || slice_compare(slice_of_pb(events[i - 1]->kv->key),
+                                    slice_of_pb(events[i]->kv->key)) < 0))
+        i++;
+    return i;
+}
+
+/* All events of one revision. */
+static bool change_add(struct migration *m, Mvccpb__Event *const *events, size_t count,
+                       struct ctl_error *ret_error)
+{
+    struct migrate_changes *c = &m->changes;
+    Holdfastpb__Replay *change = arena_alloc(&c->arena, sizeof *change);
+    Etcdserverpb__TxnRequest *txn = arena_alloc(&c->arena, sizeof *txn);
+    if (change == NULL || txn == NULL)
+        return no_memory(ret_error);
+    holdfastpb__replay__init(change);
+    etcdserverpb__txn_request__init(txn);
+    change->revision = events[0]->kv->mod_revision;
+    change->txn = txn;
+    txn->success = arena_alloc(&c->arena, count * sizeof(void *));
+    if (txn->success == NULL)
+        return no_memory(ret_error);
+    for (size_t i = 0, taken = 0; i < count; i += taken) {
+        size_t deletes = deletes_count(events + i, count - i);
+        taken = deletes > DELETES_SINGLE_MAX ? deletes : 1;
+        bool ok = deletes == 0 ? put_add(m, change, events[i]->kv, ret_error)
+                               : deletes_add(m, change, events + i, taken, ret_error);
+        if (!ok)
+            return false;
+    }
+    c->items[c->count++] = change;
+    return true;
+}
+
+bool migrate_changes_take(struct migration *m, const Etcdserverpb__WatchResponse *r,
+                          struct ctl_error *ret_error)
+{
+    struct migrate_changes *c = &m->changes;
+    for (size_t i = 0, count = 0; i < r->n_events; i += count) {
+        int64_t revision = r->events[i]->kv->mod_revision;
+        for (count = 1; i + count < r->n_events; count++) {
+            if (r->events[i + count]->kv->mod_revision != revision)
+                break;
+        }
+        if (revision <= (c->count > 0 ? c->items[c->count - 1]->revision : m->revision))
+            continue; /* it came twice, after a lost connection */
+        m->source_revision = revision > m->source_revision ? revision : m->source_revision;
+        bool is_full = c->count == sizeof c->items / sizeof c->items[0];
+        /* Ranges of deletes are compared with what the target has, so that must be complete. */
+        if ((is_full || c->bytes > BATCH_BYTES_MAX || count > DELETES_SINGLE_MAX) &&
+            !migrate_changes_send(m, ret_error))
+            return false;
+        if (!change_add(m, r->events + i, count, ret_error))
+            return false;
+    }
+    return true;
+}

@@ -1,0 +1,174 @@
+/* Compares what both clusters answer, at the same revision, while changes go on. Each page is read
+ * at the newest revision that the target has then: there, it knows how many keys follow. */
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "tools/ctl/migrate/migrate.h"
+
+enum { PAGE_KEYS = 500, PRINTED_MAX = 20 };
+
+static const struct slice lowest_key = { (const uint8_t *)"", 1 };
+
+/* `end`: the first key behind the page; the lowest key: there is no end. */
+static bool page_read(struct migration *m, struct client *client, struct slice end,
+                      Etcdserverpb__RangeResponse **ret_page, struct client_error *ret_why)
+{
+    const struct migrate_compare *c = &m->compare;
+    ProtobufCMessage *response = NULL;
+    Etcdserverpb__RangeRequest request = ETCDSERVERPB__RANGE_REQUEST__INIT;
+    request.key = ctl_pb_of_slice(c->next ? slice_of(c->next, c->next_size) : lowest_key);
+    request.range_end = ctl_pb_of_slice(end);
+    request.limit = PAGE_KEYS;
+    request.revision = c->revision;
+    if (!migrate_call(m, client, &client_kv_range, &request.base, &response, ret_why))
+        return false;
+    *ret_page = (Etcdserverpb__RangeResponse *)response;
+    return true;
+}
+
+static bool is_same(const Mvccpb__KeyValue *a, const Mvccpb__KeyValue *b)
+{
+    return slice_equal(slice_of_pb(a->key), slice_of_pb(b->key)) &&
+           slice_equal(slice_of_pb(a->value), slice_of_pb(b->value)) &&
+           a->create_revision == b->create_revision && a->mod_revision == b->mod_revision &&
+           a->version == b->version && a->lease == b->lease;
+}
+
+static void print_difference(struct migration *m, ProtobufCBinaryData key, const char *what)
+{
+    struct migrate_compare *c = &m->compare;
+    if (c->different++ < PRINTED_MAX)
+        fprintf(m->ctl->out, "DIFFERENT at revision %" PRId64 ": %.*s %s\n", c->revision,
+                (int)key.len, (const char *)key.data, what);
+}
+
+/* Both pages are in key order. Keys behind the end of the shorter one are left to the next page. */
+static void pages_compare(struct migration *m, const Etcdserverpb__RangeResponse *there,
+                          const Etcdserverpb__RangeResponse *here, size_t *ret_there,
+                          size_t *ret_here)
+{
+    size_t i = 0;
+    size_t k = 0;
+    while (i < there->n_kvs || k < here->n_kvs) {
+        if ((i == there->n_kvs && there->more) || (k == here->n_kvs && here->more))
+            break;
+        int order = i == there->n_kvs  ? 1
+                    : k == here->n_kvs ? -1
+                                       : slice_compare(slice_of_pb(there->kvs[i]->key),
+                                                       slice_of_pb(here->kvs[k]->key));
+        if (order < 0)
+            print_difference(m, there->kvs[i]->key, "is missing in the target");
+        else if (order > 0)
+            print_difference(m, here->kvs[k]->key, "is only in the target");
+        else if (!is_same(there->kvs[i], here->kvs[k]))
+            print_difference(m, there->kvs[i]->key, "has another value, version or lease");
+        i += order <= 0;
+        k += order >= 0;
+        m->compare.keys++;
+    }
+    *ret_there = i;
+    *ret_here = k;
+}
+
+static void pass_end(struct migrate_compare *c)
+{
+    free(c->next);
+    c->next = NULL;
+    c->revision = 0;
+}
+
+/* The next page begins behind the last key that was compared. */
+static bool pass_advance(struct migrate_compare *c, const Etcdserverpb__RangeResponse *there,
+                         size_t i, const Etcdserverpb__RangeResponse *here, size_t k)
+{
+    const ProtobufCBinaryData *last = i > 0 ? &there->kvs[i - 1]->key : NULL;
+    if (k > 0 &&
+        (last == NULL || slice_compare(slice_of_pb(here->kvs[k - 1]->key), slice_of_pb(*last)) > 0))
+        last = &here->kvs[k - 1]->key;
+    free(c->next);
+    c->next = NULL;
+    if (last == NULL || (i == there->n_kvs && k == here->n_kvs && !there->more && !here->more)) {
+        c->passes++;
+        c->revision = 0;
+        return true;
+    }
+    c->next = calloc(1, last->len + 1);
+    if (c->next == NULL)
+        return false;
+    memcpy(c->next, last->data, last->len);
+    c->next_size = last->len + 1;
+    return true;
+}
+
+/* etcd counts all keys up to the end of a range, also those behind the page. So Holdfast is asked
+ * first, and etcd only up to the last key of that answer. */
+static bool pages_read(struct migration *m, Etcdserverpb__RangeResponse **ret_there,
+                       Etcdserverpb__RangeResponse **ret_here, struct client_error *ret_why)
+{
+    bool is_to_etcd = m->changes.is_plain;
+    Etcdserverpb__RangeResponse **first = is_to_etcd ? ret_there : ret_here;
+    if (!page_read(m, is_to_etcd ? m->source : m->target, lowest_key, first, ret_why))
+        return false;
+    struct slice end = lowest_key;
+    uint8_t *behind = NULL;
+    if ((*first)->more && (*first)->n_kvs > 0) {
+        ProtobufCBinaryData last = (*first)->kvs[(*first)->n_kvs - 1]->key;
+        behind = calloc(1, last.len + 1);
+        if (behind == NULL)
+            return false;
+        memcpy(behind, last.data, last.len);
+        end = slice_of(behind, last.len + 1);
+    }
+    bool ok = page_read(m, is_to_etcd ? m->target : m->source, end,
+                        is_to_etcd ? ret_here : ret_there, ret_why);
+    free(behind);
+    return ok;
+}
+
+static bool page_compare(struct migration *m, struct client_error *ret_why)
+{
+    struct migrate_compare *c = &m->compare;
+    Etcdserverpb__RangeResponse *there = NULL;
+    Etcdserverpb__RangeResponse *here = NULL;
+    size_t i = 0;
+    size_t k = 0;
+    c->revision = m->revision;
+    bool ok = pages_read(m, &there, &here, ret_why);
+    if (ok) {
+        pages_compare(m, there, here, &i, &k);
+        ok = pass_advance(c, there, i, here, k);
+    }
+    if (there != NULL)
+        protobuf_c_message_free_unpacked(&there->base, NULL);
+    if (here != NULL)
+        protobuf_c_message_free_unpacked(&here->base, NULL);
+    return ok;
+}
+
+bool migrate_compare_step(struct migration *m, uint32_t budget_ms, struct ctl_error *ret_error)
+{
+    struct migrate_compare *c = &m->compare;
+    struct client_error why = { .code = GRPC_RESOURCE_EXHAUSTED, .message = "out of memory" };
+    uint64_t end_ms = client_now_ms() + budget_ms;
+    if (c->revision == 0) {
+        c->revision = m->revision;
+        c->keys = 0;
+    }
+    while (c->revision != 0 && client_now_ms() < end_ms) {
+        if (page_compare(m, &why))
+            continue;
+        if (why.code != GRPC_OUT_OF_RANGE) {
+            ctl_error_of_call(&why, ret_error);
+            return false;
+        }
+        break; /* the source has compacted the revision; the next step has a newer one */
+    }
+    return true;
+}
+
+void migrate_compare_restart(struct migrate_compare *c)
+{
+    pass_end(c);
+    c->passes = 0;
+}

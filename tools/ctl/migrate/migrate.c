@@ -1,0 +1,287 @@
+/* migrate: follows a live cluster of etcd or Holdfast, and takes over from it. */
+#include "tools/ctl/migrate/migrate.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/timerfd.h>
+#include <unistd.h>
+
+#include "base/assert.h"
+#include "server/machine/machine.h"
+#include "tools/ctl/cli/watcher.h"
+#include "tools/ctl/cluster/commands.h"
+#include "tools/ctl/cluster/state.h"
+#include "tools/ctl/migrate/source.h"
+
+enum {
+    TICK_S = 1,
+    COMPARE_MS = 200, /* of each tick */
+    EAGER_MS = 50, /* between two looks for changes, while a take-over waits for the comparison */
+    BEHIND_MAX = 10000, /* revisions; with more, there is no time to compare */
+    CHANGES_BYTES_MAX = 512 << 20,
+};
+
+static const uint8_t all_keys[1] = { 0 };
+
+/* ---- calls ---- */
+
+bool migrate_waits(struct migration *m, const struct client_error *why)
+{
+    if (why->code != GRPC_UNAVAILABLE && why->code != GRPC_DEADLINE_EXCEEDED)
+        return false;
+    fprintf(m->ctl->errors, "%s; trying again\n", why->message);
+    migrate_leases_renew(m);
+    return true;
+}
+
+bool migrate_call(struct migration *m, struct client *of, const struct client_method *method,
+                  const ProtobufCMessage *request, ProtobufCMessage **ret_response,
+                  struct client_error *ret_why)
+{
+    struct client_method again = *method;
+    again.reads_only = true; /* the client pauses, and tries all endpoints */
+    while (!client_call(of, &again, request, ret_response, ret_why)) {
+        if (!migrate_waits(m, ret_why))
+            return false;
+    }
+    return true;
+}
+
+bool migrate_revision_get(struct migration *m, struct client *of, int64_t *ret_revision,
+                          struct ctl_error *ret_error)
+{
+    struct client_error why;
+    while (!ctl_revision_get(of, ret_revision, &why)) {
+        if (migrate_waits(m, &why))
+            continue;
+        ctl_error_of_call(&why, ret_error);
+        return false;
+    }
+    return true;
+}
+
+/* ---- the take-over ---- */
+
+/* Holdfast has an alarm for this purpose. etcd would crash with it, so it gets the one that refuses
+ * puts. */
+static bool stop_choose(struct migration *m, struct ctl_error *ret_error)
+{
+    struct client_error why;
+    Holdfastpb__ClusterStateResponse *state = NULL;
+    m->stop = ETCDSERVERPB__ALARM_TYPE__NOSPACE;
+    while (!ctl_state_read(m->source, &state, &why)) {
+        if (why.code == GRPC_UNIMPLEMENTED)
+            return true;
+        if (migrate_waits(m, &why))
+            continue;
+        ctl_error_of_call(&why, ret_error);
+        return false;
+    }
+    if (state->level >= MACHINE_LEVEL_MOVED)
+        m->stop = ETCDSERVERPB__ALARM_TYPE__MOVED;
+    protobuf_c_message_free_unpacked(&state->base, NULL);
+    return true;
+}
+
+/* *ret_revision: the last one there. */
+static bool writes_stop(struct migration *m, int64_t *ret_revision, struct ctl_error *ret_error)
+{
+    struct client_error why;
+    if (!stop_choose(m, ret_error))
+        return false;
+    ctl_writes_stop_announce(m->ctl);
+    while (!ctl_writes_stop(m->source, m->stop, ret_revision, &why)) {
+        if (migrate_waits(m, &why))
+            continue;
+        ctl_error_of_call(&why, ret_error);
+        return false;
+    }
+    return true;
+}
+
+static void print_taken_over(const struct migration *m, uint64_t began_ms)
+{
+    FILE *out = m->ctl->out;
+    const struct slice *target = m->ctl->args.endpoints;
+    const char *source = m->ctl->args.values[CTL_FLAG_MIGRATE_FROM].text.size > 0
+                             ? (const char *)m->ctl->args.values[CTL_FLAG_MIGRATE_FROM].text.data
+                             : "";
+    fprintf(out,
+            "Taken over at revision %" PRId64 ", %" PRIu64 " ms after the last write there.\n"
+            "Point all clients at the new cluster now, then stop the old one. It refuses %s.\n"
+            "To go back, with everything that was written here:\n"
+            "    holdfastctl --endpoints %s alarm disarm\n"
+            "    holdfastctl --endpoints %s migrate --from %.*s --take-over\n",
+            m->revision, client_now_ms() - began_ms,
+            m->stop == ETCDSERVERPB__ALARM_TYPE__MOVED
+                ? "writes"
+                : "puts; what is deleted there from now on stays in the new one",
+            source, source, (int)target[0].size, (const char *)target[0].data);
+}
+
+/* ---- following ---- */
+
+static void print_state(const struct migration *m)
+{
+    const struct migrate_compare *c = &m->compare;
+    fprintf(m->ctl->out, "revision %" PRId64 ", %" PRId64 " behind; %zu leases; ", m->revision,
+            m->source_revision > m->revision ? m->source_revision - m->revision : 0,
+            m->leases.count);
+    if (c->different > 0)
+        fprintf(m->ctl->out, "%" PRIu64 " keys DIFFER\n", c->different);
+    else if (c->passes == 0)
+        fprintf(m->ctl->out, "%" PRIu64 " keys compared so far, equal\n", c->keys);
+    else
+        fprintf(m->ctl->out, "all keys compared %" PRIu64 " times, equal\n", c->passes);
+    fflush(m->ctl->out);
+}
+
+static bool is_failover(const struct migration *m)
+{
+    return m->ctl->args.values[CTL_FLAG_MIGRATE_TAKE_OVER].is_true;
+}
+
+static bool compare(struct migration *m, uint32_t budget_ms, struct ctl_error *ret_error)
+{
+    if (m->source_revision - m->revision < BEHIND_MAX &&
+        !migrate_compare_step(m, budget_ms, ret_error))
+        return false;
+    if (m->compare.different == 0 || !is_failover(m))
+        return true;
+    print_state(m);
+    return ctl_fail(ret_error, CTL_EXIT_ERROR,
+                    "the clusters differ; make the target anew from a snapshot");
+}
+
+bool migrate_tick(struct migration *m, struct ctl_error *ret_error)
+{
+    uint64_t ticks;
+    if (read(m->timer, &ticks, sizeof ticks) <= 0)
+        return true;
+    if (!migrate_revision_get(m, m->source, &m->source_revision, ret_error) ||
+        !migrate_leases_tick(m, false, ret_error) || !compare(m, COMPARE_MS, ret_error))
+        return false;
+    print_state(m);
+    return true;
+}
+
+/* An operator waits for the comparison, so it gets all the time that the changes leave. */
+static bool is_eager(const struct migration *m)
+{
+    return is_failover(m) && m->compare.passes == 0 &&
+           m->source_revision - m->revision < BEHIND_MAX;
+}
+
+/* When no change waits at the source. */
+static bool pause_use(struct migration *m, struct ctl_error *ret_error)
+{
+    return migrate_changes_send(m, ret_error) && (!is_eager(m) || compare(m, EAGER_MS, ret_error));
+}
+
+bool migrate_watch_refused(const Etcdserverpb__WatchResponse *r, struct ctl_error *ret_error)
+{
+    if (r->compact_revision != 0)
+        return ctl_fail(ret_error, CTL_EXIT_ERROR,
+                        "the source has compacted changes that the target lacks. Make the target "
+                        "anew from a snapshot of the source, with `snapshot restore "
+                        "--keep-revisions`");
+    return ctl_fail(ret_error, CTL_EXIT_ERROR, "the source ended the watch: %s", r->cancel_reason);
+}
+
+/* Follows until it has taken over, or for ever. */
+static bool follow(struct migration *m, struct ctl_watcher *watcher, struct ctl_error *ret_error)
+{
+    uint64_t stopped_ms = 0;   /* when the source began to refuse writes */
+    int64_t last_revision = 0; /* of the source then */
+    for (;;) {
+        struct client_error why;
+        Etcdserverpb__WatchResponse *r = NULL;
+        bool is_read = m->changes.count > 0 || is_eager(m)
+                           ? ctl_watcher_next_now(watcher, &r, &why)
+                           : ctl_watcher_next(watcher, m->timer, &r, &why);
+        if (!is_read) {
+            if (migrate_waits(m, &why))
+                continue; /* it then goes on where it was */
+            ctl_error_of_call(&why, ret_error);
+            return false;
+        }
+        bool ok = r == NULL     ? pause_use(m, ret_error)
+                  : r->canceled ? migrate_watch_refused(r, ret_error)
+                                : migrate_changes_take(m, r, ret_error);
+        if (r != NULL)
+            protobuf_c_message_free_unpacked(&r->base, NULL);
+        if (!ok || !migrate_tick(m, ret_error))
+            return false;
+        if (is_failover(m) && stopped_ms == 0 && m->compare.passes > 0 &&
+            m->revision >= m->source_revision) {
+            stopped_ms = client_now_ms();
+            if (!writes_stop(m, &last_revision, ret_error))
+                return false;
+        }
+        if (stopped_ms > 0 && m->revision >= last_revision && m->compare.passes > 0) {
+            if (!migrate_leases_tick(m, true, ret_error))
+                return false;
+            print_taken_over(m, stopped_ms);
+            return true;
+        }
+    }
+}
+
+/* ---- the command ---- */
+
+static bool migration_open(struct migration *m, struct ctl_error *ret_error)
+{
+    struct ctl *ctl = m->ctl;
+    const struct ctl_args *there = &m->source_run.args;
+    return ctl_source_of(ctl, &m->source_run, ret_error) &&
+           ctl_client_open(&m->source_run, there->endpoints, there->endpoint_count, &m->source,
+                           ret_error) &&
+           ctl_client_open(ctl, ctl->args.endpoints, ctl->args.endpoint_count, &m->target,
+                           ret_error) &&
+           migrate_revision_get(m, m->source, &m->source_revision, ret_error) &&
+           migrate_revision_get(m, m->target, &m->revision, ret_error) &&
+           (m->revision <= m->source_revision ||
+            ctl_fail(ret_error, CTL_EXIT_ERROR,
+                     "the target has revision %" PRId64 ", the source only %" PRId64
+                     ". Make the target from a snapshot of the source, with `snapshot restore "
+                     "--keep-revisions`, and keep clients away from it",
+                     m->revision, m->source_revision)) &&
+           migrate_leases_load(m, ret_error);
+}
+
+static bool migration_run(struct migration *m, struct ctl_error *ret_error)
+{
+    struct ctl_watcher *watcher = NULL;
+    Etcdserverpb__WatchCreateRequest all = ETCDSERVERPB__WATCH_CREATE_REQUEST__INIT;
+    struct itimerspec each = { .it_value.tv_sec = TICK_S, .it_interval.tv_sec = TICK_S };
+    all.key = all.range_end = ctl_pb_of_slice(slice_of(all_keys, 1));
+    m->timer = timerfd_create(CLOCK_MONOTONIC, TFD_NONBLOCK | TFD_CLOEXEC);
+    bool ok = m->timer >= 0 && timerfd_settime(m->timer, 0, &each, NULL) == 0;
+    if (!ok)
+        ctl_fail(ret_error, CTL_EXIT_ERROR, "cannot make a timer: %s", strerror(errno));
+    ok = ok && migrate_backlog_take(m, &all, ret_error) &&
+         ctl_watcher_open(&m->source_run, &watcher, ret_error);
+    all.start_revision = m->revision + 1;
+    ok = ok && ctl_watcher_add(watcher, 1, &all) && follow(m, watcher, ret_error);
+    ctl_watcher_close(watcher);
+    if (m->timer >= 0)
+        IGNORE(close(m->timer), "nothing was written to it");
+    return ok;
+}
+
+enum ctl_exit ctl_migrate_run(struct ctl *ctl)
+{
+    static struct migration m; /* large */
+    struct ctl_error error;
+    m = (struct migration){ .ctl = ctl };
+    arena_init(&m.changes.arena, CHANGES_BYTES_MAX);
+    bool ok = migration_open(&m, &error) && migration_run(&m, &error);
+    migrate_leases_done(&m);
+    migrate_compare_restart(&m.compare);
+    client_close(m.source);
+    client_close(m.target);
+    arena_done(&m.changes.arena);
+    return ok ? CTL_EXIT_SUCCESS : ctl_report(ctl, &error);
+}
