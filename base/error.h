@@ -1,0 +1,50 @@
+/* error.h: the message that explains a failure to an operator.
+ *
+ * A function that can fail takes `struct error *error` as its last parameter. Its return value says
+ * whether and how it failed. The message is only meaningful after a failure, and is never parsed.
+ *
+ * Owner:  the caller, in place. Nothing is allocated, and the struct may be copied by assignment.
+ *         A zeroed struct holds no message. `error` is never NULL.
+ * Thread: one at a time.
+ * Bounds: a message that does not fit is truncated at a UTF-8 character boundary. At 1 KiB, the
+ *         struct is too large to embed in anything that exists per connection or per request.
+ * Errors: none. errno is preserved. */
+#ifndef BASE_ERROR_H
+#define BASE_ERROR_H
+
+#include <stdarg.h>
+#include <stdbool.h>
+
+#include "base/assert.h"
+
+struct error {
+    char message[1024]; /* NUL-terminated; callers read it but never write to it */
+};
+
+/* The functions that format return false, so that `return error_set(...)` reports a failure. Their
+ * arguments may point into error->message. */
+
+/* Replaces the message. */
+bool error_set(struct error *error, const char *format, ...) PRINTF_FORMAT(2, 3);
+bool error_vset(struct error *error, const char *format, va_list arguments) PRINTF_FORMAT(2, 0);
+
+/* Adds context in front of the message: "CONTEXT: MESSAGE". */
+bool error_wrap(struct error *error, const char *format, ...) PRINTF_FORMAT(2, 3);
+
+/* Adds text at the end of the message, without a separator. */
+bool error_append(struct error *error, const char *format, ...) PRINTF_FORMAT(2, 3);
+
+/* error_set for functions that return a code: `return FAIL(error, STORE_E_IO, "...", ...)`. */
+#define FAIL(error, code, ...) (error_set(error, __VA_ARGS__), (code))
+
+static inline void error_clear(struct error *error)
+{
+    error->message[0] = '\0';
+}
+
+static inline bool error_is_set(const struct error *error)
+{
+    return error->message[0] != '\0';
+}
+
+#endif
