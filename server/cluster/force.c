@@ -222,8 +222,7 @@ static bool is_idle_leader(struct node *node)
 
 static bool needs_auth_range(struct node *node)
 {
-    return (users_auth(machine_users(node->machine))->revision & AUTH_RANGE_ENDED) &&
-           machine_state(node->machine)->feature_level >= MACHINE_LEVEL_USERS;
+    return (users_auth(machine_users(node->machine))->revision & AUTH_RANGE_ENDED) != 0;
 }
 
 static void propose(struct node *node)
@@ -232,8 +231,7 @@ static void propose(struct node *node)
     if (f->is_proposed || !is_idle_leader(node))
         return;
     /* A proposal from an earlier term may have been lost. */
-    if (f->raised_term != node->status.term &&
-        machine_state(node->machine)->feature_level >= MACHINE_LEVEL_USERS) {
+    if (f->raised_term != node->status.term) {
         if (node_propose_raise(node, node->options.raises_revision))
             f->raised_term = node->status.term;
         return;

@@ -48,20 +48,12 @@ static void finish(struct node_rpc *ask, enum etcd_error error, struct slice ans
     ask->done(ask, error, answer);
 }
 
-/* To a leader of an older version, the question would be a broken frame. */
-static bool may_ask_others(const struct node *node)
-{
-    return machine_state(node->machine)->feature_level >= MACHINE_LEVEL_PARTS;
-}
-
 static void on_timeout(void *owner)
 {
     struct node_rpc *ask = owner;
     enum etcd_error error = ETCD_E_TIMEOUT;
     if (ask->node->requests.leader_was_lost)
         error = ETCD_E_TIMEOUT_LEADER;
-    else if (ask->sent_term == 0 && !may_ask_others(ask->node))
-        error = ETCD_E_NOT_LEADER; /* the client can ask the leader itself, at any level */
     finish(ask, error, (struct slice){ 0 });
 }
 
@@ -70,8 +62,6 @@ static bool ask_send(struct node *node, struct node_rpc *ask)
 {
     struct peer_ask sent = { ask->id, ask->question };
     bool leads = node->status.role == RAFT_LEADER;
-    if (!leads && !may_ask_others(node))
-        return false;
     if (!leads && !peer_net_send_ask(node->peers, node->status.leader, &sent))
         return false;
     ask->sent_term = node->status.term;
@@ -122,8 +112,7 @@ void node_call_member(struct node *node, uint64_t member, struct node_rpc *ask)
         return;
     struct peer_ask sent = { ask->id, ask->question };
     ask->to = member;
-    if (!may_ask_others(node) || !peer_net_is_up(node->peers, member) ||
-        !peer_net_send_ask(node->peers, member, &sent))
+    if (!peer_net_is_up(node->peers, member) || !peer_net_send_ask(node->peers, member, &sent))
         finish(ask, ETCD_E_UNHEALTHY, (struct slice){ 0 });
 }
 
@@ -265,18 +254,6 @@ static bool change_of_pb(const Holdfastpb__MemberChange *pb, struct member_chang
     return true;
 }
 
-/* Leaves out what an older member would lose from a configuration. False: the change needs it. */
-static bool change_fit_level(const struct node *node, struct member_change *change)
-{
-    if (machine_state(node->machine)->feature_level >= MACHINE_LEVEL_PARTS)
-        return true;
-    if (change->aim == MEMBER_AIM_AS_VOTER)
-        change->type = MEMBER_ADD_VOTER;
-    bool is_known = change->aim != MEMBER_AIM_VOTER && change->type != MEMBER_SET_MAINTENANCE;
-    change->aim = MEMBER_AIM_NONE;
-    return is_known;
-}
-
 static struct node_caller caller_of(const struct taken *t)
 {
     const Holdfastpb__Caller *pb = t->question->caller;
@@ -294,12 +271,6 @@ static void answer_changes(struct taken *t, const Holdfastpb__ChangeMembers *pb)
         is_good = change_of_pb(pb->changes[i], &t->changes[i]);
     if (!is_good) {
         answer(t, ETCD_E_MEMBER_BAD_URLS, 0, (struct slice){ 0 });
-        return;
-    }
-    for (size_t i = 0; i < pb->n_changes; i++) {
-        if (change_fit_level(t->node, &t->changes[i]))
-            continue;
-        answer(t, ETCD_E_NOT_CAPABLE, 0, (struct slice){ 0 });
         return;
     }
     t->request = (struct member_change_request){

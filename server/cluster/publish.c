@@ -12,24 +12,17 @@ enum { PUBLISH_BYTES_MAX = 16 << 10 };
 struct node_publish {
     bool is_due; /* not published yet, or refused */
     bool is_settled;
-    uint32_t level; /* the cluster's level then: a newer one has room for more */
     struct request request;
     struct arena arena;
 };
-
-/* Older members do not know zones and priorities. */
-static bool may_tell_zone(const struct node *node)
-{
-    return machine_state(node->machine)->feature_level >= MACHINE_LEVEL_PARTS;
-}
 
 static bool attributes_are_known(const struct node *node)
 {
     const struct membership_member *own =
         membership_by_id(&node->membership, node->identity.member_id);
     if (!own || strcmp(own->name, node->options.name) != 0 ||
-        (may_tell_zone(node) && (strcmp(own->zone, node->options.zone) != 0 ||
-                                 own->leader_priority != node->options.leader_priority)) ||
+        strcmp(own->zone, node->options.zone) != 0 ||
+        own->leader_priority != node->options.leader_priority ||
         own->client.count != node->options.client_url_count)
         return false;
     for (size_t i = 0; i < node->options.client_url_count; i++) {
@@ -56,13 +49,10 @@ static void on_published(struct request *request)
 static void publish_on_turn(struct node *node)
 {
     struct node_publish *p = node->publish;
-    uint32_t level = machine_state(node->machine)->feature_level;
-    p->is_due |= level != p->level;
     if (!p->is_due || node->options.is_standby || !node->is_serving || node->is_leaving ||
         p->request.state != REQUEST_IDLE)
         return; /* if it is under way, its end leads here again */
     p->is_due = false;
-    p->level = level;
     if (attributes_are_known(node)) {
         p->is_settled = true;
         return;
@@ -72,10 +62,8 @@ static void publish_on_turn(struct node *node)
     attributes.name = (char *)node->options.name;
     attributes.client_urls = (char **)node->options.client_urls;
     attributes.n_client_urls = node->options.client_url_count;
-    if (may_tell_zone(node)) {
-        attributes.zone = (char *)node->options.zone;
-        attributes.leader_priority = node->options.leader_priority;
-    }
+    attributes.zone = (char *)node->options.zone;
+    attributes.leader_priority = node->options.leader_priority;
     Holdfastpb__Command command = HOLDFASTPB__COMMAND__INIT;
     command.command_case = HOLDFASTPB__COMMAND__COMMAND_MEMBER_ATTRIBUTES;
     command.member_attributes = &attributes;

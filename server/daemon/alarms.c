@@ -118,7 +118,6 @@ static void corrupt_turn(struct alarms *a)
 {
     uint64_t odd = node_odd_member(a->node);
     if (odd == 0 || a->corrupt.is_running ||
-        node_machine_state(a->node)->feature_level < MACHINE_LEVEL_PARTS ||
         machine_alarm_is_on(node_alarms(a->node), odd, MACHINE_ALARM_CORRUPT))
         return;
     LOG_ERRORF(

@@ -57,8 +57,7 @@ static void tell(struct disk_space *r)
 {
     uint64_t self = node_status(r->node).member_id;
     bool is_on = machine_alarm_is_on(node_alarms(r->node), self, MACHINE_ALARM_DISK);
-    if (r->room_bytes < 0 || is_on == r->is_low || r->alarm.is_running ||
-        node_machine_state(r->node)->feature_level < MACHINE_LEVEL_PARTS)
+    if (r->room_bytes < 0 || is_on == r->is_low || r->alarm.is_running)
         return;
     if (r->is_low)
         LOG_WARNF("the disk is nearly full", log_number("room-bytes", (uint64_t)r->room_bytes),

@@ -151,8 +151,6 @@ static enum machine_err revision_put(struct machine_write *w, uint64_t revision)
 
 enum machine_err machine_auth_range_end(struct machine_write *w)
 {
-    if (w->m->state.feature_level < MACHINE_LEVEL_USERS)
-        return MACHINE_OK;
     return revision_put(w, w->m->auth.revision | AUTH_RANGE_ENDED);
 }
 

@@ -303,7 +303,7 @@ enum machine_err machine_apply_delete_range(struct machine_write *w,
     const Etcdserverpb__DeleteRangeRequest *r = command->delete_range;
     struct machine *m = w->m;
     w->sub = (uint32_t)m->slice.deleted;
-    w->is_counted = r->range_end.len > 0 && m->state.feature_level >= MACHINE_LEVEL_DELETE_COUNTS;
+    w->is_counted = r->range_end.len > 0;
     enum machine_err err =
         machine_delete_range(w, r, m->slices.delete_keys, &m->slice, reply ? reply->arena : NULL,
                              reply ? &reply->delete_range : NULL);
@@ -359,8 +359,6 @@ enum machine_err machine_apply_replay(struct machine_write *w, const Holdfastpb_
  * revision is 0 before and after, so a row remembers it. */
 static enum machine_err compacted_at_0(struct machine_write *w)
 {
-    if (w->m->state.feature_level < MACHINE_LEVEL_COMPACTED_AT_0)
-        return MACHINE_OK;
     w->m->is_compacted_at_0 = true;
     return machine_row_put(w, MACHINE_PART_COMPACTED_AT_0, slice_of(NULL, 0), slice_of(NULL, 0));
 }

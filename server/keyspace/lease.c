@@ -121,10 +121,9 @@ enum machine_err machine_apply_lease_grant(struct machine_write *w,
 {
     struct machine *m = w->m;
     struct machine_lease lease = { .id = command->lease_grant->id,
-                                   .ttl_s = command->lease_grant->ttl_s };
-    if (m->state.feature_level >= MACHINE_LEVEL_LEASE_GRANTS)
-        lease.granted_index = w->pos.index;
-    if (lease.granted_index != 0 && w->user.size > 0)
+                                   .ttl_s = command->lease_grant->ttl_s,
+                                   .granted_index = w->pos.index };
+    if (w->user.size > 0)
         lease.owner = checksum(w->user, 0);
     struct machine_lease known;
     bool found;

@@ -48,7 +48,7 @@ static enum machine_err row_change(struct machine_write *w, enum machine_part_id
 {
     struct machine_state *state = &w->m->state;
     const struct machine_part *part = part_find(id);
-    ASSERT(part && state->feature_level >= MACHINE_LEVEL_PARTS);
+    ASSERT(part);
     struct row_key row_key;
     row.key = row_key_make(&row_key, id, key);
     row.mod.main = (int64_t)w->pos.index;

@@ -80,8 +80,7 @@ static bool step_take(struct txn_run *run)
 static bool bytes_fit(const struct txn_run *run, uint64_t *sum, uint32_t bytes, uint64_t max)
 {
     *sum += bytes;
-    return *sum <= max || *sum == bytes || !run->write ||
-           run->write->m->state.feature_level < MACHINE_LEVEL_TXN_BYTES;
+    return *sum <= max || *sum == bytes || !run->write;
 }
 
 static bool record_holds(struct txn_run *run, const Etcdserverpb__Compare *c,
@@ -158,8 +157,7 @@ static bool key_fits(struct txn_run *run, const struct kv_record *record)
  * for deleted ones. */
 static bool compares_are_too_many(struct txn_run *run)
 {
-    return run->write && run->write->m->state.feature_level >= MACHINE_LEVEL_TXN_DELETES &&
-           ++run->compares > MACHINE_TXN_COMPARES_MAX;
+    return run->write && ++run->compares > MACHINE_TXN_COMPARES_MAX;
 }
 
 /* values: reset for each record. Otherwise comparing a large range would collect all its values in
@@ -311,8 +309,7 @@ static enum kv_err deletes_walk(struct txn_run *run, struct kv_cursor *cursor)
 static enum machine_err check_delete(struct txn_run *run, const Etcdserverpb__DeleteRangeRequest *r)
 {
     struct key_range keys = key_range_of(r->key, r->range_end);
-    if (keys.is_point || key_range_is_empty(&keys) ||
-        run->write->m->state.feature_level < MACHINE_LEVEL_TXN_DELETES)
+    if (keys.is_point || key_range_is_empty(&keys))
         return MACHINE_OK;
     struct kv_cursor *cursor;
     enum kv_err err = walk_open(run, &keys, &cursor);

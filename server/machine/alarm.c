@@ -100,10 +100,8 @@ enum machine_err machine_apply_alarm(struct machine_write *w, const Holdfastpb__
 {
     const Holdfastpb__AlarmChange *r = command->alarm;
     struct machine_alarm alarm = { r->member_id, (enum machine_alarm_type)r->type };
-    bool is_known =
-        r->type == MACHINE_ALARM_NOSPACE || r->type == MACHINE_ALARM_CORRUPT ||
-        r->type == MACHINE_ALARM_DISK ||
-        (r->type == MACHINE_ALARM_MOVED && w->m->state.feature_level >= MACHINE_LEVEL_MOVED);
+    bool is_known = r->type == MACHINE_ALARM_NOSPACE || r->type == MACHINE_ALARM_CORRUPT ||
+                    r->type == MACHINE_ALARM_DISK || r->type == MACHINE_ALARM_MOVED;
     /* This command may have been proposed before the member's removal was applied. Nobody would end
      * its alarm. */
     bool may_begin = is_known && !membership_is_removed(w->m->membership, alarm.member);

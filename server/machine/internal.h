@@ -184,8 +184,8 @@ enum machine_err machine_alarms_end(struct machine_write *w) MUST_USE;
  * to this entry. 0: a standby has taken over. */
 enum machine_err machine_log_slots_end(struct machine_write *w, uint64_t restored_index) MUST_USE;
 
-/* Call after each entry that may begin a history: a leader's first, a configuration, or a new
- * feature level. `wall_ms` is when it was proposed. */
+/* Call after each entry that may begin a history: a leader's first, or a configuration.
+ * `wall_ms` is when it was proposed. */
 enum machine_err machine_history_review(struct machine_write *w, uint64_t wall_ms) MUST_USE;
 
 enum machine_err machine_auth_load(struct machine *m, struct slice key, struct slice row) MUST_USE;

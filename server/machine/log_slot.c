@@ -179,8 +179,6 @@ enum machine_err machine_history_review(struct machine_write *w, uint64_t wall_m
     uint64_t era = era_of(w->pos.term);
     uint64_t newest_ms = history_began_ms(id);
     uint8_t row[HISTORY_ID_BYTES];
-    if (w->m->state.feature_level < MACHINE_LEVEL_LOG_SLOTS)
-        return MACHINE_OK;
     if (id->began_ms == 0 || (era != era_of(id->first_term) && have_all_ended(slots)))
         *id = (struct history_id){ .began_ms = time_after(newest_ms, wall_ms),
                                    .source_ms = id->began_ms,

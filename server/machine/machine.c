@@ -117,9 +117,7 @@ struct machine_state machine_state_of(const struct store_state *published)
 
 uint64_t machine_state_hash(const struct machine_state *state)
 {
-    return state->feature_level < MACHINE_LEVEL_PARTS
-               ? state->state_hash
-               : checksum_u64(state->state_hash, state->cluster_hash);
+    return checksum_u64(state->state_hash, state->cluster_hash);
 }
 
 bool machine_is_copy(const struct machine *m)
@@ -314,24 +312,18 @@ static const struct {
     [HOLDFASTPB__COMMAND__COMMAND_MEMBER_ATTRIBUTES] = { 1, ACCESS_ADMIN,
                                                          machine_apply_member_attributes },
     [HOLDFASTPB__COMMAND__COMMAND_FEATURE_LEVEL] = { 1, ACCESS_ADMIN, machine_apply_feature_level },
-    [HOLDFASTPB__COMMAND__COMMAND_ALARM] = { MACHINE_LEVEL_PARTS, ACCESS_ADMIN,
-                                             machine_apply_alarm },
-    [HOLDFASTPB__COMMAND__COMMAND_LEASE_GRANT] = { MACHINE_LEVEL_PARTS, ACCESS_USER,
-                                                   machine_apply_lease_grant, true },
-    [HOLDFASTPB__COMMAND__COMMAND_LEASE_REVOKE] = { MACHINE_LEVEL_PARTS, ACCESS_USER,
-                                                    machine_apply_lease_revoke, true },
-    [HOLDFASTPB__COMMAND__COMMAND_LEASE_CHECKPOINT] = { MACHINE_LEVEL_PARTS, ACCESS_ADMIN,
+    [HOLDFASTPB__COMMAND__COMMAND_ALARM] = { 1, ACCESS_ADMIN, machine_apply_alarm },
+    [HOLDFASTPB__COMMAND__COMMAND_LEASE_GRANT] = { 1, ACCESS_USER, machine_apply_lease_grant,
+                                                   true },
+    [HOLDFASTPB__COMMAND__COMMAND_LEASE_REVOKE] = { 1, ACCESS_USER, machine_apply_lease_revoke,
+                                                    true },
+    [HOLDFASTPB__COMMAND__COMMAND_LEASE_CHECKPOINT] = { 1, ACCESS_ADMIN,
                                                         machine_apply_lease_checkpoint },
-    [HOLDFASTPB__COMMAND__COMMAND_LOG_SLOT] = { MACHINE_LEVEL_LOG_SLOTS, ACCESS_ADMIN,
-                                                machine_apply_log_slot },
-    [HOLDFASTPB__COMMAND__COMMAND_AUTH] = { MACHINE_LEVEL_USERS, ACCESS_ADMIN, machine_apply_auth,
-                                            true },
-    [HOLDFASTPB__COMMAND__COMMAND_TOKEN_KEY] = { MACHINE_LEVEL_USERS, ACCESS_ADMIN,
-                                                 machine_apply_token_key },
-    [HOLDFASTPB__COMMAND__COMMAND_REPLAY] = { MACHINE_LEVEL_USERS, ACCESS_ADMIN,
-                                              machine_apply_replay, true },
-    [HOLDFASTPB__COMMAND__COMMAND_RAISE_REVISION] = { MACHINE_LEVEL_USERS, ACCESS_ADMIN,
-                                                      apply_raise_revision },
+    [HOLDFASTPB__COMMAND__COMMAND_LOG_SLOT] = { 1, ACCESS_ADMIN, machine_apply_log_slot },
+    [HOLDFASTPB__COMMAND__COMMAND_AUTH] = { 1, ACCESS_ADMIN, machine_apply_auth, true },
+    [HOLDFASTPB__COMMAND__COMMAND_TOKEN_KEY] = { 1, ACCESS_ADMIN, machine_apply_token_key },
+    [HOLDFASTPB__COMMAND__COMMAND_REPLAY] = { 1, ACCESS_ADMIN, machine_apply_replay, true },
+    [HOLDFASTPB__COMMAND__COMMAND_RAISE_REVISION] = { 1, ACCESS_ADMIN, apply_raise_revision },
 };
 
 enum { COMMANDS = sizeof commands / sizeof commands[0] };
@@ -440,8 +432,7 @@ enum machine_err machine_apply(struct machine *m, const struct entry_header *hea
     if (m->half.is_begun)
         m->state = m->half.state;
     enum machine_err err = apply_entry(&w, header, reply);
-    if (err == MACHINE_OK &&
-        (header->type != RAFT_ENTRY_COMMAND || m->state.feature_level != before.feature_level))
+    if (err == MACHINE_OK && header->type != RAFT_ENTRY_COMMAND)
         err = machine_history_review(&w, header->wall_ms);
     arena_reset(&m->scratch);
     if (err == MACHINE_MORE)
@@ -455,8 +446,6 @@ enum machine_err machine_apply(struct machine *m, const struct entry_header *hea
         m->is_copy = w.is_copy;
     }
     m->state.applied = header->pos;
-    if (m->state.feature_level < MACHINE_LEVEL_PARTS)
-        m->state.state_hash = checksum_u64(m->state.state_hash, header->pos.index);
     if (m->half.is_in_parts) {
         half_keep(m, &before, header->pos);
         m->half.is_complete = true;

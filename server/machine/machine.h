@@ -22,18 +22,7 @@
 
 /* The replicated feature level determines which commands may be in the log and what they mean. So
  * members of two versions agree until all run the newer one. The level only rises. */
-enum {
-    MACHINE_LEVEL_PARTS = 2,          /* rows in addition to the keys (table.h), and two hashes */
-    MACHINE_LEVEL_LOG_SLOTS = 3,      /* log_slot.h */
-    MACHINE_LEVEL_USERS = 3,          /* users and roles */
-    MACHINE_LEVEL_LEASE_GRANTS = 3,   /* leases know their granted_index */
-    MACHINE_LEVEL_TXN_DELETES = 3,    /* MACHINE_TXN_DELETES_MAX and _COMPARES_MAX hold */
-    MACHINE_LEVEL_COMPACTED_AT_0 = 3, /* a compaction at revision 0 is remembered */
-    MACHINE_LEVEL_MOVED = 3,          /* the alarm MOVED */
-    MACHINE_LEVEL_DELETE_COUNTS = 3,  /* the hash has how many keys of a range were deleted */
-    MACHINE_LEVEL_TXN_BYTES = 4,      /* the caps MACHINE_TXN_*_BYTES_MAX hold */
-    MACHINE_FEATURE_LEVEL_MAX = MACHINE_LEVEL_TXN_BYTES,
-};
+enum { MACHINE_FEATURE_LEVEL_MAX = 1 };
 
 #define MACHINE_ERRORS(X)                                                                        \
     X(MACHINE_OK, "ok")                                                                          \
@@ -94,7 +83,7 @@ struct machine_lease {
     int64_t id;
     int64_t ttl_s;
     int64_t remaining_s;    /* as of the last checkpoint; 0: the full TTL */
-    uint64_t granted_index; /* in the log; 0: below MACHINE_LEVEL_LEASE_GRANTS, or imported */
+    uint64_t granted_index; /* in the log; 0: imported */
     uint64_t owner;         /* hash of the user who granted it, for fair queuing only; 0: unknown */
 };
 
@@ -131,10 +120,9 @@ struct machine_state {
     struct raft_pos applied;
     int64_t revision;
     int64_t compact_revision; /* 0: never compacted */
-    /* Hash of the data (keys, leases, users), which a standby cluster has, too. At feature level 1
-     * it covers everything, including log indexes, except what members say about themselves. */
+    /* Hash of the data (keys, leases, users), which a standby cluster has, too. */
     uint64_t state_hash;
-    uint64_t cluster_hash; /* hash of members, feature level and alarms; 0 at level 1 */
+    uint64_t cluster_hash; /* hash of members, feature level and alarms */
     uint32_t feature_level;
 };
 

@@ -10,8 +10,7 @@
 static void cluster_hash_extend(struct machine_write *w)
 {
     struct machine_state *state = &w->m->state;
-    if (state->feature_level >= MACHINE_LEVEL_PARTS)
-        state->cluster_hash = checksum(w->payload, state->cluster_hash);
+    state->cluster_hash = checksum(w->payload, state->cluster_hash);
 }
 
 static enum machine_err member_change(struct machine *m, const struct membership_member *member)
@@ -78,10 +77,6 @@ enum machine_err machine_apply_config(struct machine_write *w, uint64_t index)
     if (err != MEMBERSHIP_OK)
         return err == MEMBERSHIP_E_NOMEM ? MACHINE_E_NOMEM : MACHINE_E_UNKNOWN;
     m->membership_changes++;
-    if (m->state.feature_level < MACHINE_LEVEL_PARTS) {
-        m->state.state_hash = checksum(w->payload, m->state.state_hash);
-        return MACHINE_OK;
-    }
     cluster_hash_extend(w);
     /* The entry says so, since members that joined later do not know who was there before. */
     bool is_new_cluster = m->membership->begins_cluster;

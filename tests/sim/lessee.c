@@ -77,8 +77,7 @@ static struct sim_host *host_pick(struct sim_lessees *all)
     struct sim *sim = all->sim;
     struct sim_host *h = &sim->hosts[prng_below(&all->chance, sim->options.node_count)];
     const struct node_window *node = sim_host_window(h);
-    bool takes = node && h->proc && !h->proc->is_dead && !h->proc->is_paused && node->is_serving &&
-                 node->state->feature_level >= MACHINE_LEVEL_PARTS;
+    bool takes = node && h->proc && !h->proc->is_dead && !h->proc->is_paused && node->is_serving;
     return takes ? h : NULL;
 }
 

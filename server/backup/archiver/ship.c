@@ -618,8 +618,7 @@ void ship_init(struct archive *a)
 static bool leads(struct archive *a)
 {
     struct ship *s = &a->ship;
-    bool leads = node_leads(a->options.node) && !node_status(a->options.node).is_forced &&
-                 node_machine_state(a->options.node)->feature_level >= MACHINE_LEVEL_LOG_SLOTS;
+    bool leads = node_leads(a->options.node) && !node_status(a->options.node).is_forced;
     uint64_t term = leads ? node_status(a->options.node).raft.term : 0;
     if (term == s->term)
         return leads;

@@ -79,8 +79,7 @@ static bool stop_choose(struct migration *m, struct ctl_error *ret_error)
         ctl_error_of_call(&why, ret_error);
         return false;
     }
-    if (state->level >= MACHINE_LEVEL_MOVED)
-        m->stop = ETCDSERVERPB__ALARM_TYPE__MOVED;
+    m->stop = ETCDSERVERPB__ALARM_TYPE__MOVED;
     protobuf_c_message_free_unpacked(&state->base, NULL);
     return true;
 }

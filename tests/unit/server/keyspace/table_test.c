@@ -170,48 +170,12 @@ Test(machine_part, what_members_say_of_themselves_is_in_the_hash)
 
 /* ---- the feature level ---- */
 
-static void begin_at_level_1(void)
-{
-    machine_close(rig.machine);
-    struct machine_state old = { .revision = 1, .feature_level = 1 };
-    cr_assert_eq(machine_open(&rig.machine, rig.kv, &rig.membership, &old), MACHINE_OK);
-}
-
-static void raise_level(uint32_t to)
-{
-    Holdfastpb__FeatureLevel level = HOLDFASTPB__FEATURE_LEVEL__INIT;
-    level.level = to;
-    Holdfastpb__Command command = HOLDFASTPB__COMMAND__INIT;
-    command.command_case = HOLDFASTPB__COMMAND__COMMAND_FEATURE_LEVEL;
-    command.feature_level = &level;
-    cr_assert_eq(machine_rig_apply(&rig, &command, NULL), MACHINE_OK);
-}
-
-/* The version before had one hash: of what each record, each configuration and each index add. */
-Test(machine_part, at_level_1_the_hash_is_what_it_was)
-{
-    begin_at_level_1();
-    cr_assert_eq(machine_rig_put(&rig, make_put(&rig.arena, "key", "value")), ETCD_OK);
-    cr_assert_eq(machine_rig_compact(&rig, 2), ETCD_OK);
-    cr_assert_eq(machine_state_hash(machine_state(rig.machine)), 0xc74f03bd688014d8, "%lx",
-                 machine_state_hash(machine_state(rig.machine)));
-    cr_assert_eq(state().cluster_hash, 0);
-}
-
-Test(machine_part, raising_the_level_begins_the_second_hash)
-{
-    begin_at_level_1();
-    cr_assert_eq(machine_rig_put(&rig, make_put(&rig.arena, "key", "value")), ETCD_OK);
-    uint64_t data = state().state_hash;
-    raise_level(MACHINE_LEVEL_PARTS);
-    cr_assert_eq(state().state_hash, data, "it goes on from there");
-    cr_assert_neq(state().cluster_hash, 0);
-    cr_assert(alarm_change(&rig, 7, MACHINE_ALARM_NOSPACE, true));
-}
-
+/* Every command of this release needs level 1, so the test starts below that. */
 Test(machine_part, what_the_level_does_not_have_takes_no_effect)
 {
-    begin_at_level_1();
+    machine_close(rig.machine);
+    struct machine_state below = { .revision = 1, .feature_level = 0 };
+    cr_assert_eq(machine_open(&rig.machine, rig.kv, &rig.membership, &below), MACHINE_OK);
     Holdfastpb__AlarmChange change = HOLDFASTPB__ALARM_CHANGE__INIT;
     change.type = MACHINE_ALARM_NOSPACE;
     change.is_on = true;
@@ -232,7 +196,7 @@ Test(machine_part, a_payload_says_which_level_it_needs)
     command.command_case = HOLDFASTPB__COMMAND__COMMAND_ALARM;
     command.alarm = &change;
     cr_assert(pb_arena_pack(&rig.arena, &command.base, &payload));
-    cr_assert_eq(machine_command_level(payload), MACHINE_LEVEL_PARTS);
+    cr_assert_eq(machine_command_level(payload), 1);
     static const struct {
         const char *bytes;
         uint32_t level;

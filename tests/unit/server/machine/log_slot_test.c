@@ -31,7 +31,7 @@ static void move(const char *name, const char *from_timeline, const char *timeli
     snprintf(to.timeline, sizeof to.timeline, "%s", timeline);
     struct slice payload = machine_log_slot_command(&to, from_timeline, bytes);
     cr_assert(machine_moves_log_slot(payload));
-    cr_assert_eq(machine_command_level(payload), MACHINE_LEVEL_LOG_SLOTS);
+    cr_assert_eq(machine_command_level(payload), 1);
     Holdfastpb__Command *command = holdfastpb__command__unpack(NULL, payload.size, payload.data);
     cr_assert_not_null(command);
     cr_assert_eq(machine_rig_apply(&rig, command, NULL), MACHINE_OK);
