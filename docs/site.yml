@@ -24,18 +24,19 @@ nav:
       - Getting started: docs/getting-started.md
       - 快速入门: docs/getting-started.zh.md
       - Concepts: docs/concepts.md
+      - Glossary: docs/glossary.md
       - API: docs/api.md
-      - A forum: examples/forum/README.md
+      - Example application: examples/forum/README.md
       - 论坛示例: examples/forum/README.zh.md
-  - Run it:
+  - Operating:
       - Installing: docs/install.md
       - Configuration: docs/configuration.md
       - Security: docs/security.md
       - Reporting a vulnerability: SECURITY.md
-      - Moving from etcd: docs/moving-from-etcd.md
-      - What is different from etcd: docs/compatibility.md
+      - Migrating from etcd: docs/moving-from-etcd.md
+      - Compatibility with etcd: docs/compatibility.md
       - Operations: docs/operations.md
-      - Recovery: docs/recovery.md
+      - Disaster recovery: docs/recovery.md
       - Backups: docs/backup.md
       - Monitoring: docs/monitoring.md
       - Runbook: docs/runbook.md
@@ -46,8 +47,8 @@ nav:
       - holdfastctl: reference/holdfastctl.md
       - holdfast-bench: reference/holdfast-bench.md
       - holdfast-check: reference/holdfast-check.md
-      - Changes: CHANGELOG.md
-  - Inside:
+      - Changelog: CHANGELOG.md
+  - Internals:
       - Architecture: ARCHITECTURE.md
       - Decisions: docs/decisions.md
       - Invariants: docs/invariants.md
@@ -55,9 +56,9 @@ nav:
       - Storage: docs/storage.md
       - Formats: docs/formats.md
       - The node: docs/node.md
-      - The API's inside: docs/api-internals.md
+      - API internals: docs/api-internals.md
       - Testing: docs/testing.md
-      - Real clusters under faults: docs/jepsen.md
-      - Bugs that etcd had: docs/etcd-bugs.md
+      - Jepsen-style testing: docs/jepsen.md
+      - Known etcd bugs: docs/etcd-bugs.md
       - Mutants: docs/mutants.md
       - Coverage of raft/: docs/coverage-raft.md
