@@ -9,7 +9,7 @@
 
 struct conn_usage {
     struct budget_account account;
-    /* Short reads (server/node/flow/short_reads.h). The lists are valid while some wait. */
+    /* Short reads (server/api/short_reads.h). The lists are valid while some wait. */
     uint32_t waiting_count;
     struct list waiting;
     struct list skipped_link;

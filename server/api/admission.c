@@ -15,7 +15,7 @@ struct deferred {
 /* The caller may make this request. */
 static void serve(struct api_call *call, const ProtobufCMessage *request)
 {
-    if (call->services->options.audit && !api_audit_admits(call, request)) {
+    if (call->api->options.audit && !api_audit_admits(call, request)) {
         api_call_abort(call, ETCD_E_NO_AUDIT);
         return;
     }
@@ -44,18 +44,18 @@ static struct deferred *defer(struct api_call *call, const ProtobufCMessage *req
 
 static void refuse(struct api_call *call, enum etcd_error refusal)
 {
-    call->services->auth_unknown_refused++;
+    call->api->auth_unknown_refused++;
     api_call_abort(call, refusal);
 }
 
 static void on_auth_known(struct read *read, enum etcd_error error)
 {
     struct deferred *d = LIST_ENTRY(read, struct deferred, read);
-    struct services *s = d->call->services;
-    service_wait_end(d->call);
+    struct api *api = d->call->api;
+    api_wait_end(d->call);
     api_call_on_gone(d->call, NULL, NULL);
     if (error == ETCD_OK) {
-        sessions_see_keys(&s->sessions, services_auth(s)); /* services_turn_end comes too late */
+        sessions_see_keys(&api->sessions, api_auth(api)); /* api_turn_end comes too late */
         if (grpc_call_identify_again(d->call->grpc))
             api_admit(d->call, d->request);
         else
@@ -70,7 +70,7 @@ static void on_auth_known(struct read *read, enum etcd_error error)
 static void await_gone(void *owner, struct api_call *call)
 {
     struct deferred *d = owner;
-    node_cancel_await_auth(call->services->options.node, &d->read);
+    node_cancel_await_auth(call->api->options.node, &d->read);
 }
 
 static void await_auth(struct api_call *call, const ProtobufCMessage *request)
@@ -84,7 +84,7 @@ static void await_auth(struct api_call *call, const ProtobufCMessage *request)
         return;
     api_call_on_gone(call, await_gone, d);
     slow_wait_begin(call);
-    node_await_auth(call->services->options.node, &d->read);
+    node_await_auth(call->api->options.node, &d->read);
 }
 
 /* ---- confirming a denial ---- */
@@ -103,14 +103,14 @@ static bool denial_is_in_doubt(const struct api_call *call, const ProtobufCMessa
         !(error == ETCD_E_INVALID_AUTH_TOKEN && caller_token_is_ahead(call)))
         return false;
     return !api_method_is_stream(call->method) && !is_serializable(request) &&
-           !call->services->options.standby;
+           !call->api->options.standby;
 }
 
-/* service_read has repeated the check. */
+/* api_read has repeated the check. */
 static void on_confirmed(struct read *read, enum etcd_error error)
 {
     struct deferred *d = LIST_ENTRY(read, struct deferred, read);
-    service_wait_end(d->call);
+    api_wait_end(d->call);
     if (error == ETCD_OK)
         serve(d->call, d->request);
     else
@@ -120,7 +120,7 @@ static void on_confirmed(struct read *read, enum etcd_error error)
 static void confirm_gone(void *owner, struct api_call *call)
 {
     struct deferred *d = owner;
-    node_cancel_read(call->services->options.node, &d->read);
+    node_cancel_read(call->api->options.node, &d->read);
 }
 
 static void confirm_denial(struct api_call *call, const ProtobufCMessage *request)
@@ -129,7 +129,7 @@ static void confirm_denial(struct api_call *call, const ProtobufCMessage *reques
     if (!d)
         return;
     api_call_on_gone(call, confirm_gone, d);
-    service_read(call, &d->read);
+    api_read(call, &d->read);
 }
 
 /* ---- the decision ---- */
@@ -151,11 +151,11 @@ void api_admit(struct api_call *call, const ProtobufCMessage *request)
         refuse(call, error);
         return;
     }
-    if (concerns_keys(call->method) && node_is_out(call->services->options.node)) {
+    if (concerns_keys(call->method) && node_is_out(call->api->options.node)) {
         api_call_abort(call, ETCD_E_CORRUPT);
         return;
     }
-    if (call->services->options.audit && api_method_is_stream(call->method))
+    if (call->api->options.audit && api_method_is_stream(call->method))
         api_audit_request(call, request, error); /* the caller is known now */
     if (error == ETCD_OK)
         serve(call, request);

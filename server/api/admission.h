@@ -15,7 +15,7 @@
 
 #include "server/api/call.h"
 
-/* Runs the handler, at once or later, or ends the call. `request` lives as methods.h says. */
+/* Runs the handler, at once or later, or ends the call. `request` lives as method.h says. */
 void api_admit(struct api_call *call, const ProtobufCMessage *request);
 
 #endif

@@ -3,6 +3,7 @@
 #include "base/assert.h"
 #include "server/api/caller.h"
 #include "server/keyspace/users.h"
+#include "server/watch/hub.h"
 
 /* A short read that needs more scratch memory becomes a job. Only copies of long values need much;
  * the rest are views. */
@@ -11,6 +12,17 @@
 /* A decoded message takes more memory than its encoded bytes. An arena has room for this many of
  * the largest messages. */
 enum { STREAM_REQUEST_MESSAGES = 4, STREAM_REQUEST_BYTES_MIN = 64 << 10 };
+
+static void on_next_turn(void *owner)
+{
+    (void)owner;
+}
+
+void api_want_turn(struct api *api)
+{
+    struct io *io = api->options.io;
+    IGNORE(io_timer_set(io, &api->next_turn, io_now_ms(io)), "the next tick is a turn");
+}
 
 /* ---- streams ---- */
 
@@ -21,52 +33,50 @@ static bool requires_leader(const struct api_call *call)
     return grpc_call_metadata(call->grpc)->has_leader;
 }
 
-static void streams_check_later(struct services *s)
+static void streams_check_later(struct api *api)
 {
-    list_splice_back(&s->streams_to_check, &s->streams);
-    hub_want_turn(s->watches.hub);
+    list_splice_back(&api->streams_to_check, &api->streams);
+    api_want_turn(api);
 }
 
 /* Ends a slice of the streams whose login or leader is gone (I10). The end of a stream also ends
  * the streams that it began itself (inner_call.h), which are often next in the list. */
-static void streams_check(struct services *s)
+static void streams_check(struct api *api)
 {
-    struct io *io = s->options.io;
+    struct io *io = api->options.io;
     struct list *node;
-    if (list_is_empty(&s->streams_to_check))
+    if (list_is_empty(&api->streams_to_check))
         return;
     uint64_t end_us = io->ops->now_us(io) + STREAMS_SLICE_US;
-    while ((node = list_pop_front(&s->streams_to_check))) {
+    while ((node = list_pop_front(&api->streams_to_check))) {
         struct api_call *call = LIST_ENTRY(node, struct api_call, link);
-        list_push_back(&s->streams, node);
-        bool is_known = node_auth_is_known(s->options.node);
+        list_push_back(&api->streams, node);
+        bool is_known = node_auth_is_known(api->options.node);
         if (is_known && caller_is_shut_out(call))
-            api_call_abort(call, node_auth_refusal(s->options.node));
+            api_call_abort(call, node_auth_refusal(api->options.node));
         else if (is_known && caller_is_logged_out(call))
             api_call_abort(call, ETCD_E_PERMISSION_DENIED);
-        else if (s->leader_misses >= LEADER_MISSES_MAX && requires_leader(call))
+        else if (api->leader_misses >= LEADER_MISSES_MAX && requires_leader(call))
             api_call_abort(call, ETCD_E_NO_LEADER);
         if (io->ops->now_us(io) >= end_us) {
-            hub_want_turn(s->watches.hub);
+            api_want_turn(api);
             return;
         }
     }
 }
 
-void services_end_streams(struct services *s)
+void api_end_streams(struct api *api)
 {
-    s->is_ending = true;
-    service_snapshots_end(s);
-    list_splice_back(&s->streams, &s->streams_to_check);
-    while (!list_is_empty(&s->streams))
-        api_call_abort(LIST_ENTRY(s->streams.next, struct api_call, link), ETCD_E_STOPPED);
-    watches_end(&s->watches, s);
+    api->is_ending = true;
+    list_splice_back(&api->streams, &api->streams_to_check);
+    while (!list_is_empty(&api->streams))
+        api_call_abort(LIST_ENTRY(api->streams.next, struct api_call, link), ETCD_E_STOPPED);
 }
 
-static void leader_check_set(struct services *s)
+static void leader_check_set(struct api *api)
 {
-    struct io *io = s->options.io;
-    IGNORE(io_timer_set(io, &s->leader_check, io_now_ms(io) + s->options.election_timeout_ms),
+    struct io *io = api->options.io;
+    IGNORE(io_timer_set(io, &api->leader_check, io_now_ms(io) + api->options.election_timeout_ms),
            "without a place for it the next stream tries again");
 }
 
@@ -74,105 +84,84 @@ static void leader_check_set(struct services *s)
  * ended, and their clients look for another member (etcd: monitorLeader). */
 static void on_leader_check(void *owner)
 {
-    struct services *s = owner;
-    s->leader_misses = services_have_leader(s) ? 0 : s->leader_misses + 1;
-    if (s->leader_misses >= LEADER_MISSES_MAX)
-        streams_check_later(s);
-    if (!list_is_empty(&s->streams) || !list_is_empty(&s->streams_to_check))
-        leader_check_set(s);
+    struct api *api = owner;
+    api->leader_misses = api_has_leader(api) ? 0 : api->leader_misses + 1;
+    if (api->leader_misses >= LEADER_MISSES_MAX)
+        streams_check_later(api);
+    if (!list_is_empty(&api->streams) || !list_is_empty(&api->streams_to_check))
+        leader_check_set(api);
 }
 
-void services_add_stream(struct services *s, struct api_call *call)
+void api_add_stream(struct api *api, struct api_call *call)
 {
-    list_push_back(&s->streams, &call->link);
-    if (requires_leader(call) && s->leader_check.heap_i == 0)
-        leader_check_set(s);
+    list_push_back(&api->streams, &call->link);
+    if (requires_leader(call) && api->leader_check.heap_i == 0)
+        leader_check_set(api);
 }
 
 /* ---- open, close ---- */
 
 static void on_password_verified(void *owner)
 {
-    services_on_job_done(owner);
+    api_on_job_done(owner);
 }
 
-static uint32_t auth_jobs_running(const struct services *s)
+static uint32_t auth_jobs_running(const struct api *api)
 {
-    return s->verifier.jobs_running + s->hashes_running + s->signatures_running;
+    return api->verifier.jobs_running + api->hashes_running + api->signatures_running;
 }
 
-bool services_open(struct services *s, const struct services_options *options)
+bool api_open(struct api *api, const struct api_options *options)
 {
-    *s = (struct services){ .options = *options };
-    arena_init(&s->scratch, SCRATCH_BYTES_MAX);
-    arena_init(&s->stream_request, (size_t)options->request_bytes_max * STREAM_REQUEST_MESSAGES +
-                                       STREAM_REQUEST_BYTES_MIN);
-    list_init(&s->read_waits);
-    list_init(&s->reads_running);
-    short_reads_init(&s->short_reads, options->io, &s->cold);
-    list_init(&s->lease_checks);
-    list_init(&s->snapshots);
-    list_init(&s->health_watches);
-    list_init(&s->health_watches_due);
-    list_init(&s->streams);
-    list_init(&s->streams_to_check);
-    timer_init(&s->leader_check, on_leader_check, s);
-    list_init(&s->signature_waits);
-    map_init(&s->signees, hash_seed_random(options->io), SIZE_MAX); /* each has an open call */
+    *api = (struct api){ .options = *options };
+    arena_init(&api->scratch, SCRATCH_BYTES_MAX);
+    arena_init(&api->stream_request, (size_t)options->request_bytes_max * STREAM_REQUEST_MESSAGES +
+                                         STREAM_REQUEST_BYTES_MIN);
+    list_init(&api->read_waits);
+    list_init(&api->reads_running);
+    short_reads_init(&api->short_reads, options->io, &api->cold);
+    list_init(&api->streams);
+    list_init(&api->streams_to_check);
+    timer_init(&api->leader_check, on_leader_check, api);
+    timer_init(&api->next_turn, on_next_turn, NULL);
     bool has_verifier = verifier_open(
-        &s->verifier, &(struct verifier_options){
-                          .io = options->io, .on_job_done = on_password_verified, .owner = s });
-    sessions_init(&s->sessions, options->io, options->jwt, options->token_ttl_ms);
-    bool has_watches =
-        watches_open(&s->watches, &(struct watches_options){
-                                      .io = options->io,
-                                      .node = options->node,
-                                      .watches_max = options->watches_max,
-                                      .waiting_bytes = options->watch_waiting_bytes,
-                                      .request_bytes_max = options->request_bytes_max,
-                                      .memory_max = options->response_bytes_max,
-                                      .notify_ms = options->watch_notify_ms,
-                                  });
-    return has_verifier && has_watches;
+        &api->verifier, &(struct verifier_options){
+                            .io = options->io, .on_job_done = on_password_verified, .owner = api });
+    sessions_init(&api->sessions, options->io, options->jwt, options->token_ttl_ms);
+    return has_verifier;
 }
 
-void services_await_jobs(struct services *s, void (*fn)(void *owner), void *owner)
+void api_await_jobs(struct api *api, void (*fn)(void *owner), void *owner)
 {
-    s->jobs_ended = fn;
-    s->jobs_ended_owner = owner;
-    services_on_job_done(s);
+    api->jobs_ended = fn;
+    api->jobs_ended_owner = owner;
+    api_on_job_done(api);
 }
 
-void services_on_job_done(struct services *s)
+void api_on_job_done(struct api *api)
 {
-    if (s->jobs_ended && auth_jobs_running(s) == 0 && s->packing_bytes == 0)
-        s->jobs_ended(s->jobs_ended_owner);
+    if (api->jobs_ended && auth_jobs_running(api) == 0 && api->packing_bytes == 0)
+        api->jobs_ended(api->jobs_ended_owner);
 }
 
-void services_close(struct services *s)
+void api_close(struct api *api)
 {
-    if (!s->options.io)
-        return; /* the node did not start */
-    io_timer_cancel(s->options.io, &s->leader_check);
-    watches_close(&s->watches);
-    short_reads_done(&s->short_reads);
-    sessions_done(&s->sessions);
-    service_reflection_free(s->reflection);
-    verifier_close(&s->verifier);
-    map_done(&s->signees);
-    ASSERT(list_is_empty(&s->streams) && list_is_empty(&s->streams_to_check));
-    ASSERT(s->jobs_running + s->short_reads.cold_running + auth_jobs_running(s) == 0);
-    ASSERT(s->lease_checks_running == 0);
-    ASSERT(s->packing_bytes == 0);
-    ASSERT(s->read_wait_count + s->lease_check_wait_count == 0);
-    ASSERT(s->snapshot_count == 0);
-    arena_done(&s->scratch);
-    arena_done(&s->stream_request);
+    io_timer_cancel(api->options.io, &api->next_turn);
+    io_timer_cancel(api->options.io, &api->leader_check);
+    short_reads_done(&api->short_reads);
+    sessions_done(&api->sessions);
+    verifier_close(&api->verifier);
+    ASSERT(list_is_empty(&api->streams) && list_is_empty(&api->streams_to_check));
+    ASSERT(api->jobs_running + api->short_reads.cold_running + auth_jobs_running(api) == 0);
+    ASSERT(api->packing_bytes == 0);
+    ASSERT(api->read_wait_count == 0);
+    arena_done(&api->scratch);
+    arena_done(&api->stream_request);
 }
 
-void services_set_limits(const struct services *s, struct budget *budget)
+void api_set_limits(const struct api *api, struct budget *budget)
 {
-    const struct services_options *o = &s->options;
+    const struct api_options *o = &api->options;
     /* Of the anonymous calls, only logins get as far as the node's queues. The eviction of calls
      * bounds them; a lower limit here would let a flood refuse everybody's logins. */
     uint32_t queue_max = node_waiting(o->node).max;
@@ -195,22 +184,22 @@ void services_set_limits(const struct services *s, struct budget *budget)
 
 /* How many more requests may wait before half of the capacity is taken; 0 when it is taken. Logins
  * and probes do not count, or a flood of them would hold back authenticated clients. */
-static uint64_t capacity_left(const struct services *s, const struct budget *budget,
+static uint64_t capacity_left(const struct api *api, const struct budget *budget,
                               enum budget_resource queue)
 {
-    struct node_waiting waiting = node_waiting(s->options.node);
+    struct node_waiting waiting = node_waiting(api->options.node);
     uint64_t queued = queue == BUDGET_WRITES ? waiting.writes : waiting.reads;
     uint64_t limit = budget->pools[BUDGET_POOL_ANONYMOUS].used[queue] + waiting.max / 2;
-    limit += queue == BUDGET_READS ? (uint64_t)s->probes_waiting : 0;
+    limit += queue == BUDGET_READS ? (uint64_t)api->probes_waiting : 0;
     return queued < limit ? limit - queued : 0;
 }
 
 /* Resumes held connections a few at a time: all at once they would fill the remaining room. */
-static void take_more(struct services *s, struct grpc_server *grpc)
+static void take_more(struct api *api, struct grpc_server *grpc)
 {
     enum { REQUESTS_EACH = 32 }; /* small requests that one receive buffer may hold */
-    uint64_t writes = capacity_left(s, grpc_server_budget(grpc), BUDGET_WRITES);
-    uint64_t reads = capacity_left(s, grpc_server_budget(grpc), BUDGET_READS);
+    uint64_t writes = capacity_left(api, grpc_server_budget(grpc), BUDGET_WRITES);
+    uint64_t reads = capacity_left(api, grpc_server_budget(grpc), BUDGET_READS);
     uint64_t left = writes < reads ? writes : reads;
     if (left > 0)
         grpc_server_take_more(grpc, 1 + left / REQUESTS_EACH);
@@ -218,72 +207,70 @@ static void take_more(struct services *s, struct grpc_server *grpc)
 
 /* A connection is charged to a name, so every login from before the last check is taken to be its
  * own. One that has a newer token is charged to the user again with its next call. */
-static enum budget_tier login_tier(void *services, struct slice user)
+static enum budget_tier login_tier(void *owner, struct slice user)
 {
-    struct services *s = services;
-    uint64_t checked_revision = s->auth_epoch > 0 ? s->auth_epoch / 2 : UINT64_MAX; /* auth_epoch */
-    return caller_login_tier(s, user, checked_revision);
+    struct api *api = owner;
+    uint64_t checked_revision =
+        api->auth_epoch > 0 ? api->auth_epoch / 2 : UINT64_MAX; /* auth_epoch */
+    return caller_login_tier(api, user, checked_revision);
 }
 
 /* Running jobs, idle streams and idle connections reach no permission check on their own. */
-static void enforce_auth_changes(struct services *s, struct grpc_server *grpc)
+static void enforce_auth_changes(struct api *api, struct grpc_server *grpc)
 {
-    bool is_known = node_auth_is_known(s->options.node);
-    uint64_t epoch = is_known ? auth_epoch(services_auth(s)) : s->auth_epoch;
-    if (epoch != s->auth_epoch || (s->tier_epoch != 0 && caller_tier_epoch(s) == 0)) {
-        streams_check_later(s);
-        long_reads_end_revoked(s);
+    bool is_known = node_auth_is_known(api->options.node);
+    uint64_t epoch = is_known ? auth_epoch(api_auth(api)) : api->auth_epoch;
+    if (epoch != api->auth_epoch || (api->tier_epoch != 0 && caller_tier_epoch(api) == 0)) {
+        streams_check_later(api);
+        long_reads_end_revoked(api);
     }
-    if (caller_tier_epoch(s) != s->tier_epoch)
+    if (caller_tier_epoch(api) != api->tier_epoch)
         grpc_server_reassign(grpc, login_tier);
-    s->tier_epoch = caller_tier_epoch(s);
-    s->auth_epoch = epoch;
+    api->tier_epoch = caller_tier_epoch(api);
+    api->auth_epoch = epoch;
 }
 
-void services_turn_end(struct services *s, struct grpc_server *grpc)
+void api_turn_end(struct api *api, struct grpc_server *grpc)
 {
-    if (node_auth_is_known(s->options.node))
-        sessions_see_keys(&s->sessions, services_auth(s));
-    enforce_auth_changes(s, grpc);
-    streams_check(s);
-    take_more(s, grpc);
-    long_reads_turn_end(s, grpc_server_drains(grpc));
-    cold_on_turn(&s->cold, node_page_waits(s->options.node));
-    short_reads_turn_end(&s->short_reads);
-    watches_turn_end(&s->watches, s);
-    service_health_turn_end(s);
+    if (node_auth_is_known(api->options.node))
+        sessions_see_keys(&api->sessions, api_auth(api));
+    enforce_auth_changes(api, grpc);
+    streams_check(api);
+    take_more(api, grpc);
+    long_reads_turn_end(api, grpc_server_drains(grpc));
+    cold_on_turn(&api->cold, node_page_waits(api->options.node));
+    short_reads_turn_end(&api->short_reads);
 }
 
-bool service_wait_begin(struct api_call *call, enum budget_resource queue)
+bool api_wait_begin(struct api_call *call, enum budget_resource queue)
 {
     struct budget_account *account = api_call_account(call);
-    service_queue_release(call);
+    api_queue_release(call);
     slow_wait_begin(call);
     call->queue = queue;
     call->is_queued = budget_take(account, queue, 1);
-    if (capacity_left(call->services, account->budget, queue) == 0 &&
-        budget_is_heavy(account, queue))
+    if (capacity_left(call->api, account->budget, queue) == 0 && budget_is_heavy(account, queue))
         api_call_hold(call);
     return call->is_queued;
 }
 
-void service_wait_end(struct api_call *call)
+void api_wait_end(struct api_call *call)
 {
-    service_queue_release(call);
+    api_queue_release(call);
     slow_wait_end(call);
 }
 
-void service_queue_release(struct api_call *call)
+void api_queue_release(struct api_call *call)
 {
     if (call->is_queued)
         budget_release(api_call_account(call), call->queue, 1);
     call->is_queued = false;
 }
 
-void service_submit(struct api_call *call, struct request *request)
+void api_submit(struct api_call *call, struct request *request)
 {
-    if (service_wait_begin(call, BUDGET_WRITES)) {
-        node_submit(call->services->options.node, request);
+    if (api_wait_begin(call, BUDGET_WRITES)) {
+        node_submit(call->api->options.node, request);
         return;
     }
     request->reply.error = ETCD_E_TOO_MANY_REQUESTS;
@@ -295,45 +282,45 @@ static enum etcd_error authorise_again(void *call)
     return caller_check_again(call);
 }
 
-void service_read(struct api_call *call, struct read *read)
+void api_read(struct api_call *call, struct read *read)
 {
     read->authorise = authorise_again;
     read->caller = call;
-    if (service_wait_begin(call, BUDGET_READS))
-        node_read(call->services->options.node, read);
+    if (api_wait_begin(call, BUDGET_READS))
+        node_read(call->api->options.node, read);
     else
         read->done(read, ETCD_E_TOO_MANY_REQUESTS);
 }
 
-void service_read_later(struct api_call *call, struct read *read)
+void api_read_later(struct api_call *call, struct read *read)
 {
-    if (service_wait_begin(call, BUDGET_READS))
-        node_read_later(call->services->options.node, read);
+    if (api_wait_begin(call, BUDGET_READS))
+        node_read_later(call->api->options.node, read);
     else
         read->done(read, ETCD_E_TOO_MANY_REQUESTS);
 }
 
-const struct auth_status *services_auth(const struct services *s)
+const struct auth_status *api_auth(const struct api *api)
 {
-    return users_auth(machine_users(node_machine(s->options.node)));
+    return users_auth(machine_users(node_machine(api->options.node)));
 }
 
-bool services_have_leader(const struct services *s)
+bool api_has_leader(const struct api *api)
 {
-    return node_status(s->options.node).raft.leader != 0;
+    return node_status(api->options.node).raft.leader != 0;
 }
 
-bool service_answers_alone(const struct api_call *call)
+bool api_answers_alone(const struct api_call *call)
 {
-    return grpc_call_is_control(call->grpc) && !services_have_leader(call->services);
+    return grpc_call_is_control(call->grpc) && !api_has_leader(call->api);
 }
 
-void service_fill_header(const struct services *s, Etcdserverpb__ResponseHeader *header)
+void api_fill_header(const struct api *api, Etcdserverpb__ResponseHeader *header)
 {
-    struct node_status status = node_status(s->options.node);
+    struct node_status status = node_status(api->options.node);
     header->cluster_id = status.cluster_id;
     header->member_id = status.member_id;
     header->raft_term = status.raft.term;
     if (header->revision == 0)
-        header->revision = node_revision(s->options.node);
+        header->revision = node_revision(api->options.node);
 }

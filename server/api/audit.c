@@ -40,14 +40,14 @@ static const char *origin_of(const struct grpc_call *grpc, char text[ADDR_TEXT_B
 }
 
 /* What every record of this call has. `call` is NULL if it was refused before it had a request. */
-static struct audit_call record_of(const struct services *s, const struct grpc_call *grpc,
+static struct audit_call record_of(const struct api *api, const struct grpc_call *grpc,
                                    const struct api_call *call, char from[ADDR_TEXT_BYTES_MAX])
 {
     return (struct audit_call){
-        .wall_ms = s->options.io->ops->wall_ms(s->options.io),
+        .wall_ms = api->options.io->ops->wall_ms(api->options.io),
         .user = call ? api_call_user(call) : slice_of(NULL, 0),
         .from = origin_of(grpc, from),
-        .method = s->methods[grpc_call_method(grpc)].grpc_path,
+        .method = api->methods[grpc_call_method(grpc)].grpc_path,
     };
 }
 
@@ -61,33 +61,33 @@ static enum audit_limit limit_of(const struct api_call *call)
 void api_audit_request(const struct api_call *call, const ProtobufCMessage *request,
                        enum etcd_error refusal)
 {
-    const struct services *s = call->services;
+    const struct api *api = call->api;
     char from[ADDR_TEXT_BYTES_MAX];
-    if (s->options.audit_level < level_of(call->method) || (call->method->traits & API_ROUTINE) ||
+    if (api->options.audit_level < level_of(call->method) || (call->method->traits & API_ROUTINE) ||
         grpc_call_is_inner(call->grpc))
         return;
-    struct audit_call record = record_of(s, call->grpc, call, from);
+    struct audit_call record = record_of(api, call->grpc, call, from);
     record.event = AUDIT_REQUEST;
     record.request = request;
     if (refusal != ETCD_OK || !caller_is_authenticated(call))
         record.limit = limit_of(call);
-    audit_add(s->options.audit, &record);
+    audit_add(api->options.audit, &record);
 }
 
 void api_audit_denial(const struct api_call *call, enum audit_event event,
                       const ProtobufCMessage *request, enum etcd_error error)
 {
-    const struct services *s = call->services;
+    const struct api *api = call->api;
     char from[ADDR_TEXT_BYTES_MAX];
-    if (!s->options.audit)
+    if (!api->options.audit)
         return;
-    struct audit_call record = record_of(s, call->grpc, call, from);
+    struct audit_call record = record_of(api, call->grpc, call, from);
     record.event = event;
     record.request = request;
     record.status = etcd_error_status(error);
     record.error = etcd_error_text(error);
     record.limit = limit_of(call);
-    audit_add(s->options.audit, &record);
+    audit_add(api->options.audit, &record);
 }
 
 /* Responses begin with their header (field 1), and its third field is the revision. Fields 1 and 2
@@ -98,7 +98,7 @@ void api_audit_answer(struct api_call *call, struct slice response)
     const uint8_t *end = response.data + response.size;
     const uint8_t *at = response.data;
     uint64_t number;
-    if (!call->services->options.audit || response.size < 2 || *at != HEADER_TAG)
+    if (!call->api->options.audit || response.size < 2 || *at != HEADER_TAG)
         return;
     at = varint_get(at + 1, end, &number);
     if (!at || number > (uint64_t)(end - at))
@@ -115,23 +115,23 @@ void api_audit_answer(struct api_call *call, struct slice response)
 static bool is_audited_change(const struct api_call *call)
 {
     enum audit_level level = level_of(call->method);
-    return level <= AUDIT_WRITES && level <= call->services->options.audit_level;
+    return level <= AUDIT_WRITES && level <= call->api->options.audit_level;
 }
 
 bool api_audit_admits(struct api_call *call, const ProtobufCMessage *request)
 {
-    const struct services *s = call->services;
+    const struct api *api = call->api;
     char from[ADDR_TEXT_BYTES_MAX];
     /* Methods that are open, or check permissions themselves, get here with any caller. */
     call->audit.is_authorized = caller_is_authenticated(call);
     if (!call->audit.is_authorized || !is_audited_change(call))
         return true;
-    struct audit_call record = record_of(s, call->grpc, call, from);
+    struct audit_call record = record_of(api, call->grpc, call, from);
     record.request = request;
     /* A lock holds its reservation for as long as it waits, so the reserve has to be shared. */
     struct budget_account *account = api_call_account(call);
     size_t bytes = call->audit.reserved_bytes;
-    call->audit.is_authorized = audit_admits(s->options.audit, &record,
+    call->audit.is_authorized = audit_admits(api->options.audit, &record,
                                              budget_available(account, BUDGET_AUDIT_BYTES), &bytes);
     budget_adjust(account, BUDGET_AUDIT_BYTES, &call->audit.reserved_bytes, bytes);
     return call->audit.is_authorized;
@@ -172,8 +172,8 @@ static enum audit_limit limit_at_end(const struct api_call *call, enum grpc_stat
         return call->audit.error == ETCD_E_AUTH_FAILED ? AUDIT_LIMIT_PASSWORD
                                                        : AUDIT_LIMIT_ANONYMOUS;
     /* A lock may be denied after it has granted a lease, and this record explains that lease. */
-    bool records_write = call->audit.may_have_written &&
-                         call->services->options.audit_level >= level_of(call->method);
+    bool records_write =
+        call->audit.may_have_written && call->api->options.audit_level >= level_of(call->method);
     bool handler_denied =
         (call->method->traits & API_CHECKS_ITSELF) && !records_write &&
         (is_denied(call->method, status, call->audit.error) || caller_is_no_user(call));
@@ -184,31 +184,31 @@ static enum audit_limit limit_at_end(const struct api_call *call, enum grpc_stat
 
 void api_audit_applied(struct api_call *call, int64_t revision)
 {
-    if (!call->services->options.audit || !is_audited_change(call))
+    if (!call->api->options.audit || !is_audited_change(call))
         return;
     call->audit.revision = revision;
-    api_audit_end(call->services, call->grpc, GRPC_OK, grpc_call_age_us(call->grpc));
+    api_audit_end(call->api, call->grpc, GRPC_OK, grpc_call_age_us(call->grpc));
     call->audit.is_recorded = true;
 }
 
-void api_audit_end(struct services *s, const struct grpc_call *grpc, enum grpc_status status,
+void api_audit_end(struct api *api, const struct grpc_call *grpc, enum grpc_status status,
                    uint64_t took_us)
 {
     struct api_call *call = grpc_call_owner(grpc); /* NULL: it was refused before that */
     if (call && call->audit.is_recorded)
         return;
-    const struct api_method *method = &s->methods[grpc_call_method(grpc)];
+    const struct api_method *method = &api->methods[grpc_call_method(grpc)];
     enum etcd_error error = call ? call->audit.error : ETCD_OK;
     bool was_denied = is_denied(method, status, error) || (call && caller_is_no_user(call));
     char from[ADDR_TEXT_BYTES_MAX];
     if (call && call->audit.reserved_bytes > 0) {
-        audit_release(s->options.audit, call->audit.reserved_bytes);
+        audit_release(api->options.audit, call->audit.reserved_bytes);
         budget_release(api_call_account(call), BUDGET_AUDIT_BYTES, call->audit.reserved_bytes);
     }
     bool is_inner_read = grpc_call_is_inner(grpc) && level_of(method) > AUDIT_WRITES;
-    if (!was_denied && (s->options.audit_level < level_of(method) || is_inner_read))
+    if (!was_denied && (api->options.audit_level < level_of(method) || is_inner_read))
         return;
-    struct audit_call record = record_of(s, grpc, call, from);
+    struct audit_call record = record_of(api, grpc, call, from);
     record.event = api_method_is_stream(method) ? AUDIT_END : AUDIT_CALL;
     record.request = call ? call->request : NULL;
     record.status = status;
@@ -219,43 +219,43 @@ void api_audit_end(struct services *s, const struct grpc_call *grpc, enum grpc_s
     record.is_change = call && record.limit == AUDIT_UNLIMITED && call->audit.reserved_bytes > 0;
     record.was_rejected =
         call && record.limit == AUDIT_UNLIMITED && status != GRPC_OK && !call->audit.was_proposed;
-    audit_add(s->options.audit, &record);
+    audit_add(api->options.audit, &record);
 }
 
 bool api_audit_detach(struct api_audit_detached *d, struct api_call *call, struct slice user,
                       const char *method, const ProtobufCMessage *request)
 {
-    const struct services *s = call->services;
-    if (s->options.audit_level < AUDIT_WRITES)
+    const struct api *api = call->api;
+    if (api->options.audit_level < AUDIT_WRITES)
         return true;
-    d->record = record_of(s, call->grpc, call, d->from);
+    d->record = record_of(api, call->grpc, call, d->from);
     d->record.event = AUDIT_CALL;
     d->record.user = user;
     d->record.method = method;
     d->record.request = request;
     struct budget_account *account = api_call_account(call);
-    if (!audit_admits(s->options.audit, &d->record, budget_available(account, BUDGET_AUDIT_BYTES),
+    if (!audit_admits(api->options.audit, &d->record, budget_available(account, BUDGET_AUDIT_BYTES),
                       &d->reserved_bytes))
         return false;
     uint64_t charged = 0;
     budget_adjust(account, BUDGET_AUDIT_BYTES, &charged, d->reserved_bytes);
     budget_detach(&d->charge, account, BUDGET_AUDIT_BYTES, charged);
-    d->services = s;
-    d->began_ms = io_now_ms(s->options.io);
+    d->api = api;
+    d->began_ms = io_now_ms(api->options.io);
     return true;
 }
 
 void api_audit_detached_end(struct api_audit_detached *d, enum etcd_error error, int64_t revision)
 {
-    const struct services *s = d->services;
-    if (!s)
+    const struct api *api = d->api;
+    if (!api)
         return;
-    audit_release(s->options.audit, d->reserved_bytes);
+    audit_release(api->options.audit, d->reserved_bytes);
     budget_detached_release(&d->charge, d->charge.amount);
-    d->record.wall_ms = s->options.io->ops->wall_ms(s->options.io);
-    d->record.took_ms = io_now_ms(s->options.io) - d->began_ms;
+    d->record.wall_ms = api->options.io->ops->wall_ms(api->options.io);
+    d->record.took_ms = io_now_ms(api->options.io) - d->began_ms;
     d->record.status = error == ETCD_OK ? GRPC_OK : etcd_error_status(error);
     d->record.revision = revision;
     d->record.is_change = d->reserved_bytes > 0;
-    audit_add(s->options.audit, &d->record);
+    audit_add(api->options.audit, &d->record);
 }

@@ -18,7 +18,7 @@
 #include "server/audit/audit.h"
 
 struct api_call;
-struct services;
+struct api;
 
 /* Each level has the calls of those above it. Denied calls and failed logins are in all. */
 enum audit_level {
@@ -48,12 +48,12 @@ bool api_audit_admits(struct api_call *call, const ProtobufCMessage *request);
  */
 void api_audit_applied(struct api_call *call, int64_t revision);
 
-void api_audit_end(struct services *s, const struct grpc_call *grpc, enum grpc_status status,
+void api_audit_end(struct api *api, const struct grpc_call *grpc, enum grpc_status status,
                    uint64_t took_us);
 
 /* The record of a write that a call leaves behind when it ends. All zeros: there will be none. */
 struct api_audit_detached {
-    const struct services *services;
+    const struct api *api;
     struct audit_call record;
     char from[ADDR_TEXT_BYTES_MAX];
     uint64_t began_ms;

@@ -13,7 +13,7 @@
 static void call_release(struct api_call *call)
 {
     list_remove(&call->link);
-    service_queue_release(call);
+    api_queue_release(call);
 }
 
 /* ---- from the client ---- */
@@ -28,7 +28,7 @@ static void on_gone(void *owner, struct grpc_call *grpc)
 }
 
 /* Called with the first message, or at the end of a stream that had none. NULL: refused. */
-static struct api_call *call_begin(struct services *services, struct grpc_call *grpc)
+static struct api_call *call_begin(struct api *api, struct grpc_call *grpc)
 {
     struct arena *arena = grpc_call_arena(grpc);
     struct api_call *call = arena_zalloc(arena, sizeof *call);
@@ -38,13 +38,13 @@ static struct api_call *call_begin(struct services *services, struct grpc_call *
         return NULL;
     }
     call->grpc = grpc;
-    call->services = services;
-    call->method = &services->methods[grpc_call_method(grpc)];
+    call->api = api;
+    call->method = &api->methods[grpc_call_method(grpc)];
     call->arena = arena;
     list_init(&call->link);
     grpc_call_on_gone(grpc, on_gone, call);
     if (api_method_is_stream(call->method))
-        services_add_stream(services, call);
+        api_add_stream(api, call);
     return call;
 }
 
@@ -54,8 +54,8 @@ static struct arena *arena_of_request(struct api_call *call)
 {
     if (!(call->method->traits & API_CLIENT_STREAMS))
         return call->arena;
-    arena_reset(&call->services->stream_request);
-    return &call->services->stream_request;
+    arena_reset(&call->api->stream_request);
+    return &call->api->stream_request;
 }
 
 static void on_message(void *owner, struct grpc_call *grpc, struct slice message)
@@ -77,7 +77,7 @@ static void on_message(void *owner, struct grpc_call *grpc, struct slice message
         call->request = request;
         call->request_bytes = message.size;
     }
-    if (grpc_call_metadata(grpc)->has_leader && !services_have_leader(call->services)) {
+    if (grpc_call_metadata(grpc)->has_leader && !api_has_leader(call->api)) {
         api_call_abort(call, ETCD_E_NO_LEADER);
         return;
     }
@@ -112,25 +112,27 @@ static void refuse_anonymous(void *owner, struct grpc_call *grpc)
 static void on_end(void *owner, const struct grpc_call *grpc, enum grpc_status status,
                    uint64_t took_us)
 {
-    struct services *s = owner;
+    struct api *api = owner;
     if (took_us >= SLOW_CALL_US_MIN)
-        slow_report(s, grpc, status, took_us);
-    if (s->options.audit)
-        api_audit_end(s, grpc, status, took_us);
+        slow_report(api, grpc, status, took_us);
+    if (api->options.audit)
+        api_audit_end(api, grpc, status, took_us);
 }
 
-void api_serve(struct services *services, struct grpc_options *options)
+void api_serve(struct api *api, const struct api_method *methods, size_t count,
+               struct grpc_options *options)
 {
-    services->methods = api_methods(&options->method_count);
-    for (size_t i = 0; i < options->method_count; i++)
-        services->grpc_methods[i] = (struct grpc_method){
-            .path = services->methods[i].grpc_path,
-            .client_streams = services->methods[i].traits & API_CLIENT_STREAMS,
+    api->methods = methods;
+    options->method_count = count;
+    for (size_t i = 0; i < count; i++)
+        api->grpc_methods[i] = (struct grpc_method){
+            .path = api->methods[i].grpc_path,
+            .client_streams = api->methods[i].traits & API_CLIENT_STREAMS,
             .on_message = on_message,
             .on_half_close = on_half_close,
         };
-    options->methods = services->grpc_methods;
-    options->owner = services;
+    options->methods = api->grpc_methods;
+    options->owner = api;
     options->identify = caller_tier;
     options->refuse_anonymous = refuse_anonymous;
     options->on_end = on_end;
@@ -140,8 +142,7 @@ struct slice api_call_user(const struct api_call *call)
 {
     if (call->user.size > 0)
         return call->user;
-    const char *name =
-        call->services->options.client_cert_auth ? grpc_call_cert_name(call->grpc) : NULL;
+    const char *name = call->api->options.client_cert_auth ? grpc_call_cert_name(call->grpc) : NULL;
     return name ? slice_of_text(name) : slice_of(NULL, 0);
 }
 

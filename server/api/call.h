@@ -23,11 +23,11 @@
 #include "server/keyspace/access.h"
 
 struct api_method;
-struct services;
+struct api;
 
 struct api_call {
     struct grpc_call *grpc;
-    struct services *services;
+    struct api *api;
     const struct api_method *method;
     struct arena *arena;  /* freed with the call */
     struct slice message; /* the request as it was packed; valid while its handler runs */
@@ -35,14 +35,14 @@ struct api_call {
     struct slice user;          /* empty: unknown, or users are not enabled */
     uint64_t auth_epoch;        /* at which the caller was checked */
     uint64_t password_revision; /* of the user's log-in (server/keyspace/access.h) */
-    struct list link;           /* services->streams, unless it is unary */
+    struct list link;           /* api->streams, unless it is unary */
 
     /* The last permission check, which caller_check_again repeats. */
     enum access_need checked_need;
     const ProtobufCMessage *checked_request; /* NULL with API_CLIENT_STREAMS */
     bool is_allowed;
 
-    bool is_queued; /* in the node, and charged as `queue` (service_wait_begin) */
+    bool is_queued; /* in the node, and charged as `queue` (api_wait_begin) */
     enum budget_resource queue;
 
     /* For slow.h. */
@@ -71,9 +71,10 @@ struct api_call {
     void (*drained)(void *owner, struct api_call *call);
 };
 
-/* Offers the methods of methods.h over these services: fills in methods and owner of the
- * options. */
-void api_serve(struct services *services, struct grpc_options *options);
+/* Serves these methods, which are borrowed and at most API_METHODS_MAX: fills in the methods, the
+ * callbacks and the owner of `options`. */
+void api_serve(struct api *api, const struct api_method *methods, size_t count,
+               struct grpc_options *options);
 
 /* The name of the user who makes the call; empty: not known. Valid as long as the call. */
 struct slice api_call_user(const struct api_call *call);

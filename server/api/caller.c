@@ -7,13 +7,13 @@
 
 static struct users *users_of(const struct api_call *call)
 {
-    return machine_users(node_machine(call->services->options.node));
+    return machine_users(node_machine(call->api->options.node));
 }
 
-static enum etcd_error error_of(struct services *s, enum kv_err err)
+static enum etcd_error error_of(struct api *api, enum kv_err err)
 {
-    enum etcd_error error = node_read_error(s->options.node, node_kv(s->options.node), err);
-    s->views_refused += error == ETCD_E_TOO_MANY_REQUESTS;
+    enum etcd_error error = node_read_error(api->options.node, node_kv(api->options.node), err);
+    api->views_refused += error == ETCD_E_TOO_MANY_REQUESTS;
     return error;
 }
 
@@ -40,20 +40,20 @@ static struct slice token_of(const struct api_call *call)
 }
 
 /* The verdict stays with the call, so a client cannot make it expire by sending other tokens. */
-static void token_screen(struct services *s, struct grpc_metadata *metadata)
+static void token_screen(struct api *api, struct grpc_metadata *metadata)
 {
     struct slice token = without_scheme(metadata->authorization);
     if (token.size > 0 && !metadata->is_token_rejected)
-        metadata->is_token_rejected = sessions_is_permanently_invalid(&s->sessions, token);
+        metadata->is_token_rejected = sessions_is_permanently_invalid(&api->sessions, token);
 }
 
-static const struct session *session_of(struct services *s, const struct auth_status *auth,
+static const struct session *session_of(struct api *api, const struct auth_status *auth,
                                         const struct grpc_metadata *metadata)
 {
     struct slice token = without_scheme(metadata->authorization);
     if (token.size == 0 || metadata->is_token_rejected)
         return NULL;
-    return sessions_find(&s->sessions, auth, token);
+    return sessions_find(&api->sessions, auth, token);
 }
 
 enum login_state {
@@ -65,36 +65,35 @@ enum login_state {
 
 /* A certificate has the password revision UINT64_MAX. Except with LOGIN_UNKNOWN, *ret_user is as
  * from users_find. */
-static enum login_state login_state_of(struct services *s, struct slice name,
+static enum login_state login_state_of(struct api *api, struct slice name,
                                        uint64_t password_revision, const struct user **ret_user)
 {
-    if (users_find(machine_users(node_machine(s->options.node)), NULL, name, ret_user) != KV_OK)
+    if (users_find(machine_users(node_machine(api->options.node)), NULL, name, ret_user) != KV_OK)
         return LOGIN_UNKNOWN;
     if (!(*ret_user)->exists || access_login_has_ended(password_revision, *ret_user))
         return LOGIN_ENDED;
-    return access_login_is_foreign(password_revision, *ret_user, services_auth(s)) ? LOGIN_FOREIGN
-                                                                                   : LOGIN_VALID;
+    return access_login_is_foreign(password_revision, *ret_user, api_auth(api)) ? LOGIN_FOREIGN
+                                                                                : LOGIN_VALID;
 }
 
-static bool can_identify(const struct services *s)
+static bool can_identify(const struct api *api)
 {
-    return node_auth_refusal(s->options.node) == ETCD_OK;
+    return node_auth_refusal(api->options.node) == ETCD_OK;
 }
 
-uint64_t caller_tier_epoch(const struct services *s)
+uint64_t caller_tier_epoch(const struct api *api)
 {
-    return can_identify(s) ? 1 + auth_epoch(services_auth(s)) : 0;
+    return can_identify(api) ? 1 + auth_epoch(api_auth(api)) : 0;
 }
 
-enum budget_tier caller_login_tier(struct services *s, struct slice name,
-                                   uint64_t password_revision)
+enum budget_tier caller_login_tier(struct api *api, struct slice name, uint64_t password_revision)
 {
     const struct user *user;
-    if (!can_identify(s))
+    if (!can_identify(api))
         return BUDGET_ANONYMOUS;
-    if (!services_auth(s)->is_enabled)
+    if (!api_auth(api)->is_enabled)
         return BUDGET_USER;
-    switch (login_state_of(s, name, password_revision, &user)) {
+    switch (login_state_of(api, name, password_revision, &user)) {
     case LOGIN_VALID:
     case LOGIN_FOREIGN: /* the login was accepted before a new range of revisions began */
         return user->is_root ? BUDGET_ROOT : BUDGET_USER;
@@ -106,29 +105,29 @@ enum budget_tier caller_login_tier(struct services *s, struct slice name,
     return BUDGET_ROOT; /* no reason to lower it */
 }
 
-enum budget_tier caller_tier(void *services, struct grpc_metadata *metadata, const char *cert_name,
+enum budget_tier caller_tier(void *owner, struct grpc_metadata *metadata, const char *cert_name,
                              struct slice *ret_name)
 {
-    struct services *s = services;
-    if (!can_identify(s)) {
+    struct api *api = owner;
+    if (!can_identify(api)) {
         /* Verify now, on the connection's time: the waiting calls will all resume in one turn. */
-        token_screen(s, metadata);
+        token_screen(api, metadata);
         return cert_name ? BUDGET_USER : BUDGET_ANONYMOUS;
     }
-    const struct auth_status *auth = services_auth(s);
+    const struct auth_status *auth = api_auth(api);
     if (!auth->is_enabled)
         return BUDGET_USER;
-    const struct session *session = session_of(s, auth, metadata);
+    const struct session *session = session_of(api, auth, metadata);
     if (!session)
-        token_screen(s, metadata);
+        token_screen(api, metadata);
     if (!session && !cert_name)
         return BUDGET_ANONYMOUS;
     *ret_name = session ? session->user : slice_of_text(cert_name);
     const struct user *user;
     uint64_t password_revision = session ? session->password_revision : UINT64_MAX;
-    if (login_state_of(s, *ret_name, password_revision, &user) != LOGIN_VALID)
+    if (login_state_of(api, *ret_name, password_revision, &user) != LOGIN_VALID)
         return BUDGET_ANONYMOUS;
-    return user->is_root && (session || s->options.client_cert_auth) ? BUDGET_ROOT : BUDGET_USER;
+    return user->is_root && (session || api->options.client_cert_auth) ? BUDGET_ROOT : BUDGET_USER;
 }
 
 /* A token counts more than a certificate, as in etcd. */
@@ -136,8 +135,7 @@ static enum etcd_error identify(struct api_call *call, const struct auth_status 
                                 struct access_who *ret_who)
 {
     if (token_of(call).size > 0) {
-        const struct session *session =
-            session_of(call->services, auth, grpc_call_metadata(call->grpc));
+        const struct session *session = session_of(call->api, auth, grpc_call_metadata(call->grpc));
         if (!session)
             return ETCD_E_INVALID_AUTH_TOKEN;
         *ret_who = (struct access_who){ .user = session->user,
@@ -145,8 +143,7 @@ static enum etcd_error identify(struct api_call *call, const struct auth_status 
                                         .password_revision = session->password_revision };
         return ETCD_OK;
     }
-    const char *name =
-        call->services->options.client_cert_auth ? grpc_call_cert_name(call->grpc) : NULL;
+    const char *name = call->api->options.client_cert_auth ? grpc_call_cert_name(call->grpc) : NULL;
     *ret_who = (struct access_who){ .user = name ? slice_of_text(name) : slice_of(NULL, 0),
                                     .auth_revision = auth->revision,
                                     .password_revision = UINT64_MAX };
@@ -172,7 +169,7 @@ static bool is_exempt(const struct api_call *call)
 
 bool caller_is_shut_out(const struct api_call *call)
 {
-    return !is_exempt(call) && node_auth_refusal(call->services->options.node) != ETCD_OK;
+    return !is_exempt(call) && node_auth_refusal(call->api->options.node) != ETCD_OK;
 }
 
 static enum etcd_error authorise(struct api_call *call, enum access_need need,
@@ -183,7 +180,7 @@ static enum etcd_error authorise(struct api_call *call, enum access_need need,
     struct access_who who;
     call->auth_epoch = is_operator(call) ? 0 : auth_epoch(auth);
     if (caller_is_shut_out(call))
-        return node_auth_refusal(call->services->options.node);
+        return node_auth_refusal(call->api->options.node);
     if (is_exempt(call) || !auth->is_enabled || need == ACCESS_NONE)
         return ETCD_OK;
     enum etcd_error error = identify(call, auth, &who);
@@ -192,7 +189,7 @@ static enum etcd_error authorise(struct api_call *call, enum access_need need,
     if (!login_keep(call, &who))
         return ETCD_E_REQUEST_TOO_LARGE;
     enum kv_err err = access_check(users, NULL, &who, need, request, &error);
-    return err == KV_OK ? error : error_of(call->services, err);
+    return err == KV_OK ? error : error_of(call->api, err);
 }
 
 enum etcd_error caller_check(struct api_call *call, enum access_need need,
@@ -213,8 +210,7 @@ enum etcd_error caller_check_token(struct api_call *call)
 bool caller_token_is_ahead(const struct api_call *call)
 {
     const struct auth_status *auth = users_auth(users_of(call));
-    const struct session *session =
-        session_of(call->services, auth, grpc_call_metadata(call->grpc));
+    const struct session *session = session_of(call->api, auth, grpc_call_metadata(call->grpc));
     return session ? session->password_revision > auth->revision
                    : token_key_id(token_of(call)) > auth->token_keys[0].id;
 }
@@ -234,7 +230,7 @@ enum etcd_error caller_check_method(struct api_call *call, const ProtobufCMessag
         [API_WRITES_KEYS] = ACCESS_KEYS, [API_ADMIN] = ACCESS_ADMIN,
     };
     bool checks_itself = call->method->traits & API_CHECKS_ITSELF;
-    if (checks_itself && node_auth_is_known(call->services->options.node))
+    if (checks_itself && node_auth_is_known(call->api->options.node))
         caller_note(call);
     return caller_check(call, checks_itself ? ACCESS_NONE : needs[call->method->access], request);
 }
@@ -288,24 +284,23 @@ bool caller_is_authenticated(const struct api_call *call)
     const struct user *user;
     if (is_operator(call))
         return true;
-    if (!can_identify(call->services))
+    if (!can_identify(call->api))
         return false;
-    if (!services_auth(call->services)->is_enabled)
+    if (!api_auth(call->api)->is_enabled)
         return true;
     /* The token of an open method is not checked, and a certificate does not stand in for it. */
     bool has_token = token_of(call).size > 0;
     struct slice name = has_token ? call->user : api_call_user(call);
     uint64_t password_revision = has_token ? call->password_revision : UINT64_MAX;
     return name.size > 0 &&
-           login_state_of(call->services, name, password_revision, &user) == LOGIN_VALID;
+           login_state_of(call->api, name, password_revision, &user) == LOGIN_VALID;
 }
 
 bool caller_is_logged_out(const struct api_call *call)
 {
     const struct user *user;
-    return services_auth(call->services)->is_enabled && call->user.size > 0 &&
-           login_state_of(call->services, call->user, call->password_revision, &user) ==
-               LOGIN_ENDED;
+    return api_auth(call->api)->is_enabled && call->user.size > 0 &&
+           login_state_of(call->api, call->user, call->password_revision, &user) == LOGIN_ENDED;
 }
 
 /* ---- for jobs ---- */
@@ -320,7 +315,7 @@ enum etcd_error caller_keys_take(struct api_call *call, struct caller_keys *ret_
         return ETCD_OK;
     enum kv_err err = users_find(users, NULL, call->user, &user);
     if (err != KV_OK)
-        return error_of(call->services, err);
+        return error_of(call->api, err);
     ret_keys->has_all = user->is_root;
     ret_keys->permits = permits_ref(user->permits);
     return ETCD_OK;

@@ -6,7 +6,7 @@
  * on the control socket.
  *
  * Users and roles may change while a request waits, so it is authorised again where it continues:
- *   - after a ReadIndex, by service_read;
+ *   - after a ReadIndex, by api_read;
  *   - in a log entry, when that is applied (server/keyspace/access.h);
  *   - on the leader, or in a standby's promotion, from caller_identity (node_authorise_admin);
  *   - after any other wait, by caller_check_again.
@@ -21,15 +21,14 @@
 
 /* Whose budget pays for a call with these credentials (grpc_options.identify). *ret_name is valid
  * until the next function of this header is called. */
-enum budget_tier caller_tier(void *services, struct grpc_metadata *metadata, const char *cert_name,
+enum budget_tier caller_tier(void *owner, struct grpc_metadata *metadata, const char *cert_name,
                              struct slice *ret_name);
 
 /* The highest tier that a login of this user is still entitled to. */
-enum budget_tier caller_login_tier(struct services *s, struct slice name,
-                                   uint64_t password_revision);
+enum budget_tier caller_login_tier(struct api *api, struct slice name, uint64_t password_revision);
 
 /* Changes whenever these two functions may answer differently. */
-uint64_t caller_tier_epoch(const struct services *s);
+uint64_t caller_tier_epoch(const struct api *api);
 
 /* Whether node_auth_refusal applies to this call. */
 bool caller_is_shut_out(const struct api_call *call);

@@ -16,7 +16,7 @@
 #define SERVER_API_GATEWAY_H
 
 #include "rpc/http/http1.h"
-#include "server/services/methods.h"
+#include "server/api/method.h"
 
 enum { GATEWAY_TEXT_FACTOR = 2 }; /* base64 takes 4/3; names and numbers add little */
 

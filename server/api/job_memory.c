@@ -21,13 +21,13 @@ static bool arena_admits(struct arena_meter *meter, size_t total_bytes)
 void job_memory_init(struct job_memory *m, const struct long_read *read, struct arena *arena)
 {
     struct api_call *call = read->call;
-    struct services *s = call->services;
+    struct api *api = call->api;
     bool is_trusted = api_call_account(call)->principal->identity.tier >= BUDGET_ROOT;
     *m = (struct job_memory){
         .meter.admits = arena_admits,
-        .permit_is_taken = &s->job_permit_is_taken,
+        .permit_is_taken = &api->job_permit_is_taken,
         .allowance_bytes =
-            is_trusted ? UINT64_MAX : s->options.response_bytes_max / ALLOWANCE_PARTS,
+            is_trusted ? UINT64_MAX : api->options.response_bytes_max / ALLOWANCE_PARTS,
     };
     m->has_permit = read->needs_permit && !atomic_exchange(m->permit_is_taken, true);
     arena->meter = &m->meter;

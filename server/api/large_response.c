@@ -6,7 +6,7 @@
 
 struct packing {
     struct io_job job;
-    struct services *services;
+    struct api *api;
     struct api_call *call; /* NULL: it is gone */
     const ProtobufCMessage *response;
     struct arena arena;
@@ -28,8 +28,8 @@ static void pack_run(struct io_job *job)
 static void pack_done(struct io_job *job)
 {
     struct packing *p = LIST_ENTRY(job, struct packing, job);
-    struct services *s = p->services;
-    s->packing_bytes -= p->arena_bytes;
+    struct api *api = p->api;
+    api->packing_bytes -= p->arena_bytes;
     if (!p->call)
         free(p->block);
     else if (p->block)
@@ -37,7 +37,7 @@ static void pack_done(struct io_job *job)
     else
         api_call_finish(p->call, ETCD_E_RESPONSE_TOO_LARGE);
     free(p);
-    services_on_job_done(s);
+    api_on_job_done(api);
 }
 
 static void on_gone(void *owner, struct api_call *call)
@@ -50,22 +50,22 @@ static void on_gone(void *owner, struct api_call *call)
 bool api_reply_large(struct api_call *call, const ProtobufCMessage *response,
                      const struct arena *arena)
 {
-    struct services *s = call->services;
-    bool has_room = s->packing_bytes + arena->total_bytes <= s->options.response_bytes_max;
+    struct api *api = call->api;
+    bool has_room = api->packing_bytes + arena->total_bytes <= api->options.response_bytes_max;
     struct packing *p = has_room ? calloc(1, sizeof *p) : NULL;
     if (!p)
         return false;
     *p = (struct packing){
         .job = { .run = pack_run, .done = pack_done, .lane = IO_LANE_CHUNK },
-        .services = s,
+        .api = api,
         .call = call,
         .response = response,
         .arena = *arena,
         .arena_bytes = arena->total_bytes,
     };
     list_init(&p->job.link);
-    s->packing_bytes += p->arena_bytes;
+    api->packing_bytes += p->arena_bytes;
     api_call_on_gone(call, on_gone, p);
-    io_offload(s->options.io, &p->job);
+    io_offload(api->options.io, &p->job);
     return true;
 }

@@ -2,7 +2,7 @@
  *
  * A job packs it, and frees the memory that it was built in.
  * Thread:   the loop's.
- * Bounds:   response_bytes_max of the services for the arenas of all clients together (I8). */
+ * Bounds:   response_bytes_max of the API for the arenas of all clients together (I8). */
 #ifndef SERVER_API_LARGE_RESPONSE_H
 #define SERVER_API_LARGE_RESPONSE_H
 

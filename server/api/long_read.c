@@ -11,7 +11,7 @@ static struct long_read *read_of(struct list *link)
 static bool slot_take(struct long_read *read)
 {
     struct api_call *call = read->call;
-    if (read->needs_permit && atomic_load(&call->services->job_permit_is_taken))
+    if (read->needs_permit && atomic_load(&call->api->job_permit_is_taken))
         return false;
     return !api_call_is_congested(call) &&
            budget_take(api_call_account(call), BUDGET_LONG_READS, 1);
@@ -19,19 +19,19 @@ static bool slot_take(struct long_read *read)
 
 bool long_read_try(struct long_read *read)
 {
-    const struct services *s = read->call->services;
+    const struct api *api = read->call->api;
     /* A slot that has become free in this turn belongs to the reads that wait. */
-    return !(s->has_job_ended && s->read_wait_count > 0) && slot_take(read);
+    return !(api->has_job_ended && api->read_wait_count > 0) && slot_take(read);
 }
 
 bool long_read_wait(struct long_read *read)
 {
-    struct services *s = read->call->services;
+    struct api *api = read->call->api;
     if (!budget_take(api_call_account(read->call), BUDGET_LONG_READ_WAITS, 1))
         return false;
     read->is_waiting = true;
-    s->read_wait_count++;
-    list_push_back(&s->read_waits, &read->link);
+    api->read_wait_count++;
+    list_push_back(&api->read_waits, &read->link);
     slow_queue_begin(read->call);
     return true;
 }
@@ -43,7 +43,7 @@ bool long_read_begin(struct long_read *read)
         return true;
     }
     bool is_waiting = long_read_wait(read);
-    read->call->services->jobs_refused += !is_waiting;
+    read->call->api->jobs_refused += !is_waiting;
     return is_waiting;
 }
 
@@ -54,16 +54,16 @@ void long_read_release(struct api_call *call)
 
 void long_read_job_begin(struct long_read *read, struct io_job *job)
 {
-    struct services *s = read->call->services;
-    s->jobs_running++;
-    list_push_back(&s->reads_running, &read->link);
-    io_offload(s->options.io, job);
+    struct api *api = read->call->api;
+    api->jobs_running++;
+    list_push_back(&api->reads_running, &read->link);
+    io_offload(api->options.io, job);
 }
 
-void long_read_job_end(struct services *s, struct long_read *read)
+void long_read_job_end(struct api *api, struct long_read *read)
 {
-    s->jobs_running--;
-    s->has_job_ended = true;
+    api->jobs_running--;
+    api->has_job_ended = true;
     if (!read)
         return;
     list_remove(&read->link);
@@ -79,7 +79,7 @@ void long_read_cancel(struct long_read *read)
     read->is_waiting = false;
     slow_queue_end(call);
     budget_release(api_call_account(call), BUDGET_LONG_READ_WAITS, 1);
-    call->services->read_wait_count--;
+    call->api->read_wait_count--;
 }
 
 /* ---- revocation ---- */
@@ -109,21 +109,21 @@ static void abort_revoked(struct list *reads)
     }
 }
 
-void long_reads_end_revoked(struct services *s)
+void long_reads_end_revoked(struct api *api)
 {
-    abort_revoked(&s->reads_running);
-    abort_revoked(&s->read_waits);
+    abort_revoked(&api->reads_running);
+    abort_revoked(&api->read_waits);
 }
 
 /* ---- taking turns ---- */
 
 /* Moves the reads of the account's principal to the end, and those of the account itself last. */
-static void waits_rotate(struct services *s, const struct budget_account *served)
+static void waits_rotate(struct api *api, const struct budget_account *served)
 {
     struct list of_principal, of_account;
     list_init(&of_principal);
     list_init(&of_account);
-    for (struct list *at = s->read_waits.next; at != &s->read_waits;) {
+    for (struct list *at = api->read_waits.next; at != &api->read_waits;) {
         struct list *link = at;
         at = at->next;
         const struct budget_account *account = api_call_account(read_of(link)->call);
@@ -132,35 +132,35 @@ static void waits_rotate(struct services *s, const struct budget_account *served
         list_remove(link);
         list_push_back(account == served ? &of_account : &of_principal, link);
     }
-    list_splice_back(&s->read_waits, &of_principal);
-    list_splice_back(&s->read_waits, &of_account);
+    list_splice_back(&api->read_waits, &of_principal);
+    list_splice_back(&api->read_waits, &of_account);
 }
 
 /* A read that is refused when it begins frees its slot again, and does not use up a turn. */
-static void waits_advance(struct services *s)
+static void waits_advance(struct api *api)
 {
-    struct list *at = s->read_waits.next;
-    while (at != &s->read_waits && s->jobs_running < s->options.jobs_max) {
+    struct list *at = api->read_waits.next;
+    while (at != &api->read_waits && api->jobs_running < api->options.jobs_max) {
         struct long_read *read = read_of(at);
         at = at->next;
         if (!slot_take(read))
             continue;
         const struct budget_account *account = api_call_account(read->call);
-        uint32_t running = s->jobs_running;
+        uint32_t running = api->jobs_running;
         long_read_cancel(read);
         read->begin(read);
-        if (s->jobs_running > running) {
-            waits_rotate(s, account);
-            at = s->read_waits.next;
+        if (api->jobs_running > running) {
+            waits_rotate(api, account);
+            at = api->read_waits.next;
         }
     }
 }
 
-void long_reads_turn_end(struct services *s, uint64_t drains)
+void long_reads_turn_end(struct api *api, uint64_t drains)
 {
-    bool may_advance = drains != s->drains || s->has_job_ended;
-    s->drains = drains;
-    s->has_job_ended = false;
+    bool may_advance = drains != api->drains || api->has_job_ended;
+    api->drains = drains;
+    api->has_job_ended = false;
     if (may_advance)
-        waits_advance(s);
+        waits_advance(api);
 }

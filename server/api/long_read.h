@@ -24,7 +24,7 @@ struct long_read {
     bool needs_permit; /* it waits until the permit of job_memory.h is free, too */
     /* Internal; the owner initialises the link. */
     bool is_waiting;
-    struct list link; /* in services->read_waits or services->reads_running */
+    struct list link; /* in api->read_waits or api->reads_running */
 };
 
 /* Takes a slot if the read need not wait. Does not run read->begin. */
@@ -43,7 +43,7 @@ void long_read_release(struct api_call *call);
 /* The job's `done` must call long_read_job_end, which releases the slot. `read` is NULL there if
  * the call is gone. */
 void long_read_job_begin(struct long_read *read, struct io_job *job);
-void long_read_job_end(struct services *s, struct long_read *read);
+void long_read_job_end(struct api *api, struct long_read *read);
 
 /* Forgets the read, whether it waits, runs or does neither. */
 void long_read_cancel(struct long_read *read);
@@ -52,9 +52,9 @@ void long_read_cancel(struct long_read *read);
 enum etcd_error long_read_authorise(const struct long_read *read);
 
 /* Aborts running reads that are no longer authorised, and the waiting reads of deleted users. */
-void long_reads_end_revoked(struct services *s);
+void long_reads_end_revoked(struct api *api);
 
 /* Begins the waiting reads that can run now. `drains` is grpc_server_drains. */
-void long_reads_turn_end(struct services *s, uint64_t drains);
+void long_reads_turn_end(struct api *api, uint64_t drains);
 
 #endif

@@ -19,7 +19,7 @@ struct lookup_call {
 void lookup_pack(struct lookup_job *job, const ProtobufCMessage *response)
 {
     size_t size = api_message_size(response);
-    if (size <= job->services->options.response_bytes_max &&
+    if (size <= job->api->options.response_bytes_max &&
         job_memory_admits(&job->memory, job->arena.total_bytes + size))
         job->response = malloc(GRPC_BLOCK_BYTES_BEFORE + size);
     if (job->response)
@@ -77,10 +77,10 @@ static void job_answer(struct lookup_job *job, struct api_call *call)
 static void job_done(struct io_job *io_job)
 {
     struct lookup_job *job = LIST_ENTRY(io_job, struct lookup_job, job);
-    long_read_job_end(job->services, job->call ? &job->call->long_read : NULL);
+    long_read_job_end(job->api, job->call ? &job->call->long_read : NULL);
     budget_detached_release(&job->slot, 1);
     if (job->err != MACHINE_OK)
-        job->error = node_read_error(job->services->options.node, kv_view_kv(job->view),
+        job->error = node_read_error(job->api->options.node, kv_view_kv(job->view),
                                      kv_err_of_machine(job->err));
     struct lookup_call *l = job->call;
     if (l) {
@@ -97,16 +97,16 @@ static void job_done(struct io_job *io_job)
 /* NULL: refused. */
 static struct lookup_job *job_new(struct lookup_call *l, enum etcd_error *ret_error)
 {
-    struct services *s = l->call->services;
+    struct api *api = l->call->api;
     struct lookup_job *job = calloc(1, sizeof *job);
     *ret_error = ETCD_E_TOO_MANY_REQUESTS;
     if (!job)
         return NULL;
-    arena_init(&job->arena, 2 * s->options.response_bytes_max);
+    arena_init(&job->arena, 2 * api->options.response_bytes_max);
     struct slice question;
     if (arena_copy(&job->arena, l->question, &question) &&
         arena_copy(&job->arena, l->call->user, &job->user) &&
-        kv_view_open(node_kv(s->options.node), &job->view) == KV_OK)
+        kv_view_open(node_kv(api->options.node), &job->view) == KV_OK)
         *ret_error = caller_keys_take(l->call, &job->keys);
     if (*ret_error != ETCD_OK) {
         job_free(job);
@@ -120,22 +120,22 @@ static struct lookup_job *job_new(struct lookup_call *l, enum etcd_error *ret_er
 static void on_slot(struct long_read *read)
 {
     struct lookup_call *l = LIST_ENTRY(read, struct lookup_call, long_read);
-    struct services *s = l->call->services;
+    struct api *api = l->call->api;
     enum etcd_error error = caller_check_again(l->call);
     struct lookup_job *job = error == ETCD_OK ? job_new(l, &error) : NULL;
     if (!job) {
         long_read_release(l->call);
-        s->jobs_refused += error == ETCD_E_TOO_MANY_REQUESTS;
+        api->jobs_refused += error == ETCD_E_TOO_MANY_REQUESTS;
         api_call_finish(l->call, error);
         return;
     }
     job->job = (struct io_job){ .run = job_run, .done = job_done, .lane = IO_LANE_READ };
     list_init(&job->job.link);
-    job->services = s;
+    job->api = api;
     job->call = l;
     job->answer = l->answer;
     etcdserverpb__response_header__init(&job->header);
-    service_fill_header(s, &job->header);
+    api_fill_header(api, &job->header);
     l->job = job;
     long_read_job_begin(read, &job->job);
 }
@@ -143,7 +143,7 @@ static void on_slot(struct long_read *read)
 static void on_confirmed(struct read *read, enum etcd_error error)
 {
     struct lookup_call *l = LIST_ENTRY(read, struct lookup_call, read);
-    service_wait_end(l->call);
+    api_wait_end(l->call);
     if (error != ETCD_OK)
         api_call_finish(l->call, error);
     else if (!long_read_begin(&l->long_read))
@@ -153,7 +153,7 @@ static void on_confirmed(struct read *read, enum etcd_error error)
 static void on_gone(void *owner, struct api_call *call)
 {
     struct lookup_call *l = owner;
-    node_cancel_read(call->services->options.node, &l->read);
+    node_cancel_read(call->api->options.node, &l->read);
     long_read_cancel(&l->long_read);
     if (l->job) {
         budget_detach(&l->job->slot, api_call_account(call), BUDGET_LONG_READS, 1);
@@ -176,5 +176,5 @@ void api_lookup(struct api_call *call, lookup_fn *answer, const void *question,
     l->long_read = (struct long_read){ .call = call, .begin = on_slot };
     list_init(&l->long_read.link);
     api_call_on_gone(call, on_gone, l);
-    service_read(call, &l->read);
+    api_read(call, &l->read);
 }

@@ -26,7 +26,7 @@ struct lookup_job {
     atomic_bool is_given_up; /* the call is gone, and the response will be discarded */
     /* Internal. */
     struct io_job job;
-    struct services *services;
+    struct api *api;
     struct lookup_call *call;    /* NULL: the call is gone */
     struct budget_detached slot; /* once the call is gone */
     struct job_memory memory;

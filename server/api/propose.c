@@ -16,13 +16,13 @@ static void on_gone(void *owner, struct api_call *call)
 {
     struct proposal *p = owner;
     ASSERT(p->call == call);
-    node_cancel(call->services->options.node, &p->request);
+    node_cancel(call->api->options.node, &p->request);
 }
 
 static void on_done(struct request *request)
 {
     struct proposal *p = LIST_ENTRY(request, struct proposal, request);
-    service_wait_end(p->call);
+    api_wait_end(p->call);
     if (request->reply.error != ETCD_OK)
         api_call_finish(p->call, request->reply.error);
     else
@@ -44,5 +44,5 @@ void api_propose(struct api_call *call, const Holdfastpb__Command *command,
     p->request.reply.arena = call->arena;
     p->request.done = on_done;
     api_call_on_gone(call, on_gone, p);
-    service_submit(call, &p->request);
+    api_submit(call, &p->request);
 }

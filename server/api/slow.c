@@ -7,24 +7,24 @@ enum { KEY_SHOWN_BYTES = 128 };
 
 void slow_wait_begin(struct api_call *call)
 {
-    call->wait_began_ms = io_now_ms(call->services->options.io);
+    call->wait_began_ms = io_now_ms(call->api->options.io);
 }
 
 void slow_wait_end(struct api_call *call)
 {
-    call->waited_ms += io_now_ms(call->services->options.io) - call->wait_began_ms;
+    call->waited_ms += io_now_ms(call->api->options.io) - call->wait_began_ms;
     call->wait_began_ms = 0;
 }
 
 void slow_queue_begin(struct api_call *call)
 {
-    call->queue_began_ms = io_now_ms(call->services->options.io);
+    call->queue_began_ms = io_now_ms(call->api->options.io);
 }
 
 void slow_queue_end(struct api_call *call)
 {
     if (call->queue_began_ms != 0)
-        call->queued_ms += io_now_ms(call->services->options.io) - call->queue_began_ms;
+        call->queued_ms += io_now_ms(call->api->options.io) - call->queue_began_ms;
     call->queue_began_ms = 0;
 }
 
@@ -41,11 +41,11 @@ static struct slice key_of(const ProtobufCMessage *request)
 }
 
 /* The place of a call that is past its time, or else of the fastest one. */
-static struct slow_call *place_of(struct services *s, uint64_t now_ms)
+static struct slow_call *place_of(struct api *api, uint64_t now_ms)
 {
-    struct slow_call *least = &s->slowest[0];
+    struct slow_call *least = &api->slowest[0];
     for (size_t i = 0; i < SLOW_CALLS_MAX; i++) {
-        struct slow_call *one = &s->slowest[i];
+        struct slow_call *one = &api->slowest[i];
         if (!one->method || now_ms - one->at_ms > SLOW_CALL_KEPT_MS)
             return one;
         if (one->took_us < least->took_us)
@@ -54,25 +54,25 @@ static struct slow_call *place_of(struct services *s, uint64_t now_ms)
     return least;
 }
 
-static void keep(struct services *s, const struct slow_call *call)
+static void keep(struct api *api, const struct slow_call *call)
 {
-    struct slow_call *place = place_of(s, call->at_ms);
+    struct slow_call *place = place_of(api, call->at_ms);
     bool is_free = !place->method || call->at_ms - place->at_ms > SLOW_CALL_KEPT_MS;
     if (is_free || place->took_us < call->took_us)
         *place = *call;
 }
 
-static void log_call(struct services *s, const struct api_call *call, const struct slow_call *slow)
+static void log_call(struct api *api, const struct api_call *call, const struct slow_call *slow)
 {
     const char *method = call->method->grpc_path;
-    uint64_t began_us = s->options.io->ops->now_us(s->options.io) - slow->took_us;
-    if (!log_limit_passes(&s->slow_lines, slice_of_text(method), slow->at_ms))
+    uint64_t began_us = api->options.io->ops->now_us(api->options.io) - slow->took_us;
+    if (!log_limit_passes(&api->slow_lines, slice_of_text(method), slow->at_ms))
         return;
     LOG_WARNF("a request took long", log_text("method", method),
               log_bytes("user", api_call_user(call)), log_bytes("key", key_of(call->request)),
               log_number("took_ms", slow->took_us / 1000),
               log_number("waited_for_members_ms", slow->waited_ms),
-              log_number("own_disk_ms", node_slowest_write_us(s->options.node, began_us) / 1000),
+              log_number("own_disk_ms", node_slowest_write_us(api->options.node, began_us) / 1000),
               log_number("waited_for_thread_ms", call->queued_ms), log_number("keys", call->keys),
               log_number("request_bytes", call->request_bytes),
               log_number("response_bytes", call->response_bytes),
@@ -84,16 +84,16 @@ static bool is_over(uint64_t ms, uint64_t max_ms)
     return max_ms != 0 && ms >= max_ms;
 }
 
-void slow_report(struct services *s, const struct grpc_call *grpc, enum grpc_status status,
+void slow_report(struct api *api, const struct grpc_call *grpc, enum grpc_status status,
                  uint64_t took_us)
 {
     const struct api_call *call = grpc_call_owner(grpc);
     if (!call || !call->request)
         return;
-    uint64_t now_ms = io_now_ms(s->options.io);
+    uint64_t now_ms = io_now_ms(api->options.io);
     struct slow_call slow = {
         .at_ms = now_ms,
-        .wall_ms = s->options.io->ops->wall_ms(s->options.io),
+        .wall_ms = api->options.io->ops->wall_ms(api->options.io),
         .method = call->method,
         .took_us = took_us,
         .waited_ms = call->waited_ms,
@@ -105,11 +105,12 @@ void slow_report(struct services *s, const struct grpc_call *grpc, enum grpc_sta
     uint64_t took_ms = took_us / 1000;
     if (slow.waited_ms > took_ms)
         slow.waited_ms = took_ms;
-    keep(s, &slow);
+    keep(api, &slow);
     uint64_t waited_ms = slow.waited_ms + call->queued_ms;
     uint64_t work_ms = took_ms > waited_ms ? took_ms - waited_ms : 0;
-    if (!is_over(took_ms, s->options.slow_request_ms) && !is_over(work_ms, s->options.slow_work_ms))
+    if (!is_over(took_ms, api->options.slow_request_ms) &&
+        !is_over(work_ms, api->options.slow_work_ms))
         return;
-    s->slow_calls++;
-    log_call(s, call, &slow);
+    api->slow_calls++;
+    log_call(api, call, &slow);
 }

@@ -27,7 +27,7 @@ struct slow_call {
 };
 
 /* The call has ended, after SLOW_CALL_US_MIN or later. */
-void slow_report(struct services *s, const struct grpc_call *grpc, enum grpc_status status,
+void slow_report(struct api *api, const struct grpc_call *grpc, enum grpc_status status,
                  uint64_t took_us);
 
 /* The call begins to wait for the other members, and no longer waits for them. */

@@ -21,7 +21,7 @@ static void on_raised(struct api_call *call, const struct machine_reply *reply)
 static void alarm_raise(struct api_call *call)
 {
     Holdfastpb__AlarmChange change = HOLDFASTPB__ALARM_CHANGE__INIT;
-    change.member_id = node_status(call->services->options.node).member_id;
+    change.member_id = node_status(call->api->options.node).member_id;
     change.type = MACHINE_ALARM_NOSPACE;
     change.is_on = true;
     Holdfastpb__Command command = HOLDFASTPB__COMMAND__INIT;
@@ -33,7 +33,7 @@ static void alarm_raise(struct api_call *call)
 
 bool api_has_space(struct api_call *call, const ProtobufCMessage *request)
 {
-    struct node *node = call->services->options.node;
+    struct node *node = call->api->options.node;
     if (!takes_space(request))
         return true;
     if (machine_alarm_is_on(node_alarms(node), 0, MACHINE_ALARM_NOSPACE)) {

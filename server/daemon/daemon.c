@@ -313,7 +313,9 @@ static struct grpc_options grpc_options_of(struct daemon *d)
         .keepalive_interval_ms = (uint32_t)o->keepalive_interval_ms,
         .keepalive_timeout_ms = (uint32_t)o->keepalive_timeout_ms,
     };
-    api_serve(&d->services, &options);
+    size_t count;
+    const struct api_method *methods = service_methods(&count);
+    api_serve(&d->services.api, methods, count, &options);
     return options;
 }
 
@@ -477,7 +479,7 @@ static bool open_standby(struct daemon *d)
     d->standby = standby_open(&options);
     if (is_fork || !role_options_is_standby(&d->role, flags))
         return d->standby;
-    d->services.options.standby = d->standby;
+    d->services.api.options.standby = d->standby;
     d->pages.standby = d->standby;
     return d->standby;
 }
@@ -491,7 +493,7 @@ static enum console_mode console_mode_of(const char *text)
 
 static enum exit_code open_services(struct daemon *d, char *detail)
 {
-    struct services_options services = {
+    struct api_options services = {
         .io = d->options.io,
         .node = d->node,
         .request_bytes_max = (uint32_t)d->options.flags->max_request_bytes,
@@ -524,7 +526,7 @@ static enum exit_code open_services(struct daemon *d, char *detail)
     d->pages.console = console_mode_of(d->options.flags->console);
     struct grpc_options options = grpc_options_of(d);
     if (is_open && grpc_server_open(&d->grpc, &options) == GRPC_SERVER_OK) {
-        services_set_limits(&d->services, grpc_server_budget(d->grpc));
+        api_set_limits(&d->services.api, grpc_server_budget(d->grpc));
         pages_serve(&d->pages, d->grpc, options.message_bytes_max);
         const struct options *flags = d->options.flags;
         disk_space_open(&d->disk_space, d->options.io, d->node, flags->data_dir,
@@ -616,7 +618,7 @@ static void on_all_closed(void *owner)
 static void on_audit_closed(void *owner)
 {
     struct daemon *d = owner;
-    services_await_jobs(&d->services, on_all_closed, d);
+    api_await_jobs(&d->services.api, on_all_closed, d);
 }
 
 static void on_disk_closed(void *owner)

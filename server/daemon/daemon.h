@@ -10,12 +10,12 @@
 #ifndef SERVER_DAEMON_DAEMON_H
 #define SERVER_DAEMON_DAEMON_H
 
-#include "server/api/api.h"
 #include "server/backup/archiver/archive.h"
 #include "server/backup/standby/standby.h"
 #include "server/daemon/options.h"
 #include "server/monitor/endpoints.h"
 #include "server/node/node.h"
+#include "server/services/services.h"
 
 /* The version that Status reports to clients: the etcd release whose API this is. */
 #define DAEMON_API_VERSION "3.7.1"

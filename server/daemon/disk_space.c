@@ -4,8 +4,8 @@
 
 #include "base/assert.h"
 #include "base/log.h"
-#include "server/api/pins.h"
 #include "server/node/replica/flush.h"
+#include "server/services/pins.h"
 #include "storage/disk/reserve.h"
 
 enum {

@@ -17,7 +17,6 @@
 #include "base/assert.h"
 #include "base/log.h"
 #include "rpc/loop/loop.h"
-#include "server/api/api.h"
 #include "server/backup/restore/bootstrap.h"
 #include "server/cluster/removal.h"
 #include "server/daemon/backup_keys.h"
@@ -34,6 +33,7 @@
 #include "server/daemon/timers.h"
 #include "server/monitor/metrics.h"
 #include "server/node/flow/read_ahead_window.h"
+#include "server/services/services.h"
 #include "storage/disk/keyring_owner.h"
 #include "storage/store/fault_handler.h"
 

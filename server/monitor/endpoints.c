@@ -42,9 +42,9 @@ static bool is_get(struct http1 *h)
 static void answer_version(const struct pages *p, struct http1 *h)
 {
     char text[256];
-    int size = snprintf(
-        text, sizeof text, "{\"etcdserver\":\"%s\",\"etcdcluster\":\"%s\",\"storage\":\"%s\"}",
-        p->services->options.version, SERVICE_STORAGE_VERSION, SERVICE_STORAGE_VERSION);
+    int size = snprintf(text, sizeof text,
+                        "{\"etcdserver\":\"%s\",\"etcdcluster\":\"%s\",\"storage\":\"%s\"}",
+                        p->api->options.version, SERVICE_STORAGE_VERSION, SERVICE_STORAGE_VERSION);
     if (is_get(h))
         http1_answer_text(h, 200, "application/json", NULL, slice_of(text, (size_t)size));
 }
@@ -61,7 +61,7 @@ static void render(const struct pages *p, struct rendering *r,
                    void (*write)(const struct pages *p, FILE *out))
 {
     free(r->text);
-    *r = (struct rendering){ .rendered_ms = io_now_ms(p->services->options.io) };
+    *r = (struct rendering){ .rendered_ms = io_now_ms(p->api->options.io) };
     FILE *out = open_memstream(&r->text, &r->size);
     if (out)
         write(p, out);
@@ -78,7 +78,7 @@ static void answer_written(struct pages *p, struct http1 *h, const char *type, s
 {
     enum { REUSE_MS = 100 };
     if (!r->text || !conn_is_contended(h->conn) ||
-        io_now_ms(p->services->options.io) - r->rendered_ms >= REUSE_MS)
+        io_now_ms(p->api->options.io) - r->rendered_ms >= REUSE_MS)
         render(p, r, write);
     if (r->text)
         http1_answer_text(h, 200, type, NULL, slice_of(r->text, r->size));
@@ -200,7 +200,7 @@ static bool is_cross_origin(const struct http1 *h)
  * and not even those if the browser attaches the user's client certificate. False: refused. */
 static bool origin_is_allowed(const struct pages *p, struct http1 *h)
 {
-    bool has_cert = p->services->options.client_cert_auth && wire_is_encrypted(&h->conn->stream);
+    bool has_cert = p->api->options.client_cert_auth && wire_is_encrypted(&h->conn->stream);
     bool only_reads = (http1_method(h) == HTTP1_GET || http1_method(h) == HTTP1_HEAD) &&
                       !http1_asks_for_websocket(h);
     if (!is_cross_origin(h) || list_names(p->origins, http1_header(h, "origin")) ||
@@ -216,7 +216,7 @@ static bool origin_is_allowed(const struct pages *p, struct http1 *h)
 /* Where users have to log in, the page is for all machines. */
 static enum console_mode console_mode_now(const struct pages *p)
 {
-    bool auth_is_enabled = services_auth(p->services)->is_enabled;
+    bool auth_is_enabled = api_auth(p->api)->is_enabled;
     return p->console == CONSOLE_AUTO && auth_is_enabled ? CONSOLE_ON : p->console;
 }
 
@@ -248,14 +248,16 @@ static void on_request(struct http1 *h)
 
 bool pages_init(struct pages *p, struct services *services, const struct loop_counters *loop)
 {
+    struct api *api = &services->api;
     *p = (struct pages){
         .http1 = { .on_request = on_request, .owner = p, .headers = headers },
-        .probes = { .services = services },
+        .probes = { .api = api },
         .services = services,
+        .api = api,
         .loop = loop,
         .origins = "*",
         .hosts = "*",
-        .started_s = services->options.io->ops->wall_ms(services->options.io) / 1000,
+        .started_s = api->options.io->ops->wall_ms(api->options.io) / 1000,
         .history = history_new(loop),
     };
     return p->history;
@@ -264,7 +266,7 @@ bool pages_init(struct pages *p, struct services *services, const struct loop_co
 void pages_serve(struct pages *p, struct grpc_server *grpc, uint32_t message_bytes_max)
 {
     p->gateway = (struct gateway){ .grpc = grpc, .message_bytes_max = message_bytes_max };
-    p->gateway.methods = api_methods(&p->gateway.method_count);
+    p->gateway.methods = service_methods(&p->gateway.method_count);
     stats_begin(p);
 }
 

@@ -12,6 +12,7 @@
 #include "server/api/gateway.h"
 #include "server/monitor/console/console.h"
 #include "server/monitor/probes.h"
+#include "server/services/services.h"
 
 struct archives;
 struct log_sender;
@@ -33,6 +34,7 @@ struct pages {
     struct probes probes;
     enum console_mode console;
     struct services *services;
+    struct api *api;                  /* of these services */
     const struct loop_counters *loop; /* NULL: not known */
     uint64_t started_s;               /* since 1970 */
     const char *origins;              /* --cors */

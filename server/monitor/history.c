@@ -52,7 +52,7 @@ static void read_calls(struct totals *t, const struct grpc_server *grpc)
 {
     const struct grpc_method_counters *counters = grpc_server_method_counters(grpc);
     size_t count;
-    const struct api_method *methods = api_methods(&count);
+    const struct api_method *methods = service_methods(&count);
     for (size_t i = 0; i < count; i++) {
         static const char keys[] = "/etcdserverpb.KV/";
         if (strncmp(methods[i].grpc_path, keys, sizeof keys - 1) != 0)
@@ -66,8 +66,8 @@ static void read_calls(struct totals *t, const struct grpc_server *grpc)
 static void add_sample(struct history *h, const struct services *s, const struct grpc_server *grpc,
                        uint64_t now_us)
 {
-    struct io *io = s->options.io;
-    struct node_counters node = node_counters(s->options.node);
+    struct io *io = s->api.options.io;
+    struct node_counters node = node_counters(s->api.options.node);
     struct totals now = {
         .now_us = now_us,
         .watch_events = hub_counters(s->watches.hub).events,
@@ -92,7 +92,7 @@ static void add_sample(struct history *h, const struct services *s, const struct
     sample->trip_p99_us = (uint32_t)histogram_quantile_us(&now.trips, &last->trips, 0.99);
     sample->pause_us = (uint32_t)histogram_quantile_us(&now.turns, &last->turns, 1);
     sample->cpu_us = (uint32_t)(now.cpu_us - last->cpu_us);
-    sample->store_bytes = node_status(s->options.node).db_in_use_bytes;
+    sample->store_bytes = node_status(s->api.options.node).db_in_use_bytes;
     h->last = now;
 }
 
@@ -104,16 +104,16 @@ static void add_reign(struct history *h, const struct services *s, struct raft_s
         return;
     Holdfastpb__Reign *reign = &h->reigns[h->reign_count++ % HISTORY_REIGNS];
     holdfastpb__reign__init(reign);
-    reign->unix_ms = s->options.io->ops->wall_ms(s->options.io);
+    reign->unix_ms = s->api.options.io->ops->wall_ms(s->api.options.io);
     reign->term = raft.term;
     reign->leader = raft.leader;
 }
 
 void history_turn_end(struct history *h, const struct services *s, const struct grpc_server *grpc)
 {
-    struct io *io = s->options.io;
+    struct io *io = s->api.options.io;
     uint64_t now_us = io_now_ms(io) * 1000;
-    add_reign(h, s, node_status(s->options.node).raft);
+    add_reign(h, s, node_status(s->api.options.node).raft);
     if (h->last.now_us == 0)
         h->last.now_us = now_us;
     else if (now_us - h->last.now_us >= HISTORY_STEP_MS * UINT64_C(1000))

@@ -10,7 +10,7 @@
 #define SERVER_MONITOR_HISTORY_H
 
 #include "operations.pb-c.h"
-#include "server/api/api.h"
+#include "server/services/services.h"
 
 enum {
     HISTORY_STEP_MS = 10 * 1000,

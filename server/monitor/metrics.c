@@ -109,7 +109,7 @@ static void read_archive(struct values *v, const struct archives *archive)
 
 static void read_values(const struct pages *p, struct values *v)
 {
-    struct node *node = p->services->options.node;
+    struct node *node = p->api->options.node;
     const struct machine_state *state = node_machine_state(node);
     const struct membership_member *self;
     struct node_waiting waiting = node_waiting(node);
@@ -123,24 +123,24 @@ static void read_values(const struct pages *p, struct values *v)
         .writes_waiting = waiting.writes,
         .reads_waiting = waiting.reads,
         .waiting_max = waiting.max,
-        .cold_reads = p->services->cold_reads,
-        .jobs_running = p->services->jobs_running,
-        .jobs_refused = p->services->jobs_refused,
-        .slow_calls = p->services->slow_calls,
-        .read_waits = p->services->read_wait_count,
+        .cold_reads = p->api->cold_reads,
+        .jobs_running = p->api->jobs_running,
+        .jobs_refused = p->api->jobs_refused,
+        .slow_calls = p->api->slow_calls,
+        .read_waits = p->api->read_wait_count,
         .views_open = kv_views_open(node_kv(node)),
-        .views_refused = p->services->views_refused,
+        .views_refused = p->api->views_refused,
         .snapshots_refused = p->services->snapshots_refused,
         .lock_cleanups_refused = p->services->lock_cleanups_refused,
-        .auth_revision = services_auth(p->services)->revision,
-        .auth_is_known = node_auth_refusal(p->services->options.node) == ETCD_OK,
-        .auth_unknown_refused = p->services->auth_unknown_refused,
-        .low_disk_aborts = p->services->low_disk_aborts,
-        .sessions = p->services->sessions.by_token.count,
+        .auth_revision = api_auth(p->api)->revision,
+        .auth_is_known = node_auth_refusal(p->api->options.node) == ETCD_OK,
+        .auth_unknown_refused = p->api->auth_unknown_refused,
+        .low_disk_aborts = p->api->low_disk_aborts,
+        .sessions = p->api->sessions.by_token.count,
         .logins_failed = p->services->logins_failed,
         .logins_refused = p->services->logins_refused,
-        .logins_waiting = verifier_waiting(&p->services->verifier),
-        .password_guesses = p->services->verifier.guesses,
+        .logins_waiting = verifier_waiting(&p->api->verifier),
+        .password_guesses = p->api->verifier.guesses,
         .passwords_refused = p->services->passwords_refused,
         .hub = hub_counters(p->services->watches.hub),
         .memtable_bytes = kv_memtable_bytes(node_kv(node)),
@@ -151,8 +151,8 @@ static void read_values(const struct pages *p, struct values *v)
     read_alarms(v, node_alarms(node));
     if (p->loop)
         v->loop = *p->loop;
-    if (p->services->options.audit)
-        v->audit = *audit_counters(p->services->options.audit);
+    if (p->api->options.audit)
+        v->audit = *audit_counters(p->api->options.audit);
     self = membership_by_id(node_membership(node), v->status.member_id);
     v->has_leader = v->status.raft.leader != 0;
     v->is_leader = v->has_leader && v->status.raft.leader == v->status.member_id;
@@ -545,7 +545,7 @@ static void write_identity(FILE *out, const struct pages *p, const struct values
     metrics_write_head(out, "etcd_server_id", "gauge", "1, with this member's id.");
     fprintf(out, "etcd_server_id{server_id=\"%" PRIx64 "\"} 1\n", v->status.member_id);
     metrics_write_head(out, "etcd_server_version", "gauge", "1, with the version of the API.");
-    fprintf(out, "etcd_server_version{server_version=\"%s\"} 1\n", p->services->options.version);
+    fprintf(out, "etcd_server_version{server_version=\"%s\"} 1\n", p->api->options.version);
     metrics_write_head(out, "etcd_cluster_version", "gauge",
                        "1, with the version that members agree on.");
     fprintf(out, "etcd_cluster_version{cluster_version=\"%.3s\"} 1\n", SERVICE_STORAGE_VERSION);

@@ -12,7 +12,7 @@ enum { SLOW_APPLY_NS = 128000000 };
 static const struct grpc_method_counters *calls_of(const struct pages *p, const char *path)
 {
     size_t count;
-    const struct api_method *methods = api_methods(&count);
+    const struct api_method *methods = service_methods(&count);
     size_t i = 0;
     while (i + 1 < count && strcmp(methods[i].grpc_path, path) != 0)
         i++;
@@ -87,7 +87,7 @@ static void write_checks(FILE *out, const struct probes *p)
 void metrics_write_etcd(const struct pages *p, FILE *out)
 {
     write_checks(out, &p->probes);
-    struct node *node = p->services->options.node;
+    struct node *node = p->api->options.node;
     const struct machine_counts *machine = machine_counts(node_machine(node));
     const struct node_counters counters = node_counters(node);
     const struct process_usage process = process_usage();

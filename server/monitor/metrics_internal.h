@@ -14,7 +14,7 @@ void metrics_write_head(FILE *out, const char *name, const char *type, const cha
 void metrics_write_times(FILE *out, const char *name, const char *labels,
                          const struct histogram *h);
 
-/* counters: one for each of api_methods. */
+/* counters: one for each of service_methods. */
 void metrics_write_methods(FILE *out, const struct grpc_method_counters *counters);
 
 void metrics_write_etcd(const struct pages *p, FILE *out);

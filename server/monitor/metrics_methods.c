@@ -39,7 +39,7 @@ static void write_method_counter(FILE *out, const struct method_metric *m,
                                  const struct grpc_method_counters *counters)
 {
     size_t count;
-    const struct api_method *methods = api_methods(&count);
+    const struct api_method *methods = service_methods(&count);
     metrics_write_head(out, m->name, "counter", m->help);
     for (size_t i = 0; i < count; i++) {
         uint64_t value;
@@ -61,7 +61,7 @@ void metrics_write_methods(FILE *out, const struct grpc_method_counters *counter
           "Messages sent." },
     };
     size_t count;
-    const struct api_method *methods = api_methods(&count);
+    const struct api_method *methods = service_methods(&count);
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++)
         write_method_counter(out, &rows[i], counters);
 

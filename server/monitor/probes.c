@@ -53,24 +53,24 @@ struct probe {
 /* ---- checks ---- */
 
 /* Too many readers are not a failure of the store. */
-static const char *check_serializable_read(struct services *s)
+static const char *check_serializable_read(struct api *api)
 {
     struct kv_view *view;
-    enum kv_err err = kv_view_open(node_kv(s->options.node), &view);
+    enum kv_err err = kv_view_open(node_kv(api->options.node), &view);
     if (err == KV_OK)
         kv_view_close(view);
     return err == KV_OK || err == KV_E_BUSY ? NULL : kv_strerror(err);
 }
 
 /* A restart does not help, so this is no matter of liveness. */
-static bool lacks_auth(const struct services *s)
+static bool lacks_auth(const struct api *api)
 {
-    return node_auth_refusal(s->options.node) == ETCD_E_NO_AUTH;
+    return node_auth_refusal(api->options.node) == ETCD_E_NO_AUTH;
 }
 
-static bool is_learner(const struct services *s)
+static bool is_learner(const struct api *api)
 {
-    const struct node *node = s->options.node;
+    const struct node *node = api->options.node;
     const struct membership_member *self =
         membership_by_id(node_membership(node), node_status(node).member_id);
     return self && (self->roles & RAFT_LEARNER);
@@ -80,17 +80,17 @@ static bool is_learner(const struct services *s)
 static const char *check_run(const struct probe *p, enum probe_check check,
                              enum etcd_error read_error)
 {
-    struct services *s = p->probes->services;
+    struct api *api = p->probes->api;
     switch (check) {
     case PROBE_SERIALIZABLE_READ:
-        return p->page == PROBE_READYZ && lacks_auth(s) ? etcd_error_text(ETCD_E_NO_AUTH)
-                                                        : check_serializable_read(s);
+        return p->page == PROBE_READYZ && lacks_auth(api) ? etcd_error_text(ETCD_E_NO_AUTH)
+                                                          : check_serializable_read(api);
     case PROBE_DATA_CORRUPTION:
-        return node_is_out(s->options.node) ? "alarm activated: CORRUPT" : NULL;
+        return node_is_out(api->options.node) ? "alarm activated: CORRUPT" : NULL;
     case PROBE_LINEARIZABLE_READ:
         return read_error == ETCD_OK ? NULL : etcd_error_text(read_error);
     case PROBE_NON_LEARNER:
-        return is_learner(s) ? "not supported for learner" : NULL;
+        return is_learner(api) ? "not supported for learner" : NULL;
     case PROBE_CHECK_COUNT:
         break;
     }
@@ -119,9 +119,9 @@ static void answer_health(struct probe *p, const char *reason, const char *detai
         http1_answer_text(p->http, 200, text_type, NULL, slice_of(text, (size_t)size));
 }
 
-static void write_warnings(const struct services *s, struct buffer *out)
+static void write_warnings(const struct api *api, struct buffer *out)
 {
-    for (const char *const *warning = s->options.warnings; warning && *warning; warning++)
+    for (const char *const *warning = api->options.warnings; warning && *warning; warning++)
         buffer_add_format(out, "[!]%s\n", *warning);
 }
 
@@ -167,7 +167,7 @@ static void answer_checks(struct probe *p, enum etcd_error read_error)
     if (passed && !p->is_verbose)
         buffer_truncate(&text, 0);
     else if (p->page == PROBE_READYZ)
-        write_warnings(p->probes->services, &text);
+        write_warnings(p->probes->api, &text);
     if (text.size > 0 && p->page == PROBE_READYZ && p->probes->archive)
         write_backup(p->probes->archive, &text);
     buffer_add_text(&text, passed ? "ok\n" : "\n");
@@ -181,7 +181,7 @@ static void answer_checks(struct probe *p, enum etcd_error read_error)
  * displace a read. */
 static void reading_set(struct probe *p, bool is_reading)
 {
-    p->probes->services->probes_waiting += is_reading - p->is_reading;
+    p->probes->api->probes_waiting += is_reading - p->is_reading;
     p->is_reading = is_reading;
 }
 
@@ -202,14 +202,14 @@ static void read_begin(struct probe *p)
     p->read.done = on_read;
     p->read.passes = read_needs_no_keys;
     reading_set(p, true);
-    node_read(p->probes->services->options.node, &p->read);
+    node_read(p->probes->api->options.node, &p->read);
 }
 
 static void on_closed(struct http1 *h)
 {
     struct probe *p = h->request;
     if (p->is_reading)
-        node_cancel_read(p->probes->services->options.node, &p->read);
+        node_cancel_read(p->probes->api->options.node, &p->read);
     reading_set(p, false);
     free(p);
 }
@@ -226,11 +226,11 @@ static bool is_text(struct slice a, const char *text)
 /* ?exclude=CORRUPT, ?exclude=NOSPACE, ?serializable=true */
 static void ask_health(struct probe *p, struct slice query)
 {
-    struct node_status status = node_status(p->probes->services->options.node);
+    struct node_status status = node_status(p->probes->api->options.node);
     bool is_corrupt = node_is_out(
-        p->probes->services->options.node); /* another member's alarm says nothing about this one */
-    bool lacks_space = machine_alarm_is_on(node_alarms(p->probes->services->options.node), 0,
-                                           MACHINE_ALARM_NOSPACE);
+        p->probes->api->options.node); /* another member's alarm says nothing about this one */
+    bool lacks_space =
+        machine_alarm_is_on(node_alarms(p->probes->api->options.node), 0, MACHINE_ALARM_NOSPACE);
     bool serializable = false;
     struct slice name;
     struct slice value;
@@ -245,14 +245,14 @@ static void ask_health(struct probe *p, struct slice query)
         answer_health(p, "ALARM NOSPACE", NULL);
     else if (is_corrupt)
         answer_health(p, "ALARM CORRUPT", NULL);
-    else if (!serializable && lacks_auth(p->probes->services))
+    else if (!serializable && lacks_auth(p->probes->api))
         answer_health(p, "RANGE ERROR:", etcd_error_text(ETCD_E_NO_AUTH));
     else if (!serializable && status.raft.leader == 0)
         answer_health(p, "RAFT NO LEADER", NULL);
     else if (!serializable)
         read_begin(p);
     else
-        answer_health(p, check_serializable_read(p->probes->services), NULL);
+        answer_health(p, check_serializable_read(p->probes->api), NULL);
 }
 
 static void exclude(struct probe *p, struct slice name)

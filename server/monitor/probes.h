@@ -31,7 +31,7 @@ struct probe_tally {
 };
 
 struct probes {
-    struct services *services;      /* borrowed */
+    struct api *api;                /* borrowed */
     const struct archives *archive; /* borrowed; NULL: none */
     struct probe_tally tallies[PROBE_PAGE_COUNT][PROBE_CHECK_COUNT];
     uint64_t health_passed;

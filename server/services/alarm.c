@@ -3,6 +3,7 @@
 #include "maintenance.pb-c.h"
 #include "server/api/caller.h"
 #include "server/api/propose.h"
+#include "server/services/handlers.h"
 
 /* In its call's arena. */
 struct alarm_call {
@@ -23,7 +24,7 @@ static void answer(struct api_call *call, const struct machine_alarm *alarms, ui
         pointers[i] = &members[i];
     }
     Etcdserverpb__AlarmResponse response = ETCDSERVERPB__ALARM_RESPONSE__INIT;
-    service_fill_header(call->services, &header);
+    api_fill_header(call->api, &header);
     response.header = &header;
     response.alarms = pointers;
     response.n_alarms = count;
@@ -35,7 +36,7 @@ static void answer(struct api_call *call, const struct machine_alarm *alarms, ui
 /* MACHINE_ALARM_NONE: any. */
 static void answer_of_type(struct api_call *call, enum machine_alarm_type type)
 {
-    const struct machine_alarms *alarms = node_alarms(call->services->options.node);
+    const struct machine_alarms *alarms = node_alarms(call->api->options.node);
     struct machine_alarm wanted[MACHINE_ALARMS_MAX];
     uint32_t count = 0;
     for (uint32_t i = 0; i < alarms->count; i++) {
@@ -49,7 +50,7 @@ static void answer_of_type(struct api_call *call, enum machine_alarm_type type)
 static void on_confirmed(struct read *read, enum etcd_error error)
 {
     struct alarm_call *a = LIST_ENTRY(read, struct alarm_call, read);
-    service_wait_end(a->call);
+    api_wait_end(a->call);
     if (error != ETCD_OK)
         api_call_finish(a->call, error);
     else
@@ -60,12 +61,12 @@ static void on_gone(void *owner, struct api_call *call)
 {
     struct alarm_call *a = owner;
     ASSERT(a->call == call);
-    node_cancel_read(call->services->options.node, &a->read);
+    node_cancel_read(call->api->options.node, &a->read);
 }
 
 static void get(struct api_call *call, const Etcdserverpb__AlarmRequest *r)
 {
-    if (service_answers_alone(call)) {
+    if (api_answers_alone(call)) {
         answer_of_type(call, (enum machine_alarm_type)r->alarm);
         return;
     }
@@ -78,7 +79,7 @@ static void get(struct api_call *call, const Etcdserverpb__AlarmRequest *r)
     a->type = (enum machine_alarm_type)r->alarm;
     a->read.done = on_confirmed;
     api_call_on_gone(call, on_gone, a);
-    service_read(call, &a->read);
+    api_read(call, &a->read);
 }
 
 /* ---- changing ---- */

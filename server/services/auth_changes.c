@@ -9,6 +9,7 @@
 #include "server/api/propose.h"
 #include "server/auth/password.h"
 #include "server/keyspace/check.h"
+#include "server/services/handlers.h"
 
 /* ---- changes ---- */
 
@@ -18,7 +19,7 @@ static void on_changed(struct api_call *call, const struct machine_reply *reply)
     Etcdserverpb__ResponseHeader header = ETCDSERVERPB__RESPONSE_HEADER__INIT;
     Etcdserverpb__AuthEnableResponse response = ETCDSERVERPB__AUTH_ENABLE_RESPONSE__INIT;
     (void)reply;
-    service_fill_header(call->services, &header);
+    api_fill_header(call->api, &header);
     response.header = &header;
     api_call_reply(call, &response.base);
 }
@@ -102,7 +103,7 @@ static void hash_done(struct io_job *io_job)
     struct hash_job *job = LIST_ENTRY(io_job, struct hash_job, job);
     struct hash_call *h = job->hashing;
     struct services *s = job->services;
-    s->hashes_running--;
+    s->api.hashes_running--;
     if (h) {
         h->job = NULL;
         /* Apply checks roles again, but not whether a password change has ended the token. */
@@ -114,7 +115,7 @@ static void hash_done(struct io_job *io_job)
     }
     OPENSSL_cleanse(job->password, job->password_bytes);
     free(job);
-    services_on_job_done(s);
+    api_on_job_done(&s->api);
 }
 
 static void hash_gone(void *owner, struct api_call *call)
@@ -128,16 +129,16 @@ static void hash_gone(void *owner, struct api_call *call)
 /* Logins have their own capacity (server/auth/verifier.h), so they cannot use up this one. */
 static bool may_hash(const struct api_call *call)
 {
-    struct services *s = call->services;
+    struct services *s = services_of(call);
     uint32_t reserved = grpc_call_is_control(call->grpc) ? SERVICE_HASHES_RESERVED : 0;
-    bool has_capacity = s->hashes_running < SERVICE_HASHES_MAX + reserved;
+    bool has_capacity = s->api.hashes_running < SERVICE_HASHES_MAX + reserved;
     s->passwords_refused += !has_capacity;
     return has_capacity;
 }
 
 static void hash_begin(struct api_call *call, const ProtobufCMessage *request, const char *password)
 {
-    struct services *s = call->services;
+    struct services *s = services_of(call);
     size_t size = strlen(password) + 1;
     struct hash_call *h = arena_zalloc(call->arena, sizeof *h);
     struct hash_job *job = h && may_hash(call) ? calloc(1, sizeof *job + size) : NULL;
@@ -150,15 +151,15 @@ static void hash_begin(struct api_call *call, const ProtobufCMessage *request, c
     list_init(&job->job.link);
     job->services = s;
     job->hashing = h;
-    job->cost = s->options.bcrypt_cost;
+    job->cost = s->api.options.bcrypt_cost;
     for (size_t i = 0; i < sizeof job->salt / sizeof job->salt[0]; i++)
-        job->salt[i] = s->options.io->ops->random(s->options.io);
+        job->salt[i] = s->api.options.io->ops->random(s->api.options.io);
     job->password_bytes = size;
     memcpy(job->password, password, size);
     *h = (struct hash_call){ .call = call, .request = request, .job = job };
     api_call_on_gone(call, hash_gone, h);
-    s->hashes_running++;
-    io_offload(s->options.io, &job->job);
+    s->api.hashes_running++;
+    io_offload(s->api.options.io, &job->job);
 }
 
 void service_auth_user_add(struct api_call *call, const ProtobufCMessage *request)

@@ -2,6 +2,7 @@
 #include "auth.pb-c.h"
 #include "server/api/lookup.h"
 #include "server/api/slow.h"
+#include "server/services/handlers.h"
 
 /* ---- questions about one user or role ---- */
 
@@ -162,16 +163,16 @@ struct status_call {
 static void status_on_confirmed(struct read *read, enum etcd_error error)
 {
     struct status_call *c = LIST_ENTRY(read, struct status_call, read);
-    struct services *s = c->call->services;
-    service_wait_end(c->call);
+    struct api *api = c->call->api;
+    api_wait_end(c->call);
     if (error != ETCD_OK) {
         api_call_finish(c->call, error);
         return;
     }
-    const struct auth_status *status = services_auth(s);
+    const struct auth_status *status = api_auth(api);
     Etcdserverpb__ResponseHeader header = ETCDSERVERPB__RESPONSE_HEADER__INIT;
     Etcdserverpb__AuthStatusResponse response = ETCDSERVERPB__AUTH_STATUS_RESPONSE__INIT;
-    service_fill_header(s, &header);
+    api_fill_header(api, &header);
     response.header = &header;
     response.enabled = status->is_enabled;
     response.authrevision = status->revision;
@@ -181,7 +182,7 @@ static void status_on_confirmed(struct read *read, enum etcd_error error)
 static void status_gone(void *owner, struct api_call *call)
 {
     struct status_call *c = owner;
-    node_cancel_read(call->services->options.node, &c->read);
+    node_cancel_read(call->api->options.node, &c->read);
 }
 
 void service_auth_status(struct api_call *call, const ProtobufCMessage *request)
@@ -197,5 +198,5 @@ void service_auth_status(struct api_call *call, const ProtobufCMessage *request)
     c->read.done = status_on_confirmed;
     c->read.passes = read_needs_no_keys;
     api_call_on_gone(call, status_gone, c);
-    service_read(call, &c->read);
+    api_read(call, &c->read);
 }

@@ -1,8 +1,8 @@
 /* etcdserverpb.Cluster: who the members are. */
 #include "base/assert.h"
 #include "cluster.pb-c.h"
-#include "server/api/api.h"
 #include "server/api/slow.h"
+#include "server/services/handlers.h"
 
 /* In its call's arena. */
 struct list_call {
@@ -41,7 +41,7 @@ static Etcdserverpb__Member *member_message(struct arena *arena,
 
 bool service_members_fill(struct api_call *call, Etcdserverpb__Member **members, size_t *ret_count)
 {
-    const struct membership *membership = node_membership(call->services->options.node);
+    const struct membership *membership = node_membership(call->api->options.node);
     for (uint32_t i = 0; i < membership->member_count; i++) {
         members[i] = member_message(call->arena, &membership->members[i]);
         if (!members[i])
@@ -53,7 +53,7 @@ bool service_members_fill(struct api_call *call, Etcdserverpb__Member **members,
 
 static void answer(struct api_call *call)
 {
-    struct services *s = call->services;
+    struct api *api = call->api;
     Etcdserverpb__Member *members[RAFT_MEMBERS_MAX];
     size_t count;
     if (!service_members_fill(call, members, &count)) {
@@ -61,7 +61,7 @@ static void answer(struct api_call *call)
         return;
     }
     Etcdserverpb__ResponseHeader header = ETCDSERVERPB__RESPONSE_HEADER__INIT;
-    service_fill_header(s, &header);
+    api_fill_header(api, &header);
     header.revision = 0; /* etcd's member lists carry none */
     Etcdserverpb__MemberListResponse response = ETCDSERVERPB__MEMBER_LIST_RESPONSE__INIT;
     response.header = &header;
@@ -73,7 +73,7 @@ static void answer(struct api_call *call)
 static void on_confirmed(struct read *read, enum etcd_error error)
 {
     struct list_call *l = LIST_ENTRY(read, struct list_call, read);
-    service_wait_end(l->call);
+    api_wait_end(l->call);
     if (error != ETCD_OK)
         api_call_finish(l->call, error);
     else
@@ -84,13 +84,13 @@ static void on_gone(void *owner, struct api_call *call)
 {
     struct list_call *l = owner;
     ASSERT(l->call == call);
-    node_cancel_read(l->call->services->options.node, &l->read);
+    node_cancel_read(l->call->api->options.node, &l->read);
 }
 
 void service_cluster_member_list(struct api_call *call, const ProtobufCMessage *request)
 {
     const Etcdserverpb__MemberListRequest *r = (const Etcdserverpb__MemberListRequest *)request;
-    if (!r->linearizable || service_answers_alone(call)) {
+    if (!r->linearizable || api_answers_alone(call)) {
         answer(call);
         return;
     }
@@ -103,5 +103,5 @@ void service_cluster_member_list(struct api_call *call, const ProtobufCMessage *
     l->read.done = on_confirmed;
     l->read.passes = read_needs_no_keys;
     api_call_on_gone(call, on_gone, l);
-    service_read(call, &l->read);
+    api_read(call, &l->read);
 }

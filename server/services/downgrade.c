@@ -11,8 +11,8 @@
 #include "base/assert.h"
 #include "base/log.h"
 #include "maintenance.pb-c.h"
-#include "server/api/api.h"
 #include "server/cluster/feature_level.h"
+#include "server/services/handlers.h"
 
 struct version {
     long long major;
@@ -67,16 +67,16 @@ static enum etcd_error target_check(const struct node *node, const struct versio
 static void on_confirmed(struct read *read, enum etcd_error error)
 {
     struct downgrade_call *d = LIST_ENTRY(read, struct downgrade_call, read);
-    service_wait_end(d->call);
-    struct services *s = d->call->services;
+    api_wait_end(d->call);
+    struct api *api = d->call->api;
     if (error == ETCD_OK && d->has_target)
-        error = target_check(s->options.node, &d->target);
+        error = target_check(api->options.node, &d->target);
     if (error != ETCD_OK) {
         api_call_finish(d->call, error);
         return;
     }
     Etcdserverpb__ResponseHeader header = ETCDSERVERPB__RESPONSE_HEADER__INIT;
-    service_fill_header(s, &header);
+    api_fill_header(api, &header);
     Etcdserverpb__DowngradeResponse response = ETCDSERVERPB__DOWNGRADE_RESPONSE__INIT;
     response.header = &header;
     response.version = cluster_version;
@@ -87,7 +87,7 @@ static void on_gone(void *owner, struct api_call *call)
 {
     struct downgrade_call *d = owner;
     ASSERT(d->call == call);
-    node_cancel_read(call->services->options.node, &d->read);
+    node_cancel_read(call->api->options.node, &d->read);
 }
 
 void service_maintenance_downgrade(struct api_call *call, const ProtobufCMessage *request)
@@ -111,5 +111,5 @@ void service_maintenance_downgrade(struct api_call *call, const ProtobufCMessage
     }
     d->read.done = on_confirmed;
     api_call_on_gone(call, on_gone, d);
-    service_read(call, &d->read);
+    api_read(call, &d->read);
 }

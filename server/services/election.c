@@ -1,7 +1,7 @@
 /* v3electionpb.Election: the owner of the oldest key in the queue leads, and the key's value is
  * what it proclaims. */
 #include "election.pb-c.h"
-#include "server/api/api.h"
+#include "server/services/handlers.h"
 #include "server/services/lock_queue.h"
 #include "watch.pb-c.h"
 

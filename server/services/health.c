@@ -1,6 +1,6 @@
 /* grpc.health.v1.Health: serving while a leader is known. */
 #include "health.pb-c.h"
-#include "server/api/api.h"
+#include "server/services/handlers.h"
 
 typedef Grpc__Health__V1__HealthCheckResponse__ServingStatus serving_status;
 
@@ -15,7 +15,7 @@ struct health_watch {
 
 static serving_status status_now(const struct services *s)
 {
-    struct node_status status = node_status(s->options.node);
+    struct node_status status = node_status(s->api.options.node);
     return status.is_serving && status.raft.leader != 0
                ? GRPC__HEALTH__V1__HEALTH_CHECK_RESPONSE__SERVING_STATUS__SERVING
                : GRPC__HEALTH__V1__HEALTH_CHECK_RESPONSE__SERVING_STATUS__NOT_SERVING;
@@ -30,7 +30,7 @@ void service_health_check(struct api_call *call, const ProtobufCMessage *request
         return;
     }
     Grpc__Health__V1__HealthCheckResponse response = GRPC__HEALTH__V1__HEALTH_CHECK_RESPONSE__INIT;
-    response.status = status_now(call->services);
+    response.status = status_now(services_of(call));
     api_call_reply(call, &response.base);
 }
 
@@ -49,15 +49,15 @@ static void on_drained(void *owner, struct api_call *call)
 {
     struct health_watch *w = owner;
     list_remove(&w->link);
-    list_push_back(&call->services->health_watches_due, &w->link);
-    hub_want_turn(call->services->watches.hub);
+    list_push_back(&services_of(call)->health_watches_due, &w->link);
+    api_want_turn(call->api);
 }
 
 /* Anyone may open these watches, so they are told in slices (I10). A client that has not taken its
  * last message costs nothing until it has, and is then told the status at that time. */
 void service_health_turn_end(struct services *s)
 {
-    struct io *io = s->options.io;
+    struct io *io = s->api.options.io;
     struct list *node;
     if (list_is_empty(&s->health_watches) && list_is_empty(&s->health_watches_due))
         return;
@@ -74,7 +74,7 @@ void service_health_turn_end(struct services *s)
         else if (w->told != status)
             tell(w, status);
         if (io->ops->now_us(io) >= end_us) {
-            hub_want_turn(s->watches.hub);
+            api_want_turn(&s->api);
             return;
         }
     }
@@ -100,8 +100,8 @@ void service_health_watch(struct api_call *call, const ProtobufCMessage *request
     bool is_known = r->service[0] == '\0';
     list_init(&w->link);
     if (is_known)
-        list_push_back(&call->services->health_watches_due, &w->link);
+        list_push_back(&services_of(call)->health_watches_due, &w->link);
     api_call_on_gone(call, on_gone, w);
-    tell(w, is_known ? status_now(call->services)
+    tell(w, is_known ? status_now(services_of(call))
                      : GRPC__HEALTH__V1__HEALTH_CHECK_RESPONSE__SERVING_STATUS__SERVICE_UNKNOWN);
 }

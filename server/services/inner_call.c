@@ -46,7 +46,7 @@ static bool deliver(struct inner_call *inner, struct slice message)
     bool is_stream = inner->method->traits & API_SERVER_STREAMS;
     bool goes_on = false;
     struct arena arena;
-    arena_init(&arena, inner->outer->services->options.response_bytes_max);
+    arena_init(&arena, inner->outer->api->options.response_bytes_max);
     const ProtobufCMessage *answer = pb_arena_unpack(&arena, inner->method->response, message);
     const char *error = answer ? watch_refusal(answer) : etcd_error_text(ETCD_E_RESPONSE_TOO_LARGE);
     if (!error) {
@@ -78,7 +78,7 @@ static void on_answer(void *owner)
 static const struct api_method *method_find(const char *grpc_path)
 {
     size_t count;
-    const struct api_method *methods = api_methods(&count);
+    const struct api_method *methods = service_methods(&count);
     for (size_t i = 0; i < count; i++) {
         if (strcmp(methods[i].grpc_path, grpc_path) == 0)
             return &methods[i];

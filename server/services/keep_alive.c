@@ -7,12 +7,12 @@
 
 #include "lease.pb-c.h"
 #include "rpc/wire/conn_usage.h"
-#include "server/api/api.h"
 #include "server/api/caller.h"
-#include "server/api/pins.h"
 #include "server/keyspace/lease_access.h"
 #include "server/keyspace/lease_writers.h"
 #include "server/lease/lease.h"
+#include "server/services/handlers.h"
+#include "server/services/pins.h"
 
 enum {
     RENEWALS_MAX = 4096,        /* unanswered requests of one stream */
@@ -77,7 +77,7 @@ static void renewal_release(struct renewal *renewal)
         renewal->check->renewal = NULL;
     }
     if (!list_is_empty(&renewal->wait_link))
-        check_wait_end(renewal->stream->call->services, renewal);
+        check_wait_end(services_of(renewal->stream->call), renewal);
     list_remove(&renewal->link);
     renewal->stream->count--;
     struct budget_account *account = api_call_account(renewal->stream->call);
@@ -106,7 +106,7 @@ static bool renewal_send(struct renewal *renewal)
     Etcdserverpb__ResponseHeader header = ETCDSERVERPB__RESPONSE_HEADER__INIT;
     Etcdserverpb__LeaseKeepAliveResponse response = ETCDSERVERPB__LEASE_KEEP_ALIVE_RESPONSE__INIT;
     header.revision = renewal->revision;
-    service_fill_header(call->services, &header);
+    api_fill_header(call->api, &header);
     response.header = &header;
     response.id = renewal->ask.id;
     response.ttl = renewal->ask.answer.found ? renewal->ask.answer.ttl_s : 0;
@@ -149,19 +149,19 @@ static void on_renewed(struct lease_rpc *ask, enum etcd_error error)
 
 static struct lease_writers *writers_of(const struct services *s)
 {
-    return machine_lease_writers(node_machine(s->options.node));
+    return machine_lease_writers(node_machine(s->api.options.node));
 }
 
 static void renewal_ask(struct renewal *renewal)
 {
     renewal->is_asked = true;
-    node_lease_rpc(renewal->stream->call->services->options.node, &renewal->ask);
+    node_lease_rpc(renewal->stream->call->api->options.node, &renewal->ask);
 }
 
 static void on_checked(struct renewal *renewal, enum machine_err err, bool is_allowed)
 {
     struct api_call *call = renewal->stream->call;
-    struct services *s = call->services;
+    struct services *s = services_of(call);
     if (err != MACHINE_OK) {
         api_call_abort(call, err == MACHINE_E_NOMEM ? ETCD_E_TOO_MANY_REQUESTS : ETCD_E_STOPPED);
     } else if (!is_allowed) {
@@ -178,14 +178,14 @@ static void check_free(struct services *s, struct kv_view *view, struct caller_k
     const struct kv *kv = kv_view_kv(view);
     kv_view_close(view);
     caller_keys_drop(keys);
-    s->jobs_refused +=
-        node_read_error(s->options.node, kv, kv_err_of_machine(err)) == ETCD_E_TOO_MANY_REQUESTS;
+    s->api.jobs_refused += node_read_error(s->api.options.node, kv, kv_err_of_machine(err)) ==
+                           ETCD_E_TOO_MANY_REQUESTS;
 }
 
 static void refuse_busy(struct renewal *renewal)
 {
     struct api_call *call = renewal->stream->call;
-    call->services->jobs_refused++;
+    call->api->jobs_refused++;
     api_call_abort(call, ETCD_E_TOO_MANY_REQUESTS);
 }
 
@@ -194,7 +194,7 @@ static void checks_advance(struct services *s);
 /* Waits without a view, so it pins nothing. */
 static void check_wait(struct renewal *renewal)
 {
-    struct services *s = renewal->stream->call->services;
+    struct services *s = services_of(renewal->stream->call);
     struct conn_usage *usage = api_call_usage(renewal->stream->call);
     if (usage->renewal_count++ == 0)
         list_init(&usage->renewals);
@@ -208,7 +208,7 @@ static void check_wait(struct renewal *renewal)
 static void check_run(struct io_job *io_job)
 {
     struct check_job *job = LIST_ENTRY(io_job, struct check_job, job);
-    struct io *io = job->services->options.io;
+    struct io *io = job->services->api.options.io;
     uint64_t waits = io->ops->page_waits(io);
     job->err = lease_access_check(&job->access, job->view, job->lease, NULL, &job->is_allowed);
     job->has_waited = io->ops->page_waits(io) != waits;
@@ -220,7 +220,7 @@ static void check_done(struct io_job *io_job)
     struct services *s = job->services;
     s->lease_checks_running--;
     list_remove(&job->link);
-    cold_on_reads(&s->cold, 1, job->has_waited);
+    cold_on_reads(&s->api.cold, 1, job->has_waited);
     if (job->renewal) {
         job->renewal->check = NULL;
         on_checked(job->renewal, job->err, job->is_allowed);
@@ -234,7 +234,7 @@ static void check_done(struct io_job *io_job)
 static void check_begin_job(struct renewal *renewal, struct kv_view *view, struct caller_keys *keys,
                             const struct lease_access *access)
 {
-    struct services *s = renewal->stream->call->services;
+    struct services *s = services_of(renewal->stream->call);
     struct check_job *job = calloc(1, sizeof *job);
     if (!job) {
         check_free(s, view, keys, MACHINE_OK);
@@ -257,17 +257,17 @@ static void check_begin_job(struct renewal *renewal, struct kv_view *view, struc
     s->lease_checks_running++;
     list_init(&job->link);
     list_push_back(&s->lease_checks, &job->link);
-    io_offload(s->options.io, &job->job);
+    io_offload(s->api.options.io, &job->job);
 }
 
 static void check_begin(struct renewal *renewal, struct caller_keys *keys, bool as_job)
 {
     struct api_call *call = renewal->stream->call;
-    struct services *s = call->services;
+    struct services *s = services_of(call);
     struct kv_view *view;
     bool is_allowed;
-    if (kv_view_open(node_kv(s->options.node), &view) != KV_OK) {
-        s->views_refused++;
+    if (kv_view_open(node_kv(s->api.options.node), &view) != KV_OK) {
+        s->api.views_refused++;
         caller_keys_drop(keys);
         api_call_abort(call, ETCD_E_TOO_MANY_REQUESTS);
         return;
@@ -293,7 +293,7 @@ static void check_begin(struct renewal *renewal, struct caller_keys *keys, bool 
 static void renewal_begin(struct renewal *renewal, bool as_job)
 {
     struct api_call *call = renewal->stream->call;
-    struct services *s = call->services;
+    struct services *s = services_of(call);
     struct caller_keys keys;
     if (lease_writers_has(writers_of(s), renewal->ask.id, call->user, call->auth_epoch)) {
         renewal_ask(renewal);
@@ -305,7 +305,7 @@ static void renewal_begin(struct renewal *renewal, bool as_job)
     } else if (keys.has_all) {
         caller_keys_drop(&keys);
         renewal_ask(renewal);
-    } else if (s->cold.is_cold && !as_job) {
+    } else if (s->api.cold.is_cold && !as_job) {
         caller_keys_drop(&keys);
         check_wait(renewal);
     } else {
@@ -391,7 +391,7 @@ void service_lease_keep_alive(struct api_call *call, const ProtobufCMessage *req
         return;
     }
     renewal->stream = k;
-    renewal->revision = node_revision(call->services->options.node);
+    renewal->revision = node_revision(call->api->options.node);
     renewal->ask.id = ((const Etcdserverpb__LeaseKeepAliveRequest *)request)->id;
     renewal->ask.renews = true;
     renewal->ask.done = on_renewed;

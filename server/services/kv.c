@@ -3,12 +3,12 @@
 #include "base/assert.h"
 #include "command.pb-c.h"
 #include "proto/pb_arena.h"
-#include "server/api/api.h"
 #include "server/api/audit.h"
 #include "server/api/caller.h"
 #include "server/api/large_response.h"
 #include "server/api/slow.h"
 #include "server/keyspace/check.h"
+#include "server/services/handlers.h"
 
 /* What a DeleteRange deletes may be far larger than its request. */
 enum { DELETED_BYTES_MAX = 32 << 20, PACKED_ON_LOOP_MAX = 1 << 20 };
@@ -58,7 +58,7 @@ static void on_gone(void *owner, struct api_call *call)
 {
     struct write_call *w = owner;
     ASSERT(w->call == call);
-    node_cancel(w->call->services->options.node, &w->request);
+    node_cancel(w->call->api->options.node, &w->request);
     list_remove(&w->wait.link);
     arena_done(&w->reply);
 }
@@ -66,7 +66,7 @@ static void on_gone(void *owner, struct api_call *call)
 static void on_done(struct request *request)
 {
     struct write_call *w = LIST_ENTRY(request, struct write_call, request);
-    service_wait_end(w->call);
+    api_wait_end(w->call);
     if (request->reply.error == ETCD_OK) {
         w->answer(w);
         return;
@@ -97,7 +97,7 @@ static void respond(struct write_call *w, const ProtobufCMessage *response,
         api_audit_applied(call, header->revision);
         complete_later(call, response); /* the header may hold a mark; the job fills it in */
     } else {
-        service_fill_header(call->services, header);
+        api_fill_header(call->api, header);
         if (response->descriptor != &etcdserverpb__put_response__descriptor &&
             reply.total_bytes > PACKED_ON_LOOP_MAX && api_reply_large(call, response, &reply))
             return;
@@ -124,17 +124,17 @@ static bool is_small_put(const struct api_call *call, uint32_t field)
 /* `field` is the request's field number in holdfastpb.Command. */
 static void propose(struct api_call *call, uint32_t field, void (*answer)(struct write_call *w))
 {
-    struct services *s = call->services;
+    struct api *api = call->api;
     struct arena *arena = call->arena;
     struct write_call *w = arena_zalloc(arena, sizeof *w);
-    if (call->message.size > s->options.request_bytes_max || !w ||
+    if (call->message.size > api->options.request_bytes_max || !w ||
         !wrap_command(arena, field, call->message, &w->request.command)) {
         api_call_finish(call, ETCD_E_REQUEST_TOO_LARGE);
         return;
     }
     /* Apply would refuse it, too. But clients that try again would fill log and archive. */
     if (field != HOLDFASTPB__COMMAND__COMMAND_COMPACTION &&
-        machine_alarm_is_on(node_alarms(s->options.node), 0, MACHINE_ALARM_MOVED)) {
+        machine_alarm_is_on(node_alarms(api->options.node), 0, MACHINE_ALARM_MOVED)) {
         api_call_finish(call, ETCD_E_MOVED);
         return;
     }
@@ -150,7 +150,7 @@ static void propose(struct api_call *call, uint32_t field, void (*answer)(struct
     w->request.done = on_done;
     list_init(&w->wait.link);
     api_call_on_gone(call, on_gone, w);
-    service_submit(call, &w->request);
+    api_submit(call, &w->request);
 }
 
 /* ---- Put ---- */
@@ -192,7 +192,7 @@ static void txn_answer(struct write_call *w)
 void service_kv_txn(struct api_call *call, const ProtobufCMessage *request)
 {
     const Etcdserverpb__TxnRequest *r = (const Etcdserverpb__TxnRequest *)request;
-    enum etcd_error error = check_txn(r, call->services->options.txn_ops_max, call->arena);
+    enum etcd_error error = check_txn(r, call->api->options.txn_ops_max, call->arena);
     if (error != ETCD_OK)
         api_call_finish(call, error);
     else if (txn_is_read_only(r))
@@ -216,7 +216,7 @@ static void on_compacted(struct node_wait *wait)
 static void compact_answer(struct write_call *w)
 {
     if (w->waits_for_disk)
-        node_wait_compacted(w->call->services->options.node, &w->wait);
+        node_wait_compacted(w->call->api->options.node, &w->wait);
     else
         compact_reply(w);
 }
@@ -225,8 +225,7 @@ static void compact_physical_answer(struct write_call *w)
 {
     w->waits_for_disk = true;
     w->wait.done = on_compacted;
-    w->wait.revision =
-        machine_newest(node_machine(w->call->services->options.node))->compact_revision;
+    w->wait.revision = machine_newest(node_machine(w->call->api->options.node))->compact_revision;
     compact_answer(w);
 }
 

@@ -9,6 +9,7 @@
 #include "server/api/slow.h"
 #include "server/keyspace/lease_access.h"
 #include "server/lease/lease.h"
+#include "server/services/handlers.h"
 
 /* ---- grant, revoke ---- */
 
@@ -16,7 +17,7 @@ static void on_granted(struct api_call *call, const struct machine_reply *reply)
 {
     Etcdserverpb__ResponseHeader header = ETCDSERVERPB__RESPONSE_HEADER__INIT;
     Etcdserverpb__LeaseGrantResponse response = ETCDSERVERPB__LEASE_GRANT_RESPONSE__INIT;
-    service_fill_header(call->services, &header);
+    api_fill_header(call->api, &header);
     response.header = &header;
     response.id = reply->lease.id;
     response.ttl = reply->lease.ttl_s;
@@ -24,9 +25,9 @@ static void on_granted(struct api_call *call, const struct machine_reply *reply)
 }
 
 /* A lease has to outlive an election (etcd: minLeaseTTL). */
-static int64_t ttl_s_min(const struct services *s)
+static int64_t ttl_s_min(const struct api *api)
 {
-    return ((int64_t)s->options.election_timeout_ms * 3 / 2 + 999) / 1000;
+    return ((int64_t)api->options.election_timeout_ms * 3 / 2 + 999) / 1000;
 }
 
 static int64_t id_choose(struct io *io)
@@ -41,9 +42,9 @@ static int64_t id_choose(struct io *io)
 void service_lease_grant(struct api_call *call, const ProtobufCMessage *request)
 {
     const Etcdserverpb__LeaseGrantRequest *r = (const Etcdserverpb__LeaseGrantRequest *)request;
-    int64_t ttl_s = ttl_s_min(call->services);
+    int64_t ttl_s = ttl_s_min(call->api);
     Holdfastpb__LeaseGrant grant = HOLDFASTPB__LEASE_GRANT__INIT;
-    grant.id = r->id != 0 ? r->id : id_choose(call->services->options.io);
+    grant.id = r->id != 0 ? r->id : id_choose(call->api->options.io);
     grant.ttl_s = r->ttl > ttl_s ? r->ttl : ttl_s;
     Holdfastpb__Command command = HOLDFASTPB__COMMAND__INIT;
     command.command_case = HOLDFASTPB__COMMAND__COMMAND_LEASE_GRANT;
@@ -59,7 +60,7 @@ static void on_revoked(struct api_call *call, const struct machine_reply *reply)
     (void)reply;
     Etcdserverpb__ResponseHeader header = ETCDSERVERPB__RESPONSE_HEADER__INIT;
     Etcdserverpb__LeaseRevokeResponse response = ETCDSERVERPB__LEASE_REVOKE_RESPONSE__INIT;
-    service_fill_header(call->services, &header);
+    api_fill_header(call->api, &header);
     response.header = &header;
     api_call_reply(call, &response.base);
 }
@@ -209,7 +210,7 @@ static void time_reply(const struct time_call *t, enum etcd_error error)
     }
     Etcdserverpb__ResponseHeader header = ETCDSERVERPB__RESPONSE_HEADER__INIT;
     Etcdserverpb__LeaseTimeToLiveResponse response;
-    service_fill_header(t->call->services, &header);
+    api_fill_header(t->call->api, &header);
     time_fill(&response, &header, ask->id, &ask->answer);
     api_call_reply(t->call, &response.base);
 }
@@ -246,5 +247,5 @@ void service_lease_time_to_live(struct api_call *call, const ProtobufCMessage *r
     t->ask.done = on_time_to_live;
     api_call_on_gone(call, time_gone, t);
     slow_wait_begin(call);
-    node_lease_rpc(call->services->options.node, &t->ask);
+    node_lease_rpc(call->api->options.node, &t->ask);
 }

@@ -2,7 +2,7 @@
  * taken. A client that writes under the lock compares the key's create revision in the same
  * transaction. */
 #include "lock.pb-c.h"
-#include "server/api/api.h"
+#include "server/services/handlers.h"
 #include "server/services/lock_queue.h"
 
 static void reply(struct queue_place *p, Etcdserverpb__ResponseHeader *header)

@@ -9,9 +9,9 @@
 #include "command.pb-c.h"
 #include "lease.pb-c.h"
 #include "proto/pb_arena.h"
-#include "server/api/api.h"
 #include "server/api/audit.h"
 #include "server/api/caller.h"
+#include "server/services/handlers.h"
 #include "watch.pb-c.h"
 
 enum { LEASE_TTL_S = 60, LEASE_TEXT_BYTES = 18 }; /* etcd: concurrency/session.go */
@@ -345,13 +345,13 @@ static bool departure_prepare(struct departure *d, const struct queue_place *p,
 static void on_gone(void *owner, struct api_call *call)
 {
     struct queue_place *p = owner;
-    struct services *s = call->services;
+    struct services *s = services_of(call);
     inner_close(&p->inner);
     struct departure *d = p->owned_revision > 0 ? calloc(1, sizeof *d) : NULL;
     if (!d)
         return;
     struct budget_account *account = api_call_account(call);
-    arena_init(&d->arena, s->options.request_bytes_max * 4);
+    arena_init(&d->arena, s->api.options.request_bytes_max * 4);
     bool is_charged = budget_take(account, BUDGET_WRITES, 1);
     if (is_charged)
         budget_detach(&d->charge, account, BUDGET_WRITES, 1);
@@ -361,7 +361,7 @@ static void on_gone(void *owner, struct api_call *call)
         return;
     }
     departure_charge_memory(d, account);
-    node_submit(s->options.node, &d->request);
+    node_submit(s->api.options.node, &d->request);
 }
 
 /* ---- creation ---- */

@@ -1,7 +1,7 @@
 /* holdfastpb.Operations/LogPosition: the position that `holdfastctl backup mark` stores. */
 #include "base/assert.h"
 #include "operations.pb-c.h"
-#include "server/api/api.h"
+#include "server/services/handlers.h"
 
 /* In its call's arena. */
 struct position_call {
@@ -12,14 +12,14 @@ struct position_call {
 /* Trailing entries that only move a log slot are left out, since they are archived late. */
 static void reply(struct api_call *call)
 {
-    const struct node *node = call->services->options.node;
+    const struct node *node = call->api->options.node;
     struct node_digest mark;
     Etcdserverpb__ResponseHeader header = ETCDSERVERPB__RESPONSE_HEADER__INIT;
     Holdfastpb__LogPositionResponse response = HOLDFASTPB__LOG_POSITION_RESPONSE__INIT;
     response.index = node_log_news(node).index;
     if (node_digest_at(node, response.index, &mark))
         header.revision = mark.revision;
-    service_fill_header(call->services, &header);
+    api_fill_header(call->api, &header);
     response.header = &header;
     api_call_reply(call, &response.base);
 }
@@ -27,7 +27,7 @@ static void reply(struct api_call *call)
 static void on_confirmed(struct read *read, enum etcd_error error)
 {
     struct position_call *p = LIST_ENTRY(read, struct position_call, read);
-    service_wait_end(p->call);
+    api_wait_end(p->call);
     if (error != ETCD_OK)
         api_call_finish(p->call, error);
     else
@@ -38,7 +38,7 @@ static void on_gone(void *owner, struct api_call *call)
 {
     struct position_call *p = owner;
     ASSERT(p->call == call);
-    node_cancel_read(call->services->options.node, &p->read);
+    node_cancel_read(call->api->options.node, &p->read);
 }
 
 void service_operations_log_position(struct api_call *call, const ProtobufCMessage *request)
@@ -52,5 +52,5 @@ void service_operations_log_position(struct api_call *call, const ProtobufCMessa
     p->call = call;
     p->read.done = on_confirmed;
     api_call_on_gone(call, on_gone, p);
-    service_read(call, &p->read);
+    api_read(call, &p->read);
 }

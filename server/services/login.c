@@ -12,8 +12,8 @@
 #include "proto/pb_arena.h"
 #include "rpc/wire/addr.h"
 #include "rpc/wire/conn_usage.h"
-#include "server/api/api.h"
 #include "server/api/slow.h"
+#include "server/services/handlers.h"
 
 /* In its call's arena. */
 struct login {
@@ -57,7 +57,7 @@ static void reply(struct login *l, char *token)
 {
     Etcdserverpb__ResponseHeader header = ETCDSERVERPB__RESPONSE_HEADER__INIT;
     Etcdserverpb__AuthenticateResponse response = ETCDSERVERPB__AUTHENTICATE_RESPONSE__INIT;
-    service_fill_header(l->call->services, &header);
+    api_fill_header(l->call->api, &header);
     response.header = &header;
     response.token = token;
     api_call_reply(l->call, &response.base);
@@ -65,14 +65,14 @@ static void reply(struct login *l, char *token)
 
 static void simple_sign(struct login *l)
 {
-    struct services *s = l->call->services;
+    struct services *s = services_of(l->call);
     char text[TOKEN_TEXT_BYTES_MAX + 1];
-    const struct auth_token_key *key = &services_auth(s)->token_keys[0];
+    const struct auth_token_key *key = &api_auth(&s->api)->token_keys[0];
     const struct token token = {
         .key_id = key->id,
         .password_revision = l->password_revision,
-        .key_age_s = sessions_key_age_s(&s->sessions, key),
-        .random = (uint32_t)s->options.io->ops->random(s->options.io),
+        .key_age_s = sessions_key_age_s(&s->api.sessions, key),
+        .random = (uint32_t)s->api.options.io->ops->random(s->api.options.io),
         .user = slice_of_text(l->asked->name),
     };
     size_t size = token_sign(&token, key, text);
@@ -86,7 +86,7 @@ static void simple_sign(struct login *l)
 static void on_key(struct request *request)
 {
     struct login *l = LIST_ENTRY(request, struct login, key_request);
-    service_wait_end(l->call);
+    api_wait_end(l->call);
     if (request->reply.error != ETCD_OK)
         api_call_finish(l->call, request->reply.error);
     else
@@ -95,12 +95,12 @@ static void on_key(struct request *request)
 
 static void key_propose(struct login *l)
 {
-    struct io *io = l->call->services->options.io;
+    struct io *io = l->call->api->options.io;
     uint64_t secret[AUTH_SECRET_BYTES / sizeof(uint64_t)];
     for (size_t i = 0; i < sizeof secret / sizeof secret[0]; i++)
         secret[i] = io->ops->random(io);
     Holdfastpb__TokenKey key = HOLDFASTPB__TOKEN_KEY__INIT;
-    key.id = services_auth(l->call->services)->token_keys[0].id + 1;
+    key.id = api_auth(l->call->api)->token_keys[0].id + 1;
     key.made_ms = io->ops->wall_ms(io);
     key.secret = (ProtobufCBinaryData){ sizeof secret, (uint8_t *)secret };
     Holdfastpb__Command command = HOLDFASTPB__COMMAND__INIT;
@@ -112,13 +112,13 @@ static void key_propose(struct login *l)
     }
     l->key_request.reply.arena = l->call->arena;
     l->key_request.done = on_key;
-    service_submit(l->call, &l->key_request);
+    api_submit(l->call, &l->key_request);
 }
 
 static void simple_give(struct login *l)
 {
-    struct services *s = l->call->services;
-    if (sessions_need_key(&s->sessions, services_auth(s)))
+    struct services *s = services_of(l->call);
+    if (sessions_need_key(&s->api.sessions, api_auth(&s->api)))
         key_propose(l);
     else
         simple_sign(l);
@@ -131,7 +131,7 @@ static void signatures_start(struct services *s);
 static void sign_run(struct io_job *io_job)
 {
     struct sign_job *job = LIST_ENTRY(io_job, struct sign_job, job);
-    job->token_bytes = jwt_sign(job->services->options.jwt, job->name, job->auth_revision,
+    job->token_bytes = jwt_sign(job->services->api.options.jwt, job->name, job->auth_revision,
                                 job->wall_ms, job->token);
     job->token[job->token_bytes] = '\0';
 }
@@ -139,7 +139,7 @@ static void sign_run(struct io_job *io_job)
 static void sign_answer(struct sign_job *job, struct login *l)
 {
     l->job = NULL;
-    if (services_auth(job->services)->revision != job->auth_revision)
+    if (api_auth(&job->services->api)->revision != job->auth_revision)
         login_begin(l); /* the token is already out of date */
     else if (job->token_bytes == 0)
         api_call_finish(l->call, ETCD_E_TOO_MANY_REQUESTS);
@@ -154,14 +154,14 @@ static void sign_done(struct io_job *io_job)
     if (job->login)
         sign_answer(job, job->login);
     free(job);
-    s->signatures_running--;
+    s->api.signatures_running--;
     signatures_start(s);
-    services_on_job_done(s);
+    api_on_job_done(&s->api);
 }
 
 static void sign_start(struct login *l)
 {
-    struct services *s = l->call->services;
+    struct services *s = services_of(l->call);
     size_t name_bytes = strlen(l->asked->name) + 1;
     struct sign_job *job = calloc(1, sizeof *job + name_bytes);
     if (!job) {
@@ -173,11 +173,11 @@ static void sign_start(struct login *l)
     job->services = s;
     job->login = l;
     job->auth_revision = l->auth_revision;
-    job->wall_ms = s->options.io->ops->wall_ms(s->options.io);
+    job->wall_ms = s->api.options.io->ops->wall_ms(s->api.options.io);
     memcpy(job->name, l->asked->name, name_bytes);
     l->job = job;
-    s->signatures_running++;
-    io_offload(s->options.io, &job->job);
+    s->api.signatures_running++;
+    io_offload(s->api.options.io, &job->job);
 }
 
 static void sign_wait_end(struct login *l)
@@ -187,14 +187,15 @@ static void sign_wait_end(struct login *l)
     l->signee = NULL;
     if (!list_is_empty(&signee->logins))
         return;
-    map_remove(&l->call->services->signees, signee->key);
+    map_remove(&services_of(l->call)->signees, signee->key);
     list_remove(&signee->link);
     free(signee);
 }
 
 static void signatures_start(struct services *s)
 {
-    while (s->signatures_running < SERVICE_SIGNATURES_MAX && !list_is_empty(&s->signature_waits)) {
+    while (s->api.signatures_running < SERVICE_SIGNATURES_MAX &&
+           !list_is_empty(&s->signature_waits)) {
         struct signee *signee =
             LIST_ENTRY(list_pop_front(&s->signature_waits), struct signee, link);
         struct login *l = LIST_ENTRY(signee->logins.next, struct login, link);
@@ -224,7 +225,7 @@ static struct signee *signee_of(struct services *s, const char *name)
 
 static void jwt_give(struct login *l)
 {
-    struct services *s = l->call->services;
+    struct services *s = services_of(l->call);
     l->signee = signee_of(s, l->asked->name);
     if (!l->signee) {
         api_call_finish(l->call, ETCD_E_TOO_MANY_REQUESTS);
@@ -238,10 +239,10 @@ static void jwt_give(struct login *l)
 
 static void failure_log(struct login *l)
 {
-    struct services *s = l->call->services;
+    struct services *s = services_of(l->call);
     struct io_remote remote;
     char address[ADDR_TEXT_BYTES_MAX];
-    if (!log_limit_passes(&s->login_lines, l->attempt.user, io_now_ms(s->options.io)))
+    if (!log_limit_passes(&s->login_lines, l->attempt.user, io_now_ms(s->api.options.io)))
         return;
     grpc_call_remote(l->call->grpc, &remote);
     addr_format(&remote.addr, address);
@@ -255,12 +256,12 @@ static void failure_log(struct login *l)
 static void on_verified(struct verifier_attempt *attempt, enum verifier_result result)
 {
     struct login *l = LIST_ENTRY(attempt, struct login, attempt);
-    struct services *s = l->call->services;
+    struct services *s = services_of(l->call);
     l->is_verifying = false;
     slow_queue_end(l->call);
     switch (result) {
     case VERIFIER_CORRECT:
-        if (s->options.jwt)
+        if (s->api.options.jwt)
             jwt_give(l);
         else
             simple_give(l);
@@ -285,8 +286,8 @@ static void on_verified(struct verifier_attempt *attempt, enum verifier_result r
  * password is. */
 static enum etcd_error hash_read(struct login *l, char hash[PASSWORD_HASH_BYTES + 1])
 {
-    struct services *s = l->call->services;
-    struct kv *kv = node_kv(s->options.node);
+    struct services *s = services_of(l->call);
+    struct kv *kv = node_kv(s->api.options.node);
     struct kv_view *view;
     struct auth_reader reader = { 0 };
     Authpb__User *user = NULL;
@@ -295,11 +296,11 @@ static enum etcd_error hash_read(struct login *l, char hash[PASSWORD_HASH_BYTES 
         err = auth_user_read(view, slice_of_text(l->asked->name), &reader, &user);
         kv_view_close(view);
     }
-    enum etcd_error error = node_read_error(s->options.node, kv, err);
-    s->views_refused += error == ETCD_E_TOO_MANY_REQUESTS;
+    enum etcd_error error = node_read_error(s->api.options.node, kv, err);
+    s->api.views_refused += error == ETCD_E_TOO_MANY_REQUESTS;
     if (user && user->options && user->options->no_password)
         error = ETCD_E_NO_PASSWORD_USER;
-    password_hash_of_nobody(s->options.bcrypt_cost, hash);
+    password_hash_of_nobody(s->api.options.bcrypt_cost, hash);
     if (user && user->password.len == PASSWORD_HASH_BYTES)
         memcpy(hash, user->password.data, PASSWORD_HASH_BYTES);
     l->password_revision = user ? user->password_revision : 0;
@@ -309,8 +310,8 @@ static enum etcd_error hash_read(struct login *l, char hash[PASSWORD_HASH_BYTES 
 
 static void login_begin(struct login *l)
 {
-    struct services *s = l->call->services;
-    const struct auth_status *auth = services_auth(s);
+    struct services *s = services_of(l->call);
+    const struct auth_status *auth = api_auth(&s->api);
     l->attempt = (struct verifier_attempt){
         .source = slice_of(l->source.bytes, sizeof l->source.bytes),
         .user = slice_of_text(l->asked->name),
@@ -327,7 +328,7 @@ static void login_begin(struct login *l)
     }
     slow_queue_begin(l->call);
     l->is_verifying = true;
-    verifier_submit(&s->verifier, &l->attempt);
+    verifier_submit(&s->api.verifier, &l->attempt);
 }
 
 /* ---- the call ---- */
@@ -335,10 +336,10 @@ static void login_begin(struct login *l)
 static void on_confirmed(struct read *read, enum etcd_error error)
 {
     struct login *l = LIST_ENTRY(read, struct login, read);
-    struct io *io = l->call->services->options.io;
+    struct io *io = l->call->api->options.io;
     struct conn_usage *usage = api_call_usage(l->call); /* outlives the call */
     uint64_t began_us = io->ops->now_us(io);
-    service_wait_end(l->call);
+    api_wait_end(l->call);
     if (error != ETCD_OK)
         api_call_finish(l->call, error);
     else
@@ -349,11 +350,11 @@ static void on_confirmed(struct read *read, enum etcd_error error)
 static void on_gone(void *owner, struct api_call *call)
 {
     struct login *l = owner;
-    node_cancel_read(call->services->options.node, &l->read);
-    node_cancel(call->services->options.node, &l->key_request);
+    node_cancel_read(call->api->options.node, &l->read);
+    node_cancel(call->api->options.node, &l->key_request);
     if (l->is_verifying)
         failure_log(l); /* or a client could guess without leaving a trace in the log */
-    verifier_cancel(&call->services->verifier, &l->attempt);
+    verifier_cancel(&call->api->verifier, &l->attempt);
     if (l->signee)
         sign_wait_end(l);
     if (l->job)
@@ -362,7 +363,7 @@ static void on_gone(void *owner, struct api_call *call)
 
 void service_auth_authenticate(struct api_call *call, const ProtobufCMessage *request)
 {
-    const struct jwt *jwt = call->services->options.jwt;
+    const struct jwt *jwt = call->api->options.jwt;
     struct login *l = arena_zalloc(call->arena, sizeof *l);
     if (!l) {
         api_call_finish(call, ETCD_E_REQUEST_TOO_LARGE);
@@ -381,5 +382,5 @@ void service_auth_authenticate(struct api_call *call, const ProtobufCMessage *re
     l->read.done = on_confirmed;
     l->read.passes = read_needs_no_keys;
     api_call_on_gone(call, on_gone, l);
-    service_read(call, &l->read);
+    api_read(call, &l->read);
 }

@@ -4,9 +4,9 @@
 
 #include "base/assert.h"
 #include "maintenance.pb-c.h"
-#include "server/api/api.h"
 #include "server/api/caller.h"
 #include "server/cluster/feature_level.h"
+#include "server/services/handlers.h"
 
 static char storage_version[] = SERVICE_STORAGE_VERSION;
 static char storage_version_before[] = SERVICE_STORAGE_VERSION_BEFORE;
@@ -29,17 +29,17 @@ static bool is_learner(const struct node *node, uint64_t member_id)
 
 void service_maintenance_status(struct api_call *call, const ProtobufCMessage *request)
 {
-    struct services *s = call->services;
+    struct api *api = call->api;
     (void)request;
-    struct node_status status = node_status(s->options.node);
+    struct node_status status = node_status(api->options.node);
     Etcdserverpb__ResponseHeader header = ETCDSERVERPB__RESPONSE_HEADER__INIT;
-    service_fill_header(s, &header);
+    api_fill_header(api, &header);
     char *errors[STATUS_ERRORS_MAX];
     size_t error_count = 0;
     char no_leader[] = "etcdserver: no leader";
     if (status.raft.leader == 0)
         errors[error_count++] = no_leader;
-    const struct machine_alarms *alarms = node_alarms(s->options.node);
+    const struct machine_alarms *alarms = node_alarms(api->options.node);
     char alarm_texts[MACHINE_ALARMS_MAX][ALARM_TEXT_BYTES];
     for (uint32_t i = 0; i < alarms->count; i++) {
         if (!machine_alarm_is_shown(alarms->items[i].type))
@@ -51,7 +51,7 @@ void service_maintenance_status(struct api_call *call, const ProtobufCMessage *r
     Etcdserverpb__StatusResponse response = ETCDSERVERPB__STATUS_RESPONSE__INIT;
     response.header = &header;
     response.downgradeinfo = &no_downgrade;
-    response.version = (char *)s->options.version;
+    response.version = (char *)api->options.version;
     response.dbsize = (int64_t)status.db_bytes;
     response.dbsizequota = (int64_t)status.quota_bytes;
     response.dbsizeinuse = (int64_t)status.db_in_use_bytes;
@@ -61,10 +61,10 @@ void service_maintenance_status(struct api_call *call, const ProtobufCMessage *r
     response.raftappliedindex = status.applied_index;
     response.errors = errors;
     response.n_errors = error_count;
-    response.islearner = is_learner(s->options.node, status.member_id);
+    response.islearner = is_learner(api->options.node, status.member_id);
     /* As in etcd, it is the older one until the upgrade is finished. */
     response.storageversion =
-        node_level_is_known_before(s->options.node) ? storage_version_before : storage_version;
+        node_level_is_known_before(api->options.node) ? storage_version_before : storage_version;
     api_call_reply(call, &response.base);
 }
 
@@ -92,18 +92,18 @@ static void move_on_gone(void *owner, struct api_call *call)
 {
     struct move_call *m = owner;
     ASSERT(m->call == call);
-    node_cancel_read(call->services->options.node, &m->read);
-    node_cancel_transfer(call->services->options.node, &m->transfer);
+    node_cancel_read(call->api->options.node, &m->read);
+    node_cancel_transfer(call->api->options.node, &m->transfer);
 }
 
 static void move_on_confirmed(struct read *read, enum etcd_error error)
 {
     struct move_call *m = LIST_ENTRY(read, struct move_call, read);
-    service_wait_end(m->call);
+    api_wait_end(m->call);
     if (error != ETCD_OK)
         api_call_finish(m->call, error);
     else
-        node_transfer(m->call->services->options.node, &m->transfer);
+        node_transfer(m->call->api->options.node, &m->transfer);
 }
 
 void service_maintenance_move_leader(struct api_call *call, const ProtobufCMessage *request)
@@ -120,9 +120,9 @@ void service_maintenance_move_leader(struct api_call *call, const ProtobufCMessa
     m->read = (struct read){ .done = move_on_confirmed, .passes = read_needs_no_keys };
     api_call_on_gone(call, move_on_gone, m);
     /* Even a leader may not have applied the latest change of users yet. Other members refuse. */
-    struct node *node = call->services->options.node;
+    struct node *node = call->api->options.node;
     if (node_status(node).raft.role == RAFT_LEADER && caller_identity(call).is_client)
-        service_read(call, &m->read);
+        api_read(call, &m->read);
     else
         node_transfer(node, &m->transfer);
 }
@@ -162,5 +162,5 @@ void service_maintenance_defragment(struct api_call *call, const ProtobufCMessag
     d->wait.done = defragment_done;
     list_init(&d->wait.link);
     api_call_on_gone(call, defragment_on_gone, d);
-    node_reclaim(call->services->options.node, &d->wait);
+    node_reclaim(call->api->options.node, &d->wait);
 }

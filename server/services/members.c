@@ -7,8 +7,8 @@
 #include "cluster.pb-c.h"
 #include "operations.pb-c.h"
 #include "proto/pb_arena.h"
-#include "server/api/api.h"
 #include "server/api/caller.h"
+#include "server/services/handlers.h"
 
 enum { CHANGES_MAX = 2 };
 
@@ -45,7 +45,7 @@ static bool ask(struct change_call *c, const Holdfastpb__Question *question,
     }
     c->ask.done = done;
     api_call_on_gone(c->call, on_gone, c);
-    node_call_leader(c->call->services->options.node, &c->ask);
+    node_call_leader(c->call->api->options.node, &c->ask);
     return true;
 }
 
@@ -74,7 +74,7 @@ static void on_changed(struct node_rpc *asked, enum etcd_error error, struct sli
         return;
     }
     Etcdserverpb__ResponseHeader header = ETCDSERVERPB__RESPONSE_HEADER__INIT;
-    service_fill_header(c->call->services, &header);
+    api_fill_header(c->call->api, &header);
     header.revision = 0; /* as in etcd's answers */
     c->reply(c, &header, members, count);
 }
@@ -102,7 +102,7 @@ static int compare_urls(const void *a, const void *b)
 /* An added member's id is a hash of its URLs and a random number. etcd uses the time instead. */
 static uint64_t choose_id(const struct change_call *c, char **urls, size_t count)
 {
-    struct io *io = c->call->services->options.io;
+    struct io *io = c->call->api->options.io;
     struct membership_urls peer = { .count = (uint32_t)count };
     for (size_t i = 0; i < count; i++)
         peer.urls[i] = urls[i];
@@ -247,7 +247,7 @@ static void reply_replace(struct change_call *c, Etcdserverpb__ResponseHeader *h
 void service_operations_member_replace(struct api_call *call, const ProtobufCMessage *request)
 {
     const Holdfastpb__MemberReplaceRequest *r = (const Holdfastpb__MemberReplaceRequest *)request;
-    const struct membership *present = node_membership(call->services->options.node);
+    const struct membership *present = node_membership(call->api->options.node);
     if (!membership_by_id(present, r->id)) {
         api_call_finish(call, ETCD_E_MEMBER_NOT_FOUND);
         return;
@@ -305,7 +305,7 @@ static void on_state(struct node_rpc *asked, enum etcd_error error, struct slice
         return;
     }
     Etcdserverpb__ResponseHeader header = ETCDSERVERPB__RESPONSE_HEADER__INIT;
-    service_fill_header(c->call->services, &header);
+    api_fill_header(c->call->api, &header);
     response->header = &header;
     api_call_reply(c->call, &response->base);
 }
@@ -332,7 +332,7 @@ static void on_upgrade_finished(struct node_rpc *asked, enum etcd_error error, s
         api_call_finish(c->call, error);
         return;
     }
-    service_fill_header(c->call->services, &header);
+    api_fill_header(c->call->api, &header);
     response.header = &header;
     api_call_reply(c->call, &response.base);
 }

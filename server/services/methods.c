@@ -9,7 +9,7 @@
 #include "maintenance.pb-c.h"
 #include "operations.pb-c.h"
 #include "reflection.pb-c.h"
-#include "server/api/api.h"
+#include "server/services/handlers.h"
 #include "watch.pb-c.h"
 
 /* The descriptors of a pair of messages: put_request and put_response. */
@@ -141,11 +141,11 @@ static const struct api_method methods[] = {
       HOLDFAST(log_position_), API_ADMIN, API_ROUTINE, .handle = service_operations_log_position },
     { "/holdfastpb.Operations/Maintenance", "/v3/holdfast/member/maintenance",
       HOLDFAST(maintenance_), API_ADMIN, 0, .handle = service_operations_maintenance },
+    { "/holdfastpb.Operations/MemberReplace", "/v3/holdfast/member/replace",
+      HOLDFAST(member_replace_), API_ADMIN, 0, .handle = service_operations_member_replace },
     { "/holdfastpb.Operations/MemberStats", "/v3/holdfast/member/stats",
       HOLDFAST(member_stats_), API_USER, API_ROUTINE,
       .handle = service_operations_member_stats },
-    { "/holdfastpb.Operations/MemberReplace", "/v3/holdfast/member/replace",
-      HOLDFAST(member_replace_), API_ADMIN, 0, .handle = service_operations_member_replace },
     { "/holdfastpb.Operations/Replay", NULL,
       HOLDFAST(replay_), API_ADMIN, 0, .handle = service_operations_replay },
     { "/holdfastpb.Operations/Standby", "/v3/holdfast/standby",
@@ -173,9 +173,9 @@ static const struct api_method methods[] = {
 };
 /* clang-format on */
 
-_Static_assert(sizeof methods / sizeof methods[0] <= API_METHODS_MAX, "room in struct services");
+_Static_assert(sizeof methods / sizeof methods[0] <= API_METHODS_MAX, "room in struct api");
 
-const struct api_method *api_methods(size_t *ret_count)
+const struct api_method *service_methods(size_t *ret_count)
 {
     *ret_count = sizeof methods / sizeof methods[0];
     return methods;

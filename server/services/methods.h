@@ -1,55 +1,11 @@
-/* methods.h: a table with one row for every call that clients can make.
- *
- * gRPC, the JSON gateway, permissions, metrics and the audit log read this table; handlers know
- * nothing of them. A new call needs a row and a handler. */
+/* methods.h: the table of all methods that clients can call. A new method needs a row in it and a
+ * handler (handlers.h). */
 #ifndef SERVER_SERVICES_METHODS_H
 #define SERVER_SERVICES_METHODS_H
 
-#include "server/api/call.h"
+#include "server/api/method.h"
 
-enum { API_METHODS_MAX = 96 };
-
-/* What a caller must be allowed to do once users are enabled. */
-enum api_access {
-    API_OPEN,        /* anybody, even without a user name */
-    API_USER,        /* any user */
-    API_READS_KEYS,  /* may read the ranges in the request */
-    API_WRITES_KEYS, /* may write the ranges in the request; a transaction may read others */
-    API_ADMIN,       /* has the role root */
-};
-
-enum api_trait {
-    API_TAKES_SPACE = 1,    /* refused while the space quota is used up */
-    API_CLIENT_STREAMS = 2, /* the handler runs for each message that the client sends */
-    API_SERVER_STREAMS = 4, /* any number of responses */
-    API_ROUTINE = 8,        /* API_USER, but nothing that anybody looks into later: only the audit
-                             * log's level "all" has it */
-    /* The handler, or the calls that it makes, check permissions. Not together with
-     * API_TAKES_SPACE, since anybody could then raise the alarm of a full store. */
-    API_CHECKS_ITSELF = 16,
-    API_HEALTH_CHECK = 32, /* served even before the auth state is known */
-};
-
-struct api_method {
-    const char *grpc_path; /* "/etcdserverpb.KV/Put" */
-    const char *json_path; /* "/v3/kv/put"; NULL: only gRPC */
-    const ProtobufCMessageDescriptor *request;
-    const ProtobufCMessageDescriptor *response;
-    enum api_access access;
-    unsigned traits; /* bits of enum api_trait */
-    /* `request` lives as long as the call; with API_CLIENT_STREAMS, as long as the handler runs. */
-    void (*handle)(struct api_call *call, const ProtobufCMessage *request);
-    /* With API_CLIENT_STREAMS: the client will send no more. NULL: the stream goes on. */
-    void (*handle_end)(struct api_call *call);
-    const char *json_path_old; /* a second path, which etcd had first; usually NULL */
-};
-
-static inline bool api_method_is_stream(const struct api_method *method)
-{
-    return method->traits & (API_CLIENT_STREAMS | API_SERVER_STREAMS);
-}
-
-/* Sorted by gRPC path (strcmp). */
-const struct api_method *api_methods(size_t *ret_count);
+/* Static, and sorted by gRPC path (strcmp). */
+const struct api_method *service_methods(size_t *ret_count);
 
 #endif

@@ -10,10 +10,10 @@
 #include "proto/field.h"
 #include "proto/pb_arena.h"
 #include "proto/range_response.h"
-#include "server/api/api.h"
 #include "server/api/caller.h"
 #include "server/keyspace/check.h"
 #include "server/keyspace/range.h"
+#include "server/services/handlers.h"
 
 enum {
     KEYS_FIRST = 10, /* in the first chunk, whose keys may be of any size */
@@ -45,7 +45,7 @@ struct range_stream {
 /* In the heap, since the call may be gone before the chunk is made. */
 struct chunk {
     struct io_job job;
-    struct services *services;
+    struct api *api;
     struct range_stream *stream; /* NULL: the stream is gone */
     struct budget_detached slot; /* once the stream is gone */
     atomic_bool is_given_up;     /* the stream is gone */
@@ -195,7 +195,7 @@ static void chunk_end(struct chunk *c)
 {
     struct range_stream *s = c->stream;
     if (c->outcome == RANGE_FAILED)
-        node_fail_store(c->services->options.node, kv_view_kv(c->view), c->kv_err);
+        node_fail_store(c->api->options.node, kv_view_kv(c->view), c->kv_err);
     if (s) {
         s->chunk = NULL;
         if (c->outcome == RANGE_DONE) {
@@ -215,7 +215,7 @@ static void chunk_end(struct chunk *c)
 static void chunk_done(struct io_job *job)
 {
     struct chunk *c = LIST_ENTRY(job, struct chunk, job);
-    long_read_job_end(c->services, c->stream ? &c->stream->long_read : NULL);
+    long_read_job_end(c->api, c->stream ? &c->stream->long_read : NULL);
     budget_detached_release(&c->slot, 1);
     chunk_end(c);
 }
@@ -223,13 +223,13 @@ static void chunk_done(struct io_job *job)
 /* NULL: no memory, or all views are in use. */
 static struct chunk *chunk_new(struct range_stream *s)
 {
-    struct services *services = s->call->services;
-    const struct machine_state *state = machine_newest(node_machine(services->options.node));
+    struct api *api = s->call->api;
+    const struct machine_state *state = machine_newest(node_machine(api->options.node));
     struct chunk *c = calloc(1, sizeof *c);
     if (!c)
         return NULL;
-    arena_init(&c->arena, CHUNK_BYTES_MAX + 2 * (size_t)services->options.request_bytes_max);
-    c->services = services;
+    arena_init(&c->arena, CHUNK_BYTES_MAX + 2 * (size_t)api->options.request_bytes_max);
+    c->api = api;
     c->request = s->request;
     if (c->request.revision <= 0)
         c->request.revision = s->revision;
@@ -237,7 +237,7 @@ static struct chunk *chunk_new(struct range_stream *s)
     struct slice end;
     if (!arena_copy(&c->arena, slice_of_pb(s->request.key), &key) ||
         !arena_copy(&c->arena, slice_of_pb(s->request.range_end), &end) ||
-        kv_view_open(node_kv(services->options.node), &c->view) != KV_OK) {
+        kv_view_open(node_kv(api->options.node), &c->view) != KV_OK) {
         chunk_free(c);
         return NULL;
     }
@@ -256,16 +256,16 @@ static struct chunk *chunk_new(struct range_stream *s)
 static bool passes(const struct read *read)
 {
     const struct range_stream *s = LIST_ENTRY(read, struct range_stream, read);
-    return !machine_hides_range(node_machine(s->call->services->options.node), &s->request);
+    return !machine_hides_range(node_machine(s->call->api->options.node), &s->request);
 }
 
 /* All chunks are read at the revision that is the newest when the view of the first one opens,
  * unless the client asked for another one. False: the stream begins again after a long delete. */
 static bool revision_pin(struct range_stream *s)
 {
-    struct node *node = s->call->services->options.node;
+    struct node *node = s->call->api->options.node;
     if (!passes(&s->read)) {
-        service_read_later(s->call, &s->read);
+        api_read_later(s->call, &s->read);
         return false;
     }
     s->revision = node_revision(node);
@@ -295,7 +295,7 @@ static struct chunk *chunk_next(struct range_stream *s)
     c->may_be_last = s->request.limit == s->left || s->request.count_only;
     etcdserverpb__response_header__init(&c->header);
     c->header.revision = s->revision;
-    service_fill_header(s->call->services, &c->header);
+    api_fill_header(s->call->api, &c->header);
     return c;
 }
 
@@ -344,7 +344,7 @@ static void chunk_begin(struct range_stream *s)
 static uint64_t first_run(struct short_read *read)
 {
     struct range_stream *s = LIST_ENTRY(read, struct range_stream, first);
-    if (!s->call->services->cold.is_cold && !api_call_is_congested(s->call))
+    if (!s->call->api->cold.is_cold && !api_call_is_congested(s->call))
         return chunk_try_on_loop(s);
     chunk_begin(s);
     return 0;
@@ -362,13 +362,13 @@ static void stream_begin(struct range_stream *s)
         .run = first_run,
         .is_blocked = first_is_blocked,
     };
-    short_reads_add(&s->call->services->short_reads, &s->first);
+    short_reads_add(&s->call->api->short_reads, &s->first);
 }
 
 static void on_confirmed(struct read *read, enum etcd_error error)
 {
     struct range_stream *s = LIST_ENTRY(read, struct range_stream, read);
-    service_wait_end(s->call);
+    api_wait_end(s->call);
     if (error != ETCD_OK)
         stream_end(s, error);
     else
@@ -378,8 +378,8 @@ static void on_confirmed(struct read *read, enum etcd_error error)
 static void on_gone(void *owner, struct api_call *call)
 {
     struct range_stream *s = owner;
-    node_cancel_read(call->services->options.node, &s->read);
-    short_reads_cancel(&s->call->services->short_reads, &s->first);
+    node_cancel_read(call->api->options.node, &s->read);
+    short_reads_cancel(&s->call->api->short_reads, &s->first);
     long_read_cancel(&s->long_read);
     if (s->chunk) {
         budget_detach(&s->chunk->slot, api_call_account(call), BUDGET_LONG_READS, 1);
@@ -411,5 +411,5 @@ void service_kv_range_stream(struct api_call *call, const ProtobufCMessage *requ
         stream_begin(s);
         return;
     }
-    service_read(call, &s->read);
+    api_read(call, &s->read);
 }

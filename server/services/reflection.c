@@ -10,7 +10,7 @@
 
 #include "descriptor.pb-c.h"
 #include "reflection.pb-c.h"
-#include "server/api/api.h"
+#include "server/services/handlers.h"
 
 enum {
     TYPES_MAX = 512,
@@ -68,7 +68,7 @@ static void types_add(struct types *t, struct type type)
 static void types_find(struct types *t)
 {
     size_t count;
-    const struct api_method *methods = api_methods(&count);
+    const struct api_method *methods = service_methods(&count);
     for (size_t i = 0; i < count; i++) {
         types_add(t, (struct type){ .message = methods[i].request });
         types_add(t, (struct type){ .message = methods[i].response });
@@ -268,7 +268,7 @@ static void method_describe(struct types *t, const struct api_method *m,
 static void services_describe(struct types *t, Google__Protobuf__FileDescriptorProto *file)
 {
     size_t count;
-    const struct api_method *methods = api_methods(&count);
+    const struct api_method *methods = service_methods(&count);
     Google__Protobuf__ServiceDescriptorProto *service = NULL;
     file->service = take(t, count * sizeof(void *));
     for (size_t i = 0; i < count && !t->is_full; i++) {
@@ -406,7 +406,7 @@ static bool names(const char *symbol, struct slice name)
 static const char *package_find(const struct types *t, const char *symbol)
 {
     size_t count;
-    const struct api_method *methods = api_methods(&count);
+    const struct api_method *methods = service_methods(&count);
     for (size_t i = 0; i < count; i++) {
         const char *service = methods[i].grpc_path + 1;
         const char *package = methods[i].request->package_name;
@@ -438,7 +438,7 @@ static const char *package_of_file(const struct types *t, const char *file)
 static void list_services(struct types *t, Grpc__Reflection__V1__ListServiceResponse *list)
 {
     size_t count;
-    const struct api_method *methods = api_methods(&count);
+    const struct api_method *methods = service_methods(&count);
     list->service = take(t, count * sizeof(void *));
     const char *last = "";
     for (size_t i = 0; i < count && !t->is_full; i++) {
@@ -475,7 +475,7 @@ static void reply(struct api_call *call, struct types *t,
         response.message_response_case =
             GRPC__REFLECTION__V1__SERVER_REFLECTION_RESPONSE__MESSAGE_RESPONSE_LIST_SERVICES_RESPONSE;
         response.list_services_response = &services;
-    } else if (package && file_of(call->services->reflection, package, &packed)) {
+    } else if (package && file_of(services_of(call)->reflection, package, &packed)) {
         file = (ProtobufCBinaryData){ packed.size, (uint8_t *)(uintptr_t)packed.data };
         files.file_descriptor_proto = &file;
         files.n_file_descriptor_proto = 1;
@@ -497,13 +497,13 @@ void service_reflection(struct api_call *call, const ProtobufCMessage *request)
 {
     const Grpc__Reflection__V1__ServerReflectionRequest *r =
         (const Grpc__Reflection__V1__ServerReflectionRequest *)request;
-    struct reflection *cache = reflection_of(call->services);
+    struct reflection *cache = reflection_of(services_of(call));
     if (!cache || api_call_waiting_bytes(call) > WAITING_BYTES_MAX) {
         api_call_finish(call, ETCD_E_TOO_MANY_REQUESTS);
         return;
     }
     struct types *t = &cache->types;
-    t->arena = &call->services->stream_request; /* valid as long as the handler runs */
+    t->arena = &call->api->stream_request; /* valid as long as the handler runs */
     t->is_full = t->count == TYPES_MAX;
     const char *package = NULL;
     if (r->message_request_case ==

@@ -8,9 +8,9 @@
 #include "base/assert.h"
 #include "operations.pb-c.h"
 #include "proto/pb_arena.h"
-#include "server/api/api.h"
 #include "server/api/caller.h"
 #include "server/keyspace/check.h"
+#include "server/services/handlers.h"
 
 enum { CHANGES_MAX = 1024 };
 
@@ -34,7 +34,7 @@ static void on_gone(void *owner, struct api_call *call)
     struct replay_call *r = owner;
     for (size_t i = 0; i < r->count; i++) {
         if (r->changes[i].is_waiting)
-            node_cancel(call->services->options.node, &r->changes[i].request);
+            node_cancel(call->api->options.node, &r->changes[i].request);
     }
 }
 
@@ -46,7 +46,7 @@ static void finish(struct replay_call *r)
         api_call_finish(r->call, r->error);
         return;
     }
-    service_fill_header(r->call->services, &header);
+    api_fill_header(r->call->api, &header);
     response.header = &header;
     api_call_reply(r->call, &response.base);
 }
@@ -98,7 +98,7 @@ void service_operations_replay(struct api_call *call, const ProtobufCMessage *re
         api_call_finish(call, error);
         return;
     }
-    if (!service_wait_begin(call, BUDGET_WRITES)) {
+    if (!api_wait_begin(call, BUDGET_WRITES)) {
         api_call_finish(call, ETCD_E_TOO_MANY_REQUESTS);
         return;
     }
@@ -111,7 +111,7 @@ void service_operations_replay(struct api_call *call, const ProtobufCMessage *re
         caller_attribute(call, &r->changes[i].request);
     }
     /* A refused request is done at once; the call may end with the last one. */
-    struct node *node = call->services->options.node;
+    struct node *node = call->api->options.node;
     for (size_t i = 0; i < count; i++)
         node_submit(node, &r->changes[i].request);
 }

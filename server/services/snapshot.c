@@ -8,9 +8,9 @@
 #include "base/assert.h"
 #include "base/log.h"
 #include "maintenance.pb-c.h"
-#include "server/api/api.h"
 #include "server/api/caller.h"
-#include "server/api/pins.h"
+#include "server/services/handlers.h"
+#include "server/services/pins.h"
 
 enum {
     WAITING_BYTES_MAX = 1 << 20, /* on their way to the client */
@@ -44,7 +44,7 @@ static void snapshot_free(struct snapshot_call *c)
 {
     struct services *s = c->services;
     ASSERT(!c->is_reading);
-    io_timer_cancel(s->options.io, &c->timer);
+    io_timer_cancel(s->api.options.io, &c->timer);
     node_export_end(&c->source);
     list_remove(&c->link);
     s->snapshot_count--;
@@ -95,10 +95,10 @@ static void snapshot_end(struct snapshot_call *c, enum snapshot_err err)
 static void on_gone(void *owner, struct api_call *call)
 {
     struct snapshot_call *c = owner;
-    struct io *io = c->services->options.io;
+    struct io *io = c->services->api.options.io;
     ASSERT(c->call == call);
     c->call = NULL;
-    if (!c->is_resumable || !c->is_ready || c->services->is_ending ||
+    if (!c->is_resumable || !c->is_ready || c->services->api.is_ending ||
         !io_timer_set(io, &c->timer, io_now_ms(io) + RETURN_MS))
         snapshot_drop(c);
 }
@@ -133,7 +133,7 @@ static void on_piece(struct snapshot_call *c, const struct snapshot_export_read 
     if (read->err == SNAPSHOT_E_CORRUPT) {
         struct kv *kv = c->source.kv;
         snapshot_end(c, read->err);
-        node_fail_store(s->options.node, kv, KV_E_CORRUPT);
+        node_fail_store(s->api.options.node, kv, KV_E_CORRUPT);
         return;
     }
     if (read->err != SNAPSHOT_OK) {
@@ -151,7 +151,7 @@ static void on_piece(struct snapshot_call *c, const struct snapshot_export_read 
     /* Measuring a large store takes time, so a resumable client is sent messages without data
      * meanwhile. Other clients may mistake a response that says that nothing remains for the
      * end. */
-    uint64_t now_ms = io_now_ms(s->options.io);
+    uint64_t now_ms = io_now_ms(s->api.options.io);
     bool tells = read->bytes.size > 0 || (c->is_resumable && now_ms - c->told_ms >= TELL_MS);
     if (tells && !piece_send(c, read)) {
         snapshot_end(c, SNAPSHOT_E_NOMEM);
@@ -159,7 +159,7 @@ static void on_piece(struct snapshot_call *c, const struct snapshot_export_read 
     }
     c->told_ms = tells ? now_ms : c->told_ms;
     c->offset += read->bytes.size;
-    c->pace_ms = now_ms + read->bytes.size * 1000 / s->options.snapshot_bytes_per_s;
+    c->pace_ms = now_ms + read->bytes.size * 1000 / s->api.options.snapshot_bytes_per_s;
     if (read->last)
         snapshot_end(c, SNAPSHOT_OK);
     else
@@ -190,7 +190,7 @@ static void on_drained(void *owner, struct api_call *call)
 static void snapshot_wait(struct snapshot_call *c)
 {
     static const struct snapshot_export_read nothing;
-    struct io *io = c->services->options.io;
+    struct io *io = c->services->api.options.io;
     uint64_t now_ms = io_now_ms(io);
     if (!c->is_resumable)
         return;
@@ -206,7 +206,7 @@ static void snapshot_wait(struct snapshot_call *c)
 
 static void snapshot_pump(struct snapshot_call *c)
 {
-    struct io *io = c->services->options.io;
+    struct io *io = c->services->api.options.io;
     uint64_t now_ms = io_now_ms(io);
     if (!c->is_ready || c->is_reading) {
         snapshot_wait(c);
@@ -240,9 +240,9 @@ static void on_ready(struct node_export *source)
         return;
     }
     c->is_ready = true;
-    LOG_INFOF(
-        "sending a snapshot to a client",
-        log_number("revision", (uint64_t)node_machine_state(c->services->options.node)->revision));
+    LOG_INFOF("sending a snapshot to a client",
+              log_number("revision",
+                         (uint64_t)node_machine_state(c->services->api.options.node)->revision));
     snapshot_pump(c);
 }
 
@@ -276,23 +276,23 @@ static struct snapshot_call *snapshot_new(struct services *s)
     if (c == NULL)
         return NULL;
     c->services = s;
-    c->id = s->options.io->ops->random(s->options.io) | 1; /* not 0 */
-    c->told_ms = io_now_ms(s->options.io);
+    c->id = s->api.options.io->ops->random(s->api.options.io) | 1; /* not 0 */
+    c->told_ms = io_now_ms(s->api.options.io);
     c->source.ready = on_ready;
     timer_init(&c->timer, on_timer, c);
     list_push_back(&s->snapshots, &c->link);
     s->snapshot_count++;
-    node_export_begin(s->options.node, &c->source);
+    node_export_begin(s->api.options.node, &c->source);
     return c;
 }
 
 void service_maintenance_snapshot(struct api_call *call, const ProtobufCMessage *request)
 {
-    struct services *s = call->services;
+    struct services *s = services_of(call);
     const Etcdserverpb__SnapshotRequest *r = (const Etcdserverpb__SnapshotRequest *)request;
     struct snapshot_call *c = r->resume_id != 0 ? snapshot_find(s, r->resume_id) : NULL;
     if (c != NULL) {
-        io_timer_cancel(s->options.io, &c->timer);
+        io_timer_cancel(s->api.options.io, &c->timer);
         c->offset = r->resume_offset;
     } else {
         c = snapshot_new(s);
@@ -321,7 +321,7 @@ void service_snapshots_end(struct services *s)
 
 void pins_end_snapshots(struct services *s)
 {
-    int64_t compact_revision = node_machine_state(s->options.node)->compact_revision;
+    int64_t compact_revision = node_machine_state(s->api.options.node)->compact_revision;
     for (struct list *at = s->snapshots.next; at != &s->snapshots;) {
         struct snapshot_call *c = LIST_ENTRY(at, struct snapshot_call, link);
         at = at->next;
@@ -333,7 +333,7 @@ void pins_end_snapshots(struct services *s)
             api_call_finish(c->call, ETCD_E_NO_SPACE);
             c->call = NULL;
         }
-        io_timer_cancel(s->options.io, &c->timer);
+        io_timer_cancel(s->api.options.io, &c->timer);
         snapshot_drop(c);
     }
 }

@@ -4,33 +4,33 @@
 #include "server/backup/standby/standby.h"
 
 #include "operations.pb-c.h"
-#include "server/api/api.h"
 #include "server/api/caller.h"
 #include "server/node/min_point.h"
+#include "server/services/handlers.h"
 
 void service_operations_standby(struct api_call *call, const ProtobufCMessage *request)
 {
     const Holdfastpb__StandbyRequest *r = (const Holdfastpb__StandbyRequest *)request;
-    struct services *s = call->services;
+    struct api *api = call->api;
     Holdfastpb__StandbyResponse response = HOLDFASTPB__STANDBY_RESPONSE__INIT;
     Etcdserverpb__ResponseHeader header = ETCDSERVERPB__RESPONSE_HEADER__INIT;
-    service_fill_header(s, &header);
+    api_fill_header(api, &header);
     response.header = &header;
-    response.awaits_group = node_status(s->options.node).is_forced;
-    response.has_auth = services_auth(s)->is_enabled;
-    if (s->options.standby) {
+    response.awaits_group = node_status(api->options.node).is_forced;
+    response.has_auth = api_auth(api)->is_enabled;
+    if (api->options.standby) {
         const struct raft_pos fence = { .term = r->fence_term, .index = r->fence_index };
         if (r->promotes)
-            standby_promote(s->options.standby,
+            standby_promote(api->options.standby,
                             &(struct standby_promotion){ .fence = fence,
                                                          .keeps_revisions = r->keeps_revisions,
                                                          .without_archive = r->without_archive,
                                                          .instead_of = r->instead_of,
                                                          .caller = caller_identity(call) });
         if (r->checks_claim)
-            standby_check_claim(s->options.standby, r->instead_of);
-        response.is_cancelled = r->cancels && standby_cancel_promotion(s->options.standby);
-        struct standby_status status = standby_status(s->options.standby);
+            standby_check_claim(api->options.standby, r->instead_of);
+        response.is_cancelled = r->cancels && standby_cancel_promotion(api->options.standby);
+        struct standby_status status = standby_status(api->options.standby);
         response.is_standby = true;
         response.is_promoted = status.is_promoted;
         response.has_read_all = status.quiet_ms != UINT64_MAX;
@@ -42,10 +42,10 @@ void service_operations_standby(struct api_call *call, const ProtobufCMessage *r
         response.refusal = (char *)(uintptr_t)status.refusal;
         response.is_checking = status.is_checking;
         response.obstacle = (char *)(uintptr_t)status.obstacle;
-        response.requires_auth = node_requires_auth(s->options.node);
+        response.requires_auth = node_requires_auth(api->options.node);
         response.lacks_auth = response.requires_auth && !response.has_auth;
-        response.is_below_min_point = !node_min_point_is_reached(s->options.node);
-        response.has_fence = standby_has_fence(s->options.standby, fence);
+        response.is_below_min_point = !node_min_point_is_reached(api->options.node);
+        response.has_fence = standby_has_fence(api->options.standby, fence);
     }
     api_call_reply(call, &response.base);
 }

@@ -11,9 +11,9 @@
 #include "base/assert.h"
 #include "base/large_map.h"
 #include "proto/watch_response.h"
-#include "server/api/api.h"
 #include "server/api/audit.h"
 #include "server/api/caller.h"
+#include "server/services/handlers.h"
 
 enum {
     /* A client that takes much data may have more on the way than watches_options.waiting_bytes. */
@@ -111,7 +111,7 @@ static void answer(struct watch_stream *s, const Etcdserverpb__WatchResponse *wi
 
 static int64_t revision_now(const struct watch_stream *s)
 {
-    return node_revision(s->call->services->options.node);
+    return node_revision(s->call->api->options.node);
 }
 
 static bool send_revisions(struct watch *w, struct hub_event *const *events, size_t count,
@@ -297,7 +297,7 @@ static void on_notify(void *owner)
     list_splice_back(&s->unvisited, &s->all);
     if (list_is_empty(&s->notify_link))
         list_push_back(&s->watches->notifying, &s->notify_link);
-    struct io *io = s->call->services->options.io;
+    struct io *io = s->call->api->options.io;
     IGNORE(io_timer_set(io, &s->notify, io_now_ms(io) + s->watches->notify_ms),
            "it has just had a place");
 }
@@ -329,7 +329,7 @@ static bool notify_advance(struct watches *watches, struct io *io)
  * streams that began together do not stay in step. */
 static bool notify_begin(struct watch_stream *s)
 {
-    struct io *io = s->call->services->options.io;
+    struct io *io = s->call->api->options.io;
     uint64_t interval_ms = s->watches->notify_ms;
     uint64_t chance_ms = io->ops->random(io) % (interval_ms / 10 + 1);
     return s->notify.heap_i != 0 ||
@@ -338,10 +338,10 @@ static bool notify_begin(struct watch_stream *s)
 
 /* ---- requests ---- */
 
-static void watches_refresh(struct watches *watches, const struct services *services)
+static void watches_refresh(struct watches *watches, const struct api *api)
 {
     etcdserverpb__response_header__init(&watches->header);
-    service_fill_header(services, &watches->header);
+    api_fill_header(api, &watches->header);
 }
 
 static void answer_created(struct watch_stream *s, int64_t id, const char *refusal)
@@ -385,7 +385,7 @@ static uint32_t kind_of(const Etcdserverpb__WatchCreateRequest *r)
  * a long search continues at a random place. */
 static int64_t id_choose(struct watch_stream *s, int64_t wanted)
 {
-    struct io *io = s->call->services->options.io;
+    struct io *io = s->call->api->options.io;
     if (wanted != 0)
         return wanted;
     for (uint32_t probes = 1; large_map_get(&s->by_id, (uint64_t)s->id_next); probes++)
@@ -561,9 +561,9 @@ static bool gone_remove(struct watches *watches, struct removal_slice slice)
     return true;
 }
 
-void watches_end(struct watches *watches, const struct services *services)
+void watches_end(struct watches *watches, const struct api *api)
 {
-    struct removal_slice unlimited = { .io = services->options.io, .end_us = UINT64_MAX };
+    struct removal_slice unlimited = { .io = api->options.io, .end_us = UINT64_MAX };
     bool is_done = gone_remove(watches, unlimited);
     ASSERT(is_done);
 }
@@ -571,7 +571,7 @@ void watches_end(struct watches *watches, const struct services *services)
 static void on_gone(void *owner, struct api_call *call)
 {
     struct watch_stream *s = owner;
-    io_timer_cancel(call->services->options.io, &s->notify);
+    io_timer_cancel(call->api->options.io, &s->notify);
     struct budget_account *account = api_call_account(call);
     budget_detach(&s->gone_count, account, BUDGET_WATCHES, s->charged_count);
     budget_detach(&s->gone_key_bytes, account, BUDGET_WATCH_KEY_BYTES, s->charged_key_bytes);
@@ -585,8 +585,8 @@ static void on_gone(void *owner, struct api_call *call)
     list_remove(&s->notify_link);
     list_remove(&s->link);
     list_push_back(&s->watches->gone, &s->link);
-    if (call->services->is_ending)
-        watches_end(s->watches, call->services);
+    if (call->api->is_ending)
+        watches_end(s->watches, call->api);
 }
 
 static struct watch_stream *stream_new(struct api_call *call)
@@ -594,7 +594,7 @@ static struct watch_stream *stream_new(struct api_call *call)
     struct watch_stream *s = calloc(1, sizeof *s);
     if (!s)
         return NULL;
-    s->watches = &call->services->watches;
+    s->watches = &services_of(call)->watches;
     s->call = call;
     hub_client_init(&s->client);
     list_init(&s->link);
@@ -603,7 +603,7 @@ static struct watch_stream *stream_new(struct api_call *call)
     list_init(&s->all);
     list_init(&s->unvisited);
     list_init(&s->notify_link);
-    large_map_init(&s->by_id, hash_seed_random(call->services->options.io));
+    large_map_init(&s->by_id, hash_seed_random(call->api->options.io));
     timer_init(&s->notify, on_notify, s);
     api_call_on_gone(call, on_gone, s);
     return s;
@@ -617,7 +617,7 @@ void service_watch_watch(struct api_call *call, const ProtobufCMessage *request)
         api_call_finish(call, ETCD_E_TOO_MANY_REQUESTS);
         return;
     }
-    watches_refresh(s->watches, call->services);
+    watches_refresh(s->watches, call->api);
     switch (r->request_union_case) {
     case ETCDSERVERPB__WATCH_REQUEST__REQUEST_UNION_CREATE_REQUEST:
         on_create(s, r->create_request);
@@ -664,13 +664,13 @@ void watches_close(struct watches *watches)
     hub_close(watches->hub);
 }
 
-void watches_turn_end(struct watches *watches, const struct services *services)
+void watches_turn_end(struct watches *watches, const struct api *api)
 {
-    watches_refresh(watches, services);
+    watches_refresh(watches, api);
     if (watches->copy.batch.call && watch_copy_advance(&watches->copy))
         hub_unpause(watches->hub);
     hub_turn_end(watches->hub);
-    struct io *io = services->options.io;
+    struct io *io = api->options.io;
     bool is_done = gone_remove(watches, removal_slice_begin(io));
     if (!notify_advance(watches, io) || !is_done || watches->copy.batch.call)
         hub_want_turn(watches->hub);

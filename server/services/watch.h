@@ -9,7 +9,7 @@
 #include "server/services/watch_send.h"
 #include "server/watch/hub.h"
 
-struct services;
+struct api;
 
 struct watches_options {
     struct io *io;
@@ -39,9 +39,9 @@ void watches_close(struct watches *watches); /* call when no stream is left */
 
 /* The server ends: removes all watches whose streams are gone, and from now on at once, since the
  * node closes next. */
-void watches_end(struct watches *watches, const struct services *services);
+void watches_end(struct watches *watches, const struct api *api);
 
 /* Sends the events that were applied, and removes some of the watches whose streams are gone. */
-void watches_turn_end(struct watches *watches, const struct services *services);
+void watches_turn_end(struct watches *watches, const struct api *api);
 
 #endif

@@ -23,7 +23,7 @@ static const ProtobufCMessageDescriptor *const types[] = {
 static const ProtobufCMessageDescriptor *type_of(uint8_t number)
 {
     size_t count;
-    const struct api_method *methods = api_methods(&count);
+    const struct api_method *methods = service_methods(&count);
     if (number >= 128 && methods[(number - 128u) % count].json_path)
         return methods[(number - 128u) % count].request;
     return types[number % (sizeof types / sizeof types[0])];

@@ -131,7 +131,7 @@ static void count_prepare(void)
     request.count_only = true;
 }
 
-/* Does the same as read_now in server/api/read.c. */
+/* Does the same as read_now in server/services/read.c. */
 static void read_once(void)
 {
     struct kv_view *view;

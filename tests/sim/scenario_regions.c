@@ -350,7 +350,7 @@ static void expect_no_promotion(struct scenario_run *s, uint32_t node)
     if (scenario_run_has_failed(s))
         return;
     struct standby *standby =
-        daemon_pages(scenario_run_host(s, node)->daemon)->services->options.standby;
+        daemon_pages(scenario_run_host(s, node)->daemon)->api->options.standby;
     standby_promote(standby, &(struct standby_promotion){ .instead_of = "" });
     struct standby_status status = standby_status(standby);
     scenario_run_expect(s, !status.is_promoted && strstr(status.refusal, "differs"),

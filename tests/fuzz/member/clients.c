@@ -85,7 +85,7 @@ enum principal client_principal(const struct client *c)
 const struct api_method *client_method_find(const char *suffix)
 {
     size_t count;
-    const struct api_method *methods = api_methods(&count);
+    const struct api_method *methods = service_methods(&count);
     for (size_t i = 0;; i++) {
         ASSERT(i < count);
         const char *found = strstr(methods[i].grpc_path, suffix);

@@ -26,7 +26,7 @@ static struct run {
 const struct api_method *step_method(uint16_t number)
 {
     size_t count;
-    const struct api_method *methods = api_methods(&count);
+    const struct api_method *methods = service_methods(&count);
     const struct api_method *best = methods;
     uint64_t highest = 0;
     for (size_t i = 0; i < count; i++) {
@@ -71,7 +71,7 @@ static void call(struct client *c, struct recipe *r)
 static void call_each(struct client *c, struct recipe *r)
 {
     size_t count;
-    const struct api_method *methods = api_methods(&count);
+    const struct api_method *methods = service_methods(&count);
     while (count > 0 && step_may_begin()) {
         struct recipe copy = *r;
         client_call(c, &methods[--count], &copy);

@@ -5,8 +5,8 @@
 
 #include "proto/etcd_error.h"
 #include "rpc/loop/loop.h"
-#include "server/api/hash.h"
 #include "server/backup/archiver/anomaly.h"
+#include "server/services/hash.h"
 #include "tools/ctl/backup/commands.h"
 #include "tools/ctl/backup/source.h"
 #include "tools/ctl/cli/text.h"

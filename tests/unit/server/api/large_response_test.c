@@ -6,14 +6,14 @@
 
 Test(large_response, the_arenas_of_all_clients_have_a_cap)
 {
-    static struct services services = { .options.response_bytes_max = 1 << 20,
-                                        .packing_bytes = (1 << 20) - 1 };
-    struct api_call call = { .services = &services };
+    static struct api api = { .options.response_bytes_max = 1 << 20,
+                              .packing_bytes = (1 << 20) - 1 };
+    struct api_call call = { .api = &api };
     struct arena arena;
     arena_init(&arena, 4096);
     cr_assert_not_null(arena_alloc(&arena, 1));
     cr_assert_not(api_reply_large(&call, NULL, &arena));
-    cr_assert_eq(services.packing_bytes, (1 << 20) - 1);
+    cr_assert_eq(api.packing_bytes, (1 << 20) - 1);
     arena_done(&arena);
 }
 
@@ -34,16 +34,16 @@ Test(large_response, the_services_outlive_a_job_whose_call_is_gone)
 {
     static const struct io_ops ops = { .offload = keep_job };
     static struct io io = { .ops = &ops };
-    static struct services services = { .options = { .io = &io, .response_bytes_max = 1 << 20 } };
+    static struct api api = { .options = { .io = &io, .response_bytes_max = 1 << 20 } };
     Etcdserverpb__DeleteRangeResponse response = ETCDSERVERPB__DELETE_RANGE_RESPONSE__INIT;
-    struct api_call call = { .services = &services };
+    struct api_call call = { .api = &api };
     struct arena arena;
     int ended = 0;
     arena_init(&arena, 4096);
     cr_assert_not_null(arena_alloc(&arena, 1));
     cr_assert(api_reply_large(&call, &response.base, &arena));
     call.gone(call.owner, &call);
-    services_await_jobs(&services, on_jobs_ended, &ended);
+    api_await_jobs(&api, on_jobs_ended, &ended);
     cr_assert_eq(ended, 0);
     offloaded->run(offloaded);
     offloaded->done(offloaded);

@@ -1,12 +1,12 @@
 #include <criterion/criterion.h>
 #include <string.h>
 
-#include "server/api/api.h"
+#include "server/services/methods.h"
 
-Test(api_methods, rows_are_whole_and_in_order)
+Test(service_methods, rows_are_whole_and_in_order)
 {
     size_t count;
-    const struct api_method *m = api_methods(&count);
+    const struct api_method *m = service_methods(&count);
     cr_assert_gt(count, 0);
     for (size_t i = 0; i < count; i++) {
         cr_assert(m[i].handle, "%s", m[i].grpc_path);

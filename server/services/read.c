@@ -6,15 +6,15 @@
 
 #include "base/assert.h"
 #include "proto/pb_arena.h"
-#include "server/api/api.h"
 #include "server/api/caller.h"
-#include "server/api/hash.h"
 #include "server/api/job_memory.h"
 #include "server/api/slow.h"
 #include "server/keyspace/check.h"
 #include "server/keyspace/deferred.h"
 #include "server/keyspace/range.h"
 #include "server/machine/machine.h"
+#include "server/services/handlers.h"
+#include "server/services/hash.h"
 
 enum {
     LOOP_STEPS_MAX = 256, /* keys visited on the loop, about a quarter of a millisecond */
@@ -44,7 +44,7 @@ struct read_call {
 
 struct read_job {
     struct io_job job;
-    struct services *services;
+    struct api *api;
     struct read_call *read_call; /* NULL: the call is gone */
     struct budget_detached slot; /* of a long read whose call is gone */
     enum read_kind kind;
@@ -118,7 +118,7 @@ static void header_identify(Etcdserverpb__ResponseHeader *header,
  * earlier revision, so a serializable read waits, too. */
 static bool is_hidden(const struct read_call *r)
 {
-    const struct machine *m = node_machine(r->call->services->options.node);
+    const struct machine *m = node_machine(r->call->api->options.node);
     switch (r->kind) {
     case READ_RANGE:
         return machine_hides_range(m, (const Etcdserverpb__RangeRequest *)r->request);
@@ -140,7 +140,7 @@ static bool passes(const struct read *read)
 /* It begins again when the delete has taken effect. */
 static void read_later(struct read_call *r)
 {
-    service_read_later(r->call, &r->read);
+    api_read_later(r->call, &r->read);
 }
 
 /* ---- as a job ---- */
@@ -148,7 +148,7 @@ static void read_later(struct read_call *r)
 static bool job_pack(struct read_job *job, const ProtobufCMessage *response)
 {
     size_t size = api_message_size(response);
-    if (size > job->services->options.response_bytes_max ||
+    if (size > job->api->options.response_bytes_max ||
         (job->is_cold && size > LOOP_RESPONSE_BYTES_MAX) ||
         !job_memory_admits(&job->memory, job->arena.total_bytes + size))
         return false;
@@ -205,7 +205,7 @@ static enum range_outcome job_execute(struct read_job *job)
 static void job_run(struct io_job *io_job)
 {
     struct read_job *job = LIST_ENTRY(io_job, struct read_job, job);
-    struct io *io = job->services->options.io;
+    struct io *io = job->api->options.io;
     uint64_t waits = io->ops->page_waits(io);
     job->outcome = job_execute(job);
     job->has_waited = io->ops->page_waits(io) != waits;
@@ -251,16 +251,16 @@ static void read_long_again(struct read_call *r);
 static void job_done(struct io_job *io_job)
 {
     struct read_job *job = LIST_ENTRY(io_job, struct read_job, job);
-    struct services *s = job->services;
+    struct api *api = job->api;
     struct read_call *r = job->read_call;
     const struct kv *kv = kv_view_kv(job->view);
     bool was_cold = job->is_cold;
     if (was_cold) {
-        s->short_reads.cold_running--;
-        cold_on_reads(&s->cold, 1, job->has_waited);
-        s->has_job_ended |= job->memory.has_permit;
+        api->short_reads.cold_running--;
+        cold_on_reads(&api->cold, 1, job->has_waited);
+        api->has_job_ended |= job->memory.has_permit;
     } else {
-        long_read_job_end(s, r ? &r->long_read : NULL);
+        long_read_job_end(api, r ? &r->long_read : NULL);
     }
     budget_detached_release(&job->slot, 1);
     if (r) {
@@ -269,7 +269,7 @@ static void job_done(struct io_job *io_job)
     }
     kv_view_close(job->view);
     if (job->outcome == RANGE_FAILED)
-        node_fail_store(s->options.node, kv, job->kv_err);
+        node_fail_store(api->options.node, kv, job->kv_err);
     bool is_unfinished = job->outcome == RANGE_TOO_LONG || job->outcome == RANGE_TOO_LARGE;
     if (r && is_unfinished && (was_cold || job->memory.was_denied))
         read_long_again(r);
@@ -280,20 +280,20 @@ static void job_done(struct io_job *io_job)
 
 static struct read_job *job_new(struct read_call *r, bool is_cold)
 {
-    struct services *s = r->call->services;
+    struct api *api = r->call->api;
     struct read_job *job = calloc(1, sizeof *job);
     if (!job)
         return NULL;
     arena_init(&job->arena, is_cold ? 2 * r->call->request_bytes + COLD_ARENA_BYTES
-                                    : s->options.response_bytes_max);
+                                    : api->options.response_bytes_max);
     if (!pb_arena_pack(&job->arena, r->request, &job->request) ||
         (r->kind == READ_REST && !arena_copy(&job->arena, r->begun, &job->begun))) {
         job_free(job);
         return NULL;
     }
-    const struct machine_state *state = machine_newest(node_machine(s->options.node));
+    const struct machine_state *state = machine_newest(node_machine(api->options.node));
     job_memory_init(&job->memory, &r->long_read, &job->arena);
-    job->services = s;
+    job->api = api;
     job->read_call = r;
     job->kind = r->kind;
     job->request_type = r->request->descriptor;
@@ -301,7 +301,7 @@ static struct read_job *job_new(struct read_call *r, bool is_cold)
     job->revision = state->revision;
     job->compact_revision = state->compact_revision;
     etcdserverpb__response_header__init(&job->header);
-    service_fill_header(s, &job->header);
+    api_fill_header(api, &job->header);
     job->job = (struct io_job){ .run = job_run, .done = job_done, .lane = IO_LANE_READ };
     list_init(&job->job.link);
     return job;
@@ -324,14 +324,14 @@ static int64_t count_ahead(const struct read_job *job, const struct read_call *r
 /* A client would repeat a transaction that it takes for refused. */
 static void refuse_busy(struct read_call *r)
 {
-    r->call->services->jobs_refused++;
+    r->call->api->jobs_refused++;
     api_call_finish(r->call, r->kind == READ_REST ? ETCD_E_TIMEOUT : ETCD_E_TOO_MANY_REQUESTS);
 }
 
 /* Takes over the view, and the slot of a long read. */
 static void job_begin(struct read_call *r, struct kv_view *view, bool is_cold)
 {
-    struct services *s = r->call->services;
+    struct api *api = r->call->api;
     struct read_job *job = job_new(r, is_cold);
     if (!job) {
         if (!is_cold)
@@ -343,11 +343,11 @@ static void job_begin(struct read_call *r, struct kv_view *view, bool is_cold)
     job->view = view;
     job->is_cold = is_cold;
     job->job.lane = is_cold ? IO_LANE_COLD : IO_LANE_READ;
-    job->count_ahead = s->cold.is_cold ? -1 : count_ahead(job, r);
+    job->count_ahead = api->cold.is_cold ? -1 : count_ahead(job, r);
     r->job = job;
     if (is_cold) {
-        s->short_reads.cold_running++;
-        io_offload(s->options.io, &job->job);
+        api->short_reads.cold_running++;
+        io_offload(api->options.io, &job->job);
     } else {
         long_read_job_begin(&r->long_read, &job->job);
     }
@@ -374,7 +374,7 @@ static void read_long(struct read_call *r)
         read_later(r);
         return;
     }
-    if (kv_view_open(node_kv(r->call->services->options.node), &view) == KV_OK)
+    if (kv_view_open(node_kv(r->call->api->options.node), &view) == KV_OK)
         job_begin_or_wait(r, view);
     else
         refuse_busy(r);
@@ -392,7 +392,7 @@ static void read_long_again(struct read_call *r)
 static void on_slot(struct long_read *read)
 {
     struct read_call *r = LIST_ENTRY(read, struct read_call, long_read);
-    struct services *s = r->call->services;
+    struct api *api = r->call->api;
     struct kv_view *view;
     if (is_hidden(r)) {
         long_read_release(r->call);
@@ -400,7 +400,7 @@ static void on_slot(struct long_read *read)
         return;
     }
     enum etcd_error error = long_read_authorise(&r->long_read);
-    if (error == ETCD_OK && kv_view_open(node_kv(s->options.node), &view) == KV_OK) {
+    if (error == ETCD_OK && kv_view_open(node_kv(api->options.node), &view) == KV_OK) {
         job_begin(r, view, false);
         return;
     }
@@ -416,12 +416,12 @@ static void on_slot(struct long_read *read)
 /* Takes over the view. Returns the steps that it took (short_reads.h). */
 static uint64_t read_on_loop(struct read_call *r, struct kv_view *view)
 {
-    struct services *s = r->call->services;
-    const struct machine_state *state = machine_newest(node_machine(s->options.node));
-    arena_reset(&s->scratch);
+    struct api *api = r->call->api;
+    const struct machine_state *state = machine_newest(node_machine(api->options.node));
+    arena_reset(&api->scratch);
     struct range_context context = {
         .view = view,
-        .arena = &s->scratch,
+        .arena = &api->scratch,
         .revision = state->revision,
         .compact_revision = state->compact_revision,
         .steps_max = LOOP_STEPS_MAX,
@@ -435,10 +435,10 @@ static uint64_t read_on_loop(struct read_call *r, struct kv_view *view)
         execute(r->kind, &context, r->request, &response, &header, &error, &kv_err);
     size_t size = 0;
     if (outcome == RANGE_DONE) {
-        service_fill_header(s, header);
+        api_fill_header(api, header);
         size = api_message_size(response);
     }
-    size_t bytes = outcome == RANGE_DONE ? size : s->scratch.total_bytes;
+    size_t bytes = outcome == RANGE_DONE ? size : api->scratch.total_bytes;
     uint64_t steps =
         LOOP_STEPS_MAX - context.steps_max + context.steps_over + bytes / SHORT_READ_STEP_BYTES;
     if (outcome == RANGE_TOO_LONG || outcome == RANGE_TOO_LARGE || size > LOOP_RESPONSE_BYTES_MAX) {
@@ -454,7 +454,7 @@ static uint64_t read_on_loop(struct read_call *r, struct kv_view *view)
         api_call_finish(r->call, error);
     if (outcome == RANGE_FAILED) {
         api_call_finish(r->call, ETCD_E_STOPPED);
-        node_fail_store(s->options.node, node_kv(s->options.node), kv_err);
+        node_fail_store(api->options.node, node_kv(api->options.node), kv_err);
     }
     return steps;
 }
@@ -462,7 +462,7 @@ static uint64_t read_on_loop(struct read_call *r, struct kv_view *view)
 static uint64_t short_run(struct short_read *read)
 {
     struct read_call *r = LIST_ENTRY(read, struct read_call, short_read);
-    struct services *s = r->call->services;
+    struct api *api = r->call->api;
     struct kv_view *view;
     slow_queue_end(r->call);
     enum etcd_error refusal = caller_check_again(r->call);
@@ -470,12 +470,12 @@ static uint64_t short_run(struct short_read *read)
         api_call_finish(r->call, refusal);
     } else if (is_hidden(r)) {
         read_later(r);
-    } else if (kv_view_open(node_kv(s->options.node), &view) != KV_OK) {
-        s->views_refused++;
+    } else if (kv_view_open(node_kv(api->options.node), &view) != KV_OK) {
+        api->views_refused++;
         api_call_finish(r->call, ETCD_E_TOO_MANY_REQUESTS);
-    } else if (s->cold.is_cold) {
+    } else if (api->cold.is_cold) {
         /* The pages may have to be read from disk: beside other reads, not on the loop (I10). */
-        s->cold_reads++;
+        api->cold_reads++;
         job_begin(r, view, true);
     } else {
         return read_on_loop(r, view);
@@ -495,14 +495,14 @@ static void read_short(struct read_call *r)
         .run = short_run,
         .is_blocked = short_is_blocked,
     };
-    if (!short_reads_add(&r->call->services->short_reads, &r->short_read))
+    if (!short_reads_add(&r->call->api->short_reads, &r->short_read))
         slow_queue_begin(r->call);
 }
 
 static void on_confirmed(struct read *read, enum etcd_error error)
 {
     struct read_call *r = LIST_ENTRY(read, struct read_call, read);
-    service_wait_end(r->call);
+    api_wait_end(r->call);
     if (error != ETCD_OK)
         api_call_finish(r->call, error);
     else if (r->kind == READ_HASH)
@@ -515,8 +515,8 @@ static void on_gone(void *owner, struct api_call *call)
 {
     struct read_call *r = owner;
     ASSERT(r->call == call);
-    node_cancel_read(r->call->services->options.node, &r->read);
-    short_reads_cancel(&call->services->short_reads, &r->short_read);
+    node_cancel_read(r->call->api->options.node, &r->read);
+    short_reads_cancel(&call->api->short_reads, &r->short_read);
     if (r->job) {
         if (!r->job->is_cold)
             budget_detach(&r->job->slot, api_call_account(call), BUDGET_LONG_READS, 1);
@@ -558,7 +558,7 @@ static void read_begin(struct api_call *call, enum read_kind kind, const Protobu
         read_short(r);
         return;
     }
-    service_read(call, &r->read);
+    api_read(call, &r->read);
 }
 
 void service_kv_range(struct api_call *call, const ProtobufCMessage *request)

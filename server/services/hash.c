@@ -1,4 +1,4 @@
-#include "server/api/hash.h"
+#include "server/services/hash.h"
 
 #include "server/machine/machine.h"
 

@@ -6,10 +6,10 @@
  * chunks, and watches and cold reads hold one for a bounded number of steps.
  *
  * Thread: the loop's. */
-#ifndef SERVER_API_PINS_H
-#define SERVER_API_PINS_H
+#ifndef SERVER_SERVICES_PINS_H
+#define SERVER_SERVICES_PINS_H
 
-#include "server/api/api.h"
+#include "server/services/services.h"
 
 /* Aborts every call for which a job holds a view: long reads, hashes, lookups, the chunks of
  * RangeStreams, and lease checks. */

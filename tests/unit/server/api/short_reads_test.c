@@ -1,4 +1,4 @@
-#include "server/node/flow/short_reads.h"
+#include "server/api/short_reads.h"
 
 #include <criterion/criterion.h>
 

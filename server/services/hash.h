@@ -1,8 +1,8 @@
 /* hash.h: the answers of Hash and HashKV, which read.c runs as long reads.
  *
  * Thread: any, inside a job. Answers are in the context's arena. */
-#ifndef SERVER_API_HASH_H
-#define SERVER_API_HASH_H
+#ifndef SERVER_SERVICES_HASH_H
+#define SERVER_SERVICES_HASH_H
 
 #include "base/assert.h"
 #include "maintenance.pb-c.h"

@@ -10,8 +10,8 @@
  * Owner:    the caller embeds the read, and keeps it until it runs or is cancelled.
  * Thread:   the loop's.
  * Bounds:   each read that waits is an open call, and those have a cap. */
-#ifndef SERVER_NODE_FLOW_SHORT_READS_H
-#define SERVER_NODE_FLOW_SHORT_READS_H
+#ifndef SERVER_API_SHORT_READS_H
+#define SERVER_API_SHORT_READS_H
 
 #include "base/io.h"
 #include "rpc/wire/conn_usage.h"

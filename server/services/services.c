@@ -1,0 +1,52 @@
+#include "server/services/services.h"
+
+#include "base/assert.h"
+#include "server/services/handlers.h"
+
+bool services_open(struct services *s, const struct api_options *options)
+{
+    *s = (struct services){ 0 };
+    list_init(&s->lease_checks);
+    list_init(&s->snapshots);
+    list_init(&s->health_watches);
+    list_init(&s->health_watches_due);
+    list_init(&s->signature_waits);
+    map_init(&s->signees, hash_seed_random(options->io), SIZE_MAX); /* each has an open call */
+    bool has_api = api_open(&s->api, options);
+    bool has_watches =
+        watches_open(&s->watches, &(struct watches_options){
+                                      .io = options->io,
+                                      .node = options->node,
+                                      .watches_max = options->watches_max,
+                                      .waiting_bytes = options->watch_waiting_bytes,
+                                      .request_bytes_max = options->request_bytes_max,
+                                      .memory_max = options->response_bytes_max,
+                                      .notify_ms = options->watch_notify_ms,
+                                  });
+    return has_api && has_watches;
+}
+
+void services_close(struct services *s)
+{
+    if (!s->api.options.io)
+        return; /* the node did not start */
+    ASSERT(s->lease_checks_running + s->lease_check_wait_count + s->snapshot_count == 0);
+    watches_close(&s->watches);
+    service_reflection_free(s->reflection);
+    map_done(&s->signees);
+    api_close(&s->api);
+}
+
+void services_end_streams(struct services *s)
+{
+    service_snapshots_end(s);
+    api_end_streams(&s->api);
+    watches_end(&s->watches, &s->api);
+}
+
+void services_turn_end(struct services *s, struct grpc_server *grpc)
+{
+    api_turn_end(&s->api, grpc);
+    watches_turn_end(&s->watches, &s->api);
+    service_health_turn_end(s);
+}

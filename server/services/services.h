@@ -1,0 +1,73 @@
+/* services.h: the gRPC services of one node: the API layer (server/api), and the state that
+ * individual services keep between calls.
+ *
+ * Owner:    the daemon. The struct must not move while it is open.
+ * Thread:   the loop's.
+ * Bounds:   the constants below, and those of api.h. */
+#ifndef SERVER_SERVICES_SERVICES_H
+#define SERVER_SERVICES_SERVICES_H
+
+#include "operations.pb-c.h"
+#include "server/api/api.h"
+#include "server/services/methods.h"
+#include "server/services/watch.h"
+
+/* The API and storage version that clients are told. Clients test it before they use a feature. */
+#define SERVICE_STORAGE_VERSION        "3.7.0"
+#define SERVICE_STORAGE_VERSION_BEFORE "3.6.0" /* a cluster that can still be downgraded */
+
+enum {
+    SERVICE_SNAPSHOTS_MAX = 4,
+    SERVICE_LEASE_CHECKS_MAX = 8, /* jobs that check whether a user may renew a lease */
+    /* Two threads hash them in a few seconds; clients wait no longer. */
+    SERVICE_HASHES_MAX = 128,
+    SERVICE_HASHES_RESERVED = 8, /* in addition, for the control socket */
+    /* Together they take about as long as one bcrypt hash, with which they share threads. */
+    SERVICE_SIGNATURES_MAX = 32,
+};
+
+struct reflection;
+
+struct services {
+    struct api api;
+    struct watches watches;
+    struct list signature_waits; /* struct signee (login.c), in the order of their turns */
+    struct map signees;          /* the same, by name */
+    uint64_t passwords_refused;
+    uint64_t logins_failed;
+    uint64_t logins_refused; /* by a rate limit */
+    struct log_limit login_lines;
+    uint32_t lease_checks_running; /* jobs of keep_alive.c */
+    uint32_t lease_check_wait_count;
+    struct budget *lease_check_budget; /* holds the queue of those that wait */
+    struct list lease_checks;          /* that run: struct check_job */
+    struct list health_watches;
+    struct list health_watches_due; /* those that may not have been sent health_status yet */
+    int health_status;              /* as of the last turn with a watch */
+    struct list snapshots;          /* struct snapshot_call, oldest first */
+    uint32_t snapshot_count;
+    uint64_t snapshots_refused;     /* by SERVICE_SNAPSHOTS_MAX */
+    uint64_t lock_cleanups_refused; /* by BUDGET_WRITES */
+    struct reflection *reflection;  /* NULL: not asked for yet */
+    /* Fills in this member's statistics for MemberStats. False: the arena is full. The monitoring
+     * endpoints set it before the first call. */
+    bool (*fill_stats)(void *owner, uint64_t after_ms, struct arena *arena,
+                       Holdfastpb__MemberStatsResponse *response);
+    void *stats_owner;
+};
+
+static inline struct services *services_of(const struct api_call *call)
+{
+    return LIST_ENTRY(call->api, struct services, api);
+}
+
+/* False: out of memory. services_close may be called even then, and on a zeroed struct. */
+bool services_open(struct services *s, const struct api_options *options);
+void services_close(struct services *s); /* no call and no job may be left */
+
+/* Call at shutdown. Ends the streams, which would otherwise never end; other calls complete. */
+void services_end_streams(struct services *s);
+
+void services_turn_end(struct services *s, struct grpc_server *grpc);
+
+#endif
