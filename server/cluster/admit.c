@@ -134,7 +134,7 @@ static void refuse(struct peer_join_answer *answer, const char *format, const ch
  * repository has shown it. */
 static bool may_confirm_place(const struct node *node)
 {
-    return node->is_serving && !node->options.is_standby && !node->is_forced;
+    return node->is_serving && !node_is_read_only(node) && !node->is_forced;
 }
 
 static void answer_stranger(struct node *node, const struct peer_join_query *query,
@@ -163,8 +163,8 @@ static void answer_initial_member(struct node *node, const struct peer_join_quer
     const struct membership_member *member = member_of(&node->membership, query);
     if (may_confirm_place(node) && member && !member->has_incarnation)
         answer->member_id = member->id;
-    bool is_initial_member = node->is_forced && node->options.initial_members;
-    if (!(node->options.is_standby || is_initial_member) || node->options.is_fork ||
+    bool is_initial_member = node->is_forced && node_promoted_group(node);
+    if (!(node->options.start.kind == START_STANDBY || is_initial_member) ||
         !member_of(node->options.initial, query) ||
         query->first_term <= node->admit->call.first_term)
         return;

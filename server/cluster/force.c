@@ -73,21 +73,21 @@ static enum exit_code unproven_data_mark(struct node *node, char *detail)
 enum exit_code node_force_begin(struct node *node, char *detail)
 {
     uint8_t byte;
-    if (node->options.is_standby) /* it may become a cluster again */
+    if (node_is_read_only(node)) /* it may become a cluster again */
         IGNORE(node->io->ops->file_remove(node->io, node->dir_fd, name_of_file) != 0,
                "there is mostly none");
-    if (!node->options.force_new_cluster)
+    if (!start_forces_new_cluster(&node->options.start))
         return EXIT_CODE_OK;
     int64_t got = whole_file_load(node->io, node->dir_fd, name_of_file, &byte, sizeof byte);
     if (got < 0 && got != -ENOENT)
         return node_detail_set(detail, EXIT_CODE_IO, "the data directory", node->options.data_dir,
                                strerror((int)-got));
     node->is_forced = got == -ENOENT;
-    if (!node->is_forced && !node->options.is_promoted)
+    if (!node->is_forced && node->options.start.kind != START_PROMOTED)
         LOG_WARNF(
             "--force-new-cluster is ignored: it was already carried out on this data directory. "
             "Remove the flag. To carry it out again, delete the file \"forced\" first");
-    return node->options.initial_members ? unproven_data_mark(node, detail) : EXIT_CODE_OK;
+    return node_promoted_group(node) ? unproven_data_mark(node, detail) : EXIT_CODE_OK;
 }
 
 /* We cannot prove the URL in the query, so a member with TLS refuses it without naming its cluster.
@@ -105,7 +105,7 @@ static bool answers(const struct node *node, const char *url)
 enum exit_code node_force_check(struct node *node, char *detail)
 {
     const struct membership *m = node_config_in_force(node);
-    bool asks = node->is_forced && !node->options.is_promoted;
+    bool asks = node->is_forced && node->options.start.kind != START_PROMOTED;
     for (uint32_t i = 0; asks && i < m->member_count; i++) {
         const struct membership_member *member = &m->members[i];
         for (uint32_t k = 0; member->id != node->identity.member_id && k < member->peer.count;
@@ -139,7 +139,7 @@ static bool is_other(const struct node *node, struct raft_pos pos)
 void node_force_on_refused(struct node *node, const struct raft_msg *msg)
 {
     const struct raft_msg_append *a = &msg->append;
-    if (!node->is_forced || !node->options.initial_members || msg->type != RAFT_MSG_APPEND ||
+    if (!node->is_forced || !node_promoted_group(node) || msg->type != RAFT_MSG_APPEND ||
         !node_config_is_member(node, msg->from))
         return;
     bool has_strayed = is_other(node, a->prev);
@@ -151,7 +151,9 @@ void node_force_on_refused(struct node *node, const struct raft_msg *msg)
 
 bool node_force_withdraw(struct node *node)
 {
-    if (!node->is_forced || raft_last_pos(node->raft).term >= node->options.first_term)
+    const struct start_mode *start = &node->options.start;
+    if (!node->is_forced || start->kind != START_PROMOTED ||
+        raft_last_pos(node->raft).term >= start->promoted.first_term)
         return false;
     raft_set_may_vote(node->raft, false);
     return true;
@@ -199,7 +201,7 @@ static bool alone_of(const struct node *node, struct membership *next)
 
 static bool initial_members_of(const struct node *node, struct membership *next)
 {
-    const struct membership *initial_members = node->options.initial_members;
+    const struct membership *initial_members = node_promoted_group(node);
     enum membership_err err = membership_copy(next, &node->membership);
     while (err == MEMBERSHIP_OK && next->member_count > 0)
         membership_remove(next, next->members[0].id);
@@ -232,14 +234,16 @@ static void propose(struct node *node)
         return;
     /* A proposal from an earlier term may have been lost. */
     if (f->raised_term != node->status.term) {
-        if (node_propose_raise(node, node->options.raises_revision))
+        const struct start_mode *start = &node->options.start;
+        uint64_t bump = start->kind == START_PROMOTED ? start->promoted.revision_bump : 0;
+        if (node_propose_raise(node, bump))
             f->raised_term = node->status.term;
         return;
     }
     struct membership next;
     membership_init(&next);
     f->config_index = node->membership.config_index;
-    if ((node->options.initial_members ? initial_members_of : alone_of)(node, &next))
+    if ((node_promoted_group(node) ? initial_members_of : alone_of)(node, &next))
         f->is_proposed = node_propose_config(node, &next);
     else
         node_fail(node, EXIT_CODE_FAILURE, "--force-new-cluster cannot be carried out",
@@ -270,7 +274,7 @@ static void save_done(struct io_job *job)
 /* A founder has another id than it ever had before. */
 static bool is_carried_out(const struct node *node)
 {
-    if (node->options.initial_members)
+    if (node_promoted_group(node))
         return membership_by_id(&node->membership, node->identity.member_id) != NULL;
     return node->force->is_proposed && node->membership.config_index > node->force->config_index;
 }

@@ -180,8 +180,8 @@ enum exit_code node_forming_begin(struct node *node, struct formation_effects *r
     struct formation_options options = {
         .own_id = node->identity.member_id,
         .incarnation = node->identity.incarnation,
-        .initial = node->options.joins ? &nobody : node->options.initial,
-        .joins = node->options.joins,
+        .initial = node->identity.joined ? &nobody : node->options.initial,
+        .joins = node->identity.joined,
         .restored_hash = restored_hash(node),
         .saved = slice_of(node->identity.formation, node->identity.formation_bytes),
     };
@@ -206,7 +206,7 @@ static void forming_on_link(struct node *node, uint64_t member, bool is_up)
 void node_forming_review(struct node *node)
 {
     struct formation_effects effects;
-    if (node->options.is_standby)
+    if (node_is_read_only(node))
         return; /* the members are others */
     formation_on_members(&node->forming->formation, &node->membership,
                          machine_state(node->machine)->applied.index, &effects);

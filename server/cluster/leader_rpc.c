@@ -76,11 +76,11 @@ static bool ask_begin(struct node *node, struct node_rpc *ask)
     struct node_rpcs *asks = node->asks;
     ask->node = NULL;
     timer_init(&ask->timer, on_timeout, ask);
-    if (node->has_failed || node->is_leaving || node->options.is_standby) {
+    if (node->has_failed || node->is_leaving || node_is_read_only(node)) {
         ask->done(ask,
-                  node->options.is_fork      ? ETCD_E_FORK
-                  : node->options.is_standby ? ETCD_E_STANDBY
-                                             : ETCD_E_STOPPED,
+                  node->options.start.kind == START_FORK ? ETCD_E_FORK
+                  : node_is_read_only(node)              ? ETCD_E_STANDBY
+                                                         : ETCD_E_STOPPED,
                   (struct slice){ 0 });
         return false;
     }

@@ -34,7 +34,7 @@ static bool attributes_are_known(const struct node *node)
 
 bool node_publish_is_settled(const struct node *node)
 {
-    return node->options.is_standby || node->publish->is_settled;
+    return node_is_read_only(node) || node->publish->is_settled;
 }
 
 static void on_published(struct request *request)
@@ -49,7 +49,7 @@ static void on_published(struct request *request)
 static void publish_on_turn(struct node *node)
 {
     struct node_publish *p = node->publish;
-    if (!p->is_due || node->options.is_standby || !node->is_serving || node->is_leaving ||
+    if (!p->is_due || node_is_read_only(node) || !node->is_serving || node->is_leaving ||
         p->request.state != REQUEST_IDLE)
         return; /* if it is under way, its end leads here again */
     p->is_due = false;

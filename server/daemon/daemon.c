@@ -38,6 +38,7 @@ enum {
 struct daemon {
     struct daemon_options options;
     struct role role;
+    struct start_mode start;
     struct membership initial;                          /* of a standby: its group */
     struct addr_listen client_addrs[OPTIONS_URLS_MAX];  /* of --listen-client-urls */
     struct addr_listen peer_addrs[OPTIONS_URLS_MAX];    /* of --listen-peer-urls */
@@ -173,7 +174,6 @@ static uint64_t journal_segment_bytes(const struct daemon *d)
 static void name_member(const struct daemon *d, struct node_options *options)
 {
     const struct daemon_join *join = d->options.join;
-    options->joins = join != NULL;
     if (join) {
         options->initial_cluster_id = join->cluster_id;
         options->initial_member_id = join->member_id;
@@ -236,8 +236,7 @@ static struct node_options node_options_of(const struct daemon *d)
         .views_max = sizes->views_max,
         .zone = o->zone,
         .leader_priority = (uint32_t)o->leader_priority,
-        .force_new_cluster = o->force_new_cluster,
-        .requires_auth = o->backup_keys[0] != '\0' && !o->standby_allow_no_auth,
+        .start = d->start,
         .replace_after_ms = o->replace_after_ms,
         .learners_max = (uint32_t)o->max_learners,
         .on_fatal = d->options.on_fatal,
@@ -245,8 +244,6 @@ static struct node_options node_options_of(const struct daemon *d)
         .owner = d->options.owner,
     };
     name_member(d, &options);
-    options.is_standby = options.is_fork = o->fork_of[0] != '\0';
-    role_options_apply(&d->role, o, &d->initial, &options);
     return options;
 }
 
@@ -266,10 +263,12 @@ static enum exit_code open_node(struct daemon *d, char *detail)
     enum exit_code code = name_store(d, detail);
     if (code != EXIT_CODE_OK)
         return code;
+    d->start =
+        role_options_start_mode(&d->role, d->options.flags, &d->initial, d->options.join != NULL);
     struct node_options options = node_options_of(d);
     disk_space_prepare(d->options.io, options.data_dir, d->options.disk_space);
     code = node_open(&d->node, &options, detail);
-    if (!role_options_is_standby(&d->role, d->options.flags))
+    if (d->start.kind != START_STANDBY)
         return code;
     if (code == EXIT_CODE_OK)
         return role_options_check_cluster(d->options.flags, node_status(d->node).cluster_id,
@@ -433,7 +432,7 @@ static bool open_archive(struct daemon *d)
         .node = d->node,
         .keys = d->options.flags->backup_keys[0] != '\0' ? &d->backup_keys : NULL,
         .base_interval_ms = d->options.flags->backup_base_interval_ms,
-        .begins_timeline = node_status(d->node).is_forced && d->role.kind != ROLE_INITIAL_MEMBER,
+        .begins_timeline = node_status(d->node).is_forced && d->start.kind != START_PROMOTED,
         .open = d->options.open_repository,
     };
     const struct options_urls *urls = &d->options.flags->backup_repositories;
@@ -441,7 +440,7 @@ static bool open_archive(struct daemon *d)
         return true;
     d->archive = archives_open(&options, urls->texts, urls->count);
     d->pages.archive = d->pages.probes.archive = d->archive;
-    if (!d->archive || role_options_is_standby(&d->role, d->options.flags))
+    if (!d->archive || d->start.kind == START_STANDBY)
         return d->archive;
     d->log_sender =
         log_sender_open(&(struct log_sender_options){ options.io, options.node, options.keys });
@@ -460,8 +459,8 @@ static bool open_standby(struct daemon *d)
         .member_count = flags->standby_members.count,
         .data_dir = flags->data_dir,
         .role = d->role,
-        .is_member = flags->standby_of[0] != '\0' && !role_options_is_standby(&d->role, flags) &&
-                     d->role.kind != ROLE_INITIAL_MEMBER,
+        .is_member = flags->standby_of[0] != '\0' && d->start.kind != START_STANDBY &&
+                     d->start.kind != START_PROMOTED,
         .name = flags->name,
         .group = &d->initial,
         .filter = tls_filter(d->secure.members),
@@ -473,11 +472,11 @@ static bool open_standby(struct daemon *d)
         .copy = d->options.copy,
         .owner = d->options.owner,
     };
-    bool is_fork = flags->fork_of[0] != '\0';
-    if (!is_fork && d->role.kind != ROLE_INITIAL_MEMBER && flags->standby_of[0] == '\0')
+    if (d->start.kind != START_FORK && d->start.kind != START_PROMOTED &&
+        flags->standby_of[0] == '\0')
         return true;
     d->standby = standby_open(&options);
-    if (is_fork || !role_options_is_standby(&d->role, flags))
+    if (d->start.kind != START_STANDBY)
         return d->standby;
     d->services.api.options.standby = d->standby;
     d->pages.standby = d->standby;

@@ -4,7 +4,7 @@
 #include <stdio.h>
 
 /* More than clients can have seen of what is lost. */
-#define RAISE ((uint64_t)1000000000)
+#define REVISION_BUMP ((uint64_t)1000000000)
 
 void role_options_token(const struct role *role, const struct options *flags,
                         char token[ROLE_OPTIONS_TOKEN_BYTES_MAX])
@@ -16,34 +16,34 @@ void role_options_token(const struct role *role, const struct options *flags,
         snprintf(token, ROLE_OPTIONS_TOKEN_BYTES_MAX, "%s", given);
 }
 
-bool role_options_is_standby(const struct role *role, const struct options *flags)
-{
-    return role->kind == ROLE_STANDBY && flags->standby_of[0] != '\0' && !flags->force_new_cluster;
-}
-
 bool role_options_lacks_source(const struct role *role, const struct options *flags)
 {
     return role->kind == ROLE_STANDBY && flags->standby_of[0] == '\0' &&
            flags->fork_of[0] == '\0' && !flags->force_new_cluster;
 }
 
-void role_options_apply(const struct role *role, const struct options *flags,
-                        const struct membership *group, struct node_options *options)
+struct start_mode role_options_start_mode(const struct role *role, const struct options *flags,
+                                          const struct membership *group, bool joins)
 {
-    options->is_standby |= role_options_is_standby(role, flags);
-    if (role->kind == ROLE_JOINER) {
-        options->takes_id = role->member_id;
-        options->awaits_vote_right = true;
-    }
+    bool force = flags->force_new_cluster;
+    bool requires_auth = flags->backup_keys[0] != '\0' && !flags->standby_allow_no_auth;
+    if (flags->fork_of[0] != '\0')
+        return (struct start_mode){ .kind = START_FORK, .read_only = { requires_auth } };
+    if (role->kind == ROLE_STANDBY && flags->standby_of[0] != '\0' && !force)
+        return (struct start_mode){ .kind = START_STANDBY, .read_only = { requires_auth } };
+    if (role->kind == ROLE_JOINER)
+        return (struct start_mode){ .kind = START_LATE_JOIN,
+                                    .late_join = { force, role->member_id } };
     if (role->kind != ROLE_INITIAL_MEMBER)
-        return;
-    if (!options->force_new_cluster)
-        options->initial_members = group;
-    options->force_new_cluster = options->is_promoted = true;
-    options->first_term = role->first_term;
-    options->promoted_at = role->point.pos;
-    options->takes_id = options->initial_member_id;
-    options->raises_revision = role->raises ? RAISE : 0;
+        return (struct start_mode){ .kind = joins ? START_JOIN : START_MEMBER,
+                                    .member = { force } };
+    return (struct start_mode){
+        .kind = START_PROMOTED,
+        .promoted = { .group = force ? NULL : group,
+                      .first_term = role->first_term,
+                      .point = role->point.pos,
+                      .revision_bump = role->raises ? REVISION_BUMP : 0 },
+    };
 }
 
 enum exit_code role_options_check_cluster(const struct options *flags, uint64_t cluster_id,

@@ -16,15 +16,13 @@ enum { ROLE_OPTIONS_TOKEN_BYTES_MAX = 4096 };
 void role_options_token(const struct role *role, const struct options *flags,
                         char token[ROLE_OPTIONS_TOKEN_BYTES_MAX]);
 
-/* It follows another cluster. */
-bool role_options_is_standby(const struct role *role, const struct options *flags);
-
 /* A standby's data needs a cluster to follow. Without one it would wait for a leader for ever. */
 bool role_options_lacks_source(const struct role *role, const struct options *flags);
 
-/* After its promotion, a standby goes on as a member of a cluster, which `group` founds. */
-void role_options_apply(const struct role *role, const struct options *flags,
-                        const struct membership *group, struct node_options *options);
+/* `group` is --initial-cluster, which the result may borrow. `joins`: an existing cluster has just
+ * added this member. */
+struct start_mode role_options_start_mode(const struct role *role, const struct options *flags,
+                                          const struct membership *group, bool joins);
 
 /* A standby follows the cluster that its data is of, so --archive-cluster must not name another. */
 enum exit_code role_options_check_cluster(const struct options *flags, uint64_t cluster_id,

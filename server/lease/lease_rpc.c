@@ -455,8 +455,8 @@ void node_lease_rpc(struct node *node, struct lease_rpc *ask)
     ask->index = 0;
     if (node->has_failed || node->is_leaving)
         error = ETCD_E_STOPPED;
-    else if (node->options.is_standby)
-        error = node->options.is_fork ? ETCD_E_FORK : ETCD_E_STANDBY;
+    else if (node_is_read_only(node))
+        error = node->options.start.kind == START_FORK ? ETCD_E_FORK : ETCD_E_STANDBY;
     else if (!map_put(&a->by_context, ask->context, ask))
         error = ETCD_E_TOO_MANY_REQUESTS;
     if (error != ETCD_OK) {

@@ -48,7 +48,7 @@ struct node_auth_state {
 static void content_make(const struct node *node, uint8_t content[FILE_BYTES])
 {
     memcpy(content, node->identity.incarnation, INCARNATION_BYTES);
-    put_le64(content + INCARNATION_BYTES, node->options.is_standby ? 0 : node->identity.member_id);
+    put_le64(content + INCARNATION_BYTES, node_is_read_only(node) ? 0 : node->identity.member_id);
 }
 
 static bool file_is_ours(const struct node *node)
@@ -156,7 +156,7 @@ static void catch_up(struct node *node)
 {
     struct node_auth_state *a = node->auth_state;
     if (node_auth_is_known(node) || a->catch_up.is_waiting || node->status.leader == 0 ||
-        node->options.is_standby)
+        node_is_read_only(node))
         return;
     node_read(node, &a->catch_up);
     if (a->catch_up.is_waiting)
@@ -196,7 +196,7 @@ static void on_leader_wait_over(void *owner)
 
 static enum auth_state initial_state(const struct node *node)
 {
-    if (node->options.is_fork)
+    if (node->options.start.kind == START_FORK)
         return AUTH_STATE_FORK;
     if (node->repair.state != REPAIR_NONE)
         return AUTH_STATE_REPAIRING;
@@ -211,7 +211,7 @@ void node_auth_state_begin(struct node *node)
     state_enter(a, initial_state(node));
     a->last_change_index = last_change_index(node);
     /* A standby may have enforced that change, and crashed before it had recorded it. */
-    if (node->options.is_standby && !node->options.is_fork && a->last_change_index > 0)
+    if (node->options.start.kind == START_STANDBY && a->last_change_index > 0)
         node_min_point_raise(node, raft_entry_at(node->raft, a->last_change_index)->pos);
     uint64_t until_ms = io_now_ms(node->io) + node->options.election_timeout_ms;
     IGNORE(!io_timer_set(node->io, &a->leader_wait, until_ms), "then it waits for a leader");
@@ -242,7 +242,7 @@ enum etcd_error node_auth_refusal(const struct node *node)
 
 bool node_requires_auth(const struct node *node)
 {
-    return node->options.is_standby && node->options.requires_auth;
+    return node_is_read_only(node) && node->options.start.read_only.requires_auth;
 }
 
 void node_await_auth(struct node *node, struct read *read)

@@ -15,8 +15,9 @@
  * is invalidated, it refuses clients as if it had lost data.
  *
  * "Authentication is disabled" is the absence of data, which a repository's writer can bring about
- * without a key. With node_options.requires_auth, a standby or fork therefore refuses clients for
- * as long as its applied state says so (node_auth_refusal), even though that state is known.
+ * without a key. With start_mode.read_only.requires_auth, a standby or fork therefore refuses
+ * clients for as long as its applied state says so (node_auth_refusal), even though that state is
+ * known.
  *
  * A known state can also be discredited. A member that has the CORRUPT alarm, or whose state hash
  * is disputed (server/node/replica/apply.h), authorises nobody, not even to disarm that alarm.

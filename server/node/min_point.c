@@ -92,7 +92,7 @@ void node_min_point_begin(struct node *node)
 {
     struct node_min_point *m = node->min_point;
     const struct history_pos applied = node_history_applied(node);
-    if (node->options.is_fork)
+    if (node->options.start.kind == START_FORK)
         return;
     m->entered = applied.id;
     if (!min_point_load(node->io, node->dir_fd, &m->point)) {
@@ -100,7 +100,7 @@ void node_min_point_begin(struct node *node)
                    "\": as a standby, this node will not serve clients");
         m->point = (struct history_pos){ .id = applied.id, .pos = unreadable };
     }
-    if (node->options.is_standby)
+    if (node_is_read_only(node))
         node_min_point_raise_to(node, &applied);
 }
 
@@ -124,7 +124,7 @@ struct raft_pos node_min_point(const struct node *node)
 
 bool node_min_point_is_reached(const struct node *node)
 {
-    if (!node->options.is_standby || node->options.is_fork)
+    if (node->options.start.kind != START_STANDBY)
         return true;
     const struct history_pos applied = node_history_applied(node), point = point_now(node);
     return !is_unreachable(node->min_point) &&
@@ -193,14 +193,14 @@ void node_min_point_invalidate(struct node *node)
 bool node_min_point_is_invalidated(const struct node *node)
 {
     struct raft_pos pos = node_min_point(node);
-    return node->options.is_standby && pos.term == invalidated.term &&
+    return node_is_read_only(node) && pos.term == invalidated.term &&
            pos.index == invalidated.index;
 }
 
 static void min_point_on_turn(struct node *node)
 {
     struct node_min_point *m = node->min_point;
-    if (node->options.is_standby && !node->options.is_fork) {
+    if (node->options.start.kind == START_STANDBY) {
         const struct history_pos point = point_now(node), applied = node_history_applied(node);
         node_min_point_raise_to(node, &point);
         if (history_compare(&applied.id, &m->entered) != HISTORY_SAME) {

@@ -21,6 +21,7 @@
 #include "server/node/exit_code.h"
 #include "server/node/flow/reads.h"
 #include "server/node/flow/requests.h"
+#include "server/node/start_mode.h"
 #include "storage/snapshot/export.h"
 #include "storage/snapshot/source.h"
 
@@ -36,24 +37,13 @@ struct node_options {
     const struct membership *initial; /* the cluster that --initial-cluster describes */
     uint64_t initial_cluster_id;
     uint64_t initial_member_id; /* this member's id in it */
-    bool joins; /* an existing cluster has added us with these ids; `initial` is ignored */
+    struct start_mode start;
     const char *const *peer_urls; /* where other members dial us, until the log says so */
     size_t peer_url_count;
     const char *zone; /* "": none */
     uint32_t leader_priority;
-    bool force_new_cluster;   /* go on alone; done once for a data directory */
-    uint64_t raises_revision; /* by so much, with force_new_cluster */
-    bool is_promoted;         /* was a standby: nobody is asked before force_new_cluster */
-    const struct membership *initial_members; /* of the new cluster; NULL: this member is alone */
-    uint64_t first_term;                      /* of their cluster (server/members/era.h) */
-    struct raft_pos promoted_at; /* a founder with less of the log neither campaigns nor serves */
-    uint64_t takes_id;           /* this member's id from now on; 0: it keeps its own */
-    bool awaits_vote_right;      /* with takes_id: until the cluster has recorded its disk */
-    bool is_standby;             /* follow.h: no member, and clients cannot write */
-    bool is_fork;                /* a standby that shows one moment: all reads are the latest */
-    bool requires_auth;          /* as a standby or fork, to serve clients (auth_state.h) */
-    uint64_t replace_after_ms;   /* a spare replaces a voter silent for this long; 0: never */
-    uint32_t learners_max;       /* no more are added */
+    uint64_t replace_after_ms;      /* a spare replaces a voter silent for this long; 0: never */
+    uint32_t learners_max;          /* no more are added */
     const char *const *client_urls; /* announced to other members and clients */
     size_t client_url_count;
     const struct addr_listen *peer_addrs;

@@ -171,17 +171,29 @@ static enum exit_code make_identity(struct node *node, char *detail)
         return code;
     node->identity.cluster_id = node->options.initial_cluster_id;
     node->identity.member_id = node->options.initial_member_id;
-    node->identity.joined = node->options.joins;
+    node->identity.joined = node->options.start.kind == START_JOIN;
     node->identity.keys_id = keyring_id(&node->keys);
     node_random_fill(node->io, node->identity.incarnation, INCARNATION_BYTES);
     return save_identity(node, detail);
 }
 
-/* A standby has an id that no member ever has. */
+/* The member ID that a change of role assigns, or 0 to keep the present one. A standby has an ID
+ * that no member ever has. */
 static uint64_t wanted_id(const struct node *node)
 {
-    bool is_copy = node->options.is_standby && !node->options.is_fork;
-    return is_copy ? identity_copy_id(node->identity.incarnation) : node->options.takes_id;
+    switch (node->options.start.kind) {
+    case START_STANDBY:
+        return identity_copy_id(node->identity.incarnation);
+    case START_PROMOTED:
+        return node->options.initial_member_id;
+    case START_LATE_JOIN:
+        return node->options.start.late_join.member_id;
+    case START_MEMBER:
+    case START_JOIN:
+    case START_FORK:
+        break;
+    }
+    return 0;
 }
 
 /* Sibling promotions share their terms and member IDs, so neither a joiner's data nor an earlier
@@ -192,7 +204,7 @@ static enum exit_code forget_standby(struct node *node, char *detail)
     const struct repair_mark mark = { REPAIR_STORE_LOST, REPAIR_CAUSE_UNPROVEN };
     int err = node_auth_state_forget(node);
     enum repair_mark_err marked = REPAIR_MARK_OK;
-    if (err == 0 && node->options.awaits_vote_right)
+    if (err == 0 && node->options.start.kind == START_LATE_JOIN)
         marked = repair_mark_save(node->io, node->dir_fd, &mark);
     if (err == 0 && marked == REPAIR_MARK_OK)
         return EXIT_CODE_OK;
@@ -210,12 +222,12 @@ static enum exit_code take_id(struct node *node, char *detail)
     uint64_t id = wanted_id(node);
     if (id == 0 || id == is->member_id)
         return EXIT_CODE_OK;
-    enum exit_code code = node->options.is_standby ? EXIT_CODE_OK : forget_standby(node, detail);
+    enum exit_code code = node_is_read_only(node) ? EXIT_CODE_OK : forget_standby(node, detail);
     if (code != EXIT_CODE_OK)
         return code;
     is->member_id = id;
     is->joined = true;
-    is->formed = !node->options.awaits_vote_right;
+    is->formed = node->options.start.kind != START_LATE_JOIN;
     is->formation_bytes =
         is->formed ? formation_of_one(id, is->incarnation, is->formation).size : 0;
     return save_identity(node, detail);
@@ -230,7 +242,6 @@ static enum exit_code check_identity(struct node *node, char *detail)
         code = take_id(node, detail);
     if (code != EXIT_CODE_OK)
         return code;
-    node->options.joins |= is->joined;
     if (is->joined)
         return EXIT_CODE_OK; /* no flag says which member it is */
     if (!wanted->must_match_initial || (is->cluster_id == wanted->initial_cluster_id &&

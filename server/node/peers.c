@@ -183,7 +183,7 @@ static enum exit_code dial_members(struct node *node, char *detail)
 {
     node_config_refresh(node);
     const struct membership *m = node_config_in_force(node);
-    bool is_of_flags = m->config_index == 0 && !node->is_forced && !node->options.is_standby;
+    bool is_of_flags = m->config_index == 0 && !node->is_forced && !node_is_read_only(node);
     for (uint32_t i = 0; i < m->member_count && is_of_flags; i++) {
         if (m->members[i].id != node->identity.member_id &&
             !node_config_is_linked(node, m->members[i].id)) {

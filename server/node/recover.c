@@ -85,13 +85,12 @@ static struct journal_options journal_options_of(const struct node *node)
  * not in the store. */
 static bool is_alone(const struct node *node)
 {
-    const struct membership *initial_members =
-        node->is_forced ? node->options.initial_members : NULL;
+    const struct membership *initial_members = node->is_forced ? node_promoted_group(node) : NULL;
     struct slice saved = slice_of(node->identity.formation, node->identity.formation_bytes);
     if (initial_members)
         return initial_members->member_count == 1;
     uint32_t count = formation_saved_count(saved, node->identity.member_id);
-    if (count == 0 && !node->options.joins)
+    if (count == 0 && !node->identity.joined)
         count = node->options.initial->member_count;
     return count == 1;
 }
@@ -283,9 +282,9 @@ static enum exit_code open_membership(struct node *node, const struct store_stat
     enum membership_err err = MEMBERSHIP_OK;
     if (state->membership.size > 0)
         err = membership_decode(&node->membership, state->membership);
-    else if (!node->options.joins)
+    else if (!node->identity.joined)
         err = membership_copy(&node->membership, node->options.initial);
-    if (node->membership.member_count == 0 && !node->options.joins)
+    if (node->membership.member_count == 0 && !node->identity.joined)
         return node_detail_set(detail, EXIT_CODE_USAGE, "the data directory",
                                node->options.data_dir,
                                "has no list of members yet; set --initial-cluster");

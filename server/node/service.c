@@ -7,8 +7,9 @@ void node_submit(struct node *node, struct request *request)
     request->reply.error = ETCD_OK;
     if (node->has_failed || node->is_leaving)
         request->reply.error = ETCD_E_STOPPED;
-    else if (node->options.is_standby)
-        request->reply.error = node->options.is_fork ? ETCD_E_FORK : ETCD_E_STANDBY;
+    else if (node_is_read_only(node))
+        request->reply.error =
+            node->options.start.kind == START_FORK ? ETCD_E_FORK : ETCD_E_STANDBY;
     else if (!requests_add(&node->requests, request))
         request->reply.error = ETCD_E_TOO_MANY_REQUESTS;
     if (request->reply.error != ETCD_OK)
@@ -31,8 +32,9 @@ void node_read(struct node *node, struct read *read)
 {
     if (node->has_failed || node->is_leaving)
         read->done(read, ETCD_E_STOPPED);
-    else if (node->options.is_standby)
-        read->done(read, node->options.is_fork ? read_authorise(read) : ETCD_E_STANDBY);
+    else if (node_is_read_only(node))
+        read->done(read,
+                   node->options.start.kind == START_FORK ? read_authorise(read) : ETCD_E_STANDBY);
     else if (!reads_add(&node->reads, read))
         read->done(read, ETCD_E_TOO_MANY_REQUESTS);
 }

@@ -30,7 +30,7 @@ static void serve_when_led(struct node *node)
     if (node->is_serving || node->status.leader == 0 || !node->may_vote ||
         !node_auth_state_is_settled(node))
         return;
-    if (!node->options.is_standby && !membership_by_id(&node->membership, node->identity.member_id))
+    if (!node_is_read_only(node) && !membership_by_id(&node->membership, node->identity.member_id))
         return; /* this member was just added, and has not applied that yet */
     node->is_serving = true;
 }

@@ -381,7 +381,7 @@ void sim_check_stores(struct sim *sim)
         struct sim_host *h = &sim->hosts[i];
         const struct node_window *node = h->is_node ? sim_host_window(h) : NULL;
         uint64_t hash;
-        if (!node || !(node->options->is_standby || sim_host_must_serve(h)))
+        if (!node || !(start_is_read_only(&node->options->start) || sim_host_must_serve(h)))
             continue;
         char why[COUNTS_CHECK_WHY_BYTES];
         if (!counts_are_right(node->store, why))

@@ -15,13 +15,13 @@ void check_auth_state(struct sim_host *h, const struct node_window *node, bool i
         return; /* a failover may lose the newest changes */
     /* A promoted standby restarts as a member before its timeline exists. It may lag behind the old
      * cluster, but not behind what it enforced as a standby. */
-    floor->was_standby |= node->options->is_standby;
+    floor->was_standby |= start_is_read_only(&node->options->start);
     if (is_first && !floor->was_standby && (floor->member_id != node->member_id || node->is_marked))
         floor->epoch = check->auth_epoch;
     if (!node_auth_is_known(n))
         return;
     uint64_t epoch = auth_epoch(users_auth(machine_users(node_machine(n))));
-    if (node->options->is_standby) {
+    if (start_is_read_only(&node->options->start)) {
         floor->epoch = epoch;
         return;
     }

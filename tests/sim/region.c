@@ -160,7 +160,8 @@ static bool is_level(const struct sim_host *h)
 {
     const struct node_window *node = sim_host_window(h);
     return node && node->is_serving && sim_check_lag_us(h->sim, node) < LAG_US &&
-           (node->options->is_standby || sim_check_is_member(h->sim, node->member_id));
+           (start_is_read_only(&node->options->start) ||
+            sim_check_is_member(h->sim, node->member_id));
 }
 
 /* Leases change the state every second, and the archive is about as far behind. */

@@ -42,7 +42,7 @@ static bool all_are_members(struct scenario_run *s)
 static bool second_is_initial_member(struct scenario_run *s)
 {
     const struct node_window *w = sim_host_window(scenario_run_host(s, SECOND));
-    return w && w->options->initial_members;
+    return w && start_promoted_group(&w->options->start);
 }
 
 /* Two standbys lose the archive, and miss `writes` entries. Then the cluster is lost. */

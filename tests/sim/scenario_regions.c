@@ -589,7 +589,7 @@ static void play_promoted_while_ahead(struct scenario_run *s)
 static bool late_one_is_member(struct scenario_run *s)
 {
     const struct node_window *w = sim_host_window(scenario_run_host(s, NODES + 2));
-    return w && !w->options->is_standby && w->is_serving;
+    return w && !start_is_read_only(&w->options->start) && w->is_serving;
 }
 
 static uint64_t relayed_bytes(struct scenario_run *s)

@@ -93,8 +93,8 @@ static bool link_add(struct node *node, uint64_t id, const char *const *urls, si
 {
     struct node_config *c = node->config;
     uint32_t i = link_find(node, id);
-    bool is_alone = node->is_forced && !node->options.initial_members;
-    if (is_alone || node->options.is_standby || i == NODE_LINKS_MAX)
+    bool is_alone = node->is_forced && !node_promoted_group(node);
+    if (is_alone || node_is_read_only(node) || i == NODE_LINKS_MAX)
         return false;
     enum peer_err err = peer_net_add(node->peers, id, urls, url_count);
     if (err != PEER_OK) {
@@ -155,13 +155,13 @@ static void initial_members_load(struct node *node)
 {
     struct node_config *c = node->config;
     membership_done(&c->before);
-    if (membership_copy(&c->in_force, node->options.initial_members) != MEMBERSHIP_OK)
+    if (membership_copy(&c->in_force, node_promoted_group(node)) != MEMBERSHIP_OK)
         LOG_ERRORF("out of memory: the founders of the cluster cannot be dialled");
 }
 
 void node_config_refresh(struct node *node)
 {
-    if (node->is_forced && node->options.initial_members) {
+    if (node->is_forced && node_promoted_group(node)) {
         initial_members_load(node);
         links_refresh(node);
         return;

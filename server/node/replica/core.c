@@ -67,13 +67,12 @@ static struct raft_options raft_options_of(const struct node *node)
  * any more, so none of their terms may come again (era.h). */
 static void leave_others(const struct node *node, struct raft_hard_state *hard)
 {
-    if (node->is_forced || node->options.is_standby)
+    if (node->is_forced || node_is_read_only(node))
         hard->commit = 0;
     if (!node->is_forced)
         return;
-    uint64_t first = node->options.initial_members
-                         ? node->options.first_term
-                         : era_alone(hard->term, node->identity.member_id);
+    uint64_t first = node_promoted_group(node) ? node->options.start.promoted.first_term
+                                               : era_alone(hard->term, node->identity.member_id);
     if (hard->term < first) /* the founders have voted since, if it is not */
         *hard = (struct raft_hard_state){ .term = first };
 }
@@ -86,8 +85,8 @@ static void forget_others(const struct node *node, struct raft_config *config)
         return;
     *config = (struct raft_config){ .member_count = 1 };
     config->members[0] = (struct raft_member){ node->identity.member_id, RAFT_VOTER };
-    if (node->options.initial_members)
-        *config = membership_to_raft_config(node->options.initial_members);
+    if (node_promoted_group(node))
+        *config = membership_to_raft_config(node_promoted_group(node));
 }
 
 static enum raft_err restore(const struct node *node, const struct raft_entry *entry)
@@ -125,7 +124,7 @@ enum exit_code node_core_recover(struct node *node, const struct store_state *st
         .now_ms = io_now_ms(node->io),
         .awaits_repair = awaits_repair,
         .campaign_floor =
-            node->options.initial_members ? node->options.promoted_at : (struct raft_pos){ 0 },
+            node_promoted_group(node) ? node->options.start.promoted.point : (struct raft_pos){ 0 },
     };
     forget_others(node, &start.config);
     enum raft_err err = raft_open(&node->raft, node->core->memory, &options, &start);

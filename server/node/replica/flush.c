@@ -167,7 +167,7 @@ static void flush_free(struct node_flush *f)
 
 static bool has_slot(const struct node *node)
 {
-    return !node->options.is_standby && node->options.log_slot_count > 0 &&
+    return !node_is_read_only(node) && node->options.log_slot_count > 0 &&
            machine_log_slots(node->machine)->count > 0;
 }
 

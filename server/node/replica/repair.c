@@ -113,7 +113,7 @@ void node_fail_strayed(struct node *node)
  * not go on alone, though: the cluster would be empty. */
 bool node_repair_is_needed(const struct node *node)
 {
-    bool goes_on_alone = node->is_forced && !node->options.initial_members;
+    bool goes_on_alone = node->is_forced && !node_promoted_group(node);
     return node->repair.state != REPAIR_NONE &&
            (node->repair.cause != REPAIR_CAUSE_UNPROVEN || goes_on_alone);
 }
@@ -158,7 +158,7 @@ static void repair_on_turn(struct node *node)
 {
     struct raft_event repaired = { .type = RAFT_EV_REPAIRED };
     if (node->repair.state == REPAIR_CATCH_UP && !node_repair_is_needed(node) && !node->is_forced &&
-        !node->options.is_standby && !node->repairing->is_saving && !node->has_failed &&
+        !node_is_read_only(node) && !node->repairing->is_saving && !node->has_failed &&
         !node->is_leaving && membership_by_id(&node->membership, node->identity.member_id))
         node_repair_on_whole(node); /* it has applied the start of the new cluster */
     if (!node->repairing->is_over || !node_step(node, &repaired))

@@ -102,6 +102,16 @@ struct node {
     struct node_counters counters;
 };
 
+static inline bool node_is_read_only(const struct node *node)
+{
+    return start_is_read_only(&node->options.start);
+}
+
+static inline const struct membership *node_promoted_group(const struct node *node)
+{
+    return start_promoted_group(&node->options.start);
+}
+
 void node_fail(struct node *node, enum exit_code code, const char *what, const char *why);
 
 /* Begins another turn at once, for work that was left over. */
