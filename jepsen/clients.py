@@ -5,7 +5,7 @@ import json
 import os
 import subprocess
 
-from cluster import BUILD
+from harness.cluster import BUILD
 
 LOAD = os.path.join(BUILD, "jepsen", "load")
 LOAD_GO = os.path.join(BUILD, "jepsen", "load-go")  # built where there is Go

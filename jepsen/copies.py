@@ -5,9 +5,8 @@ import json
 import os
 import re
 
-from cluster import HOLDFASTCTL, run, wait_until
+from harness.cluster import HOLDFASTCTL, run, wait_until
 from lab import HELD_S, Host
-
 
 ARCHIVED = "a complete state is in the archive"
 

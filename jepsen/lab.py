@@ -17,13 +17,10 @@ import subprocess
 import sys
 import time
 
-ROOT = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
-sys.path.insert(0, os.path.join(ROOT, "tests", "e2e"))
-
-from certs import Authority  # noqa: E402
-from cluster import BUILD, HOLDFASTCTL, HOLDFASTD, Node, wait_until  # noqa: E402
-from faultfs import FaultFs  # noqa: E402
-from users import Nobody  # noqa: E402
+from harness.certs import Authority
+from harness.cluster import BUILD, HOLDFASTCTL, HOLDFASTD, Node, wait_until
+from harness.faultfs import FaultFs
+from users import Nobody
 
 WIRE = os.path.join(BUILD, "jepsen", "wire")
 CLOCK = os.path.join(BUILD, "jepsen", "clock.so")
@@ -64,7 +61,7 @@ def enter():
     if INSIDE in os.environ:
         return
     os.environ[INSIDE] = "1"
-    os.execvp("unshare", [*unshare(), sys.executable, *sys.argv])
+    os.execvp("unshare", [*unshare(), sys.executable, "-B", *sys.argv])
 
 
 class Network:

@@ -12,8 +12,8 @@ import time
 import timeline
 import users
 from clients import Clients
-from cluster import HOLDFASTD, wait_until
 from copies import Copies
+from harness.cluster import HOLDFASTD, wait_until
 from lab import HELD_S, Etcd, Holdfast, Lab, lasts
 from nemesis import FAULTS
 from setting import Setting

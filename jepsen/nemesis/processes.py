@@ -3,7 +3,7 @@
 import os
 import signal
 
-from cluster import HOLDFASTD, READY
+from harness.cluster import HOLDFASTD, READY
 from nemesis import fault, kill, names, some, start
 
 SERVES_S = 5

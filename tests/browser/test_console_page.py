@@ -7,8 +7,8 @@ import urllib.request
 import pytest
 from selenium.webdriver.common.keys import Keys
 
-from cluster import Cluster, holdfastctl, leader_of
-from faults import FAST
+from harness.cluster import Cluster, holdfastctl, leader_of
+from harness.faults import FAST
 from page import Page
 
 ZONES = "rack-a", "rack-b", "rack-c"

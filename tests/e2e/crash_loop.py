@@ -1,4 +1,4 @@
-#!/usr/bin/env python3
+#!/usr/bin/env -S PYTHONPATH=tests /usr/bin/python3 -B
 """kill -9 of all nodes at once under load, restart, check everything ever acknowledged: again and
 again. `make crash-loop ROUNDS=100 NODES=3`, or from the test suite with few rounds.
 """
@@ -8,8 +8,8 @@ import signal
 import sys
 import time
 
-from cluster import Cluster
-from faults import FAST, Writers, verify_all
+from harness.cluster import Cluster
+from harness.faults import FAST, Writers, verify_all
 
 
 def kill_all(cluster):

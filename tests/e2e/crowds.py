@@ -1,4 +1,4 @@
-#!/usr/bin/env python3
+#!/usr/bin/env -S PYTHONPATH=tests /usr/bin/python3 -B
 """Prints what many watches, leases and log-ins cost, and what they do to other clients.
 
     make crowds                T='watches leases log-ins' by default
@@ -10,9 +10,9 @@ import time
 
 from etcd3 import etcdrpc
 
-from bench import Bench, p99_ms
-from cluster import Cluster, holdfastctl, leader_of, wait_until
-from faults import Rpc, status_bytes
+from harness.bench import Bench, p99_ms
+from harness.cluster import Cluster, holdfastctl, leader_of, wait_until
+from harness.faults import Rpc, status_bytes
 
 WATCHES = 1_000_000
 LEASES = 100_000

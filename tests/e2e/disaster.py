@@ -1,4 +1,4 @@
-#!/usr/bin/env python3
+#!/usr/bin/env -S PYTHONPATH=tests /usr/bin/python3 -B
 """`make disaster`: what the archive is for, as a story. Three members under load lose all of their
 disks; then somebody deletes a prefix. Both come back. At last their region is lost, and the second one
 takes over, until the first is back.
@@ -10,9 +10,10 @@ import sys
 import tempfile
 import time
 
-from cluster import Cluster, holdfastctl, wait_until
-from faults import Writers
-from test_recovery import ctl, fill, metric, restore_member, wait_archived
+from harness.backup import fill, restore_member, wait_archived
+from harness.cluster import Cluster, ctl, holdfastctl, wait_until
+from harness.faults import Writers
+from harness.metrics import metric
 
 WRITES = 10000  # before the disaster; then some more, which the archive may not have yet
 BOARD_KEYS = 300

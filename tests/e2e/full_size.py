@@ -1,4 +1,4 @@
-#!/usr/bin/env python3
+#!/usr/bin/env -S PYTHONPATH=tests /usr/bin/python3 -B
 """Prints how long operations and recoveries take with much data or load, and what writers notice.
 
     make full-size             T= names some of them
@@ -14,12 +14,12 @@ import time
 
 from etcd3 import etcdrpc
 
-from bench import Bench, p99_ms
-from cluster import (HOLDFASTCTL, Cluster, Etcd, Node, free_ports, holdfastctl, leader_of, run,
-                     wait_until)
-from faults import Rpc, status_bytes
-from test_recovery import ctl, metric, restore_member, wait_archived
-from test_snapshot import NewEtcd
+from harness.backup import restore_member, wait_archived
+from harness.bench import Bench, p99_ms
+from harness.cluster import (HOLDFASTCTL, Cluster, Etcd, NewEtcd, Node, ctl, free_ports, holdfastctl,
+                             leader_of, run, wait_until)
+from harness.faults import Rpc, status_bytes
+from harness.metrics import metric
 
 GIGABYTE = ["--keys", 1_000_000, "--value-bytes", 1024]
 ROOM = ["--quota-backend-bytes", str(32 << 30)]

@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env -S PYTHONPATH=tests /usr/bin/python3 -B
 """tests/e2e/keep_data.py NAME: a data directory as this version writes it, in data/NAME.tar.xz, and an
 encrypted one in data/NAME-encrypted.tar.xz.
 
@@ -13,9 +13,9 @@ import tempfile
 
 from etcd3 import etcdrpc as pb
 
-from cluster import WAIT_S, Node, free_ports, holdfastctl
-from faults import flush
-from rpc import Client, Put, txn
+from harness.cluster import WAIT_S, Node, free_ports, holdfastctl
+from harness.faults import flush
+from harness.rpc import Client, Put, txn
 
 DATA = os.path.join(os.path.dirname(os.path.abspath(__file__)), "data")
 PEER_URL = "http://127.0.0.1:2380"  # nobody listens there, and the only member dials nobody

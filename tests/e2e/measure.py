@@ -1,4 +1,4 @@
-#!/usr/bin/env python3
+#!/usr/bin/env -S PYTHONPATH=tests /usr/bin/python3 -B
 """Prints what an idle node costs and how long a start takes with a million keys on disk.
 
     make measure                SECONDS=30 KEYS=1000000 by default
@@ -9,8 +9,8 @@ import time
 
 from etcd3 import etcdrpc
 
-from cluster import Cluster
-from faults import Rpc, cpu_seconds, resident_bytes
+from harness.cluster import Cluster
+from harness.faults import Rpc, cpu_seconds, resident_bytes
 
 
 def idle(seconds):

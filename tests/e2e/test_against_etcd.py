@@ -3,10 +3,10 @@
 import grpc
 import pytest
 
-from cluster import Cluster, Etcd
-from compare import settled
-from rpc import Client, Range, Txn
-from workload import Workload
+from harness.cluster import Cluster, Etcd
+from harness.compare import settled
+from harness.rpc import Client, Range, Txn
+from harness.workload import Workload
 
 REQUESTS = 400
 

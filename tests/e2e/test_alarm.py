@@ -6,21 +6,14 @@ import urllib.request
 
 import pytest
 
-from cluster import WAIT_S, Cluster, etcdctl, status, wait_until
-from rpc import pb
+from harness.cluster import Cluster, etcdctl, status, wait_until
+from harness.rpc import alarm, pb
 
 
 @pytest.fixture(scope="module")
 def pair():
     with Cluster(3) as cluster:
         yield cluster.start()
-
-
-def alarm(node, action, kind, member=0):
-    from rpc import Client
-    with Client(node.endpoint) as client:
-        request = pb.AlarmRequest(action=action, memberID=member, alarm=kind)
-        return client.maintenance.Alarm(request, timeout=WAIT_S).alarms
 
 
 def health(node, query=""):

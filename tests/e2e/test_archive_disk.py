@@ -1,4 +1,5 @@
 """Whoever obstructs or thins out the repository cannot fill a disk that way."""
+
 import os
 import pathlib
 import shutil
@@ -6,10 +7,10 @@ import shutil
 import pytest
 from etcd3 import etcdrpc as pb
 
-from cluster import Cluster, Node, free_ports, wait_until
-from faults import Rpc, flush, small_disk
-from test_full_disk import lacks_space, on_small_disks
-from test_recovery import repository, wait_archived  # noqa: F401
+from harness.backup import wait_archived
+from harness.cluster import Cluster, Node, free_ports, wait_until
+from harness.disks import lacks_space, on_small_disks
+from harness.faults import Rpc, flush, small_disk
 
 MIB = 1 << 20
 
@@ -26,11 +27,11 @@ def overwrite(node, mib, compacts=True):
             kv.Compact(pb.CompactionRequest(revision=revision))
 
 
-def wait_base(repository):  # noqa: F811
+def wait_base(repository):
     wait_until(lambda: list(pathlib.Path(repository[7:]).glob("*/*/base/*/manifest")), "no base backup")
 
 
-def test_blocked_puts_raise_no_alarm(repository):  # noqa: F811
+def test_blocked_puts_raise_no_alarm(repository):
     flags = ["--backup-repository", repository, "--snapshot-catchup-entries=4"]
     with on_small_disks([700], flags) as (cluster, [disk]):
         [node] = cluster.nodes
@@ -49,7 +50,7 @@ def test_blocked_puts_raise_no_alarm(repository):  # noqa: F811
 
 
 @pytest.mark.parametrize("compacts", [True, False])
-def test_a_fork_from_an_old_base_backup_does_not_fill_its_disk(repository, compacts):  # noqa: F811
+def test_a_fork_from_an_old_base_backup_does_not_fill_its_disk(repository, compacts):
     with Cluster(1, flags=["--backup-repository", repository]) as cluster, small_disk(150) as disk:
         cluster.start()
         wait_base(repository)

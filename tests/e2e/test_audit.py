@@ -11,22 +11,17 @@ import grpc
 import pytest
 from etcd3 import etcdrpc as pb
 
-from certs import Authority
-from cluster import HOLDFASTCTL, WAIT_S, Cluster, etcdctl, free_ports, run, wait_until
-from rpc import DEADLINE_S, Put, Range
-from test_auth import DENIED, EMPTY, FLAGS, User, users_make
-from test_hostile import Attacker, metric
-from test_lock import number_field
+from harness.auth import DENIED, EMPTY, FLAGS, User, events, users_make
+from harness.certs import Authority
+from harness.cluster import HOLDFASTCTL, WAIT_S, Cluster, etcdctl, free_ports, run, wait_until
+from harness.http2 import Attacker
+from harness.metrics import metric
+from harness.protobuf import number_field
+from harness.rpc import DEADLINE_S, Put, Range
 
 
 def verify(*files):
     return run([HOLDFASTCTL, "audit", "verify", *files], check=False)
-
-
-def events(path, method):
-    with open(path, encoding="utf-8") as log:
-        lines = [json.loads(line) for line in log if line.endswith("\n")]  # the last is being written
-    return [line for line in lines if line.get("method", "").endswith(method)]
 
 
 def test_calls_have_lines(tmp_path):
@@ -102,7 +97,7 @@ def test_a_write_is_recorded_while_its_response_waits(tmp_path):
             client.put(b"v", bytes(1 << 20))
             Attacker(raw).ask(count, "KV/Txn", txn)
             wait_until(lambda: len(events(log, "/Txn")) == count)
-            assert metric(node, "read_jobs_waiting") > 0
+            assert metric(node, "holdfast_read_jobs_waiting") > 0
         node.stop()
     assert [(line["code"], line["revision"]) for line in events(log, "/Txn")] == [("OK", 3 + i) for i in range(count)]
 
@@ -210,7 +205,7 @@ def test_a_login_that_has_ended_is_rate_limited(tmp_path, ending, method):
                 def is_suppressing():
                     calls = [call.future(b"", timeout=DEADLINE_S, metadata=stale.metadata) for _ in range(500)]
                     assert all(each.exception() for each in calls)
-                    return metric(node, "audit_lines_suppressed_total") > 0
+                    return metric(node, "holdfast_audit_lines_suppressed_total") > 0
                 wait_until(is_suppressing)
         node.stop()
 
@@ -224,7 +219,7 @@ def test_health_checks_are_rate_limited_while_the_auth_state_is_unknown(tmp_path
             def is_suppressing():
                 for call in [check.future(b"", timeout=DEADLINE_S, wait_for_ready=True) for _ in range(500)]:
                     call.exception()
-                return metric(node, "audit_lines_suppressed_total") > 0
+                return metric(node, "holdfast_audit_lines_suppressed_total") > 0
             wait_until(is_suppressing)
 
 
@@ -257,14 +252,14 @@ def test_a_certificate_that_names_no_user_is_rate_limited(tmp_path):
 
         def is_suppressing_proclaims():
             """They fail before any permission check, and have a line each unless they are limited."""
-            before = metric(node, "audit_lines_suppressed_total")
+            before = metric(node, "holdfast_audit_lines_suppressed_total")
             ghost.sock.sendall(b"POST /v3/election/proclaim HTTP/1.1\r\nHost: x\r\nContent-Length: 2\r\n\r\n{}" * 200)
             received = b""
             while received.count(b"HTTP/1.1 ") < 200:
                 chunk = ghost.sock.recv(65536)
                 assert chunk
                 received += chunk
-            return metric(node, "audit_lines_suppressed_total") > before
+            return metric(node, "holdfast_audit_lines_suppressed_total") > before
         wait_until(is_suppressing_proclaims)
         ghost.close()
         node.stop()

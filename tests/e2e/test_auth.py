@@ -10,71 +10,13 @@ import pytest
 from etcd3 import etcdrpc as pb
 from google.protobuf import descriptor_pb2
 
-from cluster import HOLDFASTCTL, Cluster, holdfastctl, run
-from rpc import DEADLINE_S, Client, Compaction, Delete, Put, Range, txn
-from test_reflection import ask, field, file_of, read_fields
+from harness.auth import BAD_TOKEN, DENIED, EMPTY, FLAGS, READ, WRITE, User, permit, users_make
+from harness.cluster import HOLDFASTCTL, Cluster, holdfastctl, run
+from harness.protobuf import bytes_field, read_fields
+from harness.reflection import ask, file_of
+from harness.rpc import DEADLINE_S, Compaction, Delete, Put, Range, txn
 
-FLAGS = ["--bcrypt-cost", "4"]
-EMPTY = ("INVALID_ARGUMENT", "etcdserver: user name is empty")
-DENIED = ("PERMISSION_DENIED", "etcdserver: permission denied")
-BAD_TOKEN = ("UNAUTHENTICATED", "etcdserver: invalid auth token")
 TOO_LARGE = ("INVALID_ARGUMENT", "etcdserver: request is too large")
-READ, WRITE, READWRITE = 0, 1, 2
-
-
-class User(Client):
-    """A client that sends a token with each call."""
-
-    def __init__(self, endpoint, name=None, password=None, options=()):
-        super().__init__(endpoint, options)
-        self.auth = pb.AuthStub(self.channel)
-        self.lease = pb.LeaseStub(self.channel)
-        self.watch = pb.WatchStub(self.channel)
-        self.metadata = []
-        if name:
-            request = pb.AuthenticateRequest(name=name, password=password)
-            token = self.auth.Authenticate(request, timeout=DEADLINE_S).token
-            self.metadata = [("token", token)]
-
-    def send(self, request, timeout_s=DEADLINE_S, metadata=None):
-        return super().send(request, timeout_s, metadata or self.metadata)
-
-    def call(self, method, request):
-        return method(request, timeout=DEADLINE_S, metadata=self.metadata)
-
-    def fails(self, method, request):
-        with pytest.raises(grpc.RpcError) as refused:
-            self.call(method, request)
-        return refused.value.code().name, refused.value.details()
-
-    def watch_reason(self, **create):
-        """Why the watch is refused; empty if it is not."""
-        request = pb.WatchRequest(create_request=pb.WatchCreateRequest(**create))
-        stream = self.watch.Watch(iter([request]), timeout=DEADLINE_S, metadata=self.metadata)
-        answer = next(stream)
-        stream.cancel()
-        assert answer.created and answer.canceled == bool(answer.cancel_reason)
-        return answer.cancel_reason
-
-
-def permit(root, role, kind, key, range_end=b""):
-    permission = pb.AuthRoleGrantPermissionRequest(name=role)
-    permission.perm.permType, permission.perm.key, permission.perm.range_end = kind, key, range_end
-    root.call(root.auth.RoleGrantPermission, permission)
-
-
-def users_make(endpoint):
-    """root; ann, who reads r* and writes w*, and both for the key "both"."""
-    nobody = User(endpoint)
-    for name in ("root", "ann"):
-        nobody.call(nobody.auth.UserAdd, pb.AuthUserAddRequest(name=name, password=name + "'s"))
-        nobody.call(nobody.auth.RoleAdd, pb.AuthRoleAddRequest(name=name))
-        nobody.call(nobody.auth.UserGrantRole, pb.AuthUserGrantRoleRequest(user=name, role=name))
-    permit(nobody, "ann", READ, b"r", b"s")
-    permit(nobody, "ann", WRITE, b"w", b"x")
-    permit(nobody, "ann", READWRITE, b"both")
-    nobody.call(nobody.auth.AuthEnable, pb.AuthEnableRequest())
-    return nobody
 
 
 @pytest.fixture(scope="module")
@@ -102,11 +44,11 @@ def ann(secured):
 
 def paths_of(client):
     """(path, client streams, server streams) of each method that the server says it has."""
-    (_, answer), = ask(client, "v1", field(7, b""))
+    (_, answer), = ask(client, "v1", bytes_field(7, b""))
     for service in sorted(next(read_fields(s))[1].decode() for _, s in read_fields(answer)):
         if service.startswith("grpc."):
             continue
-        file = file_of(client, "v1", field(4, service.encode()))
+        file = file_of(client, "v1", bytes_field(4, service.encode()))
         assert isinstance(file, descriptor_pb2.FileDescriptorProto)
         for s in file.service:
             for m in s.method:

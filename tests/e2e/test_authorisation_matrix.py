@@ -19,13 +19,14 @@ import pytest
 from etcd3 import etcdrpc as pb
 from google.protobuf import descriptor_pool, json_format, message_factory
 
-from certs import Authority
-from cluster import HOLDFASTCTL, WAIT_S, Cluster, Node, free_ports, holdfastctl, run, wait_until
-from rpc import Client, Range
-from test_auth import EMPTY, User, users_make
-from test_recovery import metric, wait_archived
-from test_reflection import field, file_of
-from test_standby_rollback import RECIPIENT
+from harness.auth import EMPTY, User, users_make
+from harness.backup import RECIPIENT, wait_archived
+from harness.certs import Authority
+from harness.cluster import HOLDFASTCTL, WAIT_S, Cluster, Node, free_ports, holdfastctl, run, wait_until
+from harness.metrics import metric
+from harness.protobuf import bytes_field
+from harness.reflection import file_of
+from harness.rpc import Client, Range
 
 # ---- what is expected ----
 
@@ -187,12 +188,12 @@ def encode():
     with Cluster(1) as cluster, Client(cluster.start().nodes[0].endpoint) as client:
         def add(file):
             for name in set(file.dependency) - known:
-                add(file_of(client, "v1", field(3, name.encode())))
+                add(file_of(client, "v1", bytes_field(3, name.encode())))
             if file.name not in known:
                 known.add(file.name)
                 pool.Add(file)
         for service in {m.path.split("/")[1].replace("v1alpha", "v1") for m in METHODS}:
-            add(file_of(client, "v1", field(4, service.encode())))
+            add(file_of(client, "v1", bytes_field(4, service.encode())))
     factory = message_factory.MessageFactory(pool)
 
     def encoded(method, request):

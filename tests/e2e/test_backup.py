@@ -10,67 +10,10 @@ import urllib.request
 
 import pytest
 
-from cluster import Cluster, HOLDFASTCTL, Node, free_ports, holdfastctl, run, wait_until
-from faults import Rpc
-from test_recovery import fill, metric, wait_archived
-
-
-class Backup:
-    """A folder, and the keys that `backup init` makes for it."""
-
-    def __init__(self, folder):
-        self.root = folder / "repository"
-        self.root.mkdir()
-        self.url = f"file://{self.root}"
-        self.members = folder / "members.keys"
-        self.recovery = folder / "recovery.key"
-        self.recovery.touch(0o600)
-
-    def init(self, answer=lambda key: key, flags=()):
-        """Types in what `answer` makes of the recovery key."""
-        with subprocess.Popen(
-                [HOLDFASTCTL, "backup", "init", "--repository", self.url, "--keys", self.members,
-                 *flags],
-                stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
-                text=True) as asked:
-            lines = [asked.stdout.readline()]
-            while not lines[-1].startswith("AGE-SECRET-KEY-1"):
-                assert lines[-1], lines
-                lines.append(asked.stdout.readline())
-            self.recovery.write_text("".join(lines[-3:]))
-            said, _ = asked.communicate(answer(lines[-1]))
-        return asked.returncode, said
-
-    def ctl(self, *words, keys=None, check=True):
-        out = run([HOLDFASTCTL, *words, "--repository", self.url, "--keys", keys or self.recovery],
-                  check=check)
-        return out.stdout.decode() + out.stderr.decode()
-
-    def all_keys(self):
-        both = self.root.parent / "all.keys"
-        both.touch(0o600)
-        both.write_text(self.recovery.read_text() + self.members.read_text())
-        return both
-
-    def segments(self):
-        return sorted(self.root.glob("*/*/log/*.seg"))
-
-
-@pytest.fixture
-def backup(tmp_path):
-    return Backup(tmp_path)
-
-
-@pytest.fixture
-def saved(backup):
-    """A cluster that is archived with keys."""
-    assert backup.init()[0] == 0
-    with Cluster(1, flags=["--backup-repository", backup.url, "--backup-keys",
-                           str(backup.members)]) as made:
-        made.start()
-        holdfastctl(made.endpoints, "put", "app/name", "a secret")
-        wait_archived(made)
-        yield made
+from harness.backup import Backup, fill, wait_archived
+from harness.cluster import HOLDFASTCTL, Cluster, Node, free_ports, holdfastctl, run, wait_until
+from harness.faults import Rpc
+from harness.metrics import metric
 
 
 def test_a_recovery_key_that_nobody_stored_makes_no_backup(backup):

@@ -4,9 +4,10 @@ import os
 import shutil
 
 import pytest
-from cluster import Cluster, holdfastctl, status, wait_until
-from test_backup import backup  # noqa: F401 (fixture)
-from test_recovery import metric, wait_archived
+
+from harness.backup import wait_archived
+from harness.cluster import Cluster, holdfastctl, status, wait_until
+from harness.metrics import metric
 
 MIB = 1 << 20
 QUOTA_MIB = 64

@@ -5,9 +5,8 @@ import re
 import tarfile
 from datetime import datetime, timedelta
 
-from cluster import holdfastctl, status, wait_until
-from test_backup import backup, saved  # noqa: F401 (fixtures)
-from test_recovery import wait_archived
+from harness.backup import obstruct_log, wait_archived
+from harness.cluster import holdfastctl, status, wait_until
 
 
 def first_index(segment):
@@ -54,15 +53,6 @@ def test_a_synthetic_backup_fails_if_its_manifest_is_taken(saved, backup):
     (folder / "manifest").write_text("junk")
     said = backup.ctl("backup", "roll", keys=backup.all_keys(), check=False)
     assert "manifest: it exists with other content" in said
-
-
-def obstruct_log(timeline, node):
-    """Plants a directory at every name that the next segment can have."""
-    for index in range(1, status(node)["raftIndex"] + 10):
-        try:
-            (timeline / "log" / f"{index:020}.seg").mkdir(parents=True)
-        except FileExistsError:
-            pass
 
 
 def test_changes_at_the_start_of_a_provoked_timeline_are_not_skipped_silently(saved, backup):

@@ -8,12 +8,11 @@ import shutil
 import socket
 import subprocess
 
-import grpc
 import pytest
-from etcd3 import etcdrpc
 
-from cluster import Cluster, HOLDFASTD, READY, WAIT_S
-from faults import FAST, Rpc, Writers, fill, flush, small_disk, text_lines
+from harness.cluster import HOLDFASTD, READY, WAIT_S, Cluster
+from harness.disks import damage_store, flip, reads_everything
+from harness.faults import FAST, Rpc, Writers, fill, flush, small_disk, text_lines
 
 USAGE, ADDRESS, FOREIGN_DATA, LOCKED_DATA, NO_SPACE, CORRUPT, IO, BLANK_DISK = 2, 3, 4, 5, 6, 7, 8, 9
 
@@ -267,13 +266,6 @@ def test_disk_without_room_for_the_directory():
 
 # ---- damage ----
 
-def flip(path, offset, size=64):
-    with open(path, "r+b") as file:
-        file.seek(offset)
-        old = file.read(size)
-        file.seek(offset)
-        file.write(bytes(b ^ 0x5A for b in old))
-
 
 def written_segment(node):
     """The first segment that holds batches, and where its second batch begins."""
@@ -366,39 +358,3 @@ def verify_unless_it_ends(writers, node):
         node.process.wait(timeout=WAIT_S)
     else:
         assert (found["missing"], found["strange"], found["again"]) == (0, 0, 0), found
-
-
-def reads_everything(node):
-    """False: it refused, as it should when it cannot vouch for what it has."""
-    with Rpc(node) as rpc:
-        key = b"w/"
-        try:
-            while True:
-                page = rpc.kv.Range(etcdrpc.RangeRequest(
-                    key=key, range_end=b"w0", limit=100, serializable=True), timeout=WAIT_S)
-                if not page.more:
-                    return True
-                key = page.kvs[-1].key + b"\0"
-        except grpc.RpcError as error:
-            assert error.code() != grpc.StatusCode.DEADLINE_EXCEEDED, node.log
-            return False
-
-
-def damage_store(path, place):
-    size = os.path.getsize(path)
-    assert size > 1 << 20, "nothing was flushed yet"
-    if place == "meta pages":
-        flip(path, 0, 8192)
-    elif place == "first half":
-        for offset in range(8192, size // 2, 40960):
-            flip(path, offset + 1000, 16)
-    elif place == "second half":
-        for offset in range(size // 2, size, 40960):
-            flip(path, offset + 1000, 16)
-    elif place == "everything":
-        for offset in range(8192, size, 4096):
-            flip(path, offset, 4096)
-    elif place == "truncated":
-        os.truncate(path, size // 2)
-    else:
-        os.truncate(path, 0)

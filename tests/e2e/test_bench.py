@@ -8,8 +8,8 @@ import subprocess
 
 import pytest
 
-from cluster import BUILD, WAIT_S, Cluster, holdfastctl, leader_of, run, status
-from rpc import Client
+from harness.cluster import BUILD, WAIT_S, Cluster, holdfastctl, leader_of, run, status
+from harness.rpc import Client
 
 BENCH = os.path.join(BUILD, "holdfast-bench")
 KEYS = 300

@@ -5,22 +5,21 @@ import contextlib
 import queue
 import re
 import signal
-import socket
 import struct
 
 import grpc
 import pytest
 from etcd3 import etcdrpc as pb
 
-from cluster import WAIT_S, Cluster, leader_of, status, wait_for_version, wait_until
-from faults import Rpc, cpu_seconds
-from rpc import DEADLINE_S
-from test_hostile import DATA, GRPC, HTTP, POST, RESET, WINDOW_UPDATE, Attacker, field, fields, message, metric
-from test_limits import frame
-from test_lock import Service, number_field
-from test_memory import MB, own_bytes
+from harness.cluster import WAIT_S, Cluster, leader_of, status, wait_for_version, wait_until
+from harness.faults import Rpc, cpu_seconds
+from harness.http2 import (DATA, GRPC, HTTP, POST, RESET, WINDOW_UPDATE, attacker, field, fields, frame,
+                           message)
+from harness.locks import LOCK, Service, lock_request
+from harness.metrics import MB, metric, own_bytes, watches
+from harness.protobuf import number_field
+from harness.rpc import DEADLINE_S
 
-LOCK = "/v3lockpb.Lock/Lock"
 FIGURES = POST + HTTP + field(b":path", b"/holdfastpb.Operations/MemberStats") + GRPC
 
 
@@ -30,14 +29,6 @@ def node():
         yield cluster.start().nodes[0]
 
 
-def lock_request(name, lease):
-    return b"\x0a" + number_field(0, len(name))[1:] + name + number_field(2, lease)
-
-
-def watches(node):
-    return metric(node, "mvcc_watcher_total", "etcd_debugging_")
-
-
 def test_a_waiting_lock_is_charged_for_each_copy_of_its_name(node):
     name = bytes(MB // 4)
     with Rpc(node) as rpc:
@@ -45,14 +36,9 @@ def test_a_waiting_lock_is_charged_for_each_copy_of_its_name(node):
         service.call(LOCK, lock_request(name, service.lease()))
         waiter = rpc.channel.unary_unary(LOCK).future(lock_request(name, service.lease()))
         wait_until(lambda: watches(node) == 1)
-        assert metric(node, "request_bytes") >= 3 * len(name)
+        assert metric(node, "holdfast_request_bytes") >= 3 * len(name)
         waiter.cancel()
-        wait_until(lambda: metric(node, "request_bytes") < len(name))
-
-
-def attacker(stack, node, source="127.0.0.1"):
-    return Attacker(stack.enter_context(
-        socket.create_connection(("127.0.0.1", node.client_port), WAIT_S, (source, 0))))
+        wait_until(lambda: metric(node, "holdfast_request_bytes") < len(name))
 
 
 def send_locks(connection, count, request):
@@ -70,10 +56,10 @@ def test_waiting_locks_leave_space_in_the_audit_log_for_others(tmp_path):
         request = lock_request(name, service.lease(600))
         for sent in range(500, 22001, 500):
             send_locks(attacker(stack, node, f"127.0.0.{2 + sent // 500 % 2}"), 500, request)
-            wait_until(lambda: watches(node) == sent or metric(node, "audit_calls_refused_total"))
-            if metric(node, "audit_calls_refused_total"):
+            wait_until(lambda: watches(node) == sent or metric(node, "holdfast_audit_calls_refused_total"))
+            if metric(node, "holdfast_audit_calls_refused_total"):
                 break
-        assert metric(node, "audit_calls_refused_total") > 0
+        assert metric(node, "holdfast_audit_calls_refused_total") > 0
         rpc.put(name, b"")
 
 
@@ -134,8 +120,8 @@ def test_cancelled_locks_do_not_fill_the_write_queue():
             for other in cluster.nodes[1:]:
                 other.kill()
         wait_until(lambda: watches(node) == 0)
-        assert metric(node, "requests_refused_total") == 0
-        assert metric(node, "lock_cleanups_refused_total") > 0
+        assert metric(node, "holdfast_requests_refused_total") == 0
+        assert metric(node, "holdfast_lock_cleanups_refused_total") > 0
 
 
 @pytest.mark.parametrize("has_lease, value, is_modified, is_deleted", [
@@ -173,9 +159,9 @@ def test_the_cleanup_of_a_cancelled_lock_is_charged_for_its_key():
             for other in others:
                 other.kill()
             waiter.cancel()
-            wait_until(lambda: metric(node, "calls_open") == 0)
-            assert metric(node, "request_bytes") >= 2 * len(name)
-            wait_until(lambda: metric(node, "request_bytes") == 0)
+            wait_until(lambda: metric(node, "holdfast_calls_open") == 0)
+            assert metric(node, "holdfast_request_bytes") >= 2 * len(name)
+            wait_until(lambda: metric(node, "holdfast_request_bytes") == 0)
 
 
 def cancel(connection):
@@ -211,14 +197,14 @@ def test_cancelled_long_reads_are_charged_until_their_jobs_end(node):
             connection.send(reads + connection.frames(FIGURES, bytes(5)))
             wait_until(open_views)
             assert ord(open_views().group(1) or b"\0") < 16
-        wait_until(lambda: metric(node, "db_open_read_transactions", "etcd_mvcc_") == 0)
+        wait_until(lambda: metric(node, "etcd_mvcc_db_open_read_transactions") == 0)
 
 
 def test_lookups_wait_for_their_share_of_the_jobs(node):
     with contextlib.ExitStack() as stack:
         attacker(stack, node).ask(200, "Lease/LeaseLeases", pb.LeaseLeasesRequest())
-        wait_until(lambda: metric(node, "calls_open") == 0)
-        assert metric(node, "read_jobs_refused_total") == 0
+        wait_until(lambda: metric(node, "holdfast_calls_open") == 0)
+        assert metric(node, "holdfast_read_jobs_refused_total") == 0
 
 
 def test_an_unread_response_to_a_write_takes_only_the_memory_that_is_charged(node):
@@ -231,8 +217,8 @@ def test_an_unread_response_to_a_write_takes_only_the_memory_that_is_charged(nod
         stack.enter_context(Rpc(node)).put(b"v", value)
         before = own_bytes(node)
         attacker(stack, node).ask(count, "KV/Txn", txn)
-        wait_until(lambda: metric(node, "response_bytes") > count * ranges * len(value))
-        wait_until(lambda: own_bytes(node) - before < 1.5 * metric(node, "response_bytes"))
+        wait_until(lambda: metric(node, "holdfast_response_bytes") > count * ranges * len(value))
+        wait_until(lambda: own_bytes(node) - before < 1.5 * metric(node, "holdfast_response_bytes"))
 
 
 def test_concurrent_huge_reads_take_turns(node):
@@ -252,8 +238,8 @@ def test_a_range_stream_is_charged_for_the_key_that_it_resumes_at(node):
         for i in range(11):
             rpc.put(b"k%02d" % i + bytes(100000), b"")
         attacker(stack, node).ask(1, "KV/RangeStream", pb.RangeRequest(key=b"k", range_end=b"l"))
-        wait_until(lambda: metric(node, "response_bytes") > MB // 2)
-        assert metric(node, "request_bytes") >= 100000
+        wait_until(lambda: metric(node, "holdfast_response_bytes") > MB // 2)
+        assert metric(node, "holdfast_request_bytes") >= 100000
 
 
 def test_requests_for_statistics_leave_places_for_membership_changes():
@@ -281,7 +267,7 @@ def test_time_to_live_requests_leave_places_for_other_clients():
             other.kill()
         for _ in range(9):  # the table holds 8,192
             attacker(stack, node, "127.0.0.2").ask(1000, "Lease/LeaseTimeToLive", request)
-        assert 0 < metric(node, "calls_open") < 8192 * 15 / 16
+        assert 0 < metric(node, "holdfast_calls_open") < 8192 * 15 / 16
         with pytest.raises(grpc.RpcError) as waited:
             pb.LeaseStub(rpc.channel).LeaseTimeToLive(request, timeout=0.2)
         assert waited.value.code().name == "DEADLINE_EXCEEDED"
@@ -300,7 +286,7 @@ def test_a_cancelled_lease_rpc_is_charged_until_it_ends(method, request_type):
         def calls_accepted():
             connection = attacker(stack, node, "127.0.0.2")
             connection.ask(1000, method, request_type(ID=1))
-            count = metric(node, "calls_open")
+            count = metric(node, "holdfast_calls_open")
             connection.reset_all()
             return count
         assert sum(calls_accepted() for _ in range(12)) < 8192

@@ -6,9 +6,9 @@ import http.client
 import json
 import ssl
 
-from certs import Authority
-from cluster import WAIT_S, Cluster, wait_until
-from test_tls import MixedNode, server_flags
+from harness.certs import Authority
+from harness.cluster import WAIT_S, Cluster, wait_until
+from harness.tls import MixedNode, server_flags
 
 USERS = ["root", "ann"] + [f"gone{i}" for i in range(12)]
 

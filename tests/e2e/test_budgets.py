@@ -7,8 +7,6 @@ With -s, each test prints root's latency. It is not asserted, since it depends o
 import base64
 import contextlib
 import gzip
-import http.client
-import json
 import resource
 import socket
 import struct
@@ -18,34 +16,17 @@ import time
 import pytest
 from etcd3 import etcdrpc as pb
 
-from cluster import HOLDFASTCTL, WAIT_S, Cluster, Node, leader_of, run, wait_until
-from test_hostile import DATA, END_HEADERS, GRPC, HEADERS, HTTP, POST, field, fields, message, metric
-from test_limits import PREFACE, SETTINGS, frame
-from test_memory import MB, own_bytes
+from harness.cluster import HOLDFASTCTL, WAIT_S, Cluster, Node, leader_of, run, wait_until
+from harness.gateway import PASSWORDS, connect, login, post
+from harness.http2 import (DATA, END_HEADERS, GRPC, HEADERS, HTTP, POST, PREFACE, SETTINGS, field, fields,
+                           frame, message)
+from harness.metrics import MB, metric, own_bytes
 
 FILES = 2048  # of each member, so that the connection limit is cheap to reach
-PASSWORDS = {"root": "secret", "mallory": "guess", "ben": "other"}
 ANONYMOUS_BYTES = 160 * MB  # docs/limits.md
 USER_BYTES = 1024 * MB
 REFLECTION = POST + HTTP + field(b":path", b"/grpc.reflection.v1.ServerReflection/ServerReflectionInfo") + GRPC
 CLOSED_WINDOWS = frame(SETTINGS, struct.pack(">HI", 4, 0))
-
-
-def post(connection, path, body, token=None):
-    connection.request("POST", path, json.dumps(body), {"Authorization": token} if token else {})
-    response = connection.getresponse()
-    text = response.read()
-    assert response.status == 200, text
-    return json.loads(text)
-
-
-def connect(port):
-    return contextlib.closing(http.client.HTTPConnection("127.0.0.1", port, WAIT_S))
-
-
-def login(node, name):
-    with connect(node.client_port) as connection:
-        return post(connection, "/v3/auth/authenticate", {"name": name, "password": PASSWORDS[name]})["token"]
 
 
 class NodeOfFewFiles(Node):
@@ -172,8 +153,8 @@ def test_attack(node, name, attacker):
     print(f"\n{name}, {attacker}: p99 {latencies[len(latencies) * 99 // 100] * 1000:.0f} ms,"
           f" {(peak - before) // MB} MiB")
     assert peak - before < (USER_BYTES if attacker in PASSWORDS else ANONYMOUS_BYTES)
-    wait_until(lambda: metric(node, "connections_open") < 10, "connections outlive their clients")
-    assert metric(node, "loop_timers_refused_total") == 0
+    wait_until(lambda: metric(node, "holdfast_connections_open") < 10, "connections outlive their clients")
+    assert metric(node, "holdfast_loop_timers_refused_total") == 0
 
 
 def test_a_renewal_does_not_wait_for_all_permission_checks_of_another_user(node):
@@ -195,9 +176,9 @@ def test_a_renewal_does_not_wait_for_all_permission_checks_of_another_user(node)
             flood.sendall(calls(
                 3000, fields("Lease/LeaseKeepAlive") + b"\0\x05token" + hpack_length(len(token)) + token,
                 message(pb.LeaseKeepAliveRequest(ID=101))))
-            wait_until(lambda: metric(node, "calls_open") > 2000, "the flood does not arrive")
+            wait_until(lambda: metric(node, "holdfast_calls_open") > 2000, "the flood does not arrive")
             assert post(c, "/v3/lease/keepalive", {"ID": 102}, ben)["result"]["TTL"] == "3600"
-            assert metric(node, "calls_open") > 500
+            assert metric(node, "holdfast_calls_open") > 500
 
 
 def hpack_length(size):

@@ -3,7 +3,7 @@
 import os
 import subprocess
 
-from cluster import BUILD, WAIT_S
+from harness.cluster import BUILD, WAIT_S
 
 CHECK = os.path.join(BUILD, "holdfast-check")
 HOLDS, VIOLATED, USAGE, UNDECIDED = 0, 1, 2, 3

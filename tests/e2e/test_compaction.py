@@ -2,7 +2,7 @@
 
 import pytest
 
-from rpc import Compaction, Put, Range, Txn, op, pb, prefix_end, txn
+from harness.rpc import Compaction, Put, Range, Txn, op, pb, prefix_end, txn
 
 COMPACTED = ("OUT_OF_RANGE", "etcdserver: mvcc: required revision has been compacted")
 FUTURE = ("OUT_OF_RANGE", "etcdserver: mvcc: required revision is a future revision")

@@ -4,7 +4,7 @@ import os
 
 import pytest
 
-from cluster import BUILD, run
+from harness.cluster import BUILD, run
 
 SCRIPTS = os.path.join(os.path.dirname(__file__), "..", "peers", "compatibility")
 

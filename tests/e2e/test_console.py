@@ -1,14 +1,13 @@
 """/console: what the member sends. tests/browser has the page itself."""
 
-import json
 import pathlib
 import re
 
 import pytest
 
-from cluster import Cluster, wait_until
-from faults import FAST
-from test_http import ask, b64, post
+from harness.cluster import Cluster, wait_until
+from harness.faults import FAST
+from harness.http1 import ask, post
 
 SOURCES = pathlib.Path(__file__).resolve().parent.parent.parent / "server/monitor/console"
 PAGE_BYTES_MAX = 200_000

@@ -5,8 +5,8 @@ import subprocess
 
 import pytest
 
-from certs import Authority
-from cluster import HOLDFASTCTL, WAIT_S, Cluster, run, status, wait_until
+from harness.certs import Authority
+from harness.cluster import HOLDFASTCTL, WAIT_S, Cluster, run, status, wait_until
 
 
 def control(node, *arguments, check=True):

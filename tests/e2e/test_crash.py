@@ -5,9 +5,9 @@ import signal
 import pytest
 
 import crash_loop
-from cluster import WAIT_S, Cluster, leader_of
-from faults import FAST, Rpc, Writers, error_of, verify_all
-from rpc import Client, Put, Range, txn
+from harness.cluster import WAIT_S, Cluster, leader_of
+from harness.faults import FAST, Rpc, Writers, error_of, verify_all
+from harness.rpc import Client, Put, Range, txn
 
 PIECE = 300  # acknowledged writes between two faults
 FOLLOWS = '"role":"follower"'

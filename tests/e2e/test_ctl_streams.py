@@ -6,7 +6,7 @@ import subprocess
 
 import pytest
 
-from cluster import HOLDFASTCTL, Cluster, holdfastctl
+from harness.cluster import HOLDFASTCTL, Cluster, holdfastctl
 
 
 class Running:

@@ -8,7 +8,7 @@ import threading
 
 import pytest
 
-from cluster import HOLDFASTCTL, Cluster, Node, run
+from harness.cluster import HOLDFASTCTL, Cluster, Node, run
 
 DOMAIN = "holdfast.test"
 SERVER = "127.0.19.53", 53

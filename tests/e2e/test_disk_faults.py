@@ -10,11 +10,11 @@ import time
 import grpc
 import pytest
 
-from cluster import WAIT_S, Cluster, leader_of, wait_until
-from faultfs import FaultFs
-from faults import FAST, Rpc, Writers, flush, verify_all
-from rpc import Client, pb
-from test_bad_start import reads_everything
+from harness.cluster import WAIT_S, Cluster, leader_of, wait_until
+from harness.disks import reads_everything
+from harness.faultfs import FaultFs
+from harness.faults import FAST, Rpc, Writers, flush, verify_all
+from harness.rpc import Client, pb
 
 EXIT_IO = 8
 WAITS = "waiting for the disk: a write that the process before began has not ended"

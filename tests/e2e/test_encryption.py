@@ -4,8 +4,8 @@ import os
 import secrets
 import shutil
 
-from cluster import HOLDFASTCTL, Cluster, etcdctl, run, wait_until
-from rpc import Client
+from harness.cluster import HOLDFASTCTL, Cluster, etcdctl, run, wait_until
+from harness.rpc import Client
 
 SECRET = b"nobody-else-may-read-this-value"
 

@@ -7,8 +7,8 @@ import re
 
 import pytest
 
-from cluster import HOLDFASTCTL, etcdctl, holdfastctl, leader_of, run
-from rpc import Client
+from harness.cluster import HOLDFASTCTL, etcdctl, holdfastctl, leader_of, run
+from harness.rpc import Client
 
 FORMATS = ["simple", "json", "table", "fields"]
 

@@ -1,42 +1,18 @@
 """Disks that fill up under load: writes end before the members do, and what was acknowledged stays."""
 
-import contextlib
 import os
 import shutil
 import signal
 import subprocess
 
-import grpc
 import pytest
 
-from cluster import BUILD, WAIT_S, Cluster, etcdctl, leader_of, run, wait_until
-from faults import FAST, Writers, fill, flush, small_disk
-from rpc import Client, Put, pb
-from test_hostile import metric
+from harness.cluster import BUILD, etcdctl, leader_of, run, wait_until
+from harness.disks import has_ended, lacks_space, on_small_disks, restart_and_recover
+from harness.faults import Writers, fill, flush
+from harness.rpc import Client, Put, pb, send_all
 
 NO_SPACE = 6
-
-
-@contextlib.contextmanager
-def on_small_disks(sizes_mib, flags=()):
-    """A cluster with each member on a disk of its own; 0: on the machine's."""
-    with contextlib.ExitStack() as stack:
-        cluster = stack.enter_context(Cluster(len(sizes_mib), [*FAST, *flags]))
-        disks = [stack.enter_context(small_disk(size)) if size else None for size in sizes_mib]
-        for node, disk in zip(cluster.nodes, disks):
-            if disk:
-                node.data_dir = os.path.join(disk, "data")
-        stack.callback(cluster.close)  # before the disks go
-        yield cluster.start(), disks
-
-
-def lacks_space(node):
-    listed = etcdctl(node.endpoint, "alarm", "list", check=False)
-    return b"NOSPACE" in listed.stdout
-
-
-def has_ended(node):
-    return node.process.poll() is not None
 
 
 def test_disks_that_fill_together():
@@ -56,38 +32,6 @@ def test_disks_that_fill_together():
             node.wait_ready()
             writers.verify(node)
         assert etcdctl(cluster.endpoints, "del", "k").stdout == b"1\n"
-
-
-def send_all(method, requests):
-    """Pipelines the requests, and returns how many succeeded."""
-    calls = [method.future(request, timeout=WAIT_S) for request in requests]
-    return sum(call.code() == grpc.StatusCode.OK for call in calls)
-
-
-def restart_and_recover(cluster):
-    assert not any(has_ended(node) for node in cluster.nodes)
-    for node in cluster.nodes:
-        node.kill()
-        node.start()
-    for node in cluster.nodes:
-        node.wait_ready()
-    with Client(cluster.nodes[0].endpoint) as client:
-        everything = pb.DeleteRangeRequest(key=b"\0", range_end=b"\0")
-        before = client.revision()
-
-        def is_deleted():
-            """The delete may outlast its request. A retry would be as slow, and queue behind it."""
-            applied, committed = (metric(cluster.nodes[0], f"proposals_{stage}_total", "etcd_server_")
-                                  for stage in ("applied", "committed"))
-            return applied == committed and (
-                client.revision() > before or send_all(client.kv.DeleteRange, [everything]))
-        wait_until(is_deleted)
-        client.compact(client.range(b"k").header.revision, physical=True)
-        for node in cluster.nodes:
-            flush(node)
-            etcdctl(node.endpoint, "defrag")
-        wait_until(lambda: etcdctl(cluster.endpoints, "alarm", "disarm") and
-                   send_all(client.kv.Put, [Put(key=b"k")]))
 
 
 @pytest.mark.parametrize("members, quota", [(3, 64 << 20), (1, -1)])

@@ -5,8 +5,8 @@ from concurrent.futures import ThreadPoolExecutor
 import grpc
 import pytest
 
-from cluster import WAIT_S, Cluster
-from rpc import Client, Put, Range
+from harness.cluster import WAIT_S, Cluster
+from harness.rpc import Client, Put, Range
 
 
 def raw(client, path, payload=b"", timeout_s=WAIT_S):

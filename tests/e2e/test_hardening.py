@@ -9,7 +9,7 @@ import subprocess
 
 import pytest
 
-from cluster import BUILD, HOLDFASTCTL, Cluster, Node, free_ports, run
+from harness.cluster import BUILD, HOLDFASTCTL, Cluster, Node, free_ports, run
 
 NOBODY = 65534
 SERVICE = pathlib.Path(__file__).resolve().parent.parent.parent / "deploy/systemd/holdfast.service"

@@ -4,104 +4,22 @@ while each attack lasts, and the memory comes back afterwards."""
 import contextlib
 import gzip
 import os
-import re
 import resource
 import struct
-import urllib.request
 
 import pytest
 from etcd3 import etcdrpc as pb
 
-from cluster import WAIT_S, Cluster, leader_of, wait_until
-from faults import FAST, Rpc, error_of, flush
-from test_limits import PREFACE, SETTINGS, frame, raw, read_all, read_exactly
-from test_memory import MB, own_bytes
-from test_range_stream import chunk_of
+from harness.cluster import WAIT_S, Cluster, leader_of, wait_until
+from harness.faults import FAST, Rpc, error_of, flush
+from harness.http2 import (ACK, DATA, GRPC, HTTP, POST, RESET, SETTINGS, WINDOW_UPDATE, Scene, field, fields,
+                           frame, message, path, raw, read_all, read_exactly)
+from harness.metrics import MB, metric, own_bytes
+from harness.protobuf import chunk_of
 
-DATA, HEADERS, RESET, WINDOW_UPDATE = 0, 1, 3, 8
-END_STREAM, ACK, END_HEADERS = 1, 1, 4
-POST, HTTP = b"\x83", b"\x86"
 NEWEST_FIELD = b"\xbe"  # of the header table
 KEYS = 5000  # of 1,000 bytes
 EVERYTHING = dict(key=b"k/", range_end=b"k0")
-
-
-def field(name, value):
-    return bytes([0, len(name)]) + name + bytes([len(value)]) + value
-
-
-def path(method):
-    return field(b":path", b"/etcdserverpb." + method.encode())
-
-
-GRPC = field(b"content-type", b"application/grpc")
-
-
-def fields(method):
-    return POST + HTTP + path(method) + GRPC
-
-
-def message(request):
-    return struct.pack(">BI", 0, request.ByteSize()) + request.SerializeToString()
-
-
-class Attacker:
-    """One connection. It never opens its windows, so it takes 64 KiB of answers and no more."""
-
-    def __init__(self, socket):
-        self.socket = socket
-        self.stream = -1  # the newest
-        self.resets = {}
-        self.data = b""  # of all streams
-        self.send(PREFACE)
-
-    def send(self, frames):
-        """Returns when the node has handled them."""
-        self.socket.sendall(frames + frame(SETTINGS))
-        while True:
-            head = read_exactly(self.socket, 9)
-            payload = read_exactly(self.socket, int.from_bytes(head[:3], "big"))
-            if head[3] == RESET:
-                self.resets[int.from_bytes(head[5:], "big")] = int.from_bytes(payload, "big")
-            if head[3] == DATA:
-                self.data += payload
-            if (head[3], head[4]) == (SETTINGS, ACK):
-                return
-
-    def frames(self, headers, body=None):
-        """Of one more call. Without a body its request does not end."""
-        self.stream += 2
-        end = b"" if body is None else frame(DATA, body, END_STREAM, self.stream)
-        return frame(HEADERS, headers, END_HEADERS, self.stream) + end
-
-    def call(self, count, headers, body=None):
-        self.send(b"".join(self.frames(headers, body) for _ in range(count)))
-
-    def ask(self, count, method, request):
-        self.call(count, fields(method), message(request))
-
-    def reset_all(self):
-        self.send(b"".join(frame(RESET, struct.pack(">I", 8), 0, stream)
-                           for stream in range(1, self.stream + 1, 2)))
-
-
-class Scene(contextlib.ExitStack):
-    """The attackers' connections stay open until it ends."""
-
-    def __init__(self, node):
-        super().__init__()
-        self.node = node
-
-    def socket(self):
-        return self.enter_context(raw(self.node))
-
-    def attacker(self):
-        return Attacker(self.socket())
-
-
-def metric(node, name, prefix="holdfast_"):
-    with urllib.request.urlopen(node.client_url + "/metrics", timeout=WAIT_S) as page:
-        return float(re.search(rf"^{prefix}{name} (\S+)$", page.read().decode(), re.M).group(1))
 
 
 def put_hundred(rpc, prefix, first):
@@ -136,8 +54,8 @@ def node():
 def scene(node):
     with Scene(node) as made:
         yield made
-    wait_until(lambda: metric(node, "calls_open") == 0, "calls outlive their connections")
-    assert metric(node, "loop_timers_refused_total") == 0
+    wait_until(lambda: metric(node, "holdfast_calls_open") == 0, "calls outlive their connections")
+    assert metric(node, "holdfast_loop_timers_refused_total") == 0
 
 
 # ---- caps ----
@@ -210,19 +128,19 @@ CAPS = {
 
 @pytest.mark.parametrize("attack", CAPS)
 def test_cap(node, scene, attack):
-    before = metric(node, CAPS[attack])
+    before = metric(node, "holdfast_" + CAPS[attack])
     attack(scene)
-    wait_until(lambda: metric(node, CAPS[attack]) > before, "the cap is not reached")
+    wait_until(lambda: metric(node, "holdfast_" + CAPS[attack]) > before, "the cap is not reached")
     witness_is_served(node)
 
 
 def test_uploads_that_never_end(node, scene):
-    before = metric(node, "calls_stalled_total")
+    before = metric(node, "holdfast_calls_stalled_total")
     uploads(scene, 40)
     with Rpc(node) as rpc:
         rpc.put(b"witness", bytes(MB))
-    wait_until(lambda: metric(node, "request_bytes") == 0, "they keep their room")
-    assert metric(node, "calls_stalled_total") > before
+    wait_until(lambda: metric(node, "holdfast_request_bytes") == 0, "they keep their room")
+    assert metric(node, "holdfast_calls_stalled_total") > before
 
 
 # ---- reads ----
@@ -231,18 +149,18 @@ def test_range_streams_leave_views_for_others(node, scene):
     """A count in the store at an old revision needs a job, and a view with it. Jobs have the lower cap."""
     flush(node)
     attacker = scene.attacker()
-    before = metric(node, "calls_busy_total")
+    before = metric(node, "holdfast_calls_busy_total")
     attacker.ask(500, "KV/RangeStream", pb.RangeRequest(**EVERYTHING, count_only=True, revision=40))
     witness_is_served(node)
-    wait_until(lambda: metric(node, "calls_open") == 0)
-    assert metric(node, "calls_busy_total") == before
-    assert metric(node, "views_refused_total") == 0
+    wait_until(lambda: metric(node, "holdfast_calls_open") == 0)
+    assert metric(node, "holdfast_calls_busy_total") == before
+    assert metric(node, "holdfast_views_refused_total") == 0
 
 
 def test_a_range_stream_that_has_waited_names_the_revision_that_it_saw(node, scene):
     client = scene.attacker()
     client.ask(1, "KV/Range", pb.RangeRequest(**EVERYTHING))
-    wait_until(lambda: metric(node, "response_bytes") > 4 * MB)
+    wait_until(lambda: metric(node, "holdfast_response_bytes") > 4 * MB)
     with Rpc(node) as rpc:
         revision = rpc.put(b"late", b"old").header.revision + 1
         client.ask(1, "KV/RangeStream", pb.RangeRequest(key=b"late", revision=revision, serializable=True))
@@ -260,20 +178,20 @@ def test_a_range_stream_that_has_waited_names_the_revision_that_it_saw(node, sce
 def test_short_reads_whose_answers_nobody_takes(node, scene):
     """Together they are 200 MB."""
     scene.attacker().ask(1000, "KV/Range", pb.RangeRequest(key=b"k/", range_end=b"k/0200"))
-    wait_until(lambda: metric(node, "response_bytes") > 4 * MB)
+    wait_until(lambda: metric(node, "holdfast_response_bytes") > 4 * MB)
     witness_is_served(node)
-    assert metric(node, "response_bytes") < 20 * MB
+    assert metric(node, "holdfast_response_bytes") < 20 * MB
 
 
 @pytest.mark.parametrize("serializable", [False, True])
 def test_short_reads_are_spread_over_turns(node, scene, serializable):
     """Each looks at 250 keys, and answers with none."""
     def chances_of_others():
-        return metric(node, "loop_turns_total") + metric(node, "cold_reads_total")
+        return metric(node, "holdfast_loop_turns_total") + metric(node, "holdfast_cold_reads_total")
     before = chances_of_others()
     scene.attacker().ask(1500, "KV/Range", pb.RangeRequest(
         key=b"k/", range_end=b"k/0250", min_mod_revision=1 << 40, serializable=serializable))
-    wait_until(lambda: metric(node, "calls_open") == 0)
+    wait_until(lambda: metric(node, "holdfast_calls_open") == 0)
     assert chances_of_others() - before > 1500 / 6
 
 
@@ -291,11 +209,11 @@ def test_cold_reads_of_large_values_that_nobody_takes():
         with Scene(node.start().wait_ready()) as scene, Rpc(node) as rpc:
             for i in range(8):
                 assert rpc.get(b"k/%d" % i).kvs[0].value == bytes(MB // 4)
-            if metric(node, "cold_reads_total") == 0:
+            if metric(node, "holdfast_cold_reads_total") == 0:
                 pytest.skip("this file system keeps its files in memory")
             scene.attacker().ask(100, "KV/Range", pb.RangeRequest(**EVERYTHING))
             assert len(rpc.kv.Range(pb.RangeRequest(**EVERYTHING), timeout=WAIT_S).kvs) == 8
-            assert metric(node, "response_bytes") < 40 * MB
+            assert metric(node, "holdfast_response_bytes") < 40 * MB
 
 
 @pytest.mark.parametrize("method, question", [("KV/Range", pb.RangeRequest(key=b"k")),
@@ -309,10 +227,10 @@ def test_reads_that_wait_for_a_leader_leave_places_for_others(method, question):
             watcher.call(200, fields("Watch/Watch"))
             for _ in range(3):
                 scene.attacker().ask(2800, method, question)
-            refused = metric(node, "calls_busy_total")
+            refused = metric(node, "holdfast_calls_busy_total")
             for client in scene.attacker(), watcher:
                 client.ask(1, "KV/Range", pb.RangeRequest(key=b"k"))
-            assert metric(node, "calls_busy_total") == refused
+            assert metric(node, "holdfast_calls_busy_total") == refused
 
 
 def test_large_reads_do_not_cost_the_leader():
@@ -382,10 +300,10 @@ def test_a_watcher_that_takes_nothing_gets_the_smallest_allowance():
             attacker = scene.attacker()
             attacker.send(frame(SETTINGS, struct.pack(">HI", 4, 0)))  # an initial window of 0
             attacker.ask(1, "Watch/Watch", pb.WatchRequest(create_request=pb.WatchCreateRequest(key=b"w")))
-            wait_until(lambda: metric(node, "watcher_total", "etcd_debugging_mvcc_") == 1)
+            wait_until(lambda: metric(node, "etcd_debugging_mvcc_watcher_total") == 1)
             for _ in range(10):
                 rpc.put(b"w", bytes(10000))
-            wait_until(lambda: metric(node, "slow_watcher_total", "etcd_debugging_mvcc_") == 1)
+            wait_until(lambda: metric(node, "etcd_debugging_mvcc_slow_watcher_total") == 1)
 
 
 def test_a_stop_waits_for_passwords_whose_clients_are_gone():
@@ -405,7 +323,7 @@ def test_a_health_watch_gets_the_status_that_it_missed_once_it_reads():
             client.call(1, POST + HTTP + field(b":path", b"/grpc.health.v1.Health/Watch") + GRPC, bytes(5))
             for other in others:
                 other.kill()
-            wait_until(lambda: metric(node, "server_has_leader", "etcd_") == 0)
+            wait_until(lambda: metric(node, "etcd_server_has_leader") == 0)
             client.send(frame(WINDOW_UPDATE, struct.pack(">I", 100), 0, client.stream))
             not_serving = b"\x08\x02"
             wait_until(lambda: client.send(b"") or client.data.endswith(not_serving))
@@ -428,4 +346,4 @@ def test_waiting_probes_do_not_put_a_user_on_hold():
             s.sendall(b"GET /readyz HTTP/1.1\r\nHost: x\r\n\r\n" * 3)
         for _ in range(4):
             error_of(rpc.kv.Range, pb.RangeRequest(key=b"k"), timeout=0.5)
-        assert metric(node, "connections_held_total") == 0
+        assert metric(node, "holdfast_connections_held_total") == 0

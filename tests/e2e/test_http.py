@@ -1,6 +1,5 @@
 """HTTP/1.1 on the client port: health, metrics, and the JSON gateway with a client made for etcd's."""
 
-import base64
 import http.client
 import json
 import re
@@ -10,8 +9,9 @@ import pytest
 import websocket
 from etcd3gw.client import Etcd3Client
 
-from cluster import Cluster, WAIT_S, free_ports
-from faults import FAST
+from harness.cluster import WAIT_S, Cluster, free_ports
+from harness.faults import FAST
+from harness.http1 import ask, b64, post
 
 
 @pytest.fixture(scope="module")
@@ -25,26 +25,6 @@ def node(metrics_port):
     with Cluster(1, flags) as cluster:
         cluster.start()
         yield cluster.nodes[0]
-
-
-def ask(port, path, method="GET", body=None, headers=None):
-    """Status, headers and body of one request."""
-    connection = http.client.HTTPConnection("127.0.0.1", port, timeout=WAIT_S)
-    try:
-        connection.request(method, path, body, headers or {})
-        response = connection.getresponse()
-        return response.status, response.headers, response.read().decode()
-    finally:
-        connection.close()
-
-
-def post(node, path, request):
-    status, _, body = ask(node.client_port, path, "POST", json.dumps(request))
-    return status, json.loads(body)
-
-
-def b64(text):
-    return base64.b64encode(text).decode()
 
 
 def test_version(node):

@@ -10,12 +10,11 @@ import struct
 import pytest
 from etcd3 import etcdrpc as pb
 
-from certs import Authority
-from cluster import WAIT_S, Cluster, wait_until
-from test_hostile import DATA, WINDOW_UPDATE, Attacker, field, fields, message, metric
-from test_limits import frame
-from test_memory import MB, own_bytes
-from test_tls import TlsNode, server_flags
+from harness.certs import Authority
+from harness.cluster import WAIT_S, Cluster, wait_until
+from harness.http2 import DATA, WINDOW_UPDATE, Attacker, field, fields, frame, message
+from harness.metrics import MB, metric, own_bytes
+from harness.tls import TlsNode, server_flags
 
 CALL_BYTES = 12 << 10
 TLS_CONNECTION_BYTES = 50 << 10
@@ -70,8 +69,8 @@ def test_idle_streams(name):
             connection = Attacker(raw)
             connection.send(frame(WINDOW_UPDATE, WINDOW))
             grown = growth(node, one_stream)
-            assert metric(node, "calls_open") == WARM_UP + ROUNDS
-            charged = metric(node, "request_bytes") + metric(node, "response_bytes")
+            assert metric(node, "holdfast_calls_open") == WARM_UP + ROUNDS
+            charged = metric(node, "holdfast_request_bytes") + metric(node, "holdfast_response_bytes")
             wait_until(lambda: grown() < charged + ROUNDS * CALL_BYTES + NOISE_BYTES)
 
 

@@ -4,7 +4,7 @@ import os
 
 import pytest
 
-from cluster import run
+from harness.cluster import run
 
 JEPSEN = os.path.join(os.path.dirname(__file__), "..", "..", "jepsen", "run")
 

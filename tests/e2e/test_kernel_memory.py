@@ -13,11 +13,10 @@ import subprocess
 import pytest
 from etcd3 import etcdrpc as pb
 
-from cluster import Cluster, WAIT_S, wait_until
-from faults import FAST, Rpc
-from test_hostile import WINDOW_UPDATE, Attacker, fields, message, metric
-from test_limits import SETTINGS, frame
-from test_memory import own_bytes
+from harness.cluster import WAIT_S, Cluster, wait_until
+from harness.faults import FAST, Rpc
+from harness.http2 import SETTINGS, WINDOW_UPDATE, Attacker, fields, frame, message
+from harness.metrics import metric, own_bytes
 
 FIXED_BYTES = 64 << 10
 RECEIVE_PERMITS = 64
@@ -120,7 +119,7 @@ def test_a_slow_reader_gets_everything_and_is_not_orphaned(node, half_closes):
         assert member_end(s)["ino"] != 0, "the data is outside of every limit"
         assert len(base64.b64decode(json.loads(response_of(s))["kvs"][0]["value"])) == 18000
         assert s.recv(1) == b""
-    wait_until(lambda: metric(node, "connections_open") == 1, "a drained connection stays open")
+    wait_until(lambda: metric(node, "holdfast_connections_open") == 1, "a drained connection stays open")
 
 
 def test_a_closed_connection_that_stalls_is_reset(node):
@@ -130,7 +129,7 @@ def test_a_closed_connection_that_stalls_is_reset(node):
         s.sendall(post(b"/v3/kv/range", {"key": "aw=="}, b"Connection: close\r\n"))
         wait_until(lambda: member_end(s)["w"] > 0)
         s.shutdown(socket.SHUT_WR)
-        wait_until(lambda: metric(node, "connections_stalled_total") == 1, timeout_s=30 + WAIT_S)
+        wait_until(lambda: metric(node, "holdfast_connections_stalled_total") == 1, timeout_s=30 + WAIT_S)
         with pytest.raises(ConnectionResetError):
             while s.recv(1 << 16):
                 pass
@@ -149,5 +148,5 @@ def test_draining_connections_keep_no_response_in_the_process(node):
             s.sendall(windows + Attacker(s).frames(fields("KV/Range"), message(pb.RangeRequest(key=b"k"))))
             wait_until(lambda: member_end(s)["w"] > FIXED_BYTES // 2)
             s.shutdown(socket.SHUT_WR)
-        wait_until(lambda: metric(node, "response_bytes") == 0)
+        wait_until(lambda: metric(node, "holdfast_response_bytes") == 0)
         assert own_bytes(node) - before < count * FIXED_BYTES

@@ -4,8 +4,7 @@ import random
 
 import pytest
 
-from rpc import DEADLINE_S, Delete, Put, Range, op, prefix_end, txn
-from rpc import Compare, Txn
+from harness.rpc import DEADLINE_S, Compare, Delete, Put, Range, Txn, op, prefix_end, txn
 
 EMPTY_KEY = ("INVALID_ARGUMENT", "etcdserver: key is not provided")
 TOO_LARGE = ("INVALID_ARGUMENT", "etcdserver: request is too large")

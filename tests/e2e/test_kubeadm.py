@@ -1,7 +1,7 @@
 """The flags and probes that kubeadm writes into the static pod of etcd."""
 
-from certs import Authority
-from cluster import Node, free_ports, run
+from harness.certs import Authority
+from harness.cluster import Node, free_ports, run
 
 
 class StaticPod(Node):

@@ -9,7 +9,7 @@ import subprocess
 import pytest
 import yaml
 
-from cluster import HOLDFASTCTL, Cluster, Node, run
+from harness.cluster import HOLDFASTCTL, Cluster, Node, run
 
 MANIFEST = pathlib.Path(__file__).resolve().parents[2] / "deploy/kubernetes/holdfast.yaml"
 

@@ -5,7 +5,7 @@ import json
 
 import pytest
 
-from cluster import Cluster, etcdctl, leader_of
+from harness.cluster import Cluster, etcdctl, leader_of
 
 
 def grant(endpoints, ttl):

@@ -10,16 +10,9 @@ import grpc
 import pytest
 from etcd3 import etcdrpc
 
-from cluster import Cluster, Node, WAIT_S
-from faults import FAST, Rpc, error_of, resident_bytes
-
-PREFACE = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
-SETTINGS, PING, GOAWAY = 4, 6, 7
-
-
-def frame(kind, payload=b"", flags=0, stream=0):
-    return struct.pack(">I", len(payload))[1:] + bytes([kind, flags]) + struct.pack(
-        ">I", stream) + payload
+from harness.cluster import Cluster, Node
+from harness.faults import FAST, Rpc, error_of, resident_bytes
+from harness.http2 import GOAWAY, PING, PREFACE, SETTINGS, frame, raw, read_all, read_exactly
 
 
 @pytest.fixture(scope="module")
@@ -38,30 +31,6 @@ def witness(node):
         rpc.put(b"witness", b"after")
         assert rpc.get(b"witness").kvs[0].value == b"after"
     assert node.process.poll() is None, node.log
-
-
-@contextlib.contextmanager
-def raw(node):
-    with socket.create_connection(("127.0.0.1", node.client_port), timeout=WAIT_S) as s:
-        yield s
-
-
-def read_all(s):
-    """Until the node closes; a reset counts as a close."""
-    data = b""
-    with contextlib.suppress(ConnectionResetError):
-        while piece := s.recv(65536):
-            data += piece
-    return data
-
-
-def read_exactly(s, size):
-    data = b""
-    while len(data) < size:
-        piece = s.recv(size - len(data))
-        assert piece, "closed early"
-        data += piece
-    return data
 
 
 def read_frame(s):

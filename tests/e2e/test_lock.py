@@ -5,80 +5,12 @@ import threading
 import grpc
 import pytest
 
-from cluster import Cluster, wait_until
-from faults import Rpc
-from rpc import DEADLINE_S, Client, prefix_end
-from test_memory import MB, own_bytes
-from test_reflection import read_fields
-
-
-def bytes_field(number, payload):
-    return bytes([number << 3 | 2, len(payload)]) + payload
-
-
-def number_field(number, value):
-    out = bytes([number << 3])
-    while value >= 0x80:
-        out, value = out + bytes([value & 0x7f | 0x80]), value >> 7
-    return out + bytes([value])
-
-
-class Service:
-    """Calls with messages as they stand on the wire: python3-etcd3 has no stubs for them."""
-
-    def __init__(self, client):
-        self.client = client
-
-    def call(self, path, request, timeout_s=DEADLINE_S):
-        answer = self.client.channel.unary_unary(path)(request, timeout=timeout_s)
-        return dict(read_fields(answer))
-
-    def refused(self, path, request, **how):
-        with pytest.raises(grpc.RpcError) as refused:
-            self.call(path, request, **how)
-        return refused.value.code().name, refused.value.details()
-
-    def lease(self, ttl_s=60):
-        answer = self.client.channel.unary_unary("/etcdserverpb.Lease/LeaseGrant")(
-            number_field(1, ttl_s), timeout=DEADLINE_S)
-        return next(value for number, value in numbers(answer) if number == 2)
-
-    def revoke(self, lease):
-        self.call("/etcdserverpb.Lease/LeaseRevoke", number_field(1, lease))
-
-    def lock(self, name, lease=0, **how):
-        """The key that holds it."""
-        return self.call("/v3lockpb.Lock/Lock", bytes_field(1, name) + number_field(2, lease),
-                         **how)[2]
-
-    def unlock(self, key):
-        self.call("/v3lockpb.Lock/Unlock", bytes_field(1, key))
-
-    def campaign(self, name, value, lease):
-        """The LeaderKey, as it is to be sent back."""
-        return self.call("/v3electionpb.Election/Campaign",
-                         bytes_field(1, name) + number_field(2, lease) + bytes_field(3, value))[2]
-
-
-def numbers(message):
-    """(number, value) of each varint field."""
-    at = 0
-
-    def varint():
-        nonlocal at
-        value, shift = 0, 0
-        while True:
-            byte = message[at]
-            at, value, shift = at + 1, value | (byte & 0x7f) << shift, shift + 7
-            if byte < 0x80:
-                return value
-    while at < len(message):
-        tag = varint()
-        value = varint()
-        if tag & 7 == 2:
-            at += value
-        else:
-            yield tag >> 3, value
+from harness.cluster import Cluster, wait_until
+from harness.faults import Rpc
+from harness.locks import Service
+from harness.metrics import MB, own_bytes
+from harness.protobuf import bytes_field, number_field, read_fields
+from harness.rpc import DEADLINE_S, Client, prefix_end
 
 
 def value_of(key_value):

@@ -10,9 +10,10 @@ import grpc
 import pytest
 from etcd3 import etcdrpc as pb
 
-from cluster import HOLDFASTCTL, WAIT_S, Cluster, leader_of, run, wait_until
-from test_auth import FLAGS, User, users_make
-from test_hostile import Attacker, Scene, fields, message, metric
+from harness.auth import FLAGS, User, users_make
+from harness.cluster import HOLDFASTCTL, WAIT_S, Cluster, leader_of, run, wait_until
+from harness.http2 import Attacker, Scene, fields, message
+from harness.metrics import metric
 
 BURST = 10  # wrong passwords for one user from one source
 JWT = ["--auth-token", "jwt,sign-method=RS256,priv-key=tests/fixtures/jwt/rsa.pem,ttl=10m"]
@@ -46,7 +47,7 @@ def test_a_login_does_not_wait_for_all_signatures_of_another_user(node):
     with Scene(node) as scene:
         flood(scene.attacker(), [("ann", "ann's")] * 4000)
         assert login_json(node, "127.0.0.1", "root", "root's") == 200
-        assert metric(node, "grpc_server_handled_total{grpc_code=\"OK\",grpc_method=\"Authenticate\"[^}]*}", "") < 3000
+        assert metric(node, "grpc_server_handled_total{grpc_code=\"OK\",grpc_method=\"Authenticate\"[^}]*}") < 3000
 
 
 def test_cancelled_guesses_are_charged_and_a_cached_password_is_no_oracle(node):
@@ -54,12 +55,12 @@ def test_cancelled_guesses_are_charged_and_a_cached_password_is_no_oracle(node):
     with Scene(node) as scene:
         attacker = scene.attacker()
         flood(attacker, [("root", f"guess {i}") for i in range(100)] + [("root", "root's")])
-        wait_until(lambda: metric(node, "password_guesses_total") >= BURST)
+        wait_until(lambda: metric(node, "holdfast_password_guesses_total") >= BURST)
         # On a slow machine, a bucket may drain by a guess or two meanwhile.
-        assert metric(node, "password_guesses_total") < 2 * BURST
-        assert metric(node, "logins_waiting") > 100 - 2 * BURST
+        assert metric(node, "holdfast_password_guesses_total") < 2 * BURST
+        assert metric(node, "holdfast_logins_waiting") > 100 - 2 * BURST
         attacker.reset_all()
-        assert metric(node, "logins_waiting") == 0
+        assert metric(node, "holdfast_logins_waiting") == 0
         flood(attacker, [("root", f"another guess {i}") for i in range(20)])
         with User(node.endpoint) as client, pytest.raises(grpc.RpcError) as refused:
             client.auth.Authenticate(pb.AuthenticateRequest(name="root", password="root's"), timeout=2)
@@ -76,8 +77,8 @@ def test_a_login_keeps_its_address_when_the_connection_is_reset(tmp_path):
         with socket.create_connection(("127.0.0.1", node.client_port), WAIT_S, ("127.0.0.5", 0)) as s:
             s.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
             flood(Attacker(s), [("root", f"guess {i}") for i in range(2 * BURST)])
-            wait_until(lambda: metric(node, "password_guesses_total") >= BURST)
-        wait_until(lambda: metric(node, "logins_waiting") == 0)
+            wait_until(lambda: metric(node, "holdfast_password_guesses_total") >= BURST)
+        wait_until(lambda: metric(node, "holdfast_logins_waiting") == 0)
         node.stop()
     cancelled = [r for r in map(json.loads, audit.read_text().splitlines()) if r.get("code") == "Canceled"]
     assert cancelled and all(r["from"].startswith("127.0.0.5:") for r in cancelled)
@@ -92,16 +93,16 @@ def test_the_limit_applies_on_a_unix_socket(tmp_path):
         with socket.socket(socket.AF_UNIX) as s:
             s.connect(path)
             flood(Attacker(s), [("root", f"guess {i}") for i in range(100)])
-            wait_until(lambda: metric(node, "password_guesses_total") >= BURST)
-            assert metric(node, "logins_waiting") > 100 - 2 * BURST
+            wait_until(lambda: metric(node, "holdfast_password_guesses_total") >= BURST)
+            assert metric(node, "holdfast_logins_waiting") > 100 - 2 * BURST
 
 
 def test_a_stale_password_does_not_lock_out_its_address(node):
     for _ in range(12):
         assert [login_json(node, "127.0.0.1", "ann", "stale") for _ in range(BURST)] == [400] * BURST
         assert login_json(node, "127.0.0.1", "ann", "ann's") == 200
-    assert metric(node, "password_guesses_total") == 1
-    assert metric(node, "logins_failed_total") == 12 * BURST
+    assert metric(node, "holdfast_password_guesses_total") == 1
+    assert metric(node, "holdfast_logins_failed_total") == 12 * BURST
 
 
 @pytest.mark.parametrize("node", [[], JWT], indirect=True, ids=["simple", "jwt"])
@@ -115,11 +116,11 @@ def test_a_crowd_logs_in_at_once(node):
 def test_a_flood_leaves_capacity_for_other_sources_and_for_administrators(node):
     with User(node.endpoint, "root", "root's") as root, Scene(node) as scene:
         flood(scene.attacker(), [(f"nobody {i}", "x") for i in range(500)])
-        wait_until(lambda: metric(node, "logins_waiting") > 0)
+        wait_until(lambda: metric(node, "holdfast_logins_waiting") > 0)
         assert login_json(node, "127.0.0.2", "ann", "ann's") == 200
         root.call(root.auth.UserAdd, pb.AuthUserAddRequest(name="bob", password="1"))
         run([HOLDFASTCTL, "--socket", node.data_dir, "user", "add", "cleo:1"])
-        assert metric(node, "passwords_refused_total") == 0
+        assert metric(node, "holdfast_passwords_refused_total") == 0
 
 
 def test_a_login_that_fills_its_arena_does_not_stop_the_member(node):

@@ -4,8 +4,8 @@ import threading
 
 import pytest
 
-from cluster import Cluster, etcdctl, leader_of, wait_until
-from rpc import Client, Compare, Put, Range, pb, prefix_end, txn
+from harness.cluster import Cluster, etcdctl, leader_of, wait_until
+from harness.rpc import Client, Compare, Put, Range, pb, prefix_end, txn
 
 
 @pytest.fixture(scope="module")

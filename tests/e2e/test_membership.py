@@ -6,17 +6,11 @@ import urllib.request
 
 import pytest
 
-from cluster import WAIT_S, Cluster, Node, etcdctl, free_ports, holdfastctl, leader_of, status, wait_until
-from faultfs import FaultFs
-from faults import FAST
-
-EXIT_USAGE, EXIT_BLANK_DISK, EXIT_REMOVED = 2, 9, 12
-
-
-def members(cluster):
-    """{name or peer URL: member} of the whole list."""
-    out = etcdctl(cluster.endpoints, "member", "list", "-w", "json").stdout
-    return {m.get("name") or m["peerURLs"][0]: m for m in json.loads(out)["members"]}
+from harness.cluster import (WAIT_S, Cluster, Node, etcdctl, free_ports, holdfastctl, leader_of, status,
+                             wait_until)
+from harness.faultfs import FaultFs
+from harness.faults import FAST
+from harness.membership import EXIT_REMOVED, EXIT_USAGE, get, members, put
 
 
 def member_id(cluster, name):
@@ -38,15 +32,6 @@ def added(cluster, name, *flags, check=True):
     node.flags = ["--initial-cluster", printed["ETCD_INITIAL_CLUSTER"].strip('"'),
                   "--initial-cluster-state", printed["ETCD_INITIAL_CLUSTER_STATE"].strip('"')]
     return node
-
-
-def put(cluster, key, value):
-    etcdctl(cluster.endpoints, "put", key, value)
-
-
-def get(node, key):
-    """By this node alone, linearizable."""
-    return etcdctl(node.endpoint, "get", key, "--print-value-only").stdout.decode().strip()
 
 
 def test_one_grows_to_three_and_shrinks():

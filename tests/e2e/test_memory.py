@@ -3,17 +3,11 @@
 import os
 import subprocess
 
-from cluster import BUILD, WAIT_S, Cluster, Node, wait_until
-from rpc import Client, Put
+from harness.cluster import BUILD, WAIT_S, Cluster, Node, wait_until
+from harness.metrics import MB, own_bytes
+from harness.rpc import Client, Put
 
-MB = 1 << 20
 DATA_BYTES = 190 * MB
-
-
-def own_bytes(node):
-    """Without mapped files, whose pages the system takes back when it needs them."""
-    with open(f"/proc/{node.process.pid}/status", encoding="ascii") as status:
-        return next(int(line.split()[1]) * 1024 for line in status if line.startswith("RssAnon"))
 
 
 def bench(node, workload, **flags):

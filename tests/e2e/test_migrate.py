@@ -7,9 +7,8 @@ import threading
 
 import pytest
 
-from cluster import BUILD, HOLDFASTCTL, Cluster, Etcd, etcdctl, holdfastctl, run, wait_until
-from test_recovery import fill
-from test_snapshot import NewEtcd
+from harness.backup import fill
+from harness.cluster import BUILD, HOLDFASTCTL, Cluster, Etcd, NewEtcd, etcdctl, holdfastctl, run, wait_until
 
 
 class Writer(threading.Thread):

@@ -3,7 +3,7 @@
 import os
 import sys
 
-from cluster import Cluster, Node, etcdctl, leader_of
+from harness.cluster import Cluster, Node, etcdctl, leader_of
 
 LAUNCHER = os.path.join(os.path.dirname(__file__), "no_io_uring.py")
 

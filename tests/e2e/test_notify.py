@@ -3,7 +3,7 @@
 import os
 import socket
 
-from cluster import WAIT_S, Cluster
+from harness.cluster import WAIT_S, Cluster
 
 
 def test_tells_the_service_manager(monkeypatch, tmp_path):

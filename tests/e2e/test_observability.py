@@ -11,8 +11,8 @@ import grpc
 import pytest
 from etcd3 import etcdrpc as pb
 
-from cluster import WAIT_S, Cluster, Node, run
-from rpc import Client, Put
+from harness.cluster import WAIT_S, Cluster, Node, run
+from harness.rpc import Client, Put
 
 ROOT = pathlib.Path(__file__).resolve().parent.parent.parent
 RULES = ROOT / "deploy/observability/alerts.yaml"

@@ -12,9 +12,9 @@ import tempfile
 
 import pytest
 
-from cluster import holdfastctl
+from harness.cluster import holdfastctl
+from harness.rpc import Client
 from keep_data import DATA, LEASE, KeptNode, key_flags
-from rpc import Client
 
 
 @pytest.fixture

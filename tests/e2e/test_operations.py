@@ -9,8 +9,8 @@ import sys
 
 import pytest
 
-from cluster import HOLDFASTCTL, Cluster, free_ports, Node, holdfastctl, leader_of, run, wait_until
-from test_membership import EXIT_BLANK_DISK, EXIT_REMOVED, get, members, put
+from harness.cluster import HOLDFASTCTL, Cluster, Node, free_ports, holdfastctl, leader_of, run, wait_until
+from harness.membership import EXIT_BLANK_DISK, EXIT_REMOVED, get, members, put
 
 
 @pytest.fixture()

@@ -1,4 +1,5 @@
 """The commands in docs/ do what the page says, when they are typed in the order of the page."""
+
 import os
 import pathlib
 import re
@@ -8,7 +9,7 @@ import urllib.request
 
 import pytest
 
-from cluster import BUILD, run, wait_until
+from harness.cluster import BUILD, run, wait_until
 
 DOCS = pathlib.Path(__file__).resolve().parents[2] / "docs"
 BLOCK = re.compile(r"^```(sh|text)\n(.*?)^```$", re.M | re.S)

@@ -7,9 +7,9 @@ import socket
 import ssl
 import threading
 
-from certs import Authority
-from cluster import HOLDFASTCTL, Cluster, Node, etcdctl, free_ports, leader_of, run, wait_until
-from test_audit import events
+from harness.auth import events
+from harness.certs import Authority
+from harness.cluster import HOLDFASTCTL, Cluster, Node, etcdctl, free_ports, leader_of, run, wait_until
 
 
 class Member(Node):

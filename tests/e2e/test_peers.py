@@ -5,7 +5,7 @@ import sys
 
 import pytest
 
-from cluster import Cluster, run
+from harness.cluster import Cluster, run
 
 PROGRAMS = os.path.join(os.path.dirname(__file__), "..", "peers", "clients", "python")
 

@@ -4,7 +4,7 @@ import subprocess
 
 import pytest
 
-from cluster import Etcd, etcdctl, free_ports, wait_until
+from harness.cluster import Etcd, etcdctl, free_ports, wait_until
 
 
 @pytest.fixture

@@ -2,9 +2,9 @@
 
 import grpc
 
-from cluster import Cluster, etcdctl, wait_until
-from faults import flush
-from rpc import Client, Put, Range
+from harness.cluster import Cluster, etcdctl, wait_until
+from harness.faults import flush
+from harness.rpc import Client, Put, Range
 
 MIB = 1 << 20
 

@@ -2,7 +2,7 @@
 
 import pytest
 
-from rpc import DEADLINE_S, Put, Range, prefix_end, txn
+from harness.rpc import DEADLINE_S, Put, Range, prefix_end, txn
 
 KEY, VERSION, CREATE, MOD, VALUE = range(5)
 NONE, ASCEND, DESCEND = range(3)

@@ -2,22 +2,10 @@
 
 import grpc
 import pytest
-
-from rpc import DEADLINE_S, Put, Range, prefix_end, txn
 from etcd3 import etcdrpc as pb
 
-
-def chunk_of(message):
-    """The RangeResponse in a RangeStreamResponse, which has nothing else."""
-    assert message[0] == 0x0a
-    at, size, shift = 1, 0, 0
-    while True:
-        size |= (message[at] & 0x7f) << shift
-        at, shift = at + 1, shift + 7
-        if message[at - 1] < 0x80:
-            break
-    assert len(message) == at + size
-    return message[at:]
+from harness.protobuf import chunk_of
+from harness.rpc import DEADLINE_S, Put, Range, prefix_end, txn
 
 
 def chunks(client, **request):

@@ -8,11 +8,10 @@ import grpc
 import pytest
 from etcd3 import etcdrpc as pb
 
-from cluster import HOLDFASTCTL, WAIT_S, Cluster, run, wait_until
-from test_auth import DENIED, FLAGS, READWRITE, User, permit, users_make
-from test_budget_charges import attacker
-from test_hostile import field, fields, message, metric
-from test_memory import MB
+from harness.auth import DENIED, FLAGS, READWRITE, User, permit, users_make
+from harness.cluster import HOLDFASTCTL, WAIT_S, Cluster, run, wait_until
+from harness.http2 import attacker, field, fields, message
+from harness.metrics import MB, metric
 
 KEYS = 100000
 # They visit every key 12,000 times, and match none.
@@ -51,7 +50,7 @@ class Member(contextlib.ExitStack):
         return call
 
     def wait_for_jobs(self, count):
-        wait_until(lambda: metric(self.node, "read_jobs_running") == count)
+        wait_until(lambda: metric(self.node, "holdfast_read_jobs_running") == count)
 
 
 @pytest.fixture(scope="module")
@@ -84,7 +83,7 @@ def test_users_cannot_occupy_all_read_threads(member):
     member.add_user("greedy")
     for _ in range(4):
         member.start(member.login("greedy"), ENDLESS_READ)
-    wait_until(lambda: metric(member.node, "read_jobs_running") >= 3)
+    wait_until(lambda: metric(member.node, "holdfast_read_jobs_running") >= 3)
     for i in range(3):
         user = member.add_user(f"user{i}")
         assert len(user.call(user.kv.Range, LONG_RANGE).kvs) == 600
@@ -126,7 +125,7 @@ def test_the_end_of_a_login_ends_reads_and_idle_watches(member, end_login):
         next(watch)
     assert (ended.value.code().name, ended.value.details()) == DENIED
     member.wait_for_jobs(0)
-    wait_until(lambda: metric(member.node, "mvcc_watcher_total", "etcd_debugging_") == 0)
+    wait_until(lambda: metric(member.node, "etcd_debugging_mvcc_watcher_total") == 0)
 
 
 def test_changing_the_own_password_is_answered_before_the_connection_closes(member):
@@ -152,6 +151,6 @@ def test_the_end_of_a_login_releases_unread_responses(member, end_login):
     connection = attacker(member, member.node)
     connection.call(1, fields("KV/Txn") + field(b"token", token.encode()), message(pb.TxnRequest(success=[
         pb.RequestOp(request_range=pb.RangeRequest(key=b"m-large"))] * 40)))
-    wait_until(lambda: metric(member.node, "response_bytes") >= 40 * MB)
+    wait_until(lambda: metric(member.node, "holdfast_response_bytes") >= 40 * MB)
     end_login(member, name)
-    wait_until(lambda: metric(member.node, "response_bytes") < MB)
+    wait_until(lambda: metric(member.node, "holdfast_response_bytes") < MB)

@@ -5,63 +5,12 @@ import base64
 import datetime
 import json
 import pathlib
-import re
 import shutil
-import time
-import urllib.request
 
-import pytest
-
-from cluster import (Cluster, HOLDFASTCTL, Node, free_ports, holdfastctl, leader_of, run,
-                     wait_until)
-from faults import Rpc
-from test_snapshot import BUMP, keys_of, revision_of
-
-
-@pytest.fixture
-def repository(tmp_path):
-    return f"file://{tmp_path}"
-
-
-@pytest.fixture
-def archived(repository):
-    """Three members whose log is archived."""
-    with Cluster(3, flags=["--backup-repository", repository]) as made:
-        yield made.start()
-
-
-def metric(node, name):
-    with urllib.request.urlopen(node.client_url + "/metrics") as page:
-        return float(re.search(rf"^{name} (\S+)$", page.read().decode(), re.M).group(1))
-
-
-def wait_archived(cluster):
-    """Until the archive has every change that was made before."""
-    leader = leader_of(cluster)
-    asked = time.monotonic()
-
-    def has_all():
-        passed_s = time.monotonic() - asked
-        return metric(leader, "holdfast_archive_behind_seconds") <= passed_s
-    wait_until(has_all, "the archive stays behind")
-
-
-def ctl(*arguments, check=True):
-    out = run([HOLDFASTCTL, *arguments], check=check)
-    return out.stdout.decode() + out.stderr.decode()
-
-
-def restore_member(node, repository, *moment):
-    """Makes the data directory of a new cluster's member."""
-    return ctl("restore", "--repository", repository, *moment, "--name", node.name, "--data-dir",
-               node.data_dir, "--initial-advertise-peer-urls", node.peer_url, "--initial-cluster",
-               node.flags[1], "--initial-cluster-token", node.flags[3])
-
-
-def fill(node, prefix, count):
-    with Rpc(node) as rpc:
-        for i in range(count):
-            rpc.put(f"{prefix}{i:03}".encode(), f"text {i}".encode())
+from harness.backup import BUMP, fill, restore_member, wait_archived
+from harness.cluster import (HOLDFASTCTL, Cluster, Node, ctl, free_ports, holdfastctl, keys_of, revision_of,
+                             run, wait_until)
+from harness.metrics import metric
 
 
 def test_a_cluster_that_lost_all_members(archived, repository):

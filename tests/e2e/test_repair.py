@@ -6,14 +6,13 @@ import re
 
 import pytest
 
-from cluster import WAIT_S, Cluster, leader_of, wait_until
-from faults import FAST, Rpc, Writers, flush, verify_all
-from test_bad_start import damage_store, flip, reads_everything
+from harness.cluster import WAIT_S, Cluster, leader_of, wait_until
+from harness.disks import damage_store, flip, reads_everything
+from harness.faults import FAST, Rpc, Writers, flush, verify_all
 
 REPAIRED = "repaired: what was lost here is back"
 DAMAGED = "the data of this member is damaged"
 INSTALLED = "a snapshot was installed"
-
 
 PATIENCE_S = 2 * WAIT_S  # a snapshot of some hundred megabytes, on a busy disk
 

@@ -2,26 +2,12 @@
 
 import contextlib
 
-from cluster import Cluster, Node, free_ports, leader_of, status
-from faults import SlowLink, Writers, verify_all
+from harness.cluster import Cluster, leader_of, status
+from harness.faults import FarNode, SlowLink, Writers, verify_all
 
 BYTES_PER_S = 10_000_000 // 8
 DELAY_S = 0.1  # in each direction
 WRITERS, VALUE_BYTES = 6, 1_000_000  # what waits for a link takes several election time-outs
-
-
-class FarNode(Node):
-    """Others reach it by a slow link."""
-
-    def __init__(self, *arguments):
-        super().__init__(*arguments)
-        self.listen_port = free_ports(1)[0]
-
-    def command(self):
-        near = f"http://127.0.0.1:{self.listen_port}"
-        words = super().command()
-        words[words.index("--listen-peer-urls") + 1] = near
-        return words
 
 
 def test_large_entries_on_slow_links_cost_no_election():

@@ -13,10 +13,10 @@ import urllib.request
 
 import pytest
 
-from cluster import Cluster, Etcd, etcdctl, holdfastctl, run, HOLDFASTCTL
-from rpc import Client
-
-BUMP = 1_000_000_000
+from harness.backup import BUMP
+from harness.cluster import (HOLDFASTCTL, Cluster, Etcd, NewEtcd, etcdctl, holdfastctl, keys_of, revision_of,
+                             run)
+from harness.rpc import Client
 
 
 def restore(node, source, *flags, check=True):
@@ -24,16 +24,6 @@ def restore(node, source, *flags, check=True):
     return run([HOLDFASTCTL, "snapshot", "restore", source, "--name", node.name,
                 "--data-dir", node.data_dir, "--initial-advertise-peer-urls", node.peer_url,
                 *node.flags, *flags], check=check)
-
-
-def keys_of(endpoint):
-    reply = json.loads(etcdctl(endpoint, "get", "", "--prefix", "-w", "json").stdout)
-    return [(kv["key"], kv["value"], kv["create_revision"], kv["mod_revision"], kv["version"])
-            for kv in reply.get("kvs", [])]
-
-
-def revision_of(endpoint):
-    return json.loads(etcdctl(endpoint, "get", "x", "-w", "json").stdout)["header"]["revision"]
 
 
 def fill(endpoint):
@@ -85,11 +75,6 @@ def test_five_members_from_one_snapshot_of_etcd(etcd_snapshot):
             node.kill()
         cluster.start()
         assert keys_of(cluster.nodes[0].endpoint)[:-1] == keys
-
-
-class NewEtcd(Etcd):
-    """3.7, where `make peers` has built it."""
-    program = os.path.join("build", "peers", "etcd")
 
 
 def restore_to_etcd(node, saved):

@@ -1,4 +1,5 @@
 """A standby follows a cluster through its archive, and takes its place when the cluster is lost."""
+
 import json
 import pathlib
 import shutil
@@ -9,47 +10,23 @@ import urllib.request
 
 import pytest
 
-from bench import Bench
-from cluster import HOLDFASTCTL, Cluster, Node, free_ports, holdfastctl, run, status, wait_until
-from faults import Rpc, Writers, error_of
-from test_backup_planted import obstruct_log
-from test_recovery import (BUMP, archived, ctl, fill, metric, repository, restore_member,  # noqa: F401
-                           revision_of, wait_archived)
-
-
-def standby_of(archived, repository, name):  # noqa: F811
-    node = Node(name, archived.directory, *free_ports(2), ["--standby-of", repository,
-                "--backup-repository", repository])
-    node.flags += ["--initial-cluster", f"{name}={node.peer_url}"]
-    return node
+from harness.backup import BUMP, fill, obstruct_log, restore_member, wait_archived
+from harness.bench import Bench
+from harness.cluster import HOLDFASTCTL, Cluster, ctl, holdfastctl, revision_of, run, status, wait_until
+from harness.faults import Rpc, Writers, error_of
+from harness.metrics import metric
+from harness.standby import claim_folder, has_value, stale, standby_of, takes_writes
 
 
 @pytest.fixture
-def standby(archived, repository):  # noqa: F811
-    """A copy of the archived cluster, with some keys in it."""
-    fill(archived.nodes[0], "key", 20)
-    node = standby_of(archived, repository, "standby")
-    yield node
-    node.kill()
-
-
-@pytest.fixture
-def other(archived, repository):  # noqa: F811
+def other(archived, repository):
     """A second one, in yet another place."""
     node = standby_of(archived, repository, "other")
     yield node
     node.kill()
 
 
-def stale(node, *arguments):
-    return holdfastctl(node.endpoint, "get", "--consistency=s", *arguments).stdout
-
-
-def has_value(node, key, value):
-    return stale(node, key, "--print-value-only") == value.encode() + b"\n"
-
-
-def test_a_standby_takes_over(archived, standby):  # noqa: F811
+def test_a_standby_takes_over(archived, standby):
     standby.start().wait_ready()
     holdfastctl(archived.endpoints, "put", "key001", "newer")
     lease = holdfastctl(archived.endpoints, "lease", "grant", "3600").stdout.split()[1].decode()
@@ -91,7 +68,7 @@ def test_a_standby_takes_over(archived, standby):  # noqa: F811
 
 
 @pytest.fixture
-def standbys(archived, repository):  # noqa: F811
+def standbys(archived, repository):
     """Three that become a cluster together."""
     fill(archived.nodes[0], "key", 20)
     with Cluster(3, token="standbys",
@@ -99,11 +76,7 @@ def standbys(archived, repository):  # noqa: F811
         yield group.start()
 
 
-def takes_writes(endpoints):
-    return holdfastctl(endpoints, "put", "key001", "here", check=False).returncode == 0
-
-
-def test_a_standby_of_three_takes_over(archived, standbys):  # noqa: F811
+def test_a_standby_of_three_takes_over(archived, standbys):
     """One of them is away meanwhile, and becomes a member when it is back."""
     for node in standbys.nodes:
         wait_until(lambda n=node: has_value(n, "key019", "text 19"), "it does not follow")
@@ -134,7 +107,7 @@ def promote(*nodes):
     return [command.communicate()[0].decode() for command in commands]
 
 
-def test_all_are_told_to_take_over(archived, standbys):  # noqa: F811
+def test_all_are_told_to_take_over(archived, standbys):
     """There is still one cluster."""
     for node in archived.nodes:
         node.kill()
@@ -144,7 +117,7 @@ def test_all_are_told_to_take_over(archived, standbys):  # noqa: F811
     assert len({status(node)["leader"] for node in standbys.nodes}) == 1
 
 
-def test_a_planned_switch_loses_nothing(archived, standby):  # noqa: F811
+def test_a_planned_switch_loses_nothing(archived, standby):
     standby.start().wait_ready()
     with Writers(archived.nodes, count=4) as writers:
         writers.run()
@@ -167,17 +140,13 @@ def test_a_planned_switch_loses_nothing(archived, standby):  # noqa: F811
     assert revision_of(standby.endpoint) == before + 1
 
 
-def failed_switch(archived, standby):  # noqa: F811
+def failed_switch(archived, standby):
     said = holdfastctl(standby.endpoint, "standby", "switch", "--from", archived.endpoints, check=False)
     assert said.returncode != 0
     return (said.stdout + said.stderr).decode()
 
 
-def claim_folder(repository):  # noqa: F811
-    return max(pathlib.Path(repository[7:]).glob("*/*/base")).with_name("claim")
-
-
-def test_a_switch_checks_the_claim_before_it_stops_writes(archived, standby, repository):  # noqa: F811
+def test_a_switch_checks_the_claim_before_it_stops_writes(archived, standby, repository):
     standby.start().wait_ready()
     claim_folder(repository).mkdir()
     (claim_folder(repository) / "0001").touch()
@@ -186,7 +155,7 @@ def test_a_switch_checks_the_claim_before_it_stops_writes(archived, standby, rep
     assert takes_writes(archived.endpoints)
 
 
-def test_a_switch_that_cannot_store_its_claim_is_rolled_back(archived, standby, repository):  # noqa: F811
+def test_a_switch_that_cannot_store_its_claim_is_rolled_back(archived, standby, repository):
     """Only a write notices the directory. Removing it must not revive the promotion."""
     standby.start().wait_ready()
     obstacle = claim_folder(repository) / "0001"
@@ -201,7 +170,7 @@ def test_a_switch_that_cannot_store_its_claim_is_rolled_back(archived, standby, 
     assert takes_writes(standby.endpoint) and not takes_writes(archived.endpoints)
 
 
-def test_a_rollback_keeps_the_alarm_of_an_earlier_switch(archived, standby, repository):  # noqa: F811
+def test_a_rollback_keeps_the_alarm_of_an_earlier_switch(archived, standby, repository):
     standby.start().wait_ready()
     (claim_folder(repository) / "0001").mkdir(parents=True)
     command = [HOLDFASTCTL, "--endpoints", standby.endpoint, "standby", "switch", "--from", archived.endpoints]
@@ -216,7 +185,7 @@ def test_a_rollback_keeps_the_alarm_of_an_earlier_switch(archived, standby, repo
     assert not takes_writes(archived.endpoints)
 
 
-def test_a_promotion_does_not_wait_until_the_old_cluster_pauses(archived, standby):  # noqa: F811
+def test_a_promotion_does_not_wait_until_the_old_cluster_pauses(archived, standby):
     """Nobody reaches the old cluster to stop it, and each poll finds a new segment."""
     standby.start().wait_ready()
     with Bench(archived.endpoints, "put-one", "--rate", 30, "--value-bytes", 256 << 10, "--seconds", 3600,
@@ -226,7 +195,7 @@ def test_a_promotion_does_not_wait_until_the_old_cluster_pauses(archived, standb
         standby.wait_for("this standby becomes a cluster")
 
 
-def test_another_standby_goes_on(archived, standby, other):  # noqa: F811
+def test_another_standby_goes_on(archived, standby, other):
     """It follows the cluster that has taken over, with the data that it has. If it has followed the old
     one for longer, it lets go of what the new one lacks."""
     standby.start().wait_ready()
@@ -243,7 +212,7 @@ def test_another_standby_goes_on(archived, standby, other):  # noqa: F811
     assert "begins again with a new copy" not in other.log
 
 
-def test_a_planted_segment_does_not_block_a_group(archived, standbys, repository):  # noqa: F811
+def test_a_planted_segment_does_not_block_a_group(archived, standbys, repository):
     for node in standbys.nodes:
         wait_until(lambda n=node: has_value(n, "key019", "text 19"), "it does not follow")
     for node in archived.nodes:
@@ -255,7 +224,7 @@ def test_a_planted_segment_does_not_block_a_group(archived, standbys, repository
     wait_until(lambda: takes_writes(first.endpoint), "it takes no writes")
 
 
-def test_one_of_the_group_is_ahead(archived, standbys, repository):  # noqa: F811
+def test_one_of_the_group_is_ahead(archived, standbys, repository):
     """It has more of the old cluster's changes on its disk than the others, who found the new cluster
     without it. The archive is lost, so it cannot have a copy from there."""
     first, second, ahead = standbys.nodes
@@ -282,7 +251,7 @@ def test_one_of_the_group_is_ahead(archived, standbys, repository):  # noqa: F81
     assert holdfastctl(ahead.endpoint, "member", "list").stdout.count(b"started") == 3
 
 
-def test_the_first_one_is_lost_right_after_its_promotion(archived, standbys):  # noqa: F811
+def test_the_first_one_is_lost_right_after_its_promotion(archived, standbys):
     """The operator puts another one in its place. When it is back, it comes in by itself."""
     first, second, third = standbys.nodes
     for node in standbys.nodes:
@@ -306,7 +275,7 @@ def test_the_first_one_is_lost_right_after_its_promotion(archived, standbys):  #
     assert holdfastctl(first.endpoint, "member", "list").stdout.count(b"started") == 3
 
 
-def test_two_places_are_told_to_take_over(archived, standby, other):  # noqa: F811
+def test_two_places_are_told_to_take_over(archived, standby, other):
     """They do not know of each other. One takes over, and the other one says so, and follows it."""
     for node in [standby, other]:
         node.start().wait_ready()
@@ -322,7 +291,7 @@ def test_two_places_are_told_to_take_over(archived, standby, other):  # noqa: F8
     assert b"was promoted before" in holdfastctl(loser.endpoint, "standby", "status").stdout
 
 
-def test_one_that_took_over_without_the_archive(archived, standby, other, repository):  # noqa: F811
+def test_one_that_took_over_without_the_archive(archived, standby, other, repository):
     """It could not know that another one had. So it gives way when it hears of that."""
     for node in [standby, other]:
         node.start().wait_ready()
@@ -353,7 +322,7 @@ def test_one_that_took_over_without_the_archive(archived, standby, other, reposi
     assert has_value(standby, "key001", "text 1")
 
 
-def test_a_restart_before_it_takes_over(archived, standby, repository):  # noqa: F811
+def test_a_restart_before_it_takes_over(archived, standby, repository):
     """The operator hears that it has to be promoted again."""
     standby.start().wait_ready()
     wait_until(lambda: has_value(standby, "key019", "text 19"), "it does not follow")
@@ -371,7 +340,7 @@ def test_a_restart_before_it_takes_over(archived, standby, repository):  # noqa:
     away.rename(root)
 
 
-def test_a_standby_that_cannot_follow(archived, standby, tmp_path_factory, tmp_path):  # noqa: F811
+def test_a_standby_that_cannot_follow(archived, standby, tmp_path_factory, tmp_path):
     """No writes are stopped for it. A promotion names what it has got in the end."""
     link = tmp_path_factory.mktemp("standby") / "repository"
     link.symlink_to(tmp_path)
@@ -397,7 +366,7 @@ def test_a_standby_that_cannot_follow(archived, standby, tmp_path_factory, tmp_p
     assert f"up to revision {revision}, of " in said or "up to at least revision" in said
 
 
-def test_both_took_over_without_the_archive(archived, standby, other, repository):  # noqa: F811
+def test_both_took_over_without_the_archive(archived, standby, other, repository):
     """Neither could know of the other one. When the archive is back, only one of them goes on."""
     both = [standby, other]
     for node in both:
@@ -423,7 +392,7 @@ def test_both_took_over_without_the_archive(archived, standby, other, repository
     holdfastctl(winner.endpoint, "put", "key002", "new")
 
 
-def test_roles_change_and_change_back(archived, standby, repository):  # noqa: F811
+def test_roles_change_and_change_back(archived, standby, repository):
     """All members have --standby-of. So whoever has lost its place follows the cluster that has taken
     it, with the data that it has."""
     standby.start().wait_ready()
@@ -449,7 +418,7 @@ def test_roles_change_and_change_back(archived, standby, repository):  # noqa: F
     assert "begins again with a new copy" not in standby.log
 
 
-def test_the_old_cluster_does_not_hide_the_new_one(archived, standby):  # noqa: F811
+def test_the_old_cluster_does_not_hide_the_new_one(archived, standby):
     """After a switch the old cluster still runs, and archives into the same repository."""
     standby.start().wait_ready()
     holdfastctl(standby.endpoint, "standby", "switch", "--from", archived.endpoints)
@@ -462,7 +431,7 @@ def test_the_old_cluster_does_not_hide_the_new_one(archived, standby):  # noqa: 
     assert "16 bytes" in ctl("history", "key001", "--repository", standby.flags[1])
 
 
-def test_an_old_cluster_that_comes_back(archived, standby, repository):  # noqa: F811
+def test_an_old_cluster_that_comes_back(archived, standby, repository):
     """While its region is cut off, clients there write to it. Then it hears from the repository that
     another cluster has taken over."""
     standby.start().wait_ready()
@@ -505,7 +474,7 @@ def test_an_old_cluster_that_comes_back(archived, standby, repository):  # noqa:
     assert "  key001\n" in ctl("standby", "lost", "--repository", repository)
 
 
-def test_a_restart_before_the_first_complete_state(archived, standby, repository):  # noqa: F811
+def test_a_restart_before_the_first_complete_state(archived, standby, repository):
     """The repository is away just after a take-over. The new cluster still begins a line of its own."""
     standby.start().wait_ready()
     wait_until(lambda: has_value(standby, "key019", "text 19"), "it does not follow")
@@ -528,7 +497,7 @@ def test_a_restart_before_the_first_complete_state(archived, standby, repository
         archived.endpoints, "put", "key001", "there", check=False).stderr, "it takes writes")
 
 
-def test_a_standby_that_was_away_for_days(archived, standby, repository):  # noqa: F811
+def test_a_standby_that_was_away_for_days(archived, standby, repository):
     """By then `backup prune` has put the log into large files. It reads one after the other: if it took
     the end of each for the end of the log, it would wait some seconds there."""
     standby.start().wait_ready()
@@ -549,7 +518,7 @@ def test_a_standby_that_was_away_for_days(archived, standby, repository):  # noq
                "it does not follow")
 
 
-def test_the_log_that_it_needs_is_gone(archived, standby, repository):  # noqa: F811
+def test_the_log_that_it_needs_is_gone(archived, standby, repository):
     """Then it makes a new copy, and tells of the old one until somebody deletes it."""
     standby.start().wait_ready()
     wait_until(lambda: has_value(standby, "key019", "text 19"), "it does not follow")
@@ -567,7 +536,7 @@ def test_the_log_that_it_needs_is_gone(archived, standby, repository):  # noqa: 
     assert "old data still takes room" in standby.log
 
 
-def test_its_own_data_is_damaged(archived, standby):  # noqa: F811
+def test_its_own_data_is_damaged(archived, standby):
     standby.start().wait_ready()
     standby.stop()
     with open(pathlib.Path(standby.data_dir, "store", "data.mdb"), "r+b") as store:
@@ -577,7 +546,7 @@ def test_its_own_data_is_damaged(archived, standby):  # noqa: F811
     wait_until(lambda: has_value(standby, "key019", "text 19"), "it does not follow")
 
 
-def test_the_newest_complete_state_is_damaged(archived, standby, repository):  # noqa: F811
+def test_the_newest_complete_state_is_damaged(archived, standby, repository):
     """Everything that begins with a complete state uses the one before, and names the file."""
     wait_archived(archived)
     ctl("backup", "roll", "--repository", repository)
@@ -597,7 +566,7 @@ def test_the_newest_complete_state_is_damaged(archived, standby, repository):  #
         assert rows.name in said and result in said
 
 
-def test_other_clusters_in_the_repository(archived, standby, repository):  # noqa: F811
+def test_other_clusters_in_the_repository(archived, standby, repository):
     """As after a restore. A standby that has data follows the cluster that the data is of."""
     standby.start().wait_ready()
     standby.stop()
@@ -618,7 +587,7 @@ def test_other_clusters_in_the_repository(archived, standby, repository):  # noq
     wait_until(lambda: has_value(standby, "key001", "newer"), "it does not follow")
 
 
-def test_its_cluster_is_restored_under_another_id(archived, standby, repository):  # noqa: F811
+def test_its_cluster_is_restored_under_another_id(archived, standby, repository):
     """Its archive looks complete, since nobody writes there any more."""
     standby.start().wait_ready()
     wait_archived(archived)
@@ -641,7 +610,7 @@ def test_its_cluster_is_restored_under_another_id(archived, standby, repository)
         wait_until(lambda: has_value(standby, "key001", "here"), "it does not follow")
 
 
-def test_the_repository_is_lost_too(archived, standby):  # noqa: F811
+def test_the_repository_is_lost_too(archived, standby):
     """Then the standby goes on with what it has. Nobody can log in at a standby, but its own machine
     needs no password."""
     for line in ["user add root:secret", "role add root", "user grant-role root root",

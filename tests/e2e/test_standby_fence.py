@@ -1,25 +1,18 @@
 """Users, roles and leases make no revision, so a switch and its tools go by log positions."""
+
 import pathlib
-import shutil
 import subprocess
 
-from cluster import HOLDFASTCTL, Cluster, holdfastctl, wait_until
-from test_recovery import archived, ctl, repository, restore_member, wait_archived  # noqa: F401
-from test_standby import claim_folder, has_value, standby  # noqa: F401
-from test_standby_link import away, standbys_of, wait_linked, wait_value
+from harness.backup import restore_member, wait_archived
+from harness.cluster import HOLDFASTCTL, Cluster, ctl, holdfastctl, wait_until
+from harness.standby import away, claim_folder, has_value, mirror_of, standbys_of, wait_linked, wait_value
 
 
 def users(node):
     return holdfastctl(node.endpoint, "user", "list").stdout.decode().split()
 
 
-def mirror_of(repository, path):  # noqa: F811
-    """A standby that reads this copy receives the log only when it is copied again."""
-    shutil.copytree(repository[7:], path, dirs_exist_ok=True, ignore=shutil.ignore_patterns(".*"))
-    return f"file://{path}"
-
-
-def test_a_switch_does_not_accept_an_earlier_fence(archived, standby, repository, tmp_path_factory):  # noqa: F811
+def test_a_switch_does_not_accept_an_earlier_fence(archived, standby, repository, tmp_path_factory):
     holdfastctl(archived.endpoints, "user", "add", "eve:secret")
     standby.start().wait_ready()
     obstacle = claim_folder(repository) / "0001"
@@ -43,7 +36,7 @@ def test_a_switch_does_not_accept_an_earlier_fence(archived, standby, repository
     assert second.returncode == 0 and users(standby) == []
 
 
-def test_a_fenced_standby_learns_from_a_member_that_the_fence_is_lifted(archived, repository):  # noqa: F811
+def test_a_fenced_standby_learns_from_a_member_that_the_fence_is_lifted(archived, repository):
     with standbys_of(archived.peer_urls, repository) as group:
         wait_linked(group.start())
         (claim_folder(repository) / "0001").mkdir(parents=True)
@@ -57,7 +50,7 @@ def test_a_fenced_standby_learns_from_a_member_that_the_fence_is_lifted(archived
                 wait_value(group, "after the rollback")
 
 
-def test_standbys_that_lack_the_fence_get_it_from_the_new_leader(archived, repository, tmp_path_factory):  # noqa: F811
+def test_standbys_that_lack_the_fence_get_it_from_the_new_leader(archived, repository, tmp_path_factory):
     wait_until(lambda: list(pathlib.Path(repository[7:]).glob("*/*/base/*/manifest")), "no base backup")
     mirror = tmp_path_factory.mktemp("mirror")
     with standbys_of(repository, repository, size=3) as group:
@@ -72,7 +65,7 @@ def test_standbys_that_lack_the_fence_get_it_from_the_new_leader(archived, repos
             assert "sets its data aside" not in node.log
 
 
-def test_lost_users_and_leases_are_reported(archived, standby, repository):  # noqa: F811
+def test_lost_users_and_leases_are_reported(archived, standby, repository):
     standby.start().wait_ready()
     wait_until(lambda: has_value(standby, "key019", "text 19"), "it does not follow")
     standby.stop()
@@ -96,7 +89,7 @@ def test_lost_users_and_leases_are_reported(archived, standby, repository):  # n
     assert "users, roles" in said and "leases were granted" in said and "Nothing was written" not in said
 
 
-def test_a_restore_before_a_deletion_has_the_users_of_that_time(archived, repository):  # noqa: F811
+def test_a_restore_before_a_deletion_has_the_users_of_that_time(archived, repository):
     holdfastctl(archived.endpoints, "put", "key", "value")
     holdfastctl(archived.endpoints, "user", "add", "late:secret")
     holdfastctl(archived.endpoints, "del", "key")

@@ -1,4 +1,5 @@
 """Nothing that the repository does keeps a standby from hearing the members that it names."""
+
 import json
 import shutil
 import subprocess
@@ -8,9 +9,10 @@ import urllib.request
 
 import pytest
 
-from cluster import HOLDFASTCTL, WAIT_S, Node, free_ports, wait_until
-from test_recovery import metric, wait_archived
-from test_standby_rollback import control, ctl, restore, site, timelines  # noqa: F401
+from harness.backup import wait_archived
+from harness.cluster import HOLDFASTCTL, WAIT_S, Node, control, ctl, free_ports, wait_until
+from harness.metrics import metric
+from harness.standby import restore, timelines
 
 NEWER_USERS = "a member has newer users or roles"
 LATER_HISTORY = "a member has a later history"
@@ -37,13 +39,13 @@ def is_open(node):
     return metric(node, "holdfast_auth_state_known") == 1
 
 
-def follow(site, *nodes):  # noqa: F811
+def follow(site, *nodes):
     site.standby.flags[1] = ",".join(node.peer_url for node in nodes)
     site.standby.flags += ["--initial-cluster", f"standby={site.standby.peer_url}"]
     return site.standby.start().wait_ready()
 
 
-def freeze(site, tmp_path):  # noqa: F811
+def freeze(site, tmp_path):
     """From its next start on, the standby sees the repository as it is now."""
     wait_archived(site.cluster)
     shown = shutil.copytree(site.root, tmp_path / "shown", ignore=shutil.ignore_patterns(".unfinished"))
@@ -59,7 +61,7 @@ def plant_junk(root):
     return junk
 
 
-def add_eve(site):  # noqa: F811
+def add_eve(site):
     [member] = site.cluster.nodes
     for words in ["user add root:secret", "user grant-role root root", "user add eve:pw", "user grant-role eve root",
                   "auth enable"]:
@@ -68,7 +70,7 @@ def add_eve(site):  # noqa: F811
 
 
 @pytest.fixture
-def successor(site):  # noqa: F811
+def successor(site):
     node = Node("successor", site.cluster.directory, *free_ports(2), list(site.standby.flags))
     node.flags += ["--initial-cluster", f"successor={node.peer_url}"]
     yield node
@@ -76,7 +78,7 @@ def successor(site):  # noqa: F811
 
 
 @pytest.mark.parametrize("shows_record, writes", [(True, 1), (False, 1200)])
-def test_a_provoked_timeline_does_not_stop_it_from_following(site, tmp_path, shows_record, writes):  # noqa: F811
+def test_a_provoked_timeline_does_not_stop_it_from_following(site, tmp_path, shows_record, writes):
     """After 1,024 entries, the member has forgotten the state hash at the standby's position."""
     [first], [member] = timelines(site), site.cluster.nodes
     follow(site, member).stop()
@@ -101,7 +103,7 @@ def test_a_provoked_timeline_does_not_stop_it_from_following(site, tmp_path, sho
     wait_until(lambda: site.read() == "current", "it does not follow its member")
 
 
-def test_a_later_history_is_heard_before_its_fork(site, successor, tmp_path):  # noqa: F811
+def test_a_later_history_is_heard_before_its_fork(site, successor, tmp_path):
     [first], [member] = timelines(site), site.cluster.nodes
     follow(site, member, successor).stop()
     shown = freeze(site, tmp_path)
@@ -117,7 +119,7 @@ def test_a_later_history_is_heard_before_its_fork(site, successor, tmp_path):  #
     assert "has everything" not in status(site.standby)
 
 
-def test_a_stale_member_does_not_hide_a_current_one(site, successor, tmp_path):  # noqa: F811
+def test_a_stale_member_does_not_hide_a_current_one(site, successor, tmp_path):
     """Neither the old cluster nor the standby is shown the promotion."""
     [member] = site.cluster.nodes
     wait_archived(site.cluster)
@@ -130,7 +132,7 @@ def test_a_stale_member_does_not_hide_a_current_one(site, successor, tmp_path): 
     assert not is_open(site.standby)
 
 
-def test_a_standby_that_cannot_get_a_revocation_closes_durably(site, tmp_path):  # noqa: F811
+def test_a_standby_that_cannot_get_a_revocation_closes_durably(site, tmp_path):
     """A pending promotion keeps it from applying the member's entries."""
     [member] = site.cluster.nodes
     junk = plant_junk(freeze(site, tmp_path))
@@ -156,7 +158,7 @@ def test_a_standby_that_cannot_get_a_revocation_closes_durably(site, tmp_path): 
     assert "invalid auth token" in refusal["message"]
 
 
-def test_a_deleted_user_cannot_complete_a_promotion(site, tmp_path):  # noqa: F811
+def test_a_deleted_user_cannot_complete_a_promotion(site, tmp_path):
     """The repository lets her promotion go on as soon as the standby could have heard of the deletion."""
     [member] = site.cluster.nodes
     junk = plant_junk(freeze(site, tmp_path))
@@ -171,7 +173,7 @@ def test_a_deleted_user_cannot_complete_a_promotion(site, tmp_path):  # noqa: F8
     wait_until(lambda: is_open(standby), "it does not follow its member again")
 
 
-def test_changes_of_users_do_not_close_a_healthy_standby(site):  # noqa: F811
+def test_changes_of_users_do_not_close_a_healthy_standby(site):
     [member] = site.cluster.nodes
     standby = follow(site, member)
     before = standby.log.count("authentication state changed")
@@ -182,7 +184,7 @@ def test_changes_of_users_do_not_close_a_healthy_standby(site):  # noqa: F811
     assert standby.log.count("authentication state changed") == before
 
 
-def test_a_restore_is_followed_from_its_first_base_backup(site):  # noqa: F811
+def test_a_restore_is_followed_from_its_first_base_backup(site):
     """The member is beyond that base backup by the time the standby hears of the restore."""
     [first], [member] = timelines(site), site.cluster.nodes
     kept = set(site.segments())
@@ -204,7 +206,7 @@ def test_a_restore_is_followed_from_its_first_base_backup(site):  # noqa: F811
 
 
 @pytest.mark.parametrize("event", ["restore", "promotion"])
-def test_a_running_standby_follows_into_a_later_history(site, successor, event):  # noqa: F811
+def test_a_running_standby_follows_into_a_later_history(site, successor, event):
     [first], [member] = timelines(site), site.cluster.nodes
     standby = follow(site, member, successor)
     successor.start().wait_ready()
@@ -220,7 +222,7 @@ def test_a_running_standby_follows_into_a_later_history(site, successor, event):
     wait_until(lambda: f"follows the member at {member.peer_url}" in status(standby), "it follows no member")
 
 
-def test_a_base_backup_does_not_replace_a_longer_log(site):  # noqa: F811
+def test_a_base_backup_does_not_replace_a_longer_log(site):
     """After a crash, the standby's applied state is older than that base backup, and its journal is newer."""
     [member] = site.cluster.nodes
     standby = site.standby
@@ -246,7 +248,7 @@ def test_a_base_backup_does_not_replace_a_longer_log(site):  # noqa: F811
     wait_until(lambda: b"kept" in control(standby, "get", "key", check=False).stdout, "its log is lost")
 
 
-def test_a_restore_that_undoes_a_promotion_with_new_users_is_followed(site, successor):  # noqa: F811
+def test_a_restore_that_undoes_a_promotion_with_new_users_is_followed(site, successor):
     [first], [member] = timelines(site), site.cluster.nodes
     standby = follow(site, member, successor)
     successor.start().wait_ready()
@@ -266,7 +268,7 @@ def test_a_restore_that_undoes_a_promotion_with_new_users_is_followed(site, succ
     wait_until(lambda: site.read() == "current" and is_open(standby), "it stays closed")
 
 
-def test_a_standby_flushes_when_it_enters_a_history(site, successor):  # noqa: F811
+def test_a_standby_flushes_when_it_enters_a_history(site, successor):
     """Otherwise it restarts in the old history, whose members could overwrite its journal."""
     [member] = site.cluster.nodes
     standby = follow(site, member, successor)

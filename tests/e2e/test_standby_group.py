@@ -1,18 +1,17 @@
 """The promoted standby defines the new cluster, whatever the repository has shown the rest of its group."""
+
 import pathlib
 import shutil
 import urllib.request
 
 import pytest
 
-from cluster import Cluster, holdfastctl, wait_until
-from test_recovery import repository, restore_member, wait_archived  # noqa: F401
-from test_standby import has_value
-from test_standby_fence import mirror_of
-from test_standby_link import standbys_of, state
+from harness.backup import restore_member, wait_archived
+from harness.cluster import Cluster, holdfastctl, wait_until
+from harness.standby import has_value, mirror_of, standbys_of, state
 
 
-def timelines(repository):  # noqa: F811
+def timelines(repository):
     return {path.parents[2] for path in pathlib.Path(repository[7:]).glob("*/*/base/*/manifest")}
 
 
@@ -28,14 +27,14 @@ def put(cluster, value, times=1):
 
 
 @pytest.fixture
-def source(repository):  # noqa: F811
+def source(repository):
     with Cluster(1, flags=["--backup-repository", repository]) as cluster:
         put(cluster.start(), "old")
         wait_until(lambda: timelines(repository), "no base backup")
         yield cluster
 
 
-def test_frozen_standbys_do_not_outvote_the_promoted_one(source, repository, tmp_path_factory):  # noqa: F811
+def test_frozen_standbys_do_not_outvote_the_promoted_one(source, repository, tmp_path_factory):
     with standbys_of(repository, repository, size=3) as group:
         first, *frozen = group.nodes
         show(frozen, mirror_of(repository, tmp_path_factory.mktemp("mirror")))
@@ -49,7 +48,7 @@ def test_frozen_standbys_do_not_outvote_the_promoted_one(source, repository, tmp
 
 
 @pytest.mark.parametrize("verb", ["promote", "switch"])
-def test_a_standby_with_another_history_sets_its_data_aside(source, repository, tmp_path_factory, verb):  # noqa: F811
+def test_a_standby_with_another_history_sets_its_data_aside(source, repository, tmp_path_factory, verb):
     """Both restores have the same terms, and the abandoned one has the longer log."""
     [member], [origin] = source.nodes, timelines(repository)
 
@@ -84,7 +83,7 @@ def test_a_standby_with_another_history_sets_its_data_aside(source, repository, 
         holdfastctl(sibling.endpoint, "put", "key", "after")
 
 
-def test_a_late_standby_does_not_join_with_a_sibling_promotion(source, repository, tmp_path_factory):  # noqa: F811
+def test_a_late_standby_does_not_join_with_a_sibling_promotion(source, repository, tmp_path_factory):
     """Both promotions have the same terms and member IDs, and the abandoned one has the longer log."""
     [origin] = timelines(repository)
     source.nodes[0].kill()
@@ -122,7 +121,7 @@ def last_auth_state(node):
     return [line for line in node.log.splitlines() if "authentication state changed" in line][-1]
 
 
-def test_only_a_running_member_confirms_a_place(source, repository):  # noqa: F811
+def test_only_a_running_member_confirms_a_place(source, repository):
     """The archive shows a vacant place in a cluster that is gone, and shows it to another standby, too."""
     with standbys_of(repository, repository, size=3) as group:
         first, second, late = group.start().nodes
@@ -146,7 +145,7 @@ def test_only_a_running_member_confirms_a_place(source, repository):  # noqa: F8
         wait_until(lambda: "it has everything" in state(late), "it does not follow")
 
 
-def test_a_standby_does_not_carry_its_auth_state_into_a_promotion(source, repository):  # noqa: F811
+def test_a_standby_does_not_carry_its_auth_state_into_a_promotion(source, repository):
     with standbys_of(repository, repository, size=3) as group:
         first, *others = group.start().nodes
         for node in [*source.nodes, *others]:

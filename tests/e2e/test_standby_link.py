@@ -1,43 +1,14 @@
 """A standby that knows the members of its cluster reads the log from them, ahead of the archive."""
-import contextlib
 
-from certs import Authority
-from cluster import Cluster, holdfastctl, leader_of, wait_until
-from faults import Writers
-from test_backup import backup  # noqa: F401
-from test_recovery import archived, ctl, metric, repository  # noqa: F401
-from test_standby import has_value, takes_writes
-from test_tls import TlsMember
+from harness.certs import Authority
+from harness.cluster import Cluster, ctl, holdfastctl, leader_of, wait_until
+from harness.faults import Writers
+from harness.metrics import metric
+from harness.standby import away, standbys_of, state, takes_writes, wait_linked, wait_value
+from harness.tls import TlsMember
 
 
-def standbys_of(urls, repository, size=1):  # noqa: F811
-    return Cluster(size, token="standbys", flags=["--standby-of", urls, "--backup-repository", repository])
-
-
-def state(node):
-    return holdfastctl(node.endpoint, "standby", "status", check=False).stdout.decode()
-
-
-def wait_linked(group):
-    for node in group.nodes:
-        wait_until(lambda n=node: "it follows the member at" in state(n), "it follows no member")
-
-
-def wait_value(group, value):
-    for node in group.nodes:
-        wait_until(lambda n=node: has_value(n, "key", value), "it does not follow")
-
-
-@contextlib.contextmanager
-def away(folder):
-    folder.rename(folder.with_suffix(".away"))
-    folder.touch()  # so that nothing can be made there
-    yield
-    folder.unlink()
-    folder.with_suffix(".away").rename(folder)
-
-
-def test_the_last_writes_survive_without_the_archive(archived, repository, tmp_path):  # noqa: F811
+def test_the_last_writes_survive_without_the_archive(archived, repository, tmp_path):
     """The repository is away, then a member, then the whole region."""
     with standbys_of(archived.nodes[0].peer_url, repository, size=3) as group:
         wait_linked(group.start())
@@ -58,7 +29,7 @@ def test_the_last_writes_survive_without_the_archive(archived, repository, tmp_p
         assert "version 2" in ctl("history", "key", "--repository", repository, "--line", first_line)
 
 
-def test_roles_change_and_change_back(archived, repository):  # noqa: F811
+def test_roles_change_and_change_back(archived, repository):
     with standbys_of(archived.peer_urls, repository, size=3) as group:
         for node in archived.nodes:
             node.stop()
@@ -79,7 +50,7 @@ def test_roles_change_and_change_back(archived, repository):  # noqa: F811
             assert "begins again with a new copy" not in node.log
 
 
-def test_a_wrong_url_is_named(archived, repository):  # noqa: F811
+def test_a_wrong_url_is_named(archived, repository):
     """The log names the right ones, so the standby finds its cluster all the same."""
     with Cluster(1, ["--backup-repository", repository + "-other"], token="other") as other:
         wrong = [other.start().nodes[0].peer_url, archived.nodes[0].client_url]
@@ -92,7 +63,7 @@ def test_a_wrong_url_is_named(archived, repository):  # noqa: F811
             assert f"{wrong[0]}: it belongs to another cluster" in state(group.nodes[0])
 
 
-def test_a_standby_that_was_given_https_does_not_fall_back_to_plaintext(archived, repository, tmp_path):  # noqa: F811
+def test_a_standby_that_was_given_https_does_not_fall_back_to_plaintext(archived, repository, tmp_path):
     """The log names http URLs, as it does in a base backup from before a switch to TLS."""
     authority = Authority(str(tmp_path))
     cert, key = authority.sign("standby")
@@ -108,7 +79,7 @@ def test_a_standby_that_was_given_https_does_not_fall_back_to_plaintext(archived
         assert follows not in standby.log
 
 
-def test_the_log_travels_as_it_is_archived(backup, tmp_path):  # noqa: F811
+def test_the_log_travels_as_it_is_archived(backup, tmp_path):
     """Only with a certificate of a member, and encrypted to the standby's key."""
     keys = tmp_path / "standby.keys"
     assert backup.init(flags=["--standby-keys", keys])[0] == 0

@@ -1,4 +1,5 @@
 """An attacker who can write to the repository, but has no key, cannot take a standby back in time."""
+
 import http.client
 import json
 import pathlib
@@ -9,76 +10,17 @@ import grpc
 import pytest
 from etcd3 import etcdrpc as pb
 
-from cluster import HOLDFASTCTL, WAIT_S, Cluster, Node, free_ports, holdfastctl, leader_of, wait_until
-from test_auth import User
-from test_recovery import ctl, metric, wait_archived
+from harness.auth import User
+from harness.backup import wait_archived
+from harness.cluster import (HOLDFASTCTL, WAIT_S, Cluster, Node, control, ctl, free_ports, holdfastctl,
+                             leader_of, wait_until)
+from harness.metrics import metric
+from harness.standby import ALLOW, restore, timelines
 
-RECIPIENT = "age1ql3z7hjy54pw3hyww5ayyfg7zqgvc7w3j2elw8zmrj2kg5sfn9aqmcac8p"
 ROLLED_BACK = "ends before this standby's minimum recovery point"
 NOT_LATER = "is not of a later history"
 AWAITS_MEMBER = "serves clients once a member confirms"
-ALLOW = "--standby-allow-no-auth"
 NO_AUTH = "serves no clients, because authentication is disabled"
-
-
-class Site:
-    """A cluster of one with a signed repository, and a standby that has not started yet."""
-
-    def __init__(self, cluster, root, keys):
-        self.cluster, self.root, self.keys, self.url = cluster, root, keys, f"file://{root}"
-        self.standby = Node("standby", cluster.directory, *free_ports(2), [
-            "--standby-of", self.url, "--backup-repository", self.url, ALLOW, "--backup-keys", str(keys)])
-
-    def strict(self):
-        """The standby, without the operator's word that authentication may be disabled."""
-        self.standby.flags.remove(ALLOW)
-        return self.standby
-
-    def put(self, value):
-        """Each value ends up in a segment of its own."""
-        holdfastctl(self.cluster.endpoints, "put", "key", value)
-        wait_archived(self.cluster)
-
-    def read(self):
-        return holdfastctl(self.standby.endpoint, "get", "--consistency=s", "key",
-                           "--print-value-only", check=False).stdout.decode().strip()
-
-    def demands_a_user(self):
-        return b"user name is empty" in holdfastctl(self.standby.endpoint, "get", "--consistency=s",
-                                                    "key", check=False).stderr
-
-    def segments(self):
-        return sorted(self.root.glob("*/*/log/*.seg"))
-
-    def copies(self):
-        data = pathlib.Path(self.standby.data_dir)
-        return list(data.parent.glob(data.name + ".strayed-*"))
-
-    def enable_auth(self):
-        for words in ["user add root:secret", "user grant-role root root", "auth enable"]:
-            holdfastctl(self.cluster.endpoints, *words.split())
-
-    def fall_behind_a_gap(self):
-        self.standby.wait_ready().stop()
-        self.put("lost")
-        gap = self.segments()[-1]
-        self.put("new")
-        return gap
-
-
-@pytest.fixture
-def site(tmp_path):
-    root, members, standbys = tmp_path / "repository", tmp_path / "members", tmp_path / "standbys"
-    root.mkdir()
-    ctl("backup", "init", "--repository", f"file://{root}", "--keys", members,
-        "--standby-keys", standbys, "--recipient", RECIPIENT)
-    with Cluster(1, flags=["--backup-repository", f"file://{root}",
-                           "--backup-keys", str(members)]) as cluster:
-        made = Site(cluster.start(), root, standbys)
-        made.put("old")
-        wait_until(lambda: list(root.glob("*/*/base/*/manifest")), "no base backup")
-        yield made
-        made.standby.kill()
 
 
 def test_a_damaged_segment_does_not_discard_data(site):
@@ -231,10 +173,6 @@ def test_a_closed_first_copy_is_promoted_through_the_control_socket(site):
     wait_until(lambda: site.read() == "old", "it does not become a cluster")
 
 
-def control(node, *words, **options):
-    return holdfastctl(f"unix://{node.data_dir}/control.sock", *words, **options)
-
-
 def probe(node, path):
     connection = http.client.HTTPConnection(node.address, node.client_port, timeout=WAIT_S)
     connection.request("GET", path)
@@ -364,23 +302,6 @@ def test_the_example_script_lists_only_valid_names(site):
     lines = subprocess.check_output([store, site.root, "list", "", ""], text=True).splitlines()
     assert f"{segment.stat().st_size} {segment.relative_to(site.root)}" in lines
     assert not any("junk" in line or "twice" in line for line in lines)
-
-
-def timelines(site):
-    return {path.parents[2] for path in site.root.glob("*/*/base/*/manifest")}
-
-
-def restore(site, timeline):
-    """Returns the new timeline, once it has a base backup."""
-    node, before = site.cluster.nodes[0], timelines(site)
-    node.kill()
-    shutil.rmtree(node.data_dir)
-    ctl("restore", "--repository", site.url, "--keys", site.keys, "--line", timeline.name,
-        "--data-dir", node.data_dir, "--name", node.name, "--initial-advertise-peer-urls", node.peer_url,
-        "--initial-cluster", f"{node.name}={node.peer_url}", "--initial-cluster-token", "test")
-    node.start().wait_ready()
-    wait_until(lambda: timelines(site) - before, "no base backup")
-    return (timelines(site) - before).pop()
 
 
 def test_an_undone_promotion_is_left_and_never_comes_back(site, tmp_path):

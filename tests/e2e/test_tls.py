@@ -6,34 +6,14 @@ import ssl
 
 import pytest
 
-from certs import Authority
-from cluster import BUILD, WAIT_S, Cluster, Node, free_ports, holdfastctl, run
-
-
-class TlsNode(Node):
-    """Its clients speak TLS."""
-
-    @property
-    def client_url(self):
-        return f"https://127.0.0.1:{self.client_port}"
-
-
-class TlsMember(TlsNode):
-    """So do the other members."""
-
-    @property
-    def peer_url(self):
-        return f"https://127.0.0.1:{self.peer_port}"
+from harness.certs import Authority
+from harness.cluster import BUILD, WAIT_S, Cluster, free_ports, holdfastctl, run
+from harness.tls import MixedNode, TlsMember, TlsNode, server_flags
 
 
 @pytest.fixture(name="authority")
 def an_authority(tmp_path):
     return Authority(str(tmp_path))
-
-
-def server_flags(authority, *more):
-    cert, key = authority.sign("server")
-    return ["--cert-file", cert, "--key-file", key, *more]
 
 
 def ctl(node, *arguments, check=True, env=None):
@@ -59,14 +39,6 @@ def test_clients_are_served(authority):
         page = run(["curl", "-sS", "--cacert", authority.cert, f"{node.client_url}/health"])
         assert b'"health":"true"' in page.stdout
         node.stop()
-
-
-class MixedNode(TlsNode):
-    """One address for both schemes."""
-
-    def command(self):
-        urls = f"http://{self.endpoint},{self.client_url}"
-        return [*super().command(), "--listen-client-urls", urls]
 
 
 def test_the_host_whitelist_applies_to_plaintext_on_a_port_with_both_schemes(authority):

@@ -4,8 +4,8 @@ import shutil
 
 from etcd3 import etcdrpc as pb
 
-from cluster import Cluster, holdfastctl
-from test_auth import BAD_TOKEN, FLAGS, User, users_make
+from harness.auth import BAD_TOKEN, FLAGS, User, users_make
+from harness.cluster import Cluster, holdfastctl
 
 JWT = [*FLAGS, "--auth-token", "jwt,sign-method=RS256,priv-key=tests/fixtures/jwt/rsa.pem,ttl=10m"]
 

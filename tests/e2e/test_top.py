@@ -6,8 +6,8 @@ import re
 
 import pytest
 
-from cluster import HOLDFASTCTL, Cluster, holdfastctl, wait_until
-from faults import FAST
+from harness.cluster import HOLDFASTCTL, Cluster, holdfastctl, wait_until
+from harness.faults import FAST
 
 
 @pytest.fixture(scope="module")

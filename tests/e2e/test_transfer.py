@@ -2,8 +2,8 @@
 
 import pytest
 
-from cluster import Cluster, etcdctl, holdfastctl, leader_of, status
-from rpc import Client
+from harness.cluster import Cluster, etcdctl, holdfastctl, leader_of, status
+from harness.rpc import Client
 
 
 @pytest.fixture(scope="module")

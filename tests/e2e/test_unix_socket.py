@@ -2,7 +2,7 @@
 
 import os
 
-from cluster import Cluster, Node, etcdctl, holdfastctl
+from harness.cluster import Cluster, Node, etcdctl, holdfastctl
 
 
 class UnixNode(Node):

@@ -11,8 +11,8 @@ import grpc
 import pytest
 from etcd3 import etcdrpc as pb
 
-from cluster import Cluster
-from rpc import DEADLINE_S, Client, Delete, Put, prefix_end, txn
+from harness.cluster import Cluster
+from harness.rpc import DEADLINE_S, Client, Delete, Put, prefix_end, txn
 
 PUT, DELETE = 0, 1
 NOPUT, NODELETE = 0, 1

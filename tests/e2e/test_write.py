@@ -5,10 +5,9 @@ import random
 import pytest
 from etcd3 import etcdrpc as pb
 
-from cluster import Cluster
-from rpc import Client, Compare, Delete, Put, Range, Txn, op, prefix_end, txn
-from test_hostile import DATA, Attacker, fields, message
-from test_limits import raw, read_exactly
+from harness.cluster import Cluster
+from harness.http2 import DATA, Attacker, fields, message, raw, read_exactly
+from harness.rpc import Client, Compare, Delete, Put, Range, Txn, op, prefix_end, txn
 
 EQUAL, GREATER, LESS, NOT_EQUAL = range(4)
 NO_KEY = ("INVALID_ARGUMENT", "etcdserver: key not found")

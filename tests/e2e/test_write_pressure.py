@@ -9,11 +9,11 @@ import grpc
 import pytest
 from etcd3 import etcdrpc as pb
 
-from cluster import HOLDFASTCTL, WAIT_S, Cluster, leader_of, run, wait_until
-from rpc import Client, Compare, Delete, Put, Range, txn
-from test_budgets import PASSWORDS, connect, login, post
-from test_full_disk import on_small_disks, restart_and_recover
-from test_hostile import metric
+from harness.cluster import HOLDFASTCTL, WAIT_S, Cluster, leader_of, run, wait_until
+from harness.disks import on_small_disks, restart_and_recover
+from harness.gateway import PASSWORDS, connect, login, post
+from harness.metrics import metric
+from harness.rpc import Client, Compare, Delete, Put, Range, txn
 
 
 def put_keys(client, count, metadata=None):
@@ -28,12 +28,12 @@ def test_a_long_read_does_not_let_deletes_fill_the_disk():
             put_keys(client, 64000)
             nothing = Range(key=b"m/", range_end=b"m0", min_mod_revision=1 << 40)
             read = client.kv.Txn.future(txn(success=[txn(success=[nothing] * 60)] * 60))
-            wait_until(lambda: metric(node, "read_jobs_running") == 1)
+            wait_until(lambda: metric(node, "holdfast_read_jobs_running") == 1)
             for _ in range(300):
                 client.delete(bytes(1500000))
             assert "its reads were aborted: the disk is nearly full" in read.exception(WAIT_S).details()
         assert "aborted long reads" in node.log
-        wait_until(lambda: metric(node, "low_disk_reads_aborted_total") == 1)
+        wait_until(lambda: metric(node, "holdfast_low_disk_reads_aborted_total") == 1)
         restart_and_recover(cluster)
 
 
@@ -72,7 +72,7 @@ def test_others_overtake_a_flood_of_expensive_writes():
         with Client(follower.endpoint) as client, Client(follower.endpoint, [("other", 1)]) as other:
             put_keys(client, 40000, mallory)
             flood = [client.kv.Txn.future(scan, metadata=mallory) for _ in range(2000)]
-            wait_until(lambda: metric(follower, "calls_open") > 1000, "the flood does not arrive")
+            wait_until(lambda: metric(follower, "holdfast_calls_open") > 1000, "the flood does not arrive")
             other.send(scan, metadata=ben)
             other.send(scan, metadata=root)
             run([HOLDFASTCTL, "--socket", follower.data_dir, "user", "delete", "mallory"])
@@ -95,7 +95,7 @@ def test_large_writes_at_every_member_do_not_stall_commits():
         run([HOLDFASTCTL, "--socket", leader.data_dir, "user", "delete", "mallory"])
         for call in flood:
             call.code()
-        assert metric(leader, "raft_refused_total") == 0, "batches were encoded in vain"
+        assert metric(leader, "holdfast_raft_refused_total") == 0, "batches were encoded in vain"
 
 
 def test_root_overtakes_forwarded_writes_that_are_slow_to_decode():
@@ -112,9 +112,9 @@ def test_root_overtakes_forwarded_writes_that_are_slow_to_decode():
 
         def send(method, request, metadata):
             """Beyond her budget, mallory's calls are refused."""
-            before = metric(follower, "server_proposals_pending", "etcd_")
+            before = metric(follower, "etcd_server_proposals_pending")
             call = method.future(request, metadata=metadata)
-            wait_until(lambda: call.done() or metric(follower, "server_proposals_pending", "etcd_") > before)
+            wait_until(lambda: call.done() or metric(follower, "etcd_server_proposals_pending") > before)
             return call
         leader.signal(signal.SIGSTOP)
         try:
@@ -135,12 +135,12 @@ def test_a_follower_limits_the_writes_whose_reads_it_has_to_carry_out():
         reading = txn(success=[Put(key=b"m/x", value=bytes(1000)), Range(key=b"m/", range_end=b"m0")])
         client = stack.enter_context(Client(follower.endpoint))
         client.send(reading, metadata=mallory)
-        before = metric(follower, "peer_sent_bytes_total", "etcd_network_")
+        before = metric(follower, "etcd_network_peer_sent_bytes_total")
         leader.signal(signal.SIGSTOP)
         try:
             flood = [client.kv.Txn.future(reading, metadata=mallory) for _ in range(600)]
-            wait_until(lambda: metric(follower, "server_proposals_pending", "etcd_") == 600)
-            assert metric(follower, "peer_sent_bytes_total", "etcd_network_") - before < 300 * 1100
+            wait_until(lambda: metric(follower, "etcd_server_proposals_pending") == 600)
+            assert metric(follower, "etcd_network_peer_sent_bytes_total") - before < 300 * 1100
         finally:
             leader.signal(signal.SIGCONT)
         assert all(call.code() == grpc.StatusCode.OK for call in flood)

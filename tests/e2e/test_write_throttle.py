@@ -7,16 +7,12 @@ import time
 import pytest
 from etcd3 import etcdrpc as pb
 
-from cluster import WAIT_S, Cluster, leader_of, status, wait_until
-from faults import SlowLink
-from rpc import Client, Put, Range
-from test_alarm import alarm
-from test_audit import events
-from test_auth import FLAGS, READWRITE, User, permit, users_make
-from test_budget_charges import LOCK, lock_request, watches
-from test_full_disk import send_all
-from test_memory import MB
-from test_slow_link import FarNode
+from harness.auth import FLAGS, READWRITE, User, events, permit, users_make
+from harness.cluster import WAIT_S, Cluster, leader_of, status, wait_until
+from harness.faults import FarNode, SlowLink
+from harness.locks import LOCK, lock_request
+from harness.metrics import MB, watches
+from harness.rpc import Client, Put, Range, alarm, send_all
 
 PATIENT = ["--election-timeout=3000"]
 LARGE_DELETE = pb.DeleteRangeRequest(key=bytes(MB))

@@ -11,7 +11,7 @@ import shutil
 import signal
 import subprocess
 
-from cluster import BUILD, WAIT_S, run, wait_until
+from harness.cluster import BUILD, WAIT_S, run, wait_until
 
 ROOT = pathlib.Path(BUILD, "debian")
 # What a server has before Holdfast comes.

@@ -7,10 +7,10 @@ import shutil
 
 import pytest
 
-from cluster import wait_until
+from debs import older, package
+from harness.cluster import wait_until
+from harness.disks import damage_store
 from machines import booted
-from test_bad_start import damage_store
-from test_package import older, package
 
 DOCS = pathlib.Path(__file__).resolve().parents[2] / "docs"
 CONFIGURATION = "/etc/holdfast/holdfast.yaml"

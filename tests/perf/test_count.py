@@ -1,12 +1,8 @@
 """What is counted of a profile, the baseline's file, and what counts as a change."""
-import pathlib
-import sys
 
 import pytest
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent))
 import count as counting
-
 
 PROFILE = """\
 events: Ir

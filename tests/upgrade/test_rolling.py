@@ -3,18 +3,15 @@ all the time, and nothing that was acknowledged is lost.
 
 HOLDFAST_OLD is the folder with the old version's programs; tests/upgrade/run builds them.
 """
+
 import json
 import os
-import pathlib
-import sys
 
 import pytest
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "e2e"))
-
-from cluster import Cluster, HOLDFASTCTL, HOLDFASTD, Node, holdfastctl, run, wait_until
-from faults import Writers
-from test_recovery import revision_of, wait_archived
+from harness.backup import wait_archived
+from harness.cluster import HOLDFASTCTL, HOLDFASTD, Cluster, Node, holdfastctl, revision_of, run, wait_until
+from harness.faults import Writers
 
 OLD = os.path.join(os.environ["HOLDFAST_OLD"], "holdfastd")
 OLD_CTL = os.path.join(os.environ["HOLDFAST_OLD"], "holdfastctl")

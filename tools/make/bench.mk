@@ -37,10 +37,10 @@ perf-check: deps ## compare instruction counts with the baseline (needs valgrind
 measure: SECONDS := 30
 measure: KEYS    := 1000000
 measure: e2e-tools ## the cost of an idle cluster, and startup time with KEYS=1000000
-	@HOLDFAST_BUILD=$(B) $(PYTHON) tests/e2e/measure.py $(SECONDS) $(KEYS)
+	@HOLDFAST_BUILD=$(B) tests/e2e/measure.py $(SECONDS) $(KEYS)
 
 crowds: e2e-tools ## a million watches, 100,000 expiring leases, 500 logins a second: T=NAME
-	@HOLDFAST_BUILD=$(B) $(PYTHON) tests/e2e/crowds.py $(T)
+	@HOLDFAST_BUILD=$(B) tests/e2e/crowds.py $(T)
 
 full-size: e2e-tools ## replace, snapshot, restore and migrate 1 GB under load: T=NAME
-	@HOLDFAST_BUILD=$(B) $(PYTHON) tests/e2e/full_size.py $(T)
+	@HOLDFAST_BUILD=$(B) tests/e2e/full_size.py $(T)

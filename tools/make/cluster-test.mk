@@ -9,10 +9,10 @@ crash-loop: ROUNDS := 100
 crash-loop: NODES  := 3
 crash-loop: SEED   := 1
 crash-loop: e2e-tools ## kill all members at once under load: ROUNDS=100 NODES=3
-	@HOLDFAST_BUILD=$(B) $(PYTHON) tests/e2e/crash_loop.py $(ROUNDS) $(NODES) $(SEED)
+	@HOLDFAST_BUILD=$(B) tests/e2e/crash_loop.py $(ROUNDS) $(NODES) $(SEED)
 
 disaster: e2e-tools ## lose all disks under load, and restore from the archive
-	@HOLDFAST_BUILD=$(B) $(PYTHON) tests/e2e/disaster.py
+	@HOLDFAST_BUILD=$(B) tests/e2e/disaster.py
 
 netns: ZONES := aabbc
 netns: e2e-tools ## measure failover when a zone, a host or a link fails: ZONES=aabbc T=NAME

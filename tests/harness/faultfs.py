@@ -11,7 +11,7 @@ import tempfile
 
 import pytest
 
-from cluster import BUILD
+from harness.cluster import BUILD
 
 PROGRAM = os.path.join(BUILD, "tests", "faultfs", "faultfs")
 

@@ -5,7 +5,7 @@ import os
 import signal
 import subprocess
 
-from cluster import BUILD
+from harness.cluster import BUILD
 
 BENCH = os.path.join(BUILD, "holdfast-bench")
 

@@ -17,7 +17,7 @@ import threading
 import time
 import urllib.request
 
-from small_machine import confined
+from harness.small_machine import confined
 
 BUILD = os.path.abspath(os.environ.get("HOLDFAST_BUILD", "build"))
 HOLDFASTD = os.path.join(BUILD, "holdfastd")
@@ -274,3 +274,27 @@ def leader_of(cluster):
                 if s["header"]["member_id"] == leader:
                     return n
     raise AssertionError("no leader that all nodes agree on")
+
+
+def ctl(*arguments, check=True):
+    out = run([HOLDFASTCTL, *arguments], check=check)
+    return out.stdout.decode() + out.stderr.decode()
+
+
+def control(node, *words, **options):
+    return holdfastctl(f"unix://{node.data_dir}/control.sock", *words, **options)
+
+
+def keys_of(endpoint):
+    reply = json.loads(etcdctl(endpoint, "get", "", "--prefix", "-w", "json").stdout)
+    return [(kv["key"], kv["value"], kv["create_revision"], kv["mod_revision"], kv["version"])
+            for kv in reply.get("kvs", [])]
+
+
+def revision_of(endpoint):
+    return json.loads(etcdctl(endpoint, "get", "x", "-w", "json").stdout)["header"]["revision"]
+
+
+class NewEtcd(Etcd):
+    """3.7, where `make peers` has built it."""
+    program = os.path.join("build", "peers", "etcd")

@@ -3,7 +3,6 @@
 import os
 import subprocess
 
-
 BOOKS = """[ca]
 default_ca = ours
 [ours]

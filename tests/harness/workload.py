@@ -3,7 +3,7 @@ they meet each other, and every kind of bad one now and then."""
 
 import random
 
-from rpc import Compaction, Compare, Delete, Op, Put, Range, Txn, op
+from harness.rpc import Compaction, Compare, Delete, Op, Put, Range, Txn, op
 
 # Short, binary, with NULs, and longer than LMDB's own keys can be, with the difference at the end.
 KEYS = [b"a", b"a\0", b"a\0\0", b"a\0b", b"aa", b"ab", b"b", b"b\xff", b"b\xff\xff", b"c", b"\0",

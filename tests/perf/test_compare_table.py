@@ -1,11 +1,6 @@
 """The table of make bench-compare, made of results that are written down here."""
 
-import os
-import sys
-
 import pytest
-
-sys.path.insert(0, os.path.join(os.path.dirname(__file__), "..", "perf"))
 
 import judge
 import plot

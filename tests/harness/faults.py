@@ -14,7 +14,7 @@ import grpc
 import pytest
 from etcd3 import etcdrpc
 
-from cluster import BUILD, WAIT_S
+from harness.cluster import BUILD, WAIT_S, Node, free_ports
 
 WRITERS = os.path.join(BUILD, "tests", "e2e", "writers")
 
@@ -246,3 +246,17 @@ def cpu_seconds(node):
     with open(f"/proc/{node.process.pid}/stat", encoding="ascii") as stat:
         fields = stat.read().rsplit(")", 1)[1].split()
     return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
+
+
+class FarNode(Node):
+    """Others reach it by a slow link."""
+
+    def __init__(self, *arguments):
+        super().__init__(*arguments)
+        self.listen_port = free_ports(1)[0]
+
+    def command(self):
+        near = f"http://127.0.0.1:{self.listen_port}"
+        words = super().command()
+        words[words.index("--listen-peer-urls") + 1] = near
+        return words

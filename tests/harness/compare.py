@@ -1,6 +1,6 @@
 """Whether two servers gave the same reply to the same request, field by field."""
 
-from rpc import Range, Txn
+from harness.rpc import Range, Txn
 
 # Go's sort keeps the order of equal elements up to this many; past it, ties may come in any order.
 STABLE_SORT_MAX = 12

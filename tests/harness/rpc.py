@@ -4,7 +4,7 @@ library makes of it."""
 import grpc
 from etcd3 import etcdrpc as pb
 
-from cluster import WAIT_S
+from harness.cluster import WAIT_S
 
 DEADLINE_S = WAIT_S  # for a reply that must come
 Range, Put, Delete = pb.RangeRequest, pb.PutRequest, pb.DeleteRangeRequest
@@ -85,3 +85,15 @@ class Client:
 
     def revision(self):
         return self.range(b"\0").header.revision
+
+
+def alarm(node, action, kind, member=0):
+    with Client(node.endpoint) as client:
+        request = pb.AlarmRequest(action=action, memberID=member, alarm=kind)
+        return client.maintenance.Alarm(request, timeout=WAIT_S).alarms
+
+
+def send_all(method, requests):
+    """Pipelines the requests, and returns how many succeeded."""
+    calls = [method.future(request, timeout=WAIT_S) for request in requests]
+    return sum(call.code() == grpc.StatusCode.OK for call in calls)

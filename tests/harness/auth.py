@@ -1,0 +1,76 @@
+"""Clients that authenticate, a standard set of users and roles, and the audit log."""
+
+import json
+
+import grpc
+import pytest
+from etcd3 import etcdrpc as pb
+
+from harness.rpc import DEADLINE_S, Client
+
+FLAGS = ["--bcrypt-cost", "4"]
+EMPTY = ("INVALID_ARGUMENT", "etcdserver: user name is empty")
+DENIED = ("PERMISSION_DENIED", "etcdserver: permission denied")
+BAD_TOKEN = ("UNAUTHENTICATED", "etcdserver: invalid auth token")
+READ, WRITE, READWRITE = 0, 1, 2
+
+
+class User(Client):
+    """A client that sends a token with each call."""
+
+    def __init__(self, endpoint, name=None, password=None, options=()):
+        super().__init__(endpoint, options)
+        self.auth = pb.AuthStub(self.channel)
+        self.lease = pb.LeaseStub(self.channel)
+        self.watch = pb.WatchStub(self.channel)
+        self.metadata = []
+        if name:
+            request = pb.AuthenticateRequest(name=name, password=password)
+            token = self.auth.Authenticate(request, timeout=DEADLINE_S).token
+            self.metadata = [("token", token)]
+
+    def send(self, request, timeout_s=DEADLINE_S, metadata=None):
+        return super().send(request, timeout_s, metadata or self.metadata)
+
+    def call(self, method, request):
+        return method(request, timeout=DEADLINE_S, metadata=self.metadata)
+
+    def fails(self, method, request):
+        with pytest.raises(grpc.RpcError) as refused:
+            self.call(method, request)
+        return refused.value.code().name, refused.value.details()
+
+    def watch_reason(self, **create):
+        """Why the watch is refused; empty if it is not."""
+        request = pb.WatchRequest(create_request=pb.WatchCreateRequest(**create))
+        stream = self.watch.Watch(iter([request]), timeout=DEADLINE_S, metadata=self.metadata)
+        answer = next(stream)
+        stream.cancel()
+        assert answer.created and answer.canceled == bool(answer.cancel_reason)
+        return answer.cancel_reason
+
+
+def permit(root, role, kind, key, range_end=b""):
+    permission = pb.AuthRoleGrantPermissionRequest(name=role)
+    permission.perm.permType, permission.perm.key, permission.perm.range_end = kind, key, range_end
+    root.call(root.auth.RoleGrantPermission, permission)
+
+
+def users_make(endpoint):
+    """root; ann, who reads r* and writes w*, and both for the key "both"."""
+    nobody = User(endpoint)
+    for name in ("root", "ann"):
+        nobody.call(nobody.auth.UserAdd, pb.AuthUserAddRequest(name=name, password=name + "'s"))
+        nobody.call(nobody.auth.RoleAdd, pb.AuthRoleAddRequest(name=name))
+        nobody.call(nobody.auth.UserGrantRole, pb.AuthUserGrantRoleRequest(user=name, role=name))
+    permit(nobody, "ann", READ, b"r", b"s")
+    permit(nobody, "ann", WRITE, b"w", b"x")
+    permit(nobody, "ann", READWRITE, b"both")
+    nobody.call(nobody.auth.AuthEnable, pb.AuthEnableRequest())
+    return nobody
+
+
+def events(path, method):
+    with open(path, encoding="utf-8") as log:
+        lines = [json.loads(line) for line in log if line.endswith("\n")]  # the last is being written
+    return [line for line in lines if line.get("method", "").endswith(method)]

@@ -1,0 +1,85 @@
+"""Backup repositories: creating one, waiting for the archiver, and restoring from it."""
+
+import subprocess
+import time
+
+from harness.cluster import HOLDFASTCTL, ctl, leader_of, run, status, wait_until
+from harness.faults import Rpc
+from harness.metrics import metric
+
+BUMP = 1_000_000_000
+RECIPIENT = "age1ql3z7hjy54pw3hyww5ayyfg7zqgvc7w3j2elw8zmrj2kg5sfn9aqmcac8p"
+
+
+class Backup:
+    """A folder, and the keys that `backup init` makes for it."""
+
+    def __init__(self, folder):
+        self.root = folder / "repository"
+        self.root.mkdir()
+        self.url = f"file://{self.root}"
+        self.members = folder / "members.keys"
+        self.recovery = folder / "recovery.key"
+        self.recovery.touch(0o600)
+
+    def init(self, answer=lambda key: key, flags=()):
+        """Types in what `answer` makes of the recovery key."""
+        with subprocess.Popen(
+                [HOLDFASTCTL, "backup", "init", "--repository", self.url, "--keys", self.members,
+                 *flags],
+                stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
+                text=True) as asked:
+            lines = [asked.stdout.readline()]
+            while not lines[-1].startswith("AGE-SECRET-KEY-1"):
+                assert lines[-1], lines
+                lines.append(asked.stdout.readline())
+            self.recovery.write_text("".join(lines[-3:]))
+            said, _ = asked.communicate(answer(lines[-1]))
+        return asked.returncode, said
+
+    def ctl(self, *words, keys=None, check=True):
+        out = run([HOLDFASTCTL, *words, "--repository", self.url, "--keys", keys or self.recovery],
+                  check=check)
+        return out.stdout.decode() + out.stderr.decode()
+
+    def all_keys(self):
+        both = self.root.parent / "all.keys"
+        both.touch(0o600)
+        both.write_text(self.recovery.read_text() + self.members.read_text())
+        return both
+
+    def segments(self):
+        return sorted(self.root.glob("*/*/log/*.seg"))
+
+
+def wait_archived(cluster):
+    """Until the archive has every change that was made before."""
+    leader = leader_of(cluster)
+    asked = time.monotonic()
+
+    def has_all():
+        passed_s = time.monotonic() - asked
+        return metric(leader, "holdfast_archive_behind_seconds") <= passed_s
+    wait_until(has_all, "the archive stays behind")
+
+
+def restore_member(node, repository, *moment):
+    """Makes the data directory of a new cluster's member."""
+    return ctl("restore", "--repository", repository, *moment, "--name", node.name, "--data-dir",
+               node.data_dir, "--initial-advertise-peer-urls", node.peer_url, "--initial-cluster",
+               node.flags[1], "--initial-cluster-token", node.flags[3])
+
+
+def fill(node, prefix, count):
+    with Rpc(node) as rpc:
+        for i in range(count):
+            rpc.put(f"{prefix}{i:03}".encode(), f"text {i}".encode())
+
+
+def obstruct_log(timeline, node):
+    """Plants a directory at every name that the next segment can have."""
+    for index in range(1, status(node)["raftIndex"] + 10):
+        try:
+            (timeline / "log" / f"{index:020}.seg").mkdir(parents=True)
+        except FileExistsError:
+            pass

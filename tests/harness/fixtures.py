@@ -1,0 +1,83 @@
+"""The fixtures that several test modules use. tests/e2e/conftest.py loads them as a plugin.
+
+The tests of a module share `cluster`, so a test that breaks a member starts its own.
+"""
+
+import pytest
+
+from harness.backup import RECIPIENT, Backup, fill, wait_archived
+from harness.cluster import Cluster, ctl, holdfastctl, wait_until
+from harness.rpc import Client
+from harness.standby import Site, standby_of
+
+
+@pytest.fixture(scope="module", params=[1, 3], ids=["one", "three"])
+def cluster(request):
+    with Cluster(request.param) as made:
+        yield made.start()
+
+
+@pytest.fixture(scope="module")
+def client(cluster):
+    """Talks to the node that was started last: in a cluster, not always the leader."""
+    with Client(cluster.nodes[-1].endpoint) as made:
+        yield made
+
+
+@pytest.fixture
+def prefix(request):
+    """Keys of this test alone, so that tests can share a cluster."""
+    return request.node.name.encode() + b"/"
+
+
+@pytest.fixture
+def repository(tmp_path):
+    return f"file://{tmp_path}"
+
+
+@pytest.fixture
+def archived(repository):
+    """Three members whose log is archived."""
+    with Cluster(3, flags=["--backup-repository", repository]) as made:
+        yield made.start()
+
+
+@pytest.fixture
+def backup(tmp_path):
+    return Backup(tmp_path)
+
+
+@pytest.fixture
+def saved(backup):
+    """A cluster that is archived with keys."""
+    assert backup.init()[0] == 0
+    with Cluster(1, flags=["--backup-repository", backup.url, "--backup-keys",
+                           str(backup.members)]) as made:
+        made.start()
+        holdfastctl(made.endpoints, "put", "app/name", "a secret")
+        wait_archived(made)
+        yield made
+
+
+@pytest.fixture
+def standby(archived, repository):
+    """A copy of the archived cluster, with some keys in it."""
+    fill(archived.nodes[0], "key", 20)
+    node = standby_of(archived, repository, "standby")
+    yield node
+    node.kill()
+
+
+@pytest.fixture
+def site(tmp_path):
+    root, members, standbys = tmp_path / "repository", tmp_path / "members", tmp_path / "standbys"
+    root.mkdir()
+    ctl("backup", "init", "--repository", f"file://{root}", "--keys", members,
+        "--standby-keys", standbys, "--recipient", RECIPIENT)
+    with Cluster(1, flags=["--backup-repository", f"file://{root}",
+                           "--backup-keys", str(members)]) as cluster:
+        made = Site(cluster.start(), root, standbys)
+        made.put("old")
+        wait_until(lambda: list(root.glob("*/*/base/*/manifest")), "no base backup")
+        yield made
+        made.standby.kill()

@@ -1,0 +1,27 @@
+"""HTTP/1.1 requests, each on a connection of its own."""
+
+import base64
+import http.client
+import json
+
+from harness.cluster import WAIT_S
+
+
+def ask(port, path, method="GET", body=None, headers=None):
+    """Status, headers and body of one request."""
+    connection = http.client.HTTPConnection("127.0.0.1", port, timeout=WAIT_S)
+    try:
+        connection.request(method, path, body, headers or {})
+        response = connection.getresponse()
+        return response.status, response.headers, response.read().decode()
+    finally:
+        connection.close()
+
+
+def post(node, path, request):
+    status, _, body = ask(node.client_port, path, "POST", json.dumps(request))
+    return status, json.loads(body)
+
+
+def b64(text):
+    return base64.b64encode(text).decode()

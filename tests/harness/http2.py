@@ -1,0 +1,122 @@
+"""Raw HTTP/2 frames, for clients that misbehave in ways that no gRPC library allows."""
+
+import contextlib
+import socket
+import struct
+
+from harness.cluster import WAIT_S
+
+PREFACE = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
+SETTINGS, PING, GOAWAY = 4, 6, 7
+
+
+def frame(kind, payload=b"", flags=0, stream=0):
+    return struct.pack(">I", len(payload))[1:] + bytes([kind, flags]) + struct.pack(
+        ">I", stream) + payload
+
+
+@contextlib.contextmanager
+def raw(node):
+    with socket.create_connection(("127.0.0.1", node.client_port), timeout=WAIT_S) as s:
+        yield s
+
+
+def read_all(s):
+    """Until the node closes; a reset counts as a close."""
+    data = b""
+    with contextlib.suppress(ConnectionResetError):
+        while piece := s.recv(65536):
+            data += piece
+    return data
+
+
+def read_exactly(s, size):
+    data = b""
+    while len(data) < size:
+        piece = s.recv(size - len(data))
+        assert piece, "closed early"
+        data += piece
+    return data
+
+
+DATA, HEADERS, RESET, WINDOW_UPDATE = 0, 1, 3, 8
+END_STREAM, ACK, END_HEADERS = 1, 1, 4
+POST, HTTP = b"\x83", b"\x86"
+
+
+def field(name, value):
+    return bytes([0, len(name)]) + name + bytes([len(value)]) + value
+
+
+def path(method):
+    return field(b":path", b"/etcdserverpb." + method.encode())
+
+
+GRPC = field(b"content-type", b"application/grpc")
+
+
+def fields(method):
+    return POST + HTTP + path(method) + GRPC
+
+
+def message(request):
+    return struct.pack(">BI", 0, request.ByteSize()) + request.SerializeToString()
+
+
+class Attacker:
+    """One connection. It never opens its windows, so it takes 64 KiB of answers and no more."""
+
+    def __init__(self, socket):
+        self.socket = socket
+        self.stream = -1  # the newest
+        self.resets = {}
+        self.data = b""  # of all streams
+        self.send(PREFACE)
+
+    def send(self, frames):
+        """Returns when the node has handled them."""
+        self.socket.sendall(frames + frame(SETTINGS))
+        while True:
+            head = read_exactly(self.socket, 9)
+            payload = read_exactly(self.socket, int.from_bytes(head[:3], "big"))
+            if head[3] == RESET:
+                self.resets[int.from_bytes(head[5:], "big")] = int.from_bytes(payload, "big")
+            if head[3] == DATA:
+                self.data += payload
+            if (head[3], head[4]) == (SETTINGS, ACK):
+                return
+
+    def frames(self, headers, body=None):
+        """Of one more call. Without a body its request does not end."""
+        self.stream += 2
+        end = b"" if body is None else frame(DATA, body, END_STREAM, self.stream)
+        return frame(HEADERS, headers, END_HEADERS, self.stream) + end
+
+    def call(self, count, headers, body=None):
+        self.send(b"".join(self.frames(headers, body) for _ in range(count)))
+
+    def ask(self, count, method, request):
+        self.call(count, fields(method), message(request))
+
+    def reset_all(self):
+        self.send(b"".join(frame(RESET, struct.pack(">I", 8), 0, stream)
+                           for stream in range(1, self.stream + 1, 2)))
+
+
+class Scene(contextlib.ExitStack):
+    """The attackers' connections stay open until it ends."""
+
+    def __init__(self, node):
+        super().__init__()
+        self.node = node
+
+    def socket(self):
+        return self.enter_context(raw(self.node))
+
+    def attacker(self):
+        return Attacker(self.socket())
+
+
+def attacker(stack, node, source="127.0.0.1"):
+    return Attacker(stack.enter_context(
+        socket.create_connection(("127.0.0.1", node.client_port), WAIT_S, (source, 0))))

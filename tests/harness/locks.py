@@ -1,0 +1,50 @@
+"""The Lock and Election services."""
+
+import grpc
+import pytest
+
+from harness.protobuf import bytes_field, number_field, numbers, read_fields
+from harness.rpc import DEADLINE_S
+
+LOCK = "/v3lockpb.Lock/Lock"
+
+
+def lock_request(name, lease):
+    return b"\x0a" + number_field(0, len(name))[1:] + name + number_field(2, lease)
+
+
+class Service:
+    """Calls with messages as they stand on the wire: python3-etcd3 has no stubs for them."""
+
+    def __init__(self, client):
+        self.client = client
+
+    def call(self, path, request, timeout_s=DEADLINE_S):
+        answer = self.client.channel.unary_unary(path)(request, timeout=timeout_s)
+        return dict(read_fields(answer))
+
+    def refused(self, path, request, **how):
+        with pytest.raises(grpc.RpcError) as refused:
+            self.call(path, request, **how)
+        return refused.value.code().name, refused.value.details()
+
+    def lease(self, ttl_s=60):
+        answer = self.client.channel.unary_unary("/etcdserverpb.Lease/LeaseGrant")(
+            number_field(1, ttl_s), timeout=DEADLINE_S)
+        return next(value for number, value in numbers(answer) if number == 2)
+
+    def revoke(self, lease):
+        self.call("/etcdserverpb.Lease/LeaseRevoke", number_field(1, lease))
+
+    def lock(self, name, lease=0, **how):
+        """The key that holds it."""
+        return self.call("/v3lockpb.Lock/Lock", bytes_field(1, name) + number_field(2, lease),
+                         **how)[2]
+
+    def unlock(self, key):
+        self.call("/v3lockpb.Lock/Unlock", bytes_field(1, key))
+
+    def campaign(self, name, value, lease):
+        """The LeaderKey, as it is to be sent back."""
+        return self.call("/v3electionpb.Election/Campaign",
+                         bytes_field(1, name) + number_field(2, lease) + bytes_field(3, value))[2]

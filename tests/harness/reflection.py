@@ -1,0 +1,20 @@
+"""The gRPC server reflection service."""
+
+from google.protobuf import descriptor_pb2
+
+from harness.cluster import WAIT_S
+from harness.protobuf import read_fields
+
+
+def ask(client, version, *requests):
+    """For each request the answer: (number, payload) of its field."""
+    stream = client.channel.stream_stream(
+        f"/grpc.reflection.{version}.ServerReflection/ServerReflectionInfo")
+    return [next(f for f in read_fields(answer) if f[0] > 2)
+            for answer in stream(iter(requests), timeout=WAIT_S)]
+
+
+def file_of(client, version, request):
+    (number, answer), = ask(client, version, request)
+    assert number == 4
+    return descriptor_pb2.FileDescriptorProto.FromString(next(read_fields(answer))[1])

@@ -1,0 +1,128 @@
+"""Standbys: starting them, and observing what they have replicated."""
+
+import contextlib
+import pathlib
+import shutil
+
+from harness.backup import wait_archived
+from harness.cluster import Cluster, Node, ctl, free_ports, holdfastctl, wait_until
+
+ALLOW = "--standby-allow-no-auth"
+
+
+class Site:
+    """A cluster of one with a signed repository, and a standby that has not started yet."""
+
+    def __init__(self, cluster, root, keys):
+        self.cluster, self.root, self.keys, self.url = cluster, root, keys, f"file://{root}"
+        self.standby = Node("standby", cluster.directory, *free_ports(2), [
+            "--standby-of", self.url, "--backup-repository", self.url, ALLOW, "--backup-keys", str(keys)])
+
+    def strict(self):
+        """The standby, without the operator's word that authentication may be disabled."""
+        self.standby.flags.remove(ALLOW)
+        return self.standby
+
+    def put(self, value):
+        """Each value ends up in a segment of its own."""
+        holdfastctl(self.cluster.endpoints, "put", "key", value)
+        wait_archived(self.cluster)
+
+    def read(self):
+        return holdfastctl(self.standby.endpoint, "get", "--consistency=s", "key",
+                           "--print-value-only", check=False).stdout.decode().strip()
+
+    def demands_a_user(self):
+        return b"user name is empty" in holdfastctl(self.standby.endpoint, "get", "--consistency=s",
+                                                    "key", check=False).stderr
+
+    def segments(self):
+        return sorted(self.root.glob("*/*/log/*.seg"))
+
+    def copies(self):
+        data = pathlib.Path(self.standby.data_dir)
+        return list(data.parent.glob(data.name + ".strayed-*"))
+
+    def enable_auth(self):
+        for words in ["user add root:secret", "user grant-role root root", "auth enable"]:
+            holdfastctl(self.cluster.endpoints, *words.split())
+
+    def fall_behind_a_gap(self):
+        self.standby.wait_ready().stop()
+        self.put("lost")
+        gap = self.segments()[-1]
+        self.put("new")
+        return gap
+
+
+def timelines(site):
+    return {path.parents[2] for path in site.root.glob("*/*/base/*/manifest")}
+
+
+def restore(site, timeline):
+    """Returns the new timeline, once it has a base backup."""
+    node, before = site.cluster.nodes[0], timelines(site)
+    node.kill()
+    shutil.rmtree(node.data_dir)
+    ctl("restore", "--repository", site.url, "--keys", site.keys, "--line", timeline.name,
+        "--data-dir", node.data_dir, "--name", node.name, "--initial-advertise-peer-urls", node.peer_url,
+        "--initial-cluster", f"{node.name}={node.peer_url}", "--initial-cluster-token", "test")
+    node.start().wait_ready()
+    wait_until(lambda: timelines(site) - before, "no base backup")
+    return (timelines(site) - before).pop()
+
+
+def standby_of(archived, repository, name):
+    node = Node(name, archived.directory, *free_ports(2), ["--standby-of", repository,
+                "--backup-repository", repository])
+    node.flags += ["--initial-cluster", f"{name}={node.peer_url}"]
+    return node
+
+
+def stale(node, *arguments):
+    return holdfastctl(node.endpoint, "get", "--consistency=s", *arguments).stdout
+
+
+def has_value(node, key, value):
+    return stale(node, key, "--print-value-only") == value.encode() + b"\n"
+
+
+def takes_writes(endpoints):
+    return holdfastctl(endpoints, "put", "key001", "here", check=False).returncode == 0
+
+
+def claim_folder(repository):
+    return max(pathlib.Path(repository[7:]).glob("*/*/base")).with_name("claim")
+
+
+def mirror_of(repository, path):
+    """A standby that reads this copy receives the log only when it is copied again."""
+    shutil.copytree(repository[7:], path, dirs_exist_ok=True, ignore=shutil.ignore_patterns(".*"))
+    return f"file://{path}"
+
+
+def standbys_of(urls, repository, size=1):
+    return Cluster(size, token="standbys", flags=["--standby-of", urls, "--backup-repository", repository])
+
+
+def state(node):
+    return holdfastctl(node.endpoint, "standby", "status", check=False).stdout.decode()
+
+
+def wait_linked(group):
+    for node in group.nodes:
+        wait_until(lambda n=node: "it follows the member at" in state(n), "it follows no member")
+
+
+def wait_value(group, value):
+    for node in group.nodes:
+        wait_until(lambda n=node: has_value(n, "key", value), "it does not follow")
+
+
+@contextlib.contextmanager
+def away(folder):
+    folder.rename(folder.with_suffix(".away"))
+    folder.touch()  # so that nothing can be made there
+    yield
+    folder.unlink()
+    folder.with_suffix(".away").rename(folder)
