@@ -18,9 +18,12 @@ static void compose(struct error *error, const char *before, const char *separat
     buffer_add_vformat(&b, format, arguments);
     buffer_add_text(&b, separator);
     buffer_add_text(&b, after);
-    size_t size = b.has_overflowed ? utf8_trim_partial(buffer_slice(&b)).size : b.size;
-    memcpy(error->message, storage, size);
-    error->message[size] = '\0';
+    if (b.has_overflowed) {
+        size_t size = b.size > strlen("...") ? b.size - strlen("...") : 0;
+        buffer_truncate(&b, utf8_trim_partial(slice_of(b.data, size)).size);
+        buffer_add_text(&b, "...");
+    }
+    memcpy(error->message, storage, b.size + 1);
     errno = saved_errno;
 }
 

@@ -6,9 +6,9 @@
  * Owner:  the caller, in place. Nothing is allocated, and the struct may be copied by assignment.
  *         A zeroed struct holds no message. `error` is never NULL.
  * Thread: one at a time.
- * Bounds: a message that does not fit is truncated at a UTF-8 character boundary. At 1 KiB, the
- *         struct is too large to embed in anything that exists per connection or per request.
- * Errors: none. errno is preserved. */
+ * Bounds: a message that does not fit is cut at a UTF-8 character boundary and ends in "...". At
+ *         1 KiB, the struct is too large to embed in anything that exists per connection or
+ * request. Errors: none. errno is preserved. */
 #ifndef BASE_ERROR_H
 #define BASE_ERROR_H
 
@@ -18,7 +18,7 @@
 #include "base/assert.h"
 
 struct error {
-    char message[1024]; /* NUL-terminated; callers read it but never write to it */
+    char message[1024]; /* NUL-terminated */
 };
 
 /* The functions that format return false, so that `return error_set(...)` reports a failure. Their

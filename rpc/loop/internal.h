@@ -16,6 +16,7 @@
 #include <errno.h>
 #include <pthread.h>
 
+#include "base/error.h"
 #include "rpc/loop/loop.h"
 
 enum {
@@ -120,7 +121,7 @@ struct loop_result {
  * completes, until a result without `more`. */
 struct loop_engine {
     const char *name;
-    enum loop_err (*open)(struct loop *l, char *detail, size_t detail_bytes);
+    enum loop_err (*open)(struct loop *l, struct error *detail);
     void (*close)(struct loop *l); /* also when only partly opened */
     uint64_t (*memory_bytes)(const struct loop_options *options);
     /* False: the engine accepts no more for now. */

@@ -180,44 +180,44 @@ uint64_t loop_memory_bytes(const struct loop_options *options)
 }
 
 /* `detail` says why the first choice failed, even if the second fails, too. */
-static enum loop_err engine_open(struct loop *l, char *detail, size_t detail_bytes)
+static enum loop_err engine_open(struct loop *l, struct error *detail)
 {
     l->engine = engine_wanted(&l->options);
-    enum loop_err err = l->engine->open(l, detail, detail_bytes);
+    enum loop_err err = l->engine->open(l, detail);
     if (err == LOOP_OK || l->options.engine != LOOP_ENGINE_AUTO)
         return err;
     l->engine->close(l);
     l->engine = &loop_epoll_engine;
-    char epoll_detail[128] = "";
-    if (l->engine->open(l, epoll_detail, sizeof epoll_detail) == LOOP_OK)
+    struct error epoll_detail = { 0 };
+    if (l->engine->open(l, &epoll_detail) == LOOP_OK)
         return LOOP_OK;
     return err;
 }
 
-static enum loop_err loop_fill(struct loop *l, char *detail, size_t detail_bytes)
+static enum loop_err loop_fill(struct loop *l, struct error *detail)
 {
     l->ops = calloc(l->options.op_count_max, sizeof *l->ops);
     if (!l->ops)
         return LOOP_E_NOMEM;
-    enum loop_err err = engine_open(l, detail, detail_bytes);
+    enum loop_err err = engine_open(l, detail);
     if (err != LOOP_OK)
         return err;
     const char *call = "";
     int rc = loop_jobs_open(l, &call);
     if (rc < 0) {
-        snprintf(detail, detail_bytes, "%s: %s", call, strerror(-rc));
+        error_set(detail, "%s: %s", call, strerror(-rc));
         return LOOP_E_SYSTEM;
     }
     return LOOP_OK;
 }
 
-enum loop_err loop_open(struct loop **ret_loop, const struct loop_options *options, char *detail,
-                        size_t detail_bytes)
+enum loop_err loop_open(struct loop **ret_loop, const struct loop_options *options,
+                        struct error *detail)
 {
-    snprintf(detail, detail_bytes, "%s", "");
+    error_clear(detail);
     const char *option = option_out_of_bounds(options);
     if (option) {
-        snprintf(detail, detail_bytes, "%s", option);
+        error_set(detail, "%s", option);
         return LOOP_E_OPTIONS;
     }
     struct loop *l = calloc(1, sizeof *l);
@@ -229,7 +229,7 @@ enum loop_err loop_open(struct loop **ret_loop, const struct loop_options *optio
     list_init(&l->cancels);
     timer_heap_init(&l->timers, options->timer_count_max);
     timer_heap_init(&l->rests, options->op_count_max);
-    enum loop_err err = loop_fill(l, detail, detail_bytes);
+    enum loop_err err = loop_fill(l, detail);
     if (err != LOOP_OK) {
         loop_close(l);
         return err;

@@ -17,6 +17,7 @@
 #define RPC_LOOP_LOOP_H
 
 #include "base/assert.h"
+#include "base/error.h"
 #include "base/histogram.h"
 #include "base/io.h"
 
@@ -79,8 +80,8 @@ uint64_t loop_memory_bytes(const struct loop_options *options);
 
 /* detail: for the operator: which operation is missing or which call failed. After LOOP_OK: why
  * epoll is used instead of io_uring, or empty. */
-enum loop_err loop_open(struct loop **ret_loop, const struct loop_options *options, char *detail,
-                        size_t detail_bytes) MUST_USE;
+enum loop_err loop_open(struct loop **ret_loop, const struct loop_options *options,
+                        struct error *detail) MUST_USE;
 
 struct io *loop_io(struct loop *l);
 

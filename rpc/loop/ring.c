@@ -58,7 +58,7 @@ uint32_t loop_ring_cq_entries(const struct loop_options *options)
     return n < LOOP_CQ_ENTRIES_MAX ? n : LOOP_CQ_ENTRIES_MAX;
 }
 
-static enum loop_err setup_failed(int error, char *detail, size_t detail_bytes)
+static enum loop_err setup_failed(int error, struct error *detail)
 {
     const char *why = "";
     enum loop_err err = LOOP_E_SYSTEM;
@@ -75,27 +75,27 @@ static enum loop_err setup_failed(int error, char *detail, size_t detail_bytes)
     } else if (error == ENOMEM) {
         why = ": see the limit of locked memory (ulimit -l)";
     }
-    snprintf(detail, detail_bytes, "io_uring_setup: %s%s", strerror(error), why);
+    error_set(detail, "io_uring_setup: %s%s", strerror(error), why);
     return err;
 }
 
-static enum loop_err ring_probe(struct loop *l, char *detail, size_t detail_bytes)
+static enum loop_err ring_probe(struct loop *l, struct error *detail)
 {
     for (size_t i = 0; i < sizeof features / sizeof *features; i++) {
         if (!(l->ring->uring.features & features[i].flag)) {
-            snprintf(detail, detail_bytes, "io_uring lacks %s", features[i].name);
+            error_set(detail, "io_uring lacks %s", features[i].name);
             return LOOP_E_UNSUPPORTED;
         }
     }
     struct io_uring_probe *probe = io_uring_get_probe_ring(&l->ring->uring);
     if (!probe) {
-        snprintf(detail, detail_bytes, "io_uring cannot be asked for its operations");
+        error_set(detail, "io_uring cannot be asked for its operations");
         return LOOP_E_UNSUPPORTED;
     }
     enum loop_err err = LOOP_OK;
     for (size_t i = 0; err == LOOP_OK && i < sizeof opcodes / sizeof *opcodes; i++) {
         if (!io_uring_opcode_supported(probe, opcodes[i].opcode)) {
-            snprintf(detail, detail_bytes, "io_uring lacks %s", opcodes[i].name);
+            error_set(detail, "io_uring lacks %s", opcodes[i].name);
             err = LOOP_E_UNSUPPORTED;
         }
     }
@@ -110,7 +110,7 @@ static uint64_t ring_memory_bytes(const struct loop_options *options)
            loop_buffers_memory_bytes(options) + options->recv_buffer_bytes;
 }
 
-static enum loop_err ring_open(struct loop *l, char *detail, size_t detail_bytes)
+static enum loop_err ring_open(struct loop *l, struct error *detail)
 {
     struct loop_ring *r = l->ring = calloc(1, sizeof *r);
     if (!r || !(r->spare_buffer = malloc(l->options.recv_buffer_bytes)))
@@ -121,15 +121,15 @@ static enum loop_err ring_open(struct loop *l, char *detail, size_t detail_bytes
     };
     int rc = io_uring_queue_init_params(sq_entries(&l->options), &r->uring, &params);
     if (rc < 0)
-        return setup_failed(-rc, detail, detail_bytes);
+        return setup_failed(-rc, detail);
     r->is_open = true;
-    enum loop_err err = ring_probe(l, detail, detail_bytes);
+    enum loop_err err = ring_probe(l, detail);
     if (err != LOOP_OK)
         return err;
     IGNORE(io_uring_register_ring_fd(&r->uring) < 0, "it only spares a look-up at each enter");
     rc = loop_buffers_open(l);
     if (rc < 0) {
-        snprintf(detail, detail_bytes, "provided buffer ring: %s", strerror(-rc));
+        error_set(detail, "provided buffer ring: %s", strerror(-rc));
         return rc == -EINVAL ? LOOP_E_UNSUPPORTED : LOOP_E_SYSTEM;
     }
     return LOOP_OK;

@@ -14,9 +14,9 @@
 
 enum { ANSWER_BYTES_MAX = 64 << 10 };
 
-static bool fail(char *why, const char *what, const char *reason)
+static bool fail(struct error *why, const char *what, const char *reason)
 {
-    snprintf(why, PEER_JOIN_WHY_BYTES, "%s%s%s", what, reason[0] ? ": " : "", reason);
+    error_set(why, "%s%s%s", what, reason[0] ? ": " : "", reason);
     return false;
 }
 
@@ -35,7 +35,8 @@ static void line_close(struct line *l)
         close(l->fd);
 }
 
-static bool socket_open(struct line *l, const struct addr_url *url, uint32_t timeout_ms, char *why)
+static bool socket_open(struct line *l, const struct addr_url *url, uint32_t timeout_ms,
+                        struct error *why)
 {
     struct io_addr addr;
     int err = addr_resolve(url, &addr);
@@ -84,7 +85,8 @@ static bool line_fill(struct line *l)
     return n > 0 && l->ops->take(l->state, slice_of(bytes, (size_t)n));
 }
 
-static bool line_greet(struct line *l, struct wire_filter *filter, const char *host, char *why)
+static bool line_greet(struct line *l, struct wire_filter *filter, const char *host,
+                       struct error *why)
 {
     l->ops = filter->ops;
     l->state = l->ops->open(filter, WIRE_DIALLED, host);
@@ -102,7 +104,7 @@ static bool line_greet(struct line *l, struct wire_filter *filter, const char *h
 }
 
 static bool line_open(struct line *l, const char *text, struct wire_filter *filter,
-                      uint32_t timeout_ms, char *why)
+                      uint32_t timeout_ms, struct error *why)
 {
     struct addr_url url;
     const char *reason = "";
@@ -159,7 +161,7 @@ static bool answer_decode(struct slice head, struct peer_join_answer *ret_answer
     return is_good;
 }
 
-static bool receive_answer(struct line *l, struct peer_join_answer *ret_answer, char *why)
+static bool receive_answer(struct line *l, struct peer_join_answer *ret_answer, struct error *why)
 {
     uint8_t header[PEER_FRAME_HEADER_BYTES];
     struct peer_frame frame;
@@ -178,8 +180,7 @@ static bool receive_answer(struct line *l, struct peer_join_answer *ret_answer, 
 }
 
 bool peer_join_ask(const char *url, struct wire_filter *filter, const struct peer_join_query *query,
-                   uint32_t timeout_ms, struct peer_join_answer *ret_answer,
-                   char why[PEER_JOIN_WHY_BYTES])
+                   uint32_t timeout_ms, struct peer_join_answer *ret_answer, struct error *why)
 {
     struct line line = { .fd = -1 };
     struct peer_out *out = peer_encode_join_query(query);

@@ -5,13 +5,12 @@
 #ifndef RPC_PEER_JOIN_H
 #define RPC_PEER_JOIN_H
 
+#include "base/error.h"
 #include "rpc/peer/peer.h"
-
-enum { PEER_JOIN_WHY_BYTES = 200 };
 
 /* url: a member's peer URL. filter: for one with TLS, or NULL. */
 bool peer_join_ask(const char *url, struct wire_filter *filter, const struct peer_join_query *query,
-                   uint32_t timeout_ms, struct peer_join_answer *ret_answer,
-                   char why[PEER_JOIN_WHY_BYTES]) MUST_USE;
+                   uint32_t timeout_ms, struct peer_join_answer *ret_answer, struct error *why)
+    MUST_USE;
 
 #endif

@@ -458,10 +458,10 @@ static void settings_free(struct tls_settings *s)
 }
 
 bool tls_open(struct tls **ret_tls, struct io *io, const struct tls_settings *settings,
-              char detail[TLS_DETAIL_BYTES])
+              struct error *detail)
 {
     struct tls *t = calloc(1, sizeof *t);
-    snprintf(detail, TLS_DETAIL_BYTES, "out of memory");
+    error_set(detail, "out of memory");
     if (!t)
         return false;
     t->filter = (struct wire_filter){ &tls_ops };

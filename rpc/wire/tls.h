@@ -11,10 +11,11 @@
 #ifndef RPC_WIRE_TLS_H
 #define RPC_WIRE_TLS_H
 
+#include "base/error.h"
 #include "base/io.h"
 #include "rpc/wire/filter.h"
 
-enum { TLS_REFRESH_MS = 5000, TLS_DETAIL_BYTES = 512 };
+enum { TLS_REFRESH_MS = 5000 };
 
 /* Texts are copied by tls_open; NULL or empty: not given. */
 struct tls_settings {
@@ -48,7 +49,7 @@ struct tls_counters {
 
 /* io: NULL for a program that only dials, and whose files are read again only by tls_refresh. */
 bool tls_open(struct tls **ret_tls, struct io *io, const struct tls_settings *settings,
-              char detail[TLS_DETAIL_BYTES]) MUST_USE;
+              struct error *detail) MUST_USE;
 
 /* Reads the files again if they have changed. Blocks; only without an io. NULL is fine. */
 void tls_refresh(struct tls *t);

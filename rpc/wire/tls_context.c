@@ -23,14 +23,14 @@ static bool is_given(const char *text)
     return text && text[0] != '\0';
 }
 
-static bool blame(char *detail, const char *what, const char *file)
+static bool blame(struct error *detail, const char *what, const char *file)
 {
     char reason[160] = "out of memory";
     unsigned long error = ERR_peek_last_error();
     if (error != 0)
         ERR_error_string_n(error, reason, sizeof reason);
     const char *text = ERR_reason_error_string(error);
-    snprintf(detail, TLS_DETAIL_BYTES, "%s %s: %s", what, file, text ? text : reason);
+    error_set(detail, "%s %s: %s", what, file, text ? text : reason);
     ERR_clear_error();
     return false;
 }
@@ -175,7 +175,7 @@ static bool crls_read_der(STACK_OF(X509_CRL) * crls, BIO *in)
 
 /* A file holds one list for each CA. One malformed list fails the whole file, because skipping it
  * would admit the certificates that it revokes. */
-static bool crls_read(struct rules *rules, const char *file, char *detail)
+static bool crls_read(struct rules *rules, const char *file, struct error *detail)
 {
     rules->crls = sk_X509_CRL_new_null();
     BIO *in = rules->crls ? BIO_new_file(file, "rb") : NULL;
@@ -186,7 +186,7 @@ static bool crls_read(struct rules *rules, const char *file, char *detail)
         ok = crls_read_der(rules->crls, in);
     BIO_free(in);
     if (ok && sk_X509_CRL_num(rules->crls) == 0) {
-        snprintf(detail, TLS_DETAIL_BYTES, "the revocation list file %s is empty", file);
+        error_set(detail, "the revocation list file %s is empty", file);
         return false;
     }
     return ok || blame(detail, "invalid PEM or DER revocation list in", file);
@@ -202,7 +202,7 @@ static void rules_index_make(void)
     rules_index = SSL_CTX_get_ex_new_index(0, NULL, NULL, NULL, rules_free);
 }
 
-static bool rules_set(SSL_CTX *ctx, const struct tls_settings *s, char *detail)
+static bool rules_set(SSL_CTX *ctx, const struct tls_settings *s, struct error *detail)
 {
     pthread_once(&rules_index_once, rules_index_make);
     struct rules *rules = calloc(1, sizeof *rules);
@@ -235,7 +235,7 @@ static int version_of(const char *name)
 static const char GOOD_CIPHERS[] = "ECDHE+AESGCM:ECDHE+CHACHA20";
 
 /* Accepts the names that IANA and Go use. */
-static bool ciphers_set(SSL_CTX *ctx, const char *names, char *detail)
+static bool ciphers_set(SSL_CTX *ctx, const char *names, struct error *detail)
 {
     char storage[2048];
     struct buffer list = buffer_text(storage, sizeof storage);
@@ -248,8 +248,8 @@ static bool ciphers_set(SSL_CTX *ctx, const char *names, char *detail)
                          is_short ? "_SHA256" : "");
         const char *known = n > 0 ? OPENSSL_cipher_name(name) : NULL;
         if (!known || strcmp(known, "(NONE)") == 0) {
-            snprintf(detail, TLS_DETAIL_BYTES, "unexpected TLS cipher suite \"%.*s\"",
-                     (int)(size < 60 ? size : 60), at);
+            error_set(detail, "unexpected TLS cipher suite \"%.*s\"", (int)(size < 60 ? size : 60),
+                      at);
             return false;
         }
         if (strncmp(known, "TLS_", 4) != 0)
@@ -262,7 +262,8 @@ static bool ciphers_set(SSL_CTX *ctx, const char *names, char *detail)
            blame(detail, "no usable cipher suite in", names);
 }
 
-static bool cert_set(SSL_CTX *ctx, const char *cert_file, const char *key_file, char *detail)
+static bool cert_set(SSL_CTX *ctx, const char *cert_file, const char *key_file,
+                     struct error *detail)
 {
     if (SSL_CTX_use_certificate_chain_file(ctx, cert_file) != 1)
         return blame(detail, "cannot use the certificate", cert_file);
@@ -274,7 +275,7 @@ static bool cert_set(SSL_CTX *ctx, const char *cert_file, const char *key_file, 
 
 /* SSL_CTX_set_default_verify_paths would add a third place: the same directory again, of which
  * OpenSSL 3 reads all files at each search that finds nothing. */
-static bool authorities_set(SSL_CTX *ctx, const char *ca_file, char *detail)
+static bool authorities_set(SSL_CTX *ctx, const char *ca_file, struct error *detail)
 {
     /* As in Go, each given certificate is trusted by itself, whoever signed it. */
     X509_VERIFY_PARAM_set_flags(SSL_CTX_get0_param(ctx), X509_V_FLAG_PARTIAL_CHAIN);
@@ -288,7 +289,7 @@ static bool authorities_set(SSL_CTX *ctx, const char *ca_file, char *detail)
 
 /* The same groups as in Go, and X448. OpenSSL's default includes finite-field groups, with which a
  * client can make a handshake 100 times as expensive. The first list needs OpenSSL 3.5. */
-static bool groups_set(SSL_CTX *ctx, char *detail)
+static bool groups_set(SSL_CTX *ctx, struct error *detail)
 {
     if (SSL_CTX_set1_groups_list(ctx, "*X25519MLKEM768/*X25519:P-256:X448:P-384:P-521") == 1)
         return true;
@@ -298,7 +299,8 @@ static bool groups_set(SSL_CTX *ctx, char *detail)
            blame(detail, "cannot prepare", "TLS");
 }
 
-static SSL_CTX *context_new(const SSL_METHOD *method, const struct tls_settings *s, char *detail)
+static SSL_CTX *context_new(const SSL_METHOD *method, const struct tls_settings *s,
+                            struct error *detail)
 {
     SSL_CTX *ctx = SSL_CTX_new(method);
     if (!ctx) {
@@ -385,7 +387,7 @@ static SSL_TICKET_RETURN ticket_check(SSL *ssl, SSL_SESSION *session, const unsi
     return status == SSL_TICKET_SUCCESS ? SSL_TICKET_RETURN_USE : SSL_TICKET_RETURN_USE_RENEW;
 }
 
-static bool accepted_set(SSL_CTX *ctx, const struct tls_settings *s, char *detail)
+static bool accepted_set(SSL_CTX *ctx, const struct tls_settings *s, struct error *detail)
 {
     /* Sessions are resumed by tickets, whose key belongs to the context. So a client that a new
      * revocation list revokes cannot resume. */
@@ -407,7 +409,7 @@ static bool accepted_set(SSL_CTX *ctx, const struct tls_settings *s, char *detai
 
 /* ---- the dialling side ---- */
 
-static bool dialled_set(SSL_CTX *ctx, const struct tls_settings *s, char *detail)
+static bool dialled_set(SSL_CTX *ctx, const struct tls_settings *s, struct error *detail)
 {
     static const unsigned char h2[] = "\x02h2";
     if (s->speaks_http && SSL_CTX_set_alpn_protos(ctx, h2, sizeof h2 - 1) != 0)
@@ -432,7 +434,7 @@ static int64_t expiry_of(SSL_CTX *ctx)
 }
 
 bool tls_contexts_read(struct tls_contexts *c, const struct tls_settings *settings,
-                       char detail[TLS_DETAIL_BYTES])
+                       struct error *detail)
 {
     *c = (struct tls_contexts){ 0 };
     ERR_clear_error();

@@ -6,6 +6,7 @@
 #include <openssl/ssl.h>
 #include <openssl/x509v3.h>
 
+#include "base/error.h"
 #include "base/log_limit.h"
 #include "rpc/wire/tls.h"
 
@@ -25,7 +26,7 @@ struct tls_contexts {
 
 /* False: *detail says which file is wrong. Any thread. */
 bool tls_contexts_read(struct tls_contexts *c, const struct tls_settings *settings,
-                       char detail[TLS_DETAIL_BYTES]) MUST_USE;
+                       struct error *detail) MUST_USE;
 void tls_contexts_free(struct tls_contexts *c);
 
 /* Whether these lists revoke a certificate of the other side of an established connection. A
@@ -54,7 +55,7 @@ struct tls_refresh {
     bool has_changed;
     bool is_good;
     struct tls_contexts contexts;
-    char detail[TLS_DETAIL_BYTES];
+    struct error detail;
 };
 
 struct tls {

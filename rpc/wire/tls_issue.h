@@ -4,6 +4,7 @@
 #ifndef RPC_WIRE_TLS_ISSUE_H
 #define RPC_WIRE_TLS_ISSUE_H
 
+#include "base/error.h"
 #include "rpc/wire/tls.h"
 
 struct tls_issue {
@@ -18,6 +19,6 @@ struct tls_issue {
     const char *ca_key_file;
 };
 
-bool tls_issue(const struct tls_issue *wanted, char detail[TLS_DETAIL_BYTES]) MUST_USE;
+bool tls_issue(const struct tls_issue *wanted, struct error *detail) MUST_USE;
 
 #endif

@@ -10,13 +10,13 @@
 #include "base/assert.h"
 #include "rpc/wire/tls_issue.h"
 
-static bool name_files(struct tls_self *self, const char *dir, char *detail)
+static bool name_files(struct tls_self *self, const char *dir, struct error *detail)
 {
     int cert = snprintf(self->cert_file, sizeof self->cert_file, "%s/cert.pem", dir);
     int key = snprintf(self->key_file, sizeof self->key_file, "%s/key.pem", dir);
     if (cert > 0 && cert < TLS_SELF_PATH_BYTES && key > 0 && key < TLS_SELF_PATH_BYTES)
         return true;
-    snprintf(detail, TLS_DETAIL_BYTES, "the path of the data directory is too long");
+    error_set(detail, "the path of the data directory is too long");
     return false;
 }
 
@@ -33,7 +33,7 @@ static bool is_in_force(const char *cert_file)
 }
 
 bool tls_self_make(struct tls_self *self, const char *dir, const char *const *hosts,
-                   size_t host_count, uint32_t years, char detail[TLS_DETAIL_BYTES])
+                   size_t host_count, uint32_t years, struct error *detail)
 {
     ASSERT(years > 0 && years <= 100);
     if (!name_files(self, dir, detail))
@@ -41,7 +41,7 @@ bool tls_self_make(struct tls_self *self, const char *dir, const char *const *ho
     if (is_in_force(self->cert_file) && access(self->key_file, R_OK) == 0)
         return true;
     if (mkdir(dir, 0700) != 0 && errno != EEXIST) {
-        snprintf(detail, TLS_DETAIL_BYTES, "cannot make %.300s: %s", dir, strerror(errno));
+        error_set(detail, "cannot make %.300s: %s", dir, strerror(errno));
         return false;
     }
     const struct tls_issue wanted = {

@@ -357,12 +357,11 @@ const struct audit_counters *audit_counters(const struct audit *a)
 
 /* ---- life ---- */
 
-bool audit_open(struct audit **ret_audit, const struct audit_options *options,
-                char detail[AUDIT_DETAIL_BYTES])
+bool audit_open(struct audit **ret_audit, const struct audit_options *options, struct error *detail)
 {
     struct audit *a = calloc(1, sizeof *a);
     if (!a) {
-        snprintf(detail, AUDIT_DETAIL_BYTES, "--audit-log: out of memory");
+        error_set(detail, "--audit-log: out of memory");
         return false;
     }
     a->options = *options;
@@ -377,8 +376,8 @@ bool audit_open(struct audit **ret_audit, const struct audit_options *options,
         *ret_audit = a;
         return true;
     }
-    snprintf(detail, AUDIT_DETAIL_BYTES, "--audit-log: cannot write to %.300s: %s",
-             options->file.output, strerror(-err));
+    error_set(detail, "--audit-log: cannot write to %.300s: %s", options->file.output,
+              strerror(-err));
     audit_file_close(&a->file);
     free(a);
     return false;

@@ -20,6 +20,7 @@
 #ifndef SERVER_AUDIT_AUDIT_H
 #define SERVER_AUDIT_AUDIT_H
 
+#include "base/error.h"
 #include "server/audit/file.h"
 #include "server/audit/line.h"
 
@@ -32,7 +33,6 @@ enum {
     AUDIT_BURST_BYTES = 1 << 20,
     AUDIT_RATE_BYTES_PER_MS = 64,
     AUDIT_SUPPRESSED_MS = 1000,
-    AUDIT_DETAIL_BYTES = 512,
 };
 
 struct audit_options {
@@ -52,8 +52,8 @@ struct audit_counters {
 struct audit;
 
 /* False: detail says what is wrong, for the operator. */
-bool audit_open(struct audit **ret_audit, const struct audit_options *options,
-                char detail[AUDIT_DETAIL_BYTES]) MUST_USE;
+bool audit_open(struct audit **ret_audit, const struct audit_options *options, struct error *detail)
+    MUST_USE;
 
 /* False: its rate limit has suppressed it. */
 bool audit_add(struct audit *a, const struct audit_call *call);

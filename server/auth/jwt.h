@@ -9,9 +9,10 @@
 #ifndef SERVER_AUTH_JWT_H
 #define SERVER_AUTH_JWT_H
 
+#include "base/error.h"
 #include "server/keyspace/auth.h"
 
-enum { JWT_BYTES_MAX = 8192, JWT_DETAIL_BYTES = 400 };
+enum { JWT_BYTES_MAX = 8192 };
 
 struct jwt;
 
@@ -31,8 +32,8 @@ struct jwt_claims {
     uint64_t valid_from_s;
 };
 
-bool jwt_open(struct jwt **ret_jwt, const struct jwt_options *options,
-              char detail[JWT_DETAIL_BYTES]) MUST_USE;
+bool jwt_open(struct jwt **ret_jwt, const struct jwt_options *options, struct error *detail)
+    MUST_USE;
 void jwt_close(struct jwt *jwt); /* NULL is fine */
 
 bool jwt_can_sign(const struct jwt *jwt);

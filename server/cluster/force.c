@@ -50,7 +50,7 @@ struct node_force {
 /* ---- the start ---- */
 
 /* Recovery does the work. The role stops asking for it before this founder can confirm anything. */
-static enum exit_code unproven_data_mark(struct node *node, char *detail)
+static enum exit_code unproven_data_mark(struct node *node, struct error *detail)
 {
     const struct repair_mark mark = { REPAIR_STORE_LOST, REPAIR_CAUSE_UNPROVEN };
     struct role role = role_load_at(node->io, node->dir_fd);
@@ -70,7 +70,7 @@ static enum exit_code unproven_data_mark(struct node *node, char *detail)
                            err != 0 ? strerror(-err) : repair_mark_strerror(marked));
 }
 
-enum exit_code node_force_begin(struct node *node, char *detail)
+enum exit_code node_force_begin(struct node *node, struct error *detail)
 {
     uint8_t byte;
     if (node_is_read_only(node)) /* it may become a cluster again */
@@ -96,13 +96,13 @@ static bool answers(const struct node *node, const char *url)
 {
     struct peer_join_query query = { .name = node->options.name, .zone = "" };
     struct peer_join_answer answer;
-    char why[PEER_JOIN_WHY_BYTES];
+    struct error why;
     query.peer_urls[query.peer_url_count++] = url;
-    return peer_join_ask(url, node->options.peer_filter, &query, ASK_MS, &answer, why) &&
+    return peer_join_ask(url, node->options.peer_filter, &query, ASK_MS, &answer, &why) &&
            (answer.cluster_id == node->identity.cluster_id || answer.cluster_id == 0);
 }
 
-enum exit_code node_force_check(struct node *node, char *detail)
+enum exit_code node_force_check(struct node *node, struct error *detail)
 {
     const struct membership *m = node_config_in_force(node);
     bool asks = node->is_forced && node->options.start.kind != START_PROMOTED;
@@ -112,10 +112,11 @@ enum exit_code node_force_check(struct node *node, char *detail)
              k++) {
             if (!answers(node, member->peer.urls[k]))
                 continue;
-            snprintf(detail, NODE_DETAIL_BYTES,
-                     "--force-new-cluster: member %.100s still runs and answers at %.150s; stop it "
-                     "first, or start without the flag",
-                     member->name, member->peer.urls[k]);
+            error_set(
+                detail,
+                "--force-new-cluster: member %.100s still runs and answers at %.150s; stop it "
+                "first, or start without the flag",
+                member->name, member->peer.urls[k]);
             return EXIT_CODE_USAGE;
         }
     }

@@ -2,14 +2,15 @@
 #ifndef SERVER_CLUSTER_FORCE_H
 #define SERVER_CLUSTER_FORCE_H
 
+#include "base/error.h"
 #include "raft/raft.h"
 #include "server/node/exit_code.h"
 #include "server/node/replica/module.h"
 
 /* Decides, before Raft is opened, whether to force a new cluster: once for a data directory. */
-enum exit_code node_force_begin(struct node *node, char *detail);
+enum exit_code node_force_begin(struct node *node, struct error *detail);
 /* Refuses while another member answers. Blocking; called before the loop runs. */
-enum exit_code node_force_check(struct node *node, char *detail);
+enum exit_code node_force_check(struct node *node, struct error *detail);
 
 /* Raft has refused a message. A founder that cannot take the new cluster's log, because it has
  * followed the old cluster for longer than the others, starts again without its data. */

@@ -173,7 +173,7 @@ static uint64_t restored_hash(const struct node *node)
 /* ---- the part ---- */
 
 enum exit_code node_forming_begin(struct node *node, struct formation_effects *ret_effects,
-                                  char *detail)
+                                  struct error *detail)
 {
     struct membership nobody;
     membership_init(&nobody);
@@ -188,8 +188,7 @@ enum exit_code node_forming_begin(struct node *node, struct formation_effects *r
     enum formation_err err = formation_open(&node->forming->formation, &options, ret_effects);
     if (err == FORMATION_OK)
         return EXIT_CODE_OK;
-    snprintf(detail, NODE_DETAIL_BYTES, "the data directory %s: %s", node->options.data_dir,
-             formation_strerror(err));
+    error_set(detail, "the data directory %s: %s", node->options.data_dir, formation_strerror(err));
     return err == FORMATION_E_OWN ? EXIT_CODE_USAGE : EXIT_CODE_FOREIGN_DATA;
 }
 

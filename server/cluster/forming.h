@@ -3,13 +3,14 @@
 #ifndef SERVER_CLUSTER_FORMING_H
 #define SERVER_CLUSTER_FORMING_H
 
+#include "base/error.h"
 #include "rpc/peer/peer.h"
 #include "server/members/formation.h"
 #include "server/node/exit_code.h"
 #include "server/node/replica/module.h"
 
 enum exit_code node_forming_begin(struct node *node, struct formation_effects *ret_effects,
-                                  char *detail);
+                                  struct error *detail);
 void node_forming_carry_out(struct node *node, const struct formation_effects *effects);
 
 /* NULL: the member is welcome; otherwise the reason for the refusal. */

@@ -8,14 +8,14 @@
 
 enum { DEFAULT_TTL_MS = 5 * 60 * 1000 }; /* as in etcd */
 
-static bool refuse(char *detail, const char *why, const char *what)
+static bool refuse(struct error *detail, const char *why, const char *what)
 {
-    snprintf(detail, DAEMON_DETAIL_BYTES, "--auth-token: %s%.300s", why, what);
+    error_set(detail, "--auth-token: %s%.300s", why, what);
     return false;
 }
 
 /* Takes one NAME=VALUE. */
-static bool option_take(struct jwt_options *o, char *option, char *detail)
+static bool option_take(struct jwt_options *o, char *option, struct error *detail)
 {
     char *value = strchr(option, '=');
     const char *why;
@@ -36,22 +36,22 @@ static bool option_take(struct jwt_options *o, char *option, char *detail)
     return true;
 }
 
-static bool jwt_open_with(struct jwt **ret_jwt, char *text, char *detail)
+static bool jwt_open_with(struct jwt **ret_jwt, char *text, struct error *detail)
 {
     struct jwt_options options = {
         .sign_method = "", .public_key_file = "", .private_key_file = "", .ttl_ms = DEFAULT_TTL_MS
     };
-    char why[JWT_DETAIL_BYTES];
+    struct error why;
     char *rest = text;
     strsep(&rest, ",");
     while (rest) {
         if (!option_take(&options, strsep(&rest, ","), detail))
             return false;
     }
-    return jwt_open(ret_jwt, &options, why) || refuse(detail, why, "");
+    return jwt_open(ret_jwt, &options, &why) || refuse(detail, why.message, "");
 }
 
-bool auth_token_open(struct jwt **ret_jwt, const char *flag, char *detail)
+bool auth_token_open(struct jwt **ret_jwt, const char *flag, struct error *detail)
 {
     *ret_jwt = NULL;
     if (strcmp(flag, "simple") == 0)

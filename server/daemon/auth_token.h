@@ -1,12 +1,13 @@
 /* auth_token.h: reads --auth-token.
  *
- * Errors: one line for the operator in `detail` (DAEMON_DETAIL_BYTES). */
+ * Errors: one line for the operator in `detail`. */
 #ifndef SERVER_DAEMON_AUTH_TOKEN_H
 #define SERVER_DAEMON_AUTH_TOKEN_H
 
+#include "base/error.h"
 #include "server/auth/jwt.h"
 
 /* "simple", for which *ret_jwt is NULL, or "jwt" and its options. Reads the files of the keys. */
-bool auth_token_open(struct jwt **ret_jwt, const char *flag, char *detail) MUST_USE;
+bool auth_token_open(struct jwt **ret_jwt, const char *flag, struct error *detail) MUST_USE;
 
 #endif

@@ -8,13 +8,12 @@
 #ifndef SERVER_DAEMON_BACKUP_KEYS_H
 #define SERVER_DAEMON_BACKUP_KEYS_H
 
+#include "base/error.h"
 #include "server/backup/format/keys.h"
 #include "server/daemon/options.h"
 
-enum { BACKUP_KEYS_DETAIL_BYTES = KEYS_DETAIL_BYTES + 32 };
-
 /* Without the flag there are none. False: the detail says what is wrong, and what to do. */
-bool backup_keys_load(struct backup_keys *keys, const struct options *flags,
-                      char detail[BACKUP_KEYS_DETAIL_BYTES]) MUST_USE;
+bool backup_keys_load(struct backup_keys *keys, const struct options *flags, struct error *detail)
+    MUST_USE;
 
 #endif

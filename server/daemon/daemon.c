@@ -67,26 +67,25 @@ struct daemon {
 /* ---- addresses ---- */
 
 static enum exit_code resolve(const char *flag, const char *text, struct addr_listen *ret_addr,
-                              char *detail)
+                              struct error *detail)
 {
     struct addr_url url;
     const char *why;
     if (!addr_parse_url(slice_of_text(text), &url, &why)) {
-        snprintf(detail, DAEMON_DETAIL_BYTES, "--%s: \"%s\": %s", flag, text, why);
+        error_set(detail, "--%s: \"%s\": %s", flag, text, why);
         return EXIT_CODE_USAGE;
     }
     ret_addr->is_tls = url.tls;
     int err = addr_resolve(&url, &ret_addr->addr);
     if (err != 0) {
-        snprintf(detail, DAEMON_DETAIL_BYTES, "--%s: cannot resolve \"%s\": %s", flag, text,
-                 gai_strerror(err));
+        error_set(detail, "--%s: cannot resolve \"%s\": %s", flag, text, gai_strerror(err));
         return EXIT_CODE_ADDRESS;
     }
     return EXIT_CODE_OK;
 }
 
 static enum exit_code resolve_all(const char *flag, const struct options_urls *urls,
-                                  struct addr_listen *addrs, char *detail)
+                                  struct addr_listen *addrs, struct error *detail)
 {
     for (size_t i = 0; i < urls->count; i++) {
         enum exit_code code = resolve(flag, urls->texts[i], &addrs[i], detail);
@@ -98,7 +97,7 @@ static enum exit_code resolve_all(const char *flag, const struct options_urls *u
 
 /* Runs before the data directory is touched, so that a start that cannot work leaves nothing
  * behind. */
-static enum exit_code read_addresses(struct daemon *d, char *detail)
+static enum exit_code read_addresses(struct daemon *d, struct error *detail)
 {
     const struct options *o = d->options.flags;
     enum exit_code code =
@@ -118,10 +117,10 @@ static enum exit_code read_addresses(struct daemon *d, char *detail)
     return code;
 }
 
-static enum exit_code read_cluster(struct daemon *d, char *detail)
+static enum exit_code read_cluster(struct daemon *d, struct error *detail)
 {
     const struct options *o = d->options.flags;
-    char why[MEMBERSHIP_WHY_BYTES] = "";
+    struct error why = { 0 };
     char token[ROLE_OPTIONS_TOKEN_BYTES_MAX];
     const char *text = o->initial_cluster;
     char found[DISCOVERY_TEXT_BYTES_MAX];
@@ -129,9 +128,9 @@ static enum exit_code read_cluster(struct daemon *d, char *detail)
         return EXIT_CODE_OK;
     d->role = role_load(d->options.io, o->data_dir);
     if (role_options_lacks_source(&d->role, o)) {
-        snprintf(detail, DAEMON_DETAIL_BYTES,
-                 "the data directory is that of a standby: add --standby-of, or go on alone with "
-                 "what it has by --force-new-cluster");
+        error_set(detail,
+                  "the data directory is that of a standby: add --standby-of, or go on alone with "
+                  "what it has by --force-new-cluster");
         return EXIT_CODE_USAGE;
     }
     if (o->discovery_srv[0] != '\0') {
@@ -141,20 +140,20 @@ static enum exit_code read_cluster(struct daemon *d, char *detail)
             if (!join_has_data(d->options.io, o->data_dir))
                 return EXIT_CODE_USAGE;
             LOG_WARNF("no initial cluster in DNS: using the members in the data directory",
-                      log_text("why", detail));
+                      log_text("why", detail->message));
             return EXIT_CODE_OK;
         }
         LOG_INFOF("found the initial cluster in DNS", log_text("initial-cluster", found));
         text = found;
     }
     role_options_token(&d->role, o, token);
-    enum membership_err err = membership_parse_initial(&d->initial, text, token, why);
+    enum membership_err err = membership_parse_initial(&d->initial, text, token, &why);
     if (err == MEMBERSHIP_OK)
-        err = membership_check_own(&d->initial, o->name, o->initial_advertise_peer_urls, why);
+        err = membership_check_own(&d->initial, o->name, o->initial_advertise_peer_urls, &why);
     if (err == MEMBERSHIP_OK)
         return EXIT_CODE_OK;
-    snprintf(detail, DAEMON_DETAIL_BYTES, "--initial-cluster: %s",
-             why[0] ? why : membership_strerror(err));
+    error_set(detail, "--initial-cluster: %s",
+              error_is_set(&why) ? why.message : membership_strerror(err));
     return EXIT_CODE_USAGE;
 }
 
@@ -247,18 +246,18 @@ static struct node_options node_options_of(const struct daemon *d)
     return options;
 }
 
-static enum exit_code name_store(struct daemon *d, char *detail)
+static enum exit_code name_store(struct daemon *d, struct error *detail)
 {
     const char *given = d->options.store_path;
     int n = given ? snprintf(d->store_path, PATH_BYTES_MAX, "%s", given)
                   : snprintf(d->store_path, PATH_BYTES_MAX, "%s/store", d->options.flags->data_dir);
     if (n >= 0 && n < PATH_BYTES_MAX)
         return EXIT_CODE_OK;
-    snprintf(detail, DAEMON_DETAIL_BYTES, "the path of --data-dir is too long");
+    error_set(detail, "the path of --data-dir is too long");
     return EXIT_CODE_USAGE;
 }
 
-static enum exit_code open_node(struct daemon *d, char *detail)
+static enum exit_code open_node(struct daemon *d, struct error *detail)
 {
     enum exit_code code = name_store(d, detail);
     if (code != EXIT_CODE_OK)
@@ -275,9 +274,8 @@ static enum exit_code open_node(struct daemon *d, char *detail)
                                           detail);
     if (code != EXIT_CODE_CORRUPT)
         return code;
-    LOG_WARNF("this standby cannot use its data", log_text("why", detail));
-    snprintf(detail, DAEMON_DETAIL_BYTES,
-             "the data of this standby is damaged: it begins again with a new copy");
+    LOG_WARNF("this standby cannot use its data", log_text("why", detail->message));
+    error_set(detail, "the data of this standby is damaged: it begins again with a new copy");
     return EXIT_CODE_STRAYED; /* no leader would repair it */
 }
 
@@ -319,7 +317,7 @@ static struct grpc_options grpc_options_of(struct daemon *d)
 }
 
 static enum exit_code listen_on(struct daemon *d, const struct addr_listen *at, const char *flag,
-                                unsigned kind, char *detail)
+                                unsigned kind, struct error *detail)
 {
     bool only_pages = kind & CONN_ONLY_PAGES;
     struct io_addr bound;
@@ -330,9 +328,9 @@ static enum exit_code listen_on(struct daemon *d, const struct addr_listen *at, 
     };
     int err = grpc_server_listen_as(d->grpc, &at->addr, &options, &bound);
     if (err < 0) {
-        snprintf(
-            detail, DAEMON_DETAIL_BYTES, "cannot listen for %s on %s: %s; free it, or change --%s",
-            only_pages ? "metrics" : "clients", addr_format(&at->addr, text), strerror(-err), flag);
+        error_set(detail, "cannot listen for %s on %s: %s; free it, or change --%s",
+                  only_pages ? "metrics" : "clients", addr_format(&at->addr, text), strerror(-err),
+                  flag);
         return EXIT_CODE_ADDRESS;
     }
     LOG_INFOF(only_pages ? "serving metrics" : "serving client traffic",
@@ -372,7 +370,7 @@ static bool is_mixed(const struct daemon *d, const struct addr_listen *at)
     return false;
 }
 
-static enum exit_code listen_for_clients(struct daemon *d, char *detail)
+static enum exit_code listen_for_clients(struct daemon *d, struct error *detail)
 {
     const struct options *o = d->options.flags;
     enum exit_code code = EXIT_CODE_OK;
@@ -405,7 +403,7 @@ static bool on_peer_event(void *owner, const struct peer_event *event)
     return audit_add_peer(d->audit, event, d->options.io->ops->wall_ms(d->options.io));
 }
 
-static enum exit_code open_audit(struct daemon *d, char *detail)
+static enum exit_code open_audit(struct daemon *d, struct error *detail)
 {
     const struct options *o = d->options.flags;
     struct audit_options options = {
@@ -490,7 +488,7 @@ static enum console_mode console_mode_of(const char *text)
     return strcmp(text, "on") == 0 ? CONSOLE_ON : CONSOLE_OFF;
 }
 
-static enum exit_code open_services(struct daemon *d, char *detail)
+static enum exit_code open_services(struct daemon *d, struct error *detail)
 {
     struct api_options services = {
         .io = d->options.io,
@@ -538,19 +536,19 @@ static enum exit_code open_services(struct daemon *d, char *detail)
                                  flags->compacts_by_revision, flags->compaction_retention))
             return listen_for_clients(d, detail);
     }
-    snprintf(detail, DAEMON_DETAIL_BYTES, "cannot start the gRPC server: out of memory");
+    error_set(detail, "cannot start the gRPC server: out of memory");
     return EXIT_CODE_FAILURE;
 }
 
 /* ---- life ---- */
 
 enum exit_code daemon_open(struct daemon **ret_daemon, const struct daemon_options *options,
-                           char detail[DAEMON_DETAIL_BYTES])
+                           struct error *detail)
 {
     struct daemon *d = calloc(1, sizeof *d);
     *ret_daemon = d;
     if (!d) {
-        snprintf(detail, DAEMON_DETAIL_BYTES, "cannot start: out of memory");
+        error_set(detail, "cannot start: out of memory");
         return EXIT_CODE_FAILURE;
     }
     d->options = *options;

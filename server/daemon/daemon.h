@@ -10,6 +10,7 @@
 #ifndef SERVER_DAEMON_DAEMON_H
 #define SERVER_DAEMON_DAEMON_H
 
+#include "base/error.h"
 #include "server/backup/archiver/archive.h"
 #include "server/backup/standby/standby.h"
 #include "server/daemon/options.h"
@@ -82,14 +83,12 @@ struct daemon_options {
     void *owner;
 };
 
-enum { DAEMON_DETAIL_BYTES = NODE_DETAIL_BYTES + MEMBERSHIP_WHY_BYTES };
-
 struct daemon;
 
 /* Blocking. Whatever it returns: when *ret_daemon is not NULL, it must be ended with
  * daemon_close. */
 enum exit_code daemon_open(struct daemon **ret_daemon, const struct daemon_options *options,
-                           char detail[DAEMON_DETAIL_BYTES]) MUST_USE;
+                           struct error *detail) MUST_USE;
 
 /* Call at the end of each turn of the loop. */
 void daemon_turn_end(struct daemon *d);

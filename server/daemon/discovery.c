@@ -28,16 +28,15 @@ static bool is_own(const struct options *options, const char *url)
     return false;
 }
 
-static bool fail(const struct options *options, char *detail, const char *why)
+static bool fail(const struct options *options, struct error *detail, const char *why)
 {
-    snprintf(detail, OPTIONS_DETAIL_BYTES,
-             "--discovery-srv: the SRV records of %.300s for etcd-server: %s",
-             options->discovery_srv, why);
+    error_set(detail, "--discovery-srv: the SRV records of %.300s for etcd-server: %s",
+              options->discovery_srv, why);
     return false;
 }
 
 bool discovery_initial_cluster(const struct options *options, char text[DISCOVERY_TEXT_BYTES_MAX],
-                               char detail[OPTIONS_DETAIL_BYTES])
+                               struct error *detail)
 {
     static struct srv_record records[SRV_RECORDS_MAX];
     const struct srv_query query = { "etcd-server", options->discovery_srv_name,

@@ -4,6 +4,7 @@
 #ifndef SERVER_DAEMON_DISCOVERY_H
 #define SERVER_DAEMON_DISCOVERY_H
 
+#include "base/error.h"
 #include "server/daemon/options.h"
 
 enum { DISCOVERY_TEXT_BYTES_MAX = 16 << 10 };
@@ -11,6 +12,6 @@ enum { DISCOVERY_TEXT_BYTES_MAX = 16 << 10 };
 /* Looks up the records of etcd-server, and writes the equivalent of --initial-cluster. The member
  * whose address is one of our own gets our name; the others are numbered, as in etcd. */
 bool discovery_initial_cluster(const struct options *options, char text[DISCOVERY_TEXT_BYTES_MAX],
-                               char detail[OPTIONS_DETAIL_BYTES]) MUST_USE;
+                               struct error *detail) MUST_USE;
 
 #endif

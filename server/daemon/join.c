@@ -60,10 +60,11 @@ static const struct options_urls *endpoints_of(const struct options *flags)
 }
 
 /* Reads our own URLs from --initial-advertise-peer-urls; the texts live in `cluster`. */
-static enum exit_code read_flags(struct join *join, const struct options *flags, char *detail)
+static enum exit_code read_flags(struct join *join, const struct options *flags,
+                                 struct error *detail)
 {
     char own[OPTIONS_DETAIL_BYTES * 8];
-    char why[MEMBERSHIP_WHY_BYTES] = "";
+    struct error why = { 0 };
     const char *text = flags->initial_cluster;
     if (endpoints_of(flags)->count > 0) { /* no list is given: we know only ourselves */
         struct buffer list = buffer_text(own, sizeof own);
@@ -75,16 +76,16 @@ static enum exit_code read_flags(struct join *join, const struct options *flags,
             url += size + (url[size] == ',');
         }
         if (list.has_overflowed) {
-            snprintf(detail, DAEMON_DETAIL_BYTES, "--initial-advertise-peer-urls is too long");
+            error_set(detail, "--initial-advertise-peer-urls is too long");
             return EXIT_CODE_USAGE;
         }
         text = own;
     }
-    enum membership_err err = membership_parse_initial(&join->cluster, text, "", why);
+    enum membership_err err = membership_parse_initial(&join->cluster, text, "", &why);
     const struct membership_member *self = membership_by_name(&join->cluster, flags->name);
     if (err != MEMBERSHIP_OK || !self) {
-        snprintf(detail, DAEMON_DETAIL_BYTES, "--initial-cluster: %s",
-                 why[0] ? why : "it does not name this member");
+        error_set(detail, "--initial-cluster: %s",
+                  error_is_set(&why) ? why.message : "it does not name this member");
         return EXIT_CODE_USAGE;
     }
     join->query = (struct peer_join_query){
@@ -117,23 +118,23 @@ static const char *url_to_ask(const struct join *join, const struct options *fla
 
 static enum exit_code ask_around(struct join *join, const struct options *flags, struct tls *tls,
                                  bool (*rest)(void *owner, uint32_t ms), void *owner,
-                                 bool *ret_gave_up, char *detail)
+                                 bool *ret_gave_up, struct error *detail)
 {
     bool waits = join->query.wish == PEER_WISH_SPARE;
     for (uint32_t round = 0;; round++) {
         const char *url = url_to_ask(join, flags, round);
         struct peer_join_answer answer = { .member_id = 0 };
-        char why[PEER_JOIN_WHY_BYTES] = "not yet";
+        struct error why = { "not yet" };
         if (!url) {
-            snprintf(detail, DAEMON_DETAIL_BYTES,
-                     "--initial-cluster names no other member, so there is nobody to join");
+            error_set(detail,
+                      "--initial-cluster names no other member, so there is nobody to join");
             return EXIT_CODE_USAGE;
         }
         tls_refresh(tls); /* a spare may wait for months */
         bool is_answered =
-            peer_join_ask(url, tls_filter(tls), &join->query, TIMEOUT_MS, &answer, why);
+            peer_join_ask(url, tls_filter(tls), &join->query, TIMEOUT_MS, &answer, &why);
         if (is_answered && answer.refusal[0] != '\0') {
-            snprintf(detail, DAEMON_DETAIL_BYTES, "cannot join the cluster: %s", answer.refusal);
+            error_set(detail, "cannot join the cluster: %s", answer.refusal);
             return EXIT_CODE_USAGE;
         }
         if (is_answered && answer.member_id != 0) {
@@ -143,7 +144,7 @@ static enum exit_code ask_around(struct join *join, const struct options *flags,
         }
         if (round % SAY_EVERY == 0)
             LOG_INFOF(waits ? "waiting as a spare member" : "asking to join the cluster",
-                      log_text("url", url), log_text("answer", why));
+                      log_text("url", url), log_text("answer", why.message));
         if (!rest(owner, waits ? SPARE_MS : AGAIN_MS)) {
             *ret_gave_up = true;
             return EXIT_CODE_OK;
@@ -153,15 +154,15 @@ static enum exit_code ask_around(struct join *join, const struct options *flags,
 
 enum exit_code join_ask(struct join *join, struct io *io, const struct options *flags,
                         bool (*rest)(void *owner, uint32_t ms), void *owner, bool *ret_gave_up,
-                        char detail[DAEMON_DETAIL_BYTES])
+                        struct error *detail)
 {
     *join = (struct join){ 0 };
     membership_init(&join->cluster);
     if (join_has_data(io, flags->data_dir))
         return EXIT_CODE_OK;
     if (has_file(flags->data_dir, "member/snap/db")) {
-        snprintf(
-            detail, DAEMON_DETAIL_BYTES,
+        error_set(
+            detail,
             "the data directory %.200s has the data of etcd; make a new one from it with "
             "`holdfastctl snapshot restore DIRECTORY --data-dir NEW`, or choose another --data-dir",
             flags->data_dir);

@@ -9,6 +9,7 @@
 #ifndef SERVER_DAEMON_JOIN_H
 #define SERVER_DAEMON_JOIN_H
 
+#include "base/error.h"
 #include "rpc/peer/join.h"
 #include "server/daemon/daemon.h"
 
@@ -31,7 +32,7 @@ bool join_mark_spare(const char *data_dir) MUST_USE;
  * returns false to give up, and then *ret_gave_up is true. Call join_done in any case. */
 enum exit_code join_ask(struct join *join, struct io *io, const struct options *flags,
                         bool (*rest)(void *owner, uint32_t ms), void *owner, bool *ret_gave_up,
-                        char detail[DAEMON_DETAIL_BYTES]) MUST_USE;
+                        struct error *detail) MUST_USE;
 void join_done(struct join *join);
 
 #endif

@@ -72,7 +72,7 @@ struct main {
     int signal_fd;
     int data_dir_fd; /* for the store's guard; below 0: not open yet */
     bool is_stopping;
-    char why_epoll[NODE_DETAIL_BYTES]; /* empty: the engine is the requested one */
+    struct error why_epoll; /* empty: the engine is the requested one */
 };
 
 static void fail(const char *text)
@@ -108,11 +108,11 @@ static void begin_as_spare(const struct options *flags)
 /* The new copy is ready. Returns only if that fails. */
 static void begin_with_copy(const struct options *flags, const char *why)
 {
-    char detail[BACKUP_DETAIL_BYTES];
+    struct error detail;
     LOG_WARNF(why);
-    if (standby_copy_commit(flags->data_dir, detail))
+    if (standby_copy_commit(flags->data_dir, &detail))
         reexec();
-    fail(detail);
+    fail(detail.message);
 }
 
 static bool on_copy_wanted(void *owner, uint64_t cluster_id, const struct history_pos *own)
@@ -252,9 +252,9 @@ static enum exit_code open_log(struct main *m)
     });
     for (size_t i = 0; i < m->options.warning_count; i++)
         LOG_WARNF(m->options.warnings[i]);
-    if (m->why_epoll[0] != '\0')
+    if (error_is_set(&m->why_epoll))
         LOG_WARNF("io_uring cannot be used here: epoll takes its place, which is slower",
-                  log_text("reason", m->why_epoll));
+                  log_text("reason", m->why_epoll.message));
     return EXIT_CODE_OK;
 }
 
@@ -352,11 +352,12 @@ static enum exit_code open_loop(struct main *m)
         .turn_end = on_turn_end,
         .owner = m,
     };
-    char *detail = m->why_epoll;
-    enum loop_err err = loop_open(&m->loop, &options, detail, sizeof m->why_epoll);
+    struct error *detail = &m->why_epoll;
+    enum loop_err err = loop_open(&m->loop, &options, detail);
     if (err == LOOP_OK)
         return EXIT_CODE_OK;
-    fprintf(stderr, "holdfastd: cannot start the event loop: %s: %s\n", loop_strerror(err), detail);
+    fprintf(stderr, "holdfastd: cannot start the event loop: %s: %s\n", loop_strerror(err),
+            detail->message);
     return err == LOOP_E_UNSUPPORTED ? EXIT_CODE_KERNEL : EXIT_CODE_FAILURE;
 }
 
@@ -426,7 +427,7 @@ static void seed_signals_allow(bool is_allowed)
     IGNORE(sigprocmask(is_allowed ? SIG_UNBLOCK : SIG_BLOCK, &set, NULL) != 0, "so is the set");
 }
 
-static bool fork_prepare(struct main *m, const struct bootstrap_options *seed, char *why)
+static bool fork_prepare(struct main *m, const struct bootstrap_options *seed, struct error *why)
 {
     struct io *io = loop_io(m->loop);
     seed_signals_allow(true);
@@ -436,7 +437,8 @@ static bool fork_prepare(struct main *m, const struct bootstrap_options *seed, c
 }
 
 /* Waits while there is nothing to follow yet. */
-static bool seed_standby_wait(struct main *m, const struct bootstrap_options *seed, char *why)
+static bool seed_standby_wait(struct main *m, const struct bootstrap_options *seed,
+                              struct error *why)
 {
     bool ok = false;
     bool is_early = true;
@@ -446,13 +448,14 @@ static bool seed_standby_wait(struct main *m, const struct bootstrap_options *se
         ok = bootstrap_standby(seed, &made, &is_early, why);
         seed_signals_allow(false);
         if (is_early && is_first)
-            LOG_WARNF("there is nothing to follow yet; this standby waits", log_text("why", why));
+            LOG_WARNF("there is nothing to follow yet; this standby waits",
+                      log_text("why", why->message));
         m->is_stopping = is_early && !rest(m, SEED_AGAIN_MS);
     }
     return ok || m->is_stopping;
 }
 
-static bool standby_prepare(struct main *m, const struct bootstrap_options *seed, char *why)
+static bool standby_prepare(struct main *m, const struct bootstrap_options *seed, struct error *why)
 {
     if (!join_has_data(loop_io(m->loop), seed->data_dir) && !seed_standby_wait(m, seed, why))
         return false;
@@ -460,10 +463,10 @@ static bool standby_prepare(struct main *m, const struct bootstrap_options *seed
 }
 
 /* A standby begins with a copy of the cluster that it follows, a fork with one of a past moment. */
-static enum exit_code seed_copy(struct main *m, char *detail)
+static enum exit_code seed_copy(struct main *m, struct error *detail)
 {
     const struct options *flags = &m->options;
-    char why[BACKUP_DETAIL_BYTES] = "";
+    struct error why = { 0 };
     struct backup_keys keys = { 0 };
     bool is_fork = flags->fork_of[0] != '\0';
     bool has_keys = flags->backup_keys[0] != '\0';
@@ -474,11 +477,10 @@ static enum exit_code seed_copy(struct main *m, char *detail)
                                             .cluster = flags->archive_cluster,
                                             .data_dir = flags->data_dir,
                                             .encryption_key = flags->encryption_key };
-    if (backup_keys_load(&keys, flags, why) &&
-        (is_fork ? fork_prepare(m, &seed, why) : standby_prepare(m, &seed, why)))
+    if (backup_keys_load(&keys, flags, &why) &&
+        (is_fork ? fork_prepare(m, &seed, &why) : standby_prepare(m, &seed, &why)))
         return EXIT_CODE_OK;
-    snprintf(detail, DAEMON_DETAIL_BYTES, "%s: %.480s", is_fork ? "--fork-of" : "--standby-of",
-             why);
+    error_set(detail, "%s: %.480s", is_fork ? "--fork-of" : "--standby-of", why.message);
     return EXIT_CODE_USAGE;
 }
 
@@ -486,23 +488,23 @@ static enum exit_code seed_copy(struct main *m, char *detail)
  * that cannot be made, or after a signal. */
 static enum exit_code damaged_data_replace(struct main *m, const char *why)
 {
-    char detail[BACKUP_DETAIL_BYTES];
+    struct error detail;
     uint64_t cluster_id;
     struct history_pos own, made;
-    if (!standby_copy_find_origin(loop_io(m->loop), &m->options, &cluster_id, &own, detail)) {
-        fail(detail);
+    if (!standby_copy_find_origin(loop_io(m->loop), &m->options, &cluster_id, &own, &detail)) {
+        fail(detail.message);
         return EXIT_CODE_STRAYED;
     }
     do {
         seed_signals_allow(true);
-        bool ok = standby_copy_build(&m->options, cluster_id, &own, &made, detail);
+        bool ok = standby_copy_build(&m->options, cluster_id, &own, &made, &detail);
         seed_signals_allow(false);
         if (ok) {
             begin_with_copy(&m->options, why);
             return EXIT_CODE_STRAYED;
         }
         LOG_WARNF("cannot replace the damaged data of this standby; retrying",
-                  log_text("why", detail));
+                  log_text("why", detail.message));
     } while (rest(m, COPY_AGAIN_MS));
     m->is_stopping = true;
     return EXIT_CODE_OK;
@@ -510,29 +512,29 @@ static enum exit_code damaged_data_replace(struct main *m, const char *why)
 
 static enum exit_code swap_copy(struct main *m)
 {
-    char detail[BACKUP_DETAIL_BYTES];
+    struct error detail;
     m->copy.flags = &m->options;
-    if (standby_copy_swap(m->options.data_dir, detail))
+    if (standby_copy_swap(m->options.data_dir, &detail))
         return EXIT_CODE_OK;
-    fail(detail);
+    fail(detail.message);
     return EXIT_CODE_IO;
 }
 
 static enum exit_code open_daemon(struct main *m)
 {
-    char detail[DAEMON_DETAIL_BYTES] = "";
+    struct error detail = { 0 };
     forbid_dumps(&m->options);
     enum exit_code code =
-        join_ask(&m->join, loop_io(m->loop), &m->options, rest, m, &m->is_stopping, detail);
+        join_ask(&m->join, loop_io(m->loop), &m->options, rest, m, &m->is_stopping, &detail);
     if (code == EXIT_CODE_OK && !m->is_stopping)
-        code = seed_copy(m, detail);
+        code = seed_copy(m, &detail);
     if (code != EXIT_CODE_OK)
-        fail(detail);
+        fail(detail.message);
     if (code != EXIT_CODE_OK || m->is_stopping)
         return code;
     const char *key = m->options.encryption_key;
-    if (key[0] != '\0' && !keyring_owner_read(key, &m->encryption, detail)) {
-        fail(detail);
+    if (key[0] != '\0' && !keyring_owner_read(key, &m->encryption, &detail)) {
+        fail(detail.message);
         return EXIT_CODE_USAGE;
     }
     struct daemon_options options = {
@@ -553,16 +555,16 @@ static enum exit_code open_daemon(struct main *m)
         .owner = m,
     };
     guard_store(m);
-    code = daemon_open(&m->daemon, &options, detail);
+    code = daemon_open(&m->daemon, &options, &detail);
     OPENSSL_cleanse(&m->encryption, sizeof m->encryption);
     if (code == EXIT_CODE_REMOVED && m->options.spare.count > 0)
         begin_as_spare(&m->options);
     if (code == EXIT_CODE_STRAYED)
-        return damaged_data_replace(m, detail);
+        return damaged_data_replace(m, detail.message);
     if (code == EXIT_CODE_OK && m->options.standby_of[0] != '\0')
         standby_copy_discard(m->options.data_dir);
     if (code != EXIT_CODE_OK)
-        fail(detail);
+        fail(detail.message);
     guard_store(m);
     return code;
 }

@@ -5,6 +5,7 @@
 #ifndef SERVER_DAEMON_ROLE_OPTIONS_H
 #define SERVER_DAEMON_ROLE_OPTIONS_H
 
+#include "base/error.h"
 #include "server/daemon/options.h"
 #include "server/node/node.h"
 #include "storage/disk/role.h"
@@ -26,6 +27,6 @@ struct start_mode role_options_start_mode(const struct role *role, const struct 
 
 /* A standby follows the cluster that its data is of, so --archive-cluster must not name another. */
 enum exit_code role_options_check_cluster(const struct options *flags, uint64_t cluster_id,
-                                          char detail[NODE_DETAIL_BYTES]) MUST_USE;
+                                          struct error *detail) MUST_USE;
 
 #endif

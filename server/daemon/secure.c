@@ -23,10 +23,9 @@ static bool is_given(const char *text)
     return text[0] != '\0';
 }
 
-static enum exit_code refuse(char *detail, const struct side *side, const char *why)
+static enum exit_code refuse(struct error *detail, const struct side *side, const char *why)
 {
-    snprintf(detail, DAEMON_DETAIL_BYTES, "--%scert-file, --%skey-file: %s", side->prefix,
-             side->prefix, why);
+    error_set(detail, "--%scert-file, --%skey-file: %s", side->prefix, side->prefix, why);
     return EXIT_CODE_USAGE;
 }
 
@@ -44,18 +43,17 @@ static const char *url_with_tls(const struct options_urls *urls)
 
 /* ---- certificates of our own making ---- */
 
-static bool dir_make(char *path, const char *data_dir, const char *name, char *detail)
+static bool dir_make(char *path, const char *data_dir, const char *name, struct error *detail)
 {
     int n = snprintf(path, TLS_SELF_PATH_BYTES, "%s%s", data_dir, name);
     if (n > 0 && n < TLS_SELF_PATH_BYTES && (mkdir(path, 0700) == 0 || errno == EEXIST))
         return true;
-    snprintf(detail, DAEMON_DETAIL_BYTES, "cannot make the directory %.300s: %s", path,
-             strerror(errno));
+    error_set(detail, "cannot make the directory %.300s: %s", path, strerror(errno));
     return false;
 }
 
 static enum exit_code make_own(const struct side *side, const struct options *o,
-                               struct tls_self *self, char *detail)
+                               struct tls_self *self, struct error *detail)
 {
     struct addr_url parsed[OPTIONS_URLS_MAX];
     const char *hosts[OPTIONS_URLS_MAX];
@@ -72,10 +70,10 @@ static enum exit_code make_own(const struct side *side, const struct options *o,
     if (!dir_make(dir, o->data_dir, "", detail) || !dir_make(dir, o->data_dir, "/fixtures", detail))
         return EXIT_CODE_FAILURE;
     int n = snprintf(dir, sizeof dir, "%s/fixtures/%s", o->data_dir, side->made_dir);
-    char why[TLS_DETAIL_BYTES] = "the path is too long";
+    struct error why = { "the path is too long" };
     if (n < 0 || (size_t)n >= sizeof dir ||
-        !tls_self_make(self, dir, hosts, count, (uint32_t)o->self_signed_years, why)) {
-        snprintf(detail, DAEMON_DETAIL_BYTES, "--%sauto-tls: %.400s", side->prefix, why);
+        !tls_self_make(self, dir, hosts, count, (uint32_t)o->self_signed_years, &why)) {
+        error_set(detail, "--%sauto-tls: %.400s", side->prefix, why.message);
         return EXIT_CODE_FAILURE;
     }
     return EXIT_CODE_OK;
@@ -106,7 +104,7 @@ static struct tls_settings settings_of(const struct side *side, const struct opt
 }
 
 static enum exit_code open_side(const struct side *side, struct io *io, const struct options *o,
-                                struct tls_self *self, struct tls **ret_tls, char *detail)
+                                struct tls_self *self, struct tls **ret_tls, struct error *detail)
 {
     const struct options_tls *flags = side->flags;
     const char *url = url_with_tls(side->listen_urls);
@@ -132,10 +130,10 @@ static enum exit_code open_side(const struct side *side, struct io *io, const st
         LOG_WARNF("a certificate is set, but no listen URL uses TLS", log_text("for", side->name));
     if (io && side->is_members && !is_given(flags->ca_file) && !flags->client_cert_auth)
         LOG_WARNF("certificates of peers are not verified: set --peer-trusted-ca-file");
-    char why[TLS_DETAIL_BYTES] = "";
-    if (tls_open(ret_tls, io, &settings, why))
+    struct error why = { 0 };
+    if (tls_open(ret_tls, io, &settings, &why))
         return EXIT_CODE_OK;
-    return refuse(detail, side, why);
+    return refuse(detail, side, why.message);
 }
 
 /* ---- both ---- */
@@ -150,13 +148,14 @@ static struct side side_of_members(const struct options *o)
                           .is_members = true };
 }
 
-enum exit_code secure_open_dialling(struct secure *s, const struct options *o, char *detail)
+enum exit_code secure_open_dialling(struct secure *s, const struct options *o, struct error *detail)
 {
     const struct side members = side_of_members(o);
     return open_side(&members, NULL, o, &s->member_self, &s->members, detail);
 }
 
-enum exit_code secure_open(struct secure *s, struct io *io, const struct options *o, char *detail)
+enum exit_code secure_open(struct secure *s, struct io *io, const struct options *o,
+                           struct error *detail)
 {
     const struct side clients = { .name = "clients",
                                   .prefix = "",

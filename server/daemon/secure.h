@@ -1,11 +1,12 @@
 /* secure.h: the TLS of a member, from its flags: one filter for clients, one for other members.
  *
  * Owner:  the daemon, which closes it when no connection is left.
- * Errors: an exit code, and one line for the operator in `detail` (DAEMON_DETAIL_BYTES).
+ * Errors: an exit code, and one line for the operator in `detail`.
  */
 #ifndef SERVER_DAEMON_SECURE_H
 #define SERVER_DAEMON_SECURE_H
 
+#include "base/error.h"
 #include "rpc/wire/tls_self.h"
 #include "server/daemon/options.h"
 #include "server/node/exit_code.h"
@@ -18,9 +19,10 @@ struct secure {
 };
 
 enum exit_code secure_open(struct secure *s, struct io *io, const struct options *options,
-                           char *detail);
+                           struct error *detail);
 /* For a process that dials members before it is one, and serves nobody yet: s->members alone. */
-enum exit_code secure_open_dialling(struct secure *s, const struct options *options, char *detail);
+enum exit_code secure_open_dialling(struct secure *s, const struct options *options,
+                                    struct error *detail);
 void secure_close(struct secure *s);
 
 #endif

@@ -29,13 +29,13 @@ struct paths {
     char replacement[PATH_MAX];
 };
 
-static bool paths_make(struct paths *p, const char *data_dir, char *detail)
+static bool paths_make(struct paths *p, const char *data_dir, struct error *detail)
 {
     size_t size = strlen(data_dir);
     while (size > 1 && data_dir[size - 1] == '/')
         size--;
     if (size >= sizeof p->data)
-        return backup_fail(detail, "the path of --data-dir is too long");
+        return error_set(detail, "the path of --data-dir is too long");
     memcpy(p->data, data_dir, size);
     p->data[size] = '\0';
     snprintf(p->copy, PATH_MAX, "%s.copy", p->data);
@@ -49,15 +49,15 @@ static bool paths_make(struct paths *p, const char *data_dir, char *detail)
 void standby_copy_discard(const char *data_dir)
 {
     struct paths p;
-    char ignored[BACKUP_DETAIL_BYTES];
-    if (!paths_make(&p, data_dir, ignored))
+    struct error ignored;
+    if (!paths_make(&p, data_dir, &ignored))
         return;
     directory_remove(p.copy);
     directory_remove(p.unfinished);
 }
 
 bool standby_copy_find_origin(struct io *io, const struct options *flags, uint64_t *ret_cluster_id,
-                              struct history_pos *ret_own, char detail[BACKUP_DETAIL_BYTES])
+                              struct history_pos *ret_own, struct error *detail)
 {
     static struct identity identity; /* 64 KiB */
     int fd = io->ops->dir_open(io, AT_FDCWD, flags->data_dir, 0);
@@ -66,18 +66,18 @@ bool standby_copy_find_origin(struct io *io, const struct options *flags, uint64
     if (fd >= 0)
         io->ops->file_close(io, fd);
     if (!has_point)
-        return backup_fail(detail, "the file \"" MIN_POINT_FILE "\" of this standby is damaged, "
-                                   "too: delete the data directory to make a new copy");
+        return error_set(detail, "the file \"" MIN_POINT_FILE "\" of this standby is damaged, "
+                                 "too: delete the data directory to make a new copy");
     ret_own->pos = (struct raft_pos){ 0 };
     *ret_cluster_id = is_known ? identity.cluster_id : strtoull(flags->archive_cluster, NULL, 16);
     return *ret_cluster_id != 0 ||
-           backup_fail(detail, "the identity file of this standby is damaged: name its cluster "
-                               "with --archive-cluster to make a new copy");
+           error_set(detail, "the identity file of this standby is damaged: name its cluster "
+                             "with --archive-cluster to make a new copy");
 }
 
 bool standby_copy_build(const struct options *flags, uint64_t cluster_id,
                         const struct history_pos *own, struct history_pos *ret_made,
-                        char detail[BACKUP_DETAIL_BYTES])
+                        struct error *detail)
 {
     struct paths p;
     struct backup_keys keys = { 0 };
@@ -104,7 +104,7 @@ bool standby_copy_build(const struct options *flags, uint64_t cluster_id,
 static void *build_run(void *owner)
 {
     struct standby_copy *c = owner;
-    c->is_ready = standby_copy_build(c->flags, c->cluster_id, &c->own, &c->made, c->detail);
+    c->is_ready = standby_copy_build(c->flags, c->cluster_id, &c->own, &c->made, &c->detail);
     c->is_building = false;
     return NULL;
 }
@@ -129,7 +129,7 @@ bool standby_copy_poll(struct standby_copy *c, uint64_t cluster_id, const struct
         pthread_join(c->thread, NULL);
         c->has_thread = false;
         if (!c->is_ready)
-            build_fail(c, c->detail, now_ms);
+            build_fail(c, c->detail.message, now_ms);
     }
     if (c->is_ready && history_pos_is_later(&c->made, own)) /* `own` may have moved on */
         return true;
@@ -151,25 +151,25 @@ bool standby_copy_poll(struct standby_copy *c, uint64_t cluster_id, const struct
 
 /* ---- swapping ---- */
 
-static bool rename_durably(const char *from, const char *to, char *detail)
+static bool rename_durably(const char *from, const char *to, struct error *detail)
 {
     char parent[PATH_MAX + sizeof "/.."];
     snprintf(parent, sizeof parent, "%s/..", to);
     int fd = rename(from, to) == 0 ? open(parent, O_RDONLY | O_DIRECTORY | O_CLOEXEC) : -1;
     bool ok = (fd >= 0 && fsync(fd) == 0) ||
-              backup_fail(detail, "cannot rename %.300s to %.300s: %s", from, to, strerror(errno));
+              error_set(detail, "cannot rename %.300s to %.300s: %s", from, to, strerror(errno));
     if (fd >= 0)
         close(fd);
     return ok;
 }
 
-bool standby_copy_commit(const char *data_dir, char detail[BACKUP_DETAIL_BYTES])
+bool standby_copy_commit(const char *data_dir, struct error *detail)
 {
     struct paths p;
     return paths_make(&p, data_dir, detail) && rename_durably(p.copy, p.replacement, detail);
 }
 
-static bool old_data_set_aside(const struct paths *p, char *detail)
+static bool old_data_set_aside(const struct paths *p, struct error *detail)
 {
     char aside[PATH_MAX];
     struct timespec now = { 0 };
@@ -185,7 +185,7 @@ static bool old_data_set_aside(const struct paths *p, char *detail)
     return true;
 }
 
-bool standby_copy_swap(const char *data_dir, char detail[BACKUP_DETAIL_BYTES])
+bool standby_copy_swap(const char *data_dir, struct error *detail)
 {
     struct paths p;
     if (!paths_make(&p, data_dir, detail))

@@ -16,7 +16,7 @@ struct paths {
     char signed_mark[PATH_MAX];
 };
 
-static bool paths_make(struct paths *p, const char *data_dir, char *detail)
+static bool paths_make(struct paths *p, const char *data_dir, struct error *detail)
 {
     int size = (int)strnlen(data_dir, PATH_MAX);
     while (size > 1 && data_dir[size - 1] == '/')
@@ -25,15 +25,15 @@ static bool paths_make(struct paths *p, const char *data_dir, char *detail)
         snprintf(p->inside, PATH_MAX, "%s/" MIN_POINT_FILE, data_dir) >= PATH_MAX ||
         snprintf(p->beside, PATH_MAX, "%.*s." MIN_POINT_FILE, size, data_dir) >= PATH_MAX ||
         snprintf(p->signed_mark, PATH_MAX, "%s/signed-sources", data_dir) >= PATH_MAX)
-        return backup_fail(detail, "the path of --data-dir is too long");
+        return error_set(detail, "the path of --data-dir is too long");
     return true;
 }
 
-static bool open_and_sync(const char *path, int flags, char *detail)
+static bool open_and_sync(const char *path, int flags, struct error *detail)
 {
     int fd = open(path, flags | O_CLOEXEC, 0600);
     bool ok = (fd >= 0 && fsync(fd) == 0) ||
-              backup_fail(detail, "cannot write %.300s: %s", path, strerror(errno));
+              error_set(detail, "cannot write %.300s: %s", path, strerror(errno));
     if (fd >= 0)
         close(fd);
     return ok;
@@ -44,24 +44,24 @@ static bool is_absent(const char *path)
     return access(path, F_OK) != 0 && errno == ENOENT;
 }
 
-static bool move_if_present(const char *from, const char *to, const char *to_dir, char *detail)
+static bool move_if_present(const char *from, const char *to, const char *to_dir,
+                            struct error *detail)
 {
     if (is_absent(from))
         return true;
     if (rename(from, to) != 0)
-        return backup_fail(detail, "cannot move %.300s: %s", from, strerror(errno));
+        return error_set(detail, "cannot move %.300s: %s", from, strerror(errno));
     return open_and_sync(to_dir, O_RDONLY, detail);
 }
 
-bool standby_data_detach(const char *data_dir, char detail[BACKUP_DETAIL_BYTES])
+bool standby_data_detach(const char *data_dir, struct error *detail)
 {
     struct paths p;
     return paths_make(&p, data_dir, detail) &&
            move_if_present(p.inside, p.beside, p.parent, detail);
 }
 
-bool standby_data_attach(const char *data_dir, bool verifies_signatures,
-                         char detail[BACKUP_DETAIL_BYTES])
+bool standby_data_attach(const char *data_dir, bool verifies_signatures, struct error *detail)
 {
     struct paths p;
     if (!paths_make(&p, data_dir, detail) || !move_if_present(p.beside, p.inside, data_dir, detail))
@@ -70,8 +70,8 @@ bool standby_data_attach(const char *data_dir, bool verifies_signatures,
         return !verifies_signatures || (open_and_sync(p.signed_mark, O_WRONLY | O_CREAT, detail) &&
                                         open_and_sync(data_dir, O_RDONLY, detail));
     return verifies_signatures ||
-           backup_fail(detail,
-                       "this standby follows a signed backup, but has no key to verify it: pass "
-                       "--backup-keys, or delete %.300s to accept unsigned data",
-                       p.signed_mark);
+           error_set(detail,
+                     "this standby follows a signed backup, but has no key to verify it: pass "
+                     "--backup-keys, or delete %.300s to accept unsigned data",
+                     p.signed_mark);
 }

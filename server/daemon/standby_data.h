@@ -9,14 +9,14 @@
 #ifndef SERVER_DAEMON_STANDBY_DATA_H
 #define SERVER_DAEMON_STANDBY_DATA_H
 
-#include "server/backup/format/fail.h"
+#include "base/error.h"
 
 /* Call before the directory is set aside. */
-bool standby_data_detach(const char *data_dir, char detail[BACKUP_DETAIL_BYTES]) MUST_USE;
+bool standby_data_detach(const char *data_dir, struct error *detail) MUST_USE;
 
 /* Call at each start, once the directory exists. Fails if the standby has verified signatures
  * before, and now cannot. */
-bool standby_data_attach(const char *data_dir, bool verifies_signatures,
-                         char detail[BACKUP_DETAIL_BYTES]) MUST_USE;
+bool standby_data_attach(const char *data_dir, bool verifies_signatures, struct error *detail)
+    MUST_USE;
 
 #endif

@@ -21,7 +21,7 @@ enum {
 
 static void refuse(struct survey *s, const char *what, const char *why)
 {
-    snprintf(s->why, sizeof s->why, "%s%s%s", what, why[0] ? ": " : "", why);
+    error_set(&s->why, "%s%s%s", what, why[0] ? ": " : "", why);
 }
 
 /* ---- the log ---- */
@@ -84,7 +84,8 @@ static void read_journal(struct survey *s, struct io *io, int fd, const struct i
     struct journal_recovery recovery;
     enum journal_err err = journal_peek(&options, s->last, &recovery);
     if (err != JOURNAL_OK) {
-        refuse(s, recovery.detail[0] ? recovery.detail : journal_strerror(err), "");
+        refuse(s, error_is_set(&recovery.detail) ? recovery.detail.message : journal_strerror(err),
+               "");
         return;
     }
     if (recovery.entry_count > 0)
@@ -152,7 +153,7 @@ static void read_directory(struct survey *s, struct io *io, int fd, struct ident
     if (!read_keys(s, io, fd, owner, identity->keys_id, &keys))
         return;
     read_store(s);
-    if (s->why[0] == '\0')
+    if (!error_is_set(&s->why))
         read_journal(s, io, fd, identity, &keys);
 }
 
@@ -192,7 +193,7 @@ const struct survey *survey_best(const struct survey *all, size_t count, bool *r
     *ret_mixed = false;
     for (size_t i = 0; i < count; i++) {
         const struct survey *s = &all[i];
-        if (s->why[0] != '\0')
+        if (error_is_set(&s->why))
             continue;
         if (best && s->cluster_id != best->cluster_id) {
             *ret_mixed = true;

@@ -6,16 +6,17 @@
 #ifndef SERVER_DAEMON_SURVEY_H
 #define SERVER_DAEMON_SURVEY_H
 
+#include "base/error.h"
 #include "base/io.h"
 #include "server/members/membership.h"
 #include "storage/disk/keyring.h"
 
-enum { SURVEY_WHY_BYTES = 300, SURVEY_KEYS_MAX = 5 };
+enum { SURVEY_KEYS_MAX = 5 };
 
 struct survey {
     const char *dir;
-    char why[SURVEY_WHY_BYTES]; /* why it cannot be used; "": it can */
-    bool is_closed;             /* in use, or its key is missing: it may well be the best one */
+    struct error why; /* why it cannot be used; "": it can */
+    bool is_closed;   /* in use, or its key is missing: it may well be the best one */
     uint64_t cluster_id;
     uint64_t member_id;
     struct raft_pos last; /* of the log */

@@ -13,6 +13,7 @@
 
 #include "base/arena.h"
 #include "base/assert.h"
+#include "base/error.h"
 #include "raft/types.h"
 
 enum {
@@ -23,7 +24,6 @@ enum {
     MEMBERSHIP_URL_BYTES_MAX = 300,
     MEMBERSHIP_INCARNATION_BYTES = 16,
     MEMBERSHIP_HASH_BYTES = 8,
-    MEMBERSHIP_WHY_BYTES = 512,
     MEMBERSHIP_REMOVED_MAX = 64, /* removed ids that are remembered */
 };
 
@@ -119,14 +119,13 @@ enum membership_err membership_decode(struct membership *m, struct slice bytes) 
  * --initial-cluster-token. All members are voters without an incarnation. `m` as in
  * membership_decode. */
 enum membership_err membership_parse_initial(struct membership *m, const char *text,
-                                             const char *token, char why[MEMBERSHIP_WHY_BYTES])
-    MUST_USE;
+                                             const char *token, struct error *why) MUST_USE;
 
 /* Checks that --initial-cluster names this member with the URLs of
  * --initial-advertise-peer-urls. */
 enum membership_err membership_check_own(const struct membership *m, const char *name,
-                                         const char *advertise_peer_urls,
-                                         char why[MEMBERSHIP_WHY_BYTES]) MUST_USE;
+                                         const char *advertise_peer_urls, struct error *why)
+    MUST_USE;
 
 /* The id of a new member, never 0. A member that is added later uses a salt as well. The URLs must
  * be in strcmp's order. */

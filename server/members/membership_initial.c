@@ -1,7 +1,6 @@
 /* The first membership, from etcd's flags for it. The rules and the wording of errors follow etcd
  * (client/pkg/types/urlsmap.go, server/config/config.go), so that scripts and people find what they
  * know. */
-#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -9,22 +8,6 @@
 #include "base/buffer.h"
 #include "rpc/wire/addr.h"
 #include "server/members/membership.h"
-
-/* Writes the reason and returns the kind of error. A text that does not fit is visibly cut off. */
-static enum membership_err PRINTF_FORMAT(3, 4)
-    refuse(char why[MEMBERSHIP_WHY_BYTES], enum membership_err err, const char *format, ...)
-{
-    struct buffer text = buffer_text(why, MEMBERSHIP_WHY_BYTES);
-    va_list arguments;
-    va_start(arguments, format);
-    bool fits = buffer_add_vformat(&text, format, arguments);
-    va_end(arguments);
-    if (!fits && text.size >= 3) {
-        buffer_truncate(&text, text.size - 3);
-        buffer_add_text(&text, "...");
-    }
-    return err;
-}
 
 static struct slice trimmed(struct slice text)
 {
@@ -69,7 +52,7 @@ static void urls_sort(struct membership_urls *urls)
 }
 
 static enum membership_err url_push(struct membership_urls *urls, struct slice text,
-                                    struct arena *a, char why[MEMBERSHIP_WHY_BYTES])
+                                    struct arena *a, struct error *why)
 {
     text = trimmed(text);
     int size = text.size < MEMBERSHIP_URL_BYTES_MAX ? (int)text.size : MEMBERSHIP_URL_BYTES_MAX;
@@ -79,11 +62,11 @@ static enum membership_err url_push(struct membership_urls *urls, struct slice t
     if (is_url && parsed.is_unix)
         wrong = "members reach each other over http:// or https:// alone";
     if (!is_url || parsed.is_unix)
-        return refuse(why, MEMBERSHIP_E_TEXT, "invalid URL %.*s: %s", size, (const char *)text.data,
-                      wrong);
+        return FAIL(why, MEMBERSHIP_E_TEXT, "invalid URL %.*s: %s", size, (const char *)text.data,
+                    wrong);
     if (urls->count == MEMBERSHIP_URLS_MAX)
-        return refuse(why, MEMBERSHIP_E_BOUNDS, "more than %d URLs for one member",
-                      (int)MEMBERSHIP_URLS_MAX);
+        return FAIL(why, MEMBERSHIP_E_BOUNDS, "more than %d URLs for one member",
+                    (int)MEMBERSHIP_URLS_MAX);
     enum membership_err err = text_keep(a, text, &urls->urls[urls->count]);
     if (err == MEMBERSHIP_OK)
         urls->count++;
@@ -98,8 +81,7 @@ struct draft {
 };
 
 static enum membership_err draft_member(struct draft *d, struct slice name,
-                                        struct membership_member **ret_member,
-                                        char why[MEMBERSHIP_WHY_BYTES])
+                                        struct membership_member **ret_member, struct error *why)
 {
     for (uint32_t i = 0; i < d->count; i++) {
         if (slice_equal(slice_of_text(d->members[i].name), name)) {
@@ -108,13 +90,13 @@ static enum membership_err draft_member(struct draft *d, struct slice name,
         }
     }
     if (name.size == 0)
-        return refuse(why, MEMBERSHIP_E_TEXT, "a member without a name in the initial cluster");
+        return FAIL(why, MEMBERSHIP_E_TEXT, "a member without a name in the initial cluster");
     if (name.size > MEMBERSHIP_NAME_BYTES_MAX)
-        return refuse(why, MEMBERSHIP_E_BOUNDS, "the name %.*s... is longer than %d bytes", 32,
-                      (const char *)name.data, (int)MEMBERSHIP_NAME_BYTES_MAX);
+        return FAIL(why, MEMBERSHIP_E_BOUNDS, "the name %.*s... is longer than %d bytes", 32,
+                    (const char *)name.data, (int)MEMBERSHIP_NAME_BYTES_MAX);
     if (d->count == RAFT_MEMBERS_MAX)
-        return refuse(why, MEMBERSHIP_E_BOUNDS, "more than %d members in the initial cluster",
-                      (int)RAFT_MEMBERS_MAX);
+        return FAIL(why, MEMBERSHIP_E_BOUNDS, "more than %d members in the initial cluster",
+                    (int)RAFT_MEMBERS_MAX);
     struct membership_member *member = &d->members[d->count];
     *member = (struct membership_member){ .roles = RAFT_VOTER };
     enum membership_err err = text_keep(&d->texts, name, &member->name);
@@ -126,8 +108,7 @@ static enum membership_err draft_member(struct draft *d, struct slice name,
 }
 
 /* "name=url" */
-static enum membership_err draft_pair(struct draft *d, struct slice pair,
-                                      char why[MEMBERSHIP_WHY_BYTES])
+static enum membership_err draft_pair(struct draft *d, struct slice pair, struct error *why)
 {
     const uint8_t *equals = memchr(pair.data, '=', pair.size);
     size_t name_size = equals ? (size_t)(equals - pair.data) : pair.size;
@@ -135,7 +116,7 @@ static enum membership_err draft_pair(struct draft *d, struct slice pair,
     if (equals)
         url = slice_of(equals + 1, pair.size - name_size - 1);
     if (trimmed(url).size == 0)
-        return refuse(
+        return FAIL(
             why, MEMBERSHIP_E_TEXT, "empty URL given for \"%.*s\"",
             (int)(name_size < MEMBERSHIP_NAME_BYTES_MAX ? name_size : MEMBERSHIP_NAME_BYTES_MAX),
             (const char *)pair.data);
@@ -145,8 +126,7 @@ static enum membership_err draft_pair(struct draft *d, struct slice pair,
     return err == MEMBERSHIP_OK ? url_push(&member->peer, url, &d->texts, why) : err;
 }
 
-static enum membership_err draft_read(struct draft *d, const char *text,
-                                      char why[MEMBERSHIP_WHY_BYTES])
+static enum membership_err draft_read(struct draft *d, const char *text, struct error *why)
 {
     struct slice rest = slice_of_text(text);
     while (rest.size > 0) {
@@ -158,7 +138,7 @@ static enum membership_err draft_read(struct draft *d, const char *text,
             return err;
     }
     if (d->count == 0)
-        return refuse(why, MEMBERSHIP_E_TEXT, "initial cluster unset");
+        return FAIL(why, MEMBERSHIP_E_TEXT, "initial cluster unset");
     return MEMBERSHIP_OK;
 }
 
@@ -176,28 +156,27 @@ static bool url_is_elsewhere(const struct draft *d, uint32_t member_i, uint32_t 
 }
 
 /* Two members with the same URL are a typing error, which would give them the same id. */
-static enum membership_err draft_check(const struct draft *d, const char *text,
-                                       char why[MEMBERSHIP_WHY_BYTES])
+static enum membership_err draft_check(const struct draft *d, const char *text, struct error *why)
 {
     for (uint32_t i = 0; i < d->count; i++) {
         for (uint32_t k = 0; k < d->members[i].peer.count; k++) {
             if (url_is_elsewhere(d, i, k))
-                return refuse(why, MEMBERSHIP_E_TEXT, "initial cluster %s has duplicate url", text);
+                return FAIL(why, MEMBERSHIP_E_TEXT, "initial cluster %s has duplicate url", text);
         }
     }
     return MEMBERSHIP_OK;
 }
 
 static enum membership_err draft_settle(struct draft *d, struct membership *made, const char *token,
-                                        char why[MEMBERSHIP_WHY_BYTES])
+                                        struct error *why)
 {
     for (uint32_t i = 0; i < d->count; i++) {
         struct membership_member *member = &d->members[i];
         urls_sort(&member->peer);
         member->id = membership_member_id(&member->peer, token, 0);
         if (membership_by_id(made, member->id))
-            return refuse(why, MEMBERSHIP_E_TEXT, "member exists with identical ID %llx",
-                          (unsigned long long)member->id);
+            return FAIL(why, MEMBERSHIP_E_TEXT, "member exists with identical ID %llx",
+                        (unsigned long long)member->id);
         enum membership_err err = membership_put(made, member);
         if (err != MEMBERSHIP_OK)
             return err;
@@ -206,13 +185,13 @@ static enum membership_err draft_settle(struct draft *d, struct membership *made
 }
 
 enum membership_err membership_parse_initial(struct membership *m, const char *text,
-                                             const char *token, char why[MEMBERSHIP_WHY_BYTES])
+                                             const char *token, struct error *why)
 {
     struct draft d = { 0 };
     struct membership made;
     arena_init(&d.texts, m->texts.bytes_max);
     membership_init(&made);
-    why[0] = '\0';
+    error_clear(why);
     enum membership_err err = draft_read(&d, text, why);
     if (err == MEMBERSHIP_OK)
         err = draft_check(&d, text, why);
@@ -222,8 +201,8 @@ enum membership_err membership_parse_initial(struct membership *m, const char *t
         membership_done(m);
         *m = made;
         membership_init(&made);
-    } else if (why[0] == '\0') {
-        err = refuse(why, err, "%s", membership_strerror(err));
+    } else if (!error_is_set(why)) {
+        err = FAIL(why, err, "%s", membership_strerror(err));
     }
     membership_done(&made);
     arena_done(&d.texts);
@@ -274,33 +253,31 @@ static const char *url_missing(const struct membership_urls *urls, const struct 
 
 static enum membership_err own_compare(const struct membership_member *own,
                                        const struct membership_urls *advertised,
-                                       const char *advertise_peer_urls,
-                                       char why[MEMBERSHIP_WHY_BYTES])
+                                       const char *advertise_peer_urls, struct error *why)
 {
     const char *missing = url_missing(&own->peer, advertised);
     if (missing)
-        return refuse(why, MEMBERSHIP_E_MISMATCH,
-                      "--initial-cluster has %s=%s but missing from "
-                      "--initial-advertise-peer-urls=%s",
-                      own->name, missing, advertise_peer_urls);
+        return FAIL(why, MEMBERSHIP_E_MISMATCH,
+                    "--initial-cluster has %s=%s but missing from "
+                    "--initial-advertise-peer-urls=%s",
+                    own->name, missing, advertise_peer_urls);
     missing = url_missing(advertised, &own->peer);
     if (missing)
-        return refuse(why, MEMBERSHIP_E_MISMATCH,
-                      "--initial-advertise-peer-urls has %s but missing from "
-                      "--initial-cluster=%s=%s",
-                      missing, own->name, own->peer.urls[0]);
+        return FAIL(why, MEMBERSHIP_E_MISMATCH,
+                    "--initial-advertise-peer-urls has %s but missing from "
+                    "--initial-cluster=%s=%s",
+                    missing, own->name, own->peer.urls[0]);
     return MEMBERSHIP_OK;
 }
 
 enum membership_err membership_check_own(const struct membership *m, const char *name,
-                                         const char *advertise_peer_urls,
-                                         char why[MEMBERSHIP_WHY_BYTES])
+                                         const char *advertise_peer_urls, struct error *why)
 {
-    why[0] = '\0';
+    error_clear(why);
     const struct membership_member *own = membership_by_name(m, name);
     if (!own)
-        return refuse(why, MEMBERSHIP_E_MISMATCH,
-                      "couldn't find local name \"%s\" in the initial cluster configuration", name);
+        return FAIL(why, MEMBERSHIP_E_MISMATCH,
+                    "couldn't find local name \"%s\" in the initial cluster configuration", name);
     struct arena a;
     arena_init(&a, m->texts.bytes_max);
     struct membership_urls advertised = { 0 };
@@ -310,8 +287,8 @@ enum membership_err membership_check_own(const struct membership *m, const char 
         err = url_push(&advertised, part_next(&rest), &a, why);
     if (err == MEMBERSHIP_OK)
         err = own_compare(own, &advertised, advertise_peer_urls, why);
-    else if (why[0] == '\0')
-        err = refuse(why, err, "%s", membership_strerror(err));
+    else if (!error_is_set(why))
+        err = FAIL(why, err, "%s", membership_strerror(err));
     arena_done(&a);
     return err;
 }

@@ -13,6 +13,7 @@
 #ifndef SERVER_NODE_NODE_H
 #define SERVER_NODE_NODE_H
 
+#include "base/error.h"
 #include "base/histogram.h"
 #include "operations.pb-c.h"
 #include "rpc/peer/peer.h"
@@ -83,14 +84,12 @@ struct node_options {
     void *owner;
 };
 
-enum { NODE_DETAIL_BYTES = 512 };
-
 /* Blocking: recovers, then dials the peers. Returns EXIT_CODE_OK, or why the node cannot start,
  * with one line for the operator in `detail`. A node that cannot start may exist in part: then
  * node_close ends it like a node that has failed. *ret_node is NULL if there is nothing to
  * close. */
 enum exit_code node_open(struct node **ret_node, const struct node_options *options,
-                         char detail[NODE_DETAIL_BYTES]) MUST_USE;
+                         struct error *detail) MUST_USE;
 
 void node_turn_end(struct node *node);
 

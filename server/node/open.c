@@ -96,7 +96,7 @@ static const struct node_module *const parts[] = {
 
 /* ---- the directory and who it is ---- */
 
-static enum exit_code open_directory(struct node *node, char *detail)
+static enum exit_code open_directory(struct node *node, struct error *detail)
 {
     const char *path = node->options.data_dir;
     node->dir_fd = identity_dir_open(node->io, path);
@@ -127,7 +127,7 @@ static const char *why_no_keys(enum keyring_err err, bool is_wanted)
 
 /* A blank directory gets its keys before its identity. So a directory with an identity is encrypted
  * from its first byte on, or never. */
-static enum exit_code open_keys(struct node *node, bool is_blank, char *detail)
+static enum exit_code open_keys(struct node *node, bool is_blank, struct error *detail)
 {
     static const struct keyring_owner nobody;
     const struct keyring_owner *owner = node->options.encryption;
@@ -154,7 +154,7 @@ static enum exit_code open_keys(struct node *node, bool is_blank, char *detail)
                            why_no_keys(err, owner != NULL));
 }
 
-static enum exit_code save_identity(struct node *node, char *detail)
+static enum exit_code save_identity(struct node *node, struct error *detail)
 {
     enum identity_err err = identity_save(node->io, node->dir_fd, &node->identity);
     if (err == IDENTITY_OK)
@@ -164,7 +164,7 @@ static enum exit_code save_identity(struct node *node, char *detail)
                            identity_strerror(err));
 }
 
-static enum exit_code make_identity(struct node *node, char *detail)
+static enum exit_code make_identity(struct node *node, struct error *detail)
 {
     enum exit_code code = open_keys(node, true, detail);
     if (code != EXIT_CODE_OK)
@@ -199,7 +199,7 @@ static uint64_t wanted_id(const struct node *node)
 /* Sibling promotions share their terms and member IDs, so neither a joiner's data nor an earlier
  * catch-up under this ID need be of the cluster that it enters. Both are dropped durably before the
  * identity changes, and a crash in between repeats that. Recovery acts on the mark. */
-static enum exit_code forget_standby(struct node *node, char *detail)
+static enum exit_code forget_standby(struct node *node, struct error *detail)
 {
     const struct repair_mark mark = { REPAIR_STORE_LOST, REPAIR_CAUSE_UNPROVEN };
     int err = node_auth_state_forget(node);
@@ -216,7 +216,7 @@ static enum exit_code forget_standby(struct node *node, char *detail)
 
 /* A member that becomes a standby, and a standby that becomes a member, have nothing to do with the
  * votes that were given under their old id. */
-static enum exit_code take_id(struct node *node, char *detail)
+static enum exit_code take_id(struct node *node, struct error *detail)
 {
     struct identity *is = &node->identity;
     uint64_t id = wanted_id(node);
@@ -233,7 +233,7 @@ static enum exit_code take_id(struct node *node, char *detail)
     return save_identity(node, detail);
 }
 
-static enum exit_code check_identity(struct node *node, char *detail)
+static enum exit_code check_identity(struct node *node, struct error *detail)
 {
     const struct identity *is = &node->identity;
     const struct node_options *wanted = &node->options;
@@ -247,17 +247,18 @@ static enum exit_code check_identity(struct node *node, char *detail)
     if (!wanted->must_match_initial || (is->cluster_id == wanted->initial_cluster_id &&
                                         is->member_id == wanted->initial_member_id))
         return EXIT_CODE_OK;
-    snprintf(detail, NODE_DETAIL_BYTES,
-             "the data directory %s belongs to member %llx of cluster %llx, but the flags describe "
-             "member %llx of cluster %llx; correct --data-dir or --initial-cluster, or, if members "
-             "have changed since, start with --initial-cluster-state=existing",
-             wanted->data_dir, (unsigned long long)is->member_id,
-             (unsigned long long)is->cluster_id, (unsigned long long)wanted->initial_member_id,
-             (unsigned long long)wanted->initial_cluster_id);
+    error_set(
+        detail,
+        "the data directory %s belongs to member %llx of cluster %llx, but the flags describe "
+        "member %llx of cluster %llx; correct --data-dir or --initial-cluster, or, if members "
+        "have changed since, start with --initial-cluster-state=existing",
+        wanted->data_dir, (unsigned long long)is->member_id, (unsigned long long)is->cluster_id,
+        (unsigned long long)wanted->initial_member_id,
+        (unsigned long long)wanted->initial_cluster_id);
     return EXIT_CODE_FOREIGN_DATA;
 }
 
-static enum exit_code open_identity(struct node *node, char *detail)
+static enum exit_code open_identity(struct node *node, struct error *detail)
 {
     enum identity_err err = identity_load(node->io, node->dir_fd, &node->identity);
     switch (err) {
@@ -282,7 +283,7 @@ static enum exit_code open_identity(struct node *node, char *detail)
 }
 
 /* The store's directory has a fixed name in it (snapshot/switch.h). */
-static enum exit_code name_store_parent(struct node *node, char *detail)
+static enum exit_code name_store_parent(struct node *node, struct error *detail)
 {
     const char *path = node->options.store_path;
     const char *slash = strrchr(path, '/');
@@ -341,7 +342,7 @@ static struct node *node_new(const struct node_options *options)
     return NULL;
 }
 
-static enum exit_code node_start(struct node *node, char *detail)
+static enum exit_code node_start(struct node *node, struct error *detail)
 {
     enum exit_code code = name_store_parent(node, detail);
     if (code == EXIT_CODE_OK)
@@ -360,7 +361,7 @@ static enum exit_code node_start(struct node *node, char *detail)
 }
 
 enum exit_code node_open(struct node **ret_node, const struct node_options *options,
-                         char detail[NODE_DETAIL_BYTES])
+                         struct error *detail)
 {
     struct node *node = node_new(options);
     *ret_node = node;

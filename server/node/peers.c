@@ -159,7 +159,7 @@ static struct peer_options peer_options_of(struct node *node)
     return options;
 }
 
-static enum exit_code listen_for_peers(struct node *node, char *detail)
+static enum exit_code listen_for_peers(struct node *node, struct error *detail)
 {
     for (size_t i = 0; i < node->options.peer_addr_count; i++) {
         struct io_addr bound;
@@ -167,9 +167,9 @@ static enum exit_code listen_for_peers(struct node *node, char *detail)
         int err = peer_net_listen(node->peers, &at->addr, at->is_tls, &bound);
         char text[ADDR_TEXT_BYTES_MAX];
         if (err < 0) {
-            snprintf(detail, NODE_DETAIL_BYTES,
-                     "cannot listen for peers on %s: %s; free it, or change --listen-peer-urls",
-                     addr_format(&at->addr, text), strerror(-err));
+            error_set(detail,
+                      "cannot listen for peers on %s: %s; free it, or change --listen-peer-urls",
+                      addr_format(&at->addr, text), strerror(-err));
             return EXIT_CODE_ADDRESS;
         }
         LOG_INFOF("listening for peers", log_text("address", addr_format(&bound, text)));
@@ -179,7 +179,7 @@ static enum exit_code listen_for_peers(struct node *node, char *detail)
 
 /* Checks only peer URLs that come from the flags, since those can be corrected there; the log's do
  * not come from the flags. */
-static enum exit_code dial_members(struct node *node, char *detail)
+static enum exit_code dial_members(struct node *node, struct error *detail)
 {
     node_config_refresh(node);
     const struct membership *m = node_config_in_force(node);
@@ -187,15 +187,15 @@ static enum exit_code dial_members(struct node *node, char *detail)
     for (uint32_t i = 0; i < m->member_count && is_of_flags; i++) {
         if (m->members[i].id != node->identity.member_id &&
             !node_config_is_linked(node, m->members[i].id)) {
-            snprintf(detail, NODE_DETAIL_BYTES, "member %s has a peer URL that cannot be dialled",
-                     m->members[i].name);
+            error_set(detail, "member %s has a peer URL that cannot be dialled",
+                      m->members[i].name);
             return EXIT_CODE_USAGE;
         }
     }
     return EXIT_CODE_OK;
 }
 
-enum exit_code node_peers_begin(struct node *node, char *detail)
+enum exit_code node_peers_begin(struct node *node, struct error *detail)
 {
     struct formation_effects effects;
     enum exit_code code = node_forming_begin(node, &effects, detail);
@@ -203,7 +203,7 @@ enum exit_code node_peers_begin(struct node *node, char *detail)
         return code;
     struct peer_options peer_options = peer_options_of(node);
     if (peer_net_open(&node->peers, &peer_options) != PEER_OK) {
-        snprintf(detail, NODE_DETAIL_BYTES, "out of memory");
+        error_set(detail, "out of memory");
         return EXIT_CODE_FAILURE;
     }
     peer_net_set_own_urls(node->peers, node->options.peer_urls, node->options.peer_url_count);

@@ -95,7 +95,8 @@ static bool is_alone(const struct node *node)
     return count == 1;
 }
 
-static enum exit_code mark_unusable(const struct node *node, enum repair_mark_err err, char *detail)
+static enum exit_code mark_unusable(const struct node *node, enum repair_mark_err err,
+                                    struct error *detail)
 {
     enum exit_code code = err == REPAIR_MARK_E_VERSION   ? EXIT_CODE_VERSION
                           : err == REPAIR_MARK_E_NOSPACE ? EXIT_CODE_NO_SPACE
@@ -105,7 +106,8 @@ static enum exit_code mark_unusable(const struct node *node, enum repair_mark_er
 }
 
 /* Marks the store as lost, durably, and then removes it. */
-static enum exit_code store_give_up(struct node *node, enum repair_cause cause, char *detail)
+static enum exit_code store_give_up(struct node *node, enum repair_cause cause,
+                                    struct error *detail)
 {
     if (is_alone(node))
         return node_detail_set(
@@ -128,7 +130,7 @@ static enum exit_code store_give_up(struct node *node, enum repair_cause cause, 
 
 /* Without a mark no data is set aside, unless an operator has removed the mark: because a majority
  * had set its data aside, and no member was left to repair it from. */
-static enum exit_code take_back(struct node *node, char *detail)
+static enum exit_code take_back(struct node *node, struct error *detail)
 {
     bool has_store = false;
     bool has_journal = false;
@@ -147,7 +149,7 @@ static enum exit_code take_back(struct node *node, char *detail)
 }
 
 /* Finishes what an earlier process left undone. */
-static enum exit_code open_marks(struct node *node, char *detail)
+static enum exit_code open_marks(struct node *node, struct error *detail)
 {
     enum repair_mark_err err = repair_mark_load(node->io, node->dir_fd, &node->repair);
     if (err != REPAIR_MARK_OK)
@@ -187,7 +189,7 @@ static void repair_log(const struct node *node)
 
 /* The journal has dropped what belonged to the lost store: from here on the node only has to catch
  * up. */
-static enum exit_code mark_advance(struct node *node, char *detail)
+static enum exit_code mark_advance(struct node *node, struct error *detail)
 {
     if (node->repair.state == REPAIR_NONE)
         return EXIT_CODE_OK;
@@ -202,20 +204,20 @@ static enum exit_code mark_advance(struct node *node, char *detail)
 
 /* ---- the parts ---- */
 
-static enum exit_code open_store(struct node *node, struct store_state *state, char *detail)
+static enum exit_code open_store(struct node *node, struct store_state *state, struct error *detail)
 {
     const char *path = node->options.store_path;
     struct store_options options = node_store_options(node);
-    char why[NODE_DETAIL_BYTES / 2] = "";
-    enum store_err err = store_open(&node->store, &options, state, why, sizeof why);
+    struct error why = { 0 };
+    enum store_err err = store_open(&node->store, &options, state, &why);
     if (err == STORE_E_CORRUPT && node->repair.state != REPAIR_STORE_LOST) {
-        LOG_WARNF("the store is damaged", log_text("path", path), log_text("why", why));
+        LOG_WARNF("the store is damaged", log_text("path", path), log_text("why", why.message));
         enum exit_code code = store_give_up(node, REPAIR_CAUSE_OPEN, detail);
         return code == EXIT_CODE_OK ? open_store(node, state, detail) : code;
     }
     if (err != STORE_OK)
         return node_detail_set(detail, exit_code_of_store(err), "cannot open the store", path,
-                               why[0] ? why : store_strerror(err));
+                               error_is_set(&why) ? why.message : store_strerror(err));
     if (store_format_found(node->store) != store_format_newest())
         LOG_INFOF("the store has been brought to the newest format", log_text("path", path),
                   log_number("from", store_format_found(node->store)),
@@ -231,7 +233,7 @@ static enum journal_err salvage(struct node *node, struct journal_options *optio
                                 struct raft_pos flushed, struct journal_recovery *recovery)
 {
     struct repair_mark mark = { REPAIR_CATCH_UP, REPAIR_CAUSE_JOURNAL };
-    LOG_WARNF("the journal is damaged", log_text("why", recovery->detail));
+    LOG_WARNF("the journal is damaged", log_text("why", recovery->detail.message));
     if (repair_mark_save(node->io, node->dir_fd, &mark) != REPAIR_MARK_OK)
         return JOURNAL_E_IO;
     node->repair = mark;
@@ -241,7 +243,7 @@ static enum journal_err salvage(struct node *node, struct journal_options *optio
 }
 
 static enum exit_code open_journal(struct node *node, struct raft_pos flushed,
-                                   struct journal_recovery *recovery, char *detail)
+                                   struct journal_recovery *recovery, struct error *detail)
 {
     struct journal_options options = journal_options_of(node);
     options.drops_entries =
@@ -251,16 +253,18 @@ static enum exit_code open_journal(struct node *node, struct raft_pos flushed,
     if (err == JOURNAL_E_CORRUPT && !options.salvage && !is_alone(node))
         err = salvage(node, &options, flushed, recovery);
     if (err != JOURNAL_OK) {
-        const char *why = recovery->detail[0] ? recovery->detail : journal_strerror(err);
+        const char *why =
+            error_is_set(&recovery->detail) ? recovery->detail.message : journal_strerror(err);
         return node_detail_set(detail, exit_code_of_journal(err), "cannot open the journal in",
                                node->options.data_dir, why);
     }
     if (recovery->salvaged && !options.drops_entries)
-        LOG_WARNF("dropped a damaged part of the journal", log_text("what", recovery->detail));
+        LOG_WARNF("dropped a damaged part of the journal",
+                  log_text("what", recovery->detail.message));
     uint64_t batch_bytes = journal_batch_bytes_max(node->journal);
     if (batch_bytes < node->options.request_bytes_max + ENTRY_OVERHEAD_BYTES) {
-        snprintf(
-            detail, NODE_DETAIL_BYTES,
+        error_set(
+            detail,
             "--max-request-bytes=%u does not fit this data directory, whose journal takes %llu "
             "bytes a request since its first start; lower it, or replace the member",
             node->options.request_bytes_max,
@@ -277,7 +281,7 @@ static enum exit_code open_journal(struct node *node, struct raft_pos flushed,
 /* The membership is the store's, once that has one. Before the first flush it is the initial one,
  * or an empty one for a member that joins. */
 static enum exit_code open_membership(struct node *node, const struct store_state *state,
-                                      char *detail)
+                                      struct error *detail)
 {
     enum membership_err err = MEMBERSHIP_OK;
     if (state->membership.size > 0)
@@ -299,7 +303,8 @@ static enum exit_code open_membership(struct node *node, const struct store_stat
                            "the membership in", node->options.data_dir, membership_strerror(err));
 }
 
-static enum exit_code open_machine(struct node *node, const struct store_state *state, char *detail)
+static enum exit_code open_machine(struct node *node, const struct store_state *state,
+                                   struct error *detail)
 {
     struct machine_state machine = machine_state_of(state);
     if (state->feature_level > MACHINE_FEATURE_LEVEL_MAX)
@@ -315,7 +320,7 @@ static enum exit_code open_machine(struct node *node, const struct store_state *
     return EXIT_CODE_OK;
 }
 
-enum exit_code node_recover(struct node *node, char *detail)
+enum exit_code node_recover(struct node *node, struct error *detail)
 {
     struct store_state state;
     enum exit_code code = open_marks(node, detail);

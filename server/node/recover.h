@@ -2,10 +2,11 @@
 #ifndef SERVER_NODE_RECOVER_H
 #define SERVER_NODE_RECOVER_H
 
+#include "base/error.h"
 #include "server/node/exit_code.h"
 
 struct node;
 
-enum exit_code node_recover(struct node *node, char *detail);
+enum exit_code node_recover(struct node *node, struct error *detail);
 
 #endif

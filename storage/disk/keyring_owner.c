@@ -12,10 +12,9 @@
 
 enum { DIGITS = 2 * CIPHER_KEY_BYTES, LINE_BYTES_MAX = 256 };
 
-static bool refuse(char *detail, const char *source, const char *why)
+static bool refuse(struct error *detail, const char *source, const char *why)
 {
-    snprintf(detail, KEYRING_OWNER_DETAIL_BYTES, "--encryption-key%s%.200s: %s",
-             source[0] != '\0' ? " " : "", source, why);
+    error_set(detail, "--encryption-key%s%.200s: %s", source[0] != '\0' ? " " : "", source, why);
     return false;
 }
 
@@ -68,7 +67,7 @@ static void warn_if_open(const char *path, FILE *in)
 }
 
 static bool path_read(const char *source, const char *path, bool is_ours,
-                      struct keyring_owner *owner, char *detail)
+                      struct keyring_owner *owner, struct error *detail)
 {
     FILE *in = fopen(path, "re");
     if (!in)
@@ -81,13 +80,13 @@ static bool path_read(const char *source, const char *path, bool is_ours,
 }
 
 static bool file_read(const char *source, const char *path, struct keyring_owner *owner,
-                      char *detail)
+                      struct error *detail)
 {
     return path_read(source, path, true, owner, detail);
 }
 
 static bool command_read(const char *source, const char *command, struct keyring_owner *owner,
-                         char *detail)
+                         struct error *detail)
 {
     FILE *in = popen(command, "re");
     if (!in)
@@ -100,7 +99,7 @@ static bool command_read(const char *source, const char *command, struct keyring
 }
 
 static bool credential_read(const char *source, const char *name, struct keyring_owner *owner,
-                            char *detail)
+                            struct error *detail)
 {
     char path[PATH_MAX];
     const char *directory = getenv("CREDENTIALS_DIRECTORY");
@@ -116,15 +115,15 @@ static bool credential_read(const char *source, const char *name, struct keyring
 
 static const struct {
     const char *prefix;
-    bool (*read)(const char *source, const char *rest, struct keyring_owner *owner, char *detail);
+    bool (*read)(const char *source, const char *rest, struct keyring_owner *owner,
+                 struct error *detail);
 } sources[] = {
     { "file:", file_read },
     { "command:", command_read },
     { "credential:", credential_read },
 };
 
-bool keyring_owner_read(const char *source, struct keyring_owner *ret_owner,
-                        char detail[KEYRING_OWNER_DETAIL_BYTES])
+bool keyring_owner_read(const char *source, struct keyring_owner *ret_owner, struct error *detail)
 {
     *ret_owner = (struct keyring_owner){ 0 };
     for (size_t i = 0; i < sizeof sources / sizeof sources[0]; i++) {

@@ -11,12 +11,11 @@
 #ifndef STORAGE_DISK_KEYRING_OWNER_H
 #define STORAGE_DISK_KEYRING_OWNER_H
 
+#include "base/error.h"
 #include "storage/disk/keyring.h"
 
-enum { KEYRING_OWNER_DETAIL_BYTES = 512 };
-
 /* False: `detail` says what is wrong. It never contains a key. */
-bool keyring_owner_read(const char *source, struct keyring_owner *ret_owner,
-                        char detail[KEYRING_OWNER_DETAIL_BYTES]) MUST_USE;
+bool keyring_owner_read(const char *source, struct keyring_owner *ret_owner, struct error *detail)
+    MUST_USE;
 
 #endif

@@ -13,6 +13,7 @@
 #ifndef STORAGE_JOURNAL_INTERNAL_H
 #define STORAGE_JOURNAL_INTERNAL_H
 
+#include "base/error.h"
 #include "base/list.h"
 #include "base/timer.h"
 #include "storage/journal/format.h"
@@ -261,11 +262,8 @@ struct journal_scan {
                                   * other */
     struct journal_segment *damaged; /* a segment whose own header fails; NULL: none */
     uint64_t damaged_number;         /* the highest write number found in it */
-    char *detail;                    /* for the operator: borrowed */
-    size_t detail_bytes;
+    struct error *detail;            /* for the operator: borrowed */
 };
-
-void journal_scan_say(struct journal_scan *scan, const char *format, ...) PRINTF_FORMAT(2, 3);
 
 /* Opens the existing segments and reads their headers. Sets j->segment_bytes to their size. */
 enum journal_err journal_scan_segments(struct journal *j, struct journal_scan *scan) MUST_USE;

@@ -23,6 +23,7 @@
 #define STORAGE_JOURNAL_JOURNAL_H
 
 #include "base/assert.h"
+#include "base/error.h"
 #include "base/io.h"
 #include "raft/types.h"
 
@@ -71,7 +72,7 @@ struct journal_recovery {
     size_t entry_count;
     uint64_t torn_bytes; /* dropped at the end, never acknowledged; 0: clean end */
     bool salvaged;       /* some durable contents were dropped: `detail` says which */
-    char detail[160];    /* after an error: what is damaged and where, for the operator */
+    struct error detail; /* after an error: what is damaged and where, for the operator */
 };
 
 /* Blocking. `flushed` is where LMDB's log ends: entries up to it are skipped; later ones must

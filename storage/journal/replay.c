@@ -26,9 +26,8 @@ void journal_recovery_done(struct journal_recovery *recovery)
 static enum journal_err refuse(struct replay *r, const struct journal_found_batch *batch,
                                const char *why)
 {
-    journal_scan_say(r->scan, "journal/%08u.seg, byte %llu, write %llu: %s", batch->segment->id,
-                     (unsigned long long)batch->offset, (unsigned long long)batch->header.number,
-                     why);
+    error_set(r->scan->detail, "journal/%08u.seg, byte %llu, write %llu: %s", batch->segment->id,
+              (unsigned long long)batch->offset, (unsigned long long)batch->header.number, why);
     return JOURNAL_E_CORRUPT;
 }
 

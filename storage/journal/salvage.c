@@ -15,7 +15,7 @@ struct salvage {
     struct journal_scan scan;
     struct journal_slots_found slots;
     struct raft_hard_state hard;
-    char why[sizeof((struct journal_recovery *)NULL)->detail];
+    struct error why;
 };
 
 /* Restores the state before journal_scan_segments, except for the buffer. */
@@ -85,10 +85,10 @@ static enum journal_err hard_salvage(struct salvage *s)
     bool is_sure = slots_are_sure(&s->slots) || header_is_sure;
     if (agrees && is_sure && s->hard.term >= s->flushed.term)
         return JOURNAL_OK;
-    size_t why_size = strcspn(s->why, ";"); /* without its advice */
-    journal_scan_say(&s->scan, "%.*s; and its last vote is %s; %s",
-                     why_size < 60 ? (int)why_size : 60, s->why, agrees ? "lost" : "in doubt",
-                     journal_advice);
+    size_t why_size = strcspn(s->why.message, ";"); /* without its advice */
+    error_set(s->scan.detail, "%.*s; and its last vote is %s; %s",
+              why_size < 60 ? (int)why_size : 60, s->why.message, agrees ? "lost" : "in doubt",
+              journal_advice);
     return JOURNAL_E_CORRUPT;
 }
 
@@ -263,10 +263,8 @@ enum journal_err journal_salvage(struct journal *j, struct raft_pos flushed,
                                  struct journal_recovery *recovery)
 {
     struct salvage s = { .j = j, .flushed = flushed, .recovery = recovery };
-    memcpy(s.why, recovery->detail, sizeof s.why);
-    s.scan = (struct journal_scan){ .salvages = true,
-                                    .detail = recovery->detail,
-                                    .detail_bytes = sizeof recovery->detail };
+    s.why = recovery->detail;
+    s.scan = (struct journal_scan){ .salvages = true, .detail = &recovery->detail };
     scanned_forget(j);
     enum journal_err err = everything_read(&s);
     if (err == JOURNAL_OK)
@@ -278,7 +276,7 @@ enum journal_err journal_salvage(struct journal *j, struct raft_pos flushed,
     journal_scan_done(&s.scan);
     if (err != JOURNAL_OK)
         return err;
-    memcpy(recovery->detail, s.why, sizeof s.why);
+    recovery->detail = s.why;
     recovery->salvaged = true;
     return JOURNAL_OK;
 }

@@ -1,18 +1,9 @@
 #include <errno.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 
 #include "base/assert.h"
 #include "storage/journal/internal.h"
-
-void journal_scan_say(struct journal_scan *scan, const char *format, ...)
-{
-    va_list args;
-    va_start(args, format);
-    IGNORE(vsnprintf(scan->detail, scan->detail_bytes, format, args), "a detail may be cut");
-    va_end(args);
-}
 
 /* ---- opening ---- */
 
@@ -36,8 +27,8 @@ static enum journal_err size_refuse(struct journal *j, struct journal_scan *scan
                                     struct journal_found_segment *found, int64_t size)
 {
     struct journal_segment *s = found->segment;
-    journal_scan_say(scan, "journal/%08u.seg has %lld bytes, not a segment's size", s->id,
-                     (long long)size);
+    error_set(scan->detail, "journal/%08u.seg has %lld bytes, not a segment's size", s->id,
+              (long long)size);
     if (!scan->salvages)
         return JOURNAL_E_CORRUPT;
     *found = scan->segments[--scan->segment_count];
@@ -85,9 +76,9 @@ static enum journal_err header_read(struct journal *j, struct journal_scan *scan
         found->verdict == JOURNAL_VERDICT_BAD)
         return JOURNAL_OK;
     bool foreign = found->verdict == JOURNAL_VERDICT_FOREIGN;
-    journal_scan_say(scan, "journal/%08u.seg %s", s->id,
-                     foreign ? "belongs to another cluster or data directory"
-                             : "has a format that this version does not know");
+    error_set(scan->detail, "journal/%08u.seg %s", s->id,
+              foreign ? "belongs to another cluster or data directory"
+                      : "has a format that this version does not know");
     return foreign ? JOURNAL_E_FOREIGN : JOURNAL_E_VERSION;
 }
 
@@ -180,9 +171,9 @@ static enum journal_err segment_walk(struct journal *j, struct journal_scan *sca
         struct journal_found_batch found = { .segment = s, .offset = at };
         enum journal_verdict verdict = journal_batch_header_decode(rest, &j->owner, &found.header);
         if (verdict == JOURNAL_VERDICT_VERSION) {
-            journal_scan_say(
-                scan, "journal/%08u.seg, byte %llu: a format that this version does not know",
-                s->id, (unsigned long long)at);
+            error_set(scan->detail,
+                      "journal/%08u.seg, byte %llu: a format that this version does not know",
+                      s->id, (unsigned long long)at);
             return JOURNAL_E_VERSION;
         }
         uint64_t step = JOURNAL_ALIGN_BYTES;

@@ -17,12 +17,12 @@
 #define STORAGE_SNAPSHOT_BOLT_READ_H
 
 #include "base/buffer.h"
+#include "base/error.h"
 #include "base/io.h"
 #include "storage/snapshot/bolt_format.h"
 
 enum {
     BOLT_DEPTH_MAX = 24,
-    BOLT_DETAIL_BYTES = 160,
 };
 #define BOLT_PAGE_RUN_BYTES_MAX ((uint64_t)512 << 20)
 
@@ -48,7 +48,7 @@ struct bolt_file {
     uint64_t root;
     uint64_t page_count;
     uint64_t transaction;
-    char detail[BOLT_DETAIL_BYTES]; /* of the last error */
+    struct error detail; /* of the last error */
 };
 
 /* Initializes `file` in place; there is nothing to close. file_bytes: how much of the file belongs

@@ -68,7 +68,7 @@ enum bolt_err etcd_file_open(struct etcd_file *file, struct io *io, int fd)
     *file = (struct etcd_file){ .file_bytes = 0 };
     int64_t size = io->ops->file_size(io, fd);
     if (size < 0) {
-        snprintf(file->bolt.detail, sizeof file->bolt.detail, "%s", strerror((int)-size));
+        error_set(&file->bolt.detail, "%s", strerror((int)-size));
         return BOLT_E_IO;
     }
     uint64_t file_bytes = (uint64_t)size;
@@ -116,8 +116,8 @@ enum bolt_err etcd_walk_next(struct etcd_walk *walk, struct kv_record *ret_recor
         return BOLT_OK;
     const struct bolt_frame *leaf = &walk->rows.frames[walk->rows.depth - 1];
     struct bolt_file *file = walk->rows.file;
-    snprintf(file->detail, sizeof file->detail, "element %u of page %llu is no change of a key",
-             leaf->next - 1, (unsigned long long)leaf->page);
+    error_set(&file->detail, "element %u of page %llu is no change of a key", leaf->next - 1,
+              (unsigned long long)leaf->page);
     return BOLT_E_DAMAGED;
 }
 

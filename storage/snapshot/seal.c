@@ -131,7 +131,7 @@ struct check {
     uint64_t hashed_bytes; /* size of the file without the hash */
     uint8_t *trailer;      /* NULL: the file has no seal, or a damaged one */
     uint64_t pages_bytes;
-    char *detail;
+    struct error *detail;
 };
 
 static enum seal_verdict read_at(const struct check *c, uint64_t offset, uint8_t *to, size_t size)
@@ -139,8 +139,8 @@ static enum seal_verdict read_at(const struct check *c, uint64_t offset, uint8_t
     int64_t got = c->io->ops->file_read(c->io, c->fd, to, size, offset);
     if (got >= 0 && (uint64_t)got == size)
         return SEAL_WHOLE;
-    snprintf(c->detail, SEAL_DETAIL_BYTES, "%s at offset %llu",
-             got < 0 ? strerror((int)-got) : "the file ends early", (unsigned long long)offset);
+    error_set(c->detail, "%s at offset %llu", got < 0 ? strerror((int)-got) : "the file ends early",
+              (unsigned long long)offset);
     return SEAL_UNREADABLE;
 }
 
@@ -182,9 +182,9 @@ static enum seal_verdict block_check(const struct check *c, uint64_t offset, str
     if (pages_sum(slice_of(block.data, size), 0) ==
         get_le64(c->trailer + 8 * (offset / SEAL_BLOCK_BYTES)))
         return SEAL_WHOLE;
-    snprintf(c->detail, SEAL_DETAIL_BYTES, "it is damaged between bytes %llu and %llu of %llu",
-             (unsigned long long)offset, (unsigned long long)(offset + size),
-             (unsigned long long)(c->hashed_bytes + SEAL_HASH_BYTES));
+    error_set(c->detail, "it is damaged between bytes %llu and %llu of %llu",
+              (unsigned long long)offset, (unsigned long long)(offset + size),
+              (unsigned long long)(c->hashed_bytes + SEAL_HASH_BYTES));
     return SEAL_DAMAGED;
 }
 
@@ -197,13 +197,12 @@ static enum seal_verdict hash_judge(const struct check *c, EVP_MD_CTX *hash)
     if (verdict != SEAL_WHOLE || memcmp(is, wanted, sizeof wanted) == 0)
         return verdict;
     if (c->trailer != NULL)
-        snprintf(c->detail, SEAL_DETAIL_BYTES,
-                 "its data is whole, but the SHA-256 in its last %d bytes is damaged",
-                 SEAL_HASH_BYTES);
+        error_set(c->detail, "its data is whole, but the SHA-256 in its last %d bytes is damaged",
+                  SEAL_HASH_BYTES);
     else
-        snprintf(c->detail, SEAL_DETAIL_BYTES,
-                 "its SHA-256 is another one than stands at its end; where it is damaged cannot "
-                 "be told");
+        error_set(c->detail,
+                  "its SHA-256 is another one than stands at its end; where it is damaged cannot "
+                  "be told");
     return SEAL_DAMAGED;
 }
 
@@ -227,9 +226,9 @@ static enum seal_verdict blocks_check(const struct check *c, EVP_MD_CTX *hash, u
 
 enum seal_verdict seal_check(struct io *io, int fd, uint64_t file_bytes,
                              void (*progress)(void *owner, uint64_t bytes), void *owner,
-                             char detail[SEAL_DETAIL_BYTES])
+                             struct error *detail)
 {
-    detail[0] = '\0';
+    error_clear(detail);
     if (file_bytes % SECTOR_BYTES != SEAL_HASH_BYTES)
         return SEAL_NO_HASH;
     struct check c = {

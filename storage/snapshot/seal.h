@@ -25,6 +25,7 @@
 #ifndef STORAGE_SNAPSHOT_SEAL_H
 #define STORAGE_SNAPSHOT_SEAL_H
 
+#include "base/error.h"
 #include "base/io.h"
 
 enum {
@@ -33,7 +34,6 @@ enum {
     SEAL_BLOCK_BYTES = 1 << 20,
     SEAL_FOOTER_BYTES = 64,
     SEAL_HASH_BYTES = 32,
-    SEAL_DETAIL_BYTES = 160,
 };
 
 /* Size of seal and hash for a file with this many bytes of pages. */
@@ -68,6 +68,6 @@ enum seal_verdict {
  * it may be NULL. */
 enum seal_verdict seal_check(struct io *io, int fd, uint64_t file_bytes,
                              void (*progress)(void *owner, uint64_t bytes), void *owner,
-                             char detail[SEAL_DETAIL_BYTES]);
+                             struct error *detail);
 
 #endif

@@ -4,7 +4,6 @@
 #include <fcntl.h>
 #include <libgen.h>
 #include <limits.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/stat.h>
@@ -21,26 +20,6 @@
 #include "storage/tree/table.h"
 
 /* ---- open ---- */
-
-struct refusal {
-    char *detail;
-    size_t detail_bytes;
-    const char *path;
-};
-
-PRINTF_FORMAT(3, 4)
-static enum store_err refuse(const struct refusal *to, enum store_err err, const char *format, ...)
-{
-    char what[256];
-    va_list args;
-    va_start(args, format);
-    int size = vsnprintf(what, sizeof what, format, args);
-    va_end(args);
-    if (size >= 0 && to->detail_bytes > 0)
-        IGNORE(snprintf(to->detail, to->detail_bytes, "%s: %s", to->path, what) < 0,
-               "an operator's text that is cut is still of use");
-    return err;
-}
 
 static int dir_sync(const char *path)
 {
@@ -206,38 +185,38 @@ static void env_close(struct store *s)
  * between could leave a file that never opens again. So a new file gets its name only when it is
  * complete. */
 static enum store_err file_make(struct store *s, const struct store_options *options,
-                                const char *name, const struct refusal *to)
+                                const char *name, struct error *detail)
 {
     char next[PATH_MAX];
     int size = snprintf(next, sizeof next, "%s/new.mdb", options->path);
     ASSERT(size > 0 && (size_t)size < sizeof next); /* new.mdb is shorter than data.mdb */
     if (unlink(next) != 0 && errno != ENOENT)
-        return refuse(to, store_err_of_mdb(errno), "%s", strerror(errno));
+        return FAIL(detail, store_err_of_mdb(errno), "%s", strerror(errno));
     enum store_err err = new_file_write(s, options, next);
     env_close(s);
     if (err == STORE_OK && rename(next, name) != 0)
         err = store_err_of_mdb(errno);
-    return err == STORE_OK ? err : refuse(to, err, "a new store cannot be written");
+    return err == STORE_OK ? err : FAIL(detail, err, "a new store cannot be written");
 }
 
 static enum store_err file_make_if_absent(struct store *s, const struct store_options *options,
-                                          const struct refusal *to)
+                                          struct error *detail)
 {
     char name[PATH_MAX];
     struct stat file;
     int size = snprintf(name, sizeof name, "%s/data.mdb", options->path);
     if (size < 0 || (size_t)size >= sizeof name)
-        return refuse(to, STORE_E_IO, "%s", strerror(ENAMETOOLONG));
+        return FAIL(detail, STORE_E_IO, "%s", strerror(ENAMETOOLONG));
     struct shortage shortage = { 0 };
     while (mkdir(options->path, 0700) != 0 && errno != EEXIST) {
         if (!shortage_wait(&shortage, errno))
-            return refuse(to, store_err_of_mdb(errno), "%s", strerror(errno));
+            return FAIL(detail, store_err_of_mdb(errno), "%s", strerror(errno));
     }
     if (stat(name, &file) == 0)
         return STORE_OK;
     if (errno != ENOENT)
-        return refuse(to, store_err_of_mdb(errno), "%s", strerror(errno));
-    return file_make(s, options, name, to);
+        return FAIL(detail, store_err_of_mdb(errno), "%s", strerror(errno));
+    return file_make(s, options, name, detail);
 }
 
 static int page_size_load(struct store *s)
@@ -254,7 +233,7 @@ static int page_size_load(struct store *s)
 
 /* Opens the file, which must exist. */
 static enum store_err file_open(struct store *s, const struct store_options *options,
-                                const struct refusal *to)
+                                struct error *detail)
 {
     int stale = 0;
     int rc = env_open(s, options, options->path, 0);
@@ -264,7 +243,8 @@ static enum store_err file_open(struct store *s, const struct store_options *opt
         rc = file_fill_up(s->env);
     if (rc == MDB_SUCCESS)
         rc = mdb_reader_check(s->env, &stale); /* a killed reader would pin free pages */
-    return rc == MDB_SUCCESS ? STORE_OK : refuse(to, store_err_of_mdb(rc), "%s", mdb_strerror(rc));
+    return rc == MDB_SUCCESS ? STORE_OK
+                             : FAIL(detail, store_err_of_mdb(rc), "%s", mdb_strerror(rc));
 }
 
 enum { FORMAT_COUNTS = 2, FORMAT_PARTS = 3, FORMAT_COUNT_SEED = 4 };
@@ -304,52 +284,52 @@ static enum store_err counts_discard(struct store *s, MDB_txn *txn, struct store
 }
 
 static enum store_err trees_find(struct store *s, MDB_txn *txn, struct store_meta *ret_meta,
-                                 const struct refusal *to)
+                                 struct error *detail)
 {
     enum store_err err = store_meta_get(txn, s->trees.meta, &s->open_arena, ret_meta);
     if (err == STORE_E_VERSION)
-        return refuse(to, err, "the store's format is newer than %d, the newest known here",
-                      STORE_FORMAT);
+        return FAIL(detail, err, "the store's format is newer than %d, the newest known here",
+                    STORE_FORMAT);
     if (err != STORE_OK)
-        return refuse(to, err, "the row that describes the store is missing or damaged");
+        return FAIL(detail, err, "the row that describes the store is missing or damaged");
     if (ret_meta->cluster_id != s->cluster_id)
-        return refuse(to, STORE_E_FOREIGN, "made for cluster %llx, this node is of cluster %llx",
-                      (unsigned long long)ret_meta->cluster_id, (unsigned long long)s->cluster_id);
+        return FAIL(detail, STORE_E_FOREIGN, "made for cluster %llx, this node is of cluster %llx",
+                    (unsigned long long)ret_meta->cluster_id, (unsigned long long)s->cluster_id);
     if (!trees_are_whole(txn, ret_meta->format))
-        return refuse(to, STORE_E_CORRUPT, "a tree is missing from the store");
+        return FAIL(detail, STORE_E_CORRUPT, "a tree is missing from the store");
     err = trees_open(s, txn, 0);
     if (err == STORE_OK)
         err = later_trees_open(s, txn, ret_meta->format);
     if (err == STORE_OK &&
         (ret_meta->format < FORMAT_COUNT_SEED || !hash_seed_is_set(ret_meta->count_seed)))
         err = counts_discard(s, txn, ret_meta);
-    return err == STORE_OK ? err : refuse(to, err, "a tree of the store cannot be opened");
+    return err == STORE_OK ? err : FAIL(detail, err, "a tree of the store cannot be opened");
 }
 
 /* Uses a write transaction, so that the handles of the trees outlive it. Nothing is written unless
  * the store has an older format. */
-static enum store_err state_load(struct store *s, const struct refusal *to)
+static enum store_err state_load(struct store *s, struct error *detail)
 {
     MDB_txn *txn;
     int rc = mdb_txn_begin(s->env, NULL, 0, &txn);
     if (rc != MDB_SUCCESS)
-        return refuse(to, store_err_of_mdb(rc), "%s", mdb_strerror(rc));
+        return FAIL(detail, store_err_of_mdb(rc), "%s", mdb_strerror(rc));
     struct store_meta meta;
     enum store_err err;
     rc = mdb_dbi_open(txn, "meta", 0, &s->trees.meta);
     if (rc == MDB_SUCCESS)
-        err = trees_find(s, txn, &meta, to);
+        err = trees_find(s, txn, &meta, detail);
     else if (rc == MDB_NOTFOUND)
-        err = refuse(to, STORE_E_CORRUPT, "the tree that describes the store is missing");
+        err = FAIL(detail, STORE_E_CORRUPT, "the tree that describes the store is missing");
     else
-        err = refuse(to, store_err_of_mdb(rc), "%s", mdb_strerror(rc));
+        err = FAIL(detail, store_err_of_mdb(rc), "%s", mdb_strerror(rc));
     if (err != STORE_OK) {
         mdb_txn_abort(txn);
         return err;
     }
     rc = mdb_txn_commit(txn);
     if (rc != MDB_SUCCESS)
-        return refuse(to, store_err_of_mdb(rc), "%s", mdb_strerror(rc));
+        return FAIL(detail, store_err_of_mdb(rc), "%s", mdb_strerror(rc));
     s->published = meta.state;
     s->next_layer_id = meta.next_layer_id;
     s->format_found = meta.format;
@@ -358,26 +338,26 @@ static enum store_err state_load(struct store *s, const struct refusal *to)
         return STORE_OK;
     s->count_seed = hash_seed_random(s->io);
     err = store_counts_build(s);
-    return err == STORE_OK ? err : refuse(to, err, "its keys cannot be counted");
+    return err == STORE_OK ? err : FAIL(detail, err, "its keys cannot be counted");
 }
 
 /* What a process wrote before it died may be only in the page cache. It must be on the disk before
  * anything builds on it (I6). */
-static enum store_err open_sync(struct store *s, const struct refusal *to)
+static enum store_err open_sync(struct store *s, const char *path, struct error *detail)
 {
     int rc = mdb_env_sync(s->env, 1);
     if (rc == 0)
-        rc = dirs_sync(to->path);
-    return rc == 0 ? STORE_OK : refuse(to, store_err_of_mdb(rc), "sync: %s", mdb_strerror(rc));
+        rc = dirs_sync(path);
+    return rc == 0 ? STORE_OK : FAIL(detail, store_err_of_mdb(rc), "sync: %s", mdb_strerror(rc));
 }
 
 enum store_err store_open(struct store **ret_s, const struct store_options *options,
-                          struct store_state *ret_state, char *detail, size_t detail_bytes)
+                          struct store_state *ret_state, struct error *detail)
 {
     ASSERT(options->dirty_bytes_max >= STORE_DIRTY_BYTES_MIN);
     ASSERT(options->dirty_bytes_max <= STORE_DIRTY_BYTES_MAX);
     ASSERT(options->readers_max > 0);
-    const struct refusal to = { detail, detail_bytes, options->path };
+    error_clear(detail);
     struct store *s = calloc(1, sizeof *s);
     if (s == NULL)
         return STORE_E_NOMEM;
@@ -392,16 +372,18 @@ enum store_err store_open(struct store **ret_s, const struct store_options *opti
         err = s->cipher != NULL ? STORE_OK : STORE_E_NOMEM;
     }
     if (err == STORE_OK)
-        err = file_make_if_absent(s, options, &to);
+        err = file_make_if_absent(s, options, detail);
     if (err == STORE_OK)
-        err = file_open(s, options, &to);
+        err = file_open(s, options, detail);
     store_fault_handler_enter();
     if (err == STORE_OK)
-        err = state_load(s, &to);
+        err = state_load(s, detail);
     store_fault_handler_leave();
     if (err == STORE_OK)
-        err = open_sync(s, &to);
+        err = open_sync(s, options->path, detail);
     if (err != STORE_OK) {
+        if (error_is_set(detail))
+            error_wrap(detail, "%s", options->path);
         store_close(s);
         return err;
     }

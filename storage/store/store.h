@@ -26,6 +26,7 @@
 #define STORAGE_STORE_STORE_H
 
 #include "base/arena.h"
+#include "base/error.h"
 #include "base/histogram.h"
 #include "base/io.h"
 #include "raft/types.h"
@@ -76,8 +77,7 @@ struct store_state {
  * zero. Before returning STORE_OK, the environment is synced (I6). ret_state->membership lives as
  * long as the store. `detail` tells the operator more about an error. */
 enum store_err store_open(struct store **ret_s, const struct store_options *options,
-                          struct store_state *ret_state, char *detail, size_t detail_bytes)
-    MUST_USE;
+                          struct store_state *ret_state, struct error *detail) MUST_USE;
 
 void store_close(struct store *s); /* NULL is fine */
 

@@ -109,7 +109,7 @@ static uint64_t findings_of(const struct scenario *scenario, uint64_t seed, uint
     explore_run(x);
     uint64_t findings = x->findings;
     printf("%s, seed %lu: %lu points, %lu images, %lu findings%s%s\n", scenario->name, seed,
-           x->points, x->images, findings, findings > 0 ? ", the last: " : "", x->why);
+           x->points, x->images, findings, findings > 0 ? ", the last: " : "", x->why.message);
     store_script_free(subject.script);
     free(x);
     return findings;

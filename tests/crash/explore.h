@@ -12,6 +12,7 @@
 #ifndef TESTS_CRASH_EXPLORE_H
 #define TESTS_CRASH_EXPLORE_H
 
+#include "base/error.h"
 #include "raft/types.h"
 #include "tests/crash/record.h"
 
@@ -43,7 +44,7 @@ struct explorer {
     uint64_t points;
     uint64_t images;
     uint64_t findings;
-    char why[256]; /* of the last finding */
+    struct error why; /* of the last finding */
     /* Internal. */
     char live[EXPLORE_PATH_BYTES];
     char again[EXPLORE_PATH_BYTES];

@@ -1,7 +1,6 @@
 #include "tests/crash/store_script.h"
 
 #include <limits.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -13,15 +12,6 @@
 #include "tests/support/counts_check.h"
 
 enum { ARENA_BYTES_MAX = 1 << 26, READ_MAX = STORE_SCRIPT_ENTRIES_MAX };
-
-PRINTF_FORMAT(2, 3) static bool wrong(char *why, const char *format, ...)
-{
-    va_list args;
-    va_start(args, format);
-    IGNORE(vsnprintf(why, STORE_SCRIPT_WHY_BYTES, format, args) < 0, "a text for people");
-    va_end(args);
-    return false;
-}
 
 /* ---- making ---- */
 
@@ -118,16 +108,16 @@ void store_script_free(struct store_script *s)
 /* ---- running ---- */
 
 bool store_script_open(struct store_script *s, const char *path, struct store **ret_store,
-                       char *why)
+                       struct error *why)
 {
     char below[PATH_MAX];
-    char detail[256] = "";
+    struct error detail = { 0 };
     struct store_state state;
     ASSERT(snprintf(below, sizeof below, "%s/store", path) < (int)sizeof below);
     struct store_options options = s->options;
     options.path = below;
-    enum store_err err = store_open(ret_store, &options, &state, detail, sizeof detail);
-    return err == STORE_OK || wrong(why, "it does not open: %.200s", detail);
+    enum store_err err = store_open(ret_store, &options, &state, &detail);
+    return err == STORE_OK || error_set(why, "it does not open: %.200s", detail.message);
 }
 
 static void on_flushed(struct store_flush *flush)
@@ -146,7 +136,7 @@ static struct raft_pos log_begin_of(const struct store_script *s, uint32_t i)
     return begin;
 }
 
-bool store_script_flush(struct store_script *s, struct store *store, uint32_t i, char *why)
+bool store_script_flush(struct store_script *s, struct store *store, uint32_t i, struct error *why)
 {
     const struct store_step *step = &s->steps[i];
     struct raft_pos begin = log_begin_of(s, i);
@@ -164,11 +154,11 @@ bool store_script_flush(struct store_script *s, struct store *store, uint32_t i,
     };
     store_flush_begin(store, &flush);
     ASSERT(is_done);
-    return flush.err == STORE_OK || wrong(why, "flush %u: %s", i, store_strerror(flush.err));
+    return flush.err == STORE_OK || error_set(why, "flush %u: %s", i, store_strerror(flush.err));
 }
 
 bool store_script_find(const struct store_script *s, const struct store *store, uint32_t low,
-                       uint32_t high, uint32_t *ret_i, char *why)
+                       uint32_t high, uint32_t *ret_i, struct error *why)
 {
     const struct store_state *is = store_published(store);
     for (uint32_t i = high;; i--) {
@@ -188,11 +178,12 @@ bool store_script_find(const struct store_script *s, const struct store *store, 
         if (i == low)
             break;
     }
-    return wrong(why,
-                 "it stands at index %lu, revision %ld, compacted to %ld of %ld, log from %lu: at "
-                 "none of steps %u to %u",
-                 is->applied.index, is->revision, is->compacted_revision, is->compact_revision,
-                 is->log_start.index, low, high);
+    return error_set(
+        why,
+        "it stands at index %lu, revision %ld, compacted to %ld of %ld, log from %lu: at "
+        "none of steps %u to %u",
+        is->applied.index, is->revision, is->compacted_revision, is->compact_revision,
+        is->log_start.index, low, high);
 }
 
 /* ---- what it holds ---- */
@@ -218,7 +209,7 @@ static bool may_be_gone(const struct store_script *s, size_t i, int64_t revision
 /* Notes in held[] which of the model's records the rev tree holds. False: it holds anything
  * else. */
 static bool revs_hold(struct store_script *s, MDB_txn *txn, MDB_dbi dbi, uint32_t step, bool *held,
-                      char *why)
+                      struct error *why)
 {
     const struct store_state *state = &s->steps[step].state;
     struct arena arena;
@@ -232,14 +223,14 @@ static bool revs_hold(struct store_script *s, MDB_txn *txn, MDB_dbi dbi, uint32_
         arena_reset(&arena);
         enum store_err err = rev_tree_next(txn, dbi, at, &arena, &record, &found);
         if (err != STORE_OK)
-            is_good = wrong(why, "the rev tree after %ld: %s", at.main, store_strerror(err));
+            is_good = error_set(why, "the rev tree after %ld: %s", at.main, store_strerror(err));
         if (!is_good || !found || record.mod.main > state->revision)
             break;
         while (i < s->model.record_count && !record_equal(&record, &s->model.records[i]))
             i++;
         if (i == s->model.record_count || !slice_equal(record.value, s->model.records[i].value))
-            is_good = wrong(why, "the rev tree holds what never was, at revision %ld, sub %u",
-                            record.mod.main, record.mod.sub);
+            is_good = error_set(why, "the rev tree holds what never was, at revision %ld, sub %u",
+                                record.mod.main, record.mod.sub);
         else
             held[i] = true;
         at = (struct kv_revision){ .main = record.mod.main, .sub = record.mod.sub + 1 };
@@ -248,15 +239,15 @@ static bool revs_hold(struct store_script *s, MDB_txn *txn, MDB_dbi dbi, uint32_
     for (i = 0; i < s->model.record_count && is_good; i++)
         if (!held[i] && s->model.records[i].mod.main <= state->revision &&
             !may_be_gone(s, i, state->compact_revision))
-            is_good = wrong(why, "the rev tree has lost revision %ld, sub %u",
-                            s->model.records[i].mod.main, s->model.records[i].mod.sub);
+            is_good = error_set(why, "the rev tree has lost revision %ld, sub %u",
+                                s->model.records[i].mod.main, s->model.records[i].mod.sub);
     return is_good;
 }
 
 /* The key tree names the records in held[]. Beside these it may name only what a compaction that
  * was interrupted has already removed from the rev tree. */
 static bool keys_hold(struct store_script *s, MDB_txn *txn, MDB_dbi dbi, uint32_t step,
-                      bool is_compacted, const bool *held, char *why)
+                      bool is_compacted, const bool *held, struct error *why)
 {
     int64_t compact_revision = s->steps[step].state.compact_revision;
     size_t count = 0;
@@ -268,7 +259,7 @@ static bool keys_hold(struct store_script *s, MDB_txn *txn, MDB_dbi dbi, uint32_
     enum store_err err =
         key_tree_cursor_open(txn, dbi, s->steps[step].state.revision, true, &cursor);
     if (err != STORE_OK)
-        return wrong(why, "the key tree: %s", store_strerror(err));
+        return error_set(why, "the key tree: %s", store_strerror(err));
     err = key_tree_cursor_seek(cursor, slice_of(NULL, 0), &record, &found);
     while (err == STORE_OK && found && is_good) {
         size_t i = 0;
@@ -278,7 +269,7 @@ static bool keys_hold(struct store_script *s, MDB_txn *txn, MDB_dbi dbi, uint32_
         bool is_held = is_known && held[i];
         is_good =
             is_held || (is_known && !is_compacted && may_be_gone(s, i, compact_revision)) ||
-            wrong(why, "the key tree names revision %ld, which is not there", record.mod.main);
+            error_set(why, "the key tree names revision %ld, which is not there", record.mod.main);
         count += is_held;
         if (is_good)
             err = key_tree_cursor_next(cursor, &record, &found);
@@ -287,12 +278,13 @@ static bool keys_hold(struct store_script *s, MDB_txn *txn, MDB_dbi dbi, uint32_
     for (size_t i = 0; i < s->model.record_count; i++)
         held_count += held[i];
     if (err != STORE_OK)
-        return wrong(why, "the key tree: %s", store_strerror(err));
+        return error_set(why, "the key tree: %s", store_strerror(err));
     return is_good && (count == held_count ||
-                       wrong(why, "the key tree has %zu rows, not %zu", count, held_count));
+                       error_set(why, "the key tree has %zu rows, not %zu", count, held_count));
 }
 
-static bool trees_hold(struct store_script *s, struct store *store, uint32_t step, char *why)
+static bool trees_hold(struct store_script *s, struct store *store, uint32_t step,
+                       struct error *why)
 {
     struct store_handles handles = store_handles(store);
     const struct store_state *is = store_published(store);
@@ -305,14 +297,15 @@ static bool trees_hold(struct store_script *s, struct store *store, uint32_t ste
                    keys_hold(s, txn, handles.key, step, is_compacted, held, why) &&
                    (rows_model_holds(&s->model.rows, txn, handles.part,
                                      (int64_t)s->steps[step].state.applied.index) ||
-                    wrong(why, "the rows beside the keys are others"));
+                    error_set(why, "the rows beside the keys are others"));
     mdb_txn_abort(txn);
     free(held);
-    char which[COUNTS_CHECK_WHY_BYTES];
-    return is_good && (counts_are_right(store, which) || wrong(why, "the counts: %s", which));
+    struct error which;
+    return is_good &&
+           (counts_are_right(store, &which) || error_set(why, "the counts: %s", which.message));
 }
 
-static bool log_holds(struct store_script *s, struct store *store, uint32_t step, char *why)
+static bool log_holds(struct store_script *s, struct store *store, uint32_t step, struct error *why)
 {
     const struct store_state *state = &s->steps[step].state;
     uint64_t index = state->log_start.index + 1;
@@ -322,7 +315,7 @@ static bool log_holds(struct store_script *s, struct store *store, uint32_t step
         struct block *block = NULL;
         enum store_err err = store_log_read(store, index, 8000, entries, READ_MAX, &count, &block);
         if (err != STORE_OK)
-            return wrong(why, "log entry %lu: %s", index, store_strerror(err));
+            return error_set(why, "log entry %lu: %s", index, store_strerror(err));
         bool is_good = count > 0;
         for (size_t i = 0; i < count && is_good; i++) {
             const struct raft_entry *want = &s->entries[index - 1];
@@ -332,13 +325,14 @@ static bool log_holds(struct store_script *s, struct store *store, uint32_t step
         }
         block_unref(block);
         if (!is_good)
-            return wrong(why, "log entry %lu is another one", index);
+            return error_set(why, "log entry %lu is another one", index);
     }
     return true;
 }
 
 /* What a reader of the newest revision sees is right. */
-static bool view_holds(struct store_script *s, struct store *store, uint32_t step, char *why)
+static bool view_holds(struct store_script *s, struct store *store, uint32_t step,
+                       struct error *why)
 {
     int64_t revision = s->steps[step].state.revision;
     struct kv *kv;
@@ -346,7 +340,7 @@ static bool view_holds(struct store_script *s, struct store *store, uint32_t ste
     struct arena arena;
     bool is_good = true;
     if (kv_open(&kv, store, 2) != KV_OK)
-        return wrong(why, "no view can be opened");
+        return error_set(why, "no view can be opened");
     ASSERT(kv_view_open(kv, &view) == KV_OK);
     arena_init(&arena, ARENA_BYTES_MAX);
     for (size_t i = 0; i < s->model.record_count && is_good; i++) {
@@ -362,8 +356,8 @@ static bool view_holds(struct store_script *s, struct store *store, uint32_t ste
         is_good = err == KV_OK && found == !want->tombstone &&
                   (!found || (record_equal(&got, want) && slice_equal(got.value, want->value)));
         if (!is_good)
-            is_good = wrong(why, "a read of the key of revision %ld: %s", want->mod.main,
-                            err == KV_OK ? "another answer" : kv_strerror(err));
+            is_good = error_set(why, "a read of the key of revision %ld: %s", want->mod.main,
+                                err == KV_OK ? "another answer" : kv_strerror(err));
     }
     arena_done(&arena);
     kv_view_close(view);
@@ -371,7 +365,7 @@ static bool view_holds(struct store_script *s, struct store *store, uint32_t ste
     return is_good;
 }
 
-bool store_script_holds(struct store_script *s, struct store *store, uint32_t i, char *why)
+bool store_script_holds(struct store_script *s, struct store *store, uint32_t i, struct error *why)
 {
     return trees_hold(s, store, i, why) && log_holds(s, store, i, why) &&
            view_holds(s, store, i, why);
@@ -380,7 +374,7 @@ bool store_script_holds(struct store_script *s, struct store *store, uint32_t i,
 /* ---- recovery ---- */
 
 /* The store takes the next flush, whatever a crash has left. */
-static bool goes_on(struct store_script *s, struct store *store, uint32_t i, char *why)
+static bool goes_on(struct store_script *s, struct store *store, uint32_t i, struct error *why)
 {
     uint32_t next = i < s->flush_count ? i + 1 : i;
     if (next > i)
@@ -391,7 +385,7 @@ static bool goes_on(struct store_script *s, struct store *store, uint32_t i, cha
 }
 
 bool store_script_recovers(struct store_script *s, const char *path, uint32_t low, uint32_t high,
-                           char *why)
+                           struct error *why)
 {
     struct store *store;
     uint32_t i;

@@ -5,12 +5,12 @@
 #ifndef TESTS_CRASH_STORE_SCRIPT_H
 #define TESTS_CRASH_STORE_SCRIPT_H
 
+#include "base/error.h"
 #include "tests/support/store_model.h"
 
 enum {
     STORE_SCRIPT_FLUSHES_MAX = 16,
     STORE_SCRIPT_ENTRIES_MAX = 512,
-    STORE_SCRIPT_WHY_BYTES = 256
 };
 
 /* steps[0] is the state of a new store; steps[i] is the state after the i-th flush. */
@@ -46,19 +46,19 @@ void store_script_free(struct store_script *s);
 /* store_script_open opens the store below `path`; store_script_flush runs flush i (1-based). False:
  * it failed, and `why` has the reason. */
 bool store_script_open(struct store_script *s, const char *path, struct store **ret_store,
-                       char *why);
-bool store_script_flush(struct store_script *s, struct store *store, uint32_t i, char *why);
+                       struct error *why);
+bool store_script_flush(struct store_script *s, struct store *store, uint32_t i, struct error *why);
 
 /* Finds the step in [low, high] that this store is at; false: it is at none of them. */
 bool store_script_find(const struct store_script *s, const struct store *store, uint32_t low,
-                       uint32_t high, uint32_t *ret_i, char *why);
+                       uint32_t high, uint32_t *ret_i, struct error *why);
 
 /* True: the store holds exactly what step i says. */
-bool store_script_holds(struct store_script *s, struct store *store, uint32_t i, char *why);
+bool store_script_holds(struct store_script *s, struct store *store, uint32_t i, struct error *why);
 
 /* Recovers the store below `path`. The store must be at a step in [low, high] and hold it. Then it
  * must take the next flush and hold that one too, also after it is opened once more. */
 bool store_script_recovers(struct store_script *s, const char *path, uint32_t low, uint32_t high,
-                           char *why);
+                           struct error *why);
 
 #endif

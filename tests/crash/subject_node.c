@@ -31,7 +31,7 @@ struct life {
 
 static bool life_fails(struct life *l, const char *what, const char *detail)
 {
-    IGNORE(snprintf(l->x->why, sizeof l->x->why, "%.60s: %.160s", what, detail) < 0, "for people");
+    error_set(&l->x->why, "%.60s: %.160s", what, detail);
     return false;
 }
 
@@ -103,7 +103,7 @@ static bool journal_recovers(struct life *l)
         journal_open(&l->journal, &options, store_published(l->store)->applied, &recovery);
     if (err != JOURNAL_OK) {
         l->journal = NULL;
-        return life_fails(l, journal_strerror(err), recovery.detail);
+        return life_fails(l, journal_strerror(err), recovery.detail.message);
     }
     bool is_good = recovery_matches(l, &recovery);
     journal_recovery_done(&recovery);
@@ -122,9 +122,9 @@ static bool life_open(struct life *l, struct explorer *x, const char *path,
     l->dir_fd = -1;
     record_drop(faults.in_open);
     bool is_good = dir_recovers(l, path) && identity_recovers(l) &&
-                   store_script_open(script, l->path, &l->store, x->why) &&
+                   store_script_open(script, l->path, &l->store, &x->why) &&
                    store_script_find(script, l->store, promise->step_low, promise->step_high,
-                                     &l->step, x->why);
+                                     &l->step, &x->why);
     record_drop(faults.again_journal);
     if (is_good) {
         l->last = store_published(l->store)->applied.index;
@@ -234,7 +234,7 @@ static bool step_work(struct life *l)
     l->promise.step_high = l->step + 1;
     explore_promise(l->x, &l->promise);
     record_drop(l->subject->faults.in_flush);
-    bool is_good = store_script_flush(l->subject->script, l->store, l->step + 1, l->x->why);
+    bool is_good = store_script_flush(l->subject->script, l->store, l->step + 1, &l->x->why);
     record_drop(0);
     l->step++;
     promise_kept(l);
@@ -271,9 +271,9 @@ static bool node_check(struct explorer *x, const char *path, const struct promis
     struct store_script *script = ((struct subject *)x->subject)->script;
     size_t promise_count = x->promise_count;
     bool is_good = life_open(&l, x, path, promise, (struct subject_faults){ 0 }) &&
-                   store_script_holds(script, l.store, l.step, x->why);
+                   store_script_holds(script, l.store, l.step, &x->why);
     if (is_good && l.step < script->flush_count)
-        is_good = step_work(&l) && store_script_holds(script, l.store, l.step, x->why);
+        is_good = step_work(&l) && store_script_holds(script, l.store, l.step, &x->why);
     x->promise_count = promise_count; /* promises of this check end with its image */
     life_close(&l);
     return is_good;

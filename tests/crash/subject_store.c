@@ -10,11 +10,11 @@ static bool store_work(struct explorer *x, const char *path, const struct promis
     struct store *store;
     uint32_t i;
     record_drop(whole ? subject->faults.in_open : subject->faults.again_store);
-    bool is_good = store_script_open(script, path, &store, x->why);
+    bool is_good = store_script_open(script, path, &store, &x->why);
     record_drop(0);
     if (!is_good)
         return false;
-    is_good = store_script_find(script, store, promise.step_low, promise.step_high, &i, x->why);
+    is_good = store_script_find(script, store, promise.step_low, promise.step_high, &i, &x->why);
     uint32_t last = whole ? script->flush_count : i + 1;
     record_drop(subject->faults.in_flush);
     while (is_good) {
@@ -24,7 +24,7 @@ static bool store_work(struct explorer *x, const char *path, const struct promis
             break;
         promise.step_high = ++i;
         explore_promise(x, &promise);
-        is_good = store_script_flush(script, store, i, x->why);
+        is_good = store_script_flush(script, store, i, &x->why);
     }
     record_drop(0);
     store_close(store);
@@ -35,7 +35,7 @@ static bool store_check(struct explorer *x, const char *path, const struct promi
 {
     struct subject *subject = x->subject;
     return store_script_recovers(subject->script, path, promise->step_low, promise->step_high,
-                                 x->why);
+                                 &x->why);
 }
 
 void subject_store(struct explorer *x, struct subject *subject)

@@ -9,8 +9,8 @@
 #ifndef TESTS_SIM_FAKE_REPOSITORY_H
 #define TESTS_SIM_FAKE_REPOSITORY_H
 
+#include "base/error.h"
 #include "server/backup/format/base.h"
-#include "server/backup/format/fail.h"
 #include "server/backup/repository/repository.h"
 #include "tests/sim/sim.h"
 
@@ -22,7 +22,7 @@ void fake_repository_free(struct fake_repository *fake_repository);
 
 /* For daemon_options: opens the vault of the present process' world. */
 enum repository_err fake_repository_open(struct repository **ret_repository, const char *url,
-                                         char detail[REPOSITORY_DETAIL_BYTES]);
+                                         struct error *detail);
 
 /* From now on every call succeeds, or may fail again. */
 void fake_repository_heal(struct fake_repository *fake_repository);
@@ -110,7 +110,7 @@ struct fake_repository_restored {
     bool has_promise; /* it failed, and named a revision that can be restored */
     uint64_t index;
     int64_t revision;
-    char said[3 * BACKUP_DETAIL_BYTES]; /* warnings, and why it failed */
+    char said[3 * sizeof(struct error)]; /* warnings, and why it failed */
 };
 
 /* Restores the newest moment. The run fails if the state differs from the members' at that index,

@@ -263,7 +263,7 @@ static void on_fatal(void *owner, enum exit_code code, const char *text)
     if (h->proc->is_dead)
         return;
     h->exit_code = code;
-    snprintf(h->exit_text, sizeof h->exit_text, "%s", text);
+    error_set(&h->exit_text, "%s", text);
     sim_proc_kill(h->proc);
     if (!h->proc->in_turn)
         sim_host_on_death(h);
@@ -369,7 +369,7 @@ static void judge_end(struct sim_host *h)
         return;
     if (!sim_host_may_end_so(h))
         sim_fail(h->sim, "%s ends with code %d, for no reason: %s", h->name, (int)h->exit_code,
-                 h->exit_text);
+                 h->exit_text.message);
     else if (h->exit_code == EXIT_CODE_REMOVED)
         sim_host_retire(h);
     else if (h->exit_code == EXIT_CODE_REPAIR)
@@ -456,7 +456,7 @@ static void host_on_burial(void *owner)
     struct sim_host *h = owner;
     if (h->exit_code != EXIT_CODE_OK)
         sim_trace_line(h->sim, "%s stops with code %d: %s", h->name, (int)h->exit_code,
-                       h->exit_text);
+                       h->exit_text.message);
     else if (h->is_stopping && !h->daemon)
         sim_trace_line(h->sim, "%s has ended", h->name);
     else
@@ -496,13 +496,12 @@ static struct sim_host *host_at(struct sim *sim, const char *url)
 
 /* A standby calls another to found a cluster together, or asks a member to confirm its place. */
 static bool ask(const char *url, struct wire_filter *filter, const struct peer_join_query *query,
-                uint32_t timeout_ms, struct peer_join_answer *ret_answer,
-                char why[PEER_JOIN_WHY_BYTES])
+                uint32_t timeout_ms, struct peer_join_answer *ret_answer, struct error *why)
 {
     const struct sim_proc *caller = sim_proc_current();
     struct sim_host *h = host_at(caller->host->sim, url);
     (void)filter, (void)timeout_ms;
-    why[0] = '\0';
+    error_clear(why);
     *ret_answer = (struct peer_join_answer){ .cluster_id = 0 };
     if (!h || caller->is_dead || h->proc->is_paused || !sim_host_window(h))
         return false;
@@ -526,7 +525,7 @@ bool sim_host_start(struct sim_host *h)
     event_cancel(&h->sim->events, &h->restart);
     h->lives++;
     h->exit_code = EXIT_CODE_OK;
-    h->exit_text[0] = '\0';
+    error_clear(&h->exit_text);
     h->proc = sim_proc_new(h, on_turn_end, h);
     struct daemon_options options = {
         .io = &h->proc->io,
@@ -543,7 +542,7 @@ bool sim_host_start(struct sim_host *h)
     };
     struct sim_proc *before = sim_proc_enter(h->proc);
     options.join = join_of(h);
-    enum exit_code code = daemon_open(&h->daemon, &options, h->exit_text);
+    enum exit_code code = daemon_open(&h->daemon, &options, &h->exit_text);
     sim_proc_enter(before);
     if (h->proc->is_dead) {
         sim_trace_line(h->sim, "%s dies while it starts", h->name);
@@ -552,7 +551,8 @@ bool sim_host_start(struct sim_host *h)
     }
     h->exit_code = code;
     if (code != EXIT_CODE_OK) {
-        sim_trace_line(h->sim, "%s cannot start, code %d: %s", h->name, (int)code, h->exit_text);
+        sim_trace_line(h->sim, "%s cannot start, code %d: %s", h->name, (int)code,
+                       h->exit_text.message);
         bury(h);
         return false;
     }

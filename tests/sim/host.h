@@ -5,6 +5,7 @@
 #ifndef TESTS_SIM_HOST_H
 #define TESTS_SIM_HOST_H
 
+#include "base/error.h"
 #include "server/daemon/daemon.h"
 #include "server/node/inspect.h"
 #include "tests/sim/proc.h"
@@ -76,7 +77,7 @@ struct sim_host {
     bool starts_again;        /* start it again once it has ended */
     bool wants_power_cut;     /* the power goes with the process that is dying */
     enum exit_code exit_code; /* of the last life that ended by itself */
-    char exit_text[DAEMON_DETAIL_BYTES];
+    struct error exit_text;
     bool changes_role;           /* it may restart as a standby, or as a member again */
     bool lacks_copy;             /* it is to begin again as a standby, on its blank disk */
     uint32_t copies;             /* how often it had to do that, although it had data */

@@ -21,14 +21,15 @@ static void put(struct archive_rig *rig, struct object_path name, uint8_t *bytes
 
 void archive_rig_begin(struct archive_rig *rig)
 {
-    char url[128], detail[REPOSITORY_DETAIL_BYTES];
+    char url[128];
+    struct error detail;
     uint8_t *bytes;
     size_t size;
     *rig = (struct archive_rig){ .root = "/tmp/holdfast-archive-XXXXXX" };
     cr_assert_not_null(mkdtemp(rig->root));
     snprintf(url, sizeof url, "file://%s", rig->root);
-    cr_assert_eq(repository_open(&rig->repository, url, detail), REPOSITORY_OK);
-    cr_assert_eq(repository_open(&rig->handles[1], url, detail), REPOSITORY_OK);
+    cr_assert_eq(repository_open(&rig->repository, url, &detail), REPOSITORY_OK);
+    cr_assert_eq(repository_open(&rig->handles[1], url, &detail), REPOSITORY_OK);
     rig->handles[0] = rig->repository;
     rig->worker_pool = (struct worker_pool){ loop_fixture_open(NULL), rig->handles, 2 };
     const struct timeline_record timeline = timeline_begin(0xabc, "", 1000, 7);
@@ -144,6 +145,6 @@ const char *archive_rig_names(const struct archive_rig *rig, const char *folder)
 
 void archive_rig_catalog(struct archive_rig *rig, struct catalog *ret_catalog)
 {
-    static char detail[BACKUP_DETAIL_BYTES];
-    cr_assert(catalog_open(ret_catalog, rig->repository, "", "", detail), "%s", detail);
+    static struct error detail;
+    cr_assert(catalog_open(ret_catalog, rig->repository, "", "", &detail), "%s", detail.message);
 }

@@ -17,15 +17,12 @@ struct counts_check {
         uint64_t count;
     } blocks[COUNT_TREE_LEVELS];
     size_t row_count;
-    char *why;
+    struct error *why;
 };
 
 static bool wrong(struct counts_check *c, const char *what, int level, uint64_t is, uint64_t want)
 {
-    IGNORE(snprintf(c->why, COUNTS_CHECK_WHY_BYTES, "%s on level %d: %lu, not %lu", what, level, is,
-                    want) < 0,
-           "the text is for people");
-    return false;
+    return error_set(c->why, "%s on level %d: %lu, not %lu", what, level, is, want);
 }
 
 static bool block_end(struct counts_check *c, int level)
@@ -85,7 +82,7 @@ static bool keys_check(struct counts_check *c)
     return true;
 }
 
-bool counts_are_right(struct store *store, char why[COUNTS_CHECK_WHY_BYTES])
+bool counts_are_right(struct store *store, struct error *why)
 {
     struct store_handles handles = store_handles(store);
     struct counts_check c = { .seed = handles.count_seed, .why = why };

@@ -5,12 +5,11 @@
 #ifndef TESTS_SUPPORT_COUNTS_CHECK_H
 #define TESTS_SUPPORT_COUNTS_CHECK_H
 
+#include "base/error.h"
 #include "storage/store/store.h"
-
-enum { COUNTS_CHECK_WHY_BYTES = 160 };
 
 /* Walks all keys at the published revision and computes every row of the count tree from them. True
  * when no row of the store differs, is missing, or is superfluous. */
-bool counts_are_right(struct store *store, char why[COUNTS_CHECK_WHY_BYTES]);
+bool counts_are_right(struct store *store, struct error *why);
 
 #endif

@@ -3,6 +3,7 @@
 #ifndef TESTS_SUPPORT_STORE_RIG_H
 #define TESTS_SUPPORT_STORE_RIG_H
 
+#include "base/error.h"
 #include "base/prng.h"
 #include "storage/disk/cipher.h"
 #include "storage/store/store.h"
@@ -16,7 +17,7 @@ struct store_rig {
     struct store_options options;
     struct store *store; /* NULL: closed */
     struct store_state state;
-    char detail[256];
+    struct error detail;
 };
 
 /* For options.keys. */

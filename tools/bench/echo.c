@@ -41,7 +41,7 @@ static const char *serve(int port_fd)
 {
     static const struct grpc_method method = { .path = "/grpc.health.v1.Health/Check",
                                                .on_message = on_check };
-    static char detail[128];
+    static struct error detail;
     struct grpc_server *server = NULL;
     struct loop_options loop_options = {
         .op_count_max = 64,
@@ -53,7 +53,7 @@ static const char *serve(int port_fd)
         .owner = &server,
     };
     struct loop *loop;
-    enum loop_err loop_err = loop_open(&loop, &loop_options, detail, sizeof detail);
+    enum loop_err loop_err = loop_open(&loop, &loop_options, &detail);
     if (loop_err != LOOP_OK)
         return loop_strerror(loop_err);
     struct grpc_options options = {
@@ -93,14 +93,14 @@ static const char *serve(int port_fd)
 
 /* ---- the parent ---- */
 
-static bool fail(char *why, const char *what)
+static bool fail(struct error *why, const char *what)
 {
-    IGNORE(snprintf(why, BENCH_ERROR_BYTES_MAX, "%s: %s", what, strerror(errno)) < 0, "it fits");
+    error_set(why, "%s: %s", what, strerror(errno));
     return false;
 }
 
 static bool measure(const struct bench_options *limit, uint16_t port, struct bench_hist *ret_times,
-                    char *why)
+                    struct error *why)
 {
     char endpoint[32];
     IGNORE(snprintf(endpoint, sizeof endpoint, "127.0.0.1:%u", port) < 0, "it fits");
@@ -122,7 +122,7 @@ static bool measure(const struct bench_options *limit, uint16_t port, struct ben
 }
 
 bool bench_echo_run(const struct bench_options *options, struct bench_hist *ret_times,
-                    char why[BENCH_ERROR_BYTES_MAX])
+                    struct error *why)
 {
     int port_fds[2];
     if (pipe(port_fds) != 0)
@@ -142,7 +142,7 @@ bool bench_echo_run(const struct bench_options *options, struct bench_hist *ret_
     if (ok)
         ok = measure(options, port, ret_times, why);
     else
-        IGNORE(snprintf(why, BENCH_ERROR_BYTES_MAX, "its server did not start") < 0, "it fits");
+        error_set(why, "its server did not start");
     close(port_fds[0]);
     kill(child, SIGKILL);
     while (waitpid(child, NULL, 0) < 0 && errno == EINTR) {

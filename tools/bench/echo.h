@@ -6,11 +6,12 @@
 #ifndef TOOLS_BENCH_ECHO_H
 #define TOOLS_BENCH_ECHO_H
 
+#include "base/error.h"
 #include "tools/bench/flags.h"
 #include "tools/bench/hist.h"
 
 /* Uses options' rounds and call_timeout_ms. False: why says what failed. */
 bool bench_echo_run(const struct bench_options *options, struct bench_hist *ret_times,
-                    char why[BENCH_ERROR_BYTES_MAX]) MUST_USE;
+                    struct error *why) MUST_USE;
 
 #endif

@@ -6,15 +6,14 @@
 #include "base/assert.h"
 #include "rpc/wire/addr.h"
 
-static bool fail(char *why, struct slice word, const char *reason)
+static bool fail(struct error *why, struct slice word, const char *reason)
 {
-    IGNORE(snprintf(why, BENCH_ERROR_BYTES_MAX, "endpoint \"%.*s\": %s", (int)word.size,
-                    (const char *)word.data, reason) < 0,
-           "a cut text still says enough");
+    error_set(why, "endpoint \"%.*s\": %s", (int)word.size, (const char *)word.data, reason);
     return false;
 }
 
-static bool resolve(struct slice word, bool is_tls, struct bench_endpoint *endpoint, char *why)
+static bool resolve(struct slice word, bool is_tls, struct bench_endpoint *endpoint,
+                    struct error *why)
 {
     char url_text[ADDR_TEXT_BYTES_MAX];
     struct addr_url url;
@@ -42,7 +41,7 @@ static bool resolve(struct slice word, bool is_tls, struct bench_endpoint *endpo
 }
 
 size_t bench_endpoints_resolve(const char *text, bool is_tls, struct bench_endpoint endpoints[],
-                               char why[BENCH_ERROR_BYTES_MAX])
+                               struct error *why)
 {
     size_t count = 0;
     for (const char *at = text; *at != '\0';) {

@@ -2,12 +2,13 @@
 #ifndef TOOLS_BENCH_ENDPOINTS_H
 #define TOOLS_BENCH_ENDPOINTS_H
 
+#include "base/error.h"
 #include "tools/bench/conn.h"
 #include "tools/bench/flags.h"
 
 /* is_tls: whether endpoints without a scheme use TLS. Returns the number of endpoints; 0: why says
  * what is wrong. */
 size_t bench_endpoints_resolve(const char *text, bool is_tls, struct bench_endpoint endpoints[],
-                               char why[BENCH_ERROR_BYTES_MAX]);
+                               struct error *why);
 
 #endif

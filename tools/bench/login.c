@@ -10,10 +10,9 @@
 
 enum { DIAL_MS = 2000, ANSWER_BYTES_MAX = 64 << 10 };
 
-static bool fail(char *why, const char *reason)
+static bool fail(struct error *why, const char *reason)
 {
-    IGNORE(snprintf(why, BENCH_ERROR_BYTES_MAX, "--user: %.600s", reason) < 0,
-           "a cut text still says enough");
+    error_set(why, "--user: %.600s", reason);
     return false;
 }
 
@@ -42,7 +41,7 @@ static bool open_client(struct client **ret_client, const struct bench_options *
 }
 
 static bool authenticate(struct client *client, const struct bench_options *o, char *ret_token,
-                         char *why)
+                         struct error *why)
 {
     Etcdserverpb__AuthenticateRequest request = ETCDSERVERPB__AUTHENTICATE_REQUEST__INIT;
     ProtobufCMessage *response;
@@ -63,7 +62,7 @@ static bool authenticate(struct client *client, const struct bench_options *o, c
 }
 
 bool bench_log_in(const struct bench_options *options, char ret_token[BENCH_TOKEN_BYTES_MAX + 1],
-                  char why[BENCH_ERROR_BYTES_MAX])
+                  struct error *why)
 {
     struct client *client = NULL;
     struct client_error error;

@@ -2,11 +2,12 @@
 #ifndef TOOLS_BENCH_LOGIN_H
 #define TOOLS_BENCH_LOGIN_H
 
+#include "base/error.h"
 #include "tools/bench/flags.h"
 #include "tools/bench/session.h"
 
 /* Logs in at one of the endpoints. Only for options with a user. False: why says what is wrong. */
 bool bench_log_in(const struct bench_options *options, char ret_token[BENCH_TOKEN_BYTES_MAX + 1],
-                  char why[BENCH_ERROR_BYTES_MAX]) MUST_USE;
+                  struct error *why) MUST_USE;
 
 #endif

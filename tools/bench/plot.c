@@ -43,7 +43,7 @@ static void plot_path(FILE *out, const char *path)
 }
 
 bool bench_plot(const char *path, const struct bench_options *options,
-                const struct bench_result *result, char why[BENCH_ERROR_BYTES_MAX])
+                const struct bench_result *result, struct error *why)
 {
     FILE *out = popen("gnuplot", "w");
     if (out) {
@@ -65,8 +65,6 @@ bool bench_plot(const char *path, const struct bench_options *options,
         if (pclose(out) == 0)
             return true;
     }
-    IGNORE(snprintf(why, BENCH_ERROR_BYTES_MAX,
-                    "%s: gnuplot did not draw it (apt-get install gnuplot-nox)", path) < 0,
-           "a cut text still says enough");
+    error_set(why, "%s: gnuplot did not draw it (apt-get install gnuplot-nox)", path);
     return false;
 }

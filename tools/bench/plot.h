@@ -4,9 +4,10 @@
 #ifndef TOOLS_BENCH_PLOT_H
 #define TOOLS_BENCH_PLOT_H
 
+#include "base/error.h"
 #include "tools/bench/run.h"
 
 bool bench_plot(const char *path, const struct bench_options *options,
-                const struct bench_result *result, char why[BENCH_ERROR_BYTES_MAX]) MUST_USE;
+                const struct bench_result *result, struct error *why) MUST_USE;
 
 #endif

@@ -110,7 +110,7 @@ void bench_report_text(FILE *out, const struct bench_options *options,
     if (result->missing > 0)
         fprintf(out, "connections  %llu of %llu are not up: %s\n",
                 (unsigned long long)result->missing, (unsigned long long)options->connections,
-                result->missing_why);
+                result->missing_why.message);
     text_errors(out, result);
 }
 

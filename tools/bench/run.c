@@ -281,8 +281,8 @@ static void count_missing(struct run *r)
         const struct bench_conn *c = &r->conns[i];
         if (c->state == BENCH_CONN_UP)
             continue;
-        int size = snprintf(result->missing_why, sizeof result->missing_why, "%s: %s",
-                            c->endpoint->authority, missing_text(c));
+        int size =
+            error_set(&result->missing_why, "%s: %s", c->endpoint->authority, missing_text(c));
         IGNORE(size < 0, "a cut text still says enough");
         return;
     }
@@ -433,7 +433,7 @@ static void turn(struct run *r)
 
 /* ---- opening ---- */
 
-static bool open_endpoints(struct run *r, char *why)
+static bool open_endpoints(struct run *r, struct error *why)
 {
     const struct bench_options *o = r->options;
     bool is_tls = o->cacert[0] != '\0' || o->cert[0] != '\0' || o->skips_verify;
@@ -448,7 +448,6 @@ static bool open_endpoints(struct run *r, char *why)
                                            .ca_file = o->cacert,
                                            .trusts_all = o->skips_verify,
                                            .speaks_http = true };
-    _Static_assert((int)BENCH_ERROR_BYTES_MAX >= (int)TLS_DETAIL_BYTES, "it fits");
     if (!tls_open(&r->tls, NULL, &settings, why))
         return false;
     r->env.filter = tls_filter(r->tls);
@@ -497,7 +496,7 @@ static void open_conn(struct run *r, size_t i, size_t head_bytes)
     }
 }
 
-static bool open_parts(struct run *r, char *why)
+static bool open_parts(struct run *r, struct error *why)
 {
     if (!open_endpoints(r, why))
         return false;
@@ -507,7 +506,7 @@ static bool open_parts(struct run *r, char *why)
     size_t slots = r->options->connections * r->options->in_flight;
     r->conn_count = r->options->connections;
     r->call_count = slots + (r->options->watches > 0 ? r->conn_count : 0);
-    IGNORE(snprintf(why, BENCH_ERROR_BYTES_MAX, "out of memory") < 0, "it fits");
+    error_set(why, "out of memory");
     if (!bench_load_open(&r->load, r->options, slots))
         return false;
     r->total = bench_load_total(&r->load);
@@ -542,7 +541,7 @@ static void close_parts(struct run *r)
     free(r);
 }
 
-static bool run_until_over(struct run *r, char *why)
+static bool run_until_over(struct run *r, struct error *why)
 {
     struct sigaction action = { .sa_handler = on_interrupt };
     sigaction(SIGINT, &action, NULL);
@@ -556,25 +555,24 @@ static bool run_until_over(struct run *r, char *why)
     bench_progress_clear(&r->progress);
     r->result->is_interrupted = is_interrupted != 0;
     if (r->out_of_memory) {
-        IGNORE(snprintf(why, BENCH_ERROR_BYTES_MAX, "out of memory") < 0, "it fits");
+        error_set(why, "out of memory");
         return false;
     }
     if (r->result->tally.begin_ns > 0)
         return true;
     if (!is_interrupted)
         count_missing(r);
-    int size = snprintf(why, BENCH_ERROR_BYTES_MAX, "%s",
-                        is_interrupted ? "interrupted in the warm-up" : r->result->missing_why);
+    int size = error_set(
+        why, "%s", is_interrupted ? "interrupted in the warm-up" : r->result->missing_why.message);
     IGNORE(size < 0, "a cut text still says enough");
     return false;
 }
 
-bool bench_run(const struct bench_options *options, struct bench_result *result,
-               char why[BENCH_ERROR_BYTES_MAX])
+bool bench_run(const struct bench_options *options, struct bench_result *result, struct error *why)
 {
     struct run *r = calloc(1, sizeof *r);
     if (!r) {
-        IGNORE(snprintf(why, BENCH_ERROR_BYTES_MAX, "out of memory") < 0, "it fits");
+        error_set(why, "out of memory");
         return false;
     }
     r->options = options;
@@ -588,7 +586,7 @@ bool bench_run(const struct bench_options *options, struct bench_result *result,
     r->env.epoll_fd = epoll_create1(EPOLL_CLOEXEC);
     bool ok = false;
     if (r->env.epoll_fd < 0)
-        IGNORE(snprintf(why, BENCH_ERROR_BYTES_MAX, "epoll: %s", strerror(errno)) < 0, "it fits");
+        error_set(why, "epoll: %s", strerror(errno));
     else
         ok = open_parts(r, why) && run_until_over(r, why);
     close_parts(r);

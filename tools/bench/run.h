@@ -6,6 +6,7 @@
 #ifndef TOOLS_BENCH_RUN_H
 #define TOOLS_BENCH_RUN_H
 
+#include "base/error.h"
 #include "tools/bench/flags.h"
 #include "tools/bench/tally.h"
 #include "tools/bench/usage.h"
@@ -18,16 +19,16 @@ struct bench_result {
     uint64_t sent_bytes;
     uint64_t received_bytes;
     uint64_t unfinished; /* calls in flight at the end; in an open loop also those not sent yet */
-    uint64_t unfinished_oldest_ns;           /* how long the oldest unfinished one has waited */
-    uint64_t watches;                        /* that the server has open */
-    uint64_t events;                         /* that they received in the measured part */
-    uint64_t missing;                        /* connections that were not up at the end */
-    char missing_why[BENCH_ERROR_BYTES_MAX]; /* of one of them */
+    uint64_t unfinished_oldest_ns; /* how long the oldest unfinished one has waited */
+    uint64_t watches;              /* that the server has open */
+    uint64_t events;               /* that they received in the measured part */
+    uint64_t missing;              /* connections that were not up at the end */
+    struct error missing_why;      /* of one of them */
     bool is_interrupted;
 };
 
 /* *result must be zeroed. */
-bool bench_run(const struct bench_options *options, struct bench_result *result,
-               char why[BENCH_ERROR_BYTES_MAX]) MUST_USE;
+bool bench_run(const struct bench_options *options, struct bench_result *result, struct error *why)
+    MUST_USE;
 
 #endif

@@ -59,9 +59,8 @@ static struct edn *fail(struct edn_reader *r, size_t at, const char *what)
 {
     size_t line, column;
     place_of(r, at, &line, &column);
-    if (r->error[0] == '\0')
-        IGNORE(snprintf(r->error, sizeof r->error, "%zu:%zu: %s", line, column, what) < 0,
-               "a cut text still says where");
+    if (!error_is_set(&r->error))
+        error_set(&r->error, "%zu:%zu: %s", line, column, what);
     return NULL;
 }
 
@@ -237,7 +236,7 @@ static struct edn *row_read(struct edn_reader *r, enum edn_kind kind, size_t ope
         link = &child->next;
         e->count++;
     }
-    if (r->error[0] != '\0')
+    if (error_is_set(&r->error))
         return NULL;
     r->at++;
     e->text.size = r->at - at;
@@ -290,7 +289,7 @@ static struct edn *form_read(struct edn_reader *r)
 
 const struct edn *edn_next(struct edn_reader *r)
 {
-    if (r->error[0] != '\0')
+    if (error_is_set(&r->error))
         return NULL;
     edn_close(r);
     r->node_count = 0;

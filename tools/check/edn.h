@@ -11,9 +11,10 @@
 #ifndef TOOLS_CHECK_EDN_H
 #define TOOLS_CHECK_EDN_H
 
+#include "base/error.h"
 #include "base/slice.h"
 
-enum { EDN_DEPTH_MAX = 64, EDN_NODES_MAX = 1 << 20, EDN_ERROR_BYTES = 160 };
+enum { EDN_DEPTH_MAX = 64, EDN_NODES_MAX = 1 << 20 };
 
 enum edn_kind {
     EDN_NIL,
@@ -48,7 +49,7 @@ struct edn_reader {
     struct edn_chunk *chunks; /* newest first */
     size_t node_count;
     size_t line_at, timeline_count; /* the last answer of edn_line */
-    char error[EDN_ERROR_BYTES];    /* "": no error */
+    struct error error;             /* unset: no error */
 };
 
 void edn_open(struct edn_reader *r, struct slice source);

@@ -19,16 +19,15 @@ struct load {
     struct map open;      /* process -> 1 + index of its open call */
     uint64_t i, next_i;   /* the event's number; equals Jepsen's :index when no event is left out */
     const struct edn *op; /* the form being read */
-    char *error;
+    struct error *error;
 };
 
 /* Always false. */
 static bool refuse(struct load *l, const struct edn *at, const char *what)
 {
     size_t line = edn_line(&l->reader, at && at->text.data ? at : l->op);
-    if (l->error[0] == '\0')
-        IGNORE(snprintf(l->error, CHECK_LOAD_ERROR_BYTES, "line %zu: %s", line, what) < 0,
-               "a cut text still says where");
+    if (!error_is_set(l->error))
+        error_set(l->error, "line %zu: %s", line, what);
     return false;
 }
 
@@ -271,19 +270,18 @@ static bool event_take(struct load *l, const struct edn *op)
 }
 
 bool check_load(struct check_calls *calls, enum check_model_kind kind, struct slice text,
-                char error[CHECK_LOAD_ERROR_BYTES])
+                struct error *error)
 {
     struct load l = { .calls = calls, .kind = kind, .error = error };
-    error[0] = '\0';
+    error_clear(error);
     edn_open(&l.reader, text);
     map_init(&l.open, hash_seed_fixed(1), PROCESSES_MAX);
     bool is_taken = true;
     while (is_taken && (l.op = edn_next(&l.reader)) != NULL)
         is_taken = event_take(&l, l.op);
-    if (is_taken && l.reader.error[0] != '\0') {
+    if (is_taken && error_is_set(&l.reader.error)) {
         is_taken = false;
-        IGNORE(snprintf(error, CHECK_LOAD_ERROR_BYTES, "line %s", l.reader.error) < 0,
-               "a cut text still says where");
+        error_set(error, "line %s", l.reader.error.message);
     }
     map_done(&l.open);
     edn_close(&l.reader);

@@ -13,12 +13,11 @@
 #ifndef TOOLS_CHECK_LOAD_H
 #define TOOLS_CHECK_LOAD_H
 
+#include "base/error.h"
 #include "tools/check/calls.h"
-
-enum { CHECK_LOAD_ERROR_BYTES = 200 };
 
 /* Adds to `calls`, which must be open and empty. False: *error says why. */
 bool check_load(struct check_calls *calls, enum check_model_kind kind, struct slice text,
-                char error[CHECK_LOAD_ERROR_BYTES]);
+                struct error *error);
 
 #endif

@@ -131,7 +131,7 @@ static char *file_read(const char *name, size_t *ret_size)
 
 /* False: it cannot be read. */
 static bool judge(const struct options *o, struct slice text, struct check_report *report,
-                  size_t *ret_count, char *error)
+                  size_t *ret_count, struct error *error)
 {
     if (o->walk)
         return check_walk(o->walk, text, report, ret_count, error);
@@ -147,10 +147,10 @@ static bool judge(const struct options *o, struct slice text, struct check_repor
 static enum exit_status answer(const struct options *o, struct slice text)
 {
     static struct check_report report;
-    char error[CHECK_LOAD_ERROR_BYTES] = "out of memory";
+    struct error error = { "out of memory" };
     size_t count = 0;
-    if (!judge(o, text, &report, &count, error)) {
-        fprintf(stderr, "holdfast-check: %s: %s\n", o->file, error);
+    if (!judge(o, text, &report, &count, &error)) {
+        fprintf(stderr, "holdfast-check: %s: %s\n", o->file, error.message);
         return EXIT_USAGE;
     }
     switch (report.verdict) {

@@ -30,9 +30,7 @@ bool walk_refuse(struct check_walk *w, const char *rule, const char *format, ...
 
 bool walk_malformed(struct check_walk *w, const char *what)
 {
-    IGNORE(snprintf(w->error, CHECK_LOAD_ERROR_BYTES, "line %zu: %s", w->event ? w->event->line : 0,
-                    what) < 0,
-           "a cut text still says where");
+    error_set(w->error, "line %zu: %s", w->event ? w->event->line : 0, what);
     return false;
 }
 
@@ -140,8 +138,7 @@ static bool form_take(struct check_walk *w, const struct check_walk_model *model
 }
 
 bool check_walk(const struct check_walk_model *model, struct slice text,
-                struct check_report *ret_report, size_t *ret_count,
-                char error[CHECK_LOAD_ERROR_BYTES])
+                struct check_report *ret_report, size_t *ret_count, struct error *error)
 {
     struct check_walk w = { .report = ret_report, .error = error };
     struct edn_reader reader;
@@ -150,7 +147,7 @@ bool check_walk(const struct check_walk_model *model, struct slice text,
     struct check_event event = { 0 };
     *ret_report = (struct check_report){ .verdict = CHECK_VALID, .op = UINT32_MAX };
     *ret_count = 0;
-    error[0] = '\0';
+    error_clear(error);
     edn_open(&reader, text);
     map_init(&opens, hash_seed_fixed(1), PROCESSES_MAX);
     map_init(&w.known, hash_seed_fixed(1), KNOWN_MAX);
@@ -163,14 +160,13 @@ bool check_walk(const struct check_walk_model *model, struct slice text,
         event.i++;
     }
     w.event = NULL;
-    if (goes_on && reader.error[0] != '\0')
-        IGNORE(snprintf(error, CHECK_LOAD_ERROR_BYTES, "line %s", reader.error) < 0,
-               "a cut text still says where");
+    if (goes_on && error_is_set(&reader.error))
+        error_set(error, "line %s", reader.error.message);
     else if (goes_on && model->finish)
         IGNORE(!model->finish(&w), "the report has it");
     edn_close(&reader);
     map_done(&opens);
     map_done(&w.known);
     arena_done(&w.arena);
-    return error[0] == '\0';
+    return !error_is_set(error);
 }

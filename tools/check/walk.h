@@ -9,6 +9,7 @@
 
 #include "base/arena.h"
 #include "base/assert.h"
+#include "base/error.h"
 #include "base/map.h"
 #include "tools/check/edn.h"
 #include "tools/check/history.h"
@@ -35,7 +36,7 @@ struct check_walk {
     void *state;        /* the model's; NULL at first */
     const struct check_event *event;
     struct check_report *report;
-    char *error; /* CHECK_LOAD_ERROR_BYTES; "": none */
+    struct error *error;
 };
 
 /* take and finish: false ends the walk; one of the functions below has said why. */
@@ -50,8 +51,7 @@ extern const struct check_walk_model check_walk_set, check_walk_queue, check_wal
 
 /* False: the text cannot be read, *error says why. *ret_count: completed operations. */
 bool check_walk(const struct check_walk_model *model, struct slice text,
-                struct check_report *ret_report, size_t *ret_count,
-                char error[CHECK_LOAD_ERROR_BYTES]);
+                struct check_report *ret_report, size_t *ret_count, struct error *error);
 
 /* ---- for the models ---- */
 

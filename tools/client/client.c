@@ -41,8 +41,8 @@ uint64_t client_now_ms(void)
     return (uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / 1000000;
 }
 
-static void error_set(struct client_error *error, enum grpc_status code, const char *text,
-                      const char *detail)
+static void status_set(struct client_error *error, enum grpc_status code, const char *text,
+                       const char *detail)
 {
     error->code = code;
     error->is_unsent = false;
@@ -119,14 +119,14 @@ static bool tls_ready(struct client *c, struct client_error *ret_error)
         .trusts_all = tls->skips_verify,
         .speaks_http = true,
     };
-    char why[TLS_DETAIL_BYTES] = "";
+    struct error why = { 0 };
     if (is_given(tls->cert_file) != is_given(tls->key_file))
-        error_set(ret_error, GRPC_INVALID_ARGUMENT, "certificate and key must be given together",
-                  "");
-    else if (tls_open(&c->tls, NULL, &settings, why))
+        status_set(ret_error, GRPC_INVALID_ARGUMENT, "certificate and key must be given together",
+                   "");
+    else if (tls_open(&c->tls, NULL, &settings, &why))
         return true;
     else
-        error_set(ret_error, GRPC_INVALID_ARGUMENT, why, "");
+        status_set(ret_error, GRPC_INVALID_ARGUMENT, why.message, "");
     return false;
 }
 
@@ -135,7 +135,7 @@ static bool endpoint_init(struct client *c, struct endpoint *e, const char *give
 {
     size_t size = strlen(given);
     if (size >= sizeof e->given) {
-        error_set(ret_error, GRPC_INVALID_ARGUMENT, "endpoint is too long: ", given);
+        status_set(ret_error, GRPC_INVALID_ARGUMENT, "endpoint is too long: ", given);
         return false;
     }
     memcpy(e->given, given, size + 1);
@@ -145,8 +145,8 @@ static bool endpoint_init(struct client *c, struct endpoint *e, const char *give
     scheme_take(&rest, &c->options.tls, &is_tls, &is_unix);
     e->target.host = rest;
     if (is_unix ? rest[0] == '\0' : !host_split(e, rest)) {
-        error_set(ret_error, GRPC_INVALID_ARGUMENT,
-                  "an endpoint is host:port or http://host:port, not ", given);
+        status_set(ret_error, GRPC_INVALID_ARGUMENT,
+                   "an endpoint is host:port or http://host:port, not ", given);
         return false;
     }
     if (is_tls && !tls_ready(c, ret_error))
@@ -162,18 +162,18 @@ bool client_open(struct client **ret_client, const struct client_options *option
     ASSERT(options->call_timeout_ms > 0);
     ASSERT(options->receive_bytes_max > 0);
     if (options->endpoint_count == 0) {
-        error_set(ret_error, GRPC_INVALID_ARGUMENT, "at least one endpoint must be given", "");
+        status_set(ret_error, GRPC_INVALID_ARGUMENT, "at least one endpoint must be given", "");
         return false;
     }
     if (options->endpoint_count > CLIENT_ENDPOINT_COUNT_MAX) {
-        error_set(ret_error, GRPC_INVALID_ARGUMENT, "too many endpoints", "");
+        status_set(ret_error, GRPC_INVALID_ARGUMENT, "too many endpoints", "");
         return false;
     }
     struct client *c = calloc(1, sizeof *c);
     if (c != NULL)
         c->endpoints = calloc(options->endpoint_count, sizeof *c->endpoints);
     if (c == NULL || c->endpoints == NULL) {
-        error_set(ret_error, GRPC_RESOURCE_EXHAUSTED, "out of memory", "");
+        status_set(ret_error, GRPC_RESOURCE_EXHAUSTED, "out of memory", "");
         client_close(c);
         return false;
     }
@@ -318,7 +318,7 @@ static bool client_call_once(struct client *c, const struct client_method *metho
     size_t size = protobuf_c_message_get_packed_size(request);
     uint8_t *packed = malloc(size + 1);
     if (packed == NULL) {
-        error_set(ret_error, GRPC_RESOURCE_EXHAUSTED, "out of memory", "");
+        status_set(ret_error, GRPC_RESOURCE_EXHAUSTED, "out of memory", "");
         return false;
     }
     protobuf_c_message_pack(request, packed);
@@ -333,8 +333,8 @@ static bool client_call_once(struct client *c, const struct client_method *metho
     ProtobufCMessage *response =
         protobuf_c_message_unpack(method->response, NULL, result.message.size, result.message.data);
     if (response == NULL) {
-        error_set(ret_error, GRPC_INTERNAL, "the server's response is not a ",
-                  method->response->name);
+        status_set(ret_error, GRPC_INTERNAL, "the server's response is not a ",
+                   method->response->name);
         return false;
     }
     *ret_response = response;
@@ -355,7 +355,7 @@ static bool client_renew_token(struct client *c, struct client_error *ret_error)
     protobuf_c_message_free_unpacked(response, NULL);
     if (c->token != NULL)
         return true;
-    error_set(ret_error, GRPC_RESOURCE_EXHAUSTED, "out of memory", "");
+    status_set(ret_error, GRPC_RESOURCE_EXHAUSTED, "out of memory", "");
     return false;
 }
 

@@ -174,15 +174,15 @@ struct archive_status archive_status(const struct archive *a)
     status.behind_ms = now_ms > since_ms ? now_ms - since_ms : 0;
     if (a->ship.step == SHIP_GO && a->proved_ms > 0 && now_ms > a->proved_ms)
         status.verification_age_ms = now_ms - a->proved_ms;
-    status.fence_trouble = a->ship.fence.trouble;
+    status.fence_trouble = a->ship.fence.trouble.message;
     status.failing_fence_checks = status.fence_trouble[0] != '\0';
     status.seen_ms = a->ship.sight.until_ms;
     status.has_alarm = a->ship.step != SHIP_REST && a->ship.sight.has_alarm;
     if (a->ship.log)
         status.waiting_bytes = log_reader_waiting(a->ship.log).bytes;
-    if (a->ship.repository_job.trouble[0] != '\0')
-        status.trouble = a->ship.repository_job.trouble;
-    else if (a->upload.repository_job.trouble[0] != '\0')
-        status.trouble = a->upload.repository_job.trouble;
+    if (error_is_set(&a->ship.repository_job.trouble))
+        status.trouble = a->ship.repository_job.trouble.message;
+    else if (error_is_set(&a->upload.repository_job.trouble))
+        status.trouble = a->upload.repository_job.trouble.message;
     return status;
 }

@@ -13,13 +13,14 @@
 #ifndef SERVER_BACKUP_ARCHIVER_ARCHIVE_H
 #define SERVER_BACKUP_ARCHIVER_ARCHIVE_H
 
+#include "base/error.h"
 #include "server/backup/repository/repository.h"
 #include "server/node/node.h"
 
 #define ARCHIVE_SLOT "archive"
 
 typedef enum repository_err archive_open_fn(struct repository **ret_repository, const char *url,
-                                            char detail[REPOSITORY_DETAIL_BYTES]);
+                                            struct error *detail);
 
 struct archive_options {
     struct io *io;

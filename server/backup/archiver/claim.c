@@ -14,20 +14,21 @@ void claim_sign(struct claim *claim, const char *name, const char *peer_url)
     snprintf(claim->peer_url, sizeof claim->peer_url, "%s", peer_url);
 }
 
-void claim_explain(const struct claim *claim, bool is_promoted, char text[BACKUP_DETAIL_BYTES])
+void claim_explain(const struct claim *claim, bool is_promoted, struct error *text)
 {
     char time[TIME_SPEC_TEXT_BYTES];
     time_spec_format(claim->claimed_ms, time);
     if (is_promoted)
-        snprintf(text, BACKUP_DETAIL_BYTES,
-                 "%s (%s) was promoted before this one, at %s, and has taken over. This standby "
-                 "follows it. Only if that cluster is lost, too, promote this one again",
-                 claim->name, claim->peer_url, time);
+        error_set(text,
+                  "%s (%s) was promoted before this one, at %s, and has taken over. This standby "
+                  "follows it. Only if that cluster is lost, too, promote this one again",
+                  claim->name, claim->peer_url, time);
     else
-        snprintf(text, BACKUP_DETAIL_BYTES,
-                 "%s (%s) was promoted before this one, at %s. This standby follows or joins it by "
-                 "itself. Only if %s is lost, too: standby promote --instead-of=%s",
-                 claim->name, claim->peer_url, time, claim->name, claim->name);
+        error_set(
+            text,
+            "%s (%s) was promoted before this one, at %s. This standby follows or joins it by "
+            "itself. Only if %s is lost, too: standby promote --instead-of=%s",
+            claim->name, claim->peer_url, time, claim->name, claim->name);
 }
 
 /* The numbers under which the repository has an object, genuine or not. */
@@ -54,7 +55,7 @@ static bool is_in_path(const Holdfastpb__ArchiveClaim *m, const struct timeline_
 /* Leaves *claim as it is if the object is not a genuine claim. Without a signer there is no
  * telling, so an unreadable one is an error. */
 static bool claim_read(struct repository *r, const struct timeline_id *timeline, uint32_t number,
-                       struct claim *claim, char *detail)
+                       struct claim *claim, struct error *detail)
 {
     uint8_t bytes[SEALED_FIRST_BYTES];
     struct repository_got got;
@@ -62,12 +63,12 @@ static bool claim_read(struct repository *r, const struct timeline_id *timeline,
     const struct backup_keys *keys = repository_keys(r);
     struct object_path name = path_claim(timeline, number);
     if (repository_get(r, name.text, 0, bytes, sizeof bytes, &got) != REPOSITORY_OK)
-        return backup_fail(detail, "%s", repository_detail(r));
+        return error_set(detail, "%s", repository_detail(r));
     enum sealed_err err = object_head(keys, slice_of(bytes, got.size),
                                       HOLDFASTPB__ARCHIVE_OBJECT__OBJECT_CLAIM, &head);
     if (err != SEALED_OK)
         return (keys_can_verify(keys) && err != SEALED_E_NOMEM) ||
-               backup_fail(detail, "%s: %s", name.text, sealed_strerror(err));
+               error_set(detail, "%s: %s", name.text, sealed_strerror(err));
     if (!keys_can_verify(keys) || is_in_path(head->claim, timeline, number)) {
         claim_sign(claim, head->claim->name, head->claim->peer_url);
         claim->number = number;
@@ -86,14 +87,14 @@ enum claims { CLAIMS_ALL, CLAIMS_OF_RUNNING_CLUSTERS };
 /* *ret_next is the first free number after the newest claim. Standbys that race choose the same
  * one, so only one of them succeeds. It exceeds PATH_CLAIM_MAX if none is free. */
 static bool claims_scan(struct repository *r, const struct timeline_id *timeline, enum claims which,
-                        struct claim *ret_claim, uint32_t *ret_next, char *detail)
+                        struct claim *ret_claim, uint32_t *ret_next, struct error *detail)
 {
     struct numbers numbers = { 0 };
     struct object_path folder = path_folder(timeline, "claim");
     *ret_claim = (struct claim){ .number = 0 };
     *ret_next = PATH_CLAIM_MAX + 1;
     if (repository_list(r, folder.text, "", on_name, &numbers) != REPOSITORY_OK)
-        return backup_fail(detail, "%s", repository_detail(r));
+        return error_set(detail, "%s", repository_detail(r));
     for (uint32_t number = PATH_CLAIM_MAX; number > 0 && ret_claim->number == 0; number--) {
         if (!numbers.is_used[number])
             *ret_next = number;
@@ -106,7 +107,7 @@ static bool claims_scan(struct repository *r, const struct timeline_id *timeline
 }
 
 bool claim_find(struct repository *r, const struct timeline_id *timeline, struct claim *ret_claim,
-                char detail[BACKUP_DETAIL_BYTES])
+                struct error *detail)
 {
     uint32_t next;
     return claims_scan(r, timeline, CLAIMS_ALL, ret_claim, &next, detail);
@@ -114,7 +115,7 @@ bool claim_find(struct repository *r, const struct timeline_id *timeline, struct
 
 /* *ret_is_put is false if somebody else was faster. */
 static bool claim_put(struct repository *r, const struct timeline_id *timeline,
-                      const struct claim *claim, bool *ret_is_put, char *detail)
+                      const struct claim *claim, bool *ret_is_put, struct error *detail)
 {
     uint8_t *bytes;
     size_t size;
@@ -131,13 +132,13 @@ static bool claim_put(struct repository *r, const struct timeline_id *timeline,
     head.object_case = HOLDFASTPB__ARCHIVE_OBJECT__OBJECT_CLAIM;
     head.claim = &m;
     if (!object_pack(repository_keys(r), &head, NULL, 0, &bytes, &size))
-        return backup_fail(detail, "out of memory");
+        return error_set(detail, "out of memory");
     enum repository_err err =
         repository_create(r, path_claim(timeline, claim->number).text, slice_of(bytes, size));
     free(bytes);
     *ret_is_put = err == REPOSITORY_OK;
     return err == REPOSITORY_OK || err == REPOSITORY_E_EXISTS ||
-           backup_fail(detail, "%s", repository_detail(r));
+           error_set(detail, "%s", repository_detail(r));
 }
 
 static bool claim_stands(const struct claim *claim, const char *instead_of)
@@ -145,17 +146,17 @@ static bool claim_stands(const struct claim *claim, const char *instead_of)
     return claim->number > 0 && (instead_of[0] == '\0' || strcmp(claim->name, instead_of) != 0);
 }
 
-static bool number_check(const struct timeline_id *timeline, uint32_t number, char *detail)
+static bool number_check(const struct timeline_id *timeline, uint32_t number, struct error *detail)
 {
     return number <= PATH_CLAIM_MAX ||
-           backup_fail(
+           error_set(
                detail,
                "%s has no free number for another claim: remove the files that no standby wrote",
                path_folder(timeline, "claim").text);
 }
 
 bool claim_check(struct repository *r, const struct timeline_id *timeline, uint64_t standby_id,
-                 const char *instead_of, char detail[BACKUP_DETAIL_BYTES])
+                 const char *instead_of, struct error *detail)
 {
     struct claim claim;
     uint32_t number;
@@ -169,7 +170,7 @@ bool claim_check(struct repository *r, const struct timeline_id *timeline, uint6
 }
 
 bool claim_take(struct repository *r, const struct timeline_id *timeline, const struct claim *ours,
-                const char *instead_of, struct claim *ret_claim, char detail[BACKUP_DETAIL_BYTES])
+                const char *instead_of, struct claim *ret_claim, struct error *detail)
 {
     bool is_put = false;
     while (!is_put) {
@@ -205,7 +206,7 @@ static bool is_rival(uint64_t first_term, const struct claim *ours)
 /* The number is chosen before the search for a rival, so of two clusters that race, one either
  * finds the other's claim or fails to put its own. */
 static bool claim_secure(struct repository *r, const struct timeline_id *timeline,
-                         const struct claim *ours, char *detail)
+                         const struct claim *ours, struct error *detail)
 {
     for (bool is_put = false; !is_put;) {
         struct claim newest, running, next = *ours;
@@ -214,11 +215,11 @@ static bool claim_secure(struct repository *r, const struct timeline_id *timelin
             !claims_scan(r, timeline, CLAIMS_OF_RUNNING_CLUSTERS, &running, &ignored, detail))
             return false;
         if (running.number > 0 && is_rival(running.first_term, ours))
-            return backup_fail(detail,
-                               "%s (%s) was promoted, too, but has not begun its timeline: if that "
-                               "cluster is lost, remove %.300s",
-                               running.name, running.peer_url,
-                               path_claim(timeline, running.number).text);
+            return error_set(detail,
+                             "%s (%s) was promoted, too, but has not begun its timeline: if that "
+                             "cluster is lost, remove %.300s",
+                             running.name, running.peer_url,
+                             path_claim(timeline, running.number).text);
         /* Later standbys derive their era from the newest claim, so a reserved one never drops. */
         if (newest.number > 0 &&
             (era_of(newest.first_term) == era_of(ours->first_term) ||
@@ -232,7 +233,7 @@ static bool claim_secure(struct repository *r, const struct timeline_id *timelin
 }
 
 bool claim_confirm(struct repository *r, const struct timeline_id *timeline,
-                   const struct claim *ours, bool *ret_gives_way, char detail[BACKUP_DETAIL_BYTES])
+                   const struct claim *ours, bool *ret_gives_way, struct error *detail)
 {
     struct timeline_record successor;
     bool has_one;

@@ -30,7 +30,7 @@
 #ifndef SERVER_BACKUP_ARCHIVER_CLAIM_H
 #define SERVER_BACKUP_ARCHIVER_CLAIM_H
 
-#include "server/backup/format/fail.h"
+#include "base/error.h"
 #include "server/backup/format/object_path.h"
 
 enum { CLAIM_NAME_BYTES = 64, CLAIM_URL_BYTES = 256 };
@@ -48,18 +48,17 @@ struct claim {
 void claim_sign(struct claim *claim, const char *name, const char *peer_url);
 
 /* For the operator of another standby: why that is not promoted, and what to do. */
-void claim_explain(const struct claim *claim, bool is_promoted, char text[BACKUP_DETAIL_BYTES]);
+void claim_explain(const struct claim *claim, bool is_promoted, struct error *text);
 
 /* The newest claim of a line. */
 bool claim_find(struct repository *r, const struct timeline_id *timeline, struct claim *ret_claim,
-                char detail[BACKUP_DETAIL_BYTES]) MUST_USE;
+                struct error *detail) MUST_USE;
 
 /* Puts `ours` if there is no claim, or if `instead_of` names the one who has it. Its number is set
  * here, and its first term is raised behind that of the claim before. *ret_claim is the one that
  * counts then. */
 bool claim_take(struct repository *r, const struct timeline_id *timeline, const struct claim *ours,
-                const char *instead_of, struct claim *ret_claim, char detail[BACKUP_DETAIL_BYTES])
-    MUST_USE;
+                const char *instead_of, struct claim *ret_claim, struct error *detail) MUST_USE;
 
 /* The first term for a standby that has applied `term`. One that replaces another gets a later era
  * even if the other's claim is hidden from it. */
@@ -69,12 +68,11 @@ uint64_t claim_first_term(uint64_t term, const char *instead_of);
  * promotion that it does not overrule (era_overrules). Otherwise it puts its claim if that is
  * missing, and fails while another running cluster has one. */
 bool claim_confirm(struct repository *r, const struct timeline_id *timeline,
-                   const struct claim *ours, bool *ret_gives_way, char detail[BACKUP_DETAIL_BYTES])
-    MUST_USE;
+                   const struct claim *ours, bool *ret_gives_way, struct error *detail) MUST_USE;
 
 /* Fails if claim_take would fail now, or would return another standby's claim. It writes nothing,
  * so it cannot detect an error that only a write provokes. */
 bool claim_check(struct repository *r, const struct timeline_id *timeline, uint64_t standby_id,
-                 const char *instead_of, char detail[BACKUP_DETAIL_BYTES]) MUST_USE;
+                 const char *instead_of, struct error *detail) MUST_USE;
 
 #endif

@@ -12,22 +12,22 @@ void fence_check_expect(struct fence_check *f, uint64_t now_ms)
 
 void fence_check_succeed(struct fence_check *f, uint64_t next_ms)
 {
-    if (f->trouble[0] != '\0')
+    if (error_is_set(&f->trouble))
         LOG_INFOF("the fence check works again");
     *f = (struct fence_check){ .due_ms = next_ms };
 }
 
 void fence_check_fail(struct fence_check *f, const char *why)
 {
-    if (f->trouble[0] == '\0')
+    if (!error_is_set(&f->trouble))
         LOG_WARNF("the fence check is failing: this cluster may not notice that a standby has been "
                   "promoted",
                   log_text("why", why));
-    snprintf(f->trouble, sizeof f->trouble, "%s", why[0] != '\0' ? why : "unknown error");
+    error_set(&f->trouble, "%s", why[0] != '\0' ? why : "unknown error");
 }
 
 void fence_check_turn(struct fence_check *f, uint64_t now_ms)
 {
-    if (f->due_ms != 0 && now_ms > f->due_ms + FENCE_CHECK_GRACE_MS && f->trouble[0] == '\0')
+    if (f->due_ms != 0 && now_ms > f->due_ms + FENCE_CHECK_GRACE_MS && !error_is_set(&f->trouble))
         fence_check_fail(f, "it is overdue; the repository is slow or has very many folders");
 }

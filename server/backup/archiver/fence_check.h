@@ -6,14 +6,15 @@
 #ifndef SERVER_BACKUP_ARCHIVER_FENCE_CHECK_H
 #define SERVER_BACKUP_ARCHIVER_FENCE_CHECK_H
 
+#include "base/error.h"
 #include "server/backup/format/stored.h"
 
 /* The result arrives with the job that also uploads a segment, so this allows for a slow upload. */
 enum { FENCE_CHECK_GRACE_MS = 15000 };
 
 struct fence_check {
-    uint64_t due_ms;                   /* 0: this member does not lead */
-    char trouble[STORED_DETAIL_BYTES]; /* "": none */
+    uint64_t due_ms;      /* 0: this member does not lead */
+    struct error trouble; /* "": none */
 };
 
 /* A check is due from now on, unless one was due earlier. */

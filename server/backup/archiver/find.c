@@ -51,7 +51,7 @@ static bool base_find(struct repository_job *e, const struct timeline_id *timeli
                       struct found *found)
 {
     enum stored_err err =
-        stored_base_newest(e->repository, timeline, UINT64_MAX, &found->base, e->detail);
+        stored_base_newest(e->repository, timeline, UINT64_MAX, &found->base, &e->detail);
     found->has_base = err == STORED_OK && found->base.pos.index >= index;
     return err != STORED_FAILED;
 }
@@ -95,7 +95,7 @@ static bool inherited_gap_find(struct repository_job *e, const struct timeline_i
         uint64_t next_index = i.first_indexes[(i.count - back) % INHERITED_MAX];
         uint64_t first_index = i.first_indexes[(i.count - back - 1) % INHERITED_MAX];
         enum stored_err err =
-            stored_segment_head(e->repository, timeline, first_index, &head, e->detail);
+            stored_segment_head(e->repository, timeline, first_index, &head, &e->detail);
         if (err != STORED_OK) /* it may have been merged into a bundle meanwhile */
             return err != STORED_FAILED;
         found->has_all = head.last.index + 1 >= next_index;
@@ -114,18 +114,16 @@ static bool verification_age_find(struct repository_job *e, const struct timelin
 }
 
 static void current_check(struct repository_job *e, const struct timelines *t,
-                          const struct timeline_id *place, char why[STORED_DETAIL_BYTES])
+                          const struct timeline_id *place, struct error *why)
 {
-    char detail[BACKUP_DETAIL_BYTES];
+    struct error detail;
     const struct timeline_record *current =
-        timelines_current(t, e->repository, place->cluster_id, detail);
+        timelines_current(t, e->repository, place->cluster_id, &detail);
     if (!current)
-        snprintf(why, STORED_DETAIL_BYTES, "standbys and restores find no current timeline: %.500s",
-                 detail);
+        error_set(why, "standbys and restores find no current timeline: %.500s", detail.message);
     else if (strcmp(current->place.name, place->name) != 0)
-        snprintf(why, STORED_DETAIL_BYTES,
-                 "this cluster writes timeline %s, but standbys and restores use %s", place->name,
-                 current->place.name);
+        error_set(why, "this cluster writes timeline %s, but standbys and restores use %s",
+                  place->name, current->place.name);
 }
 
 /* An unreadable record is an error only if the others do not prove a promotion. */
@@ -133,11 +131,11 @@ static bool fence_find(struct repository_job *e, const struct timeline_id *place
                        struct found *found)
 {
     struct timelines t;
-    bool is_complete = timelines_read(&t, e->repository, place->cluster_id, e->detail);
+    bool is_complete = timelines_read(&t, e->repository, place->cluster_id, &e->detail);
     found->is_superseded = timelines_is_superseded(&t, place);
     found->is_checked = is_complete || found->is_superseded;
     if (is_complete && !found->is_superseded && timelines_find(&t, place))
-        current_check(e, &t, place, found->why_not_current);
+        current_check(e, &t, place, &found->why_not_current);
     timelines_done(&t);
     return found->is_checked;
 }
@@ -151,14 +149,14 @@ bool find_timeline(struct repository_job *e, const struct timeline_id *place,
     /* The fence comes first, so that nothing else that is wrong with the timeline can hide it. */
     if (!fence_find(e, place, ret_found))
         return false;
-    enum stored_err err = stored_timeline(e->repository, place, &timeline, ret_found->why);
+    enum stored_err err = stored_timeline(e->repository, place, &timeline, &ret_found->why);
     if (err == STORED_OK) {
         if (!verification_age_find(e, &timeline, &ret_found->proved_ms) ||
             !segment_find(e, place, sought, &last) ||
             !base_find(e, place, sought->slot.base_index, ret_found))
             return false;
-        char why[STORED_DETAIL_BYTES]; /* a mark that cannot be read must not stop the log */
-        ret_found->knows_alarm = anomaly_alarm_find(e->repository, place, &ret_found->alarm, why);
+        struct error why; /* a mark that cannot be read must not stop the log */
+        ret_found->knows_alarm = anomaly_alarm_find(e->repository, place, &ret_found->alarm, &why);
         ret_found->has_all =
             (sought->since.first_index == 0 || last.has_since) && last.later >= sought->later;
         if (!inherited_gap_find(e, place, sought, ret_found))
@@ -167,11 +165,11 @@ bool find_timeline(struct repository_job *e, const struct timeline_id *place,
         ret_found->last.last.index = timeline.begin_index;
         if (last.first_index > 0)
             err = stored_segment_head(e->repository, place, last.first_index, &ret_found->last,
-                                      ret_found->why);
+                                      &ret_found->why);
     }
     ret_found->has_timeline = err == STORED_OK;
     if (err == STORED_FAILED)
-        memcpy(e->detail, ret_found->why, sizeof e->detail);
+        e->detail = ret_found->why;
     return err != STORED_FAILED;
 }
 

@@ -3,6 +3,7 @@
 #define SERVER_BACKUP_ARCHIVER_INTERNAL_H
 
 #include "base/buffer.h"
+#include "base/error.h"
 #include "server/backup/archiver/anomaly.h"
 #include "server/backup/archiver/claim.h"
 #include "server/backup/archiver/fence_check.h"
@@ -80,7 +81,7 @@ struct sought {
 
 struct found {
     bool has_timeline; /* and it can be continued; otherwise `why` not */
-    char why[STORED_DETAIL_BYTES];
+    struct error why;
     struct history_id history; /* in the timeline's record */
     struct segment last;       /* the newest one, up to the wanted index; or the line's beginning */
     bool has_all;              /* segments that it had at the last look, and that came since */
@@ -91,7 +92,7 @@ struct found {
     bool is_checked;           /* likewise: the fence check has completed */
     bool knows_alarm;          /* the guard's marks could be read */
     struct anomaly_alarm alarm;
-    char why_not_current[STORED_DETAIL_BYTES]; /* "": readers choose this timeline */
+    struct error why_not_current; /* "": readers choose this timeline */
 };
 
 /* What this leader has seen in the repository. Unlike `found`, no job writes it. */

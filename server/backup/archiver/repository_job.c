@@ -30,10 +30,10 @@ bool repository_job_may_begin(const struct repository_job *e, uint64_t now_ms, u
 static bool repository_is_open(struct repository_job *e)
 {
     struct repository *opened;
-    char detail[REPOSITORY_DETAIL_BYTES] = "";
+    struct error detail = { 0 };
     if (e->repository == NULL) {
-        if (e->options->open(&opened, e->options->url, detail) != REPOSITORY_OK) {
-            snprintf(e->detail, sizeof e->detail, "%s", detail);
+        if (e->options->open(&opened, e->options->url, &detail) != REPOSITORY_OK) {
+            e->detail = detail;
             return false;
         }
         repository_keys_set(opened, e->options->keys);
@@ -54,10 +54,10 @@ static void note_failure(struct repository_job *e)
     e->not_before_ms =
         io_now_ms(e->options->io) + (pause_ms < RETRY_MS_MAX ? pause_ms : RETRY_MS_MAX);
     e->archive->counters.failures++;
-    if (e->failures++ == 0 || strcmp(e->trouble, e->detail) != 0)
+    if (e->failures++ == 0 || strcmp(e->trouble.message, e->detail.message) != 0)
         LOG_WARNF("the backup repository fails; this is tried again", log_text("what", e->what),
-                  log_text("why", e->detail));
-    memcpy(e->trouble, e->detail, sizeof e->trouble);
+                  log_text("why", e->detail.message));
+    e->trouble = e->detail;
 }
 
 static void job_done(struct io_job *job)
@@ -69,7 +69,7 @@ static void job_done(struct io_job *job)
     } else if (e->ok && e->failures > 0) {
         LOG_INFOF("the backup repository works again", log_text("what", e->what));
         e->failures = 0;
-        e->trouble[0] = '\0';
+        error_clear(&e->trouble);
     }
     struct archive *a = e->archive;
     if (!e->is_stopped) /* otherwise the node may be gone */
@@ -83,7 +83,7 @@ void repository_job_begin(struct repository_job *e, bool (*run)(struct repositor
     ASSERT(!e->is_running && !e->is_stopped);
     e->run = run;
     e->done = done;
-    e->detail[0] = '\0';
+    error_clear(&e->detail);
     e->is_running = true;
     e->job = (struct io_job){ .run = job_run, .done = job_done, .lane = IO_LANE_REMOTE };
     list_init(&e->job.link);
@@ -92,7 +92,7 @@ void repository_job_begin(struct repository_job *e, bool (*run)(struct repositor
 
 bool repository_job_fail(struct repository_job *e)
 {
-    snprintf(e->detail, sizeof e->detail, "%s", repository_detail(e->repository));
+    error_set(&e->detail, "%s", repository_detail(e->repository));
     return false;
 }
 

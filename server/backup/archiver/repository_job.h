@@ -8,6 +8,7 @@
 
 #include <stdatomic.h>
 
+#include "base/error.h"
 #include "server/backup/archiver/archive.h"
 #include "server/backup/format/stored.h"
 
@@ -20,13 +21,13 @@ struct repository_job {
     bool is_running;
     uint32_t failures; /* in a row */
     uint64_t not_before_ms;
-    char trouble[STORED_DETAIL_BYTES]; /* of the last failure; "": there was none since */
+    struct error trouble; /* of the last failure; "": there was none since */
     /* In the job: false, with `detail`, when the repository has failed. */
     bool (*run)(struct repository_job *e);
     /* On the loop, unless the errand was stopped. `ok`: what run returned. */
     void (*done)(struct repository_job *e, bool ok);
     bool ok;
-    char detail[STORED_DETAIL_BYTES];
+    struct error detail;
     struct io_job job;
 };
 

@@ -194,7 +194,7 @@ void ship_tell_moved(struct archive *a)
 static void fence_begin(struct ship *s, uint64_t now_ms)
 {
     s->found.is_checked = false;
-    s->found.why[0] = '\0';
+    error_clear(&s->found.why);
     fence_check_expect(&s->fence, now_ms);
 }
 
@@ -205,8 +205,8 @@ static void fence_end(struct archive *a, const char *why)
     const struct found *found = &a->ship.found;
     if (!found->is_checked)
         fence_check_fail(&a->ship.fence, why);
-    else if (found->why_not_current[0] != '\0')
-        fence_check_fail(&a->ship.fence, found->why_not_current);
+    else if (error_is_set(&found->why_not_current))
+        fence_check_fail(&a->ship.fence, found->why_not_current.message);
     else
         fence_check_succeed(&a->ship.fence, io_now_ms(a->options.io) + ARCHIVE_LOOK_MS);
 }
@@ -253,7 +253,7 @@ static void on_found(struct repository_job *e, bool ok)
     struct archive *a = e->archive;
     struct ship *s = &a->ship;
     const struct machine_log_slot *slot = archive_slot(a);
-    fence_end(a, e->detail);
+    fence_end(a, e->detail.message);
     if (s->found.is_superseded)
         ship_tell_moved(a);
     if (!ok || s->step != SHIP_FIND || !slot || strcmp(slot->timeline, a->wanted.timeline) != 0)
@@ -261,7 +261,7 @@ static void on_found(struct repository_job *e, bool ok)
     sight_take(&s->sight, &s->sought, &s->found);
     if (!s->found.has_timeline) {
         LOG_WARNF("the archive's line cannot be continued: a new one begins",
-                  log_text("line", s->timeline.name), log_text("why", s->found.why));
+                  log_text("line", s->timeline.name), log_text("why", s->found.why.message));
         begin_timeline(a, slot->timeline, slot->index);
         return;
     }
@@ -321,7 +321,7 @@ static bool gap_find(struct repository_job *e)
     if (s->before.first_index == 0)
         return true; /* the line's first one, or a complete state is before it */
     enum stored_err err =
-        stored_segment_head(e->repository, &s->timeline, s->before.first_index, &there, e->detail);
+        stored_segment_head(e->repository, &s->timeline, s->before.first_index, &there, &e->detail);
     s->is_behind_gap = err == STORED_ABSENT;
     return err != STORED_FAILED;
 }
@@ -331,9 +331,9 @@ static bool is_contested(struct repository *r, const struct timeline_record *tim
 {
     struct claim claim;
     struct timeline_id parent;
-    char ignored[BACKUP_DETAIL_BYTES];
+    struct error ignored;
     return timeline->is_failover && timeline_id_parse(timeline->parent.text, &parent) &&
-           (!claim_find(r, &parent, &claim, ignored) || claim.number > 1);
+           (!claim_find(r, &parent, &claim, &ignored) || claim.number > 1);
 }
 
 /* Whether a claim on this timeline, or on an ancestor that this cluster wrote, cannot be ruled out.
@@ -342,9 +342,9 @@ static bool may_be_claimed(struct repository *r, struct timeline_id place)
 {
     struct claim claim;
     struct timeline_record timeline;
-    char ignored[BACKUP_DETAIL_BYTES];
-    while (claim_find(r, &place, &claim, ignored) && claim.number == 0 &&
-           stored_timeline(r, &place, &timeline, ignored) == STORED_OK) {
+    struct error ignored;
+    while (claim_find(r, &place, &claim, &ignored) && claim.number == 0 &&
+           stored_timeline(r, &place, &timeline, &ignored) == STORED_OK) {
         if (!timeline.continues)
             return is_contested(r, &timeline);
         if (!timeline_id_parse(timeline.parent.text, &place) ||
@@ -363,7 +363,7 @@ static bool is_superseded(struct repository_job *e)
     bool is = false;
     s->found.is_checked =
         !may_be_claimed(e->repository, s->timeline) ||
-        timelines_check_superseded(e->repository, &s->timeline, &is, s->found.why);
+        timelines_check_superseded(e->repository, &s->timeline, &is, &s->found.why);
     return is;
 }
 
@@ -378,7 +378,7 @@ static bool put_run(struct repository_job *e)
         return s->is_behind_gap;
     if (!segment_pack(repository_keys(e->repository), &s->segment, s->batch.entries, s->batch.count,
                       &bytes, &size)) {
-        memcpy(e->detail, "out of memory", sizeof "out of memory");
+        error_set(&e->detail, "out of memory");
         return false;
     }
     struct object_path name = path_segment(&s->timeline, s->segment.first_index);
@@ -388,10 +388,11 @@ static bool put_run(struct repository_job *e)
     if (err != REPOSITORY_E_EXISTS && err != REPOSITORY_E_OBSTRUCTED)
         return err == REPOSITORY_OK || repository_job_fail(e);
     s->is_taken = true;
-    enum stored_err read = err == REPOSITORY_E_OBSTRUCTED
-                               ? STORED_DAMAGED
-                               : stored_segment_head(e->repository, &s->timeline,
-                                                     s->segment.first_index, &s->theirs, e->detail);
+    enum stored_err read =
+        err == REPOSITORY_E_OBSTRUCTED
+            ? STORED_DAMAGED
+            : stored_segment_head(e->repository, &s->timeline, s->segment.first_index, &s->theirs,
+                                  &e->detail);
     if (read == STORED_DAMAGED) /* the line cannot be continued: no log has this last entry */
         s->theirs =
             (struct segment){ .first_index = s->segment.first_index, .last.index = UINT64_MAX };
@@ -416,7 +417,7 @@ static void on_put(struct repository_job *e, bool ok)
         return;
     }
     if (s->asks_for_claim)
-        fence_end(a, s->found.why[0] != '\0' ? s->found.why : e->detail);
+        fence_end(a, error_is_set(&s->found.why) ? s->found.why.message : e->detail.message);
     if (s->found.is_superseded)
         ship_tell_moved(a);
     bool is_put = ok && !s->is_taken && !s->is_behind_gap;

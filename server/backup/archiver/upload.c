@@ -128,7 +128,7 @@ static void export_begin(struct archive *a)
 
 static bool pack_failed(struct repository_job *e)
 {
-    memcpy(e->detail, "out of memory", sizeof "out of memory");
+    error_set(&e->detail, "out of memory");
     return false;
 }
 
@@ -163,12 +163,12 @@ static bool timeline_claim(struct repository_job *e)
 {
     struct upload *u = &e->archive->upload;
     struct timeline_id parent;
-    char why[BACKUP_DETAIL_BYTES];
+    struct error why;
     if (!u->timeline.is_failover || strcmp(e->options->slot, ARCHIVE_SLOT) != 0 ||
         !timeline_id_parse(u->timeline.parent.text, &parent))
         return true;
-    if (!claim_confirm(e->repository, &parent, &u->claim, &u->timeline.gives_way, why)) {
-        snprintf(e->detail, sizeof e->detail, "%.600s", why);
+    if (!claim_confirm(e->repository, &parent, &u->claim, &u->timeline.gives_way, &why)) {
+        error_set(&e->detail, "%.600s", why.message);
         return false;
     }
     u->timeline.is_failover = !u->timeline.gives_way;
@@ -182,7 +182,7 @@ static bool fence_check(struct repository_job *e)
     struct timeline_id parent;
     u->is_superseded = false;
     return !u->timeline.continues || !timeline_id_parse(u->timeline.parent.text, &parent) ||
-           timelines_check_superseded(e->repository, &parent, &u->is_superseded, e->detail);
+           timelines_check_superseded(e->repository, &parent, &u->is_superseded, &e->detail);
 }
 
 static bool record_put(struct repository_job *e)
@@ -398,7 +398,7 @@ static bool files_find(struct repository_job *e)
         return repository_job_fail(e);
     u->has_lost_files = files.count < u->base.file_count;
     if (u->has_lost_files)
-        snprintf(e->detail, sizeof e->detail, "%s has lost files that were just put", folder.text);
+        error_set(&e->detail, "%s has lost files that were just put", folder.text);
     return !u->has_lost_files;
 }
 
@@ -408,7 +408,7 @@ static bool end_run(struct repository_job *e)
     struct object_path name = path_base_manifest(&u->base.timeline, u->base.pos.index);
     if (!files_find(e))
         return false;
-    u->is_name_taken = !anomaly_end(&u->anomaly, e->repository, &u->base, e->detail);
+    u->is_name_taken = !anomaly_end(&u->anomaly, e->repository, &u->base, &e->detail);
     if (u->is_name_taken)
         return false;
     if (verification_find(e->repository, &u->base.timeline, &u->proved_ms) != REPOSITORY_OK)

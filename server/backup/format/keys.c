@@ -3,7 +3,6 @@
 #include <ctype.h>
 #include <errno.h>
 #include <openssl/evp.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/stat.h>
@@ -79,16 +78,7 @@ struct backup_keys keys_with_own(const struct backup_keys *keys)
 
 /* ---- files ---- */
 
-PRINTF_FORMAT(2, 3) static bool fail(char detail[KEYS_DETAIL_BYTES], const char *format, ...)
-{
-    va_list arguments;
-    va_start(arguments, format);
-    vsnprintf(detail, KEYS_DETAIL_BYTES, format, arguments);
-    va_end(arguments);
-    return false;
-}
-
-static bool lines_read(struct backup_keys *keys, FILE *file, const char *path, char *detail)
+static bool lines_read(struct backup_keys *keys, FILE *file, const char *path, struct error *detail)
 {
     char *line = NULL;
     size_t room = 0;
@@ -97,7 +87,7 @@ static bool lines_read(struct backup_keys *keys, FILE *file, const char *path, c
         for (size_t size = strlen(line); size > 0 && isspace((unsigned char)line[size - 1]); size--)
             line[size - 1] = '\0';
         ok = keys_add(keys, line) ||
-             fail(detail, "line %d of %.300s is no key, or one too many", number, path);
+             error_set(detail, "line %d of %.300s is no key, or one too many", number, path);
     }
     if (line != NULL)
         explicit_bzero(line, room);
@@ -105,12 +95,12 @@ static bool lines_read(struct backup_keys *keys, FILE *file, const char *path, c
     return ok;
 }
 
-bool keys_read(struct backup_keys *keys, const char *path, char detail[KEYS_DETAIL_BYTES])
+bool keys_read(struct backup_keys *keys, const char *path, struct error *detail)
 {
     struct stat st;
     FILE *file = fopen(path, "re");
     if (file == NULL || fstat(fileno(file), &st) != 0) {
-        fail(detail, "cannot read the keys in %.300s: %s", path, strerror(errno));
+        error_set(detail, "cannot read the keys in %.300s: %s", path, strerror(errno));
         if (file != NULL)
             fclose(file);
         return false;
@@ -118,6 +108,7 @@ bool keys_read(struct backup_keys *keys, const char *path, char detail[KEYS_DETA
     bool ok = lines_read(keys, file, path, detail);
     fclose(file);
     if (ok && (keys->can_sign || keys->identity_count > 0) && (st.st_mode & S_IROTH) != 0)
-        return fail(detail, "everybody can read the secret keys in %.300s: chmod 600 it", path);
+        return error_set(detail, "everybody can read the secret keys in %.300s: chmod 600 it",
+                         path);
     return ok;
 }

@@ -14,9 +14,10 @@
 #ifndef SERVER_BACKUP_FORMAT_KEYS_H
 #define SERVER_BACKUP_FORMAT_KEYS_H
 
+#include "base/error.h"
 #include "server/backup/format/sealed.h"
 
-enum { KEYS_DETAIL_BYTES = 512, KEYS_TEXT_BYTES = 96 };
+enum { KEYS_TEXT_BYTES = 96 };
 
 struct backup_keys {
     struct age_recipient recipients[SEALED_RECIPIENTS_MAX];
@@ -36,7 +37,7 @@ static inline bool keys_can_verify(const struct backup_keys *keys)
 }
 
 /* Adds the keys of a file. It must not be open to everybody if it has secret ones. */
-bool keys_read(struct backup_keys *keys, const char *path, char detail[KEYS_DETAIL_BYTES]) MUST_USE;
+bool keys_read(struct backup_keys *keys, const char *path, struct error *detail) MUST_USE;
 
 /* Adds the key in a line, if there is one. False: it is damaged, or there are too many. */
 bool keys_add(struct backup_keys *keys, const char *line) MUST_USE;

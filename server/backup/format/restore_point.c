@@ -5,15 +5,15 @@
 
 #include "server/backup/format/private.h"
 
-static enum stored_err failed(const struct repository *r, char *detail)
+static enum stored_err failed(const struct repository *r, struct error *detail)
 {
-    snprintf(detail, STORED_DETAIL_BYTES, "%s", repository_detail(r));
+    error_set(detail, "%s", repository_detail(r));
     return STORED_FAILED;
 }
 
-static enum stored_err no_memory(char *detail)
+static enum stored_err no_memory(struct error *detail)
 {
-    snprintf(detail, STORED_DETAIL_BYTES, "out of memory");
+    error_set(detail, "out of memory");
     return STORED_FAILED;
 }
 
@@ -27,8 +27,7 @@ static bool reason_pack(const struct backup_keys *keys, const struct restore_poi
 }
 
 enum stored_err restore_point_put(struct repository *r, const struct timeline_id *timeline,
-                                  const struct restore_point *restore_point,
-                                  char detail[STORED_DETAIL_BYTES])
+                                  const struct restore_point *restore_point, struct error *detail)
 {
     uint8_t *bytes;
     size_t size;
@@ -92,8 +91,7 @@ static void reason_unpack(const struct backup_keys *keys, ProtobufCBinaryData fi
 }
 
 enum stored_err restore_point_read(struct repository *r, const struct timeline_id *timeline,
-                                   struct restore_point *restore_point,
-                                   char detail[STORED_DETAIL_BYTES])
+                                   struct restore_point *restore_point, struct error *detail)
 {
     uint8_t bytes[SEALED_FIRST_BYTES];
     struct repository_got got;
@@ -110,7 +108,7 @@ enum stored_err restore_point_read(struct repository *r, const struct timeline_i
     if (!is_signed)
         err = object_head(NULL, slice_of(bytes, got.size), kind, &head);
     if (err != SEALED_OK) {
-        snprintf(detail, STORED_DETAIL_BYTES, "%s: %s", name.text, sealed_strerror(err));
+        error_set(detail, "%s: %s", name.text, sealed_strerror(err));
         return STORED_DAMAGED;
     }
     restore_point->is_genuine = is_signed &&
@@ -127,7 +125,7 @@ enum stored_err restore_point_read(struct repository *r, const struct timeline_i
 
 enum stored_err restore_points_read(struct repository *r, const struct timeline_id *timeline,
                                     struct restore_point **ret_restore_points, size_t *ret_count,
-                                    char detail[STORED_DETAIL_BYTES])
+                                    struct error *detail)
 {
     struct object_path folder = path_folder(timeline, "mark");
     struct names names = { .restore_points =
@@ -139,8 +137,8 @@ enum stored_err restore_points_read(struct repository *r, const struct timeline_
                               ? STORED_OK
                               : failed(r, detail);
     if (names.are_too_many) {
-        snprintf(detail, STORED_DETAIL_BYTES, "%s has more than %d marks: remove some of its files",
-                 folder.text, (int)RESTORE_POINTS_MAX);
+        error_set(detail, "%s has more than %d marks: remove some of its files", folder.text,
+                  (int)RESTORE_POINTS_MAX);
         err = STORED_FAILED;
     }
     for (size_t i = 0; i < names.count && err == STORED_OK; i++)
@@ -163,13 +161,13 @@ static bool history_has_restore_point(struct repository *r, const struct timelin
     for (int i = 0; i < TIMELINES_MAX && strlen(name) < RESTORE_POINT_NAME_BYTES; i++) {
         struct restore_point restore_point;
         struct timeline_record read;
-        char why[STORED_DETAIL_BYTES];
+        struct error why;
         snprintf(restore_point.name, sizeof restore_point.name, "%s", name);
-        enum stored_err err = restore_point_read(r, &place, &restore_point, why);
+        enum stored_err err = restore_point_read(r, &place, &restore_point, &why);
         if (must_be_genuine ? err == STORED_OK && restore_point.is_genuine
                             : err == STORED_OK || err == STORED_DAMAGED)
             return true;
-        if (stored_timeline(r, &place, &read, why) != STORED_OK ||
+        if (stored_timeline(r, &place, &read, &why) != STORED_OK ||
             !timeline_id_parse(read.parent.text, &place))
             break;
     }

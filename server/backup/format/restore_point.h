@@ -9,6 +9,7 @@
 #ifndef SERVER_BACKUP_FORMAT_RESTORE_POINT_H
 #define SERVER_BACKUP_FORMAT_RESTORE_POINT_H
 
+#include "base/error.h"
 #include "server/backup/format/stored.h"
 
 enum { RESTORE_POINT_NAME_BYTES = 64, RESTORE_POINT_REASON_BYTES = 160, RESTORE_POINTS_MAX = 1024 };
@@ -26,19 +27,19 @@ struct restore_point {
 
 /* STORED_DAMAGED: the line has another mark of this name. */
 enum stored_err restore_point_put(struct repository *r, const struct timeline_id *timeline,
-                                  const struct restore_point *restore_point,
-                                  char detail[STORED_DETAIL_BYTES]) MUST_USE;
+                                  const struct restore_point *restore_point, struct error *detail)
+    MUST_USE;
 
 /* Reads the mark that has mark->name; STORED_ABSENT if the timeline has none. */
 enum stored_err restore_point_read(struct repository *r, const struct timeline_id *timeline,
-                                   struct restore_point *restore_point,
-                                   char detail[STORED_DETAIL_BYTES]) MUST_USE;
+                                   struct restore_point *restore_point, struct error *detail)
+    MUST_USE;
 
 /* All marks of a line, by name. The caller frees *ret_restore_points. A damaged one, or one more
  * than RESTORE_POINTS_MAX, is an error: without it too much would be removed. */
 enum stored_err restore_points_read(struct repository *r, const struct timeline_id *timeline,
                                     struct restore_point **ret_restore_points, size_t *ret_count,
-                                    char detail[STORED_DETAIL_BYTES]) MUST_USE;
+                                    struct error *detail) MUST_USE;
 
 /* Whether this line, or one that it continues, has such a mark. False also after an error. */
 bool restore_point_is_known(struct repository *r, const struct timeline_id *timeline,

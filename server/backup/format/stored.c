@@ -13,20 +13,20 @@ enum {
 };
 
 static enum stored_err repository_failed(const struct repository *r, enum repository_err err,
-                                         char *detail)
+                                         struct error *detail)
 {
-    snprintf(detail, STORED_DETAIL_BYTES, "%s", repository_detail(r));
+    error_set(detail, "%s", repository_detail(r));
     if (err == REPOSITORY_E_TOO_LARGE)
         return STORED_DAMAGED;
     return err == REPOSITORY_E_ABSENT ? STORED_ABSENT : STORED_FAILED;
 }
 
-static enum stored_err judge(const char *name, enum sealed_err err, char *detail)
+static enum stored_err judge(const char *name, enum sealed_err err, struct error *detail)
 {
     if (err == SEALED_OK)
         return STORED_OK;
-    snprintf(detail, STORED_DETAIL_BYTES, "%s: %s", name,
-             err == SEALED_E_FOREIGN ? "it is not what its name says" : sealed_strerror(err));
+    error_set(detail, "%s: %s", name,
+              err == SEALED_E_FOREIGN ? "it is not what its name says" : sealed_strerror(err));
     return err == SEALED_E_NOMEM ? STORED_FAILED : STORED_DAMAGED;
 }
 
@@ -45,7 +45,7 @@ static enum sealed_err segment_path_check(const struct segment *segment,
 }
 
 static enum stored_err head_get(struct repository *r, const char *name, struct segment *ret_segment,
-                                char *detail)
+                                struct error *detail)
 {
     uint8_t bytes[SEALED_FIRST_BYTES];
     struct repository_got got;
@@ -58,7 +58,7 @@ static enum stored_err head_get(struct repository *r, const char *name, struct s
 
 enum stored_err stored_segment_head(struct repository *r, const struct timeline_id *timeline,
                                     uint64_t first_index, struct segment *ret_segment,
-                                    char detail[STORED_DETAIL_BYTES])
+                                    struct error *detail)
 {
     struct object_path name = path_segment(timeline, first_index);
     enum stored_err err = head_get(r, name.text, ret_segment, detail);
@@ -68,7 +68,7 @@ enum stored_err stored_segment_head(struct repository *r, const struct timeline_
 }
 
 static enum stored_err object_get(struct repository *r, const char *name, size_t size_max,
-                                  uint8_t **ret_bytes, size_t *ret_size, char *detail)
+                                  uint8_t **ret_bytes, size_t *ret_size, struct error *detail)
 {
     enum repository_err err = repository_get_whole(r, name, size_max, ret_bytes, ret_size);
     return err == REPOSITORY_OK ? STORED_OK : repository_failed(r, err, detail);
@@ -76,7 +76,7 @@ static enum stored_err object_get(struct repository *r, const char *name, size_t
 
 /* A single entry may be huge, so the limit for a large segment comes from its signed header. */
 static enum stored_err segment_get(struct repository *r, const char *name, uint8_t **ret_bytes,
-                                   size_t *ret_size, char *detail)
+                                   size_t *ret_size, struct error *detail)
 {
     enum stored_err err = object_get(r, name, UNVERIFIED_BYTES_MAX, ret_bytes, ret_size, detail);
     if (err != STORED_DAMAGED)
@@ -92,7 +92,7 @@ static enum stored_err segment_get(struct repository *r, const char *name, uint8
 
 static enum stored_err log_get(struct repository *r, const struct timeline_id *timeline,
                                struct path_log log, uint8_t **ret_bytes, size_t *ret_size,
-                               char *detail)
+                               struct error *detail)
 {
     struct object_path name = path_log(timeline, log);
     return log.last_index > 0
@@ -103,7 +103,7 @@ static enum stored_err log_get(struct repository *r, const struct timeline_id *t
 /* The caller checks that it belongs under this name, and frees *ret_entries. */
 static enum stored_err segment_read(struct repository *r, const char *name,
                                     struct segment *ret_segment, uint8_t **ret_entries,
-                                    size_t *ret_size, char *detail)
+                                    size_t *ret_size, struct error *detail)
 {
     uint8_t *bytes;
     size_t size;
@@ -119,8 +119,7 @@ static enum stored_err segment_read(struct repository *r, const char *name,
 
 enum stored_err stored_segment(struct repository *r, const struct timeline_id *timeline,
                                uint64_t first_index, struct segment *ret_segment,
-                               uint8_t **ret_entries, size_t *ret_size,
-                               char detail[STORED_DETAIL_BYTES])
+                               uint8_t **ret_entries, size_t *ret_size, struct error *detail)
 {
     struct object_path name = path_segment(timeline, first_index);
     enum stored_err err = segment_read(r, name.text, ret_segment, ret_entries, ret_size, detail);
@@ -138,8 +137,7 @@ static bool is_tail_of(const struct segment *segment, const struct timeline_id *
 }
 
 enum stored_err stored_tail_head(struct repository *r, const struct timeline_id *timeline,
-                                 uint64_t number, struct segment *ret_segment,
-                                 char detail[STORED_DETAIL_BYTES])
+                                 uint64_t number, struct segment *ret_segment, struct error *detail)
 {
     struct object_path name = path_note(timeline, "tail", number);
     enum stored_err err = head_get(r, name.text, ret_segment, detail);
@@ -150,7 +148,7 @@ enum stored_err stored_tail_head(struct repository *r, const struct timeline_id 
 
 enum stored_err stored_tail(struct repository *r, const struct timeline_id *timeline,
                             uint64_t number, struct segment *ret_segment, uint8_t **ret_entries,
-                            size_t *ret_size, char detail[STORED_DETAIL_BYTES])
+                            size_t *ret_size, struct error *detail)
 {
     struct object_path name = path_note(timeline, "tail", number);
     enum stored_err err = segment_read(r, name.text, ret_segment, ret_entries, ret_size, detail);
@@ -170,8 +168,7 @@ static enum sealed_err bundle_path_check(const struct segment *all,
 /* Reads a file of the log, and checks only its headers. */
 static enum stored_err log_file_get(struct repository *r, const struct timeline_id *timeline,
                                     struct path_log log, struct segment *ret_segment,
-                                    uint8_t **ret_bytes, size_t *ret_size,
-                                    char detail[STORED_DETAIL_BYTES])
+                                    uint8_t **ret_bytes, size_t *ret_size, struct error *detail)
 {
     struct object_path name = path_log(timeline, log);
     const struct backup_keys *keys = repository_keys(r);
@@ -191,8 +188,7 @@ static enum stored_err log_file_get(struct repository *r, const struct timeline_
 
 enum stored_err stored_log_file(struct repository *r, const struct timeline_id *timeline,
                                 struct path_log log, struct segment *ret_segment,
-                                uint8_t **ret_bytes, size_t *ret_size,
-                                char detail[STORED_DETAIL_BYTES])
+                                uint8_t **ret_bytes, size_t *ret_size, struct error *detail)
 {
     uint8_t *entries;
     size_t size;
@@ -213,7 +209,7 @@ enum stored_err stored_log_file(struct repository *r, const struct timeline_id *
 
 enum stored_err stored_log_head(struct repository *r, const struct timeline_id *timeline,
                                 struct path_log log, struct segment *ret_segment,
-                                char detail[STORED_DETAIL_BYTES])
+                                struct error *detail)
 {
     uint8_t *bytes;
     size_t size;
@@ -227,7 +223,7 @@ enum stored_err stored_log_head(struct repository *r, const struct timeline_id *
 
 enum stored_err stored_log(struct repository *r, const struct timeline_id *timeline,
                            struct path_log log, struct segment *ret_segment, uint8_t **ret_entries,
-                           size_t *ret_size, char detail[STORED_DETAIL_BYTES])
+                           size_t *ret_size, struct error *detail)
 {
     uint8_t *bytes;
     size_t size;
@@ -255,8 +251,8 @@ bool stored_log_salvage(struct repository *r, const struct timeline_id *timeline
 {
     uint8_t *bytes;
     size_t size;
-    char detail[STORED_DETAIL_BYTES];
-    if (log.last_index == 0 || log_get(r, timeline, log, &bytes, &size, detail) != STORED_OK)
+    struct error detail;
+    if (log.last_index == 0 || log_get(r, timeline, log, &bytes, &size, &detail) != STORED_OK)
         return false;
     bool ok = bundle_salvage(repository_keys(r), slice_of(bytes, size), ret_segment, ret_entries,
                              ret_size);
@@ -269,8 +265,7 @@ bool stored_log_salvage(struct repository *r, const struct timeline_id *timeline
 }
 
 enum stored_err stored_timeline(struct repository *r, const struct timeline_id *place,
-                                struct timeline_record *ret_timeline,
-                                char detail[STORED_DETAIL_BYTES])
+                                struct timeline_record *ret_timeline, struct error *detail)
 {
     uint8_t *bytes;
     size_t size;
@@ -286,7 +281,7 @@ enum stored_err stored_timeline(struct repository *r, const struct timeline_id *
 }
 
 enum stored_err stored_base(struct repository *r, const struct timeline_id *timeline,
-                            uint64_t index, struct base *ret_base, char detail[STORED_DETAIL_BYTES])
+                            uint64_t index, struct base *ret_base, struct error *detail)
 {
     uint8_t *bytes;
     size_t size;
@@ -319,8 +314,7 @@ static bool on_manifest_name(void *owner, const struct repository_entry *entry)
 }
 
 enum stored_err stored_base_newest(struct repository *r, const struct timeline_id *timeline,
-                                   uint64_t below, struct base *ret_base,
-                                   char detail[STORED_DETAIL_BYTES])
+                                   uint64_t below, struct base *ret_base, struct error *detail)
 {
     struct manifests m = { .below = below };
     struct object_path folder = path_folder(timeline, "base");
@@ -328,9 +322,8 @@ enum stored_err stored_base_newest(struct repository *r, const struct timeline_i
         return repository_failed(r, REPOSITORY_E_IO, detail);
     for (size_t tried = 0; tried < m.count; tried++) {
         if (tried == MANIFESTS_TRIED_MAX) {
-            snprintf(detail, STORED_DETAIL_BYTES,
-                     "the last %d manifests in %.200s are damaged or forged: remove them",
-                     MANIFESTS_TRIED_MAX, folder.text);
+            error_set(detail, "the last %d manifests in %.200s are damaged or forged: remove them",
+                      MANIFESTS_TRIED_MAX, folder.text);
             return STORED_FAILED;
         }
         uint64_t index = m.indexes[(m.count - 1 - tried) % MANIFESTS_TRIED_MAX];
@@ -338,7 +331,7 @@ enum stored_err stored_base_newest(struct repository *r, const struct timeline_i
         if (err == STORED_OK || err == STORED_FAILED)
             return err;
     }
-    snprintf(detail, STORED_DETAIL_BYTES, "%s has no valid manifest", folder.text);
+    error_set(detail, "%s has no valid manifest", folder.text);
     return STORED_ABSENT;
 }
 
@@ -350,8 +343,7 @@ static size_t rows_bytes_max(const struct base *base)
 }
 
 enum stored_err stored_base_rows(struct repository *r, const struct base *base, uint32_t number,
-                                 uint8_t **ret_chunks, size_t *ret_size,
-                                 char detail[STORED_DETAIL_BYTES])
+                                 uint8_t **ret_chunks, size_t *ret_size, struct error *detail)
 {
     uint8_t *bytes;
     size_t size;

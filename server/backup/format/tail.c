@@ -5,20 +5,20 @@
 #include "base/assert.h"
 
 bool tail_put(struct repository *r, struct segment *end, const struct raft_entry *entries,
-              size_t count, char detail[BACKUP_DETAIL_BYTES])
+              size_t count, struct error *detail)
 {
     uint8_t *bytes;
     size_t size;
     struct segment tail = { .timeline = end->timeline, .sum_before = end->sum, .is_tail = true };
     ASSERT(count > 0 && entries[0].pos.index == end->last.index + 1);
     if (!segment_pack(repository_keys(r), &tail, entries, count, &bytes, &size))
-        return backup_fail(detail, "out of memory");
+        return error_set(detail, "out of memory");
     uint64_t number = segment_tail_number(&tail);
     struct object_path name = path_note(&tail.timeline, "tail", number);
     enum repository_err err = repository_create(r, name.text, slice_of(bytes, size));
     free(bytes);
     if (err != REPOSITORY_OK && err != REPOSITORY_E_EXISTS)
-        return backup_fail(detail, "%s", repository_detail(r));
+        return error_set(detail, "%s", repository_detail(r));
     struct segment other;
     if (err != REPOSITORY_OK &&
         stored_tail_head(r, &tail.timeline, number, &other, detail) != STORED_OK)
@@ -41,23 +41,23 @@ static int tail_compare(const void *a, const void *b)
 }
 
 bool tails_list(struct repository *r, const struct timeline_id *line, struct tails *ret_tails,
-                char detail[BACKUP_DETAIL_BYTES])
+                struct error *detail)
 {
     struct object_path folder = path_folder(line, "tail");
     size_t kept = 0;
     ret_tails->count = 0;
-    ret_tails->damaged[0] = '\0';
+    error_clear(&ret_tails->damaged);
     if (repository_list(r, folder.text, "", on_name, ret_tails) != REPOSITORY_OK)
-        return backup_fail(detail, "%s", repository_detail(r));
+        return error_set(detail, "%s", repository_detail(r));
     if (ret_tails->count == TAILS_MAX)
-        return backup_fail(detail, "%s has %d files or more: remove foreign ones", folder.text,
-                           TAILS_MAX);
+        return error_set(detail, "%s has %d files or more: remove foreign ones", folder.text,
+                         TAILS_MAX);
     for (size_t i = 0; i < ret_tails->count; i++) {
         struct segment head;
         uint64_t number = ret_tails->items[i].number;
-        enum stored_err err = stored_tail_head(r, line, number, &head, ret_tails->damaged);
+        enum stored_err err = stored_tail_head(r, line, number, &head, &ret_tails->damaged);
         if (err == STORED_FAILED)
-            return backup_fail(detail, "%s", ret_tails->damaged);
+            return error_set(detail, "%s", ret_tails->damaged.message);
         if (err == STORED_OK)
             ret_tails->items[kept++] = (struct tail){ number, head.first_index, head.last };
     }

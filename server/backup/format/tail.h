@@ -10,7 +10,7 @@
 #ifndef SERVER_BACKUP_FORMAT_TAIL_H
 #define SERVER_BACKUP_FORMAT_TAIL_H
 
-#include "server/backup/format/fail.h"
+#include "base/error.h"
 #include "server/backup/format/stored.h"
 
 enum { TAILS_MAX = 1024 };
@@ -24,16 +24,16 @@ struct tail {
 struct tails {
     struct tail items[TAILS_MAX]; /* the most up to date first (Raft §5.4.1) */
     size_t count;
-    char damaged[STORED_DETAIL_BYTES]; /* about a file that is left out; "": none is */
+    struct error damaged; /* about a file that is left out; "": none is */
 };
 
 /* Stores entries that directly follow `*end`, which then becomes their segment. Members with the
  * same entries choose the same name. Fails if anything else has taken it. */
 bool tail_put(struct repository *r, struct segment *end, const struct raft_entry *entries,
-              size_t count, char detail[BACKUP_DETAIL_BYTES]) MUST_USE;
+              size_t count, struct error *detail) MUST_USE;
 
 /* Reads only their headers. */
 bool tails_list(struct repository *r, const struct timeline_id *line, struct tails *ret_tails,
-                char detail[BACKUP_DETAIL_BYTES]) MUST_USE;
+                struct error *detail) MUST_USE;
 
 #endif

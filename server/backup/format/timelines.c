@@ -21,8 +21,8 @@ struct folders {
     size_t count;        /* on all pages */
     char last[REPOSITORY_NAME_BYTES_MAX];
     bool has_more;
-    bool is_short;                       /* of memory */
-    char error[REPOSITORY_DETAIL_BYTES]; /* why the names are incomplete; "": they are not */
+    bool is_short;      /* of memory */
+    struct error error; /* why the names are incomplete; "": they are not */
 };
 
 static bool on_folder(void *owner, const struct repository_entry *entry)
@@ -55,13 +55,13 @@ static void page_list(struct folders *f)
     f->offset = 0;
     f->has_more = false;
     if (repository_list_folders(f->repository, f->prefix, after, on_folder, f) != REPOSITORY_OK)
-        snprintf(f->error, sizeof f->error, "%s", repository_detail(f->repository));
+        error_set(&f->error, "%s", repository_detail(f->repository));
     else if (f->is_short)
-        snprintf(f->error, sizeof f->error, "out of memory");
+        error_set(&f->error, "out of memory");
     else if (f->count > REPOSITORY_LIST_OBJECTS_MAX)
-        snprintf(f->error, sizeof f->error, "\"%s\" has more than %d folders: remove foreign ones",
-                 f->prefix, REPOSITORY_LIST_OBJECTS_MAX);
-    f->has_more &= f->error[0] == '\0';
+        error_set(&f->error, "\"%s\" has more than %d folders: remove foreign ones", f->prefix,
+                  REPOSITORY_LIST_OBJECTS_MAX);
+    f->has_more &= !error_is_set(&f->error);
 }
 
 /* Valid until the next call. NULL after the last one that could be listed. */
@@ -80,7 +80,7 @@ static const char *folders_next(struct folders *f)
 static bool folders_end(struct folders *f)
 {
     buffer_done(&f->names);
-    return f->error[0] == '\0';
+    return !error_is_set(&f->error);
 }
 
 /* ---- incarnations ---- */
@@ -184,7 +184,7 @@ static void ancestors_restore_point(struct timelines *t)
 }
 
 bool timelines_read(struct timelines *t, struct repository *r, uint64_t cluster_id,
-                    char detail[STORED_DETAIL_BYTES])
+                    struct error *detail)
 {
     char cluster[32];
     snprintf(cluster, sizeof cluster, "%016" PRIx64 "/", cluster_id);
@@ -194,28 +194,27 @@ bool timelines_read(struct timelines *t, struct repository *r, uint64_t cluster_
     for (const char *name; (name = folders_next(&folders)) != NULL;) {
         struct timeline_id place;
         struct timeline_record record;
-        char why[STORED_DETAIL_BYTES];
+        struct error why;
         if (!path_parse_timeline(name, &place))
             continue;
-        enum stored_err err = stored_timeline(r, &place, &record, why);
+        enum stored_err err = stored_timeline(r, &place, &record, &why);
         if (err == STORED_OK && t->count == TIMELINES_MAX) {
-            snprintf(detail, STORED_DETAIL_BYTES,
-                     "%s has more than %d timelines: remove the folders of old ones", cluster,
-                     TIMELINES_MAX);
+            error_set(detail, "%s has more than %d timelines: remove the folders of old ones",
+                      cluster, TIMELINES_MAX);
             is_complete = false;
             break;
         }
         if (err == STORED_OK && !item_add(t, &record)) {
-            snprintf(why, sizeof why, "out of memory");
+            error_set(&why, "out of memory");
             err = STORED_FAILED;
         }
         if (err == STORED_FAILED) {
-            snprintf(detail, STORED_DETAIL_BYTES, "%s", why);
+            *detail = why;
             is_complete = false;
         }
     }
     if (!folders_end(&folders)) {
-        snprintf(detail, STORED_DETAIL_BYTES, "%s", folders.error);
+        *detail = folders.error;
         is_complete = false;
     }
     for (size_t i = 0; i < t->count; i++) /* a later record may have overruled an earlier one */
@@ -293,7 +292,7 @@ size_t timelines_rank(const struct timelines *t, struct timeline_id *places, siz
 }
 
 bool timelines_check_superseded(struct repository *r, const struct timeline_id *place, bool *ret_is,
-                                char detail[STORED_DETAIL_BYTES])
+                                struct error *detail)
 {
     struct timelines t;
     bool is_complete = timelines_read(&t, r, place->cluster_id, detail);
@@ -304,7 +303,7 @@ bool timelines_check_superseded(struct repository *r, const struct timeline_id *
 
 bool timelines_find_successor(struct repository *r, const struct timeline_id *place,
                               struct timeline_record *ret_timeline, bool *ret_found,
-                              char detail[STORED_DETAIL_BYTES])
+                              struct error *detail)
 {
     struct timelines t;
     bool is_complete = timelines_read(&t, r, place->cluster_id, detail);
@@ -323,13 +322,13 @@ bool timelines_find_successor(struct repository *r, const struct timeline_id *pl
 static bool restored_find(struct repository *r, const char *cluster, uint64_t source_id,
                           uint64_t after_ms, uint64_t *ret_id)
 {
-    char why[STORED_DETAIL_BYTES];
+    struct error why;
     struct folders folders = folders_begin(r, cluster);
     for (const char *name; *ret_id == 0 && (name = folders_next(&folders)) != NULL;) {
         struct timeline_id place, parent;
         struct timeline_record record;
         if (path_parse_timeline(name, &place) &&
-            stored_timeline(r, &place, &record, why) == STORED_OK && record.began_ms > after_ms &&
+            stored_timeline(r, &place, &record, &why) == STORED_OK && record.began_ms > after_ms &&
             timeline_id_parse(record.parent.text, &parent) && parent.cluster_id == source_id)
             *ret_id = place.cluster_id;
     }
@@ -364,14 +363,15 @@ static bool on_content(void *owner, const struct repository_entry *entry)
 static enum stored_err content_check(struct repository *r, const struct timeline_id *place,
                                      const char *name)
 {
-    char why[STORED_DETAIL_BYTES];
+    struct error why;
     struct path_log log = { 0 };
     struct segment head;
     struct base base;
     uint64_t index;
     if (path_parse_segment(name, &log.first_index) || path_parse_bundle(name, &log))
-        return stored_log_head(r, place, log, &head, why);
-    return path_parse_base(name, &index) ? stored_base(r, place, index, &base, why) : STORED_ABSENT;
+        return stored_log_head(r, place, log, &head, &why);
+    return path_parse_base(name, &index) ? stored_base(r, place, index, &base, &why)
+                                         : STORED_ABSENT;
 }
 
 /* Only valid objects count, so that a planted file cannot make an empty timeline current. */
@@ -420,7 +420,7 @@ static void position_raise(struct raft_pos *pos, struct raft_pos to)
 
 /* The newest log position that signed objects prove for a timeline. */
 static bool end_find(struct repository *r, const struct timeline_record *record,
-                     struct raft_pos *ret_end, char *detail)
+                     struct raft_pos *ret_end, struct error *detail)
 {
     struct base base;
     struct catalog c = { .repository = r,
@@ -439,19 +439,19 @@ static bool end_find(struct repository *r, const struct timeline_record *record,
 }
 
 static bool choice_refuse(const struct timeline_id *place, const struct timeline_record *rival,
-                          const char *reason, char *detail)
+                          const char *reason, struct error *detail)
 {
-    return backup_fail(detail,
-                       "timeline %s would be current, but %s %s and may belong to another archive "
-                       "of this cluster: remove the folders that were copied from another "
-                       "repository, or choose a timeline with --line",
-                       place->name, rival->place.name, reason);
+    return error_set(detail,
+                     "timeline %s would be current, but %s %s and may belong to another archive "
+                     "of this cluster: remove the folders that were copied from another "
+                     "repository, or choose a timeline with --line",
+                     place->name, rival->place.name, reason);
 }
 
 /* Log positions do not order incarnations, so a rival that began later counts whatever it holds,
  * even nothing. The chosen timeline is read last, because it may be growing. */
 bool timelines_check_choice(const struct timelines *t, struct repository *r,
-                            const struct timeline_id *place, char detail[BACKUP_DETAIL_BYTES])
+                            const struct timeline_id *place, struct error *detail)
 {
     const struct timeline chosen = item_or_default(t, place);
     const bool has_record = item_find(t, place) != NULL;
@@ -482,14 +482,15 @@ bool timelines_check_choice(const struct timelines *t, struct repository *r,
 /* A continuation gets content only after the cluster's log has named it. Until then its record is
  * only an intent, of which the next leader knows nothing: that one may go on in the parent. */
 static bool parent_went_on(struct repository *r, const struct timelines *timelines,
-                           const struct timeline_record *record, bool *ret_did, char *detail)
+                           const struct timeline_record *record, bool *ret_did,
+                           struct error *detail)
 {
     const struct timeline_record *parent = timelines_parent(timelines, record);
     struct raft_pos end = { 0 };
     bool has_content = true;
     if (record->continues && parent &&
         content_find(r, &record->place, &has_content) != REPOSITORY_OK)
-        return backup_fail(detail, "%s", repository_detail(r));
+        return error_set(detail, "%s", repository_detail(r));
     if (!has_content && !end_find(r, parent, &end, detail))
         return false;
     *ret_did = end.index > record->parent_index;
@@ -498,7 +499,7 @@ static bool parent_went_on(struct repository *r, const struct timelines *timelin
 
 /* Skips the highest-ranking timelines that leaders have begun and left. */
 static bool abandoned_skip(struct repository *r, const struct timelines *timelines,
-                           const struct timeline_id *ranked, size_t *count, char *detail)
+                           const struct timeline_id *ranked, size_t *count, struct error *detail)
 {
     bool is_abandoned = true;
     while (is_abandoned && *count > 1) {
@@ -508,7 +509,7 @@ static bool abandoned_skip(struct repository *r, const struct timelines *timelin
         for (size_t i = 0; i < *count - 1 && !is_abandoned; i++)
             if (timelines_is_abandoned(r, last, timelines_find(timelines, &ranked[i]),
                                        &is_abandoned) != REPOSITORY_OK)
-                return backup_fail(detail, "%s", repository_detail(r));
+                return error_set(detail, "%s", repository_detail(r));
         *count -= is_abandoned;
     }
     return true;
@@ -516,19 +517,19 @@ static bool abandoned_skip(struct repository *r, const struct timelines *timelin
 
 const struct timeline_record *timelines_current(const struct timelines *timelines,
                                                 struct repository *r, uint64_t cluster_id,
-                                                char detail[BACKUP_DETAIL_BYTES])
+                                                struct error *detail)
 {
     const struct timeline_record *current = NULL;
     struct timeline_id *ranked = calloc(timelines->count + 1, sizeof *ranked);
     if (!ranked) {
-        backup_fail(detail, "out of memory");
+        error_set(detail, "out of memory");
         return NULL;
     }
     for (size_t i = 0; i < timelines->count; i++)
         ranked[i] = timelines->items[i].record.place;
     size_t count = timelines_rank(timelines, ranked, timelines->count);
     if (count == 0)
-        backup_fail(detail, "the archive has nothing of cluster %016" PRIx64, cluster_id);
+        error_set(detail, "the archive has nothing of cluster %016" PRIx64, cluster_id);
     else if (abandoned_skip(r, timelines, ranked, &count, detail) &&
              timelines_check_choice(timelines, r, &ranked[count - 1], detail))
         current = timelines_find(timelines, &ranked[count - 1]);

@@ -25,7 +25,7 @@
 #ifndef SERVER_BACKUP_FORMAT_TIMELINES_H
 #define SERVER_BACKUP_FORMAT_TIMELINES_H
 
-#include "server/backup/format/fail.h"
+#include "base/error.h"
 #include "server/backup/format/stored.h"
 
 struct timeline {
@@ -49,7 +49,7 @@ struct timelines {
  * records that could: they can prove that a timeline is superseded, but not that it is current.
  * Call timelines_done in either case. */
 bool timelines_read(struct timelines *t, struct repository *r, uint64_t cluster_id,
-                    char detail[STORED_DETAIL_BYTES]) MUST_USE;
+                    struct error *detail) MUST_USE;
 void timelines_done(struct timelines *t);
 
 /* Borrowed from `t`. NULL: there is no valid record. */
@@ -68,25 +68,24 @@ size_t timelines_rank(const struct timelines *t, struct timeline_id *places, siz
 /* Call before using a timeline that timelines_rank chose. Fails if a timeline of another archive
  * began later or has later changes. A timeline without a valid record could be of any archive. */
 bool timelines_check_choice(const struct timelines *t, struct repository *r,
-                            const struct timeline_id *place, char detail[BACKUP_DETAIL_BYTES])
-    MUST_USE;
+                            const struct timeline_id *place, struct error *detail) MUST_USE;
 
 /* The timeline that standbys follow, borrowed from `timelines`. NULL: `detail` says why there is
  * none.
  */
 const struct timeline_record *timelines_current(const struct timelines *timelines,
                                                 struct repository *r, uint64_t cluster_id,
-                                                char detail[BACKUP_DETAIL_BYTES]);
+                                                struct error *detail);
 
 /* For the fence: reads the records and applies timelines_is_superseded. An unreadable record is an
  * error only if the others do not settle the question, so a planted one cannot hide a promotion. */
 bool timelines_check_superseded(struct repository *r, const struct timeline_id *place, bool *ret_is,
-                                char detail[STORED_DETAIL_BYTES]) MUST_USE;
+                                struct error *detail) MUST_USE;
 
 /* Likewise, but finds the timeline of the promotion that superseded this one. */
 bool timelines_find_successor(struct repository *r, const struct timeline_id *place,
                               struct timeline_record *ret_timeline, bool *ret_found,
-                              char detail[STORED_DETAIL_BYTES]) MUST_USE;
+                              struct error *detail) MUST_USE;
 
 /* Finds a cluster with another id that was restored from this one after `after_ms`. *ret_id 0:
  * there is none. */

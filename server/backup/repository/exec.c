@@ -42,7 +42,7 @@ struct exec_put {
 /* ---- open and close ---- */
 
 static enum repository_err exec_open(struct repository **ret_repository, const char *command,
-                                     char detail[REPOSITORY_DETAIL_BYTES])
+                                     struct error *detail)
 {
     struct exec_repository *r = calloc(1, sizeof *r);
     int size = r != NULL ? snprintf(r->command, sizeof r->command, "%s", command) : 0;
@@ -50,10 +50,10 @@ static enum repository_err exec_open(struct repository **ret_repository, const c
         *ret_repository = &r->base;
         return REPOSITORY_OK;
     }
-    snprintf(detail, REPOSITORY_DETAIL_BYTES, "%s",
-             r == NULL   ? "out of memory"
-             : size == 0 ? "write the command behind exec:"
-                         : "the command behind exec: is too long; put it in a script");
+    error_set(detail, "%s",
+              r == NULL   ? "out of memory"
+              : size == 0 ? "write the command behind exec:"
+                          : "the command behind exec: is too long; put it in a script");
     free(r);
     return size == 0 && r == NULL ? REPOSITORY_E_NOMEM : REPOSITORY_E_URL;
 }

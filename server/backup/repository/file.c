@@ -77,25 +77,24 @@ static enum repository_err fail(struct file_repository *r, const char *what, con
 /* ---- open and close ---- */
 
 static enum repository_err file_open(struct repository **ret_repository, const char *place,
-                                     char detail[REPOSITORY_DETAIL_BYTES])
+                                     struct error *detail)
 {
     if (place[0] != '/') {
-        snprintf(detail, REPOSITORY_DETAIL_BYTES,
-                 "file://%.200s: the path begins with a third slash: file:///srv/backup", place);
+        error_set(detail, "file://%.200s: the path begins with a third slash: file:///srv/backup",
+                  place);
         return REPOSITORY_E_URL;
     }
     int root_fd = open(place, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (root_fd < 0) {
         int number = errno;
-        snprintf(detail, REPOSITORY_DETAIL_BYTES, "cannot open the repository %.200s: %s%s", place,
-                 strerror(number),
-                 number == ENOENT ? "; mount its disk, or make the folder with mkdir" : "");
+        error_set(detail, "cannot open the repository %.200s: %s%s", place, strerror(number),
+                  number == ENOENT ? "; mount its disk, or make the folder with mkdir" : "");
         return repository_err_of_errno(number);
     }
     struct file_repository *r = calloc(1, sizeof *r);
     if (r == NULL) {
         close(root_fd);
-        snprintf(detail, REPOSITORY_DETAIL_BYTES, "out of memory");
+        error_set(detail, "out of memory");
         return REPOSITORY_E_NOMEM;
     }
     snprintf(r->place, sizeof r->place, "%s", place);

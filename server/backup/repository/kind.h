@@ -9,6 +9,7 @@
 #include <stdatomic.h>
 
 #include "base/assert.h"
+#include "base/error.h"
 #include "server/backup/repository/repository.h"
 
 struct repository_kind;
@@ -17,7 +18,7 @@ struct repository {
     const struct repository_kind *kind;
     const struct backup_keys *keys;
     atomic_bool is_cancelled; /* a kind that waits looks at it */
-    char detail[REPOSITORY_DETAIL_BYTES];
+    struct error detail;
 };
 
 struct repository_put {
@@ -33,7 +34,7 @@ struct repository_kind {
     /* `place` is the URL behind the scheme. The kind allocates its struct with calloc and fills
      * what is its own. After an error it returns nothing. */
     enum repository_err (*open)(struct repository **ret_repository, const char *place,
-                                char detail[REPOSITORY_DETAIL_BYTES]);
+                                struct error *detail);
     void (*close)(struct repository *repository);
 
     /* Allocates with calloc. */

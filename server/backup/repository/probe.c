@@ -8,21 +8,21 @@
 #include "base/assert.h"
 
 static enum repository_err failed(const struct repository *r, enum repository_err err,
-                                  char detail[REPOSITORY_DETAIL_BYTES])
+                                  struct error *detail)
 {
-    snprintf(detail, REPOSITORY_DETAIL_BYTES, "%s", repository_detail(r));
+    error_set(detail, "%s", repository_detail(r));
     return err;
 }
 
-static enum repository_err unsuited(char detail[REPOSITORY_DETAIL_BYTES], const char *why)
+static enum repository_err unsuited(struct error *detail, const char *why)
 {
-    snprintf(detail, REPOSITORY_DETAIL_BYTES, "this place cannot hold a backup: %s", why);
+    error_set(detail, "this place cannot hold a backup: %s", why);
     return REPOSITORY_E_UNSUITED;
 }
 
 /* Of two writers of a name, the first has to win. */
 static enum repository_err writers_check(struct repository *r, const char *name,
-                                         char detail[REPOSITORY_DETAIL_BYTES])
+                                         struct error *detail)
 {
     enum repository_err err = repository_put(r, name, REPOSITORY_IF_ABSENT, slice_of_text("first"));
     if (err != REPOSITORY_OK)
@@ -35,7 +35,7 @@ static enum repository_err writers_check(struct repository *r, const char *name,
 }
 
 static enum repository_err content_check(struct repository *r, const char *name,
-                                         char detail[REPOSITORY_DETAIL_BYTES])
+                                         struct error *detail)
 {
     uint8_t bytes[8];
     struct repository_got got;
@@ -54,8 +54,7 @@ static bool on_entry(void *owner, const struct repository_entry *entry)
     return true;
 }
 
-static enum repository_err list_check(struct repository *r, const char *name,
-                                      char detail[REPOSITORY_DETAIL_BYTES])
+static enum repository_err list_check(struct repository *r, const char *name, struct error *detail)
 {
     size_t count = 0;
     enum repository_err err = repository_list(r, name, "", on_entry, &count);
@@ -64,7 +63,7 @@ static enum repository_err list_check(struct repository *r, const char *name,
     return count == 1 ? REPOSITORY_OK : unsuited(detail, "a new file is not in its list");
 }
 
-enum repository_err probe_run(struct repository *r, char detail[REPOSITORY_DETAIL_BYTES])
+enum repository_err probe_run(struct repository *r, struct error *detail)
 {
     char name[64];
     uint64_t random;

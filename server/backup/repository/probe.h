@@ -7,10 +7,10 @@
 #define SERVER_BACKUP_REPOSITORY_PROBE_H
 
 #include "base/assert.h"
+#include "base/error.h"
 #include "server/backup/repository/repository.h"
 
 /* Puts a small object, reads, lists and removes it. It may stay when removing is not allowed. */
-enum repository_err probe_run(struct repository *repository, char detail[REPOSITORY_DETAIL_BYTES])
-    MUST_USE;
+enum repository_err probe_run(struct repository *repository, struct error *detail) MUST_USE;
 
 #endif

@@ -42,9 +42,9 @@ enum repository_err repository_fail(struct repository *repository, enum reposito
 {
     va_list arguments;
     va_start(arguments, format);
-    vsnprintf(repository->detail, sizeof repository->detail, format, arguments);
+    error_vset(&repository->detail, format, arguments);
     va_end(arguments);
-    repository_text_sanitize(repository->detail);
+    repository_text_sanitize(repository->detail.message);
     return err;
 }
 
@@ -91,17 +91,16 @@ bool repository_name_is_valid(const char *name)
 
 /* ---- open and close ---- */
 
-static enum repository_err unknown_kind(const char *url, char detail[REPOSITORY_DETAIL_BYTES])
+static enum repository_err unknown_kind(const char *url, struct error *detail)
 {
-    struct buffer text = buffer_text(detail, REPOSITORY_DETAIL_BYTES);
-    buffer_add_format(&text, "\"%.200s\" is no URL of a repository; write", url);
+    error_set(detail, "\"%.200s\" is no URL of a repository; write", url);
     for (size_t i = 0; i < sizeof kinds / sizeof kinds[0]; i++)
-        buffer_add_format(&text, "%s %s", i == 0 ? "" : " or", kinds[i]->form);
+        error_append(detail, "%s %s", i == 0 ? "" : " or", kinds[i]->form);
     return REPOSITORY_E_URL;
 }
 
 enum repository_err repository_open(struct repository **ret_repository, const char *url,
-                                    char detail[REPOSITORY_DETAIL_BYTES])
+                                    struct error *detail)
 {
     for (size_t i = 0; i < sizeof kinds / sizeof kinds[0]; i++) {
         size_t scheme_bytes = strlen(kinds[i]->scheme);
@@ -136,7 +135,7 @@ const struct backup_keys *repository_keys(const struct repository *repository)
 
 const char *repository_detail(const struct repository *repository)
 {
-    return repository->detail;
+    return repository->detail.message;
 }
 
 void repository_cancel(struct repository *repository)

@@ -18,11 +18,11 @@
 #define SERVER_BACKUP_REPOSITORY_REPOSITORY_H
 
 #include "base/assert.h"
+#include "base/error.h"
 #include "base/slice.h"
 
 enum {
     REPOSITORY_NAME_BYTES_MAX = 512, /* with the NUL */
-    REPOSITORY_DETAIL_BYTES = 512,
     /* Per listing: half a year of one segment per second, if `backup prune` never runs. */
     REPOSITORY_LIST_OBJECTS_MAX = 1 << 24,
 };
@@ -58,7 +58,7 @@ struct repository;
 /* Makes nothing: a folder that does not exist may be a disk that is not mounted. `detail` is
  * written only after an error. */
 enum repository_err repository_open(struct repository **ret_repository, const char *url,
-                                    char detail[REPOSITORY_DETAIL_BYTES]) MUST_USE;
+                                    struct error *detail) MUST_USE;
 
 void repository_close(struct repository *repository); /* NULL is fine */
 

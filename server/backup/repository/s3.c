@@ -62,13 +62,12 @@ struct place {
     const char *bucket, *prefix, *endpoint, *region, *credentials, *lock;
 };
 
-static enum repository_err wrong(char detail[REPOSITORY_DETAIL_BYTES], const char *what,
-                                 const char *word)
+static enum repository_err wrong(struct error *detail, const char *what, const char *word)
 {
-    snprintf(detail, REPOSITORY_DETAIL_BYTES,
-             "%s \"%.200s\" in the URL; write s3://bucket/prefix?endpoint=https://host:port, and "
-             "also region=, credentials=FILE, lock=DAYS where they are needed",
-             what, word);
+    error_set(detail,
+              "%s \"%.200s\" in the URL; write s3://bucket/prefix?endpoint=https://host:port, and "
+              "also region=, credentials=FILE, lock=DAYS where they are needed",
+              what, word);
     return REPOSITORY_E_URL;
 }
 
@@ -110,8 +109,7 @@ static bool bucket_is_valid(const char *bucket)
     return size >= 3 && size <= 63 && strspn(bucket, letters) == size;
 }
 
-static enum repository_err place_parse(struct place *place, const char *text,
-                                       char detail[REPOSITORY_DETAIL_BYTES])
+static enum repository_err place_parse(struct place *place, const char *text, struct error *detail)
 {
     const char *region = getenv("AWS_REGION");
     *place = (struct place){ .prefix = "",
@@ -161,7 +159,7 @@ static bool prefix_set(struct s3_repository *r, const char *prefix)
 }
 
 static enum repository_err s3_open(struct repository **ret_repository, const char *text,
-                                   char detail[REPOSITORY_DETAIL_BYTES])
+                                   struct error *detail)
 {
     struct place place;
     enum repository_err err = place_parse(&place, text, detail);
@@ -169,7 +167,7 @@ static enum repository_err s3_open(struct repository **ret_repository, const cha
         return err;
     struct s3_repository *r = calloc(1, sizeof *r);
     if (r == NULL) {
-        snprintf(detail, REPOSITORY_DETAIL_BYTES, "out of memory");
+        error_set(detail, "out of memory");
         return REPOSITORY_E_NOMEM;
     }
     const struct s3_options options = { .bucket = place.bucket,

@@ -36,18 +36,8 @@ struct s3_client {
     char region[64];
     char *credentials_file; /* NULL: none is named */
     struct credentials credentials;
-    char detail[S3_DETAIL_BYTES];
+    struct error detail;
 };
-
-PRINTF_FORMAT(3, 4)
-static enum s3_err fail(struct s3_client *c, enum s3_err err, const char *format, ...)
-{
-    va_list arguments;
-    va_start(arguments, format);
-    vsnprintf(c->detail, sizeof c->detail, format, arguments);
-    va_end(arguments);
-    return err;
-}
 
 /* ---- open and close ---- */
 
@@ -71,7 +61,7 @@ static bool place_set(struct s3_client *c, const struct s3_options *options)
 }
 
 enum s3_err s3_client_open(struct s3_client **ret_client, const struct s3_options *options,
-                           char detail[S3_DETAIL_BYTES])
+                           struct error *detail)
 {
     const struct exchange_options exchange = { .is_cancelled = options->is_cancelled,
                                                .ca_file = getenv("AWS_CA_BUNDLE") };
@@ -79,7 +69,7 @@ enum s3_err s3_client_open(struct s3_client **ret_client, const struct s3_option
     if (c == NULL)
         return S3_E_NOMEM;
     if (curl_library() == NULL) {
-        snprintf(detail, S3_DETAIL_BYTES, "S3 needs libcurl: install the package libcurl4");
+        error_set(detail, "S3 needs libcurl: install the package libcurl4");
         free(c);
         return S3_E_UNSUITED;
     }
@@ -92,7 +82,7 @@ enum s3_err s3_client_open(struct s3_client **ret_client, const struct s3_option
         return S3_E_NOMEM;
     }
     if (!place_set(c, options)) {
-        snprintf(detail, S3_DETAIL_BYTES, "the names of endpoint, bucket and region are too long");
+        error_set(detail, "the names of endpoint, bucket and region are too long");
         s3_client_close(c);
         return S3_E_REFUSED;
     }
@@ -317,15 +307,15 @@ static enum s3_err answer_judge(struct s3_client *c, const struct exchange_answe
     const char *region = exchange_header(c->exchange, "x-amz-bucket-region");
     enum s3_err err = status_judge(answer->status, complaint.code);
     if (region != NULL && strcmp(region, c->region) != 0)
-        return fail(c, S3_E_REFUSED, "the bucket is in another region: add region=%.64s to the URL",
-                    region);
+        return FAIL(&c->detail, S3_E_REFUSED,
+                    "the bucket is in another region: add region=%.64s to the URL", region);
     if (strcmp(complaint.code, "NoSuchBucket") == 0)
-        return fail(c, S3_E_REFUSED, "there is no such bucket; make it first");
+        return FAIL(&c->detail, S3_E_REFUSED, "there is no such bucket; make it first");
     if (strcmp(complaint.code, "RequestTimeTooSkewed") == 0)
-        return fail(c, err, "the clock of this machine is wrong by more than 15 minutes");
+        return FAIL(&c->detail, err, "the clock of this machine is wrong by more than 15 minutes");
     if (complaint.code[0] == '\0')
-        return fail(c, err, "%s answers with status %ld", c->host, answer->status);
-    return fail(c, err, "%s answers %s: %s", c->host, complaint.code, complaint.message);
+        return FAIL(&c->detail, err, "%s answers with status %ld", c->host, answer->status);
+    return FAIL(&c->detail, err, "%s answers %s: %s", c->host, complaint.code, complaint.message);
 }
 
 static enum s3_err exchange_judge(struct s3_client *c, enum exchange_err err)
@@ -336,26 +326,26 @@ static enum s3_err exchange_judge(struct s3_client *c, enum exchange_err err)
         return S3_OK;
     case EXCHANGE_E_UNSENT:
     case EXCHANGE_E_UNCERTAIN:
-        return fail(c, S3_E_UNAVAILABLE, "%s does not answer: %s", c->host, detail);
+        return FAIL(&c->detail, S3_E_UNAVAILABLE, "%s does not answer: %s", c->host, detail);
     case EXCHANGE_E_TRUST:
-        return fail(c, S3_E_REFUSED,
+        return FAIL(&c->detail, S3_E_REFUSED,
                     "the certificate of %s is not trusted (%s); AWS_CA_BUNDLE may name the file "
                     "with its authority",
                     c->host, detail);
     case EXCHANGE_E_TOO_LARGE:
-        return fail(c, S3_E_TOO_LARGE, "%s answers with more than was asked for", c->host);
+        return FAIL(&c->detail, S3_E_TOO_LARGE, "%s answers with more than was asked for", c->host);
     case EXCHANGE_E_CANCELLED:
-        return fail(c, S3_E_CANCELLED, "the call was cancelled");
+        return FAIL(&c->detail, S3_E_CANCELLED, "the call was cancelled");
     case EXCHANGE_E_NOMEM:
         break;
     }
-    return fail(c, S3_E_NOMEM, "out of memory");
+    return FAIL(&c->detail, S3_E_NOMEM, "out of memory");
 }
 
 /* ---- calls ---- */
 
 static bool credentials_get(const struct s3_client *c, struct credentials *ret_credentials,
-                            char detail[CREDENTIALS_DETAIL_BYTES])
+                            struct error *detail)
 {
     if (credentials_find(ret_credentials, c->credentials_file, detail) ||
         (c->credentials_file == NULL &&
@@ -369,10 +359,10 @@ static enum s3_err try_once(struct s3_client *c, const struct s3_call *call,
                             struct signed_request *signed_request, struct s3_answer *answer)
 {
     struct exchange_answer got;
-    if (c->credentials.key_id[0] == '\0' && !credentials_get(c, &c->credentials, c->detail))
+    if (c->credentials.key_id[0] == '\0' && !credentials_get(c, &c->credentials, &c->detail))
         return S3_E_DENIED;
     if (!request_sign(signed_request, c, call))
-        return fail(c, S3_E_REFUSED, "the request cannot be signed");
+        return FAIL(&c->detail, S3_E_REFUSED, "the request cannot be signed");
     const struct exchange_request request = { .method = call->method,
                                               .url = signed_request->url,
                                               .headers = signed_request->headers,
@@ -409,8 +399,8 @@ static void pause_before(int try, const atomic_bool *is_cancelled)
 static bool credentials_are_new(struct s3_client *c)
 {
     struct credentials found;
-    char detail[CREDENTIALS_DETAIL_BYTES];
-    if (!credentials_get(c, &found, detail))
+    struct error detail;
+    if (!credentials_get(c, &found, &detail))
         return false;
     bool are_new = strcmp(found.key_id, c->credentials.key_id) != 0 ||
                    strcmp(found.secret, c->credentials.secret) != 0 ||
@@ -431,7 +421,7 @@ enum s3_err s3_call(struct s3_client *c, const struct s3_call *call, struct s3_a
     struct signed_request *signed_request = malloc(sizeof *signed_request);
     *ret_answer = (struct s3_answer){ 0 };
     if (signed_request == NULL)
-        return fail(c, S3_E_NOMEM, "out of memory");
+        return FAIL(&c->detail, S3_E_NOMEM, "out of memory");
     uint64_t until_ms = now_ms() + TRIES_MS_MAX;
     enum s3_err err = try_once(c, call, signed_request, ret_answer);
     for (int try = 1; err == S3_E_UNAVAILABLE && try < TRIES && now_ms() < until_ms; try++) {
@@ -464,5 +454,5 @@ bool s3_is_locked(struct s3_client *c)
 
 const char *s3_detail(const struct s3_client *c)
 {
-    return c->detail;
+    return c->detail.message;
 }

@@ -10,10 +10,10 @@
 #include <stdatomic.h>
 
 #include "base/buffer.h"
+#include "base/error.h"
 #include "base/slice.h"
 
 enum {
-    S3_DETAIL_BYTES = 384,
     S3_KEY_BYTES_MAX = 1024, /* of an object, with the NUL */
     S3_QUERY_BYTES_MAX = 4096,
 };
@@ -44,7 +44,7 @@ struct s3_client;
 
 /* Copies the texts. */
 enum s3_err s3_client_open(struct s3_client **ret_client, const struct s3_options *options,
-                           char detail[S3_DETAIL_BYTES]) MUST_USE;
+                           struct error *detail) MUST_USE;
 void s3_client_close(struct s3_client *client); /* NULL is fine */
 
 struct s3_call {

@@ -1,18 +1,8 @@
 #include "server/backup/repository/s3_credentials.h"
 
 #include <errno.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
-
-PRINTF_FORMAT(2, 3) static bool fail(char detail[CREDENTIALS_DETAIL_BYTES], const char *format, ...)
-{
-    va_list arguments;
-    va_start(arguments, format);
-    vsnprintf(detail, CREDENTIALS_DETAIL_BYTES, format, arguments);
-    va_end(arguments);
-    return false;
-}
 
 static const char *environment(const char *name)
 {
@@ -77,39 +67,39 @@ static bool profile_read(struct credentials *c, FILE *file, const char *profile)
     return ok && c->key_id[0] != '\0' && c->secret[0] != '\0';
 }
 
-static bool file_find(struct credentials *c, const char *path, char *detail)
+static bool file_find(struct credentials *c, const char *path, struct error *detail)
 {
     const char *profile = environment("AWS_PROFILE");
     profile = profile != NULL ? profile : "default";
     FILE *file = fopen(path, "re");
     if (file == NULL)
-        return fail(detail, "cannot read the credentials in %s: %s", path, strerror(errno));
+        return error_set(detail, "cannot read the credentials in %s: %s", path, strerror(errno));
     bool ok = profile_read(c, file, profile);
     fclose(file);
     return ok ||
-           fail(detail, "%s has no aws_access_key_id and aws_secret_access_key in its section [%s]",
-                path, profile);
+           error_set(detail,
+                     "%s has no aws_access_key_id and aws_secret_access_key in its section [%s]",
+                     path, profile);
 }
 
 /* ---- all places ---- */
 
 /* *ret_is_there stays false when the environment has no keys at all. */
-static bool environment_find(struct credentials *c, bool *ret_is_there, char *detail)
+static bool environment_find(struct credentials *c, bool *ret_is_there, struct error *detail)
 {
     const char *key_id = environment("AWS_ACCESS_KEY_ID");
     const char *secret = environment("AWS_SECRET_ACCESS_KEY");
     const char *token = environment("AWS_SESSION_TOKEN");
     *ret_is_there = key_id != NULL || secret != NULL;
     if (key_id == NULL || secret == NULL)
-        return fail(detail, "set both AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY");
+        return error_set(detail, "set both AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY");
     return (value_take(c->key_id, sizeof c->key_id, key_id) &&
             value_take(c->secret, sizeof c->secret, secret) &&
             value_take(c->token, sizeof c->token, token != NULL ? token : "")) ||
-           fail(detail, "the credentials in the environment are too long");
+           error_set(detail, "the credentials in the environment are too long");
 }
 
-bool credentials_find(struct credentials *ret_credentials, const char *file,
-                      char detail[CREDENTIALS_DETAIL_BYTES])
+bool credentials_find(struct credentials *ret_credentials, const char *file, struct error *detail)
 {
     char path[4096];
     bool is_there;
@@ -127,6 +117,7 @@ bool credentials_find(struct credentials *ret_credentials, const char *file,
     snprintf(path, sizeof path, "%s/.aws/credentials", home != NULL ? home : "");
     if (file_find(ret_credentials, path, detail))
         return true;
-    return fail(detail, "no credentials: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or add "
-                        "credentials=FILE to the URL (a file like ~/.aws/credentials)");
+    return error_set(detail,
+                     "no credentials: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or add "
+                     "credentials=FILE to the URL (a file like ~/.aws/credentials)");
 }

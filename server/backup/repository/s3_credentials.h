@@ -11,9 +11,8 @@
 #define SERVER_BACKUP_REPOSITORY_S3_CREDENTIALS_H
 
 #include "base/assert.h"
+#include "base/error.h"
 #include "base/slice.h"
-
-enum { CREDENTIALS_DETAIL_BYTES = 384 };
 
 struct credentials {
     char key_id[160];
@@ -22,7 +21,7 @@ struct credentials {
 };
 
 /* `file` may be NULL. */
-bool credentials_find(struct credentials *ret_credentials, const char *file,
-                      char detail[CREDENTIALS_DETAIL_BYTES]) MUST_USE;
+bool credentials_find(struct credentials *ret_credentials, const char *file, struct error *detail)
+    MUST_USE;
 
 #endif

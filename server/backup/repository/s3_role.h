@@ -11,11 +11,12 @@
 
 #include <stdatomic.h>
 
+#include "base/error.h"
 #include "server/backup/repository/s3_credentials.h"
 
 /* False: there is no such service, or it refuses. `detail` is written if the environment names one.
  */
 bool role_find(struct credentials *ret_credentials, const char *region,
-               const atomic_bool *is_cancelled, char detail[CREDENTIALS_DETAIL_BYTES]) MUST_USE;
+               const atomic_bool *is_cancelled, struct error *detail) MUST_USE;
 
 #endif

@@ -18,15 +18,15 @@ struct seed {
     struct catalog catalog;
     struct plan plan;
     bool is_fork; /* its log is played, too */
-    char *detail;
+    struct error *detail;
 };
 
 static bool repository_begin(struct seed *s)
 {
     const struct loop_options options = loop_options_offline(WORKER_POOL_HANDLES_MAX);
-    char why[256] = "";
-    if (loop_open(&s->loop, &options, why, sizeof why) != LOOP_OK)
-        return backup_fail(s->detail, "cannot make an event loop: %s", why);
+    struct error why = { 0 };
+    if (loop_open(&s->loop, &options, &why) != LOOP_OK)
+        return error_set(s->detail, "cannot make an event loop: %s", why.message);
     return worker_pool_handles_open(s->handles, s->options->url, s->options->keys, s->detail);
 }
 
@@ -64,8 +64,8 @@ static bool store_make(struct seed *s, const struct directory *d, struct raft_po
     plan_warn(&s->catalog, &s->plan, on_warning, NULL);
     if (!fallback_open(&replay, &options, &play, d->detail))
         return false;
-    if (s->catalog.fallback[0] != '\0')
-        on_warning(NULL, s->catalog.fallback);
+    if (error_is_set(&s->catalog.fallback))
+        on_warning(NULL, s->catalog.fallback.message);
     bool ok = !s->is_fork || (play_log(replay, &play, &played, s->detail) && replay_save(replay));
     *ret_applied = replay_state(replay)->applied;
     replay_close(replay);
@@ -76,7 +76,7 @@ static bool timeline_save(struct seed *s, const struct directory *d)
 {
     int err =
         timeline_file_save(d->io, d->dir_fd, timeline_id_text(&s->catalog.timeline.place).text);
-    return err == 0 || backup_fail(s->detail, "cannot write %.200s: %s", d->path, strerror(-err));
+    return err == 0 || error_set(s->detail, "cannot write %.200s: %s", d->path, strerror(-err));
 }
 
 static bool directory_make(struct seed *s)
@@ -106,9 +106,9 @@ static void seed_done(struct seed *s)
 struct history_pos seed_newest_base(const struct catalog *c)
 {
     struct timeline_record timeline;
-    char ignored[STORED_DETAIL_BYTES];
+    struct error ignored;
     struct history_pos base = { .pos = c->bases[c->base_count - 1].pos };
-    if (stored_timeline(c->repository, &c->timeline.place, &timeline, ignored) == STORED_OK)
+    if (stored_timeline(c->repository, &c->timeline.place, &timeline, &ignored) == STORED_OK)
         base.id = timeline_history(&timeline);
     return base;
 }
@@ -117,14 +117,14 @@ static bool base_check(struct seed *s, struct history_pos *ret_base)
 {
     *ret_base = seed_newest_base(&s->catalog);
     return history_pos_is_later(ret_base, &s->options->replaces) ||
-           backup_fail(s->detail,
-                       "the newest base backup, of timeline %s, is not later than this standby's "
-                       "data: repair the repository, or delete the data directory to accept it",
-                       s->catalog.timeline.place.name);
+           error_set(s->detail,
+                     "the newest base backup, of timeline %s, is not later than this standby's "
+                     "data: repair the repository, or delete the data directory to accept it",
+                     s->catalog.timeline.place.name);
 }
 
 bool bootstrap_standby(const struct bootstrap_options *options, struct history_pos *ret_made,
-                       bool *ret_is_early, char detail[BACKUP_DETAIL_BYTES])
+                       bool *ret_is_early, struct error *detail)
 {
     struct seed s = { .options = options, .detail = detail };
     *ret_is_early = false;
@@ -145,20 +145,20 @@ bool bootstrap_standby(const struct bootstrap_options *options, struct history_p
 static bool recovery_target_find(struct seed *s, const char *text, uint64_t now_ms,
                                  struct recovery_target *ret_target)
 {
-    char why[BACKUP_DETAIL_BYTES];
-    if (recovery_target_parse(text, now_ms, ret_target, why))
+    struct error why;
+    if (recovery_target_parse(text, now_ms, ret_target, &why))
         return recovery_target_timeline_find(ret_target, &s->catalog);
     if (!recovery_target_restore_point_find(text, &s->catalog, ret_target))
-        return backup_fail(s->detail, "%s", why);
+        return error_set(s->detail, "%s", why.message);
     return !ret_target->is_unsigned ||
-           backup_fail(s->detail,
-                       "restore point %.64s is not signed by this cluster: if you mean revision "
-                       "%" PRId64 ", pass that number to --fork-at",
-                       text, ret_target->revision);
+           error_set(s->detail,
+                     "restore point %.64s is not signed by this cluster: if you mean revision "
+                     "%" PRId64 ", pass that number to --fork-at",
+                     text, ret_target->revision);
 }
 
 bool bootstrap_fork(const struct bootstrap_options *options, const char *text, uint64_t now_ms,
-                    char detail[BACKUP_DETAIL_BYTES])
+                    struct error *detail)
 {
     struct seed s = { .options = options, .is_fork = true, .detail = detail };
     struct recovery_target recovery_target;

@@ -16,7 +16,8 @@ static void on_added(struct snapshot_add *add)
     wait_end(add->owner);
 }
 
-static bool chunks_add(const struct build_options *o, struct snapshot_sink *sink, char *detail)
+static bool chunks_add(const struct build_options *o, struct snapshot_sink *sink,
+                       struct error *detail)
 {
     bool last = false;
     while (!last) {
@@ -26,15 +27,15 @@ static bool chunks_add(const struct build_options *o, struct snapshot_sink *sink
             return false;
         snapshot_sink_add(sink, &add);
         if (!wait_for(&wait))
-            return backup_fail(detail, "the event loop failed");
+            return error_set(detail, "the event loop failed");
         if (add.err != SNAPSHOT_OK)
-            return backup_fail(detail, "cannot write %.200s: %s", o->data_dir,
-                               snapshot_strerror(add.err));
+            return error_set(detail, "cannot write %.200s: %s", o->data_dir,
+                             snapshot_strerror(add.err));
     }
     return true;
 }
 
-bool build_store(const struct build_options *o, char detail[BACKUP_DETAIL_BYTES])
+bool build_store(const struct build_options *o, struct error *detail)
 {
     const struct snapshot_sink_options options = {
         .io = loop_io(o->loop),
@@ -48,14 +49,14 @@ bool build_store(const struct build_options *o, char detail[BACKUP_DETAIL_BYTES]
     };
     struct snapshot_sink *sink;
     if (snapshot_sink_open(&sink, &options) != SNAPSHOT_OK)
-        return backup_fail(detail, "out of memory");
+        return error_set(detail, "out of memory");
     struct wait wait = { .loop = o->loop };
     bool ok = chunks_add(o, sink, detail);
     snapshot_sink_end(sink, ok, wait_end, &wait);
     if (!wait_for(&wait))
-        return backup_fail(detail, "the event loop failed");
+        return error_set(detail, "the event loop failed");
     if (ok && store_switch(o->data_dir) != STORE_OK)
-        return backup_fail(detail, "cannot write %.200s: the store cannot be put in its place",
-                           o->data_dir);
+        return error_set(detail, "cannot write %.200s: the store cannot be put in its place",
+                         o->data_dir);
     return ok;
 }

@@ -7,8 +7,8 @@
 #ifndef SERVER_BACKUP_RESTORE_BUILD_H
 #define SERVER_BACKUP_RESTORE_BUILD_H
 
+#include "base/error.h"
 #include "base/slice.h"
-#include "server/backup/format/fail.h"
 
 struct cipher_keys;
 struct loop;
@@ -25,6 +25,6 @@ struct build_options {
     void *owner;
 };
 
-bool build_store(const struct build_options *options, char detail[BACKUP_DETAIL_BYTES]) MUST_USE;
+bool build_store(const struct build_options *options, struct error *detail) MUST_USE;
 
 #endif

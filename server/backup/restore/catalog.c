@@ -16,7 +16,7 @@ enum {
 
 static bool repository_failed(const struct catalog *c)
 {
-    return backup_fail(c->detail, "%s", repository_detail(c->repository));
+    return error_set(c->detail, "%s", repository_detail(c->repository));
 }
 
 /* ---- lines ---- */
@@ -74,11 +74,11 @@ static bool timelines_list(const struct catalog *c, struct timeline_list *timeli
             return false;
         valid = timeline_list->count;
         if (valid == CATALOG_TIMELINES_MAX)
-            return backup_fail(c->detail,
-                               "the repository has %d timelines or more: remove the folders of "
-                               "old ones, such as %s",
-                               CATALOG_TIMELINES_MAX,
-                               timeline_id_text(&timeline_list->items[0]).text);
+            return error_set(c->detail,
+                             "the repository has %d timelines or more: remove the folders of "
+                             "old ones, such as %s",
+                             CATALOG_TIMELINES_MAX,
+                             timeline_id_text(&timeline_list->items[0]).text);
     }
 }
 
@@ -102,16 +102,16 @@ static bool cluster_choose(struct catalog *c, struct timeline_list *timeline_lis
     }
     timeline_list->count = kept;
     if (clusters == 0)
-        return backup_fail(c->detail, "the repository has no archive of a cluster");
+        return error_set(c->detail, "the repository has no archive of a cluster");
     if (kept == 0)
-        return backup_fail(c->detail, "the repository has no cluster %.64s; it has%s", cluster,
-                           names);
+        return error_set(c->detail, "the repository has no cluster %.64s; it has%s", cluster,
+                         names);
     c->is_ambiguous = cluster[0] == '\0' && clusters > 1;
     return !c->is_ambiguous ||
-           backup_fail(c->detail,
-                       "the repository has several clusters: choose one with --cluster (holdfastd: "
-                       "--archive-cluster):%s",
-                       names);
+           error_set(c->detail,
+                     "the repository has several clusters: choose one with --cluster (holdfastd: "
+                     "--archive-cluster):%s",
+                     names);
 }
 
 /* ---- what a line has ---- */
@@ -155,7 +155,7 @@ static bool bases_read(struct catalog *c, const struct indexes *found)
     for (size_t i = 0; i < found->count; i++) {
         void *items = c->bases;
         if (!room_make(&items, c->base_count, sizeof *c->bases))
-            return backup_fail(c->detail, "out of memory");
+            return error_set(c->detail, "out of memory");
         c->bases = items;
         enum stored_err err = stored_base(c->repository, &c->timeline.place, found->items[i],
                                           &c->bases[c->base_count], c->detail);
@@ -163,7 +163,7 @@ static bool bases_read(struct catalog *c, const struct indexes *found)
             return false;
         c->base_count += err == STORED_OK;
         if (err != STORED_OK)
-            snprintf(c->damaged, sizeof c->damaged, "%.*s", (int)sizeof c->damaged - 1, c->detail);
+            c->damaged = *c->detail;
     }
     return true;
 }
@@ -173,11 +173,11 @@ static bool bases_list(struct catalog *c)
     struct indexes found = { 0 };
     struct object_path folder = path_folder(&c->timeline.place, "base");
     enum repository_err err = repository_list(c->repository, folder.text, "", on_base_name, &found);
-    bool ok = err == REPOSITORY_OK ? !found.is_short || backup_fail(c->detail, "out of memory")
+    bool ok = err == REPOSITORY_OK ? !found.is_short || error_set(c->detail, "out of memory")
                                    : repository_failed(c);
     if (ok && found.count == MANIFESTS_MAX)
-        ok = backup_fail(c->detail, "%s has %d manifests or more: remove foreign and old ones",
-                         folder.text, MANIFESTS_MAX);
+        ok = error_set(c->detail, "%s has %d manifests or more: remove foreign and old ones",
+                       folder.text, MANIFESTS_MAX);
     ok = ok && bases_read(c, &found);
     free(found.items);
     return ok;
@@ -260,13 +260,13 @@ static bool is_avoided(const struct catalog *c, struct path_log file)
 static enum stored_err head_check(struct catalog *c, struct catalog_segment *segment)
 {
     struct segment head;
-    char why[STORED_DETAIL_BYTES];
+    struct error why;
     if (is_avoided(c, segment->file))
         return STORED_DAMAGED;
     if (segment->signed_index > 0)
         return STORED_OK;
     enum stored_err err =
-        stored_log_head(c->repository, &c->timeline.place, segment->file, &head, why);
+        stored_log_head(c->repository, &c->timeline.place, segment->file, &head, &why);
     if (err == STORED_OK)
         segment->signed_index = head.last.index;
     if (err == STORED_DAMAGED)
@@ -349,11 +349,11 @@ static bool spares_part(struct catalog *c)
         spares_part_once(c);
     } while (c->damaged_log_count > known);
     if (c->is_short)
-        return backup_fail(c->detail, "out of memory");
+        return error_set(c->detail, "out of memory");
     return !c->has_too_much_damage ||
-           backup_fail(c->detail,
-                       "the log has more than %d damaged or forged files: remove them, such as %s",
-                       DAMAGED_LOG_FILES_MAX, path_log(&c->timeline.place, c->damaged_log[0]).text);
+           error_set(c->detail,
+                     "the log has more than %d damaged or forged files: remove them, such as %s",
+                     DAMAGED_LOG_FILES_MAX, path_log(&c->timeline.place, c->damaged_log[0]).text);
 }
 
 /* The single segments come first: whoever merges some meanwhile removes them last. */
@@ -367,10 +367,10 @@ static bool files_list(struct catalog *c)
         repository_list(c->repository, bundles.text, "", on_bundle_name, c) != REPOSITORY_OK)
         return repository_failed(c);
     if (c->has_too_many_files || !is_drop_justified(c))
-        return backup_fail(c->detail,
-                           "%s has too many files: remove foreign ones, or run `holdfastctl backup "
-                           "prune`",
-                           folder.text);
+        return error_set(c->detail,
+                         "%s has too many files: remove foreign ones, or run `holdfastctl backup "
+                         "prune`",
+                         folder.text);
     return spares_part(c);
 }
 
@@ -468,8 +468,8 @@ static bool named_read(struct catalog *c, const struct timeline_list *timeline_l
     for (size_t i = 0; i < timeline_list->count; i++)
         if (strcmp(timeline, timeline_list->items[i].name) == 0)
             return timeline_read(c, &timeline_list->items[i]);
-    return backup_fail(c->detail, "the cluster has no line %.64s; the newest is %s", timeline,
-                       timeline_list->items[timeline_list->count - 1].name);
+    return error_set(c->detail, "the cluster has no line %.64s; the newest is %s", timeline,
+                     timeline_list->items[timeline_list->count - 1].name);
 }
 
 /* A timeline that has just begun may lack a base backup. Only one with a valid record is reported
@@ -481,8 +481,8 @@ static bool current_read(struct catalog *c, struct timeline_list *timeline_list)
         timelines_read(&records, c->repository, timeline_list->items[0].cluster_id, c->detail);
     size_t count = timelines_rank(&records, timeline_list->items, timeline_list->count);
     if (ok && count == 0)
-        ok = backup_fail(c->detail, "every timeline of the cluster is superseded, and the current "
-                                    "one is missing: choose one with --line");
+        ok = error_set(c->detail, "every timeline of the cluster is superseded, and the current "
+                                  "one is missing: choose one with --line");
     for (size_t i = count; i > 0 && ok && c->base_count == 0; i--) {
         const struct timeline_id *place = &timeline_list->items[i - 1];
         ok = timeline_read(c, place);
@@ -505,12 +505,12 @@ static bool timeline_choose(struct catalog *c, struct timeline_list *timeline_li
     if (!(timeline[0] != '\0' ? named_read(c, timeline_list, timeline)
                               : current_read(c, timeline_list)))
         return false;
-    if (c->base_count == 0 && c->damaged[0] != '\0')
-        return backup_fail(c->detail,
-                           "%s; no other complete state can be read: nothing can be restored",
-                           c->damaged);
+    if (c->base_count == 0 && error_is_set(&c->damaged))
+        return error_set(c->detail,
+                         "%s; no other complete state can be read: nothing can be restored",
+                         c->damaged.message);
     return c->base_count > 0 ||
-           backup_fail(
+           error_set(
                c->detail,
                "the archive of cluster %016" PRIx64
                " has no complete state yet: nothing can be restored from it (%s has no manifest)",
@@ -520,14 +520,14 @@ static bool timeline_choose(struct catalog *c, struct timeline_list *timeline_li
 /* ---- life ---- */
 
 static bool bases_open(struct catalog *c, struct repository *repository, const char *cluster,
-                       const char *timeline, char *detail)
+                       const char *timeline, struct error *detail)
 {
     *c = (struct catalog){ .repository = repository,
                            .detail = detail,
                            .is_chosen = timeline[0] != '\0' };
     struct timeline_list *timeline_list = calloc(1, sizeof *timeline_list);
     if (timeline_list == NULL)
-        return backup_fail(detail, "out of memory");
+        return error_set(detail, "out of memory");
     bool ok = timelines_list(c, timeline_list) && cluster_choose(c, timeline_list, cluster) &&
               timeline_choose(c, timeline_list, timeline);
     free(timeline_list);
@@ -535,13 +535,13 @@ static bool bases_open(struct catalog *c, struct repository *repository, const c
 }
 
 bool catalog_open(struct catalog *c, struct repository *repository, const char *cluster,
-                  const char *timeline, char detail[BACKUP_DETAIL_BYTES])
+                  const char *timeline, struct error *detail)
 {
     return bases_open(c, repository, cluster, timeline, detail) && catalog_log_list(c);
 }
 
 bool catalog_open_newest(struct catalog *c, struct repository *repository, const char *cluster,
-                         char detail[BACKUP_DETAIL_BYTES])
+                         struct error *detail)
 {
     if (!bases_open(c, repository, cluster, "", detail))
         return false;
@@ -555,7 +555,7 @@ bool catalog_go_back_any(struct catalog *c, uint64_t *ret_index, bool *ret_found
     struct timeline_id parent;
     char cluster[17];
     struct repository *repository = c->repository;
-    char *detail = c->detail;
+    struct error *detail = c->detail;
     *ret_found = false;
     if (c->is_chosen)
         return true;
@@ -584,10 +584,9 @@ bool catalog_go_back(struct catalog *c, uint64_t *ret_index, bool *ret_found)
 {
     return catalog_go_back_any(c, ret_index, ret_found) &&
            (c->base_count > 0 ||
-            backup_fail(
-                c->detail,
-                "timeline %s has no readable base backup: choose an earlier one with --line",
-                c->timeline.place.name));
+            error_set(c->detail,
+                      "timeline %s has no readable base backup: choose an earlier one with --line",
+                      c->timeline.place.name));
 }
 
 bool catalog_is_ordered(const struct catalog *c)
@@ -687,7 +686,7 @@ bool catalog_bump_find(const struct catalog *c, const struct base *base, uint64_
     uint64_t newest = (uint64_t)base->revision;
     struct timeline_list *timeline_list = calloc(1, sizeof *timeline_list);
     if (timeline_list == NULL)
-        return backup_fail(c->detail, "out of memory");
+        return error_set(c->detail, "out of memory");
     bool ok = timelines_list(c, timeline_list) && families_find(c, timeline_list, families);
     revision_note(c, &newest);
     for (size_t i = 0; i < timeline_list->count && ok; i++) {

@@ -9,6 +9,7 @@
 #ifndef SERVER_BACKUP_RESTORE_CATALOG_H
 #define SERVER_BACKUP_RESTORE_CATALOG_H
 
+#include "base/error.h"
 #include "server/backup/format/stored.h"
 #include "server/backup/restore/worker_pool.h"
 
@@ -33,7 +34,7 @@ static inline struct catalog_window catalog_window_from(uint64_t index)
 
 struct catalog {
     struct repository *repository;
-    char *detail;
+    struct error *detail;
     struct timeline_record timeline;
     struct catalog_window window;
     bool is_chosen;           /* the caller has named it */
@@ -42,10 +43,9 @@ struct catalog {
     struct timeline_record first_newer; /* the earliest one, if there are several like `newer` */
     struct base *bases;                 /* complete ones, by index, ascending; > 0 */
     size_t base_count;
-    char
-        damaged[STORED_DETAIL_BYTES]; /* what is wrong with a state that is left out; "": nothing */
-    char fallback[BACKUP_DETAIL_BYTES]; /* why an older state was used (fallback.h); "": none was */
-    struct catalog_segment *segments;   /* by index, ascending */
+    struct error damaged;             /* what is wrong with a state that is left out; "": nothing */
+    struct error fallback;            /* why an older state was used (fallback.h); "": none was */
+    struct catalog_segment *segments; /* by index, ascending */
     size_t segment_count;
     size_t spare_count;           /* behind them: single ones that are also in a file of many */
     bool is_short;                /* of memory, while it lists */
@@ -62,10 +62,10 @@ struct catalog {
  * there is, and its current timeline (timelines.h) or, while that has no base backup, the next in
  * rank. */
 bool catalog_open(struct catalog *c, struct repository *repository, const char *cluster,
-                  const char *timeline, char detail[BACKUP_DETAIL_BYTES]) MUST_USE;
+                  const char *timeline, struct error *detail) MUST_USE;
 /* The same for the current timeline, with a window that begins after its newest base backup. */
 bool catalog_open_newest(struct catalog *c, struct repository *repository, const char *cluster,
-                         char detail[BACKUP_DETAIL_BYTES]) MUST_USE;
+                         struct error *detail) MUST_USE;
 void catalog_done(struct catalog *c);
 
 /* Goes on with the line that the present one continues: what was before a restore. *ret_index is
@@ -104,7 +104,7 @@ struct catalog_removed {
 /* Removes files of the log, by their numbers in the catalog. */
 bool catalog_log_remove(const struct catalog *c, const struct worker_pool *worker_pool,
                         const size_t *numbers, size_t count, struct catalog_removed *ret_removed,
-                        char detail[BACKUP_DETAIL_BYTES]) MUST_USE;
+                        struct error *detail) MUST_USE;
 
 /* The revision, the time and the entry up to which this line can be restored. */
 struct catalog_end {

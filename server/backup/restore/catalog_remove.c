@@ -7,12 +7,12 @@ struct removals {
     const struct catalog *catalog;
     const size_t *numbers;
     struct catalog_removed removed;
-    char *detail;
+    struct error *detail;
 };
 
 struct removal {
     enum repository_err err;
-    char why[REPOSITORY_DETAIL_BYTES];
+    struct error why;
 };
 
 static void file_remove(void *owner, struct repository *r, size_t number, void *item)
@@ -23,7 +23,7 @@ static void file_remove(void *owner, struct repository *r, size_t number, void *
     struct path_log file = c->segments[removals->numbers[number]].file;
     removal->err = repository_remove(r, path_log(&c->timeline.place, file).text);
     if (removal->err != REPOSITORY_OK)
-        snprintf(removal->why, sizeof removal->why, "%s", repository_detail(r));
+        error_set(&removal->why, "%s", repository_detail(r));
 }
 
 static bool on_removed(void *owner, size_t number, void *item)
@@ -36,12 +36,12 @@ static bool on_removed(void *owner, size_t number, void *item)
     }
     removals->removed.locked += removal->err == REPOSITORY_E_LOCKED;
     return removal->err == REPOSITORY_OK || removal->err == REPOSITORY_E_LOCKED ||
-           backup_fail(removals->detail, "%s", removal->why);
+           error_set(removals->detail, "%s", removal->why.message);
 }
 
 bool catalog_log_remove(const struct catalog *c, const struct worker_pool *worker_pool,
                         const size_t *numbers, size_t count, struct catalog_removed *ret_removed,
-                        char detail[BACKUP_DETAIL_BYTES])
+                        struct error *detail)
 {
     struct removals removals = { .catalog = c, .numbers = numbers, .detail = detail };
     const struct worker_pool_task task = { .count = count,

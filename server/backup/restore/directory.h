@@ -16,8 +16,8 @@
 #ifndef SERVER_BACKUP_RESTORE_DIRECTORY_H
 #define SERVER_BACKUP_RESTORE_DIRECTORY_H
 
+#include "base/error.h"
 #include "base/io.h"
-#include "server/backup/format/fail.h"
 #include "server/members/membership.h"
 #include "storage/disk/cipher.h"
 
@@ -37,7 +37,7 @@ struct directory_options {
 
 struct directory {
     const struct directory_options *options;
-    char *detail;
+    struct error *detail;
     struct io *io;
     struct membership members; /* of the new cluster */
     uint64_t cluster_id;
@@ -52,12 +52,12 @@ struct directory {
 
 /* Only reads the flags: nothing is on the disk yet. */
 bool directory_open(struct directory *d, const struct directory_options *options,
-                    char detail[BACKUP_DETAIL_BYTES]) MUST_USE;
+                    struct error *detail) MUST_USE;
 
 /* For a copy of a cluster (server/backup/standby/standby.h): it is no member, and needs no flag but
  * data_dir. */
 void directory_open_copy(struct directory *d, const struct directory_options *options,
-                         uint64_t cluster_id, char detail[BACKUP_DETAIL_BYTES]);
+                         uint64_t cluster_id, struct error *detail);
 
 bool directory_begin(struct directory *d) MUST_USE;
 

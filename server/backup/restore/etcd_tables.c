@@ -54,7 +54,7 @@ static enum bolt_err granted_read(struct parts *p, bool *ret_any)
             break;
         *ret_any = true;
         if (!lease_from_etcd(key, value, &lease)) {
-            snprintf(p->file->bolt.detail, sizeof p->file->bolt.detail, "a lease makes no sense");
+            error_set(&p->file->bolt.detail, "a lease makes no sense");
             err = BOLT_E_DAMAGED;
             break;
         }
@@ -100,8 +100,8 @@ static enum bolt_err keys_attach(struct parts *p)
         if (!is_newest || key.lease == 0 || !lease_is_there(p, key.lease))
             continue;
         if (key.key.size > MACHINE_LEASE_KEY_BYTES_MAX) {
-            snprintf(p->file->bolt.detail, sizeof p->file->bolt.detail,
-                     "a key with a lease is longer than %d bytes", MACHINE_LEASE_KEY_BYTES_MAX);
+            error_set(&p->file->bolt.detail, "a key with a lease is longer than %d bytes",
+                      MACHINE_LEASE_KEY_BYTES_MAX);
             return BOLT_E_DAMAGED;
         }
         struct attached_key attached;
@@ -143,9 +143,9 @@ static enum bolt_err bucket_copy(struct parts *p, const struct etcd_part *part)
         if (err != BOLT_OK || !found)
             break;
         if (!row_is_sound(part, key, value)) {
-            snprintf(p->file->bolt.detail, sizeof p->file->bolt.detail,
-                     "a row of the bucket %s makes no sense, or its name is too long",
-                     part->bucket);
+            error_set(&p->file->bolt.detail,
+                      "a row of the bucket %s makes no sense, or its name is too long",
+                      part->bucket);
             err = BOLT_E_DAMAGED;
         } else if (part->part == MACHINE_PART_AUTH && value.size == sizeof p->auth_revision &&
                    slice_equal(key, slice_of_text(AUTH_REVISION_KEY))) {

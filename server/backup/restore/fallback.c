@@ -5,7 +5,7 @@
 #include <stdlib.h>
 
 /* An older state does not help against a full disk, or a repository that does not answer. */
-static bool is_damaged(struct repository *r, const struct base *base, char why[STORED_DETAIL_BYTES])
+static bool is_damaged(struct repository *r, const struct base *base, struct error *why)
 {
     enum stored_err err = STORED_OK;
     for (uint32_t i = 0; i < base->file_count && err == STORED_OK; i++) {
@@ -19,22 +19,22 @@ static bool is_damaged(struct repository *r, const struct base *base, char why[S
 }
 
 static bool fail_without_older(const struct catalog *c, const struct base *wanted,
-                               const char *damage, char *detail)
+                               const char *damage, struct error *detail)
 {
     if (wanted == &c->bases[c->base_count - 1])
-        return backup_fail(detail,
-                           "%s; this line has no other complete state that can be read: nothing "
-                           "can be restored from it",
-                           damage);
-    return backup_fail(detail,
-                       "%s; no older complete state can be read; the next one can be restored: "
-                       "--revision %" PRId64,
-                       damage, wanted[1].revision);
+        return error_set(detail,
+                         "%s; this line has no other complete state that can be read: nothing "
+                         "can be restored from it",
+                         damage);
+    return error_set(detail,
+                     "%s; no older complete state can be read; the next one can be restored: "
+                     "--revision %" PRId64,
+                     damage, wanted[1].revision);
 }
 
 /* Plays the log up to the wanted state. */
 static bool catch_up(struct replay *replay, const struct base *wanted,
-                     const struct play_options *play, char *detail)
+                     const struct play_options *play, struct error *detail)
 {
     struct play_result played;
     struct play_options options = *play;
@@ -51,37 +51,38 @@ static bool catch_up(struct replay *replay, const struct base *wanted,
         (play->recovery_target.kind == RECOVERY_TARGET_REVISION &&
          play->recovery_target.revision == state->revision))
         return replay_save(replay);
-    return ok && backup_fail(detail,
-                             "the log ends too early; its end can be restored: --revision %" PRId64,
-                             state->revision);
+    return ok &&
+           error_set(detail, "the log ends too early; its end can be restored: --revision %" PRId64,
+                     state->revision);
 }
 
 bool fallback_open(struct replay **ret_replay, const struct replay_options *options,
-                   const struct play_options *play, char detail[BACKUP_DETAIL_BYTES])
+                   const struct play_options *play, struct error *detail)
 {
     struct catalog *c = play->catalog;
     struct replay_options older = *options;
     struct replay *replay;
-    char damage[STORED_DETAIL_BYTES] = "";
-    char why[BACKUP_DETAIL_BYTES];
+    struct error damage = { 0 };
+    struct error why;
     while (!replay_open(&replay, &older, detail)) {
-        if (!is_damaged(c->repository, older.base, older.base == options->base ? damage : why))
+        if (!is_damaged(c->repository, older.base, older.base == options->base ? &damage : &why))
             return false;
         if (older.base == c->bases)
-            return fail_without_older(c, options->base, damage, detail);
+            return fail_without_older(c, options->base, damage.message, detail);
         older.base--;
     }
     if (older.base != options->base) {
         if (!catch_up(replay, options->base, play, detail)) {
             replay_close(replay);
-            snprintf(why, sizeof why, "%s", detail);
-            return backup_fail(detail, "%.400s; an older state cannot replace it: %s", damage, why);
+            why = *detail;
+            return error_set(detail, "%.400s; an older state cannot replace it: %s", damage.message,
+                             why.message);
         }
         bool lacks_entries = replay_state(replay)->applied.index < options->base->pos.index;
-        snprintf(c->fallback, sizeof c->fallback,
-                 "%.600s; the older state of revision %" PRId64 " and the log were used instead%s",
-                 damage, older.base->revision,
-                 lacks_entries ? "; leases and users may be older than the keys" : "");
+        error_set(&c->fallback,
+                  "%.600s; the older state of revision %" PRId64 " and the log were used instead%s",
+                  damage.message, older.base->revision,
+                  lacks_entries ? "; leases and users may be older than the keys" : "");
     }
     *ret_replay = replay;
     return true;

@@ -9,11 +9,12 @@
 #ifndef SERVER_BACKUP_RESTORE_FALLBACK_H
 #define SERVER_BACKUP_RESTORE_FALLBACK_H
 
+#include "base/error.h"
 #include "server/backup/restore/play.h"
 
 /* As replay_open. options->base is in the catalog of `play`, whose callbacks are not called. If an
  * older state was used, the catalog's `fallback` says so, and the caller tells the operator. */
 bool fallback_open(struct replay **ret_replay, const struct replay_options *options,
-                   const struct play_options *play, char detail[BACKUP_DETAIL_BYTES]) MUST_USE;
+                   const struct play_options *play, struct error *detail) MUST_USE;
 
 #endif

@@ -18,7 +18,7 @@ struct merge {
     bool is_read;         /* false: the repository has failed before that */
     struct slice file;    /* that has the single segments, too */
     size_t same;          /* so many are equal to what it has */
-    char *detail;
+    struct error *detail;
 };
 
 /* A single segment, as it is stored. */
@@ -27,7 +27,7 @@ struct single {
     struct segment segment;
     uint8_t *bytes;
     size_t size;
-    char why[STORED_DETAIL_BYTES];
+    struct error why;
 };
 
 static void single_read(void *owner, struct repository *r, size_t number, void *item)
@@ -36,7 +36,7 @@ static void single_read(void *owner, struct repository *r, size_t number, void *
     const struct catalog *c = m->catalog;
     struct single *single = item;
     single->err = stored_log_file(r, &c->timeline.place, c->segments[m->numbers[number]].file,
-                                  &single->segment, &single->bytes, &single->size, single->why);
+                                  &single->segment, &single->bytes, &single->size, &single->why);
 }
 
 static bool singles_read(struct merge *m, bool (*take)(void *owner, size_t number, void *item))
@@ -66,7 +66,7 @@ static void head_read(void *owner, struct repository *r, size_t number, void *it
     struct single *single = item;
     single->err =
         stored_log_head(r, &c->timeline.place, c->segments[c->segment_count - 1 - number].file,
-                        &single->segment, single->why);
+                        &single->segment, &single->why);
 }
 
 static bool on_head(void *owner, size_t number, void *item)
@@ -76,7 +76,7 @@ static bool on_head(void *owner, size_t number, void *item)
     if (!m->is_read || m->newest_count == m->options->segments_max)
         return false;
     if (single->err == STORED_FAILED)
-        m->is_read = backup_fail(m->detail, "%s", single->why);
+        m->is_read = error_set(m->detail, "%s", single->why.message);
     if (single->err == STORED_OK && ++m->newest_count == m->options->segments_max)
         m->old_count = m->catalog->segment_count - 1 - number;
     return m->is_read;
@@ -104,7 +104,7 @@ static bool on_single(void *owner, size_t number, void *item)
     struct merge *m = owner;
     const struct single *single = item;
     if (single->err == STORED_FAILED && !m->is_full)
-        m->is_read = backup_fail(m->detail, "%s", single->why);
+        m->is_read = error_set(m->detail, "%s", single->why.message);
     m->is_full = m->is_full || single->err != STORED_OK ||
                  !bundle_takes(&m->bundle, &single->segment) ||
                  !bundle_add(&m->bundle, &single->segment, slice_of(single->bytes, single->size));
@@ -122,17 +122,17 @@ static bool file_put(struct merge *m)
     const struct path_log log = { m->bundle.all.first_index, m->bundle.all.last.index };
     struct object_path name = path_log(&m->catalog->timeline.place, log);
     if (!bundle_end(&m->bundle))
-        return backup_fail(m->detail, "out of memory");
+        return error_set(m->detail, "out of memory");
     struct slice file = buffer_slice(&m->bundle.file);
     enum repository_err err = repository_create(r, name.text, file);
     if (err == REPOSITORY_OK)
         err = repository_get_whole(r, name.text, file.size, &bytes, &size);
     if (err != REPOSITORY_OK)
-        return backup_fail(m->detail, "%s", repository_detail(r));
+        return error_set(m->detail, "%s", repository_detail(r));
     bool is_it = slice_equal(slice_of(bytes, size), file);
     free(bytes);
     return is_it ||
-           backup_fail(m->detail, "%s: it is damaged; remove it, and run this again", name.text);
+           error_set(m->detail, "%s: it is damaged; remove it, and run this again", name.text);
 }
 
 /* Takes as many of the segments as fit. */
@@ -183,7 +183,7 @@ static bool on_spare(void *owner, size_t number, void *item)
     struct merge *m = owner;
     const struct single *single = item;
     if (single->err == STORED_FAILED)
-        return backup_fail(m->detail, "%s", single->why);
+        return error_set(m->detail, "%s", single->why.message);
     if (single->err == STORED_OK && bundle_has(m->file, slice_of(single->bytes, single->size)))
         m->numbers[m->same++] = m->numbers[number];
     if (single->err == STORED_OK)
@@ -209,14 +209,14 @@ static bool spares_remove(struct merge *m, struct path_log log)
     uint8_t *bytes;
     size_t size;
     struct segment all;
-    char why[STORED_DETAIL_BYTES];
+    struct error why;
     spares_find(m, log);
     if (m->count == 0)
         return true;
     struct catalog *c = m->catalog;
-    if (stored_log_file(c->repository, &c->timeline.place, log, &all, &bytes, &size, why) !=
+    if (stored_log_file(c->repository, &c->timeline.place, log, &all, &bytes, &size, &why) !=
         STORED_OK)
-        return backup_fail(m->detail, "%s", why);
+        return error_set(m->detail, "%s", why.message);
     m->file = slice_of(bytes, size);
     m->same = 0;
     bool ok = singles_read(m, on_spare) && singles_remove(m, m->same);
@@ -225,15 +225,15 @@ static bool spares_remove(struct merge *m, struct path_log log)
 }
 
 bool merge_run(const struct merge_options *options, struct merge_result *ret_result,
-               char detail[BACKUP_DETAIL_BYTES])
+               struct error *detail)
 {
     struct catalog *c = options->catalog;
     struct merge m = { .options = options, .catalog = c, .detail = detail };
     if (!catalog_log_list(c))
-        return backup_fail(detail, "%s", c->detail);
+        return error_set(detail, "%s", c->detail->message);
     size_t room = options->segments_max + c->spare_count;
     m.numbers = calloc(room, sizeof *m.numbers);
-    bool ok = m.numbers != NULL || backup_fail(detail, "out of memory");
+    bool ok = m.numbers != NULL || error_set(detail, "out of memory");
     ok = ok && old_count_find(&m);
     /* The newest segments stay, even if another writer has bundled them. */
     for (size_t i = 0; i < m.old_count && ok; i++)

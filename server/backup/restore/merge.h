@@ -16,6 +16,7 @@
 #ifndef SERVER_BACKUP_RESTORE_MERGE_H
 #define SERVER_BACKUP_RESTORE_MERGE_H
 
+#include "base/error.h"
 #include "server/backup/restore/catalog.h"
 
 enum { MERGE_SEGMENTS = 3600 }; /* while clients write all the time, those of an hour */
@@ -32,6 +33,6 @@ struct merge_result {
 };
 
 bool merge_run(const struct merge_options *options, struct merge_result *ret_result,
-               char detail[BACKUP_DETAIL_BYTES]) MUST_USE;
+               struct error *detail) MUST_USE;
 
 #endif

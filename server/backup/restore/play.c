@@ -21,14 +21,14 @@ enum { WINDOW_TEXT_BYTES = 320 };
 static bool log_has(const struct catalog *c, uint64_t index)
 {
     struct segment head;
-    char why[STORED_DETAIL_BYTES];
+    struct error why;
     size_t i = catalog_find(c, index);
     if (i == c->segment_count)
         return false;
     struct path_log file = c->segments[i].file;
     if (file.last_index > 0)
         return file.last_index >= index;
-    return stored_log_head(c->repository, &c->timeline.place, file, &head, why) == STORED_OK &&
+    return stored_log_head(c->repository, &c->timeline.place, file, &head, &why) == STORED_OK &&
            head.last.index >= index;
 }
 
@@ -84,7 +84,7 @@ static bool is_after_end(const struct recovery_target *recovery_target,
 }
 
 bool plan_make(const struct catalog *c, const struct recovery_target *recovery_target,
-               struct plan *ret_plan, char detail[BACKUP_DETAIL_BYTES])
+               struct plan *ret_plan, struct error *detail)
 {
     char window[WINDOW_TEXT_BYTES];
     struct plan plan = { .recovery_target = *recovery_target, .end = catalog_end(c) };
@@ -94,7 +94,7 @@ bool plan_make(const struct catalog *c, const struct recovery_target *recovery_t
             c->bases[i].pos.index <= recovery_target->fork_index)
             plan.base = &c->bases[i];
     if (plan.base == NULL || is_after_end(recovery_target, &plan.end))
-        return backup_fail(detail, "the archive does not reach there: %s", window_text(c, window));
+        return error_set(detail, "the archive does not reach there: %s", window_text(c, window));
     size_t i = catalog_find(c, plan.base->pos.index + 1);
     for (i = i < c->segment_count ? i : 0; i < c->segment_count; i++)
         plan.log_bytes += c->segments[i].bytes;
@@ -103,7 +103,7 @@ bool plan_make(const struct catalog *c, const struct recovery_target *recovery_t
 }
 
 bool plan_check_timeline(const struct catalog *c, const struct recovery_target *recovery_target,
-                         char detail[BACKUP_DETAIL_BYTES])
+                         struct error *detail)
 {
     char time[TIME_SPEC_TEXT_BYTES];
     struct timeline_record newer, present;
@@ -119,35 +119,34 @@ bool plan_check_timeline(const struct catalog *c, const struct recovery_target *
          timelines_is_abandoned(c->repository, &newer, &present, &is_abandoned) == REPOSITORY_OK &&
          is_abandoned))
         return true;
-    return backup_fail(
-        detail,
-        "since %s the cluster goes on in another line, of which the archive has no "
-        "complete state yet: try again in some minutes, or add --line %s for what was "
-        "before (holdfastd: choose an earlier time)",
-        time_spec_format(c->first_newer.began_ms, time), c->timeline.place.name);
+    return error_set(detail,
+                     "since %s the cluster goes on in another line, of which the archive has no "
+                     "complete state yet: try again in some minutes, or add --line %s for what was "
+                     "before (holdfastd: choose an earlier time)",
+                     time_spec_format(c->first_newer.began_ms, time), c->timeline.place.name);
 }
 
 void plan_warn(const struct catalog *c, const struct plan *plan,
                void (*warn)(void *owner, const char *text), void *owner)
 {
     char window[WINDOW_TEXT_BYTES];
-    char text[BACKUP_DETAIL_BYTES];
-    if (c->damaged[0] != '\0') {
-        snprintf(text, sizeof text, "%.600s; this complete state is not used", c->damaged);
-        warn(owner, text);
+    struct error text;
+    if (error_is_set(&c->damaged)) {
+        error_set(&text, "%.600s; this complete state is not used", c->damaged.message);
+        warn(owner, text.message);
     }
     if (plan->recovery_target.kind != RECOVERY_TARGET_TIME)
         return;
     if (plan->recovery_target.wall_ms > plan->end.wall_ms)
-        snprintf(text, sizeof text,
-                 "the archive ends before this time: %s. Either nothing was written later, or the "
-                 "archive lacks it",
-                 window_text(c, window));
+        error_set(&text,
+                  "the archive ends before this time: %s. Either nothing was written later, or the "
+                  "archive lacks it",
+                  window_text(c, window));
     else if (plan->base < &c->bases[c->base_count - 1] && plan->base < window_begin(c))
-        snprintf(text, sizeof text, "the archive may lack this time: %s", window_text(c, window));
+        error_set(&text, "the archive may lack this time: %s", window_text(c, window));
     else
         return;
-    warn(owner, text);
+    warn(owner, text.message);
 }
 
 /* ---- reading ahead ---- */
@@ -165,7 +164,7 @@ struct reader {
     struct segment segment;
     uint8_t *entries;
     size_t size;
-    char detail[STORED_DETAIL_BYTES];
+    struct error detail;
 };
 
 static void reader_run(struct io_job *job)
@@ -173,7 +172,7 @@ static void reader_run(struct io_job *job)
     struct reader *r = LIST_ENTRY(job, struct reader, job);
     const struct catalog *c = r->options->catalog;
     r->err = stored_log(r->repository, &c->timeline.place, r->file, &r->segment, &r->entries,
-                        &r->size, r->detail);
+                        &r->size, &r->detail);
 }
 
 static void reader_done(struct io_job *job)
@@ -228,7 +227,7 @@ struct maker {
 struct play {
     const struct play_options *options;
     struct replay *replay;
-    char *detail;
+    struct error *detail;
     struct play_result result;
     uint64_t sum; /* of the log so far; 0: not known */
     bool has_sum;
@@ -250,10 +249,10 @@ static bool fail_with_rest(struct play *p, const char *what)
     const struct machine_state *state = replay_state(p->replay);
     uint64_t wall_ms = p->result.wall_ms;
     p->result.is_broken = true;
-    return backup_fail(p->detail,
-                       "%.600s; everything before that can be restored: --revision %" PRId64 "%s%s",
-                       what, state->revision, wall_ms > 0 ? " is of " : "",
-                       wall_ms > 0 ? time_spec_format(wall_ms, time) : "");
+    return error_set(p->detail,
+                     "%.600s; everything before that can be restored: --revision %" PRId64 "%s%s",
+                     what, state->revision, wall_ms > 0 ? " is of " : "",
+                     wall_ms > 0 ? time_spec_format(wall_ms, time) : "");
 }
 
 static bool is_behind_recovery_target(const struct play *p, const struct entry_header *header)
@@ -364,7 +363,7 @@ static bool changes_walk(struct play *p, struct kv_view *view)
         struct kv_record record;
         arena_reset(&p->arena);
         if (kv_changes_next(&changes, &p->arena, &record, &found) != KV_OK)
-            return backup_fail(p->detail, "the replayed state cannot be read");
+            return error_set(p->detail, "the replayed state cannot be read");
         while (found && p->makers[at].revision < record.mod.main)
             at++;
         if (found && !p->options->on_change(p->options->owner, &record, &p->makers[at].header))
@@ -428,7 +427,7 @@ static bool segment_play(struct play *p, const struct segment *segment, struct s
         p->makers =
             calloc((size_t)(segment->last.index - segment->first_index) + 1, sizeof *p->makers);
         if (p->makers == NULL)
-            return backup_fail(p->detail, "out of memory");
+            return error_set(p->detail, "out of memory");
     }
     bool ok = entries_play(p, entries) && changes_tell(p);
     free(p->makers);
@@ -451,7 +450,7 @@ static bool damaged_play(struct play *p, const struct reader *got)
         if (!ok || p->is_over || recovery_target_is_reached(p))
             return ok;
     }
-    return fail_with_rest(p, got->detail);
+    return fail_with_rest(p, got->detail.message);
 }
 
 /* A segment that is gone may be in a larger file since then (merge.h). If it is still missing after
@@ -463,11 +462,11 @@ static bool got_play(struct play *p, const struct reader *got)
     case STORED_OK:
         return segment_play(p, &got->segment, slice_of(got->entries, got->size));
     case STORED_FAILED:
-        return backup_fail(p->detail, "%s", got->detail);
+        return error_set(p->detail, "%s", got->detail.message);
     case STORED_ABSENT:
         p->is_stale = p->looked_index != index;
         p->looked_index = index;
-        return p->is_stale || fail_with_rest(p, got->detail);
+        return p->is_stale || fail_with_rest(p, got->detail.message);
     case STORED_DAMAGED:
         p->is_stale = catalog_log_avoid(p->options->catalog, got->file);
         return p->is_stale || damaged_play(p, got);
@@ -488,7 +487,7 @@ static bool files_play(struct play *p, struct reader *readers, size_t reader_cou
          at++) {
         struct reader *reader = &readers[(at - first) % reader_count];
         if (!wait_for(&reader->wait))
-            return backup_fail(p->detail, "the event loop failed");
+            return error_set(p->detail, "the event loop failed");
         struct reader got = *reader;
         if (got.err == STORED_OK) /* otherwise this ends, and its handle may still be needed */
             reader_begin(reader, at + reader_count);
@@ -511,7 +510,7 @@ static bool log_play(struct play *p, struct reader *readers, size_t reader_count
     while (ok && p->is_stale) {
         p->is_stale = false;
         ok = catalog_log_list(c) ? files_play(p, readers, reader_count)
-                                 : backup_fail(p->detail, "%s", c->detail);
+                                 : error_set(p->detail, "%s", c->detail->message);
     }
     return ok;
 }
@@ -554,12 +553,12 @@ static bool tails_play(struct play *p)
             return false;
         i = end.last.index > index ? 0 : i;
     }
-    const char *why = tails.damaged;
+    const char *why = tails.damaged.message;
     if (tails.count > 0 && !p->is_over &&
         position_is_newer(tails.items[0].last, replay_state(p->replay)->applied))
         why = "the log tail of a demoted member does not continue the archive";
     p->result.is_broken = why[0] != '\0';
-    return !p->result.is_broken || backup_fail(p->detail, "%s", why);
+    return !p->result.is_broken || error_set(p->detail, "%s", why);
 }
 
 /* A replay that has run out of files has not necessarily reached its target. */
@@ -571,16 +570,16 @@ static bool end_check(struct play *p)
     uint64_t known_index = p->options->catalog->known_index;
     if (recovery_target->kind == RECOVERY_TARGET_REVISION &&
         state->revision < recovery_target->revision)
-        return backup_fail(p->detail, "the archive ends at revision %" PRId64, state->revision);
+        return error_set(p->detail, "the archive ends at revision %" PRId64, state->revision);
     if (recovery_target->kind == RECOVERY_TARGET_RESTORE_POINT && !recovery_target_is_reached(p) &&
         !p->is_over)
         return fail_with_rest(p, "the log ends before the restore point");
     if (recovery_target->kind == RECOVERY_TARGET_RESTORE_POINT && recovery_target_is_reached(p) &&
         state->revision != recovery_target->revision)
-        return backup_fail(p->detail,
-                           "the restore point was made on another timeline: it has revision "
-                           "%" PRId64 ", but the archive has revision %" PRId64 " at its entry",
-                           recovery_target->revision, state->revision);
+        return error_set(p->detail,
+                         "the restore point was made on another timeline: it has revision "
+                         "%" PRId64 ", but the archive has revision %" PRId64 " at its entry",
+                         recovery_target->revision, state->revision);
     if (p->is_over || recovery_target_is_reached(p) || state->applied.index >= known_index)
         return true;
     snprintf(what, sizeof what,
@@ -599,15 +598,15 @@ static bool fork_check(struct play *p)
         (p->is_over && state->applied.index < recovery_target->fork_index))
         return true;
     const char *name = p->options->catalog->timeline.place.name;
-    return backup_fail(p->detail,
-                       "cannot restore a point between revision %" PRId64 " of timeline %s and the "
-                       "first base backup of the next timeline: use --revision %" PRId64
-                       ", choose a later point, or read only the old timeline with --line %s",
-                       state->revision, name, state->revision, name);
+    return error_set(p->detail,
+                     "cannot restore a point between revision %" PRId64 " of timeline %s and the "
+                     "first base backup of the next timeline: use --revision %" PRId64
+                     ", choose a later point, or read only the old timeline with --line %s",
+                     state->revision, name, state->revision, name);
 }
 
 bool play_log(struct replay *replay, const struct play_options *options,
-              struct play_result *ret_result, char detail[BACKUP_DETAIL_BYTES])
+              struct play_result *ret_result, struct error *detail)
 {
     struct play p = {
         .options = options, .replay = replay, .detail = detail, .looked_index = UINT64_MAX

@@ -16,6 +16,7 @@
 #ifndef SERVER_BACKUP_RESTORE_PLAY_H
 #define SERVER_BACKUP_RESTORE_PLAY_H
 
+#include "base/error.h"
 #include "server/backup/restore/recovery_target.h"
 #include "server/backup/restore/replay.h"
 
@@ -29,13 +30,13 @@ struct plan {
 /* A moment outside the window is refused, with the window. A time behind the last change is that
  * change: while nobody writes, the archive gets nothing. */
 bool plan_make(const struct catalog *catalog, const struct recovery_target *recovery_target,
-               struct plan *ret_plan, char detail[BACKUP_DETAIL_BYTES]) MUST_USE;
+               struct plan *ret_plan, struct error *detail) MUST_USE;
 
 /* Fails if the target lies in a newer timeline that has no base backup yet, so that this one would
  * yield superseded data. Call it before making a cluster or a base backup from the archive. */
 bool plan_check_timeline(const struct catalog *catalog,
-                         const struct recovery_target *recovery_target,
-                         char detail[BACKUP_DETAIL_BYTES]) MUST_USE;
+                         const struct recovery_target *recovery_target, struct error *detail)
+    MUST_USE;
 
 /* Calls `warn` for each reason why the result may be less than the operator expects. */
 void plan_warn(const struct catalog *catalog, const struct plan *plan,
@@ -72,6 +73,6 @@ struct play_result {
 };
 
 bool play_log(struct replay *replay, const struct play_options *options,
-              struct play_result *ret_result, char detail[BACKUP_DETAIL_BYTES]) MUST_USE;
+              struct play_result *ret_result, struct error *detail) MUST_USE;
 
 #endif

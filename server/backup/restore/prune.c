@@ -18,7 +18,7 @@ struct prune {
     bool has_new_window;
     size_t *old_log; /* the files of the log that go, by their numbers in the catalog */
     size_t old_log_count;
-    char *detail;
+    struct error *detail;
 };
 
 /* ---- whether anything may go ---- */
@@ -28,16 +28,16 @@ static bool remember(struct prune *p, const char *note, uint64_t value)
     struct repository *r = p->catalog->repository;
     return p->options->is_dry ||
            note_put(r, &p->catalog->timeline.place, note, value) == REPOSITORY_OK ||
-           backup_fail(p->detail, "%s", repository_detail(r));
+           error_set(p->detail, "%s", repository_detail(r));
 }
 
 /* Retention and removal both go by position, so a duplicate could be kept and removed at once. */
 static bool order_check(struct prune *p)
 {
     return catalog_is_ordered(p->catalog) ||
-           backup_fail(p->detail,
-                       "nothing is removed: the listing of %s has duplicates or is not sorted",
-                       path_folder(&p->catalog->timeline.place, "").text);
+           error_set(p->detail,
+                     "nothing is removed: the listing of %s has duplicates or is not sorted",
+                     path_folder(&p->catalog->timeline.place, "").text);
 }
 
 static bool alarm_check(struct prune *p)
@@ -49,11 +49,11 @@ static bool alarm_check(struct prune *p)
     if (alarm.revision == 0 || p->options->is_forced)
         return true;
     p->result.is_held = true;
-    return backup_fail(p->detail,
-                       "nothing is removed: since the mark %s, %s%s; if that was planned or is "
-                       "repaired, add --force once",
-                       alarm.restore_point.name, alarm.restore_point.reason,
-                       alarm.count > 1 ? "; `backup status` lists earlier alarms" : "");
+    return error_set(p->detail,
+                     "nothing is removed: since the mark %s, %s%s; if that was planned or is "
+                     "repaired, add --force once",
+                     alarm.restore_point.name, alarm.restore_point.reason,
+                     alarm.count > 1 ? "; `backup status` lists earlier alarms" : "");
 }
 
 /* A shorter window is mostly a typing error or a forgotten flag, and what is gone is gone. */
@@ -62,9 +62,9 @@ static bool window_check(struct prune *p)
     struct repository *r = p->catalog->repository;
     uint64_t before_ms = p->options->first_window_ms, window_ms = p->options->rules.window_ms;
     if (note_read(r, &p->catalog->timeline.place, NOTE_WINDOW, &before_ms) != REPOSITORY_OK)
-        return backup_fail(p->detail, "%s", repository_detail(r));
+        return error_set(p->detail, "%s", repository_detail(r));
     if (window_ms < before_ms && !p->options->is_forced)
-        return backup_fail(
+        return error_set(
             p->detail,
             "the window has been %gh, and this --window is shorter; add --force if you mean it",
             (double)before_ms / 3600000);
@@ -91,10 +91,10 @@ static bool index_find(struct prune *p, size_t base, int64_t revision, uint64_t 
     while (begin < end) {
         size_t middle = begin + (end - begin) / 2;
         struct segment segment;
-        char why[STORED_DETAIL_BYTES];
+        struct error why;
         if (stored_log_head(c->repository, &c->timeline.place, c->segments[middle].file, &segment,
-                            why) != STORED_OK)
-            return backup_fail(p->detail, "%s", why);
+                            &why) != STORED_OK)
+            return error_set(p->detail, "%s", why.message);
         if (segment.revision == 0)
             return true;
         if (segment.revision < revision) {
@@ -127,12 +127,12 @@ static bool restore_point_path(struct prune *p, const struct restore_point *rest
 static bool restore_points_find(struct prune *p)
 {
     struct restore_point *restore_points;
-    char why[STORED_DETAIL_BYTES];
+    struct error why;
     if (restore_points_read(p->catalog->repository, &p->catalog->timeline.place, &restore_points,
-                            &p->restore_point_count, why) != STORED_OK)
-        return backup_fail(p->detail, "%s", why);
+                            &p->restore_point_count, &why) != STORED_OK)
+        return error_set(p->detail, "%s", why.message);
     p->restore_points = calloc(p->restore_point_count + 1, sizeof *p->restore_points);
-    bool ok = p->restore_points != NULL || backup_fail(p->detail, "out of memory");
+    bool ok = p->restore_points != NULL || error_set(p->detail, "out of memory");
     for (size_t i = 0; i < p->restore_point_count && ok; i++)
         ok = restore_point_path(p, &restore_points[i], &p->restore_points[i].index);
     free(restore_points);
@@ -145,7 +145,7 @@ static bool judge(struct prune *p)
     uint64_t end_ms = catalog_end(c).wall_ms;
     p->bases = calloc(c->base_count, sizeof *p->bases);
     if (p->bases == NULL)
-        return backup_fail(p->detail, "out of memory");
+        return error_set(p->detail, "out of memory");
     for (size_t i = 0; i < c->base_count; i++)
         p->bases[i] = (struct retention_base){ .index = c->bases[i].pos.index,
                                                .wall_ms = c->bases[i].wall_ms };
@@ -171,7 +171,7 @@ static bool object_remove(struct prune *p, const char *name, uint64_t bytes)
         return true;
     }
     if (err != REPOSITORY_OK)
-        return backup_fail(p->detail, "%s", repository_detail(r));
+        return error_set(p->detail, "%s", repository_detail(r));
     p->result.objects_removed++;
     p->result.bytes_removed += bytes;
     return true;
@@ -247,13 +247,13 @@ static bool bases_remove(struct prune *p)
     struct states states = { 0 };
     struct files *files = malloc(sizeof *files);
     if (files == NULL)
-        return backup_fail(p->detail, "out of memory");
+        return error_set(p->detail, "out of memory");
     bool ok = repository_list(r, folder.text, "", on_state, &states) == REPOSITORY_OK ||
-              backup_fail(p->detail, "%s", repository_detail(r));
+              error_set(p->detail, "%s", repository_detail(r));
     do {
         files->count = 0;
         ok = ok && (repository_list(r, folder.text, after.text, on_file, files) == REPOSITORY_OK ||
-                    backup_fail(p->detail, "%s", repository_detail(r)));
+                    error_set(p->detail, "%s", repository_detail(r)));
         for (size_t i = 0; i < files->count && ok; i++)
             if (file_goes(p, &states, files->names[i].text))
                 ok = state_file_remove(p, &states, files->names[i].text, files->bytes[i]);
@@ -287,9 +287,9 @@ static size_t *old_log_find(const struct prune *p, size_t *ret_count)
                                          c->segments[next].file.first_index - 1);
         if (!stays && is_at_boundary) {
             struct segment head;
-            char why[STORED_DETAIL_BYTES];
+            struct error why;
             enum stored_err err =
-                stored_log_head(c->repository, &c->timeline.place, file, &head, why);
+                stored_log_head(c->repository, &c->timeline.place, file, &head, &why);
             is_at_boundary = err != STORED_OK;
             stays = err == STORED_FAILED ||
                     (err == STORED_OK && retention_keeps_log(p->bases, c->base_count,
@@ -330,10 +330,10 @@ static bool removes_log_before(const struct prune *p, size_t number)
 static bool replacements_verify(struct prune *p)
 {
     const struct catalog *c = p->catalog;
-    char why[BACKUP_DETAIL_BYTES];
+    struct error why;
     p->old_log = old_log_find(p, &p->old_log_count);
     if (p->old_log == NULL)
-        return backup_fail(p->detail, "out of memory");
+        return error_set(p->detail, "out of memory");
     bool removes_any = p->old_log_count > 0 || p->result.bases_removed > 0;
     for (size_t i = 0; i < c->base_count && removes_any; i++) {
         bool begins_window = p->bases[i].log_kept_until == UINT64_MAX &&
@@ -341,13 +341,13 @@ static bool replacements_verify(struct prune *p)
         bool follows_removed =
             i > 0 && p->bases[i].is_kept && (!p->bases[i - 1].is_kept || removes_log_before(p, i));
         if ((begins_window || follows_removed) &&
-            !verify_base(&p->options->worker_pool, &c->bases[i], why))
-            return backup_fail(
+            !verify_base(&p->options->worker_pool, &c->bases[i], &why))
+            return error_set(
                 p->detail,
                 "nothing is removed: a base backup that would replace older files "
                 "cannot be verified: %.500s; --keys must be able to decrypt it; if it is "
                 "damaged, remove %.200s",
-                why, path_base_manifest(&c->timeline.place, c->bases[i].pos.index).text);
+                why.message, path_base_manifest(&c->timeline.place, c->bases[i].pos.index).text);
     }
     return true;
 }
@@ -377,10 +377,10 @@ static bool proofs_remove(struct prune *p)
     struct object_path folder = path_folder(&p->catalog->timeline.place, "proof");
     struct files *files = malloc(sizeof *files);
     if (files == NULL)
-        return backup_fail(p->detail, "out of memory");
+        return error_set(p->detail, "out of memory");
     files->count = 0;
     bool ok = repository_list(r, folder.text, "", on_verification, files) == REPOSITORY_OK ||
-              backup_fail(p->detail, "%s", repository_detail(r));
+              error_set(p->detail, "%s", repository_detail(r));
     size_t drill = files->count;
     for (size_t i = 0; i < files->count; i++)
         drill = files->bytes[i] > 0 ? i : drill;
@@ -392,7 +392,7 @@ static bool proofs_remove(struct prune *p)
 }
 
 bool prune_run(const struct prune_options *options, struct prune_result *ret_result,
-               char detail[BACKUP_DETAIL_BYTES])
+               struct error *detail)
 {
     struct prune p = { .options = options, .catalog = options->catalog, .detail = detail };
     bool ok = order_check(&p) && alarm_check(&p) && window_check(&p) && restore_points_find(&p) &&

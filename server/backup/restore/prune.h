@@ -13,6 +13,7 @@
 #ifndef SERVER_BACKUP_RESTORE_PRUNE_H
 #define SERVER_BACKUP_RESTORE_PRUNE_H
 
+#include "base/error.h"
 #include "server/backup/format/restore_point.h"
 #include "server/backup/format/retention.h"
 #include "server/backup/restore/catalog.h"
@@ -39,6 +40,6 @@ struct prune_result {
 };
 
 bool prune_run(const struct prune_options *options, struct prune_result *ret_result,
-               char detail[BACKUP_DETAIL_BYTES]) MUST_USE;
+               struct error *detail) MUST_USE;
 
 #endif

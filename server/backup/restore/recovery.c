@@ -56,7 +56,7 @@ static bool store_make(const struct recovery_options *o, const struct directory 
 }
 
 bool recovery_run(const struct recovery_options *options, struct recovery_result *ret_result,
-                  char detail[BACKUP_DETAIL_BYTES])
+                  struct error *detail)
 {
     struct directory d;
     struct raft_pos applied;

@@ -8,6 +8,7 @@
 #ifndef SERVER_BACKUP_RESTORE_RECOVERY_H
 #define SERVER_BACKUP_RESTORE_RECOVERY_H
 
+#include "base/error.h"
 #include "server/backup/restore/directory.h"
 #include "server/backup/restore/play.h"
 
@@ -33,6 +34,6 @@ struct recovery_result {
 };
 
 bool recovery_run(const struct recovery_options *options, struct recovery_result *ret_result,
-                  char detail[BACKUP_DETAIL_BYTES]) MUST_USE;
+                  struct error *detail) MUST_USE;
 
 #endif

@@ -21,7 +21,7 @@ static bool revision_parse(const char *text, int64_t *ret_revision)
 }
 
 bool recovery_target_parse(const char *text, uint64_t now_ms, struct recovery_target *ret_target,
-                           char detail[BACKUP_DETAIL_BYTES])
+                           struct error *detail)
 {
     *ret_target = (struct recovery_target){ .kind = RECOVERY_TARGET_LATEST };
     if (strcmp(text, "latest") == 0)
@@ -32,12 +32,12 @@ bool recovery_target_parse(const char *text, uint64_t now_ms, struct recovery_ta
     }
     ret_target->kind = RECOVERY_TARGET_TIME;
     if (!when_parse(text, now_ms, &ret_target->wall_ms))
-        return backup_fail(detail,
-                           "\"%.100s\" is no moment; write 2026-12-21T04:01:02Z, \"10m ago\", a "
-                           "revision, or latest",
-                           text);
+        return error_set(detail,
+                         "\"%.100s\" is no moment; write 2026-12-21T04:01:02Z, \"10m ago\", a "
+                         "revision, or latest",
+                         text);
     return ret_target->wall_ms / 1000 <= now_ms / 1000 ||
-           backup_fail(detail, "\"%.100s\" is in the future", text);
+           error_set(detail, "\"%.100s\" is in the future", text);
 }
 
 /* ---- lines ---- */
@@ -92,12 +92,12 @@ static bool restore_point_look(const char *name, const struct catalog *c,
                                struct recovery_target *recovery_target)
 {
     struct restore_point restore_point = { .is_genuine = false };
-    char why[STORED_DETAIL_BYTES];
+    struct error why;
     if (strlen(name) >= sizeof restore_point.name)
         return true;
     memcpy(restore_point.name, name, strlen(name) + 1);
     enum stored_err err =
-        restore_point_read(c->repository, &c->timeline.place, &restore_point, why);
+        restore_point_read(c->repository, &c->timeline.place, &restore_point, &why);
     if (err == STORED_ABSENT ||
         (err == STORED_OK &&
          restore_point_is_overridden(c->repository, &c->timeline.place, &restore_point)))
@@ -108,7 +108,7 @@ static bool restore_point_look(const char *name, const struct catalog *c,
                                   .revision = restore_point.revision,
                                   .index = restore_point.index,
                                   .is_unsigned = !restore_point.is_genuine };
-    return err == STORED_OK || backup_fail(c->detail, "%s", why);
+    return err == STORED_OK || error_set(c->detail, "%s", why.message);
 }
 
 bool recovery_target_restore_point_find(const char *name, struct catalog *c,
@@ -122,10 +122,10 @@ bool recovery_target_restore_point_find(const char *name, struct catalog *c,
             (ret_target->revision == 0 && !catalog_go_back_any(c, &index, &found)))
             return false;
     if (found && c->base_count == 0)
-        return backup_fail(c->detail,
-                           "mark %.64s is on timeline %s, which has no readable base backup", name,
-                           c->timeline.place.name);
+        return error_set(c->detail,
+                         "mark %.64s is on timeline %s, which has no readable base backup", name,
+                         c->timeline.place.name);
     return found ||
-           backup_fail(c->detail, "there is no mark %.64s; `holdfastctl backup status` prints all",
-                       name);
+           error_set(c->detail, "there is no mark %.64s; `holdfastctl backup status` prints all",
+                     name);
 }

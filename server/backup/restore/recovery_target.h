@@ -5,6 +5,7 @@
 #ifndef SERVER_BACKUP_RESTORE_RECOVERY_TARGET_H
 #define SERVER_BACKUP_RESTORE_RECOVERY_TARGET_H
 
+#include "base/error.h"
 #include "base/log.h"
 #include "server/backup/restore/catalog.h"
 
@@ -35,7 +36,7 @@ const char *time_spec_format(uint64_t wall_ms, char text[TIME_SPEC_TEXT_BYTES]);
 
 /* Reads a revision, a time (time_spec.h), or "latest". */
 bool recovery_target_parse(const char *text, uint64_t now_ms, struct recovery_target *ret_target,
-                           char detail[BACKUP_DETAIL_BYTES]) MUST_USE;
+                           struct error *detail) MUST_USE;
 
 /* Whether the moment can be reached from this state: it is not before it. */
 bool recovery_target_follows(const struct recovery_target *recovery_target,

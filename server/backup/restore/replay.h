@@ -13,7 +13,7 @@
 #ifndef SERVER_BACKUP_RESTORE_REPLAY_H
 #define SERVER_BACKUP_RESTORE_REPLAY_H
 
-#include "server/backup/format/fail.h"
+#include "base/error.h"
 #include "server/backup/format/stored.h"
 #include "server/machine/machine.h"
 #include "storage/snapshot/source.h"
@@ -34,7 +34,7 @@ struct replay_options {
 };
 
 bool replay_open(struct replay **ret_replay, const struct replay_options *options,
-                 char detail[BACKUP_DETAIL_BYTES]) MUST_USE;
+                 struct error *detail) MUST_USE;
 void replay_close(struct replay *replay); /* NULL is fine */
 
 /* Keeps the present revision and all later ones readable, whatever the log compacts. Another call

@@ -26,7 +26,7 @@ enum {
 
 struct restore {
     const struct restore_options *options;
-    char *detail;
+    struct error *detail;
     struct io *io;
     struct directory directory;
     int source_fd;
@@ -47,14 +47,14 @@ static bool etcd_directory_open(struct restore *r)
     char path[PATH_BYTES_MAX];
     int size = snprintf(path, sizeof path, "%s" ETCD_DATABASE, r->options->source);
     if (size < 0 || (size_t)size >= sizeof path)
-        return backup_fail(r->detail, "the path %.100s is too long", r->options->source);
+        return error_set(r->detail, "the path %.100s is too long", r->options->source);
     r->source_fd = open(path, O_RDONLY | O_CLOEXEC);
     if (r->source_fd < 0)
-        return backup_fail(r->detail, "%.200s is no data directory of etcd: %s: %s",
-                           r->options->source, ETCD_DATABASE, strerror(errno));
+        return error_set(r->detail, "%.200s is no data directory of etcd: %s: %s",
+                         r->options->source, ETCD_DATABASE, strerror(errno));
     r->source_lock_fd = r->io->ops->file_lock(r->io, AT_FDCWD, path);
     return r->source_lock_fd != -EWOULDBLOCK ||
-           backup_fail(
+           error_set(
                r->detail,
                "%.200s is in use by a running etcd; stop that first, or restore a snapshot of it",
                r->options->source);
@@ -68,7 +68,7 @@ static bool source_open(struct restore *r)
         return etcd_directory_open(r);
     r->source_fd = open(source, O_RDONLY | O_CLOEXEC);
     return r->source_fd >= 0 ||
-           backup_fail(r->detail, "cannot open %.300s: %s", source, strerror(errno));
+           error_set(r->detail, "cannot open %.300s: %s", source, strerror(errno));
 }
 
 static void on_check_progress(void *owner, uint64_t bytes)
@@ -84,31 +84,32 @@ static bool hash_check(struct restore *r)
     const char *source = r->options->source;
     if (r->options->skip_hash_check || r->source_lock_fd >= 0)
         return true;
-    char why[SEAL_DETAIL_BYTES];
-    switch (seal_check(r->io, r->source_fd, r->file.file_bytes, on_check_progress, r, why)) {
+    struct error why;
+    switch (seal_check(r->io, r->source_fd, r->file.file_bytes, on_check_progress, r, &why)) {
     case SEAL_WHOLE:
         return true;
     case SEAL_NO_HASH:
-        return backup_fail(
+        return error_set(
             r->detail,
             "%.200s has no SHA-256 at its end: it was cut off, or is a copy of a database; "
             "for a copy use --skip-hash-check",
             source);
     case SEAL_DAMAGED:
-        return backup_fail(r->detail, "%.200s is damaged: %s; use another snapshot", source, why);
+        return error_set(r->detail, "%.200s is damaged: %s; use another snapshot", source,
+                         why.message);
     case SEAL_UNREADABLE:
-        return backup_fail(r->detail, "%.200s cannot be read: %s", source, why);
+        return error_set(r->detail, "%.200s cannot be read: %s", source, why.message);
     case SEAL_NO_MEMORY:
         break;
     }
-    return backup_fail(r->detail, "out of memory");
+    return error_set(r->detail, "out of memory");
 }
 
 static bool file_fail(struct restore *r, enum bolt_err err)
 {
-    const char *why = r->file.bolt.detail;
-    return backup_fail(r->detail, "%.200s: %s%s%s", r->options->source, bolt_strerror(err),
-                       why[0] ? ": " : "", why);
+    const char *why = r->file.bolt.detail.message;
+    return error_set(r->detail, "%.200s: %s%s%s", r->options->source, bolt_strerror(err),
+                     why[0] ? ": " : "", why);
 }
 
 static void on_rows_progress(void *owner, uint64_t bytes)
@@ -157,7 +158,7 @@ static bool log_check(struct restore *r)
         return true;
     uint64_t missing = etcd_log_missing(r->io, source, r->file.applied_index);
     return missing == 0 ||
-           backup_fail(
+           error_set(
                r->detail,
                "%.150s: %llu writes are not in the database yet, as etcd was not stopped in order; "
                "start it once more and stop it with SIGTERM, or do without them: restore "
@@ -216,11 +217,11 @@ static void done(struct restore *r)
 }
 
 bool restore_run(const struct restore_options *options, struct restore_result *ret_result,
-                 char detail[BACKUP_DETAIL_BYTES])
+                 struct error *detail)
 {
     struct restore *r = calloc(1, sizeof *r);
     if (r == NULL)
-        return backup_fail(detail, "out of memory");
+        return error_set(detail, "out of memory");
     r->options = options;
     r->detail = detail;
     r->io = loop_io(options->directory.loop);

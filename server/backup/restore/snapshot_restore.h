@@ -7,6 +7,7 @@
 #ifndef SERVER_BACKUP_RESTORE_SNAPSHOT_RESTORE_H
 #define SERVER_BACKUP_RESTORE_SNAPSHOT_RESTORE_H
 
+#include "base/error.h"
 #include "server/backup/restore/directory.h"
 
 /* So far above all revisions that clients have seen that no watch can mistake old ones for new
@@ -36,6 +37,6 @@ struct restore_result {
 };
 
 bool restore_run(const struct restore_options *options, struct restore_result *ret_result,
-                 char detail[BACKUP_DETAIL_BYTES]) MUST_USE;
+                 struct error *detail) MUST_USE;
 
 #endif

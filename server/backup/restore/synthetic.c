@@ -18,7 +18,7 @@ struct synthetic {
     struct buffer file; /* chunks that are not put yet */
     uint64_t keys_hash; /* of the new state */
     char dir[DIRECTORY_PATH_BYTES_MAX];
-    char *detail;
+    struct error *detail;
 };
 
 static bool object_put(struct synthetic *r, struct object_path name, uint8_t *bytes, size_t size)
@@ -26,7 +26,7 @@ static bool object_put(struct synthetic *r, struct object_path name, uint8_t *by
     struct repository *repository = r->catalog->repository;
     enum repository_err err = repository_create(repository, name.text, slice_of(bytes, size));
     free(bytes);
-    return err == REPOSITORY_OK || backup_fail(r->detail, "%s", repository_detail(repository));
+    return err == REPOSITORY_OK || error_set(r->detail, "%s", repository_detail(repository));
 }
 
 static bool file_put(struct synthetic *r)
@@ -36,7 +36,7 @@ static bool file_put(struct synthetic *r)
     struct slice chunks = buffer_slice(&r->file);
     if (!base_rows_pack(repository_keys(r->catalog->repository), &r->base, r->base.file_count,
                         chunks, &bytes, &size))
-        return backup_fail(r->detail, "out of memory");
+        return error_set(r->detail, "out of memory");
     if (!object_put(r, base_file_name(&r->base, r->base.file_count), bytes, size))
         return false;
     anomaly_read(&r->anomaly, chunks);
@@ -50,7 +50,7 @@ static bool on_chunk(void *owner, struct slice chunk, bool is_last)
 {
     struct synthetic *r = owner;
     if (!buffer_add(&r->file, chunk))
-        return backup_fail(r->detail, "out of memory");
+        return error_set(r->detail, "out of memory");
     return (!is_last && r->file.size < BASE_FILE_BYTES) || file_put(r);
 }
 
@@ -63,7 +63,7 @@ static bool manifest_put(struct synthetic *r)
     return base_manifest_pack(repository_keys(r->catalog->repository), &r->base, &bytes, &size)
                ? object_put(r, path_base_manifest(&r->base.timeline, r->base.pos.index), bytes,
                             size)
-               : backup_fail(r->detail, "out of memory");
+               : error_set(r->detail, "out of memory");
 }
 
 static bool state_put(struct synthetic *r, struct replay *replay)
@@ -99,10 +99,10 @@ static bool state_open(struct synthetic *r, const struct base *base, struct repl
     *ret_replay = NULL;
     int size = snprintf(r->dir, sizeof r->dir, "%s/state", r->options->dir);
     if (size < 0 || (size_t)size >= sizeof r->dir)
-        return backup_fail(r->detail, "the path %.200s is too long", r->options->dir);
+        return error_set(r->detail, "the path %.200s is too long", r->options->dir);
     directory_remove(r->dir);
     if (mkdir(r->dir, 0700) != 0)
-        return backup_fail(r->detail, "cannot make %.200s: %s", r->dir, strerror(errno));
+        return error_set(r->detail, "cannot make %.200s: %s", r->dir, strerror(errno));
     if (base == &r->base) /* the new one has to be whole */
         return replay_open(ret_replay, &options, r->detail);
     return fallback_open(ret_replay, &options, r->options->play, r->detail);
@@ -116,7 +116,7 @@ static bool keys_hash(struct synthetic *r, struct replay *replay, uint64_t *ret_
         return false;
     enum kv_err err = kv_view_hash(view, revision, revision, NULL, ret_hash);
     kv_view_close(view);
-    return err == KV_OK || backup_fail(r->detail, "the state cannot be read: %s", kv_strerror(err));
+    return err == KV_OK || error_set(r->detail, "the state cannot be read: %s", kv_strerror(err));
 }
 
 static bool state_confirm(struct synthetic *r, struct replay *replay)
@@ -135,13 +135,13 @@ static bool state_read_back(struct synthetic *r)
     replay_close(replay);
     return ok &&
            (hash == r->keys_hash ||
-            backup_fail(
+            error_set(
                 r->detail,
                 "the new state has other keys when it is read back: it is not used; report this"));
 }
 
 bool synthetic_run(const struct synthetic_options *options, struct synthetic_result *ret_result,
-                   char detail[BACKUP_DETAIL_BYTES])
+                   struct error *detail)
 {
     struct catalog *c = options->play->catalog;
     struct synthetic r = { .options = options,

@@ -12,6 +12,7 @@
 #ifndef SERVER_BACKUP_RESTORE_SYNTHETIC_H
 #define SERVER_BACKUP_RESTORE_SYNTHETIC_H
 
+#include "base/error.h"
 #include "server/backup/format/profile.h"
 #include "server/backup/restore/play.h"
 
@@ -34,6 +35,6 @@ struct synthetic_result {
 };
 
 bool synthetic_run(const struct synthetic_options *options, struct synthetic_result *ret_result,
-                   char detail[BACKUP_DETAIL_BYTES]) MUST_USE;
+                   struct error *detail) MUST_USE;
 
 #endif

@@ -10,10 +10,10 @@
 #ifndef SERVER_BACKUP_RESTORE_TRUST_H
 #define SERVER_BACKUP_RESTORE_TRUST_H
 
-#include "server/backup/format/fail.h"
+#include "base/error.h"
 #include "server/backup/repository/repository.h"
 
 /* Call before anything that was read from the repository is used or shown. */
-bool trust_check(struct repository *r, char detail[BACKUP_DETAIL_BYTES]) MUST_USE;
+bool trust_check(struct repository *r, struct error *detail) MUST_USE;
 
 #endif

@@ -29,7 +29,7 @@ struct verify {
     size_t first;         /* file of the log in the catalog that is read */
     uint64_t looked_index; /* the catalog was last read again behind this entry */
     bool is_stale;         /* it has to be read again */
-    char *detail;
+    struct error *detail;
     /* Of the complete state that is being read. */
     const struct base *base;
     struct chain chain;
@@ -38,13 +38,13 @@ struct verify {
 
 PRINTF_FORMAT(2, 3) static void problem(struct verify *v, const char *format, ...)
 {
-    char text[BACKUP_DETAIL_BYTES];
+    struct error text;
     va_list arguments;
     va_start(arguments, format);
-    vsnprintf(text, sizeof text, format, arguments);
+    error_vset(&text, format, arguments);
     va_end(arguments);
     v->result.problems++;
-    v->options->problem(v->options->owner, text);
+    v->options->problem(v->options->owner, text.message);
 }
 
 static void count(struct verify *v, uint64_t bytes)
@@ -61,7 +61,7 @@ static void count(struct verify *v, uint64_t bytes)
 static bool judge(struct verify *v, enum stored_err err, const char *why)
 {
     if (err == STORED_FAILED)
-        return backup_fail(v->detail, "%s", why);
+        return error_set(v->detail, "%s", why);
     if (err != STORED_OK)
         problem(v, "%s", why);
     return true;
@@ -74,7 +74,7 @@ struct item {
     uint8_t *content; /* if there was no error, and it was read whole */
     size_t size;
     struct segment segment;
-    char why[STORED_DETAIL_BYTES];
+    struct error why;
 };
 
 static bool read_all(struct verify *v, size_t count,
@@ -113,7 +113,7 @@ static void file_read(void *owner, struct repository *r, size_t number, void *it
     const struct verify *v = owner;
     struct item *file = item;
     file->err =
-        stored_base_rows(r, v->base, (uint32_t)number, &file->content, &file->size, file->why);
+        stored_base_rows(r, v->base, (uint32_t)number, &file->content, &file->size, &file->why);
 }
 
 static bool file_take(void *owner, size_t number, void *item)
@@ -130,7 +130,7 @@ static bool file_take(void *owner, size_t number, void *item)
     if (v->is_unreadable)
         return true; /* one file too few is as bad as many */
     v->is_unreadable = true;
-    return judge(v, file->err, file->why);
+    return judge(v, file->err, file->why.message);
 }
 
 /* The files that the repository lists, which have to be those of the manifest. */
@@ -162,7 +162,7 @@ static bool base_look(struct verify *v, size_t number)
     struct repository *r = v->catalog->repository;
     struct object_path folder = path_base_file(&base->timeline, base->pos.index, "");
     if (repository_list(r, folder.text, "", on_file_name, &listed) != REPOSITORY_OK)
-        return backup_fail(v->detail, "%s", repository_detail(r));
+        return error_set(v->detail, "%s", repository_detail(r));
     v->is_whole[number] = listed.count == base->file_count && listed.bytes == base->file_bytes;
     if (!listed.has_manifest)
         return true; /* `backup prune` is removing it: the manifest goes first */
@@ -197,11 +197,11 @@ static bool base_verify(struct verify *v, size_t number)
 
 static void on_base_problem(void *detail, const char *text)
 {
-    snprintf(detail, BACKUP_DETAIL_BYTES, "%s", text);
+    error_set(detail, "%s", text);
 }
 
 bool verify_base(const struct worker_pool *worker_pool, const struct base *base,
-                 char detail[BACKUP_DETAIL_BYTES])
+                 struct error *detail)
 {
     const struct verify_options options = { .worker_pool = *worker_pool,
                                             .problem = on_base_problem,
@@ -287,11 +287,11 @@ static void segment_read(void *owner, struct repository *r, size_t number, void 
         break;
     case SAMPLE_HEAD:
         segment->err =
-            stored_log_head(r, &c->timeline.place, file, &segment->segment, segment->why);
+            stored_log_head(r, &c->timeline.place, file, &segment->segment, &segment->why);
         break;
     case SAMPLE_WHOLE:
         segment->err = stored_log(r, &c->timeline.place, file, &segment->segment, &segment->content,
-                                  &segment->size, segment->why);
+                                  &segment->size, &segment->why);
         break;
     }
 }
@@ -313,7 +313,7 @@ static bool segment_take(void *owner, size_t number, void *item)
     if (segment->err == STORED_DAMAGED && file.last_index > 0)
         v->is_stale = catalog_log_avoid(v->options->catalog, file);
     if (segment->err != STORED_OK)
-        return judge(v, segment->err, segment->why) && !v->is_stale;
+        return judge(v, segment->err, segment->why.message) && !v->is_stale;
     order_check(v, segment);
     until_move(v, &segment->segment);
     free(segment->content);
@@ -333,7 +333,7 @@ static bool log_verify(struct verify *v)
         v->is_stale = false;
         v->looked_index = v->last.last.index;
         if (!catalog_log_list(c))
-            return backup_fail(v->detail, "%s", c->detail);
+            return error_set(v->detail, "%s", c->detail->message);
         v->first = catalog_find(c, v->last.last.index + 1);
         v->first = v->first < c->segment_count ? v->first : 0;
         ok = read_all(v, c->segment_count - v->first, segment_read, segment_take);
@@ -364,7 +364,7 @@ static uint64_t total_bytes(const struct sample *sample, const struct catalog *c
 }
 
 bool verify_run(const struct verify_options *options, struct verify_result *ret_result,
-                char detail[BACKUP_DETAIL_BYTES])
+                struct error *detail)
 {
     struct verify v = { .options = options,
                         .catalog = options->catalog,
@@ -372,10 +372,10 @@ bool verify_run(const struct verify_options *options, struct verify_result *ret_
                         .detail = detail };
     const struct catalog *c = options->catalog;
     v.is_whole = calloc(c->base_count, sizeof *v.is_whole);
-    bool ok = v.is_whole != NULL || backup_fail(detail, "out of memory");
+    bool ok = v.is_whole != NULL || error_set(detail, "out of memory");
     v.total = total_bytes(&options->sample, c);
-    if (c->damaged[0] != '\0')
-        problem(&v, "%s", c->damaged);
+    if (error_is_set(&c->damaged))
+        problem(&v, "%s", c->damaged.message);
     for (size_t i = 0; i < c->damaged_log_count; i++)
         problem(&v, "%s: the file is damaged",
                 path_log(&c->timeline.place, c->damaged_log[i]).text);

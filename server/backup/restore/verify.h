@@ -9,6 +9,7 @@
 #ifndef SERVER_BACKUP_RESTORE_VERIFY_H
 #define SERVER_BACKUP_RESTORE_VERIFY_H
 
+#include "base/error.h"
 #include "server/backup/restore/catalog.h"
 #include "server/backup/restore/sample.h"
 #include "server/backup/restore/worker_pool.h"
@@ -33,10 +34,10 @@ struct verify_result {
 };
 
 bool verify_run(const struct verify_options *options, struct verify_result *ret_result,
-                char detail[BACKUP_DETAIL_BYTES]) MUST_USE;
+                struct error *detail) MUST_USE;
 
 /* Reads every file of one base backup. False unless all of it is authentic and complete. */
 bool verify_base(const struct worker_pool *worker_pool, const struct base *base,
-                 char detail[BACKUP_DETAIL_BYTES]) MUST_USE;
+                 struct error *detail) MUST_USE;
 
 #endif

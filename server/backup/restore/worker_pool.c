@@ -7,12 +7,12 @@
 #include "server/backup/restore/wait.h"
 
 bool worker_pool_handles_open(struct repository *handles[WORKER_POOL_HANDLES_MAX], const char *url,
-                              const struct backup_keys *keys, char detail[BACKUP_DETAIL_BYTES])
+                              const struct backup_keys *keys, struct error *detail)
 {
-    char why[REPOSITORY_DETAIL_BYTES];
+    struct error why;
     for (size_t i = 0; i < WORKER_POOL_HANDLES_MAX; i++) {
-        if (repository_open(&handles[i], url, why) != REPOSITORY_OK)
-            return backup_fail(detail, "%s", why);
+        if (repository_open(&handles[i], url, &why) != REPOSITORY_OK)
+            return error_set(detail, "%s", why.message);
         repository_keys_set(handles[i], keys);
     }
     return true;
@@ -55,7 +55,7 @@ static void hand_begin(struct hand *hand, struct loop *loop, size_t number)
 }
 
 bool worker_pool_run(const struct worker_pool *worker_pool, const struct worker_pool_task *task,
-                     char detail[BACKUP_DETAIL_BYTES])
+                     struct error *detail)
 {
     struct hand hands[WORKER_POOL_HANDLES_MAX];
     size_t begun = 0;
@@ -63,7 +63,7 @@ bool worker_pool_run(const struct worker_pool *worker_pool, const struct worker_
     ASSERT(worker_pool->handle_count > 0 && worker_pool->handle_count <= WORKER_POOL_HANDLES_MAX);
     uint8_t *items = malloc(worker_pool->handle_count * task->item_bytes);
     if (items == NULL)
-        return backup_fail(detail, "out of memory");
+        return error_set(detail, "out of memory");
     for (; begun < worker_pool->handle_count && begun < task->count; begun++) {
         hands[begun] = (struct hand){ .task = task,
                                       .repository = worker_pool->handles[begun],
@@ -73,7 +73,7 @@ bool worker_pool_run(const struct worker_pool *worker_pool, const struct worker_
     for (size_t i = 0; i < begun; i++) {
         struct hand *hand = &hands[i % worker_pool->handle_count];
         if (!wait_for(&hand->wait)) /* the others may still use the items */
-            return backup_fail(detail, "the event loop failed");
+            return error_set(detail, "the event loop failed");
         ok = task->take(task->owner, i, hand->item) && ok;
         if (ok && begun < task->count)
             hand_begin(hand, worker_pool->loop, begun++);

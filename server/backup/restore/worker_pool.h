@@ -7,7 +7,7 @@
 #ifndef SERVER_BACKUP_RESTORE_WORKER_POOL_H
 #define SERVER_BACKUP_RESTORE_WORKER_POOL_H
 
-#include "server/backup/format/fail.h"
+#include "base/error.h"
 #include "server/backup/repository/repository.h"
 
 struct loop;
@@ -23,8 +23,7 @@ struct worker_pool {
 /* Opens the handles of a crew; worker_pool_handles_close is due in any case. Keys and URL as in
  * repository.h. */
 bool worker_pool_handles_open(struct repository *handles[WORKER_POOL_HANDLES_MAX], const char *url,
-                              const struct backup_keys *keys, char detail[BACKUP_DETAIL_BYTES])
-    MUST_USE;
+                              const struct backup_keys *keys, struct error *detail) MUST_USE;
 void worker_pool_handles_close(struct repository *handles[WORKER_POOL_HANDLES_MAX]);
 
 struct worker_pool_task {
@@ -40,6 +39,6 @@ struct worker_pool_task {
 
 /* False also when `take` has returned false: then it has written the detail. */
 bool worker_pool_run(const struct worker_pool *worker_pool, const struct worker_pool_task *task,
-                     char detail[BACKUP_DETAIL_BYTES]) MUST_USE;
+                     struct error *detail) MUST_USE;
 
 #endif

@@ -12,7 +12,7 @@
 #ifndef SERVER_BACKUP_STANDBY_BACKFILL_H
 #define SERVER_BACKUP_STANDBY_BACKFILL_H
 
-#include "server/backup/format/fail.h"
+#include "base/error.h"
 #include "server/backup/format/segment.h"
 #include "server/backup/repository/repository.h"
 #include "server/node/log_reader.h"
@@ -37,6 +37,6 @@ void backfill_end(struct backfill *h);
 /* Puts the entries as the segment behind `end`, unless somebody else has put one there. False: the
  * repository has failed. */
 bool backfill_put(struct repository *r, const struct segment *end,
-                  const struct log_reader_batch *batch, char detail[BACKUP_DETAIL_BYTES]) MUST_USE;
+                  const struct log_reader_batch *batch, struct error *detail) MUST_USE;
 
 #endif

@@ -96,7 +96,7 @@ bool demotion_end(struct demotion *l, uint64_t now_ms)
 
 /* Finds what this member's next entries have to continue: its own tail so far, or else the log. */
 static bool end_find(struct demotion *l, struct repository *r, struct segment *ret_end,
-                     char *detail)
+                     struct error *detail)
 {
     struct catalog c = { .repository = r,
                          .detail = detail,
@@ -111,7 +111,7 @@ static bool end_find(struct demotion *l, struct repository *r, struct segment *r
 
 /* Nothing is stored after a gap, which the leader fills first or nobody can. Nor is it if the terms
  * differ, since the archive then has what replaced these entries (Raft §5.3). */
-static bool rest_save(struct demotion *l, struct repository *r, char *detail)
+static bool rest_save(struct demotion *l, struct repository *r, struct error *detail)
 {
     struct segment end;
     size_t skipped = 0;
@@ -130,7 +130,7 @@ static bool rest_save(struct demotion *l, struct repository *r, char *detail)
 }
 
 /* The cluster that has taken over may be this member's own: then its log has entries of that. */
-bool demotion_look(struct demotion *l, struct repository *r, char detail[BACKUP_DETAIL_BYTES])
+bool demotion_look(struct demotion *l, struct repository *r, struct error *detail)
 {
     struct timeline_record successor;
     bool has_one;
@@ -142,10 +142,10 @@ bool demotion_look(struct demotion *l, struct repository *r, char detail[BACKUP_
     l->successor =
         (struct history_pos){ timeline_history(&successor), { .term = successor.first_term } };
     if (history_compare(&l->successor.id, &l->history) == HISTORY_NOT_LATER)
-        return backup_fail(detail,
-                           "timeline %s supersedes this member's, but is not of a later history: "
-                           "to follow it, stop this member and delete its data directory",
-                           successor.place.name);
+        return error_set(detail,
+                         "timeline %s supersedes this member's, but is not of a later history: "
+                         "to follow it, stop this member and delete its data directory",
+                         successor.place.name);
     l->is_superseded = rest_save(l, r, detail);
     return l->is_superseded;
 }

@@ -12,8 +12,8 @@
 #ifndef SERVER_BACKUP_STANDBY_DEMOTION_H
 #define SERVER_BACKUP_STANDBY_DEMOTION_H
 
+#include "base/error.h"
 #include "server/backup/archiver/archive.h"
-#include "server/backup/format/fail.h"
 #include "server/backup/format/segment.h"
 #include "server/backup/format/stored.h"
 
@@ -47,7 +47,7 @@ struct demotion {
 bool demotion_is_due(struct demotion *l, uint64_t now_ms, uint64_t *ret_wake_ms);
 
 /* In a job. False: the repository has failed. */
-bool demotion_look(struct demotion *l, struct repository *r, char detail[BACKUP_DETAIL_BYTES]);
+bool demotion_look(struct demotion *l, struct repository *r, struct error *detail);
 
 /* After the job. True: this member may leave its cluster. */
 bool demotion_end(struct demotion *l, uint64_t now_ms);

@@ -5,6 +5,7 @@
 
 #include <stdatomic.h>
 
+#include "base/error.h"
 #include "proto/entry.h"
 #include "server/backup/archiver/claim.h"
 #include "server/backup/standby/backfill.h"
@@ -37,7 +38,7 @@ struct standby {
     struct node_caller promoter; /* its name is in promoter_name */
     uint8_t promoter_name[ENTRY_USER_BYTES_MAX];
     char instead_of[CLAIM_NAME_BYTES];
-    char refusal[BACKUP_DETAIL_BYTES];
+    struct error refusal;
     uint64_t progress_ms;  /* like answered_ms, but not for answers that leave the end unknown */
     uint64_t answered_ms;  /* when the archive last did, or another one of the group has called */
     uint64_t patience_ms;  /* if it is silent for longer, a promotion goes on without it */
@@ -46,15 +47,15 @@ struct standby {
     struct demotion demotion;   /* when it is a member */
     struct log_receiver log_receiver;
     struct probe probe;
-    uint64_t era_min;     /* members of an older era are not the newest cluster */
-    uint64_t backfill_ms; /* not before, since the last one has failed */
-    bool is_wrong;        /* its state is another one than the cluster's: it reads no more */
-    bool has_followed;    /* since the start */
-    const char *why_copy; /* static; not NULL: it is about to replace its data */
-    bool is_trusted;      /* the repository has passed trust_check; for jobs only */
-    bool wants_check;     /* standby_check_claim was called, and its job has not begun */
-    bool is_checking;     /* that job is running */
-    char obstacle[BACKUP_DETAIL_BYTES]; /* what it found */
+    uint64_t era_min;      /* members of an older era are not the newest cluster */
+    uint64_t backfill_ms;  /* not before, since the last one has failed */
+    bool is_wrong;         /* its state is another one than the cluster's: it reads no more */
+    bool has_followed;     /* since the start */
+    const char *why_copy;  /* static; not NULL: it is about to replace its data */
+    bool is_trusted;       /* the repository has passed trust_check; for jobs only */
+    bool wants_check;      /* standby_check_claim was called, and its job has not begun */
+    bool is_checking;      /* that job is running */
+    struct error obstacle; /* what it found */
     char check_instead_of[CLAIM_NAME_BYTES];
     atomic_bool is_stopped;
     void (*closed)(void *owner);
@@ -78,7 +79,7 @@ struct standby {
         newest_base; /* after TIMELINE_HISTORY_GONE and TIMELINE_HISTORY_STRAYED; zero: none */
     enum timeline_history_err timeline_history_err;
     enum stored_err err;
-    char detail[BACKUP_DETAIL_BYTES];
+    struct error detail;
     struct raft_pos checked_at;      /* the applied entry whose timeline is checked */
     struct claim ours;               /* the one that is wanted, */
     char replaced[CLAIM_NAME_BYTES]; /* instead of that of this standby */
@@ -86,7 +87,7 @@ struct standby {
     bool finds_claim;                /* it only looks who has it */
     struct role new_role;            /* being saved: next_role may change meanwhile */
     int role_err;
-    char trouble[BACKUP_DETAIL_BYTES];
+    struct error trouble;
     struct pending_segment pending_segment;
     struct backfill backfill;
 };

@@ -70,7 +70,7 @@ static bool is_at_fork(const struct lineage *l, const struct timeline_history *t
 
 static enum timeline_history_err judge(const struct lineage *l, const struct timelines *t,
                                        const struct timeline_history *timeline_history,
-                                       char *detail)
+                                       struct error *detail)
 {
     struct timeline_text name = timeline_id_text(&timeline_history->timeline);
     bool was_never_archived = l->saved.text[0] == '\0' && l->slots.count == 0;
@@ -78,9 +78,9 @@ static enum timeline_history_err judge(const struct lineage *l, const struct tim
         (is_at_fork(l, timeline_history) && belongs_to(l, t, timeline_history->parent.text)))
         return TIMELINE_HISTORY_OK;
     const char *own = l->saved.text[0] != '\0' ? l->saved.text : l->slots.items[0].timeline;
-    snprintf(detail, BACKUP_DETAIL_BYTES,
-             "timeline %s does not continue this standby's data, which is from timeline %s",
-             name.text, own);
+    error_set(detail,
+              "timeline %s does not continue this standby's data, which is from timeline %s",
+              name.text, own);
     return TIMELINE_HISTORY_STRAYED;
 }
 
@@ -116,16 +116,16 @@ int lineage_save_own(struct lineage *l)
     return file_access(l, &name);
 }
 
-static bool file_sync(struct lineage *l, const struct timeline_text *name, char *detail)
+static bool file_sync(struct lineage *l, const struct timeline_text *name, struct error *detail)
 {
     int err = file_access(l, name);
-    return err == 0 || backup_fail(detail, "cannot %s %.300s/timeline: %s", name ? "write" : "read",
-                                   l->data_dir, strerror(-err));
+    return err == 0 || error_set(detail, "cannot %s %.300s/timeline: %s", name ? "write" : "read",
+                                 l->data_dir, strerror(-err));
 }
 
 enum timeline_history_err lineage_check(struct lineage *l, struct repository *r,
                                         const struct timeline_history *timeline_history,
-                                        char detail[BACKUP_DETAIL_BYTES])
+                                        struct error *detail)
 {
     struct timeline_text name = timeline_id_text(&timeline_history->timeline);
     struct timelines t;

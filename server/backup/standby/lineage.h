@@ -13,6 +13,7 @@
 #ifndef SERVER_BACKUP_STANDBY_LINEAGE_H
 #define SERVER_BACKUP_STANDBY_LINEAGE_H
 
+#include "base/error.h"
 #include "server/backup/standby/timeline_history.h"
 #include "server/node/node.h"
 
@@ -34,7 +35,7 @@ void lineage_capture(struct lineage *l, const struct node *node);
  * TIMELINE_HISTORY_FAILED: `detail` says what failed. */
 enum timeline_history_err lineage_check(struct lineage *l, struct repository *r,
                                         const struct timeline_history *timeline_history,
-                                        char detail[BACKUP_DETAIL_BYTES]) MUST_USE;
+                                        struct error *detail) MUST_USE;
 
 /* Reads the file into `saved`, if it can. Blocks. */
 void lineage_load(struct lineage *l);

@@ -81,12 +81,12 @@ static void fail(struct log_receiver *t, const char *why)
 {
     bool is_round = url_at(t, ++t->failures) == NULL;
     if (t->place == 0)
-        snprintf(t->why_not_first, sizeof t->why_not_first, "%.200s: %.300s", t->url, why);
-    if (is_round && t->trouble[0] == '\0')
+        error_set(&t->why_not_first, "%.200s: %.300s", t->url, why);
+    if (is_round && !error_is_set(&t->trouble))
         LOG_WARNF("no member gives this standby its log: it reads the archive, and asks them again",
-                  log_text("why", t->why_not_first));
+                  log_text("why", t->why_not_first.message));
     if (is_round) {
-        memcpy(t->trouble, t->why_not_first, sizeof t->trouble);
+        t->trouble = t->why_not_first;
         t->failures = 0;
         t->answered_ms = 0;
     }
@@ -105,7 +105,7 @@ static void succeed(struct log_receiver *t)
 {
     if (t->answered_ms == 0)
         LOG_INFOF("this standby follows a member", log_text("url", t->url));
-    t->trouble[0] = '\0';
+    error_clear(&t->trouble);
     t->failures = 0;
     t->answered_ms = now_ms(t);
     t->not_before_ms = t->answered_ms + (t->is_level ? GATHER_MS : 0);
@@ -121,7 +121,7 @@ static void succeed(struct log_receiver *t)
 static void stay_at_fence(struct log_receiver *t)
 {
     pending_segment_drop(&t->pending_segment);
-    t->trouble[0] = '\0';
+    error_clear(&t->trouble);
     t->failures = 0;
     t->answered_ms = 0;
     t->not_before_ms = now_ms(t) + FENCED_MS;

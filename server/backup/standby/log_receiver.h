@@ -15,8 +15,8 @@
 #ifndef SERVER_BACKUP_STANDBY_LOG_RECEIVER_H
 #define SERVER_BACKUP_STANDBY_LOG_RECEIVER_H
 
+#include "base/error.h"
 #include "rpc/peer/log.h"
-#include "server/backup/format/fail.h"
 #include "server/backup/standby/pending_segment.h"
 #include "server/backup/standby/probe.h"
 #include "server/machine/history_id.h"
@@ -35,8 +35,8 @@ struct log_receiver_options {
 struct log_receiver {
     struct log_receiver_options options;
     /* For the owner to read. */
-    char url[PEER_URL_BYTES_MAX + 1];  /* of the member that is asked */
-    char trouble[BACKUP_DETAIL_BYTES]; /* "": none */
+    char url[PEER_URL_BYTES_MAX + 1]; /* of the member that is asked */
+    struct error trouble;             /* "": none */
     uint64_t level_ms;   /* when the standby last had all that a member had; 0: not yet */
     uint64_t wall_ms;    /* when the newest entry that it took was proposed; 0: it took none */
     uint32_t failures;   /* in a row */
@@ -48,7 +48,7 @@ struct log_receiver {
     uint64_t not_before_ms;
     uint64_t answered_ms; /* when a member last did; 0: none does */
     uint32_t place;       /* of `url` among those that may be asked */
-    char why_not_first[BACKUP_DETAIL_BYTES];
+    struct error why_not_first;
     bool is_fenced; /* by a MOVED alarm: it applies only segments that may lift or renew that */
     bool is_asking;
     bool is_level; /* says the answer that is being taken */

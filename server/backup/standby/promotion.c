@@ -15,12 +15,12 @@ static bool ask(const struct promotion_options *o, const char *url, struct peer_
                 struct peer_join_answer *ret_answer)
 {
     const struct membership_member *self = membership_by_name(o->initial_members, o->name);
-    char why[PEER_JOIN_WHY_BYTES];
+    struct error why;
     query->name = o->name;
     query->zone = "";
     for (; query->peer_url_count < self->peer.count; query->peer_url_count++)
         query->peer_urls[query->peer_url_count] = self->peer.urls[query->peer_url_count];
-    return o->ask(url, o->filter, query, TIMEOUT_MS, ret_answer, why);
+    return o->ask(url, o->filter, query, TIMEOUT_MS, ret_answer, &why);
 }
 
 static void job_begin(struct promotion *f, void (*run)(struct io_job *),

@@ -23,13 +23,14 @@
 #ifndef SERVER_BACKUP_STANDBY_PROMOTION_H
 #define SERVER_BACKUP_STANDBY_PROMOTION_H
 
+#include "base/error.h"
 #include "rpc/peer/join.h"
 #include "server/node/node.h"
 
 /* peer_join_ask, or the simulator's. */
 typedef bool promotion_ask_fn(const char *url, struct wire_filter *filter,
                               const struct peer_join_query *query, uint32_t timeout_ms,
-                              struct peer_join_answer *ret_answer, char why[PEER_JOIN_WHY_BYTES]);
+                              struct peer_join_answer *ret_answer, struct error *why);
 
 struct promotion_options {
     struct io *io;

@@ -41,9 +41,9 @@ static struct history_pos newest_base_find(const struct standby *s)
     struct catalog c;
     struct history_pos pos = { 0 };
     char cluster[17];
-    char ignored[BACKUP_DETAIL_BYTES];
+    struct error ignored;
     snprintf(cluster, sizeof cluster, "%016" PRIx64, s->cluster_id);
-    if (catalog_open_newest(&c, s->repository, cluster, ignored))
+    if (catalog_open_newest(&c, s->repository, cluster, &ignored))
         pos = seed_newest_base(&c);
     catalog_done(&c);
     return pos;
@@ -53,18 +53,18 @@ static struct history_pos newest_base_find(const struct standby *s)
 static enum timeline_history_err timeline_find(struct standby *s)
 {
     enum timeline_history_err err = timeline_history_find(s->repository, s->cluster_id, s->history,
-                                                          s->at, &s->timeline_history, s->detail);
+                                                          s->at, &s->timeline_history, &s->detail);
     if (err == TIMELINE_HISTORY_FAILED ||
         (s->timeline_history.known_count == 0 && err != TIMELINE_HISTORY_OK))
         return err;
-    char why[BACKUP_DETAIL_BYTES];
+    struct error why;
     enum timeline_history_err verdict =
-        lineage_check(&s->lineage, s->repository, &s->timeline_history, why);
+        lineage_check(&s->lineage, s->repository, &s->timeline_history, &why);
     if (verdict != TIMELINE_HISTORY_OK)
         s->timeline_history.known_count = 0;
     if (verdict == TIMELINE_HISTORY_OK || err != TIMELINE_HISTORY_OK)
         return err;
-    memcpy(s->detail, why, sizeof why);
+    s->detail = why;
     return verdict;
 }
 
@@ -86,7 +86,7 @@ static void segment_run(struct io_job *job)
     if (s->timeline_history_err != TIMELINE_HISTORY_OK)
         return;
     s->err = stored_log(s->repository, &s->timeline_history.timeline, s->timeline_history.file,
-                        &s->pending_segment.segment, &bytes, &size, s->detail);
+                        &s->pending_segment.segment, &bytes, &size, &s->detail);
     if (s->err == STORED_ABSENT && s->seeks_restored)
         restored_find(s);
     if (s->err != STORED_OK)
@@ -94,7 +94,7 @@ static void segment_run(struct io_job *job)
     if (!pending_segment_fill(&s->pending_segment, slice_of(bytes, size),
                               s->timeline_history.last_index)) {
         s->err = STORED_FAILED;
-        snprintf(s->detail, sizeof s->detail, "out of memory");
+        error_set(&s->detail, "out of memory");
     }
     free(bytes);
 }
@@ -115,9 +115,9 @@ static void copy_request(struct standby *s, const char *why)
 /* A member may still have the missing entries, so all of them are tried first. */
 static void on_log_gone(struct standby *s)
 {
-    standby_fail(s, s->detail);
+    standby_fail(s, s->detail.message);
     if (s->options.member_count == 0 || !standby_may_log_receiver(s) || standby_is_fenced(s) ||
-        s->log_receiver.trouble[0] != '\0')
+        error_is_set(&s->log_receiver.trouble))
         copy_request(s, "the archive no longer has the log that this standby needs: it begins "
                         "again with a new copy");
 }
@@ -129,10 +129,10 @@ static void on_diverged(struct standby *s, uint64_t now_ms)
 {
     if (history_compare(&s->timeline_history.history, &node_log_slots(s->options.node)->history) !=
         HISTORY_LATER) {
-        snprintf(s->detail, sizeof s->detail,
-                 "timeline %s does not continue this standby's data, and it needs a newer base "
-                 "backup",
-                 s->timeline_history.timeline.name);
+        error_set(&s->detail,
+                  "timeline %s does not continue this standby's data, and it needs a newer base "
+                  "backup",
+                  s->timeline_history.timeline.name);
         on_log_gone(s);
         return;
     }
@@ -243,13 +243,13 @@ static void on_end(struct standby *s, uint64_t now_ms)
         return;
     }
     if (s->seeks_restored && s->restored_id != 0) {
-        char why[BACKUP_DETAIL_BYTES];
-        snprintf(why, sizeof why,
-                 "its cluster is silent, and was restored as cluster %016" PRIx64
-                 ". To follow that, "
-                 "delete the data directory, and start with --archive-cluster %016" PRIx64,
-                 s->restored_id, s->restored_id);
-        standby_fail(s, why);
+        struct error why;
+        error_set(&why,
+                  "its cluster is silent, and was restored as cluster %016" PRIx64
+                  ". To follow that, "
+                  "delete the data directory, and start with --archive-cluster %016" PRIx64,
+                  s->restored_id, s->restored_id);
+        standby_fail(s, why.message);
         return;
     }
     uint32_t polls = standby_is_fenced(s) ? MOVED_POLLS : LOOK_AROUND_POLLS;
@@ -259,22 +259,22 @@ static void on_end(struct standby *s, uint64_t now_ms)
     s->not_before_ms = now_ms + STANDBY_POLL_MS;
     if (is_complete)
         s->at_end_ms = now_ms;
-    s->trouble[0] = '\0';
+    error_clear(&s->trouble);
 }
 
 static void on_absent(struct standby *s, uint64_t now_ms)
 {
-    switch (timeline_history_check_end(&s->timeline_history, s->at.index, s->detail)) {
+    switch (timeline_history_check_end(&s->timeline_history, s->at.index, &s->detail)) {
     case TIMELINE_HISTORY_END_REACHED:
         on_end(s, now_ms);
         break;
     case TIMELINE_HISTORY_END_AHEAD:
         if (s->looks_around) /* the file was listed a moment ago */
-            standby_fail(s, s->detail);
+            standby_fail(s, s->detail.message);
         s->looks_around = true;
         break;
     case TIMELINE_HISTORY_END_UNKNOWN:
-        standby_fail(s, s->detail);
+        standby_fail(s, s->detail.message);
         break;
     }
 }
@@ -282,10 +282,11 @@ static void on_absent(struct standby *s, uint64_t now_ms)
 /* A retry that fails in the same way must not restart a promotion's timeout. */
 static bool has_progressed(const struct standby *s)
 {
-    char why[BACKUP_DETAIL_BYTES];
-    return s->err == STORED_OK || (s->err == STORED_ABSENT &&
-                                   timeline_history_check_end(&s->timeline_history, s->at.index,
-                                                              why) == TIMELINE_HISTORY_END_REACHED);
+    struct error why;
+    return s->err == STORED_OK ||
+           (s->err == STORED_ABSENT &&
+            timeline_history_check_end(&s->timeline_history, s->at.index, &why) ==
+                TIMELINE_HISTORY_END_REACHED);
 }
 
 /* A timeline that merely continues the standby's history is no reason to stop following members. */
@@ -329,7 +330,7 @@ static void segment_done(struct io_job *job)
         on_absent(s, now_ms);
     } else if (s->err != STORED_OK) {
         pending_segment_drop(&s->pending_segment);
-        standby_fail(s, s->detail);
+        standby_fail(s, s->detail.message);
     } else {
         s->looks_around =
             s->timeline_history.file.last_index > 0; /* there may be another file of many */
@@ -337,7 +338,7 @@ static void segment_done(struct io_job *job)
         s->timeline_history.file =
             (struct path_log){ .first_index = s->timeline_history.end.last.index + 1 };
         s->polls_in_vain = 0;
-        s->trouble[0] = '\0';
+        error_clear(&s->trouble);
     }
     standby_close_if_quiet(s);
 }
@@ -403,20 +404,22 @@ bool standby_may_log_receiver(const struct standby *s)
     if (s->is_wrong || s->why_copy || (changes_role && !standby_awaits_fence(s)))
         return false;
     if (s->looked_ms == 0)
-        return s->trouble[0] != '\0' || io_now_ms(s->options.io) >= s->opened_ms + FIRST_LOOK_MS;
+        return error_is_set(&s->trouble) ||
+               io_now_ms(s->options.io) >= s->opened_ms + FIRST_LOOK_MS;
     return era_of(node_machine_state(node)->applied.term) >= s->era_min;
 }
 
 bool standby_read_rests(const struct standby *s, uint64_t now_ms)
 {
     return log_receiver_is_level(&s->log_receiver) && !standby_is_fenced(s) &&
-           s->polls_in_vain > 0 && s->trouble[0] == '\0' && now_ms < s->looked_ms + LOOK_AROUND_MS;
+           s->polls_in_vain > 0 && !error_is_set(&s->trouble) &&
+           now_ms < s->looked_ms + LOOK_AROUND_MS;
 }
 
 static void backfill_run(struct io_job *job)
 {
     struct standby *s = LIST_ENTRY(job, struct standby, job);
-    bool ok = backfill_put(s->repository, &s->backfill.end, &s->backfill.batch, s->detail);
+    bool ok = backfill_put(s->repository, &s->backfill.end, &s->backfill.batch, &s->detail);
     s->err = ok ? STORED_OK : STORED_FAILED;
 }
 
@@ -429,7 +432,7 @@ static void backfill_done(struct io_job *job)
     s->polls_in_vain = 0; /* the end has to be seen again */
     if (s->err != STORED_OK && !s->is_stopped) {
         LOG_WARNF("this standby has changes that the archive lacks, and cannot put them there",
-                  log_text("why", s->detail));
+                  log_text("why", s->detail.message));
         s->backfill_ms = io_now_ms(s->options.io) + BACKFILL_RETRY_MS;
     }
     standby_close_if_quiet(s);
@@ -438,7 +441,7 @@ static void backfill_done(struct io_job *job)
 bool standby_backfill_turn(struct standby *s, uint64_t now_ms)
 {
     if (s->options.member_count == 0 || log_receiver_follows(&s->log_receiver) ||
-        s->polls_in_vain == 0 || s->trouble[0] != '\0' ||
+        s->polls_in_vain == 0 || error_is_set(&s->trouble) ||
         s->timeline_history.last_index != UINT64_MAX || now_ms < s->backfill_ms)
         return false;
     enum backfill_step step =

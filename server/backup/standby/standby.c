@@ -24,14 +24,14 @@ bool standby_repository_is_open(struct standby *s)
 {
     struct repository *opened;
     if (!s->repository) {
-        if (s->options.open(&opened, s->options.url, s->detail) != REPOSITORY_OK)
+        if (s->options.open(&opened, s->options.url, &s->detail) != REPOSITORY_OK)
             return false;
         repository_keys_set(opened, s->options.keys);
         s->repository = opened; /* before is_stopped is read: one of the two sees the other */
     }
     if (s->is_stopped)
         return false;
-    s->is_trusted = s->is_trusted || trust_check(s->repository, s->detail);
+    s->is_trusted = s->is_trusted || trust_check(s->repository, &s->detail);
     return s->is_trusted;
 }
 
@@ -39,13 +39,13 @@ void standby_fail(struct standby *s, const char *why)
 {
     s->not_before_ms = io_now_ms(s->options.io) + STANDBY_RETRY_MS;
     s->looks_around = true;
-    if (strcmp(s->trouble, why) != 0)
+    if (strcmp(s->trouble.message, why) != 0)
         LOG_WARNF(s->options.is_member
                       ? "the archive does not say whether another cluster has taken over; it is "
                         "asked again"
                       : "this standby cannot follow the archive; it tries again",
                   log_text("why", why));
-    snprintf(s->trouble, sizeof s->trouble, "%s", why);
+    error_set(&s->trouble, "%s", why);
 }
 
 void standby_close_if_quiet(struct standby *s)
@@ -102,12 +102,11 @@ static const char *text_of_role(enum role_kind kind)
 
 static void role_fail(struct standby *s)
 {
-    char why[BACKUP_DETAIL_BYTES];
-    snprintf(why, sizeof why, "cannot write %.300s/role: %s", s->options.data_dir,
-             strerror(-s->role_err));
-    if (strcmp(s->trouble, why) != 0)
-        LOG_WARNF("this node cannot change its role; it tries again", log_text("why", why));
-    memcpy(s->trouble, why, sizeof s->trouble);
+    struct error why;
+    error_set(&why, "cannot write %.300s/role: %s", s->options.data_dir, strerror(-s->role_err));
+    if (strcmp(s->trouble.message, why.message) != 0)
+        LOG_WARNF("this node cannot change its role; it tries again", log_text("why", why.message));
+    s->trouble = why;
     s->not_before_ms = io_now_ms(s->options.io) + STANDBY_RETRY_MS;
 }
 
@@ -191,7 +190,7 @@ static bool promotion_is_due(const struct standby *s, uint64_t now_ms)
 {
     return s->is_promoted && !standby_awaits_fence(s) && !awaits_probe(s) &&
            ((s->ends_seen > 1 && s->polls_in_vain > 0) ||
-            (s->trouble[0] != '\0' && now_ms - s->progress_ms >= s->patience_ms));
+            (error_is_set(&s->trouble) && now_ms - s->progress_ms >= s->patience_ms));
 }
 
 /* The group became a cluster while this standby was away: the log has its place, which nobody has
@@ -241,9 +240,9 @@ static void claim_run(struct io_job *job)
     if (!standby_repository_is_open(s))
         return;
     bool ok = s->finds_claim ? timeline_id_parse(s->timeline_history.parent.text, &parent) &&
-                                   claim_find(s->repository, &parent, &s->claim, s->detail)
+                                   claim_find(s->repository, &parent, &s->claim, &s->detail)
                              : claim_take(s->repository, &s->timeline_history.timeline, &s->ours,
-                                          s->replaced, &s->claim, s->detail);
+                                          s->replaced, &s->claim, &s->detail);
     s->err = ok ? STORED_OK : STORED_FAILED;
 }
 
@@ -257,7 +256,7 @@ static void promotion_give_up(struct standby *s)
 /* If the other one is of this group, it calls this one soon. */
 static void refuse(struct standby *s)
 {
-    claim_explain(&s->claim, s->finds_claim, s->refusal);
+    claim_explain(&s->claim, s->finds_claim, &s->refusal);
     LOG_WARNF("this standby is not promoted: another one was before it",
               log_text("other", s->claim.name), log_text("peer-url", s->claim.peer_url));
     promotion_give_up(s);
@@ -269,9 +268,8 @@ static bool promotion_is_authorised(struct standby *s)
     enum etcd_error denial = node_authorise_admin(s->options.node, &s->promoter);
     if (denial == ETCD_OK)
         return true;
-    snprintf(s->refusal, sizeof s->refusal, "the caller may not promote this standby: %s",
-             etcd_error_text(denial));
-    LOG_WARNF("this standby is not promoted", log_text("why", s->refusal));
+    error_set(&s->refusal, "the caller may not promote this standby: %s", etcd_error_text(denial));
+    LOG_WARNF("this standby is not promoted", log_text("why", s->refusal.message));
     promotion_give_up(s);
     return false;
 }
@@ -282,10 +280,10 @@ static bool fence_holds(struct standby *s)
 {
     if (s->fence.index == 0 || standby_has_fence(s, s->fence))
         return true;
-    snprintf(s->refusal, sizeof s->refusal,
-             "the fence of this switch no longer holds: the old cluster accepts writes again, or "
-             "another cluster has taken over");
-    LOG_WARNF("this standby is not promoted", log_text("why", s->refusal));
+    error_set(&s->refusal,
+              "the fence of this switch no longer holds: the old cluster accepts writes again, or "
+              "another cluster has taken over");
+    LOG_WARNF("this standby is not promoted", log_text("why", s->refusal.message));
     promotion_give_up(s);
     return false;
 }
@@ -295,7 +293,7 @@ static void claim_done(struct io_job *job)
     struct standby *s = LIST_ENTRY(job, struct standby, job);
     s->is_running = false;
     if (s->err != STORED_OK)
-        standby_fail(s, s->detail);
+        standby_fail(s, s->detail.message);
     else if (s->finds_claim || s->claim.standby_id != s->ours.standby_id)
         refuse(s);
     else
@@ -323,14 +321,14 @@ static void check_run(struct io_job *job)
 {
     struct standby *s = LIST_ENTRY(job, struct standby, job);
     struct timeline_history timeline_history;
-    snprintf(s->detail, sizeof s->detail, "its log has diverged from the current timeline");
+    error_set(&s->detail, "its log has diverged from the current timeline");
     bool ok = standby_repository_is_open(s) &&
               timeline_history_find(s->repository, s->cluster_id, s->history, s->checked_at,
-                                    &timeline_history, s->detail) == TIMELINE_HISTORY_OK &&
-              timeline_history_check_end(&timeline_history, UINT64_MAX, s->detail) ==
+                                    &timeline_history, &s->detail) == TIMELINE_HISTORY_OK &&
+              timeline_history_check_end(&timeline_history, UINT64_MAX, &s->detail) ==
                   TIMELINE_HISTORY_END_REACHED &&
               claim_check(s->repository, &timeline_history.timeline, s->ours.standby_id,
-                          s->replaced, s->detail);
+                          s->replaced, &s->detail);
     s->err = ok ? STORED_OK : STORED_FAILED;
 }
 
@@ -338,7 +336,7 @@ static void check_done(struct io_job *job)
 {
     struct standby *s = LIST_ENTRY(job, struct standby, job);
     s->is_running = s->is_checking = false;
-    snprintf(s->obstacle, sizeof s->obstacle, "%s", s->err == STORED_OK ? "" : s->detail);
+    error_set(&s->obstacle, "%s", s->err == STORED_OK ? "" : s->detail.message);
     standby_close_if_quiet(s);
 }
 
@@ -378,7 +376,7 @@ static void initial_member_role_begin(struct standby *s)
 static void role_take(struct standby *s, uint64_t now_ms)
 {
     struct role *next = &s->next_role;
-    bool is_silent = s->trouble[0] != '\0' && now_ms - s->answered_ms >= s->patience_ms;
+    bool is_silent = error_is_set(&s->trouble) && now_ms - s->answered_ms >= s->patience_ms;
     if (is_revocable(s) &&
         (!promotion_is_authorised(s) || (next->first_term == 0 && !fence_holds(s))))
         return;
@@ -442,7 +440,7 @@ static void demotion_run(struct io_job *job)
 {
     struct standby *s = LIST_ENTRY(job, struct standby, job);
     s->err = STORED_FAILED;
-    if (standby_repository_is_open(s) && demotion_look(&s->demotion, s->repository, s->detail))
+    if (standby_repository_is_open(s) && demotion_look(&s->demotion, s->repository, &s->detail))
         s->err = STORED_OK;
 }
 
@@ -460,7 +458,7 @@ static void demotion_done(struct io_job *job)
     s->is_running = false;
     bool leaves = demotion_end(&s->demotion, io_now_ms(s->options.io));
     if (s->err != STORED_OK)
-        standby_fail(s, s->detail);
+        standby_fail(s, s->detail.message);
     else if (leaves && !s->is_stopped)
         demote(s);
     standby_close_if_quiet(s);
@@ -487,7 +485,7 @@ static void member_turn_end(struct standby *s, uint64_t now_ms)
 
 static void follower_step(struct standby *s, uint64_t now_ms)
 {
-    if (s->trouble[0] == '\0') /* so that readiness depends on the source */
+    if (!error_is_set(&s->trouble)) /* so that readiness depends on the source */
         IGNORE(!node_follow(s->options.node, NULL, 0), "there is nothing to refuse");
     if (is_revocable(s) && node_auth_refusal(s->options.node) == ETCD_E_AUTH_UNKNOWN &&
         !promotion_is_authorised(s))
@@ -658,7 +656,7 @@ void standby_promote(struct standby *s, const struct standby_promotion *request)
     s->is_promoted = true;
     promoter_keep(s, &request->caller);
     probe_refresh(&s->probe);
-    s->refusal[0] = '\0';
+    error_clear(&s->refusal);
     snprintf(s->instead_of, sizeof s->instead_of, "%s", request->instead_of);
     s->patience_ms = request->without_archive ? 0 : UINT64_MAX;
     s->next_role.kind = ROLE_INITIAL_MEMBER;

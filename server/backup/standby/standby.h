@@ -14,8 +14,8 @@
 #ifndef SERVER_BACKUP_STANDBY_STANDBY_H
 #define SERVER_BACKUP_STANDBY_STANDBY_H
 
+#include "base/error.h"
 #include "server/backup/archiver/archive.h"
-#include "server/backup/format/fail.h"
 #include "server/backup/standby/promotion.h"
 #include "storage/disk/role.h"
 

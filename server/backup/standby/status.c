@@ -18,12 +18,12 @@ struct standby_status standby_status(const struct standby *s)
         .member = log_receiver_follows(&s->log_receiver) && s->log_receiver.failures == 0
                       ? s->log_receiver.url
                       : "",
-        .members_trouble = s->log_receiver.trouble,
+        .members_trouble = s->log_receiver.trouble.message,
         .is_promoted = s->is_promoted && !s->is_wrong,
-        .trouble = s->trouble,
-        .refusal = s->is_promoted && s->is_wrong ? STANDBY_DIFFERS_TEXT : s->refusal,
+        .trouble = s->trouble.message,
+        .refusal = s->is_promoted && s->is_wrong ? STANDBY_DIFFERS_TEXT : s->refusal.message,
         .is_checking = s->wants_check || s->is_checking,
-        .obstacle = s->obstacle,
+        .obstacle = s->obstacle.message,
     };
 }
 

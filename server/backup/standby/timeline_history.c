@@ -44,10 +44,9 @@ static const struct timeline_record *timeline_at(const struct timelines *timelin
     return timeline;
 }
 
-static enum timeline_history_err gone(struct raft_pos at, char *detail)
+static enum timeline_history_err gone(struct raft_pos at, struct error *detail)
 {
-    snprintf(detail, BACKUP_DETAIL_BYTES,
-             "the archive does not have the log from entry %" PRIu64 " on", at.index + 1);
+    error_set(detail, "the archive does not have the log from entry %" PRIu64 " on", at.index + 1);
     return TIMELINE_HISTORY_GONE;
 }
 
@@ -57,7 +56,7 @@ static enum timeline_history_err gone(struct raft_pos at, char *detail)
 static enum timeline_history_err gap_check(struct repository *r, const struct timelines *timelines,
                                            const struct timeline_record *current,
                                            const struct timeline_record *timeline,
-                                           struct raft_pos at, char *detail)
+                                           struct raft_pos at, struct error *detail)
 {
     for (const struct timeline_record *later = current; later != timeline;
          later = timelines_parent(timelines, later)) {
@@ -84,7 +83,8 @@ static struct path_log unreadable_find(const struct catalog *c)
 static enum timeline_history_err file_find(struct repository *r,
                                            const struct timeline_record *timeline,
                                            struct raft_pos at,
-                                           struct timeline_history *timeline_history, char *detail)
+                                           struct timeline_history *timeline_history,
+                                           struct error *detail)
 {
     struct catalog c = { .repository = r,
                          .detail = detail,
@@ -120,21 +120,21 @@ static enum timeline_history_err file_find(struct repository *r,
 }
 
 static bool history_check(const struct timeline_record *current, const struct history_id *own,
-                          char *detail)
+                          struct error *detail)
 {
     const struct history_id history = timeline_history(current);
     return history_compare(&history, own) != HISTORY_NOT_LATER ||
-           backup_fail(detail,
-                       "timeline %s does not continue this standby's data, and is not of a later "
-                       "history: the repository may have been rolled back. Repair it, or stop the "
-                       "standby and delete its data directory to accept that timeline",
-                       current->place.name);
+           error_set(detail,
+                     "timeline %s does not continue this standby's data, and is not of a later "
+                     "history: the repository may have been rolled back. Repair it, or stop the "
+                     "standby and delete its data directory to accept that timeline",
+                     current->place.name);
 }
 
 enum timeline_history_err timeline_history_find(struct repository *r, uint64_t cluster_id,
                                                 struct history_id own, struct raft_pos at,
                                                 struct timeline_history *ret_timeline_history,
-                                                char detail[BACKUP_DETAIL_BYTES])
+                                                struct error *detail)
 {
     struct timelines timelines;
     enum timeline_history_err err = TIMELINE_HISTORY_FAILED;
@@ -158,17 +158,17 @@ enum timeline_history_err timeline_history_find(struct repository *r, uint64_t c
 }
 
 enum timeline_history_end timeline_history_check_end(
-    const struct timeline_history *timeline_history, uint64_t index,
-    char detail[BACKUP_DETAIL_BYTES])
+    const struct timeline_history *timeline_history, uint64_t index, struct error *detail)
 {
     if (index < timeline_history->listed_index)
         return TIMELINE_HISTORY_END_AHEAD;
     if (timeline_history->unreadable.first_index == 0 &&
         timeline_history->unreadable.last_index == 0)
         return TIMELINE_HISTORY_END_REACHED;
-    snprintf(detail, BACKUP_DETAIL_BYTES,
-             "the end of the archive is unknown: %.300s cannot be read and may hold newer entries; "
-             "repair it, or remove it if the cluster did not write it",
-             path_log(&timeline_history->timeline, timeline_history->unreadable).text);
+    error_set(
+        detail,
+        "the end of the archive is unknown: %.300s cannot be read and may hold newer entries; "
+        "repair it, or remove it if the cluster did not write it",
+        path_log(&timeline_history->timeline, timeline_history->unreadable).text);
     return TIMELINE_HISTORY_END_UNKNOWN;
 }

@@ -11,7 +11,7 @@
 #ifndef SERVER_BACKUP_STANDBY_TIMELINE_HISTORY_H
 #define SERVER_BACKUP_STANDBY_TIMELINE_HISTORY_H
 
-#include "server/backup/format/fail.h"
+#include "base/error.h"
 #include "server/backup/format/stored.h"
 
 enum { TIMELINE_HISTORY_KNOWN_MAX = 8 };
@@ -50,7 +50,7 @@ struct timeline_history {
 enum timeline_history_err timeline_history_find(struct repository *r, uint64_t cluster_id,
                                                 struct history_id own, struct raft_pos at,
                                                 struct timeline_history *ret_timeline_history,
-                                                char detail[BACKUP_DETAIL_BYTES]) MUST_USE;
+                                                struct error *detail) MUST_USE;
 
 enum timeline_history_end {
     TIMELINE_HISTORY_END_REACHED,
@@ -62,7 +62,6 @@ enum timeline_history_end {
  * returned TIMELINE_HISTORY_OK. This is the only evidence of the end: the next segment's name is
  * also absent when its entries are in a bundle, or after a gap. Does not use the repository. */
 enum timeline_history_end timeline_history_check_end(
-    const struct timeline_history *timeline_history, uint64_t index,
-    char detail[BACKUP_DETAIL_BYTES]);
+    const struct timeline_history *timeline_history, uint64_t index, struct error *detail);
 
 #endif

@@ -2,6 +2,7 @@
 #ifndef SERVER_NODE_REPLICA_CORE_H
 #define SERVER_NODE_REPLICA_CORE_H
 
+#include "base/error.h"
 #include "raft/raft.h"
 #include "server/node/exit_code.h"
 #include "server/node/replica/module.h"
@@ -36,7 +37,7 @@ void node_core_start_at(struct node *node, uint64_t at_ms);
 /* Opens Raft with what was recovered; on failure `detail` says why. */
 enum exit_code node_core_recover(struct node *node, const struct store_state *state,
                                  struct journal_recovery *recovery, bool awaits_repair,
-                                 char *detail);
+                                 struct error *detail);
 
 extern const struct node_module node_core_part;
 

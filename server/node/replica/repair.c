@@ -16,7 +16,7 @@ struct node_repair {
     bool is_saving;
     bool is_over; /* the repair is done, but Raft has not been told yet */
     enum repair_mark_err err;
-    char text[NODE_DETAIL_BYTES]; /* the reason, for on_fatal */
+    struct error text; /* the reason, for on_fatal */
 };
 
 /* This node is the only voter: no other member could restore its data. */
@@ -58,7 +58,7 @@ static void mark_done(struct io_job *job)
     job_end(node);
     bool is_marked = node->repairing->err == REPAIR_MARK_OK;
     node->options.on_fatal(node->options.owner, is_marked ? EXIT_CODE_REPAIR : EXIT_CODE_CORRUPT,
-                           node->repairing->text);
+                           node->repairing->text.message);
 }
 
 static void fail_marked(struct node *node, enum repair_cause cause, const char *what,
@@ -71,8 +71,8 @@ static void fail_marked(struct node *node, enum repair_cause cause, const char *
         return;
     }
     node->has_failed = true; /* stops all output at once, even while the mark is being written */
-    snprintf(node->repairing->text, sizeof node->repairing->text,
-             "%s: %s; this node starts again and gets its data from the others", what, why);
+    error_set(&node->repairing->text,
+              "%s: %s; this node starts again and gets its data from the others", what, why);
     node->repair = (struct repair_mark){ REPAIR_STORE_LOST, cause };
     if (!node->repairing->is_saving)
         job_begin(node, mark_run, mark_done); /* else clear_done does it */

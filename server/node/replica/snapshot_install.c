@@ -38,7 +38,7 @@ struct node_snapshot_install {
     struct kv *kv;
     struct store_state published;
     enum store_err err;
-    char detail[160];
+    struct error detail;
     struct retired retired;
 };
 
@@ -161,8 +161,7 @@ static void switch_run(struct io_job *job)
     install->err = store_switch(node->store_parent);
     if (install->err != STORE_OK)
         return;
-    install->err = store_open(&install->store, &options, &install->published, install->detail,
-                              sizeof install->detail);
+    install->err = store_open(&install->store, &options, &install->published, &install->detail);
     if (install->err != STORE_OK)
         return;
     if (kv_open(&install->kv, install->store, node->options.views_max) != KV_OK)
@@ -257,7 +256,8 @@ static void switch_done(struct io_job *job)
         return;
     }
     if (install->err != STORE_OK || !machine_replace(node)) {
-        const char *why = install->detail[0] ? install->detail : store_strerror(install->err);
+        const char *why =
+            error_is_set(&install->detail) ? install->detail.message : store_strerror(install->err);
         opened_close(install);
         node_fail(node, install->err == STORE_E_NOSPACE ? EXIT_CODE_NO_SPACE : EXIT_CODE_IO,
                   "an installed snapshot cannot be opened", why);
@@ -270,7 +270,7 @@ static void switch_begin(struct node *node)
 {
     struct node_snapshot_install *install = node->snapshot_install;
     install->is_switching = true;
-    install->detail[0] = '\0';
+    error_clear(&install->detail);
     node_job_begin(node, &install->job, switch_run, switch_done);
 }
 

@@ -7,9 +7,9 @@ void node_fail(struct node *node, enum exit_code code, const char *what, const c
     if (node->has_failed)
         return;
     node->has_failed = true;
-    char text[NODE_DETAIL_BYTES];
-    snprintf(text, sizeof text, "%s: %s; this node stops, the others go on", what, why);
-    node->options.on_fatal(node->options.owner, code, text);
+    struct error text;
+    error_set(&text, "%s: %s; this node stops, the others go on", what, why);
+    node->options.on_fatal(node->options.owner, code, text.message);
 }
 
 void node_halt(struct node *node)
@@ -41,10 +41,10 @@ void node_job_begin(struct node *node, struct io_job *job, void (*run)(struct io
     io_offload(node->io, job);
 }
 
-enum exit_code node_detail_set(char *detail, enum exit_code code, const char *what,
+enum exit_code node_detail_set(struct error *detail, enum exit_code code, const char *what,
                                const char *path, const char *why)
 {
-    snprintf(detail, NODE_DETAIL_BYTES, "%.80s %.150s: %.250s", what, path, why);
+    error_set(detail, "%.80s %.150s: %.250s", what, path, why);
     return code;
 }
 

@@ -5,6 +5,7 @@
 #ifndef SERVER_NODE_REPLICA_STATE_H
 #define SERVER_NODE_REPLICA_STATE_H
 
+#include "base/error.h"
 #include "server/machine/machine.h"
 #include "server/node/flow/gate.h"
 #include "server/node/node.h"
@@ -121,7 +122,7 @@ void node_want_turn(struct node *node);
 void node_want_turn_in(struct node *node, uint64_t ms);
 
 /* Writes the line for the operator into `detail`; returns the code. */
-enum exit_code node_detail_set(char *detail, enum exit_code code, const char *what,
+enum exit_code node_detail_set(struct error *detail, enum exit_code code, const char *what,
                                const char *path, const char *why);
 void node_random_fill(struct io *io, uint8_t *bytes, size_t size);
 struct store_options node_store_options(const struct node *node);

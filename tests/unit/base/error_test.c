@@ -30,19 +30,20 @@ Test(error, arguments_may_point_into_the_message)
     cr_assert_str_eq(error.message, "<ab|b><ab");
 }
 
-Test(error, truncation_keeps_characters_whole)
+Test(error, truncation_is_visible_and_keeps_characters_whole)
 {
     struct error error;
     const int length_max = sizeof error.message - 1;
+    error_set(&error, "%*s", length_max, "fits");
+    cr_assert_str_eq(error.message + length_max - 4, "fits");
     for (int space = 0; space <= 4; space++) {
-        error_set(&error, "%*s\xf0\x9f\x98\x80 and more", length_max - space, "");
-        cr_assert_eq((int)strlen(error.message), space < 4 ? length_max - space : length_max);
+        int padding = length_max - 3 - space;
+        error_set(&error, "%*s\xf0\x9f\x98\x80 and more", padding, "");
+        cr_assert_str_eq(error.message + padding, space < 4 ? "..." : "\xf0\x9f\x98\x80...");
     }
-    error_append(&error, "lost");
-    cr_assert_null(strstr(error.message, "l"));
     error_wrap(&error, "x");
     cr_assert_eq(strncmp(error.message, "x: ", 3), 0);
-    cr_assert_eq((int)strlen(error.message), length_max - 1);
+    cr_assert_str_eq(error.message + length_max - 4, " ...");
 }
 
 Test(error, preserves_errno)

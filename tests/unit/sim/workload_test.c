@@ -106,10 +106,10 @@ static enum check_verdict judge_written(const struct run *r, struct check_report
         history_write_edn(workload_history(r->workload), workload_classes(r->workload), file));
     fclose(file);
     struct check_calls calls;
-    char error[CHECK_LOAD_ERROR_BYTES];
+    struct error error;
     struct check_wgl_budget budget = check_wgl_budget_usual();
     cr_assert(check_calls_open(&calls));
-    cr_assert(check_load(&calls, CHECK_TXN, slice_of(text, size), error), "%s", error);
+    cr_assert(check_load(&calls, CHECK_TXN, slice_of(text, size), &error), "%s", error.message);
     enum check_verdict verdict = check_calls_judge(&calls, CHECK_TXN, &budget, report);
     check_calls_close(&calls);
     free(text);

@@ -40,7 +40,8 @@ static bool timeline_search(struct source *s, struct search *search, struct reco
         if (source_replay(s, &plan, on_change, search, &replay, ret_error))
             replay_close(replay);
         else if (s->played.is_broken)
-            fprintf(s->ctl->errors, "Warning: a later deletion may be missing: %s\n", s->detail);
+            fprintf(s->ctl->errors, "Warning: a later deletion may be missing: %s\n",
+                    s->detail.message);
         else
             return false;
         if (!s->played.is_broken && s->played_index < until.index)
@@ -58,17 +59,17 @@ bool before_delete(struct source *s, struct slice key, struct recovery_target *r
     struct search search = { .key = key };
     bool has_timeline = true;
     struct recovery_target until = { .kind = RECOVERY_TARGET_LATEST };
-    if (!plan_check_timeline(&s->catalog, &until, s->detail))
-        return ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", s->detail);
+    if (!plan_check_timeline(&s->catalog, &until, &s->detail))
+        return ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", s->detail.message);
     while (has_timeline && search.revision == 0) {
         if (!timeline_search(s, &search, until, ret_error) ||
             (search.revision == 0 && !source_go_back(s, &until.index, &has_timeline, ret_error)))
             return false;
-        if (s->gap[0] != '\0')
+        if (error_is_set(&s->gap))
             return ctl_fail(ret_error, CTL_EXIT_ERROR,
                             "%s; the last deletion may be among them: use --revision, or search "
                             "only the older timeline with --line %s",
-                            s->gap, s->catalog.timeline.place.name);
+                            s->gap.message, s->catalog.timeline.place.name);
         until.kind = RECOVERY_TARGET_ENTRY;
     }
     if (search.revision == 0)

@@ -122,12 +122,12 @@ static bool run(struct source *s, struct ctl_error *ret_error)
     struct diff d = { .out = ctl->out, .prefix = ctl->args.arguments[2] };
     if (!moments_read(ctl, &from, &to, ret_error))
         return false;
-    if (!plan_make(&s->catalog, &from, &plan, s->detail) ||
-        !plan_make(&s->catalog, &to, &last, s->detail) ||
-        !plan_check_timeline(&s->catalog, &to, s->detail))
-        return ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", s->detail);
+    if (!plan_make(&s->catalog, &from, &plan, &s->detail) ||
+        !plan_make(&s->catalog, &to, &last, &s->detail) ||
+        !plan_check_timeline(&s->catalog, &to, &s->detail))
+        return ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", s->detail.message);
     source_plan_warn(s, &plan);
-    s->catalog.damaged[0] = '\0'; /* said once */
+    error_clear(&s->catalog.damaged); /* said once */
     source_plan_warn(s, &last);
     if (!source_replay(s, &plan, NULL, NULL, &replay, ret_error))
         return false;

@@ -119,8 +119,8 @@ static bool timeline_gather(struct history *h, struct source *s,
                                            .index = base->pos.index };
     struct plan plan;
     if (!plan_make(&s->catalog, recovery_target_follows(since, base) ? since : &first, &plan,
-                   s->detail))
-        return ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", s->detail);
+                   &s->detail))
+        return ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", s->detail.message);
     plan.recovery_target = (struct recovery_target){ .kind = RECOVERY_TARGET_LATEST };
     while (plan.base != NULL && !h->is_full) {
         struct replay *replay;
@@ -134,7 +134,7 @@ static bool timeline_gather(struct history *h, struct source *s,
         }
         if (!s->played.is_broken)
             return false;
-        missing_warn(h, s->detail);
+        missing_warn(h, s->detail.message);
         plan.base = next_base(s);
     }
     return !h->is_full ||
@@ -152,16 +152,16 @@ static bool changes_gather(struct history *h, struct source *s, struct ctl_error
         return false;
     h->last_index = UINT64_MAX;
     if (!plan_check_timeline(
-            &s->catalog, &(struct recovery_target){ .kind = RECOVERY_TARGET_LATEST }, s->detail))
-        missing_warn(h, s->detail);
+            &s->catalog, &(struct recovery_target){ .kind = RECOVERY_TARGET_LATEST }, &s->detail))
+        missing_warn(h, s->detail.message);
     while (has_timeline) {
         if (!timeline_gather(h, s, &since, ret_error))
             return false;
         has_timeline = !recovery_target_follows(&since, &s->catalog.bases[0]);
         if (has_timeline && !source_go_back(s, &h->last_index, &has_timeline, ret_error))
             return false;
-        if (has_timeline && s->gap[0] != '\0')
-            missing_warn(h, s->gap);
+        if (has_timeline && error_is_set(&s->gap))
+            missing_warn(h, s->gap.message);
     }
     if (h->count > 1)
         qsort(h->changes, h->count, sizeof *h->changes, change_compare);
@@ -181,11 +181,11 @@ static bool promotion_find(struct catalog *c, uint64_t *ret_fork_index)
             !catalog_go_back_any(c, ret_fork_index, &found))
             return false;
     if (!found || !timeline.is_failover)
-        return backup_fail(c->detail,
-                           "the cluster in this repository has not taken over from another one");
+        return error_set(c->detail,
+                         "the cluster in this repository has not taken over from another one");
     return c->base_count > 0 ||
-           backup_fail(c->detail, "timeline %s of the old cluster has no readable base backup",
-                       c->timeline.place.name);
+           error_set(c->detail, "timeline %s of the old cluster has no readable base backup",
+                     c->timeline.place.name);
 }
 
 /* The old cluster may have moved on to further timelines, which are not listed. */
@@ -193,18 +193,18 @@ static void continuations_warn(struct history *h, struct source *s)
 {
     const struct timeline_id *old = &s->catalog.timeline.place;
     struct timelines all;
-    if (!timelines_read(&all, s->repository, old->cluster_id, s->detail))
-        missing_warn(h, s->detail);
+    if (!timelines_read(&all, s->repository, old->cluster_id, &s->detail))
+        missing_warn(h, s->detail.message);
     for (size_t i = 0; i < all.count; i++) {
         const struct timeline_record *timeline = &all.items[i].record;
         if (!timeline->continues || timeline->is_failover ||
             strcmp(timeline->parent.text, timeline_id_text(old).text) != 0)
             continue;
-        snprintf(s->detail, sizeof s->detail,
-                 "after entry %" PRIu64 " the old cluster wrote to timeline %s; read it with "
-                 "`holdfastctl blame \"\" --line %s`",
-                 timeline->parent_index, timeline->place.name, timeline->place.name);
-        missing_warn(h, s->detail);
+        error_set(&s->detail,
+                  "after entry %" PRIu64 " the old cluster wrote to timeline %s; read it with "
+                  "`holdfastctl blame \"\" --line %s`",
+                  timeline->parent_index, timeline->place.name, timeline->place.name);
+        missing_warn(h, s->detail.message);
     }
     timelines_done(&all);
 }
@@ -213,7 +213,7 @@ static void continuations_warn(struct history *h, struct source *s)
 static bool lost_gather(struct history *h, struct source *s, struct ctl_error *ret_error)
 {
     if (!promotion_find(&s->catalog, &h->first_index))
-        return ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", s->detail);
+        return ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", s->detail.message);
     continuations_warn(h, s);
     const struct recovery_target fork = { .kind = RECOVERY_TARGET_ENTRY, .index = h->first_index };
     if (!recovery_target_follows(&fork, &s->catalog.bases[0]))

@@ -23,23 +23,23 @@ static const char *text_of(const struct ctl *ctl, enum ctl_flag_id id)
 
 static bool repository_try(const struct ctl *ctl, struct ctl_error *ret_error)
 {
-    char detail[REPOSITORY_DETAIL_BYTES] = "";
+    struct error detail = { 0 };
     struct repository *repository;
     const char *url = text_of(ctl, CTL_FLAG_ARCHIVE_REPOSITORY);
     if (url[0] == '\0')
         return ctl_fail(ret_error, CTL_EXIT_BAD_ARGS,
                         "--repository is missing: a URL such as "
                         "file:///srv/backup or s3://bucket/prefix");
-    if (repository_open(&repository, url, detail) != REPOSITORY_OK)
-        return ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", detail);
-    enum repository_err err = probe_run(repository, detail);
+    if (repository_open(&repository, url, &detail) != REPOSITORY_OK)
+        return ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", detail.message);
+    enum repository_err err = probe_run(repository, &detail);
     if (err == REPOSITORY_OK) {
         fprintf(ctl->out, "The repository keeps what is put there.\n");
         lock_print(repository, ctl->out);
         fputc('\n', ctl->out);
     }
     repository_close(repository);
-    return err == REPOSITORY_OK || ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", detail);
+    return err == REPOSITORY_OK || ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", detail.message);
 }
 
 /* ---- the recovery key ---- */

@@ -45,8 +45,8 @@ static bool prune(struct source *s, const struct retention_rules *rules,
         .first_window_ms = FIRST_WINDOW_MS,
         .is_forced = s->ctl->args.values[CTL_FLAG_BACKUP_FORCE].is_true,
     };
-    return prune_run(&options, ret_result, s->detail) ||
-           ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", s->detail);
+    return prune_run(&options, ret_result, &s->detail) ||
+           ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", s->detail.message);
 }
 
 static bool merge(struct source *s, struct merge_result *ret_result, struct ctl_error *ret_error)
@@ -56,8 +56,8 @@ static bool merge(struct source *s, struct merge_result *ret_result, struct ctl_
                                            .segments_max = MERGE_SEGMENTS };
     *ret_result = (struct merge_result){ .files = 0 };
     return s->ctl->args.values[CTL_FLAG_ARCHIVE_DRY_RUN].is_true ||
-           merge_run(&options, ret_result, s->detail) ||
-           ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", s->detail);
+           merge_run(&options, ret_result, &s->detail) ||
+           ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", s->detail.message);
 }
 
 static void result_print(const struct ctl *ctl, const struct prune_result *result)

@@ -51,8 +51,8 @@ static bool name_take(const struct ctl *ctl, struct restore_point *ret_restore_p
 static bool timeline_check(struct source *s, struct ctl_error *ret_error)
 {
     const struct recovery_target latest = { .kind = RECOVERY_TARGET_LATEST };
-    return plan_check_timeline(&s->catalog, &latest, s->detail) ||
-           ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", s->detail);
+    return plan_check_timeline(&s->catalog, &latest, &s->detail) ||
+           ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", s->detail.message);
 }
 
 static bool fail_taken(const struct restore_point *restore_point, struct ctl_error *ret_error)
@@ -95,12 +95,12 @@ static bool recovery_target_take(const struct source *s, struct restore_point *r
 static bool restore_point(struct source *s, const struct restore_point *restore_point,
                           struct ctl_error *ret_error)
 {
-    char why[STORED_DETAIL_BYTES];
+    struct error why;
     enum stored_err err =
-        restore_point_put(s->repository, &s->catalog.timeline.place, restore_point, why);
+        restore_point_put(s->repository, &s->catalog.timeline.place, restore_point, &why);
     if (err == STORED_DAMAGED)
         return fail_taken(restore_point, ret_error);
-    return err == STORED_OK || ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", why);
+    return err == STORED_OK || ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", why.message);
 }
 
 enum ctl_exit ctl_backup_restore_point_run(struct ctl *ctl)

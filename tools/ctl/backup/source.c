@@ -35,14 +35,14 @@ struct directory_options source_directory(const struct ctl *ctl, struct loop *lo
 
 static bool fail(const struct source *s, struct ctl_error *ret_error)
 {
-    return ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", s->detail);
+    return ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", s->detail.message);
 }
 
 static bool loop_begin(struct source *s, struct ctl_error *ret_error)
 {
     const struct loop_options options = loop_options_offline(PLAY_HANDLES_MAX);
-    return loop_open(&s->loop, &options, s->detail, sizeof s->detail) == LOOP_OK ||
-           ctl_fail(ret_error, CTL_EXIT_ERROR, "cannot make an event loop: %s", s->detail);
+    return loop_open(&s->loop, &options, &s->detail) == LOOP_OK ||
+           ctl_fail(ret_error, CTL_EXIT_ERROR, "cannot make an event loop: %s", s->detail.message);
 }
 
 bool source_open(struct source *s, struct ctl *ctl, struct ctl_error *ret_error)
@@ -57,27 +57,27 @@ bool source_open(struct source *s, struct ctl *ctl, struct ctl_error *ret_error)
     if (!loop_begin(s, ret_error))
         return false;
     const char *keys = source_text(ctl, CTL_FLAG_BACKUP_KEYS);
-    if ((keys[0] != '\0' && !keys_read(&s->keys, keys, s->detail)) ||
-        !worker_pool_handles_open(s->handles, url, keys[0] != '\0' ? &s->keys : NULL, s->detail))
+    if ((keys[0] != '\0' && !keys_read(&s->keys, keys, &s->detail)) ||
+        !worker_pool_handles_open(s->handles, url, keys[0] != '\0' ? &s->keys : NULL, &s->detail))
         return fail(s, ret_error);
     s->repository = s->handles[0];
     if (!ctl->args.values[CTL_FLAG_BACKUP_UNVERIFIED].is_true &&
-        !trust_check(s->repository, s->detail))
+        !trust_check(s->repository, &s->detail))
         return fail(s, ret_error);
     if (!keys_can_verify(&s->keys))
         fputs("Warning: signatures are not checked: anyone who can write to the repository may "
               "have forged this backup\n",
               ctl->errors);
     return catalog_open(&s->catalog, s->repository, source_text(ctl, CTL_FLAG_ARCHIVE_CLUSTER),
-                        source_text(ctl, CTL_FLAG_ARCHIVE_TIMELINE), s->detail) ||
+                        source_text(ctl, CTL_FLAG_ARCHIVE_TIMELINE), &s->detail) ||
            fail(s, ret_error);
 }
 
 static void fallback_tell(struct source *s)
 {
-    if (s->catalog.fallback[0] != '\0')
-        fprintf(s->ctl->errors, "Warning: %s\n", s->catalog.fallback);
-    s->catalog.fallback[0] = '\0';
+    if (error_is_set(&s->catalog.fallback))
+        fprintf(s->ctl->errors, "Warning: %s\n", s->catalog.fallback.message);
+    error_clear(&s->catalog.fallback);
 }
 
 void source_close(struct source *s)
@@ -99,7 +99,7 @@ static int64_t revision_at(struct source *s, uint64_t index)
     struct plan plan;
     struct replay *replay;
     struct ctl_error error;
-    if (!plan_make(&s->catalog, &recovery_target, &plan, s->detail) ||
+    if (!plan_make(&s->catalog, &recovery_target, &plan, &s->detail) ||
         !source_replay(s, &plan, NULL, NULL, &replay, &error))
         return 0;
     int64_t revision = replay_state(replay)->revision;
@@ -112,7 +112,7 @@ bool source_go_back(struct source *s, uint64_t *ret_index, bool *ret_found,
 {
     const struct base first = s->catalog.bases[0];
     fallback_tell(s);
-    s->gap[0] = '\0';
+    error_clear(&s->gap);
     if (!catalog_go_back(&s->catalog, ret_index, ret_found))
         return fail(s, ret_error);
     if (!*ret_found || first.pos.index <= *ret_index)
@@ -121,14 +121,16 @@ bool source_go_back(struct source *s, uint64_t *ret_index, bool *ret_found,
      */
     int64_t revision = revision_at(s, *ret_index);
     if (revision == 0)
-        snprintf(s->gap, sizeof s->gap,
-                 "cannot read the changes that precede revision %" PRId64 " of timeline %s: %.600s",
-                 first.revision, first.timeline.name, s->detail);
+        error_set(&s->gap,
+                  "cannot read the changes that precede revision %" PRId64
+                  " of timeline %s: %.600s",
+                  first.revision, first.timeline.name, s->detail.message);
     else if ((first.revision - revision) % (int64_t)RESTORE_BUMP_REVISIONS != 0)
-        snprintf(s->gap, sizeof s->gap,
-                 "cannot read revisions %" PRId64 " to %" PRId64
-                 ", between timeline %s and the first base backup of timeline %s",
-                 revision + 1, first.revision, s->catalog.timeline.place.name, first.timeline.name);
+        error_set(&s->gap,
+                  "cannot read revisions %" PRId64 " to %" PRId64
+                  ", between timeline %s and the first base backup of timeline %s",
+                  revision + 1, first.revision, s->catalog.timeline.place.name,
+                  first.timeline.name);
     return true;
 }
 
@@ -165,9 +167,9 @@ uint64_t source_now_ms(void)
 bool source_recovery_target(const char *text, struct recovery_target *ret_target,
                             struct ctl_error *ret_error)
 {
-    char detail[BACKUP_DETAIL_BYTES];
-    return recovery_target_parse(text, source_now_ms(), ret_target, detail) ||
-           ctl_fail(ret_error, CTL_EXIT_BAD_ARGS, "%s", detail);
+    struct error detail;
+    return recovery_target_parse(text, source_now_ms(), ret_target, &detail) ||
+           ctl_fail(ret_error, CTL_EXIT_BAD_ARGS, "%s", detail.message);
 }
 
 static void on_warning(void *owner, const char *text)
@@ -245,7 +247,7 @@ bool source_play_on(struct source *s, struct replay *replay,
         .on_change = listen != NULL ? on_change : NULL,
         .owner = &listener,
     };
-    bool ok = play_log(replay, &options, &s->played, s->detail);
+    bool ok = play_log(replay, &options, &s->played, &s->detail);
     s->played_index = replay_state(replay)->applied.index;
     ctl_progress_end(&s->progress);
     return ok || fail(s, ret_error);
@@ -272,7 +274,7 @@ bool source_replay(struct source *s, const struct plan *plan, play_change_fn *li
                                        .recovery_target = plan->recovery_target };
     struct replay *replay;
     s->log_bytes = plan->log_bytes;
-    if (!fallback_open(&replay, &options, &play, s->detail)) {
+    if (!fallback_open(&replay, &options, &play, &s->detail)) {
         ctl_progress_end(&s->progress);
         return fail(s, ret_error);
     }

@@ -7,6 +7,7 @@
 #ifndef TOOLS_CTL_BACKUP_SOURCE_H
 #define TOOLS_CTL_BACKUP_SOURCE_H
 
+#include "base/error.h"
 #include "server/backup/restore/directory.h"
 #include "server/backup/restore/play.h"
 #include "server/backup/restore/worker_pool.h"
@@ -28,8 +29,8 @@ struct source {
     struct play_result played;       /* by the last replay */
     uint64_t played_index;           /* up to this entry */
     char scratch[SOURCE_PATH_BYTES]; /* a directory for replayed states; "": not made */
-    char gap[BACKUP_DETAIL_BYTES];   /* the changes that source_go_back skipped; "": none */
-    char detail[BACKUP_DETAIL_BYTES];
+    struct error gap;                /* the changes that source_go_back skipped; "": none */
+    struct error detail;
 };
 
 /* All handles of the repository. */

@@ -22,11 +22,11 @@ static bool name_files(const char *dir, const char *name, size_t name_size, stru
 }
 
 /* An existing authority signs further certificates. */
-static bool ca_make(const char *dir, struct files *ret_files, char *detail)
+static bool ca_make(const char *dir, struct files *ret_files, struct error *detail)
 {
     name_files(dir, "ca", 2, ret_files);
     if (mkdir(dir, 0700) != 0 && errno != EEXIST) {
-        snprintf(detail, TLS_DETAIL_BYTES, "cannot make %.300s: %s", dir, strerror(errno));
+        error_set(detail, "cannot make %.300s: %s", dir, strerror(errno));
         return false;
     }
     if (access(ret_files->cert, F_OK) == 0)
@@ -42,7 +42,8 @@ static bool ca_make(const char *dir, struct files *ret_files, char *detail)
 }
 
 /* `of`: NAME=HOST,HOST for a member, NAME for a client. */
-static bool signed_make(const char *dir, const struct files *ca, const char *of, char *detail)
+static bool signed_make(const char *dir, const struct files *ca, const char *of,
+                        struct error *detail)
 {
     char hosts_text[PATH_BYTES] = "";
     const char *hosts[HOSTS_MAX];
@@ -59,7 +60,7 @@ static bool signed_make(const char *dir, const struct files *ca, const char *of,
         .ca_key_file = ca->key,
     };
     if (!name_files(dir, of, name_size, &files) || name_size >= sizeof name) {
-        snprintf(detail, TLS_DETAIL_BYTES, "\"%.100s\" is neither NAME=HOST,HOST nor NAME", of);
+        error_set(detail, "\"%.100s\" is neither NAME=HOST,HOST nor NAME", of);
         return false;
     }
     snprintf(name, sizeof name, "%.*s", (int)name_size, of);
@@ -68,7 +69,7 @@ static bool signed_make(const char *dir, const struct files *ca, const char *of,
     char *rest = hosts_text;
     for (char *host; (host = strsep(&rest, ","));) {
         if (wanted.host_count == HOSTS_MAX) {
-            snprintf(detail, TLS_DETAIL_BYTES, "%s has more than %d hosts", name, HOSTS_MAX);
+            error_set(detail, "%s has more than %d hosts", name, HOSTS_MAX);
             return false;
         }
         if (host[0] != '\0')
@@ -84,15 +85,15 @@ enum ctl_exit ctl_certs_run(struct ctl *ctl)
 {
     struct ctl_error error;
     struct files ca;
-    char detail[TLS_DETAIL_BYTES] = "it takes a directory, and NAME=HOST,HOST for each member or "
-                                    "NAME for each client";
+    struct error detail = { "it takes a directory, and NAME=HOST,HOST for each member or "
+                            "NAME for each client" };
     size_t count = ctl->args.argument_count;
     const char *dir = count > 0 ? ctl_argument(ctl, 0) : "";
-    bool is_good = count > 1 && ca_make(dir, &ca, detail);
+    bool is_good = count > 1 && ca_make(dir, &ca, &detail);
     for (size_t i = 1; i < count && is_good; i++)
-        is_good = signed_make(dir, &ca, ctl_argument(ctl, i), detail);
+        is_good = signed_make(dir, &ca, ctl_argument(ctl, i), &detail);
     if (!is_good) {
-        ctl_fail(&error, CTL_EXIT_BAD_ARGS, "certs: %s", detail);
+        ctl_fail(&error, CTL_EXIT_BAD_ARGS, "certs: %s", detail.message);
         return ctl_report(ctl, &error);
     }
     printf("%s signs them: it is the trusted CA of members and clients. Keep %s elsewhere.\n",

@@ -20,16 +20,17 @@ static bool loop_make(struct loop **ret_loop, struct ctl_error *ret_error)
     };
     for (size_t lane = 0; lane < IO_LANE_COUNT; lane++)
         options.thread_counts[lane] = 1;
-    char detail[256] = "";
-    enum loop_err err = loop_open(ret_loop, &options, detail, sizeof detail);
-    return err == LOOP_OK || ctl_fail(ret_error, CTL_EXIT_IO, "%s: %s", loop_strerror(err), detail);
+    struct error detail = { 0 };
+    enum loop_err err = loop_open(ret_loop, &options, &detail);
+    return err == LOOP_OK ||
+           ctl_fail(ret_error, CTL_EXIT_IO, "%s: %s", loop_strerror(err), detail.message);
 }
 
 static void print_survey(const struct survey *s)
 {
     printf("%s\n", s->dir);
-    if (s->why[0] != '\0') {
-        printf("    cannot be used: %s\n", s->why);
+    if (error_is_set(&s->why)) {
+        printf("    cannot be used: %s\n", s->why.message);
         return;
     }
     const struct membership_member *self = membership_by_id(&s->members, s->member_id);
@@ -90,7 +91,7 @@ static bool plan_choose(const struct survey *all, size_t count, struct ctl_error
             return ctl_fail(ret_error, CTL_EXIT_ERROR,
                             "there is no plan until %s can be read: it may have the newest writes",
                             all[i].dir);
-        usable += all[i].why[0] == '\0';
+        usable += !error_is_set(&all[i].why);
     }
     const struct survey *best = survey_best(all, count, &is_mixed);
     if (!best)
@@ -113,9 +114,9 @@ enum ctl_exit ctl_recover_plan_run(struct ctl *ctl)
     }
     const char *key = (const char *)ctl->args.values[CTL_FLAG_ENCRYPTION_KEY].text.data;
     struct keyring_owner owner = { 0 };
-    char detail[KEYRING_OWNER_DETAIL_BYTES];
-    if (key[0] != '\0' && !keyring_owner_read(key, &owner, detail)) {
-        ctl_fail(&error, CTL_EXIT_BAD_ARGS, "%s", detail);
+    struct error detail;
+    if (key[0] != '\0' && !keyring_owner_read(key, &owner, &detail)) {
+        ctl_fail(&error, CTL_EXIT_BAD_ARGS, "%s", detail.message);
         return ctl_report(ctl, &error);
     }
     struct survey *all = calloc(count, sizeof *all);

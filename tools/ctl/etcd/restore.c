@@ -38,7 +38,7 @@ static bool restore(const struct ctl *ctl, struct loop *loop, struct restore_res
                     const char *data_dir, struct ctl_error *ret_error)
 {
     struct ctl_progress progress;
-    char detail[BACKUP_DETAIL_BYTES] = "";
+    struct error detail = { 0 };
     struct restore_options options = {
         .directory = source_directory(ctl, loop, data_dir),
         .source = ctl_argument(ctl, 0),
@@ -49,16 +49,16 @@ static bool restore(const struct ctl *ctl, struct loop *loop, struct restore_res
     if (!bump_choose(ctl, &options.bump_revisions, ret_error))
         return false;
     ctl_progress_init(&progress);
-    bool ok = restore_run(&options, ret_result, detail);
+    bool ok = restore_run(&options, ret_result, &detail);
     ctl_progress_end(&progress);
-    return ok || ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", detail);
+    return ok || ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", detail.message);
 }
 
 enum ctl_exit ctl_snapshot_restore_run(struct ctl *ctl)
 {
     struct ctl_error error;
     char data_dir[PATH_BYTES_MAX];
-    char detail[256] = "";
+    struct error detail = { 0 };
     const struct loop_options options = loop_options_offline(1);
     const char *given = source_text(ctl, CTL_FLAG_RESTORE_DATA_DIR);
     int size = given[0] != '\0' ? snprintf(data_dir, sizeof data_dir, "%s", given)
@@ -70,8 +70,8 @@ enum ctl_exit ctl_snapshot_restore_run(struct ctl *ctl)
     if (ok && ctl->args.argument_count != 1)
         ok = ctl_fail(&error, CTL_EXIT_BAD_ARGS, "snapshot restore requires exactly one argument");
     struct loop *loop = NULL;
-    if (ok && loop_open(&loop, &options, detail, sizeof detail) != LOOP_OK)
-        ok = ctl_fail(&error, CTL_EXIT_ERROR, "cannot make an event loop: %s", detail);
+    if (ok && loop_open(&loop, &options, &detail) != LOOP_OK)
+        ok = ctl_fail(&error, CTL_EXIT_ERROR, "cannot make an event loop: %s", detail.message);
     struct restore_result result;
     ok = ok && restore(ctl, loop, &result, data_dir, &error);
     if (loop != NULL)

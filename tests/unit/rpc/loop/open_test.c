@@ -34,9 +34,9 @@ Test(loop_open, names_the_option_that_is_out_of_bounds)
         uint32_t before = *cases[i].knob;
         *cases[i].knob = cases[i].bad;
         struct loop *l = NULL;
-        char detail[64];
-        cr_expect_eq(loop_open(&l, &good, detail, sizeof detail), LOOP_E_OPTIONS, "%zu", i);
-        cr_expect_str_eq(detail, cases[i].option);
+        struct error detail;
+        cr_expect_eq(loop_open(&l, &good, &detail), LOOP_E_OPTIONS, "%zu", i);
+        cr_expect_str_eq(detail.message, cases[i].option);
         cr_expect_null(l);
         *cases[i].knob = before;
     }
@@ -62,10 +62,10 @@ static void expect_detail(int error, enum loop_err expected, const char *part)
     struct loop_options options = loop_fixture_options();
     options.engine = LOOP_ENGINE_IO_URING;
     struct loop *l = NULL;
-    char detail[256];
-    cr_expect_eq(loop_open(&l, &options, detail, sizeof detail), expected);
+    struct error detail;
+    cr_expect_eq(loop_open(&l, &options, &detail), expected);
     cr_expect_null(l);
-    cr_expect(strstr(detail, part), "%s", detail);
+    cr_expect(strstr(detail.message, part), "%s", detail.message);
 }
 
 Test(loop_open, says_that_the_kernel_has_no_io_uring)
@@ -95,10 +95,10 @@ Test(loop_open, epoll_stands_in_and_says_why)
     struct loop_options options = loop_fixture_options();
     options.engine = LOOP_ENGINE_AUTO;
     struct loop *l = NULL;
-    char detail[256];
-    cr_assert_eq(loop_open(&l, &options, detail, sizeof detail), LOOP_OK);
+    struct error detail;
+    cr_assert_eq(loop_open(&l, &options, &detail), LOOP_OK);
     cr_expect_str_eq(loop_engine_name(l), "epoll");
-    cr_expect(strstr(detail, "io_uring is disabled"), "%s", detail);
+    cr_expect(strstr(detail.message, "io_uring is disabled"), "%s", detail.message);
     loop_close(l);
 }
 
@@ -108,10 +108,10 @@ Test(loop_open, io_uring_goes_first)
     struct loop_options options = loop_fixture_options();
     options.engine = LOOP_ENGINE_AUTO;
     struct loop *l = NULL;
-    char detail[256];
-    cr_assert_eq(loop_open(&l, &options, detail, sizeof detail), LOOP_OK);
+    struct error detail;
+    cr_assert_eq(loop_open(&l, &options, &detail), LOOP_OK);
     cr_expect_str_eq(loop_engine_name(l), "io_uring");
-    cr_expect_str_eq(detail, "");
+    cr_expect_str_eq(detail.message, "");
     loop_close(l);
 }
 

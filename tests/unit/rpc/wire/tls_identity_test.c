@@ -60,9 +60,9 @@ static X509 *cert_of(const char *name, X509 *issuer, long life_s)
 
 static void server_open(void)
 {
-    char detail[TLS_DETAIL_BYTES];
+    struct error detail;
     tls_close(server);
-    cr_assert(tls_open(&server, loop_io(loop), &settings, detail), "%s", detail);
+    cr_assert(tls_open(&server, loop_io(loop), &settings, &detail), "%s", detail.message);
 }
 
 static void begin(void)

@@ -20,8 +20,8 @@ static void on_closed(void *owner)
 
 static void open_audit(void)
 {
-    char detail[AUDIT_DETAIL_BYTES];
-    cr_assert(audit_open(&audit, &options, detail), "%s", detail);
+    struct error detail;
+    cr_assert(audit_open(&audit, &options, &detail), "%s", detail.message);
 }
 
 static void close_audit(void)

@@ -504,9 +504,9 @@ static void expect_seen(void)
 
 static void expect_flushed(void)
 {
-    char why[COUNTS_CHECK_WHY_BYTES];
+    struct error why;
     uint64_t index = store_published(rig.store.store)->applied.index;
-    cr_assert(counts_are_right(rig.store.store, why), "%s", why);
+    cr_assert(counts_are_right(rig.store.store, &why), "%s", why.message);
     if (index > 0) {
         struct machine_state state = machine_state_of(store_published(rig.store.store));
         cr_assert_eq(machine_state_hash(&state), entries[index].hash);

@@ -11,8 +11,8 @@ static struct membership parsed(const char *text, const char *token)
 {
     struct membership m;
     membership_init(&m);
-    char why[MEMBERSHIP_WHY_BYTES];
-    cr_assert_eq(membership_parse_initial(&m, text, token, why), MEMBERSHIP_OK, "%s", why);
+    struct error why;
+    cr_assert_eq(membership_parse_initial(&m, text, token, &why), MEMBERSHIP_OK, "%s", why.message);
     return m;
 }
 
@@ -58,17 +58,18 @@ Test(membership, bad_initial_clusters_are_refused)
     for (size_t i = 0; i < sizeof bad_texts / sizeof bad_texts[0]; i++) {
         struct membership m;
         membership_init(&m);
-        char why[MEMBERSHIP_WHY_BYTES];
-        cr_assert_eq(membership_parse_initial(&m, bad_texts[i].text, "t", why), bad_texts[i].err,
+        struct error why;
+        cr_assert_eq(membership_parse_initial(&m, bad_texts[i].text, "t", &why), bad_texts[i].err,
                      "%s", bad_texts[i].text);
-        cr_assert_eq(strncmp(why, bad_texts[i].why, strlen(bad_texts[i].why)), 0, "%s", why);
+        cr_assert_eq(strncmp(why.message, bad_texts[i].why, strlen(bad_texts[i].why)), 0, "%s",
+                     why.message);
         cr_assert_eq(m.member_count, 0);
         membership_done(&m);
     }
 }
 
 /* count members "n0=http://h0:1,..." or count URLs of one. */
-static enum membership_err parse_many(uint32_t count, bool one_name, char why[MEMBERSHIP_WHY_BYTES])
+static enum membership_err parse_many(uint32_t count, bool one_name, struct error *why)
 {
     char text[4096] = "";
     size_t size = 0;
@@ -84,19 +85,19 @@ static enum membership_err parse_many(uint32_t count, bool one_name, char why[ME
 
 Test(membership, the_caps_are_kept)
 {
-    char why[MEMBERSHIP_WHY_BYTES];
-    cr_assert_eq(parse_many(RAFT_MEMBERS_MAX, false, why), MEMBERSHIP_OK);
-    cr_assert_eq(parse_many(RAFT_MEMBERS_MAX + 1, false, why), MEMBERSHIP_E_BOUNDS);
-    cr_assert_str_eq(why, "more than 16 members in the initial cluster");
-    cr_assert_eq(parse_many(MEMBERSHIP_URLS_MAX, true, why), MEMBERSHIP_OK);
-    cr_assert_eq(parse_many(MEMBERSHIP_URLS_MAX + 1, true, why), MEMBERSHIP_E_BOUNDS);
-    cr_assert_str_eq(why, "more than 16 URLs for one member");
+    struct error why;
+    cr_assert_eq(parse_many(RAFT_MEMBERS_MAX, false, &why), MEMBERSHIP_OK);
+    cr_assert_eq(parse_many(RAFT_MEMBERS_MAX + 1, false, &why), MEMBERSHIP_E_BOUNDS);
+    cr_assert_str_eq(why.message, "more than 16 members in the initial cluster");
+    cr_assert_eq(parse_many(MEMBERSHIP_URLS_MAX, true, &why), MEMBERSHIP_OK);
+    cr_assert_eq(parse_many(MEMBERSHIP_URLS_MAX + 1, true, &why), MEMBERSHIP_E_BOUNDS);
+    cr_assert_str_eq(why.message, "more than 16 URLs for one member");
     char name[MEMBERSHIP_NAME_BYTES_MAX + 2 + 16];
     memset(name, 'n', MEMBERSHIP_NAME_BYTES_MAX + 1);
     memcpy(name + MEMBERSHIP_NAME_BYTES_MAX + 1, "=http://a:1", 12);
     struct membership m;
     membership_init(&m);
-    cr_assert_eq(membership_parse_initial(&m, name, "t", why), MEMBERSHIP_E_BOUNDS);
+    cr_assert_eq(membership_parse_initial(&m, name, "t", &why), MEMBERSHIP_E_BOUNDS);
     membership_done(&m);
 }
 
@@ -164,10 +165,11 @@ Test(membership, our_own_urls_are_compared_as_etcd_does)
     struct membership m =
         parsed("n1=http://127.0.0.1:1,n1=http://127.0.0.1:2,n2=http://127.0.0.1:3", "t");
     for (size_t i = 0; i < sizeof own_rows / sizeof own_rows[0]; i++) {
-        char why[MEMBERSHIP_WHY_BYTES];
-        cr_assert_eq(membership_check_own(&m, own_rows[i].name, own_rows[i].advertised, why),
-                     own_rows[i].err, "row %zu: %s", i, why);
-        cr_assert_eq(strncmp(why, own_rows[i].why, strlen(own_rows[i].why)), 0, "%s", why);
+        struct error why;
+        cr_assert_eq(membership_check_own(&m, own_rows[i].name, own_rows[i].advertised, &why),
+                     own_rows[i].err, "row %zu: %s", i, why.message);
+        cr_assert_eq(strncmp(why.message, own_rows[i].why, strlen(own_rows[i].why)), 0, "%s",
+                     why.message);
     }
     membership_done(&m);
 }

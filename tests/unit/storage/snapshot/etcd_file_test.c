@@ -67,7 +67,8 @@ static void rows_expect(struct etcd_file *file)
     bool found;
     cr_assert_eq(etcd_walk_open(&walk, file), BOLT_OK);
     for (size_t i = 0; i < ROW_COUNT; i++) {
-        cr_assert_eq(etcd_walk_next(&walk, &record, &found), BOLT_OK, "%s", file->bolt.detail);
+        cr_assert_eq(etcd_walk_next(&walk, &record, &found), BOLT_OK, "%s",
+                     file->bolt.detail.message);
         cr_assert(found);
         cr_assert(slice_equal(record.key, slice_of_text(rows[i].key)));
         cr_assert_eq(record.tombstone, rows[i].value == NULL);
@@ -101,10 +102,11 @@ Test(etcd_file, reads_what_each_version_writes)
     };
     for (size_t i = 0; i < sizeof files / sizeof files[0]; i++) {
         uint64_t size = fixture_load(files[i].path);
-        char detail[SEAL_DETAIL_BYTES];
-        cr_assert_eq(seal_check(io, fd, size, NULL, NULL, detail), SEAL_WHOLE, "%s", detail);
+        struct error detail;
+        cr_assert_eq(seal_check(io, fd, size, NULL, NULL, &detail), SEAL_WHOLE, "%s",
+                     detail.message);
         struct etcd_file file;
-        cr_assert_eq(etcd_file_open(&file, io, fd), BOLT_OK, "%s", file.bolt.detail);
+        cr_assert_eq(etcd_file_open(&file, io, fd), BOLT_OK, "%s", file.bolt.detail.message);
         cr_assert_eq(file.compact_revision, 7);
         cr_assert_eq(file.compacted_revision, 7);
         cr_assert_gt(file.applied_index, 12);
@@ -176,8 +178,8 @@ Test(etcd_file, slow_survives_any_flipped_bit)
         uint8_t mask = (uint8_t)(1u << prng_below(&chance, 8));
         fake_disk_flip(fake_io_disk(fake), "db", at, mask);
         file_read();
-        char detail[SEAL_DETAIL_BYTES];
-        cr_assert_eq(seal_check(io, fd, size, NULL, NULL, detail), SEAL_DAMAGED);
+        struct error detail;
+        cr_assert_eq(seal_check(io, fd, size, NULL, NULL, &detail), SEAL_DAMAGED);
         fake_disk_flip(fake_io_disk(fake), "db", at, mask);
     }
 }

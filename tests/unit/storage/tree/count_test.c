@@ -181,8 +181,8 @@ static void flush(int64_t compact_revision)
     cr_assert_eq(store_rig_flush(&rig, &f), STORE_OK);
     memtable_unref(memtable);
     memtable = memtable_new(hash_seed_fixed(1));
-    char why[COUNTS_CHECK_WHY_BYTES];
-    cr_assert(counts_are_right(rig.store, why), "at %ld: %s", revision, why);
+    struct error why;
+    cr_assert(counts_are_right(rig.store, &why), "at %ld: %s", revision, why.message);
 }
 
 static uint64_t count_between(size_t from, size_t to)
@@ -262,8 +262,8 @@ static void random_flushes(int flushes)
 Test(count_tree, slow_counts_what_lives_whatever_is_flushed)
 {
     cr_assert_eq(store_rig_open(&rig), STORE_OK);
-    char why[COUNTS_CHECK_WHY_BYTES];
-    cr_assert(counts_are_right(rig.store, why), "%s", why);
+    struct error why;
+    cr_assert(counts_are_right(rig.store, &why), "%s", why.message);
     counts_check(20);
     random_flushes(40);
 }
@@ -346,8 +346,8 @@ Test(count_tree, is_made_for_an_older_store)
         make_old(format, round % 2 == 1);
         store_rig_reopen(&rig);
         cr_assert_eq(store_format_found(rig.store), format);
-        char why[COUNTS_CHECK_WHY_BYTES];
-        cr_assert(counts_are_right(rig.store, why), "%s", why);
+        struct error why;
+        cr_assert(counts_are_right(rig.store, &why), "%s", why.message);
         counts_check(100);
         store_rig_reopen(&rig);
         cr_assert_eq(store_format_found(rig.store), store_format_newest());
@@ -400,7 +400,7 @@ static void seed_forget(void)
 
 Test(count_tree, keeps_its_seed_unless_an_upgrade_was_interrupted)
 {
-    char why[COUNTS_CHECK_WHY_BYTES];
+    struct error why;
     cr_assert_eq(store_rig_open(&rig), STORE_OK);
     random_flushes(2);
     randomness_change();
@@ -409,7 +409,7 @@ Test(count_tree, keeps_its_seed_unless_an_upgrade_was_interrupted)
     seed_forget();
     store_rig_reopen(&rig);
     cr_assert_neq(store_handles(rig.store).count_seed.k0, seed.k0);
-    cr_assert(counts_are_right(rig.store, why), "%s", why);
+    cr_assert(counts_are_right(rig.store, &why), "%s", why.message);
     counts_check(100);
     random_flushes(2);
 }

@@ -41,11 +41,11 @@ Test(check_edn, atoms)
     };
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         const struct edn *e = first(rows[i].text);
-        cr_assert(e, "%s: %s", rows[i].text, reader.error);
+        cr_assert(e, "%s: %s", rows[i].text, reader.error.message);
         cr_assert_eq(e->kind, rows[i].kind, "%s", rows[i].text);
         cr_assert_eq(e->integer, rows[i].integer, "%s", rows[i].text);
         cr_assert_null(edn_next(&reader));
-        cr_assert_str_empty(reader.error);
+        cr_assert_str_empty(reader.error.message);
         edn_close(&reader);
     }
 }
@@ -53,7 +53,7 @@ Test(check_edn, atoms)
 static void expect_history(const char *text)
 {
     const struct edn *e = first(text);
-    cr_assert(e, "%s", reader.error);
+    cr_assert(e, "%s", reader.error.message);
     cr_assert(edn_is_keyword(edn_get(e, "type"), "ok"));
     cr_assert_null(edn_get(e, "absent"));
     const struct edn *value = edn_get(e, "value");
@@ -63,11 +63,11 @@ static void expect_history(const char *text)
     cr_assert_eq(edn_child(edn_child(value, 1), 1)->integer, 3);
     cr_assert_null(edn_child(value, 2));
     e = edn_next(&reader);
-    cr_assert(e, "%s", reader.error);
+    cr_assert(e, "%s", reader.error.message);
     cr_assert_eq(edn_get(e, "process")->integer, 2);
     cr_assert_eq(edn_line(&reader, e), 2);
     cr_assert_null(edn_next(&reader));
-    cr_assert_str_empty(reader.error);
+    cr_assert_str_empty(reader.error.message);
     edn_close(&reader);
 }
 
@@ -83,7 +83,7 @@ Test(check_edn, empty)
     static const char *const rows[] = { "", " ; nothing", "[]", " ( ) ", "#_ 1" };
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         cr_assert_null(first(rows[i]), "%s", rows[i]);
-        cr_assert_str_empty(reader.error, "%s", rows[i]);
+        cr_assert_str_empty(reader.error.message, "%s", rows[i]);
         edn_close(&reader);
     }
 }
@@ -104,7 +104,7 @@ Test(check_edn, errors_say_where)
         const struct edn *e = first(rows[i].text);
         while (e)
             e = edn_next(&reader);
-        cr_assert_str_eq(reader.error, rows[i].error, "%s", rows[i].text);
+        cr_assert_str_eq(reader.error.message, rows[i].error, "%s", rows[i].text);
         cr_assert_null(edn_next(&reader), "after an error there is nothing");
         edn_close(&reader);
     }

@@ -21,10 +21,10 @@ static enum check_verdict judge(enum check_model_kind kind, const char *const *e
         cr_assert_lt(size, sizeof text);
     }
     struct check_calls calls;
-    char error[CHECK_LOAD_ERROR_BYTES];
+    struct error error;
     struct check_wgl_budget budget = check_wgl_budget_usual();
     cr_assert(check_calls_open(&calls));
-    cr_assert(check_load(&calls, kind, slice_of(text, size), error), "%s", error);
+    cr_assert(check_load(&calls, kind, slice_of(text, size), &error), "%s", error.message);
     enum check_verdict verdict = check_calls_judge(&calls, kind, &budget, &report);
     check_calls_close(&calls);
     return verdict;
@@ -243,11 +243,13 @@ static size_t unanswered_writes(char *text, size_t room, bool mention)
 Test(check_load, writes_that_nobody_has_found_cost_no_steps)
 {
     struct check_calls calls;
-    char text[1 << 15], error[CHECK_LOAD_ERROR_BYTES];
+    char text[1 << 15];
+    struct error error;
     size_t size = unanswered_writes(text, sizeof text, false);
     const struct check_wgl_budget budget = { .steps_max = 1000, .memory_bytes = 64 << 20 };
     cr_assert(check_calls_open(&calls));
-    cr_assert(check_load(&calls, CHECK_CAS_REGISTER, slice_of(text, size), error), "%s", error);
+    cr_assert(check_load(&calls, CHECK_CAS_REGISTER, slice_of(text, size), &error), "%s",
+              error.message);
     cr_assert_eq(check_calls_judge(&calls, CHECK_CAS_REGISTER, &budget, &report), CHECK_INVALID);
     check_calls_close(&calls);
 }
@@ -255,7 +257,8 @@ Test(check_load, writes_that_nobody_has_found_cost_no_steps)
 Test(check_load, budget_is_kept)
 {
     struct check_calls calls;
-    char text[1 << 15], error[CHECK_LOAD_ERROR_BYTES];
+    char text[1 << 15];
+    struct error error;
     size_t size = unanswered_writes(text, sizeof text, true);
     static const struct check_wgl_budget budgets[] = {
         { .steps_max = 1000, .memory_bytes = 64 << 20 },
@@ -263,7 +266,8 @@ Test(check_load, budget_is_kept)
     };
     for (size_t i = 0; i < 2; i++) {
         cr_assert(check_calls_open(&calls));
-        cr_assert(check_load(&calls, CHECK_CAS_REGISTER, slice_of(text, size), error), "%s", error);
+        cr_assert(check_load(&calls, CHECK_CAS_REGISTER, slice_of(text, size), &error), "%s",
+                  error.message);
         cr_assert_eq(check_calls_judge(&calls, CHECK_CAS_REGISTER, &budgets[i], &report),
                      CHECK_UNKNOWN);
         cr_assert_str_eq(report.rule, "budget exceeded");
@@ -313,11 +317,11 @@ Test(check_load, errors_say_where)
     };
     for (size_t i = 0; i < sizeof bad / sizeof bad[0]; i++) {
         struct check_calls calls;
-        char error[CHECK_LOAD_ERROR_BYTES];
+        struct error error;
         cr_assert(check_calls_open(&calls));
-        cr_assert_not(check_load(&calls, bad[i].kind, slice_of_text(bad[i].text), error), "%s",
+        cr_assert_not(check_load(&calls, bad[i].kind, slice_of_text(bad[i].text), &error), "%s",
                       bad[i].text);
-        cr_assert_str_eq(error, bad[i].error, "%s", bad[i].text);
+        cr_assert_str_eq(error.message, bad[i].error, "%s", bad[i].text);
         check_calls_close(&calls);
     }
 }

@@ -204,10 +204,11 @@ Test(walk, histories)
 {
     static struct check_report report;
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
-        char text[4096], error[CHECK_LOAD_ERROR_BYTES];
+        char text[4096];
+        struct error error;
         size_t count, size = history_make(&rows[i], text, sizeof text);
-        cr_assert(check_walk(rows[i].model, slice_of(text, size), &report, &count, error),
-                  "row %zu: %s", i, error);
+        cr_assert(check_walk(rows[i].model, slice_of(text, size), &report, &count, &error),
+                  "row %zu: %s", i, error.message);
         const char *rule = report.verdict == CHECK_VALID ? NULL : report.rule;
         cr_expect(rule == rows[i].rule || (rule && rows[i].rule && !strcmp(rule, rows[i].rule)),
                   "row %zu: %s, not %s: %s", i, rule ? rule : "valid",
@@ -234,9 +235,10 @@ Test(walk, what_cannot_be_read_says_where)
     };
     for (size_t i = 0; i < sizeof bad / sizeof bad[0]; i++) {
         static struct check_report report;
-        char error[CHECK_LOAD_ERROR_BYTES];
+        struct error error;
         size_t count;
-        cr_expect_not(check_walk(bad[i].model, slice_of_text(bad[i].text), &report, &count, error));
-        cr_expect_str_eq(error, bad[i].error);
+        cr_expect_not(
+            check_walk(bad[i].model, slice_of_text(bad[i].text), &report, &count, &error));
+        cr_expect_str_eq(error.message, bad[i].error);
     }
 }

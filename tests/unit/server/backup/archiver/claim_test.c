@@ -26,12 +26,13 @@ TestSuite(claim, .init = setup, .fini = teardown);
 /* Returns who has it then. */
 static struct claim take(uint64_t standby_id, const char *instead_of)
 {
-    char detail[BACKUP_DETAIL_BYTES] = "", name[8];
+    struct error detail = { 0 };
+    char name[8];
     struct claim claim, ours = { .standby_id = standby_id, .first_term = 2 * ERA_TERMS };
     snprintf(name, sizeof name, "s%d", (int)standby_id);
     claim_sign(&ours, name, "http://s:2380");
-    cr_assert(claim_take(rig.repository, &rig.timeline, &ours, instead_of, &claim, detail), "%s",
-              detail);
+    cr_assert(claim_take(rig.repository, &rig.timeline, &ours, instead_of, &claim, &detail), "%s",
+              detail.message);
     return claim;
 }
 
@@ -63,22 +64,23 @@ Test(claim, the_newest_one_counts)
 
 Test(claim, a_check_predicts_the_outcome_and_takes_nothing)
 {
-    char detail[BACKUP_DETAIL_BYTES] = "";
-    cr_assert(claim_check(rig.repository, &rig.timeline, 2, "", detail), "%s", detail);
+    struct error detail = { 0 };
+    cr_assert(claim_check(rig.repository, &rig.timeline, 2, "", &detail), "%s", detail.message);
     cr_assert_eq(take(1, "").standby_id, 1);
-    cr_assert(claim_check(rig.repository, &rig.timeline, 1, "", detail), "%s", detail);
-    cr_assert(claim_check(rig.repository, &rig.timeline, 2, "s1", detail), "%s", detail);
-    cr_assert_not(claim_check(rig.repository, &rig.timeline, 2, "", detail));
-    cr_assert_not_null(strstr(detail, "--instead-of=s1"), "%s", detail);
+    cr_assert(claim_check(rig.repository, &rig.timeline, 1, "", &detail), "%s", detail.message);
+    cr_assert(claim_check(rig.repository, &rig.timeline, 2, "s1", &detail), "%s", detail.message);
+    cr_assert_not(claim_check(rig.repository, &rig.timeline, 2, "", &detail));
+    cr_assert_not_null(strstr(detail.message, "--instead-of=s1"), "%s", detail.message);
 }
 
 /* A member has no name until it has started. */
 Test(claim, needs_no_name_to_count)
 {
-    char detail[BACKUP_DETAIL_BYTES] = "";
+    struct error detail = { 0 };
     struct claim claim;
     const struct claim ours = { .standby_id = 1 };
-    cr_assert(claim_take(rig.repository, &rig.timeline, &ours, "", &claim, detail), "%s", detail);
+    cr_assert(claim_take(rig.repository, &rig.timeline, &ours, "", &claim, &detail), "%s",
+              detail.message);
     cr_assert_eq(take(2, "").standby_id, 1);
 }
 
@@ -93,25 +95,25 @@ Test(claim, each_initial_member_begins_another_era)
 
 Test(claim, says_what_to_do)
 {
-    char text[BACKUP_DETAIL_BYTES];
+    struct error text;
     const struct claim claim = take(1, "");
-    claim_explain(&claim, false, text);
-    cr_assert_not_null(strstr(text, "s1 (http://s:2380)"), "%s", text);
-    cr_assert_not_null(strstr(text, "--instead-of=s1"), "%s", text);
+    claim_explain(&claim, false, &text);
+    cr_assert_not_null(strstr(text.message, "s1 (http://s:2380)"), "%s", text.message);
+    cr_assert_not_null(strstr(text.message, "--instead-of=s1"), "%s", text.message);
 }
 
 /* Nobody takes over on a guess. */
 Test(claim, a_damaged_one_is_named)
 {
-    char detail[BACKUP_DETAIL_BYTES];
+    struct error detail;
     struct claim claim;
     const struct claim ours = { .standby_id = 1 };
     struct object_path name = path_claim(&rig.timeline, 1);
     cr_assert_eq(repository_put(rig.repository, name.text, REPOSITORY_IF_ABSENT,
                                 slice_of_text("not a claim")),
                  REPOSITORY_OK);
-    cr_assert_not(claim_take(rig.repository, &rig.timeline, &ours, "", &claim, detail));
-    cr_assert_not_null(strstr(detail, name.text), "%s", detail);
+    cr_assert_not(claim_take(rig.repository, &rig.timeline, &ours, "", &claim, &detail));
+    cr_assert_not_null(strstr(detail.message, name.text), "%s", detail.message);
 }
 
 /* Two standbys were promoted without the archive. Whoever comes later hears of the other one. */
@@ -119,17 +121,17 @@ Test(claim, who_gives_way_has_a_successor)
 {
     struct timeline_record successor;
     bool has_one;
-    char detail[STORED_DETAIL_BYTES];
+    struct error detail;
     struct timeline_id old = rig.timeline;
     archive_rig_fork(&rig, (struct timeline_record){ .began_ms = 2000000, .is_failover = true });
     struct timeline_id new = rig.timeline;
     rig.timeline = old;
     archive_rig_fork(&rig, (struct timeline_record){ .began_ms = 3000000, .gives_way = true });
     cr_assert(
-        timelines_find_successor(rig.repository, &rig.timeline, &successor, &has_one, detail));
+        timelines_find_successor(rig.repository, &rig.timeline, &successor, &has_one, &detail));
     cr_assert(has_one);
     cr_assert_str_eq(successor.place.name, new.name);
-    cr_assert(timelines_find_successor(rig.repository, &new, &successor, &has_one, detail));
+    cr_assert(timelines_find_successor(rig.repository, &new, &successor, &has_one, &detail));
     cr_assert_not(has_one);
 }
 
@@ -206,15 +208,15 @@ Test(claim, a_planted_successor_does_not_stop_a_cluster_that_signs)
 {
     struct timeline_record successor;
     bool has_one;
-    char detail[STORED_DETAIL_BYTES];
+    struct error detail;
     const struct timeline_id live = rig.timeline;
     archive_rig_fork(&rig, (struct timeline_record){ .began_ms = 2000000, .is_failover = true });
     keys_use(1);
-    cr_assert(timelines_find_successor(rig.repository, &live, &successor, &has_one, detail));
+    cr_assert(timelines_find_successor(rig.repository, &live, &successor, &has_one, &detail));
     cr_assert_not(has_one);
 }
 
-static bool confirm(uint64_t first_term, bool *ret_gives_way, char detail[BACKUP_DETAIL_BYTES])
+static bool confirm(uint64_t first_term, bool *ret_gives_way, struct error *detail)
 {
     const struct claim ours = { .standby_id = 9, .first_term = first_term };
     return claim_confirm(rig.repository, &rig.timeline, &ours, ret_gives_way, detail);
@@ -222,9 +224,9 @@ static bool confirm(uint64_t first_term, bool *ret_gives_way, char detail[BACKUP
 
 static bool gives_way(uint64_t first_term)
 {
-    char detail[BACKUP_DETAIL_BYTES] = "";
+    struct error detail = { 0 };
     bool does;
-    cr_assert(confirm(first_term, &does, detail), "%s", detail);
+    cr_assert(confirm(first_term, &does, &detail), "%s", detail.message);
     return does;
 }
 
@@ -240,10 +242,10 @@ static void record_add(uint64_t first_term)
 
 static struct claim take_reserved(const char *instead_of)
 {
-    char detail[BACKUP_DETAIL_BYTES] = "";
+    struct error detail = { 0 };
     struct claim claim, ours = { .standby_id = 1, .first_term = claim_first_term(1, instead_of) };
-    cr_assert(claim_take(rig.repository, &rig.timeline, &ours, instead_of, &claim, detail), "%s",
-              detail);
+    cr_assert(claim_take(rig.repository, &rig.timeline, &ours, instead_of, &claim, &detail), "%s",
+              detail.message);
     return claim;
 }
 
@@ -281,12 +283,13 @@ Test(claim, a_cluster_does_not_give_way_to_its_own_record)
 
 Test(claim, of_two_clusters_without_one_the_second_waits_for_the_record_of_the_first)
 {
-    char detail[BACKUP_DETAIL_BYTES] = "";
+    struct error detail = { 0 };
     bool does;
     take_reserved("");
     cr_assert_not(gives_way(era_alone(1, 7)));
-    cr_assert_not(confirm(era_alone(1, 8), &does, detail));
-    cr_assert_not_null(strstr(detail, path_claim(&rig.timeline, 2).text), "%s", detail);
+    cr_assert_not(confirm(era_alone(1, 8), &does, &detail));
+    cr_assert_not_null(strstr(detail.message, path_claim(&rig.timeline, 2).text), "%s",
+                       detail.message);
     record_add(era_alone(1, 7));
     cr_assert(gives_way(era_alone(1, 8)));
     cr_assert_not(gives_way(era_alone(1, 7)));

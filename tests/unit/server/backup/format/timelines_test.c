@@ -56,26 +56,27 @@ static struct timeline_id timeline_add(struct timeline_id parent, enum reason re
 
 static bool is_superseded(struct timeline_id place)
 {
-    char detail[STORED_DETAIL_BYTES] = "";
+    struct error detail = { 0 };
     bool is;
-    cr_assert(timelines_check_superseded(rig.repository, &place, &is, detail), "%s", detail);
+    cr_assert(timelines_check_superseded(rig.repository, &place, &is, &detail), "%s",
+              detail.message);
     return is;
 }
 
 static void expect_successor(struct timeline_id place, struct timeline_id expected)
 {
-    char detail[STORED_DETAIL_BYTES] = "";
+    struct error detail = { 0 };
     struct timeline_record successor;
     bool has_one;
     cr_assert(is_superseded(place));
-    cr_assert(timelines_find_successor(rig.repository, &place, &successor, &has_one, detail));
+    cr_assert(timelines_find_successor(rig.repository, &place, &successor, &has_one, &detail));
     cr_assert(has_one);
     cr_assert_str_eq(successor.place.name, expected.name);
 }
 
 static void expect_current(struct timeline_id expected)
 {
-    char detail[BACKUP_DETAIL_BYTES] = "";
+    struct error detail = { 0 };
     struct catalog catalog;
     struct timeline_history timeline_history;
     cr_assert_not(is_superseded(expected));
@@ -83,8 +84,8 @@ static void expect_current(struct timeline_id expected)
     cr_assert_str_eq(catalog.timeline.place.name, expected.name, "a restore");
     catalog_done(&catalog);
     cr_assert_eq(timeline_history_find(rig.repository, first.cluster_id, (struct history_id){ 0 },
-                                       (struct raft_pos){ 1, 100 }, &timeline_history, detail),
-                 TIMELINE_HISTORY_OK, "%s", detail);
+                                       (struct raft_pos){ 1, 100 }, &timeline_history, &detail),
+                 TIMELINE_HISTORY_OK, "%s", detail.message);
     cr_assert_str_eq(timeline_history.timeline.name, expected.name, "a standby");
 }
 
@@ -170,15 +171,15 @@ Test(timelines, a_promotion_without_a_base_backup_is_reported)
 
 Test(timelines, an_empty_continuation_does_not_hide_the_later_log_of_its_parent)
 {
-    char detail[BACKUP_DETAIL_BYTES] = "";
+    struct error detail = { 0 };
     struct timeline_history timeline_history;
     record_add(first, CONTINUED, FORK);
     record_add(first, CONTINUED, FORK);
     cr_assert_eq(timeline_history_find(rig.repository, first.cluster_id, (struct history_id){ 0 },
-                                       (struct raft_pos){ 1, FORK }, &timeline_history, detail),
-                 TIMELINE_HISTORY_OK, "%s", detail);
+                                       (struct raft_pos){ 1, FORK }, &timeline_history, &detail),
+                 TIMELINE_HISTORY_OK, "%s", detail.message);
     cr_assert_str_eq(timeline_history.timeline.name, first.name);
-    cr_assert_eq(timeline_history_check_end(&timeline_history, FORK, detail),
+    cr_assert_eq(timeline_history_check_end(&timeline_history, FORK, &detail),
                  TIMELINE_HISTORY_END_AHEAD);
     expect_current(timeline_add(first, CONTINUED, FORK));
 }
@@ -228,12 +229,14 @@ static void first_extend(void)
 
 static void expect_restore_refused(struct timeline_id copied)
 {
-    char detail[BACKUP_DETAIL_BYTES] = "";
+    struct error detail = { 0 };
     struct catalog catalog;
-    cr_assert_not(catalog_open(&catalog, rig.repository, "", "", detail));
-    cr_assert(strstr(detail, copied.name) && strstr(detail, "--line"), "%s", detail);
+    cr_assert_not(catalog_open(&catalog, rig.repository, "", "", &detail));
+    cr_assert(strstr(detail.message, copied.name) && strstr(detail.message, "--line"), "%s",
+              detail.message);
     catalog_done(&catalog);
-    cr_assert(catalog_open(&catalog, rig.repository, "", first.name, detail), "%s", detail);
+    cr_assert(catalog_open(&catalog, rig.repository, "", first.name, &detail), "%s",
+              detail.message);
     catalog_done(&catalog);
 }
 
@@ -242,12 +245,12 @@ static bool leader_warns(struct timeline_id place)
     struct repository_job repository_job = { .repository = rig.repository };
     struct found found;
     cr_assert(find_timeline(&repository_job, &place, &(struct sought){ .later = 0 }, &found));
-    return found.why_not_current[0] != '\0';
+    return error_is_set(&found.why_not_current);
 }
 
 Test(timelines, a_copy_from_another_archive_is_refused)
 {
-    char detail[BACKUP_DETAIL_BYTES];
+    struct error detail;
     struct timeline_history timeline_history;
     cr_assert_not(leader_warns(first));
     struct timeline_id copied =
@@ -255,7 +258,7 @@ Test(timelines, a_copy_from_another_archive_is_refused)
     first_extend();
     expect_restore_refused(copied);
     cr_assert_eq(timeline_history_find(rig.repository, first.cluster_id, (struct history_id){ 0 },
-                                       (struct raft_pos){ 1, 100 }, &timeline_history, detail),
+                                       (struct raft_pos){ 1, 100 }, &timeline_history, &detail),
                  TIMELINE_HISTORY_FAILED);
     cr_assert(leader_warns(first));
     cr_assert_eq(repository_remove(rig.repository, path_timeline_object(&copied).text),
@@ -276,7 +279,7 @@ static struct timeline_id restore_add(uint32_t archive)
  */
 Test(timelines, an_empty_copy_does_not_bring_back_an_undone_restore)
 {
-    char detail[BACKUP_DETAIL_BYTES];
+    struct error detail;
     struct timeline_history timeline_history;
     struct timeline_id undone = restore_add(1);
     archive_rig_base(&rig, now_ms);
@@ -285,7 +288,7 @@ Test(timelines, an_empty_copy_does_not_bring_back_an_undone_restore)
     restore_add(1);
     expect_restore_refused(undone);
     cr_assert_eq(timeline_history_find(rig.repository, first.cluster_id, (struct history_id){ 0 },
-                                       (struct raft_pos){ 1, 5 }, &timeline_history, detail),
+                                       (struct raft_pos){ 1, 5 }, &timeline_history, &detail),
                  TIMELINE_HISTORY_FAILED);
 }
 

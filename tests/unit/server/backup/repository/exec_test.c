@@ -13,9 +13,10 @@ TestSuite(repository_exec, .timeout = 600);
 static struct repository *command(const char *script)
 {
     struct repository *repository;
-    char url[512], detail[REPOSITORY_DETAIL_BYTES];
+    char url[512];
+    struct error detail;
     snprintf(url, sizeof url, "exec:f() { %s; }; f", script);
-    cr_assert_eq(repository_open(&repository, url, detail), REPOSITORY_OK);
+    cr_assert_eq(repository_open(&repository, url, &detail), REPOSITORY_OK);
     return repository;
 }
 

@@ -89,11 +89,12 @@ int flock(int fd, int operation)
 Test(repository_hostile, a_put_does_not_wait_for_a_lock)
 {
     struct repository *r;
-    char root[] = "/tmp/holdfast-hostile-XXXXXX", text[64], detail[REPOSITORY_DETAIL_BYTES];
+    char root[] = "/tmp/holdfast-hostile-XXXXXX", text[64];
+    struct error detail;
     other_writer_locks_first = true;
     cr_assert_not_null(mkdtemp(root));
     snprintf(text, sizeof text, "file://%s", root);
-    cr_assert_eq(repository_open(&r, text, detail), REPOSITORY_OK);
+    cr_assert_eq(repository_open(&r, text, &detail), REPOSITORY_OK);
     cr_assert_eq(repository_put(r, "a", REPOSITORY_IF_ABSENT, slice_of_text("a")),
                  REPOSITORY_E_UNAVAILABLE);
     repository_close(r);

@@ -14,7 +14,7 @@ static int entry_remove(const char *path, const struct stat *st, int kind, struc
 }
 
 /* Probes a folder behind a shell function, which may change what the command is asked for. */
-static enum repository_err probe(const char *changes, char detail[REPOSITORY_DETAIL_BYTES])
+static enum repository_err probe(const char *changes, struct error *detail)
 {
     char url[1024];
     struct repository *repository;
@@ -30,9 +30,10 @@ static enum repository_err probe(const char *changes, char detail[REPOSITORY_DET
 
 Test(probe, slow_accepts_what_keeps_its_promises)
 {
-    char detail[REPOSITORY_DETAIL_BYTES] = "";
-    cr_assert_eq(probe("", detail), REPOSITORY_OK, "%s", detail);
-    cr_assert_eq(probe("test $1 != remove || return 42;", detail), REPOSITORY_OK, "%s", detail);
+    struct error detail = { 0 };
+    cr_assert_eq(probe("", &detail), REPOSITORY_OK, "%s", detail.message);
+    cr_assert_eq(probe("test $1 != remove || return 42;", &detail), REPOSITORY_OK, "%s",
+                 detail.message);
 }
 
 Test(probe, slow_finds_out_what_does_not)
@@ -45,8 +46,8 @@ Test(probe, slow_finds_out_what_does_not)
         { "test $1 != get || { echo 5; printf abcd; return; };", "does not return" },
     };
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
-        char detail[REPOSITORY_DETAIL_BYTES] = "";
-        cr_assert_eq(probe(rows[i].changes, detail), REPOSITORY_E_UNSUITED, "%s", detail);
-        cr_assert_not_null(strstr(detail, rows[i].says), "%s", detail);
+        struct error detail = { 0 };
+        cr_assert_eq(probe(rows[i].changes, &detail), REPOSITORY_E_UNSUITED, "%s", detail.message);
+        cr_assert_not_null(strstr(detail.message, rows[i].says), "%s", detail.message);
     }
 }

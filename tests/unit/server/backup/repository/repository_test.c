@@ -18,9 +18,9 @@ static struct repository *repository;
 
 static struct repository *repository_again(void)
 {
-    char detail[REPOSITORY_DETAIL_BYTES] = "";
+    struct error detail = { 0 };
     struct repository *opened = NULL;
-    cr_assert_eq(repository_open(&opened, url, detail), REPOSITORY_OK, "%s", detail);
+    cr_assert_eq(repository_open(&opened, url, &detail), REPOSITORY_OK, "%s", detail.message);
     return opened;
 }
 
@@ -341,10 +341,10 @@ Test(repository, says_what_is_wrong_with_a_url)
         { "file:///nonexistent/backup", REPOSITORY_E_ABSENT, "mount its disk" },
     };
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
-        char detail[REPOSITORY_DETAIL_BYTES] = "";
+        struct error detail = { 0 };
         struct repository *opened;
-        cr_assert_eq(repository_open(&opened, rows[i].url, detail), rows[i].err);
-        cr_assert_not_null(strstr(detail, rows[i].says), "%s", detail);
+        cr_assert_eq(repository_open(&opened, rows[i].url, &detail), rows[i].err);
+        cr_assert_not_null(strstr(detail.message, rows[i].says), "%s", detail.message);
     }
 }
 

@@ -14,13 +14,14 @@ static struct repository *repository;
 /* `options`: of the URL, behind the endpoint. */
 static void begin_with(const struct http_step *steps, const char *options)
 {
-    char url[256], detail[REPOSITORY_DETAIL_BYTES];
+    char url[256];
+    struct error detail;
     setenv("AWS_ACCESS_KEY_ID", "key", 1);
     setenv("AWS_SECRET_ACCESS_KEY", "secret", 1);
     setenv("AWS_REGION", "home", 1);
     snprintf(url, sizeof url, "s3://bucket/a/b?endpoint=http://127.0.0.1:%d%s",
              http_script_begin(steps), options);
-    cr_assert_eq(repository_open(&repository, url, detail), REPOSITORY_OK);
+    cr_assert_eq(repository_open(&repository, url, &detail), REPOSITORY_OK);
 }
 
 static void begin(const struct http_step *steps)
@@ -173,9 +174,9 @@ Test(repository_s3, says_what_is_wrong_with_a_url)
         { "s3://bucket/x?lock=401", "no number of days" },
     };
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
-        char detail[REPOSITORY_DETAIL_BYTES] = "";
-        cr_assert_eq(repository_open(&repository, rows[i].url, detail), REPOSITORY_E_URL);
-        cr_assert_not_null(strstr(detail, rows[i].says), "%s", detail);
+        struct error detail = { 0 };
+        cr_assert_eq(repository_open(&repository, rows[i].url, &detail), REPOSITORY_E_URL);
+        cr_assert_not_null(strstr(detail.message, rows[i].says), "%s", detail.message);
     }
 }
 

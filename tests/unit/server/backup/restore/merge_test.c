@@ -67,11 +67,11 @@ static void changes_allow(int count)
 
 static bool merge(struct catalog *catalog, struct merge_result *ret_result)
 {
-    char detail[BACKUP_DETAIL_BYTES];
+    struct error detail;
     const struct merge_options options = { .catalog = catalog,
                                            .worker_pool = rig.worker_pool,
                                            .segments_max = FILE_SEGMENTS };
-    return merge_run(&options, ret_result, detail);
+    return merge_run(&options, ret_result, &detail);
 }
 
 static void on_problem(void *owner, const char *text)
@@ -88,7 +88,7 @@ static void on_progress(void *owner, uint64_t bytes, uint64_t total)
 static void log_expect(struct catalog *catalog, const char *when)
 {
     struct verify_result result;
-    char detail[BACKUP_DETAIL_BYTES] = "";
+    struct error detail = { 0 };
     const struct verify_options options = { .catalog = catalog,
                                             .worker_pool = rig.worker_pool,
                                             .sample = { .days = 1 },
@@ -96,7 +96,7 @@ static void log_expect(struct catalog *catalog, const char *when)
                                             .problem = on_problem,
                                             .progress = on_progress,
                                             .owner = (void *)(uintptr_t)when };
-    cr_assert(verify_run(&options, &result, detail), "%s: %s", when, detail);
+    cr_assert(verify_run(&options, &result, &detail), "%s: %s", when, detail.message);
     cr_assert_eq(result.since_ms, DAY_MS, "%s", when);
     cr_assert_eq(catalog_end(catalog).index, rig.index, "%s", when);
     cr_assert_eq(catalog->last.sum, rig.sum, "%s", when);
@@ -174,7 +174,8 @@ static void on_counted_problem(void *owner, const char *text)
 /* A run was interrupted before it removed what it had put into a file. */
 Test(merge, single_segments_stand_in_for_a_damaged_file)
 {
-    char path[1024], detail[BACKUP_DETAIL_BYTES];
+    char path[1024];
+    struct error detail;
     int problems = 0;
     struct catalog catalog;
     struct merge_result merged;
@@ -194,7 +195,7 @@ Test(merge, single_segments_stand_in_for_a_damaged_file)
                                             .progress = on_progress,
                                             .owner = &problems };
     cr_assert(catalog_log_list(&catalog));
-    cr_assert(verify_run(&options, &result, detail), "%s", detail);
+    cr_assert(verify_run(&options, &result, &detail), "%s", detail.message);
     cr_assert_eq(problems, 1);
     cr_assert_eq(result.since_ms, DAY_MS);
     cr_assert_eq(catalog_end(&catalog).index, rig.index);
@@ -214,7 +215,8 @@ static enum repository_err frail_get(struct repository *r, const char *name, uin
 Test(merge, a_segment_that_was_not_read_stays)
 {
     struct repository *handles[FILE_SEGMENTS] = { rig.handles[0], rig.handles[1] };
-    char url[128], path[1024], detail[REPOSITORY_DETAIL_BYTES];
+    char url[128], path[1024];
+    struct error detail;
     struct catalog catalog;
     struct merge_result result;
     snprintf(url, sizeof url, "file://%s", rig.root);
@@ -222,7 +224,7 @@ Test(merge, a_segment_that_was_not_read_stays)
     cr_assert_eq(truncate(path, 0), 0); /* the file ends before this one */
     archive_rig_catalog(&rig, &catalog);
     for (size_t i = 2; i < FILE_SEGMENTS; i++)
-        cr_assert_eq(repository_open(&handles[i], url, detail), REPOSITORY_OK);
+        cr_assert_eq(repository_open(&handles[i], url, &detail), REPOSITORY_OK);
     frail = repository_file_kind;
     frail.get = frail_get;
     for (size_t i = 0; i < FILE_SEGMENTS; i++)
@@ -255,13 +257,13 @@ Test(merge, a_reader_finds_what_was_merged_meanwhile)
 static void bundle_plant(uint64_t first, uint64_t last, bool spoils_first_body)
 {
     struct bundle merged = { 0 };
-    char why[STORED_DETAIL_BYTES];
+    struct error why;
     for (uint64_t index = first; index < last; index += ENTRIES) {
         struct segment segment;
         uint8_t *bytes;
         size_t size;
         cr_assert_eq(stored_log_file(rig.repository, &rig.timeline, (struct path_log){ index, 0 },
-                                     &segment, &bytes, &size, why),
+                                     &segment, &bytes, &size, &why),
                      STORED_OK);
         bytes[size - 1] ^= spoils_first_body && index == first;
         cr_assert(bundle_add(&merged, &segment, slice_of(bytes, size)));

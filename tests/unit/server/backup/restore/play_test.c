@@ -28,22 +28,22 @@ TestSuite(play, .init = setup, .fini = teardown);
 
 static void on_warning(void *owner, const char *text)
 {
-    snprintf(owner, BACKUP_DETAIL_BYTES, "warning: %s", text);
+    error_set(owner, "warning: %s", text);
 }
 
 static const char *said_of(uint64_t wall_ms)
 {
-    static char said[BACKUP_DETAIL_BYTES];
+    static struct error said;
     struct catalog catalog;
     struct plan plan;
-    said[0] = '\0';
+    error_clear(&said);
     archive_rig_catalog(&rig, &catalog);
     if (plan_make(&catalog,
                   &(struct recovery_target){ .kind = RECOVERY_TARGET_TIME, .wall_ms = wall_ms },
-                  &plan, said))
-        plan_warn(&catalog, &plan, on_warning, said);
+                  &plan, &said))
+        plan_warn(&catalog, &plan, on_warning, &said);
     catalog_done(&catalog);
-    return said;
+    return said.message;
 }
 
 Test(play, a_time_behind_the_end_gets_a_warning)

@@ -22,10 +22,10 @@ TestSuite(trust, .init = setup, .fini = teardown);
 /* `says` is NULL if the reader may go on. */
 static void expect(const struct backup_keys *keys, const char *says)
 {
-    char detail[BACKUP_DETAIL_BYTES] = "";
+    struct error detail = { 0 };
     repository_keys_set(rig.repository, keys);
-    cr_assert_eq(trust_check(rig.repository, detail), says == NULL, "%s", detail);
-    cr_assert(says == NULL || strstr(detail, says), "%s", detail);
+    cr_assert_eq(trust_check(rig.repository, &detail), says == NULL, "%s", detail.message);
+    cr_assert(says == NULL || strstr(detail.message, says), "%s", detail.message);
 }
 
 Test(trust, a_key_file_needs_a_signer)
