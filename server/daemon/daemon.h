@@ -35,7 +35,6 @@ struct daemon_sizes {
     uint32_t compact_rows_max;
     uint32_t read_jobs_max;
     uint32_t lease_checkpoint_ms;
-    uint32_t learners_max; /* etcd: --max-learners */
     uint32_t journal_segment_count_max;
     uint64_t journal_segment_bytes; /* minimum; larger if --max-request-bytes needs it */
     uint64_t memtable_bytes_max;

@@ -15,7 +15,6 @@ struct daemon_sizes daemon_sizes_default(void)
         .store_dirty_bytes_max = 8 << 20, /* syncing more at once delays the journal */
         .compact_rows_max = 50000,        /* takes the writer about half a second */
         .read_jobs_max = 8, /* each has a thread; two are reserved (rpc/wire/budget.c) */
-        .learners_max = 1,
         .lease_checkpoint_ms = 5 * 60 * 1000,
         .journal_segment_count_max = 12,
         .journal_segment_bytes = 16 << 20,

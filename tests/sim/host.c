@@ -323,7 +323,6 @@ static struct daemon_sizes sizes_small(const struct sim_host *h)
         .window_entries_max = 8192,
         .views_max = 160,
         .read_jobs_max = 8,
-        .learners_max = SIM_NODES_MAX,
         .lease_checkpoint_ms =
             h->lease_checkpoint_ms ? h->lease_checkpoint_ms : (uint32_t)checkpoint,
         .log_retain_factor = 1,
