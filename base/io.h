@@ -118,6 +118,7 @@ struct io_ops {
 
     bool (*timer_set)(struct io *io, struct timer *t, uint64_t deadline_ms);
     void (*timer_cancel)(struct io *io, struct timer *t);
+    void (*wake_at)(struct io *io, uint64_t deadline_ms);
 
     /* Streams. ret_ref may be NULL wherever it appears.
      *   listen: on a port or a unix socket.
@@ -217,6 +218,14 @@ static inline bool io_timer_set(struct io *io, struct timer *t, uint64_t deadlin
 static inline void io_timer_cancel(struct io *io, struct timer *t)
 {
     io->ops->timer_cancel(io, t);
+}
+
+/* Requests a turn of the loop no later than deadline_ms, for work that is done at the end of a
+ * turn. The loop keeps only the earliest request, so a caller that is not due yet must repeat its
+ * request in every turn. It cannot fail and needs no cancellation. UINT64_MAX requests nothing. */
+static inline void io_wake_at(struct io *io, uint64_t deadline_ms)
+{
+    io->ops->wake_at(io, deadline_ms);
 }
 
 static inline void io_offload(struct io *io, struct io_job *job)

@@ -8,7 +8,7 @@ enum { CAPACITY_MIN = 64 };
 
 void timer_heap_init(struct timer_heap *h, size_t count_max)
 {
-    *h = (struct timer_heap){ .count_max = count_max };
+    *h = (struct timer_heap){ .count_max = count_max, .wake_ms = UINT64_MAX };
 }
 
 void timer_heap_done(struct timer_heap *h)
@@ -99,9 +99,16 @@ void timer_heap_cancel(struct timer_heap *h, struct timer *t)
     sift_down(h, last->heap_i);
 }
 
+void timer_heap_wake_at(struct timer_heap *h, uint64_t deadline_ms)
+{
+    if (deadline_ms < h->wake_ms)
+        h->wake_ms = deadline_ms;
+}
+
 uint64_t timer_heap_next_ms(const struct timer_heap *h)
 {
-    return h->count == 0 ? UINT64_MAX : h->timers[1]->deadline_ms;
+    uint64_t timer_ms = h->count == 0 ? UINT64_MAX : h->timers[1]->deadline_ms;
+    return timer_ms < h->wake_ms ? timer_ms : h->wake_ms;
 }
 
 void timer_heap_run(struct timer_heap *h, uint64_t now_ms)
@@ -112,7 +119,9 @@ void timer_heap_run(struct timer_heap *h, uint64_t now_ms)
     uint64_t order_end = h->order_next;
     ASSERT(h->running_ms == 0);
     h->running_ms = now_ms;
-    while (h->count > 0 && timer_heap_next_ms(h) <= now_ms && h->timers[1]->order < order_end) {
+    if (h->wake_ms <= now_ms)
+        h->wake_ms = UINT64_MAX;
+    while (h->count > 0 && h->timers[1]->deadline_ms <= now_ms && h->timers[1]->order < order_end) {
         struct timer *t = h->timers[1];
         timer_heap_cancel(h, t);
         t->fn(t->owner);

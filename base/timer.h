@@ -27,6 +27,7 @@ struct timer_heap {
     size_t count_max;
     uint64_t order_next;
     uint64_t running_ms; /* now_ms of the running timer_heap_run, otherwise 0 */
+    uint64_t wake_ms;    /* see timer_heap_wake_at; UINT64_MAX: none */
 };
 
 void timer_heap_init(struct timer_heap *h, size_t count_max);
@@ -42,7 +43,11 @@ bool timer_heap_set(struct timer_heap *h, struct timer *t, uint64_t deadline_ms)
 /* A timer that is not set is fine. */
 void timer_heap_cancel(struct timer_heap *h, struct timer *t);
 
-/* UINT64_MAX when none is set. */
+/* Makes the heap due at deadline_ms, without a callback. Only the earliest such deadline is kept,
+ * until a run reaches it. It does not count against count_max. */
+void timer_heap_wake_at(struct timer_heap *h, uint64_t deadline_ms);
+
+/* The earliest deadline of a timer or wake-up; UINT64_MAX when there is none. */
 uint64_t timer_heap_next_ms(const struct timer_heap *h);
 
 /* Runs all timers due at now_ms. Timers that they set for now or earlier wait for the next call. */

@@ -90,7 +90,6 @@ struct grpc_server {
     struct list fresh;   /* calls that began or got bytes since the last on_settle */
     struct list drained; /* calls whose drained_fn is due */
     struct list news;    /* struct grpc_local whose on_answer is due */
-    struct timer again;  /* starts another turn, for the work that on_answer began */
     struct list spare;   /* closed calls, to be reused */
     size_t spare_count;
     struct list uploads; /* ordered by the last progress, oldest first */

@@ -222,12 +222,6 @@ static void on_grace_over(void *owner)
     conn_set_close(&s->conns);
 }
 
-/* Does nothing: the timer is there to start another turn. */
-static void on_again(void *owner)
-{
-    (void)owner;
-}
-
 enum grpc_err grpc_server_open(struct grpc_server **ret_s, const struct grpc_options *options)
 {
     if (!options_are_good(options))
@@ -241,7 +235,6 @@ enum grpc_err grpc_server_open(struct grpc_server **ret_s, const struct grpc_opt
     list_init(&s->uploads);
     timer_init(&s->upload_timer, grpc_server_on_upload_time, s);
     list_init(&s->news);
-    timer_init(&s->again, on_again, s);
     list_init(&s->spare);
     timer_init(&s->grace, on_grace_over, s);
     conn_set_init(&s->conns, &(struct conn_options){
@@ -413,7 +406,7 @@ static void run_news(struct grpc_server *s)
     struct list *node;
     if (list_is_empty(&s->news))
         return;
-    IGNORE(io_timer_set(io, &s->again, io_now_ms(io)), "another turn will come then");
+    io_wake_at(io, io_now_ms(io));
     uint64_t end_us = io->ops->now_us(io) + CONN_FLUSH_US;
     while ((node = list_pop_front(&s->news))) {
         struct grpc_local *l = LIST_ENTRY(node, struct grpc_local, news);
@@ -434,7 +427,6 @@ void grpc_server_flush(struct grpc_server *s)
     void (*fn)(void *owner) = s->closed_fn;
     void *owner = s->closed_owner;
     io_timer_cancel(s->options.io, &s->grace);
-    io_timer_cancel(s->options.io, &s->again);
     server_free(s);
     if (fn)
         fn(owner);

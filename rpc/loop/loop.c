@@ -81,6 +81,11 @@ static void loop_timer_cancel(struct io *io, struct timer *t)
     timer_heap_cancel(&loop_of(io)->timers, t);
 }
 
+static void loop_wake_at(struct io *io, uint64_t deadline_ms)
+{
+    timer_heap_wake_at(&loop_of(io)->timers, deadline_ms);
+}
+
 static uint64_t loop_page_waits(struct io *io)
 {
     (void)io;
@@ -97,6 +102,7 @@ static const struct io_ops loop_ops = {
     .random = loop_random,
     .timer_set = loop_timer_set,
     .timer_cancel = loop_timer_cancel,
+    .wake_at = loop_wake_at,
     .listen = loop_listen,
     .accept = loop_accept,
     .connect = loop_connect,

@@ -2,27 +2,14 @@
 
 #include "base/assert.h"
 
-static void on_again(void *owner)
-{
-    (void)owner;
-}
-
 void short_reads_init(struct short_reads *set, struct io *io, struct cold *cold)
 {
     *set = (struct short_reads){ .io = io, .cold = cold };
-    timer_init(&set->again, on_again, set);
 }
 
 void short_reads_done(struct short_reads *set)
 {
     ASSERT(set->conn_count == 0);
-    io_timer_cancel(set->io, &set->again);
-}
-
-static void want_turn(struct short_reads *set)
-{
-    if (set->again.heap_i == 0)
-        IGNORE(io_timer_set(set->io, &set->again, io_now_ms(set->io)), "the next tick is a turn");
 }
 
 static uint64_t steps_of(const struct short_reads *set, const struct conn_usage *conn)
@@ -90,7 +77,7 @@ bool short_reads_add(struct short_reads *set, struct short_read *read)
     read->is_waiting = true;
     list_init(&read->link);
     list_push_back(&conn->waiting, &read->link);
-    want_turn(set);
+    io_wake_at(set->io, io_now_ms(set->io));
     return false;
 }
 
@@ -163,7 +150,5 @@ void short_reads_turn_end(struct short_reads *set)
     run_waiting(set);
     /* Reads that wait for a job or for their client get a turn from that event. */
     if (set->steps > 0 && set->conn_count > 0)
-        want_turn(set);
-    else
-        io_timer_cancel(set->io, &set->again);
+        io_wake_at(set->io, io_now_ms(set->io));
 }

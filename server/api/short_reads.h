@@ -45,7 +45,6 @@ struct short_reads {
     uint32_t cold_running; /* jobs; the caller counts them */
     struct budget *budget; /* queues the connections with waiting reads; NULL until one waits */
     uint32_t conn_count;   /* with waiting reads */
-    struct timer again;    /* starts another turn */
     uint64_t round;
     uint64_t steps; /* of this round */
     uint64_t steps_since_look;

@@ -70,7 +70,6 @@ struct node_lease_clock {
     struct lease_batch checkpoints;
     int64_t copied_revision; /* the newest one that another cluster had, as it was seen last */
     uint64_t copied_ms;      /* when it was seen first */
-    struct timer timer;
 };
 
 /* The job that reads all leases. */
@@ -170,7 +169,6 @@ static void clock_stop(struct node *node)
     l->change_count = 0;
     if (!l->checkpoints.is_running)
         l->checkpoints.count = 0; /* what was gathered during the load */
-    io_timer_cancel(node->io, &l->timer);
     node->lease_clock->news++;
 }
 
@@ -536,8 +534,8 @@ static void clock_turn(struct node *node)
     checkpoints_propose(node);
     /* What is left in the queues waits for the end of a batch, which begins a turn. */
     uint64_t next_ms = steps == 0 || taken == STEPS_A_TURN ? now_ms : lease_table_next_ms(t);
-    if (next_ms != UINT64_MAX && !io_timer_set(node->io, &l->timer, next_ms + l->paused_ms))
-        node_fail(node, EXIT_CODE_FAILURE, "a timer cannot be set", "out of memory");
+    if (next_ms != UINT64_MAX)
+        io_wake_at(node->io, next_ms + l->paused_ms);
 }
 
 static void clock_on_turn(struct node *node)
@@ -602,18 +600,12 @@ uint64_t node_lease_clock_news(const struct node *node)
 
 /* ---- life ---- */
 
-static void on_timer(void *owner)
-{
-    (void)owner; /* the turn that the timer begins does the rest */
-}
-
 static bool clock_open(struct node *node)
 {
     struct node_lease_clock *l = calloc(1, sizeof *l);
     node->lease_clock = l;
     if (!l)
         return false;
-    timer_init(&l->timer, on_timer, node);
     l->expired.node = l->checkpoints.node = node;
     l->expired.request.done = on_expired_applied;
     l->checkpoints.request.done = on_checkpoints_applied;
@@ -625,7 +617,6 @@ static void clock_done(struct node *node)
     struct node_lease_clock *l = node->lease_clock;
     if (!l)
         return;
-    io_timer_cancel(node->io, &l->timer);
     lease_table_free(l->table);
     free(l->changes);
     free(l);

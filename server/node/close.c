@@ -50,6 +50,12 @@ static bool is_read(const struct node *node)
     return (node->kv && kv_views_open(node->kv) > 0) || node_snapshot_old_store_is_read(node);
 }
 
+static void poll_in(struct node *node, uint64_t ms)
+{
+    if (!io_timer_set(node->io, &node->close_timer, io_now_ms(node->io) + ms))
+        node_fail(node, EXIT_CODE_FAILURE, "a timer cannot be set", "out of memory");
+}
+
 /* Jobs and the journal's write report through the loop, so this looks again a little later. */
 static void close_when_quiet(void *owner)
 {
@@ -68,7 +74,7 @@ static void close_when_quiet(void *owner)
     if (is_quiet(node) && !is_read(node))
         journal_close(node->journal, on_journal_closed, node);
     else
-        node_want_turn_in(node, CLOSE_POLL_MS);
+        poll_in(node, CLOSE_POLL_MS);
 }
 
 /* Called once leadership is handed over, or at once if it was not ours. */
@@ -79,7 +85,6 @@ static void close_parts(struct node *node)
     requests_fail_all(&node->requests, ETCD_E_STOPPED);
     reads_fail_all(&node->reads, ETCD_E_STOPPED);
     node_parts_stop(node);
-    io_timer_cancel(node->io, &node->turn_timer);
     /* Close the links first: from then on the other members cannot connect, so they elect another
      * leader while this node still flushes. */
     node->closing_parts = 2;
@@ -87,8 +92,8 @@ static void close_parts(struct node *node)
         peer_net_close(node->peers, on_peers_closed, node);
     else
         on_part_closed(node);
-    timer_init(&node->turn_timer, close_when_quiet, node);
-    node_want_turn(node);
+    timer_init(&node->close_timer, close_when_quiet, node);
+    poll_in(node, 0);
 }
 
 void node_close(struct node *node, void (*fn)(void *owner), void *owner)

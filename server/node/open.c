@@ -298,12 +298,6 @@ static enum exit_code name_store_parent(struct node *node, struct error *detail)
 
 /* ---- the node ---- */
 
-static void on_turn_timer(void *owner)
-{
-    /* The timer only begins a turn; the end of the turn does the work. */
-    IGNORE(owner == NULL, "nothing to do here");
-}
-
 static bool parts_open(struct node *node)
 {
     size_t turning = 0;
@@ -334,7 +328,6 @@ static struct node *node_new(const struct node_options *options)
     /* Clients are limited by their budgets, and probes to one for each connection. A common cap
      * would let anonymous callers take the places that are reserved for root. */
     reads_init(&node->reads, node->io, SIZE_MAX, timeout_ms);
-    timer_init(&node->turn_timer, on_turn_timer, node);
     membership_init(&node->membership);
     if (parts_open(node))
         return node;
@@ -388,7 +381,6 @@ void node_free(struct node *node)
     store_close(node->store);
     membership_done(&node->membership);
     requests_done(&node->requests);
-    io_timer_cancel(node->io, &node->turn_timer);
     if (node->lock_fd >= 0)
         node->io->ops->file_close(node->io, node->lock_fd);
     if (node->dir_fd >= 0)

@@ -36,17 +36,10 @@ struct hub_counters hub_counters(const struct hub *hub)
     return counters;
 }
 
-/* Does nothing: the timer only makes the next turn begin at once, and the work is done in that
- *               turn. */
-static void on_turn(void *owner)
-{
-    (void)owner;
-}
-
 void hub_want_turn(struct hub *hub)
 {
     struct io *io = hub->options.io;
-    IGNORE(io_timer_set(io, &hub->turn, io_now_ms(io)), "another turn will come then");
+    io_wake_at(io, io_now_ms(io));
 }
 
 void hub_pause(struct hub *hub)
@@ -389,7 +382,6 @@ struct hub *hub_open(const struct hub_options *options)
     list_init(&hub->resumed);
     list_init(&hub->ready);
     hub->pass_watchers_max = HUB_PASS_WATCHERS_MAX;
-    timer_init(&hub->turn, on_turn, hub);
     return hub;
 }
 
@@ -402,7 +394,6 @@ void hub_close(struct hub *hub)
     ASSERT(hub->pass_count == 0);
     if (hub->live.phase != HUB_LIVE_IDLE)
         live_give_up(hub, &(struct hub_slice){ .io = hub->options.io, .end_us = UINT64_MAX });
-    io_timer_cancel(hub->options.io, &hub->turn);
     watch_batch_done(&hub->live.batch);
     free(hub->index.buckets);
     free(hub);

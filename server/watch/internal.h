@@ -77,7 +77,6 @@ struct hub {
     uint32_t pass_count;
     uint32_t pass_watchers_max; /* shrinks while revisions do not fit into a pass */
     bool is_paused;
-    struct timer turn;
 };
 
 /* Live followers have got everything up to this revision, or will get it without further action. */

@@ -41,6 +41,11 @@ static void timer_cancel(struct io *io, struct timer *t)
     timer_heap_cancel(&of(io)->timers, t);
 }
 
+static void wake_at(struct io *io, uint64_t deadline_ms)
+{
+    timer_heap_wake_at(&of(io)->timers, deadline_ms);
+}
+
 static void wait_add(struct file_io *f, const struct file_io_waiting *waiting)
 {
     ASSERT(f->waiting_count < FILE_IO_WAITING_MAX);
@@ -197,6 +202,7 @@ static const struct io_ops ops = {
     .random = random_none,
     .timer_set = timer_set,
     .timer_cancel = timer_cancel,
+    .wake_at = wake_at,
     .file_write = file_write,
     .file_sync = file_sync,
     .file_open = file_open,

@@ -134,6 +134,13 @@ static void proc_timer_cancel(struct io *io, struct timer *t)
     timer_heap_cancel(&proc_of(io)->timers, t);
 }
 
+static void proc_wake_at(struct io *io, uint64_t deadline_ms)
+{
+    struct sim_proc *p = proc_of(io);
+    timer_heap_wake_at(&p->timers, deadline_ms);
+    wake_for_timers(p);
+}
+
 /* ---- operations ---- */
 
 static void op_on_due(void *owner);
@@ -594,6 +601,7 @@ const struct io_ops sim_proc_ops = {
     .random = proc_random,
     .timer_set = proc_timer_set,
     .timer_cancel = proc_timer_cancel,
+    .wake_at = proc_wake_at,
     .listen = proc_listen,
     .accept = proc_accept,
     .connect = proc_connect,

@@ -160,6 +160,11 @@ static void fake_timer_cancel(struct io *io, struct timer *t)
     timer_heap_cancel(&fake(io)->timers, t);
 }
 
+static void fake_wake_at(struct io *io, uint64_t deadline_ms)
+{
+    timer_heap_wake_at(&fake(io)->timers, deadline_ms);
+}
+
 void fake_io_advance(struct fake_io *f, uint64_t ms)
 {
     f->now_ms += ms;
@@ -464,6 +469,7 @@ static const struct io_ops fake_ops = {
     .random = fake_random,
     .timer_set = fake_timer_set,
     .timer_cancel = fake_timer_cancel,
+    .wake_at = fake_wake_at,
     .listen = fake_listen,
     .accept = fake_accept,
     .connect = fake_connect,

@@ -38,6 +38,11 @@ static void timer_cancel(struct io *io, struct timer *t)
     timer_heap_cancel(&net_of(io)->timers, t);
 }
 
+static void wake_at(struct io *io, uint64_t deadline_ms)
+{
+    timer_heap_wake_at(&net_of(io)->timers, deadline_ms);
+}
+
 static uint64_t now_us(struct io *io)
 {
     return 1000 * net_of(io)->now_ms;
@@ -159,6 +164,7 @@ static const struct io_ops ops = {
     .random = random_none,
     .timer_set = timer_set,
     .timer_cancel = timer_cancel,
+    .wake_at = wake_at,
     .listen = net_listen,
     .accept = net_accept,
     .connect = net_connect,
@@ -184,7 +190,7 @@ void fake_net_done(struct fake_net *n)
         cr_assert_not(n->streams[i].open, "stream %zu is open", i);
         free(n->streams[i].out);
     }
-    cr_assert_eq(timer_heap_next_ms(&n->timers), UINT64_MAX, "a timer is set");
+    cr_assert_eq(n->timers.count, 0, "a timer is set");
     timer_heap_done(&n->timers);
 }
 

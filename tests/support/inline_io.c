@@ -42,6 +42,11 @@ static void timer_cancel(struct io *io, struct timer *t)
     (void)io, (void)t;
 }
 
+static void wake_at(struct io *io, uint64_t deadline_ms)
+{
+    (void)io, (void)deadline_ms;
+}
+
 static int listen_none(struct io *io, const struct io_addr *addr, struct io_addr *ret_bound)
 {
     (void)io, (void)addr, (void)ret_bound;
@@ -156,6 +161,7 @@ static const struct io_ops ops = {
     .random = random_none,
     .timer_set = timer_set,
     .timer_cancel = timer_cancel,
+    .wake_at = wake_at,
     .listen = listen_none,
     .accept = accept_none,
     .connect = connect_none,

@@ -44,12 +44,6 @@ static void slot_turn(struct archive *a)
 
 /* ---- life ---- */
 
-static void on_timer(void *owner)
-{
-    struct archive *a = owner;
-    a->wake_ms = UINT64_MAX; /* the end of this turn does the work */
-}
-
 struct archive *archive_open(const struct archive_options *options)
 {
     struct archive *a = calloc(1, sizeof *a);
@@ -57,8 +51,6 @@ struct archive *archive_open(const struct archive_options *options)
         return NULL;
     a->options = *options;
     a->opened_ms = options->io->ops->wall_ms(options->io);
-    a->wake_ms = UINT64_MAX;
-    timer_init(&a->timer, on_timer, a);
     ship_init(a);
     upload_init(a);
     return a;
@@ -69,13 +61,11 @@ void archive_turn_end(struct archive *a)
     if (a->is_stopped)
         return;
     uint64_t now_ms = io_now_ms(a->options.io);
-    uint64_t was_ms = a->wake_ms;
     a->wake_ms = UINT64_MAX;
     ship_turn(a, now_ms);
     upload_turn(a, now_ms);
     slot_turn(a);
-    if (a->wake_ms != was_ms && a->wake_ms != UINT64_MAX)
-        IGNORE(!io_timer_set(a->options.io, &a->timer, a->wake_ms), "any other turn will do");
+    io_wake_at(a->options.io, a->wake_ms);
 }
 
 void archive_stop(struct archive *a)
@@ -83,7 +73,6 @@ void archive_stop(struct archive *a)
     if (!a)
         return;
     a->is_stopped = true;
-    io_timer_cancel(a->options.io, &a->timer);
     ship_stop(a);
     upload_stop(a);
 }

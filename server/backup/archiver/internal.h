@@ -155,8 +155,7 @@ struct archive {
     uint8_t slot_command[LOG_SLOT_COMMAND_BYTES_MAX];
     bool slot_is_moving;
     bool slot_needs_entry; /* write it even if it is up to date, to advance the log */
-    struct timer timer;
-    uint64_t opened_ms; /* wall clock */
+    uint64_t opened_ms;    /* wall clock */
     struct request moved_request;
     uint8_t moved_command[MACHINE_ALARM_COMMAND_BYTES_MAX];
     bool is_moving;

@@ -23,7 +23,6 @@ enum { STANDBY_POLL_MS = 200, STANDBY_RETRY_MS = 2000 };
 
 struct standby {
     struct standby_options options;
-    struct timer timer;
     uint64_t not_before_ms;
     uint64_t opened_ms;
     uint64_t at_end_ms; /* when the archive was last read to its end; 0: not yet */

@@ -292,20 +292,14 @@ void log_receiver_turn_end(struct log_receiver *t, bool may_follow, bool is_fenc
         ask(t);
     uint64_t wake_ms = t->not_before_ms > now ? t->not_before_ms : now + ROOM_MS;
     if (!t->is_asking)
-        IGNORE(!io_timer_set(t->options.io, &t->timer, wake_ms), "any other turn will do");
+        io_wake_at(t->options.io, wake_ms);
 }
 
 /* ---- life ---- */
 
-static void on_timer(void *owner)
-{
-    (void)owner; /* the end of this turn does the work */
-}
-
 void log_receiver_init(struct log_receiver *t, const struct log_receiver_options *options)
 {
     *t = (struct log_receiver){ .options = *options };
-    timer_init(&t->timer, on_timer, t);
     if (options->url_count > 0) /* standbys spread over the members */
         path_take(t, (uint32_t)(options->io->ops->random(options->io) % options->url_count));
 }
@@ -313,7 +307,6 @@ void log_receiver_init(struct log_receiver *t, const struct log_receiver_options
 void log_receiver_stop(struct log_receiver *t)
 {
     t->is_stopped = true;
-    io_timer_cancel(t->options.io, &t->timer);
     hang_up(t);
 }
 

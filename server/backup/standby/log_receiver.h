@@ -44,7 +44,6 @@ struct log_receiver {
     bool differs;        /* the standby's state is another one than the member's */
     bool is_running;     /* a job */
     /* Internal. */
-    struct timer timer;
     uint64_t not_before_ms;
     uint64_t answered_ms; /* when a member last did; 0: none does */
     uint32_t place;       /* of `url` among those that may be asked */

@@ -29,7 +29,6 @@ struct query {
 
 struct log_sender {
     struct log_sender_options options;
-    struct timer timer;
     struct query queries[LOG_SENDER_QUERIES_MAX];
     struct query *packing; /* one job at a time: clients need the threads, too. NULL: none */
     size_t first;          /* the query whose turn it is */
@@ -258,25 +257,17 @@ static void on_query(void *owner, uint64_t reader, const struct peer_log_query *
 
 void log_sender_turn_end(struct log_sender *r)
 {
-    uint64_t wake_ms = UINT64_MAX;
     for (size_t i = 0; r && i < LOG_SENDER_QUERIES_MAX; i++) {
         struct query *q = &r->queries[(r->first + i) % LOG_SENDER_QUERIES_MAX];
         if (q->reader != 0 && q != r->packing)
             query_turn(q, io_now_ms(r->options.io));
         uint64_t due_ms = q->read_index.is_waiting ? q->read_deadline_ms : q->deadline_ms;
-        if (q->reader != 0 && !q->log && due_ms < wake_ms)
-            wake_ms = due_ms;
+        if (q->reader != 0 && !q->log)
+            io_wake_at(r->options.io, due_ms);
     }
-    if (wake_ms != UINT64_MAX)
-        IGNORE(!io_timer_set(r->options.io, &r->timer, wake_ms), "any other turn will do");
 }
 
 /* ---- life ---- */
-
-static void on_timer(void *owner)
-{
-    (void)owner; /* the end of this turn does the work */
-}
 
 struct log_sender *log_sender_open(const struct log_sender_options *options)
 {
@@ -284,7 +275,6 @@ struct log_sender *log_sender_open(const struct log_sender_options *options)
     if (!r)
         return NULL;
     r->options = *options;
-    timer_init(&r->timer, on_timer, r);
     node_log_serve(options->node, on_query, r);
     return r;
 }
@@ -294,7 +284,6 @@ void log_sender_stop(struct log_sender *r)
     if (!r)
         return;
     r->is_stopped = true;
-    io_timer_cancel(r->options.io, &r->timer);
     node_log_serve(r->options.node, NULL, NULL);
     for (size_t i = 0; i < LOG_SENDER_QUERIES_MAX; i++)
         if (&r->queries[i] != r->packing)

@@ -132,16 +132,15 @@ void probe_turn_end(struct probe *p)
 {
     uint64_t now_ms = io_now_ms(p->io);
     reports_review(p, now_ms);
-    uint64_t wake_ms = p->is_pending ? p->pending.at_ms + PROBE_GRACE_MS : UINT64_MAX;
+    if (p->is_pending)
+        io_wake_at(p->io, p->pending.at_ms + PROBE_GRACE_MS);
     for (size_t i = 0; i < p->member_count; i++) {
         struct probe_member *m = &p->members[i];
         if (!m->is_asking && now_ms >= m->not_before_ms)
             member_ask(m);
-        if (!m->is_asking && m->not_before_ms < wake_ms)
-            wake_ms = m->not_before_ms;
+        if (!m->is_asking)
+            io_wake_at(p->io, m->not_before_ms);
     }
-    if (wake_ms != UINT64_MAX)
-        IGNORE(!io_timer_set(p->io, &p->timer, wake_ms), "any other turn will do");
 }
 
 /* A query that is under way counts. Starting it again would let a client keep it from ending. */
@@ -165,17 +164,11 @@ uint64_t probe_behind_since_ms(const struct probe *p)
 
 /* ---- life ---- */
 
-static void on_timer(void *owner)
-{
-    (void)owner; /* the end of this turn does the work */
-}
-
 void probe_init(struct probe *p, struct io *io, struct node *node, const char *const *urls,
                 size_t url_count)
 {
     ASSERT(url_count <= PROBE_MEMBERS_MAX);
     *p = (struct probe){ .io = io, .node = node, .member_count = url_count };
-    timer_init(&p->timer, on_timer, p);
     for (uint32_t i = 0; i < url_count; i++)
         p->members[i] =
             (struct probe_member){ .probe = p,
@@ -185,7 +178,6 @@ void probe_init(struct probe *p, struct io *io, struct node *node, const char *c
 
 void probe_stop(struct probe *p)
 {
-    io_timer_cancel(p->io, &p->timer);
     for (size_t i = 0; i < p->member_count; i++)
         node_log_hang_up(p->node, p->members[i].ask.channel);
 }

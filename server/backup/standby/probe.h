@@ -44,7 +44,6 @@ struct probe_report {
 struct probe {
     struct io *io;
     struct node *node;
-    struct timer timer;
     size_t member_count;
     struct probe_member members[PROBE_MEMBERS_MAX];
     bool is_ahead, is_pending;   /* whether the next two are valid */

@@ -70,11 +70,6 @@ void standby_job_begin(struct standby *s, void (*run)(struct io_job *),
     io_offload(s->options.io, &s->job);
 }
 
-static void on_timer(void *owner)
-{
-    (void)owner; /* the end of this turn does the work */
-}
-
 /* ---- to another role ---- */
 
 static void role_run(struct io_job *job)
@@ -127,8 +122,7 @@ static bool min_point_await(struct standby *s)
 {
     if (node_min_point_is_durable(s->options.node))
         return true;
-    IGNORE(!io_timer_set(s->options.io, &s->timer, io_now_ms(s->options.io) + STANDBY_POLL_MS),
-           "any other turn will do");
+    io_wake_at(s->options.io, io_now_ms(s->options.io) + STANDBY_POLL_MS);
     return false;
 }
 
@@ -393,11 +387,11 @@ static void role_take(struct standby *s, uint64_t now_ms)
 /* What it shows never changes, so its source is always there. */
 static void fork_turn_end(struct standby *s, uint64_t now_ms)
 {
-    if (now_ms < s->not_before_ms)
-        return;
-    s->not_before_ms = now_ms + STANDBY_POLL_MS;
-    IGNORE(!node_follow(s->options.node, NULL, 0), "there is nothing to refuse");
-    IGNORE(!io_timer_set(s->options.io, &s->timer, s->not_before_ms), "any other turn will do");
+    if (now_ms >= s->not_before_ms) {
+        s->not_before_ms = now_ms + STANDBY_POLL_MS;
+        IGNORE(!node_follow(s->options.node, NULL, 0), "there is nothing to refuse");
+    }
+    io_wake_at(s->options.io, s->not_before_ms);
 }
 
 /* Without a claim, standbys of one group that are promoted at the same time can begin different
@@ -423,8 +417,7 @@ static void initial_member_turn_end(struct standby *s, uint64_t now_ms)
     }
     uint64_t wake_ms = promotion_turn(&s->promotion, now_ms);
     s->is_running = s->promotion.is_running;
-    if (wake_ms != UINT64_MAX)
-        IGNORE(!io_timer_set(s->options.io, &s->timer, wake_ms), "any other turn will do");
+    io_wake_at(s->options.io, wake_ms);
 }
 
 static void on_called(void *owner)
@@ -480,7 +473,7 @@ static void member_turn_end(struct standby *s, uint64_t now_ms)
     else if (demotion_is_due(&s->demotion, now_ms, &wake_ms))
         standby_job_begin(s, demotion_run, demotion_done);
     else
-        IGNORE(!io_timer_set(s->options.io, &s->timer, wake_ms), "any other turn will do");
+        io_wake_at(s->options.io, wake_ms);
 }
 
 static void follower_step(struct standby *s, uint64_t now_ms)
@@ -512,9 +505,7 @@ static void follower_turn_end(struct standby *s, uint64_t now_ms)
         follower_step(s, now_ms);
     bool is_due = s->pending_segment.block || s->not_before_ms < now_ms;
     if (!s->is_running)
-        IGNORE(
-            !io_timer_set(s->options.io, &s->timer, is_due ? now_ms + ROOM_MS : s->not_before_ms),
-            "any other turn will do");
+        io_wake_at(s->options.io, is_due ? now_ms + ROOM_MS : s->not_before_ms);
 }
 
 void standby_turn_end(struct standby *s)
@@ -532,7 +523,7 @@ void standby_turn_end(struct standby *s)
         if (min_point_await(s))
             s->options.restart(s->options.owner, EXIT_CODE_STRAYED, s->why_copy);
     } else if (s->role_err < 0 && now_ms < s->not_before_ms) {
-        IGNORE(!io_timer_set(s->options.io, &s->timer, s->not_before_ms), "any other turn will do");
+        io_wake_at(s->options.io, s->not_before_ms);
     } else if (s->options.is_member) {
         if (s->options.url[0] != '\0' && has_entered_cluster(s))
             member_turn_end(s, now_ms);
@@ -592,11 +583,8 @@ struct standby *standby_open(const struct standby_options *options)
                                                       .owner = s });
     if (node_min_point_is_invalidated(options->node))
         standby_state_differs(s);
-    timer_init(&s->timer, on_timer, s);
-    if (io_timer_set(options->io, &s->timer, io_now_ms(options->io)))
-        return s;
-    free(s);
-    return NULL;
+    io_wake_at(options->io, io_now_ms(options->io));
+    return s;
 }
 
 void standby_stop(struct standby *s)
@@ -604,7 +592,6 @@ void standby_stop(struct standby *s)
     if (!s)
         return;
     s->is_stopped = true;
-    io_timer_cancel(s->options.io, &s->timer);
     log_receiver_stop(&s->log_receiver);
     probe_stop(&s->probe);
     struct repository *repository = s->repository;

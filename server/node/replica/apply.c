@@ -26,15 +26,15 @@ struct node_apply {
     uint64_t to_index; /* committed, and durable here: may be applied */
     uint64_t term;     /* of the last applied entry */
     uint64_t unflushed_bytes;
-    uint64_t unflushed_us;   /* spent on applying since the last flush began */
-    uint64_t copied_bytes;   /* the machine's count when the last flush began */
-    uint64_t passed_bytes;   /* of entries that have passed a long delete: not flushed with it */
-    uint64_t long_index;     /* of the long delete that is being passed; 0: none */
-    struct timer next_slice; /* set while it rests */
-    bool is_held;            /* the next entry waits for its end */
-    bool has_more;           /* the last slice ended only to let other work run, */
-    uint64_t yielded_us;     /* at this time */
-    uint64_t behind_us;      /* since when has_more has been set after every turn */
+    uint64_t unflushed_us;  /* spent on applying since the last flush began */
+    uint64_t copied_bytes;  /* the machine's count when the last flush began */
+    uint64_t passed_bytes;  /* of entries that have passed a long delete: not flushed with it */
+    uint64_t long_index;    /* of the long delete that is being passed; 0: none */
+    uint64_t next_slice_ms; /* it pauses until then */
+    bool is_held;           /* the next entry waits for its end */
+    bool has_more;          /* the last slice ended only to let other work run, */
+    uint64_t yielded_us;    /* at this time */
+    uint64_t behind_us;     /* since when has_more has been set after every turn */
     uint64_t membership_changes; /* the machine's count, as the parts were last told */
     struct raft_state_hash hashes[NODE_HASHES];
     int64_t revisions[NODE_HASHES]; /* beside the hashes */
@@ -334,7 +334,7 @@ static void let_pass(struct node *node)
 
 static bool may_delete_on(const struct node *node)
 {
-    return machine_is_passed(node->machine) && node->apply->next_slice.heap_i == 0 &&
+    return machine_is_passed(node->machine) && io_now_ms(node->io) >= node->apply->next_slice_ms &&
            kv_next_bytes(node->kv) < node->options.memtable_bytes_max;
 }
 
@@ -353,10 +353,8 @@ static void long_delete_end(struct node *node)
 
 static void delete_on_later(struct node *node)
 {
-    uint32_t apart_ms = node->options.slices.apart_ms;
-    if (apart_ms == 0 ||
-        !io_timer_set(node->io, &node->apply->next_slice, io_now_ms(node->io) + apart_ms))
-        node_want_turn(node);
+    node->apply->next_slice_ms = io_now_ms(node->io) + node->options.slices.apart_ms;
+    io_wake_at(node->io, node->apply->next_slice_ms);
 }
 
 static void delete_on(struct node *node)
@@ -446,6 +444,8 @@ void node_apply_committed(struct node *node)
         a->yielded_us = node->io->ops->now_us(node->io);
     if (!was_behind)
         a->behind_us = a->yielded_us;
+    if (a->next_slice_ms > io_now_ms(node->io))
+        io_wake_at(node->io, a->next_slice_ms);
 }
 
 void node_apply_on_flushed(struct node *node)
@@ -522,23 +522,15 @@ void node_apply_on_flush_begun(struct node *node)
         node_want_turn(node); /* there is room for more changes */
 }
 
-/* The timer has begun a turn, which does the rest. */
-static void on_next_slice(void *owner)
-{
-    (void)owner;
-}
-
 static void apply_on_replaced(struct node *node, struct raft_pos pos)
 {
     struct raft_state_hash expected = node->apply->expected;
-    io_timer_cancel(node->io, &node->apply->next_slice);
     *node->apply = (struct node_apply){
         .to_index = pos.index,
         .term = pos.term,
         .news = { .index = pos.index, .bytes = node->apply->newest.bytes },
     };
     node->apply->newest = node->apply->news;
-    timer_init(&node->apply->next_slice, on_next_slice, node);
     if (expected.index > pos.index)
         node->apply->expected = expected;
 }
@@ -546,15 +538,11 @@ static void apply_on_replaced(struct node *node, struct raft_pos pos)
 static bool apply_open(struct node *node)
 {
     node->apply = calloc(1, sizeof *node->apply);
-    if (node->apply)
-        timer_init(&node->apply->next_slice, on_next_slice, node);
     return node->apply;
 }
 
 static void apply_done(struct node *node)
 {
-    if (node->apply)
-        io_timer_cancel(node->io, &node->apply->next_slice);
     free(node->apply);
 }
 

@@ -235,8 +235,7 @@ static bool hold_review(struct node *node, bool is_awaited, uint32_t fill)
         hold_end(node);
         return false;
     }
-    if (node->turn_timer.heap_i == 0) /* somebody may want a turn sooner */
-        node_want_turn_in(node, HOLD_MS);
+    node_want_turn_in(node, HOLD_MS);
     return true;
 }
 

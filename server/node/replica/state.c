@@ -19,11 +19,7 @@ void node_halt(struct node *node)
 
 void node_want_turn_in(struct node *node, uint64_t ms)
 {
-    uint64_t at_ms = io_now_ms(node->io) + ms;
-    if (node->turn_timer.heap_i != 0 && node->turn_timer.deadline_ms <= at_ms)
-        return; /* an earlier wish must not be postponed */
-    if (!io_timer_set(node->io, &node->turn_timer, at_ms))
-        node_fail(node, EXIT_CODE_FAILURE, "a timer cannot be set", "out of memory");
+    io_wake_at(node->io, io_now_ms(node->io) + ms);
 }
 
 void node_want_turn(struct node *node)

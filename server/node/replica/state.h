@@ -88,7 +88,6 @@ struct node {
     struct node_lease_clock *lease_clock;
     struct node_lease_rpcs *lease_rpcs;
 
-    struct timer turn_timer;
     bool may_vote;
     bool is_forced; /* --force-new-cluster is being carried out */
     bool is_serving;
@@ -97,6 +96,7 @@ struct node {
     bool has_failed;
     bool is_leaving; /* node_close was called: no new work is accepted */
     bool is_closing; /* leadership is handed over, or was not ours: the parts stop */
+    struct timer close_timer;
     void (*closed)(void *owner);
     void *closed_owner;
     int closing_parts; /* parts that have not reported back yet */
@@ -117,8 +117,8 @@ void node_fail(struct node *node, enum exit_code code, const char *what, const c
 
 /* Begins another turn at once, for work that was left over. */
 void node_want_turn(struct node *node);
-/* Begins another turn after `ms` milliseconds, to check again whether something has moved on
- * elsewhere. */
+/* Requests a turn within `ms` milliseconds, to poll for something. As with io_wake_at, the request
+ * must be repeated in every turn. */
 void node_want_turn_in(struct node *node, uint64_t ms);
 
 /* Writes the line for the operator into `detail`; returns the code. */

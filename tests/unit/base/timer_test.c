@@ -165,3 +165,37 @@ Test(timer, an_empty_heap_is_never_due)
     timer_heap_run(&h, UINT64_MAX);
     timer_heap_done(&h);
 }
+
+Test(timer, only_the_earliest_wake_up_is_kept_until_a_run_reaches_it)
+{
+    struct timer_heap h;
+    timer_heap_init(&h, 0);
+    timer_heap_wake_at(&h, 9);
+    timer_heap_wake_at(&h, 5);
+    timer_heap_wake_at(&h, 7);
+    timer_heap_run(&h, 4);
+    cr_expect_eq(timer_heap_next_ms(&h), 5);
+    timer_heap_run(&h, 5);
+    cr_expect_eq(timer_heap_next_ms(&h), UINT64_MAX);
+    timer_heap_done(&h);
+}
+
+static void wake_now(void *owner)
+{
+    timer_heap_wake_at(owner, 5);
+}
+
+Test(timer, a_wake_up_requested_during_a_run_is_kept_and_runs_no_timer_early)
+{
+    struct timer_heap h;
+    struct timer first, second;
+    timer_heap_init(&h, 2);
+    timer_init(&first, wake_now, &h);
+    timer_init(&second, wake_now, &h);
+    cr_assert(timer_heap_set(&h, &first, 5) && timer_heap_set(&h, &second, 8));
+    timer_heap_run(&h, 5);
+    cr_expect_eq(timer_heap_next_ms(&h), 5);
+    timer_heap_run(&h, 5);
+    cr_expect_eq(timer_heap_next_ms(&h), 8);
+    timer_heap_done(&h);
+}

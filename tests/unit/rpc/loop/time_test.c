@@ -136,6 +136,19 @@ LOOP_TEST(loop_time, an_idle_loop_takes_no_turns)
     loop_close(r.loop);
 }
 
+LOOP_TEST(loop_time, a_wake_up_causes_one_turn)
+{
+    struct clock_rig r = rig_open(NULL);
+    rig_start(&r, on_tick);
+    r.stop_at = 1;
+    io_wake_at(r.io, io_now_ms(r.io));
+    cr_assert(io_timer_set(r.io, &r.ticks[0].timer, io_now_ms(r.io) + 300));
+    loop_fixture_run(r.loop);
+    cr_expect_geq(loop_counters(r.loop)->turns, 2);
+    cr_expect_leq(loop_counters(r.loop)->turns, 3);
+    loop_close(r.loop);
+}
+
 LOOP_TEST(loop_time, the_clock_stands_still_within_a_turn_and_not_before)
 {
     struct loop *l = loop_fixture_open(NULL);

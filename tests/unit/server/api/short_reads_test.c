@@ -77,7 +77,7 @@ static bool turn(void)
 {
     fake_net_advance(&net, 0);
     short_reads_turn_end(&set);
-    return set.again.heap_i != 0;
+    return timer_heap_next_ms(&net.timers) == net.now_ms;
 }
 
 static void setup(void)
