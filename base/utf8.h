@@ -24,4 +24,15 @@ static inline size_t utf8_size(struct slice text)
     return bad ? 0 : size;
 }
 
+/* Drops an incomplete last character, as truncation may leave one. */
+static inline struct slice utf8_trim_partial(struct slice text)
+{
+    for (size_t tail = 1; tail < 4 && tail <= text.size; tail++) {
+        struct slice last = slice_of(text.data + text.size - tail, tail);
+        if ((last.data[0] & 0xc0) != 0x80)
+            return utf8_size(last) > 0 ? text : slice_of(text.data, text.size - tail);
+    }
+    return text;
+}
+
 #endif
