@@ -1,4 +1,4 @@
-/* utf8.h: finds where a UTF-8 character ends (RFC 3629). Thread: any. */
+/* utf8.h: UTF-8 as in RFC 3629, which is also what Go accepts. Thread: any. */
 #ifndef BASE_UTF8_H
 #define BASE_UTF8_H
 
@@ -22,6 +22,33 @@ static inline size_t utf8_size(struct slice text)
     bool bad = (first == 0xe0 && second < 0xa0) || (first == 0xed && second > 0x9f) ||
                (first == 0xf0 && second < 0x90) || (first == 0xf4 && second > 0x8f);
     return bad ? 0 : size;
+}
+
+/* Like utf8_size, and also stores the code point if the character is valid. */
+static inline size_t utf8_decode(struct slice text, uint32_t *ret_point)
+{
+    size_t size = utf8_size(text);
+    if (size == 0)
+        return 0;
+    uint32_t point = size == 1 ? text.data[0] : text.data[0] & (0x7fu >> size);
+    for (size_t i = 1; i < size; i++)
+        point = point << 6 | (text.data[i] & 0x3f);
+    *ret_point = point;
+    return size;
+}
+
+/* Writes up to four bytes and returns their number; 0: a surrogate, or past U+10FFFF. */
+static inline size_t utf8_encode(uint32_t point, uint8_t *ret_bytes)
+{
+    if (point > 0x10ffff || (point >= 0xd800 && point <= 0xdfff))
+        return 0;
+    size_t size = point < 0x80 ? 1 : point < 0x800 ? 2 : point < 0x10000 ? 3 : 4;
+    for (size_t i = size - 1; i > 0; i--) {
+        ret_bytes[i] = (uint8_t)(0x80 | (point & 0x3f));
+        point >>= 6;
+    }
+    ret_bytes[0] = (uint8_t)(size == 1 ? point : (0xf00u >> size) | point);
+    return size;
 }
 
 /* Drops an incomplete last character, as truncation may leave one. */

@@ -129,19 +129,6 @@ static uint32_t hex_4(const uint8_t *digits)
     return number;
 }
 
-static void put_utf8(struct buffer *out, uint32_t rune)
-{
-    static const uint8_t marks[] = { 0, 0, 0xc0, 0xe0, 0xf0 };
-    uint8_t bytes[4];
-    size_t size = rune < 0x80 ? 1 : rune < 0x800 ? 2 : rune < 0x10000 ? 3 : 4;
-    for (size_t i = size - 1; i > 0; i--) {
-        bytes[i] = (uint8_t)(0x80 | (rune & 0x3f));
-        rune >>= 6;
-    }
-    bytes[0] = (uint8_t)(marks[size] | rune);
-    buffer_add(out, slice_of(bytes, size));
-}
-
 /* Reads an escape after its backslash. False: half a character. */
 static bool read_escape(struct reader *r)
 {
@@ -163,7 +150,8 @@ static bool read_escape(struct reader *r)
         rune = 0x10000 + ((rune - 0xd800) << 10) + (low - 0xdc00);
         r->at += 6;
     }
-    put_utf8(&r->out, rune);
+    uint8_t encoded[4];
+    buffer_add(&r->out, slice_of(encoded, utf8_encode(rune, encoded)));
     return true;
 }
 

@@ -4,7 +4,7 @@
 #include <stdlib.h>
 
 #include "base/assert.h"
-#include "tools/ctl/cli/utf8.h"
+#include "base/utf8.h"
 
 static _Noreturn void out_of_memory(void)
 {

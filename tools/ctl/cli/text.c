@@ -2,11 +2,13 @@
 
 #include <errno.h>
 #include <inttypes.h>
+#include <locale.h>
 #include <stdlib.h>
+#include <wctype.h>
 
 #include "base/assert.h"
 #include "base/buffer.h"
-#include "tools/ctl/cli/utf8.h"
+#include "base/utf8.h"
 
 void text_print(FILE *out, struct slice bytes)
 {
@@ -35,6 +37,39 @@ static char escape_letter(uint32_t c)
     return c < sizeof letters ? letters[c] : 0;
 }
 
+/* Code points that the C library calls printable but Go does not: formatting characters, private
+ * use, and every space except the ASCII one. */
+static bool is_invisible(uint32_t point)
+{
+    static const struct {
+        uint32_t first, last;
+    } ranges[] = {
+        { 0x00a0, 0x00a0 },   { 0x00ad, 0x00ad },   { 0x0600, 0x0605 },   { 0x061c, 0x061c },
+        { 0x06dd, 0x06dd },   { 0x070f, 0x070f },   { 0x0890, 0x0891 },   { 0x08e2, 0x08e2 },
+        { 0x1680, 0x1680 },   { 0x180e, 0x180e },   { 0x2000, 0x200f },   { 0x2028, 0x202f },
+        { 0x205f, 0x206f },   { 0x3000, 0x3000 },   { 0xe000, 0xf8ff },   { 0xfeff, 0xfeff },
+        { 0xfff9, 0xfffb },   { 0x110bd, 0x110bd }, { 0x110cd, 0x110cd }, { 0x13430, 0x1343f },
+        { 0x1bca0, 0x1bca3 }, { 0x1d173, 0x1d17a }, { 0xe0000, 0xe007f }, { 0xf0000, 0x10ffff },
+    };
+    for (size_t i = 0; i < sizeof ranges / sizeof ranges[0]; i++) {
+        if (point >= ranges[i].first && point <= ranges[i].last)
+            return true;
+    }
+    return false;
+}
+
+/* Whether Go's %q prints the code point unescaped: letters, marks, numbers, punctuation, symbols
+ * and the ASCII space. */
+static bool is_printable(uint32_t point)
+{
+    static locale_t utf8; /* created once, never freed */
+    if (point < 0x80)
+        return point >= 0x20 && point < 0x7f;
+    if (utf8 == NULL)
+        utf8 = newlocale(LC_CTYPE_MASK, "C.UTF-8", NULL);
+    return utf8 != NULL && iswprint_l((wint_t)point, utf8) && !is_invisible(point);
+}
+
 void text_print_quoted(FILE *out, struct slice bytes)
 {
     fputc('"', out);
@@ -46,7 +81,7 @@ void text_print_quoted(FILE *out, struct slice bytes)
             size = 1;
         } else if (point == '"' || point == '\\') {
             fprintf(out, "\\%c", (char)point);
-        } else if (utf8_is_printable(point)) {
+        } else if (is_printable(point)) {
             text_print(out, slice_of(bytes.data, size));
         } else if (escape_letter(point) != 0) {
             fprintf(out, "\\%c", escape_letter(point));

@@ -3,7 +3,6 @@
 
 #include "tools/client/h2.h"
 #include "tools/ctl/cli/text.h"
-#include "tools/ctl/cli/utf8.h"
 
 typedef void print_fn(FILE *out, struct slice bytes);
 
