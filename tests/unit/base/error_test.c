@@ -43,7 +43,7 @@ Test(error, truncation_is_visible_and_keeps_characters_whole)
     }
     error_wrap(&error, "x");
     cr_assert_eq(strncmp(error.message, "x: ", 3), 0);
-    cr_assert_str_eq(error.message + length_max - 4, " ...");
+    cr_assert_str_eq(error.message + length_max - 5, " ...");
 }
 
 Test(error, preserves_errno)
