@@ -14,10 +14,10 @@ enum {
 struct part {
     char name[KEY_BYTES_MAX];
     uint64_t key;
-    uint64_t element;   /* 0: a read */
-    int64_t mod;        /* as the read before found it; 0: absent */
-    struct text before; /* the list without its closing bracket; "[" when it is absent */
-    struct text after;
+    uint64_t element;     /* 0: a read */
+    int64_t mod;          /* as the read before found it; 0: absent */
+    struct buffer before; /* the list without its closing bracket; "[" when it is absent */
+    struct buffer after;
 };
 
 struct plan {
@@ -25,6 +25,19 @@ struct plan {
     uint32_t count;
     bool writes;
 };
+
+/* A list is bounded by the size of a value. */
+static void list_reset(struct buffer *list)
+{
+    buffer_done(list);
+    *list = buffer_growable(BUFFER_UNCAPPED);
+}
+
+static const char *list_text(const struct buffer *list)
+{
+    ASSERT(!list->has_overflowed);
+    return list->data ? (const char *)list->data : "";
+}
 
 static void plan_make(struct worker *w, struct plan *plan)
 {
@@ -54,11 +67,11 @@ static int64_t before_read(struct worker *w, struct plan *plan)
         struct part *p = &plan->parts[i];
         const Mvccpb__KeyValue *kv = txn_found(r, i);
         p->mod = kv ? kv->mod_revision : 0;
-        text_clear(&p->before);
+        list_reset(&p->before);
         if (kv)
-            text_add_bytes(&p->before, kv->value.data, kv->value.len - 1);
+            buffer_add(&p->before, slice_of(kv->value.data, kv->value.len - 1));
         else
-            text_add(&p->before, "[");
+            buffer_add_text(&p->before, "[");
     }
     int64_t revision = r ? r->header->revision : 0;
     response_free(r);
@@ -68,18 +81,18 @@ static int64_t before_read(struct worker *w, struct plan *plan)
 /* The value of the operation; with the lists once they are known. */
 static void value_make(struct worker *w, const struct plan *plan, bool is_answered)
 {
-    text_clear(&w->value);
+    buffer_truncate(&w->value, 0);
     for (uint32_t i = 0; i < plan->count; i++) {
         const struct part *p = &plan->parts[i];
-        text_add(&w->value, "%s", i == 0 ? "[" : " ");
+        buffer_add_format(&w->value, "%s", i == 0 ? "[" : " ");
         if (p->element != 0)
-            text_add(&w->value, "[:append %" PRIu64 " %" PRIu64 "]", p->key, p->element);
+            buffer_add_format(&w->value, "[:append %" PRIu64 " %" PRIu64 "]", p->key, p->element);
         else if (is_answered && p->mod != 0)
-            text_add(&w->value, "[:r %" PRIu64 " %s]]", p->key, p->before.data);
+            buffer_add_format(&w->value, "[:r %" PRIu64 " %s]]", p->key, list_text(&p->before));
         else
-            text_add(&w->value, "[:r %" PRIu64 " nil]", p->key);
+            buffer_add_format(&w->value, "[:r %" PRIu64 " nil]", p->key);
     }
-    text_add(&w->value, "]");
+    buffer_add_text(&w->value, "]");
 }
 
 static void writes_run(struct worker *w, struct plan *plan)
@@ -92,9 +105,10 @@ static void writes_run(struct worker *w, struct plan *plan)
         txn_if_mod(&txn, p->name, p->mod);
         if (p->element == 0)
             continue;
-        text_clear(&p->after);
-        text_add(&p->after, "%s%s%" PRIu64 "]", p->before.data, p->mod != 0 ? " " : "", p->element);
-        txn_put(&txn, p->name, p->after.data);
+        list_reset(&p->after);
+        buffer_add_format(&p->after, "%s%s%" PRIu64 "]", list_text(&p->before),
+                          p->mod != 0 ? " " : "", p->element);
+        txn_put(&txn, p->name, list_text(&p->after));
     }
     Etcdserverpb__TxnResponse *r = txn_run(w, &txn, &error);
     if (r) {
@@ -108,7 +122,7 @@ static void writes_run(struct worker *w, struct plan *plan)
 
 static void step(struct worker *w)
 {
-    static _Thread_local struct plan plan; /* its texts are used again */
+    static _Thread_local struct plan plan; /* its lists are freed by the next step */
     plan_make(w, &plan);
     value_make(w, &plan, false);
     op_invoke(w, "txn");

@@ -50,22 +50,23 @@ static int64_t accounts_read(struct worker *w, struct account *accounts, uint32_
 static void count_all(struct worker *w)
 {
     struct account accounts[ACCOUNTS];
-    text_clear(&w->value);
+    buffer_truncate(&w->value, 0);
     for (uint32_t i = 0; i < ACCOUNTS; i++) {
         account_name(&accounts[i], i);
-        text_add(&w->value, "%s[:r %" PRIu32 " nil]", i == 0 ? "[" : " ", i);
+        buffer_add_format(&w->value, "%s[:r %" PRIu32 " nil]", i == 0 ? "[" : " ", i);
     }
-    text_add(&w->value, "]");
+    buffer_add_text(&w->value, "]");
     op_invoke(w, "txn");
     int64_t revision = accounts_read(w, accounts, ACCOUNTS);
     if (revision == 0) {
         op_end(w, OP_FAIL, 0);
         return;
     }
-    text_clear(&w->value);
+    buffer_truncate(&w->value, 0);
     for (uint32_t i = 0; i < ACCOUNTS; i++)
-        text_add(&w->value, "%s[:r %" PRIu32 " %s]", i == 0 ? "[" : " ", i, accounts[i].value);
-    text_add(&w->value, "]");
+        buffer_add_format(&w->value, "%s[:r %" PRIu32 " %s]", i == 0 ? "[" : " ", i,
+                          accounts[i].value);
+    buffer_add_text(&w->value, "]");
     op_end(w, OP_OK, revision);
 }
 
@@ -80,17 +81,17 @@ static void transfer(struct worker *w)
         return;
     struct txn txn;
     txn_begin(&txn);
-    text_clear(&w->value);
+    buffer_truncate(&w->value, 0);
     for (uint32_t i = 0; i < 2; i++) {
         struct account *a = &accounts[i];
         snprintf(a->after, sizeof a->after, "\"%" PRId64 "@%" PRIu64 "\"",
                  a->balance + (i == 0 ? -amount : amount), load_number(w->load));
         txn_if_mod(&txn, a->name, a->mod);
         txn_put(&txn, a->name, a->after);
-        text_add(&w->value, "%s[:r %" PRIu32 " %s] [:w %" PRIu32 " %s]", i == 0 ? "[" : " ",
-                 a->number, a->value, a->number, a->after);
+        buffer_add_format(&w->value, "%s[:r %" PRIu32 " %s] [:w %" PRIu32 " %s]",
+                          i == 0 ? "[" : " ", a->number, a->value, a->number, a->after);
     }
-    text_add(&w->value, "]");
+    buffer_add_text(&w->value, "]");
     op_txn(w, "txn", &txn);
 }
 

@@ -26,8 +26,8 @@ struct lease {
 
 static void value_set(struct worker *w, const struct lease *lease, int64_t what)
 {
-    text_clear(&w->value);
-    text_add(&w->value, "[%" PRIu64 " %" PRId64 "]", lease->number, what);
+    buffer_truncate(&w->value, 0);
+    buffer_add_format(&w->value, "[%" PRIu64 " %" PRId64 "]", lease->number, what);
 }
 
 static void grant(struct worker *w, struct lease *lease)

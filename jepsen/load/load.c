@@ -58,15 +58,16 @@ static uint64_t now_ns(void)
     return (uint64_t)now.tv_sec * 1000000000 + (uint64_t)now.tv_nsec;
 }
 
-static void event_write(struct worker *w, const char *type, const struct text *value,
+static void event_write(struct worker *w, const char *type, const struct buffer *value,
                         int64_t revision)
 {
     struct load *l = w->load;
+    ASSERT(!value->has_overflowed);
     fprintf(l->history,
             "{:type :%s, :f :%s, :value %s, :process %" PRIu64 ", :time %" PRIu64
             ", :index %" PRIu64,
-            type, w->f, value->size > 0 ? value->data : "nil", w->process, now_ns() - l->epoch_ns,
-            l->index++);
+            type, w->f, value->size > 0 ? (const char *)value->data : "nil", w->process,
+            now_ns() - l->epoch_ns, l->index++);
     if (revision > 0)
         fprintf(l->history, ", :revision %" PRId64, revision);
     fputs("}\n", l->history);
@@ -76,8 +77,9 @@ void op_invoke(struct worker *w, const char *f)
 {
     w->f = f;
     w->op_count++;
-    text_clear(&w->asked);
-    text_add_bytes(&w->asked, w->value.data, w->value.size);
+    buffer_truncate(&w->asked, 0);
+    ASSERT(!w->value.has_overflowed);
+    buffer_add(&w->asked, buffer_slice(&w->value));
     pthread_mutex_lock(&w->load->lock);
     event_write(w, "invoke", &w->asked, 0);
     pthread_mutex_unlock(&w->load->lock);

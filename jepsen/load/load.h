@@ -12,8 +12,8 @@
 #include <stdatomic.h>
 #include <stdio.h>
 
+#include "base/buffer.h"
 #include "base/prng.h"
-#include "jepsen/load/text.h"
 #include "tools/client/client.h"
 
 #define LOAD_USER "load"
@@ -38,9 +38,9 @@ struct worker {
     struct prng chance;
     pthread_t thread;
     const char *f;
-    struct text asked; /* the operation's value as it was invoked */
-    struct text value; /* what the workload puts together for op_invoke and op_end */
-    void *own;         /* the workload's */
+    struct buffer asked; /* the operation's value as it was invoked */
+    struct buffer value; /* what the workload puts together for op_invoke and op_end */
+    void *own;           /* the workload's */
 };
 
 struct workload {

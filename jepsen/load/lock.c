@@ -125,14 +125,14 @@ static void hold(struct worker *w, struct held *held, const char *service,
     snprintf(held->name, sizeof held->name, "%s/%" PRIu32, service, held->lock);
     if (!lease_grant(w, held))
         return;
-    text_clear(&w->value);
-    text_add(&w->value, "[%" PRIu32 " nil]", held->lock);
+    buffer_truncate(&w->value, 0);
+    buffer_add_format(&w->value, "[%" PRIu32 " nil]", held->lock);
     op_invoke(w, "acquire");
     if (!acquire(w, held, &error) || !is_held(w, held)) {
         op_end(w, OP_FAIL, 0); /* if it has the lock all the same, nobody works with it */
     } else {
-        text_clear(&w->value);
-        text_add(&w->value, "[%" PRIu32 " %" PRId64 "]", held->lock, held->token);
+        buffer_truncate(&w->value, 0);
+        buffer_add_format(&w->value, "[%" PRIu32 " %" PRId64 "]", held->lock, held->token);
         op_end(w, OP_OK, held->revision);
         for (uint32_t left = 1 + below(w, WORK_MAX); left > 0 && work(w, held); left--) {
             pause_ms(below(w, LONG_PAUSE_ONE_IN) == 0 ? LONG_PAUSE_MS : below(w, PAUSE_MS_MAX));

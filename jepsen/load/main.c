@@ -95,6 +95,7 @@ static bool load_open(char **argv)
         w->load = &load;
         w->number = i;
         w->process = i;
+        w->asked = w->value = buffer_growable(BUFFER_UNCAPPED); /* bounded by the responses */
         w->chance = prng_seeded(load.seed * WORKERS_MAX + i);
         client_renew(w);
     }
@@ -107,8 +108,8 @@ static void load_close(void)
         struct worker *w = &load.workers[i];
         client_close(w->client);
         client_close(w->elsewhere);
-        text_done(&w->asked);
-        text_done(&w->value);
+        buffer_done(&w->asked);
+        buffer_done(&w->value);
     }
     pthread_mutex_destroy(&load.lock);
 }

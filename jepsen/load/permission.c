@@ -59,8 +59,8 @@ static void change(struct worker *w)
         atomic_store(&permissions[w->number], permission);
     }
     key_name(key, permission);
-    text_clear(&w->value);
-    text_add(&w->value, "%" PRIu64, permission);
+    buffer_truncate(&w->value, 0);
+    buffer_add_format(&w->value, "%" PRIu64, permission);
     op_invoke(w, grants ? "grant" : "revoke");
     if (grants ? grant(w, key, &error) : revoke(w, key, &error)) {
         op_end(w, OP_OK, 0);
@@ -87,13 +87,13 @@ static void try_one(struct worker *w)
     if (permission == 0)
         return;
     key_name(key, permission);
-    text_clear(&w->value);
-    text_add(&w->value, "[%" PRIu64 " nil]", permission);
+    buffer_truncate(&w->value, 0);
+    buffer_add_format(&w->value, "[%" PRIu64 " nil]", permission);
     op_invoke(w, "try");
     void *response = below(w, 2) == 0 ? (void *)kv_range(w, key, NULL, &error)
                                       : (void *)kv_put(w, key, "", 0, &error);
-    text_clear(&w->value);
-    text_add(&w->value, "[%" PRIu64 " %d]", permission, response != NULL);
+    buffer_truncate(&w->value, 0);
+    buffer_add_format(&w->value, "[%" PRIu64 " %d]", permission, response != NULL);
     op_end(w, response || is_denied(&error) ? OP_OK : OP_FAIL, 0);
     response_free(response);
 }

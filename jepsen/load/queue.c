@@ -19,8 +19,8 @@ static void enqueue(struct worker *w)
     uint64_t number = load_number(w->load);
     snprintf(key, sizeof key, "queue/%" PRIu64, number);
     snprintf(value, sizeof value, "%" PRIu64, number);
-    text_clear(&w->value);
-    text_add(&w->value, "%s", value);
+    buffer_truncate(&w->value, 0);
+    buffer_add_format(&w->value, "%s", value);
     length += op_put(w, "enqueue", key, value);
 }
 
@@ -38,8 +38,8 @@ static enum taken dequeue(struct worker *w)
     }
     const Mvccpb__KeyValue *kv = head->kvs[0];
     snprintf(key, sizeof key, "%.*s", (int)kv->key.len, (const char *)kv->key.data);
-    text_clear(&w->value);
-    text_add_bytes(&w->value, kv->value.data, kv->value.len);
+    buffer_truncate(&w->value, 0);
+    buffer_add(&w->value, slice_of(kv->value.data, kv->value.len));
     struct txn txn;
     txn_begin(&txn);
     txn_if_mod(&txn, key, kv->mod_revision);
@@ -68,7 +68,7 @@ static void finish(struct worker *w)
         taken = dequeue(w);
         tries += taken == TAKEN_FAILED;
     }
-    text_clear(&w->value);
+    buffer_truncate(&w->value, 0);
     op_invoke(w, "empty");
     op_end(w, tries < DRAIN_TRIES_MAX ? OP_OK : OP_FAIL, 0);
 }

@@ -25,8 +25,8 @@ static struct key key_choose(struct worker *w)
 static void read_step(struct worker *w, const struct key *key)
 {
     struct client_error error;
-    text_clear(&w->value);
-    text_add(&w->value, "[%" PRIu64 " nil]", key->number);
+    buffer_truncate(&w->value, 0);
+    buffer_add_format(&w->value, "[%" PRIu64 " nil]", key->number);
     op_invoke(w, "read");
     Etcdserverpb__RangeResponse *r = kv_range(w, key->name, NULL, &error);
     if (!r) {
@@ -34,9 +34,9 @@ static void read_step(struct worker *w, const struct key *key)
         return;
     }
     if (r->n_kvs > 0) {
-        text_clear(&w->value);
-        text_add(&w->value, "[%" PRIu64 " %.*s]", key->number, (int)r->kvs[0]->value.len,
-                 (const char *)r->kvs[0]->value.data);
+        buffer_truncate(&w->value, 0);
+        buffer_add_format(&w->value, "[%" PRIu64 " %.*s]", key->number, (int)r->kvs[0]->value.len,
+                          (const char *)r->kvs[0]->value.data);
     }
     op_end(w, OP_OK, r->header->revision);
     response_free(r);
@@ -55,8 +55,8 @@ static void write_step(struct worker *w, const struct key *key)
 {
     char value[VALUE_BYTES_MAX];
     snprintf(value, sizeof value, "%" PRIu64, load_number(w->load));
-    text_clear(&w->value);
-    text_add(&w->value, "[%" PRIu64 " %s]", key->number, value);
+    buffer_truncate(&w->value, 0);
+    buffer_add_format(&w->value, "[%" PRIu64 " %s]", key->number, value);
     if (op_put(w, "write", key->name, value) && below(w, 2) == 0)
         read_elsewhere(w, key);
 }
@@ -75,8 +75,8 @@ static void cas_step(struct worker *w, const struct key *key)
     if (!is_there)
         return;
     snprintf(new, sizeof new, "%" PRIu64, load_number(w->load));
-    text_clear(&w->value);
-    text_add(&w->value, "[%" PRIu64 " [%s %s]]", key->number, old, new);
+    buffer_truncate(&w->value, 0);
+    buffer_add_format(&w->value, "[%" PRIu64 " [%s %s]]", key->number, old, new);
     struct txn txn;
     txn_begin(&txn);
     txn_if_value(&txn, key->name, old);

@@ -21,7 +21,7 @@ static void name_set(char *name, uint64_t set, char separator)
 static void element_add(struct worker *w, const Mvccpb__KeyValue *kv)
 {
     for (int64_t i = 0; i < kv->version; i++)
-        text_add(&w->value, "%.*s ", (int)kv->value.len, (const char *)kv->value.data);
+        buffer_add_format(&w->value, "%.*s ", (int)kv->value.len, (const char *)kv->value.data);
 }
 
 /* False: it failed. */
@@ -31,19 +31,19 @@ static bool read_set(struct worker *w, uint64_t set)
     struct client_error error;
     name_set(first, set, '/');
     name_set(end, set, '/' + 1);
-    text_clear(&w->value);
-    text_add(&w->value, "[%" PRIu64 " nil]", set);
+    buffer_truncate(&w->value, 0);
+    buffer_add_format(&w->value, "[%" PRIu64 " nil]", set);
     op_invoke(w, "read");
     Etcdserverpb__RangeResponse *r = kv_range(w, first, end, &error);
     if (!r) {
         op_end(w, OP_FAIL, 0);
         return false;
     }
-    text_clear(&w->value);
-    text_add(&w->value, "[%" PRIu64 " [", set);
+    buffer_truncate(&w->value, 0);
+    buffer_add_format(&w->value, "[%" PRIu64 " [", set);
     for (size_t i = 0; i < r->n_kvs; i++)
         element_add(w, r->kvs[i]);
-    text_add(&w->value, "]]");
+    buffer_add_text(&w->value, "]]");
     op_end(w, OP_OK, r->header->revision);
     response_free(r);
     return true;
@@ -55,8 +55,8 @@ static void add(struct worker *w, uint64_t set, uint64_t element)
     name_set(key, set, '/');
     snprintf(value, sizeof value, "%" PRIu64, element);
     memcpy(key + strlen(key), value, strlen(value) + 1);
-    text_clear(&w->value);
-    text_add(&w->value, "[%" PRIu64 " %" PRIu64 "]", set, element);
+    buffer_truncate(&w->value, 0);
+    buffer_add_format(&w->value, "[%" PRIu64 " %" PRIu64 "]", set, element);
     op_put(w, "add", key, value);
 }
 

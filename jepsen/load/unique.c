@@ -6,11 +6,11 @@
 static void step(struct worker *w)
 {
     struct client_error error;
-    text_clear(&w->value);
+    buffer_truncate(&w->value, 0);
     op_invoke(w, "generate");
     Etcdserverpb__PutResponse *r = kv_put(w, "unique", "", 0, &error);
     if (r) {
-        text_add(&w->value, "%" PRId64, r->header->revision);
+        buffer_add_format(&w->value, "%" PRId64, r->header->revision);
         op_end(w, OP_OK, r->header->revision);
     } else {
         op_end_failed(w, &error);

@@ -44,7 +44,7 @@ static void write_some(struct worker *w)
     struct txn txn;
     uint32_t first = below(w, KEYS), count = 1 + below(w, 2);
     txn_begin(&txn);
-    text_clear(&w->value);
+    buffer_truncate(&w->value, 0);
     for (uint32_t i = 0; i < count; i++) {
         uint32_t key = (first + i) % KEYS;
         snprintf(names[i], sizeof names[i], "%s%" PRIu32, prefix, key);
@@ -52,7 +52,8 @@ static void write_some(struct worker *w)
         snprintf(values[i], sizeof values[i], "%-*" PRIu64,
                  below(w, LONG_ONE_IN) == 0 ? LONG_BYTES : 0, number);
         txn_put(&txn, names[i], values[i]);
-        text_add(&w->value, "%s[%" PRIu32 " %" PRIu64 "]", i == 0 ? "[" : " ", key, number);
+        buffer_add_format(&w->value, "%s[%" PRIu32 " %" PRIu64 "]", i == 0 ? "[" : " ", key,
+                          number);
     }
     uint32_t other = (first + count) % KEYS;
     snprintf(names[count], sizeof names[count], "%s%" PRIu32, prefix, other);
@@ -61,10 +62,10 @@ static void write_some(struct worker *w)
     if (old && old->n_kvs > 0) {
         txn_if_mod(&txn, names[count], old->kvs[0]->mod_revision);
         txn_delete(&txn, names[count]);
-        text_add(&w->value, " [%" PRIu32 " nil]", other);
+        buffer_add_format(&w->value, " [%" PRIu32 " nil]", other);
     }
     response_free(old);
-    text_add(&w->value, "]");
+    buffer_add_text(&w->value, "]");
     op_txn(w, "write", &txn);
 }
 
@@ -113,7 +114,7 @@ static void events_record(struct worker *w, struct watcher *own,
                           const Etcdserverpb__WatchResponse *r)
 {
     bool is_first = true;
-    text_clear(&w->value);
+    buffer_truncate(&w->value, 0);
     for (size_t i = 0; i < r->n_events; i++) {
         const Mvccpb__Event *event = r->events[i];
         const Mvccpb__KeyValue *kv = event->kv;
@@ -121,17 +122,19 @@ static void events_record(struct worker *w, struct watcher *own,
         if (kv->key.len >= strlen(end_mark) &&
             memcmp(kv->key.data, end_mark, strlen(end_mark)) == 0)
             continue;
-        text_add(&w->value, "%s[%" PRId64 " %.*s ", is_first ? "[" : " ", kv->mod_revision,
-                 (int)(kv->key.len - strlen(prefix)), (const char *)kv->key.data + strlen(prefix));
+        buffer_add_format(&w->value, "%s[%" PRId64 " %.*s ", is_first ? "[" : " ", kv->mod_revision,
+                          (int)(kv->key.len - strlen(prefix)),
+                          (const char *)kv->key.data + strlen(prefix));
         if (event->type == MVCCPB__EVENT__EVENT_TYPE__DELETE)
-            text_add(&w->value, "nil]");
+            buffer_add_text(&w->value, "nil]");
         else
-            text_add(&w->value, "%.*s]", number_size(kv->value), (const char *)kv->value.data);
+            buffer_add_format(&w->value, "%.*s]", number_size(kv->value),
+                              (const char *)kv->value.data);
         is_first = false;
     }
     if (is_first)
         return;
-    text_add(&w->value, "]");
+    buffer_add_text(&w->value, "]");
     op_invoke(w, "watch");
     op_end(w, OP_OK, 0);
 }
@@ -139,8 +142,8 @@ static void events_record(struct worker *w, struct watcher *own,
 /* It goes on there, and sees nothing from before. */
 static void skip_to(struct worker *w, struct watcher *own, int64_t revision)
 {
-    text_clear(&w->value);
-    text_add(&w->value, "%" PRId64, revision);
+    buffer_truncate(&w->value, 0);
+    buffer_add_format(&w->value, "%" PRId64, revision);
     op_invoke(w, "skip");
     op_end(w, OP_OK, 0);
     own->next = revision;

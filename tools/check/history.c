@@ -27,6 +27,7 @@ static bool reserve(void *array_of, size_t *capacity, size_t count, size_t more,
 bool check_history_open(struct check_history *h, uint32_t key_count, size_t ops_max)
 {
     *h = (struct check_history){ .ops_max = ops_max, .key_count = key_count };
+    h->bytes = buffer_growable(BUFFER_UNCAPPED);
     h->value_slots = calloc(SLOTS_FIRST, sizeof *h->value_slots);
     h->value_slot_count = SLOTS_FIRST;
     if (!h->value_slots || !reserve(&h->values, &h->value_capacity, 0, 1, sizeof *h->values)) {
@@ -45,7 +46,7 @@ void check_history_close(struct check_history *h)
     free(h->compares);
     free(h->seen);
     free(h->values);
-    free(h->bytes);
+    buffer_done(&h->bytes);
     free(h->value_slots);
     *h = (struct check_history){ 0 };
 }
@@ -57,7 +58,7 @@ struct slice check_history_bytes(const struct check_history *h, uint32_t value)
     ASSERT(value < h->value_count);
     if (h->values[value].size == 0)
         return slice_of(NULL, 0);
-    return slice_of(h->bytes + h->values[value].offset, h->values[value].size);
+    return slice_of(h->bytes.data + h->values[value].offset, h->values[value].size);
 }
 
 /* The slot of the value with these bytes, or an empty slot. */
@@ -93,15 +94,12 @@ uint32_t check_history_value(struct check_history *h, struct slice bytes)
         return h->value_slots[i];
     if (h->value_count >= UINT32_MAX || bytes.size > UINT32_MAX || !value_slots_grow(h) ||
         !reserve(&h->values, &h->value_capacity, h->value_count, 1, sizeof *h->values) ||
-        !reserve(&h->bytes, &h->byte_capacity, h->byte_count, bytes.size + 1, 1))
+        !buffer_add(&h->bytes, bytes))
         return 0;
     uint32_t value = (uint32_t)h->value_count++;
-    h->values[value] = (struct check_value){ .offset = h->byte_count,
+    h->values[value] = (struct check_value){ .offset = h->bytes.size - bytes.size,
                                              .size = (uint32_t)bytes.size,
                                              .op = CHECK_OP_NONE };
-    if (bytes.size > 0)
-        memcpy(h->bytes + h->byte_count, bytes.data, bytes.size);
-    h->byte_count += bytes.size;
     h->value_slots[value_slot(h, h->value_slots, h->value_slot_count, bytes)] = value;
     return value;
 }

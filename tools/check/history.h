@@ -12,6 +12,7 @@
 #ifndef TOOLS_CHECK_HISTORY_H
 #define TOOLS_CHECK_HISTORY_H
 
+#include "base/buffer.h"
 #include "base/slice.h"
 
 enum check_end {
@@ -101,8 +102,7 @@ struct check_history {
     size_t seen_count, seen_capacity;
     struct check_value *values; /* [0] stands for no value */
     size_t value_count, value_capacity;
-    uint8_t *bytes;
-    size_t byte_count, byte_capacity;
+    struct buffer bytes;   /* of all values; bounded by the input */
     uint32_t *value_slots; /* hash table of value numbers */
     size_t value_slot_count;
     uint64_t next_i;
