@@ -1,7 +1,7 @@
 /* join.h: a process that is not a member yet asks a member which member it will be.
  *
- * The call blocks, so it is made before the loop runs. Thread: any. Errors: false, and the reason
- * in one line. */
+ * The call blocks, so it is made before the loop runs or in a job. Thread: any. Errors: false, and
+ * the reason in one line. */
 #ifndef RPC_PEER_JOIN_H
 #define RPC_PEER_JOIN_H
 

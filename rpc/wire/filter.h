@@ -5,7 +5,8 @@
  * the bytes for the socket come out by `drain`.
  *
  * Thread:   the loop's, except for `greet`, which may take long and runs as a job; nothing else is
- *           called on that state in the meantime.
+ *           called on that state in the meantime. A job may also open and use a state of its own
+ *           (rpc/peer/join.h), provided that it calls neither `greeted` nor `watch`.
  * Bounds:   a state holds what one record needs; streams (stream.h) limit what they pass in. */
 #ifndef RPC_WIRE_FILTER_H
 #define RPC_WIRE_FILTER_H

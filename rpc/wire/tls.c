@@ -179,8 +179,10 @@ static void *state_open(struct wire_filter *filter, enum wire_side side, const c
     s->in = buffer_growable(BUFFER_UNCAPPED); /* the stream bounds what it passes in */
     s->out = buffer_growable(OUT_BYTES_MAX);
     s->may_be_plain = side == WIRE_ACCEPTED_MIXED;
+    pthread_mutex_lock(&t->contexts_lock);
     SSL_CTX *ctx = side == WIRE_DIALLED ? t->contexts.dialled : t->contexts.accepted;
     s->ssl = ctx ? SSL_new(ctx) : NULL;
+    pthread_mutex_unlock(&t->contexts_lock);
     BIO *bio = s->ssl ? BIO_new(bio_method) : NULL;
     if (!bio)
         goto fail;
@@ -466,6 +468,7 @@ bool tls_open(struct tls **ret_tls, struct io *io, const struct tls_settings *se
         return false;
     t->filter = (struct wire_filter){ &tls_ops };
     t->io = io;
+    pthread_mutex_init(&t->contexts_lock, NULL);
     list_init(&t->watched);
     t->settings = *settings;
     pthread_once(&bio_method_once, bio_method_make);
@@ -487,6 +490,7 @@ bool tls_open(struct tls **ret_tls, struct io *io, const struct tls_settings *se
 void tls_free(struct tls *t)
 {
     tls_contexts_free(&t->contexts);
+    pthread_mutex_destroy(&t->contexts_lock);
     settings_free(&t->settings);
     free(t);
 }

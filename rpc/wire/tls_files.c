@@ -70,8 +70,11 @@ static void refresh_use(struct tls *t)
                    log_text("for", t->settings.name), log_text("reason", r->detail.message));
         return;
     }
-    tls_contexts_free(&t->contexts); /* connections hold their own references */
+    struct tls_contexts old = t->contexts;
+    pthread_mutex_lock(&t->contexts_lock);
     t->contexts = r->contexts;
+    pthread_mutex_unlock(&t->contexts_lock);
+    tls_contexts_free(&old); /* connections hold their own references */
     t->counters.reloads++;
     t->warned_days = INT64_MAX;
     LOG_INFOF("changed TLS files are in use", log_text("for", t->settings.name));

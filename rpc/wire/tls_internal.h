@@ -5,6 +5,7 @@
 
 #include <openssl/ssl.h>
 #include <openssl/x509v3.h>
+#include <pthread.h>
 
 #include "base/error.h"
 #include "base/log_limit.h"
@@ -63,6 +64,9 @@ struct tls {
     struct io *io;
     struct tls_settings settings;
     struct tls_contexts contexts;
+    /* Held while the loop replaces `contexts`, and while any thread opens a connection from them.
+     */
+    pthread_mutex_t contexts_lock;
     struct tls_counters counters;
     struct tls_refresh refresh;
     struct log_limit complaints;

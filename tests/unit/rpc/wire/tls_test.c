@@ -2,8 +2,11 @@
 #include <criterion/criterion.h>
 #include <errno.h>
 #include <openssl/ssl.h>
+#include <pthread.h>
+#include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/time.h>
 #include <unistd.h>
 
 #include "rpc/wire/stream.h"
@@ -84,6 +87,16 @@ static void wait_for_ends(struct rig *r)
         loop_fixture_settle(r->loop);
 }
 
+static void rig_close(struct rig *r)
+{
+    loop_close(r->loop);
+    unlink(r->self.cert_file);
+    unlink(r->self.key_file);
+    *strrchr(r->self.cert_file, '/') = '\0';
+    cr_expect_eq(rmdir(r->self.cert_file), 0);
+    cr_expect_eq(rmdir(r->dir), 0);
+}
+
 static void rig_done(struct rig *r)
 {
     for (int i = 0; i < 2; i++) {
@@ -95,12 +108,7 @@ static void rig_done(struct rig *r)
         wire_close(&r->ends[i].stream);
         tls_close(r->tls[i]);
     }
-    loop_close(r->loop);
-    unlink(r->self.cert_file);
-    unlink(r->self.key_file);
-    *strrchr(r->self.cert_file, '/') = '\0';
-    cr_expect_eq(rmdir(r->self.cert_file), 0);
-    cr_expect_eq(rmdir(r->dir), 0);
+    rig_close(r);
 }
 
 static void begin_send(struct rig *r, int from, const uint8_t *bytes, size_t size)
@@ -316,4 +324,45 @@ Test(tls, a_hello_with_a_huge_list_is_refused, .timeout = 600)
     ops->close(state);
     tls_close(t);
     loop_close(r.loop);
+}
+
+struct dialler {
+    struct wire_filter *filter;
+    atomic_bool is_stopped;
+    bool has_failed;
+};
+
+static void *dial_until_stopped(void *owner)
+{
+    struct dialler *d = owner;
+    while (!d->is_stopped) {
+        void *state = d->filter->ops->open(d->filter, WIRE_DIALLED, "127.0.0.1");
+        d->has_failed |= !state;
+        if (state)
+            d->filter->ops->close(state);
+    }
+    return NULL;
+}
+
+/* A promoted standby calls its group from a job. ThreadSanitizer reports the race reliably. */
+Test(tls, a_job_may_dial_while_the_certificates_are_reloaded, .timeout = 600)
+{
+    enum { RELOADS = 10 };
+    struct rig r;
+    pthread_t thread;
+    const struct tls_settings settings = rig_make(&r);
+    struct tls *tls = tls_new(&r, &settings);
+    struct dialler dialler = { .filter = tls_filter(tls) };
+    cr_assert_eq(pthread_create(&thread, NULL, dial_until_stopped, &dialler), 0);
+    for (int i = 1; i <= RELOADS; i++) {
+        const struct timeval times[2] = { { .tv_sec = i }, { .tv_sec = i } };
+        cr_assert_eq(utimes(settings.cert_file, times), 0);
+        tls_refresh(tls);
+    }
+    dialler.is_stopped = true;
+    cr_assert_eq(pthread_join(thread, NULL), 0);
+    cr_assert_not(dialler.has_failed);
+    cr_assert_eq(tls_counters(tls)->reloads, RELOADS);
+    tls_close(tls);
+    rig_close(&r);
 }
