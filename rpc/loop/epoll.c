@@ -351,10 +351,8 @@ static enum loop_err epoll_open(struct loop *l, struct error *detail)
         return LOOP_E_NOMEM;
     list_init(&e->ready);
     e->fd = epoll_create1(EPOLL_CLOEXEC);
-    if (e->fd < 0) {
-        error_set(detail, "epoll_create1: %s", strerror(errno));
-        return LOOP_E_SYSTEM;
-    }
+    if (e->fd < 0)
+        return FAIL(detail, LOOP_E_SYSTEM, "epoll_create1: %s", strerror(errno));
     e->buffer = malloc(l->options.recv_buffer_bytes);
     return e->buffer ? LOOP_OK : LOOP_E_NOMEM;
 }

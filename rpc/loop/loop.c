@@ -210,10 +210,8 @@ static enum loop_err loop_fill(struct loop *l, struct error *detail)
         return err;
     const char *call = "";
     int rc = loop_jobs_open(l, &call);
-    if (rc < 0) {
-        error_set(detail, "%s: %s", call, strerror(-rc));
-        return LOOP_E_SYSTEM;
-    }
+    if (rc < 0)
+        return FAIL(detail, LOOP_E_SYSTEM, "%s: %s", call, strerror(-rc));
     return LOOP_OK;
 }
 
@@ -222,10 +220,8 @@ enum loop_err loop_open(struct loop **ret_loop, const struct loop_options *optio
 {
     error_clear(detail);
     const char *option = option_out_of_bounds(options);
-    if (option) {
-        error_set(detail, "%s", option);
-        return LOOP_E_OPTIONS;
-    }
+    if (option)
+        return FAIL(detail, LOOP_E_OPTIONS, "%s", option);
     struct loop *l = calloc(1, sizeof *l);
     if (!l)
         return LOOP_E_NOMEM;

@@ -75,23 +75,18 @@ static enum loop_err setup_failed(int error, struct error *detail)
     } else if (error == ENOMEM) {
         why = ": see the limit of locked memory (ulimit -l)";
     }
-    error_set(detail, "io_uring_setup: %s%s", strerror(error), why);
-    return err;
+    return FAIL(detail, err, "io_uring_setup: %s%s", strerror(error), why);
 }
 
 static enum loop_err ring_probe(struct loop *l, struct error *detail)
 {
     for (size_t i = 0; i < sizeof features / sizeof *features; i++) {
-        if (!(l->ring->uring.features & features[i].flag)) {
-            error_set(detail, "io_uring lacks %s", features[i].name);
-            return LOOP_E_UNSUPPORTED;
-        }
+        if (!(l->ring->uring.features & features[i].flag))
+            return FAIL(detail, LOOP_E_UNSUPPORTED, "io_uring lacks %s", features[i].name);
     }
     struct io_uring_probe *probe = io_uring_get_probe_ring(&l->ring->uring);
-    if (!probe) {
-        error_set(detail, "io_uring cannot be asked for its operations");
-        return LOOP_E_UNSUPPORTED;
-    }
+    if (!probe)
+        return FAIL(detail, LOOP_E_UNSUPPORTED, "io_uring cannot be asked for its operations");
     enum loop_err err = LOOP_OK;
     for (size_t i = 0; err == LOOP_OK && i < sizeof opcodes / sizeof *opcodes; i++) {
         if (!io_uring_opcode_supported(probe, opcodes[i].opcode)) {

@@ -14,12 +14,6 @@
 
 enum { ANSWER_BYTES_MAX = 64 << 10 };
 
-static bool fail(struct error *why, const char *what, const char *reason)
-{
-    error_set(why, "%s%s%s", what, reason[0] ? ": " : "", reason);
-    return false;
-}
-
 /* A socket that blocks, and what stands before it. */
 struct line {
     int fd;
@@ -41,16 +35,16 @@ static bool socket_open(struct line *l, const struct addr_url *url, uint32_t tim
     struct io_addr addr;
     int err = addr_resolve(url, &addr);
     if (err != 0)
-        return fail(why, "cannot resolve it", gai_strerror(err));
+        return error_set(why, "cannot resolve it: %s", gai_strerror(err));
     l->fd = socket(addr.sa.ss_family, SOCK_STREAM | SOCK_CLOEXEC, 0);
     if (l->fd < 0)
-        return fail(why, "no socket", strerror(errno));
+        return error_set(why, "no socket: %s", strerror(errno));
     struct timeval timeout = { timeout_ms / 1000, (suseconds_t)(timeout_ms % 1000) * 1000 };
     if (setsockopt(l->fd, SOL_SOCKET, SO_RCVTIMEO, &timeout, sizeof timeout) == 0 &&
         setsockopt(l->fd, SOL_SOCKET, SO_SNDTIMEO, &timeout, sizeof timeout) == 0 &&
         connect(l->fd, (const struct sockaddr *)&addr.sa, addr.sa_size) == 0)
         return true;
-    return fail(why, "cannot connect", strerror(errno));
+    return error_set(why, "cannot connect: %s", strerror(errno));
 }
 
 static bool socket_send(int fd, const uint8_t *bytes, size_t size)
@@ -91,7 +85,7 @@ static bool line_greet(struct line *l, struct wire_filter *filter, const char *h
     l->ops = filter->ops;
     l->state = l->ops->open(filter, WIRE_DIALLED, host);
     if (!l->state)
-        return fail(why, "out of memory", "");
+        return error_set(why, "out of memory");
     enum wire_greeting greeting;
     bool is_good;
     do {
@@ -100,7 +94,8 @@ static bool line_greet(struct line *l, struct wire_filter *filter, const char *h
     } while (greeting == WIRE_GREETING_GOES_ON && is_good && line_fill(l));
     if (greeting == WIRE_GREETING_DONE && is_good)
         return true;
-    return fail(why, "the TLS handshake failed", l->ops->why(l->state));
+    const char *reason = l->ops->why(l->state);
+    return error_set(why, "the TLS handshake failed%s%s", reason[0] ? ": " : "", reason);
 }
 
 static bool line_open(struct line *l, const char *text, struct wire_filter *filter,
@@ -109,9 +104,9 @@ static bool line_open(struct line *l, const char *text, struct wire_filter *filt
     struct addr_url url;
     const char *reason = "";
     if (!addr_parse_url(slice_of_text(text), &url, &reason))
-        return fail(why, "not a member's URL", reason);
+        return error_set(why, "not a member's URL: %s", reason);
     if (url.tls && !filter)
-        return fail(why, "its URL has TLS, and we have no --peer-cert-file", "");
+        return error_set(why, "its URL has TLS, and we have no --peer-cert-file");
     return socket_open(l, &url, timeout_ms, why) &&
            (!url.tls || line_greet(l, filter, url.host, why));
 }
@@ -166,17 +161,17 @@ static bool receive_answer(struct line *l, struct peer_join_answer *ret_answer, 
     uint8_t header[PEER_FRAME_HEADER_BYTES];
     struct peer_frame frame;
     if (!line_receive(l, header, sizeof header))
-        return fail(why, "no answer; --join takes a peer URL, not a client URL", "");
+        return error_set(why, "no answer; --join takes a peer URL, not a client URL");
     enum peer_frame_err err = peer_frame_decode(header, ANSWER_BYTES_MAX, &frame);
     if (err != PEER_FRAME_OK)
-        return fail(why, "it is no member's peer URL", peer_frame_strerror(err));
+        return error_set(why, "it is no member's peer URL: %s", peer_frame_strerror(err));
     uint8_t *body = malloc((size_t)frame.head_bytes + frame.attachment_bytes + 1);
     struct slice bytes = slice_of(body, (size_t)frame.head_bytes + frame.attachment_bytes);
     bool is_good = body && line_receive(l, body, bytes.size) &&
                    peer_frame_body_is_intact(&frame, bytes) &&
                    answer_decode(slice_of(body, frame.head_bytes), ret_answer);
     free(body);
-    return is_good || fail(why, "an answer that cannot be read", "");
+    return is_good || error_set(why, "an answer that cannot be read");
 }
 
 bool peer_join_ask(const char *url, struct wire_filter *filter, const struct peer_join_query *query,
@@ -185,10 +180,10 @@ bool peer_join_ask(const char *url, struct wire_filter *filter, const struct pee
     struct line line = { .fd = -1 };
     struct peer_out *out = peer_encode_join_query(query);
     bool is_good =
-        out ? line_open(&line, url, filter, timeout_ms, why) : fail(why, "out of memory", "");
+        out ? line_open(&line, url, filter, timeout_ms, why) : error_set(why, "out of memory");
     if (is_good)
         is_good = line_send(&line, out->bytes, out->size) ? receive_answer(&line, ret_answer, why)
-                                                          : fail(why, "cannot ask it", "");
+                                                          : error_set(why, "cannot ask it");
     free(out);
     line_close(&line);
     return is_good;

@@ -185,10 +185,8 @@ static bool crls_read(struct rules *rules, const char *file, struct error *detai
     if (ok && sk_X509_CRL_num(rules->crls) == 0)
         ok = crls_read_der(rules->crls, in);
     BIO_free(in);
-    if (ok && sk_X509_CRL_num(rules->crls) == 0) {
-        error_set(detail, "the revocation list file %s is empty", file);
-        return false;
-    }
+    if (ok && sk_X509_CRL_num(rules->crls) == 0)
+        return error_set(detail, "the revocation list file %s is empty", file);
     return ok || blame(detail, "invalid PEM or DER revocation list in", file);
 }
 
@@ -247,11 +245,9 @@ static bool ciphers_set(SSL_CTX *ctx, const char *names, struct error *detail)
         int n = snprintf(name, sizeof name, "%.*s%s", (int)(size < 60 ? size : 60), at,
                          is_short ? "_SHA256" : "");
         const char *known = n > 0 ? OPENSSL_cipher_name(name) : NULL;
-        if (!known || strcmp(known, "(NONE)") == 0) {
-            error_set(detail, "unexpected TLS cipher suite \"%.*s\"", (int)(size < 60 ? size : 60),
-                      at);
-            return false;
-        }
+        if (!known || strcmp(known, "(NONE)") == 0)
+            return error_set(detail, "unexpected TLS cipher suite \"%.*s\"",
+                             (int)(size < 60 ? size : 60), at);
         if (strncmp(known, "TLS_", 4) != 0)
             buffer_add_format(&list, "%s%s", list.size > 0 ? ":" : "", known);
         at += size + (at[size] == ',');

@@ -16,8 +16,7 @@ static bool name_files(struct tls_self *self, const char *dir, struct error *det
     int key = snprintf(self->key_file, sizeof self->key_file, "%s/key.pem", dir);
     if (cert > 0 && cert < TLS_SELF_PATH_BYTES && key > 0 && key < TLS_SELF_PATH_BYTES)
         return true;
-    error_set(detail, "the path of the data directory is too long");
-    return false;
+    return error_set(detail, "the path of the data directory is too long");
 }
 
 static bool is_in_force(const char *cert_file)
@@ -40,10 +39,8 @@ bool tls_self_make(struct tls_self *self, const char *dir, const char *const *ho
         return false;
     if (is_in_force(self->cert_file) && access(self->key_file, R_OK) == 0)
         return true;
-    if (mkdir(dir, 0700) != 0 && errno != EEXIST) {
-        error_set(detail, "cannot make %.300s: %s", dir, strerror(errno));
-        return false;
-    }
+    if (mkdir(dir, 0700) != 0 && errno != EEXIST)
+        return error_set(detail, "cannot make %.300s: %s", dir, strerror(errno));
     const struct tls_issue wanted = {
         .cert_file = self->cert_file,
         .key_file = self->key_file,

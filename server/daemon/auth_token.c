@@ -10,8 +10,7 @@ enum { DEFAULT_TTL_MS = 5 * 60 * 1000 }; /* as in etcd */
 
 static bool refuse(struct error *detail, const char *why, const char *what)
 {
-    error_set(detail, "--auth-token: %s%.300s", why, what);
-    return false;
+    return error_set(detail, "--auth-token: %s%.300s", why, what);
 }
 
 /* Takes one NAME=VALUE. */

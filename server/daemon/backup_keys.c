@@ -8,11 +8,10 @@ bool backup_keys_load(struct backup_keys *keys, const struct options *flags, str
     bool is_standby = flags->standby_of[0] != '\0';
     bool reads = is_standby || flags->fork_of[0] != '\0';
     bool writes = flags->backup_repositories.count > 0;
-    struct error why;
     if (path[0] == '\0')
         return true;
-    if (!keys_read(keys, path, &why))
-        error_set(detail, "--backup-keys: %s", why.message);
+    if (!keys_read(keys, path, detail))
+        error_wrap(detail, "--backup-keys");
     else if (!writes && !reads)
         error_set(detail, "--backup-keys needs --backup-repository");
     else if (keys->identity_count > 0 && !reads)

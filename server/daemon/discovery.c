@@ -30,9 +30,8 @@ static bool is_own(const struct options *options, const char *url)
 
 static bool fail(const struct options *options, struct error *detail, const char *why)
 {
-    error_set(detail, "--discovery-srv: the SRV records of %.300s for etcd-server: %s",
-              options->discovery_srv, why);
-    return false;
+    return error_set(detail, "--discovery-srv: the SRV records of %.300s for etcd-server: %s",
+                     options->discovery_srv, why);
 }
 
 bool discovery_initial_cluster(const struct options *options, char text[DISCOVERY_TEXT_BYTES_MAX],

@@ -53,10 +53,9 @@ enum exit_code role_options_check_cluster(const struct options *flags, uint64_t 
     snprintf(id, sizeof id, "%016" PRIx64, cluster_id);
     if (flags->archive_cluster[0] == '\0' || strcmp(flags->archive_cluster, id) == 0)
         return EXIT_CODE_OK;
-    error_set(
-        detail,
+    return FAIL(
+        detail, EXIT_CODE_FOREIGN_DATA,
         "the data directory is a copy of cluster %s, but --archive-cluster names %.64s; delete "
         "it to begin with a copy of that",
         id, flags->archive_cluster);
-    return EXIT_CODE_FOREIGN_DATA;
 }

@@ -25,8 +25,8 @@ static bool is_given(const char *text)
 
 static enum exit_code refuse(struct error *detail, const struct side *side, const char *why)
 {
-    error_set(detail, "--%scert-file, --%skey-file: %s", side->prefix, side->prefix, why);
-    return EXIT_CODE_USAGE;
+    return FAIL(detail, EXIT_CODE_USAGE, "--%scert-file, --%skey-file: %s", side->prefix,
+                side->prefix, why);
 }
 
 /* The first URL that needs a certificate; NULL: none does. */
@@ -48,8 +48,7 @@ static bool dir_make(char *path, const char *data_dir, const char *name, struct 
     int n = snprintf(path, TLS_SELF_PATH_BYTES, "%s%s", data_dir, name);
     if (n > 0 && n < TLS_SELF_PATH_BYTES && (mkdir(path, 0700) == 0 || errno == EEXIST))
         return true;
-    error_set(detail, "cannot make the directory %.300s: %s", path, strerror(errno));
-    return false;
+    return error_set(detail, "cannot make the directory %.300s: %s", path, strerror(errno));
 }
 
 static enum exit_code make_own(const struct side *side, const struct options *o,
@@ -72,10 +71,8 @@ static enum exit_code make_own(const struct side *side, const struct options *o,
     int n = snprintf(dir, sizeof dir, "%s/fixtures/%s", o->data_dir, side->made_dir);
     struct error why = { "the path is too long" };
     if (n < 0 || (size_t)n >= sizeof dir ||
-        !tls_self_make(self, dir, hosts, count, (uint32_t)o->self_signed_years, &why)) {
-        error_set(detail, "--%sauto-tls: %.400s", side->prefix, why.message);
-        return EXIT_CODE_FAILURE;
-    }
+        !tls_self_make(self, dir, hosts, count, (uint32_t)o->self_signed_years, &why))
+        return FAIL(detail, EXIT_CODE_FAILURE, "--%sauto-tls: %.400s", side->prefix, why.message);
     return EXIT_CODE_OK;
 }
 

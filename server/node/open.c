@@ -247,15 +247,14 @@ static enum exit_code check_identity(struct node *node, struct error *detail)
     if (!wanted->must_match_initial || (is->cluster_id == wanted->initial_cluster_id &&
                                         is->member_id == wanted->initial_member_id))
         return EXIT_CODE_OK;
-    error_set(
-        detail,
+    return FAIL(
+        detail, EXIT_CODE_FOREIGN_DATA,
         "the data directory %s belongs to member %llx of cluster %llx, but the flags describe "
         "member %llx of cluster %llx; correct --data-dir or --initial-cluster, or, if members "
         "have changed since, start with --initial-cluster-state=existing",
         wanted->data_dir, (unsigned long long)is->member_id, (unsigned long long)is->cluster_id,
         (unsigned long long)wanted->initial_member_id,
         (unsigned long long)wanted->initial_cluster_id);
-    return EXIT_CODE_FOREIGN_DATA;
 }
 
 static enum exit_code open_identity(struct node *node, struct error *detail)

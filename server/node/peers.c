@@ -166,12 +166,10 @@ static enum exit_code listen_for_peers(struct node *node, struct error *detail)
         const struct addr_listen *at = &node->options.peer_addrs[i];
         int err = peer_net_listen(node->peers, &at->addr, at->is_tls, &bound);
         char text[ADDR_TEXT_BYTES_MAX];
-        if (err < 0) {
-            error_set(detail,
-                      "cannot listen for peers on %s: %s; free it, or change --listen-peer-urls",
-                      addr_format(&at->addr, text), strerror(-err));
-            return EXIT_CODE_ADDRESS;
-        }
+        if (err < 0)
+            return FAIL(detail, EXIT_CODE_ADDRESS,
+                        "cannot listen for peers on %s: %s; free it, or change --listen-peer-urls",
+                        addr_format(&at->addr, text), strerror(-err));
         LOG_INFOF("listening for peers", log_text("address", addr_format(&bound, text)));
     }
     return EXIT_CODE_OK;
@@ -186,11 +184,9 @@ static enum exit_code dial_members(struct node *node, struct error *detail)
     bool is_of_flags = m->config_index == 0 && !node->is_forced && !node_is_read_only(node);
     for (uint32_t i = 0; i < m->member_count && is_of_flags; i++) {
         if (m->members[i].id != node->identity.member_id &&
-            !node_config_is_linked(node, m->members[i].id)) {
-            error_set(detail, "member %s has a peer URL that cannot be dialled",
-                      m->members[i].name);
-            return EXIT_CODE_USAGE;
-        }
+            !node_config_is_linked(node, m->members[i].id))
+            return FAIL(detail, EXIT_CODE_USAGE, "member %s has a peer URL that cannot be dialled",
+                        m->members[i].name);
     }
     return EXIT_CODE_OK;
 }
@@ -202,10 +198,8 @@ enum exit_code node_peers_begin(struct node *node, struct error *detail)
     if (code != EXIT_CODE_OK)
         return code;
     struct peer_options peer_options = peer_options_of(node);
-    if (peer_net_open(&node->peers, &peer_options) != PEER_OK) {
-        error_set(detail, "out of memory");
-        return EXIT_CODE_FAILURE;
-    }
+    if (peer_net_open(&node->peers, &peer_options) != PEER_OK)
+        return FAIL(detail, EXIT_CODE_FAILURE, "out of memory");
     peer_net_set_own_urls(node->peers, node->options.peer_urls, node->options.peer_url_count);
     code = listen_for_peers(node, detail);
     if (code == EXIT_CODE_OK)

@@ -14,8 +14,8 @@ enum { DIGITS = 2 * CIPHER_KEY_BYTES, LINE_BYTES_MAX = 256 };
 
 static bool refuse(struct error *detail, const char *source, const char *why)
 {
-    error_set(detail, "--encryption-key%s%.200s: %s", source[0] != '\0' ? " " : "", source, why);
-    return false;
+    return error_set(detail, "--encryption-key%s%.200s: %s", source[0] != '\0' ? " " : "", source,
+                     why);
 }
 
 static int digit_of(char c)

@@ -44,20 +44,16 @@ static enum journal_err hard_recover(struct journal *j, struct journal_scan *sca
         agrees = journal_hard_join(&hard, scan->chain[i].header.hard) && agrees;
     agrees = journal_hard_join_slots(&hard, slots) && agrees;
     j->hard = hard;
-    if (!agrees) {
-        error_set(scan->detail, "journal: it has votes for two candidates in one term; %s",
-                  journal_advice);
-        return JOURNAL_E_CORRUPT;
-    }
+    if (!agrees)
+        return FAIL(scan->detail, JOURNAL_E_CORRUPT,
+                    "journal: it has votes for two candidates in one term; %s", journal_advice);
     /* The newest batch also holds what the slots repeat. So a damaged slot can hide a vote only
      * when there is no batch at all. */
     bool slots_are_bad =
         slots->verdicts[0] == JOURNAL_VERDICT_BAD && slots->verdicts[1] == JOURNAL_VERDICT_BAD;
-    if (scan->chain_count == 0 && slots_are_bad) {
-        error_set(scan->detail, "journal/hard: both copies of term and vote are damaged; %s",
-                  journal_advice);
-        return JOURNAL_E_CORRUPT;
-    }
+    if (scan->chain_count == 0 && slots_are_bad)
+        return FAIL(scan->detail, JOURNAL_E_CORRUPT,
+                    "journal/hard: both copies of term and vote are damaged; %s", journal_advice);
     return JOURNAL_OK;
 }
 
@@ -108,12 +104,11 @@ static enum journal_err flushed_judge(struct journal *j, struct journal_scan *sc
 {
     if (j->last.index >= flushed.index && j->hard.term >= flushed.term)
         return JOURNAL_OK;
-    error_set(
-        scan->detail,
+    return FAIL(
+        scan->detail, JOURNAL_E_CORRUPT,
         "the journal ends at index %llu, term %llu, but the store is at index %llu, term %llu; %s",
         (unsigned long long)j->last.index, (unsigned long long)j->hard.term,
         (unsigned long long)flushed.index, (unsigned long long)flushed.term, journal_advice);
-    return JOURNAL_E_CORRUPT;
 }
 
 /* ---- taking over ---- */
@@ -273,8 +268,7 @@ static enum journal_err existence_judge(const struct journal *j, struct journal_
 {
     if (!j->must_exist || j->slots.fd >= 0 || scan->chain_count > 0)
         return JOURNAL_OK;
-    error_set(scan->detail, "the journal is missing; %s", journal_advice);
-    return JOURNAL_E_CORRUPT;
+    return FAIL(scan->detail, JOURNAL_E_CORRUPT, "the journal is missing; %s", journal_advice);
 }
 
 /* Reads everything, changes nothing. */

@@ -26,9 +26,9 @@ void journal_recovery_done(struct journal_recovery *recovery)
 static enum journal_err refuse(struct replay *r, const struct journal_found_batch *batch,
                                const char *why)
 {
-    error_set(r->scan->detail, "journal/%08u.seg, byte %llu, write %llu: %s", batch->segment->id,
-              (unsigned long long)batch->offset, (unsigned long long)batch->header.number, why);
-    return JOURNAL_E_CORRUPT;
+    return FAIL(r->scan->detail, JOURNAL_E_CORRUPT, "journal/%08u.seg, byte %llu, write %llu: %s",
+                batch->segment->id, (unsigned long long)batch->offset,
+                (unsigned long long)batch->header.number, why);
 }
 
 /* The term of the entry at an index in [flushed, last]. */

@@ -86,10 +86,9 @@ static enum journal_err hard_salvage(struct salvage *s)
     if (agrees && is_sure && s->hard.term >= s->flushed.term)
         return JOURNAL_OK;
     size_t why_size = strcspn(s->why.message, ";"); /* without its advice */
-    error_set(s->scan.detail, "%.*s; and its last vote is %s; %s",
-              why_size < 60 ? (int)why_size : 60, s->why.message, agrees ? "lost" : "in doubt",
-              journal_advice);
-    return JOURNAL_E_CORRUPT;
+    return FAIL(s->scan.detail, JOURNAL_E_CORRUPT, "%.*s; and its last vote is %s; %s",
+                why_size < 60 ? (int)why_size : 60, s->why.message, agrees ? "lost" : "in doubt",
+                journal_advice);
 }
 
 /* ---- what is kept ---- */

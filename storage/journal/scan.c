@@ -170,12 +170,10 @@ static enum journal_err segment_walk(struct journal *j, struct journal_scan *sca
         struct slice rest = slice_of(j->buffer + at, j->segment_bytes - at);
         struct journal_found_batch found = { .segment = s, .offset = at };
         enum journal_verdict verdict = journal_batch_header_decode(rest, &j->owner, &found.header);
-        if (verdict == JOURNAL_VERDICT_VERSION) {
-            error_set(scan->detail,
-                      "journal/%08u.seg, byte %llu: a format that this version does not know",
-                      s->id, (unsigned long long)at);
-            return JOURNAL_E_VERSION;
-        }
+        if (verdict == JOURNAL_VERDICT_VERSION)
+            return FAIL(scan->detail, JOURNAL_E_VERSION,
+                        "journal/%08u.seg, byte %llu: a format that this version does not know",
+                        s->id, (unsigned long long)at);
         uint64_t step = JOURNAL_ALIGN_BYTES;
         if (verdict == JOURNAL_VERDICT_OK) {
             header_note(scan, &found.header);

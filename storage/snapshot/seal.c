@@ -139,9 +139,8 @@ static enum seal_verdict read_at(const struct check *c, uint64_t offset, uint8_t
     int64_t got = c->io->ops->file_read(c->io, c->fd, to, size, offset);
     if (got >= 0 && (uint64_t)got == size)
         return SEAL_WHOLE;
-    error_set(c->detail, "%s at offset %llu", got < 0 ? strerror((int)-got) : "the file ends early",
-              (unsigned long long)offset);
-    return SEAL_UNREADABLE;
+    return FAIL(c->detail, SEAL_UNREADABLE, "%s at offset %llu",
+                got < 0 ? strerror((int)-got) : "the file ends early", (unsigned long long)offset);
 }
 
 /* Loads the seal. If none verifies, only the hash says whether the file is whole. */
@@ -182,10 +181,9 @@ static enum seal_verdict block_check(const struct check *c, uint64_t offset, str
     if (pages_sum(slice_of(block.data, size), 0) ==
         get_le64(c->trailer + 8 * (offset / SEAL_BLOCK_BYTES)))
         return SEAL_WHOLE;
-    error_set(c->detail, "it is damaged between bytes %llu and %llu of %llu",
-              (unsigned long long)offset, (unsigned long long)(offset + size),
-              (unsigned long long)(c->hashed_bytes + SEAL_HASH_BYTES));
-    return SEAL_DAMAGED;
+    return FAIL(c->detail, SEAL_DAMAGED, "it is damaged between bytes %llu and %llu of %llu",
+                (unsigned long long)offset, (unsigned long long)(offset + size),
+                (unsigned long long)(c->hashed_bytes + SEAL_HASH_BYTES));
 }
 
 static enum seal_verdict hash_judge(const struct check *c, EVP_MD_CTX *hash)

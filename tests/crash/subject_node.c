@@ -31,8 +31,7 @@ struct life {
 
 static bool life_fails(struct life *l, const char *what, const char *detail)
 {
-    error_set(&l->x->why, "%.60s: %.160s", what, detail);
-    return false;
+    return error_set(&l->x->why, "%.60s: %.160s", what, detail);
 }
 
 /* ---- opening ---- */

@@ -305,10 +305,8 @@ enum repository_err fake_repository_open(struct repository **ret_repository, con
     const struct sim_host *host = sim_proc_current()->host;
     struct fake_repository *v = host->sim->fake_repository;
     ASSERT(strcmp(url, "vault:") == 0);
-    if (fails(v, host, FAIL_IN)) {
-        error_set(detail, "the vault does not answer");
-        return REPOSITORY_E_UNAVAILABLE;
-    }
+    if (fails(v, host, FAIL_IN))
+        return FAIL(detail, REPOSITORY_E_UNAVAILABLE, "the vault does not answer");
     *ret_repository = handle_new(v, host);
     return REPOSITORY_OK;
 }

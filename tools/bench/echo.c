@@ -93,12 +93,6 @@ static const char *serve(int port_fd)
 
 /* ---- the parent ---- */
 
-static bool fail(struct error *why, const char *what)
-{
-    error_set(why, "%s: %s", what, strerror(errno));
-    return false;
-}
-
 static bool measure(const struct bench_options *limit, uint16_t port, struct bench_hist *ret_times,
                     struct error *why)
 {
@@ -126,10 +120,10 @@ bool bench_echo_run(const struct bench_options *options, struct bench_hist *ret_
 {
     int port_fds[2];
     if (pipe(port_fds) != 0)
-        return fail(why, "pipe");
+        return error_set(why, "pipe: %s", strerror(errno));
     pid_t child = fork();
     if (child < 0)
-        return fail(why, "fork");
+        return error_set(why, "fork: %s", strerror(errno));
     if (child == 0) {
         close(port_fds[0]);
         prctl(PR_SET_PDEATHSIG, SIGKILL);

@@ -8,8 +8,7 @@
 
 static bool fail(struct error *why, struct slice word, const char *reason)
 {
-    error_set(why, "endpoint \"%.*s\": %s", (int)word.size, (const char *)word.data, reason);
-    return false;
+    return error_set(why, "endpoint \"%.*s\": %s", (int)word.size, (const char *)word.data, reason);
 }
 
 static bool resolve(struct slice word, bool is_tls, struct bench_endpoint *endpoint,

@@ -65,6 +65,5 @@ bool bench_plot(const char *path, const struct bench_options *options,
         if (pclose(out) == 0)
             return true;
     }
-    error_set(why, "%s: gnuplot did not draw it (apt-get install gnuplot-nox)", path);
-    return false;
+    return error_set(why, "%s: gnuplot did not draw it (apt-get install gnuplot-nox)", path);
 }

@@ -554,10 +554,8 @@ static bool run_until_over(struct run *r, struct error *why)
         turn(r);
     bench_progress_clear(&r->progress);
     r->result->is_interrupted = is_interrupted != 0;
-    if (r->out_of_memory) {
-        error_set(why, "out of memory");
-        return false;
-    }
+    if (r->out_of_memory)
+        return error_set(why, "out of memory");
     if (r->result->tally.begin_ns > 0)
         return true;
     if (!is_interrupted)
@@ -571,10 +569,8 @@ static bool run_until_over(struct run *r, struct error *why)
 bool bench_run(const struct bench_options *options, struct bench_result *result, struct error *why)
 {
     struct run *r = calloc(1, sizeof *r);
-    if (!r) {
-        error_set(why, "out of memory");
-        return false;
-    }
+    if (!r)
+        return error_set(why, "out of memory");
     r->options = options;
     r->result = result;
     r->env.on_end = on_end;

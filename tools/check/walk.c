@@ -30,8 +30,7 @@ bool walk_refuse(struct check_walk *w, const char *rule, const char *format, ...
 
 bool walk_malformed(struct check_walk *w, const char *what)
 {
-    error_set(w->error, "line %zu: %s", w->event ? w->event->line : 0, what);
-    return false;
+    return error_set(w->error, "line %zu: %s", w->event ? w->event->line : 0, what);
 }
 
 bool walk_undecided(struct check_walk *w, const char *why)

@@ -264,15 +264,11 @@ bool anomaly_alarm_find(struct repository *r, const struct timeline_id *timeline
     *ret_alarm = (struct anomaly_alarm){ .revision = 0 };
     if (repository_list(r, path_restore_point(timeline, RESTORE_POINT_PREFIX).text, "",
                         on_restore_point_name, &found) != REPOSITORY_OK ||
-        (found.count > 0 && note_read(r, timeline, NOTE_ACCEPTED, &accepted) != REPOSITORY_OK)) {
-        error_set(detail, "%s", repository_detail(r));
-        return false;
-    }
-    if (found.count > RESTORE_POINTS_MAX) {
-        error_set(detail, "%s has more than %d marks: remove some of its files", folder.text,
-                  (int)RESTORE_POINTS_MAX);
-        return false;
-    }
+        (found.count > 0 && note_read(r, timeline, NOTE_ACCEPTED, &accepted) != REPOSITORY_OK))
+        return error_set(detail, "%s", repository_detail(r));
+    if (found.count > RESTORE_POINTS_MAX)
+        return error_set(detail, "%s has more than %d marks: remove some of its files", folder.text,
+                         (int)RESTORE_POINTS_MAX);
     for (size_t i = found.count; i-- > 0;) {
         struct restore_point restore_point = { .revision = 0 };
         uint64_t revision = found.revisions[i];

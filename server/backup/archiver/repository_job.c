@@ -92,8 +92,7 @@ void repository_job_begin(struct repository_job *e, bool (*run)(struct repositor
 
 bool repository_job_fail(struct repository_job *e)
 {
-    error_set(&e->detail, "%s", repository_detail(e->repository));
-    return false;
+    return error_set(&e->detail, "%s", repository_detail(e->repository));
 }
 
 void repository_job_stop(struct repository_job *e)

@@ -377,10 +377,8 @@ static bool put_run(struct repository_job *e)
     if (!gap_find(e) || s->is_behind_gap)
         return s->is_behind_gap;
     if (!segment_pack(repository_keys(e->repository), &s->segment, s->batch.entries, s->batch.count,
-                      &bytes, &size)) {
-        error_set(&e->detail, "out of memory");
-        return false;
-    }
+                      &bytes, &size))
+        return error_set(&e->detail, "out of memory");
     struct object_path name = path_segment(&s->timeline, s->segment.first_index);
     enum repository_err err = repository_create(e->repository, name.text, slice_of(bytes, size));
     s->stored_bytes = size;

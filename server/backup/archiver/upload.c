@@ -128,8 +128,7 @@ static void export_begin(struct archive *a)
 
 static bool pack_failed(struct repository_job *e)
 {
-    error_set(&e->detail, "out of memory");
-    return false;
+    return error_set(&e->detail, "out of memory");
 }
 
 /* Stores u->object. It is kept after a failure, so that the retry recognizes an earlier try whose
@@ -167,10 +166,8 @@ static bool timeline_claim(struct repository_job *e)
     if (!u->timeline.is_failover || strcmp(e->options->slot, ARCHIVE_SLOT) != 0 ||
         !timeline_id_parse(u->timeline.parent.text, &parent))
         return true;
-    if (!claim_confirm(e->repository, &parent, &u->claim, &u->timeline.gives_way, &why)) {
-        error_set(&e->detail, "%.600s", why.message);
-        return false;
-    }
+    if (!claim_confirm(e->repository, &parent, &u->claim, &u->timeline.gives_way, &why))
+        return error_set(&e->detail, "%.600s", why.message);
     u->timeline.is_failover = !u->timeline.gives_way;
     return true;
 }

@@ -7,14 +7,7 @@
 
 static enum stored_err failed(const struct repository *r, struct error *detail)
 {
-    error_set(detail, "%s", repository_detail(r));
-    return STORED_FAILED;
-}
-
-static enum stored_err no_memory(struct error *detail)
-{
-    error_set(detail, "out of memory");
-    return STORED_FAILED;
+    return FAIL(detail, STORED_FAILED, "%s", repository_detail(r));
 }
 
 /* The reason names a key prefix. The padding hides its length. */
@@ -45,7 +38,7 @@ enum stored_err restore_point_put(struct repository *r, const struct timeline_id
               object_pack(repository_keys(r), &head, NULL, 0, &bytes, &size);
     free(m.private_reason.data);
     if (!ok)
-        return no_memory(detail);
+        return FAIL(detail, STORED_FAILED, "out of memory");
     enum repository_err err = repository_create(
         r, path_restore_point(timeline, restore_point->name).text, slice_of(bytes, size));
     free(bytes);
@@ -107,10 +100,8 @@ enum stored_err restore_point_read(struct repository *r, const struct timeline_i
     bool is_signed = err == SEALED_OK;
     if (!is_signed)
         err = object_head(NULL, slice_of(bytes, got.size), kind, &head);
-    if (err != SEALED_OK) {
-        error_set(detail, "%s: %s", name.text, sealed_strerror(err));
-        return STORED_DAMAGED;
-    }
+    if (err != SEALED_OK)
+        return FAIL(detail, STORED_DAMAGED, "%s: %s", name.text, sealed_strerror(err));
     restore_point->is_genuine = is_signed &&
                                 strcmp(head->restore_point->name, restore_point->name) == 0 &&
                                 head->restore_point->cluster_id == timeline->cluster_id &&
@@ -132,7 +123,7 @@ enum stored_err restore_points_read(struct repository *r, const struct timeline_
                                calloc(RESTORE_POINTS_MAX, sizeof *names.restore_points),
                            .prefix_bytes = strlen(folder.text) };
     if (names.restore_points == NULL)
-        return no_memory(detail);
+        return FAIL(detail, STORED_FAILED, "out of memory");
     enum stored_err err = repository_list(r, folder.text, "", on_name, &names) == REPOSITORY_OK
                               ? STORED_OK
                               : failed(r, detail);

@@ -321,18 +321,16 @@ enum stored_err stored_base_newest(struct repository *r, const struct timeline_i
     if (repository_list(r, folder.text, "", on_manifest_name, &m) != REPOSITORY_OK)
         return repository_failed(r, REPOSITORY_E_IO, detail);
     for (size_t tried = 0; tried < m.count; tried++) {
-        if (tried == MANIFESTS_TRIED_MAX) {
-            error_set(detail, "the last %d manifests in %.200s are damaged or forged: remove them",
-                      MANIFESTS_TRIED_MAX, folder.text);
-            return STORED_FAILED;
-        }
+        if (tried == MANIFESTS_TRIED_MAX)
+            return FAIL(detail, STORED_FAILED,
+                        "the last %d manifests in %.200s are damaged or forged: remove them",
+                        MANIFESTS_TRIED_MAX, folder.text);
         uint64_t index = m.indexes[(m.count - 1 - tried) % MANIFESTS_TRIED_MAX];
         enum stored_err err = stored_base(r, timeline, index, ret_base, detail);
         if (err == STORED_OK || err == STORED_FAILED)
             return err;
     }
-    error_set(detail, "%s has no valid manifest", folder.text);
-    return STORED_ABSENT;
+    return FAIL(detail, STORED_ABSENT, "%s has no valid manifest", folder.text);
 }
 
 /* No file is larger than all files together, whose size is in the signed manifest. */

@@ -79,11 +79,9 @@ static enum repository_err fail(struct file_repository *r, const char *what, con
 static enum repository_err file_open(struct repository **ret_repository, const char *place,
                                      struct error *detail)
 {
-    if (place[0] != '/') {
-        error_set(detail, "file://%.200s: the path begins with a third slash: file:///srv/backup",
-                  place);
-        return REPOSITORY_E_URL;
-    }
+    if (place[0] != '/')
+        return FAIL(detail, REPOSITORY_E_URL,
+                    "file://%.200s: the path begins with a third slash: file:///srv/backup", place);
     int root_fd = open(place, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (root_fd < 0) {
         int number = errno;
@@ -94,8 +92,7 @@ static enum repository_err file_open(struct repository **ret_repository, const c
     struct file_repository *r = calloc(1, sizeof *r);
     if (r == NULL) {
         close(root_fd);
-        error_set(detail, "out of memory");
-        return REPOSITORY_E_NOMEM;
+        return FAIL(detail, REPOSITORY_E_NOMEM, "out of memory");
     }
     snprintf(r->place, sizeof r->place, "%s", place);
     snprintf(r->path, sizeof r->path, "%s", place);

@@ -10,14 +10,12 @@
 static enum repository_err failed(const struct repository *r, enum repository_err err,
                                   struct error *detail)
 {
-    error_set(detail, "%s", repository_detail(r));
-    return err;
+    return FAIL(detail, err, "%s", repository_detail(r));
 }
 
 static enum repository_err unsuited(struct error *detail, const char *why)
 {
-    error_set(detail, "this place cannot hold a backup: %s", why);
-    return REPOSITORY_E_UNSUITED;
+    return FAIL(detail, REPOSITORY_E_UNSUITED, "this place cannot hold a backup: %s", why);
 }
 
 /* Of two writers of a name, the first has to win. */

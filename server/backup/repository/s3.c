@@ -64,11 +64,11 @@ struct place {
 
 static enum repository_err wrong(struct error *detail, const char *what, const char *word)
 {
-    error_set(detail,
-              "%s \"%.200s\" in the URL; write s3://bucket/prefix?endpoint=https://host:port, and "
-              "also region=, credentials=FILE, lock=DAYS where they are needed",
-              what, word);
-    return REPOSITORY_E_URL;
+    return FAIL(
+        detail, REPOSITORY_E_URL,
+        "%s \"%.200s\" in the URL; write s3://bucket/prefix?endpoint=https://host:port, and "
+        "also region=, credentials=FILE, lock=DAYS where they are needed",
+        what, word);
 }
 
 static bool option_take(struct place *place, char *option)
@@ -166,10 +166,8 @@ static enum repository_err s3_open(struct repository **ret_repository, const cha
     if (err != REPOSITORY_OK)
         return err;
     struct s3_repository *r = calloc(1, sizeof *r);
-    if (r == NULL) {
-        error_set(detail, "out of memory");
-        return REPOSITORY_E_NOMEM;
-    }
+    if (r == NULL)
+        return FAIL(detail, REPOSITORY_E_NOMEM, "out of memory");
     const struct s3_options options = { .bucket = place.bucket,
                                         .endpoint = place.endpoint,
                                         .region = place.region,

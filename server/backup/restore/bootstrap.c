@@ -24,9 +24,8 @@ struct seed {
 static bool repository_begin(struct seed *s)
 {
     const struct loop_options options = loop_options_offline(WORKER_POOL_HANDLES_MAX);
-    struct error why = { 0 };
-    if (loop_open(&s->loop, &options, &why) != LOOP_OK)
-        return error_set(s->detail, "cannot make an event loop: %s", why.message);
+    if (loop_open(&s->loop, &options, s->detail) != LOOP_OK)
+        return error_wrap(s->detail, "cannot make an event loop");
     return worker_pool_handles_open(s->handles, s->options->url, s->options->keys, s->detail);
 }
 

@@ -90,11 +90,10 @@ static bool keys_make(struct directory *d)
 {
     struct keyring_owner owner;
     const char *source = d->options->encryption_key;
-    struct error why;
     if (!source || source[0] == '\0')
         return true;
-    if (!keyring_owner_read(source, &owner, &why))
-        return error_set(d->detail, "%s", why.message);
+    if (!keyring_owner_read(source, &owner, d->detail))
+        return false;
     d->keys = &d->made_keys;
     enum keyring_err err = keyring_make(d->io, d->dir_fd, &owner, &d->made_keys);
     return err == KEYRING_OK ||

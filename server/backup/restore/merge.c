@@ -209,14 +209,13 @@ static bool spares_remove(struct merge *m, struct path_log log)
     uint8_t *bytes;
     size_t size;
     struct segment all;
-    struct error why;
     spares_find(m, log);
     if (m->count == 0)
         return true;
     struct catalog *c = m->catalog;
-    if (stored_log_file(c->repository, &c->timeline.place, log, &all, &bytes, &size, &why) !=
+    if (stored_log_file(c->repository, &c->timeline.place, log, &all, &bytes, &size, m->detail) !=
         STORED_OK)
-        return error_set(m->detail, "%s", why.message);
+        return false;
     m->file = slice_of(bytes, size);
     m->same = 0;
     bool ok = singles_read(m, on_spare) && singles_remove(m, m->same);

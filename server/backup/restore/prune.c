@@ -91,10 +91,9 @@ static bool index_find(struct prune *p, size_t base, int64_t revision, uint64_t 
     while (begin < end) {
         size_t middle = begin + (end - begin) / 2;
         struct segment segment;
-        struct error why;
         if (stored_log_head(c->repository, &c->timeline.place, c->segments[middle].file, &segment,
-                            &why) != STORED_OK)
-            return error_set(p->detail, "%s", why.message);
+                            p->detail) != STORED_OK)
+            return false;
         if (segment.revision == 0)
             return true;
         if (segment.revision < revision) {
@@ -127,10 +126,9 @@ static bool restore_point_path(struct prune *p, const struct restore_point *rest
 static bool restore_points_find(struct prune *p)
 {
     struct restore_point *restore_points;
-    struct error why;
     if (restore_points_read(p->catalog->repository, &p->catalog->timeline.place, &restore_points,
-                            &p->restore_point_count, &why) != STORED_OK)
-        return error_set(p->detail, "%s", why.message);
+                            &p->restore_point_count, p->detail) != STORED_OK)
+        return false;
     p->restore_points = calloc(p->restore_point_count + 1, sizeof *p->restore_points);
     bool ok = p->restore_points != NULL || error_set(p->detail, "out of memory");
     for (size_t i = 0; i < p->restore_point_count && ok; i++)

@@ -9,10 +9,9 @@
 bool worker_pool_handles_open(struct repository *handles[WORKER_POOL_HANDLES_MAX], const char *url,
                               const struct backup_keys *keys, struct error *detail)
 {
-    struct error why;
     for (size_t i = 0; i < WORKER_POOL_HANDLES_MAX; i++) {
-        if (repository_open(&handles[i], url, &why) != REPOSITORY_OK)
-            return error_set(detail, "%s", why.message);
+        if (repository_open(&handles[i], url, detail) != REPOSITORY_OK)
+            return false;
         repository_keys_set(handles[i], keys);
     }
     return true;

@@ -78,10 +78,9 @@ static enum timeline_history_err judge(const struct lineage *l, const struct tim
         (is_at_fork(l, timeline_history) && belongs_to(l, t, timeline_history->parent.text)))
         return TIMELINE_HISTORY_OK;
     const char *own = l->saved.text[0] != '\0' ? l->saved.text : l->slots.items[0].timeline;
-    error_set(detail,
-              "timeline %s does not continue this standby's data, which is from timeline %s",
-              name.text, own);
-    return TIMELINE_HISTORY_STRAYED;
+    return FAIL(detail, TIMELINE_HISTORY_STRAYED,
+                "timeline %s does not continue this standby's data, which is from timeline %s",
+                name.text, own);
 }
 
 /* ---- the file ---- */

@@ -46,8 +46,8 @@ static const struct timeline_record *timeline_at(const struct timelines *timelin
 
 static enum timeline_history_err gone(struct raft_pos at, struct error *detail)
 {
-    error_set(detail, "the archive does not have the log from entry %" PRIu64 " on", at.index + 1);
-    return TIMELINE_HISTORY_GONE;
+    return FAIL(detail, TIMELINE_HISTORY_GONE,
+                "the archive does not have the log from entry %" PRIu64 " on", at.index + 1);
 }
 
 /* A timeline may end before the next one forks off: its cluster was lost with entries that only the
@@ -165,10 +165,9 @@ enum timeline_history_end timeline_history_check_end(
     if (timeline_history->unreadable.first_index == 0 &&
         timeline_history->unreadable.last_index == 0)
         return TIMELINE_HISTORY_END_REACHED;
-    error_set(
-        detail,
+    return FAIL(
+        detail, TIMELINE_HISTORY_END_UNKNOWN,
         "the end of the archive is unknown: %.300s cannot be read and may hold newer entries; "
         "repair it, or remove it if the cluster did not write it",
         path_log(&timeline_history->timeline, timeline_history->unreadable).text);
-    return TIMELINE_HISTORY_END_UNKNOWN;
 }

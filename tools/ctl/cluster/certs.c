@@ -25,10 +25,8 @@ static bool name_files(const char *dir, const char *name, size_t name_size, stru
 static bool ca_make(const char *dir, struct files *ret_files, struct error *detail)
 {
     name_files(dir, "ca", 2, ret_files);
-    if (mkdir(dir, 0700) != 0 && errno != EEXIST) {
-        error_set(detail, "cannot make %.300s: %s", dir, strerror(errno));
-        return false;
-    }
+    if (mkdir(dir, 0700) != 0 && errno != EEXIST)
+        return error_set(detail, "cannot make %.300s: %s", dir, strerror(errno));
     if (access(ret_files->cert, F_OK) == 0)
         return true;
     const struct tls_issue wanted = {
@@ -59,19 +57,15 @@ static bool signed_make(const char *dir, const struct files *ca, const char *of,
         .ca_cert_file = ca->cert,
         .ca_key_file = ca->key,
     };
-    if (!name_files(dir, of, name_size, &files) || name_size >= sizeof name) {
-        error_set(detail, "\"%.100s\" is neither NAME=HOST,HOST nor NAME", of);
-        return false;
-    }
+    if (!name_files(dir, of, name_size, &files) || name_size >= sizeof name)
+        return error_set(detail, "\"%.100s\" is neither NAME=HOST,HOST nor NAME", of);
     snprintf(name, sizeof name, "%.*s", (int)name_size, of);
     if (of[name_size] == '=')
         snprintf(hosts_text, sizeof hosts_text, "%s", of + name_size + 1);
     char *rest = hosts_text;
     for (char *host; (host = strsep(&rest, ","));) {
-        if (wanted.host_count == HOSTS_MAX) {
-            error_set(detail, "%s has more than %d hosts", name, HOSTS_MAX);
-            return false;
-        }
+        if (wanted.host_count == HOSTS_MAX)
+            return error_set(detail, "%s has more than %d hosts", name, HOSTS_MAX);
         if (host[0] != '\0')
             hosts[wanted.host_count++] = host;
     }
