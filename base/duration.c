@@ -1,7 +1,10 @@
 #include "base/duration.h"
 
+#include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
+
+#include "base/buffer.h"
 
 enum { NUMBER_BYTES_MAX = 40 };
 
@@ -61,4 +64,42 @@ bool duration_parse(const char *text, uint64_t *ret_ms, const char **ret_why)
     uint64_t ms = (uint64_t)total_ms;
     *ret_ms = ms + ((double)ms < total_ms ? 1 : 0);
     return true;
+}
+
+/* Writes ns as a decimal number of `unit_ns`, without trailing zeros. */
+static void format_fraction(struct buffer *text, uint64_t ns, uint64_t unit_ns, const char *unit)
+{
+    uint64_t rest = ns % unit_ns;
+    int digits = 0;
+    for (uint64_t u = unit_ns; u > 1; u /= 10)
+        digits++;
+    while (digits > 0 && rest % 10 == 0) {
+        rest /= 10;
+        digits--;
+    }
+    if (digits == 0)
+        buffer_add_format(text, "%" PRIu64 "%s", ns / unit_ns, unit);
+    else
+        buffer_add_format(text, "%" PRIu64 ".%0*" PRIu64 "%s", ns / unit_ns, digits, rest, unit);
+}
+
+void duration_format(char ret_text[DURATION_TEXT_BYTES], uint64_t ns)
+{
+    const uint64_t second = 1000000000;
+    struct buffer text = buffer_text(ret_text, DURATION_TEXT_BYTES);
+    if (ns < 1000) {
+        buffer_add_format(&text, ns == 0 ? "0s" : "%" PRIu64 "ns", ns);
+    } else if (ns < 1000000) {
+        format_fraction(&text, ns, 1000, "\u00b5s");
+    } else if (ns < second) {
+        format_fraction(&text, ns, 1000000, "ms");
+    } else {
+        uint64_t minutes = ns / (60 * second);
+        if (minutes >= 60)
+            buffer_add_format(&text, "%" PRIu64 "h%" PRIu64 "m", minutes / 60, minutes % 60);
+        else if (minutes > 0)
+            buffer_add_format(&text, "%" PRIu64 "m", minutes);
+        format_fraction(&text, ns % (60 * second), second, "s");
+    }
+    ASSERT(!text.has_overflowed);
 }

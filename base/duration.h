@@ -10,4 +10,9 @@
  * that says what is wrong. */
 bool duration_parse(const char *text, uint64_t *ret_ms, const char **ret_why);
 
+enum { DURATION_TEXT_BYTES = 32 };
+
+/* Formats a duration as Go does: 2.215501ms, 1m0.5s. */
+void duration_format(char ret_text[DURATION_TEXT_BYTES], uint64_t ns);
+
 #endif

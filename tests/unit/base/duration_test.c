@@ -33,3 +33,22 @@ Test(duration, is_read_as_go_does)
         cr_assert_eq(ms, rows[i].ms, "%s", rows[i].text);
     }
 }
+
+Test(duration, durations_print_as_go_does)
+{
+    static const struct {
+        uint64_t ns;
+        const char *text;
+    } rows[] = { { 0, "0s" },
+                 { 999, "999ns" },
+                 { 1500, "1.5\u00b5s" },
+                 { 2215501, "2.215501ms" },
+                 { 5000886093, "5.000886093s" },
+                 { 60000000000, "1m0s" },
+                 { 3661500000000, "1h1m1.5s" } };
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+        char text[DURATION_TEXT_BYTES];
+        duration_format(text, rows[i].ns);
+        cr_assert_str_eq(text, rows[i].text);
+    }
+}
