@@ -63,7 +63,7 @@ static const struct options_urls *endpoints_of(const struct options *flags)
 static enum exit_code read_flags(struct join *join, const struct options *flags,
                                  struct error *detail)
 {
-    char own[OPTIONS_DETAIL_BYTES * 8];
+    char own[4096];
     struct error why = { 0 };
     const char *text = flags->initial_cluster;
     if (endpoints_of(flags)->count > 0) { /* no list is given: we know only ourselves */

@@ -644,11 +644,11 @@ static enum exit_code serve(struct main *m)
 int main(int argc, char **argv)
 {
     static struct main m = { .data_dir_fd = -1 };
-    char detail[OPTIONS_DETAIL_BYTES] = "";
+    struct error error;
     memory_init();
     reexec_note("/proc/self/exe", argv);
-    if (!options_parse(&m.options, argc, argv, environ, detail)) {
-        fail(detail);
+    if (!options_parse(&m.options, argc, argv, environ, &error)) {
+        fail(error.message);
         return EXIT_CODE_USAGE;
     }
     if (m.options.wants_help) {

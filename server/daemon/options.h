@@ -6,18 +6,18 @@
  * `warnings`. An unknown flag is an error that names the most similar known flag.
  * Owner:    options_done frees what parsing allocated; texts live until then.
  * Thread:   at start, before other threads run.
- * Errors:   false, and one line for the operator in `detail`. */
+ * Errors:   false, and one line for the operator in `error`. */
 #ifndef SERVER_DAEMON_OPTIONS_H
 #define SERVER_DAEMON_OPTIONS_H
 
 #include "base/arena.h"
+#include "base/error.h"
 #include "base/log.h"
 #include "server/api/audit.h"
 
 enum {
     OPTIONS_URLS_MAX = 16,
     OPTIONS_WARNINGS_MAX = 64,
-    OPTIONS_DETAIL_BYTES = 512,
     OPTIONS_VALUE_BYTES_MAX = 64 << 10,
 };
 
@@ -127,7 +127,7 @@ struct options {
 };
 
 bool options_parse(struct options *o, int argc, char *const *argv, char *const *environment,
-                   char detail[OPTIONS_DETAIL_BYTES]) MUST_USE;
+                   struct error *error) MUST_USE;
 void options_done(struct options *o);
 
 /* The text of --help: every flag with its default. */

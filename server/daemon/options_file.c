@@ -15,7 +15,7 @@ enum section { SECTION_NONE, SECTION_CLIENTS, SECTION_MEMBERS };
 struct file {
     struct options *options;
     const char *path;
-    char *detail;
+    struct error *error;
     yaml_parser_t parser;
     yaml_event_t event; /* the one that is looked at */
 };
@@ -24,9 +24,7 @@ struct file {
 
 static bool refuse(struct file *f, const char *why)
 {
-    snprintf(f->detail, OPTIONS_DETAIL_BYTES, "%s:%zu: %s", f->path, f->event.start_mark.line + 1,
-             why);
-    return false;
+    return error_set(f->error, "%s:%zu: %s", f->path, f->event.start_mark.line + 1, why);
 }
 
 /* False: the rest is no YAML. */
@@ -36,11 +34,10 @@ static bool event_next(struct file *f)
     yaml_event_delete(&f->event);
     if (yaml_parser_parse(&f->parser, &f->event))
         return true;
-    struct buffer detail = buffer_text(f->detail, OPTIONS_DETAIL_BYTES);
-    buffer_add_format(&detail, "%s:%zu: %s", f->path, p->problem_mark.line + 1,
-                      p->problem ? p->problem : "out of memory");
+    error_set(f->error, "%s:%zu: %s", f->path, p->problem_mark.line + 1,
+              p->problem ? p->problem : "out of memory");
     if (p->context)
-        buffer_add_format(&detail, " %s in line %zu", p->context, p->context_mark.line + 1);
+        error_append(f->error, " %s in line %zu", p->context, p->context_mark.line + 1);
     return false;
 }
 
@@ -71,31 +68,31 @@ static bool value_add(struct file *f, struct buffer *value)
            refuse(f, "a value that is too long");
 }
 
-static bool value_set(struct file *f, const struct options_flag *flag, const char *value)
+static bool value_set(struct file *f, const struct flag *flag, const char *value)
 {
-    return options_set(f->options, flag, value, "the configuration file's ", f->detail);
+    return options_set(f->options, flag, value, "the configuration file's ", f->error);
 }
 
 /* A list means the same as its parts with commas between them; a flag that may be repeated gets
  * each by itself. */
-static bool list_set(struct file *f, const struct options_flag *flag)
+static bool list_set(struct file *f, const struct flag *flag)
 {
     char value[VALUE_BYTES_MAX];
     struct buffer text = buffer_text(value, sizeof value);
     while (event_next(f) && f->event.type != YAML_SEQUENCE_END_EVENT) {
         if (!value_add(f, &text))
             return false;
-        if (flag->kind != OPTIONS_REPEATED)
+        if (flag->tag != OPTIONS_REPEATED)
             continue;
         if (!value_set(f, flag, value))
             return false;
         buffer_truncate(&text, 0);
     }
     return f->event.type == YAML_SEQUENCE_END_EVENT &&
-           (flag->kind == OPTIONS_REPEATED || value_set(f, flag, value));
+           (flag->tag == OPTIONS_REPEATED || value_set(f, flag, value));
 }
 
-static bool flag_set(struct file *f, const struct options_flag *flag)
+static bool flag_set(struct file *f, const struct flag *flag)
 {
     char value[VALUE_BYTES_MAX];
     struct buffer text = buffer_text(value, sizeof value);
@@ -114,21 +111,23 @@ static enum section section_of(const char *name)
 }
 
 /* The flag that a name in a section means. */
-static const struct options_flag *flag_in_section(enum section section, const char *name)
+static const struct flag *flag_in_section(enum section section, const char *name)
 {
     char flag[NAME_BYTES_MAX + 16];
     bool is_allowed = strncmp(name, "allowed-", 8) == 0;
     const char *prefix = section == SECTION_MEMBERS ? "peer-" : is_allowed ? "client-" : "";
     int size = snprintf(flag, sizeof flag, "%s%s%s", section == SECTION_NONE ? "" : prefix,
                         section != SECTION_NONE && is_allowed ? "cert-" : "", name);
-    return size > 0 && (size_t)size < sizeof flag ? options_flag_find(flag, (size_t)size) : NULL;
+    return size > 0 && (size_t)size < sizeof flag
+               ? flags_find(&options_flags, slice_of(flag, (size_t)size))
+               : NULL;
 }
 
 static bool name_refuse(struct file *f, const char *name)
 {
     char why[200];
     snprintf(why, sizeof why, "unknown name %.60s; the nearest known one is %s", name,
-             options_flag_nearest(name, strlen(name)));
+             options_flag_nearest(slice_of_text(name)));
     return refuse(f, why);
 }
 
@@ -142,7 +141,7 @@ static bool entry_read(struct file *f, enum section section)
         return refuse(f, "no name");
     snprintf(name, sizeof name, "%s", (const char *)f->event.data.scalar.value);
     enum section inner = section == SECTION_NONE ? section_of(name) : SECTION_NONE;
-    const struct options_flag *flag = flag_in_section(section, name);
+    const struct flag *flag = flag_in_section(section, name);
     if (inner == SECTION_NONE && !flag)
         return name_refuse(f, name);
     if (!event_next(f))
@@ -177,9 +176,9 @@ static bool stream_read(struct file *f)
            (f->event.type == YAML_STREAM_END_EVENT || refuse(f, "a second document"));
 }
 
-bool options_read_file(struct options *o, const char *path, char *detail)
+bool options_read_file(struct options *o, const char *path, struct error *error)
 {
-    struct file f = { .options = o, .path = path, .detail = detail };
+    struct file f = { .options = o, .path = path, .error = error };
     FILE *file = fopen(path, "re");
     bool is_readable = file && yaml_parser_initialize(&f.parser);
     bool ok = false;
@@ -189,11 +188,8 @@ bool options_read_file(struct options *o, const char *path, char *detail)
         yaml_event_delete(&f.event);
         yaml_parser_delete(&f.parser);
     }
-    if (!is_readable || ferror(file)) {
-        snprintf(detail, OPTIONS_DETAIL_BYTES, "cannot read the configuration file %s: %s", path,
-                 strerror(errno));
-        ok = false;
-    }
+    if (!is_readable || ferror(file))
+        ok = error_set(error, "cannot read the configuration file %s: %s", path, strerror(errno));
     if (file)
         fclose(file);
     return ok;

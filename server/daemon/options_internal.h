@@ -2,48 +2,33 @@
 #ifndef SERVER_DAEMON_OPTIONS_INTERNAL_H
 #define SERVER_DAEMON_OPTIONS_INTERNAL_H
 
-#include <stddef.h>
-
+#include "base/flags.h"
 #include "server/daemon/options.h"
 
-enum options_kind {
-    OPTIONS_TEXT,
-    OPTIONS_URLS,
-    OPTIONS_REPEATED, /* one text each time */
-    OPTIONS_NUMBER,   /* of `unit` */
-    OPTIONS_DURATION, /* Go's: 5s, 2h, 100ms */
-    OPTIONS_BOOL,
-    OPTIONS_IGNORED, /* has no meaning here: accepted with a warning */
-    OPTIONS_REFUSED, /* not supported yet, but the operator would rely on it */
+/* Values of flag.tag. A FLAG_LIST or a repeated flag is stored as a struct options_urls. */
+enum options_tag {
+    OPTIONS_PLAIN,
+    OPTIONS_REPEATED, /* each occurrence adds one value, up to flag.max */
+    OPTIONS_IGNORED,  /* has no meaning here: accepted with a warning; the help says why */
+    OPTIONS_REFUSED,  /* not supported, but the operator would rely on it; the help says why */
 };
 
-struct options_flag {
-    const char *name;
-    enum options_kind kind;
-    size_t offset; /* in struct options */
-    const char *initial;
-    const char *help; /* for _IGNORED and _REFUSED: the reason */
-    uint64_t min;
-    uint64_t max;
-};
+extern const struct flag_set options_flags;
 
-extern const struct options_flag options_flags[];
-extern const size_t options_flag_count;
+/* The most similar known name. */
+static inline const char *options_flag_nearest(struct slice name)
+{
+    return flags_nearest(&options_flags, name, FLAG_NAME_BYTES_MAX)->name;
+}
 
-/* NULL when there is none. */
-const struct options_flag *options_flag_find(const char *name, size_t name_bytes);
-
-/* The known flag name with the smallest edit distance. */
-const char *options_flag_nearest(const char *name, size_t name_bytes);
-
-/* Parses and checks one value. */
-bool options_set(struct options *o, const struct options_flag *flag, const char *value,
-                 const char *origin, char *detail);
+/* Parses, checks and stores one value. `origin` precedes the flag's name in messages. */
+bool options_set(struct options *o, const struct flag *flag, const char *value, const char *origin,
+                 struct error *error);
 
 /* Reads a flat YAML mapping with flag names as keys (etcd's configuration file). */
-bool options_read_file(struct options *o, const char *path, char *detail);
+bool options_read_file(struct options *o, const char *path, struct error *error);
 
 /* options_space.c */
-bool options_read_space(struct options *o, char *detail);
+bool options_read_space(struct options *o, struct error *error);
 
 #endif

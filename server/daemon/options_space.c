@@ -26,39 +26,33 @@ static uint64_t disk_bytes(const char *data_dir)
     return disk.f_blocks * disk.f_frsize;
 }
 
-static bool quota_of_disk(struct options *o, long long percent, char *detail)
+static bool quota_of_disk(struct options *o, long long percent, struct error *error)
 {
     uint64_t disk = disk_bytes(o->data_dir);
-    if (percent < 1 || percent > 100 || disk == 0) {
-        snprintf(detail, OPTIONS_DETAIL_BYTES, "--quota-backend-bytes: \"%.100s\": %s",
-                 o->quota_text,
-                 disk == 0 ? "the size of the disk below --data-dir cannot be read"
-                           : "a percentage is from 1 to 100");
-        return false;
-    }
+    if (percent < 1 || percent > 100 || disk == 0)
+        return error_set(error, "--quota-backend-bytes: \"%.100s\": %s", o->quota_text,
+                         disk == 0 ? "the size of the disk below --data-dir cannot be read"
+                                   : "a percentage is from 1 to 100");
     o->quota_bytes = disk / 100 * (uint64_t)percent;
     return true;
 }
 
 /* 0: the default; negative: no quota. etcd has no percentages. */
-static bool quota_read(struct options *o, char *detail)
+static bool quota_read(struct options *o, struct error *error)
 {
     char *end;
     errno = 0;
     long long bytes = strtoll(o->quota_text, &end, 10);
     if (errno == 0 && end != o->quota_text && strcmp(end, "%") == 0)
-        return quota_of_disk(o, bytes, detail);
-    if (errno != 0 || end == o->quota_text || *end != '\0') {
-        snprintf(detail, OPTIONS_DETAIL_BYTES, "--quota-backend-bytes: \"%.100s\" is not a number",
-                 o->quota_text);
-        return false;
-    }
+        return quota_of_disk(o, bytes, error);
+    if (errno != 0 || end == o->quota_text || *end != '\0')
+        return error_set(error, "--quota-backend-bytes: \"%.100s\" is not a number", o->quota_text);
     o->quota_bytes = bytes < 0 ? 0 : bytes == 0 ? QUOTA_BYTES_DEFAULT : (uint64_t)bytes;
     return true;
 }
 
 /* A plain number means revisions, or hours. */
-static bool retention_read(struct options *o, char *detail)
+static bool retention_read(struct options *o, struct error *error)
 {
     char *end;
     const char *why;
@@ -71,23 +65,19 @@ static bool retention_read(struct options *o, char *detail)
     else if (!o->compacts_by_revision)
         is_plain = duration_parse(o->compaction_retention_text, &retention, &why);
     if (!is_plain ||
-        (o->compacts_by_revision ? retention > INT64_MAX : retention > RETENTION_MS_MAX)) {
-        snprintf(detail, OPTIONS_DETAIL_BYTES, "--auto-compaction-retention: \"%.100s\" is not %s",
-                 o->compaction_retention_text,
-                 o->compacts_by_revision ? "a number of revisions" : "a time such as 8h or 30m");
-        return false;
-    }
+        (o->compacts_by_revision ? retention > INT64_MAX : retention > RETENTION_MS_MAX))
+        return error_set(error, "--auto-compaction-retention: \"%.100s\" is not %s",
+                         o->compaction_retention_text,
+                         o->compacts_by_revision ? "a number of revisions"
+                                                 : "a time such as 8h or 30m");
     o->compaction_retention = retention;
     return true;
 }
 
-bool options_read_space(struct options *o, char *detail)
+bool options_read_space(struct options *o, struct error *error)
 {
     o->compacts_by_revision = strcmp(o->compaction_mode, "revision") == 0;
-    if (!o->compacts_by_revision && strcmp(o->compaction_mode, "periodic") != 0) {
-        snprintf(detail, OPTIONS_DETAIL_BYTES,
-                 "--auto-compaction-mode must be periodic or revision");
-        return false;
-    }
-    return quota_read(o, detail) && retention_read(o, detail);
+    if (!o->compacts_by_revision && strcmp(o->compaction_mode, "periodic") != 0)
+        return error_set(error, "--auto-compaction-mode must be periodic or revision");
+    return quota_read(o, error) && retention_read(o, error);
 }

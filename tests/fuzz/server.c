@@ -156,7 +156,7 @@ const struct fuzz_target fuzz_formation = { "formation", 20000, formation_run, f
 /* ---- flags and files ---- */
 
 /* One argument per line. --config-file is left out, since it would read any file. */
-static void flags_run(struct options *o, char *text, char detail[OPTIONS_DETAIL_BYTES])
+static void flags_run(struct options *o, char *text, struct error *error)
 {
     char *arguments[ARGUMENTS_MAX + 2] = { "holdfastd" };
     char *environment[] = { NULL };
@@ -167,10 +167,10 @@ static void flags_run(struct options *o, char *text, char detail[OPTIONS_DETAIL_
         if (strstr(line, "config-file") == NULL)
             arguments[count++] = line;
     }
-    IGNORE(!options_parse(o, count, arguments, environment, detail), "either is an answer");
+    IGNORE(!options_parse(o, count, arguments, environment, error), "either is an answer");
 }
 
-static void file_run(struct options *o, struct slice bytes, char detail[OPTIONS_DETAIL_BYTES])
+static void file_run(struct options *o, struct slice bytes, struct error *error)
 {
     int fd = memfd_create("options", MFD_CLOEXEC);
     ASSERT(fd >= 0 &&
@@ -179,7 +179,7 @@ static void file_run(struct options *o, struct slice bytes, char detail[OPTIONS_
     ASSERT(snprintf(argument, sizeof argument, "--config-file=/proc/self/fd/%d", fd) > 0);
     char *arguments[] = { "holdfastd", argument, NULL };
     char *environment[] = { NULL };
-    IGNORE(!options_parse(o, 2, arguments, environment, detail), "either is an answer");
+    IGNORE(!options_parse(o, 2, arguments, environment, error), "either is an answer");
     close(fd);
 }
 
@@ -188,12 +188,12 @@ static void options_run(struct slice input)
 {
     static struct options o;
     struct fuzz_reader r = { input };
-    char detail[OPTIONS_DETAIL_BYTES] = "";
+    struct error error;
     if (fuzz_u8(&r) % 2 == 0) {
-        file_run(&o, r.left, detail);
+        file_run(&o, r.left, &error);
     } else {
         char *text = text_of(r.left);
-        flags_run(&o, text, detail);
+        flags_run(&o, text, &error);
         free(text);
     }
     options_done(&o);

@@ -111,9 +111,9 @@ static void flags_parse(struct sim_host *h)
     args_fill(&args, h);
     args.argv[args.argc] = NULL;
     char *environment[] = { NULL };
-    char detail[OPTIONS_DETAIL_BYTES] = "";
-    if (!options_parse(&h->flags, args.argc, args.argv, environment, detail))
-        sim_fail(h->sim, "%s: flags: %s", h->name, detail);
+    struct error error;
+    if (!options_parse(&h->flags, args.argc, args.argv, environment, &error))
+        sim_fail(h->sim, "%s: flags: %s", h->name, error.message);
 }
 
 /* ---- life of the host ---- */

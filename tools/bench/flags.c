@@ -1,10 +1,9 @@
 #include "tools/bench/flags.h"
 
-#include <stdarg.h>
 #include <string.h>
 
-#include "base/assert.h"
-#include "tools/ctl/cli/text.h"
+#include "base/flags.h"
+#include "base/number.h"
 
 const struct bench_workload_name bench_workloads[BENCH_WORKLOAD_COUNT] = {
 #define X(id, name, help) { name, help },
@@ -12,166 +11,81 @@ const struct bench_workload_name bench_workloads[BENCH_WORKLOAD_COUNT] = {
 #undef X
 };
 
-enum flag_type { FLAG_TEXT, FLAG_NUMBER, FLAG_BOOL };
+#define OPTION(...) FLAG_FIELD(struct bench_options, __VA_ARGS__)
 
-struct flag {
-    const char *name;
-    enum flag_type type;
-    size_t at; /* offset in struct bench_options */
-    const char *initial;
-    const char *help;
-    int64_t min;
-    int64_t max;
+static const struct flag *const flags[] = {
+    OPTION(endpoints, "endpoints", FLAG_TEXT, "127.0.0.1:2379",
+           "HOST:PORT,...; connections are spread over them"),
+    OPTION(cacert, "cacert", FLAG_TEXT, "", "TLS: file of the authorities that sign servers"),
+    OPTION(cert, "cert", FLAG_TEXT, "", "TLS: file of the certificate to show"),
+    OPTION(key, "key", FLAG_TEXT, "", "TLS: file of its key"),
+    OPTION(skips_verify, "insecure-skip-tls-verify", FLAG_BOOL, "false", "TLS: believe any server"),
+    OPTION(user, "user", FLAG_TEXT, "", "name:password to call as"),
+    OPTION(password, "password", FLAG_TEXT, "", "password of --user, instead"),
+    OPTION(connections, "connections", FLAG_UINT, "16", "HTTP/2 connections", .min = 1,
+           .max = 10000),
+    OPTION(in_flight, "in-flight", FLAG_UINT, "4", "calls under way on each of them, at most",
+           .min = 1, .max = 10000),
+    OPTION(rate, "rate", FLAG_UINT, "0",
+           "open loop: so many a second in all, latency from the intended start; 0: closed loop",
+           .max = 10000000),
+    OPTION(seconds, "seconds", FLAG_UINT, "10", "how long to measure", .min = 1, .max = 86400),
+    OPTION(total, "total", FLAG_UINT, "0", "so many operations instead of --seconds",
+           .max = INT64_MAX),
+    OPTION(warm_up_s, "warm-up", FLAG_UINT, "1", "seconds before that which do not count",
+           .max = 3600),
+    OPTION(keys, "keys", FLAG_UINT, "100000", "different keys", .min = 1, .max = 1000000000),
+    OPTION(key_bytes, "key-bytes", FLAG_UINT, "8", "decimal digits of a key, behind its prefix",
+           .min = 1, .max = BENCH_KEY_BYTES_MAX),
+    OPTION(key_prefix, "key-prefix", FLAG_TEXT, "", "what all keys begin with"),
+    OPTION(value_bytes, "value-bytes", FLAG_UINT, "256", "bytes of a value",
+           .max = BENCH_VALUE_BYTES_MAX),
+    OPTION(limit, "limit", FLAG_UINT, "100", "keys in a page of range", .min = 1,
+           .max = 1000000000),
+    OPTION(first, "first", FLAG_BOOL, "false",
+           "range begins at the first key, not at one at random"),
+    OPTION(serializable, "serializable", FLAG_BOOL, "false",
+           "range and count are serializable reads"),
+    OPTION(ttl_s, "ttl", FLAG_UINT, "3600", "lease: seconds that they live", .min = 1,
+           .max = 1000000000),
+    OPTION(watches, "watches", FLAG_UINT, "0",
+           "watches that are open meanwhile, each of all keys (put-one: of the one)",
+           .max = 10000000),
+    OPTION(watch_keys, "watch-keys", FLAG_BOOL, "false", "each watch is of one key, not of all"),
+    OPTION(watch_from, "watch-from", FLAG_UINT, "0", "the revision at which these begin; 0: now",
+           .max = INT64_MAX),
+    OPTION(seed, "seed", FLAG_UINT, "1", "of the choice of keys", .max = INT64_MAX),
+    OPTION(call_timeout_ms, "call-timeout", FLAG_UINT, "10000",
+           "milliseconds after which a call is given up", .min = 1, .max = 3600000),
+    OPTION(server_pids, "server-pids", FLAG_TEXT, "",
+           "PID,...: tell the servers' CPU and bytes written an operation"),
+    OPTION(json, "json", FLAG_TEXT, "", "write the result to this file; -: to stdout"),
+    OPTION(plot, "plot", FLAG_TEXT, "", "draw the latencies into this SVG file, with gnuplot"),
+    OPTION(quiet, "quiet", FLAG_BOOL, "false", "no progress line"),
+    OPTION(dir, "dir", FLAG_TEXT, ".", "limit: a directory on the disk to write to"),
+    OPTION(rounds, "rounds", FLAG_UINT, "2000", "limit: how often each is measured", .min = 1,
+           .max = 1000000),
+    OPTION(help, "help", FLAG_BOOL, "false", "this text"),
 };
 
-#define AT(member) offsetof(struct bench_options, member)
+static const struct flag_set flag_set = { .flags = flags, .count = sizeof flags / sizeof flags[0] };
 
-static const struct flag flags[] = {
-    { "endpoints", FLAG_TEXT, AT(endpoints), "127.0.0.1:2379",
-      "HOST:PORT,...; connections are spread over them", 0, 0 },
-    { "cacert", FLAG_TEXT, AT(cacert), "", "TLS: file of the authorities that sign servers", 0, 0 },
-    { "cert", FLAG_TEXT, AT(cert), "", "TLS: file of the certificate to show", 0, 0 },
-    { "key", FLAG_TEXT, AT(key), "", "TLS: file of its key", 0, 0 },
-    { "insecure-skip-tls-verify", FLAG_BOOL, AT(skips_verify), "", "TLS: believe any server", 0,
-      0 },
-    { "user", FLAG_TEXT, AT(user), "", "name:password to call as", 0, 0 },
-    { "password", FLAG_TEXT, AT(password), "", "password of --user, instead", 0, 0 },
-    { "connections", FLAG_NUMBER, AT(connections), "16", "HTTP/2 connections", 1, 10000 },
-    { "in-flight", FLAG_NUMBER, AT(in_flight), "4", "calls under way on each of them, at most", 1,
-      10000 },
-    { "rate", FLAG_NUMBER, AT(rate), "0",
-      "open loop: so many a second in all, latency from the intended start; 0: closed loop", 0,
-      10000000 },
-    { "seconds", FLAG_NUMBER, AT(seconds), "10", "how long to measure", 1, 86400 },
-    { "total", FLAG_NUMBER, AT(total), "0", "so many operations instead of --seconds", 0,
-      INT64_MAX },
-    { "warm-up", FLAG_NUMBER, AT(warm_up_s), "1", "seconds before that which do not count", 0,
-      3600 },
-    { "keys", FLAG_NUMBER, AT(keys), "100000", "different keys", 1, 1000000000 },
-    { "key-bytes", FLAG_NUMBER, AT(key_bytes), "8", "decimal digits of a key, behind its prefix", 1,
-      BENCH_KEY_BYTES_MAX },
-    { "key-prefix", FLAG_TEXT, AT(key_prefix), "", "what all keys begin with", 0, 0 },
-    { "value-bytes", FLAG_NUMBER, AT(value_bytes), "256", "bytes of a value", 0,
-      BENCH_VALUE_BYTES_MAX },
-    { "limit", FLAG_NUMBER, AT(limit), "100", "keys in a page of range", 1, 1000000000 },
-    { "first", FLAG_BOOL, AT(first), "", "range begins at the first key, not at one at random", 0,
-      0 },
-    { "serializable", FLAG_BOOL, AT(serializable), "", "range and count are serializable reads", 0,
-      0 },
-    { "ttl", FLAG_NUMBER, AT(ttl_s), "3600", "lease: seconds that they live", 1, 1000000000 },
-    { "watches", FLAG_NUMBER, AT(watches), "0",
-      "watches that are open meanwhile, each of all keys (put-one: of the one)", 0, 10000000 },
-    { "watch-keys", FLAG_BOOL, AT(watch_keys), "", "each watch is of one key, not of all", 0, 0 },
-    { "watch-from", FLAG_NUMBER, AT(watch_from), "0", "the revision at which these begin; 0: now",
-      0, INT64_MAX },
-    { "seed", FLAG_NUMBER, AT(seed), "1", "of the choice of keys", 0, INT64_MAX },
-    { "call-timeout", FLAG_NUMBER, AT(call_timeout_ms), "10000",
-      "milliseconds after which a call is given up", 1, 3600000 },
-    { "server-pids", FLAG_TEXT, AT(server_pids), "",
-      "PID,...: tell the servers' CPU and bytes written an operation", 0, 0 },
-    { "json", FLAG_TEXT, AT(json), "", "write the result to this file; -: to stdout", 0, 0 },
-    { "plot", FLAG_TEXT, AT(plot), "", "draw the latencies into this SVG file, with gnuplot", 0,
-      0 },
-    { "quiet", FLAG_BOOL, AT(quiet), "", "no progress line", 0, 0 },
-    { "dir", FLAG_TEXT, AT(dir), ".", "limit: a directory on the disk to write to", 0, 0 },
-    { "rounds", FLAG_NUMBER, AT(rounds), "2000", "limit: how often each is measured", 1, 1000000 },
-    { "help", FLAG_BOOL, AT(help), "", "this text", 0, 0 },
-};
-
-enum { FLAG_COUNT = sizeof flags / sizeof flags[0], NEAR_EDITS = 3 };
-
-/* Always returns false, so that a check can end with it. */
-PRINTF_FORMAT(2, 3) static bool fail(char *error, const char *format, ...)
+static bool workload_set(void *owner, const char *word, struct error *error)
 {
-    va_list args;
-    va_start(args, format);
-    int size = vsnprintf(error, BENCH_ERROR_BYTES_MAX, format, args);
-    va_end(args);
-    IGNORE(size < 0, "a cut text still says enough");
-    return false;
-}
-
-static void *field_of(struct bench_options *options, const struct flag *flag)
-{
-    return (char *)options + flag->at;
-}
-
-static bool flag_set(struct bench_options *options, const struct flag *flag, const char *value,
-                     char *error)
-{
-    int64_t number;
-    const char *why;
-    switch (flag->type) {
-    case FLAG_TEXT:
-        memcpy(field_of(options, flag), &value, sizeof value);
-        return true;
-    case FLAG_BOOL:
-        *(bool *)field_of(options, flag) = true;
-        return true;
-    case FLAG_NUMBER:
-        if (!text_parse_int(value, 10, &number, &why) || number < flag->min || number > flag->max)
-            return fail(error, "--%s \"%s\": a number from %lld to %lld is wanted", flag->name,
-                        value, (long long)flag->min, (long long)flag->max);
-        *(uint64_t *)field_of(options, flag) = (uint64_t)number;
-        return true;
-    }
-    return false;
-}
-
-static const struct flag *flag_find(const char *name, size_t size)
-{
-    for (size_t i = 0; i < FLAG_COUNT; i++) {
-        if (strlen(flags[i].name) == size && memcmp(flags[i].name, name, size) == 0)
-            return &flags[i];
-    }
-    return NULL;
-}
-
-static bool unknown_flag(const char *word, char *error)
-{
-    for (size_t i = 0; i < FLAG_COUNT; i++) {
-        if (text_distance(word + 2, flags[i].name) <= NEAR_EDITS)
-            return fail(error, "unknown flag %s; is --%s meant?", word, flags[i].name);
-    }
-    return fail(error, "unknown flag %s; --help lists them", word);
-}
-
-/* Takes "--name=value", or "--name" and the next word. *at is then the index of the last word
- * used. */
-static bool flag_take(struct bench_options *options, char *const *argv, int argc, int *at,
-                      char *error)
-{
-    const char *word = argv[*at];
-    const char *equals = strchr(word, '=');
-    size_t size = equals ? (size_t)(equals - word) : strlen(word);
-    const struct flag *flag = size > 2 ? flag_find(word + 2, size - 2) : NULL;
-    if (!flag)
-        return unknown_flag(word, error);
-    if (flag->type == FLAG_BOOL) {
-        if (equals)
-            return fail(error, "--%s takes no value", flag->name);
-        return flag_set(options, flag, NULL, error);
-    }
-    if (equals)
-        return flag_set(options, flag, equals + 1, error);
-    if (*at + 1 >= argc)
-        return fail(error, "--%s needs a value", flag->name);
-    *at += 1;
-    return flag_set(options, flag, argv[*at], error);
-}
-
-static bool workload_set(struct bench_options *options, const char *word, char *error)
-{
+    struct bench_options *options = owner;
+    if (options->workload != BENCH_WORKLOAD_COUNT)
+        return error_set(error, "one workload at a time: %s or %s",
+                         bench_workloads[options->workload].name, word);
     for (size_t i = 0; i < BENCH_WORKLOAD_COUNT; i++) {
         if (strcmp(bench_workloads[i].name, word) == 0) {
             options->workload = (enum bench_workload)i;
             return true;
         }
     }
-    return fail(error, "unknown workload \"%s\"; --help lists them", word);
+    return error_set(error, "unknown workload \"%s\"; --help lists them", word);
 }
 
-static bool pids_parse(struct bench_options *options, char *error)
+static bool pids_parse(struct bench_options *options, struct error *error)
 {
     const char *at = options->server_pids;
     while (*at != '\0') {
@@ -180,20 +94,20 @@ static bool pids_parse(struct bench_options *options, char *error)
         int64_t pid;
         const char *why;
         if (options->pid_count == BENCH_PIDS_MAX)
-            return fail(error, "--server-pids: %d at most", BENCH_PIDS_MAX);
+            return error_set(error, "--server-pids: %d at most", BENCH_PIDS_MAX);
         if (size >= sizeof digits)
-            return fail(error, "--server-pids \"%s\": process ids are wanted", at);
+            return error_set(error, "--server-pids \"%s\": process ids are wanted", at);
         memcpy(digits, at, size);
         digits[size] = '\0';
-        if (!text_parse_int(digits, 10, &pid, &why) || pid < 1 || pid > INT32_MAX)
-            return fail(error, "--server-pids \"%s\": process ids are wanted", at);
+        if (!number_parse_int(digits, 10, &pid, &why) || pid < 1 || pid > INT32_MAX)
+            return error_set(error, "--server-pids \"%s\": process ids are wanted", at);
         options->pids[options->pid_count++] = (pid_t)pid;
         at += size + (at[size] == ',');
     }
     return true;
 }
 
-static bool user_parse(struct bench_options *options, char *error)
+static bool user_parse(struct bench_options *options, struct error *error)
 {
     size_t size = strlen(options->user);
     const char *colon = options->password[0] == '\0' ? strchr(options->user, ':') : NULL;
@@ -203,57 +117,45 @@ static bool user_parse(struct bench_options *options, char *error)
     }
     options->user_name = slice_of(options->user, size);
     if (size > BENCH_USER_BYTES_MAX || strlen(options->password) > BENCH_USER_BYTES_MAX)
-        return fail(error, "--user, --password: %d bytes at most", BENCH_USER_BYTES_MAX);
+        return error_set(error, "--user, --password: %d bytes at most", BENCH_USER_BYTES_MAX);
     if (size > 0 && options->password[0] == '\0')
-        return fail(error, "--user needs a password: --user name:password");
+        return error_set(error, "--user needs a password: --user name:password");
     return true;
 }
 
 /* Checks the rules that involve several flags. */
-static bool check(const struct bench_options *o, char *error)
+static bool check(const struct bench_options *o, struct error *error)
 {
     uint64_t keys_max = 1;
     for (uint64_t i = 0; i < o->key_bytes && keys_max < o->keys; i++)
         keys_max *= 10;
     if (o->keys > keys_max)
-        return fail(error, "--keys %llu do not fit in --key-bytes %llu digits",
-                    (unsigned long long)o->keys, (unsigned long long)o->key_bytes);
+        return error_set(error, "--keys %llu do not fit in --key-bytes %llu digits",
+                         (unsigned long long)o->keys, (unsigned long long)o->key_bytes);
     if (strlen(o->key_prefix) > BENCH_KEY_BYTES_MAX)
-        return fail(error, "--key-prefix: %d bytes at most", BENCH_KEY_BYTES_MAX);
+        return error_set(error, "--key-prefix: %d bytes at most", BENCH_KEY_BYTES_MAX);
     if (o->connections * o->in_flight > BENCH_CALLS_MAX)
-        return fail(error, "--connections times --in-flight: %d calls at most", BENCH_CALLS_MAX);
+        return error_set(error, "--connections times --in-flight: %d calls at most",
+                         BENCH_CALLS_MAX);
     if ((o->workload == BENCH_TXN || o->workload == BENCH_KUBERNETES) &&
         o->keys < o->connections * o->in_flight)
-        return fail(
+        return error_set(
             error, "%s: each call in flight has keys of its own: --keys must be at least %llu",
             bench_workloads[o->workload].name, (unsigned long long)(o->connections * o->in_flight));
     if (o->workload == BENCH_LOG_IN && o->user_name.size == 0)
-        return fail(error, "log-in needs --user name:password");
+        return error_set(error, "log-in needs --user name:password");
     return true;
 }
 
 bool bench_flags_parse(struct bench_options *ret_options, char *const *argv, int argc,
-                       char error[BENCH_ERROR_BYTES_MAX])
+                       struct error *error)
 {
     struct bench_options o = { .workload = BENCH_WORKLOAD_COUNT };
-    for (size_t i = 0; i < FLAG_COUNT; i++) {
-        bool ok = flags[i].type == FLAG_BOOL || flag_set(&o, &flags[i], flags[i].initial, error);
-        ASSERT(ok);
-    }
-    for (int i = 0; i < argc; i++) {
-        if (strncmp(argv[i], "--", 2) == 0) {
-            if (!flag_take(&o, argv, argc, &i, error))
-                return false;
-        } else if (o.workload != BENCH_WORKLOAD_COUNT) {
-            return fail(error, "one workload at a time: %s or %s", bench_workloads[o.workload].name,
-                        argv[i]);
-        } else if (!workload_set(&o, argv[i], error)) {
-            return false;
-        }
-    }
+    if (!flags_parse(&flag_set, argc, argv, &o, workload_set, error))
+        return false;
     if (!o.help) {
         if (o.workload == BENCH_WORKLOAD_COUNT)
-            return fail(error, "which workload? --help lists them");
+            return error_set(error, "which workload? --help lists them");
         if (!pids_parse(&o, error) || !user_parse(&o, error) || !check(&o, error))
             return false;
     }
@@ -268,10 +170,10 @@ void bench_flags_help(FILE *out)
     for (size_t i = 0; i < BENCH_WORKLOAD_COUNT; i++)
         fprintf(out, "  %-17s %s\n", bench_workloads[i].name, bench_workloads[i].help);
     fprintf(out, "\nFlags:\n");
-    for (size_t i = 0; i < FLAG_COUNT; i++) {
-        fprintf(out, "  --%-15s %s", flags[i].name, flags[i].help);
-        if (flags[i].initial[0] != '\0')
-            fprintf(out, " (%s)", flags[i].initial);
+    for (size_t i = 0; i < flag_set.count; i++) {
+        fprintf(out, "  --%-15s %s", flags[i]->name, flags[i]->help);
+        if (flags[i]->type != FLAG_BOOL && flags[i]->initial[0] != '\0')
+            fprintf(out, " (%s)", flags[i]->initial);
         fputc('\n', out);
     }
     fprintf(out,

@@ -13,6 +13,7 @@
 #include <sys/types.h>
 
 #include "base/assert.h"
+#include "base/error.h"
 #include "base/slice.h"
 
 enum { BENCH_EXIT_OK = 0, BENCH_EXIT_FAILED = 1, BENCH_EXIT_USAGE = 2 };
@@ -58,7 +59,6 @@ enum {
     BENCH_KEY_BYTES_MAX = 1024,
     BENCH_VALUE_BYTES_MAX = 16 << 20,
     BENCH_USER_BYTES_MAX = 256, /* of a name, and of a password */
-    BENCH_ERROR_BYTES_MAX = 640,
 };
 
 struct bench_options {
@@ -104,7 +104,7 @@ struct bench_options {
 /* argv does not include the program's name. False: error says what is wrong. With --help the other
  * flags are not checked. */
 bool bench_flags_parse(struct bench_options *ret_options, char *const *argv, int argc,
-                       char error[BENCH_ERROR_BYTES_MAX]) MUST_USE;
+                       struct error *error) MUST_USE;
 
 void bench_flags_help(FILE *out);
 

@@ -92,10 +92,10 @@ static int load(const struct bench_options *options)
 int main(int argc, char **argv)
 {
     static struct bench_options options; /* has the copy of the password until the end */
-    char error[BENCH_ERROR_BYTES_MAX];
+    struct error error;
     signal(SIGPIPE, SIG_IGN); /* gnuplot may be missing */
-    if (!bench_flags_parse(&options, argv + 1, argc - 1, error)) {
-        fprintf(stderr, "holdfast-bench: %s\n", error);
+    if (!bench_flags_parse(&options, argv + 1, argc - 1, &error)) {
+        fprintf(stderr, "holdfast-bench: %s\n", error.message);
         return BENCH_EXIT_USAGE;
     }
     options.password = (const char *)secret_take(slice_of_text(options.password), 0).data;

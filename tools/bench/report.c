@@ -2,7 +2,7 @@
 
 #include <unistd.h>
 
-#include "tools/ctl/cli/text.h"
+#include "rpc/http/json_write.h"
 
 static const double ns_per_us = 1e3;
 static const double ns_per_ms = 1e6;
@@ -129,9 +129,10 @@ static void json_errors(FILE *out, const struct bench_tally *t)
 {
     fprintf(out, "\"errors\":{");
     for (size_t i = 0; i < t->error_kinds; i++) {
-        fputs(i > 0 ? "," : "", out);
-        text_print_json(out, slice_of_text(t->errors[i].text));
-        fprintf(out, ":%llu", (unsigned long long)t->errors[i].count);
+        char quoted[6 * BENCH_ERROR_KIND_BYTES + 3];
+        struct buffer key = buffer_text(quoted, sizeof quoted);
+        json_write_string(&key, slice_of_text(t->errors[i].text));
+        fprintf(out, "%s%s:%llu", i > 0 ? "," : "", quoted, (unsigned long long)t->errors[i].count);
     }
     fputc('}', out);
 }

@@ -6,6 +6,7 @@
 
 #include "base/assert.h"
 #include "base/buffer.h"
+#include "base/flags.h"
 #include "tools/check/load.h"
 #include "tools/check/walk.h"
 
@@ -53,49 +54,35 @@ struct options {
     const struct check_walk_model *walk; /* NULL: `kind` is the model */
     enum check_model_kind kind;
     struct check_wgl_budget budget;
+    uint64_t memory_mib; /* 0: the default */
 };
 
-static bool number_parse(const char *text, uint64_t *ret)
-{
-    char *end;
-    if (!text || *text < '0' || *text > '9')
-        return false;
-    *ret = strtoull(text, &end, 10);
-    return *end == '\0' && *ret > 0;
-}
+static const struct flag *const flags[] = {
+    FLAG_FIELD(struct options, model, "model", FLAG_TEXT, NULL, ""),
+    FLAG_FIELD(struct options, budget.steps_max, "steps", FLAG_UINT, NULL, "", .min = 1,
+               .max = UINT64_MAX),
+    FLAG_FIELD(struct options, memory_mib, "memory-mib", FLAG_UINT, NULL, "", .min = 1,
+               .max = SIZE_MAX >> 20),
+};
 
-static bool option_take(struct options *o, const char *name, const char *value)
+static bool file_set(void *owner, const char *argument, struct error *error)
 {
-    uint64_t number;
-    if (strcmp(name, "--model") == 0) {
-        o->model = value;
-        return value != NULL;
-    }
-    if (!number_parse(value, &number))
-        return false;
-    if (strcmp(name, "--steps") == 0)
-        o->budget.steps_max = number;
-    else if (strcmp(name, "--memory-mib") == 0 && number <= SIZE_MAX >> 20)
-        o->budget.memory_bytes = (size_t)number << 20;
-    else
-        return false;
+    struct options *o = owner;
+    if (o->file)
+        return error_set(error, "more than one file");
+    o->file = argument;
     return true;
 }
 
 static bool options_parse(struct options *o, int argc, char **argv)
 {
+    const struct flag_set set = { .flags = flags, .count = sizeof flags / sizeof flags[0] };
+    struct error error;
     o->budget = check_wgl_budget_usual();
-    for (int i = 1; i < argc; i++) {
-        if (strncmp(argv[i], "--", 2) == 0) {
-            const char *name = argv[i];
-            if (!option_take(o, name, argv[++i])) /* argv ends with NULL */
-                return false;
-        } else if (o->file) {
-            return false;
-        } else {
-            o->file = argv[i];
-        }
-    }
+    if (!flags_parse(&set, argc - 1, argv + 1, o, file_set, &error))
+        return false;
+    if (o->memory_mib > 0)
+        o->budget.memory_bytes = (size_t)o->memory_mib << 20;
     for (size_t i = 0; o->file && o->model && i < sizeof walks / sizeof walks[0]; i++) {
         if (strcmp(walks[i]->name, o->model) == 0)
             o->walk = walks[i];

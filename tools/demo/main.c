@@ -12,6 +12,7 @@
 #include <unistd.h>
 
 #include "base/assert.h"
+#include "base/flags.h"
 #include "tools/client/client.h"
 #include "tools/demo/demo.h"
 
@@ -125,6 +126,7 @@ static bool directory_make(const char *wanted, char *ret_path, size_t size)
 /* ---- the command line ---- */
 
 struct demo_options {
+    bool help;
     bool cluster;
     const char *server;
     const char *data_dir; /* NULL: a temporary directory, removed at the end */
@@ -140,26 +142,13 @@ static const char usage[] =
     "  --server PROGRAM  default: holdfastd beside this program\n"
     "  --data-dir DIR    default: a temporary directory, removed at the end\n";
 
-/* Returns 0 to go on, or the exit code + 1. */
-static int options_parse(int argc, char **argv, struct demo_options *options)
-{
-    for (int i = 1; i < argc; i++) {
-        if (strcmp(argv[i], "--cluster") == 0) {
-            options->cluster = true;
-        } else if (strcmp(argv[i], "--server") == 0 && i + 1 < argc) {
-            options->server = argv[++i];
-        } else if (strcmp(argv[i], "--data-dir") == 0 && i + 1 < argc) {
-            options->data_dir = argv[++i];
-        } else if (strcmp(argv[i], "--help") == 0 || strcmp(argv[i], "-h") == 0) {
-            fputs(usage, stdout);
-            return EXIT_SUCCESS + 1;
-        } else {
-            fprintf(stderr, "demo: do not know %s, or it lacks its value\n%s", argv[i], usage);
-            return EXIT_USAGE + 1;
-        }
-    }
-    return 0;
-}
+static const struct flag *const flags[] = {
+    FLAG_FIELD(struct demo_options, cluster, "cluster", FLAG_BOOL, NULL, ""),
+    FLAG_FIELD(struct demo_options, server, "server", FLAG_TEXT, NULL, ""),
+    FLAG_FIELD(struct demo_options, data_dir, "data-dir", FLAG_TEXT, NULL, ""),
+    FLAG_FIELD(struct demo_options, help, "help", FLAG_BOOL, NULL, "", .letter = 'h'),
+};
+static const struct flag_set flag_set = { .flags = flags, .count = sizeof flags / sizeof flags[0] };
 
 /* Finds holdfastd in the directory of this program. */
 static bool server_find(char *ret_path, size_t size)
@@ -183,10 +172,16 @@ int main(int argc, char **argv)
     static struct demo_nodes nodes;
     char server[PATH_MAX];
     char directory[PATH_MAX];
+    struct error error;
     start_ms = client_now_ms();
-    int done = options_parse(argc, argv, &options);
-    if (done != 0)
-        return done - 1;
+    if (!flags_parse(&flag_set, argc - 1, argv + 1, &options, NULL, &error)) {
+        fprintf(stderr, "demo: %s\n%s", error.message, usage);
+        return EXIT_USAGE;
+    }
+    if (options.help) {
+        fputs(usage, stdout);
+        return EXIT_SUCCESS;
+    }
     if (options.server == NULL && !server_find(server, sizeof server)) {
         fputs("demo: cannot find holdfastd; say where with --server\n", stderr);
         return EXIT_FAILURE;

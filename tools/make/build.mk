@@ -105,7 +105,7 @@ $(B)/holdfastctl: $(CTL_O) $(CLIENT_O) $(LIB)
 $(B)/etcdutl: $(B)/holdfastctl
 	$(Q)ln -sf holdfastctl $@
 
-$(B)/holdfast-bench: $(BENCH_O) $(call objects,tools/ctl/cli/text.c) $(CLIENT_O) $(LIB)
+$(B)/holdfast-bench: $(BENCH_O) $(CLIENT_O) $(LIB)
 	$(LINK)
 
 $(B)/holdfast-check: $(CHECK_O) $(LIB)

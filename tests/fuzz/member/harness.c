@@ -430,7 +430,7 @@ void harness_open(void)
                                       .on_fatal = on_fatal,
                                       .on_serving = on_serving };
     int count = sizeof arguments / sizeof arguments[0] - 1;
-    bool is_open = options_parse(&harness.flags, count, arguments, environment, detail.message) &&
+    bool is_open = options_parse(&harness.flags, count, arguments, environment, &detail) &&
                    daemon_open(&harness.daemon, &options, &detail) == EXIT_CODE_OK;
     if (!is_open)
         fprintf(stderr, "%s\n", detail.message);

@@ -6,7 +6,7 @@
 #include "server/daemon/options.h"
 
 static struct options o;
-static char detail[OPTIONS_DETAIL_BYTES];
+static struct error error;
 static char path[] = "/tmp/holdfast-options-XXXXXX";
 
 static void setup(void)
@@ -27,21 +27,21 @@ TestSuite(options_file, .init = setup, .fini = done);
 static bool parse(const char *text)
 {
     options_done(&o);
-    detail[0] = '\0';
+    error_clear(&error);
     FILE *file = fopen(path, "we");
     cr_assert_not_null(file);
     cr_assert_geq(fputs(text, file), 0);
     cr_assert_eq(fclose(file), 0);
     char *argv[] = { "holdfastd", "--name=flag", "--config-file", path, NULL };
     char *environment[] = { "ETCD_HEARTBEAT_INTERVAL=7", NULL };
-    return options_parse(&o, 4, argv, environment, detail);
+    return options_parse(&o, 4, argv, environment, &error);
 }
 
 Test(options_file, replaces_flags_and_environment)
 {
     cr_assert(parse("---\n# a comment\nname: n1\nelection-timeout: 2000 # another\n\n"
                     "pre-vote: false\ndata-dir: '/x #y'\nlog-level: \"warn\" # c\r\n"),
-              "%s", detail);
+              "%s", error.message);
     cr_assert_str_eq(o.name, "n1");
     cr_assert_eq(o.election_timeout_ms, 2000);
     cr_assert_not(o.pre_vote);
@@ -63,7 +63,7 @@ Test(options_file, a_list_is_a_value_with_commas)
 {
     cr_assert(parse("log-outputs: [stdout]\nlisten-client-urls:\n  - http://a:1\n  - http://b:2\n"
                     "cipher-suites: [\n  A,\n  B\n]\nbackup-repository: [file:///a, 'exec:b,c']\n"),
-              "%s", detail);
+              "%s", error.message);
     cr_assert_str_eq(o.log_outputs, "stdout");
     cr_assert_eq(o.listen_client_urls.count, 2);
     cr_assert_str_eq(o.listen_client_urls.texts[1], "http://b:2");
@@ -76,12 +76,12 @@ Test(options_file, a_name_without_a_value_changes_nothing)
 {
     cr_assert(parse("data-dir:\nquota-backend-bytes: ~\nheartbeat-interval: null\ncors:\n"
                     "client-transport-security:\n# cert-file: a\nname: n1\n"),
-              "%s", detail);
+              "%s", error.message);
     cr_assert_str_eq(o.data_dir, "n1.etcd");
     cr_assert_eq(o.heartbeat_interval_ms, 100);
     cr_assert_str_eq(o.cors, "*");
-    cr_assert(parse("# nothing\n---\n"), "%s", detail);
-    cr_assert(parse("cors: ''\n"), "%s", detail);
+    cr_assert(parse("# nothing\n---\n"), "%s", error.message);
+    cr_assert(parse("cors: ''\n"), "%s", error.message);
     cr_assert_str_eq(o.cors, "");
 }
 
@@ -90,7 +90,7 @@ Test(options_file, sections_mean_the_tls_of_clients_and_of_members)
     cr_assert(parse("client-transport-security:\n  cert-file: a\n  client-cert-auth: true\n\n"
                     "  allowed-cn: b\npeer-transport-security:\n    cert-file: c\n"
                     "    allowed-hostname: d\nname: n1\n"),
-              "%s", detail);
+              "%s", error.message);
     cr_assert_str_eq(o.client_tls.cert_file, "a");
     cr_assert(o.client_tls.client_cert_auth);
     cr_assert_str_eq(o.client_tls.allowed_cn, "b");
@@ -129,7 +129,7 @@ Test(options_file, what_is_refused_says_where)
     };
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         cr_assert_not(parse(rows[i].text), "%s", rows[i].text);
-        cr_assert(strstr(detail, rows[i].says), "%s: %s", rows[i].text, detail);
+        cr_assert(strstr(error.message, rows[i].says), "%s: %s", rows[i].text, error.message);
     }
 }
 
@@ -139,5 +139,5 @@ Test(options_file, a_line_that_is_too_long_is_refused_and_not_cut)
     memset(text, 'y', sizeof text - 1);
     memcpy(text, "name: ", 6);
     cr_assert_not(parse(text));
-    cr_assert(strstr(detail, ":1: "), "%s", detail);
+    cr_assert(strstr(error.message, ":1: "), "%s", error.message);
 }

@@ -4,7 +4,7 @@
 #include "server/daemon/options.h"
 
 static struct options o;
-static char detail[OPTIONS_DETAIL_BYTES];
+static struct error error;
 
 static void done(void)
 {
@@ -20,8 +20,8 @@ static bool parse(const char *data_dir, const char *quota)
     };
     char *environment[] = { NULL };
     options_done(&o);
-    detail[0] = '\0';
-    return options_parse(&o, 5, (char *const *)argv, environment, detail);
+    error_clear(&error);
+    return options_parse(&o, 5, (char *const *)argv, environment, &error);
 }
 
 Test(options_space, quotas)
@@ -31,7 +31,7 @@ Test(options_space, quotas)
         uint64_t bytes;
     } rows[] = { { "0", (uint64_t)2 << 30 }, { "-1", 0 }, { "123456", 123456 } };
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
-        cr_assert(parse("/", rows[i].text), "%s", detail);
+        cr_assert(parse("/", rows[i].text), "%s", error.message);
         cr_assert_eq(o.quota_bytes, rows[i].bytes, "%s", rows[i].text);
     }
 }
@@ -41,9 +41,9 @@ Test(options_space, a_part_of_the_disk)
     struct statvfs disk;
     cr_assert_eq(statvfs("/", &disk), 0);
     uint64_t bytes = disk.f_blocks * disk.f_frsize;
-    cr_assert(parse("/", "80%"), "%s", detail);
+    cr_assert(parse("/", "80%"), "%s", error.message);
     cr_assert_eq(o.quota_bytes, bytes / 100 * 80);
-    cr_assert(parse("/is-made-at-the-first-start", "100%"), "%s", detail);
+    cr_assert(parse("/is-made-at-the-first-start", "100%"), "%s", error.message);
     cr_assert_eq(o.quota_bytes, bytes / 100 * 100);
 }
 
@@ -53,5 +53,5 @@ Test(options_space, refuses_what_is_no_quota)
     for (size_t i = 0; i < sizeof texts / sizeof texts[0]; i++)
         cr_assert_not(parse("/", texts[i]), "\"%s\"", texts[i]);
     cr_assert_not(parse("/no/parent", "80%"));
-    cr_assert_not_null(strstr(detail, "the size of the disk"));
+    cr_assert_not_null(strstr(error.message, "the size of the disk"));
 }

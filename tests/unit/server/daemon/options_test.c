@@ -4,7 +4,7 @@
 #include "server/daemon/options_internal.h"
 
 static struct options o;
-static char detail[OPTIONS_DETAIL_BYTES];
+static struct error error;
 static char *no_environment[] = { NULL };
 
 static void done(void)
@@ -20,10 +20,10 @@ enum { ARGUMENTS_MAX = 8 };
 static bool parse_with(const char *first, const char *second, char *const *environment)
 {
     options_done(&o);
-    detail[0] = '\0';
+    error_clear(&error);
     const char *argv[ARGUMENTS_MAX] = { "holdfastd", first, second, NULL };
     return options_parse(&o, 1 + (first != NULL) + (second != NULL), (char *const *)argv,
-                         environment, detail);
+                         environment, &error);
 }
 
 static bool parse(const char *first, const char *second)
@@ -33,7 +33,7 @@ static bool parse(const char *first, const char *second)
 
 Test(options, defaults_are_etcds)
 {
-    cr_assert(parse(NULL, NULL), "%s", detail);
+    cr_assert(parse(NULL, NULL), "%s", error.message);
     cr_assert_str_eq(o.name, "default");
     cr_assert_str_eq(o.data_dir, "default.etcd");
     cr_assert_str_eq(o.listen_client_urls.texts[0], "http://localhost:2379");
@@ -57,7 +57,7 @@ Test(options, defaults_follow_the_name)
 
 Test(options, time_is_the_moment_of_a_fork)
 {
-    cr_assert(parse("--fork-of=file:///b", "--time=10m ago"), "%s", detail);
+    cr_assert(parse("--fork-of=file:///b", "--time=10m ago"), "%s", error.message);
     cr_assert_str_eq(o.fork_at, "10m ago");
 }
 
@@ -107,7 +107,7 @@ Test(options, durations)
     };
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         bool fits = parse("--grpc-keepalive-timeout", rows[i].text);
-        cr_assert_eq(fits, rows[i].fits, "%s: %s", rows[i].text, detail);
+        cr_assert_eq(fits, rows[i].fits, "%s: %s", rows[i].text, error.message);
         if (fits)
             cr_assert_eq(o.keepalive_timeout_ms, rows[i].ms, "%s", rows[i].text);
     }
@@ -146,7 +146,7 @@ Test(options, what_is_refused_says_why)
     };
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         cr_assert_not(parse(rows[i].first, rows[i].second), "%s", rows[i].first);
-        cr_assert(strstr(detail, rows[i].says), "%s: %s", rows[i].first, detail);
+        cr_assert(strstr(error.message, rows[i].says), "%s: %s", rows[i].first, error.message);
     }
 }
 
@@ -165,9 +165,9 @@ Test(options, long_nonsense_is_refused_within_bounds)
     memset(flag, 'x', sizeof flag - 1);
     flag[0] = flag[1] = '-';
     cr_assert_not(parse(flag, NULL));
-    cr_assert_lt(strlen(detail), sizeof detail - 1);
+    cr_assert_lt(strlen(error.message), sizeof error.message - 1);
     cr_assert_not(parse("--name", flag), "64 KiB are enough for all values");
-    cr_assert(strstr(detail, "too long"), "%s", detail);
+    cr_assert(strstr(error.message, "too long"), "%s", error.message);
 }
 
 Test(options, ignored_flags_warn_unless_they_say_the_default)
@@ -185,11 +185,11 @@ Test(options, names_of_earlier_versions_are_known)
 {
     cr_assert(
         parse("--experimental-watch-progress-notify-interval=5s", "--experimental-max-learners=2"),
-        "%s", detail);
+        "%s", error.message);
     cr_assert_eq(o.watch_notify_ms, 5000);
     cr_assert_eq(o.max_learners, 2);
     cr_assert(parse("--experimental-compaction-batch-limit=1000", "--proxy-read-timeout=0"), "%s",
-              detail);
+              error.message);
     cr_assert_eq(o.warning_count, 0);
     cr_assert_not(parse("--experimental-", NULL));
     cr_assert_not(parse("--experimental-nothing=1", NULL));
@@ -197,13 +197,13 @@ Test(options, names_of_earlier_versions_are_known)
 
 Test(options, flags_beside_a_file_warn)
 {
-    cr_assert(parse("--config-file", "/dev/null"), "%s", detail);
+    cr_assert(parse("--config-file", "/dev/null"), "%s", error.message);
     cr_assert_eq(o.warning_count, 0);
-    cr_assert(parse("--config-file=/dev/null", "--force-new-cluster"), "%s", detail);
+    cr_assert(parse("--config-file=/dev/null", "--force-new-cluster"), "%s", error.message);
     cr_assert_not(o.force_new_cluster);
     cr_assert_eq(o.warning_count, 1);
     cr_assert(strstr(o.warnings[0], "--config-file"));
-    cr_assert(parse("--config-file=/dev/null", NULL), "%s", detail);
+    cr_assert(parse("--config-file=/dev/null", NULL), "%s", error.message);
     cr_assert_eq(o.warning_count, 0);
 }
 
@@ -211,13 +211,13 @@ Test(options, a_flag_wins_over_the_environment)
 {
     char *environment[] = { "ETCD_NAME=from-env", "ETCD_HEARTBEAT_INTERVAL=7", "ETCD_UNKNOWN=1",
                             "ETCDCTL_NAME=x",     "ETCD_PRE_VOTE=0",           NULL };
-    cr_assert(parse_with("--name=flag", NULL, environment), "%s", detail);
+    cr_assert(parse_with("--name=flag", NULL, environment), "%s", error.message);
     cr_assert_str_eq(o.name, "flag");
     cr_assert_eq(o.heartbeat_interval_ms, 7);
     cr_assert_not(o.pre_vote);
     char *bad[] = { "ETCD_HEARTBEAT_INTERVAL=x", NULL };
     cr_assert_not(parse_with(NULL, NULL, bad));
-    cr_assert(strstr(detail, "environment"), "%s", detail);
+    cr_assert(strstr(error.message, "environment"), "%s", error.message);
 }
 
 Test(options, a_repeated_flag_adds_up)
@@ -228,7 +228,7 @@ Test(options, a_repeated_flag_adds_up)
     cr_assert(parse_with(NULL, NULL, environment));
     cr_assert_eq(o.backup_repositories.count, 1);
     options_done(&o);
-    cr_assert(options_parse(&o, 5, (char *const *)argv, environment, detail), "%s", detail);
+    cr_assert(options_parse(&o, 5, (char *const *)argv, environment, &error), "%s", error.message);
     cr_assert_eq(o.backup_repositories.count, 2);
     cr_assert_str_eq(o.backup_repositories.texts[0], "file:///a");
     cr_assert_str_eq(o.backup_repositories.texts[1], "exec:b,c");
@@ -236,14 +236,15 @@ Test(options, a_repeated_flag_adds_up)
 
 Test(options, every_flag_is_found_and_is_its_own_nearest)
 {
-    for (size_t i = 0; i < options_flag_count; i++) {
-        const char *name = options_flags[i].name;
-        cr_assert_eq(options_flag_find(name, strlen(name)), &options_flags[i], "%s twice", name);
-        cr_assert_str_eq(options_flag_nearest(name, strlen(name)), name);
+    for (size_t i = 0; i < options_flags.count; i++) {
+        const char *name = options_flags.flags[i]->name;
+        cr_assert_eq(flags_find(&options_flags, slice_of_text(name)), options_flags.flags[i],
+                     "%s twice", name);
+        cr_assert_str_eq(options_flag_nearest(slice_of_text(name)), name);
         cr_assert_leq(strlen(name), 64);
     }
-    cr_assert_null(options_flag_find("nam", 3));
-    cr_assert_null(options_flag_find("", 0));
+    cr_assert_null(flags_find(&options_flags, slice_of_text("nam")));
+    cr_assert_null(flags_find(&options_flags, slice_of_text("")));
 }
 
 Test(options, help_tells_what_works_from_what_does_not)

@@ -7,7 +7,7 @@
 enum { WORDS_MAX = 16 };
 
 /* A line split at its spaces. The line's copy stays, since the options point into it. */
-static bool parse(const char *line, struct bench_options *options, char *error)
+static bool parse(const char *line, struct bench_options *options, struct error *error)
 {
     static char text[512];
     char *argv[WORDS_MAX];
@@ -24,10 +24,10 @@ Test(bench_flags, every_workload_has_a_name)
 {
     for (size_t i = 0; i < BENCH_WORKLOAD_COUNT; i++) {
         struct bench_options options;
-        char error[BENCH_ERROR_BYTES_MAX];
+        struct error error;
         char line[64];
         snprintf(line, sizeof line, "--user a:b %s", bench_workloads[i].name);
-        cr_assert(parse(line, &options, error), "%s", error);
+        cr_assert(parse(line, &options, &error), "%s", error.message);
         cr_assert_eq(options.workload, i);
     }
 }
@@ -35,11 +35,11 @@ Test(bench_flags, every_workload_has_a_name)
 Test(bench_flags, values_and_defaults)
 {
     struct bench_options o;
-    char error[BENCH_ERROR_BYTES_MAX];
+    struct error error;
     cr_assert(parse("--connections=100 --in-flight 10 --endpoints a:1,b:2 --quiet range "
                     "--serializable --server-pids 7,12 --rate 5000",
-                    &o, error),
-              "%s", error);
+                    &o, &error),
+              "%s", error.message);
     cr_assert_eq(o.workload, BENCH_RANGE);
     cr_assert_eq(o.connections, 100);
     cr_assert_eq(o.in_flight, 10);
@@ -66,8 +66,8 @@ Test(bench_flags, the_user_and_the_password)
     };
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         struct bench_options o;
-        char error[BENCH_ERROR_BYTES_MAX];
-        cr_assert(parse(rows[i].line, &o, error), "%s", error);
+        struct error error;
+        cr_assert(parse(rows[i].line, &o, &error), "%s", error.message);
         cr_assert(slice_equal(o.user_name, slice_of_text(rows[i].name)), "%s", rows[i].line);
         cr_assert_str_eq(o.password, rows[i].password);
     }
@@ -76,8 +76,8 @@ Test(bench_flags, the_user_and_the_password)
 Test(bench_flags, help_asks_for_nothing_else)
 {
     struct bench_options o;
-    char error[BENCH_ERROR_BYTES_MAX];
-    cr_assert(parse("--help", &o, error));
+    struct error error;
+    cr_assert(parse("--help", &o, &error));
     cr_assert(o.help);
 }
 
@@ -106,8 +106,8 @@ Test(bench_flags, mistakes_are_named)
     };
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         struct bench_options o;
-        char error[BENCH_ERROR_BYTES_MAX] = "";
-        cr_assert_not(parse(rows[i].line, &o, error), "%s", rows[i].line);
-        cr_assert_str_eq(error, rows[i].text);
+        struct error error;
+        cr_assert_not(parse(rows[i].line, &o, &error), "%s", rows[i].line);
+        cr_assert_str_eq(error.message, rows[i].text);
     }
 }
