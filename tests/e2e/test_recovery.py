@@ -137,8 +137,8 @@ def test_a_new_line_without_a_complete_state(archived, repository):
     target = ["--data-dir", str(root / "new")]
     refused = ctl("restore", "--repository", repository, *target, check=False)
     assert "the cluster goes on in another line" in refused
-    line = refused.split("--line ")[1].split()[0]
-    assert "Restored" in ctl("restore", "--repository", repository, *target, "--line", line)
+    line = refused.split("--timeline ")[1].split()[0]
+    assert "Restored" in ctl("restore", "--repository", repository, *target, "--timeline", line)
 
 
 def test_the_log_waits_for_the_archive(tmp_path):

@@ -56,7 +56,7 @@ def test_a_standby_with_another_history_sets_its_data_aside(source, repository, 
         before = timelines(repository)
         member.kill()
         shutil.rmtree(member.data_dir)
-        restore_member(member, repository, "--line", origin.name)
+        restore_member(member, repository, "--timeline", origin.name)
         member.start().wait_ready()
         wait_until(lambda: timelines(repository) - before, "no base backup")
 

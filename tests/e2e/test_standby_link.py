@@ -26,7 +26,7 @@ def test_the_last_writes_survive_without_the_archive(archived, repository, tmp_p
         wait_until(lambda: takes_writes(group.endpoints), "the standbys take no writes")
         wait_value(group, "from another")
         [first_line, *_] = sorted(line.parent.name for line in tmp_path.glob("*/*/line"))
-        assert "version 2" in ctl("history", "key", "--repository", repository, "--line", first_line)
+        assert "version 2" in ctl("history", "key", "--repository", repository, "--timeline", first_line)
 
 
 def test_roles_change_and_change_back(archived, repository):

@@ -64,7 +64,7 @@ def restore(site, timeline):
     node, before = site.cluster.nodes[0], timelines(site)
     node.kill()
     shutil.rmtree(node.data_dir)
-    ctl("restore", "--repository", site.url, "--keys", site.keys, "--line", timeline.name,
+    ctl("restore", "--repository", site.url, "--keys", site.keys, "--timeline", timeline.name,
         "--data-dir", node.data_dir, "--name", node.name, "--initial-advertise-peer-urls", node.peer_url,
         "--initial-cluster", f"{node.name}={node.peer_url}", "--initial-cluster-token", "test")
     node.start().wait_ready()

@@ -1,37 +1,51 @@
-/* commands.h: the lists of commands, and the functions that run those of commands.c. */
+/* commands.h: all commands of holdfastctl. Each is defined, with its flags, in the file that
+ * implements it. */
 #ifndef TOOLS_CTL_COMMANDS_H
 #define TOOLS_CTL_COMMANDS_H
 
 #include "tools/ctl/cli/run.h"
 
-/* Each list ends with a command without a name. */
-extern const struct ctl_command ctl_kv_commands[];
-extern const struct ctl_command ctl_lease_commands[];
-extern const struct ctl_command ctl_lock_commands[];
-extern const struct ctl_command ctl_member_commands[];
-extern const struct ctl_command ctl_endpoint_commands[];
-extern const struct ctl_command ctl_maintenance_commands[];
-extern const struct ctl_command ctl_snapshot_commands[];
-extern const struct ctl_command ctl_snapshot_file_commands[];
-extern const struct ctl_command ctl_auth_commands[];
-extern const struct ctl_command ctl_user_commands[];
-extern const struct ctl_command ctl_role_commands[];
+/* In the order of the help; ends with NULL. The commands of a group must be adjacent. */
+extern const struct ctl_command *const ctl_commands[];
 
-enum ctl_exit ctl_put_run(struct ctl *ctl);
-enum ctl_exit ctl_get_run(struct ctl *ctl);
-enum ctl_exit ctl_del_run(struct ctl *ctl);
-enum ctl_exit ctl_txn_run(struct ctl *ctl);
-enum ctl_exit ctl_compaction_run(struct ctl *ctl);
-enum ctl_exit ctl_watch_run(struct ctl *ctl);
-enum ctl_exit ctl_move_leader_run(struct ctl *ctl);
-enum ctl_exit ctl_make_mirror_run(struct ctl *ctl);
-enum ctl_exit ctl_check_perf_run(struct ctl *ctl);
-enum ctl_exit ctl_check_datascale_run(struct ctl *ctl);
-enum ctl_exit ctl_completion_run(struct ctl *ctl);
-enum ctl_exit ctl_snapshot_restore_run(struct ctl *ctl);
-enum ctl_exit ctl_offline_run(struct ctl *ctl);
-enum ctl_exit ctl_version_run(struct ctl *ctl);
-enum ctl_exit ctl_options_run(struct ctl *ctl);
+/* etcd/: the commands of etcdctl and etcdutl */
+extern const struct ctl_command ctl_put_command, ctl_get_command, ctl_del_command, ctl_txn_command,
+    ctl_compaction_command, ctl_watch_command, ctl_lease_grant_command, ctl_lease_revoke_command,
+    ctl_lease_timetolive_command, ctl_lease_list_command, ctl_lease_keep_alive_command,
+    ctl_lock_command, ctl_elect_command, ctl_member_list_command, ctl_member_add_command,
+    ctl_member_remove_command, ctl_member_update_command, ctl_member_promote_command,
+    ctl_endpoint_status_command, ctl_endpoint_health_command, ctl_endpoint_hashkv_command,
+    ctl_alarm_list_command, ctl_alarm_disarm_command, ctl_defrag_command,
+    ctl_downgrade_validate_command, ctl_downgrade_enable_command, ctl_downgrade_cancel_command,
+    ctl_snapshot_save_command, ctl_snapshot_export_command, ctl_snapshot_status_command,
+    ctl_snapshot_restore_command, ctl_hashkv_command, ctl_auth_enable_command,
+    ctl_auth_disable_command, ctl_auth_status_command, ctl_user_add_command,
+    ctl_user_delete_command, ctl_user_get_command, ctl_user_list_command, ctl_user_passwd_command,
+    ctl_user_grant_role_command, ctl_user_revoke_role_command, ctl_role_add_command,
+    ctl_role_delete_command, ctl_role_get_command, ctl_role_list_command,
+    ctl_role_grant_permission_command, ctl_role_revoke_permission_command, ctl_make_mirror_command,
+    ctl_check_perf_command, ctl_check_datascale_command, ctl_move_leader_command;
+
+/* cluster/: cluster administration */
+extern const struct ctl_command ctl_member_replace_command, ctl_maintenance_command,
+    ctl_survive_command, ctl_top_command, ctl_rolling_restart_command, ctl_standby_status_command,
+    ctl_standby_switch_command, ctl_standby_promote_command, ctl_upgrade_command,
+    ctl_recover_plan_command, ctl_certs_command, ctl_audit_verify_command;
+
+/* backup/: backups and point-in-time recovery */
+extern const struct ctl_command ctl_restore_command, ctl_history_command, ctl_blame_command,
+    ctl_standby_lost_command, ctl_diff_command, ctl_backup_drill_command, ctl_backup_init_command,
+    ctl_backup_status_command, ctl_backup_verify_command, ctl_backup_check_command,
+    ctl_backup_restore_point_command, ctl_backup_prune_command, ctl_backup_synthetic_command;
+
+/* migrate/: live migration from another cluster */
+extern const struct ctl_command ctl_migrate_command;
+
+/* help.c, completion.c */
+extern const struct ctl_command ctl_version_command, ctl_completion_command, ctl_options_command,
+    ctl_help_command;
+
+/* Prints the help for ctl->args: a command, a group of commands, or the whole program. */
 enum ctl_exit ctl_help_run(struct ctl *ctl);
 
 #endif

@@ -9,7 +9,8 @@ static void print_words(FILE *out, struct slice group)
 {
     size_t size = group.size;
     const char *last = "";
-    for (const struct ctl_command *c = ctl_command_next(NULL); c != NULL; c = ctl_command_next(c)) {
+    for (size_t i = 0; ctl_commands[i] != NULL; i++) {
+        const struct ctl_command *c = ctl_commands[i];
         if (size > 0 &&
             (strncmp(c->name, (const char *)group.data, size) != 0 || c->name[size] != ' '))
             continue;
@@ -23,21 +24,22 @@ static void print_words(FILE *out, struct slice group)
 
 static void print_flags(FILE *out, const struct ctl_command *command)
 {
-    for (enum ctl_flag_id id = 0; id < CTL_FLAG_COUNT; id++) {
-        if (ctl_command_takes(command, id))
-            fprintf(out, "--%s ", ctl_flags[id].name);
-    }
+    for (size_t i = 0; i < ctl_global_flags.count; i++)
+        fprintf(out, "--%s ", ctl_global_flags.flags[i]->name);
+    for (size_t i = 0; command->flags != NULL && command->flags[i] != NULL; i++)
+        fprintf(out, "--%s ", command->flags[i]->name);
 }
 
 /* Prints the flags that may stand before a command and take the next word as their value. */
 static void print_value_flags(FILE *out)
 {
-    for (enum ctl_flag_id id = 0; id < CTL_GLOBAL_FLAG_COUNT; id++) {
-        if (ctl_flags[id].type == CTL_TYPE_BOOL)
+    for (size_t i = 0; i < ctl_global_flags.count; i++) {
+        const struct flag *flag = ctl_global_flags.flags[i];
+        if (flag->type == FLAG_BOOL)
             continue;
-        fprintf(out, "--%s ", ctl_flags[id].name);
-        if (ctl_flags[id].letter != 0)
-            fprintf(out, "-%c ", ctl_flags[id].letter);
+        fprintf(out, "--%s ", flag->name);
+        if (flag->letter != 0)
+            fprintf(out, "-%c ", flag->letter);
     }
 }
 
@@ -82,8 +84,9 @@ static void print_script(FILE *out, const struct shell *shell)
           "    done\n"
           "    case $typed in\n",
           out);
-    for (const struct ctl_command *c = ctl_command_next(NULL); c != NULL; c = ctl_command_next(c)) {
-        const struct ctl_command *next = ctl_command_next(c);
+    for (size_t i = 0; ctl_commands[i] != NULL; i++) {
+        const struct ctl_command *c = ctl_commands[i];
+        const struct ctl_command *next = ctl_commands[i + 1];
         size_t size = strcspn(c->name, " ");
         fprintf(out, "    '%s '*) found='", c->name);
         print_flags(out, c);
@@ -101,7 +104,7 @@ static void print_script(FILE *out, const struct shell *shell)
     fputs(shell->propose, out);
 }
 
-enum ctl_exit ctl_completion_run(struct ctl *ctl)
+static enum ctl_exit completion_run(struct ctl *ctl)
 {
     struct ctl_error error;
     const char *name = ctl->args.argument_count == 1 ? ctl_argument(ctl, 0) : "";
@@ -114,3 +117,11 @@ enum ctl_exit ctl_completion_run(struct ctl *ctl)
     ctl_fail(&error, CTL_EXIT_ERROR, "name the shell: holdfastctl completion bash, or zsh");
     return ctl_report(ctl, &error);
 }
+
+const struct ctl_command ctl_completion_command = {
+    .name = "completion",
+    .arguments = "bash|zsh",
+    .summary = "Prints a script that completes commands and flags",
+    .details = "source <(holdfastctl completion bash)",
+    .run = completion_run,
+};

@@ -7,14 +7,12 @@ enum { NAME_COLUMN_BYTES = 38 };
 /* The version of etcdutl whose commands this program supports. */
 #define ETCD_VERSION "3.7.1"
 
-static void print_flag(FILE *out, enum ctl_flag_id id)
+static void print_flag(FILE *out, const struct flag *f)
 {
-    static const char *const kinds[] = { [CTL_TYPE_BOOL] = "",
-                                         [CTL_TYPE_INT] = " <number>",
-                                         [CTL_TYPE_TEXT] = " <text>",
-                                         [CTL_TYPE_DURATION] = " <duration>",
-                                         [CTL_TYPE_LIST] = " <list>" };
-    const struct ctl_flag *f = &ctl_flags[id];
+    static const char *const kinds[] = {
+        [FLAG_BOOL] = "",        [FLAG_INT] = " <number>",        [FLAG_UINT] = " <number>",
+        [FLAG_TEXT] = " <text>", [FLAG_DURATION] = " <duration>", [FLAG_LIST] = " <list>"
+    };
     int made = f->letter == 0 ? fprintf(out, "      --%s%s", f->name, kinds[f->type])
                               : fprintf(out, "  -%c, --%s%s", f->letter, f->name, kinds[f->type]);
     fprintf(out, "%*s%s", made < NAME_COLUMN_BYTES ? NAME_COLUMN_BYTES - made : 1, "", f->help);
@@ -26,8 +24,8 @@ static void print_flag(FILE *out, enum ctl_flag_id id)
 static void print_global_flags(FILE *out)
 {
     fputs("\nGLOBAL FLAGS:\n", out);
-    for (enum ctl_flag_id id = 0; id < CTL_GLOBAL_FLAG_COUNT; id++)
-        print_flag(out, id);
+    for (size_t i = 0; i < ctl_global_flags.count; i++)
+        print_flag(out, ctl_global_flags.flags[i]);
     fputs("\nEach has a twin in the environment, HOLDFASTCTL_ENDPOINTS or ETCDCTL_ENDPOINTS for\n"
           "--endpoints; the flag wins. A duration is 500ms, 5s or 1m30s.\n",
           out);
@@ -48,8 +46,8 @@ static void print_command(FILE *out, const struct ctl_command *command)
     }
     if (command->flags != NULL) {
         fputs("\nFLAGS:\n", out);
-        for (const enum ctl_flag_id *id = command->flags; *id != CTL_FLAG_COUNT; id++)
-            print_flag(out, *id);
+        for (size_t i = 0; command->flags[i] != NULL; i++)
+            print_flag(out, command->flags[i]);
     }
     print_global_flags(out);
 }
@@ -57,7 +55,8 @@ static void print_command(FILE *out, const struct ctl_command *command)
 static void print_command_lines(FILE *out, struct slice group)
 {
     fputs("\nCOMMANDS:\n", out);
-    for (const struct ctl_command *c = ctl_command_next(NULL); c != NULL; c = ctl_command_next(c)) {
+    for (size_t i = 0; ctl_commands[i] != NULL; i++) {
+        const struct ctl_command *c = ctl_commands[i];
         const char *name = c->name;
         if (group.size > 0 &&
             (strncmp(name, (const char *)group.data, group.size) != 0 || name[group.size] != ' '))
@@ -84,8 +83,8 @@ enum ctl_exit ctl_help_run(struct ctl *ctl)
     struct ctl_args asked = { 0 };
     struct slice group = args->group;
     const struct ctl_command *command = args->command;
-    if (command != NULL && command->run == ctl_help_run) {
-        if (!ctl_parse(&asked, args->arguments, args->argument_count, &error))
+    if (command == &ctl_help_command) {
+        if (!ctl_parse(&asked, ctl_commands, args->arguments, args->argument_count, &error))
             return ctl_report(ctl, &error);
         command = asked.command;
         group = asked.group;
@@ -101,13 +100,13 @@ enum ctl_exit ctl_help_run(struct ctl *ctl)
     return CTL_EXIT_SUCCESS;
 }
 
-enum ctl_exit ctl_options_run(struct ctl *ctl)
+static enum ctl_exit options_run(struct ctl *ctl)
 {
     print_global_flags(ctl->out);
     return CTL_EXIT_SUCCESS;
 }
 
-enum ctl_exit ctl_version_run(struct ctl *ctl)
+static enum ctl_exit version_run(struct ctl *ctl)
 {
     if (ctl->alias != NULL) /* scripts look for this */
         fprintf(ctl->out, "%s version: " ETCD_VERSION "\n", ctl->alias);
@@ -116,3 +115,24 @@ enum ctl_exit ctl_version_run(struct ctl *ctl)
     fputs("API version: 3.7\n", ctl->out);
     return CTL_EXIT_SUCCESS;
 }
+
+const struct ctl_command ctl_version_command = {
+    .name = "version",
+    .arguments = "",
+    .summary = "Prints the version of holdfastctl",
+    .run = version_run,
+};
+
+const struct ctl_command ctl_options_command = {
+    .name = "options",
+    .arguments = "",
+    .summary = "Prints the flags that every command takes",
+    .run = options_run,
+};
+
+const struct ctl_command ctl_help_command = {
+    .name = "help",
+    .arguments = "[command]",
+    .summary = "Prints all commands and global flags, or a command's help",
+    .run = ctl_help_run,
+};

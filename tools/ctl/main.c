@@ -17,7 +17,7 @@ static bool format_choose(struct ctl *ctl, struct ctl_error *ret_error)
         [CTL_SIMPLE] = "simple", [CTL_JSON] = "json",         [CTL_FIELDS] = "fields",
         [CTL_TABLE] = "table",   [CTL_PROTOBUF] = "protobuf",
     };
-    struct slice wanted = ctl->args.values[CTL_FLAG_WRITE_OUT].text;
+    struct slice wanted = ctl_flag_slice(&ctl->args, &ctl_write_out_flag);
     for (ctl->format = 0; ctl->format < CTL_FORMAT_COUNT; ctl->format++) {
         if (slice_equal(wanted, slice_of_text(names[ctl->format])))
             return true;
@@ -27,10 +27,11 @@ static bool format_choose(struct ctl *ctl, struct ctl_error *ret_error)
 
 static void debug_print(const struct ctl *ctl)
 {
-    for (enum ctl_flag_id id = 0; id < CTL_GLOBAL_FLAG_COUNT; id++) {
-        char name[64];
-        ctl_flag_variable(id, name, sizeof name);
-        fprintf(stderr, "HOLDFASTCTL_%s=%s\n", name, (const char *)ctl->args.values[id].text.data);
+    for (size_t i = 0; i < ctl_global_flags.count; i++) {
+        const struct flag *flag = ctl_global_flags.flags[i];
+        char name[FLAG_NAME_BYTES_MAX + 1];
+        flag_variable(flag, name);
+        fprintf(stderr, "HOLDFASTCTL_%s=%s\n", name, ctl_flag_text(&ctl->args, flag));
     }
 }
 
@@ -38,7 +39,7 @@ static bool args_parse(struct ctl *ctl, const struct slice *words, size_t count,
                        struct ctl_error *ret_error)
 {
     const char *unknown = NULL;
-    if (!ctl_parse(&ctl->args, words, count, ret_error))
+    if (!ctl_parse(&ctl->args, ctl_commands, words, count, ret_error))
         return false;
     ctl_passwords_hide(&ctl->args);
     if (!ctl_parse_environment(&ctl->args, environ, &unknown, ret_error))
@@ -59,13 +60,13 @@ static enum ctl_exit run(struct ctl *ctl, const struct slice *words, size_t coun
                 ctl->args.command == NULL ? "" : ctl->args.command->name);
         return code;
     }
-    if (ctl->args.command == NULL || ctl->args.values[CTL_FLAG_HELP].is_true)
+    if (ctl->args.command == NULL || ctl_flag_bool(&ctl->args, &ctl_help_flag))
         return ctl_help_run(ctl);
     if (!format_choose(ctl, &error) || !ctl_control_choose(ctl, &error) ||
         !ctl_discovery_choose(ctl, &error) || !ctl_user_parse(ctl, &error))
         return ctl_report(ctl, &error);
-    ctl->hex = ctl->args.values[CTL_FLAG_HEX].is_true;
-    if (ctl->args.values[CTL_FLAG_DEBUG].is_true)
+    ctl->hex = ctl_flag_bool(&ctl->args, &ctl_hex_flag);
+    if (ctl_flag_bool(&ctl->args, &ctl_debug_flag))
         debug_print(ctl);
     return ctl->args.command->run(ctl);
 }

@@ -444,7 +444,7 @@ static bool choice_refuse(const struct timeline_id *place, const struct timeline
     return error_set(detail,
                      "timeline %s would be current, but %s %s and may belong to another archive "
                      "of this cluster: remove the folders that were copied from another "
-                     "repository, or choose a timeline with --line",
+                     "repository, or choose a timeline with --timeline",
                      place->name, rival->place.name, reason);
 }
 

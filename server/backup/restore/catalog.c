@@ -482,7 +482,7 @@ static bool current_read(struct catalog *c, struct timeline_list *timeline_list)
     size_t count = timelines_rank(&records, timeline_list->items, timeline_list->count);
     if (ok && count == 0)
         ok = error_set(c->detail, "every timeline of the cluster is superseded, and the current "
-                                  "one is missing: choose one with --line");
+                                  "one is missing: choose one with --timeline");
     for (size_t i = count; i > 0 && ok && c->base_count == 0; i--) {
         const struct timeline_id *place = &timeline_list->items[i - 1];
         ok = timeline_read(c, place);
@@ -584,9 +584,10 @@ bool catalog_go_back(struct catalog *c, uint64_t *ret_index, bool *ret_found)
 {
     return catalog_go_back_any(c, ret_index, ret_found) &&
            (c->base_count > 0 ||
-            error_set(c->detail,
-                      "timeline %s has no readable base backup: choose an earlier one with --line",
-                      c->timeline.place.name));
+            error_set(
+                c->detail,
+                "timeline %s has no readable base backup: choose an earlier one with --timeline",
+                c->timeline.place.name));
 }
 
 bool catalog_is_ordered(const struct catalog *c)

@@ -119,11 +119,12 @@ bool plan_check_timeline(const struct catalog *c, const struct recovery_target *
          timelines_is_abandoned(c->repository, &newer, &present, &is_abandoned) == REPOSITORY_OK &&
          is_abandoned))
         return true;
-    return error_set(detail,
-                     "since %s the cluster goes on in another line, of which the archive has no "
-                     "complete state yet: try again in some minutes, or add --line %s for what was "
-                     "before (holdfastd: choose an earlier time)",
-                     time_spec_format(c->first_newer.began_ms, time), c->timeline.place.name);
+    return error_set(
+        detail,
+        "since %s the cluster goes on in another line, of which the archive has no "
+        "complete state yet: try again in some minutes, or add --timeline %s for what was "
+        "before (holdfastd: choose an earlier time)",
+        time_spec_format(c->first_newer.began_ms, time), c->timeline.place.name);
 }
 
 void plan_warn(const struct catalog *c, const struct plan *plan,
@@ -601,7 +602,7 @@ static bool fork_check(struct play *p)
     return error_set(p->detail,
                      "cannot restore a point between revision %" PRId64 " of timeline %s and the "
                      "first base backup of the next timeline: use --revision %" PRId64
-                     ", choose a later point, or read only the old timeline with --line %s",
+                     ", choose a later point, or read only the old timeline with --timeline %s",
                      state->revision, name, state->revision, name);
 }
 

@@ -3,9 +3,9 @@
 #include <string.h>
 
 #include "base/arena.h"
-#include "tools/ctl/backup/restore_commands.h"
 #include "tools/ctl/backup/source.h"
 #include "tools/ctl/cli/text.h"
+#include "tools/ctl/commands.h"
 
 enum { ARENA_BYTES_MAX = 256 << 20 };
 
@@ -139,7 +139,7 @@ static bool run(struct source *s, struct ctl_error *ret_error)
     return ok;
 }
 
-enum ctl_exit ctl_diff_run(struct ctl *ctl)
+static enum ctl_exit diff_run(struct ctl *ctl)
 {
     struct ctl_error error;
     struct source s = { 0 };
@@ -150,3 +150,13 @@ enum ctl_exit ctl_diff_run(struct ctl *ctl)
     source_close(&s);
     return ok ? CTL_EXIT_SUCCESS : ctl_report(ctl, &error);
 }
+
+const struct ctl_command ctl_diff_command = {
+    .name = "diff",
+    .arguments = "<moment> <moment> [prefix] --repository <URL>",
+    .summary = "Prints which keys differ between two moments of the archive",
+    .details = "A moment is a time, a revision, or latest:\n"
+               "    holdfastctl diff \"1h ago\" latest app/ --repository file:///srv/backup",
+    .run = diff_run,
+    .flags = CTL_COMMAND_FLAGS(SOURCE_FLAGS),
+};

@@ -5,9 +5,9 @@
 
 #include "server/backup/restore/recovery.h"
 #include "server/backup/restore/snapshot_restore.h"
-#include "tools/ctl/backup/restore_commands.h"
 #include "tools/ctl/backup/target.h"
 #include "tools/ctl/backup/trial.h"
+#include "tools/ctl/commands.h"
 
 static void on_progress(void *owner, bool is_log, uint64_t bytes, uint64_t total)
 {
@@ -75,7 +75,7 @@ static bool drill(struct source *s, struct ctl_error *ret_error)
     return true;
 }
 
-enum ctl_exit ctl_drill_run(struct ctl *ctl)
+static enum ctl_exit drill_run(struct ctl *ctl)
 {
     struct ctl_error error;
     struct source s = { 0 };
@@ -83,3 +83,14 @@ enum ctl_exit ctl_drill_run(struct ctl *ctl)
     source_close(&s);
     return ok ? CTL_EXIT_SUCCESS : ctl_report(ctl, &error);
 }
+
+const struct ctl_command ctl_backup_drill_command = {
+    .name = "backup drill",
+    .arguments = "--repository <URL>",
+    .summary = "Restores from the archive into a scratch directory, and says how long it takes",
+    .details = "The newest moment, or that of --time, --revision, --mark or --before-delete-of.\n"
+               "Exits with 1 if it cannot be restored. Run it regularly, from a machine that\n"
+               "could replace the cluster's.",
+    .run = drill_run,
+    .flags = CTL_COMMAND_FLAGS(SOURCE_FLAGS, TARGET_FLAGS),
+};

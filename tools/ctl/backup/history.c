@@ -7,10 +7,14 @@
 
 #include "base/arena.h"
 #include "server/backup/format/timelines.h"
-#include "tools/ctl/backup/restore_commands.h"
 #include "tools/ctl/backup/source.h"
 #include "tools/ctl/cli/show.h"
 #include "tools/ctl/cli/text.h"
+#include "tools/ctl/commands.h"
+
+static const struct flag since_flag =
+    FLAG("since", FLAG_TEXT, "", "leave out what is older than about this moment");
+static const struct flag values_flag = FLAG("values", FLAG_BOOL, "false", "print the values, too");
 
 enum { ARENA_BYTES_MAX = 1 << 30 };
 
@@ -70,7 +74,7 @@ static bool change_keep(struct history *h, const struct kv_record *record,
     *change = (struct change){ .record = *record,
                                .wall_ms = entry->wall_ms,
                                .request_id = entry->request_id };
-    bool has_values = h->ctl->args.values[CTL_FLAG_ARCHIVE_VALUES].is_true;
+    bool has_values = ctl_flag_bool(&h->ctl->args, &values_flag);
     if (!has_values)
         change->record.value.data = NULL;
     if (!arena_copy(&h->arena, record->key, &change->record.key) ||
@@ -146,7 +150,7 @@ static bool timeline_gather(struct history *h, struct source *s,
 static bool changes_gather(struct history *h, struct source *s, struct ctl_error *ret_error)
 {
     struct recovery_target since = { .kind = RECOVERY_TARGET_TIME };
-    const char *time = source_text(h->ctl, CTL_FLAG_ARCHIVE_SINCE);
+    const char *time = ctl_flag_text(&h->ctl->args, &since_flag);
     bool has_timeline = true;
     if (time[0] != '\0' && !source_recovery_target(time, &since, ret_error))
         return false;
@@ -202,7 +206,7 @@ static void continuations_warn(struct history *h, struct source *s)
             continue;
         error_set(&s->detail,
                   "after entry %" PRIu64 " the old cluster wrote to timeline %s; read it with "
-                  "`holdfastctl blame \"\" --line %s`",
+                  "`holdfastctl blame \"\" --timeline %s`",
                   timeline->parent_index, timeline->place.name, timeline->place.name);
         missing_warn(h, s->detail.message);
     }
@@ -349,17 +353,45 @@ static enum ctl_exit run(struct ctl *ctl, enum question question)
     return ok ? CTL_EXIT_SUCCESS : ctl_report(ctl, &error);
 }
 
-enum ctl_exit ctl_history_run(struct ctl *ctl)
+static enum ctl_exit history_run(struct ctl *ctl)
 {
     return run(ctl, ASK_HISTORY);
 }
 
-enum ctl_exit ctl_blame_run(struct ctl *ctl)
+static enum ctl_exit blame_run(struct ctl *ctl)
 {
     return run(ctl, ASK_BLAME);
 }
 
-enum ctl_exit ctl_lost_run(struct ctl *ctl)
+static enum ctl_exit lost_run(struct ctl *ctl)
 {
     return run(ctl, ASK_LOST);
 }
+
+const struct ctl_command ctl_history_command = {
+    .name = "history",
+    .arguments = "<key> --repository <URL>",
+    .summary = "Prints every change of a key, from the archive",
+    .details = "With time, user and size, also where the history was compacted.",
+    .run = history_run,
+    .flags = CTL_COMMAND_FLAGS(SOURCE_FLAGS, &since_flag, &values_flag),
+};
+
+const struct ctl_command ctl_blame_command = {
+    .name = "blame",
+    .arguments = "<prefix> --repository <URL>",
+    .summary = "Prints who changed or deleted each key of a prefix last, from the archive",
+    .run = blame_run,
+    .flags = CTL_COMMAND_FLAGS(SOURCE_FLAGS, &since_flag, &values_flag),
+};
+
+const struct ctl_command ctl_standby_lost_command = {
+    .name = "standby lost",
+    .arguments = "--repository <URL>",
+    .summary = "Prints what was written to the old cluster after a standby had taken over",
+    .details = "An old region that was cut off may have taken writes. The new cluster does not\n"
+               "have them. To keep them in a file:\n"
+               "    holdfastctl standby lost --repository URL --values -w json > lost.json",
+    .run = lost_run,
+    .flags = CTL_COMMAND_FLAGS(SOURCE_FLAGS, &values_flag),
+};

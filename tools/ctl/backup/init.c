@@ -11,13 +11,14 @@
 
 #include "server/backup/format/keys.h"
 #include "server/backup/repository/probe.h"
-#include "tools/ctl/backup/commands.h"
 #include "tools/ctl/backup/object_lock.h"
+#include "tools/ctl/backup/source.h"
+#include "tools/ctl/commands.h"
 
-static const char *text_of(const struct ctl *ctl, enum ctl_flag_id id)
-{
-    return (const char *)ctl->args.values[id].text.data;
-}
+static const struct flag recipient_flag =
+    FLAG("recipient", FLAG_TEXT, "", "public keys of your own, separated by commas");
+static const struct flag standby_keys_flag =
+    FLAG("standby-keys", FLAG_TEXT, "", "file to make with the keys of standbys");
 
 /* ---- the repository ---- */
 
@@ -25,7 +26,7 @@ static bool repository_try(const struct ctl *ctl, struct ctl_error *ret_error)
 {
     struct error detail = { 0 };
     struct repository *repository;
-    const char *url = text_of(ctl, CTL_FLAG_ARCHIVE_REPOSITORY);
+    const char *url = ctl_flag_text(&ctl->args, &source_repository_flag);
     if (url[0] == '\0')
         return ctl_fail(ret_error, CTL_EXIT_BAD_ARGS,
                         "--repository is missing: a URL such as "
@@ -69,7 +70,7 @@ static bool recovery_key_make(const struct ctl *ctl, const char *signer_text,
         return ctl_fail(ret_error, CTL_EXIT_ERROR, "this machine has no random numbers");
     age_identity_format(&identity, text);
     fprintf(ctl->out, "# The recovery key of the backup in %s\n# %s\n%s\n",
-            text_of(ctl, CTL_FLAG_ARCHIVE_REPOSITORY), signer_text, text);
+            ctl_flag_text(&ctl->args, &source_repository_flag), signer_text, text);
     bool ok = key_ask(ctl, text, ret_error);
     explicit_bzero(&identity, sizeof identity);
     explicit_bzero(text, sizeof text);
@@ -81,7 +82,7 @@ static bool recipients_take(const struct ctl *ctl, const char *signer_text,
                             struct backup_keys *keys, struct ctl_error *ret_error)
 {
     char all[4096];
-    const char *given = text_of(ctl, CTL_FLAG_BACKUP_RECIPIENT);
+    const char *given = ctl_flag_text(&ctl->args, &recipient_flag);
     if (snprintf(all, sizeof all, "%s", given) >= (int)sizeof all)
         return ctl_fail(ret_error, CTL_EXIT_BAD_ARGS, "--recipient names too many keys");
     char *rest = all;
@@ -165,8 +166,8 @@ static bool init(const struct ctl *ctl, struct backup_keys *keys, struct ctl_err
 {
     struct signer signer;
     char signer_text[KEYS_TEXT_BYTES];
-    const char *path = text_of(ctl, CTL_FLAG_BACKUP_KEYS);
-    const char *standby_path = text_of(ctl, CTL_FLAG_BACKUP_STANDBY_KEYS);
+    const char *path = ctl_flag_text(&ctl->args, &source_keys_flag);
+    const char *standby_path = ctl_flag_text(&ctl->args, &standby_keys_flag);
     if (!path_check(path, ret_error) ||
         (standby_path[0] != '\0' && !path_check(standby_path, ret_error)) ||
         !repository_try(ctl, ret_error))
@@ -174,21 +175,21 @@ static bool init(const struct ctl *ctl, struct backup_keys *keys, struct ctl_err
     if (!signing_key_make(&keys->signing_key) || !signing_key_signer(&keys->signing_key, &signer))
         return ctl_fail(ret_error, CTL_EXIT_ERROR, "this machine has no random numbers");
     signer_format(&signer, signer_text);
-    bool has_own = text_of(ctl, CTL_FLAG_BACKUP_RECIPIENT)[0] != '\0';
+    bool has_own = ctl_flag_text(&ctl->args, &recipient_flag)[0] != '\0';
     if (!(has_own ? recipients_take : recovery_key_make)(ctl, signer_text, keys, ret_error) ||
         !files_write(keys, path, standby_path, ret_error))
         return false;
     fprintf(ctl->out,
             "\nCopy %s to each member, and start all with\n"
             "    --backup-repository='%s' --backup-keys=%s\n",
-            path, text_of(ctl, CTL_FLAG_ARCHIVE_REPOSITORY), path);
+            path, ctl_flag_text(&ctl->args, &source_repository_flag), path);
     if (standby_path[0] != '\0')
         fprintf(ctl->out, "Standbys get %s instead. It opens the backup: keep it secret.\n",
                 standby_path);
     return true;
 }
 
-enum ctl_exit ctl_backup_init_run(struct ctl *ctl)
+static enum ctl_exit backup_init_run(struct ctl *ctl)
 {
     struct ctl_error error;
     struct backup_keys keys = { 0 };
@@ -196,3 +197,17 @@ enum ctl_exit ctl_backup_init_run(struct ctl *ctl)
     explicit_bzero(&keys, sizeof keys);
     return ok ? CTL_EXIT_SUCCESS : ctl_report(ctl, &error);
 }
+
+const struct ctl_command ctl_backup_init_command = {
+    .name = "backup init",
+    .arguments = "--repository <URL> --keys <file>",
+    .summary = "Tries out a repository for backups, and makes the keys",
+    .details = "It prints the recovery key, which opens the backup, and asks for it back.\n"
+               "The file of --keys is for the members. If you have keys of your own from\n"
+               "age-keygen, name their public halves: --recipient age1…,age1…\n"
+               "Standbys have to read the backup: --standby-keys makes a file with a key of "
+               "their own.",
+    .run = backup_init_run,
+    .flags = CTL_COMMAND_FLAGS(&source_repository_flag, &source_keys_flag, &recipient_flag,
+                               &standby_keys_flag),
+};

@@ -9,6 +9,18 @@
 #include "tools/client/methods.h"
 #include "tools/ctl/cli/text.h"
 
+const struct flag restore_prefix_flag =
+    FLAG("prefix", FLAG_TEXT, "", "only the keys that begin with it");
+const struct flag restore_into_flag =
+    FLAG("into", FLAG_TEXT, "", "endpoints of the cluster that gets the keys back");
+const struct flag restore_dry_run_flag =
+    FLAG("dry-run", FLAG_BOOL, "false", "print what would change, and change nothing");
+const struct flag restore_overwrite_flag =
+    FLAG("overwrite", FLAG_BOOL, "false", "also keys that have another value now");
+const struct flag restore_with_leased_flag =
+    FLAG("with-leased", FLAG_BOOL, "false",
+         "also keys that had a lease: they come back without one, and never expire");
+
 enum {
     BATCH_KEYS = 100, /* a server takes 128 operations in a transaction */
     BATCH_BYTES = 512 << 10,
@@ -306,7 +318,7 @@ static bool client_begin(struct prefix *p, struct ctl_error *ret_error)
 {
     struct slice endpoints[CTL_ENDPOINT_COUNT_MAX];
     size_t count = 0;
-    const char *at = source_text(p->source->ctl, CTL_FLAG_ARCHIVE_INTO);
+    const char *at = ctl_flag_text(&p->source->ctl->args, &restore_into_flag);
     while (*at != '\0' && count < CTL_ENDPOINT_COUNT_MAX) {
         size_t size = strcspn(at, ",");
         if (size > 0)
@@ -336,16 +348,16 @@ static bool restore(struct prefix *p, struct replay *replay, struct ctl_error *r
 
 bool prefix_restore(struct source *s, const struct plan *plan, struct ctl_error *ret_error)
 {
-    const struct ctl_value *values = s->ctl->args.values;
+    const struct ctl_args *args = &s->ctl->args;
     struct prefix *p = calloc(1, sizeof *p);
     struct replay *replay;
     if (p == NULL)
         return ctl_fail(ret_error, CTL_EXIT_ERROR, "out of memory");
     p->source = s;
-    p->prefix = values[CTL_FLAG_ARCHIVE_PREFIX].text;
-    p->is_dry = values[CTL_FLAG_ARCHIVE_DRY_RUN].is_true;
-    p->overwrites = values[CTL_FLAG_ARCHIVE_OVERWRITE].is_true;
-    p->takes_leased = values[CTL_FLAG_ARCHIVE_WITH_LEASED].is_true;
+    p->prefix = ctl_flag_slice(args, &restore_prefix_flag);
+    p->is_dry = ctl_flag_bool(args, &restore_dry_run_flag);
+    p->overwrites = ctl_flag_bool(args, &restore_overwrite_flag);
+    p->takes_leased = ctl_flag_bool(args, &restore_with_leased_flag);
     arena_init(&p->arena, ARENA_BYTES_MAX);
     arena_init(&p->batch_arena, ARENA_BYTES_MAX);
     bool ok = client_begin(p, ret_error);

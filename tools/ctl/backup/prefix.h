@@ -13,6 +13,9 @@
 
 #include "tools/ctl/backup/source.h"
 
+extern const struct flag restore_prefix_flag, restore_into_flag, restore_dry_run_flag,
+    restore_overwrite_flag, restore_with_leased_flag;
+
 bool prefix_restore(struct source *s, const struct plan *plan, struct ctl_error *ret_error)
     MUST_USE;
 

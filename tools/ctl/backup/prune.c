@@ -4,28 +4,38 @@
 
 #include <sys/time.h>
 
+#include "base/number.h"
 #include "server/backup/restore/merge.h"
-#include "tools/ctl/backup/commands.h"
 #include "tools/ctl/backup/source.h"
-#include "tools/ctl/cli/text.h"
+#include "tools/ctl/commands.h"
+
+static const struct flag dry_run_flag =
+    FLAG("dry-run", FLAG_BOOL, "false", "print what would change, and change nothing");
+static const struct flag days_flag =
+    FLAG("days", FLAG_INT, "30", "of which the last complete state is kept");
+static const struct flag weeks_flag =
+    FLAG("weeks", FLAG_INT, "12", "of which the last complete state is kept");
+static const struct flag months_flag =
+    FLAG("months", FLAG_INT, "12", "of which the last complete state is kept");
+static const struct flag force_flag =
+    FLAG("force", FLAG_BOOL, "false", "accept a shorter --window, and end an alarm");
 
 #define FIRST_WINDOW_MS ((uint64_t)14 * 24 * 60 * 60 * 1000)
 
 static bool rules_read(const struct ctl *ctl, struct retention_rules *ret_rules,
                        struct ctl_error *ret_error)
 {
-    const struct ctl_value *values = ctl->args.values;
-    const enum ctl_flag_id counts[] = { CTL_FLAG_BACKUP_DAYS, CTL_FLAG_BACKUP_WEEKS,
-                                        CTL_FLAG_BACKUP_MONTHS };
+    const struct ctl_args *args = &ctl->args;
+    const struct flag *const counts[] = { &days_flag, &weeks_flag, &months_flag };
     for (size_t i = 0; i < sizeof counts / sizeof counts[0]; i++)
-        if (values[counts[i]].number < 0 || values[counts[i]].number > 10000)
+        if (ctl_flag_int(args, counts[i]) < 0 || ctl_flag_int(args, counts[i]) > 10000)
             return ctl_fail(ret_error, CTL_EXIT_BAD_ARGS, "--%s is a number of complete states",
-                            ctl_flags[counts[i]].name);
+                            counts[i]->name);
     *ret_rules = (struct retention_rules){
-        .window_ms = values[CTL_FLAG_BACKUP_WINDOW].ms,
-        .days = (uint32_t)values[CTL_FLAG_BACKUP_DAYS].number,
-        .weeks = (uint32_t)values[CTL_FLAG_BACKUP_WEEKS].number,
-        .months = (uint32_t)values[CTL_FLAG_BACKUP_MONTHS].number,
+        .window_ms = ctl_flag_ms(args, &source_window_flag),
+        .days = (uint32_t)ctl_flag_int(args, &days_flag),
+        .weeks = (uint32_t)ctl_flag_int(args, &weeks_flag),
+        .months = (uint32_t)ctl_flag_int(args, &months_flag),
     };
     return true;
 }
@@ -41,9 +51,9 @@ static bool prune(struct source *s, const struct retention_rules *rules,
         .worker_pool = source_worker_pool(s),
         .rules = *rules,
         .now_ms = (uint64_t)now.tv_sec * 1000,
-        .is_dry = s->ctl->args.values[CTL_FLAG_ARCHIVE_DRY_RUN].is_true,
+        .is_dry = ctl_flag_bool(&s->ctl->args, &dry_run_flag),
         .first_window_ms = FIRST_WINDOW_MS,
-        .is_forced = s->ctl->args.values[CTL_FLAG_BACKUP_FORCE].is_true,
+        .is_forced = ctl_flag_bool(&s->ctl->args, &force_flag),
     };
     return prune_run(&options, ret_result, &s->detail) ||
            ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", s->detail.message);
@@ -55,16 +65,16 @@ static bool merge(struct source *s, struct merge_result *ret_result, struct ctl_
                                            .worker_pool = source_worker_pool(s),
                                            .segments_max = MERGE_SEGMENTS };
     *ret_result = (struct merge_result){ .files = 0 };
-    return s->ctl->args.values[CTL_FLAG_ARCHIVE_DRY_RUN].is_true ||
+    return ctl_flag_bool(&s->ctl->args, &dry_run_flag) ||
            merge_run(&options, ret_result, &s->detail) ||
            ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", s->detail.message);
 }
 
 static void result_print(const struct ctl *ctl, const struct prune_result *result)
 {
-    char size[TEXT_SIZE_BYTES_MAX], since[TIME_SPEC_TEXT_BYTES];
-    bool is_dry = ctl->args.values[CTL_FLAG_ARCHIVE_DRY_RUN].is_true;
-    text_format_bytes(size, result->bytes_removed);
+    char size[NUMBER_SIZE_TEXT_BYTES], since[TIME_SPEC_TEXT_BYTES];
+    bool is_dry = ctl_flag_bool(&ctl->args, &dry_run_flag);
+    number_format_size(size, result->bytes_removed);
     fprintf(ctl->out, "%s   %zu files, %s; %zu complete states, %zu stay\n",
             is_dry ? "Would go" : "Removed ", result->objects_removed, size, result->bases_removed,
             result->bases_kept);
@@ -75,7 +85,7 @@ static void result_print(const struct ctl *ctl, const struct prune_result *resul
             time_spec_format(result->since_ms, since));
 }
 
-enum ctl_exit ctl_backup_prune_run(struct ctl *ctl)
+static enum ctl_exit backup_prune_run(struct ctl *ctl)
 {
     struct ctl_error error;
     struct source s = { 0 };
@@ -94,3 +104,15 @@ enum ctl_exit ctl_backup_prune_run(struct ctl *ctl)
     source_close(&s);
     return ok ? CTL_EXIT_SUCCESS : ctl_report(ctl, &error);
 }
+
+const struct ctl_command ctl_backup_prune_command = {
+    .name = "backup prune",
+    .arguments = "--repository <URL>",
+    .summary = "Removes old files of a backup",
+    .details = "What stays: everything that restores any moment of --window, the last complete\n"
+               "state of each of the newest --days, --weeks and --months, all marked moments, and\n"
+               "the newest complete state in any case. The log of an hour becomes one file.",
+    .run = backup_prune_run,
+    .flags = CTL_COMMAND_FLAGS(SOURCE_FLAGS, &source_window_flag, &days_flag, &weeks_flag,
+                               &months_flag, &dry_run_flag, &force_flag),
+};

@@ -6,10 +6,11 @@
 #include "server/backup/format/restore_point.h"
 #include "server/backup/restore/recovery.h"
 #include "server/backup/restore/snapshot_restore.h"
+#include "tools/ctl/backup/new_member.h"
 #include "tools/ctl/backup/prefix.h"
-#include "tools/ctl/backup/restore_commands.h"
 #include "tools/ctl/backup/services.h"
 #include "tools/ctl/backup/target.h"
+#include "tools/ctl/commands.h"
 
 /* ---- a data directory ---- */
 
@@ -35,10 +36,10 @@ static void result_print(const struct source *s, const char *data_dir,
 static bool bump_choose(struct source *s, const struct plan *plan, uint64_t *ret_bump,
                         struct ctl_error *ret_error)
 {
-    const struct ctl_value *flag = &s->ctl->args.values[CTL_FLAG_RESTORE_BUMP];
-    *ret_bump = (uint64_t)flag->number;
-    if (flag->given)
-        return flag->number > 0 ||
+    int64_t bump = ctl_flag_int(&s->ctl->args, &new_member_bump_flag);
+    *ret_bump = (uint64_t)bump;
+    if (ctl_flag_is_given(&s->ctl->args, &new_member_bump_flag))
+        return bump > 0 ||
                ctl_fail(ret_error, CTL_EXIT_BAD_ARGS, "--bump-revision is a number above 0");
     return catalog_bump_find(&s->catalog, plan->base, RESTORE_BUMP_REVISIONS, ret_bump) ||
            ctl_fail(ret_error, CTL_EXIT_ERROR, "%s; with --bump-revision, other lines are not read",
@@ -62,12 +63,12 @@ static bool directory_restore(struct source *s, const struct plan *plan,
                               struct ctl_error *ret_error)
 {
     const struct ctl *ctl = s->ctl;
-    const char *data_dir = source_text(ctl, CTL_FLAG_RESTORE_DATA_DIR);
+    const char *data_dir = ctl_flag_text(&ctl->args, &new_member_data_dir_flag);
     uint64_t bump;
     if (!bump_choose(s, plan, &bump, ret_error))
         return false;
     const struct recovery_options options = {
-        .directory = source_directory(ctl, s->loop, data_dir),
+        .directory = new_member_directory(ctl, s->loop, data_dir),
         .catalog = &s->catalog,
         .handles = s->handles,
         .handle_count = PLAY_HANDLES_MAX,
@@ -76,7 +77,7 @@ static bool directory_restore(struct source *s, const struct plan *plan,
         .progress = on_progress,
         .owner = &s->progress,
     };
-    if (ctl->args.values[CTL_FLAG_ARCHIVE_DRY_RUN].is_true)
+    if (ctl_flag_bool(&ctl->args, &restore_dry_run_flag))
         return directory_tell(s, &options.directory, ret_error);
     struct recovery_result result;
     bool ok = recovery_run(&options, &result, &s->detail);
@@ -90,13 +91,13 @@ static bool directory_restore(struct source *s, const struct plan *plan,
 
 static bool flags_check(const struct ctl *ctl, struct ctl_error *ret_error)
 {
-    bool has_dir = source_text(ctl, CTL_FLAG_RESTORE_DATA_DIR)[0] != '\0';
-    bool has_into = source_text(ctl, CTL_FLAG_ARCHIVE_INTO)[0] != '\0';
+    bool has_dir = ctl_flag_text(&ctl->args, &new_member_data_dir_flag)[0] != '\0';
+    bool has_into = ctl_flag_text(&ctl->args, &restore_into_flag)[0] != '\0';
     if (has_dir == has_into)
         return ctl_fail(ret_error, CTL_EXIT_BAD_ARGS,
                         "restore needs --data-dir, for a new cluster, or --prefix and --into, for "
                         "keys of a running one");
-    if (has_into != ctl->args.values[CTL_FLAG_ARCHIVE_PREFIX].given)
+    if (has_into != ctl_flag_is_given(&ctl->args, &restore_prefix_flag))
         return ctl_fail(ret_error, CTL_EXIT_BAD_ARGS, "--prefix and --into belong together");
     return true;
 }
@@ -104,21 +105,22 @@ static bool flags_check(const struct ctl *ctl, struct ctl_error *ret_error)
 /* With --into no member is made, so --name can only mean a mark. */
 static bool name_as_restore_point(struct ctl *ctl, struct ctl_error *ret_error)
 {
-    struct ctl_value *values = ctl->args.values;
-    if (!values[CTL_FLAG_RESTORE_NAME].given || values[CTL_FLAG_ARCHIVE_INTO].text.size == 0)
+    struct ctl_args *args = &ctl->args;
+    if (!ctl_flag_is_given(args, &new_member_name_flag) ||
+        ctl_flag_slice(args, &restore_into_flag).size == 0)
         return true;
     if (wanted_is_named(ctl))
         return ctl_fail(ret_error, CTL_EXIT_BAD_ARGS,
                         "with --into, --name is the name of a mark: choose one moment");
-    values[CTL_FLAG_ARCHIVE_MARK] = values[CTL_FLAG_RESTORE_NAME];
+    ctl_flag_copy(args, &target_mark_flag, &new_member_name_flag);
     return true;
 }
 
 /* Whoever means a mark with --name must not get the newest moment. */
 static bool name_check(const struct source *s, struct ctl_error *ret_error)
 {
-    const char *name = source_text(s->ctl, CTL_FLAG_RESTORE_NAME);
-    if (!s->ctl->args.values[CTL_FLAG_RESTORE_NAME].given || wanted_is_named(s->ctl) ||
+    const char *name = ctl_flag_text(&s->ctl->args, &new_member_name_flag);
+    if (!ctl_flag_is_given(&s->ctl->args, &new_member_name_flag) || wanted_is_named(s->ctl) ||
         !restore_point_is_known(s->repository, &s->catalog.timeline.place, name))
         return true;
     return ctl_fail(ret_error, CTL_EXIT_BAD_ARGS,
@@ -133,10 +135,10 @@ static bool restore_point_check(const struct ctl *ctl,
                                 const struct recovery_target *recovery_target,
                                 struct ctl_error *ret_error)
 {
-    bool is_live = source_text(ctl, CTL_FLAG_ARCHIVE_INTO)[0] != '\0' ||
-                   source_text(ctl, CTL_FLAG_BACKUP_SERVICES)[0] != '\0';
+    bool is_live = ctl_flag_text(&ctl->args, &restore_into_flag)[0] != '\0' ||
+                   ctl_flag_text(&ctl->args, &backup_services_flag)[0] != '\0';
     if (!recovery_target->is_unsigned || !is_live ||
-        ctl->args.values[CTL_FLAG_ARCHIVE_DRY_RUN].is_true)
+        ctl_flag_bool(&ctl->args, &restore_dry_run_flag))
         return true;
     return ctl_fail(ret_error, CTL_EXIT_ERROR,
                     "--into and --services need a signed restore point: if you mean revision "
@@ -152,7 +154,7 @@ static bool restore(struct source *s, struct ctl_error *ret_error)
         return false;
     if (!plan_check_timeline(&s->catalog, &plan.recovery_target, &s->detail))
         return ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", s->detail.message);
-    return source_text(s->ctl, CTL_FLAG_ARCHIVE_INTO)[0] != '\0'
+    return ctl_flag_text(&s->ctl->args, &restore_into_flag)[0] != '\0'
                ? prefix_restore(s, &plan, ret_error)
                : directory_restore(s, &plan, ret_error);
 }
@@ -161,12 +163,12 @@ static bool restore(struct source *s, struct ctl_error *ret_error)
 static bool services_find(const struct ctl *ctl, struct services *services,
                           struct ctl_error *ret_error)
 {
-    return services_read(services, source_text(ctl, CTL_FLAG_BACKUP_SERVICES), ret_error) &&
-           (services->count == 0 || source_text(ctl, CTL_FLAG_ARCHIVE_MARK)[0] != '\0' ||
+    return services_read(services, ctl_flag_text(&ctl->args, &backup_services_flag), ret_error) &&
+           (services->count == 0 || ctl_flag_text(&ctl->args, &target_mark_flag)[0] != '\0' ||
             ctl_fail(ret_error, CTL_EXIT_BAD_ARGS, "--services needs --mark"));
 }
 
-enum ctl_exit ctl_restore_run(struct ctl *ctl)
+static enum ctl_exit run_restore(struct ctl *ctl)
 {
     static struct services services; /* large */
     struct ctl_error error;
@@ -175,8 +177,32 @@ enum ctl_exit ctl_restore_run(struct ctl *ctl)
               services_find(ctl, &services, &error) && source_open(&s, ctl, &error) &&
               name_check(&s, &error) && restore(&s, &error);
     source_close(&s);
-    if (ok && !ctl->args.values[CTL_FLAG_ARCHIVE_DRY_RUN].is_true)
-        ok = services_run(&services, ctl->out, "restore", source_text(ctl, CTL_FLAG_ARCHIVE_MARK),
-                          &error);
+    if (ok && !ctl_flag_bool(&ctl->args, &restore_dry_run_flag))
+        ok = services_run(&services, ctl->out, "restore",
+                          ctl_flag_text(&ctl->args, &target_mark_flag), &error);
     return ok ? CTL_EXIT_SUCCESS : ctl_report(ctl, &error);
 }
+
+const struct ctl_command ctl_restore_command = {
+    .name = "restore",
+    .arguments = "--repository <URL> (--data-dir <directory> | --prefix <prefix> --into "
+                 "<endpoints>)",
+    .summary = "Restores any moment from the archive",
+    .details = "The newest moment, or that of --time, --revision, --mark or --before-delete-of.\n"
+               "For a new cluster: once for each member, with the same moment and the same\n"
+               "--initial-cluster; then start them with these flags:\n"
+               "    holdfastctl restore --repository file:///srv/backup --data-dir /var/lib/n1 \\\n"
+               "        --name n1 --initial-cluster n1=http://10.0.0.1:2380 \\\n"
+               "        --initial-advertise-peer-urls http://10.0.0.1:2380\n"
+               "Into a running cluster: the keys with the prefix that are missing there.\n"
+               "    holdfastctl restore --repository file:///srv/backup --time \"10m ago\" \\\n"
+               "        --prefix app/ --into 10.0.0.1:2379 --dry-run\n"
+               "--services then restores other services to the same --mark.",
+    .run = run_restore,
+    .flags = CTL_COMMAND_FLAGS(
+        SOURCE_FLAGS, TARGET_FLAGS, &new_member_data_dir_flag, &new_member_name_flag,
+        &new_member_cluster_flag, &new_member_token_flag, &new_member_peer_urls_flag,
+        &new_member_bump_flag, &new_member_encryption_key_flag, &restore_prefix_flag,
+        &restore_into_flag, &restore_dry_run_flag, &restore_overwrite_flag,
+        &restore_with_leased_flag, &backup_services_flag),
+};

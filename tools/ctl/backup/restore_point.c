@@ -6,9 +6,10 @@
 
 #include "operations.pb-c.h"
 #include "server/backup/archiver/anomaly.h"
-#include "tools/ctl/backup/commands.h"
 #include "tools/ctl/backup/services.h"
 #include "tools/ctl/backup/source.h"
+#include "tools/ctl/backup/target.h"
+#include "tools/ctl/commands.h"
 
 /* Sets the restore point to the cluster's current position. */
 static bool position_fetch(const struct source *s, struct restore_point *restore_point,
@@ -34,7 +35,7 @@ static bool name_take(const struct ctl *ctl, struct restore_point *ret_restore_p
 {
     const char *name = ctl->args.argument_count == 1 ? ctl_argument(ctl, 0) : "";
     *ret_restore_point =
-        (struct restore_point){ .revision = ctl->args.values[CTL_FLAG_ARCHIVE_REVISION].number };
+        (struct restore_point){ .revision = ctl_flag_int(&ctl->args, &target_revision_flag) };
     if (name[0] == '\0' || strchr(name, '/') != NULL ||
         strlen(name) >= sizeof ret_restore_point->name)
         return ctl_fail(ret_error, CTL_EXIT_BAD_ARGS,
@@ -69,7 +70,7 @@ static bool services_restore_point(const struct source *s,
     static struct services services; /* large */
     uint8_t byte;
     struct repository_got got;
-    if (!services_read(&services, source_text(s->ctl, CTL_FLAG_BACKUP_SERVICES), ret_error))
+    if (!services_read(&services, ctl_flag_text(&s->ctl->args, &backup_services_flag), ret_error))
         return false;
     if (services.count == 0)
         return true;
@@ -103,7 +104,7 @@ static bool restore_point(struct source *s, const struct restore_point *restore_
     return err == STORED_OK || ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", why.message);
 }
 
-enum ctl_exit ctl_backup_restore_point_run(struct ctl *ctl)
+static enum ctl_exit backup_restore_point_run(struct ctl *ctl)
 {
     struct ctl_error error;
     struct source s = { 0 };
@@ -116,3 +117,13 @@ enum ctl_exit ctl_backup_restore_point_run(struct ctl *ctl)
         fprintf(ctl->out, "Marked revision %" PRId64 " as %s\n", made.revision, made.name);
     return ok ? CTL_EXIT_SUCCESS : ctl_report(ctl, &error);
 }
+
+const struct ctl_command ctl_backup_restore_point_command = {
+    .name = "backup mark",
+    .arguments = "<name> --repository <URL>",
+    .summary = "Keeps the present moment restorable, however old it gets",
+    .details = "The moment of another revision with --revision.\n"
+               "--services first backs up other services, with the commands in the file.",
+    .run = backup_restore_point_run,
+    .flags = CTL_COMMAND_FLAGS(SOURCE_FLAGS, &target_revision_flag, &backup_services_flag),
+};

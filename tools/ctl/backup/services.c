@@ -5,6 +5,9 @@
 
 #include "server/backup/repository/command.h"
 
+const struct flag backup_services_flag =
+    FLAG("services", FLAG_TEXT, "", "file with the commands of other services");
+
 /* ---- the file ---- */
 
 static char *trimmed(char *text)

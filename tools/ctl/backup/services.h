@@ -16,6 +16,8 @@
 #include "base/assert.h"
 #include "tools/ctl/cli/run.h"
 
+extern const struct flag backup_services_flag;
+
 enum { SERVICES_MAX = 64, SERVICES_BYTES_MAX = 64 << 10 };
 
 struct service {

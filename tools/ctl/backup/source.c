@@ -14,24 +14,19 @@
 #include "server/backup/restore/snapshot_restore.h"
 #include "server/backup/restore/trust.h"
 
-const char *source_text(const struct ctl *ctl, enum ctl_flag_id id)
-{
-    return (const char *)ctl->args.values[id].text.data;
-}
-
-struct directory_options source_directory(const struct ctl *ctl, struct loop *loop,
-                                          const char *data_dir)
-{
-    return (struct directory_options){
-        .loop = loop,
-        .data_dir = data_dir,
-        .name = source_text(ctl, CTL_FLAG_RESTORE_NAME),
-        .initial_cluster = source_text(ctl, CTL_FLAG_RESTORE_CLUSTER),
-        .initial_cluster_token = source_text(ctl, CTL_FLAG_RESTORE_TOKEN),
-        .initial_advertise_peer_urls = source_text(ctl, CTL_FLAG_RESTORE_PEER_URLS),
-        .encryption_key = source_text(ctl, CTL_FLAG_ENCRYPTION_KEY),
-    };
-}
+const struct flag source_repository_flag =
+    FLAG("repository", FLAG_TEXT, "", "URL of the archive, as --backup-repository");
+const struct flag source_cluster_flag =
+    FLAG("cluster", FLAG_TEXT, "", "its id, if the repository has several");
+const struct flag source_timeline_flag =
+    FLAG("timeline", FLAG_TEXT, "", "an older history of the cluster than the newest");
+const struct flag source_keys_flag =
+    FLAG("keys", FLAG_TEXT, "", "file with the keys of the backup");
+const struct flag source_allow_unverified_flag =
+    FLAG("allow-unverified", FLAG_BOOL, "false",
+         "read a backup even though no signer is known, so that forgery goes undetected");
+const struct flag source_window_flag = FLAG(
+    "window", FLAG_DURATION, "336h", "of which every moment can be restored", .max = UINT64_MAX);
 
 static bool fail(const struct source *s, struct ctl_error *ret_error)
 {
@@ -49,27 +44,27 @@ bool source_open(struct source *s, struct ctl *ctl, struct ctl_error *ret_error)
 {
     *s = (struct source){ .ctl = ctl };
     ctl_progress_init(&s->progress);
-    const char *url = source_text(ctl, CTL_FLAG_ARCHIVE_REPOSITORY);
+    const char *url = ctl_flag_text(&ctl->args, &source_repository_flag);
     if (url[0] == '\0')
         return ctl_fail(ret_error, CTL_EXIT_BAD_ARGS,
                         "--repository is missing: the URL that holdfastd has as "
                         "--backup-repository");
     if (!loop_begin(s, ret_error))
         return false;
-    const char *keys = source_text(ctl, CTL_FLAG_BACKUP_KEYS);
+    const char *keys = ctl_flag_text(&ctl->args, &source_keys_flag);
     if ((keys[0] != '\0' && !keys_read(&s->keys, keys, &s->detail)) ||
         !worker_pool_handles_open(s->handles, url, keys[0] != '\0' ? &s->keys : NULL, &s->detail))
         return fail(s, ret_error);
     s->repository = s->handles[0];
-    if (!ctl->args.values[CTL_FLAG_BACKUP_UNVERIFIED].is_true &&
+    if (!ctl_flag_bool(&ctl->args, &source_allow_unverified_flag) &&
         !trust_check(s->repository, &s->detail))
         return fail(s, ret_error);
     if (!keys_can_verify(&s->keys))
         fputs("Warning: signatures are not checked: anyone who can write to the repository may "
               "have forged this backup\n",
               ctl->errors);
-    return catalog_open(&s->catalog, s->repository, source_text(ctl, CTL_FLAG_ARCHIVE_CLUSTER),
-                        source_text(ctl, CTL_FLAG_ARCHIVE_TIMELINE), &s->detail) ||
+    return catalog_open(&s->catalog, s->repository, ctl_flag_text(&ctl->args, &source_cluster_flag),
+                        ctl_flag_text(&ctl->args, &source_timeline_flag), &s->detail) ||
            fail(s, ret_error);
 }
 

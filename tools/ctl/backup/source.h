@@ -14,6 +14,14 @@
 #include "tools/ctl/cli/progress.h"
 #include "tools/ctl/cli/run.h"
 
+extern const struct flag source_repository_flag, source_cluster_flag, source_timeline_flag,
+    source_keys_flag, source_allow_unverified_flag, source_window_flag;
+
+/* The flags that source_open reads, for CTL_COMMAND_FLAGS. */
+#define SOURCE_FLAGS                                                                         \
+    &source_repository_flag, &source_cluster_flag, &source_timeline_flag, &source_keys_flag, \
+        &source_allow_unverified_flag
+
 enum { SOURCE_PATH_BYTES = 4096 };
 
 struct source {
@@ -41,22 +49,17 @@ struct worker_pool source_worker_pool(const struct source *s);
  */
 void source_prove(const struct source *s, uint64_t restore_ms);
 
-const char *source_text(const struct ctl *ctl, enum ctl_flag_id id);
-/* The member that a restore makes, as its flags describe it. */
-struct directory_options source_directory(const struct ctl *ctl, struct loop *loop,
-                                          const char *data_dir);
-
 uint64_t source_now_ms(void); /* wall clock */
 
-/* Reads --repository, --keys, --allow-unverified, --cluster and --line. Warns if the backup cannot
- * be authenticated (server/backup/restore/trust.h). source_close is due in any case. */
+/* Reads --repository, --keys, --allow-unverified, --cluster and --timeline. Warns if the backup
+ * cannot be authenticated (server/backup/restore/trust.h). source_close is due in any case. */
 bool source_open(struct source *s, struct ctl *ctl, struct ctl_error *ret_error) MUST_USE;
 void source_close(struct source *s);
 
 /* Goes on with the line that the present one continues: what was before a restore. *ret_index is
- * the last entry that both have. *ret_found is false if there is no such line, or if --line names
- * one. No replay covers the entries between the fork and the child's first base backup: if they
- * may have changed keys, s->gap names them, and the caller must fail or warn. */
+ * the last entry that both have. *ret_found is false if there is no such line, or if --timeline
+ * names one. No replay covers the entries between the fork and the child's first base backup: if
+ * they may have changed keys, s->gap names them, and the caller must fail or warn. */
 bool source_go_back(struct source *s, uint64_t *ret_index, bool *ret_found,
                     struct ctl_error *ret_error) MUST_USE;
 

@@ -2,19 +2,19 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
+#include "base/number.h"
 #include "server/backup/archiver/anomaly.h"
 #include "server/backup/format/restore_point.h"
 #include "server/backup/format/verification.h"
 #include "server/backup/restore/verify.h"
-#include "tools/ctl/backup/commands.h"
 #include "tools/ctl/backup/object_lock.h"
 #include "tools/ctl/backup/source.h"
-#include "tools/ctl/cli/text.h"
+#include "tools/ctl/commands.h"
 
 static void totals_print(const struct source *s)
 {
     const struct catalog *c = &s->catalog;
-    char time[TIME_SPEC_TEXT_BYTES], size[TEXT_SIZE_BYTES_MAX];
+    char time[TIME_SPEC_TEXT_BYTES], size[NUMBER_SIZE_TEXT_BYTES];
     uint64_t base_bytes = 0, log_bytes = 0;
     FILE *out = s->ctl->out;
     for (size_t i = 0; i < c->base_count; i++)
@@ -23,10 +23,10 @@ static void totals_print(const struct source *s)
         log_bytes += c->segments[i].bytes;
     fprintf(out, "Cluster   %016" PRIx64 ", line %s\n", c->timeline.place.cluster_id,
             c->timeline.place.name);
-    text_format_bytes(size, base_bytes);
+    number_format_size(size, base_bytes);
     fprintf(out, "States    %zu complete ones, %s, the oldest of %s\n", c->base_count, size,
             time_spec_format(c->bases[0].wall_ms, time));
-    text_format_bytes(size, log_bytes);
+    number_format_size(size, log_bytes);
     fprintf(out, "Log       %zu files, %s\n", c->segment_count, size);
 }
 
@@ -120,7 +120,7 @@ static bool alarm_print(struct source *s, struct ctl_error *ret_error)
     return true;
 }
 
-enum ctl_exit ctl_backup_status_run(struct ctl *ctl)
+static enum ctl_exit backup_status_run(struct ctl *ctl)
 {
     struct ctl_error error;
     struct source s = { 0 };
@@ -134,3 +134,11 @@ enum ctl_exit ctl_backup_status_run(struct ctl *ctl)
     source_close(&s);
     return ok ? CTL_EXIT_SUCCESS : ctl_report(ctl, &error);
 }
+
+const struct ctl_command ctl_backup_status_command = {
+    .name = "backup status",
+    .arguments = "--repository <URL>",
+    .summary = "Prints what a repository holds of a cluster",
+    .run = backup_status_run,
+    .flags = CTL_COMMAND_FLAGS(SOURCE_FLAGS),
+};

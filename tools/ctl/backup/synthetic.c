@@ -3,13 +3,13 @@
 
 #include <inttypes.h>
 
+#include "base/number.h"
 #include "proto/etcd_error.h"
 #include "rpc/loop/loop.h"
 #include "server/backup/archiver/anomaly.h"
 #include "server/services/hash.h"
-#include "tools/ctl/backup/commands.h"
 #include "tools/ctl/backup/source.h"
-#include "tools/ctl/cli/text.h"
+#include "tools/ctl/commands.h"
 
 /* Whoever reads an encrypted backup must not write a state that everybody can read. */
 static bool keys_check(const struct backup_keys *keys, struct ctl_error *ret_error)
@@ -37,9 +37,9 @@ static bool on_confirm(void *owner, int64_t revision, uint64_t hash)
     request.revision = revision;
     ctl_progress_end(&s->progress);
     if (!ctl_call(s->ctl, &client_maintenance_hash_kv, &request.base, &message, &error)) {
-        if (strstr(error.text, etcd_error_text(ETCD_E_COMPACTED)) == NULL)
+        if (strstr(error.cause.message, etcd_error_text(ETCD_E_COMPACTED)) == NULL)
             return error_set(&s->detail, "the state cannot be compared with a member's: %s",
-                             error.text);
+                             error.cause.message);
         fprintf(s->ctl->errors,
                 "Warning: the keys were not compared: the member has compacted revision %" PRId64
                 "\n",
@@ -51,7 +51,7 @@ static bool on_confirm(void *owner, int64_t revision, uint64_t hash)
     bool is_equal = response->hash == hash_shown(hash);
     protobuf_c_message_free_unpacked(message, NULL);
     if (!is_ours)
-        return error_set(&s->detail, "%s", error.text);
+        return error_set(&s->detail, "%s", error.cause.message);
     if (!is_equal)
         return error_set(
             &s->detail,
@@ -65,13 +65,13 @@ static bool on_confirm(void *owner, int64_t revision, uint64_t hash)
 
 static void result_print(FILE *out, const struct synthetic_result *result)
 {
-    char time[TIME_SPEC_TEXT_BYTES], size[TEXT_SIZE_BYTES_MAX];
+    char time[TIME_SPEC_TEXT_BYTES], size[NUMBER_SIZE_TEXT_BYTES];
     const struct base *base = &result->base;
     if (base->file_count == 0) {
         fputs("Nothing is new since the newest complete state\n", out);
         return;
     }
-    text_format_bytes(size, base->file_bytes);
+    number_format_size(size, base->file_bytes);
     fprintf(out, "Made      a complete state of %s, revision %" PRId64 ": %" PRIu64 " rows, %s\n",
             time_spec_format(base->wall_ms, time), base->revision, base->row_count, size);
 }
@@ -110,7 +110,7 @@ static bool synthetic(struct source *s, struct ctl_error *ret_error)
     };
     if (!keys_check(&s->keys, ret_error) || !source_scratch_make(s, ret_error))
         return false;
-    bool compares = s->ctl->args.values[CTL_FLAG_ENDPOINTS].given;
+    bool compares = ctl_flag_is_given(&s->ctl->args, &ctl_endpoints_flag);
     const struct synthetic_options options = { .play = &play,
                                                .dir = s->scratch,
                                                .id = io->ops->random(io),
@@ -126,7 +126,7 @@ static bool synthetic(struct source *s, struct ctl_error *ret_error)
     return finding_check(&result.finding, ret_error);
 }
 
-enum ctl_exit ctl_backup_synthetic_run(struct ctl *ctl)
+static enum ctl_exit backup_synthetic_run(struct ctl *ctl)
 {
     struct ctl_error error;
     struct source s = { 0 };
@@ -134,3 +134,14 @@ enum ctl_exit ctl_backup_synthetic_run(struct ctl *ctl)
     source_close(&s);
     return ok ? CTL_EXIT_SUCCESS : ctl_report(ctl, &error);
 }
+
+const struct ctl_command ctl_backup_synthetic_command = {
+    .name = "backup roll",
+    .arguments = "--repository <URL>",
+    .summary = "Makes a new complete state of a backup from the one before and the log",
+    .details = "Then members need not upload one, and a restore has less log to read. The file of\n"
+               "--keys has both the recovery key and the members' keys. With --endpoints it\n"
+               "compares the keys with a member's. Exits with 1 after a suspicious change.",
+    .run = backup_synthetic_run,
+    .flags = CTL_COMMAND_FLAGS(SOURCE_FLAGS),
+};

@@ -4,18 +4,27 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "base/number.h"
 #include "tools/ctl/backup/before_delete.h"
-#include "tools/ctl/cli/text.h"
+
+const struct flag target_time_flag =
+    FLAG("time", FLAG_TEXT, "", "as it was then: 2026-12-21T04:01:02Z, or \"10m ago\"");
+const struct flag target_revision_flag =
+    FLAG("revision", FLAG_INT, "0", "as it was at this revision");
+const struct flag target_mark_flag =
+    FLAG("mark", FLAG_TEXT, "", "as it was when `backup mark` gave the moment this name");
+const struct flag target_before_delete_of_flag =
+    FLAG("before-delete-of", FLAG_TEXT, "", "as it was before this key was last deleted");
 
 /* ---- the moment ---- */
 
 static int moments_count(const struct ctl *ctl)
 {
-    const struct ctl_value *values = ctl->args.values;
-    return (values[CTL_FLAG_ARCHIVE_TIME].text.size > 0) +
-           (values[CTL_FLAG_ARCHIVE_BEFORE_DELETE].text.size > 0) +
-           (values[CTL_FLAG_ARCHIVE_REVISION].number != 0) +
-           (values[CTL_FLAG_ARCHIVE_MARK].text.size > 0);
+    const struct ctl_args *args = &ctl->args;
+    return (ctl_flag_slice(args, &target_time_flag).size > 0) +
+           (ctl_flag_slice(args, &target_before_delete_of_flag).size > 0) +
+           (ctl_flag_int(args, &target_revision_flag) != 0) +
+           (ctl_flag_slice(args, &target_mark_flag).size > 0);
 }
 
 bool wanted_is_named(const struct ctl *ctl)
@@ -40,10 +49,10 @@ static bool recovery_target_choose(struct source *s, struct recovery_target *ret
                                    struct ctl_error *ret_error)
 {
     const struct ctl *ctl = s->ctl;
-    const char *time = source_text(ctl, CTL_FLAG_ARCHIVE_TIME);
-    struct slice key = ctl->args.values[CTL_FLAG_ARCHIVE_BEFORE_DELETE].text;
-    int64_t revision = ctl->args.values[CTL_FLAG_ARCHIVE_REVISION].number;
-    const char *restore_point = source_text(ctl, CTL_FLAG_ARCHIVE_MARK);
+    const char *time = ctl_flag_text(&ctl->args, &target_time_flag);
+    struct slice key = ctl_flag_slice(&ctl->args, &target_before_delete_of_flag);
+    int64_t revision = ctl_flag_int(&ctl->args, &target_revision_flag);
+    const char *restore_point = ctl_flag_text(&ctl->args, &target_mark_flag);
     *ret_target = (struct recovery_target){ .kind = RECOVERY_TARGET_LATEST };
     if (moments_count(ctl) > 1)
         return ctl_fail(ret_error, CTL_EXIT_BAD_ARGS,
@@ -93,11 +102,11 @@ static uint64_t seconds_guess(const struct catalog *c, const struct plan *plan)
 static void plan_print(const struct source *s, const struct plan *plan)
 {
     char time[TIME_SPEC_TEXT_BYTES];
-    char base_bytes[TEXT_SIZE_BYTES_MAX];
-    char log_bytes[TEXT_SIZE_BYTES_MAX];
+    char base_bytes[NUMBER_SIZE_TEXT_BYTES];
+    char log_bytes[NUMBER_SIZE_TEXT_BYTES];
     FILE *out = s->ctl->out;
-    text_format_bytes(base_bytes, plan->base->file_bytes);
-    text_format_bytes(log_bytes, plan->log_bytes);
+    number_format_size(base_bytes, plan->base->file_bytes);
+    number_format_size(log_bytes, plan->log_bytes);
     fprintf(out, "Archive   cluster %016" PRIx64 ", line %s\n",
             s->catalog.timeline.place.cluster_id, s->catalog.timeline.place.name);
     recovery_target_print(out, plan);

@@ -5,6 +5,13 @@
 
 #include "tools/ctl/backup/source.h"
 
+extern const struct flag target_time_flag, target_revision_flag, target_mark_flag,
+    target_before_delete_of_flag;
+
+/* The same, for CTL_COMMAND_FLAGS. */
+#define TARGET_FLAGS \
+    &target_time_flag, &target_revision_flag, &target_mark_flag, &target_before_delete_of_flag
+
 /* Reads --time, --revision, --mark and --before-delete-of; without them, the newest moment. Prints
  * the plan. */
 bool wanted_plan(struct source *s, struct plan *ret_plan, struct ctl_error *ret_error) MUST_USE;

@@ -94,7 +94,7 @@ static bool server_try(const struct ctl *ctl, const char *data_dir, const char *
                       NULL };
     int pid;
     own = *ctl;
-    own.args.values[CTL_FLAG_DIAL_TIMEOUT].ms = 4 * LOOK_MS;
+    ctl_flag_override(&own.args, &ctl_dial_timeout_flag)->ms = 4 * LOOK_MS;
     snprintf(own.control, sizeof own.control, "unix://%s/control", sockets);
     own.args.endpoints[0] = slice_of_text(own.control); /* needs no password */
     own.args.endpoint_count = 1;

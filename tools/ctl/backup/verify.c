@@ -1,9 +1,15 @@
 /* backup verify, backup check: read a backup or a part of it, and say whether it is good. */
 #include "server/backup/restore/verify.h"
 
-#include "tools/ctl/backup/commands.h"
+#include "base/number.h"
 #include "tools/ctl/backup/source.h"
-#include "tools/ctl/cli/text.h"
+#include "tools/ctl/commands.h"
+
+static const struct flag days_flag =
+    FLAG("days", FLAG_INT, "1", "read a share each day, and everything within these days");
+static const struct flag replay_flag =
+    FLAG("replay", FLAG_BOOL, "false",
+         "also load the complete states, and play the log from each to the next one");
 
 enum { DAYS_MAX = 365 };
 
@@ -27,7 +33,7 @@ static bool verify(struct source *s, const struct sample *sample, struct verify_
         .catalog = &s->catalog,
         .worker_pool = source_worker_pool(s),
         .sample = *sample,
-        .window_ms = s->ctl->args.values[CTL_FLAG_BACKUP_WINDOW].ms,
+        .window_ms = ctl_flag_ms(&s->ctl->args, &source_window_flag),
         .problem = on_problem,
         .progress = on_progress,
         .owner = s,
@@ -44,7 +50,7 @@ static struct recovery_target next_state(const struct source *s, size_t number)
 {
     const struct catalog *c = &s->catalog;
     const struct base *base = &c->bases[number];
-    uint64_t window_ms = s->ctl->args.values[CTL_FLAG_BACKUP_WINDOW].ms;
+    uint64_t window_ms = ctl_flag_ms(&s->ctl->args, &source_window_flag);
     if (base->wall_ms + window_ms < catalog_end(c).wall_ms)
         return (struct recovery_target){ .kind = RECOVERY_TARGET_ENTRY, .index = base->pos.index };
     if (number + 1 == c->base_count)
@@ -79,9 +85,9 @@ static bool states_replay(struct source *s, const struct sample *sample,
 /* Only who has read everything can say what can be restored. */
 static void result_print(const struct source *s, uint32_t days, const struct verify_result *result)
 {
-    char size[TEXT_SIZE_BYTES_MAX], since[TIME_SPEC_TEXT_BYTES], end[TIME_SPEC_TEXT_BYTES];
+    char size[NUMBER_SIZE_TEXT_BYTES], since[TIME_SPEC_TEXT_BYTES], end[TIME_SPEC_TEXT_BYTES];
     FILE *out = s->ctl->out;
-    text_format_bytes(size, result->bytes);
+    number_format_size(size, result->bytes);
     if (days > 0)
         fprintf(out, "Read      %zu files, %s\n", result->objects, size);
     if (result->since_ms > 0)
@@ -98,7 +104,7 @@ static enum ctl_exit run(struct ctl *ctl, uint32_t days)
     struct source s = { 0 };
     struct verify_result result;
     const struct sample sample = { .days = days, .wall_ms = source_now_ms() };
-    bool replays = days > 0 && ctl->args.values[CTL_FLAG_VERIFY_REPLAY].is_true;
+    bool replays = days > 0 && ctl_flag_bool(&ctl->args, &replay_flag);
     bool ok = source_open(&s, ctl, &error) && verify(&s, &sample, &result, &error);
     if (ok) {
         result_print(&s, days, &result);
@@ -113,17 +119,38 @@ static enum ctl_exit run(struct ctl *ctl, uint32_t days)
     return ok ? CTL_EXIT_SUCCESS : ctl_report(ctl, &error);
 }
 
-enum ctl_exit ctl_backup_verify_run(struct ctl *ctl)
+static enum ctl_exit backup_verify_run(struct ctl *ctl)
 {
     struct ctl_error error;
-    int64_t days = ctl->args.values[CTL_FLAG_VERIFY_DAYS].number;
+    int64_t days = ctl_flag_int(&ctl->args, &days_flag);
     if (days >= 1 && days <= DAYS_MAX)
         return run(ctl, (uint32_t)days);
     ctl_fail(&error, CTL_EXIT_BAD_ARGS, "--days is a number from 1 to %d", DAYS_MAX);
     return ctl_report(ctl, &error);
 }
 
-enum ctl_exit ctl_backup_check_run(struct ctl *ctl)
+static enum ctl_exit backup_check_run(struct ctl *ctl)
 {
     return run(ctl, 0);
 }
+
+const struct ctl_command ctl_backup_verify_command = {
+    .name = "backup verify",
+    .arguments = "--repository <URL> --keys <file>",
+    .summary = "Reads a whole backup, and prints which moments can be restored",
+    .details = "Exits with 1 if a file is missing, damaged or not signed by the cluster.\n"
+               "The file of --keys has the recovery key. Of a large backup, read a share each\n"
+               "day: --days 7. With --replay it needs room in TMPDIR for all keys.",
+    .run = backup_verify_run,
+    .flags = CTL_COMMAND_FLAGS(SOURCE_FLAGS, &source_window_flag, &days_flag, &replay_flag),
+};
+
+const struct ctl_command ctl_backup_check_command = {
+    .name = "backup check",
+    .arguments = "--repository <URL>",
+    .summary = "Finds out within seconds whether a backup lacks a file",
+    .details = "It reads the names of the files, and the beginnings of the newest ones. Exits\n"
+               "with 1 if something is missing. `backup verify` reads the rest.",
+    .run = backup_check_run,
+    .flags = CTL_COMMAND_FLAGS(SOURCE_FLAGS, &source_window_flag),
+};

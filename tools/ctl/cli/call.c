@@ -2,6 +2,7 @@
 
 #include <stdlib.h>
 
+#include "base/number.h"
 #include "tools/ctl/cli/text.h"
 
 /* Prints the call's text `says` with the arguments filled in. */
@@ -37,8 +38,8 @@ static bool call_fails(const struct ctl_call *call, struct ctl_error *error)
     struct ctl_error inner = *error;
     enum ctl_exit code = call->failure_code != 0 ? call->failure_code : inner.code;
     if (call->failure == NULL)
-        return ctl_fail(error, code, "%s", inner.text);
-    return ctl_fail(error, code, "%s (%.1024s)", call->failure, inner.text);
+        return ctl_fail(error, code, "%s", inner.cause.message);
+    return ctl_fail(error, code, "%s (%s)", call->failure, inner.cause.message);
 }
 
 enum ctl_exit ctl_call_run(struct ctl *ctl)
@@ -74,7 +75,7 @@ enum ctl_exit ctl_call_run(struct ctl *ctl)
 bool ctl_lease_parse(const char *text, int64_t *ret_id, struct ctl_error *ret_error)
 {
     const char *why = NULL;
-    return text_parse_int(text, 16, ret_id, &why) ||
+    return number_parse_int(text, 16, ret_id, &why) ||
            ctl_fail(ret_error, CTL_EXIT_BAD_ARGS,
                     "bad lease ID arg (strconv.ParseInt: parsing \"%s\": %s), expecting ID in Hex",
                     text, why);
@@ -83,7 +84,7 @@ bool ctl_lease_parse(const char *text, int64_t *ret_id, struct ctl_error *ret_er
 bool ctl_member_parse(const char *text, uint64_t *ret_id, struct ctl_error *ret_error)
 {
     const char *why = NULL;
-    return text_parse_uint(text, 16, ret_id, &why) ||
+    return number_parse_uint(text, 16, ret_id, &why) ||
            ctl_fail(
                ret_error, CTL_EXIT_BAD_ARGS,
                "bad member ID arg (strconv.ParseUint: parsing \"%s\": %s), expecting ID in Hex",

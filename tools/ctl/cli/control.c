@@ -32,17 +32,18 @@ static void use(struct ctl *ctl, const char *path, const char *name)
 
 bool ctl_control_choose(struct ctl *ctl, struct ctl_error *ret_error)
 {
-    const struct ctl_value *values = ctl->args.values;
-    const char *path = (const char *)values[CTL_FLAG_SOCKET].text.data;
+    const struct ctl_args *args = &ctl->args;
+    const char *path = ctl_flag_text(args, &ctl_socket_flag);
     struct stat st;
     if (path[0] == '\0') {
-        bool is_anybody = values[CTL_FLAG_ENDPOINTS].given || values[CTL_FLAG_USER].given ||
-                          values[CTL_FLAG_DISCOVERY_SRV].given;
+        bool is_anybody = ctl_flag_is_given(args, &ctl_endpoints_flag) ||
+                          ctl_flag_is_given(args, &ctl_user_flag) ||
+                          ctl_flag_is_given(args, &ctl_discovery_srv_flag);
         if (!is_anybody && geteuid() == 0 && is_served(of_package))
             use(ctl, of_package, "");
         return true;
     }
-    if (values[CTL_FLAG_ENDPOINTS].given)
+    if (ctl_flag_is_given(args, &ctl_endpoints_flag))
         return ctl_fail(ret_error, CTL_EXIT_BAD_ARGS, "give either --socket or --endpoints");
     if (stat(path, &st) != 0)
         return ctl_fail(ret_error, CTL_EXIT_BAD_CONNECTION, "--socket: %s: %s", path,

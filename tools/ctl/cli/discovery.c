@@ -6,11 +6,11 @@ bool ctl_discovery_choose(struct ctl *ctl, struct ctl_error *ret_error)
 {
     static struct srv_record records[SRV_RECORDS_MAX];
     static char urls[SRV_RECORDS_MAX][SRV_URL_BYTES_MAX];
-    const struct ctl_value *values = ctl->args.values;
+    const struct ctl_args *args = &ctl->args;
     const struct srv_query query = {
         .service = "etcd-client",
-        .name = (const char *)values[CTL_FLAG_DISCOVERY_SRV_NAME].text.data,
-        .domain = (const char *)values[CTL_FLAG_DISCOVERY_SRV].text.data,
+        .name = ctl_flag_text(args, &ctl_discovery_srv_name_flag),
+        .domain = ctl_flag_text(args, &ctl_discovery_srv_flag),
     };
     const char *why;
     if (query.domain[0] == '\0')
@@ -18,7 +18,7 @@ bool ctl_discovery_choose(struct ctl *ctl, struct ctl_error *ret_error)
     size_t found = srv_lookup(&query, records, &why);
     size_t count = 0;
     for (size_t i = 0; i < found; i++) {
-        if (!records[i].is_tls && !values[CTL_FLAG_INSECURE_DISCOVERY].is_true)
+        if (!records[i].is_tls && !ctl_flag_bool(args, &ctl_insecure_discovery_flag))
             continue;
         srv_url(&records[i], urls[count]);
         ctl->args.endpoints[count] = slice_of_text(urls[count]);

@@ -40,7 +40,7 @@ static ProtobufCMessage *keeper_renew(struct keeper *k, struct client_error *err
     if (k->stream == NULL &&
         !client_stream_open(k->client, &client_lease_keep_alive, &k->stream, error))
         return NULL;
-    uint64_t deadline_ms = client_now_ms() + k->ctl->args.values[CTL_FLAG_COMMAND_TIMEOUT].ms;
+    uint64_t deadline_ms = client_now_ms() + ctl_flag_ms(&k->ctl->args, &ctl_command_timeout_flag);
     IGNORE(client_stream_send(k->stream, &request.base, false), "the next line has the error");
     if (client_stream_next(k->stream, deadline_ms, &response, error) == CLIENT_STREAM_MESSAGE)
         return response;

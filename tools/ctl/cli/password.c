@@ -42,14 +42,16 @@ bool ctl_password_choose(const char *user, char *ret_password, struct ctl_error 
     struct ctl_error why;
     IGNORE(snprintf(prompt, sizeof prompt, "Password of %.100s: ", user) < 0, "for people");
     if (!ctl_password_ask(prompt, ret_password, &why))
-        return ctl_fail(ret_error, CTL_EXIT_BAD_ARGS, "failed to ask password: %.1024s", why.text);
+        return ctl_fail(ret_error, CTL_EXIT_BAD_ARGS, "failed to ask password: %s",
+                        why.cause.message);
     if (ret_password[0] == '\0')
         return ctl_fail(ret_error, CTL_EXIT_BAD_ARGS, "empty password");
     IGNORE(snprintf(prompt, sizeof prompt,
                     "Type password of %.100s again for confirmation: ", user) < 0,
            "for people");
     if (!ctl_password_ask(prompt, again, &why))
-        return ctl_fail(ret_error, CTL_EXIT_BAD_ARGS, "failed to ask password: %.1024s", why.text);
+        return ctl_fail(ret_error, CTL_EXIT_BAD_ARGS, "failed to ask password: %s",
+                        why.cause.message);
     return strcmp(ret_password, again) == 0 ||
            ctl_fail(ret_error, CTL_EXIT_BAD_ARGS, "given passwords are different");
 }
@@ -64,19 +66,11 @@ void ctl_password_read(FILE *in, char *ret_password)
 
 void ctl_passwords_hide(struct ctl_args *args)
 {
-    static const struct {
-        enum ctl_flag_id id;
-        char mark; /* behind which the password is; 0: there is nothing else */
-    } rows[] = {
-        { CTL_FLAG_PASSWORD, 0 },        { CTL_FLAG_USER_NEW_PASSWORD, 0 },
-        { CTL_FLAG_MIRROR_PASSWORD, 0 }, { CTL_FLAG_MIGRATE_PASSWORD, 0 },
-        { CTL_FLAG_USER, ':' },          { CTL_FLAG_MIRROR_USER, ':' },
-        { CTL_FLAG_MIGRATE_USER, ':' },
-    };
-    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
-        struct ctl_value *value = &args->values[rows[i].id];
-        if (value->given)
-            value->text = secret_take(value->text, rows[i].mark);
+    for (size_t i = 0; i < args->setting_count; i++) {
+        struct ctl_setting *s = &args->settings[i];
+        if (s->is_given && s->flag->tag != CTL_TAG_NONE)
+            s->value.text =
+                secret_take(s->value.text, s->flag->tag == CTL_TAG_CREDENTIALS ? ':' : '\0');
     }
     bool adds_user = args->command && strcmp(args->command->name, "user add") == 0;
     if (adds_user && args->argument_count > 0)
@@ -85,8 +79,8 @@ void ctl_passwords_hide(struct ctl_args *args)
 
 bool ctl_user_parse(struct ctl *ctl, struct ctl_error *ret_error)
 {
-    struct slice user = ctl->args.values[CTL_FLAG_USER].text;
-    struct slice password = ctl->args.values[CTL_FLAG_PASSWORD].text;
+    struct slice user = ctl_flag_slice(&ctl->args, &ctl_user_flag);
+    struct slice password = ctl_flag_slice(&ctl->args, &ctl_password_flag);
     if (user.size >= sizeof ctl->user || password.size >= sizeof ctl->password)
         return ctl_fail(ret_error, CTL_EXIT_BAD_ARGS, "--user or --password is too long");
     memcpy(ctl->user, user.data, user.size);

@@ -10,6 +10,9 @@
 #include "cluster.pb-c.h"
 #include "maintenance.pb-c.h"
 
+const struct flag ctl_cluster_flag =
+    FLAG("cluster", FLAG_BOOL, "false", "of all members, not of --endpoints");
+
 static uint64_t now_ns(void)
 {
     struct timespec now;
@@ -96,7 +99,7 @@ bool ctl_endpoints_choose(const struct ctl *ctl, struct slice *ret_endpoints, si
 {
     const struct ctl_args *args = &ctl->args;
     *ret_members = NULL;
-    if (!args->values[CTL_FLAG_ENDPOINT_CLUSTER].is_true) {
+    if (!ctl_flag_bool(args, &ctl_cluster_flag)) {
         memcpy(ret_endpoints, args->endpoints, args->endpoint_count * sizeof *ret_endpoints);
         *ret_count = args->endpoint_count;
         return true;
@@ -106,8 +109,8 @@ bool ctl_endpoints_choose(const struct ctl *ctl, struct slice *ret_endpoints, si
     request.linearizable = true;
     if (!ctl_call(ctl, &client_cluster_member_list, &request.base, ret_members, &error))
         return ctl_fail(ret_error, CTL_EXIT_ERROR,
-                        "failed to fetch endpoints from etcd cluster member list: %.1024s",
-                        error.text);
+                        "failed to fetch endpoints from etcd cluster member list: %s",
+                        error.cause.message);
     const Etcdserverpb__MemberListResponse *list =
         (const Etcdserverpb__MemberListResponse *)*ret_members;
     *ret_count = 0;

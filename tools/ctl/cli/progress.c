@@ -3,8 +3,8 @@
 #include <stdio.h>
 #include <unistd.h>
 
+#include "base/number.h"
 #include "tools/client/client.h"
-#include "tools/ctl/cli/text.h"
 
 enum { BAR_WIDTH = 30, DRAW_EVERY_MS = 100 };
 
@@ -16,14 +16,14 @@ void ctl_progress_init(struct ctl_progress *progress)
 static void draw(const struct ctl_progress *progress, uint64_t bytes, uint64_t total)
 {
     static const char full[BAR_WIDTH + 1] = "##############################";
-    char is[TEXT_SIZE_BYTES_MAX];
-    char of[TEXT_SIZE_BYTES_MAX];
-    char rate[TEXT_SIZE_BYTES_MAX];
+    char is[NUMBER_SIZE_TEXT_BYTES];
+    char of[NUMBER_SIZE_TEXT_BYTES];
+    char rate[NUMBER_SIZE_TEXT_BYTES];
     uint64_t took_ms = client_now_ms() - progress->began_ms;
     uint64_t since = bytes > progress->began_bytes ? bytes - progress->began_bytes : 0;
-    text_format_bytes(is, bytes);
-    text_format_bytes(of, total);
-    text_format_bytes(rate, took_ms == 0 ? 0 : since * 1000 / took_ms);
+    number_format_size(is, bytes);
+    number_format_size(of, total);
+    number_format_size(rate, took_ms == 0 ? 0 : since * 1000 / took_ms);
     double share = total == 0 || bytes >= total ? 1 : (double)bytes / (double)total;
     fprintf(stderr, "\r%-8s [%-*.*s] %3d%%  %s of %s, %s/s \x1b[K", progress->what, BAR_WIDTH,
             (int)(share * BAR_WIDTH), full, (int)(share * 100), is, of, rate);

@@ -22,8 +22,8 @@ static bool is_unanswered(const char *text)
 enum ctl_exit ctl_report(const struct ctl *ctl, const struct ctl_error *error)
 {
     fflush(ctl->out);
-    fprintf(ctl->errors, "Error: %s\n", error->text);
-    if (is_unanswered(error->text))
+    fprintf(ctl->errors, "Error: %s\n", error->cause.message);
+    if (is_unanswered(error->cause.message))
         fputs("\nperhaps no majority runs: `holdfastctl top --once` shows which members do\n",
               ctl->errors);
     return error->code;
@@ -41,16 +41,11 @@ void ctl_error_of_call(const struct client_error *error, struct ctl_error *ret_e
                  grpc_status_name(error->code), error->message);
 }
 
-static uint32_t timeout_ms(const struct ctl *ctl, enum ctl_flag_id id)
+static uint32_t timeout_ms(const struct ctl *ctl, const struct flag *flag)
 {
-    uint64_t ms = ctl->args.values[id].ms;
+    uint64_t ms = ctl_flag_ms(&ctl->args, flag);
     ASSERT(ms <= INT32_MAX);
     return ms == 0 ? 1 : (uint32_t)ms;
-}
-
-static const char *flag_text(const struct ctl *ctl, enum ctl_flag_id id)
-{
-    return (const char *)ctl->args.values[id].text.data;
 }
 
 bool ctl_client_open(const struct ctl *ctl, const struct slice *endpoints, size_t count,
@@ -67,21 +62,21 @@ bool ctl_client_open(const struct ctl *ctl, const struct slice *endpoints, size_
         texts[i][endpoints[i].size] = '\0';
         pointers[i] = texts[i];
     }
-    int64_t receive_bytes = ctl->args.values[CTL_FLAG_MAX_RECV_BYTES].number;
+    int64_t receive_bytes = ctl_flag_int(&ctl->args, &ctl_max_recv_bytes_flag);
     const struct client_options options = {
         .endpoints = pointers,
         .endpoint_count = count,
-        .dial_timeout_ms = timeout_ms(ctl, CTL_FLAG_DIAL_TIMEOUT),
-        .call_timeout_ms = timeout_ms(ctl, CTL_FLAG_COMMAND_TIMEOUT),
+        .dial_timeout_ms = timeout_ms(ctl, &ctl_dial_timeout_flag),
+        .call_timeout_ms = timeout_ms(ctl, &ctl_command_timeout_flag),
         .receive_bytes_max =
             (uint64_t)(receive_bytes > 0 && receive_bytes < RECEIVE_BYTES_MAX ? receive_bytes
                                                                               : RECEIVE_BYTES_MAX),
-        .tls = { .ca_file = flag_text(ctl, CTL_FLAG_CACERT),
-                 .cert_file = flag_text(ctl, CTL_FLAG_CERT),
-                 .key_file = flag_text(ctl, CTL_FLAG_KEY),
-                 .skips_verify = ctl->args.values[CTL_FLAG_INSECURE_SKIP].is_true,
-                 .is_for_plain = !ctl->args.values[CTL_FLAG_INSECURE_TRANSPORT].is_true },
-        .trace = ctl->args.values[CTL_FLAG_DEBUG].is_true,
+        .tls = { .ca_file = ctl_flag_text(&ctl->args, &ctl_cacert_flag),
+                 .cert_file = ctl_flag_text(&ctl->args, &ctl_cert_flag),
+                 .key_file = ctl_flag_text(&ctl->args, &ctl_key_flag),
+                 .skips_verify = ctl_flag_bool(&ctl->args, &ctl_insecure_skip_tls_verify_flag),
+                 .is_for_plain = !ctl_flag_bool(&ctl->args, &ctl_insecure_transport_flag) },
+        .trace = ctl_flag_bool(&ctl->args, &ctl_debug_flag),
     };
     struct client_error error;
     if (!client_open(ret_client, &options, &error))

@@ -11,7 +11,8 @@
 #include <stdio.h>
 
 #include "tools/client/client.h"
-#include "tools/ctl/cli/flags.h"
+#include "tools/ctl/cli/args.h"
+#include "tools/ctl/cli/global_flags.h"
 
 #include "rpc.pb-c.h"
 
@@ -50,6 +51,8 @@ bool ctl_client_open(const struct ctl *ctl, const struct slice *endpoints, size_
 bool ctl_call(const struct ctl *ctl, const struct client_method *method,
               const ProtobufCMessage *request, ProtobufCMessage **ret_response,
               struct ctl_error *ret_error) MUST_USE;
+
+extern const struct flag ctl_cluster_flag;
 
 /* Returns --endpoints, or with --cluster the client URLs of all members. Those live in
  * *ret_members, which the caller frees when it is not NULL. `ret_endpoints` has room for

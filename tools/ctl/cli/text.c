@@ -1,13 +1,9 @@
 #include "tools/ctl/cli/text.h"
 
-#include <errno.h>
-#include <inttypes.h>
 #include <locale.h>
-#include <stdlib.h>
 #include <wctype.h>
 
 #include "base/assert.h"
-#include "base/buffer.h"
 #include "base/utf8.h"
 
 void text_print(FILE *out, struct slice bytes)
@@ -140,120 +136,6 @@ void text_print_hex(FILE *out, struct slice bytes)
         fprintf(out, "\\x%02x", bytes.data[i]);
 }
 
-void text_format_bytes(char *ret_text, uint64_t bytes)
-{
-    static const char *const units[] = { "B", "kB", "MB", "GB", "TB", "PB", "EB" };
-    size_t unit = 0;
-    double size = (double)bytes;
-    while (size >= 1000) {
-        size /= 1000;
-        unit++;
-    }
-    ASSERT(unit < sizeof units / sizeof units[0]);
-    /* Two digits. The value is first rounded half up to one decimal, and then rounded again by the
-     * format. */
-    double rounded = (double)(uint64_t)(size * 10 + 0.5) / 10;
-    const char *shape = unit > 0 && rounded < 10 ? "%.1f %s" : "%.0f %s";
-    int made = snprintf(ret_text, TEXT_SIZE_BYTES_MAX, shape, rounded, units[unit]);
-    ASSERT(made > 0 && made < TEXT_SIZE_BYTES_MAX);
-}
-
-/* Writes ns as a decimal number of `unit_ns`, without trailing zeros. */
-static void format_fraction(struct buffer *text, uint64_t ns, uint64_t unit_ns, const char *unit)
-{
-    uint64_t rest = ns % unit_ns;
-    int digits = 0;
-    for (uint64_t u = unit_ns; u > 1; u /= 10)
-        digits++;
-    while (digits > 0 && rest % 10 == 0) {
-        rest /= 10;
-        digits--;
-    }
-    if (digits == 0)
-        buffer_add_format(text, "%" PRIu64 "%s", ns / unit_ns, unit);
-    else
-        buffer_add_format(text, "%" PRIu64 ".%0*" PRIu64 "%s", ns / unit_ns, digits, rest, unit);
-}
-
-void text_format_duration(char *ret_text, uint64_t ns)
-{
-    const uint64_t second = 1000000000;
-    struct buffer text = buffer_text(ret_text, TEXT_DURATION_BYTES_MAX);
-    if (ns < 1000) {
-        buffer_add_format(&text, ns == 0 ? "0s" : "%" PRIu64 "ns", ns);
-    } else if (ns < 1000000) {
-        format_fraction(&text, ns, 1000, "\u00b5s");
-    } else if (ns < second) {
-        format_fraction(&text, ns, 1000000, "ms");
-    } else {
-        uint64_t minutes = ns / (60 * second);
-        if (minutes >= 60)
-            buffer_add_format(&text, "%" PRIu64 "h%" PRIu64 "m", minutes / 60, minutes % 60);
-        else if (minutes > 0)
-            buffer_add_format(&text, "%" PRIu64 "m", minutes);
-        format_fraction(&text, ns % (60 * second), second, "s");
-    }
-    ASSERT(!text.has_overflowed);
-}
-
-/* Go does not accept white space, or 0x in base 16, as strtoll does. */
-static bool digits_are_plain(const char *digits, int base)
-{
-    bool has_prefix = base == 16 && digits[0] == '0' && (digits[1] == 'x' || digits[1] == 'X');
-    return digits[0] != '\0' && strspn(digits, "0123456789abcdefABCDEFxX") == strlen(digits) &&
-           !has_prefix;
-}
-
-bool text_parse_int(const char *text, int base, int64_t *ret_value, const char **ret_why)
-{
-    *ret_why = "invalid syntax";
-    if (!digits_are_plain(text + (*text == '-' || *text == '+'), base))
-        return false;
-    errno = 0;
-    char *end = NULL;
-    long long value = strtoll(text, &end, base);
-    if (*end != '\0')
-        return false;
-    if (errno == ERANGE) {
-        *ret_why = "value out of range";
-        return false;
-    }
-    *ret_value = value;
-    return true;
-}
-
-bool text_parse_uint(const char *text, int base, uint64_t *ret_value, const char **ret_why)
-{
-    *ret_why = "invalid syntax";
-    if (!digits_are_plain(text, base))
-        return false;
-    errno = 0;
-    char *end = NULL;
-    unsigned long long value = strtoull(text, &end, base);
-    if (*end != '\0')
-        return false;
-    if (errno == ERANGE) {
-        *ret_why = "value out of range";
-        return false;
-    }
-    *ret_value = value;
-    return true;
-}
-
-bool text_parse_bool(const char *text, bool *ret_value)
-{
-    static const char *const words[] = { "1", "t", "T", "true",  "TRUE",  "True",
-                                         "0", "f", "F", "false", "FALSE", "False" };
-    size_t count = sizeof words / sizeof words[0];
-    for (size_t i = 0; i < count; i++) {
-        if (strcmp(text, words[i]) == 0) {
-            *ret_value = i < count / 2;
-            return true;
-        }
-    }
-    return false;
-}
-
 /* Reads `count` digits in `base`. False: there are fewer. */
 static bool unquote_digits(struct slice text, size_t count, uint32_t base, uint32_t *ret_value)
 {
@@ -332,30 +214,4 @@ size_t text_unquote(struct slice text, uint8_t *ret_bytes, size_t *ret_size)
         made += size;
     }
     return 0;
-}
-
-unsigned text_distance(const char *a, const char *b)
-{
-    size_t a_size = strlen(a);
-    size_t b_size = strlen(b);
-    unsigned rows[3][TEXT_WORD_BYTES_MAX + 1]; /* row i is in slot i % 3 */
-    if (a_size > TEXT_WORD_BYTES_MAX || b_size > TEXT_WORD_BYTES_MAX)
-        return TEXT_WORD_BYTES_MAX;
-    for (size_t j = 0; j <= b_size; j++)
-        rows[0][j] = (unsigned)j;
-    for (size_t i = 1; i <= a_size; i++) {
-        unsigned *row = rows[i % 3];
-        const unsigned *above = rows[(i - 1) % 3];
-        row[0] = (unsigned)i;
-        for (size_t j = 1; j <= b_size; j++) {
-            unsigned best = above[j - 1] + (a[i - 1] != b[j - 1]);
-            best = above[j] + 1 < best ? above[j] + 1 : best;
-            best = row[j - 1] + 1 < best ? row[j - 1] + 1 : best;
-            bool swapped = i > 1 && j > 1 && a[i - 1] == b[j - 2] && a[i - 2] == b[j - 1];
-            if (swapped && rows[(i - 2) % 3][j - 2] + 1 < best)
-                best = rows[(i - 2) % 3][j - 2] + 1;
-            row[j] = best;
-        }
-    }
-    return rows[a_size % 3][b_size];
 }

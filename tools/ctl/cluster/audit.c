@@ -4,7 +4,7 @@
 #include <stdlib.h>
 
 #include "server/audit/chain.h"
-#include "tools/ctl/cluster/commands.h"
+#include "tools/ctl/commands.h"
 
 enum { TIME_BYTES = 24 }; /* "2026-12-21T03:55:13.123Z" */
 
@@ -141,7 +141,7 @@ static bool open_files(struct ctl *ctl, struct verification *v, struct ctl_error
     return true;
 }
 
-enum ctl_exit ctl_audit_verify_run(struct ctl *ctl)
+static enum ctl_exit audit_verify_run(struct ctl *ctl)
 {
     struct verification v = { 0 };
     struct ctl_error error;
@@ -164,3 +164,13 @@ enum ctl_exit ctl_audit_verify_run(struct ctl *ctl)
            v.lines, v.chain.next - 1, hash);
     return CTL_EXIT_SUCCESS;
 }
+
+const struct ctl_command ctl_audit_verify_command = {
+    .name = "audit verify",
+    .arguments = "<file>...",
+    .summary = "Checks that no line of an audit log was changed or removed",
+    .details = "Takes the files of one member in any order, and names the first bad line:\n"
+               "    holdfastctl audit verify /var/log/holdfast/audit.log*\n"
+               "    journalctl -t holdfast-audit -o cat | holdfastctl audit verify -",
+    .run = audit_verify_run,
+};

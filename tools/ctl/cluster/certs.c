@@ -5,7 +5,7 @@
 #include <unistd.h>
 
 #include "rpc/wire/tls_issue.h"
-#include "tools/ctl/cluster/commands.h"
+#include "tools/ctl/commands.h"
 
 enum { DAYS = 365, CA_DAYS = 3650, HOSTS_MAX = 32, PATH_BYTES = 4096 };
 
@@ -75,7 +75,7 @@ static bool signed_make(const char *dir, const struct files *ca, const char *of,
     return true;
 }
 
-enum ctl_exit ctl_certs_run(struct ctl *ctl)
+static enum ctl_exit certs_run(struct ctl *ctl)
 {
     struct ctl_error error;
     struct files ca;
@@ -94,3 +94,14 @@ enum ctl_exit ctl_certs_run(struct ctl *ctl)
            ca.cert, ca.key);
     return CTL_EXIT_SUCCESS;
 }
+
+const struct ctl_command ctl_certs_command = {
+    .name = "certs",
+    .arguments = "<directory> <name=host,host | name>...",
+    .summary = "Makes certificates for a first cluster with TLS",
+    .details = "With hosts for a member, without for a client, whose user is the name:\n"
+               "    holdfastctl certs certs n1=10.0.0.1 n2=10.0.0.2 n3=10.0.0.3 root\n"
+               "The first time it also makes the authority that signs them: ca.crt and ca.key.\n"
+               "They are valid for a year; repeat the command to replace them.",
+    .run = certs_run,
+};

@@ -48,7 +48,8 @@ static void explain(const struct ctl *ctl, const char *what, uint64_t gone, size
 
 static bool is_about_quorum(const struct ctl_error *error)
 {
-    return strstr(error->text, "unhealthy cluster") || strstr(error->text, "not enough started");
+    return strstr(error->cause.message, "unhealthy cluster") ||
+           strstr(error->cause.message, "not enough started");
 }
 
 /* The first one whose error is part of the text. */
@@ -73,7 +74,7 @@ void ctl_explain_member(const struct ctl *ctl, const void *request, const struct
 {
     (void)request;
     for (size_t i = 0; i < sizeof advices / sizeof advices[0]; i++) {
-        if (!strstr(error->text, advices[i].error))
+        if (!strstr(error->cause.message, advices[i].error))
             continue;
         fprintf(ctl->errors, "\n%s\n", advices[i].text);
         return;

@@ -27,7 +27,7 @@ static struct ctl_probes source_probe(const struct ctl *ctl,
     static struct ctl hasty; /* large */
     static const Etcdserverpb__StatusRequest status = ETCDSERVERPB__STATUS_REQUEST__INIT;
     hasty = *ctl;
-    struct ctl_value *timeout = &hasty.args.values[CTL_FLAG_COMMAND_TIMEOUT];
+    struct flag_value *timeout = ctl_flag_override(&hasty.args, &ctl_command_timeout_flag);
     timeout->ms = timeout->ms > SOURCE_MS_MAX ? SOURCE_MS_MAX : timeout->ms;
     const struct ctl_probe shape = { .method = &client_maintenance_status,
                                      .request = &status.base };

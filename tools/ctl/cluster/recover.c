@@ -8,7 +8,10 @@
 #include "server/daemon/survey.h"
 #include "storage/disk/keyring_owner.h"
 #include "tools/ctl/cli/text.h"
-#include "tools/ctl/cluster/commands.h"
+#include "tools/ctl/commands.h"
+
+static const struct flag encryption_key_flag =
+    FLAG("encryption-key", FLAG_TEXT, "", "of the data directory, as for holdfastd");
 
 static bool loop_make(struct loop **ret_loop, struct ctl_error *ret_error)
 {
@@ -102,7 +105,7 @@ static bool plan_choose(const struct survey *all, size_t count, struct ctl_error
     return true;
 }
 
-enum ctl_exit ctl_recover_plan_run(struct ctl *ctl)
+static enum ctl_exit recover_plan_run(struct ctl *ctl)
 {
     struct ctl_error error;
     struct loop *loop = NULL;
@@ -112,7 +115,7 @@ enum ctl_exit ctl_recover_plan_run(struct ctl *ctl)
                  "recover plan takes the data directories that are left");
         return ctl_report(ctl, &error);
     }
-    const char *key = (const char *)ctl->args.values[CTL_FLAG_ENCRYPTION_KEY].text.data;
+    const char *key = ctl_flag_text(&ctl->args, &encryption_key_flag);
     struct keyring_owner owner = { 0 };
     struct error detail;
     if (key[0] != '\0' && !keyring_owner_read(key, &owner, &detail)) {
@@ -135,3 +138,12 @@ enum ctl_exit ctl_recover_plan_run(struct ctl *ctl)
     loop_close(loop);
     return ok ? CTL_EXIT_SUCCESS : ctl_report(ctl, &error);
 }
+
+const struct ctl_command ctl_recover_plan_command = {
+    .name = "recover plan",
+    .arguments = "<data directory>...",
+    .summary = "After a lost quorum: finds the newest data, and prints the next steps",
+    .details = "Name all data directories that are left. It changes nothing.",
+    .run = recover_plan_run,
+    .flags = CTL_COMMAND_FLAGS(&encryption_key_flag),
+};

@@ -4,9 +4,9 @@
 #include <string.h>
 
 #include "cluster.pb-c.h"
-#include "tools/ctl/cluster/commands.h"
 #include "tools/ctl/cluster/explain.h"
 #include "tools/ctl/cluster/state.h"
+#include "tools/ctl/commands.h"
 
 static const struct client_method member_replace = {
     .path = "/holdfastpb.Operations/MemberReplace",
@@ -87,7 +87,7 @@ static bool replace_in_place(const struct ctl *ctl, const Holdfastpb__ClusterSta
     return true;
 }
 
-enum ctl_exit ctl_member_replace_run(struct ctl *ctl)
+static enum ctl_exit member_replace_run(struct ctl *ctl)
 {
     struct ctl_error error;
     Holdfastpb__ClusterStateResponse *state = NULL;
@@ -114,3 +114,12 @@ enum ctl_exit ctl_member_replace_run(struct ctl *ctl)
     ctl_explain_removal(ctl, &change, &error);
     return code;
 }
+
+const struct ctl_command ctl_member_replace_command = {
+    .name = "member replace",
+    .arguments = "<member> [new peer URL]",
+    .summary = "Replaces a member with a new one, in one step",
+    .details = "The old member keeps its vote until the new one has all data. Without a URL, a\n"
+               "member that has lost its disk can begin anew at its old address.",
+    .run = member_replace_run,
+};

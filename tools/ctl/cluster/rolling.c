@@ -7,10 +7,13 @@
 #include <time.h>
 
 #include "base/buffer.h"
-#include "tools/ctl/cluster/commands.h"
 #include "tools/ctl/cluster/member_command.h"
 #include "tools/ctl/cluster/restart_check.h"
 #include "tools/ctl/cluster/state.h"
+#include "tools/ctl/commands.h"
+
+static const struct flag unit_flag =
+    FLAG("unit", FLAG_TEXT, "", "the systemd unit to restart on each machine, over ssh");
 
 enum { LOOK_MS = 200, PATIENCE_MS = 120000, DOWN_PATIENCE_MS = 10000 };
 
@@ -33,7 +36,7 @@ static void rest(void)
 static bool template_make(const struct ctl *ctl, char to[MEMBER_COMMAND_BYTES_MAX],
                           struct ctl_error *ret_error)
 {
-    struct slice unit = ctl->args.values[CTL_FLAG_ROLLING_UNIT].text;
+    struct slice unit = ctl_flag_slice(&ctl->args, &unit_flag);
     if ((unit.size > 0) == (ctl->args.argument_count > 0))
         return ctl_fail(ret_error, CTL_EXIT_BAD_ARGS,
                         "rolling-restart takes the command that restarts a member, such as "
@@ -151,7 +154,7 @@ static bool restart(const struct ctl *ctl, const char *template,
     struct ctl_error why;
     if (!ctl_maintenance_set(ctl, member->id, false, &why)) {
         printf("%s is still in maintenance (%s). To end that: holdfastctl maintenance %s off\n",
-               member->name, why.text, member->name);
+               member->name, why.cause.message, member->name);
         return ok && ctl_fail(ret_error, CTL_EXIT_ERROR, "no other member is restarted");
     }
     if (ok)
@@ -159,7 +162,7 @@ static bool restart(const struct ctl *ctl, const char *template,
     return ok && (!is_over || ctl_fail(ret_error, CTL_EXIT_ERROR, "interrupted"));
 }
 
-enum ctl_exit ctl_rolling_restart_run(struct ctl *ctl)
+static enum ctl_exit rolling_restart_run(struct ctl *ctl)
 {
     struct ctl_error error;
     Holdfastpb__ClusterStateResponse *state = NULL;
@@ -180,3 +183,15 @@ enum ctl_exit ctl_rolling_restart_run(struct ctl *ctl)
     protobuf_c_message_free_unpacked(&state->base, NULL);
     return ok ? CTL_EXIT_SUCCESS : ctl_report(ctl, &error);
 }
+
+const struct ctl_command ctl_rolling_restart_command = {
+    .name = "rolling-restart",
+    .arguments = "<command>",
+    .summary = "Restarts one member after the other, the leader last",
+    .details = "{host}, {name} and {id} in the command become the member's. These are equal:\n"
+               "    holdfastctl rolling-restart 'ssh {host} sudo systemctl restart holdfast'\n"
+               "    holdfastctl rolling-restart --unit holdfast\n"
+               "It goes on when the member has caught up, and stops where something is wrong.",
+    .run = rolling_restart_run,
+    .flags = CTL_COMMAND_FLAGS(&unit_flag),
+};

@@ -8,10 +8,21 @@
 #include "maintenance.pb-c.h"
 #include "server/backup/restore/snapshot_restore.h"
 #include "tools/ctl/cli/probe.h"
-#include "tools/ctl/cluster/commands.h"
 #include "tools/ctl/cluster/old_cluster.h"
 #include "tools/ctl/cluster/state.h"
+#include "tools/ctl/commands.h"
 #include "tools/ctl/migrate/source.h"
+
+static const struct flag keep_revisions_flag =
+    FLAG("keep-revisions", FLAG_BOOL, "false",
+         "go on with the same revisions: only if nobody has written since");
+static const struct flag force_flag =
+    FLAG("force", FLAG_BOOL, "false", "even if the other cluster still answers");
+static const struct flag without_archive_flag =
+    FLAG("without-archive", FLAG_BOOL, "false",
+         "even if the archive does not answer: what only that has is lost");
+static const struct flag instead_of_flag = FLAG(
+    "instead-of", FLAG_TEXT, "", "a standby that was promoted before this one, and is lost, too");
 
 enum {
     QUIET_MS_MAX = 5000,
@@ -62,8 +73,8 @@ static bool ask_with_fence(const struct ctl *ctl, enum standby_wish wish, struct
     request.fence_term = fence.term;
     request.checks_claim = wish == STANDBY_CHECK;
     request.cancels = wish == STANDBY_CANCEL;
-    request.without_archive = ctl->args.values[CTL_FLAG_STANDBY_WITHOUT_ARCHIVE].is_true;
-    request.instead_of = (char *)(uintptr_t)ctl->args.values[CTL_FLAG_STANDBY_INSTEAD_OF].text.data;
+    request.without_archive = ctl_flag_bool(&ctl->args, &without_archive_flag);
+    request.instead_of = (char *)(uintptr_t)ctl_flag_slice(&ctl->args, &instead_of_flag).data;
     if (!ctl_call(ctl, &method, &request.base, &response, ret_error))
         return false;
     *ret_response = (Holdfastpb__StandbyResponse *)response;
@@ -145,7 +156,7 @@ static enum ctl_exit probe_print(struct ctl *ctl, const struct ctl_probe *probe,
     return r->is_standby && r->trouble[0] == '\0' ? CTL_EXIT_SUCCESS : CTL_EXIT_ERROR;
 }
 
-enum ctl_exit ctl_standby_status_run(struct ctl *ctl)
+static enum ctl_exit standby_status_run(struct ctl *ctl)
 {
     Holdfastpb__StandbyRequest request = HOLDFASTPB__STANDBY_REQUEST__INIT;
     const struct ctl_probe shape = { .method = &standby, .request = &request.base };
@@ -276,13 +287,13 @@ static bool promote(const struct ctl *ctl, struct ctl_error *ret_error)
 {
     struct outcome outcome;
     Holdfastpb__StandbyResponse *response;
-    bool keeps = ctl->args.values[CTL_FLAG_STANDBY_KEEP].is_true;
+    bool keeps = ctl_flag_bool(&ctl->args, &keep_revisions_flag);
     if (!ask(ctl, keeps ? STANDBY_PROMOTE_AS_IS : STANDBY_PROMOTE, &response, ret_error))
         return false;
     struct received last = received_of(response);
     if (response->trouble[0] != '\0')
         printf("It cannot follow: %s\n", response->trouble);
-    if (response->is_below_min_point && ctl->args.values[CTL_FLAG_STANDBY_WITHOUT_ARCHIVE].is_true)
+    if (response->is_below_min_point && ctl_flag_bool(&ctl->args, &without_archive_flag))
         fputs("Warning: this standby is behind its minimum recovery point, so the new cluster may "
               "accept revoked credentials. Review its users and roles before clients connect.\n",
               ctl->errors);
@@ -310,10 +321,10 @@ static bool promote(const struct ctl *ctl, struct ctl_error *ret_error)
     return true;
 }
 
-enum ctl_exit ctl_standby_promote_run(struct ctl *ctl)
+static enum ctl_exit standby_promote_run(struct ctl *ctl)
 {
     struct ctl_error error;
-    bool is_forced = ctl->args.values[CTL_FLAG_STANDBY_FORCE].is_true;
+    bool is_forced = ctl_flag_bool(&ctl->args, &force_flag);
     Etcdserverpb__MemberListResponse *old = old_cluster_members(ctl, &error);
     bool ok = (is_forced || (old && old_cluster_is_gone(ctl, old, &error))) && promote(ctl, &error);
     if (ok && is_forced)
@@ -571,7 +582,7 @@ static void roll_back(const struct ctl *ctl, struct client *source, bool may_res
 {
     size_t count;
     struct client_error why;
-    struct slice from = ctl->args.values[CTL_FLAG_MIGRATE_FROM].text;
+    struct slice from = ctl_flag_slice(&ctl->args, &ctl_from_flag);
     if (may_resume && moved_alarms_visit(source, true, &count, &why)) {
         puts("The switch was rolled back: the old cluster accepts writes again.");
         return;
@@ -615,12 +626,12 @@ static bool switch_over(struct ctl *ctl, struct client *source, struct ctl_error
     return true;
 }
 
-enum ctl_exit ctl_standby_switch_run(struct ctl *ctl)
+static enum ctl_exit standby_switch_run(struct ctl *ctl)
 {
     static struct ctl source; /* large */
     struct client *client = NULL;
     struct ctl_error error;
-    bool ok = ctl->args.values[CTL_FLAG_MIGRATE_FROM].text.size > 0 ||
+    bool ok = ctl_flag_slice(&ctl->args, &ctl_from_flag).size > 0 ||
               ctl_fail(&error, CTL_EXIT_BAD_ARGS, "--from has to name the cluster's endpoints");
     ok = ok && ctl_source_of(ctl, &source, &error) &&
          ctl_client_open(&source, source.args.endpoints, source.args.endpoint_count, &client,
@@ -629,3 +640,37 @@ enum ctl_exit ctl_standby_switch_run(struct ctl *ctl)
     client_close(client);
     return ok ? CTL_EXIT_SUCCESS : ctl_report(ctl, &error);
 }
+
+const struct ctl_command ctl_standby_status_command = {
+    .name = "standby status",
+    .arguments = "",
+    .summary = "Shows how far a standby is",
+    .details = "A standby follows another cluster: holdfastd --standby-of URL.",
+    .run = standby_status_run,
+};
+
+const struct ctl_command ctl_standby_switch_command = {
+    .name = "standby switch",
+    .arguments = "",
+    .summary = "Moves all writes from a cluster to its standby, without a loss",
+    .details = "--endpoints names the standby, --from the cluster. It stops writes there, waits\n"
+               "until the standby has all of them, and makes the standby the cluster.",
+    .run = standby_switch_run,
+    .flags = CTL_COMMAND_FLAGS(&ctl_from_flag, &ctl_from_user_flag, &ctl_from_password_flag,
+                               &ctl_from_cacert_flag, &ctl_from_cert_flag, &ctl_from_key_flag,
+                               &instead_of_flag),
+};
+
+const struct ctl_command ctl_standby_promote_command = {
+    .name = "standby promote",
+    .arguments = "",
+    .summary = "Makes a standby a cluster, when the other one is lost",
+    .details =
+        "It takes everything that the archive has, and calls the other standbys that its\n"
+        "--initial-cluster names: a majority of them has to answer. Revisions begin\n"
+        "1,000,000,000 higher, because clients may have seen some that were lost. Of standbys\n"
+        "in several places only the first one that is promoted takes over.",
+    .run = standby_promote_run,
+    .flags = CTL_COMMAND_FLAGS(&keep_revisions_flag, &force_flag, &without_archive_flag,
+                               &instead_of_flag),
+};

@@ -2,9 +2,9 @@
 #include <stdio.h>
 
 #include "server/members/survival.h"
-#include "tools/ctl/cluster/commands.h"
 #include "tools/ctl/cluster/correlation.h"
 #include "tools/ctl/cluster/state.h"
+#include "tools/ctl/commands.h"
 
 struct cluster {
     const Holdfastpb__ClusterStateResponse *state;
@@ -145,7 +145,7 @@ static void print_correlation(const struct ctl *ctl, const struct cluster *c)
         print_sign(c, &signs[sign]);
 }
 
-enum ctl_exit ctl_survive_run(struct ctl *ctl)
+static enum ctl_exit survive_run(struct ctl *ctl)
 {
     struct ctl_error error;
     Holdfastpb__ClusterStateResponse *state = NULL;
@@ -167,3 +167,12 @@ enum ctl_exit ctl_survive_run(struct ctl *ctl)
     protobuf_c_message_free_unpacked(&state->base, NULL);
     return c.stands_any_member ? CTL_EXIT_SUCCESS : CTL_EXIT_ERROR;
 }
+
+const struct ctl_command ctl_survive_command = {
+    .name = "survive",
+    .arguments = "",
+    .summary = "Shows what may fail now without loss of service",
+    .details = "Each member, each zone, each pair. Exits with 1 when the loss of a single\n"
+               "member would stop the service.",
+    .run = survive_run,
+};

@@ -9,7 +9,12 @@
 #include <termios.h>
 #include <unistd.h>
 
-#include "tools/ctl/cluster/commands.h"
+#include "tools/ctl/commands.h"
+
+static const struct flag interval_flag =
+    FLAG("interval", FLAG_DURATION, "2s", "between two looks", .max = CTL_TIMEOUT_MS_MAX);
+static const struct flag once_flag =
+    FLAG("once", FLAG_BOOL, "false", "print one look, also in a terminal");
 
 /* ---- the terminal ---- */
 
@@ -73,7 +78,7 @@ static char *frame_of(const struct top *t, const struct ctl_error *error, bool i
         return NULL;
     if (error)
         fprintf(out, "%s: %s\n", t->count > 0 ? "What you see is old" : "No member answers",
-                error->text);
+                error->cause.message);
     if (t->count > 0)
         top_show(out, t, is_coloured);
     return fclose(out) == 0 ? text : NULL;
@@ -117,11 +122,11 @@ static bool show_once(struct top *t, uint64_t interval_ms, struct ctl_error *ret
     return true;
 }
 
-enum ctl_exit ctl_top_run(struct ctl *ctl)
+static enum ctl_exit top_run(struct ctl *ctl)
 {
     struct ctl_error error;
     struct top t = { 0 };
-    uint64_t interval_ms = ctl->args.values[CTL_FLAG_TOP_INTERVAL].ms;
+    uint64_t interval_ms = ctl_flag_ms(&ctl->args, &interval_flag);
     bool is_live = isatty(STDIN_FILENO) && isatty(STDOUT_FILENO);
     bool ok = true;
     if (interval_ms < 100 || interval_ms > 3600000) {
@@ -130,7 +135,7 @@ enum ctl_exit ctl_top_run(struct ctl *ctl)
     }
     if (!ctl_client_open(ctl, ctl->args.endpoints, ctl->args.endpoint_count, &t.client, &error))
         return ctl_report(ctl, &error);
-    if (is_live && !ctl->args.values[CTL_FLAG_TOP_ONCE].is_true)
+    if (is_live && !ctl_flag_bool(&ctl->args, &once_flag))
         show_again_and_again(&t, interval_ms);
     else
         ok = show_once(&t, interval_ms, &error);
@@ -138,3 +143,13 @@ enum ctl_exit ctl_top_run(struct ctl *ctl)
     client_close(t.client);
     return ok ? CTL_EXIT_SUCCESS : ctl_report(ctl, &error);
 }
+
+const struct ctl_command ctl_top_command = {
+    .name = "top",
+    .arguments = "",
+    .summary = "Shows what all members do: calls, latency, disk, memory",
+    .details = "In a terminal it goes on until q is pressed. Otherwise it prints the figures of\n"
+               "one interval. It works without a leader, too.",
+    .run = top_run,
+    .flags = CTL_COMMAND_FLAGS(&interval_flag, &once_flag),
+};

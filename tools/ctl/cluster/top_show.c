@@ -5,6 +5,7 @@
 
 #include "base/buffer.h"
 #include "base/histogram.h"
+#include "base/number.h"
 #include "tools/ctl/cli/rows.h"
 #include "tools/ctl/cli/text.h"
 #include "tools/ctl/cluster/state.h"
@@ -133,7 +134,7 @@ static struct cell time_cell(uint64_t us)
 static struct cell bytes_cell(uint64_t bytes)
 {
     struct cell c;
-    text_format_bytes(c.text, bytes);
+    number_format_size(c.text, bytes);
     return c;
 }
 

@@ -3,8 +3,8 @@
 #include <string.h>
 #include <time.h>
 
-#include "tools/ctl/cluster/commands.h"
 #include "tools/ctl/cluster/state.h"
+#include "tools/ctl/commands.h"
 
 enum { LOOK_MS = 100, PATIENCE_MS = 10000 };
 
@@ -96,7 +96,7 @@ static bool finish(const struct ctl *ctl, struct ctl_error *ret_error)
     return true;
 }
 
-enum ctl_exit ctl_upgrade_run(struct ctl *ctl)
+static enum ctl_exit upgrade_run(struct ctl *ctl)
 {
     struct ctl_error error;
     Holdfastpb__ClusterStateResponse *state = NULL;
@@ -114,3 +114,12 @@ enum ctl_exit ctl_upgrade_run(struct ctl *ctl)
     protobuf_c_message_free_unpacked(&state->base, NULL);
     return CTL_EXIT_SUCCESS;
 }
+
+const struct ctl_command ctl_upgrade_command = {
+    .name = "upgrade",
+    .arguments = "[finish]",
+    .summary = "Shows how far an upgrade of the members is, or finishes it",
+    .details = "Until it is finished, the version before can come back. It finishes by itself\n"
+               "when all members have run the new version for a day.",
+    .run = upgrade_run,
+};

@@ -55,14 +55,14 @@ static enum ctl_exit enable_run(struct ctl *ctl)
         ctl_fail(&error, CTL_EXIT_BAD_ARGS, "auth enable command does not accept any arguments");
     if (ok && !call_plainly(ctl, &client_auth_enable, &enable.base, &error)) {
         /* Root needs the role root. Create and grant it, as etcdctl does. */
-        ok = strcmp(error.text, "etcdserver: root user does not have root role") == 0 &&
+        ok = strcmp(error.cause.message, "etcdserver: root user does not have root role") == 0 &&
              call_plainly(ctl, &client_auth_role_add, &role.base, &error) &&
              call_plainly(ctl, &client_auth_user_grant_role, &grant.base, &error) &&
              call_plainly(ctl, &client_auth_enable, &enable.base, &error);
     }
     if (!ok) {
         enum ctl_exit code = ctl_report(ctl, &error);
-        if (strstr(error.text, "root user does not exist"))
+        if (strstr(error.cause.message, "root user does not exist"))
             fputs("\nadd it first: `holdfastctl user add root`\n", ctl->errors);
         return code;
     }
@@ -83,25 +83,24 @@ static enum ctl_exit disable_run(struct ctl *ctl)
     return CTL_EXIT_SUCCESS;
 }
 
-const struct ctl_command ctl_auth_commands[] = {
-    {
-        .name = "auth enable",
-        .arguments = "",
-        .summary = "Turns authentication on; the user root must exist",
-        .run = enable_run,
-    },
-    {
-        .name = "auth disable",
-        .arguments = "",
-        .summary = "Turns authentication off",
-        .run = disable_run,
-    },
-    {
-        .name = "auth status",
-        .arguments = "",
-        .summary = "Prints whether authentication is on",
-        .run = ctl_call_run,
-        .call = &status,
-    },
-    { 0 },
+const struct ctl_command ctl_auth_enable_command = {
+    .name = "auth enable",
+    .arguments = "",
+    .summary = "Turns authentication on; the user root must exist",
+    .run = enable_run,
+};
+
+const struct ctl_command ctl_auth_disable_command = {
+    .name = "auth disable",
+    .arguments = "",
+    .summary = "Turns authentication off",
+    .run = disable_run,
+};
+
+const struct ctl_command ctl_auth_status_command = {
+    .name = "auth status",
+    .arguments = "",
+    .summary = "Prints whether authentication is on",
+    .run = ctl_call_run,
+    .call = &status,
 };

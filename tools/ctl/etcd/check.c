@@ -18,6 +18,16 @@
 
 #include "maintenance.pb-c.h"
 
+static const struct flag load_flag = FLAG("load", FLAG_TEXT, "s", "s, m, l or xl");
+static const struct flag perf_prefix_flag =
+    FLAG("prefix", FLAG_TEXT, "/etcdctl-check-perf/", "of the keys it writes");
+static const struct flag datascale_prefix_flag =
+    FLAG("prefix", FLAG_TEXT, "/etcdctl-check-datascale/", "of the keys it writes");
+static const struct flag auto_compact_flag =
+    FLAG("auto-compact", FLAG_BOOL, "false", "compact afterwards");
+static const struct flag auto_defrag_flag =
+    FLAG("auto-defrag", FLAG_BOOL, "false", "defragment afterwards");
+
 enum { PERF_SECONDS = 60, KEY_BYTES_MAX = 1024, VALUE_BYTES_MAX = 1024, STACK_BYTES = 256 << 10 };
 
 struct model {
@@ -47,7 +57,7 @@ struct load {
     pthread_mutex_t lock; /* guards the fields below */
     uint64_t done;
     uint64_t failed;
-    char failure[CTL_ERROR_BYTES_MAX]; /* text of the last failure */
+    struct error failure; /* the last one */
     double seconds_sum;
     double seconds_squares;
     double seconds_max;
@@ -76,8 +86,7 @@ static void load_note(struct load *load, double seconds, const struct client_err
     load->seconds_max = seconds > load->seconds_max ? seconds : load->seconds_max;
     if (error != NULL) {
         load->failed++;
-        IGNORE(snprintf(load->failure, sizeof load->failure, "%s", error->message) < 0,
-               "for people");
+        error_set(&load->failure, "%s", error->message);
     }
     pthread_mutex_unlock(&load->lock);
 }
@@ -153,7 +162,7 @@ static bool load_make(struct load *load, struct ctl_error *ret_error)
 
 static bool model_find(struct ctl *ctl, const struct model **ret_model, struct ctl_error *ret_error)
 {
-    const char *wanted = (const char *)ctl->args.values[CTL_FLAG_CHECK_LOAD].text.data;
+    const char *wanted = ctl_flag_text(&ctl->args, &load_flag);
     for (size_t i = 0; i < sizeof models / sizeof models[0]; i++) {
         if (strcmp(wanted, models[i].names[0]) == 0 || strcmp(wanted, models[i].names[1]) == 0) {
             *ret_model = &models[i];
@@ -197,24 +206,25 @@ static void clean_up(const struct load *load)
     del.key = ctl_pb_of_slice(load->prefix);
     del.range_end = ctl_pb_of_slice(ctl_prefix_end(load->prefix, end));
     if (!ctl_call(ctl, &client_kv_delete_range, &del.base, &response, &error)) {
-        fprintf(ctl->out, "FAIL: Cleanup failed during key deletion: ERROR(%s)\n", error.text);
+        fprintf(ctl->out, "FAIL: Cleanup failed during key deletion: ERROR(%s)\n",
+                error.cause.message);
         return;
     }
     const Etcdserverpb__DeleteRangeResponse *deleted = (const void *)response;
     compaction.revision = deleted->header->revision;
     compaction.physical = true;
     protobuf_c_message_free_unpacked(response, NULL);
-    if (ctl->args.values[CTL_FLAG_CHECK_COMPACT].is_true) {
+    if (ctl_flag_bool(&ctl->args, &auto_compact_flag)) {
         fprintf(ctl->out, "Compacting with revision %" PRId64 "\n", compaction.revision);
         if (!ctl_call(ctl, &client_kv_compact, &compaction.base, &response, &error)) {
-            fprintf(ctl->out, "FAIL: %s\n", error.text);
+            fprintf(ctl->out, "FAIL: %s\n", error.cause.message);
             return;
         }
         protobuf_c_message_free_unpacked(response, NULL);
         fprintf(ctl->out, "Compacted with revision %" PRId64 "\n", compaction.revision);
     }
-    for (size_t i = 0;
-         ctl->args.values[CTL_FLAG_CHECK_DEFRAG].is_true && i < ctl->args.endpoint_count; i++) {
+    for (size_t i = 0; ctl_flag_bool(&ctl->args, &auto_defrag_flag) && i < ctl->args.endpoint_count;
+         i++) {
         struct slice endpoint = ctl->args.endpoints[i];
         struct ctl one = *ctl;
         one.args.endpoints[0] = endpoint;
@@ -222,7 +232,7 @@ static void clean_up(const struct load *load)
         fprintf(ctl->out, "Defragmenting \"%.*s\"\n", (int)endpoint.size,
                 (const char *)endpoint.data);
         if (!ctl_call(&one, &client_maintenance_defragment, &defragment.base, &response, &error)) {
-            fprintf(ctl->out, "FAIL: %s\n", error.text);
+            fprintf(ctl->out, "FAIL: %s\n", error.cause.message);
             return;
         }
         protobuf_c_message_free_unpacked(response, NULL);
@@ -237,7 +247,7 @@ static bool failures_show(const struct load *load)
 {
     if (load->failed > 0)
         fprintf(load->ctl->out, "FAIL: too many errors\nFAIL: ERROR(%s) -> %" PRIu64 "\n",
-                load->failure, load->failed);
+                load->failure.message, load->failed);
     return load->failed == 0;
 }
 
@@ -263,12 +273,12 @@ static bool perf_judge(const struct load *load, double seconds)
     return sound && fast && prompt && even;
 }
 
-enum ctl_exit ctl_check_perf_run(struct ctl *ctl)
+static enum ctl_exit check_perf_run(struct ctl *ctl)
 {
     struct ctl_error error;
     static struct load load;
     load.ctl = ctl;
-    load.prefix = ctl->args.values[CTL_FLAG_CHECK_PERF_PREFIX].text;
+    load.prefix = ctl_flag_slice(&ctl->args, &perf_prefix_flag);
     load.key_bytes = 256;
     load.value_bytes = 1024;
     if (!model_find(ctl, &load.model, &error) || !prefix_is_free(&load, &error))
@@ -282,14 +292,14 @@ enum ctl_exit ctl_check_perf_run(struct ctl *ctl)
     return perf_judge(&load, seconds) ? CTL_EXIT_SUCCESS : CTL_EXIT_ERROR;
 }
 
-enum ctl_exit ctl_check_datascale_run(struct ctl *ctl)
+static enum ctl_exit check_datascale_run(struct ctl *ctl)
 {
     struct ctl_error error;
     static struct load load;
     double before = 0;
     double after = 0;
     load.ctl = ctl;
-    load.prefix = ctl->args.values[CTL_FLAG_CHECK_DATA_PREFIX].text;
+    load.prefix = ctl_flag_slice(&ctl->args, &datascale_prefix_flag);
     load.key_bytes = 512;
     load.value_bytes = 512;
     if (!model_find(ctl, &load.model, &error) || !prefix_is_free(&load, &error))
@@ -311,3 +321,21 @@ enum ctl_exit ctl_check_datascale_run(struct ctl *ctl)
             (after - before) / (1 << 20));
     return CTL_EXIT_SUCCESS;
 }
+
+const struct ctl_command ctl_check_perf_command = {
+    .name = "check perf",
+    .arguments = "",
+    .summary = "Writes at a steady rate for a minute, and prints whether the cluster keeps up",
+    .run = check_perf_run,
+    .flags =
+        CTL_COMMAND_FLAGS(&load_flag, &perf_prefix_flag, &auto_compact_flag, &auto_defrag_flag),
+};
+
+const struct ctl_command ctl_check_datascale_command = {
+    .name = "check datascale",
+    .arguments = "",
+    .summary = "Writes many keys, and prints how much memory they need",
+    .run = check_datascale_run,
+    .flags = CTL_COMMAND_FLAGS(&load_flag, &datascale_prefix_flag, &auto_compact_flag,
+                               &auto_defrag_flag),
+};

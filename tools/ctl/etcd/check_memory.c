@@ -16,7 +16,7 @@ static int endpoint_connect(const struct ctl *ctl, const char *host, const char 
 {
     const struct addrinfo hints = { .ai_socktype = SOCK_STREAM };
     struct addrinfo *addresses = NULL;
-    uint64_t ms = ctl->args.values[CTL_FLAG_COMMAND_TIMEOUT].ms;
+    uint64_t ms = ctl_flag_ms(&ctl->args, &ctl_command_timeout_flag);
     struct timeval limit = { .tv_sec = (time_t)(ms / 1000),
                              .tv_usec = (suseconds_t)(ms % 1000 * 1000) };
     int fd = -1;

@@ -1,9 +1,12 @@
 #include <inttypes.h>
 
-#include "tools/ctl/cli/text.h"
+#include "base/number.h"
 #include "tools/ctl/commands.h"
 
-enum ctl_exit ctl_compaction_run(struct ctl *ctl)
+static const struct flag physical_flag =
+    FLAG("physical", FLAG_BOOL, "false", "wait until the data is deleted on disk");
+
+static enum ctl_exit compaction_run(struct ctl *ctl)
 {
     struct ctl_error error = { 0 };
     ProtobufCMessage *response = NULL;
@@ -13,14 +16,23 @@ enum ctl_exit ctl_compaction_run(struct ctl *ctl)
     bool ok = false;
     if (ctl->args.argument_count != 1)
         ctl_fail(&error, CTL_EXIT_BAD_ARGS, "compaction command needs 1 argument");
-    else if (!text_parse_int(text, 10, &request.revision, &why))
+    else if (!number_parse_int(text, 10, &request.revision, &why))
         ctl_fail(&error, CTL_EXIT_ERROR, "strconv.ParseInt: parsing \"%s\": %s", text, why);
     else
         ok = true;
-    request.physical = ctl->args.values[CTL_FLAG_COMPACT_PHYSICAL].is_true;
+    request.physical = ctl_flag_bool(&ctl->args, &physical_flag);
     if (!ok || !ctl_call(ctl, &client_kv_compact, &request.base, &response, &error))
         return ctl_report(ctl, &error);
     protobuf_c_message_free_unpacked(response, NULL);
     fprintf(ctl->out, "compacted revision %" PRId64 "\n", request.revision);
     return CTL_EXIT_SUCCESS;
 }
+
+const struct ctl_command ctl_compaction_command = {
+    .name = "compaction",
+    .arguments = "<revision>",
+    .summary = "Compacts the event history",
+    .details = "Deletes all values that were replaced at <revision> or before.",
+    .run = compaction_run,
+    .flags = CTL_COMMAND_FLAGS(&physical_flag),
+};

@@ -8,23 +8,31 @@
 #include "tools/ctl/etcd/kv_form.h"
 #include "tools/ctl/etcd/requests.h"
 
+static const struct flag prefix_flag =
+    FLAG("prefix", FLAG_BOOL, "false", "all keys that begin with KEY");
+static const struct flag from_key_flag =
+    FLAG("from-key", FLAG_BOOL, "false", "all keys from KEY on, in byte order");
+static const struct flag prev_kv_flag =
+    FLAG("prev-kv", FLAG_BOOL, "false", "print the keys that were deleted");
+static const struct flag range_flag =
+    FLAG("range", FLAG_BOOL, "false", "confirm a range: delete without waiting");
+
 enum { SECOND_THOUGHT_MS = 2000 };
 
 bool ctl_del_parse(const struct ctl_args *args, struct ctl_del_request *ret_del,
                    struct ctl_error *ret_error)
 {
-    const struct ctl_value *values = args->values;
     Etcdserverpb__DeleteRangeRequest request = ETCDSERVERPB__DELETE_RANGE_REQUEST__INIT;
     uint8_t *owned = NULL;
     if (args->argument_count == 0 || args->argument_count > 2)
         return ctl_fail(
             ret_error, CTL_EXIT_BAD_ARGS,
             "del command needs one argument as key and an optional argument as range_end");
-    if (!ctl_range_parse(args, values[CTL_FLAG_DEL_PREFIX].is_true,
-                         values[CTL_FLAG_DEL_FROM_KEY].is_true, &request.key, &request.range_end,
+    if (!ctl_range_parse(args, ctl_flag_bool(args, &prefix_flag),
+                         ctl_flag_bool(args, &from_key_flag), &request.key, &request.range_end,
                          &owned, ret_error))
         return false;
-    request.prev_kv = values[CTL_FLAG_DEL_PREV_KV].is_true;
+    request.prev_kv = ctl_flag_bool(args, &prev_kv_flag);
     ret_del->request = request;
     ret_del->range_end = owned;
     return true;
@@ -35,7 +43,7 @@ bool ctl_del_parse(const struct ctl_args *args, struct ctl_del_request *ret_del,
 static void range_warn(const struct ctl *ctl)
 {
     const struct ctl_args *args = &ctl->args;
-    if (args->argument_count < 2 || args->values[CTL_FLAG_DEL_RANGE].is_true ||
+    if (args->argument_count < 2 || ctl_flag_bool(args, &range_flag) ||
         !isatty(fileno(ctl->errors)) || !isatty(fileno(ctl->in)))
         return;
     fputs("Warning: Keys between ", ctl->errors);
@@ -48,7 +56,7 @@ static void range_warn(const struct ctl *ctl)
     IGNORE(poll(NULL, 0, SECOND_THOUGHT_MS) < 0, "an interrupt ends the program");
 }
 
-enum ctl_exit ctl_del_run(struct ctl *ctl)
+static enum ctl_exit del_run(struct ctl *ctl)
 {
     struct ctl_error error;
     struct ctl_del_request del = { 0 };
@@ -65,3 +73,12 @@ enum ctl_exit ctl_del_run(struct ctl *ctl)
     protobuf_c_message_free_unpacked(response, NULL);
     return CTL_EXIT_SUCCESS;
 }
+
+const struct ctl_command ctl_del_command = {
+    .name = "del",
+    .arguments = "<key> [range_end]",
+    .summary = "Removes the specified key or range of keys [key, range_end)",
+    .details = "Prints how many keys were deleted.",
+    .run = del_run,
+    .flags = CTL_COMMAND_FLAGS(&prefix_flag, &from_key_flag, &prev_kv_flag, &range_flag),
+};

@@ -1,6 +1,8 @@
 #include <inttypes.h>
 #include <string.h>
 
+#include "base/duration.h"
+#include "base/number.h"
 #include "tools/ctl/cli/probe.h"
 #include "tools/ctl/cli/rows.h"
 #include "tools/ctl/cli/show.h"
@@ -8,6 +10,9 @@
 #include "tools/ctl/commands.h"
 
 #include "maintenance.pb-c.h"
+
+static const struct flag rev_flag =
+    FLAG("rev", FLAG_INT, "0", "hash up to this revision; 0: the newest");
 
 /* The answer of one endpoint. The fields are views; the response is NULL when only health is asked
  * for. */
@@ -41,13 +46,13 @@ static void probes_collect(const struct ctl *ctl, const struct ctl_probes *probe
             *ret_failed = &p->error;
         if (failed && failures == FAILURES_APART) {
             fprintf(ctl->errors, "Failed to get the %s of endpoint %s (%s)\n", what, p->name,
-                    p->error.text);
+                    p->error.cause.message);
             continue;
         }
         ret_results->items[ret_results->count++] = (struct result){
             .endpoint = p->name,
             .response = p->response,
-            .error = p->error.text,
+            .error = p->error.cause.message,
             .took_ns = p->took_ns,
         };
     }
@@ -105,8 +110,8 @@ static void health_simple(const struct ctl *ctl, const void *answer)
     const struct results *results = answer;
     for (size_t i = 0; i < results->count; i++) {
         const struct result *r = &results->items[i];
-        char took[TEXT_DURATION_BYTES_MAX];
-        text_format_duration(took, r->took_ns);
+        char took[DURATION_TEXT_BYTES];
+        duration_format(took, r->took_ns);
         if (r->error[0] == '\0')
             fprintf(ctl->out, "%s is healthy: successfully committed proposal: took = %s\n",
                     r->endpoint, took);
@@ -121,8 +126,8 @@ static void health_json(const struct ctl *ctl, const void *answer)
     const struct results *results = answer;
     for (size_t i = 0; i < results->count; i++) {
         const struct result *r = &results->items[i];
-        char took[TEXT_DURATION_BYTES_MAX];
-        text_format_duration(took, r->took_ns);
+        char took[DURATION_TEXT_BYTES];
+        duration_format(took, r->took_ns);
         fputs(i == 0 ? "[{\"endpoint\":" : ",{\"endpoint\":", ctl->out);
         text_print_json(ctl->out, slice_of_text(r->endpoint));
         fprintf(ctl->out, ",\"health\":%s,\"took\":", r->error[0] == '\0' ? "true" : "false");
@@ -141,8 +146,8 @@ static void health_fields(const struct ctl *ctl, const void *answer)
     const struct results *results = answer;
     for (size_t i = 0; i < results->count; i++) {
         const struct result *r = &results->items[i];
-        char took[TEXT_DURATION_BYTES_MAX];
-        text_format_duration(took, r->took_ns);
+        char took[DURATION_TEXT_BYTES];
+        duration_format(took, r->took_ns);
         ctl_field_quoted(ctl, "Endpoint", slice_of_text(r->endpoint));
         ctl_field_bool(ctl, "Health", r->error[0] == '\0');
         fprintf(ctl->out, "\"Took\" : %s\n\"Error\" : %s\n\n", took, r->error);
@@ -156,8 +161,8 @@ static void health_table(const struct ctl *ctl, const void *answer)
     struct ctl_rows rows = ctl_rows_make(headings, COUNT(headings), results->count);
     for (size_t i = 0; i < results->count; i++) {
         const struct result *r = &results->items[i];
-        char took[TEXT_DURATION_BYTES_MAX];
-        text_format_duration(took, r->took_ns);
+        char took[DURATION_TEXT_BYTES];
+        duration_format(took, r->took_ns);
         ctl_rows_set(&rows, i, 0, "%s", r->endpoint);
         ctl_rows_set(&rows, i, 1, "%s", r->error[0] == '\0' ? "true" : "false");
         ctl_rows_set(&rows, i, 2, "%s", took);
@@ -221,10 +226,10 @@ static struct ctl_rows status_rows(const struct results *results)
         const Etcdserverpb__DowngradeInfo *d = s->downgradeinfo ? s->downgradeinfo : &no_downgrade;
         uint64_t member_id = s->header == NULL ? 0 : s->header->member_id;
         int64_t used = s->dbsize > 0 ? s->dbsizeinuse * 100 / s->dbsize : 100;
-        char sizes[3][TEXT_SIZE_BYTES_MAX];
-        text_format_bytes(sizes[0], (uint64_t)s->dbsize);
-        text_format_bytes(sizes[1], (uint64_t)s->dbsizeinuse);
-        text_format_bytes(sizes[2], (uint64_t)s->dbsizequota);
+        char sizes[3][NUMBER_SIZE_TEXT_BYTES];
+        number_format_size(sizes[0], (uint64_t)s->dbsize);
+        number_format_size(sizes[1], (uint64_t)s->dbsizeinuse);
+        number_format_size(sizes[2], (uint64_t)s->dbsizequota);
         ctl_rows_set(&rows, i, 0, "%s", results->items[i].endpoint);
         ctl_rows_set(&rows, i, 1, "%" PRIx64, member_id);
         ctl_rows_set(&rows, i, 2, "%s", s->version);
@@ -384,38 +389,37 @@ static enum ctl_exit hash_run(struct ctl *ctl)
 {
     const struct ctl_error *failed = NULL;
     Etcdserverpb__HashKVRequest request = ETCDSERVERPB__HASH_KVREQUEST__INIT;
-    request.revision = ctl->args.values[CTL_FLAG_HASHKV_REV].number;
+    request.revision = ctl_flag_int(&ctl->args, &rev_flag);
     const struct ctl_probe shape = { .method = &client_maintenance_hash_kv,
                                      .request = &request.base };
     enum ctl_exit code = endpoint_run(ctl, &shape, &hash_form, FAILURES_APART, "hash", &failed);
     return failed == NULL ? code : ctl_report(ctl, failed);
 }
 
-const struct ctl_command ctl_endpoint_commands[] = {
-    {
-        .name = "endpoint status",
-        .arguments = "",
-        .summary = "Prints version, size, leader and raft index of each of --endpoints",
-        .details = "The columns of the simple format are those of -w table, which has headings.\n"
-                   "VERSION is that of etcd whose API the member has: clients look at it.",
-        .run = status_run,
-        .flags = CTL_COMMAND_FLAGS(CTL_FLAG_ENDPOINT_CLUSTER),
-    },
-    {
-        .name = "endpoint health",
-        .arguments = "",
-        .summary = "Checks whether each of --endpoints can serve requests",
-        .details = "Each is asked for a linearizable read; exits with 1 when one does not answer.",
-        .run = health_run,
-        .flags = CTL_COMMAND_FLAGS(CTL_FLAG_ENDPOINT_CLUSTER),
-    },
-    {
-        .name = "endpoint hashkv",
-        .arguments = "",
-        .summary = "Prints the hash of all keys and their history on each of --endpoints",
-        .details = "Members with the same history up to a revision print the same hash.",
-        .run = hash_run,
-        .flags = CTL_COMMAND_FLAGS(CTL_FLAG_ENDPOINT_CLUSTER, CTL_FLAG_HASHKV_REV),
-    },
-    { 0 },
+const struct ctl_command ctl_endpoint_status_command = {
+    .name = "endpoint status",
+    .arguments = "",
+    .summary = "Prints version, size, leader and raft index of each of --endpoints",
+    .details = "The columns of the simple format are those of -w table, which has headings.\n"
+               "VERSION is that of etcd whose API the member has: clients look at it.",
+    .run = status_run,
+    .flags = CTL_COMMAND_FLAGS(&ctl_cluster_flag),
+};
+
+const struct ctl_command ctl_endpoint_health_command = {
+    .name = "endpoint health",
+    .arguments = "",
+    .summary = "Checks whether each of --endpoints can serve requests",
+    .details = "Each is asked for a linearizable read; exits with 1 when one does not answer.",
+    .run = health_run,
+    .flags = CTL_COMMAND_FLAGS(&ctl_cluster_flag),
+};
+
+const struct ctl_command ctl_endpoint_hashkv_command = {
+    .name = "endpoint hashkv",
+    .arguments = "",
+    .summary = "Prints the hash of all keys and their history on each of --endpoints",
+    .details = "Members with the same history up to a revision print the same hash.",
+    .run = hash_run,
+    .flags = CTL_COMMAND_FLAGS(&ctl_cluster_flag, &rev_flag),
 };

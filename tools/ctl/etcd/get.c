@@ -9,6 +9,35 @@
 #include "tools/ctl/etcd/kv_form.h"
 #include "tools/ctl/etcd/requests.h"
 
+static const struct flag consistency_flag =
+    FLAG("consistency", FLAG_TEXT, "l", "l: linearizable, s: serializable");
+static const struct flag order_flag = FLAG("order", FLAG_TEXT, "", "ASCEND or DESCEND");
+static const struct flag sort_by_flag =
+    FLAG("sort-by", FLAG_TEXT, "", "CREATE, KEY, MODIFY, VALUE or VERSION");
+static const struct flag limit_flag = FLAG("limit", FLAG_INT, "0", "at most so many keys; 0: all");
+static const struct flag prefix_flag =
+    FLAG("prefix", FLAG_BOOL, "false", "all keys that begin with KEY");
+static const struct flag from_key_flag =
+    FLAG("from-key", FLAG_BOOL, "false", "all keys from KEY on, in byte order");
+static const struct flag rev_flag =
+    FLAG("rev", FLAG_INT, "0", "as of this revision; 0: the newest");
+static const struct flag keys_only_flag =
+    FLAG("keys-only", FLAG_BOOL, "false", "keys without their values");
+static const struct flag count_only_flag =
+    FLAG("count-only", FLAG_BOOL, "false", "how many keys (with -w fields)");
+static const struct flag print_value_only_flag =
+    FLAG("print-value-only", FLAG_BOOL, "false", "values alone (with -w simple)");
+static const struct flag min_create_rev_flag =
+    FLAG("min-create-rev", FLAG_INT, "0", "keys created at this revision or later");
+static const struct flag max_create_rev_flag =
+    FLAG("max-create-rev", FLAG_INT, "0", "keys created at this revision or before");
+static const struct flag min_mod_rev_flag =
+    FLAG("min-mod-rev", FLAG_INT, "0", "keys modified at this revision or later");
+static const struct flag max_mod_rev_flag =
+    FLAG("max-mod-rev", FLAG_INT, "0", "keys modified at this revision or before");
+static const struct flag stream_flag =
+    FLAG("stream", FLAG_BOOL, "false", "in chunks, however large the range is");
+
 struct choice {
     const char *name;
     int value;
@@ -29,10 +58,9 @@ static const struct choice targets[] = {
     { "", ETCDSERVERPB__RANGE_REQUEST__SORT_TARGET__KEY },
 };
 
-static bool choice_find(const struct choice *choices, size_t count, const struct ctl_value *value,
+static bool choice_find(const struct choice *choices, size_t count, const char *text,
                         const char *what, int *ret_value, struct ctl_error *ret_error)
 {
-    const char *text = (const char *)value->text.data;
     for (size_t i = 0; i < count; i++) {
         if (strcasecmp(text, choices[i].name) == 0) {
             *ret_value = choices[i].value;
@@ -42,15 +70,15 @@ static bool choice_find(const struct choice *choices, size_t count, const struct
     return ctl_fail(ret_error, CTL_EXIT_BAD_FEATURE, "bad sort %s %s", what, text);
 }
 
-static bool sort_parse(const struct ctl_value *values, Etcdserverpb__RangeRequest *request,
+static bool sort_parse(const struct ctl_args *args, Etcdserverpb__RangeRequest *request,
                        struct ctl_error *ret_error)
 {
     int order = 0;
     int target = 0;
-    if (!choice_find(orders, sizeof orders / sizeof orders[0], &values[CTL_FLAG_GET_ORDER], "order",
-                     &order, ret_error) ||
-        !choice_find(targets, sizeof targets / sizeof targets[0], &values[CTL_FLAG_GET_SORT_BY],
-                     "target", &target, ret_error))
+    if (!choice_find(orders, sizeof orders / sizeof orders[0], ctl_flag_text(args, &order_flag),
+                     "order", &order, ret_error) ||
+        !choice_find(targets, sizeof targets / sizeof targets[0],
+                     ctl_flag_text(args, &sort_by_flag), "target", &target, ret_error))
         return false;
     /* The server returns keys in ascending order anyway. If it were asked for that order, it would
      * sort all of them. */
@@ -62,18 +90,18 @@ static bool sort_parse(const struct ctl_value *values, Etcdserverpb__RangeReques
     return true;
 }
 
-static int64_t positive(const struct ctl_value *value)
+static int64_t positive(int64_t number)
 {
-    return value->number > 0 ? value->number : 0;
+    return number > 0 ? number : 0;
 }
 
-static bool revisions_parse(const struct ctl_value *values, Etcdserverpb__RangeRequest *request,
+static bool revisions_parse(const struct ctl_args *args, Etcdserverpb__RangeRequest *request,
                             struct ctl_error *ret_error)
 {
-    request->min_create_revision = positive(&values[CTL_FLAG_GET_MIN_CREATE]);
-    request->max_create_revision = positive(&values[CTL_FLAG_GET_MAX_CREATE]);
-    request->min_mod_revision = positive(&values[CTL_FLAG_GET_MIN_MOD]);
-    request->max_mod_revision = positive(&values[CTL_FLAG_GET_MAX_MOD]);
+    request->min_create_revision = positive(ctl_flag_int(args, &min_create_rev_flag));
+    request->max_create_revision = positive(ctl_flag_int(args, &max_create_rev_flag));
+    request->min_mod_revision = positive(ctl_flag_int(args, &min_mod_rev_flag));
+    request->max_mod_revision = positive(ctl_flag_int(args, &max_mod_rev_flag));
     if (request->max_create_revision > 0 &&
         request->min_create_revision > request->max_create_revision)
         return ctl_fail(ret_error, CTL_EXIT_BAD_FEATURE,
@@ -89,7 +117,6 @@ static bool revisions_parse(const struct ctl_value *values, Etcdserverpb__RangeR
 bool ctl_get_parse(const struct ctl_args *args, struct ctl_get_request *ret_get,
                    struct ctl_error *ret_error)
 {
-    const struct ctl_value *values = args->values;
     Etcdserverpb__RangeRequest request = ETCDSERVERPB__RANGE_REQUEST__INIT;
     uint8_t *owned = NULL;
     bool serializable = false;
@@ -97,21 +124,21 @@ bool ctl_get_parse(const struct ctl_args *args, struct ctl_get_request *ret_get,
         return ctl_fail(
             ret_error, CTL_EXIT_BAD_ARGS,
             "get command needs one argument as key and an optional argument as range_end");
-    request.keys_only = values[CTL_FLAG_GET_KEYS_ONLY].is_true;
-    request.count_only = values[CTL_FLAG_GET_COUNT_ONLY].is_true;
+    request.keys_only = ctl_flag_bool(args, &keys_only_flag);
+    request.count_only = ctl_flag_bool(args, &count_only_flag);
     if (request.keys_only && request.count_only)
         return ctl_fail(
             ret_error, CTL_EXIT_BAD_ARGS,
             "`--keys-only` and `--count-only` cannot be set at the same time, choose one");
-    if (!ctl_consistency_parse(values[CTL_FLAG_GET_CONSISTENCY].text, &serializable, ret_error) ||
-        !sort_parse(values, &request, ret_error) || !revisions_parse(values, &request, ret_error) ||
-        !ctl_range_parse(args, values[CTL_FLAG_GET_PREFIX].is_true,
-                         values[CTL_FLAG_GET_FROM_KEY].is_true, &request.key, &request.range_end,
+    if (!ctl_consistency_parse(ctl_flag_slice(args, &consistency_flag), &serializable, ret_error) ||
+        !sort_parse(args, &request, ret_error) || !revisions_parse(args, &request, ret_error) ||
+        !ctl_range_parse(args, ctl_flag_bool(args, &prefix_flag),
+                         ctl_flag_bool(args, &from_key_flag), &request.key, &request.range_end,
                          &owned, ret_error))
         return false;
     request.serializable = serializable;
-    request.limit = values[CTL_FLAG_GET_LIMIT].number;
-    request.revision = positive(&values[CTL_FLAG_GET_REV]);
+    request.limit = ctl_flag_int(args, &limit_flag);
+    request.revision = positive(ctl_flag_int(args, &rev_flag));
     ret_get->request = request;
     ret_get->range_end = owned;
     return true;
@@ -119,13 +146,13 @@ bool ctl_get_parse(const struct ctl_args *args, struct ctl_get_request *ret_get,
 
 static bool formats_fit(const struct ctl *ctl, struct ctl_error *ret_error)
 {
-    const struct ctl_value *values = ctl->args.values;
+    const struct ctl_args *args = &ctl->args;
     if (!ctl_form_check(ctl, &ctl_form_get, ret_error))
         return false;
-    if (values[CTL_FLAG_GET_COUNT_ONLY].is_true && ctl->format != CTL_FIELDS)
+    if (ctl_flag_bool(args, &count_only_flag) && ctl->format != CTL_FIELDS)
         return ctl_fail(ret_error, CTL_EXIT_BAD_ARGS,
                         "--count-only is only for `--write-out=fields`");
-    if (values[CTL_FLAG_GET_VALUE_ONLY].is_true && ctl->format != CTL_SIMPLE)
+    if (ctl_flag_bool(args, &print_value_only_flag) && ctl->format != CTL_SIMPLE)
         return ctl_fail(ret_error, CTL_EXIT_BAD_ARGS,
                         "print-value-only is only for `--write-out=simple`");
     return true;
@@ -153,7 +180,7 @@ static bool stream_call(const struct ctl *ctl, const Etcdserverpb__RangeRequest 
     struct client_error why = { 0 };
     ProtobufCMessage *chunk = NULL;
     struct buffer bytes = buffer_growable(BUFFER_UNCAPPED); /* all that the user asked for */
-    uint64_t deadline_ms = client_now_ms() + ctl->args.values[CTL_FLAG_COMMAND_TIMEOUT].ms;
+    uint64_t deadline_ms = client_now_ms() + ctl_flag_ms(&ctl->args, &ctl_command_timeout_flag);
     if (!ctl_client_open(ctl, ctl->args.endpoints, ctl->args.endpoint_count, &client, ret_error))
         return false;
     bool ok = client_stream_open(client, &client_kv_range_stream, &stream, &why);
@@ -181,21 +208,36 @@ static bool stream_call(const struct ctl *ctl, const Etcdserverpb__RangeRequest 
     return ok;
 }
 
-enum ctl_exit ctl_get_run(struct ctl *ctl)
+static enum ctl_exit get_run(struct ctl *ctl)
 {
     struct ctl_error error;
     struct ctl_get_request get = { 0 };
     ProtobufCMessage *response = NULL;
     bool ok = ctl_get_parse(&ctl->args, &get, &error) && formats_fit(ctl, &error);
-    if (ok && ctl->args.values[CTL_FLAG_GET_STREAM].is_true)
+    if (ok && ctl_flag_bool(&ctl->args, &stream_flag))
         ok = stream_call(ctl, &get.request, &response, &error);
     else if (ok)
         ok = ctl_call(ctl, &client_kv_range, &get.request.base, &response, &error);
     free(get.range_end);
     if (!ok)
         return ctl_report(ctl, &error);
-    ctl->values_only = ctl->args.values[CTL_FLAG_GET_VALUE_ONLY].is_true;
+    ctl->values_only = ctl_flag_bool(&ctl->args, &print_value_only_flag);
     ctl_show(ctl, &ctl_form_get, response);
     protobuf_c_message_free_unpacked(response, NULL);
     return CTL_EXIT_SUCCESS;
 }
+
+const struct ctl_command ctl_get_command = {
+    .name = "get",
+    .arguments = "<key> [range_end]",
+    .summary = "Gets the key or a range of keys",
+    .details = "A range is from <key> up to, but without, [range_end]. Keys and values are\n"
+               "printed one a line:\n"
+               "    holdfastctl get --prefix users/ --limit 10",
+    .run = get_run,
+    .flags =
+        CTL_COMMAND_FLAGS(&prefix_flag, &from_key_flag, &limit_flag, &order_flag, &sort_by_flag,
+                          &rev_flag, &keys_only_flag, &count_only_flag, &print_value_only_flag,
+                          &consistency_flag, &min_create_rev_flag, &max_create_rev_flag,
+                          &min_mod_rev_flag, &max_mod_rev_flag, &stream_flag),
+};

@@ -1,11 +1,16 @@
 #include <inttypes.h>
 
+#include "base/number.h"
 #include "tools/ctl/cli/call.h"
 #include "tools/ctl/cli/keep.h"
 #include "tools/ctl/cli/text.h"
 #include "tools/ctl/commands.h"
 
 #include "lease.pb-c.h"
+
+static const struct flag keys_flag =
+    FLAG("keys", FLAG_BOOL, "false", "print the keys attached to the lease");
+static const struct flag once_flag = FLAG("once", FLAG_BOOL, "false", "renew once, and end");
 
 /* Go's client puts the header's fields next to the others, and so does the JSON of these answers.
  * The protobuf format prints only the header. */
@@ -31,7 +36,7 @@ static bool grant_fill(const struct ctl *ctl, void *request, struct ctl_error *r
 {
     Etcdserverpb__LeaseGrantRequest *r = request;
     const char *why = NULL;
-    return text_parse_int(ctl_argument(ctl, 0), 10, &r->ttl, &why) ||
+    return number_parse_int(ctl_argument(ctl, 0), 10, &r->ttl, &why) ||
            ctl_fail(ret_error, CTL_EXIT_BAD_ARGS, "bad TTL (strconv.ParseInt: parsing \"%s\": %s)",
                     ctl_argument(ctl, 0), why);
 }
@@ -115,7 +120,7 @@ static const struct ctl_call revoke = {
 static bool ttl_fill(const struct ctl *ctl, void *request, struct ctl_error *ret_error)
 {
     Etcdserverpb__LeaseTimeToLiveRequest *r = request;
-    r->keys = ctl->args.values[CTL_FLAG_LEASE_KEYS].is_true;
+    r->keys = ctl_flag_bool(&ctl->args, &keys_flag);
     return ctl_lease_parse(ctl_argument(ctl, 0), &r->id, ret_error);
 }
 
@@ -129,7 +134,7 @@ static void ttl_simple(const struct ctl *ctl, const void *answer)
     fprintf(ctl->out,
             "lease %016" PRIx64 " granted with TTL(%" PRId64 "s), remaining(%" PRId64 "s)", r->id,
             r->grantedttl, r->ttl);
-    if (ctl->args.values[CTL_FLAG_LEASE_KEYS].is_true) {
+    if (ctl_flag_bool(&ctl->args, &keys_flag)) {
         fputs(", attached keys([", ctl->out);
         for (size_t i = 0; i < r->n_keys; i++) {
             fputs(i == 0 ? "" : " ", ctl->out);
@@ -260,7 +265,7 @@ static bool on_renewed(void *owner, const Etcdserverpb__LeaseKeepAliveResponse *
     const struct ctl *ctl = owner;
     ctl_show(ctl, &keep_form, response);
     fflush(ctl->out);
-    return !ctl->args.values[CTL_FLAG_LEASE_ONCE].is_true;
+    return !ctl_flag_bool(&ctl->args, &once_flag);
 }
 
 static enum ctl_exit keep_alive_run(struct ctl *ctl)
@@ -275,8 +280,7 @@ static enum ctl_exit keep_alive_run(struct ctl *ctl)
     if (!ok)
         return ctl_report(ctl, &error);
     enum ctl_keep_end end = ctl_lease_keep(ctl, id, -1, on_renewed, ctl, &error);
-    if (end == CTL_KEEP_FAILED ||
-        (end == CTL_KEEP_LOST && ctl->args.values[CTL_FLAG_LEASE_ONCE].is_true)) {
+    if (end == CTL_KEEP_FAILED || (end == CTL_KEEP_LOST && ctl_flag_bool(&ctl->args, &once_flag))) {
         error.code = CTL_EXIT_BAD_CONNECTION;
         return ctl_report(ctl, &error);
     }
@@ -285,42 +289,43 @@ static enum ctl_exit keep_alive_run(struct ctl *ctl)
     return CTL_EXIT_SUCCESS;
 }
 
-const struct ctl_command ctl_lease_commands[] = {
-    {
-        .name = "lease grant",
-        .arguments = "<ttl>",
-        .summary = "Creates a lease with a time to live in seconds",
-        .run = ctl_call_run,
-        .call = &grant,
-    },
-    {
-        .name = "lease revoke",
-        .arguments = "<leaseID>",
-        .summary = "Revokes a lease, and deletes the keys attached to it",
-        .run = ctl_call_run,
-        .call = &revoke,
-    },
-    {
-        .name = "lease timetolive",
-        .arguments = "<leaseID>",
-        .summary = "Prints the remaining time of a lease",
-        .run = ctl_call_run,
-        .flags = CTL_COMMAND_FLAGS(CTL_FLAG_LEASE_KEYS),
-        .call = &time_to_live,
-    },
-    {
-        .name = "lease list",
-        .arguments = "",
-        .summary = "Lists all leases",
-        .run = ctl_call_run,
-        .call = &list,
-    },
-    {
-        .name = "lease keep-alive",
-        .arguments = "<leaseID>",
-        .summary = "Renews a lease as long as this program runs",
-        .run = keep_alive_run,
-        .flags = CTL_COMMAND_FLAGS(CTL_FLAG_LEASE_ONCE),
-    },
-    { 0 },
+const struct ctl_command ctl_lease_grant_command = {
+    .name = "lease grant",
+    .arguments = "<ttl>",
+    .summary = "Creates a lease with a time to live in seconds",
+    .run = ctl_call_run,
+    .call = &grant,
+};
+
+const struct ctl_command ctl_lease_revoke_command = {
+    .name = "lease revoke",
+    .arguments = "<leaseID>",
+    .summary = "Revokes a lease, and deletes the keys attached to it",
+    .run = ctl_call_run,
+    .call = &revoke,
+};
+
+const struct ctl_command ctl_lease_timetolive_command = {
+    .name = "lease timetolive",
+    .arguments = "<leaseID>",
+    .summary = "Prints the remaining time of a lease",
+    .run = ctl_call_run,
+    .flags = CTL_COMMAND_FLAGS(&keys_flag),
+    .call = &time_to_live,
+};
+
+const struct ctl_command ctl_lease_list_command = {
+    .name = "lease list",
+    .arguments = "",
+    .summary = "Lists all leases",
+    .run = ctl_call_run,
+    .call = &list,
+};
+
+const struct ctl_command ctl_lease_keep_alive_command = {
+    .name = "lease keep-alive",
+    .arguments = "<leaseID>",
+    .summary = "Renews a lease as long as this program runs",
+    .run = keep_alive_run,
+    .flags = CTL_COMMAND_FLAGS(&once_flag),
 };

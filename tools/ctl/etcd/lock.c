@@ -14,6 +14,11 @@
 #include "election.pb-c.h"
 #include "lock.pb-c.h"
 
+static const struct flag ttl_flag =
+    FLAG("ttl", FLAG_INT, "10", "seconds until a crashed client loses it");
+static const struct flag listen_flag =
+    FLAG("listen", FLAG_BOOL, "false", "print the leader, do not be a candidate", .letter = 'l');
+
 enum { ELECTION_TTL_S = 60 };
 
 /* Prints the key that represents the lock or the leadership, in the format of `get`. */
@@ -89,7 +94,7 @@ static enum ctl_exit lock_run(struct ctl *ctl)
               ctl_fail(&error, CTL_EXIT_BAD_ARGS,
                        "lock takes a lock name argument and an optional command to execute");
     ok = ok && ctl_form_check(ctl, &ctl_form_get, &error) &&
-         ctl_session_open(ctl, ctl->args.values[CTL_FLAG_LOCK_TTL].number, &session, &error);
+         ctl_session_open(ctl, ctl_flag_int(&ctl->args, &ttl_flag), &session, &error);
     if (ok) {
         request.name = ctl_pb_of_slice(ctl->args.arguments[0]);
         request.lease = ctl_session_lease(session);
@@ -183,7 +188,7 @@ static enum ctl_exit elect_run(struct ctl *ctl)
 {
     struct ctl_error error;
     size_t count = ctl->args.argument_count;
-    bool listens = ctl->args.values[CTL_FLAG_ELECT_LISTEN].is_true;
+    bool listens = ctl_flag_bool(&ctl->args, &listen_flag);
     const char *misuse = NULL;
     if (count != 1 && count != 2)
         misuse = "elect takes one election name argument and an optional proposal argument";
@@ -197,25 +202,23 @@ static enum ctl_exit elect_run(struct ctl *ctl)
     return ok ? CTL_EXIT_SUCCESS : ctl_report(ctl, &error);
 }
 
-const struct ctl_command ctl_lock_commands[] = {
-    {
-        .name = "lock",
-        .arguments = "<name> [program argument...]",
-        .summary = "Acquires a named lock, and holds it until a program or holdfastctl itself ends",
-        .details =
-            "The program finds the lock's key in ETCD_LOCK_KEY and its revision in ETCD_LOCK_REV.\n"
-            "Its own flags go after '--':\n"
-            "    holdfastctl lock nightly -- sh -c 'make backup'",
-        .run = lock_run,
-        .flags = CTL_COMMAND_FLAGS(CTL_FLAG_LOCK_TTL),
-    },
-    {
-        .name = "elect",
-        .arguments = "<election> [proposal]",
-        .summary = "Stands for election until it wins, then leads until it ends",
-        .details = "With --listen it prints who leads, and each new leader.",
-        .run = elect_run,
-        .flags = CTL_COMMAND_FLAGS(CTL_FLAG_ELECT_LISTEN),
-    },
-    { 0 },
+const struct ctl_command ctl_lock_command = {
+    .name = "lock",
+    .arguments = "<name> [program argument...]",
+    .summary = "Acquires a named lock, and holds it until a program or holdfastctl itself ends",
+    .details =
+        "The program finds the lock's key in ETCD_LOCK_KEY and its revision in ETCD_LOCK_REV.\n"
+        "Its own flags go after '--':\n"
+        "    holdfastctl lock nightly -- sh -c 'make backup'",
+    .run = lock_run,
+    .flags = CTL_COMMAND_FLAGS(&ttl_flag),
+};
+
+const struct ctl_command ctl_elect_command = {
+    .name = "elect",
+    .arguments = "<election> [proposal]",
+    .summary = "Stands for election until it wins, then leads until it ends",
+    .details = "With --listen it prints who leads, and each new leader.",
+    .run = elect_run,
+    .flags = CTL_COMMAND_FLAGS(&listen_flag),
 };

@@ -1,9 +1,10 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "base/duration.h"
 #include "tools/ctl/cli/call.h"
-#include "tools/ctl/cli/text.h"
 #include "tools/ctl/commands.h"
+#include "tools/ctl/etcd/offline.h"
 
 #include "maintenance.pb-c.h"
 
@@ -95,7 +96,7 @@ static bool defrag_one(struct ctl *ctl, struct slice endpoint)
     struct ctl_error error;
     struct client_error why;
     ProtobufCMessage *response = NULL;
-    char took[TEXT_DURATION_BYTES_MAX];
+    char took[DURATION_TEXT_BYTES];
     Etcdserverpb__DefragmentRequest request = ETCDSERVERPB__DEFRAGMENT_REQUEST__INIT;
     uint64_t began_ms = client_now_ms();
     bool ok = ctl_client_open(ctl, &endpoint, 1, &client, &error);
@@ -104,14 +105,14 @@ static bool defrag_one(struct ctl *ctl, struct slice endpoint)
         ctl_error_of_call(&why, &error);
         ok = false;
     }
-    text_format_duration(took, (client_now_ms() - began_ms) * 1000000);
+    duration_format(took, (client_now_ms() - began_ms) * 1000000);
     if (ok) {
         protobuf_c_message_free_unpacked(response, NULL);
         fprintf(ctl->out, "Finished defragmenting etcd member[%.*s]. took %s\n", (int)endpoint.size,
                 (const char *)endpoint.data, took);
     } else {
         fprintf(ctl->errors, "Failed to defragment etcd member[%.*s]. took %s. (%s)\n",
-                (int)endpoint.size, (const char *)endpoint.data, took, error.text);
+                (int)endpoint.size, (const char *)endpoint.data, took, error.cause.message);
     }
     client_close(client);
     return ok;
@@ -125,7 +126,7 @@ static enum ctl_exit defrag_run(struct ctl *ctl)
     size_t count = 0;
     ProtobufCMessage *members = NULL;
     enum ctl_exit code = CTL_EXIT_SUCCESS;
-    if (ctl->args.values[CTL_FLAG_OFFLINE_DATA_DIR].given)
+    if (ctl_flag_is_given(&ctl->args, &ctl_offline_data_dir_flag))
         return ctl_offline_run(ctl);
     if (!ctl_endpoints_choose(ctl, endpoints, &count, &members, &error))
         code = ctl_report(ctl, &error);
@@ -210,47 +211,49 @@ static const struct ctl_call downgrade_cancel = {
     .fill = cancel_fill,
 };
 
-const struct ctl_command ctl_maintenance_commands[] = {
-    {
-        .name = "alarm list",
-        .arguments = "",
-        .summary = "Lists all alarms",
-        .run = ctl_call_run,
-        .call = &alarm_list,
-    },
-    {
-        .name = "alarm disarm",
-        .arguments = "",
-        .summary = "Ends all alarms",
-        .run = alarm_disarm_run,
-    },
-    {
-        .name = "defrag",
-        .arguments = "",
-        .summary = "Returns unused space in the stores of --endpoints to the disk",
-        .run = defrag_run,
-        .flags = CTL_COMMAND_FLAGS(CTL_FLAG_ENDPOINT_CLUSTER, CTL_FLAG_OFFLINE_DATA_DIR),
-    },
-    {
-        .name = "downgrade validate",
-        .arguments = "<version>",
-        .summary = "Checks whether the cluster can be downgraded to this version",
-        .run = ctl_call_run,
-        .call = &downgrade_validate,
-    },
-    {
-        .name = "downgrade enable",
-        .arguments = "<version>",
-        .summary = "Starts a downgrade to this version",
-        .run = ctl_call_run,
-        .call = &downgrade_enable,
-    },
-    {
-        .name = "downgrade cancel",
-        .arguments = "",
-        .summary = "Cancels a downgrade",
-        .run = ctl_call_run,
-        .call = &downgrade_cancel,
-    },
-    { 0 },
+const struct ctl_command ctl_alarm_list_command = {
+    .name = "alarm list",
+    .arguments = "",
+    .summary = "Lists all alarms",
+    .run = ctl_call_run,
+    .call = &alarm_list,
+};
+
+const struct ctl_command ctl_alarm_disarm_command = {
+    .name = "alarm disarm",
+    .arguments = "",
+    .summary = "Ends all alarms",
+    .run = alarm_disarm_run,
+};
+
+const struct ctl_command ctl_defrag_command = {
+    .name = "defrag",
+    .arguments = "",
+    .summary = "Returns unused space in the stores of --endpoints to the disk",
+    .run = defrag_run,
+    .flags = CTL_COMMAND_FLAGS(&ctl_cluster_flag, &ctl_offline_data_dir_flag),
+};
+
+const struct ctl_command ctl_downgrade_validate_command = {
+    .name = "downgrade validate",
+    .arguments = "<version>",
+    .summary = "Checks whether the cluster can be downgraded to this version",
+    .run = ctl_call_run,
+    .call = &downgrade_validate,
+};
+
+const struct ctl_command ctl_downgrade_enable_command = {
+    .name = "downgrade enable",
+    .arguments = "<version>",
+    .summary = "Starts a downgrade to this version",
+    .run = ctl_call_run,
+    .call = &downgrade_enable,
+};
+
+const struct ctl_command ctl_downgrade_cancel_command = {
+    .name = "downgrade cancel",
+    .arguments = "",
+    .summary = "Cancels a downgrade",
+    .run = ctl_call_run,
+    .call = &downgrade_cancel,
 };

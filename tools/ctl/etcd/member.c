@@ -12,8 +12,17 @@
 
 #include "cluster.pb-c.h"
 
+static const struct flag consistency_flag =
+    FLAG("consistency", FLAG_TEXT, "l", "l: linearizable, s: serializable");
+static const struct flag peer_urls_flag =
+    FLAG("peer-urls", FLAG_TEXT, "", "where members reach it, separated by commas");
+static const struct flag learner_flag =
+    FLAG("learner", FLAG_BOOL, "false", "add it as a learner, without a vote");
+static const struct flag auto_promote_flag =
+    FLAG("auto-promote", FLAG_BOOL, "false", "with --learner: promote it when caught up");
+
 /* The most URLs that --peer-urls can list. */
-enum { PEER_URL_COUNT_MAX = 64 };
+enum { PEER_URL_COUNT_MAX = 64, PEER_URLS_BYTES_MAX = 2048 };
 
 /* ---- list ---- */
 
@@ -74,7 +83,7 @@ static bool list_fill(const struct ctl *ctl, void *request, struct ctl_error *re
 {
     Etcdserverpb__MemberListRequest *r = request;
     bool serializable = false;
-    struct slice consistency = ctl->args.values[CTL_FLAG_MEMBER_CONSISTENCY].text;
+    struct slice consistency = ctl_flag_slice(&ctl->args, &consistency_flag);
     if (!ctl_consistency_parse(consistency, &serializable, ret_error))
         return false;
     r->linearizable = !serializable;
@@ -95,9 +104,9 @@ static const struct ctl_call list = {
 static bool peer_urls_parse(const struct ctl *ctl, char ***ret_urls, size_t *ret_count,
                             struct ctl_error *ret_error)
 {
-    static char text[CTL_ERROR_BYTES_MAX];
+    static char text[PEER_URLS_BYTES_MAX];
     static char *urls[PEER_URL_COUNT_MAX];
-    struct slice given = ctl->args.values[CTL_FLAG_MEMBER_PEER_URLS].text;
+    struct slice given = ctl_flag_slice(&ctl->args, &peer_urls_flag);
     if (given.size == 0)
         return ctl_fail(ret_error, CTL_EXIT_BAD_ARGS, "member peer urls not provided");
     if (given.size >= sizeof text)
@@ -132,8 +141,8 @@ static bool add_fill(const struct ctl *ctl, void *request, struct ctl_error *ret
         return ctl_fail(ret_error, CTL_EXIT_BAD_ARGS, "too many arguments%s", hints);
     /* With auto-promotion, the new member gets its vote only once it has caught up: it is added as
      * a learner and promoted later. */
-    r->islearner = ctl->args.values[CTL_FLAG_MEMBER_LEARNER].is_true &&
-                   !ctl->args.values[CTL_FLAG_MEMBER_AUTO_PROMOTE].is_true;
+    r->islearner =
+        ctl_flag_bool(&ctl->args, &learner_flag) && !ctl_flag_bool(&ctl->args, &auto_promote_flag);
     return peer_urls_parse(ctl, &r->peerurls, &r->n_peerurls, ret_error);
 }
 
@@ -158,7 +167,7 @@ static void add_simple(const struct ctl *ctl, const void *answer)
         }
     }
     fputs("\"\nETCD_INITIAL_ADVERTISE_PEER_URLS=", ctl->out);
-    text_print_quoted(ctl->out, ctl->args.values[CTL_FLAG_MEMBER_PEER_URLS].text);
+    text_print_quoted(ctl->out, ctl_flag_slice(&ctl->args, &peer_urls_flag));
     fputs("\nETCD_INITIAL_CLUSTER_STATE=\"existing\"\n", ctl->out);
 }
 
@@ -291,48 +300,47 @@ static const struct ctl_call promote = {
     .explain = ctl_explain_member,
 };
 
-const struct ctl_command ctl_member_commands[] = {
-    {
-        .name = "member list",
-        .arguments = "",
-        .summary = "Lists all members in the cluster",
-        .details =
-            "The columns are ID, status, name, peer addresses, client addresses, is learner.",
-        .run = ctl_call_run,
-        .flags = CTL_COMMAND_FLAGS(CTL_FLAG_MEMBER_CONSISTENCY),
-        .call = &list,
-    },
-    {
-        .name = "member add",
-        .arguments = "<name>",
-        .summary = "Adds a member to the cluster; start the member afterwards",
-        .details = "Prints the settings that the new member is to be started with.",
-        .run = ctl_call_run,
-        .flags = CTL_COMMAND_FLAGS(CTL_FLAG_MEMBER_PEER_URLS, CTL_FLAG_MEMBER_LEARNER,
-                                   CTL_FLAG_MEMBER_AUTO_PROMOTE),
-        .call = &add,
-    },
-    {
-        .name = "member remove",
-        .arguments = "<memberID or name>",
-        .summary = "Removes a member from the cluster",
-        .run = ctl_call_run,
-        .call = &removal,
-    },
-    {
-        .name = "member update",
-        .arguments = "<memberID or name>",
-        .summary = "Changes the peer URLs of a member",
-        .run = ctl_call_run,
-        .flags = CTL_COMMAND_FLAGS(CTL_FLAG_MEMBER_PEER_URLS),
-        .call = &update,
-    },
-    {
-        .name = "member promote",
-        .arguments = "<memberID or name>",
-        .summary = "Promotes a learner to a voter",
-        .run = ctl_call_run,
-        .call = &promote,
-    },
-    { 0 },
+const struct ctl_command ctl_member_list_command = {
+    .name = "member list",
+    .arguments = "",
+    .summary = "Lists all members in the cluster",
+    .details = "The columns are ID, status, name, peer addresses, client addresses, is learner.",
+    .run = ctl_call_run,
+    .flags = CTL_COMMAND_FLAGS(&consistency_flag),
+    .call = &list,
+};
+
+const struct ctl_command ctl_member_add_command = {
+    .name = "member add",
+    .arguments = "<name>",
+    .summary = "Adds a member to the cluster; start the member afterwards",
+    .details = "Prints the settings that the new member is to be started with.",
+    .run = ctl_call_run,
+    .flags = CTL_COMMAND_FLAGS(&peer_urls_flag, &learner_flag, &auto_promote_flag),
+    .call = &add,
+};
+
+const struct ctl_command ctl_member_remove_command = {
+    .name = "member remove",
+    .arguments = "<memberID or name>",
+    .summary = "Removes a member from the cluster",
+    .run = ctl_call_run,
+    .call = &removal,
+};
+
+const struct ctl_command ctl_member_update_command = {
+    .name = "member update",
+    .arguments = "<memberID or name>",
+    .summary = "Changes the peer URLs of a member",
+    .run = ctl_call_run,
+    .flags = CTL_COMMAND_FLAGS(&peer_urls_flag),
+    .call = &update,
+};
+
+const struct ctl_command ctl_member_promote_command = {
+    .name = "member promote",
+    .arguments = "<memberID or name>",
+    .summary = "Promotes a learner to a voter",
+    .run = ctl_call_run,
+    .call = &promote,
 };

@@ -11,6 +11,30 @@
 #include "tools/ctl/commands.h"
 #include "tools/ctl/etcd/requests.h"
 
+static const struct flag prefix_flag =
+    FLAG("prefix", FLAG_TEXT, "", "mirror the keys that begin with it");
+static const struct flag rev_flag =
+    FLAG("rev", FLAG_INT, "0", "changes from this revision on; 0: copy all keys first");
+static const struct flag dest_prefix_flag =
+    FLAG("dest-prefix", FLAG_TEXT, "", "prefix that replaces --prefix there");
+static const struct flag no_dest_prefix_flag =
+    FLAG("no-dest-prefix", FLAG_BOOL, "false", "keys there without --prefix");
+static const struct flag max_txn_ops_flag =
+    FLAG("max-txn-ops", FLAG_INT, "128", "changes in one transaction there");
+static const struct flag dest_user_flag =
+    FLAG("dest-user", FLAG_TEXT, "", "name[:password] to call the destination as",
+         .tag = CTL_TAG_CREDENTIALS);
+static const struct flag dest_password_flag =
+    FLAG("dest-password", FLAG_TEXT, "", "of --dest-user", .tag = CTL_TAG_PASSWORD);
+static const struct flag dest_cacert_flag =
+    FLAG("dest-cacert", FLAG_TEXT, "", "as --cacert, of the destination");
+static const struct flag dest_cert_flag =
+    FLAG("dest-cert", FLAG_TEXT, "", "as --cert, of the destination");
+static const struct flag dest_key_flag =
+    FLAG("dest-key", FLAG_TEXT, "", "as --key, of the destination");
+static const struct flag dest_insecure_transport_flag =
+    FLAG("dest-insecure-transport", FLAG_BOOL, "true", "as --insecure-transport");
+
 enum {
     PAGE_KEYS = 1000,
     REPORT_MS = 30000,
@@ -221,11 +245,11 @@ static bool mirror_open(struct mirror *m, struct ctl_error *ret_error)
 {
     static const uint8_t lowest[1] = { 0 };
     struct ctl *ctl = m->ctl;
-    const struct ctl_value *values = ctl->args.values;
-    int64_t op_max = values[CTL_FLAG_MIRROR_MAX_OPS].number;
-    m->prefix = values[CTL_FLAG_MIRROR_PREFIX].text;
-    m->to_prefix = values[CTL_FLAG_MIRROR_DEST_PREFIX].text;
-    bool is_bare = values[CTL_FLAG_MIRROR_NO_DEST_PREFIX].is_true;
+    const struct ctl_args *args = &ctl->args;
+    int64_t op_max = ctl_flag_int(args, &max_txn_ops_flag);
+    m->prefix = ctl_flag_slice(args, &prefix_flag);
+    m->to_prefix = ctl_flag_slice(args, &dest_prefix_flag);
+    bool is_bare = ctl_flag_bool(args, &no_dest_prefix_flag);
     if (ctl->args.argument_count != 1)
         return ctl_fail(ret_error, CTL_EXIT_BAD_ARGS, "make-mirror takes one destination argument");
     if (is_bare && m->to_prefix.size > 0)
@@ -246,26 +270,21 @@ static bool mirror_open(struct mirror *m, struct ctl_error *ret_error)
     if (!ctl_client_open(ctl, ctl->args.endpoints, ctl->args.endpoint_count, &m->from, ret_error))
         return false;
     m->there = *ctl;
-    static const struct {
-        enum ctl_flag_id here;
-        enum ctl_flag_id there;
-    } own[] = { { CTL_FLAG_USER, CTL_FLAG_MIRROR_USER },
-                { CTL_FLAG_PASSWORD, CTL_FLAG_MIRROR_PASSWORD },
-                { CTL_FLAG_CACERT, CTL_FLAG_MIRROR_CACERT },
-                { CTL_FLAG_CERT, CTL_FLAG_MIRROR_CERT },
-                { CTL_FLAG_KEY, CTL_FLAG_MIRROR_KEY },
-                { CTL_FLAG_INSECURE_TRANSPORT, CTL_FLAG_MIRROR_INSECURE } };
-    for (size_t i = 0; i < sizeof own / sizeof own[0]; i++)
-        m->there.args.values[own[i].here] = values[own[i].there];
+    ctl_flag_copy(&m->there.args, &ctl_user_flag, &dest_user_flag);
+    ctl_flag_copy(&m->there.args, &ctl_password_flag, &dest_password_flag);
+    ctl_flag_copy(&m->there.args, &ctl_cacert_flag, &dest_cacert_flag);
+    ctl_flag_copy(&m->there.args, &ctl_cert_flag, &dest_cert_flag);
+    ctl_flag_copy(&m->there.args, &ctl_key_flag, &dest_key_flag);
+    ctl_flag_copy(&m->there.args, &ctl_insecure_transport_flag, &dest_insecure_transport_flag);
     return ctl_user_parse(&m->there, ret_error) &&
            ctl_client_open(&m->there, ctl->args.arguments, 1, &m->to, ret_error);
 }
 
-enum ctl_exit ctl_make_mirror_run(struct ctl *ctl)
+static enum ctl_exit make_mirror_run(struct ctl *ctl)
 {
     struct ctl_error error;
     static struct mirror m;
-    int64_t first = ctl->args.values[CTL_FLAG_MIRROR_REV].number;
+    int64_t first = ctl_flag_int(&ctl->args, &rev_flag);
     m = (struct mirror){ .ctl = ctl, .report_ms = client_now_ms() + REPORT_MS };
     arena_init(&m.arena, TRANSACTION_BYTES_MAX);
     bool ok = mirror_open(&m, &error);
@@ -278,3 +297,15 @@ enum ctl_exit ctl_make_mirror_run(struct ctl *ctl)
     free(m.end);
     return ok ? CTL_EXIT_SUCCESS : ctl_report(ctl, &error);
 }
+
+const struct ctl_command ctl_make_mirror_command = {
+    .name = "make-mirror",
+    .arguments = "<destination>",
+    .summary = "Copies all keys to another cluster, then each change as it comes",
+    .details = "Runs until it is interrupted, and regularly prints the number of copied keys.",
+    .run = make_mirror_run,
+    .flags = CTL_COMMAND_FLAGS(&prefix_flag, &rev_flag, &dest_prefix_flag, &no_dest_prefix_flag,
+                               &max_txn_ops_flag, &dest_user_flag, &dest_password_flag,
+                               &dest_insecure_transport_flag, &dest_cacert_flag, &dest_cert_flag,
+                               &dest_key_flag),
+};

@@ -1,9 +1,9 @@
-/* etcdutl's defrag and migrate of a data directory. They exist so that scripts that call them keep
- * working. They have nothing to do: the store reuses free pages, and a newer program converts a
- * directory to its own format when it opens it. */
+#include "tools/ctl/etcd/offline.h"
+
 #include <unistd.h>
 
-#include "tools/ctl/commands.h"
+const struct flag ctl_offline_data_dir_flag =
+    FLAG("data-dir", FLAG_TEXT, "", "of a member that does not run");
 
 enum { PATH_BYTES_MAX = 4096 };
 
@@ -17,7 +17,7 @@ static bool is_there(const char *data_dir, const char *name)
 enum ctl_exit ctl_offline_run(struct ctl *ctl)
 {
     struct ctl_error error;
-    const char *data_dir = (const char *)ctl->args.values[CTL_FLAG_OFFLINE_DATA_DIR].text.data;
+    const char *data_dir = ctl_flag_text(&ctl->args, &ctl_offline_data_dir_flag);
     if (data_dir[0] == '\0')
         ctl_fail(&error, CTL_EXIT_ERROR, "required flag(s) \"data-dir\" not set");
     else if (is_there(data_dir, "member/snap/db"))

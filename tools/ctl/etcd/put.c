@@ -1,29 +1,37 @@
 #include <stdlib.h>
 
 #include "base/assert.h"
-#include "tools/ctl/cli/text.h"
+#include "base/number.h"
 #include "tools/ctl/commands.h"
 #include "tools/ctl/etcd/kv_form.h"
 #include "tools/ctl/etcd/requests.h"
+
+static const struct flag lease_flag =
+    FLAG("lease", FLAG_TEXT, "0", "lease to attach to the key, in hexadecimal");
+static const struct flag prev_kv_flag =
+    FLAG("prev-kv", FLAG_BOOL, "false", "print the key as it was before");
+static const struct flag ignore_value_flag =
+    FLAG("ignore-value", FLAG_BOOL, "false", "keep the key's current value");
+static const struct flag ignore_lease_flag =
+    FLAG("ignore-lease", FLAG_BOOL, "false", "keep the key's current lease");
 
 static const char needs[] = "put command needs 1 argument and input from stdin or 2 arguments";
 
 bool ctl_put_parse(const struct ctl_args *args, struct ctl_put_request *ret_put,
                    struct ctl_error *ret_error)
 {
-    const struct ctl_value *values = args->values;
     Etcdserverpb__PutRequest request = ETCDSERVERPB__PUT_REQUEST__INIT;
     const char *why = NULL;
-    const char *lease = (const char *)values[CTL_FLAG_PUT_LEASE].text.data;
+    const char *lease = ctl_flag_text(args, &lease_flag);
     if (args->argument_count == 0)
         return ctl_fail(ret_error, CTL_EXIT_BAD_ARGS, "%s", needs);
-    request.ignore_value = values[CTL_FLAG_PUT_IGNORE_VALUE].is_true;
-    request.ignore_lease = values[CTL_FLAG_PUT_IGNORE_LEASE].is_true;
-    request.prev_kv = values[CTL_FLAG_PUT_PREV_KV].is_true;
+    request.ignore_value = ctl_flag_bool(args, &ignore_value_flag);
+    request.ignore_lease = ctl_flag_bool(args, &ignore_lease_flag);
+    request.prev_kv = ctl_flag_bool(args, &prev_kv_flag);
     if (request.ignore_value && args->argument_count > 1)
         return ctl_fail(ret_error, CTL_EXIT_BAD_ARGS,
                         "put command needs only 1 argument when 'ignore-value' is set");
-    if (!text_parse_int(lease, 16, &request.lease, &why))
+    if (!number_parse_int(lease, 16, &request.lease, &why))
         return ctl_fail(ret_error, CTL_EXIT_BAD_ARGS,
                         "bad lease ID (strconv.ParseInt: parsing \"%s\": %s), expecting ID in Hex",
                         lease, why);
@@ -35,7 +43,7 @@ bool ctl_put_parse(const struct ctl_args *args, struct ctl_put_request *ret_put,
     return true;
 }
 
-enum ctl_exit ctl_put_run(struct ctl *ctl)
+static enum ctl_exit put_run(struct ctl *ctl)
 {
     struct ctl_error error;
     struct ctl_put_request put;
@@ -57,3 +65,15 @@ enum ctl_exit ctl_put_run(struct ctl *ctl)
     protobuf_c_message_free_unpacked(response, NULL);
     return CTL_EXIT_SUCCESS;
 }
+
+const struct ctl_command ctl_put_command = {
+    .name = "put",
+    .arguments = "<key> [<value>]",
+    .summary = "Puts the given key into the store",
+    .details = "Without a value, the value is all of standard input, which may hold any bytes:\n"
+               "    cat file | holdfastctl put key\n"
+               "A value that begins with '-' goes after '--':\n"
+               "    holdfastctl put key -- -1",
+    .run = put_run,
+    .flags = CTL_COMMAND_FLAGS(&lease_flag, &prev_kv_flag, &ignore_value_flag, &ignore_lease_flag),
+};

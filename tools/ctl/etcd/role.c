@@ -8,6 +8,13 @@
 
 #include "auth.pb-c.h"
 
+enum { PREFIX_BYTES_MAX = 2048 };
+
+static const struct flag prefix_flag =
+    FLAG("prefix", FLAG_BOOL, "false", "all keys that begin with KEY");
+static const struct flag from_key_flag =
+    FLAG("from-key", FLAG_BOOL, "false", "all keys from KEY on, in byte order");
+
 static bool add_fill(const struct ctl *ctl, void *request, struct ctl_error *ret_error)
 {
     (void)ret_error;
@@ -85,7 +92,7 @@ static bool range_is_open(ProtobufCBinaryData end)
 
 static bool range_is_prefix(ProtobufCBinaryData key, ProtobufCBinaryData end)
 {
-    uint8_t expected[CTL_ERROR_BYTES_MAX];
+    uint8_t expected[PREFIX_BYTES_MAX];
     return key.len > 0 && key.len < sizeof expected &&
            slice_equal(ctl_prefix_end(slice_of_pb(key), expected), slice_of_pb(end));
 }
@@ -174,10 +181,10 @@ static const struct ctl_call get = {
 static bool range_fill(const struct ctl *ctl, size_t first, ProtobufCBinaryData *ret_key,
                        ProtobufCBinaryData *ret_end, struct ctl_error *ret_error)
 {
-    static uint8_t end[CTL_ERROR_BYTES_MAX];
+    static uint8_t end[PREFIX_BYTES_MAX];
     static const uint8_t lowest[1] = { 0 };
-    bool prefix = ctl->args.values[CTL_FLAG_ROLE_PREFIX].is_true;
-    bool from_key = ctl->args.values[CTL_FLAG_ROLE_FROM_KEY].is_true;
+    bool prefix = ctl_flag_bool(&ctl->args, &prefix_flag);
+    bool from_key = ctl_flag_bool(&ctl->args, &from_key_flag);
     struct slice key = ctl->args.arguments[first];
     if (prefix && from_key)
         return ctl_fail(ret_error, CTL_EXIT_BAD_ARGS,
@@ -269,50 +276,52 @@ static const struct ctl_call revoke = {
     .fill = revoke_fill,
 };
 
-const struct ctl_command ctl_role_commands[] = {
-    {
-        .name = "role add",
-        .arguments = "<role>",
-        .summary = "Adds a role without permissions",
-        .run = ctl_call_run,
-        .call = &add,
-    },
-    {
-        .name = "role delete",
-        .arguments = "<role>",
-        .summary = "Deletes a role, and takes it from all users",
-        .run = ctl_call_run,
-        .call = &deletion,
-    },
-    {
-        .name = "role get",
-        .arguments = "<role>",
-        .summary = "Prints the permissions of a role",
-        .run = ctl_call_run,
-        .call = &get,
-    },
-    {
-        .name = "role list",
-        .arguments = "",
-        .summary = "Lists all roles",
-        .run = ctl_call_run,
-        .call = &list,
-    },
-    {
-        .name = "role grant-permission",
-        .arguments = "<role> <read|write|readwrite> <key> [endkey]",
-        .summary = "Lets a role read or write a key or a range of keys",
-        .run = ctl_call_run,
-        .flags = CTL_COMMAND_FLAGS(CTL_FLAG_ROLE_PREFIX, CTL_FLAG_ROLE_FROM_KEY),
-        .call = &grant,
-    },
-    {
-        .name = "role revoke-permission",
-        .arguments = "<role> <key> [endkey]",
-        .summary = "Revokes a permission for the same key or range as in grant-permission",
-        .run = ctl_call_run,
-        .flags = CTL_COMMAND_FLAGS(CTL_FLAG_ROLE_PREFIX, CTL_FLAG_ROLE_FROM_KEY),
-        .call = &revoke,
-    },
-    { 0 },
+const struct ctl_command ctl_role_add_command = {
+    .name = "role add",
+    .arguments = "<role>",
+    .summary = "Adds a role without permissions",
+    .run = ctl_call_run,
+    .call = &add,
+};
+
+const struct ctl_command ctl_role_delete_command = {
+    .name = "role delete",
+    .arguments = "<role>",
+    .summary = "Deletes a role, and takes it from all users",
+    .run = ctl_call_run,
+    .call = &deletion,
+};
+
+const struct ctl_command ctl_role_get_command = {
+    .name = "role get",
+    .arguments = "<role>",
+    .summary = "Prints the permissions of a role",
+    .run = ctl_call_run,
+    .call = &get,
+};
+
+const struct ctl_command ctl_role_list_command = {
+    .name = "role list",
+    .arguments = "",
+    .summary = "Lists all roles",
+    .run = ctl_call_run,
+    .call = &list,
+};
+
+const struct ctl_command ctl_role_grant_permission_command = {
+    .name = "role grant-permission",
+    .arguments = "<role> <read|write|readwrite> <key> [endkey]",
+    .summary = "Lets a role read or write a key or a range of keys",
+    .run = ctl_call_run,
+    .flags = CTL_COMMAND_FLAGS(&prefix_flag, &from_key_flag),
+    .call = &grant,
+};
+
+const struct ctl_command ctl_role_revoke_permission_command = {
+    .name = "role revoke-permission",
+    .arguments = "<role> <key> [endkey]",
+    .summary = "Revokes a permission for the same key or range as in grant-permission",
+    .run = ctl_call_run,
+    .flags = CTL_COMMAND_FLAGS(&prefix_flag, &from_key_flag),
+    .call = &revoke,
 };

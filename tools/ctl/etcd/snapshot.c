@@ -16,6 +16,9 @@
 
 #include "maintenance.pb-c.h"
 
+static const struct flag etcd_flag =
+    FLAG("etcd", FLAG_BOOL, "true", "in etcd's format; there is no other");
+
 enum {
     VERSION_BYTES_MAX = 64,
     SILENCE_MS = 30000,
@@ -211,11 +214,12 @@ static bool save_run_checked(struct save *save, const char *path)
 static enum ctl_exit save_run(struct ctl *ctl)
 {
     struct ctl_error error;
-    const struct ctl_value *timeout = &ctl->args.values[CTL_FLAG_COMMAND_TIMEOUT];
+    bool has_timeout = ctl_flag_is_given(&ctl->args, &ctl_command_timeout_flag);
+    uint64_t timeout_ms = ctl_flag_ms(&ctl->args, &ctl_command_timeout_flag);
     struct save save = {
         .ctl = ctl,
         .error = &error,
-        .deadline_ms = timeout->given ? client_now_ms() + timeout->ms : UINT64_MAX,
+        .deadline_ms = has_timeout ? client_now_ms() + timeout_ms : UINT64_MAX,
     };
     bool ok = ctl->args.argument_count == 1 ||
               ctl_fail(&error, CTL_EXIT_BAD_ARGS, "snapshot save expects one argument <filename>");
@@ -231,23 +235,21 @@ static enum ctl_exit save_run(struct ctl *ctl)
     return CTL_EXIT_SUCCESS;
 }
 
-const struct ctl_command ctl_snapshot_commands[] = {
-    {
-        .name = "snapshot save",
-        .arguments = "<file>",
-        .summary = "Stores a snapshot of the one member in --endpoints",
-        .details = "It has all that the member has applied, with or without a quorum. A lost\n"
-                   "connection is taken up again.",
-        .run = save_run,
-    },
-    {
-        .name = "snapshot export",
-        .arguments = "--etcd <file>",
-        .summary = "Stores a snapshot that etcd can be restored from",
-        .details = "The same as snapshot save, whose files have etcd's format. In etcd:\n"
-                   "    etcdutl snapshot restore <file> --data-dir <directory>",
-        .run = save_run,
-        .flags = CTL_COMMAND_FLAGS(CTL_FLAG_EXPORT_ETCD),
-    },
-    { 0 },
+const struct ctl_command ctl_snapshot_save_command = {
+    .name = "snapshot save",
+    .arguments = "<file>",
+    .summary = "Stores a snapshot of the one member in --endpoints",
+    .details = "It has all that the member has applied, with or without a quorum. A lost\n"
+               "connection is taken up again.",
+    .run = save_run,
+};
+
+const struct ctl_command ctl_snapshot_export_command = {
+    .name = "snapshot export",
+    .arguments = "--etcd <file>",
+    .summary = "Stores a snapshot that etcd can be restored from",
+    .details = "The same as snapshot save, whose files have etcd's format. In etcd:\n"
+               "    etcdutl snapshot restore <file> --data-dir <directory>",
+    .run = save_run,
+    .flags = CTL_COMMAND_FLAGS(&etcd_flag),
 };

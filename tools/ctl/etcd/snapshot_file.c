@@ -6,12 +6,15 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "base/number.h"
 #include "rpc/loop/plain_files.h"
 #include "storage/snapshot/etcd_status.h"
 #include "tools/ctl/cli/rows.h"
 #include "tools/ctl/cli/show.h"
-#include "tools/ctl/cli/text.h"
 #include "tools/ctl/commands.h"
+
+static const struct flag rev_flag =
+    FLAG("rev", FLAG_INT, "0", "hash up to this revision; 0: the newest");
 
 #define COUNT(array) (sizeof(array) / sizeof(array)[0])
 
@@ -22,8 +25,8 @@ static struct ctl_rows status_rows(const struct etcd_status *status)
     static const char *const headings[] = { "HASH", "REVISION", "TOTAL KEYS", "TOTAL SIZE",
                                             "VERSION" };
     struct ctl_rows rows = ctl_rows_make(headings, COUNT(headings), 1);
-    char size[TEXT_SIZE_BYTES_MAX];
-    text_format_bytes(size, status->size_bytes);
+    char size[NUMBER_SIZE_TEXT_BYTES];
+    number_format_size(size, status->size_bytes);
     ctl_rows_set(&rows, 0, 0, "%" PRIx32, status->hash);
     ctl_rows_set(&rows, 0, 1, "%" PRId64, status->revision);
     ctl_rows_set(&rows, 0, 2, "%" PRIu64, status->key_count);
@@ -169,8 +172,7 @@ static enum ctl_exit hash_run(struct ctl *ctl)
     int fd;
     if (!file_open(ctl, &hash_form, &file, &fd, &error))
         return ctl_report(ctl, &error);
-    enum bolt_err err =
-        etcd_hash_kv_read(&file, ctl->args.values[CTL_FLAG_HASHKV_REV].number, &hash);
+    enum bolt_err err = etcd_hash_kv_read(&file, ctl_flag_int(&ctl->args, &rev_flag), &hash);
     close(fd);
     if (err != BOLT_OK) {
         file_fail(ctl, &file, err, &error);
@@ -180,38 +182,20 @@ static enum ctl_exit hash_run(struct ctl *ctl)
     return CTL_EXIT_SUCCESS;
 }
 
-const struct ctl_command ctl_snapshot_file_commands[] = {
-    {
-        .name = "snapshot status",
-        .arguments = "<file>",
-        .summary = "Prints revision, number of keys and size of a snapshot file",
-        .details =
-            "The columns are hash, revision, total keys, total size, version: of a snapshot\n"
-            "of Holdfast or etcd, or of etcd's database.",
-        .run = status_run,
-    },
-    {
-        .name = "snapshot restore",
-        .arguments = "<file> --data-dir <directory>",
-        .summary = "Restores a snapshot to the data directory of a new cluster's member",
-        .details =
-            "Once for each member, with the same file and the same --initial-cluster; then start\n"
-            "them with these flags. <file> is a snapshot of Holdfast or etcd, or the data\n"
-            "directory of an etcd that was stopped.",
-        .run = ctl_snapshot_restore_run,
-        .flags = CTL_COMMAND_FLAGS(
-            CTL_FLAG_RESTORE_DATA_DIR, CTL_FLAG_RESTORE_NAME, CTL_FLAG_RESTORE_CLUSTER,
-            CTL_FLAG_RESTORE_TOKEN, CTL_FLAG_RESTORE_PEER_URLS, CTL_FLAG_RESTORE_BUMP,
-            CTL_FLAG_RESTORE_KEEP, CTL_FLAG_RESTORE_SKIP_HASH, CTL_FLAG_RESTORE_COMPACTED,
-            CTL_FLAG_RESTORE_WAL_DIR, CTL_FLAG_RESTORE_MMAP, CTL_FLAG_ENCRYPTION_KEY),
-    },
-    {
-        .name = "hashkv",
-        .arguments = "<file>",
-        .summary = "Prints the KV history hash of a given file",
-        .details = "The hash is etcd's: snapshots with the same history have the same.",
-        .run = hash_run,
-        .flags = CTL_COMMAND_FLAGS(CTL_FLAG_HASHKV_REV),
-    },
-    { 0 },
+const struct ctl_command ctl_snapshot_status_command = {
+    .name = "snapshot status",
+    .arguments = "<file>",
+    .summary = "Prints revision, number of keys and size of a snapshot file",
+    .details = "The columns are hash, revision, total keys, total size, version: of a snapshot\n"
+               "of Holdfast or etcd, or of etcd's database.",
+    .run = status_run,
+};
+
+const struct ctl_command ctl_hashkv_command = {
+    .name = "hashkv",
+    .arguments = "<file>",
+    .summary = "Prints the KV history hash of a given file",
+    .details = "The hash is etcd's: snapshots with the same history have the same.",
+    .run = hash_run,
+    .flags = CTL_COMMAND_FLAGS(&rev_flag),
 };

@@ -8,6 +8,9 @@
 #include "tools/ctl/etcd/requests.h"
 #include "tools/ctl/etcd/txn_parse.h"
 
+static const struct flag interactive_flag =
+    FLAG("interactive", FLAG_BOOL, "false", "prompt for each part", .letter = 'i');
+
 /* Reads the next line, without surrounding white space. An empty line ends a section. */
 static bool line_read(FILE *in, char **buffer, size_t *room, struct slice *ret_timeline,
                       struct ctl_error *ret_error)
@@ -27,7 +30,7 @@ static bool line_read(FILE *in, char **buffer, size_t *room, struct slice *ret_t
 
 static void prompt(const struct ctl *ctl, const char *text)
 {
-    if (!ctl->args.values[CTL_FLAG_TXN_INTERACTIVE].is_true)
+    if (!ctl_flag_bool(&ctl->args, &interactive_flag))
         return;
     fprintf(ctl->out, "%s\n", text);
     fflush(ctl->out);
@@ -67,7 +70,7 @@ static bool txn_read(const struct ctl *ctl, struct ctl_txn *txn, struct ctl_erro
     return ok;
 }
 
-enum ctl_exit ctl_txn_run(struct ctl *ctl)
+static enum ctl_exit run_txn(struct ctl *ctl)
 {
     struct ctl_error error;
     struct ctl_txn txn;
@@ -93,3 +96,22 @@ enum ctl_exit ctl_txn_run(struct ctl *ctl)
     protobuf_c_message_free_unpacked(response, NULL);
     return CTL_EXIT_SUCCESS;
 }
+
+const struct ctl_command ctl_txn_command = {
+    .name = "txn",
+    .arguments = "",
+    .summary = "Processes all the requests in one transaction",
+    .details = "Reads three parts from standard input, each ended by an empty line: compares,\n"
+               "requests for when all of them hold, and requests for when one does not:\n"
+               "    mod(\"key1\") > \"0\"\n"
+               "\n"
+               "    put key1 \"changed\"\n"
+               "\n"
+               "    put key1 \"created\"\n"
+               "    get key2\n"
+               "\n"
+               "A compare is of mod, create, version, value or lease, with =, !=, > or <.\n"
+               "A request is a get, put or del with that command's flags.",
+    .run = run_txn,
+    .flags = CTL_COMMAND_FLAGS(&interactive_flag),
+};

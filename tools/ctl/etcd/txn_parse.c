@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "base/assert.h"
+#include "base/number.h"
 #include "tools/ctl/cli/text.h"
 #include "tools/ctl/commands.h"
 #include "tools/ctl/etcd/requests.h"
@@ -237,7 +238,7 @@ static bool compare_set_value(Etcdserverpb__Compare *compare, const struct compa
         return true;
     }
     if (strlen((const char *)value.data) != value.size ||
-        !text_parse_int((const char *)value.data, target->base, &number, &why))
+        !number_parse_int((const char *)value.data, target->base, &number, &why))
         return false;
     /* The union's numbers all have the same place, so this sets any of them. */
     compare->version = number;
@@ -341,15 +342,15 @@ static bool op_parse(struct ctl_txn *txn, struct slice line, Etcdserverpb__Reque
     /* The values in args are views of words in the arena, so the requests may outlive args. */
     struct ctl_args args;
     if (!ctl_txn_split(&txn->arena, line, words, &count, ret_error) ||
-        !ctl_parse(&args, words, count, ret_error))
+        !ctl_parse(&args, ctl_commands, words, count, ret_error))
         return false;
     if (count < 2)
         return ctl_fail(ret_error, CTL_EXIT_INVALID_INPUT, "a request has a verb and a key");
-    if (args.command != NULL && args.command->run == ctl_put_run)
+    if (args.command == &ctl_put_command)
         return op_put(&txn->arena, &args, op, ret_error);
-    if (args.command != NULL && args.command->run == ctl_get_run)
+    if (args.command == &ctl_get_command)
         return op_get(&txn->arena, &args, op, ret_error);
-    if (args.command != NULL && args.command->run == ctl_del_run)
+    if (args.command == &ctl_del_command)
         return op_del(&txn->arena, &args, op, ret_error);
     return ctl_fail(ret_error, CTL_EXIT_INVALID_INPUT, "a request is get, put or del");
 }
@@ -365,8 +366,8 @@ bool ctl_txn_add_op(struct ctl_txn *txn, struct ctl_txn_ops *ops, struct slice l
     ops->items = pointers;
     etcdserverpb__request_op__init(op);
     if (!op_parse(txn, line, op, &why))
-        return ctl_fail(ret_error, CTL_EXIT_INVALID_INPUT, "invalid txn request: %.*s\n\n%.1024s",
-                        LINE(line), why.text);
+        return ctl_fail(ret_error, CTL_EXIT_INVALID_INPUT, "invalid txn request: %.*s\n\n%s",
+                        LINE(line), why.cause.message);
     ops->items[ops->count++] = op;
     return true;
 }

@@ -7,7 +7,7 @@
 #define TOOLS_CTL_ETCD_TXN_PARSE_H
 
 #include "base/arena.h"
-#include "tools/ctl/cli/flags.h"
+#include "tools/ctl/cli/args.h"
 
 #include "rpc.pb-c.h"
 

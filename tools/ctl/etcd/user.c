@@ -9,13 +9,22 @@
 
 #include "auth.pb-c.h"
 
+static const struct flag interactive_flag =
+    FLAG("interactive", FLAG_BOOL, "true", "false: password from standard input");
+static const struct flag new_user_password_flag =
+    FLAG("new-user-password", FLAG_TEXT, "", "the new user's password", .tag = CTL_TAG_PASSWORD);
+static const struct flag no_password_flag =
+    FLAG("no-password", FLAG_BOOL, "false", "the user logs in only by certificate");
+static const struct flag detail_flag =
+    FLAG("detail", FLAG_BOOL, "false", "print the permissions of the user's roles");
+
 /* The name and password of the one user that a run adds or changes. */
 static char new_user[CTL_PASSWORD_BYTES_MAX];
 static char new_password[CTL_PASSWORD_BYTES_MAX];
 
 static bool password_get(const struct ctl *ctl, const char *user, struct ctl_error *ret_error)
 {
-    if (ctl->args.values[CTL_FLAG_USER_INTERACTIVE].is_true)
+    if (ctl_flag_bool(&ctl->args, &interactive_flag))
         return ctl_password_choose(user, new_password, ret_error);
     ctl_password_read(ctl->in, new_password);
     return true;
@@ -26,18 +35,18 @@ static bool password_get(const struct ctl *ctl, const char *user, struct ctl_err
 /* Takes the name and password from "name", "name:password" and the flags. */
 static bool new_user_parse(const struct ctl *ctl, struct ctl_error *ret_error)
 {
-    const struct ctl_value *values = ctl->args.values;
-    struct slice given = values[CTL_FLAG_USER_NEW_PASSWORD].text;
+    const struct ctl_args *args = &ctl->args;
+    struct slice given = ctl_flag_slice(args, &new_user_password_flag);
     const char *name = ctl_argument(ctl, 0);
     const char *colon = strchr(name, ':');
-    bool is_name_alone = values[CTL_FLAG_USER_NO_PASSWORD].is_true || given.size > 0;
+    bool is_name_alone = ctl_flag_bool(args, &no_password_flag) || given.size > 0;
     size_t size = colon == NULL || is_name_alone ? strlen(name) : (size_t)(colon - name);
     if (size >= sizeof new_user || given.size >= sizeof new_password ||
         (colon != NULL && strlen(colon + 1) >= sizeof new_password))
         return ctl_fail(ret_error, CTL_EXIT_BAD_ARGS, "the name or the password is too long");
     memcpy(new_user, name, size);
     new_user[size] = '\0';
-    if (values[CTL_FLAG_USER_NO_PASSWORD].is_true)
+    if (ctl_flag_bool(args, &no_password_flag))
         return true;
     if (given.size > 0) {
         memcpy(new_password, given.data, given.size);
@@ -57,7 +66,7 @@ static bool add_fill(const struct ctl *ctl, void *request, struct ctl_error *ret
     if (!new_user_parse(ctl, ret_error))
         return false;
     authpb__user_add_options__init(&options);
-    options.no_password = ctl->args.values[CTL_FLAG_USER_NO_PASSWORD].is_true;
+    options.no_password = ctl_flag_bool(&ctl->args, &no_password_flag);
     r->name = new_user;
     r->password = new_password;
     r->options = &options;
@@ -210,7 +219,7 @@ static enum ctl_exit get_run(struct ctl *ctl)
         !ctl_call(ctl, &client_auth_user_get, &request.base, &response, &error))
         return ctl_report(ctl, &error);
     enum ctl_exit code = CTL_EXIT_SUCCESS;
-    if (ctl->args.values[CTL_FLAG_USER_DETAIL].is_true)
+    if (ctl_flag_bool(&ctl->args, &detail_flag))
         code = show_details(ctl, (const void *)response);
     else
         ctl_show(ctl, &get_form, response);
@@ -237,58 +246,60 @@ static const struct ctl_call list = {
     .misuse = "user list command requires no arguments",
 };
 
-const struct ctl_command ctl_user_commands[] = {
-    {
-        .name = "user add",
-        .arguments = "<name>[:<password>]",
-        .summary = "Adds a user",
-        .run = ctl_call_run,
-        .flags = CTL_COMMAND_FLAGS(CTL_FLAG_USER_INTERACTIVE, CTL_FLAG_USER_NEW_PASSWORD,
-                                   CTL_FLAG_USER_NO_PASSWORD),
-        .call = &add,
-    },
-    {
-        .name = "user delete",
-        .arguments = "<name>",
-        .summary = "Deletes a user",
-        .run = ctl_call_run,
-        .call = &deletion,
-    },
-    {
-        .name = "user get",
-        .arguments = "<name>",
-        .summary = "Prints the roles of a user",
-        .run = get_run,
-        .flags = CTL_COMMAND_FLAGS(CTL_FLAG_USER_DETAIL),
-    },
-    {
-        .name = "user list",
-        .arguments = "",
-        .summary = "Lists all users",
-        .run = ctl_call_run,
-        .call = &list,
-    },
-    {
-        .name = "user passwd",
-        .arguments = "<name>",
-        .summary = "Changes the password of a user",
-        .run = ctl_call_run,
-        .flags = CTL_COMMAND_FLAGS(CTL_FLAG_USER_INTERACTIVE),
-        .call = &passwd,
-    },
-    {
-        .name = "user grant-role",
-        .arguments = "<name> <role>",
-        .summary = "Gives a role to a user",
-        .run = ctl_call_run,
-        .call = &grant,
-    },
-    {
-        .name = "user revoke-role",
-        .arguments = "<name> <role>",
-        .summary = "Takes a role from a user",
-        .run = ctl_call_run,
-        .call = &revoke,
-    },
-    { 0 },
+const struct ctl_command ctl_user_add_command = {
+    .name = "user add",
+    .arguments = "<name>[:<password>]",
+    .summary = "Adds a user",
+    .run = ctl_call_run,
+    .flags = CTL_COMMAND_FLAGS(&interactive_flag, &new_user_password_flag, &no_password_flag),
+    .call = &add,
+};
+
+const struct ctl_command ctl_user_delete_command = {
+    .name = "user delete",
+    .arguments = "<name>",
+    .summary = "Deletes a user",
+    .run = ctl_call_run,
+    .call = &deletion,
+};
+
+const struct ctl_command ctl_user_get_command = {
+    .name = "user get",
+    .arguments = "<name>",
+    .summary = "Prints the roles of a user",
+    .run = get_run,
+    .flags = CTL_COMMAND_FLAGS(&detail_flag),
+};
+
+const struct ctl_command ctl_user_list_command = {
+    .name = "user list",
+    .arguments = "",
+    .summary = "Lists all users",
+    .run = ctl_call_run,
+    .call = &list,
+};
+
+const struct ctl_command ctl_user_passwd_command = {
+    .name = "user passwd",
+    .arguments = "<name>",
+    .summary = "Changes the password of a user",
+    .run = ctl_call_run,
+    .flags = CTL_COMMAND_FLAGS(&interactive_flag),
+    .call = &passwd,
+};
+
+const struct ctl_command ctl_user_grant_role_command = {
+    .name = "user grant-role",
+    .arguments = "<name> <role>",
+    .summary = "Gives a role to a user",
+    .run = ctl_call_run,
+    .call = &grant,
+};
+
+const struct ctl_command ctl_user_revoke_role_command = {
+    .name = "user revoke-role",
+    .arguments = "<name> <role>",
+    .summary = "Takes a role from a user",
+    .run = ctl_call_run,
+    .call = &revoke,
 };

@@ -14,6 +14,17 @@
 #include "tools/ctl/etcd/requests.h"
 #include "tools/ctl/etcd/txn_parse.h"
 
+static const struct flag interactive_flag =
+    FLAG("interactive", FLAG_BOOL, "false", "read watches from standard input", .letter = 'i');
+static const struct flag prefix_flag =
+    FLAG("prefix", FLAG_BOOL, "false", "all keys that begin with KEY");
+static const struct flag rev_flag =
+    FLAG("rev", FLAG_INT, "0", "from this revision on; 0: from now on");
+static const struct flag prev_kv_flag =
+    FLAG("prev-kv", FLAG_BOOL, "false", "print the key as it was before, too");
+static const struct flag progress_notify_flag =
+    FLAG("progress-notify", FLAG_BOOL, "false", "print the current revision regularly");
+
 /* Reads an environment variable. The variables may name the key and the range end to watch, but not
  * together with a key on the command line. */
 static const char *variable(const char *name)
@@ -124,15 +135,14 @@ static bool plan_parse(const struct ctl_args *args, struct plan *ret_plan,
     }
     if (keys.argument_count == 0)
         return ctl_fail(ret_error, CTL_EXIT_BAD_ARGS, "bad number of arguments");
-    const struct ctl_value *values = args->values;
     Etcdserverpb__WatchCreateRequest request = ETCDSERVERPB__WATCH_CREATE_REQUEST__INIT;
-    if (keys.argument_count > 1 && values[CTL_FLAG_WATCH_PREFIX].is_true)
+    if (keys.argument_count > 1 && ctl_flag_bool(args, &prefix_flag))
         return ctl_fail(ret_error, CTL_EXIT_BAD_ARGS,
                         "`range_end` and `--prefix` are mutually exclusive");
-    request.start_revision = values[CTL_FLAG_WATCH_REV].number;
-    request.prev_kv = values[CTL_FLAG_WATCH_PREV_KV].is_true;
-    request.progress_notify = values[CTL_FLAG_WATCH_PROGRESS].is_true;
-    bool ok = ctl_range_parse(&keys, values[CTL_FLAG_WATCH_PREFIX].is_true, false, &request.key,
+    request.start_revision = ctl_flag_int(args, &rev_flag);
+    request.prev_kv = ctl_flag_bool(args, &prev_kv_flag);
+    request.progress_notify = ctl_flag_bool(args, &progress_notify_flag);
+    bool ok = ctl_range_parse(&keys, ctl_flag_bool(args, &prefix_flag), false, &request.key,
                               &request.range_end, &ret_plan->range_end, ret_error);
     ret_plan->request = request;
     return ok;
@@ -177,7 +187,7 @@ static bool program_run(const struct ctl *ctl, const struct plan *plan, int64_t 
         fputs(i == 0 ? "" : " ", ctl->errors);
         text_print_quoted(ctl->errors, plan->program[i]);
     }
-    fprintf(ctl->errors, "] error (%s)\n", error.text);
+    fprintf(ctl->errors, "] error (%s)\n", error.cause.message);
     return false;
 }
 
@@ -248,13 +258,13 @@ static bool line_watch(struct session *s, const struct slice *words, size_t coun
         fprintf(s->ctl->errors, "Invalid command %s (command type or key is not provided)\n", line);
         return true;
     }
-    if (!ctl_parse(&args, words, count, &why))
-        return ctl_fail(ret_error, CTL_EXIT_BAD_ARGS, "%s", why.text);
+    if (!ctl_parse(&args, ctl_commands, words, count, &why))
+        return ctl_fail(ret_error, CTL_EXIT_BAD_ARGS, "%s", why.cause.message);
     if (plan == NULL || s->plan_count == CTL_WATCH_COUNT_MAX)
         return ctl_fail(ret_error, CTL_EXIT_ERROR, "too many watches");
     if (!plan_parse(&args, plan, &why) ||
         !ctl_watcher_add(s->watcher, s->plan_count + 1, &plan->request)) {
-        fprintf(s->ctl->errors, "Invalid command %s (%s)\n", line, why.text);
+        fprintf(s->ctl->errors, "Invalid command %s (%s)\n", line, why.cause.message);
         return true;
     }
     s->plans[++s->plan_count] = plan;
@@ -338,7 +348,7 @@ static enum ctl_exit watch_interactive(struct ctl *ctl)
     return error.code == CTL_EXIT_SUCCESS ? CTL_EXIT_ERROR : ctl_report(ctl, &error);
 }
 
-enum ctl_exit ctl_watch_run(struct ctl *ctl)
+static enum ctl_exit watch_run(struct ctl *ctl)
 {
     struct ctl_error error;
     struct plan plan = { 0 };
@@ -347,7 +357,7 @@ enum ctl_exit ctl_watch_run(struct ctl *ctl)
               ctl_fail(&error, CTL_EXIT_BAD_ARGS,
                        "ETCDCTL_WATCH_KEY is empty but got ETCDCTL_WATCH_RANGE_END=\"%s\"", end);
     ok = ok && ctl_form_check(ctl, &watch_form, &error);
-    if (ok && ctl->args.values[CTL_FLAG_WATCH_INTERACTIVE].is_true)
+    if (ok && ctl_flag_bool(&ctl->args, &interactive_flag))
         return watch_interactive(ctl);
     if (!ok || !plan_parse(&ctl->args, &plan, &error))
         return ctl_report(ctl, &error);
@@ -355,3 +365,18 @@ enum ctl_exit ctl_watch_run(struct ctl *ctl)
     free(plan.range_end);
     return code;
 }
+
+const struct ctl_command ctl_watch_command = {
+    .name = "watch",
+    .arguments = "[key] [range_end] [-- program argument...]",
+    .summary = "Prints the changes of a key or of a range of keys, as they come",
+    .details =
+        "A program runs once for each change, which it finds in ETCD_WATCH_EVENT_TYPE,\n"
+        "ETCD_WATCH_KEY, ETCD_WATCH_VALUE and ETCD_WATCH_REVISION. With --interactive lines\n"
+        "such as `watch users/ --prefix` are read from standard input; `progress` asks how\n"
+        "far the watches are. ETCDCTL_WATCH_KEY and ETCDCTL_WATCH_RANGE_END may name what is\n"
+        "watched.",
+    .run = watch_run,
+    .flags = CTL_COMMAND_FLAGS(&interactive_flag, &prefix_flag, &rev_flag, &prev_kv_flag,
+                               &progress_notify_flag),
+};

@@ -84,7 +84,7 @@ static bool leases_renew(struct migration *m, struct migrate_lease **due, size_t
 {
     struct migrate_leases *l = &m->leases;
     uint64_t now_ms = client_now_ms();
-    uint64_t deadline_ms = now_ms + m->ctl->args.values[CTL_FLAG_COMMAND_TIMEOUT].ms;
+    uint64_t deadline_ms = now_ms + ctl_flag_ms(&m->ctl->args, &ctl_command_timeout_flag);
     if (l->renewals == NULL &&
         !client_stream_open(m->target, &client_lease_keep_alive, &l->renewals, ret_why))
         return false;

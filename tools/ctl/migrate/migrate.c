@@ -11,9 +11,17 @@
 #include "base/assert.h"
 #include "server/machine/machine.h"
 #include "tools/ctl/cli/watcher.h"
-#include "tools/ctl/cluster/commands.h"
 #include "tools/ctl/cluster/state.h"
+#include "tools/ctl/commands.h"
+#include "tools/ctl/etcd/offline.h"
 #include "tools/ctl/migrate/source.h"
+
+static const struct flag take_over_flag = FLAG(
+    "take-over", FLAG_BOOL, "false", "stop writes there once all keys are here and equal, and end");
+static const struct flag target_version_flag =
+    FLAG("target-version", FLAG_TEXT, "", "accepted; the program's own is used");
+static const struct flag force_flag =
+    FLAG("force", FLAG_BOOL, "false", "accepted; without meaning");
 
 enum {
     TICK_S = 1,
@@ -104,8 +112,8 @@ static void print_taken_over(const struct migration *m, uint64_t began_ms)
 {
     FILE *out = m->ctl->out;
     const struct slice *target = m->ctl->args.endpoints;
-    const char *source = m->ctl->args.values[CTL_FLAG_MIGRATE_FROM].text.size > 0
-                             ? (const char *)m->ctl->args.values[CTL_FLAG_MIGRATE_FROM].text.data
+    const char *source = ctl_flag_slice(&m->ctl->args, &ctl_from_flag).size > 0
+                             ? ctl_flag_text(&m->ctl->args, &ctl_from_flag)
                              : "";
     fprintf(out,
             "Taken over at revision %" PRId64 ", %" PRIu64 " ms after the last write there.\n"
@@ -139,7 +147,7 @@ static void print_state(const struct migration *m)
 
 static bool is_failover(const struct migration *m)
 {
-    return m->ctl->args.values[CTL_FLAG_MIGRATE_TAKE_OVER].is_true;
+    return ctl_flag_bool(&m->ctl->args, &take_over_flag);
 }
 
 static bool compare(struct migration *m, uint32_t budget_ms, struct ctl_error *ret_error)
@@ -270,7 +278,7 @@ static bool migration_run(struct migration *m, struct ctl_error *ret_error)
     return ok;
 }
 
-enum ctl_exit ctl_migrate_run(struct ctl *ctl)
+static enum ctl_exit migrate_from_source(struct ctl *ctl)
 {
     static struct migration m; /* large */
     struct ctl_error error;
@@ -284,3 +292,33 @@ enum ctl_exit ctl_migrate_run(struct ctl *ctl)
     arena_done(&m.changes.arena);
     return ok ? CTL_EXIT_SUCCESS : ctl_report(ctl, &error);
 }
+
+/* With --from it is ours, without it etcdutl's. */
+static enum ctl_exit migrate_run(struct ctl *ctl)
+{
+    struct ctl_error error;
+    if (!ctl->alias && !ctl_flag_is_given(&ctl->args, &ctl_from_flag) &&
+        !ctl_flag_is_given(&ctl->args, &ctl_offline_data_dir_flag)) {
+        ctl_fail(&error, CTL_EXIT_BAD_ARGS,
+                 "migrate needs --from: the endpoints of the cluster to follow");
+        return ctl_report(ctl, &error);
+    }
+    return ctl_flag_is_given(&ctl->args, &ctl_from_flag) ? migrate_from_source(ctl)
+                                                         : ctl_offline_run(ctl);
+}
+
+const struct ctl_command ctl_migrate_command = {
+    .name = "migrate",
+    .arguments = "",
+    .summary = "Follows a live cluster with the same revisions, and takes over from it",
+    .details = "--endpoints is the new cluster, made from a snapshot of the old one with\n"
+               "`snapshot restore --keep-revisions`. Either may be etcd:\n"
+               "    holdfastctl --endpoints new:2379 migrate --from old:2379 --take-over\n"
+               "It compares all keys again and again. With --data-dir instead of --from it is\n"
+               "etcdutl's command, which has nothing to do here.",
+    .run = migrate_run,
+    .flags = CTL_COMMAND_FLAGS(&ctl_from_flag, &take_over_flag, &ctl_from_user_flag,
+                               &ctl_from_password_flag, &ctl_from_cacert_flag, &ctl_from_cert_flag,
+                               &ctl_from_key_flag, &ctl_offline_data_dir_flag, &target_version_flag,
+                               &force_flag),
+};

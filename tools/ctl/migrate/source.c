@@ -4,37 +4,41 @@
 
 #include "tools/ctl/cli/password.h"
 
+const struct flag ctl_from_flag =
+    FLAG("from", FLAG_TEXT, "", "endpoints of the cluster to follow, separated by commas");
+const struct flag ctl_from_user_flag =
+    FLAG("from-user", FLAG_TEXT, "", "name[:password] to call that cluster as",
+         .tag = CTL_TAG_CREDENTIALS);
+const struct flag ctl_from_password_flag =
+    FLAG("from-password", FLAG_TEXT, "", "of --from-user", .tag = CTL_TAG_PASSWORD);
+const struct flag ctl_from_cacert_flag =
+    FLAG("from-cacert", FLAG_TEXT, "", "as --cacert, of that cluster");
+const struct flag ctl_from_cert_flag =
+    FLAG("from-cert", FLAG_TEXT, "", "as --cert, of that cluster");
+const struct flag ctl_from_key_flag = FLAG("from-key", FLAG_TEXT, "", "as --key, of that cluster");
+
 static const uint8_t all_keys[1] = { 0 };
 
 static bool endpoints_split(struct ctl_args *args, struct slice text, struct ctl_error *ret_error)
 {
     args->endpoint_count = 0;
-    while (text.size > 0) {
-        const uint8_t *comma = memchr(text.data, ',', text.size);
-        size_t size = comma == NULL ? text.size : (size_t)(comma - text.data);
+    for (struct slice endpoint; flag_list_next(&text, &endpoint);) {
         if (args->endpoint_count == CTL_ENDPOINT_COUNT_MAX)
             return ctl_fail(ret_error, CTL_EXIT_BAD_ARGS, "--from names too many endpoints");
-        args->endpoints[args->endpoint_count++] = slice_of(text.data, size);
-        size_t used = comma == NULL ? size : size + 1;
-        text = slice_of(text.data + used, text.size - used);
+        args->endpoints[args->endpoint_count++] = endpoint;
     }
     return true;
 }
 
 bool ctl_source_of(const struct ctl *ctl, struct ctl *ret_source, struct ctl_error *ret_error)
 {
-    static const struct {
-        enum ctl_flag_id here;
-        enum ctl_flag_id there;
-    } own[] = { { CTL_FLAG_USER, CTL_FLAG_MIGRATE_USER },
-                { CTL_FLAG_PASSWORD, CTL_FLAG_MIGRATE_PASSWORD },
-                { CTL_FLAG_CACERT, CTL_FLAG_MIGRATE_CACERT },
-                { CTL_FLAG_CERT, CTL_FLAG_MIGRATE_CERT },
-                { CTL_FLAG_KEY, CTL_FLAG_MIGRATE_KEY } };
     *ret_source = *ctl;
-    for (size_t i = 0; i < sizeof own / sizeof own[0]; i++)
-        ret_source->args.values[own[i].here] = ctl->args.values[own[i].there];
-    return endpoints_split(&ret_source->args, ctl->args.values[CTL_FLAG_MIGRATE_FROM].text,
+    ctl_flag_copy(&ret_source->args, &ctl_user_flag, &ctl_from_user_flag);
+    ctl_flag_copy(&ret_source->args, &ctl_password_flag, &ctl_from_password_flag);
+    ctl_flag_copy(&ret_source->args, &ctl_cacert_flag, &ctl_from_cacert_flag);
+    ctl_flag_copy(&ret_source->args, &ctl_cert_flag, &ctl_from_cert_flag);
+    ctl_flag_copy(&ret_source->args, &ctl_key_flag, &ctl_from_key_flag);
+    return endpoints_split(&ret_source->args, ctl_flag_slice(&ctl->args, &ctl_from_flag),
                            ret_error) &&
            ctl_user_parse(ret_source, ret_error);
 }
@@ -54,7 +58,7 @@ bool ctl_revision_get(struct client *client, int64_t *ret_revision, struct clien
 
 void ctl_writes_stop_announce(const struct ctl *ctl)
 {
-    struct slice from = ctl->args.values[CTL_FLAG_MIGRATE_FROM].text;
+    struct slice from = ctl_flag_slice(&ctl->args, &ctl_from_flag);
     fprintf(ctl->out,
             "Writes to the old cluster stop now. If this command does not get to its end, they go "
             "on after:\n"

@@ -5,6 +5,9 @@
 #include "maintenance.pb-c.h"
 #include "tools/ctl/cli/run.h"
 
+extern const struct flag ctl_from_flag, ctl_from_user_flag, ctl_from_password_flag,
+    ctl_from_cacert_flag, ctl_from_cert_flag, ctl_from_key_flag;
+
 /* The same run, but with the endpoints of --from, and its user and certificates. */
 bool ctl_source_of(const struct ctl *ctl, struct ctl *ret_source, struct ctl_error *ret_error)
     MUST_USE;

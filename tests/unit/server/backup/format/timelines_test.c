@@ -232,7 +232,7 @@ static void expect_restore_refused(struct timeline_id copied)
     struct error detail = { 0 };
     struct catalog catalog;
     cr_assert_not(catalog_open(&catalog, rig.repository, "", "", &detail));
-    cr_assert(strstr(detail.message, copied.name) && strstr(detail.message, "--line"), "%s",
+    cr_assert(strstr(detail.message, copied.name) && strstr(detail.message, "--timeline"), "%s",
               detail.message);
     catalog_done(&catalog);
     cr_assert(catalog_open(&catalog, rig.repository, "", first.name, &detail), "%s",

@@ -350,7 +350,8 @@ Test(planted, a_timeline_without_a_base_backup_does_not_hide_older_restore_point
     catalog_done(&catalog);
     archive_rig_catalog(&rig, &catalog);
     cr_assert_not(catalog_go_back(&catalog, &index, &found));
-    cr_assert_not_null(strstr(catalog.detail->message, "--line"), "%s", catalog.detail->message);
+    cr_assert_not_null(strstr(catalog.detail->message, "--timeline"), "%s",
+                       catalog.detail->message);
 }
 
 Test(planted, a_restore_point_is_not_restored_without_its_last_entries)

@@ -83,68 +83,6 @@ Test(text, base64_of_rfc_4648)
     expect_printed(text_print_hex, slice_of("a\0\xff", 3), "\\x61\\x00\\xff");
 }
 
-Test(text, sizes_have_two_digits)
-{
-    static const struct {
-        uint64_t bytes;
-        const char *text;
-    } rows[] = { { 0, "0 B" },          { 9, "9 B" },          { 999, "999 B" },
-                 { 1000, "1.0 kB" },    { 9949, "9.9 kB" },    { 20480, "20 kB" },
-                 { 2800000, "2.8 MB" }, { 82854982, "83 MB" }, { UINT64_MAX, "18 EB" } };
-    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
-        char text[TEXT_SIZE_BYTES_MAX];
-        text_format_bytes(text, rows[i].bytes);
-        cr_assert_str_eq(text, rows[i].text);
-    }
-}
-
-Test(text, durations_print_as_go_does)
-{
-    static const struct {
-        uint64_t ns;
-        const char *text;
-    } rows[] = { { 0, "0s" },
-                 { 999, "999ns" },
-                 { 1500, "1.5\u00b5s" },
-                 { 2215501, "2.215501ms" },
-                 { 5000886093, "5.000886093s" },
-                 { 60000000000, "1m0s" },
-                 { 3661500000000, "1h1m1.5s" } };
-    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
-        char text[TEXT_DURATION_BYTES_MAX];
-        text_format_duration(text, rows[i].ns);
-        cr_assert_str_eq(text, rows[i].text);
-    }
-}
-
-Test(text, integers_parse)
-{
-    static const struct {
-        const char *text;
-        int base;
-        bool ok;
-        int64_t value;
-    } rows[] = { { "12", 10, true, 12 },
-                 { "-12", 10, true, -12 },
-                 { "9223372036854775807", 10, true, INT64_MAX },
-                 { "9223372036854775808", 10, false, 0 },
-                 { "1f", 16, true, 31 },
-                 { "0x1f", 16, false, 0 },
-                 { "0x1f", 0, true, 31 },
-                 { "zz", 16, false, 0 },
-                 { "", 10, false, 0 },
-                 { "-", 10, false, 0 },
-                 { " 1", 10, false, 0 },
-                 { "1 ", 10, false, 0 } };
-    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
-        int64_t value = 0;
-        const char *why = NULL;
-        cr_assert_eq(text_parse_int(rows[i].text, rows[i].base, &value, &why), rows[i].ok, "%s",
-                     rows[i].text);
-        cr_assert_eq(value, rows[i].value, "%s", rows[i].text);
-    }
-}
-
 Test(text, unquotes_go_literals)
 {
     static const struct {
@@ -184,16 +122,6 @@ Test(text, every_prefix_of_a_literal_is_refused)
         cr_assert_eq(text_unquote(slice_of(exact, size), bytes, &made), 0);
         free(exact);
     }
-}
-
-Test(text, distance_counts_edits)
-{
-    cr_assert_eq(text_distance("get", "get"), 0);
-    cr_assert_eq(text_distance("gte", "get"), 1);
-    cr_assert_eq(text_distance("gett", "get"), 1);
-    cr_assert_eq(text_distance("prefx", "prefix"), 1);
-    cr_assert_eq(text_distance("", "abc"), 3);
-    cr_assert_geq(text_distance("bogus", "txn"), 4);
 }
 
 Test(text, grpc_messages_decode)

@@ -74,7 +74,7 @@ Test(txn, malformed_compares_are_quoted)
         struct ctl_error error;
         cr_assert_not(ctl_txn_add_compare(&txn, slice_of_text(rows[i].line), &error), "%s",
                       rows[i].line);
-        cr_assert_str_eq(error.text, rows[i].text);
+        cr_assert_str_eq(error.cause.message, rows[i].text);
         cr_assert_eq(error.code, CTL_EXIT_INVALID_INPUT);
     }
     cr_assert_eq(txn.compare_count, 0);
@@ -148,7 +148,7 @@ Test(txn, bad_requests_are_quoted)
         struct ctl_error error;
         cr_assert_not(ctl_txn_add_op(&txn, &txn.success, slice_of_text(rows[i].line), &error), "%s",
                       rows[i].line);
-        cr_assert_str_eq(error.text, rows[i].text);
+        cr_assert_str_eq(error.cause.message, rows[i].text);
         cr_assert_eq(error.code, CTL_EXIT_INVALID_INPUT);
     }
     ctl_txn_done(&txn);

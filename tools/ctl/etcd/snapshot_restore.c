@@ -4,9 +4,21 @@
 #include <inttypes.h>
 
 #include "rpc/loop/loop.h"
-#include "tools/ctl/backup/source.h"
+#include "tools/ctl/backup/new_member.h"
 #include "tools/ctl/cli/progress.h"
 #include "tools/ctl/commands.h"
+
+static const struct flag keep_revisions_flag =
+    FLAG("keep-revisions", FLAG_BOOL, "false",
+         "go on with the file's revisions: watches of clients that saw later ones break");
+static const struct flag skip_hash_check_flag =
+    FLAG("skip-hash-check", FLAG_BOOL, "false", "for a copy of a database, which has no hash");
+static const struct flag mark_compacted_flag =
+    FLAG("mark-compacted", FLAG_BOOL, "false", "accepted: always so");
+static const struct flag wal_dir_flag =
+    FLAG("wal-dir", FLAG_TEXT, "", "accepted; the log is in --data-dir");
+static const struct flag initial_memory_map_size_flag =
+    FLAG("initial-memory-map-size", FLAG_INT, "0", "accepted; without meaning");
 
 enum { PATH_BYTES_MAX = 4096 };
 
@@ -23,14 +35,14 @@ static void on_progress(void *owner, enum restore_stage stage, uint64_t bytes, u
  * here. */
 static bool bump_choose(const struct ctl *ctl, uint64_t *ret_bump, struct ctl_error *ret_error)
 {
-    const struct ctl_value *bump = &ctl->args.values[CTL_FLAG_RESTORE_BUMP];
-    bool keeps = ctl->args.values[CTL_FLAG_RESTORE_KEEP].is_true;
-    if (bump->number < 0)
+    int64_t bump = ctl_flag_int(&ctl->args, &new_member_bump_flag);
+    bool keeps = ctl_flag_bool(&ctl->args, &keep_revisions_flag);
+    if (bump < 0)
         return ctl_fail(ret_error, CTL_EXIT_BAD_ARGS, "--bump-revision is a number of revisions");
-    if (keeps && bump->given && bump->number > 0)
+    if (keeps && ctl_flag_is_given(&ctl->args, &new_member_bump_flag) && bump > 0)
         return ctl_fail(ret_error, CTL_EXIT_BAD_ARGS,
                         "--keep-revisions and --bump-revision contradict each other");
-    *ret_bump = keeps ? 0 : (uint64_t)bump->number;
+    *ret_bump = keeps ? 0 : (uint64_t)bump;
     return true;
 }
 
@@ -40,9 +52,9 @@ static bool restore(const struct ctl *ctl, struct loop *loop, struct restore_res
     struct ctl_progress progress;
     struct error detail = { 0 };
     struct restore_options options = {
-        .directory = source_directory(ctl, loop, data_dir),
+        .directory = new_member_directory(ctl, loop, data_dir),
         .source = ctl_argument(ctl, 0),
-        .skip_hash_check = ctl->args.values[CTL_FLAG_RESTORE_SKIP_HASH].is_true,
+        .skip_hash_check = ctl_flag_bool(&ctl->args, &skip_hash_check_flag),
         .progress = on_progress,
         .progress_owner = &progress,
     };
@@ -54,16 +66,16 @@ static bool restore(const struct ctl *ctl, struct loop *loop, struct restore_res
     return ok || ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", detail.message);
 }
 
-enum ctl_exit ctl_snapshot_restore_run(struct ctl *ctl)
+static enum ctl_exit snapshot_restore_run(struct ctl *ctl)
 {
     struct ctl_error error;
     char data_dir[PATH_BYTES_MAX];
     struct error detail = { 0 };
     const struct loop_options options = loop_options_offline(1);
-    const char *given = source_text(ctl, CTL_FLAG_RESTORE_DATA_DIR);
+    const char *given = ctl_flag_text(&ctl->args, &new_member_data_dir_flag);
     int size = given[0] != '\0' ? snprintf(data_dir, sizeof data_dir, "%s", given)
                                 : snprintf(data_dir, sizeof data_dir, "%s.etcd",
-                                           source_text(ctl, CTL_FLAG_RESTORE_NAME));
+                                           ctl_flag_text(&ctl->args, &new_member_name_flag));
     bool ok = size > 0 && (size_t)size < sizeof data_dir;
     if (!ok)
         ctl_fail(&error, CTL_EXIT_BAD_ARGS, "the path of --data-dir is too long");
@@ -83,3 +95,19 @@ enum ctl_exit ctl_snapshot_restore_run(struct ctl *ctl)
             data_dir, result.member_id, result.cluster_id, result.revision);
     return CTL_EXIT_SUCCESS;
 }
+
+const struct ctl_command ctl_snapshot_restore_command = {
+    .name = "snapshot restore",
+    .arguments = "<file> --data-dir <directory>",
+    .summary = "Restores a snapshot to the data directory of a new cluster's member",
+    .details =
+        "Once for each member, with the same file and the same --initial-cluster; then start\n"
+        "them with these flags. <file> is a snapshot of Holdfast or etcd, or the data\n"
+        "directory of an etcd that was stopped.",
+    .run = snapshot_restore_run,
+    .flags = CTL_COMMAND_FLAGS(
+        &new_member_data_dir_flag, &new_member_name_flag, &new_member_cluster_flag,
+        &new_member_token_flag, &new_member_peer_urls_flag, &new_member_bump_flag,
+        &keep_revisions_flag, &skip_hash_check_flag, &mark_compacted_flag, &wal_dir_flag,
+        &initial_memory_map_size_flag, &new_member_encryption_key_flag),
+};

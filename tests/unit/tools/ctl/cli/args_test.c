@@ -1,7 +1,7 @@
 #include <criterion/criterion.h>
 #include <stdlib.h>
 
-#include "tools/ctl/etcd/requests.h"
+#include "tools/ctl/commands.h"
 
 enum { WORDS_MAX = 16 };
 
@@ -15,15 +15,20 @@ static bool parse(const char *line, struct ctl_args *args, struct ctl_error *err
     char *rest = copy;
     for (char *word = strsep(&rest, " "); word != NULL; word = strsep(&rest, " "))
         words[count++] = slice_of_text(word);
-    return ctl_parse(args, words, count, error);
+    return ctl_parse(args, ctl_commands, words, count, error);
 }
 
-static const char *text_of(const struct ctl_args *args, enum ctl_flag_id id)
+/* One of the flags of the command that was parsed. */
+static const struct flag *own(const struct ctl_args *args, const char *name)
 {
-    return (const char *)args->values[id].text.data;
+    const struct flag *const *flag = args->command->flags;
+    while (*flag != NULL && strcmp((*flag)->name, name) != 0)
+        flag++;
+    cr_assert_not_null(*flag, "--%s", name);
+    return *flag;
 }
 
-Test(flags, commands_are_found_among_flags)
+Test(ctl_args, commands_are_found_among_flags)
 {
     static const struct {
         const char *line, *command;
@@ -51,7 +56,7 @@ Test(flags, commands_are_found_among_flags)
     }
 }
 
-Test(flags, dashes_are_counted_among_a_commands_arguments)
+Test(ctl_args, dashes_are_counted_among_a_commands_arguments)
 {
     static const struct {
         const char *line;
@@ -69,7 +74,7 @@ Test(flags, dashes_are_counted_among_a_commands_arguments)
     }
 }
 
-Test(flags, forms_of_a_value)
+Test(ctl_args, forms_of_a_value)
 {
     static const char *const lines[] = { "get a -w json", "get a -wjson", "get a -w=json",
                                          "get a --write-out json", "get -w simple a -w json" };
@@ -77,23 +82,23 @@ Test(flags, forms_of_a_value)
         static struct ctl_args args;
         struct ctl_error error;
         cr_assert(parse(lines[i], &args, &error), "%s", lines[i]);
-        cr_assert_str_eq(text_of(&args, CTL_FLAG_WRITE_OUT), "json");
+        cr_assert_str_eq(ctl_flag_text(&args, &ctl_write_out_flag), "json");
         cr_assert_eq(args.argument_count, 1);
     }
 }
 
-Test(flags, values_and_defaults)
+Test(ctl_args, values_and_defaults)
 {
     static struct ctl_args args;
     struct ctl_error error;
     cr_assert(parse("get a --prefix --keys-only=false --limit 0x10 --command-timeout=1m30s "
                     "--endpoints a:1,b:2 --endpoints c:3",
                     &args, &error));
-    cr_assert(args.values[CTL_FLAG_GET_PREFIX].is_true);
-    cr_assert_not(args.values[CTL_FLAG_GET_KEYS_ONLY].is_true);
-    cr_assert_eq(args.values[CTL_FLAG_GET_LIMIT].number, 16);
-    cr_assert_eq(args.values[CTL_FLAG_COMMAND_TIMEOUT].ms, 90000);
-    cr_assert_eq(args.values[CTL_FLAG_DIAL_TIMEOUT].ms, 2000);
+    cr_assert(ctl_flag_bool(&args, own(&args, "prefix")));
+    cr_assert_not(ctl_flag_bool(&args, own(&args, "keys-only")));
+    cr_assert_eq(ctl_flag_int(&args, own(&args, "limit")), 16);
+    cr_assert_eq(ctl_flag_ms(&args, &ctl_command_timeout_flag), 90000);
+    cr_assert_eq(ctl_flag_ms(&args, &ctl_dial_timeout_flag), 2000);
     cr_assert_eq(args.endpoint_count, 3);
     cr_assert(slice_equal(args.endpoints[1], slice_of_text("b:2")));
     cr_assert(slice_equal(args.endpoints[2], slice_of_text("c:3")));
@@ -101,27 +106,27 @@ Test(flags, values_and_defaults)
     cr_assert_eq(args.endpoint_count, 1);
 }
 
-Test(flags, a_window_may_be_months_but_no_timeout)
+Test(ctl_args, a_window_may_be_months_but_no_timeout)
 {
     static struct ctl_args args;
     struct ctl_error error;
     cr_assert(parse("backup prune --window 720h", &args, &error));
-    cr_assert_eq(args.values[CTL_FLAG_BACKUP_WINDOW].ms, 2592000000);
+    cr_assert_eq(ctl_flag_ms(&args, own(&args, "window")), 2592000000);
     cr_assert_not(parse("get a --command-timeout 720h", &args, &error));
 }
 
-Test(flags, the_same_name_belongs_to_its_command)
+Test(ctl_args, the_same_name_belongs_to_its_command)
 {
     static struct ctl_args args;
     struct ctl_error error;
     cr_assert(parse("get a --rev 7", &args, &error));
-    cr_assert_eq(args.values[CTL_FLAG_GET_REV].number, 7);
-    cr_assert_eq(args.values[CTL_FLAG_HASHKV_REV].number, 0);
+    cr_assert_eq(ctl_flag_int(&args, own(&args, "rev")), 7);
+    cr_assert_eq(ctl_flag_int(&args, ctl_hashkv_command.flags[0]), 0);
     cr_assert(parse("endpoint hashkv --rev 8", &args, &error));
-    cr_assert_eq(args.values[CTL_FLAG_HASHKV_REV].number, 8);
+    cr_assert_eq(ctl_flag_int(&args, own(&args, "rev")), 8);
 }
 
-Test(flags, mistakes_are_named)
+Test(ctl_args, mistakes_are_named)
 {
     static const struct {
         const char *line, *text;
@@ -159,23 +164,23 @@ Test(flags, mistakes_are_named)
         cr_assert_eq(ok, rows[i].text == NULL, "%s", rows[i].line);
         if (ok)
             continue;
-        cr_assert_str_eq(error.text, rows[i].text);
+        cr_assert_str_eq(error.cause.message, rows[i].text);
         cr_assert_eq(error.code, rows[i].code);
     }
 }
 
-Test(flags, no_command_and_half_a_command_ask_for_help)
+Test(ctl_args, no_command_and_half_a_command_ask_for_help)
 {
     static struct ctl_args args;
     struct ctl_error error;
-    cr_assert(ctl_parse(&args, NULL, 0, &error));
+    cr_assert(ctl_parse(&args, ctl_commands, NULL, 0, &error));
     cr_assert_null(args.command);
     cr_assert(parse("endpoint", &args, &error));
     cr_assert_null(args.command);
     cr_assert(slice_equal(args.group, slice_of_text("endpoint")));
 }
 
-Test(flags, a_flag_wins_over_the_environment)
+Test(ctl_args, a_flag_wins_over_the_environment)
 {
     static struct ctl_args args;
     struct ctl_error error;
@@ -189,13 +194,13 @@ Test(flags, a_flag_wins_over_the_environment)
     cr_assert(parse("get a -w json", &args, &error));
     cr_assert(ctl_parse_environment(&args, environment, &unknown, &error));
     cr_assert_null(unknown);
-    cr_assert_str_eq(text_of(&args, CTL_FLAG_WRITE_OUT), "json");
+    cr_assert_str_eq(ctl_flag_text(&args, &ctl_write_out_flag), "json");
     cr_assert_eq(args.endpoint_count, 1);
     cr_assert(slice_equal(args.endpoints[0], slice_of_text("h:1")));
-    cr_assert_eq(args.values[CTL_FLAG_DIAL_TIMEOUT].ms, 1000);
+    cr_assert_eq(ctl_flag_ms(&args, &ctl_dial_timeout_flag), 1000);
 }
 
-Test(flags, the_server_on_the_command_line_wins_over_all_variables)
+Test(ctl_args, the_server_on_the_command_line_wins_over_all_variables)
 {
     static struct ctl_args args;
     struct ctl_error error;
@@ -204,16 +209,16 @@ Test(flags, the_server_on_the_command_line_wins_over_all_variables)
                             (char[]){ "ETCDCTL_SOCKET=/other" }, NULL };
     cr_assert(parse("get a --socket /data", &args, &error));
     cr_assert(ctl_parse_environment(&args, environment, &unknown, &error));
-    cr_assert_not(args.values[CTL_FLAG_ENDPOINTS].given);
-    cr_assert_str_eq(text_of(&args, CTL_FLAG_SOCKET), "/data");
+    cr_assert_not(ctl_flag_is_given(&args, &ctl_endpoints_flag));
+    cr_assert_str_eq(ctl_flag_text(&args, &ctl_socket_flag), "/data");
 
     cr_assert(parse("get a --endpoints e:1", &args, &error));
     cr_assert(ctl_parse_environment(&args, environment, &unknown, &error));
-    cr_assert_not(args.values[CTL_FLAG_SOCKET].given);
+    cr_assert_not(ctl_flag_is_given(&args, &ctl_socket_flag));
     cr_assert(slice_equal(args.endpoints[0], slice_of_text("e:1")));
 }
 
-Test(flags, odd_variables_are_named)
+Test(ctl_args, odd_variables_are_named)
 {
     static struct ctl_args args;
     struct ctl_error error;
@@ -226,109 +231,35 @@ Test(flags, odd_variables_are_named)
     cr_assert_not(ctl_parse_environment(&args, bad, &unknown, &error));
 }
 
-Test(flags, every_flag_of_the_table_is_reachable)
+Test(ctl_args, every_flag_has_a_valid_default_and_a_name_of_its_own)
 {
-    for (enum ctl_flag_id id = 0; id < CTL_FLAG_COUNT; id++) {
-        bool taken = id < CTL_GLOBAL_FLAG_COUNT;
-        for (const struct ctl_command *c = ctl_command_next(NULL); c; c = ctl_command_next(c))
-            taken = taken || ctl_command_takes(c, id);
-        cr_assert(taken, "--%s", ctl_flags[id].name);
+    static const struct ctl_args defaults;
+    for (size_t i = 0; i < ctl_global_flags.count; i++)
+        cr_assert_not(ctl_flag_is_given(&defaults, ctl_global_flags.flags[i]));
+    for (const struct ctl_command *const *c = ctl_commands; *c != NULL; c++) {
+        struct flag_set earlier = { .flags = (*c)->flags };
+        for (; earlier.flags != NULL && earlier.flags[earlier.count] != NULL; earlier.count++) {
+            const struct flag *flag = earlier.flags[earlier.count];
+            struct slice name = slice_of_text(flag->name);
+            cr_assert_not(ctl_flag_is_given(&defaults, flag)); /* asserts that the default parses */
+            cr_assert(!flags_find(&earlier, name) && !flags_find(&ctl_global_flags, name),
+                      "%s --%s", (*c)->name, flag->name);
+        }
+        cr_assert_leq(earlier.count + ctl_global_flags.count, CTL_COMMAND_FLAG_COUNT_MAX);
     }
 }
 
-/* ---- requests from flags ---- */
-
-Test(ctl_requests, get_ranges)
-{
-    static const struct {
-        const char *line, *key, *end;
-        size_t end_size;
-    } rows[] = {
-        { "get a", "a", "", 0 },
-        { "get a c", "a", "c", 1 },
-        { "get a --prefix", "a", "b", 1 },
-        { "get a\xff --prefix", "a\xff", "b", 1 },
-        { "get \xff\xff --prefix", "\xff\xff", "\0", 1 },
-        { "get a --from-key", "a", "\0", 1 },
-    };
-    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
-        static struct ctl_args args;
-        struct ctl_error error;
-        struct ctl_get_request get;
-        cr_assert(parse(rows[i].line, &args, &error));
-        cr_assert(ctl_get_parse(&args, &get, &error), "%s", rows[i].line);
-        cr_assert(slice_equal(slice_of_pb(get.request.key), slice_of_text(rows[i].key)));
-        cr_assert(slice_equal(slice_of_pb(get.request.range_end),
-                              slice_of(rows[i].end, rows[i].end_size)),
-                  "%s", rows[i].line);
-        free(get.range_end);
-    }
-}
-
-Test(ctl_requests, mistakes_keep_etcdctl_texts_and_codes)
-{
-    static const struct {
-        const char *line, *text;
-        enum ctl_exit code;
-    } rows[] = {
-        { "get", "get command needs one argument as key and an optional argument as range_end",
-          CTL_EXIT_BAD_ARGS },
-        { "get a --prefix --from-key",
-          "`--prefix` and `--from-key` cannot be set at the same time, choose one",
-          CTL_EXIT_BAD_ARGS },
-        { "get a b --prefix",
-          "too many arguments, only accept one argument when `--prefix` or `--from-key` is set",
-          CTL_EXIT_BAD_ARGS },
-        { "get a --keys-only --count-only",
-          "`--keys-only` and `--count-only` cannot be set at the same time, choose one",
-          CTL_EXIT_BAD_ARGS },
-        { "get a --order x", "bad sort order x", CTL_EXIT_BAD_FEATURE },
-        { "get a --sort-by x", "bad sort target x", CTL_EXIT_BAD_FEATURE },
-        { "get a --consistency x", "unknown consistency flag \"x\"", CTL_EXIT_BAD_FEATURE },
-        { "get a --min-mod-rev 5 --max-mod-rev 4", "getMinModRev(=5) > getMaxModRev(=4)",
-          CTL_EXIT_BAD_FEATURE },
-    };
-    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
-        static struct ctl_args args;
-        struct ctl_error error;
-        struct ctl_get_request get;
-        cr_assert(parse(rows[i].line, &args, &error));
-        cr_assert_not(ctl_get_parse(&args, &get, &error), "%s", rows[i].line);
-        cr_assert_str_eq(error.text, rows[i].text);
-        cr_assert_eq(error.code, rows[i].code);
-    }
-}
-
-Test(ctl_requests, put_takes_a_value_or_asks_for_input)
+Test(ctl_args, values_can_be_copied_and_overridden)
 {
     static struct ctl_args args;
     struct ctl_error error;
-    struct ctl_put_request put;
-    cr_assert(parse("put k v --lease 1f --prev-kv", &args, &error));
-    cr_assert(ctl_put_parse(&args, &put, &error));
-    cr_assert_eq(put.request.lease, 31);
-    cr_assert(put.request.prev_kv);
-    cr_assert_not(put.wants_input);
-    cr_assert(parse("put k", &args, &error) && ctl_put_parse(&args, &put, &error));
-    cr_assert(put.wants_input);
-    cr_assert(parse("put k --ignore-value", &args, &error) && ctl_put_parse(&args, &put, &error));
-    cr_assert_not(put.wants_input);
-    cr_assert(parse("put k v --ignore-value", &args, &error));
-    cr_assert_not(ctl_put_parse(&args, &put, &error));
-    cr_assert(parse("put k v --lease=zz", &args, &error));
-    cr_assert_not(ctl_put_parse(&args, &put, &error));
-    cr_assert_eq(error.code, CTL_EXIT_BAD_ARGS);
-}
-
-Test(ctl_requests, ascending_keys_are_not_sorted_again)
-{
-    static struct ctl_args args;
-    struct ctl_error error;
-    struct ctl_get_request get;
-    cr_assert(parse("get a b --order ascend", &args, &error) && ctl_get_parse(&args, &get, &error));
-    cr_assert_eq(get.request.sort_order, ETCDSERVERPB__RANGE_REQUEST__SORT_ORDER__NONE);
-    cr_assert(parse("get a b --order descend --sort-by modify", &args, &error) &&
-              ctl_get_parse(&args, &get, &error));
-    cr_assert_eq(get.request.sort_order, ETCDSERVERPB__RANGE_REQUEST__SORT_ORDER__DESCEND);
-    cr_assert_eq(get.request.sort_target, ETCDSERVERPB__RANGE_REQUEST__SORT_TARGET__MOD);
+    cr_assert(parse("migrate --user a --from-user b --cert c", &args, &error));
+    ctl_flag_copy(&args, &ctl_user_flag, own(&args, "from-user"));
+    ctl_flag_copy(&args, &ctl_cert_flag, own(&args, "from-cert"));
+    cr_assert_str_eq(ctl_flag_text(&args, &ctl_user_flag), "b");
+    cr_assert_str_eq(ctl_flag_text(&args, &ctl_cert_flag), "");
+    cr_assert_not(ctl_flag_is_given(&args, &ctl_cert_flag));
+    ctl_flag_override(&args, &ctl_dial_timeout_flag)->ms += 1;
+    cr_assert_eq(ctl_flag_ms(&args, &ctl_dial_timeout_flag), 2001);
+    cr_assert_not(ctl_flag_is_given(&args, &ctl_dial_timeout_flag));
 }

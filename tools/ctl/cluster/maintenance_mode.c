@@ -1,10 +1,10 @@
 /* Marks a member that an operator works on. */
 #include <string.h>
 
-#include "tools/ctl/cluster/commands.h"
 #include "tools/ctl/cluster/state.h"
+#include "tools/ctl/commands.h"
 
-enum ctl_exit ctl_maintenance_run(struct ctl *ctl)
+static enum ctl_exit maintenance_run(struct ctl *ctl)
 {
     struct ctl_error error;
     Holdfastpb__ClusterStateResponse *state = NULL;
@@ -27,3 +27,11 @@ enum ctl_exit ctl_maintenance_run(struct ctl *ctl)
     protobuf_c_message_free_unpacked(&state->base, NULL);
     return ok ? CTL_EXIT_SUCCESS : ctl_report(ctl, &error);
 }
+
+const struct ctl_command ctl_maintenance_command = {
+    .name = "maintenance",
+    .arguments = "<member> [on|off]",
+    .summary = "Turns maintenance of a member on or off",
+    .details = "During maintenance it gives leadership away, and no spare member replaces it.",
+    .run = maintenance_run,
+};

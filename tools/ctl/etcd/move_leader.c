@@ -1,7 +1,7 @@
 #include <inttypes.h>
 
+#include "base/number.h"
 #include "tools/ctl/cli/show.h"
-#include "tools/ctl/cli/text.h"
 #include "tools/ctl/commands.h"
 #include "tools/ctl/etcd/requests.h"
 
@@ -15,7 +15,7 @@ static bool id_read(struct ctl *ctl, uint64_t *ret_id, struct ctl_error *ret_err
         return ctl_fail(ret_error, CTL_EXIT_BAD_ARGS, "move-leader command needs 1 argument");
     const char *text = ctl_argument(ctl, 0);
     return ctl_member_read(ctl, text, ret_id, &ignored) ||
-           text_parse_uint(text, 16, ret_id, &why) ||
+           number_parse_uint(text, 16, ret_id, &why) ||
            ctl_fail(ret_error, CTL_EXIT_BAD_ARGS, "strconv.ParseUint: parsing \"%s\": %s", text,
                     why);
 }
@@ -75,7 +75,7 @@ static const struct ctl_form moved_form = { {
 
 /* Only the leader can hand over its leadership. So the command looks for it among the endpoints, as
  * etcdctl does. */
-enum ctl_exit ctl_move_leader_run(struct ctl *ctl)
+static enum ctl_exit move_leader_run(struct ctl *ctl)
 {
     struct ctl_error error = { 0 };
     Etcdserverpb__MoveLeaderRequest request = ETCDSERVERPB__MOVE_LEADER_REQUEST__INIT;
@@ -102,3 +102,11 @@ enum ctl_exit ctl_move_leader_run(struct ctl *ctl)
     protobuf_c_message_free_unpacked(response, NULL);
     return CTL_EXIT_SUCCESS;
 }
+
+const struct ctl_command ctl_move_leader_command = {
+    .name = "move-leader",
+    .arguments = "<memberID or name>",
+    .summary = "Makes another member the leader",
+    .details = "The leader's endpoint has to be among --endpoints.",
+    .run = move_leader_run,
+};

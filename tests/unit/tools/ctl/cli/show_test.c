@@ -99,7 +99,7 @@ Test(show, a_format_that_an_answer_has_not)
     struct ctl_error error;
     const struct ctl ctl = { .format = CTL_TABLE };
     cr_assert_not(ctl_form_check(&ctl, &ctl_form_get, &error));
-    cr_assert_str_eq(error.text, "table not supported as output format");
+    cr_assert_str_eq(error.cause.message, "table not supported as output format");
     cr_assert_eq(error.code, CTL_EXIT_BAD_FEATURE);
 }
 

@@ -1,0 +1,16 @@
+/* new_member.h: the flags that describe the member that `restore` or `snapshot restore` creates. */
+#ifndef TOOLS_CTL_BACKUP_NEW_MEMBER_H
+#define TOOLS_CTL_BACKUP_NEW_MEMBER_H
+
+#include "server/backup/restore/directory.h"
+#include "tools/ctl/cli/run.h"
+
+extern const struct flag new_member_data_dir_flag, new_member_name_flag, new_member_cluster_flag,
+    new_member_token_flag, new_member_peer_urls_flag, new_member_bump_flag,
+    new_member_encryption_key_flag;
+
+/* The result borrows `loop`, `data_dir` and the flags' values. */
+struct directory_options new_member_directory(const struct ctl *ctl, struct loop *loop,
+                                              const char *data_dir);
+
+#endif

@@ -1,0 +1,92 @@
+/* args.h: holdfastctl's command line, parsed as cobra and pflag parse etcdctl's.
+ *
+ * A flag is a constant struct flag, defined next to the code that reads it and identified by its
+ * address. A command lists the flags that it accepts in addition to the global ones.
+ *
+ * Owner:    the caller; a struct ctl_args may be copied. Values are views of the parsed words.
+ * Thread:   any. Nothing global changes.
+ * Bounds:   CTL_ARGUMENT_COUNT_MAX positional arguments, CTL_ENDPOINT_COUNT_MAX endpoints.
+ * Errors:   struct ctl_error. */
+#ifndef TOOLS_CTL_CLI_ARGS_H
+#define TOOLS_CTL_CLI_ARGS_H
+
+#include "base/flags.h"
+#include "tools/ctl/cli/error.h"
+
+enum {
+    CTL_ARGUMENT_COUNT_MAX = 256,
+    CTL_ENDPOINT_COUNT_MAX = 64,
+    CTL_COMMAND_FLAG_COUNT_MAX = 64, /* of one command, including the global flags */
+    CTL_TIMEOUT_MS_MAX = INT32_MAX,  /* the most that poll() accepts */
+};
+
+/* Values of flag.tag: which part of a value must be hidden from `ps`. */
+enum ctl_flag_tag {
+    CTL_TAG_NONE,
+    CTL_TAG_PASSWORD,    /* all of it */
+    CTL_TAG_CREDENTIALS, /* name[:password] */
+};
+
+struct ctl;
+struct ctl_call;
+
+struct ctl_command {
+    const char *name;      /* one word, or a group and a word */
+    const char *arguments; /* for the help's usage line */
+    const char *summary;
+    const char *details; /* paragraphs for the help; may be NULL */
+    enum ctl_exit (*run)(struct ctl *ctl);
+    const struct flag *const *flags; /* CTL_COMMAND_FLAGS(...), or NULL */
+    const struct ctl_call *call;     /* for ctl_call_run */
+};
+
+#define CTL_COMMAND_FLAGS(...) ((const struct flag *const[]){ __VA_ARGS__, NULL })
+
+struct ctl_setting {
+    const struct flag *flag;
+    struct flag_value value;
+    bool is_given; /* on the command line or in the environment */
+};
+
+struct ctl_args {
+    const struct ctl_command *command; /* NULL: no command was given */
+    struct slice group;                /* the first word, when its subcommand is missing */
+    struct ctl_setting settings[CTL_COMMAND_FLAG_COUNT_MAX]; /* other flags have their default */
+    size_t setting_count;
+    struct slice endpoints[CTL_ENDPOINT_COUNT_MAX];
+    size_t endpoint_count;
+    struct slice arguments[CTL_ARGUMENT_COUNT_MAX]; /* without the words of the command's name */
+    size_t argument_count;
+    size_t dashes_at; /* number of arguments before "--"; SIZE_MAX: no "--" */
+};
+
+/* Parses words as a shell splits them, without the program's name. Each word is followed by a NUL
+ * that its size does not include. `commands` ends with NULL. The error for an unknown flag or
+ * command suggests the nearest known one. */
+bool ctl_parse(struct ctl_args *ret_args, const struct ctl_command *const *commands,
+               const struct slice *words, size_t word_count, struct ctl_error *ret_error) MUST_USE;
+
+/* Sets the global flags that were not given from the variables HOLDFASTCTL_NAME, or else
+ * ETCDCTL_NAME. --endpoints and --socket both say where to call, so one of them on the command line
+ * wins over the variables of both. `environment` holds "NAME=value" strings. *ret_unknown is the
+ * first variable with such a prefix that matches no flag, or NULL. */
+bool ctl_parse_environment(struct ctl_args *args, char *const *environment,
+                           const char **ret_unknown, struct ctl_error *ret_error) MUST_USE;
+
+/* A flag's value. A flag that was not given, or that the command does not accept, has its default.
+ * Each function asserts that the flag has the matching type; any flag can be read as text. */
+bool ctl_flag_bool(const struct ctl_args *args, const struct flag *flag);
+int64_t ctl_flag_int(const struct ctl_args *args, const struct flag *flag);
+uint64_t ctl_flag_ms(const struct ctl_args *args, const struct flag *flag);
+const char *ctl_flag_text(const struct ctl_args *args, const struct flag *flag);
+struct slice ctl_flag_slice(const struct ctl_args *args, const struct flag *flag);
+
+bool ctl_flag_is_given(const struct ctl_args *args, const struct flag *flag);
+
+/* Returns the flag's value for the caller to change. This does not count as giving the flag. */
+struct flag_value *ctl_flag_override(struct ctl_args *args, const struct flag *flag);
+
+/* Gives `to` the value of `from`, and makes it count as given if and only if `from` is. */
+void ctl_flag_copy(struct ctl_args *args, const struct flag *to, const struct flag *from);
+
+#endif

@@ -1,0 +1,14 @@
+/* offline.h: etcdutl's defrag and migrate of a data directory. They exist so that scripts that call
+ * them keep working. They have nothing to do: the store reuses free pages, and a newer program
+ * converts a directory to its own format when it opens it. */
+#ifndef TOOLS_CTL_ETCD_OFFLINE_H
+#define TOOLS_CTL_ETCD_OFFLINE_H
+
+#include "tools/ctl/cli/run.h"
+
+extern const struct flag ctl_offline_data_dir_flag;
+
+/* Checks that --data-dir is a Holdfast data directory. */
+enum ctl_exit ctl_offline_run(struct ctl *ctl);
+
+#endif
