@@ -11,7 +11,6 @@ struct log_reader {
     size_t lent_count;         /* 0: no batch is lent */
     struct node_log_read read; /* of older entries */
     bool is_reading;
-    bool is_stale; /* what is being read is not wanted any more */
     bool is_gone;
     bool is_closed;    /* freed when the job is done */
     size_t read_count; /* entries that were read and not lent yet, from next_index on */
@@ -65,12 +64,11 @@ static void on_read(struct node_log_read *read)
 {
     struct log_reader *f = LIST_ENTRY(read, struct log_reader, read);
     f->is_reading = false;
-    if (f->is_closed || f->is_stale)
+    if (f->is_closed)
         entries_drop(f, read->count);
     else
         f->read_count = read->count;
-    f->is_gone = !f->is_stale && read->count == 0;
-    f->is_stale = false;
+    f->is_gone = read->count == 0;
     if (f->is_closed)
         free(f);
 }
@@ -146,14 +144,4 @@ void log_reader_return(struct log_reader *f, uint64_t next_index)
     entries_drop(f, f->lent_count);
     f->lent_count = 0;
     move_to(f, next_index, bytes);
-}
-
-void log_reader_seek(struct log_reader *f, uint64_t next_index)
-{
-    ASSERT(f->lent_count == 0);
-    entries_drop(f, f->read_count);
-    f->read_count = 0;
-    f->is_stale = f->is_reading;
-    f->is_gone = false;
-    move_to(f, next_index, 0);
 }

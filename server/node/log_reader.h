@@ -45,7 +45,7 @@ struct log_reader_batch {
 enum log_reader_outcome {
     LOG_READER_BATCH, /* lent until log_reader_return or _close */
     LOG_READER_LATER, /* nothing new, or it is being read */
-    LOG_READER_GONE,  /* the log was trimmed: go on elsewhere with log_reader_seek */
+    LOG_READER_GONE,  /* the log was trimmed past the next entry */
 };
 
 enum log_reader_outcome log_reader_lend(struct log_reader *f, uint32_t bytes_max,
@@ -53,8 +53,5 @@ enum log_reader_outcome log_reader_lend(struct log_reader *f, uint32_t bytes_max
 
 /* Gives the batch back. The next one begins at next_index, which is at most the end of this one. */
 void log_reader_return(struct log_reader *f, uint64_t next_index);
-
-/* Continues at any index. No batch may be lent. */
-void log_reader_seek(struct log_reader *f, uint64_t next_index);
 
 #endif
