@@ -78,7 +78,8 @@ struct grpc_options {
     struct io *io;                     /* borrowed */
     const struct grpc_method *methods; /* borrowed, ordered by path (strcmp) */
     size_t method_count;
-    void *owner; /* the handlers' first argument */
+    size_t conn_data_bytes; /* of the owner's state for each connection (conn_usage.data) */
+    void *owner;            /* the handlers' first argument */
     /* Returns the caller's tier, and in *ret_name the user, or nothing to budget by source address.
      * cert_name is as in grpc_call_cert_name. This only decides who pays; it grants no access. It
      * may set metadata->is_token_rejected. NULL: everyone is BUDGET_USER. */

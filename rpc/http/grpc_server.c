@@ -245,6 +245,7 @@ enum grpc_err grpc_server_open(struct grpc_server **ret_s, const struct grpc_opt
                                  .count_max = options->connection_count_max,
                                  .write_stall_ms = options->write_stall_ms,
                                  .waiting_bytes_max = options->connection_out_bytes_max,
+                                 .data_bytes = options->conn_data_bytes,
                              });
     limits_set(s);
     if (!paths_open(s) || !http2_env_open_for(s)) {

@@ -541,9 +541,10 @@ static struct conn *conn_new(struct conn_set *set, int fd, struct wire_filter *f
                              unsigned kind)
 {
     struct io *io = set->options.io;
-    struct conn *c = calloc(1, sizeof *c);
+    struct conn *c = calloc(1, sizeof *c + set->options.data_bytes);
     if (!c)
         return NULL;
+    c->usage.data = c + 1;
     io->ops->remote(io, fd, &c->remote);
     struct addr_source source = addr_source_of(&c->remote);
     c->address = budget_id_of(&set->budget, slice_of(source.bytes, sizeof source.bytes));

@@ -119,6 +119,7 @@ struct conn_options {
     uint32_t count_max;
     uint32_t write_stall_ms;
     uint64_t waiting_bytes_max; /* above it reading pauses while the socket takes nothing */
+    size_t data_bytes;          /* of each connection's usage.data */
 };
 
 struct conn_spare;

@@ -2,6 +2,7 @@
 
 #include "base/assert.h"
 #include "server/api/caller.h"
+#include "server/api/long_read.h"
 #include "server/keyspace/users.h"
 #include "server/watch/hub.h"
 
@@ -12,17 +13,6 @@
 /* A decoded message takes more memory than its encoded bytes. An arena has room for this many of
  * the largest messages. */
 enum { STREAM_REQUEST_MESSAGES = 4, STREAM_REQUEST_BYTES_MIN = 64 << 10 };
-
-static void on_next_turn(void *owner)
-{
-    (void)owner;
-}
-
-void api_want_turn(struct api *api)
-{
-    struct io *io = api->options.io;
-    IGNORE(io_timer_set(io, &api->next_turn, io_now_ms(io)), "the next tick is a turn");
-}
 
 /* ---- streams ---- */
 
@@ -36,7 +26,7 @@ static bool requires_leader(const struct api_call *call)
 static void streams_check_later(struct api *api)
 {
     list_splice_back(&api->streams_to_check, &api->streams);
-    api_want_turn(api);
+    io_wake_at(api->options.io, io_now_ms(api->options.io));
 }
 
 /* Ends a slice of the streams whose login or leader is gone (I10). The end of a stream also ends
@@ -59,7 +49,7 @@ static void streams_check(struct api *api)
         else if (api->leader_misses >= LEADER_MISSES_MAX && requires_leader(call))
             api_call_abort(call, ETCD_E_NO_LEADER);
         if (io->ops->now_us(io) >= end_us) {
-            api_want_turn(api);
+            io_wake_at(io, io_now_ms(io));
             return;
         }
     }
@@ -106,9 +96,9 @@ static void on_password_verified(void *owner)
     api_on_job_done(owner);
 }
 
-static uint32_t auth_jobs_running(const struct api *api)
+static bool has_jobs(const struct api *api)
 {
-    return api->verifier.jobs_running + api->hashes_running + api->signatures_running;
+    return api->verifier.jobs_running > 0 || !list_is_empty(&api->jobs);
 }
 
 bool api_open(struct api *api, const struct api_options *options)
@@ -118,12 +108,11 @@ bool api_open(struct api *api, const struct api_options *options)
     arena_init(&api->stream_request, (size_t)options->request_bytes_max * STREAM_REQUEST_MESSAGES +
                                          STREAM_REQUEST_BYTES_MIN);
     list_init(&api->read_waits);
-    list_init(&api->reads_running);
+    list_init(&api->jobs);
     short_reads_init(&api->short_reads, options->io, &api->cold);
     list_init(&api->streams);
     list_init(&api->streams_to_check);
     timer_init(&api->leader_check, on_leader_check, api);
-    timer_init(&api->next_turn, on_next_turn, NULL);
     bool has_verifier = verifier_open(
         &api->verifier, &(struct verifier_options){
                             .io = options->io, .on_job_done = on_password_verified, .owner = api });
@@ -140,19 +129,18 @@ void api_await_jobs(struct api *api, void (*fn)(void *owner), void *owner)
 
 void api_on_job_done(struct api *api)
 {
-    if (api->jobs_ended && auth_jobs_running(api) == 0 && api->packing_bytes == 0)
+    if (api->jobs_ended && !has_jobs(api))
         api->jobs_ended(api->jobs_ended_owner);
 }
 
 void api_close(struct api *api)
 {
-    io_timer_cancel(api->options.io, &api->next_turn);
     io_timer_cancel(api->options.io, &api->leader_check);
     short_reads_done(&api->short_reads);
     sessions_done(&api->sessions);
     verifier_close(&api->verifier);
     ASSERT(list_is_empty(&api->streams) && list_is_empty(&api->streams_to_check));
-    ASSERT(api->jobs_running + api->short_reads.cold_running + auth_jobs_running(api) == 0);
+    ASSERT(!has_jobs(api) && api->jobs_running + api->short_reads.cold_running == 0);
     ASSERT(api->packing_bytes == 0);
     ASSERT(api->read_wait_count == 0);
     arena_done(&api->scratch);

@@ -16,7 +16,6 @@
 #include "base/log_limit.h"
 #include "rpc.pb-c.h"
 #include "server/api/audit.h"
-#include "server/api/long_read.h"
 #include "server/api/method.h"
 #include "server/api/short_reads.h"
 #include "server/api/slow.h"
@@ -61,23 +60,20 @@ struct api {
     struct list streams;          /* struct api_call: calls that may go on for long */
     struct list streams_to_check; /* the same: those that may have lost their login or leader */
     struct timer leader_check;
-    struct timer next_turn;
     uint32_t leader_misses;        /* successive checks that found no leader */
     uint64_t auth_unknown_refused; /* requests that failed with node_auth_refusal */
     int32_t probes_waiting;        /* for a ReadIndex */
-    uint64_t low_disk_aborts;      /* calls that pins_end_views has aborted */
+    uint64_t low_disk_aborts;      /* calls that api_jobs_abort_views has aborted */
     uint64_t auth_epoch;           /* at which open calls were last checked */
     uint64_t tier_epoch;           /* at which connections were last assigned to budgets */
     struct sessions sessions;
     struct verifier verifier;
-    uint32_t hashes_running;     /* of new passwords; see SERVICE_HASHES_MAX */
-    uint32_t signatures_running; /* of JWTs; at most SERVICE_SIGNATURES_MAX */
-    uint32_t jobs_running;       /* of long reads */
-    bool has_job_ended;          /* since the last turn */
-    struct list read_waits;      /* struct long_read, in the order of their turns */
-    struct list reads_running;   /* struct long_read */
+    struct list jobs;       /* struct api_job: those that have been started */
+    uint32_t jobs_running;  /* those with a permit */
+    bool has_job_ended;     /* since the last turn */
+    struct list read_waits; /* struct long_read, in the order of their turns */
     uint32_t read_wait_count;
-    atomic_bool job_permit_is_taken; /* job_memory.h */
+    atomic_bool overdraft_is_taken; /* job.h */
     struct short_reads short_reads;
     struct cold cold;
     uint64_t cold_reads;
@@ -97,11 +93,11 @@ struct api {
 bool api_open(struct api *api, const struct api_options *options);
 void api_close(struct api *api); /* call when no call and no job is left */
 
-/* Runs fn, at once or later, when no password is hashed and no large answer is packed any more.
- * These jobs outlive their calls. They have no view, so the node does not wait for them. */
+/* Runs fn, at once or later, when no job is left. Jobs outlive their calls, and the node waits only
+ * for those with a view. */
 void api_await_jobs(struct api *api, void (*fn)(void *owner), void *owner);
 
-/* Call as the last step of such a job's `done`. `api` may be freed when it returns. */
+/* Call as the last step of a job. `api` may be freed when it returns. */
 void api_on_job_done(struct api *api);
 
 /* Call when the server ends: it ends the streams, which would otherwise never end. Other calls are
@@ -115,9 +111,6 @@ void api_set_limits(const struct api *api, struct budget *budget);
 void api_turn_end(struct api *api, struct grpc_server *grpc);
 
 /* ---- for handlers ---- */
-
-/* Requests another turn at once, for work that is done in slices. */
-void api_want_turn(struct api *api);
 
 /* Call when a call is about to wait in the node's queue of BUDGET_WRITES or BUDGET_READS. If it is
  * half full, the connections of the principals that hold most of it are not read for a while. So

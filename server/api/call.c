@@ -8,12 +8,16 @@
 #include "server/api/api.h"
 #include "server/api/audit.h"
 #include "server/api/caller.h"
+#include "server/api/connection.h"
+#include "server/api/job.h"
 #include "server/api/slow.h"
 
 static void call_release(struct api_call *call)
 {
     list_remove(&call->link);
     api_queue_release(call);
+    if (!list_is_empty(&call->jobs))
+        api_jobs_cancel(call);
 }
 
 /* ---- from the client ---- */
@@ -42,6 +46,7 @@ static struct api_call *call_begin(struct api *api, struct grpc_call *grpc)
     call->method = &api->methods[grpc_call_method(grpc)];
     call->arena = arena;
     list_init(&call->link);
+    list_init(&call->jobs);
     grpc_call_on_gone(grpc, on_gone, call);
     if (api_method_is_stream(call->method))
         api_add_stream(api, call);
@@ -133,6 +138,7 @@ void api_serve(struct api *api, const struct api_method *methods, size_t count,
         };
     options->methods = api->grpc_methods;
     options->owner = api;
+    options->conn_data_bytes = sizeof(struct api_connection);
     options->identify = caller_tier;
     options->refuse_anonymous = refuse_anonymous;
     options->on_end = on_end;

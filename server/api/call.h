@@ -36,6 +36,7 @@ struct api_call {
     uint64_t auth_epoch;        /* at which the caller was checked */
     uint64_t password_revision; /* of the user's log-in (server/keyspace/access.h) */
     struct list link;           /* api->streams, unless it is unary */
+    struct list jobs;           /* struct api_job; cancelled when the call ends */
 
     /* The last permission check, which caller_check_again repeats. */
     enum access_need checked_need;

@@ -2,81 +2,71 @@
 
 #include "server/api/api.h"
 #include "server/api/caller.h"
+#include "server/api/job.h"
 
 static struct long_read *read_of(struct list *link)
 {
     return LIST_ENTRY(link, struct long_read, link);
 }
 
-static bool slot_take(struct long_read *read)
+static bool permit_take(struct long_read *read)
 {
     struct api_call *call = read->call;
-    if (read->needs_permit && atomic_load(&call->api->job_permit_is_taken))
+    if (read->needs_overdraft && atomic_load(&call->api->overdraft_is_taken))
         return false;
     return !api_call_is_congested(call) &&
            budget_take(api_call_account(call), BUDGET_LONG_READS, 1);
 }
 
-bool long_read_try(struct long_read *read)
+/* Passes the read's permit to a job, or releases it. False: no job was started. */
+static bool start(struct long_read *read, bool must_authorise)
 {
-    const struct api *api = read->call->api;
-    /* A slot that has become free in this turn belongs to the reads that wait. */
-    return !(api->has_job_ended && api->read_wait_count > 0) && slot_take(read);
-}
-
-bool long_read_wait(struct long_read *read)
-{
-    struct api *api = read->call->api;
-    if (!budget_take(api_call_account(read->call), BUDGET_LONG_READ_WAITS, 1))
-        return false;
-    read->is_waiting = true;
-    api->read_wait_count++;
-    list_push_back(&api->read_waits, &read->link);
-    slow_queue_begin(read->call);
-    return true;
-}
-
-bool long_read_begin(struct long_read *read)
-{
-    if (long_read_try(read)) {
-        read->begin(read);
+    struct budget_account *account = api_call_account(read->call); /* it outlives the call */
+    enum etcd_error error = must_authorise ? long_read_authorise(read) : ETCD_OK;
+    struct api_job *job = error == ETCD_OK ? read->prepare(read) : NULL;
+    if (job) {
+        job->long_read = read;
+        api_job_start(job);
         return true;
     }
-    bool is_waiting = long_read_wait(read);
-    read->call->api->jobs_refused += !is_waiting;
-    return is_waiting;
+    budget_release(account, BUDGET_LONG_READS, 1);
+    if (error != ETCD_OK)
+        api_call_abort(read->call, error);
+    return false;
 }
 
-void long_read_release(struct api_call *call)
-{
-    budget_release(api_call_account(call), BUDGET_LONG_READS, 1);
-}
-
-void long_read_job_begin(struct long_read *read, struct io_job *job)
+void long_read_begin(struct long_read *read)
 {
     struct api *api = read->call->api;
-    api->jobs_running++;
-    list_push_back(&api->reads_running, &read->link);
-    io_offload(api->options.io, job);
+    /* A permit that has become free in this turn belongs to the reads that wait. */
+    if (!(api->has_job_ended && api->read_wait_count > 0) && permit_take(read)) {
+        start(read, !read->is_applied);
+        return;
+    }
+    if (!budget_take(api_call_account(read->call), BUDGET_LONG_READ_WAITS, 1)) {
+        long_read_refuse(read);
+        return;
+    }
+    read->is_waiting = true;
+    api->read_wait_count++;
+    list_init(&read->link);
+    list_push_back(&api->read_waits, &read->link);
+    slow_queue_begin(read->call);
 }
 
-void long_read_job_end(struct api *api, struct long_read *read)
+void long_read_refuse(struct long_read *read)
 {
-    api->jobs_running--;
-    api->has_job_ended = true;
-    if (!read)
-        return;
-    list_remove(&read->link);
-    long_read_release(read->call);
+    read->call->api->jobs_refused++;
+    api_call_abort(read->call, read->is_applied ? ETCD_E_TIMEOUT : ETCD_E_TOO_MANY_REQUESTS);
 }
 
 void long_read_cancel(struct long_read *read)
 {
     struct api_call *call = read->call;
-    list_remove(&read->link);
     if (!read->is_waiting)
         return;
     read->is_waiting = false;
+    list_remove(&read->link);
     slow_queue_end(call);
     budget_release(api_call_account(call), BUDGET_LONG_READ_WAITS, 1);
     call->api->read_wait_count--;
@@ -90,29 +80,31 @@ enum etcd_error long_read_authorise(const struct long_read *read)
     return error != ETCD_OK && read->is_applied ? ETCD_E_TIMEOUT : error;
 }
 
-/* Checking the keys of thousands of waiting reads at once would stall the loop, and each is checked
- * when it begins. Aborting one call may end others in the list. */
-static void abort_revoked(struct list *reads)
+static void abort_if_revoked(struct long_read *read)
 {
-    struct list left;
-    struct list *link;
-    list_init(&left);
-    list_move_all(&left, reads);
-    while ((link = list_pop_front(&left))) {
-        struct long_read *read = read_of(link);
-        list_push_back(reads, link);
-        if (read->is_waiting && !caller_is_logged_out(read->call))
-            continue;
-        enum etcd_error error = long_read_authorise(read);
-        if (error != ETCD_OK)
-            api_call_abort(read->call, error);
-    }
+    enum etcd_error error = long_read_authorise(read);
+    if (error != ETCD_OK)
+        api_call_abort(read->call, error);
 }
 
 void long_reads_end_revoked(struct api *api)
 {
-    abort_revoked(&api->reads_running);
-    abort_revoked(&api->read_waits);
+    for (struct list *at = api->jobs.next; at != &api->jobs; at = at->next) {
+        struct long_read *read = LIST_ENTRY(at, struct api_job, link)->long_read;
+        if (read)
+            abort_if_revoked(read);
+    }
+    /* Checking the keys of thousands of waiting reads at once would stall the loop, and each is
+     * checked when it begins. Aborting one call may end others in the list. */
+    struct list left;
+    struct list *link;
+    list_init(&left);
+    list_move_all(&left, &api->read_waits);
+    while ((link = list_pop_front(&left))) {
+        list_push_back(&api->read_waits, link);
+        if (caller_is_logged_out(read_of(link)->call))
+            abort_if_revoked(read_of(link));
+    }
 }
 
 /* ---- taking turns ---- */
@@ -136,20 +128,18 @@ static void waits_rotate(struct api *api, const struct budget_account *served)
     list_splice_back(&api->read_waits, &of_account);
 }
 
-/* A read that is refused when it begins frees its slot again, and does not use up a turn. */
+/* A read that is refused when it begins frees its permit again, and does not use up a turn. */
 static void waits_advance(struct api *api)
 {
     struct list *at = api->read_waits.next;
     while (at != &api->read_waits && api->jobs_running < api->options.jobs_max) {
         struct long_read *read = read_of(at);
         at = at->next;
-        if (!slot_take(read))
+        if (!permit_take(read))
             continue;
         const struct budget_account *account = api_call_account(read->call);
-        uint32_t running = api->jobs_running;
         long_read_cancel(read);
-        read->begin(read);
-        if (api->jobs_running > running) {
+        if (start(read, true)) {
             waits_rotate(api, account);
             at = api->read_waits.next;
         }

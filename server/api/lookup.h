@@ -9,31 +9,16 @@
 #define SERVER_API_LOOKUP_H
 
 #include "server/api/api.h"
-#include "server/api/caller.h"
-#include "server/api/job_memory.h"
-
-struct lookup_call;
+#include "server/api/job.h"
 
 struct lookup_job {
-    struct kv_view *view;
-    struct arena arena;
+    struct api_job base; /* with a view and the caller's keys; lookup_fn may set its error */
     struct auth_reader auth_reader;
     const void *question; /* a copy */
-    Etcdserverpb__ResponseHeader header;
-    struct slice user; /* who asks, and which keys this user may use */
-    struct caller_keys keys;
-    enum etcd_error error;   /* a refusal, if lookup_fn sets it */
-    atomic_bool is_given_up; /* the call is gone, and the response will be discarded */
+    struct slice user;    /* the caller */
     /* Internal. */
-    struct io_job job;
-    struct api *api;
-    struct lookup_call *call;    /* NULL: the call is gone */
-    struct budget_detached slot; /* once the call is gone */
-    struct job_memory memory;
     enum machine_err (*answer)(struct lookup_job *job);
     enum machine_err err;
-    uint8_t *response; /* packed, behind GRPC_BLOCK_BYTES_BEFORE; from malloc. NULL: too large */
-    size_t response_bytes;
 };
 
 /* Makes the answer with lookup_pack. Errors are handled by node_read_error. */

@@ -1,6 +1,12 @@
 #include "server/api/short_reads.h"
 
 #include "base/assert.h"
+#include "server/api/connection.h"
+
+static struct conn_reads *reads_of(const struct conn_usage *conn)
+{
+    return &api_connection_of(conn)->reads;
+}
 
 void short_reads_init(struct short_reads *set, struct io *io, struct cold *cold)
 {
@@ -14,7 +20,7 @@ void short_reads_done(struct short_reads *set)
 
 static uint64_t steps_of(const struct short_reads *set, const struct conn_usage *conn)
 {
-    return conn->round == set->round ? conn->steps : 0;
+    return reads_of(conn)->round == set->round ? reads_of(conn)->steps : 0;
 }
 
 static bool may_run(const struct short_reads *set, const struct short_read *read)
@@ -53,8 +59,8 @@ static uint64_t run(struct short_reads *set, struct short_read *read)
         return 1;
     steps -= SHORT_READ_FREE_STEPS;
     set->steps += steps;
-    conn->steps = steps_of(set, conn) + steps;
-    conn->round = set->round;
+    reads_of(conn)->steps = steps_of(set, conn) + steps;
+    reads_of(conn)->round = set->round;
     return steps;
 }
 
@@ -62,21 +68,21 @@ bool short_reads_add(struct short_reads *set, struct short_read *read)
 {
     struct conn_usage *conn = read->conn;
     /* A job that has become free in this turn belongs to those who wait. */
-    bool is_next = set->cold->is_cold ? set->conn_count == 0 : conn->waiting_count == 0;
+    bool is_next = set->cold->is_cold ? set->conn_count == 0 : reads_of(conn)->waiting_count == 0;
     if (is_next && round_has_room(set) && may_run(set, read)) {
         run(set, read);
         return true;
     }
-    if (conn->waiting_count++ == 0) {
-        list_init(&conn->waiting);
-        list_init(&conn->skipped_link);
+    if (reads_of(conn)->waiting_count++ == 0) {
+        list_init(&reads_of(conn)->waiting);
+        list_init(&reads_of(conn)->skipped_link);
         budget_enqueue(&conn->account, BUDGET_QUEUE_READS, BUDGET_BACK);
         set->budget = conn->account.budget;
         set->conn_count++;
     }
     read->is_waiting = true;
     list_init(&read->link);
-    list_push_back(&conn->waiting, &read->link);
+    list_push_back(&reads_of(conn)->waiting, &read->link);
     io_wake_at(set->io, io_now_ms(set->io));
     return false;
 }
@@ -87,16 +93,16 @@ void short_reads_cancel(struct short_reads *set, struct short_read *read)
         return;
     read->is_waiting = false;
     list_remove(&read->link);
-    if (--read->conn->waiting_count > 0)
+    if (--reads_of(read->conn)->waiting_count > 0)
         return;
     budget_dequeue(&read->conn->account, BUDGET_QUEUE_READS);
-    list_remove(&read->conn->skipped_link);
+    list_remove(&reads_of(read->conn)->skipped_link);
     set->conn_count--;
 }
 
 static struct short_read *first_of(const struct conn_usage *conn)
 {
-    return LIST_ENTRY(conn->waiting.next, struct short_read, link);
+    return LIST_ENTRY(reads_of(conn)->waiting.next, struct short_read, link);
 }
 
 /* Many small reads of one connection get as much time as one large read of another. */
@@ -107,8 +113,9 @@ static void run_pass(struct short_reads *set, struct conn_usage *conn)
         struct short_read *read = first_of(conn);
         short_reads_cancel(set, read);
         steps += run(set, read);
-    } while (steps < SHORT_READS_PASS_STEPS && !set->cold->is_cold && conn->waiting_count > 0 &&
-             round_has_room(set) && may_run(set, first_of(conn)));
+    } while (steps < SHORT_READS_PASS_STEPS && !set->cold->is_cold &&
+             reads_of(conn)->waiting_count > 0 && round_has_room(set) &&
+             may_run(set, first_of(conn)));
 }
 
 static struct conn_usage *next_conn(struct short_reads *set)
@@ -128,14 +135,15 @@ static void run_waiting(struct short_reads *set)
     list_init(&skipped);
     while (round_has_room(set) && (conn = next_conn(set))) {
         if (!may_run(set, first_of(conn))) {
-            list_push_back(&skipped, &conn->skipped_link);
+            list_push_back(&skipped, &reads_of(conn)->skipped_link);
             continue;
         }
         budget_enqueue(&conn->account, BUDGET_QUEUE_READS, BUDGET_BACK);
         run_pass(set, conn);
     }
     while ((node = list_pop_front(&skipped))) {
-        conn = LIST_ENTRY(node, struct conn_usage, skipped_link);
+        struct conn_reads *reads = LIST_ENTRY(node, struct conn_reads, skipped_link);
+        conn = LIST_ENTRY(reads->waiting.next, struct short_read, link)->conn;
         budget_enqueue(&conn->account, BUDGET_QUEUE_READS, BUDGET_BACK);
     }
 }

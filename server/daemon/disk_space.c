@@ -4,8 +4,9 @@
 
 #include "base/assert.h"
 #include "base/log.h"
+#include "server/api/job.h"
 #include "server/node/replica/flush.h"
-#include "server/services/pins.h"
+#include "server/services/services.h"
 #include "storage/disk/reserve.h"
 
 enum {
@@ -141,10 +142,10 @@ void disk_space_end_pins(struct disk_space *r, struct services *services)
     }
     uint64_t flushes = node_counters(r->node).flushes;
     if (!r->has_ended_views || flushes != r->flushes)
-        pins_end_views(services);
+        api_jobs_abort_views(&services->api);
     r->has_ended_views = true;
     r->flushes = flushes;
-    pins_end_snapshots(services);
+    services_abort_snapshots(services);
 }
 
 /* ---- life ---- */

@@ -8,7 +8,7 @@
  * disk takes out only its own member. A reserve (storage/disk/reserve.h) is released when hardly
  * any other space is left.
  *
- * While the disk is low, no client may keep space from being reused (server/services/pins.h).
+ * While the disk is low, no client may keep space from being reused (api_jobs_abort_views).
  *
  * Owner:    the daemon, in place.
  * Lifetime: disk_space_open .. the fn of disk_space_close.

@@ -3,9 +3,9 @@
 #include "auth.pb-c.h"
 
 #include <openssl/crypto.h>
-#include <stdlib.h>
 
 #include "server/api/caller.h"
+#include "server/api/job.h"
 #include "server/api/propose.h"
 #include "server/auth/password.h"
 #include "server/keyspace/check.h"
@@ -53,19 +53,9 @@ void service_auth_change(struct api_call *call, const ProtobufCMessage *request)
 
 /* ---- changes with a password ---- */
 
-struct hash_job;
-
-/* In its call's arena. */
-struct hash_call {
-    struct api_call *call;
-    const ProtobufCMessage *request;
-    struct hash_job *job; /* NULL: none runs */
-};
-
 struct hash_job {
-    struct io_job job;
-    struct services *services;
-    struct hash_call *hashing; /* NULL: the call is gone */
+    struct api_job base;
+    const ProtobufCMessage *request; /* valid as long as the call */
     uint32_t cost;
     uint64_t salt[PASSWORD_SALT_BYTES / sizeof(uint64_t)];
     char hash[PASSWORD_HASH_BYTES + 1];
@@ -76,54 +66,41 @@ struct hash_job {
 
 static char nothing[] = "";
 
-static void hashed_propose(struct hash_call *h, char *hash)
+static void hashed_propose(struct api_call *call, const ProtobufCMessage *request, char *hash)
 {
-    if (h->request->descriptor == &etcdserverpb__auth_user_add_request__descriptor) {
-        Etcdserverpb__AuthUserAddRequest r = *(const Etcdserverpb__AuthUserAddRequest *)h->request;
+    if (request->descriptor == &etcdserverpb__auth_user_add_request__descriptor) {
+        Etcdserverpb__AuthUserAddRequest r = *(const Etcdserverpb__AuthUserAddRequest *)request;
         r.password = nothing;
         r.hashedpassword = hash;
-        service_auth_change(h->call, &r.base);
+        service_auth_change(call, &r.base);
         return;
     }
     Etcdserverpb__AuthUserChangePasswordRequest r =
-        *(const Etcdserverpb__AuthUserChangePasswordRequest *)h->request;
+        *(const Etcdserverpb__AuthUserChangePasswordRequest *)request;
     r.password = nothing;
     r.hashedpassword = hash;
-    service_auth_change(h->call, &r.base);
+    service_auth_change(call, &r.base);
 }
 
-static void hash_run(struct io_job *io_job)
+static void hash_run(struct api_job *base)
 {
-    struct hash_job *job = LIST_ENTRY(io_job, struct hash_job, job);
+    struct hash_job *job = (struct hash_job *)base;
     job->ok = password_hash(job->password, job->cost, (const uint8_t *)job->salt, job->hash);
-}
-
-static void hash_done(struct io_job *io_job)
-{
-    struct hash_job *job = LIST_ENTRY(io_job, struct hash_job, job);
-    struct hash_call *h = job->hashing;
-    struct services *s = job->services;
-    s->api.hashes_running--;
-    if (h) {
-        h->job = NULL;
-        /* Apply checks roles again, but not whether a password change has ended the token. */
-        enum etcd_error error = job->ok ? caller_check_again(h->call) : ETCD_E_TOO_MANY_REQUESTS;
-        if (error == ETCD_OK)
-            hashed_propose(h, job->hash);
-        else
-            api_call_finish(h->call, error);
-    }
     OPENSSL_cleanse(job->password, job->password_bytes);
-    free(job);
-    api_on_job_done(&s->api);
 }
 
-static void hash_gone(void *owner, struct api_call *call)
+static void hash_done(struct api_job *base)
 {
-    struct hash_call *h = owner;
-    (void)call;
-    if (h->job)
-        h->job->hashing = NULL;
+    struct hash_job *job = (struct hash_job *)base;
+    services_of_api(base->api)->hashes_running--;
+    if (!base->call)
+        return;
+    /* Apply checks roles again, but not whether a password change has ended the token. */
+    enum etcd_error error = job->ok ? caller_check_again(base->call) : ETCD_E_TOO_MANY_REQUESTS;
+    if (error == ETCD_OK)
+        hashed_propose(base->call, job->request, job->hash);
+    else
+        api_call_finish(base->call, error);
 }
 
 /* Logins have their own capacity (server/auth/verifier.h), so they cannot use up this one. */
@@ -131,35 +108,33 @@ static bool may_hash(const struct api_call *call)
 {
     struct services *s = services_of(call);
     uint32_t reserved = grpc_call_is_control(call->grpc) ? SERVICE_HASHES_RESERVED : 0;
-    bool has_capacity = s->api.hashes_running < SERVICE_HASHES_MAX + reserved;
+    bool has_capacity = s->hashes_running < SERVICE_HASHES_MAX + reserved;
     s->passwords_refused += !has_capacity;
     return has_capacity;
 }
 
 static void hash_begin(struct api_call *call, const ProtobufCMessage *request, const char *password)
 {
+    static const struct api_job_type type = { .lane = IO_LANE_PASSWORD,
+                                              .run = hash_run,
+                                              .done = hash_done };
     struct services *s = services_of(call);
     size_t size = strlen(password) + 1;
-    struct hash_call *h = arena_zalloc(call->arena, sizeof *h);
-    struct hash_job *job = h && may_hash(call) ? calloc(1, sizeof *job + size) : NULL;
+    struct hash_job *job =
+        may_hash(call) ? api_job_new(&type, call, NULL, sizeof *job + size) : NULL;
     if (!job) {
         api_call_finish(call, ETCD_E_TOO_MANY_REQUESTS);
         return;
     }
-    job->job = (struct io_job){ .run = hash_run, .done = hash_done, .lane = IO_LANE_PASSWORD };
-    job->job.is_first = grpc_call_is_control(call->grpc);
-    list_init(&job->job.link);
-    job->services = s;
-    job->hashing = h;
+    job->base.io.is_first = grpc_call_is_control(call->grpc);
+    job->request = request;
     job->cost = s->api.options.bcrypt_cost;
     for (size_t i = 0; i < sizeof job->salt / sizeof job->salt[0]; i++)
         job->salt[i] = s->api.options.io->ops->random(s->api.options.io);
     job->password_bytes = size;
     memcpy(job->password, password, size);
-    *h = (struct hash_call){ .call = call, .request = request, .job = job };
-    api_call_on_gone(call, hash_gone, h);
-    s->api.hashes_running++;
-    io_offload(s->api.options.io, &job->job);
+    s->hashes_running++;
+    api_job_start(&job->base);
 }
 
 void service_auth_user_add(struct api_call *call, const ProtobufCMessage *request)
@@ -169,7 +144,7 @@ void service_auth_user_add(struct api_call *call, const ProtobufCMessage *reques
     if (strlen(r->password) > PASSWORD_BYTES_MAX)
         api_call_finish(call, ETCD_E_PASSWORD_TOO_LONG);
     else if (has_none)
-        hashed_propose(&(struct hash_call){ .call = call, .request = request }, nothing);
+        hashed_propose(call, request, nothing);
     else
         hash_begin(call, request, r->password);
 }

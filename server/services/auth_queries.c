@@ -30,17 +30,18 @@ static enum machine_err user_answer(struct lookup_job *job)
 {
     const struct name_question *q = job->question;
     Authpb__User *user = NULL;
-    if (!job->keys.has_all && !slice_equal(job->user, slice_of_text(q->name))) {
-        job->error = ETCD_E_PERMISSION_DENIED;
+    if (!job->base.keys.has_all && !slice_equal(job->user, slice_of_text(q->name))) {
+        job->base.error = ETCD_E_PERMISSION_DENIED;
         return MACHINE_OK;
     }
-    enum kv_err err = auth_user_read(job->view, slice_of_text(q->name), &job->auth_reader, &user);
+    enum kv_err err =
+        auth_user_read(job->base.view, slice_of_text(q->name), &job->auth_reader, &user);
     if (!user) {
-        job->error = ETCD_E_USER_NOT_FOUND;
+        job->base.error = ETCD_E_USER_NOT_FOUND;
         return machine_err_of_kv(err);
     }
     Etcdserverpb__AuthUserGetResponse response = ETCDSERVERPB__AUTH_USER_GET_RESPONSE__INIT;
-    response.header = &job->header;
+    response.header = &job->base.header;
     response.roles = user->roles;
     response.n_roles = user->n_roles;
     lookup_pack(job, &response.base);
@@ -58,16 +59,17 @@ static enum machine_err role_answer(struct lookup_job *job)
     const struct name_question *q = job->question;
     Authpb__User *user = NULL;
     Authpb__Role *role = NULL;
-    enum kv_err err =
-        job->keys.has_all ? KV_OK : auth_user_read(job->view, job->user, &job->auth_reader, &user);
-    if (err == KV_OK && !job->keys.has_all && !(user && auth_has_role(user, q->name))) {
-        job->error = ETCD_E_PERMISSION_DENIED;
+    enum kv_err err = job->base.keys.has_all
+                          ? KV_OK
+                          : auth_user_read(job->base.view, job->user, &job->auth_reader, &user);
+    if (err == KV_OK && !job->base.keys.has_all && !(user && auth_has_role(user, q->name))) {
+        job->base.error = ETCD_E_PERMISSION_DENIED;
         return MACHINE_OK;
     }
     if (err == KV_OK)
-        err = auth_role_read(job->view, slice_of_text(q->name), &job->auth_reader, &role);
+        err = auth_role_read(job->base.view, slice_of_text(q->name), &job->auth_reader, &role);
     if (!role) {
-        job->error = ETCD_E_ROLE_NOT_FOUND;
+        job->base.error = ETCD_E_ROLE_NOT_FOUND;
         return machine_err_of_kv(err);
     }
     /* The role root has no rows of permissions, but all keys (etcd: rootPerm). */
@@ -78,7 +80,7 @@ static enum machine_err role_answer(struct lookup_job *job)
     all.range_end = (ProtobufCBinaryData){ 1, &open_end };
     bool is_root = strcmp(q->name, AUTH_ROOT) == 0;
     Etcdserverpb__AuthRoleGetResponse response = ETCDSERVERPB__AUTH_ROLE_GET_RESPONSE__INIT;
-    response.header = &job->header;
+    response.header = &job->base.header;
     response.perm = is_root ? only_all : role->keypermission;
     response.n_perm = is_root ? 1 : role->n_keypermission;
     lookup_pack(job, &response.base);
@@ -104,12 +106,12 @@ static bool names_read(struct lookup_job *job, enum machine_part_id part, char *
     bool found = true;
     bool fits = true;
     *ret_count = 0;
-    *ret_err = machine_rows_open(&walk, job->view, part, slice_of(NULL, 0), NULL);
+    *ret_err = machine_rows_open(&walk, job->base.view, part, slice_of(NULL, 0), NULL);
     while (*ret_err == MACHINE_OK && fits) {
         *ret_err = machine_rows_next(&walk, &key, &row, &found);
         if (*ret_err != MACHINE_OK || !found)
             break;
-        char *name = arena_zalloc(&job->arena, key.size + 1);
+        char *name = arena_zalloc(&job->base.arena, key.size + 1);
         fits = name && lookup_grow(job, &names, sizeof name, *ret_count);
         if (!fits)
             break;
@@ -125,7 +127,7 @@ static enum machine_err users_answer(struct lookup_job *job)
 {
     Etcdserverpb__AuthUserListResponse response = ETCDSERVERPB__AUTH_USER_LIST_RESPONSE__INIT;
     enum machine_err err;
-    response.header = &job->header;
+    response.header = &job->base.header;
     if (names_read(job, MACHINE_PART_USERS, &response.users, &response.n_users, &err))
         lookup_pack(job, &response.base);
     return err;
@@ -141,7 +143,7 @@ static enum machine_err roles_answer(struct lookup_job *job)
 {
     Etcdserverpb__AuthRoleListResponse response = ETCDSERVERPB__AUTH_ROLE_LIST_RESPONSE__INIT;
     enum machine_err err;
-    response.header = &job->header;
+    response.header = &job->base.header;
     if (names_read(job, MACHINE_PART_ROLES, &response.roles, &response.n_roles, &err))
         lookup_pack(job, &response.base);
     return err;

@@ -50,7 +50,7 @@ static void on_drained(void *owner, struct api_call *call)
     struct health_watch *w = owner;
     list_remove(&w->link);
     list_push_back(&services_of(call)->health_watches_due, &w->link);
-    api_want_turn(call->api);
+    io_wake_at(call->api->options.io, io_now_ms(call->api->options.io));
 }
 
 /* Anyone may open these watches, so they are told in slices (I10). A client that has not taken its
@@ -74,7 +74,7 @@ void service_health_turn_end(struct services *s)
         else if (w->told != status)
             tell(w, status);
         if (io->ops->now_us(io) >= end_us) {
-            api_want_turn(&s->api);
+            io_wake_at(io, io_now_ms(io));
             return;
         }
     }

@@ -6,13 +6,13 @@
 #include <stdlib.h>
 
 #include "lease.pb-c.h"
-#include "rpc/wire/conn_usage.h"
 #include "server/api/caller.h"
+#include "server/api/connection.h"
+#include "server/api/job.h"
 #include "server/keyspace/lease_access.h"
 #include "server/keyspace/lease_writers.h"
 #include "server/lease/lease.h"
 #include "server/services/handlers.h"
-#include "server/services/pins.h"
 
 enum {
     RENEWALS_MAX = 4096,        /* unanswered requests of one stream */
@@ -20,16 +20,13 @@ enum {
     LOOP_STEPS_MAX = 500,       /* for the keys of a lease; a longer check is a job (I10) */
 };
 
-struct check_job;
-
 struct renewal {
     struct lease_rpc ask;
     struct keep_alive *stream;     /* NULL: it is gone, but the node still has the request */
     struct budget_detached charge; /* once the stream is gone */
     struct list link;
-    struct check_job *check; /* NULL: none runs */
-    struct list wait_link;   /* in its connection's renewals, until a job may begin */
-    uint64_t look;           /* at the lease's keys (lease_writers.h) */
+    struct list wait_link; /* in its connection's renewals, until a job may begin */
+    uint64_t look;         /* at the lease's keys (lease_writers.h) */
     int64_t revision; /* at the request; the lease never ends before it (etcd: leaseKeepAlive) */
     bool is_asked;
     bool is_done;
@@ -45,18 +42,10 @@ struct keep_alive {
 
 /* Checks a lease with many or long keys, or one whose keys may have to be read from the disk. */
 struct check_job {
-    struct io_job job;
-    struct list link; /* in services->lease_checks */
+    struct api_job base;
     uint64_t principal_id;
-    atomic_bool is_given_up; /* the renewal is gone */
-    struct services *services;
-    struct renewal *renewal; /* NULL: the stream is gone */
-    struct kv_view *view;
-    struct caller_keys keys;
-    struct lease_access access;
     int64_t lease;
     bool is_allowed;
-    bool has_waited; /* for a page */
     enum machine_err err;
 };
 
@@ -64,7 +53,7 @@ static void check_wait_end(struct services *s, struct renewal *renewal)
 {
     struct conn_usage *usage = api_call_usage(renewal->stream->call);
     list_remove(&renewal->wait_link);
-    if (--usage->renewal_count == 0)
+    if (--api_connection_of(usage)->renewal_count == 0)
         budget_dequeue(&usage->account, BUDGET_QUEUE_LEASE_CHECKS);
     s->lease_check_wait_count--;
 }
@@ -72,10 +61,6 @@ static void check_wait_end(struct services *s, struct renewal *renewal)
 /* A renewal that the node still has stays charged to its principal, and on_renewed frees it. */
 static void renewal_release(struct renewal *renewal)
 {
-    if (renewal->check) {
-        atomic_store_explicit(&renewal->check->is_given_up, true, memory_order_relaxed);
-        renewal->check->renewal = NULL;
-    }
     if (!list_is_empty(&renewal->wait_link))
         check_wait_end(services_of(renewal->stream->call), renewal);
     list_remove(&renewal->link);
@@ -172,21 +157,16 @@ static void on_checked(struct renewal *renewal, enum machine_err err, bool is_al
     }
 }
 
-static void check_free(struct services *s, struct kv_view *view, struct caller_keys *keys,
-                       enum machine_err err)
+static void report_error(struct api *api, const struct kv *kv, enum machine_err err)
 {
-    const struct kv *kv = kv_view_kv(view);
-    kv_view_close(view);
-    caller_keys_drop(keys);
-    s->api.jobs_refused += node_read_error(s->api.options.node, kv, kv_err_of_machine(err)) ==
-                           ETCD_E_TOO_MANY_REQUESTS;
+    enum etcd_error error = node_read_error(api->options.node, kv, kv_err_of_machine(err));
+    api->jobs_refused += error == ETCD_E_TOO_MANY_REQUESTS;
 }
 
-static void refuse_busy(struct renewal *renewal)
+static void refuse_busy(struct renewal *renewal, uint64_t *counter)
 {
-    struct api_call *call = renewal->stream->call;
-    call->api->jobs_refused++;
-    api_call_abort(call, ETCD_E_TOO_MANY_REQUESTS);
+    ++*counter;
+    api_call_abort(renewal->stream->call, ETCD_E_TOO_MANY_REQUESTS);
 }
 
 static void checks_advance(struct services *s);
@@ -196,93 +176,86 @@ static void check_wait(struct renewal *renewal)
 {
     struct services *s = services_of(renewal->stream->call);
     struct conn_usage *usage = api_call_usage(renewal->stream->call);
-    if (usage->renewal_count++ == 0)
-        list_init(&usage->renewals);
-    list_push_back(&usage->renewals, &renewal->wait_link);
+    if (api_connection_of(usage)->renewal_count++ == 0)
+        list_init(&api_connection_of(usage)->renewals);
+    list_push_back(&api_connection_of(usage)->renewals, &renewal->wait_link);
     budget_enqueue(&usage->account, BUDGET_QUEUE_LEASE_CHECKS, BUDGET_BACK);
     s->lease_check_budget = usage->account.budget;
     s->lease_check_wait_count++;
     checks_advance(s);
 }
 
-static void check_run(struct io_job *io_job)
+static void check_run(struct api_job *base)
 {
-    struct check_job *job = LIST_ENTRY(io_job, struct check_job, job);
-    struct io *io = job->services->api.options.io;
-    uint64_t waits = io->ops->page_waits(io);
-    job->err = lease_access_check(&job->access, job->view, job->lease, NULL, &job->is_allowed);
-    job->has_waited = io->ops->page_waits(io) != waits;
+    struct check_job *job = (struct check_job *)base;
+    struct lease_access access = { .kind = PERMIT_WRITE,
+                                   .permits = base->keys.permits,
+                                   .is_given_up = &base->is_cancelled };
+    job->err = lease_access_check(&access, base->view, job->lease, NULL, &job->is_allowed);
 }
 
-static void check_done(struct io_job *io_job)
+static void check_done(struct api_job *base)
 {
-    struct check_job *job = LIST_ENTRY(io_job, struct check_job, job);
-    struct services *s = job->services;
+    struct check_job *job = (struct check_job *)base;
+    struct services *s = services_of_api(base->api);
     s->lease_checks_running--;
-    list_remove(&job->link);
-    cold_on_reads(&s->api.cold, 1, job->has_waited);
-    if (job->renewal) {
-        job->renewal->check = NULL;
-        on_checked(job->renewal, job->err, job->is_allowed);
-    }
-    check_free(s, job->view, &job->keys, job->err);
-    free(job);
+    if (base->call)
+        on_checked(base->owner, job->err, job->is_allowed);
+    report_error(base->api, base->kv, job->err);
     checks_advance(s);
 }
 
-/* Takes over view and keys. */
-static void check_begin_job(struct renewal *renewal, struct kv_view *view, struct caller_keys *keys,
-                            const struct lease_access *access)
-{
-    struct services *s = services_of(renewal->stream->call);
-    struct check_job *job = calloc(1, sizeof *job);
-    if (!job) {
-        check_free(s, view, keys, MACHINE_OK);
-        refuse_busy(renewal);
-        return;
-    }
-    *job = (struct check_job){
-        .job = { .run = check_run, .done = check_done, .lane = IO_LANE_COLD },
-        .principal_id = api_call_account(renewal->stream->call)->principal->identity.id,
-        .services = s,
-        .renewal = renewal,
-        .view = view,
-        .keys = *keys,
-        .access = *access,
-        .lease = renewal->ask.id,
-    };
-    list_init(&job->job.link);
-    job->access.is_given_up = &job->is_given_up;
-    renewal->check = job;
-    s->lease_checks_running++;
-    list_init(&job->link);
-    list_push_back(&s->lease_checks, &job->link);
-    io_offload(s->api.options.io, &job->job);
-}
+static const struct api_job_type check_type = { .lane = IO_LANE_COLD,
+                                                .run = check_run,
+                                                .done = check_done };
 
-static void check_begin(struct renewal *renewal, struct caller_keys *keys, bool as_job)
+static void look_begin(struct renewal *renewal)
 {
     struct api_call *call = renewal->stream->call;
-    struct services *s = services_of(call);
+    renewal->look = lease_writers_begin(writers_of(services_of(call)), renewal->ask.id, call->user,
+                                        call->auth_epoch);
+}
+
+/* Takes over the keys if it starts a job. */
+static void check_as_job(struct renewal *renewal, struct caller_keys *keys)
+{
+    struct api_call *call = renewal->stream->call;
+    struct check_job *job = api_job_new(&check_type, call, renewal, sizeof *job);
+    if (!job) {
+        refuse_busy(renewal, &call->api->jobs_refused);
+        return;
+    }
+    if (!api_job_open_view(&job->base)) {
+        api_job_free(&job->base);
+        refuse_busy(renewal, &call->api->views_refused);
+        return;
+    }
+    look_begin(renewal);
+    job->base.keys = *keys;
+    *keys = (struct caller_keys){ 0 };
+    job->principal_id = api_call_account(call)->principal->identity.id;
+    job->lease = renewal->ask.id;
+    services_of(call)->lease_checks_running++;
+    api_job_start(&job->base);
+}
+
+static void check_on_loop(struct renewal *renewal, const struct caller_keys *keys)
+{
+    struct api *api = renewal->stream->call->api;
+    struct kv *kv = node_kv(api->options.node);
     struct kv_view *view;
     bool is_allowed;
-    if (kv_view_open(node_kv(s->api.options.node), &view) != KV_OK) {
-        s->api.views_refused++;
-        caller_keys_drop(keys);
-        api_call_abort(call, ETCD_E_TOO_MANY_REQUESTS);
+    if (kv_view_open(kv, &view) != KV_OK) {
+        refuse_busy(renewal, &api->views_refused);
         return;
     }
+    look_begin(renewal);
     struct lease_access access = { .kind = PERMIT_WRITE, .permits = keys->permits };
-    renewal->look =
-        lease_writers_begin(writers_of(s), renewal->ask.id, call->user, call->auth_epoch);
-    if (as_job) {
-        check_begin_job(renewal, view, keys, &access);
-        return;
-    }
     uint64_t steps_left = LOOP_STEPS_MAX;
     enum machine_err err =
         lease_access_check(&access, view, renewal->ask.id, &steps_left, &is_allowed);
-    check_free(s, view, keys, err);
+    kv_view_close(view);
+    report_error(api, kv, err);
     if (err == MACHINE_MORE)
         check_wait(renewal);
     else
@@ -300,39 +273,29 @@ static void renewal_begin(struct renewal *renewal, bool as_job)
         return;
     }
     enum etcd_error error = caller_keys_take(call, &keys);
-    if (error != ETCD_OK) {
+    if (error != ETCD_OK)
         api_call_abort(call, error);
-    } else if (keys.has_all) {
-        caller_keys_drop(&keys);
+    else if (keys.has_all)
         renewal_ask(renewal);
-    } else if (s->api.cold.is_cold && !as_job) {
-        caller_keys_drop(&keys);
+    else if (as_job)
+        check_as_job(renewal, &keys);
+    else if (s->api.cold.is_cold)
         check_wait(renewal);
-    } else {
-        check_begin(renewal, &keys, as_job);
-    }
-}
-
-uint32_t pins_end_lease_checks(struct services *s)
-{
-    uint32_t count = 0;
-    /* A job stays in the list until it is done. */
-    for (struct list *at = s->lease_checks.next; at != &s->lease_checks; at = at->next) {
-        struct renewal *renewal = LIST_ENTRY(at, struct check_job, link)->renewal;
-        count += renewal != NULL;
-        if (renewal)
-            api_call_abort(renewal->stream->call, ETCD_E_NO_SPACE);
-    }
-    return count;
+    else
+        check_on_loop(renewal, &keys);
+    caller_keys_drop(&keys);
 }
 
 /* A check of a huge lease takes seconds, so a user must leave jobs for the others. */
 static bool has_its_share(const struct services *s, const struct budget_account *account)
 {
     uint32_t count = 0;
-    for (const struct list *at = s->lease_checks.next; at != &s->lease_checks; at = at->next)
-        count +=
-            LIST_ENTRY(at, struct check_job, link)->principal_id == account->principal->identity.id;
+    for (const struct list *at = s->api.jobs.next; at != &s->api.jobs; at = at->next) {
+        const struct api_job *job = LIST_ENTRY(at, struct api_job, link);
+        if (job->type == &check_type)
+            count +=
+                ((const struct check_job *)job)->principal_id == account->principal->identity.id;
+    }
     return count >= SERVICE_LEASE_CHECKS_MAX / 2;
 }
 
@@ -352,7 +315,7 @@ static struct renewal *check_next(struct services *s)
         return NULL;
     budget_enqueue(account, q, BUDGET_BACK);
     struct conn_usage *usage = LIST_ENTRY(account, struct conn_usage, account);
-    return LIST_ENTRY(usage->renewals.next, struct renewal, wait_link);
+    return LIST_ENTRY(api_connection_of(usage)->renewals.next, struct renewal, wait_link);
 }
 
 static void checks_advance(struct services *s)

@@ -83,14 +83,14 @@ void service_lease_revoke(struct api_call *call, const ProtobufCMessage *request
 static enum machine_err keys_are_readable(struct lookup_job *job, int64_t lease)
 {
     struct lease_access access = { .kind = PERMIT_READ,
-                                   .permits = job->keys.permits,
-                                   .is_given_up = &job->is_given_up };
+                                   .permits = job->base.keys.permits,
+                                   .is_given_up = &job->base.is_cancelled };
     bool is_allowed = true;
     enum machine_err err = MACHINE_OK;
-    if (!job->keys.has_all)
-        err = lease_access_check(&access, job->view, lease, NULL, &is_allowed);
+    if (!job->base.keys.has_all)
+        err = lease_access_check(&access, job->base.view, lease, NULL, &is_allowed);
     if (!is_allowed)
-        job->error = ETCD_E_PERMISSION_DENIED;
+        job->base.error = ETCD_E_PERMISSION_DENIED;
     return err;
 }
 
@@ -101,12 +101,12 @@ static enum machine_err leases_list(struct lookup_job *job)
     void *leases = NULL;
     size_t count = 0;
     bool found = true;
-    enum machine_err err = machine_leases_open(&walk, job->view);
-    while (err == MACHINE_OK && found && job->error == ETCD_OK) {
+    enum machine_err err = machine_leases_open(&walk, job->base.view);
+    while (err == MACHINE_OK && found && job->base.error == ETCD_OK) {
         err = machine_leases_next(&walk, &lease, &found);
         if (err != MACHINE_OK || !found)
             break;
-        Etcdserverpb__LeaseStatus *status = arena_alloc(&job->arena, sizeof *status);
+        Etcdserverpb__LeaseStatus *status = arena_alloc(&job->base.arena, sizeof *status);
         if (!status || !lookup_grow(job, &leases, sizeof status, count)) {
             machine_rows_close(&walk);
             return MACHINE_OK;
@@ -118,7 +118,7 @@ static enum machine_err leases_list(struct lookup_job *job)
     }
     machine_rows_close(&walk);
     Etcdserverpb__LeaseLeasesResponse response = ETCDSERVERPB__LEASE_LEASES_RESPONSE__INIT;
-    response.header = &job->header;
+    response.header = &job->base.header;
     response.leases = leases;
     response.n_leases = count;
     if (err == MACHINE_OK)
@@ -167,14 +167,14 @@ static enum machine_err keys_list(struct lookup_job *job)
     size_t count = 0;
     bool found = true;
     enum machine_err err = keys_are_readable(job, q->lease);
-    if (err != MACHINE_OK || job->error != ETCD_OK)
+    if (err != MACHINE_OK || job->base.error != ETCD_OK)
         return err;
-    err = machine_lease_keys_open(&walk, job->view, q->lease, slice_of(NULL, 0), NULL);
+    err = machine_lease_keys_open(&walk, job->base.view, q->lease, slice_of(NULL, 0), NULL);
     while (err == MACHINE_OK && found) {
         err = machine_lease_keys_next(&walk, &attached, &found);
         if (err != MACHINE_OK || !found)
             break;
-        if (!arena_copy(&job->arena, attached.key, &attached.key) ||
+        if (!arena_copy(&job->base.arena, attached.key, &attached.key) ||
             !lookup_grow(job, &keys, sizeof(ProtobufCBinaryData), count)) {
             machine_rows_close(&walk);
             return MACHINE_OK;
@@ -184,7 +184,7 @@ static enum machine_err keys_list(struct lookup_job *job)
     }
     machine_rows_close(&walk);
     Etcdserverpb__LeaseTimeToLiveResponse response;
-    time_fill(&response, &job->header, q->lease, &q->clock);
+    time_fill(&response, &job->base.header, q->lease, &q->clock);
     response.keys = keys;
     response.n_keys = count;
     if (err == MACHINE_OK)

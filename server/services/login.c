@@ -12,6 +12,7 @@
 #include "proto/pb_arena.h"
 #include "rpc/wire/addr.h"
 #include "rpc/wire/conn_usage.h"
+#include "server/api/job.h"
 #include "server/api/slow.h"
 #include "server/services/handlers.h"
 
@@ -28,7 +29,6 @@ struct login {
     struct request key_request; /* for another token key */
     struct signee *signee;      /* NULL: it does not wait for a signature */
     struct list link;           /* in signee->logins */
-    struct sign_job *job;       /* NULL: none runs */
 };
 
 /* A user with logins that wait for a signature. */
@@ -39,9 +39,7 @@ struct signee {
 };
 
 struct sign_job {
-    struct io_job job;
-    struct services *services;
-    struct login *login; /* NULL: the call is gone */
+    struct api_job base;
     uint64_t auth_revision;
     uint64_t wall_ms;
     size_t token_bytes; /* 0: signing failed */
@@ -128,18 +126,17 @@ static void simple_give(struct login *l)
 
 static void signatures_start(struct services *s);
 
-static void sign_run(struct io_job *io_job)
+static void sign_run(struct api_job *base)
 {
-    struct sign_job *job = LIST_ENTRY(io_job, struct sign_job, job);
-    job->token_bytes = jwt_sign(job->services->api.options.jwt, job->name, job->auth_revision,
-                                job->wall_ms, job->token);
+    struct sign_job *job = (struct sign_job *)base;
+    job->token_bytes =
+        jwt_sign(base->api->options.jwt, job->name, job->auth_revision, job->wall_ms, job->token);
     job->token[job->token_bytes] = '\0';
 }
 
 static void sign_answer(struct sign_job *job, struct login *l)
 {
-    l->job = NULL;
-    if (api_auth(&job->services->api)->revision != job->auth_revision)
+    if (api_auth(l->call->api)->revision != job->auth_revision)
         login_begin(l); /* the token is already out of date */
     else if (job->token_bytes == 0)
         api_call_finish(l->call, ETCD_E_TOO_MANY_REQUESTS);
@@ -147,37 +144,32 @@ static void sign_answer(struct sign_job *job, struct login *l)
         reply(l, job->token);
 }
 
-static void sign_done(struct io_job *io_job)
+static void sign_done(struct api_job *job)
 {
-    struct sign_job *job = LIST_ENTRY(io_job, struct sign_job, job);
-    struct services *s = job->services;
-    if (job->login)
-        sign_answer(job, job->login);
-    free(job);
-    s->api.signatures_running--;
+    struct services *s = services_of_api(job->api);
+    if (job->call)
+        sign_answer((struct sign_job *)job, job->owner);
+    s->signatures_running--;
     signatures_start(s);
-    api_on_job_done(&s->api);
 }
 
 static void sign_start(struct login *l)
 {
+    static const struct api_job_type type = { .lane = IO_LANE_PASSWORD,
+                                              .run = sign_run,
+                                              .done = sign_done };
     struct services *s = services_of(l->call);
     size_t name_bytes = strlen(l->asked->name) + 1;
-    struct sign_job *job = calloc(1, sizeof *job + name_bytes);
+    struct sign_job *job = api_job_new(&type, l->call, l, sizeof *job + name_bytes);
     if (!job) {
         api_call_finish(l->call, ETCD_E_TOO_MANY_REQUESTS);
         return;
     }
-    job->job = (struct io_job){ .run = sign_run, .done = sign_done, .lane = IO_LANE_PASSWORD };
-    list_init(&job->job.link);
-    job->services = s;
-    job->login = l;
     job->auth_revision = l->auth_revision;
     job->wall_ms = s->api.options.io->ops->wall_ms(s->api.options.io);
     memcpy(job->name, l->asked->name, name_bytes);
-    l->job = job;
-    s->api.signatures_running++;
-    io_offload(s->api.options.io, &job->job);
+    s->signatures_running++;
+    api_job_start(&job->base);
 }
 
 static void sign_wait_end(struct login *l)
@@ -194,8 +186,7 @@ static void sign_wait_end(struct login *l)
 
 static void signatures_start(struct services *s)
 {
-    while (s->api.signatures_running < SERVICE_SIGNATURES_MAX &&
-           !list_is_empty(&s->signature_waits)) {
+    while (s->signatures_running < SERVICE_SIGNATURES_MAX && !list_is_empty(&s->signature_waits)) {
         struct signee *signee =
             LIST_ENTRY(list_pop_front(&s->signature_waits), struct signee, link);
         struct login *l = LIST_ENTRY(signee->logins.next, struct login, link);
@@ -357,8 +348,6 @@ static void on_gone(void *owner, struct api_call *call)
     verifier_cancel(&call->api->verifier, &l->attempt);
     if (l->signee)
         sign_wait_end(l);
-    if (l->job)
-        l->job->login = NULL;
 }
 
 void service_auth_authenticate(struct api_call *call, const ProtobufCMessage *request)

@@ -11,6 +11,8 @@
 #include "proto/pb_arena.h"
 #include "proto/range_response.h"
 #include "server/api/caller.h"
+#include "server/api/job.h"
+#include "server/api/long_read.h"
 #include "server/keyspace/check.h"
 #include "server/keyspace/range.h"
 #include "server/services/handlers.h"
@@ -25,8 +27,6 @@ enum {
     STREAM_RESPONSE_RANGE = 1,  /* a field of RangeStreamResponse */
 };
 
-struct chunk;
-
 /* In its call's arena. */
 struct range_stream {
     struct read read;
@@ -38,33 +38,21 @@ struct range_stream {
     int64_t left;                       /* keys left of the client's limit */
     int64_t sent;                       /* keys sent so far */
     int64_t revision;                   /* newest when the first chunk was made; 0: no chunk yet */
-    struct chunk *chunk;                /* being made; NULL: none */
     struct long_read long_read;
 };
 
-/* In the heap, since the call may be gone before the chunk is made. */
 struct chunk {
-    struct io_job job;
-    struct api *api;
-    struct range_stream *stream; /* NULL: the stream is gone */
-    struct budget_detached slot; /* once the stream is gone */
-    atomic_bool is_given_up;     /* the stream is gone */
-    struct kv_view *view;
-    struct arena arena;
+    struct api_job base;
     Etcdserverpb__RangeRequest request; /* keys are in the arena */
     struct range_context context;
-    Etcdserverpb__ResponseHeader header;
     int64_t sent_before;
     bool may_be_last; /* the client's limit ends with this chunk */
     /* The outcome. */
     enum range_outcome outcome;
-    enum etcd_error error;
     enum kv_err kv_err;
     bool is_last;
     size_t count;
     struct slice last_key;
-    uint8_t *block; /* the response, behind GRPC_BLOCK_BYTES_BEFORE spare bytes */
-    size_t block_bytes;
 };
 
 /* ---- making a chunk: on any thread ---- */
@@ -75,12 +63,12 @@ static enum range_outcome chunk_pack(struct chunk *c, const Etcdserverpb__RangeR
     size_t size = field_message_size(range_bytes);
     if (size > CHUNK_BYTES_MAX && response->n_kvs > 1)
         return RANGE_TOO_LARGE;
-    c->block = malloc(GRPC_BLOCK_BYTES_BEFORE + size);
-    if (!c->block)
+    c->base.response = malloc(GRPC_BLOCK_BYTES_BEFORE + size);
+    if (!c->base.response)
         return RANGE_TOO_LARGE;
-    uint8_t *to = c->block + GRPC_BLOCK_BYTES_BEFORE;
+    uint8_t *to = c->base.response + GRPC_BLOCK_BYTES_BEFORE;
     range_response_pack(response, field_length_put(to, STREAM_RESPONSE_RANGE, range_bytes));
-    c->block_bytes = size;
+    c->base.response_bytes = size;
     return RANGE_DONE;
 }
 
@@ -92,7 +80,7 @@ static enum range_outcome chunk_make(struct chunk *c)
     Etcdserverpb__RangeResponse *response;
     c->context.count_ahead = c->may_be_last ? NULL : &not_counted;
     enum range_outcome outcome =
-        range_execute(&c->context, &c->request, &response, &c->error, &c->kv_err);
+        range_execute(&c->context, &c->request, &response, &c->base.error, &c->kv_err);
     if (outcome != RANGE_DONE)
         return outcome;
     c->count = response->n_kvs;
@@ -100,7 +88,7 @@ static enum range_outcome chunk_make(struct chunk *c)
     if (c->count > 0)
         c->last_key = slice_of_pb(response->kvs[c->count - 1]->key);
     if (c->is_last) {
-        response->header = &c->header;
+        response->header = &c->base.header;
         response->count =
             c->sent_before +
             (response->more || c->request.count_only ? response->count : (int64_t)c->count);
@@ -112,21 +100,13 @@ static enum range_outcome chunk_make(struct chunk *c)
     return chunk_pack(c, response);
 }
 
-static void chunk_run(struct io_job *job)
+static void chunk_run(struct api_job *job)
 {
-    struct chunk *c = LIST_ENTRY(job, struct chunk, job);
+    struct chunk *c = (struct chunk *)job;
     c->outcome = chunk_make(c);
 }
 
 /* ---- from chunk to chunk ---- */
-
-static void chunk_free(struct chunk *c)
-{
-    kv_view_close(c->view);
-    arena_done(&c->arena);
-    free(c->block);
-    free(c);
-}
 
 static void key_free(struct range_stream *s)
 {
@@ -141,12 +121,11 @@ static void stream_end(struct range_stream *s, enum etcd_error error)
     api_call_finish(s->call, error);
 }
 
-static void chunk_begin(struct range_stream *s);
-
 static void on_drained(void *owner, struct api_call *call)
 {
+    struct range_stream *s = owner;
     (void)call;
-    chunk_begin(owner);
+    long_read_begin(&s->long_read);
 }
 
 /* Moves on to the keys after the last one sent. The next chunk asks for as many keys as should fill
@@ -167,7 +146,7 @@ static bool stream_move(struct range_stream *s, const struct chunk *c)
     s->request.key = (ProtobufCBinaryData){ .len = c->last_key.size + 1, .data = key };
     s->sent += (int64_t)c->count;
     s->left -= (int64_t)c->count;
-    int64_t fitting = (int64_t)((uint64_t)CHUNK_BYTES * c->count / c->block_bytes);
+    int64_t fitting = (int64_t)((uint64_t)CHUNK_BYTES * c->count / c->base.response_bytes);
     int64_t most = (int64_t)c->count * KEYS_GROWTH;
     s->request.limit = fitting < 1 ? 1 : fitting < most ? fitting : most;
     return true;
@@ -180,9 +159,9 @@ static void stream_on_chunk(struct range_stream *s, struct chunk *c)
         stream_end(s, ETCD_E_TOO_MANY_REQUESTS);
         return;
     }
-    uint8_t *block = c->block;
-    c->block = NULL;
-    if (!api_call_send_block(s->call, block, c->block_bytes))
+    uint8_t *block = c->base.response;
+    c->base.response = NULL;
+    if (!api_call_send_block(s->call, block, c->base.response_bytes))
         stream_end(s, ETCD_E_TOO_MANY_REQUESTS);
     else if (is_last)
         stream_end(s, ETCD_OK);
@@ -190,66 +169,57 @@ static void stream_on_chunk(struct range_stream *s, struct chunk *c)
         api_call_on_drained(s->call, on_drained);
 }
 
-/* Ends the chunk, whatever its outcome. */
-static void chunk_end(struct chunk *c)
+static void chunk_done(struct api_job *job)
 {
-    struct range_stream *s = c->stream;
+    struct chunk *c = (struct chunk *)job;
+    struct range_stream *s = job->owner;
     if (c->outcome == RANGE_FAILED)
-        node_fail_store(c->api->options.node, kv_view_kv(c->view), c->kv_err);
-    if (s) {
-        s->chunk = NULL;
-        if (c->outcome == RANGE_DONE) {
-            stream_on_chunk(s, c);
-        } else if (c->outcome == RANGE_TOO_LARGE && c->request.limit > 1) {
-            s->request.limit = 1 + c->request.limit / KEYS_GROWTH;
-            chunk_begin(s);
-        } else {
-            stream_end(s, c->outcome == RANGE_REFUSED  ? c->error
-                          : c->outcome == RANGE_FAILED ? ETCD_E_STOPPED
-                                                       : ETCD_E_RESPONSE_TOO_LARGE);
-        }
+        node_fail_store(job->api->options.node, job->kv, c->kv_err);
+    if (!job->call)
+        return;
+    if (c->outcome == RANGE_DONE) {
+        stream_on_chunk(s, c);
+    } else if (c->outcome == RANGE_TOO_LARGE && c->request.limit > 1) {
+        s->request.limit = 1 + c->request.limit / KEYS_GROWTH;
+        long_read_begin(&s->long_read);
+    } else {
+        stream_end(s, c->outcome == RANGE_REFUSED  ? job->error
+                      : c->outcome == RANGE_FAILED ? ETCD_E_STOPPED
+                                                   : ETCD_E_RESPONSE_TOO_LARGE);
     }
-    chunk_free(c);
-}
-
-static void chunk_done(struct io_job *job)
-{
-    struct chunk *c = LIST_ENTRY(job, struct chunk, job);
-    long_read_job_end(c->api, c->stream ? &c->stream->long_read : NULL);
-    budget_detached_release(&c->slot, 1);
-    chunk_end(c);
 }
 
 /* NULL: no memory, or all views are in use. */
 static struct chunk *chunk_new(struct range_stream *s)
 {
-    struct api *api = s->call->api;
-    const struct machine_state *state = machine_newest(node_machine(api->options.node));
-    struct chunk *c = calloc(1, sizeof *c);
+    static const struct api_job_type type = {
+        .lane = IO_LANE_READ, .run = chunk_run, .done = chunk_done, .keeps_data = true
+    };
+    struct chunk *c = api_job_new(&type, s->call, s, sizeof *c);
     if (!c)
         return NULL;
-    arena_init(&c->arena, CHUNK_BYTES_MAX + 2 * (size_t)api->options.request_bytes_max);
-    c->api = api;
+    struct api_job *job = &c->base;
+    arena_init(&job->arena, CHUNK_BYTES_MAX + 2 * (size_t)job->api->options.request_bytes_max);
     c->request = s->request;
     if (c->request.revision <= 0)
         c->request.revision = s->revision;
     struct slice key;
     struct slice end;
-    if (!arena_copy(&c->arena, slice_of_pb(s->request.key), &key) ||
-        !arena_copy(&c->arena, slice_of_pb(s->request.range_end), &end) ||
-        kv_view_open(node_kv(api->options.node), &c->view) != KV_OK) {
-        chunk_free(c);
+    if (!arena_copy(&job->arena, slice_of_pb(s->request.key), &key) ||
+        !arena_copy(&job->arena, slice_of_pb(s->request.range_end), &end) ||
+        !api_job_open_view(job)) {
+        api_job_free(job);
         return NULL;
     }
     c->request.key.data = (uint8_t *)(uintptr_t)key.data;
     c->request.range_end.data = (uint8_t *)(uintptr_t)end.data;
-    c->context = (struct range_context){ .view = c->view,
-                                         .arena = &c->arena,
-                                         .is_given_up = &c->is_given_up,
-                                         .revision = state->revision,
-                                         .compact_revision = state->compact_revision };
-    c->job = (struct io_job){ .run = chunk_run, .done = chunk_done, .lane = IO_LANE_READ };
-    list_init(&c->job.link);
+    c->context = (struct range_context){ .view = job->view,
+                                         .arena = &job->arena,
+                                         .is_given_up = &job->is_cancelled,
+                                         .revision = job->revision,
+                                         .compact_revision = job->compact_revision,
+                                         .steps_max = UINT64_MAX };
+    job->header.revision = s->revision;
     return c;
 }
 
@@ -277,11 +247,6 @@ static struct chunk *chunk_next(struct range_stream *s)
 {
     if (!s->key && !revision_pin(s))
         return NULL;
-    enum etcd_error error = caller_check_again(s->call);
-    if (error != ETCD_OK) {
-        stream_end(s, error);
-        return NULL;
-    }
     if (s->request.limit >= s->left)
         s->request.limit = s->left;
     struct chunk *c = chunk_new(s);
@@ -289,19 +254,19 @@ static struct chunk *chunk_next(struct range_stream *s)
         stream_end(s, ETCD_E_TOO_MANY_REQUESTS);
         return NULL;
     }
-    c->stream = s;
-    s->chunk = c;
     c->sent_before = s->sent;
     c->may_be_last = s->request.limit == s->left || s->request.count_only;
-    etcdserverpb__response_header__init(&c->header);
-    c->header.revision = s->revision;
-    api_fill_header(s->call->api, &c->header);
     return c;
 }
 
 /* Returns the steps that it took (short_reads.h). */
 static uint64_t chunk_try_on_loop(struct range_stream *s)
 {
+    enum etcd_error error = caller_check_again(s->call);
+    if (error != ETCD_OK) {
+        stream_end(s, error);
+        return 0;
+    }
     struct chunk *c = chunk_next(s);
     if (!c)
         return 0;
@@ -309,34 +274,19 @@ static uint64_t chunk_try_on_loop(struct range_stream *s)
     c->context.steps_max = LOOP_STEPS_MAX;
     c->outcome = chunk_make(c);
     uint64_t steps = LOOP_STEPS_MAX - c->context.steps_max + c->context.steps_over +
-                     c->block_bytes / SHORT_READ_STEP_BYTES;
-    if (c->outcome != RANGE_TOO_LONG) {
-        chunk_end(c);
-        return steps;
-    }
-    s->chunk = NULL;
-    chunk_free(c); /* it may have to wait for a job, and must not keep a view meanwhile */
-    chunk_begin(s);
+                     c->base.response_bytes / SHORT_READ_STEP_BYTES;
+    bool needs_job = c->outcome == RANGE_TOO_LONG;
+    if (!needs_job)
+        chunk_done(&c->base);
+    api_job_free(&c->base);
+    if (needs_job)
+        long_read_begin(&s->long_read);
     return steps;
 }
 
-static void on_slot(struct long_read *read)
+static struct api_job *chunk_prepare(struct long_read *read)
 {
-    struct range_stream *s = LIST_ENTRY(read, struct range_stream, long_read);
-    struct budget_account *account = api_call_account(s->call); /* it outlives the call */
-    struct chunk *c = chunk_next(s);
-    if (!c) {
-        budget_release(account, BUDGET_LONG_READS, 1);
-        return;
-    }
-    c->context.steps_max = UINT64_MAX;
-    long_read_job_begin(read, &c->job);
-}
-
-static void chunk_begin(struct range_stream *s)
-{
-    if (!long_read_begin(&s->long_read))
-        stream_end(s, ETCD_E_TOO_MANY_REQUESTS);
+    return (struct api_job *)chunk_next(LIST_ENTRY(read, struct range_stream, long_read));
 }
 
 /* ---- the call ---- */
@@ -346,7 +296,7 @@ static uint64_t first_run(struct short_read *read)
     struct range_stream *s = LIST_ENTRY(read, struct range_stream, first);
     if (!s->call->api->cold.is_cold && !api_call_is_congested(s->call))
         return chunk_try_on_loop(s);
-    chunk_begin(s);
+    long_read_begin(&s->long_read);
     return 0;
 }
 
@@ -381,11 +331,6 @@ static void on_gone(void *owner, struct api_call *call)
     node_cancel_read(call->api->options.node, &s->read);
     short_reads_cancel(&s->call->api->short_reads, &s->first);
     long_read_cancel(&s->long_read);
-    if (s->chunk) {
-        budget_detach(&s->chunk->slot, api_call_account(call), BUDGET_LONG_READS, 1);
-        atomic_store_explicit(&s->chunk->is_given_up, true, memory_order_relaxed);
-        s->chunk->stream = NULL;
-    }
     key_free(s);
 }
 
@@ -404,8 +349,7 @@ void service_kv_range_stream(struct api_call *call, const ProtobufCMessage *requ
     s->request.limit = KEYS_FIRST;
     s->read.done = on_confirmed;
     s->read.passes = passes;
-    s->long_read = (struct long_read){ .call = call, .begin = on_slot };
-    list_init(&s->long_read.link);
+    s->long_read = (struct long_read){ .call = call, .prepare = chunk_prepare };
     api_call_on_gone(call, on_gone, s);
     if (r->serializable) {
         stream_begin(s);

@@ -1,13 +1,11 @@
 /* Reading: Range, read-only Txn, and hashes of all keys. Small reads are answered on the loop.
  * Longer ones run as a job over the same kind of view. The request and the answer are then in the
  * job's own memory, because the call may be gone before the job ends (I10). */
-#include <stdatomic.h>
-#include <stdlib.h>
-
 #include "base/assert.h"
 #include "proto/pb_arena.h"
 #include "server/api/caller.h"
-#include "server/api/job_memory.h"
+#include "server/api/job.h"
+#include "server/api/long_read.h"
 #include "server/api/slow.h"
 #include "server/keyspace/check.h"
 #include "server/keyspace/deferred.h"
@@ -36,39 +34,24 @@ struct read_call {
     enum read_kind kind;
     const ProtobufCMessage *request;
     const ProtobufCMessageDescriptor *begun_type;
-    struct slice begun;   /* READ_REST: its response so far, packed */
-    struct read_job *job; /* NULL: none runs */
+    struct slice begun; /* READ_REST: its response so far, packed */
     struct short_read short_read;
     struct long_read long_read;
 };
 
 struct read_job {
-    struct io_job job;
-    struct api *api;
-    struct read_call *read_call; /* NULL: the call is gone */
-    struct budget_detached slot; /* of a long read whose call is gone */
+    struct api_job base;
     enum read_kind kind;
-    bool is_cold;            /* a short read, run as a job because its pages may be on disk */
-    bool has_waited;         /* it has waited for such a page */
-    atomic_bool is_given_up; /* the call is gone */
-    struct kv_view *view;
-    struct arena arena;
-    struct job_memory memory;
+    bool is_cold; /* a short read, run as a job because its pages may be on disk */
     const ProtobufCMessageDescriptor *request_type;
     const ProtobufCMessageDescriptor *begun_type;
     struct slice request; /* packed */
     struct slice begun;   /* packed, too */
-    int64_t revision;
-    int64_t compact_revision;
-    int64_t count_ahead;                 /* -1: no count */
-    Etcdserverpb__ResponseHeader header; /* which member answers */
+    int64_t count_ahead;  /* -1: no count */
     /* The outcome. */
     enum range_outcome outcome;
-    enum etcd_error error;
     enum kv_err kv_err;
-    uint64_t keys;     /* in the response */
-    uint8_t *response; /* packed, behind GRPC_BLOCK_BYTES_BEFORE spare bytes; from malloc */
-    size_t response_bytes;
+    uint64_t keys; /* in the response */
 };
 
 /* Executes a read of any kind over a view. */
@@ -145,239 +128,69 @@ static void read_later(struct read_call *r)
 
 /* ---- as a job ---- */
 
-static bool job_pack(struct read_job *job, const ProtobufCMessage *response)
-{
-    size_t size = api_message_size(response);
-    if (size > job->api->options.response_bytes_max ||
-        (job->is_cold && size > LOOP_RESPONSE_BYTES_MAX) ||
-        !job_memory_admits(&job->memory, job->arena.total_bytes + size))
-        return false;
-    job->response = malloc(GRPC_BLOCK_BYTES_BEFORE + size);
-    if (!job->response)
-        return false;
-    job->response_bytes = api_message_pack(response, size, job->response + GRPC_BLOCK_BYTES_BEFORE);
-    return true;
-}
-
 /* The write has taken effect. If its revision was compacted since, the client has to look. */
 static enum range_outcome execute_rest(struct read_job *job, struct range_context *context,
                                        const ProtobufCMessage *request,
                                        ProtobufCMessage **ret_response,
                                        Etcdserverpb__ResponseHeader **ret_header)
 {
-    *ret_response = pb_arena_unpack(&job->arena, job->begun_type, job->begun);
+    *ret_response = pb_arena_unpack(&job->base.arena, job->begun_type, job->begun);
     if (!*ret_response)
         return RANGE_TOO_LARGE;
     enum range_outcome outcome =
         later_complete(context, request, *ret_response, ret_header, &job->kv_err);
     if (outcome == RANGE_REFUSED)
-        job->error = ETCD_E_TIMEOUT;
+        job->base.error = ETCD_E_TIMEOUT;
     return outcome;
 }
 
 static enum range_outcome job_execute(struct read_job *job)
 {
-    const ProtobufCMessage *request = pb_arena_unpack(&job->arena, job->request_type, job->request);
+    const ProtobufCMessage *request =
+        pb_arena_unpack(&job->base.arena, job->request_type, job->request);
     if (!request)
         return RANGE_TOO_LARGE;
     struct range_context context = {
-        .view = job->view,
-        .arena = &job->arena,
-        .revision = job->revision,
-        .compact_revision = job->compact_revision,
+        .view = job->base.view,
+        .arena = &job->base.arena,
+        .revision = job->base.revision,
+        .compact_revision = job->base.compact_revision,
         .steps_max = job->is_cold ? LOOP_STEPS_MAX : UINT64_MAX,
-        .is_given_up = &job->is_given_up,
+        .is_given_up = &job->base.is_cancelled,
         .count_ahead = job->count_ahead >= 0 ? &job->count_ahead : NULL,
     };
     ProtobufCMessage *response;
     Etcdserverpb__ResponseHeader *header;
-    enum range_outcome outcome =
-        job->kind == READ_REST
-            ? execute_rest(job, &context, request, &response, &header)
-            : execute(job->kind, &context, request, &response, &header, &job->error, &job->kv_err);
+    enum range_outcome outcome = job->kind == READ_REST
+                                     ? execute_rest(job, &context, request, &response, &header)
+                                     : execute(job->kind, &context, request, &response, &header,
+                                               &job->base.error, &job->kv_err);
     if (outcome != RANGE_DONE)
         return outcome;
-    header_identify(header, &job->header);
+    header_identify(header, &job->base.header);
     job->keys = keys_of(job->kind, response);
-    return job_pack(job, response) ? RANGE_DONE : RANGE_TOO_LARGE;
+    uint64_t bytes_max = job->base.api->options.response_bytes_max;
+    if (job->is_cold && bytes_max > LOOP_RESPONSE_BYTES_MAX)
+        bytes_max = LOOP_RESPONSE_BYTES_MAX;
+    return api_job_pack(&job->base, response, bytes_max) ? RANGE_DONE : RANGE_TOO_LARGE;
 }
 
-static void job_run(struct io_job *io_job)
+static void job_run(struct api_job *base)
 {
-    struct read_job *job = LIST_ENTRY(io_job, struct read_job, job);
-    struct io *io = job->api->options.io;
-    uint64_t waits = io->ops->page_waits(io);
+    struct read_job *job = (struct read_job *)base;
     job->outcome = job_execute(job);
-    job->has_waited = io->ops->page_waits(io) != waits;
-    arena_done(&job->arena); /* freed here, since returning many pages takes time (I10) */
+    if (job->outcome != RANGE_REFUSED)
+        base->error = job->outcome == RANGE_FAILED ? ETCD_E_STOPPED : ETCD_OK;
 }
 
-static void job_answer(struct read_job *job, struct api_call *call)
-{
-    switch (job->outcome) {
-    case RANGE_DONE:
-        call->keys += job->keys;
-        if (job->is_cold) { /* a block would not count for api_call_is_blocked */
-            api_call_reply_packed(
-                call, slice_of(job->response + GRPC_BLOCK_BYTES_BEFORE, job->response_bytes));
-            return;
-        }
-        api_call_reply_block(call, job->response, job->response_bytes);
-        job->response = NULL;
-        return;
-    case RANGE_REFUSED:
-        api_call_finish(call, job->error);
-        return;
-    case RANGE_FAILED:
-        api_call_finish(call, ETCD_E_STOPPED);
-        return;
-    case RANGE_TOO_LONG:
-    case RANGE_TOO_LARGE:
-        break;
-    }
-    api_call_finish(call, ETCD_E_RESPONSE_TOO_LARGE);
-}
-
-static void job_free(struct read_job *job)
-{
-    arena_done(&job->arena);
-    free(job->response);
-    job_memory_done(&job->memory);
-    free(job);
-}
-
-static void read_long_again(struct read_call *r);
-
-static void job_done(struct io_job *io_job)
-{
-    struct read_job *job = LIST_ENTRY(io_job, struct read_job, job);
-    struct api *api = job->api;
-    struct read_call *r = job->read_call;
-    const struct kv *kv = kv_view_kv(job->view);
-    bool was_cold = job->is_cold;
-    if (was_cold) {
-        api->short_reads.cold_running--;
-        cold_on_reads(&api->cold, 1, job->has_waited);
-        api->has_job_ended |= job->memory.has_permit;
-    } else {
-        long_read_job_end(api, r ? &r->long_read : NULL);
-    }
-    budget_detached_release(&job->slot, 1);
-    if (r) {
-        r->job = NULL;
-        r->long_read.needs_permit |= job->memory.was_denied;
-    }
-    kv_view_close(job->view);
-    if (job->outcome == RANGE_FAILED)
-        node_fail_store(api->options.node, kv, job->kv_err);
-    bool is_unfinished = job->outcome == RANGE_TOO_LONG || job->outcome == RANGE_TOO_LARGE;
-    if (r && is_unfinished && (was_cold || job->memory.was_denied))
-        read_long_again(r);
-    else if (r)
-        job_answer(job, r->call);
-    job_free(job);
-}
-
-static struct read_job *job_new(struct read_call *r, bool is_cold)
-{
-    struct api *api = r->call->api;
-    struct read_job *job = calloc(1, sizeof *job);
-    if (!job)
-        return NULL;
-    arena_init(&job->arena, is_cold ? 2 * r->call->request_bytes + COLD_ARENA_BYTES
-                                    : api->options.response_bytes_max);
-    if (!pb_arena_pack(&job->arena, r->request, &job->request) ||
-        (r->kind == READ_REST && !arena_copy(&job->arena, r->begun, &job->begun))) {
-        job_free(job);
-        return NULL;
-    }
-    const struct machine_state *state = machine_newest(node_machine(api->options.node));
-    job_memory_init(&job->memory, &r->long_read, &job->arena);
-    job->api = api;
-    job->read_call = r;
-    job->kind = r->kind;
-    job->request_type = r->request->descriptor;
-    job->begun_type = r->begun_type;
-    job->revision = state->revision;
-    job->compact_revision = state->compact_revision;
-    etcdserverpb__response_header__init(&job->header);
-    api_fill_header(api, &job->header);
-    job->job = (struct io_job){ .run = job_run, .done = job_done, .lane = IO_LANE_READ };
-    list_init(&job->job.link);
-    return job;
-}
-
-static int64_t count_ahead(const struct read_job *job, const struct read_call *r)
-{
-    struct range_context context = {
-        .view = job->view,
-        .on_loop = true,
-        .revision = job->revision,
-        .compact_revision = job->compact_revision,
-        .steps_max = LOOP_STEPS_MAX,
-    };
-    if (r->kind != READ_RANGE)
-        return -1;
-    return range_count_ahead(&context, (const Etcdserverpb__RangeRequest *)r->request);
-}
-
-/* A client would repeat a transaction that it takes for refused. */
-static void refuse_busy(struct read_call *r)
-{
-    r->call->api->jobs_refused++;
-    api_call_finish(r->call, r->kind == READ_REST ? ETCD_E_TIMEOUT : ETCD_E_TOO_MANY_REQUESTS);
-}
-
-/* Takes over the view, and the slot of a long read. */
-static void job_begin(struct read_call *r, struct kv_view *view, bool is_cold)
-{
-    struct api *api = r->call->api;
-    struct read_job *job = job_new(r, is_cold);
-    if (!job) {
-        if (!is_cold)
-            long_read_release(r->call);
-        kv_view_close(view);
-        refuse_busy(r);
-        return;
-    }
-    job->view = view;
-    job->is_cold = is_cold;
-    job->job.lane = is_cold ? IO_LANE_COLD : IO_LANE_READ;
-    job->count_ahead = api->cold.is_cold ? -1 : count_ahead(job, r);
-    r->job = job;
-    if (is_cold) {
-        api->short_reads.cold_running++;
-        io_offload(api->options.io, &job->job);
-    } else {
-        long_read_job_begin(&r->long_read, &job->job);
-    }
-}
-
-/* A long read that may not begin yet waits without a view, so it pins nothing. It sees the state at
- * the time when it begins, which is no older than was asked for. */
-static void job_begin_or_wait(struct read_call *r, struct kv_view *view)
-{
-    if (long_read_try(&r->long_read)) {
-        job_begin(r, view, false);
-        return;
-    }
-    kv_view_close(view);
-    if (!long_read_wait(&r->long_read))
-        refuse_busy(r);
-}
-
-/* It needs a new view, which shows the newest state. */
+/* A long read waits without a view, so it pins nothing. It sees the state at the time when it
+ * begins, which is no older than was asked for. */
 static void read_long(struct read_call *r)
 {
-    struct kv_view *view;
-    if (is_hidden(r)) {
+    if (is_hidden(r))
         read_later(r);
-        return;
-    }
-    if (kv_view_open(node_kv(r->call->api->options.node), &view) == KV_OK)
-        job_begin_or_wait(r, view);
     else
-        refuse_busy(r);
+        long_read_begin(&r->long_read);
 }
 
 static void read_long_again(struct read_call *r)
@@ -389,26 +202,109 @@ static void read_long_again(struct read_call *r)
         api_call_finish(r->call, refusal);
 }
 
-static void on_slot(struct long_read *read)
+static void job_done(struct api_job *base)
+{
+    struct read_job *job = (struct read_job *)base;
+    struct read_call *r = base->owner;
+    base->api->short_reads.cold_running -= job->is_cold;
+    if (job->outcome == RANGE_FAILED)
+        node_fail_store(base->api->options.node, base->kv, job->kv_err);
+    if (!base->call)
+        return;
+    r->long_read.needs_overdraft |= base->needs_overdraft;
+    bool is_unfinished = job->outcome == RANGE_TOO_LONG || job->outcome == RANGE_TOO_LARGE;
+    if (is_unfinished && (job->is_cold || base->needs_overdraft)) {
+        read_long_again(r);
+        return;
+    }
+    if (job->outcome == RANGE_DONE)
+        r->call->keys += job->keys;
+    if (job->outcome == RANGE_DONE && job->is_cold) /* api_call_is_blocked does not count blocks */
+        api_call_reply_packed(
+            r->call, slice_of(base->response + GRPC_BLOCK_BYTES_BEFORE, base->response_bytes));
+    else
+        api_job_reply(base);
+}
+
+static int64_t count_ahead(const struct read_job *job, const struct read_call *r)
+{
+    struct range_context context = {
+        .view = job->base.view,
+        .on_loop = true,
+        .revision = job->base.revision,
+        .compact_revision = job->base.compact_revision,
+        .steps_max = LOOP_STEPS_MAX,
+    };
+    if (r->kind != READ_RANGE)
+        return -1;
+    return range_count_ahead(&context, (const Etcdserverpb__RangeRequest *)r->request);
+}
+
+static const struct api_job_type long_type = { .lane = IO_LANE_READ,
+                                               .run = job_run,
+                                               .done = job_done };
+static const struct api_job_type cold_type = {
+    .lane = IO_LANE_COLD, .run = job_run, .done = job_done, .is_short = true
+};
+
+static bool job_copy_request(struct read_job *job, const struct read_call *r)
+{
+    struct arena *arena = &job->base.arena;
+    arena_init(arena, job->is_cold ? 2 * r->call->request_bytes + COLD_ARENA_BYTES
+                                   : r->call->api->options.response_bytes_max);
+    job->kind = r->kind;
+    job->request_type = r->request->descriptor;
+    job->begun_type = r->begun_type;
+    return pb_arena_pack(arena, r->request, &job->request) &&
+           (r->kind != READ_REST || arena_copy(arena, r->begun, &job->begun));
+}
+
+static void refuse_without_view(struct read_call *r)
+{
+    r->call->api->views_refused++;
+    api_call_finish(r->call, ETCD_E_TOO_MANY_REQUESTS);
+}
+
+/* NULL: the call was refused. */
+static struct api_job *job_new(struct read_call *r, bool is_cold)
+{
+    struct api_job *base =
+        api_job_new(is_cold ? &cold_type : &long_type, r->call, r, sizeof(struct read_job));
+    struct read_job *job = (struct read_job *)base;
+    if (job)
+        job->is_cold = is_cold;
+    bool has_request = job && job_copy_request(job, r);
+    if (has_request && api_job_open_view(base)) {
+        api_job_limit_memory(base, r->long_read.needs_overdraft);
+        job->count_ahead = base->api->cold.is_cold ? -1 : count_ahead(job, r);
+        return base;
+    }
+    api_job_free(base);
+    if (has_request && is_cold)
+        refuse_without_view(r);
+    else
+        long_read_refuse(&r->long_read);
+    return NULL;
+}
+
+static struct api_job *long_prepare(struct long_read *read)
 {
     struct read_call *r = LIST_ENTRY(read, struct read_call, long_read);
-    struct api *api = r->call->api;
-    struct kv_view *view;
-    if (is_hidden(r)) {
-        long_read_release(r->call);
-        read_later(r);
+    if (!is_hidden(r))
+        return job_new(r, false);
+    read_later(r);
+    return NULL;
+}
+
+/* The pages may have to be read from disk: beside other reads, not on the loop (I10). */
+static void read_cold(struct read_call *r)
+{
+    struct api_job *job = job_new(r, true);
+    if (!job)
         return;
-    }
-    enum etcd_error error = long_read_authorise(&r->long_read);
-    if (error == ETCD_OK && kv_view_open(node_kv(api->options.node), &view) == KV_OK) {
-        job_begin(r, view, false);
-        return;
-    }
-    long_read_release(r->call);
-    if (error != ETCD_OK)
-        api_call_finish(r->call, error);
-    else
-        refuse_busy(r);
+    job->api->cold_reads++;
+    job->api->short_reads.cold_running++;
+    api_job_start(job);
 }
 
 /* ---- on the loop ---- */
@@ -442,7 +338,8 @@ static uint64_t read_on_loop(struct read_call *r, struct kv_view *view)
     uint64_t steps =
         LOOP_STEPS_MAX - context.steps_max + context.steps_over + bytes / SHORT_READ_STEP_BYTES;
     if (outcome == RANGE_TOO_LONG || outcome == RANGE_TOO_LARGE || size > LOOP_RESPONSE_BYTES_MAX) {
-        job_begin_or_wait(r, view);
+        kv_view_close(view);
+        long_read_begin(&r->long_read);
         return steps;
     }
     if (outcome == RANGE_DONE) {
@@ -470,13 +367,10 @@ static uint64_t short_run(struct short_read *read)
         api_call_finish(r->call, refusal);
     } else if (is_hidden(r)) {
         read_later(r);
-    } else if (kv_view_open(node_kv(api->options.node), &view) != KV_OK) {
-        api->views_refused++;
-        api_call_finish(r->call, ETCD_E_TOO_MANY_REQUESTS);
     } else if (api->cold.is_cold) {
-        /* The pages may have to be read from disk: beside other reads, not on the loop (I10). */
-        api->cold_reads++;
-        job_begin(r, view, true);
+        read_cold(r);
+    } else if (kv_view_open(node_kv(api->options.node), &view) != KV_OK) {
+        refuse_without_view(r);
     } else {
         return read_on_loop(r, view);
     }
@@ -517,12 +411,6 @@ static void on_gone(void *owner, struct api_call *call)
     ASSERT(r->call == call);
     node_cancel_read(r->call->api->options.node, &r->read);
     short_reads_cancel(&call->api->short_reads, &r->short_read);
-    if (r->job) {
-        if (!r->job->is_cold)
-            budget_detach(&r->job->slot, api_call_account(call), BUDGET_LONG_READS, 1);
-        atomic_store_explicit(&r->job->is_given_up, true, memory_order_relaxed);
-        r->job->read_call = NULL;
-    }
     long_read_cancel(&r->long_read);
 }
 
@@ -541,9 +429,9 @@ static struct read_call *read_new(struct api_call *call, enum read_kind kind,
     r->request = request;
     r->read.done = on_confirmed;
     r->read.passes = passes;
-    r->long_read =
-        (struct long_read){ .call = call, .begin = on_slot, .is_applied = kind == READ_REST };
-    list_init(&r->long_read.link);
+    r->long_read = (struct long_read){ .call = call,
+                                       .prepare = long_prepare,
+                                       .is_applied = kind == READ_REST };
     api_call_on_gone(call, on_gone, r);
     return r;
 }

@@ -6,7 +6,6 @@
 bool services_open(struct services *s, const struct api_options *options)
 {
     *s = (struct services){ 0 };
-    list_init(&s->lease_checks);
     list_init(&s->snapshots);
     list_init(&s->health_watches);
     list_init(&s->health_watches_due);

@@ -30,6 +30,8 @@ struct reflection;
 
 struct services {
     struct api api;
+    uint32_t hashes_running;     /* of new passwords; see SERVICE_HASHES_MAX */
+    uint32_t signatures_running; /* of JWTs; at most SERVICE_SIGNATURES_MAX */
     struct watches watches;
     struct list signature_waits; /* struct signee (login.c), in the order of their turns */
     struct map signees;          /* the same, by name */
@@ -40,7 +42,6 @@ struct services {
     uint32_t lease_checks_running; /* jobs of keep_alive.c */
     uint32_t lease_check_wait_count;
     struct budget *lease_check_budget; /* holds the queue of those that wait */
-    struct list lease_checks;          /* that run: struct check_job */
     struct list health_watches;
     struct list health_watches_due; /* those that may not have been sent health_status yet */
     int health_status;              /* as of the last turn with a watch */
@@ -56,9 +57,14 @@ struct services {
     void *stats_owner;
 };
 
+static inline struct services *services_of_api(struct api *api)
+{
+    return LIST_ENTRY(api, struct services, api);
+}
+
 static inline struct services *services_of(const struct api_call *call)
 {
-    return LIST_ENTRY(call->api, struct services, api);
+    return services_of_api(call->api);
 }
 
 /* False: out of memory. services_close may be called even then, and on a zeroed struct. */
@@ -69,5 +75,9 @@ void services_close(struct services *s); /* no call and no job may be left */
 void services_end_streams(struct services *s);
 
 void services_turn_end(struct services *s, struct grpc_server *grpc);
+
+/* Ends the clients' snapshots that a compaction waits for. Call it while the disk is nearly full.
+ */
+void services_abort_snapshots(struct services *s);
 
 #endif

@@ -10,7 +10,6 @@
 #include "maintenance.pb-c.h"
 #include "server/api/caller.h"
 #include "server/services/handlers.h"
-#include "server/services/pins.h"
 
 enum {
     WAITING_BYTES_MAX = 1 << 20, /* on their way to the client */
@@ -319,7 +318,7 @@ void service_snapshots_end(struct services *s)
     }
 }
 
-void pins_end_snapshots(struct services *s)
+void services_abort_snapshots(struct services *s)
 {
     int64_t compact_revision = node_machine_state(s->api.options.node)->compact_revision;
     for (struct list *at = s->snapshots.next; at != &s->snapshots;) {

@@ -3,6 +3,7 @@
 #include <criterion/criterion.h>
 
 #include "server/api/api.h"
+#include "server/api/job.h"
 
 Test(large_response, the_arenas_of_all_clients_have_a_cap)
 {
@@ -39,10 +40,12 @@ Test(large_response, the_services_outlive_a_job_whose_call_is_gone)
     struct api_call call = { .api = &api };
     struct arena arena;
     int ended = 0;
+    list_init(&api.jobs);
+    list_init(&call.jobs);
     arena_init(&arena, 4096);
     cr_assert_not_null(arena_alloc(&arena, 1));
     cr_assert(api_reply_large(&call, &response.base, &arena));
-    call.gone(call.owner, &call);
+    api_jobs_cancel(&call);
     api_await_jobs(&api, on_jobs_ended, &ended);
     cr_assert_eq(ended, 0);
     offloaded->run(offloaded);

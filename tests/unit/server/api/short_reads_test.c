@@ -2,6 +2,7 @@
 
 #include <criterion/criterion.h>
 
+#include "server/api/connection.h"
 #include "tests/support/fake_net.h"
 
 enum {
@@ -14,8 +15,9 @@ enum {
 
 struct client {
     struct conn_usage conn; /* must be first */
-    uint64_t steps;         /* of each read */
-    uint64_t duration_us;   /* of each read */
+    struct api_connection state;
+    uint64_t steps;       /* of each read */
+    uint64_t duration_us; /* of each read */
     int served;
     bool is_blocked;
 };
@@ -89,9 +91,11 @@ static void setup(void)
     net.io.ops = &ops;
     budget_init(&budget, hash_seed_random(&net.io));
     budget_set_limit(&budget, BUDGET_CONNECTIONS, (struct budget_limit){ .max = CLIENTS });
-    for (int i = 0; i < CLIENTS; i++)
+    for (int i = 0; i < CLIENTS; i++) {
+        clients[i].conn.data = &clients[i].state;
         cr_assert(budget_open(&clients[i].conn.account, &budget,
                               (struct budget_identity){ .tier = BUDGET_USER, .id = 1 }));
+    }
     short_reads_init(&set, &net.io, &cold);
 }
 
