@@ -91,7 +91,7 @@ ATTACKS = {
     "reflection": (40, lambda t, _: calls(
         20, REFLECTION + t, reflection_request(b"etcdserverpb.x") * 2000, end=False)),
     "unread descriptors": (400, lambda t, _: calls(
-        100, REFLECTION + t, reflection_request(b"etcdserverpb.KV") * 3, end=False)),
+        100, REFLECTION + t, reflection_request(b"etcdserverpb.PutRequest") * 6, end=False)),
     "unread values": (400, lambda t, _: calls(
         100, fields("KV/Range") + t, message(pb.RangeRequest(key=b"m/large")))),
     "writes": (200, lambda t, _: calls(300, fields("KV/Put") + t, message(pb.PutRequest(key=b"m/k")))),

@@ -27,13 +27,13 @@ def test_all_services_are_described(client, version):
             known.add(file.name)
             pool.Add(file)
     for service in services:
-        if "v1alpha" not in service:
-            add(file_of(client, version, bytes_field(4, service.encode())))
-            pool.FindServiceByName(service)
+        add(file_of(client, version, bytes_field(4, service.encode())))
+        pool.FindServiceByName(service)
     put = pool.FindServiceByName("etcdserverpb.KV").FindMethodByName("Put")
     assert [f.name for f in put.input_type.fields][:3] == ["key", "value", "lease"]
     compare = pool.FindMessageTypeByName("etcdserverpb.Compare")
     assert len(compare.oneofs) == 1 and len(compare.oneofs[0].fields) == 5
+    assert compare.oneofs[0].name == "target_union"
     assert compare.enum_types_by_name["CompareTarget"].values_by_name["LEASE"].number == 4
 
 

@@ -75,6 +75,13 @@ $(B)/gen/%.pb-c.c $(B)/gen/%.pb-c.h: proto/%.proto
 	@mkdir -p $(@D)
 	$(Q)protoc-c -I proto --c_out=$(B)/gen $(notdir $<)
 
+# The messages of the client API, as gRPC reflection serves them.
+API_PROTOS := auth cluster election health lease lock maintenance operations reflection rpc watch
+
+$(B)/gen/api.binpb: $(PROTOS) tools/make/build.mk
+	@mkdir -p $(@D)
+	$(Q)protoc-c -I proto --include_imports -o $@ $(API_PROTOS:=.proto)
+
 $(B)/gen/%.pb-c.o: $(B)/gen/%.pb-c.c $(GEN_H) tools/make/build.mk
 	$(Q)$(CC) -I$(B)/gen $(GEN_CFLAGS) -c -o $@ $<
 
@@ -87,6 +94,7 @@ $(B)/obj/%.o: %.c tools/make/build.mk | $(GEN_H)
 	$(Q)$(CC) $(CPPFLAGS) $(CFLAGS) -MMD -MP -c -o $@ $<
 
 # The assembler embeds these files, so the compiler does not list them as dependencies.
+$(B)/obj/server/services/reflection.o: $(B)/gen/api.binpb
 $(B)/obj/server/monitor/console/console.o: docs/runbook.md $(filter-out %.c %.h,$(wildcard server/monitor/console/*))
 
 $(B)/obj/rpc/http/http1.o: private CPPFLAGS += $(LLHTTP_CPPFLAGS)
