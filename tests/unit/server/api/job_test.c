@@ -40,7 +40,7 @@ static void set_up(void)
     api.options = (struct api_options){ .io = &io, .response_bytes_max = RESPONSE_BYTES_MAX };
     list_init(&api.jobs);
     list_init(&call.jobs);
-    budget_init(&budget, (struct hash_seed){ 1, 2 });
+    budget_init(&budget, hash_seed_fixed(1));
     budget_set_limit(&budget, BUDGET_LONG_READS, (struct budget_limit){ .max = 8 });
     cr_assert(budget_open(conn_account(&conn), &budget,
                           (struct budget_identity){ .tier = BUDGET_USER, .id = 1 }));
