@@ -35,7 +35,8 @@ static void print_command(FILE *out, const struct ctl_command *command)
 {
     fprintf(out, "NAME:\n  %s - %s\n\nUSAGE:\n  holdfastctl %s", command->name, command->summary,
             command->name);
-    fprintf(out, "%s%s [flags]\n", command->arguments[0] == '\0' ? "" : " ", command->arguments);
+    fprintf(out, "%s%s [flags]\n", command->arguments ? " " : "",
+            command->arguments ? command->arguments : "");
     if (command->details != NULL) {
         fputs("\nDESCRIPTION:\n", out);
         for (const char *line = command->details; *line != '\0';) {
@@ -118,14 +119,12 @@ static enum ctl_exit version_run(struct ctl *ctl)
 
 const struct ctl_command ctl_version_command = {
     .name = "version",
-    .arguments = "",
     .summary = "Prints the version of holdfastctl",
     .run = version_run,
 };
 
 const struct ctl_command ctl_options_command = {
     .name = "options",
-    .arguments = "",
     .summary = "Prints the flags that every command takes",
     .run = options_run,
 };

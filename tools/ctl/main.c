@@ -4,6 +4,7 @@
 #include <unistd.h>
 
 #include "base/assert.h"
+#include "tools/ctl/cli/call.h"
 #include "tools/ctl/cli/control.h"
 #include "tools/ctl/cli/discovery.h"
 #include "tools/ctl/cli/password.h"
@@ -68,7 +69,7 @@ static enum ctl_exit run(struct ctl *ctl, const struct slice *words, size_t coun
     ctl->hex = ctl_flag_bool(&ctl->args, &ctl_hex_flag);
     if (ctl_flag_bool(&ctl->args, &ctl_debug_flag))
         debug_print(ctl);
-    return ctl->args.command->run(ctl);
+    return ctl->args.command->call != NULL ? ctl_call_run(ctl) : ctl->args.command->run(ctl);
 }
 
 /* Some scripts know only etcd's names. */

@@ -8,7 +8,7 @@
 extern const struct flag target_time_flag, target_revision_flag, target_mark_flag,
     target_before_delete_of_flag;
 
-/* The same, for CTL_COMMAND_FLAGS. */
+/* All four, for CTL_COMMAND_FLAGS. */
 #define TARGET_FLAGS \
     &target_time_flag, &target_revision_flag, &target_mark_flag, &target_before_delete_of_flag
 

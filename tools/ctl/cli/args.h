@@ -32,12 +32,14 @@ struct ctl_call;
 
 struct ctl_command {
     const char *name;      /* one word, or a group and a word */
-    const char *arguments; /* for the help's usage line */
+    const char *arguments; /* for the help's usage line; may be NULL */
     const char *summary;
-    const char *details; /* paragraphs for the help; may be NULL */
-    enum ctl_exit (*run)(struct ctl *ctl);
+    const char *details;             /* paragraphs for the help; may be NULL */
     const struct flag *const *flags; /* CTL_COMMAND_FLAGS(...), or NULL */
-    const struct ctl_call *call;     /* for ctl_call_run */
+
+    /* Exactly one of these is set. */
+    enum ctl_exit (*run)(struct ctl *ctl);
+    const struct ctl_call *call; /* the command is a single request; see call.h */
 };
 
 #define CTL_COMMAND_FLAGS(...) ((const struct flag *const[]){ __VA_ARGS__, NULL })

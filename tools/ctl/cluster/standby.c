@@ -643,7 +643,6 @@ static enum ctl_exit standby_switch_run(struct ctl *ctl)
 
 const struct ctl_command ctl_standby_status_command = {
     .name = "standby status",
-    .arguments = "",
     .summary = "Shows how far a standby is",
     .details = "A standby follows another cluster: holdfastd --standby-of URL.",
     .run = standby_status_run,
@@ -651,7 +650,6 @@ const struct ctl_command ctl_standby_status_command = {
 
 const struct ctl_command ctl_standby_switch_command = {
     .name = "standby switch",
-    .arguments = "",
     .summary = "Moves all writes from a cluster to its standby, without a loss",
     .details = "--endpoints names the standby, --from the cluster. It stops writes there, waits\n"
                "until the standby has all of them, and makes the standby the cluster.",
@@ -663,7 +661,6 @@ const struct ctl_command ctl_standby_switch_command = {
 
 const struct ctl_command ctl_standby_promote_command = {
     .name = "standby promote",
-    .arguments = "",
     .summary = "Makes a standby a cluster, when the other one is lost",
     .details =
         "It takes everything that the archive has, and calls the other standbys that its\n"

@@ -170,7 +170,6 @@ static enum ctl_exit survive_run(struct ctl *ctl)
 
 const struct ctl_command ctl_survive_command = {
     .name = "survive",
-    .arguments = "",
     .summary = "Shows what may fail now without loss of service",
     .details = "Each member, each zone, each pair. Exits with 1 when the loss of a single\n"
                "member would stop the service.",

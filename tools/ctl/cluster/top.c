@@ -146,7 +146,6 @@ static enum ctl_exit top_run(struct ctl *ctl)
 
 const struct ctl_command ctl_top_command = {
     .name = "top",
-    .arguments = "",
     .summary = "Shows what all members do: calls, latency, disk, memory",
     .details = "In a terminal it goes on until q is pressed. Otherwise it prints the figures of\n"
                "one interval. It works without a leader, too.",

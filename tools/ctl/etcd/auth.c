@@ -85,22 +85,18 @@ static enum ctl_exit disable_run(struct ctl *ctl)
 
 const struct ctl_command ctl_auth_enable_command = {
     .name = "auth enable",
-    .arguments = "",
     .summary = "Turns authentication on; the user root must exist",
     .run = enable_run,
 };
 
 const struct ctl_command ctl_auth_disable_command = {
     .name = "auth disable",
-    .arguments = "",
     .summary = "Turns authentication off",
     .run = disable_run,
 };
 
 const struct ctl_command ctl_auth_status_command = {
     .name = "auth status",
-    .arguments = "",
     .summary = "Prints whether authentication is on",
-    .run = ctl_call_run,
     .call = &status,
 };

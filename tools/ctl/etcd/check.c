@@ -324,7 +324,6 @@ static enum ctl_exit check_datascale_run(struct ctl *ctl)
 
 const struct ctl_command ctl_check_perf_command = {
     .name = "check perf",
-    .arguments = "",
     .summary = "Writes at a steady rate for a minute, and prints whether the cluster keeps up",
     .run = check_perf_run,
     .flags =
@@ -333,7 +332,6 @@ const struct ctl_command ctl_check_perf_command = {
 
 const struct ctl_command ctl_check_datascale_command = {
     .name = "check datascale",
-    .arguments = "",
     .summary = "Writes many keys, and prints how much memory they need",
     .run = check_datascale_run,
     .flags = CTL_COMMAND_FLAGS(&load_flag, &datascale_prefix_flag, &auto_compact_flag,

@@ -398,7 +398,6 @@ static enum ctl_exit hash_run(struct ctl *ctl)
 
 const struct ctl_command ctl_endpoint_status_command = {
     .name = "endpoint status",
-    .arguments = "",
     .summary = "Prints version, size, leader and raft index of each of --endpoints",
     .details = "The columns of the simple format are those of -w table, which has headings.\n"
                "VERSION is that of etcd whose API the member has: clients look at it.",
@@ -408,7 +407,6 @@ const struct ctl_command ctl_endpoint_status_command = {
 
 const struct ctl_command ctl_endpoint_health_command = {
     .name = "endpoint health",
-    .arguments = "",
     .summary = "Checks whether each of --endpoints can serve requests",
     .details = "Each is asked for a linearizable read; exits with 1 when one does not answer.",
     .run = health_run,
@@ -417,7 +415,6 @@ const struct ctl_command ctl_endpoint_health_command = {
 
 const struct ctl_command ctl_endpoint_hashkv_command = {
     .name = "endpoint hashkv",
-    .arguments = "",
     .summary = "Prints the hash of all keys and their history on each of --endpoints",
     .details = "Members with the same history up to a revision print the same hash.",
     .run = hash_run,

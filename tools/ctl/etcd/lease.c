@@ -293,7 +293,6 @@ const struct ctl_command ctl_lease_grant_command = {
     .name = "lease grant",
     .arguments = "<ttl>",
     .summary = "Creates a lease with a time to live in seconds",
-    .run = ctl_call_run,
     .call = &grant,
 };
 
@@ -301,7 +300,6 @@ const struct ctl_command ctl_lease_revoke_command = {
     .name = "lease revoke",
     .arguments = "<leaseID>",
     .summary = "Revokes a lease, and deletes the keys attached to it",
-    .run = ctl_call_run,
     .call = &revoke,
 };
 
@@ -309,16 +307,13 @@ const struct ctl_command ctl_lease_timetolive_command = {
     .name = "lease timetolive",
     .arguments = "<leaseID>",
     .summary = "Prints the remaining time of a lease",
-    .run = ctl_call_run,
     .flags = CTL_COMMAND_FLAGS(&keys_flag),
     .call = &time_to_live,
 };
 
 const struct ctl_command ctl_lease_list_command = {
     .name = "lease list",
-    .arguments = "",
     .summary = "Lists all leases",
-    .run = ctl_call_run,
     .call = &list,
 };
 

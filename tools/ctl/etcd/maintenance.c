@@ -213,22 +213,18 @@ static const struct ctl_call downgrade_cancel = {
 
 const struct ctl_command ctl_alarm_list_command = {
     .name = "alarm list",
-    .arguments = "",
     .summary = "Lists all alarms",
-    .run = ctl_call_run,
     .call = &alarm_list,
 };
 
 const struct ctl_command ctl_alarm_disarm_command = {
     .name = "alarm disarm",
-    .arguments = "",
     .summary = "Ends all alarms",
     .run = alarm_disarm_run,
 };
 
 const struct ctl_command ctl_defrag_command = {
     .name = "defrag",
-    .arguments = "",
     .summary = "Returns unused space in the stores of --endpoints to the disk",
     .run = defrag_run,
     .flags = CTL_COMMAND_FLAGS(&ctl_cluster_flag, &ctl_offline_data_dir_flag),
@@ -238,7 +234,6 @@ const struct ctl_command ctl_downgrade_validate_command = {
     .name = "downgrade validate",
     .arguments = "<version>",
     .summary = "Checks whether the cluster can be downgraded to this version",
-    .run = ctl_call_run,
     .call = &downgrade_validate,
 };
 
@@ -246,14 +241,11 @@ const struct ctl_command ctl_downgrade_enable_command = {
     .name = "downgrade enable",
     .arguments = "<version>",
     .summary = "Starts a downgrade to this version",
-    .run = ctl_call_run,
     .call = &downgrade_enable,
 };
 
 const struct ctl_command ctl_downgrade_cancel_command = {
     .name = "downgrade cancel",
-    .arguments = "",
     .summary = "Cancels a downgrade",
-    .run = ctl_call_run,
     .call = &downgrade_cancel,
 };

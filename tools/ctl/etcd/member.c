@@ -302,10 +302,8 @@ static const struct ctl_call promote = {
 
 const struct ctl_command ctl_member_list_command = {
     .name = "member list",
-    .arguments = "",
     .summary = "Lists all members in the cluster",
     .details = "The columns are ID, status, name, peer addresses, client addresses, is learner.",
-    .run = ctl_call_run,
     .flags = CTL_COMMAND_FLAGS(&consistency_flag),
     .call = &list,
 };
@@ -315,7 +313,6 @@ const struct ctl_command ctl_member_add_command = {
     .arguments = "<name>",
     .summary = "Adds a member to the cluster; start the member afterwards",
     .details = "Prints the settings that the new member is to be started with.",
-    .run = ctl_call_run,
     .flags = CTL_COMMAND_FLAGS(&peer_urls_flag, &learner_flag, &auto_promote_flag),
     .call = &add,
 };
@@ -324,7 +321,6 @@ const struct ctl_command ctl_member_remove_command = {
     .name = "member remove",
     .arguments = "<memberID or name>",
     .summary = "Removes a member from the cluster",
-    .run = ctl_call_run,
     .call = &removal,
 };
 
@@ -332,7 +328,6 @@ const struct ctl_command ctl_member_update_command = {
     .name = "member update",
     .arguments = "<memberID or name>",
     .summary = "Changes the peer URLs of a member",
-    .run = ctl_call_run,
     .flags = CTL_COMMAND_FLAGS(&peer_urls_flag),
     .call = &update,
 };
@@ -341,6 +336,5 @@ const struct ctl_command ctl_member_promote_command = {
     .name = "member promote",
     .arguments = "<memberID or name>",
     .summary = "Promotes a learner to a voter",
-    .run = ctl_call_run,
     .call = &promote,
 };

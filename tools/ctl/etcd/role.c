@@ -280,7 +280,6 @@ const struct ctl_command ctl_role_add_command = {
     .name = "role add",
     .arguments = "<role>",
     .summary = "Adds a role without permissions",
-    .run = ctl_call_run,
     .call = &add,
 };
 
@@ -288,7 +287,6 @@ const struct ctl_command ctl_role_delete_command = {
     .name = "role delete",
     .arguments = "<role>",
     .summary = "Deletes a role, and takes it from all users",
-    .run = ctl_call_run,
     .call = &deletion,
 };
 
@@ -296,15 +294,12 @@ const struct ctl_command ctl_role_get_command = {
     .name = "role get",
     .arguments = "<role>",
     .summary = "Prints the permissions of a role",
-    .run = ctl_call_run,
     .call = &get,
 };
 
 const struct ctl_command ctl_role_list_command = {
     .name = "role list",
-    .arguments = "",
     .summary = "Lists all roles",
-    .run = ctl_call_run,
     .call = &list,
 };
 
@@ -312,7 +307,6 @@ const struct ctl_command ctl_role_grant_permission_command = {
     .name = "role grant-permission",
     .arguments = "<role> <read|write|readwrite> <key> [endkey]",
     .summary = "Lets a role read or write a key or a range of keys",
-    .run = ctl_call_run,
     .flags = CTL_COMMAND_FLAGS(&prefix_flag, &from_key_flag),
     .call = &grant,
 };
@@ -321,7 +315,6 @@ const struct ctl_command ctl_role_revoke_permission_command = {
     .name = "role revoke-permission",
     .arguments = "<role> <key> [endkey]",
     .summary = "Revokes a permission for the same key or range as in grant-permission",
-    .run = ctl_call_run,
     .flags = CTL_COMMAND_FLAGS(&prefix_flag, &from_key_flag),
     .call = &revoke,
 };

@@ -99,7 +99,6 @@ static enum ctl_exit run_txn(struct ctl *ctl)
 
 const struct ctl_command ctl_txn_command = {
     .name = "txn",
-    .arguments = "",
     .summary = "Processes all the requests in one transaction",
     .details = "Reads three parts from standard input, each ended by an empty line: compares,\n"
                "requests for when all of them hold, and requests for when one does not:\n"

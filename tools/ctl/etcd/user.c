@@ -250,7 +250,6 @@ const struct ctl_command ctl_user_add_command = {
     .name = "user add",
     .arguments = "<name>[:<password>]",
     .summary = "Adds a user",
-    .run = ctl_call_run,
     .flags = CTL_COMMAND_FLAGS(&interactive_flag, &new_user_password_flag, &no_password_flag),
     .call = &add,
 };
@@ -259,7 +258,6 @@ const struct ctl_command ctl_user_delete_command = {
     .name = "user delete",
     .arguments = "<name>",
     .summary = "Deletes a user",
-    .run = ctl_call_run,
     .call = &deletion,
 };
 
@@ -273,9 +271,7 @@ const struct ctl_command ctl_user_get_command = {
 
 const struct ctl_command ctl_user_list_command = {
     .name = "user list",
-    .arguments = "",
     .summary = "Lists all users",
-    .run = ctl_call_run,
     .call = &list,
 };
 
@@ -283,7 +279,6 @@ const struct ctl_command ctl_user_passwd_command = {
     .name = "user passwd",
     .arguments = "<name>",
     .summary = "Changes the password of a user",
-    .run = ctl_call_run,
     .flags = CTL_COMMAND_FLAGS(&interactive_flag),
     .call = &passwd,
 };
@@ -292,7 +287,6 @@ const struct ctl_command ctl_user_grant_role_command = {
     .name = "user grant-role",
     .arguments = "<name> <role>",
     .summary = "Gives a role to a user",
-    .run = ctl_call_run,
     .call = &grant,
 };
 
@@ -300,6 +294,5 @@ const struct ctl_command ctl_user_revoke_role_command = {
     .name = "user revoke-role",
     .arguments = "<name> <role>",
     .summary = "Takes a role from a user",
-    .run = ctl_call_run,
     .call = &revoke,
 };

@@ -309,7 +309,6 @@ static enum ctl_exit migrate_run(struct ctl *ctl)
 
 const struct ctl_command ctl_migrate_command = {
     .name = "migrate",
-    .arguments = "",
     .summary = "Follows a live cluster with the same revisions, and takes over from it",
     .details = "--endpoints is the new cluster, made from a snapshot of the old one with\n"
                "`snapshot restore --keep-revisions`. Either may be etcd:\n"

@@ -237,6 +237,7 @@ Test(ctl_args, every_flag_has_a_valid_default_and_a_name_of_its_own)
     for (size_t i = 0; i < ctl_global_flags.count; i++)
         cr_assert_not(ctl_flag_is_given(&defaults, ctl_global_flags.flags[i]));
     for (const struct ctl_command *const *c = ctl_commands; *c != NULL; c++) {
+        cr_assert_neq((*c)->run == NULL, (*c)->call == NULL, "%s", (*c)->name);
         struct flag_set earlier = { .flags = (*c)->flags };
         for (; earlier.flags != NULL && earlier.flags[earlier.count] != NULL; earlier.count++) {
             const struct flag *flag = earlier.flags[earlier.count];
