@@ -91,16 +91,6 @@ void api_add_stream(struct api *api, struct api_call *call)
 
 /* ---- open, close ---- */
 
-static void on_password_verified(void *owner)
-{
-    api_on_job_done(owner);
-}
-
-static bool has_jobs(const struct api *api)
-{
-    return api->verifier.jobs_running > 0 || !list_is_empty(&api->jobs);
-}
-
 bool api_open(struct api *api, const struct api_options *options)
 {
     *api = (struct api){ .options = *options };
@@ -113,24 +103,15 @@ bool api_open(struct api *api, const struct api_options *options)
     list_init(&api->streams);
     list_init(&api->streams_to_check);
     timer_init(&api->leader_check, on_leader_check, api);
-    bool has_verifier = verifier_open(
-        &api->verifier, &(struct verifier_options){
-                            .io = options->io, .on_job_done = on_password_verified, .owner = api });
+    bool has_verifier =
+        verifier_open(&api->verifier, &(struct verifier_options){ .io = options->io });
     sessions_init(&api->sessions, options->io, options->jwt, options->token_ttl_ms);
     return has_verifier;
 }
 
-void api_await_jobs(struct api *api, void (*fn)(void *owner), void *owner)
+bool api_is_idle(const struct api *api)
 {
-    api->jobs_ended = fn;
-    api->jobs_ended_owner = owner;
-    api_on_job_done(api);
-}
-
-void api_on_job_done(struct api *api)
-{
-    if (api->jobs_ended && !has_jobs(api))
-        api->jobs_ended(api->jobs_ended_owner);
+    return api->verifier.jobs_running == 0 && list_is_empty(&api->jobs);
 }
 
 void api_close(struct api *api)
@@ -140,7 +121,7 @@ void api_close(struct api *api)
     sessions_done(&api->sessions);
     verifier_close(&api->verifier);
     ASSERT(list_is_empty(&api->streams) && list_is_empty(&api->streams_to_check));
-    ASSERT(!has_jobs(api) && api->jobs_running + api->short_reads.cold_running == 0);
+    ASSERT(api_is_idle(api) && api->jobs_running + api->short_reads.cold_running == 0);
     ASSERT(api->packing_bytes == 0);
     ASSERT(api->read_wait_count == 0);
     arena_done(&api->scratch);

@@ -85,20 +85,15 @@ struct api {
     uint64_t slow_calls;
     struct log_limit slow_lines;
     bool is_ending;
-    void (*jobs_ended)(void *owner); /* of api_await_jobs; NULL: nobody waits */
-    void *jobs_ended_owner;
 };
 
 /* False: no memory; api_close may be called then, too. */
 bool api_open(struct api *api, const struct api_options *options);
 void api_close(struct api *api); /* call when no call and no job is left */
 
-/* Runs fn, at once or later, when no job is left. Jobs outlive their calls, and the node waits only
- * for those with a view. */
-void api_await_jobs(struct api *api, void (*fn)(void *owner), void *owner);
-
-/* Call as the last step of a job. `api` may be freed when it returns. */
-void api_on_job_done(struct api *api);
+/* Whether no job is left. Jobs outlive their calls, and the node waits only for those with a view.
+ */
+bool api_is_idle(const struct api *api);
 
 /* Call when the server ends: it ends the streams, which would otherwise never end. Other calls are
  * completed. */

@@ -99,7 +99,6 @@ static void job_done(struct io_job *io_job)
     }
     job->type->done(job);
     api_job_free(job);
-    api_on_job_done(api);
 }
 
 void *api_job_new(const struct api_job_type *type, struct api_call *call, void *owner, size_t size)

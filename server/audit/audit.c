@@ -44,8 +44,7 @@ struct audit {
     struct rate rates[AUDIT_LIMIT_COUNT];
     struct timer tell; /* of suppressed lines */
     struct timer retry;
-    void (*closed)(void *owner);
-    void *closed_owner;
+    bool is_draining; /* the log is closing, so a failed write is not retried */
 
     /* The job's, while it runs. */
     struct io_job job;
@@ -126,20 +125,6 @@ static void run(struct io_job *job)
 
 /* ---- the loop's side ---- */
 
-static void finish(struct audit *a)
-{
-    void (*fn)(void *owner) = a->closed;
-    void *owner = a->closed_owner;
-    struct list *node;
-    while ((node = list_pop_front(&a->writing)) || (node = list_pop_front(&a->gathered)))
-        free(LIST_ENTRY(node, struct block, link));
-    io_timer_cancel(a->io, &a->retry);
-    io_timer_cancel(a->io, &a->tell);
-    audit_file_close(&a->file);
-    free(a);
-    fn(owner);
-}
-
 static void note_result(struct audit *a)
 {
     bool was_failing = a->counters.is_failing;
@@ -177,13 +162,20 @@ static void done(struct io_job *job)
     a->counters.lines += a->written_lines;
     a->waiting_bytes -= a->written_bytes;
     note_result(a);
-    if (a->closed && (a->error != 0 || list_is_empty(&a->gathered)))
-        finish(a);
-    else if (a->error == 0)
+    if (a->error == 0)
         write_more(a);
+    else if (a->is_draining)
+        io_timer_cancel(a->io, &a->retry);
     else
         IGNORE(io_timer_set(a->io, &a->retry, io_now_ms(a->io) + AUDIT_RETRY_MS),
                "the next line tries again");
+}
+
+static void audit_turn_end(void *self)
+{
+    struct audit *a = self;
+    if (!a->counters.is_failing) /* else the timer tries again */
+        write_more(a);
 }
 
 static void on_retry(void *owner)
@@ -344,12 +336,6 @@ void audit_release(struct audit *a, size_t reserved_bytes)
     a->reserved_bytes -= reserved_bytes;
 }
 
-void audit_turn_end(struct audit *a)
-{
-    if (!a->counters.is_failing) /* else the timer tries again */
-        write_more(a);
-}
-
 const struct audit_counters *audit_counters(const struct audit *a)
 {
     return &a->counters;
@@ -383,18 +369,35 @@ bool audit_open(struct audit **ret_audit, const struct audit_options *options, s
     return false;
 }
 
-void audit_close(struct audit *a, void (*fn)(void *owner), void *owner)
+static void audit_drain(void *self)
 {
-    if (!a) {
-        fn(owner);
-        return;
-    }
+    struct audit *a = self;
     tell_suppressed(a);
-    a->closed = fn;
-    a->closed_owner = owner;
-    if (a->is_writing)
-        return; /* `done` goes on */
+    a->is_draining = true;
     write_more(a);
-    if (!a->is_writing)
-        finish(a);
 }
+
+static bool audit_is_idle(const void *self)
+{
+    const struct audit *a = self;
+    return !a->is_writing;
+}
+
+static void audit_free(void *self)
+{
+    struct audit *a = self;
+    struct list *node;
+    while ((node = list_pop_front(&a->writing)) || (node = list_pop_front(&a->gathered)))
+        free(LIST_ENTRY(node, struct block, link));
+    io_timer_cancel(a->io, &a->retry);
+    io_timer_cancel(a->io, &a->tell);
+    audit_file_close(&a->file);
+    free(a);
+}
+
+const struct component_ops audit_component = {
+    .turn_end = audit_turn_end,
+    .drain = audit_drain,
+    .is_idle = audit_is_idle,
+    .free = audit_free,
+};

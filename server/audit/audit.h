@@ -14,12 +14,13 @@
  * queue nor quickly rotate older records away.
  *
  * Owner:    the daemon.
- * Lifetime: audit_open .. the fn of audit_close.
+ * Lifetime: from audit_open until its component is freed.
  * Thread:   the loop's; only audit_open blocks.
  * Bounds:   AUDIT_WAITING_BYTES, plus AUDIT_LATE_BYTES for the records of changes. */
 #ifndef SERVER_AUDIT_AUDIT_H
 #define SERVER_AUDIT_AUDIT_H
 
+#include "base/component.h"
 #include "base/error.h"
 #include "server/audit/file.h"
 #include "server/audit/line.h"
@@ -65,11 +66,9 @@ bool audit_admits(struct audit *a, const struct audit_call *call, size_t share_b
                   size_t *reserved_bytes);
 void audit_release(struct audit *a, size_t reserved_bytes);
 
-void audit_turn_end(struct audit *a);
-
 const struct audit_counters *audit_counters(const struct audit *a);
 
-/* Writes what waits, then runs fn. Lines that cannot be written are lost. NULL is fine. */
-void audit_close(struct audit *a, void (*fn)(void *owner), void *owner);
+/* Closing it writes the pending lines first. Lines that cannot be written then are lost. */
+extern const struct component_ops audit_component;
 
 #endif

@@ -143,7 +143,6 @@ static void slot_done(struct io_job *job)
     slot->verifier = NULL;
     dispatch(v);
     v->jobs_running--;
-    v->options.on_job_done(v->options.owner);
 }
 
 static void slot_start(struct verifier *v, struct verifier_slot *slot, struct verifier_attempt *a)

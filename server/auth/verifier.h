@@ -94,9 +94,6 @@ struct verifier_queue {
 
 struct verifier_options {
     struct io *io;
-    /* Runs as the last step of each job, and may close the verifier if no other job runs. */
-    void (*on_job_done)(void *owner);
-    void *owner;
 };
 
 struct verifier {

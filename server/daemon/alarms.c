@@ -134,8 +134,9 @@ void alarms_open(struct alarms *a, struct io *io, struct node *node, uint64_t qu
     timer_init(&a->timer, on_look, a);
 }
 
-void alarms_turn_end(struct alarms *a)
+static void alarms_turn_end(void *self)
 {
+    struct alarms *a = self;
     if (a->is_stopped) /* turns go on while clients finish */
         return;
     no_space_turn(a);
@@ -144,9 +145,14 @@ void alarms_turn_end(struct alarms *a)
     corrupt_turn(a);
 }
 
-void alarms_stop(struct alarms *a)
+static void alarms_stop(void *self)
 {
+    struct alarms *a = self;
     a->is_stopped = true;
-    if (a->io)
-        io_timer_cancel(a->io, &a->timer);
+    io_timer_cancel(a->io, &a->timer);
 }
+
+const struct component_ops alarms_component = {
+    .turn_end = alarms_turn_end,
+    .stop = alarms_stop,
+};

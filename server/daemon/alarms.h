@@ -1,11 +1,12 @@
 /* alarms.h: alarms that a member raises and ends by itself.
  *
  * Owner:    the daemon, in place.
- * Lifetime: alarms_open .. alarms_stop; requests that are under way then end with the node.
+ * Lifetime: from alarms_open until its component is closed. Pending requests end with the node.
  * Thread:   the loop's. */
 #ifndef SERVER_DAEMON_ALARMS_H
 #define SERVER_DAEMON_ALARMS_H
 
+#include "base/component.h"
 #include "server/node/node.h"
 
 /* A change of an alarm that goes through the log. When it fails, its owner submits it again. */
@@ -32,7 +33,6 @@ struct alarms {
 };
 
 void alarms_open(struct alarms *a, struct io *io, struct node *node, uint64_t quota_bytes);
-void alarms_turn_end(struct alarms *a);
-void alarms_stop(struct alarms *a);
+extern const struct component_ops alarms_component;
 
 #endif

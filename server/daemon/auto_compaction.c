@@ -106,13 +106,19 @@ bool auto_compaction_open(struct auto_compaction *c, struct io *io, struct node 
     return retention == 0 || timer_renew(c);
 }
 
-void auto_compaction_stop(struct auto_compaction *c)
+static void auto_compaction_stop(void *self)
 {
-    if (c->io)
-        io_timer_cancel(c->io, &c->timer);
+    struct auto_compaction *c = self;
+    io_timer_cancel(c->io, &c->timer);
 }
 
-void auto_compaction_done(struct auto_compaction *c)
+static void auto_compaction_free(void *self)
 {
+    struct auto_compaction *c = self;
     free(c->samples);
 }
+
+const struct component_ops auto_compaction_component = {
+    .stop = auto_compaction_stop,
+    .free = auto_compaction_free,
+};

@@ -1,11 +1,12 @@
 /* auto_compaction.h: automatic compaction (--auto-compaction-mode, --auto-compaction-retention).
  *
  * Owner:    the daemon, in place.
- * Lifetime: open .. stop, then done once the node is gone.
+ * Lifetime: from auto_compaction_open until its component is closed, after the node's.
  * Thread:   the loop's. */
 #ifndef SERVER_DAEMON_AUTO_COMPACTION_H
 #define SERVER_DAEMON_AUTO_COMPACTION_H
 
+#include "base/component.h"
 #include "server/node/node.h"
 
 struct auto_compaction {
@@ -27,7 +28,6 @@ struct auto_compaction {
 /* retention 0: no automatic compaction. False: no timer is free. */
 bool auto_compaction_open(struct auto_compaction *c, struct io *io, struct node *node,
                           bool by_revision, uint64_t retention);
-void auto_compaction_stop(struct auto_compaction *c);
-void auto_compaction_done(struct auto_compaction *c);
+extern const struct component_ops auto_compaction_component;
 
 #endif

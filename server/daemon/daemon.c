@@ -10,19 +10,17 @@
 #include "server/daemon/discovery.h"
 #include "server/daemon/disk_space.h"
 #include "server/daemon/join.h"
+#include "server/daemon/listeners.h"
 #include "server/daemon/role_options.h"
 #include "server/daemon/secure.h"
 #include "server/daemon/unsafe.h"
 #include "server/node/peers.h"
 
-#include <errno.h>
-#include <netdb.h>
 #include <stdio.h>
 #include <stdlib.h>
 
 #include "base/assert.h"
 #include "base/log.h"
-#include "rpc/wire/addr.h"
 
 enum {
     STREAMS_MAX = 10000,
@@ -35,15 +33,29 @@ enum {
 };
 #define CONNECTION_OUT_BYTES_MAX ((uint64_t)4 << 20)
 
+/* Components end their turns, stop and close in this order, except that the server closes first:
+ * its calls use all the others. */
+enum component_id {
+    COMPONENT_NODE,
+    COMPONENT_ARCHIVES,
+    COMPONENT_LOG_SENDER,
+    COMPONENT_STANDBY,
+    COMPONENT_DISK_SPACE,
+    COMPONENT_ALARMS,
+    COMPONENT_SERVER,
+    COMPONENT_AUDIT,
+    COMPONENT_SERVICES,
+    COMPONENT_AUTO_COMPACTION,
+    COMPONENT_COUNT
+};
+
 struct daemon {
+    struct component components[COMPONENT_COUNT];
     struct daemon_options options;
     struct role role;
     struct start_mode start;
-    struct membership initial;                          /* of a standby: its group */
-    struct addr_listen client_addrs[OPTIONS_URLS_MAX];  /* of --listen-client-urls */
-    struct addr_listen peer_addrs[OPTIONS_URLS_MAX];    /* of --listen-peer-urls */
-    struct addr_listen http_addrs[OPTIONS_URLS_MAX];    /* of --listen-client-http-urls */
-    struct addr_listen metrics_addrs[OPTIONS_URLS_MAX]; /* of --listen-metrics-urls */
+    struct membership initial; /* of a standby: its group */
+    struct listeners listeners;
     struct secure secure;
     struct jwt *jwt; /* NULL: tokens are simple */
     char store_path[PATH_BYTES_MAX];
@@ -60,58 +72,30 @@ struct daemon {
     struct backup_keys backup_keys;
     struct audit *audit; /* NULL: there is no audit log */
     const char *warnings[UNSAFE_COUNT_MAX + 1];
-    void (*closed)(void *owner);
+    uint32_t grace_ms;
+    void (*closed)(void *owner); /* NULL until daemon_close */
     void *closed_owner;
 };
 
+/* Enters an object into the table, unless it is NULL. Returns whether it did. */
+static bool add(struct daemon *d, enum component_id id, const struct component_ops *ops, void *self)
+{
+    if (self)
+        d->components[id] = (struct component){ .ops = ops, .self = self };
+    return self;
+}
+
 /* ---- addresses ---- */
-
-static enum exit_code resolve(const char *flag, const char *text, struct addr_listen *ret_addr,
-                              struct error *detail)
-{
-    struct addr_url url;
-    const char *why;
-    if (!addr_parse_url(slice_of_text(text), &url, &why)) {
-        error_set(detail, "--%s: \"%s\": %s", flag, text, why);
-        return EXIT_CODE_USAGE;
-    }
-    ret_addr->is_tls = url.tls;
-    int err = addr_resolve(&url, &ret_addr->addr);
-    if (err != 0) {
-        error_set(detail, "--%s: cannot resolve \"%s\": %s", flag, text, gai_strerror(err));
-        return EXIT_CODE_ADDRESS;
-    }
-    return EXIT_CODE_OK;
-}
-
-static enum exit_code resolve_all(const char *flag, const struct options_urls *urls,
-                                  struct addr_listen *addrs, struct error *detail)
-{
-    for (size_t i = 0; i < urls->count; i++) {
-        enum exit_code code = resolve(flag, urls->texts[i], &addrs[i], detail);
-        if (code != EXIT_CODE_OK)
-            return code;
-    }
-    return EXIT_CODE_OK;
-}
 
 /* Runs before the data directory is touched, so that a start that cannot work leaves nothing
  * behind. */
 static enum exit_code read_addresses(struct daemon *d, struct error *detail)
 {
     const struct options *o = d->options.flags;
-    enum exit_code code =
-        resolve_all("listen-client-urls", &o->listen_client_urls, d->client_addrs, detail);
-    if (code == EXIT_CODE_OK)
-        code = resolve_all("listen-client-http-urls", &o->listen_http_urls, d->http_addrs, detail);
-    if (code == EXIT_CODE_OK)
-        code = resolve_all("listen-peer-urls", &o->listen_peer_urls, d->peer_addrs, detail);
-    if (code == EXIT_CODE_OK)
-        code =
-            resolve_all("listen-metrics-urls", &o->listen_metrics_urls, d->metrics_addrs, detail);
+    enum exit_code code = listeners_resolve(&d->listeners, o, detail);
     if (code != EXIT_CODE_OK)
         return code;
-    unsafe_find(o, d->client_addrs, d->peer_addrs, d->warnings);
+    unsafe_find(o, d->listeners.client, d->listeners.peer, d->warnings);
     for (const char **warning = d->warnings; *warning; warning++)
         LOG_WARNF(*warning);
     return code;
@@ -201,7 +185,7 @@ static struct node_options node_options_of(const struct daemon *d)
         .initial = &d->initial,
         .client_urls = o->advertise_client_urls.texts,
         .client_url_count = o->advertise_client_urls.count,
-        .peer_addrs = d->peer_addrs,
+        .peer_addrs = d->listeners.peer,
         .peer_filter = tls_filter(d->secure.members),
         .peer_addr_count = o->listen_peer_urls.count,
         .must_match_initial =
@@ -257,6 +241,36 @@ static enum exit_code name_store(struct daemon *d, struct error *detail)
     return EXIT_CODE_USAGE;
 }
 
+static void own_node_turn_end(void *self)
+{
+    struct daemon *d = self;
+    if (d->node)
+        node_turn_end(d->node);
+}
+
+static void on_node_closed(void *self)
+{
+    struct daemon *d = self;
+    d->node = NULL;
+}
+
+static void own_node_drain(void *self)
+{
+    struct daemon *d = self;
+    node_close(d->node, on_node_closed, d);
+}
+
+static bool own_node_is_idle(const void *self)
+{
+    return !daemon_node(self);
+}
+
+static const struct component_ops node_component = {
+    .turn_end = own_node_turn_end,
+    .drain = own_node_drain,
+    .is_idle = own_node_is_idle,
+};
+
 static enum exit_code open_node(struct daemon *d, struct error *detail)
 {
     enum exit_code code = name_store(d, detail);
@@ -267,6 +281,8 @@ static enum exit_code open_node(struct daemon *d, struct error *detail)
     struct node_options options = node_options_of(d);
     disk_space_prepare(d->options.io, options.data_dir, d->options.disk_space);
     code = node_open(&d->node, &options, detail);
+    if (d->node)
+        add(d, COMPONENT_NODE, &node_component, d);
     if (d->start.kind != START_STANDBY)
         return code;
     if (code == EXIT_CODE_OK)
@@ -316,78 +332,6 @@ static struct grpc_options grpc_options_of(struct daemon *d)
     return options;
 }
 
-static enum exit_code listen_on(struct daemon *d, const struct addr_listen *at, const char *flag,
-                                unsigned kind, struct error *detail)
-{
-    bool only_pages = kind & CONN_ONLY_PAGES;
-    struct io_addr bound;
-    char text[ADDR_TEXT_BYTES_MAX];
-    struct grpc_listen_options options = {
-        .filter = at->is_tls ? tls_filter(d->secure.clients) : NULL,
-        .kind = kind,
-    };
-    int err = grpc_server_listen_as(d->grpc, &at->addr, &options, &bound);
-    if (err < 0) {
-        error_set(detail, "cannot listen for %s on %s: %s; free it, or change --%s",
-                  only_pages ? "metrics" : "clients", addr_format(&at->addr, text), strerror(-err),
-                  flag);
-        return EXIT_CODE_ADDRESS;
-    }
-    LOG_INFOF(only_pages ? "serving metrics" : "serving client traffic",
-              log_text("address", addr_format(&bound, text)),
-              log_text("tls", kind & CONN_MIXED ? "if clients begin it"
-                              : at->is_tls      ? "yes"
-                                                : "no"));
-    return EXIT_CODE_OK;
-}
-
-/* Serves the operator whatever has happened to certificates, users and quorum. Clients do not need
- * it, so a member also runs without. */
-static void listen_for_control(struct daemon *d)
-{
-    const char *path = d->options.control_socket;
-    struct io_addr addr;
-    struct grpc_listen_options options = { .kind = CONN_CONTROL };
-    if (!path)
-        return;
-    int err = addr_of_path(path, &addr) ? grpc_server_listen_as(d->grpc, &addr, &options, NULL)
-                                        : -ENAMETOOLONG;
-    if (err < 0)
-        LOG_WARNF("no control socket: holdfastctl --socket will not work; see --control-socket",
-                  log_text("path", path), log_text("why", strerror(-err)));
-}
-
-/* Whether the address is also listed with the other scheme. Its listener serves both then, so that
- * clients can change to TLS one by one. */
-static bool is_mixed(const struct daemon *d, const struct addr_listen *at)
-{
-    for (size_t i = 0; i < d->options.flags->listen_client_urls.count; i++) {
-        const struct addr_listen *other = &d->client_addrs[i];
-        if (other->is_tls != at->is_tls && other->addr.sa_size == at->addr.sa_size &&
-            memcmp(&other->addr.sa, &at->addr.sa, at->addr.sa_size) == 0)
-            return true;
-    }
-    return false;
-}
-
-static enum exit_code listen_for_clients(struct daemon *d, struct error *detail)
-{
-    const struct options *o = d->options.flags;
-    enum exit_code code = EXIT_CODE_OK;
-    listen_for_control(d);
-    for (size_t i = 0; i < o->listen_client_urls.count && code == EXIT_CODE_OK; i++) {
-        const struct addr_listen *at = &d->client_addrs[i];
-        bool has_both = is_mixed(d, at);
-        if (at->is_tls || !has_both)
-            code = listen_on(d, at, "listen-client-urls", has_both ? CONN_MIXED : 0, detail);
-    }
-    for (size_t i = 0; i < o->listen_http_urls.count && code == EXIT_CODE_OK; i++)
-        code = listen_on(d, &d->http_addrs[i], "listen-client-http-urls", 0, detail);
-    for (size_t i = 0; i < o->listen_metrics_urls.count && code == EXIT_CODE_OK; i++)
-        code = listen_on(d, &d->metrics_addrs[i], "listen-metrics-urls", CONN_ONLY_PAGES, detail);
-    return code;
-}
-
 /* As in etcd, 0 means the default, and less than a tenth of a second is too often. */
 static uint64_t watch_notify_ms(const struct options *flags)
 {
@@ -419,6 +363,7 @@ static enum exit_code open_audit(struct daemon *d, struct error *detail)
         return EXIT_CODE_OK;
     if (!audit_open(&d->audit, &options, detail))
         return EXIT_CODE_USAGE;
+    add(d, COMPONENT_AUDIT, &audit_component, d->audit);
     node_peers_observe(d->node, on_peer_event, d);
     return EXIT_CODE_OK;
 }
@@ -437,13 +382,14 @@ static bool open_archive(struct daemon *d)
     if (urls->count == 0)
         return true;
     d->archive = archives_open(&options, urls->texts, urls->count);
+    add(d, COMPONENT_ARCHIVES, &archives_component, d->archive);
     d->pages.archive = d->pages.probes.archive = d->archive;
     if (!d->archive || d->start.kind == START_STANDBY)
         return d->archive;
     d->log_sender =
         log_sender_open(&(struct log_sender_options){ options.io, options.node, options.keys });
     d->pages.log_sender = d->log_sender;
-    return d->log_sender;
+    return add(d, COMPONENT_LOG_SENDER, &log_sender_component, d->log_sender);
 }
 
 static bool open_standby(struct daemon *d)
@@ -474,11 +420,20 @@ static bool open_standby(struct daemon *d)
         flags->standby_of[0] == '\0')
         return true;
     d->standby = standby_open(&options);
+    add(d, COMPONENT_STANDBY, &standby_component, d->standby);
     if (d->start.kind != START_STANDBY)
         return d->standby;
     d->services.api.options.standby = d->standby;
     d->pages.standby = d->standby;
     return d->standby;
+}
+
+static bool open_auto_compaction(struct daemon *d)
+{
+    const struct options *flags = d->options.flags;
+    add(d, COMPONENT_AUTO_COMPACTION, &auto_compaction_component, &d->auto_compaction);
+    return auto_compaction_open(&d->auto_compaction, d->options.io, d->node,
+                                flags->compacts_by_revision, flags->compaction_retention);
 }
 
 static enum console_mode console_mode_of(const char *text)
@@ -487,6 +442,50 @@ static enum console_mode console_mode_of(const char *text)
         return CONSOLE_AUTO;
     return strcmp(text, "on") == 0 ? CONSOLE_ON : CONSOLE_OFF;
 }
+
+static void server_turn_end(void *self)
+{
+    struct daemon *d = self;
+    if (!d->grpc)
+        return;
+    services_turn_end(&d->services, d->grpc);
+    pages_turn_end(&d->pages);
+    grpc_server_flush(d->grpc);
+}
+
+static void on_grpc_closed(void *self)
+{
+    struct daemon *d = self;
+    d->grpc = NULL;
+}
+
+static void server_stop(void *self)
+{
+    struct daemon *d = self;
+    if (!d->grpc)
+        return;
+    services_end_streams(&d->services);
+    grpc_server_close(d->grpc, d->grace_ms, on_grpc_closed, d);
+}
+
+static bool server_is_idle(const void *self)
+{
+    const struct daemon *d = self;
+    return !d->grpc;
+}
+
+static void server_free(void *self)
+{
+    struct daemon *d = self;
+    pages_stop(&d->pages);
+}
+
+static const struct component_ops server_component = {
+    .turn_end = server_turn_end,
+    .stop = server_stop,
+    .is_idle = server_is_idle,
+    .free = server_free,
+};
 
 static enum exit_code open_services(struct daemon *d, struct error *detail)
 {
@@ -516,6 +515,8 @@ static enum exit_code open_services(struct daemon *d, struct error *detail)
     };
     bool is_open = services_open(&d->services, &services);
     is_open &= pages_init(&d->pages, &d->services, d->options.loop);
+    add(d, COMPONENT_SERVICES, &services_component, &d->services);
+    add(d, COMPONENT_SERVER, &server_component, d);
     d->pages.origins = d->options.flags->cors;
     d->pages.hosts = d->options.flags->host_whitelist;
     d->pages.tls_clients = d->secure.clients;
@@ -526,15 +527,16 @@ static enum exit_code open_services(struct daemon *d, struct error *detail)
         api_set_limits(&d->services.api, grpc_server_budget(d->grpc));
         pages_serve(&d->pages, d->grpc, options.message_bytes_max);
         const struct options *flags = d->options.flags;
-        disk_space_open(&d->disk_space, d->options.io, d->node, flags->data_dir,
-                        d->options.disk_space, d->options.old_data);
+        disk_space_open(&d->disk_space, &d->services, flags->data_dir, d->options.disk_space,
+                        d->options.old_data);
+        add(d, COMPONENT_DISK_SPACE, &disk_space_component, &d->disk_space);
         d->pages.disk_free_bytes = &d->disk_space.free_bytes;
         d->pages.old_data_bytes = &d->disk_space.old_bytes;
         alarms_open(&d->alarms, d->options.io, d->node, flags->quota_bytes);
-        if (open_archive(d) && open_standby(d) &&
-            auto_compaction_open(&d->auto_compaction, d->options.io, d->node,
-                                 flags->compacts_by_revision, flags->compaction_retention))
-            return listen_for_clients(d, detail);
+        add(d, COMPONENT_ALARMS, &alarms_component, &d->alarms);
+        if (open_archive(d) && open_standby(d) && open_auto_compaction(d))
+            return listeners_open(&d->listeners, flags, d->grpc, d->secure.clients,
+                                  d->options.control_socket, detail);
     }
     error_set(detail, "cannot start the gRPC server: out of memory");
     return EXIT_CODE_FAILURE;
@@ -572,24 +574,28 @@ enum exit_code daemon_open(struct daemon **ret_daemon, const struct daemon_optio
     return code;
 }
 
+/* Closes as many components as are idle. After the last one, frees the daemon. */
+static void close_components(struct daemon *d)
+{
+    if (!component_close(&d->components[COMPONENT_SERVER]))
+        return;
+    for (size_t i = 0; i < COMPONENT_COUNT; i++)
+        if (!component_close(&d->components[i]))
+            return;
+    void (*fn)(void *owner) = d->closed;
+    void *owner = d->closed_owner;
+    secure_close(&d->secure);
+    jwt_close(d->jwt);
+    membership_done(&d->initial);
+    free(d);
+    fn(owner);
+}
+
 void daemon_turn_end(struct daemon *d)
 {
-    if (d->node)
-        node_turn_end(d->node);
-    archives_turn_end(d->archive);
-    log_sender_turn_end(d->log_sender);
-    if (d->standby)
-        standby_turn_end(d->standby);
-    if (d->grpc) {
-        disk_space_turn_end(&d->disk_space);
-        disk_space_end_pins(&d->disk_space, &d->services);
-        alarms_turn_end(&d->alarms);
-        services_turn_end(&d->services, d->grpc);
-        pages_turn_end(&d->pages);
-        grpc_server_flush(d->grpc);
-    }
-    if (d->audit)
-        audit_turn_end(d->audit);
+    components_turn_end(d->components, COMPONENT_COUNT);
+    if (d->closed)
+        close_components(d);
 }
 
 void daemon_halt(struct daemon *d)
@@ -598,93 +604,13 @@ void daemon_halt(struct daemon *d)
         node_halt(d->node);
 }
 
-static void on_all_closed(void *owner)
-{
-    struct daemon *d = owner;
-    void (*fn)(void *owner) = d->closed;
-    void *fn_owner = d->closed_owner;
-    services_close(&d->services);
-    auto_compaction_done(&d->auto_compaction);
-    secure_close(&d->secure);
-    jwt_close(d->jwt);
-    membership_done(&d->initial);
-    free(d);
-    fn(fn_owner);
-}
-
-static void on_audit_closed(void *owner)
-{
-    struct daemon *d = owner;
-    api_await_jobs(&d->services.api, on_all_closed, d);
-}
-
-static void on_disk_closed(void *owner)
-{
-    struct daemon *d = owner;
-    struct audit *audit = d->audit;
-    d->audit = NULL;
-    audit_close(audit, on_audit_closed, d);
-}
-
-static void on_standby_closed(void *owner)
-{
-    struct daemon *d = owner;
-    disk_space_close(&d->disk_space, on_disk_closed, d);
-}
-
-static void on_log_sender_closed(void *owner)
-{
-    struct daemon *d = owner;
-    struct standby *standby = d->standby;
-    d->standby = NULL;
-    standby_close(standby, on_standby_closed, d);
-}
-
-static void on_archive_closed(void *owner)
-{
-    struct daemon *d = owner;
-    struct log_sender *log_sender = d->log_sender;
-    d->log_sender = NULL;
-    log_sender_close(log_sender, on_log_sender_closed, d);
-}
-
-static void on_node_closed(void *owner)
-{
-    struct daemon *d = owner;
-    d->node = NULL; /* turns continue while the disk is still being examined */
-    struct archives *archive = d->archive;
-    d->archive = NULL;
-    archives_close(archive, on_archive_closed, d);
-}
-
-static void on_grpc_closed(void *owner)
-{
-    struct daemon *d = owner;
-    d->grpc = NULL;
-    if (d->pages.services)
-        pages_stop(&d->pages);
-    if (d->node)
-        node_close(d->node, on_node_closed, d);
-    else
-        on_node_closed(d);
-}
-
 void daemon_close(struct daemon *d, uint32_t grace_ms, void (*fn)(void *owner), void *owner)
 {
     d->closed = fn;
     d->closed_owner = owner;
-    alarms_stop(&d->alarms);
-    disk_space_stop(&d->disk_space);
-    archives_stop(d->archive);
-    log_sender_stop(d->log_sender);
-    standby_stop(d->standby);
-    auto_compaction_stop(&d->auto_compaction);
-    if (!d->grpc) {
-        on_grpc_closed(d);
-        return;
-    }
-    services_end_streams(&d->services);
-    grpc_server_close(d->grpc, grace_ms, on_grpc_closed, d);
+    d->grace_ms = grace_ms;
+    components_stop(d->components, COMPONENT_COUNT);
+    close_components(d);
 }
 
 struct node *daemon_node(const struct daemon *d)

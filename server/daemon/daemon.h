@@ -89,7 +89,7 @@ struct daemon;
 enum exit_code daemon_open(struct daemon **ret_daemon, const struct daemon_options *options,
                            struct error *detail) MUST_USE;
 
-/* Call at the end of each turn of the loop. */
+/* Call at the end of each turn of the loop. After daemon_close, this may free the daemon. */
 void daemon_turn_end(struct daemon *d);
 
 /* Stops everything that the member sends. After that it can only be closed. */

@@ -92,10 +92,6 @@ static void measure_done(struct io_job *job)
 {
     struct disk_space *r = LIST_ENTRY(job, struct disk_space, job);
     r->is_measuring = false;
-    if (r->closed) {
-        r->closed(r->closed_owner);
-        return;
-    }
     if (!r->node)
         return; /* stopped */
     r->free_bytes = r->room_bytes;
@@ -125,54 +121,74 @@ static void on_look(void *owner)
     io_offload(r->io, &r->job);
 }
 
-void disk_space_turn_end(struct disk_space *r)
+/* Measures at once if the store has grown so much that the disk may be low. */
+static void measure_if_grown(struct disk_space *r)
 {
-    if (!r->node || !r->measure || r->is_measuring || r->is_low ||
+    if (!r->measure || r->is_measuring || r->is_low ||
         claimed_bytes(r) <= r->claimed_bytes + (uint64_t)(r->spare_bytes - LOW_BYTES))
         return;
     io_timer_cancel(r->io, &r->timer);
     on_look(r);
 }
 
-void disk_space_end_pins(struct disk_space *r, struct services *services)
+/* On a low disk, no client's view outlasts a flush. */
+static void end_pins(struct disk_space *r)
 {
-    if (!r->node || node_flush_disk_space(r->node) > 0) {
+    if (node_flush_disk_space(r->node) > 0) {
         r->has_ended_views = false;
         return;
     }
     uint64_t flushes = node_counters(r->node).flushes;
     if (!r->has_ended_views || flushes != r->flushes)
-        api_jobs_abort_views(&services->api);
+        api_jobs_abort_views(&r->services->api);
     r->has_ended_views = true;
     r->flushes = flushes;
-    services_abort_snapshots(services);
+    services_abort_snapshots(r->services);
 }
 
 /* ---- life ---- */
 
-void disk_space_open(struct disk_space *r, struct io *io, struct node *node, const char *data_dir,
+void disk_space_open(struct disk_space *r, struct services *services, const char *data_dir,
                      int64_t (*measure)(const char *path),
                      uint64_t (*measure_old)(const char *data_dir))
 {
     *r = (struct disk_space){
-        .io = io, .node = node, .data_dir = data_dir, .measure = measure, .measure_old = measure_old
+        .io = services->api.options.io,
+        .node = services->api.options.node,
+        .services = services,
+        .data_dir = data_dir,
+        .measure = measure,
+        .measure_old = measure_old,
     };
     timer_init(&r->timer, on_look, r);
     if (measure)
         on_look(r);
 }
 
-void disk_space_stop(struct disk_space *r)
+static void disk_space_turn_end(void *self)
 {
-    if (r->io)
-        io_timer_cancel(r->io, &r->timer);
+    struct disk_space *r = self;
+    if (!r->node)
+        return;
+    measure_if_grown(r);
+    end_pins(r);
+}
+
+static void disk_space_stop(void *self)
+{
+    struct disk_space *r = self;
+    io_timer_cancel(r->io, &r->timer);
     r->node = NULL;
 }
 
-void disk_space_close(struct disk_space *r, void (*fn)(void *owner), void *owner)
+static bool disk_space_is_idle(const void *self)
 {
-    r->closed = fn;
-    r->closed_owner = owner;
-    if (!r->is_measuring)
-        fn(owner);
+    const struct disk_space *r = self;
+    return !r->is_measuring;
 }
+
+const struct component_ops disk_space_component = {
+    .turn_end = disk_space_turn_end,
+    .stop = disk_space_stop,
+    .is_idle = disk_space_is_idle,
+};

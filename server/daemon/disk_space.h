@@ -11,18 +11,20 @@
  * While the disk is low, no client may keep space from being reused (api_jobs_abort_views).
  *
  * Owner:    the daemon, in place.
- * Lifetime: disk_space_open .. the fn of disk_space_close.
+ * Lifetime: from disk_space_open until its component is closed.
  * Thread:   the loop's; it measures in jobs. */
 #ifndef SERVER_DAEMON_DISK_SPACE_H
 #define SERVER_DAEMON_DISK_SPACE_H
 
+#include "base/component.h"
 #include "server/daemon/alarms.h"
 
 struct services;
 
 struct disk_space {
     struct io *io;
-    struct node *node; /* NULL: not open */
+    struct node *node; /* NULL: stopped */
+    struct services *services;
     const char *data_dir;
     int64_t (*measure)(const char *path); /* free bytes; below 0: unknown. NULL: not measured */
     struct timer timer;
@@ -39,24 +41,15 @@ struct disk_space {
     bool has_ended_views; /* since the disk became low */
     uint64_t flushes;     /* the node's count at that time */
     struct alarm_request alarm;
-    void (*closed)(void *owner);
-    void *closed_owner;
 };
 
 /* Blocking; call before the node opens. On a full disk, the member starts with the space of the
  * reserve. */
 void disk_space_prepare(struct io *io, const char *data_dir, int64_t (*measure)(const char *path));
 
-void disk_space_open(struct disk_space *r, struct io *io, struct node *node, const char *data_dir,
+void disk_space_open(struct disk_space *r, struct services *services, const char *data_dir,
                      int64_t (*measure)(const char *path),
                      uint64_t (*measure_old)(const char *data_dir));
-/* Measures at once if the store has grown so much that the disk may be low. */
-void disk_space_turn_end(struct disk_space *r);
-/* Call in every turn. On a low disk, no client's view outlasts a flush. */
-void disk_space_end_pins(struct disk_space *r, struct services *services);
-void disk_space_stop(struct disk_space *r);
-/* Call when it is stopped and the node is gone. `fn` runs when no job is under way, perhaps at
- * once. */
-void disk_space_close(struct disk_space *r, void (*fn)(void *owner), void *owner);
+extern const struct component_ops disk_space_component;
 
 #endif

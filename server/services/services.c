@@ -25,16 +25,26 @@ bool services_open(struct services *s, const struct api_options *options)
     return has_api && has_watches;
 }
 
-void services_close(struct services *s)
+static bool services_are_idle(const void *self)
 {
-    if (!s->api.options.io)
-        return; /* the node did not start */
+    const struct services *s = self;
+    return api_is_idle(&s->api);
+}
+
+static void services_free(void *self)
+{
+    struct services *s = self;
     ASSERT(s->lease_checks_running + s->lease_check_wait_count + s->snapshot_count == 0);
     watches_close(&s->watches);
     service_reflection_free(s->reflection);
     map_done(&s->signees);
     api_close(&s->api);
 }
+
+const struct component_ops services_component = {
+    .is_idle = services_are_idle,
+    .free = services_free,
+};
 
 void services_end_streams(struct services *s)
 {

@@ -7,6 +7,7 @@
 #ifndef SERVER_SERVICES_SERVICES_H
 #define SERVER_SERVICES_SERVICES_H
 
+#include "base/component.h"
 #include "operations.pb-c.h"
 #include "server/api/api.h"
 #include "server/services/methods.h"
@@ -67,9 +68,9 @@ static inline struct services *services_of(const struct api_call *call)
     return services_of_api(call->api);
 }
 
-/* False: out of memory. services_close may be called even then, and on a zeroed struct. */
+/* False: out of memory. The component must be closed even then. */
 bool services_open(struct services *s, const struct api_options *options);
-void services_close(struct services *s); /* no call and no job may be left */
+extern const struct component_ops services_component; /* close it when no call is left */
 
 /* Call at shutdown. Ends the streams, which would otherwise never end; other calls complete. */
 void services_end_streams(struct services *s);

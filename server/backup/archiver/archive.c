@@ -70,41 +70,23 @@ void archive_turn_end(struct archive *a)
 
 void archive_stop(struct archive *a)
 {
-    if (!a)
-        return;
     a->is_stopped = true;
     ship_stop(a);
     upload_stop(a);
 }
 
-static bool is_quiet(const struct archive *a)
+bool archive_is_idle(const struct archive *a)
 {
     return !a->ship.repository_job.is_running && !a->upload.repository_job.is_running &&
            !a->upload.is_reading;
 }
 
-static void close_if_quiet(struct archive *a)
+void archive_free(struct archive *a)
 {
-    if (!a->closed || !is_quiet(a))
-        return;
-    void (*fn)(void *owner) = a->closed;
-    void *owner = a->closed_owner;
+    ASSERT(a->is_stopped && archive_is_idle(a));
     ship_close(a);
     upload_close(a);
     free(a);
-    fn(owner);
-}
-
-void archive_close(struct archive *a, void (*fn)(void *owner), void *owner)
-{
-    if (!a) {
-        fn(owner);
-        return;
-    }
-    ASSERT(a->is_stopped);
-    a->closed = fn;
-    a->closed_owner = owner;
-    close_if_quiet(a);
 }
 
 void archive_on_job_end(struct archive *a)
@@ -113,7 +95,6 @@ void archive_on_job_end(struct archive *a)
         return;
     ship_stop(a);
     upload_stop(a);
-    close_if_quiet(a);
 }
 
 /* ---- for the operator ---- */

@@ -6,7 +6,7 @@
  * clients never wait.
  *
  * Owner:    the daemon.
- * Lifetime: archive_open, archive_stop before the node closes, archive_close after that.
+ * Lifetime: archive_open, archive_stop before the node closes, archive_free after that.
  * Thread:   the loop's. The repository is used in jobs only, on a lane of their own.
  * Bounds:   memory: a segment, and a file of a base, each twice while it is compressed.
  * Errors:   nothing here ends the member. What fails is tried again; archive_status shows it. */
@@ -69,8 +69,8 @@ struct archive *archive_open(const struct archive_options *options);
 void archive_turn_end(struct archive *a); /* after node_turn_end */
 
 void archive_stop(struct archive *a);
-/* `fn` runs when no job is under way, perhaps at once. */
-void archive_close(struct archive *a, void (*fn)(void *owner), void *owner);
+bool archive_is_idle(const struct archive *a); /* no job is running */
+void archive_free(struct archive *a);          /* it must be stopped and idle */
 
 struct archive_status archive_status(const struct archive *a);
 

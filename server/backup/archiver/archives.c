@@ -10,15 +10,45 @@ const char *const archives_slots[ARCHIVES_MAX] = { ARCHIVE_SLOT, ARCHIVE_SLOT "-
 struct archives {
     struct archive *items[ARCHIVES_MAX];
     size_t count;
-    size_t open_count; /* while they close */
-    void (*closed)(void *owner);
-    void *closed_owner;
 };
 
-static void on_nothing(void *owner)
+static void archives_turn_end(void *self)
 {
-    (void)owner;
+    struct archives *all = self;
+    for (size_t i = 0; i < all->count; i++)
+        archive_turn_end(all->items[i]);
 }
+
+static void archives_stop(void *self)
+{
+    struct archives *all = self;
+    for (size_t i = 0; i < all->count; i++)
+        archive_stop(all->items[i]);
+}
+
+static bool archives_are_idle(const void *self)
+{
+    const struct archives *all = self;
+    for (size_t i = 0; i < all->count; i++)
+        if (!archive_is_idle(all->items[i]))
+            return false;
+    return true;
+}
+
+static void archives_free(void *self)
+{
+    struct archives *all = self;
+    for (size_t i = 0; i < all->count; i++)
+        archive_free(all->items[i]);
+    free(all);
+}
+
+const struct component_ops archives_component = {
+    .turn_end = archives_turn_end,
+    .stop = archives_stop,
+    .is_idle = archives_are_idle,
+    .free = archives_free,
+};
 
 struct archives *archives_open(const struct archive_options *options, const char *const *urls,
                                size_t count)
@@ -36,47 +66,10 @@ struct archives *archives_open(const struct archive_options *options, const char
             continue;
         }
         archives_stop(all);
-        archives_close(all, on_nothing, NULL);
+        archives_free(all);
         return NULL;
     }
     return all;
-}
-
-void archives_turn_end(struct archives *all)
-{
-    for (size_t i = 0; all && i < all->count; i++)
-        archive_turn_end(all->items[i]);
-}
-
-void archives_stop(struct archives *all)
-{
-    for (size_t i = 0; all && i < all->count; i++)
-        archive_stop(all->items[i]);
-}
-
-static void on_closed(void *owner)
-{
-    struct archives *all = owner;
-    if (--all->open_count > 0)
-        return;
-    void (*fn)(void *owner) = all->closed;
-    void *fn_owner = all->closed_owner;
-    free(all);
-    fn(fn_owner);
-}
-
-void archives_close(struct archives *all, void (*fn)(void *owner), void *owner)
-{
-    if (!all) {
-        fn(owner);
-        return;
-    }
-    all->closed = fn;
-    all->closed_owner = owner;
-    all->open_count = all->count + 1; /* until all have been told */
-    for (size_t i = 0, count = all->count; i < count; i++)
-        archive_close(all->items[i], on_closed, all);
-    on_closed(all);
 }
 
 static void counters_add(struct archive_counters *to, const struct archive_counters *from)

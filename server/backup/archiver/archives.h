@@ -5,6 +5,7 @@
 #ifndef SERVER_BACKUP_ARCHIVER_ARCHIVES_H
 #define SERVER_BACKUP_ARCHIVER_ARCHIVES_H
 
+#include "base/component.h"
 #include "server/backup/archiver/archive.h"
 
 enum { ARCHIVES_MAX = 4 };
@@ -17,9 +18,7 @@ struct archives;
 /* options->url and options->slot are filled here. NULL: no memory. */
 struct archives *archives_open(const struct archive_options *options, const char *const *urls,
                                size_t count);
-void archives_turn_end(struct archives *all);
-void archives_stop(struct archives *all);
-void archives_close(struct archives *all, void (*fn)(void *owner), void *owner);
+extern const struct component_ops archives_component; /* after the node's */
 
 /* That of the archive which is furthest behind, with the counters of all. */
 struct archive_status archives_status(const struct archives *all);

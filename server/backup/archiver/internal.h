@@ -162,12 +162,9 @@ struct archive {
     uint64_t proved_ms; /* when somebody last opened the backup, or when the line began */
     uint64_t wake_ms;   /* when the next turn is needed */
     bool is_stopped;
-    void (*closed)(void *owner);
-    void *closed_owner;
 };
 
-/* Call at the end of each job. If the archive ends, this lets go of what the job has used. If no
- * other job runs, the archive is gone then. */
+/* Call at the end of each job. If the archive is stopped, this releases what the job has used. */
 void archive_on_job_end(struct archive *a);
 
 /* The present slot; NULL: there is none yet. */

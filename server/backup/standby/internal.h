@@ -57,8 +57,6 @@ struct standby {
     struct error obstacle; /* what it found */
     char check_instead_of[CLAIM_NAME_BYTES];
     atomic_bool is_stopped;
-    void (*closed)(void *owner);
-    void *closed_owner;
     /* Of the job while it runs. */
     struct io_job job;
     bool is_running;
@@ -97,8 +95,6 @@ void standby_job_begin(struct standby *s, void (*run)(struct io_job *),
                        void (*done)(struct io_job *));
 /* In the job. False: `detail` says why not, or the standby is stopped. */
 bool standby_repository_is_open(struct standby *s);
-/* At the end of each job; it may free the standby. */
-void standby_close_if_quiet(struct standby *s);
 /* The archive is tried again later. */
 void standby_fail(struct standby *s, const char *why);
 

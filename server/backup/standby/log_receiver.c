@@ -189,7 +189,6 @@ static void open_done(struct io_job *job)
     else if (!t->is_stopped && t->is_fenced && t->is_level &&
              !pending_segment_changes_alarms(&t->pending_segment))
         stay_at_fence(t);
-    t->options.on_job_end(t->options.owner);
 }
 
 static void feed(struct log_receiver *t)

@@ -28,8 +28,6 @@ struct log_receiver_options {
     const char *const *urls;        /* peer URLs of members; borrowed */
     size_t url_count;               /* 0: it does nothing */
     const struct backup_keys *keys; /* borrowed; NULL: the archive is not encrypted */
-    void (*on_job_end)(void *owner);
-    void *owner;
 };
 
 struct log_receiver {

@@ -2,7 +2,6 @@
 
 #include <stdlib.h>
 
-#include "base/assert.h"
 #include "server/backup/archiver/archive.h"
 #include "server/backup/format/segment.h"
 #include "server/node/auth_state.h"
@@ -34,8 +33,6 @@ struct log_sender {
     size_t first;          /* the query whose turn it is */
     struct log_sender_counters counters;
     bool is_stopped;
-    void (*closed)(void *owner);
-    void *closed_owner;
 };
 
 /* ---- answers ---- */
@@ -95,16 +92,6 @@ static void query_refuse(struct query *q, const char *why)
 
 /* ---- segments ---- */
 
-static void close_if_quiet(struct log_sender *r)
-{
-    if (!r->closed || r->packing)
-        return;
-    void (*fn)(void *owner) = r->closed;
-    void *owner = r->closed_owner;
-    free(r);
-    fn(owner);
-}
-
 static void pack_run(struct io_job *job)
 {
     struct query *q = LIST_ENTRY(job, struct query, job);
@@ -121,7 +108,6 @@ static void pack_done(struct io_job *job)
     r->first = (size_t)(q - r->queries) + 1;
     if (r->is_stopped) { /* the node may be gone */
         query_drop(q);
-        close_if_quiet(r);
     } else if (!q->bytes) {
         query_refuse(q, "it is out of memory");
     } else {
@@ -255,9 +241,10 @@ static void on_query(void *owner, uint64_t reader, const struct peer_log_query *
         node_read(r->options.node, &q->read_index);
 }
 
-void log_sender_turn_end(struct log_sender *r)
+static void log_sender_turn_end(void *self)
 {
-    for (size_t i = 0; r && i < LOG_SENDER_QUERIES_MAX; i++) {
+    struct log_sender *r = self;
+    for (size_t i = 0; i < LOG_SENDER_QUERIES_MAX; i++) {
         struct query *q = &r->queries[(r->first + i) % LOG_SENDER_QUERIES_MAX];
         if (q->reader != 0 && q != r->packing)
             query_turn(q, io_now_ms(r->options.io));
@@ -279,10 +266,9 @@ struct log_sender *log_sender_open(const struct log_sender_options *options)
     return r;
 }
 
-void log_sender_stop(struct log_sender *r)
+static void log_sender_stop(void *self)
 {
-    if (!r)
-        return;
+    struct log_sender *r = self;
     r->is_stopped = true;
     node_log_serve(r->options.node, NULL, NULL);
     for (size_t i = 0; i < LOG_SENDER_QUERIES_MAX; i++)
@@ -290,17 +276,18 @@ void log_sender_stop(struct log_sender *r)
             query_drop(&r->queries[i]);
 }
 
-void log_sender_close(struct log_sender *r, void (*fn)(void *owner), void *owner)
+static bool log_sender_is_idle(const void *self)
 {
-    if (!r) {
-        fn(owner);
-        return;
-    }
-    ASSERT(r->is_stopped);
-    r->closed = fn;
-    r->closed_owner = owner;
-    close_if_quiet(r);
+    const struct log_sender *r = self;
+    return !r->packing;
 }
+
+const struct component_ops log_sender_component = {
+    .turn_end = log_sender_turn_end,
+    .stop = log_sender_stop,
+    .is_idle = log_sender_is_idle,
+    .free = free,
+};
 
 struct log_sender_counters log_sender_counters(const struct log_sender *r)
 {

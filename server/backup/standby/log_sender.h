@@ -11,13 +11,14 @@
  * A probe (probe.h) gets only that and the auth epoch, and does not count as a query.
  *
  * Owner:    the daemon.
- * Lifetime: log_sender_open, log_sender_stop before the node closes, log_sender_close after that.
+ * Lifetime: from log_sender_open until its component is freed. Stop it before the node closes.
  * NULL is fine. Thread:   the loop's. Segments are made in jobs. Bounds:   LOG_SENDER_QUERIES_MAX
  * at a time, each for LOG_SENDER_SEGMENT_BYTES_MAX or a single entry. Others are refused, and
  * counted. Errors:   the standby gets the reason. */
 #ifndef SERVER_BACKUP_STANDBY_LOG_SENDER_H
 #define SERVER_BACKUP_STANDBY_LOG_SENDER_H
 
+#include "base/component.h"
 #include "server/backup/format/keys.h"
 #include "server/node/node.h"
 
@@ -43,10 +44,7 @@ struct log_sender;
 
 /* NULL: no memory. */
 struct log_sender *log_sender_open(const struct log_sender_options *options);
-void log_sender_turn_end(struct log_sender *r); /* after node_turn_end */
-void log_sender_stop(struct log_sender *r);
-/* `fn` runs when no job is under way, perhaps at once. */
-void log_sender_close(struct log_sender *r, void (*fn)(void *owner), void *owner);
+extern const struct component_ops log_sender_component; /* after the node's */
 
 struct log_sender_counters log_sender_counters(const struct log_sender *r);
 

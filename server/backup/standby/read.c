@@ -303,10 +303,8 @@ static void segment_done(struct io_job *job)
     uint64_t now_ms = io_now_ms(s->options.io);
     s->is_running = false;
     s->is_contradicted = false;
-    if (s->is_stopped) { /* the node may be gone */
-        standby_close_if_quiet(s);
+    if (s->is_stopped) /* the node may be gone */
         return;
-    }
     if (s->looks_around && s->timeline_history_err == TIMELINE_HISTORY_OK) {
         s->looked_ms = now_ms;
         s->era_min =
@@ -340,7 +338,6 @@ static void segment_done(struct io_job *job)
         s->polls_in_vain = 0;
         error_clear(&s->trouble);
     }
-    standby_close_if_quiet(s);
 }
 
 void standby_read_begin(struct standby *s, uint64_t now_ms)
@@ -435,7 +432,6 @@ static void backfill_done(struct io_job *job)
                   log_text("why", s->detail.message));
         s->backfill_ms = io_now_ms(s->options.io) + BACKFILL_RETRY_MS;
     }
-    standby_close_if_quiet(s);
 }
 
 bool standby_backfill_turn(struct standby *s, uint64_t now_ms)

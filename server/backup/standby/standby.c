@@ -48,19 +48,6 @@ void standby_fail(struct standby *s, const char *why)
     error_set(&s->trouble, "%s", why);
 }
 
-void standby_close_if_quiet(struct standby *s)
-{
-    if (!s->closed || s->is_running || s->log_receiver.is_running)
-        return;
-    void (*fn)(void *owner) = s->closed;
-    void *owner = s->closed_owner;
-    pending_segment_drop(&s->pending_segment);
-    backfill_end(&s->backfill);
-    repository_close(s->repository);
-    free(s);
-    fn(owner);
-}
-
 void standby_job_begin(struct standby *s, void (*run)(struct io_job *),
                        void (*done)(struct io_job *))
 {
@@ -113,7 +100,6 @@ static void role_done(struct io_job *job)
         role_fail(s);
     else if (!s->is_stopped)
         s->options.restart(s->options.owner, EXIT_CODE_REPAIR, text_of_role(s->new_role.kind));
-    standby_close_if_quiet(s);
 }
 
 /* The minimum recovery point must be on disk before the role changes or the data is replaced.
@@ -292,7 +278,6 @@ static void claim_done(struct io_job *job)
         refuse(s);
     else
         s->next_role.first_term = s->claim.first_term;
-    standby_close_if_quiet(s);
 }
 
 static void claim_begin(struct standby *s)
@@ -331,7 +316,6 @@ static void check_done(struct io_job *job)
     struct standby *s = LIST_ENTRY(job, struct standby, job);
     s->is_running = s->is_checking = false;
     error_set(&s->obstacle, "%s", s->err == STORED_OK ? "" : s->detail.message);
-    standby_close_if_quiet(s);
 }
 
 static void check_begin(struct standby *s)
@@ -424,7 +408,6 @@ static void on_called(void *owner)
 {
     struct standby *s = owner;
     s->is_running = false;
-    standby_close_if_quiet(s);
 }
 
 /* ---- a member, which may have to leave its cluster ---- */
@@ -454,7 +437,6 @@ static void demotion_done(struct io_job *job)
         standby_fail(s, s->detail.message);
     else if (leaves && !s->is_stopped)
         demote(s);
-    standby_close_if_quiet(s);
 }
 
 /* Until then, a joiner would take its own cluster for a successor. */
@@ -508,8 +490,9 @@ static void follower_turn_end(struct standby *s, uint64_t now_ms)
         io_wake_at(s->options.io, is_due ? now_ms + ROOM_MS : s->not_before_ms);
 }
 
-void standby_turn_end(struct standby *s)
+static void standby_turn_end(void *self)
 {
+    struct standby *s = self;
     uint64_t now_ms = io_now_ms(s->options.io);
     if (s->is_stopped)
         return;
@@ -537,11 +520,6 @@ void standby_turn_end(struct standby *s)
 }
 
 /* ---- life ---- */
-
-static void on_log_receiver_job_end(void *owner)
-{
-    standby_close_if_quiet(owner);
-}
 
 struct standby *standby_open(const struct standby_options *options)
 {
@@ -572,25 +550,21 @@ struct standby *standby_open(const struct standby_options *options)
         lineage_load(&s->lineage);
     size_t url_count = follows ? options->member_count : 0;
     probe_init(&s->probe, options->io, options->node, options->members, url_count);
-    log_receiver_init(&s->log_receiver,
-                      &(struct log_receiver_options){ .io = options->io,
-                                                      .node = options->node,
-                                                      .urls = options->members,
-                                                      .url_count = url_count,
-                                                      .probe = &s->probe,
-                                                      .keys = options->keys,
-                                                      .on_job_end = on_log_receiver_job_end,
-                                                      .owner = s });
+    log_receiver_init(&s->log_receiver, &(struct log_receiver_options){ .io = options->io,
+                                                                        .node = options->node,
+                                                                        .urls = options->members,
+                                                                        .url_count = url_count,
+                                                                        .probe = &s->probe,
+                                                                        .keys = options->keys });
     if (node_min_point_is_invalidated(options->node))
         standby_state_differs(s);
     io_wake_at(options->io, io_now_ms(options->io));
     return s;
 }
 
-void standby_stop(struct standby *s)
+static void standby_stop(void *self)
 {
-    if (!s)
-        return;
+    struct standby *s = self;
     s->is_stopped = true;
     log_receiver_stop(&s->log_receiver);
     probe_stop(&s->probe);
@@ -599,17 +573,28 @@ void standby_stop(struct standby *s)
         repository_cancel(repository);
 }
 
-void standby_close(struct standby *s, void (*fn)(void *owner), void *owner)
+static bool standby_is_idle(const void *self)
 {
-    if (!s) {
-        fn(owner);
-        return;
-    }
-    ASSERT(s->is_stopped);
-    s->closed = fn;
-    s->closed_owner = owner;
-    standby_close_if_quiet(s);
+    const struct standby *s = self;
+    return !s->is_running && !s->log_receiver.is_running;
 }
+
+static void standby_free(void *self)
+{
+    struct standby *s = self;
+    ASSERT(s->is_stopped);
+    pending_segment_drop(&s->pending_segment);
+    backfill_end(&s->backfill);
+    repository_close(s->repository);
+    free(s);
+}
+
+const struct component_ops standby_component = {
+    .turn_end = standby_turn_end,
+    .stop = standby_stop,
+    .is_idle = standby_is_idle,
+    .free = standby_free,
+};
 
 /* ---- for the operator ---- */
 

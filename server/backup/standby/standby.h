@@ -7,13 +7,14 @@
  * (promotion.h). Each of the group follows by itself, so any of them is enough until then.
  *
  * Owner:    the daemon.
- * Lifetime: standby_open, standby_stop before the node closes, standby_close after that.
+ * Lifetime: from standby_open until its component is freed. Stop it before the node closes.
  * Thread:   the loop's. The repository is used in jobs only.
  * Bounds:   memory: a segment from each source, twice while it is read.
  * Errors:   what fails is tried again; standby_status shows it. */
 #ifndef SERVER_BACKUP_STANDBY_STANDBY_H
 #define SERVER_BACKUP_STANDBY_STANDBY_H
 
+#include "base/component.h"
 #include "base/error.h"
 #include "server/backup/archiver/archive.h"
 #include "server/backup/standby/promotion.h"
@@ -49,10 +50,7 @@ struct standby;
 
 /* NULL: no memory. */
 struct standby *standby_open(const struct standby_options *options);
-void standby_turn_end(struct standby *s); /* after node_turn_end */
-void standby_stop(struct standby *s);
-/* `fn` runs when no job is under way, perhaps at once. */
-void standby_close(struct standby *s, void (*fn)(void *owner), void *owner);
+extern const struct component_ops standby_component; /* after the node's */
 
 struct standby_status {
     uint64_t index;     /* of the newest entry that is applied */

@@ -26,11 +26,6 @@ static void keep_job(struct io *io, struct io_job *job)
     offloaded = job;
 }
 
-static void on_jobs_ended(void *owner)
-{
-    ++*(int *)owner;
-}
-
 Test(large_response, the_services_outlive_a_job_whose_call_is_gone)
 {
     static const struct io_ops ops = { .offload = keep_job };
@@ -39,16 +34,14 @@ Test(large_response, the_services_outlive_a_job_whose_call_is_gone)
     Etcdserverpb__DeleteRangeResponse response = ETCDSERVERPB__DELETE_RANGE_RESPONSE__INIT;
     struct api_call call = { .api = &api };
     struct arena arena;
-    int ended = 0;
     list_init(&api.jobs);
     list_init(&call.jobs);
     arena_init(&arena, 4096);
     cr_assert_not_null(arena_alloc(&arena, 1));
     cr_assert(api_reply_large(&call, &response.base, &arena));
     api_jobs_cancel(&call);
-    api_await_jobs(&api, on_jobs_ended, &ended);
-    cr_assert_eq(ended, 0);
+    cr_assert_not(api_is_idle(&api));
     offloaded->run(offloaded);
     offloaded->done(offloaded);
-    cr_assert_eq(ended, 1);
+    cr_assert(api_is_idle(&api));
 }

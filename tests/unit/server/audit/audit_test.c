@@ -10,13 +10,6 @@
 static struct fake_io *io;
 static struct audit *audit;
 static struct audit_options options;
-static bool is_closed;
-
-static void on_closed(void *owner)
-{
-    (void)owner;
-    is_closed = true;
-}
 
 static void open_audit(void)
 {
@@ -26,10 +19,10 @@ static void open_audit(void)
 
 static void close_audit(void)
 {
-    is_closed = false;
-    audit_close(audit, on_closed, NULL);
-    fake_io_run(io);
-    cr_assert(is_closed);
+    struct component c = { .ops = &audit_component, .self = audit };
+    if (!component_close(&c))
+        fake_io_run(io);
+    cr_assert(component_close(&c));
 }
 
 static void setup(void)
@@ -59,7 +52,7 @@ static void add(size_t count)
     const struct audit_call call = { .from = "", .method = "/a" };
     for (size_t i = 0; i < count; i++)
         audit_add(audit, &call);
-    audit_turn_end(audit);
+    audit_component.turn_end(audit);
     fake_io_run(io);
 }
 

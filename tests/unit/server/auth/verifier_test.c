@@ -22,11 +22,22 @@ static unsigned bcrypt_runs;
 static const struct login *watched;
 static unsigned runs_before_watched;
 
-static void on_job_done(void *owner)
+static const struct io_ops *fake_ops;
+static void (*verifier_done)(struct io_job *job);
+
+static void count_done(struct io_job *job)
 {
-    (void)owner;
+    verifier_done(job);
     bcrypt_runs++;
     runs_before_watched += watched && watched->result == PENDING;
+}
+
+static void count_offload(struct io *counted, struct io_job *job)
+{
+    if (job->done != count_done)
+        verifier_done = job->done;
+    job->done = count_done;
+    fake_ops->offload(counted, job);
 }
 
 static void password_set(const char *password)
@@ -37,9 +48,13 @@ static void password_set(const char *password)
 
 static void setup(void)
 {
+    static struct io_ops ops;
     io = fake_io_new(1);
-    cr_assert(verifier_open(
-        &verifier, &(struct verifier_options){ .io = fake_io_io(io), .on_job_done = on_job_done }));
+    fake_ops = fake_io_io(io)->ops;
+    ops = *fake_ops;
+    ops.offload = count_offload;
+    fake_io_io(io)->ops = &ops;
+    cr_assert(verifier_open(&verifier, &(struct verifier_options){ .io = fake_io_io(io) }));
     password_set("right");
 }
 

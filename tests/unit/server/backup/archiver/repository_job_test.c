@@ -2,10 +2,8 @@
 
 #include <criterion/criterion.h>
 
-#include "rpc/loop/loop.h"
 #include "server/backup/archiver/internal.h"
-#include "server/backup/restore/wait.h"
-#include "tests/support/loop_fixture.h"
+#include "tests/support/fake_io.h"
 
 static bool on_run(struct repository_job *e)
 {
@@ -22,16 +20,17 @@ static void on_done(struct repository_job *e, bool ok)
 /* At a shutdown the node does not wait for a repository that does not answer. */
 Test(repository_job, a_job_that_outlives_the_node_tells_nobody)
 {
-    struct loop *loop = loop_fixture_open(NULL);
-    const struct archive_options options = { .io = loop_io(loop),
+    struct fake_io *io = fake_io_new(1);
+    const struct archive_options options = { .io = fake_io_io(io),
                                              .url = "file:///tmp",
                                              .open = repository_open };
-    struct wait wait = { .loop = loop };
     struct archive *a = archive_open(&options);
     cr_assert_not_null(a);
     repository_job_begin(&a->ship.repository_job, on_run, on_done);
     archive_stop(a);
-    archive_close(a, wait_end, &wait);
-    cr_assert(wait_for(&wait));
-    loop_close(loop);
+    cr_assert_not(archive_is_idle(a));
+    fake_io_run(io);
+    cr_assert(archive_is_idle(a));
+    archive_free(a);
+    fake_io_free(io);
 }

@@ -1,0 +1,43 @@
+/* component.h: the life cycle of the long-lived objects of a process, once they are open.
+ *
+ * The owner keeps a table of components. At shutdown it stops them all, then closes them one at a
+ * time, so each can rely on those that are closed after it. Entries that were never opened are
+ * skipped, which lets the same steps clean up after a failed start.
+ *
+ * Owner:  whoever holds the table. A component's object lives until its `free` has run.
+ * Thread: the loop's. Nothing here blocks or fails. */
+#ifndef BASE_COMPONENT_H
+#define BASE_COMPONENT_H
+
+#include <stdbool.h>
+#include <stddef.h>
+
+/* Any of the functions may be NULL. */
+struct component_ops {
+    /* Runs at the end of each turn of the loop, also after `stop`. */
+    void (*turn_end)(void *self);
+    /* Shutdown has begun: start no new work, and stop using the components that close earlier. */
+    void (*stop)(void *self);
+    /* Runs once, when the earlier components are closed: begin the last work. */
+    void (*drain)(void *self);
+    /* Whether nothing is in flight any more. Polled once per turn after `drain`; never wakes the
+     * loop itself, so the result may change only in a callback or in `turn_end`. */
+    bool (*is_idle)(const void *self);
+    void (*free)(void *self);
+};
+
+struct component {
+    const struct component_ops *ops; /* NULL: not open */
+    void *self;
+    bool is_draining;
+};
+
+/* Both visit the open components in the order of the table. */
+void components_turn_end(const struct component *table, size_t count);
+void components_stop(const struct component *table, size_t count);
+
+/* Drains a stopped component and frees it once it is idle. Returns whether it is closed; if not,
+ * call again at the end of the next turn. */
+bool component_close(struct component *c);
+
+#endif

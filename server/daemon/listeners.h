@@ -1,0 +1,32 @@
+/* listeners.h: the addresses that a member listens on (--listen-*-urls).
+ *
+ * Owner:  the daemon, in place. The sockets belong to the gRPC server.
+ * Thread: the loop's, before it runs; resolving blocks.
+ * Errors: an exit code, with one line for the operator in `detail`. */
+#ifndef SERVER_DAEMON_LISTENERS_H
+#define SERVER_DAEMON_LISTENERS_H
+
+#include "base/error.h"
+#include "rpc/http/grpc.h"
+#include "rpc/wire/addr.h"
+#include "rpc/wire/tls.h"
+#include "server/daemon/options.h"
+#include "server/node/exit_code.h"
+
+struct listeners {
+    struct addr_listen client[OPTIONS_URLS_MAX];  /* of --listen-client-urls */
+    struct addr_listen peer[OPTIONS_URLS_MAX];    /* of --listen-peer-urls */
+    struct addr_listen http[OPTIONS_URLS_MAX];    /* of --listen-client-http-urls */
+    struct addr_listen metrics[OPTIONS_URLS_MAX]; /* of --listen-metrics-urls */
+};
+
+enum exit_code listeners_resolve(struct listeners *l, const struct options *o,
+                                 struct error *detail);
+
+/* Listens on all but the peer addresses, which the node opens. `tls` may be NULL if no URL is
+ * https. The control socket is optional (NULL), and a failure to open it is only logged. */
+enum exit_code listeners_open(const struct listeners *l, const struct options *o,
+                              struct grpc_server *grpc, struct tls *tls, const char *control_socket,
+                              struct error *detail);
+
+#endif
