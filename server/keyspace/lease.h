@@ -1,6 +1,6 @@
 /* lease.h: leases in the state machine: which were granted, and which keys are attached to them.
  *
- * No time passes here (I5). The leader keeps the clock (server/lease/lease_clock.h). It proposes
+ * No time passes here (I5). The leader keeps the clock (server/lease/expiry.h). It proposes
  * the end of a lease, and from time to time the remaining time of a lease.
  *
  * Both parts (table.h) are large: rows are read when they are needed.

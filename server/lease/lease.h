@@ -2,7 +2,7 @@
  *
  * Any member takes a question and passes it on. The leader answers a renewal only after a majority
  * has confirmed, since the question came, that it leads: a deposed leader would promise time that
- * its successor does not grant. See lease_clock.c for the clock itself.
+ * its successor does not grant. See expiry.c for the clock itself.
  *
  * Owner:    the caller embeds the struct, and keeps it until `done` has run or node_lease_cancel
  *           has returned.

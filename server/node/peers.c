@@ -11,7 +11,7 @@
 #include "server/cluster/join.h"
 #include "server/cluster/leader_rpc.h"
 #include "server/cluster/removal.h"
-#include "server/lease/lease_rpc.h"
+#include "server/lease/rpc.h"
 #include "server/members/era.h"
 #include "server/node/replica/apply.h"
 #include "server/node/replica/config.h"

@@ -3,7 +3,7 @@
 #include <stdio.h>
 
 #include "lease.pb-c.h"
-#include "server/lease/lease_clock.h"
+#include "server/lease/expiry.h"
 #include "tests/sim/scenario.h"
 
 enum { LEASE = 1000000, LOAD_MS = 90 * 1000 };

@@ -1,4 +1,4 @@
-/* lease_table.h: when each lease is due, for the leader's clock (lease_clock.c).
+/* table.h: when each lease is due, for the leader's clock (expiry.c).
  *
  * Leases wait in a ring of slots, each LEASE_SLOT_MS long. A renewal only stores the new time, and
  * the lease is moved when its old slot comes up. So keeping a lease alive costs no more than a
@@ -10,8 +10,8 @@
  * Pure: the caller says what time it is. Owner: the caller. Thread: one at a time.
  * Bounds: memory, about 120 bytes per lease; no call moves more than a small part of the index
  * (I10). */
-#ifndef SERVER_NODE_FLOW_LEASE_TABLE_H
-#define SERVER_NODE_FLOW_LEASE_TABLE_H
+#ifndef SERVER_LEASE_TABLE_H
+#define SERVER_LEASE_TABLE_H
 
 #include "base/assert.h"
 #include "base/list.h"

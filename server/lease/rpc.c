@@ -12,7 +12,7 @@
  *   leadership by then.
  * - sent: another member has sent it to the leader.
  * Asking twice does no harm, so a question that is lost is sent again. */
-#include "server/lease/lease_rpc.h"
+#include "server/lease/rpc.h"
 
 #include <stdlib.h>
 
@@ -22,8 +22,8 @@
 #include "proto/entry.h"
 #include "proto/pb_arena.h"
 #include "server/keyspace/lease.h"
+#include "server/lease/expiry.h"
 #include "server/lease/lease.h"
-#include "server/lease/lease_clock.h"
 #include "server/node/replica/state.h"
 #include "server/node/replica/write_policy.h"
 

@@ -18,7 +18,7 @@
  * While another cluster is copied into this one (`holdfastctl migrate`), only the copier renews
  * leases. When it pauses, the clock renews them for a while: if one ended here alone, the clusters
  * would differ, and the copy be lost. */
-#include "server/lease/lease_clock.h"
+#include "server/lease/expiry.h"
 
 #include <stdlib.h>
 
@@ -555,7 +555,7 @@ static void clock_on_turn(struct node *node)
         checkpoints_propose(node);
 }
 
-/* ---- for lease_rpc.c ---- */
+/* ---- for rpc.c ---- */
 
 enum lease_clock_state node_lease_clock_state(const struct node *node)
 {

@@ -1,4 +1,4 @@
-#include "server/node/flow/lease_table.h"
+#include "server/lease/table.h"
 
 #include <criterion/criterion.h>
 

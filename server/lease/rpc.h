@@ -1,6 +1,6 @@
-/* lease_rpc.h: questions to the leases' clock on their way to the leader (lease.h). */
-#ifndef SERVER_LEASE_LEASE_RPC_H
-#define SERVER_LEASE_LEASE_RPC_H
+/* rpc.h: questions to the leases' clock on their way to the leader (lease.h). */
+#ifndef SERVER_LEASE_RPC_H
+#define SERVER_LEASE_RPC_H
 
 #include "rpc/peer/peer.h"
 #include "server/node/replica/module.h"

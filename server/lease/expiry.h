@@ -1,8 +1,8 @@
-/* lease_clock.h: decides when leases end, on the leader (lease_clock.c). */
-#ifndef SERVER_LEASE_LEASE_CLOCK_H
-#define SERVER_LEASE_LEASE_CLOCK_H
+/* expiry.h: decides when leases end, on the leader (expiry.c). */
+#ifndef SERVER_LEASE_EXPIRY_H
+#define SERVER_LEASE_EXPIRY_H
 
-#include "server/node/flow/lease_table.h"
+#include "server/lease/table.h"
 #include "server/node/replica/module.h"
 
 enum lease_clock_state { LEASE_CLOCK_STOPPED, LEASE_CLOCK_LOADING, LEASE_CLOCK_RUNNING };
