@@ -3,6 +3,7 @@
 #include "base/assert.h"
 #include "server/api/caller.h"
 #include "server/api/long_read.h"
+#include "server/cluster/leader_rpc.h"
 #include "server/keyspace/users.h"
 #include "server/watch/hub.h"
 

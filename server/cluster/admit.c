@@ -6,6 +6,7 @@
 #include "base/log.h"
 #include "operations.pb-c.h"
 #include "proto/pb_arena.h"
+#include "server/cluster/leader_rpc.h"
 #include "server/node/replica/state.h"
 
 enum { QUESTION_BYTES_MAX = 64 << 10 };
@@ -217,7 +218,14 @@ static void admit_done(struct node *node)
     free(node->admit);
 }
 
-const struct node_module node_admit_part = {
+static void set_handlers(struct node *node, struct peer_options *options)
+{
+    (void)node;
+    options->handlers.on_join = node_on_join;
+}
+
+const struct node_module node_admit_module = {
     .open = admit_open,
+    .configure_peers = set_handlers,
     .done = admit_done,
 };

@@ -257,7 +257,9 @@ static void propose_leaving(struct node *node)
     membership_done(&next);
 }
 
-bool node_change_advance(struct node *node)
+/* Called in each turn, before proposals. When it is possible, a leader proposes the change, or the
+ * end of a joint configuration. True: proposals wait for that. */
+static bool change_advance(struct node *node)
 {
     bool waits = node->change->state == CHANGE_WAITS;
     if (node->status.role != RAFT_LEADER || (!waits && !node->leave_joint_due))
@@ -347,12 +349,13 @@ static void change_done(struct node *node)
     free(node->change);
 }
 
-const struct node_module node_change_part = {
+const struct node_module node_change_module = {
     .open = change_open,
     .on_status = change_on_status,
     .on_config = change_on_config,
     .on_replaced = change_on_replaced,
     .on_turn = change_on_turn,
     .leave = change_leave,
+    .before_proposals = change_advance,
     .done = change_done,
 };

@@ -30,7 +30,7 @@ struct node_level {
     bool is_upgrade_finished;
 };
 
-void node_level_on_hello(struct node *node, const struct peer_hello *hello)
+static void level_on_hello(struct node *node, const struct peer_hello *hello)
 {
     struct node_level *l = node->level;
     uint32_t i = 0;
@@ -117,7 +117,9 @@ static void upgrade_advance(struct node *node)
     }
 }
 
-bool node_level_advance(struct node *node)
+/* Called in each turn, before proposals: a leader raises the level if that is due. True: proposals
+ * wait for it. */
+static bool level_advance(struct node *node)
 {
     struct node_level *l = node->level;
     const struct machine_state *state = machine_state(node->machine);
@@ -173,8 +175,10 @@ static void level_done(struct node *node)
     free(node->level);
 }
 
-const struct node_module node_level_part = {
+const struct node_module node_level_module = {
     .open = level_open,
     .on_status = level_on_status,
+    .on_hello = level_on_hello,
+    .before_proposals = level_advance,
     .done = level_done,
 };

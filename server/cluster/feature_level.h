@@ -2,14 +2,7 @@
 #ifndef SERVER_CLUSTER_FEATURE_LEVEL_H
 #define SERVER_CLUSTER_FEATURE_LEVEL_H
 
-#include "rpc/peer/peer.h"
 #include "server/node/replica/module.h"
-
-void node_level_on_hello(struct node *node, const struct peer_hello *hello);
-
-/* Called in each turn, before proposals: a leader raises the level if that is due. True: proposals
- * wait for it. */
-bool node_level_advance(struct node *node);
 
 /* For a leader: the level does not have to be raised any more. */
 bool node_level_is_settled(const struct node *node);
@@ -23,6 +16,6 @@ bool node_level_finish_upgrade(struct node *node) MUST_USE;
 /* Whether the version before this one knows the cluster's level, so that its members can join. */
 bool node_level_is_known_before(const struct node *node);
 
-extern const struct node_module node_level_part;
+extern const struct node_module node_level_module;
 
 #endif

@@ -70,7 +70,8 @@ static enum exit_code unproven_data_mark(struct node *node, struct error *detail
                            err != 0 ? strerror(-err) : repair_mark_strerror(marked));
 }
 
-enum exit_code node_force_begin(struct node *node, struct error *detail)
+/* Decides, before Raft is opened, whether to force a new cluster: once for a data directory. */
+static enum exit_code force_begin(struct node *node, struct error *detail)
 {
     uint8_t byte;
     if (node_is_read_only(node)) /* it may become a cluster again */
@@ -102,7 +103,8 @@ static bool answers(const struct node *node, const char *url)
            (answer.cluster_id == node->identity.cluster_id || answer.cluster_id == 0);
 }
 
-enum exit_code node_force_check(struct node *node, struct error *detail)
+/* Refuses while another member answers. Blocking; called before the loop runs. */
+static enum exit_code force_check(struct node *node, struct error *detail)
 {
     const struct membership *m = node_config_in_force(node);
     bool asks = node->is_forced && node->options.start.kind != START_PROMOTED;
@@ -137,7 +139,9 @@ static bool is_other(const struct node *node, struct raft_pos pos)
     return pos.index <= raft_commit_index(node->raft) && term != 0 && term != pos.term;
 }
 
-void node_force_on_refused(struct node *node, const struct raft_msg *msg)
+/* Raft has refused a message. A founder that cannot take the new cluster's log, because it has
+ * followed the old cluster for longer than the others, starts again without its data. */
+static void force_on_refused(struct node *node, const struct raft_msg *msg)
 {
     const struct raft_msg_append *a = &msg->append;
     if (!node->is_forced || !node_promoted_group(node) || msg->type != RAFT_MSG_APPEND ||
@@ -304,7 +308,8 @@ static void force_on_turn(struct node *node)
     node_job_begin(node, &f->job, save_run, save_done);
 }
 
-bool node_force_holds(struct node *node)
+/* Clients' writes wait until it is carried out. */
+static bool force_holds(struct node *node)
 {
     return (node->is_forced || needs_auth_range(node)) && node->status.role == RAFT_LEADER &&
            node_propose_has_begun(node);
@@ -324,8 +329,13 @@ static void force_done(struct node *node)
     free(node->force);
 }
 
-const struct node_module node_force_part = {
+const struct node_module node_force_module = {
     .open = force_open,
     .on_turn = force_on_turn,
+    .before_recovery = force_begin,
+    .check_start = force_check,
+    .on_raft_refused = force_on_refused,
     .done = force_done,
 };
+
+const struct node_module node_force_hold_module = { .before_proposals = force_holds };

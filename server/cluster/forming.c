@@ -6,6 +6,7 @@
 #include "base/assert.h"
 #include "base/checksum.h"
 #include "base/log.h"
+#include "server/members/formation.h"
 #include "server/node/replica/config.h"
 #include "server/node/replica/core.h"
 #include "server/node/replica/state.h"
@@ -15,10 +16,13 @@ enum { FIRST_ELECTION_MS = 20 };
 struct node_forming {
     struct node *node;
     struct formation formation;
-    struct io_job job;      /* saves the identity */
-    struct identity saving; /* what the job writes */
+    struct formation_effects at_start; /* carried out once the links are open */
+    struct io_job job;                 /* saves the identity */
+    struct identity saving;            /* what the job writes */
     enum identity_err err;
 };
+
+static void carry_out(struct node *node, const struct formation_effects *effects);
 
 static void save_run(struct io_job *job)
 {
@@ -41,7 +45,7 @@ static void save_done(struct io_job *job)
     node->identity = node->forming->saving;
     struct formation_effects effects;
     formation_on_saved(&node->forming->formation, &effects);
-    node_forming_carry_out(node, &effects);
+    carry_out(node, &effects);
 }
 
 static void save_begin(struct node *node, const struct formation_effects *effects)
@@ -105,7 +109,7 @@ static void formed(struct node *node)
     hurry_first_election(node);
 }
 
-void node_forming_carry_out(struct node *node, const struct formation_effects *effects)
+static void carry_out(struct node *node, const struct formation_effects *effects)
 {
     if (effects->fatal) {
         node_fail(node, EXIT_CODE_BLANK_DISK, "this member cannot take part", effects->fatal);
@@ -123,8 +127,9 @@ void node_forming_carry_out(struct node *node, const struct formation_effects *e
 
 /* ---- what other members say ---- */
 
-const char *node_forming_on_hello(struct node *node, const struct peer_hello *hello,
-                                  enum peer_unwelcome *ret_why)
+/* NULL: the member is welcome; otherwise the reason for the refusal. */
+static const char *forming_check_hello(struct node *node, const struct peer_hello *hello,
+                                       enum peer_unwelcome *ret_why)
 {
     struct formation_effects effects;
     bool is_final = false;
@@ -132,28 +137,27 @@ const char *node_forming_on_hello(struct node *node, const struct peer_hello *he
         formation_on_hello(&node->forming->formation, hello->member_id, hello->incarnation,
                            hello->initial_cluster_hash, &is_final, &effects);
     *ret_why = is_final ? PEER_UNWELCOME_DISK : PEER_UNWELCOME_NOW;
-    node_forming_carry_out(node, &effects);
+    carry_out(node, &effects);
     return refusal;
 }
 
-void node_forming_on_refused(struct node *node, uint64_t member, enum peer_unwelcome why)
+static void forming_on_refused(struct node *node, uint64_t member, enum peer_unwelcome why)
 {
     struct formation_effects effects;
+    if (why == PEER_UNWELCOME_REMOVED || why == PEER_UNWELCOME_FENCED)
+        return; /* see removal.c */
     formation_on_refused(&node->forming->formation, member, why == PEER_UNWELCOME_DISK, &effects);
-    node_forming_carry_out(node, &effects);
+    carry_out(node, &effects);
 }
 
-bool node_forming_on_announce(struct node *node, uint64_t member, struct slice bytes)
+/* False: the announcement is impossible. */
+static bool on_announce(void *owner, uint64_t member, struct slice bytes)
 {
+    struct node *node = owner;
     struct formation_effects effects;
     bool is_possible = formation_on_announce(&node->forming->formation, member, bytes, &effects);
-    node_forming_carry_out(node, &effects);
+    carry_out(node, &effects);
     return is_possible;
-}
-
-struct slice node_forming_hello_hash(const struct node *node)
-{
-    return formation_hello_hash(&node->forming->formation);
 }
 
 bool node_forming_is_over(const struct node *node)
@@ -172,8 +176,7 @@ static uint64_t restored_hash(const struct node *node)
 
 /* ---- the part ---- */
 
-enum exit_code node_forming_begin(struct node *node, struct formation_effects *ret_effects,
-                                  struct error *detail)
+static enum exit_code forming_begin(struct node *node, struct error *detail)
 {
     struct membership nobody;
     membership_init(&nobody);
@@ -185,7 +188,8 @@ enum exit_code node_forming_begin(struct node *node, struct formation_effects *r
         .restored_hash = restored_hash(node),
         .saved = slice_of(node->identity.formation, node->identity.formation_bytes),
     };
-    enum formation_err err = formation_open(&node->forming->formation, &options, ret_effects);
+    enum formation_err err =
+        formation_open(&node->forming->formation, &options, &node->forming->at_start);
     if (err == FORMATION_OK)
         return EXIT_CODE_OK;
     error_set(detail, "the data directory %s: %s", node->options.data_dir, formation_strerror(err));
@@ -199,17 +203,31 @@ static void forming_on_link(struct node *node, uint64_t member, bool is_up)
     hurry_first_election(node);
     struct formation_effects effects;
     formation_on_link_up(&node->forming->formation, member, &effects);
-    node_forming_carry_out(node, &effects);
+    carry_out(node, &effects);
 }
 
-void node_forming_review(struct node *node)
+/* Follows the applied membership, which says whose disk is whose. */
+static void forming_review(struct node *node)
 {
     struct formation_effects effects;
     if (node_is_read_only(node))
         return; /* the members are others */
     formation_on_members(&node->forming->formation, &node->membership,
                          machine_state(node->machine)->applied.index, &effects);
-    node_forming_carry_out(node, &effects);
+    carry_out(node, &effects);
+}
+
+static void forming_configure_peers(struct node *node, struct peer_options *options)
+{
+    options->self.initial_cluster_hash = formation_hello_hash(&node->forming->formation);
+    options->handlers.on_formation = on_announce;
+}
+
+static void forming_on_peers_open(struct node *node)
+{
+    carry_out(node, &node->forming->at_start);
+    /* A crash may have come before the record was saved, so check it again. */
+    forming_review(node);
 }
 
 static bool forming_open(struct node *node)
@@ -226,9 +244,14 @@ static void forming_done(struct node *node)
     free(node->forming);
 }
 
-const struct node_module node_forming_part = {
+const struct node_module node_forming_module = {
     .open = forming_open,
     .on_link = forming_on_link,
-    .on_members = node_forming_review,
+    .on_members = forming_review,
+    .after_recovery = forming_begin,
+    .configure_peers = forming_configure_peers,
+    .on_peers_open = forming_on_peers_open,
+    .check_hello = forming_check_hello,
+    .on_refused = forming_on_refused,
     .done = forming_done,
 };

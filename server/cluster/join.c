@@ -8,7 +8,6 @@
 #include "base/assert.h"
 #include "command.pb-c.h"
 #include "proto/pb_arena.h"
-#include "server/cluster/forming.h"
 #include "server/node/replica/state.h"
 
 enum { RECORD_BYTES_MAX = 4 << 10 };
@@ -35,7 +34,7 @@ static const struct membership_member *member_without_disk(const struct node *no
 
 /* Kept until the member's addition is applied, since its link may come up first. When there is no
  * room, the oldest one is dropped. */
-void node_join_on_hello(struct node *node, const struct peer_hello *hello)
+static void join_on_hello(struct node *node, const struct peer_hello *hello)
 {
     struct node_join *j = node->join;
     const struct membership_member *member = membership_by_id(&node->membership, hello->member_id);
@@ -120,8 +119,9 @@ static void join_done(struct node *node)
     free(node->join);
 }
 
-const struct node_module node_join_part = {
+const struct node_module node_join_module = {
     .open = join_open,
     .on_turn = join_on_turn,
+    .on_hello = join_on_hello,
     .done = join_done,
 };

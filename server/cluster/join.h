@@ -2,15 +2,12 @@
 #ifndef SERVER_CLUSTER_JOIN_H
 #define SERVER_CLUSTER_JOIN_H
 
-#include "rpc/peer/peer.h"
 #include "server/members/membership.h"
 #include "server/node/replica/module.h"
-
-void node_join_on_hello(struct node *node, const struct peer_hello *hello);
 
 /* Fills in the disk that has said Hello for a member, unless it is known already. */
 void node_join_fill(const struct node *node, struct membership_member *member);
 
-extern const struct node_module node_join_part;
+extern const struct node_module node_join_module;
 
 #endif

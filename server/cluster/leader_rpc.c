@@ -5,6 +5,7 @@
 #include "base/assert.h"
 #include "operations.pb-c.h"
 #include "proto/pb_arena.h"
+#include "server/cluster/change.h"
 #include "server/cluster/cluster_state.h"
 #include "server/cluster/feature_level.h"
 #include "server/cluster/spare.h"
@@ -456,9 +457,17 @@ static void ask_done(struct node *node)
     free(node->asks);
 }
 
-const struct node_module node_rpc_part = {
+static void set_handlers(struct node *node, struct peer_options *options)
+{
+    (void)node;
+    options->handlers.on_ask = node_on_rpc;
+    options->handlers.on_answer = node_on_answer;
+}
+
+const struct node_module node_rpc_module = {
     .open = ask_open,
     .on_turn = ask_on_turn,
     .leave = ask_leave,
+    .configure_peers = set_handlers,
     .done = ask_done,
 };

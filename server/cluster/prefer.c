@@ -6,6 +6,7 @@
 #include <stdlib.h>
 
 #include "base/log.h"
+#include "server/cluster/transfer.h"
 #include "server/node/replica/state.h"
 
 enum {
@@ -125,7 +126,7 @@ static void prefer_done(struct node *node)
     free(node->prefer);
 }
 
-const struct node_module node_prefer_part = {
+const struct node_module node_prefer_module = {
     .open = prefer_open,
     .on_status = prefer_on_status,
     .on_members = look_again,

@@ -5,6 +5,6 @@
 
 #include "server/node/replica/module.h"
 
-extern const struct node_module node_prefer_part;
+extern const struct node_module node_prefer_module;
 
 #endif

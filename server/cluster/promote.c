@@ -7,6 +7,7 @@
 #include <stdlib.h>
 
 #include "base/log.h"
+#include "server/cluster/change.h"
 #include "server/node/replica/state.h"
 
 enum {
@@ -111,7 +112,7 @@ static void promote_done(struct node *node)
     free(node->promote);
 }
 
-const struct node_module node_promote_part = {
+const struct node_module node_promote_module = {
     .open = promote_open,
     .on_status = promote_on_status,
     .on_members = look_again,

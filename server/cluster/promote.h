@@ -4,6 +4,6 @@
 
 #include "server/node/replica/module.h"
 
-extern const struct node_module node_promote_part;
+extern const struct node_module node_promote_module;
 
 #endif

@@ -32,7 +32,8 @@ static bool attributes_are_known(const struct node *node)
     return true;
 }
 
-bool node_publish_is_settled(const struct node *node)
+/* Whether the log has had the name and URLs once, or cannot have them. */
+static bool publish_is_settled(const struct node *node)
 {
     return node_is_read_only(node) || node->publish->is_settled;
 }
@@ -100,9 +101,10 @@ static void publish_done(struct node *node)
     free(node->publish);
 }
 
-const struct node_module node_publish_part = {
+const struct node_module node_publish_module = {
     .open = publish_open,
     .on_members = publish_on_members,
     .on_turn = publish_on_turn,
+    .is_ready = publish_is_settled,
     .done = publish_done,
 };

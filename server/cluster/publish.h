@@ -4,9 +4,6 @@
 
 #include "server/node/replica/module.h"
 
-/* Whether the log has had the name and URLs once, or cannot have them. */
-bool node_publish_is_settled(const struct node *node);
-
-extern const struct node_module node_publish_part;
+extern const struct node_module node_publish_module;
 
 #endif

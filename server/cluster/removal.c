@@ -95,13 +95,15 @@ static bool voters_agree(const struct node *node, uint64_t now_ms)
     return reports > others / 2 && (reports >= 2 || voters == 1);
 }
 
-/* The node stops a heartbeat later, since a client that asked it for its own removal may still wait
- * for the response. */
-void node_removal_on_report(struct node *node, uint64_t member, enum peer_unwelcome why)
+/* A member repeats its refusal each time we dial it. The node stops a heartbeat later, since a
+ * client that asked it for its own removal may still wait for the response. */
+static void removal_on_refused(struct node *node, uint64_t member, enum peer_unwelcome why)
 {
     struct node_removal *r = node->removal;
     const struct membership *m = node_config_in_force(node);
     uint64_t now_ms = io_now_ms(node->io);
+    if (why != PEER_UNWELCOME_REMOVED && why != PEER_UNWELCOME_FENCED)
+        return;
     /* A joining member without a log knows only strangers, and has nothing to lose. */
     if (!node_config_is_member(node, member) && m->member_count > 0)
         return;
@@ -158,10 +160,11 @@ static void removal_done(struct node *node)
     free(node->removal);
 }
 
-const struct node_module node_removal_part = {
+const struct node_module node_removal_module = {
     .open = removal_open,
     .on_status = removal_on_status,
     .on_members = removal_on_members,
     .stop = removal_stop,
+    .on_refused = removal_on_refused,
     .done = removal_done,
 };

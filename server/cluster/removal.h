@@ -15,17 +15,13 @@
 #ifndef SERVER_CLUSTER_REMOVAL_H
 #define SERVER_CLUSTER_REMOVAL_H
 
-#include "rpc/peer/peer.h"
 #include "server/node/replica/module.h"
 
 enum { REMOVAL_LEADERLESS_TIMEOUTS = 5 };
 
-/* `member` has refused us as removed or fenced. It repeats that each time we dial it. */
-void node_removal_on_report(struct node *node, uint64_t member, enum peer_unwelcome why);
-
 /* Only a confirmed removal allows the data directory to be set aside. */
 bool node_removal_is_confirmed(const struct node *node);
 
-extern const struct node_module node_removal_part;
+extern const struct node_module node_removal_module;
 
 #endif

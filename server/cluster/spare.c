@@ -8,6 +8,7 @@
 
 #include "base/assert.h"
 #include "base/log.h"
+#include "server/cluster/change.h"
 #include "server/members/survival.h"
 #include "server/node/replica/state.h"
 
@@ -250,7 +251,7 @@ static void spare_done(struct node *node)
     free(node->spare);
 }
 
-const struct node_module node_spare_part = {
+const struct node_module node_spare_module = {
     .open = spare_open,
     .on_status = spare_on_status,
     .stop = spare_stop,

@@ -11,6 +11,6 @@
  * copied. */
 void node_spare_offer(struct node *node, const struct membership_member *spare);
 
-extern const struct node_module node_spare_part;
+extern const struct node_module node_spare_module;
 
 #endif

@@ -1,10 +1,9 @@
-/* Hands leadership over: on request, and before this node stops (thesis §3.10). */
+/* Hands leadership over on request (thesis §3.10). */
 #include "server/cluster/transfer.h"
 
 #include <stdlib.h>
 
 #include "base/assert.h"
-#include "base/log.h"
 #include "server/node/replica/config.h"
 #include "server/node/replica/core.h"
 #include "server/node/replica/state.h"
@@ -14,17 +13,7 @@ enum { TRANSFERS_MAX = 64 };
 struct node_transfers {
     struct list all; /* struct node_transfer */
     uint32_t count;
-    struct timer leave_timer;
-    void (*left)(struct node *node); /* NULL: the node is not leaving */
 };
-
-static bool begin(struct node *node, uint64_t to)
-{
-    struct raft_event event = { .type = RAFT_EV_TRANSFER, .transfer = { .to = to } };
-    return node_step(node, &event);
-}
-
-/* ---- on request ---- */
 
 static void finish(struct node_transfer *transfer, enum etcd_error error)
 {
@@ -73,7 +62,8 @@ void node_transfer(struct node *node, struct node_transfer *transfer)
     list_init(&transfer->link);
     list_push_back(&node->transfers->all, &transfer->link);
     node->transfers->count++;
-    if (!begin(node, transfer->to))
+    struct raft_event event = { .type = RAFT_EV_TRANSFER, .transfer = { .to = transfer->to } };
+    if (!node_step(node, &event))
         finish(transfer, ETCD_E_BAD_TRANSFEREE);
 }
 
@@ -104,33 +94,6 @@ static void finish_all(struct node *node, uint64_t leader, enum etcd_error error
         finish(LIST_ENTRY(ended.next, struct node_transfer, link), error);
 }
 
-/* ---- before the end ---- */
-
-/* Closes in the timer's turn, not from within a step. */
-static void leave_now(struct node *node)
-{
-    if (!io_timer_set(node->io, &node->transfers->leave_timer, io_now_ms(node->io)))
-        node_fail(node, EXIT_CODE_FAILURE, "a timer cannot be set", "out of memory");
-}
-
-static void on_leave_timer(void *owner)
-{
-    struct node *node = owner;
-    node->transfers->left(node);
-}
-
-void node_transfer_leave(struct node *node, void (*then)(struct node *node))
-{
-    uint64_t deadline_ms = io_now_ms(node->io);
-    node->transfers->left = then;
-    if (!node->has_failed && node->status.role == RAFT_LEADER && begin(node, 0)) {
-        LOG_INFOF("handing leadership over before this node stops");
-        deadline_ms += node->options.election_timeout_ms;
-    }
-    if (!io_timer_set(node->io, &node->transfers->leave_timer, deadline_ms))
-        on_leave_timer(node);
-}
-
 /* ---- the part ---- */
 
 static void transfer_on_status(struct node *node, const struct raft_status *before)
@@ -141,8 +104,6 @@ static void transfer_on_status(struct node *node, const struct raft_status *befo
     if (node->transfers->count > 0 || node->is_leaving)
         node->counters.transfers++;
     finish_all(node, leader, ETCD_OK);
-    if (node->transfers->left && node->closing_parts == 0)
-        leave_now(node);
 }
 
 static void transfer_stop(struct node *node)
@@ -156,18 +117,15 @@ static bool transfer_open(struct node *node)
     if (!node->transfers)
         return false;
     list_init(&node->transfers->all);
-    timer_init(&node->transfers->leave_timer, on_leave_timer, node);
     return true;
 }
 
 static void transfer_done(struct node *node)
 {
-    if (node->transfers)
-        io_timer_cancel(node->io, &node->transfers->leave_timer);
     free(node->transfers);
 }
 
-const struct node_module node_transfer_part = {
+const struct node_module node_transfer_module = {
     .open = transfer_open,
     .on_status = transfer_on_status,
     .stop = transfer_stop,

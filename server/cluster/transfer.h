@@ -1,13 +1,23 @@
-/* transfer.h: hands leadership over: on request (node_transfer), and before this node stops. */
+/* transfer.h: hands leadership over on request. */
 #ifndef SERVER_CLUSTER_TRANSFER_H
 #define SERVER_CLUSTER_TRANSFER_H
 
+#include "server/node/node.h"
 #include "server/node/replica/module.h"
 
-/* `then` runs when another member leads or an election time-out is over, but never inside this
- * call. */
-void node_transfer_leave(struct node *node, void (*then)(struct node *node));
+/* Hands leadership to a member (etcd: MoveLeader). `done` is called exactly once, unless cancelled;
+ * it may run inside node_transfer. */
+struct node_transfer {
+    uint64_t to;
+    void (*done)(struct node_transfer *transfer, enum etcd_error error);
+    /* Internal. */
+    struct node *node; /* NULL: not under way */
+    struct timer timer;
+    struct list link;
+};
+void node_transfer(struct node *node, struct node_transfer *transfer);
+void node_cancel_transfer(struct node *node, struct node_transfer *transfer);
 
-extern const struct node_module node_transfer_part;
+extern const struct node_module node_transfer_module;
 
 #endif

@@ -11,6 +11,7 @@
 #include "server/daemon/disk_space.h"
 #include "server/daemon/join.h"
 #include "server/daemon/listeners.h"
+#include "server/daemon/modules.h"
 #include "server/daemon/role_options.h"
 #include "server/daemon/secure.h"
 #include "server/daemon/unsafe.h"
@@ -177,6 +178,7 @@ static struct node_options node_options_of(const struct daemon *d)
     const struct daemon_sizes *sizes = &d->options.sizes;
     struct node_options options = {
         .io = d->options.io,
+        .modules = daemon_modules,
         .data_dir = o->data_dir,
         .store_path = d->store_path,
         .encryption = d->options.encryption,

@@ -622,7 +622,7 @@ static void clock_done(struct node *node)
     free(l);
 }
 
-const struct node_module node_lease_clock_part = {
+const struct node_module node_lease_expiry_module = {
     .open = clock_open,
     .on_turn = clock_on_turn,
     .stop = clock_stop,

@@ -22,6 +22,6 @@ void node_lease_clear_checkpoint(struct node *node, int64_t id);
  * its state; a turn follows. */
 uint64_t node_lease_clock_news(const struct node *node);
 
-extern const struct node_module node_lease_clock_part;
+extern const struct node_module node_lease_expiry_module;
 
 #endif

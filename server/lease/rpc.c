@@ -1,4 +1,4 @@
-/* Questions to the leases' clock: renewals, and how long a lease still runs (lease.h).
+/* Questions to the leases' clock: renewals, and how long a lease still runs (rpc.h).
  *
  * A question passes these lists:
  * - gathered: it came in, or has to begin again.
@@ -23,7 +23,6 @@
 #include "proto/pb_arena.h"
 #include "server/keyspace/lease.h"
 #include "server/lease/expiry.h"
-#include "server/lease/lease.h"
 #include "server/node/replica/state.h"
 #include "server/node/replica/write_policy.h"
 
@@ -390,7 +389,7 @@ static void send_gathered(struct node *node)
     }
 }
 
-void node_on_lease_answer(void *owner, uint64_t member, const struct peer_lease_answer *answer)
+static void on_peer_answer(void *owner, uint64_t member, const struct peer_lease_answer *answer)
 {
     struct node *node = owner;
     struct lease_rpc *ask = map_get(&node->lease_rpcs->by_context, answer->context);
@@ -424,7 +423,7 @@ static void remote_done(struct lease_rpc *ask, enum etcd_error error)
 
 /* Each member divides requests_max questions among its principals. There is a place here for all
  * of them, so no principal can take another's. */
-void node_on_lease_rpc(void *owner, uint64_t member, const struct peer_lease_rpc *ask)
+static void on_peer_request(void *owner, uint64_t member, const struct peer_lease_rpc *ask)
 {
     struct node *node = owner;
     struct node_lease_rpcs *a = node->lease_rpcs;
@@ -549,9 +548,17 @@ static void asks_done(struct node *node)
     free(node->lease_rpcs);
 }
 
-const struct node_module node_lease_rpc_part = {
+static void set_handlers(struct node *node, struct peer_options *options)
+{
+    (void)node;
+    options->handlers.on_lease_rpc = on_peer_request;
+    options->handlers.on_lease_answer = on_peer_answer;
+}
+
+const struct node_module node_lease_rpc_module = {
     .open = asks_open,
     .on_turn = asks_on_turn,
     .stop = asks_stop,
+    .configure_peers = set_handlers,
     .done = asks_done,
 };

@@ -5,6 +5,7 @@
 #include "operations.pb-c.h"
 #include "proto/pb_arena.h"
 #include "server/backup/archiver/archives.h"
+#include "server/cluster/leader_rpc.h"
 #include "server/monitor/history.h"
 #include "server/monitor/metrics.h"
 

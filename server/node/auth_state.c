@@ -326,7 +326,7 @@ static void auth_state_done(struct node *node)
     free(node->auth_state);
 }
 
-const struct node_module node_auth_state_part = {
+const struct node_module node_auth_state_module = {
     .open = auth_state_open,
     .on_status = auth_state_on_status,
     .on_turn = auth_state_on_turn,

@@ -50,7 +50,7 @@
 enum auth_state { AUTH_STATES(AUTH_STATE_CONSTANT) };
 #undef AUTH_STATE_CONSTANT
 
-extern const struct node_module node_auth_state_part;
+extern const struct node_module node_auth_state_module;
 
 /* Call once, after recovery. */
 void node_auth_state_begin(struct node *node);

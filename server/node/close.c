@@ -1,8 +1,11 @@
 /* Closes a node: hands leadership over, stops each part, then waits for what is on its way to the
  * disk. */
+#include "server/node/close.h"
+
 #include "base/assert.h"
-#include "server/cluster/transfer.h"
+#include "base/log.h"
 #include "server/node/open.h"
+#include "server/node/replica/core.h"
 #include "server/node/replica/flush.h"
 #include "server/node/replica/snapshot_install.h"
 #include "server/node/replica/state.h"
@@ -78,13 +81,14 @@ static void close_when_quiet(void *owner)
 }
 
 /* Called once leadership is handed over, or at once if it was not ours. */
-static void close_parts(struct node *node)
+static void close_parts(void *owner)
 {
+    struct node *node = owner;
     ASSERT(!node->is_closing);
     node->is_closing = true;
     requests_fail_all(&node->requests, ETCD_E_STOPPED);
     reads_fail_all(&node->reads, ETCD_E_STOPPED);
-    node_parts_stop(node);
+    node_modules_stop(node);
     /* Close the links first: from then on the other members cannot connect, so they elect another
      * leader while this node still flushes. */
     node->closing_parts = 2;
@@ -92,9 +96,34 @@ static void close_parts(struct node *node)
         peer_net_close(node->peers, on_peers_closed, node);
     else
         on_part_closed(node);
+    io_timer_cancel(node->io, &node->close_timer);
     timer_init(&node->close_timer, close_when_quiet, node);
     poll_in(node, 0);
 }
+
+/* A leader gets one election timeout to transfer its leadership (thesis §3.10). */
+static void hand_over(struct node *node)
+{
+    struct raft_event event = { .type = RAFT_EV_TRANSFER, .transfer = { .to = 0 } };
+    uint64_t deadline_ms = io_now_ms(node->io);
+    if (node->status.role == RAFT_LEADER && node_step(node, &event)) {
+        LOG_INFOF("handing leadership over before this node stops");
+        deadline_ms += node->options.election_timeout_ms;
+    }
+    if (!io_timer_set(node->io, &node->close_timer, deadline_ms))
+        close_parts(node);
+}
+
+/* Closing continues from the timer, not from within a step of Raft. */
+static void close_on_status(struct node *node, const struct raft_status *before)
+{
+    uint64_t leader = node->status.leader;
+    if (node->is_leaving && !node->is_closing && leader != 0 && leader != before->leader &&
+        leader != node->identity.member_id)
+        poll_in(node, 0);
+}
+
+const struct node_module node_close_module = { .on_status = close_on_status };
 
 void node_close(struct node *node, void (*fn)(void *owner), void *owner)
 {
@@ -102,9 +131,10 @@ void node_close(struct node *node, void (*fn)(void *owner), void *owner)
     node->is_leaving = true;
     node->closed = fn;
     node->closed_owner = owner;
-    node_parts_leave(node);
+    timer_init(&node->close_timer, close_parts, node);
+    node_modules_leave(node);
     if (node->has_failed)
         close_parts(node);
     else
-        node_transfer_leave(node, close_parts);
+        hand_over(node);
 }

@@ -1,6 +1,5 @@
 #include "server/node/inspect.h"
 
-#include "server/cluster/forming.h"
 #include "server/node/replica/apply.h"
 #include "server/node/replica/repair.h"
 #include "server/node/replica/snapshot_install.h"
@@ -21,6 +20,7 @@ bool node_window(const struct node *node, struct node_window *ret_window)
     if (node->closing_parts > 0 || !node->raft)
         return false;
     *ret_window = (struct node_window){
+        .node = node,
         .cluster_id = node->identity.cluster_id,
         .member_id = node->identity.member_id,
         .options = &node->options,
@@ -37,7 +37,6 @@ bool node_window(const struct node *node, struct node_window *ret_window)
         .snapshot_chunks = node_snapshot_receive_chunks(node),
         .is_flushing = gate_is_busy(&node->gate, GATE_FLUSH),
         .is_writing = gate_is_busy(&node->gate, GATE_JOURNAL),
-        .has_formed = node_forming_is_over(node),
         .may_vote = node->may_vote,
         .is_serving = node->is_serving,
         .is_corrupt = node->is_corrupt,

@@ -23,6 +23,7 @@ enum node_snapshot_stage {
 };
 
 struct node_window {
+    const struct node *node; /* for the accessors of modules outside server/node */
     uint64_t cluster_id;
     uint64_t member_id;
     const struct node_options *options;
@@ -39,7 +40,6 @@ struct node_window {
     uint64_t snapshot_chunks; /* received so far */
     bool is_flushing;
     bool is_writing; /* a journal write is under way */
-    bool has_formed;
     bool may_vote;
     bool is_serving;
     bool is_corrupt;

@@ -237,7 +237,7 @@ static void min_point_done(struct node *node)
     free(node->min_point);
 }
 
-const struct node_module node_min_point_part = {
+const struct node_module node_min_point_module = {
     .open = min_point_open,
     .on_turn = min_point_on_turn,
     .wants_flush = min_point_wants_flush,

@@ -18,7 +18,7 @@
 
 #define MIN_POINT_FILE "min-recovery-point"
 
-extern const struct node_module node_min_point_part;
+extern const struct node_module node_min_point_module;
 
 /* Reads the file of a data directory that is not open. A missing one yields zero. False: it is
  * unreadable. Blocks. */

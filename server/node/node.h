@@ -15,7 +15,6 @@
 
 #include "base/error.h"
 #include "base/histogram.h"
-#include "operations.pb-c.h"
 #include "rpc/peer/peer.h"
 #include "rpc/wire/addr.h"
 #include "server/members/membership_change.h"
@@ -27,12 +26,14 @@
 #include "storage/snapshot/source.h"
 
 struct node;
+struct node_module;
 
 struct node_options {
     struct io *io;
-    const char *data_dir;                   /* created if missing */
-    const char *store_path;                 /* directory of the store, created if missing */
-    const struct keyring_owner *encryption; /* only for node_open; NULL: nothing is encrypted */
+    const struct node_module *const *modules; /* ended by NULL; borrowed (replica/module.h) */
+    const char *data_dir;                     /* created if missing */
+    const char *store_path;                   /* directory of the store, created if missing */
+    const struct keyring_owner *encryption;   /* only for node_open; NULL: nothing is encrypted */
     const char *name;
     const char *server_version;
     const struct membership *initial; /* the cluster that --initial-cluster describes */
@@ -162,75 +163,6 @@ void node_wait_compacted(struct node *node, struct node_wait *wait);
 /* Runs `done` once the store has given its free pages back to the filesystem, with those that
  * compactions so far leave. Reads and writes go on meanwhile. wait->revision is set here. */
 void node_reclaim(struct node *node, struct node_wait *wait);
-
-/* Changes the membership; leader only, one change after the other. A change that was proposed goes
- * on even if no caller waits for it any more: a joint configuration is left automatically. */
-struct member_change_request {
-    struct member_change *changes; /* the caller's until done; an added member's id may be 0 */
-    size_t change_count;
-    struct node_caller caller; /* authorised against the state right before the change */
-    /* Called exactly once, unless cancelled. ETCD_OK: the last configuration of the change is
-     * applied here. ETCD_E_LEADER_CHANGED and the time-outs leave the outcome open. */
-    void (*done)(struct member_change_request *request, enum etcd_error error);
-    /* Internal. */
-    struct list link; /* until its turn comes */
-    uint64_t deadline_ms;
-};
-void node_change_members(struct node *node, struct member_change_request *request);
-void node_cancel_change(struct node *node, struct member_change_request *request);
-
-/* A question to the leader, an encoded holdfastpb.Question. Any member can ask it, the leader
- * included. The question waits until there is a leader. An answer that reports a change waits until
- * that change is applied here. */
-struct node_rpc {
-    struct slice question; /* the caller's until done */
-    uint64_t removes;      /* the member that it removes; 0: none */
-    /* Called exactly once, unless cancelled; may run inside the call that asks.
-     * ETCD_E_LEADER_CHANGED and the time-outs leave the outcome open. `answer` is valid only during
-     * the call. */
-    void (*done)(struct node_rpc *ask, enum etcd_error error, struct slice answer);
-    /* Internal. */
-    struct node *node; /* NULL: not under way */
-    struct list link;
-    struct timer timer;
-    uint64_t id;
-    uint64_t to;        /* 0: the leader */
-    uint64_t sent_term; /* 0: not sent yet */
-    uint64_t index;     /* answered; done when this is applied. 0: no answer yet */
-};
-enum { NODE_RPCS_MAX = 256 }; /* under way; further ones get ETCD_E_TOO_MANY_REQUESTS */
-void node_call_leader(struct node *node, struct node_rpc *ask);
-/* Asks one other member, which need not lead. ETCD_E_UNHEALTHY: it cannot be reached now. The
- * question is not needed after this call. */
-void node_call_member(struct node *node, uint64_t member, struct node_rpc *ask);
-void node_cancel_rpc(struct node_rpc *ask);
-
-/* What this member answers when another one asks for its figures: packs a MemberStatsResponse
- * into the arena, or returns false. */
-typedef bool node_stats_fn(void *owner, const Holdfastpb__MemberStatsRequest *request,
-                           struct arena *a, struct slice *ret_bytes);
-void node_tell_stats(struct node *node, node_stats_fn *fn, void *owner); /* NULL: no more */
-
-/* Another standby of this group founds a cluster, and calls this one to it. */
-struct node_call {
-    uint64_t first_term; /* 0: nobody has called */
-    struct promotion_point point;
-    bool raises; /* revisions begin higher */
-};
-const struct node_call *node_call(const struct node *node); /* that with the highest term */
-
-/* Hands leadership to a member (etcd: MoveLeader). `done` is called exactly once, unless cancelled;
- * it may run inside node_transfer. */
-struct node_transfer {
-    uint64_t to;
-    void (*done)(struct node_transfer *transfer, enum etcd_error error);
-    /* Internal. */
-    struct node *node; /* NULL: not under way */
-    struct timer timer;
-    struct list link;
-};
-void node_transfer(struct node *node, struct node_transfer *transfer);
-void node_cancel_transfer(struct node *node, struct node_transfer *transfer);
 
 /* A snapshot of everything that is applied here at this moment, whether there is a quorum or not.
  * The data is flushed first. `ready` runs once, in a turn, unless node_export_end was called

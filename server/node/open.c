@@ -8,21 +8,7 @@
 
 #include "base/assert.h"
 #include "base/log.h"
-#include "server/cluster/admit.h"
-#include "server/cluster/change.h"
-#include "server/cluster/feature_level.h"
-#include "server/cluster/force.h"
-#include "server/cluster/forming.h"
-#include "server/cluster/join.h"
-#include "server/cluster/leader_rpc.h"
-#include "server/cluster/prefer.h"
-#include "server/cluster/promote.h"
-#include "server/cluster/publish.h"
-#include "server/cluster/removal.h"
-#include "server/cluster/spare.h"
-#include "server/cluster/transfer.h"
-#include "server/lease/expiry.h"
-#include "server/lease/rpc.h"
+#include "server/members/formation.h"
 #include "server/node/auth_state.h"
 #include "server/node/min_point.h"
 #include "server/node/peers.h"
@@ -31,21 +17,13 @@
 #include "server/node/replica/commit_notice.h"
 #include "server/node/replica/config.h"
 #include "server/node/replica/core.h"
-#include "server/node/replica/export.h"
 #include "server/node/replica/fetch.h"
-#include "server/node/replica/flush.h"
 #include "server/node/replica/persist.h"
-#include "server/node/replica/propose.h"
-#include "server/node/replica/read_ahead.h"
 #include "server/node/replica/repair.h"
-#include "server/node/replica/snapshot_install.h"
-#include "server/node/replica/snapshot_receive.h"
 #include "server/node/replica/snapshot_send.h"
 #include "server/node/replica/state.h"
 #include "storage/disk/keyring.h"
 #include "storage/snapshot/switch.h"
-
-/* ---- what hangs on the node ---- */
 
 static const struct core_effects effects = {
     .persist = node_persist_add,
@@ -55,43 +33,7 @@ static const struct core_effects effects = {
     .on_whole = node_repair_on_whole,
     .fetch = node_fetch_begin,
     .send_snapshot = node_snapshot_send,
-    .on_status = node_parts_on_status,
-};
-
-/* Each event reaches the parts in this order. `propose` is the last one to follow an election,
- * since it may step Raft. */
-static const struct node_module *const parts[] = {
-    &node_core_part,
-    &node_apply_part,
-    &node_read_ahead_part,
-    &node_persist_part,
-    &node_flush_part,
-    &node_repair_part,
-    &node_config_part,
-    &node_min_point_part,
-    &node_auth_state_part,
-    &node_change_part,
-    &node_promote_part,
-    &node_force_part,
-    &node_prefer_part,
-    &node_spare_part,
-    &node_rpc_part,
-    &node_commit_notice_part,
-    &node_snapshot_send_part,
-    &node_snapshot_receive_part,
-    &node_snapshot_install_part,
-    &node_transfer_part,
-    &node_forming_part,
-    &node_join_part,
-    &node_level_part,
-    &node_admit_part,
-    &node_lease_clock_part,
-    &node_lease_rpc_part,
-    &node_publish_part,
-    &node_removal_part,
-    &node_export_part,
-    &node_propose_part,
-    NULL,
+    .on_status = node_modules_on_status,
 };
 
 /* ---- the directory and who it is ---- */
@@ -297,19 +239,6 @@ static enum exit_code name_store_parent(struct node *node, struct error *detail)
 
 /* ---- the node ---- */
 
-static bool parts_open(struct node *node)
-{
-    size_t turning = 0;
-    for (const struct node_module *const *part = parts; *part; part++) {
-        if (!(*part)->open(node))
-            return false;
-        if ((*part)->on_turn)
-            node->turning[turning++] = *part;
-        ASSERT(turning < NODE_TURNING_MAX);
-    }
-    return true;
-}
-
 /* NULL: out of memory. */
 static struct node *node_new(const struct node_options *options)
 {
@@ -321,14 +250,13 @@ static struct node *node_new(const struct node_options *options)
     node->dir_fd = -1;
     node->lock_fd = -1;
     node->effects = &effects;
-    node->parts = parts;
     uint32_t timeout_ms = 5000 + 2 * options->election_timeout_ms; /* etcd: ReqTimeout */
     requests_init(&node->requests, node->io, options->requests_max, timeout_ms);
     /* Clients are limited by their budgets, and probes to one for each connection. A common cap
      * would let anonymous callers take the places that are reserved for root. */
     reads_init(&node->reads, node->io, SIZE_MAX, timeout_ms);
     membership_init(&node->membership);
-    if (parts_open(node))
+    if (node_modules_open(node))
         return node;
     node_free(node);
     return NULL;
@@ -342,13 +270,15 @@ static enum exit_code node_start(struct node *node, struct error *detail)
     if (code == EXIT_CODE_OK)
         code = open_identity(node, detail);
     if (code == EXIT_CODE_OK)
-        code = node_force_begin(node, detail);
+        code = node_modules_before_recovery(node, detail);
     if (code == EXIT_CODE_OK)
         code = node_recover(node, detail);
     if (code == EXIT_CODE_OK)
+        code = node_modules_after_recovery(node, detail);
+    if (code == EXIT_CODE_OK)
         code = node_peers_begin(node, detail);
     if (code == EXIT_CODE_OK)
-        code = node_force_check(node, detail);
+        code = node_modules_check_start(node, detail);
     return code;
 }
 
@@ -373,8 +303,7 @@ enum exit_code node_open(struct node **ret_node, const struct node_options *opti
 
 void node_free(struct node *node)
 {
-    for (const struct node_module *const *part = node->parts; *part; part++)
-        (*part)->done(node);
+    node_modules_done(node);
     machine_close(node->machine);
     kv_close(node->kv);
     store_close(node->store);

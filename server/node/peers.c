@@ -4,14 +4,6 @@
 
 #include "base/log.h"
 #include "rpc/wire/addr.h"
-#include "server/cluster/admit.h"
-#include "server/cluster/feature_level.h"
-#include "server/cluster/force.h"
-#include "server/cluster/forming.h"
-#include "server/cluster/join.h"
-#include "server/cluster/leader_rpc.h"
-#include "server/cluster/removal.h"
-#include "server/lease/rpc.h"
 #include "server/members/era.h"
 #include "server/node/replica/apply.h"
 #include "server/node/replica/config.h"
@@ -39,7 +31,7 @@ static const char *judge_hello(struct node *node, const struct peer_hello *hello
         *ret_why = is_fenced ? PEER_UNWELCOME_FENCED : PEER_UNWELCOME_REMOVED;
         return NODE_REMOVED_TEXT;
     }
-    return node_forming_on_hello(node, hello, ret_why);
+    return node_modules_check_hello(node, hello, ret_why);
 }
 
 static const char *on_hello(void *owner, const struct peer_hello *hello,
@@ -51,9 +43,7 @@ static const char *on_hello(void *owner, const struct peer_hello *hello,
         !node_config_admit_stranger(node, hello))
         refusal = "not a member of this cluster";
     if (!refusal)
-        node_join_on_hello(node, hello);
-    if (!refusal)
-        node_level_on_hello(node, hello);
+        node_modules_on_hello(node, hello);
     return refusal;
 }
 
@@ -62,10 +52,7 @@ static void on_refused(void *owner, uint64_t member, struct slice text, enum pee
     struct node *node = owner;
     if (node_config_refusal_is_news(node, member, text))
         LOG_WARNF("a member refuses this one", log_id("member", member), log_bytes("why", text));
-    if (why == PEER_UNWELCOME_REMOVED || why == PEER_UNWELCOME_FENCED)
-        node_removal_on_report(node, member, why);
-    else
-        node_forming_on_refused(node, member, why);
+    node_modules_on_refused(node, member, why);
 }
 
 static void on_link(void *owner, uint64_t member, bool up)
@@ -77,7 +64,7 @@ static void on_link(void *owner, uint64_t member, bool up)
         node_propose_on_link_lost(node);
     struct raft_event event = { .type = RAFT_EV_LINK, .link = { .member = member, .up = up } };
     node_step(node, &event);
-    node_parts_on_link(node, member, up);
+    node_modules_on_link(node, member, up);
 }
 
 static void on_process_dead(void *owner, uint64_t member)
@@ -99,13 +86,8 @@ static bool on_raft(void *owner, const struct raft_msg *msg)
         node_apply_compare(node, msg->from, msg->heartbeat_result.state);
     if (node_step_message(node, msg))
         return true;
-    node_force_on_refused(node, msg);
+    node_modules_on_raft_refused(node, msg);
     return false;
-}
-
-static bool on_formation(void *owner, uint64_t member, struct slice bytes)
-{
-    return node_forming_on_announce(owner, member, bytes);
 }
 
 static void on_complaint(void *owner, uint64_t member, const char *why)
@@ -123,7 +105,6 @@ static struct peer_options peer_options_of(struct node *node)
         .filter = node->options.peer_filter,
         .self = { .cluster_id = node->identity.cluster_id,
                   .member_id = node->identity.member_id,
-                  .initial_cluster_hash = node_forming_hello_hash(node),
                   .era = era_of(node->status.term),
                   .feature_level_max = MACHINE_FEATURE_LEVEL_MAX,
                   .server_version = slice_of_text(node->options.server_version) },
@@ -133,19 +114,13 @@ static struct peer_options peer_options_of(struct node *node)
                       .on_link = on_link,
                       .on_process_dead = on_process_dead,
                       .on_raft = on_raft,
-                      .on_formation = on_formation,
                       .on_forward = node_on_forward,
                       .on_forward_refused = node_on_forward_refused,
                       .on_complaint = on_complaint,
                       .on_forward_query = node_on_forward_query,
                       .on_forward_reach = node_on_forward_reach,
-                      .on_join = node_on_join,
-                      .on_ask = node_on_rpc,
-                      .on_answer = node_on_answer,
                       .on_snapshot_chunk = node_on_snapshot_chunk,
-                      .on_snapshot_ack = node_on_snapshot_ack,
-                      .on_lease_rpc = node_on_lease_rpc,
-                      .on_lease_answer = node_on_lease_answer },
+                      .on_snapshot_ack = node_on_snapshot_ack },
         .members_max = NODE_LINKS_MAX,
         .strangers_max = node->options.peer_strangers_max,
         .out_bytes_max = PEER_OUT_BYTES_MAX + 4ull * node->options.request_bytes_max,
@@ -156,6 +131,7 @@ static struct peer_options peer_options_of(struct node *node)
     };
     memcpy(options.self.incarnation, node->identity.incarnation, INCARNATION_BYTES);
     node_random_fill(node->io, options.self.process, sizeof options.self.process);
+    node_modules_configure_peers(node, &options);
     return options;
 }
 
@@ -193,23 +169,16 @@ static enum exit_code dial_members(struct node *node, struct error *detail)
 
 enum exit_code node_peers_begin(struct node *node, struct error *detail)
 {
-    struct formation_effects effects;
-    enum exit_code code = node_forming_begin(node, &effects, detail);
-    if (code != EXIT_CODE_OK)
-        return code;
     struct peer_options peer_options = peer_options_of(node);
     if (peer_net_open(&node->peers, &peer_options) != PEER_OK)
         return FAIL(detail, EXIT_CODE_FAILURE, "out of memory");
     peer_net_set_own_urls(node->peers, node->options.peer_urls, node->options.peer_url_count);
-    code = listen_for_peers(node, detail);
+    enum exit_code code = listen_for_peers(node, detail);
     if (code == EXIT_CODE_OK)
         code = dial_members(node, detail);
-    if (code != EXIT_CODE_OK)
-        return code;
-    node_forming_carry_out(node, &effects);
-    /* A crash may have come before the record was saved, so check it again. */
-    node_forming_review(node);
-    return EXIT_CODE_OK;
+    if (code == EXIT_CODE_OK)
+        node_modules_on_peers_open(node);
+    return code;
 }
 
 void node_peers_observe(struct node *node, peer_observer_fn *fn, void *owner)

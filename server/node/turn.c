@@ -1,9 +1,5 @@
 /* The end of each turn of the loop: sends on what has gathered. */
 #include "base/assert.h"
-#include "server/cluster/change.h"
-#include "server/cluster/feature_level.h"
-#include "server/cluster/force.h"
-#include "server/cluster/publish.h"
 #include "server/node/auth_state.h"
 #include "server/node/replica/apply.h"
 #include "server/node/replica/core.h"
@@ -38,7 +34,7 @@ static void serve_when_led(struct node *node)
 /* As with etcd, who is told that a member is ready finds it by its name in the list of members. */
 static void announce_when_known(struct node *node)
 {
-    if (!node->is_serving || node->is_announced || !node_publish_is_settled(node))
+    if (!node->is_serving || node->is_announced || !node_modules_are_ready(node))
         return;
     node->is_announced = true;
     node->options.on_serving(node->options.owner);
@@ -58,9 +54,7 @@ void node_turn_end(struct node *node)
     if (node->has_failed || node->closing_parts > 0)
         return;
     if (!node->is_closing) {
-        bool is_held =
-            node_force_holds(node) || node_level_advance(node) || node_change_advance(node);
-        node_propose_gathered(node, is_held);
+        node_propose_gathered(node, node_modules_before_proposals(node));
         ask_for_reads(node);
     }
     node_apply_committed(node);
@@ -71,7 +65,7 @@ void node_turn_end(struct node *node)
         !reads_on_passed(&node->reads, machine_newest(node->machine)->applied.index))
         node_want_turn(node);
     serve_when_led(node);
-    node_parts_on_turn(node);
+    node_modules_on_turn(node);
     announce_when_known(node);
     /* Send to the members before writing to our own disk: the loop needs some time to submit the
      * write. */

@@ -1,5 +1,5 @@
 /* etcdserverpb.Lease/LeaseKeepAlive: a stream of requests, each of which the leader's clock answers
- * (server/lease/lease.h).
+ * (server/lease/rpc.h).
  *
  * The lives of a lease's keys depend on it. So while authentication is enabled, a user may renew
  * a lease only with the permission to write all its keys (etcd: checkLeaseRenew). */
@@ -11,7 +11,7 @@
 #include "server/api/job.h"
 #include "server/keyspace/lease_access.h"
 #include "server/keyspace/lease_writers.h"
-#include "server/lease/lease.h"
+#include "server/lease/rpc.h"
 #include "server/services/handlers.h"
 
 enum {

@@ -1,5 +1,5 @@
 /* etcdserverpb.Lease, except LeaseKeepAlive (keep_alive.c). Granting and revoking are commands.
- * Questions about time go to the leader's clock (server/lease/lease.h). Lists are read by jobs. */
+ * Questions about time go to the leader's clock (server/lease/rpc.h). Lists are read by jobs. */
 #include "lease.pb-c.h"
 
 #include <stdlib.h>
@@ -8,7 +8,7 @@
 #include "server/api/propose.h"
 #include "server/api/slow.h"
 #include "server/keyspace/lease_access.h"
-#include "server/lease/lease.h"
+#include "server/lease/rpc.h"
 #include "server/services/handlers.h"
 
 /* ---- grant, revoke ---- */

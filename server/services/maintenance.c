@@ -6,6 +6,7 @@
 #include "maintenance.pb-c.h"
 #include "server/api/caller.h"
 #include "server/cluster/feature_level.h"
+#include "server/cluster/transfer.h"
 #include "server/services/handlers.h"
 
 static char storage_version[] = SERVICE_STORAGE_VERSION;

@@ -4,6 +4,7 @@
 #include "base/assert.h"
 #include "proto/pb_arena.h"
 #include "server/api/caller.h"
+#include "server/cluster/leader_rpc.h"
 #include "server/services/handlers.h"
 
 enum { ANSWER_BYTES_MAX = 512 << 10 }; /* memory for an answer, while it is written */

@@ -8,6 +8,7 @@
 #include "operations.pb-c.h"
 #include "proto/pb_arena.h"
 #include "server/api/caller.h"
+#include "server/cluster/leader_rpc.h"
 #include "server/services/handlers.h"
 
 enum { CHANGES_MAX = 2 };

@@ -3,6 +3,7 @@
 #include <inttypes.h>
 
 #include "raft/raft_internal.h"
+#include "server/cluster/forming.h"
 #include "server/node/inspect.h"
 #include "tests/sim/host.h"
 
@@ -71,7 +72,7 @@ void sim_promise_on_start(struct sim_promise *promise, struct sim_host *h,
         *promise = (struct sim_promise){ 0 };
         return;
     }
-    if (!node->has_formed)
+    if (!node_forming_is_over(node->node))
         return; /* a blank disk: it may not vote, whatever it has lost */
     if (r->term < promise->term || (r->term == promise->term && r->vote != promise->vote))
         sim_fail(h->sim,

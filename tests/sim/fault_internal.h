@@ -2,6 +2,8 @@
 #ifndef TESTS_SIM_FAULT_INTERNAL_H
 #define TESTS_SIM_FAULT_INTERNAL_H
 
+#include "server/cluster/change.h"
+#include "server/cluster/transfer.h"
 #include "server/node/node.h"
 #include "tests/sim/fault.h"
 

@@ -7,6 +7,8 @@
 #include <stdio.h>
 
 #include "base/assert.h"
+#include "server/cluster/change.h"
+#include "server/cluster/transfer.h"
 #include "server/node/inspect.h"
 #include "tests/sim/check.h"
 #include "tests/sim/fault_internal.h"

@@ -7,7 +7,7 @@
 #include "base/assert.h"
 #include "command.pb-c.h"
 #include "server/keyspace/lease.h"
-#include "server/lease/lease.h"
+#include "server/lease/rpc.h"
 #include "server/node/inspect.h"
 #include "tests/sim/host.h"
 

@@ -3,7 +3,7 @@
  * Two things are checked: a lease never ends before the time that was promised last; and in the end
  * all leases are gone, with their keys.
  *
- * They use the members' own interface (server/lease/lease.h), a random member each time. */
+ * They use the members' own interface (server/lease/rpc.h), a random member each time. */
 #ifndef TESTS_SIM_LESSEE_H
 #define TESTS_SIM_LESSEE_H
 

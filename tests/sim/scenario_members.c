@@ -2,6 +2,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "server/cluster/change.h"
 #include "server/cluster/removal.h"
 #include "server/members/membership_change.h"
 #include "server/node/inspect.h"
@@ -201,7 +202,7 @@ static void report_removal(struct scenario_run *s, uint32_t node, uint64_t repor
     struct sim_host *h = scenario_run_host(s, node);
     for (int ms = 0; ms < LONG_MS && !scenario_run_has_failed(s); ms += REPORT_MS) {
         struct sim_proc *before = sim_proc_enter(h->proc);
-        node_removal_on_report(sim_host_node(h), reporter, PEER_UNWELCOME_REMOVED);
+        node_removal_module.on_refused(sim_host_node(h), reporter, PEER_UNWELCOME_REMOVED);
         sim_proc_enter(before);
         sim_proc_wake(h->proc, s->sim->now_us);
         scenario_run_run(s, REPORT_MS);

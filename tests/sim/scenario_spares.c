@@ -1,4 +1,5 @@
 /* Spare members that take the place of lost ones (--replace-after), and when they must not. */
+#include "server/cluster/change.h"
 #include "server/cluster/spare.h"
 #include "server/members/membership_change.h"
 #include "server/node/inspect.h"

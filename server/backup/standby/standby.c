@@ -7,6 +7,7 @@
 #include "base/log.h"
 #include "server/backup/restore/trust.h"
 #include "server/backup/standby/internal.h"
+#include "server/cluster/admit.h"
 #include "server/cluster/force.h"
 #include "server/members/era.h"
 #include "server/node/follow.h"

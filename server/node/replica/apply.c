@@ -193,11 +193,11 @@ static void tell_applied(struct node *node, const struct entry_header *header, s
 {
     note_applied(node, header->pos.index, payload);
     if (header->type == RAFT_ENTRY_CONFIG)
-        node_parts_on_config(node, header->pos);
+        node_modules_on_config(node, header->pos);
     uint64_t changes = machine_membership_changes(node->machine);
     if (changes != node->apply->membership_changes) {
         node->apply->membership_changes = changes;
-        node_parts_on_members(node);
+        node_modules_on_members(node);
     }
     struct request *request = requests_find(&node->requests, header->request_id);
     if (request)
@@ -546,7 +546,7 @@ static void apply_done(struct node *node)
     free(node->apply);
 }
 
-const struct node_module node_apply_part = {
+const struct node_module node_apply_module = {
     .open = apply_open,
     .on_replaced = apply_on_replaced,
     .done = apply_done,

@@ -44,6 +44,6 @@ struct time_share *node_apply_time_of(struct node *node, struct slice user);
  * cost, but they are the member's own requests, so no user's share counts them. */
 bool node_apply_admits_expiries(const struct node *node);
 
-extern const struct node_module node_apply_part;
+extern const struct node_module node_apply_module;
 
 #endif

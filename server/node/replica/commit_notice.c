@@ -127,7 +127,7 @@ static void news_done(struct node *node)
     free(node->commit_notice);
 }
 
-const struct node_module node_commit_notice_part = {
+const struct node_module node_commit_notice_module = {
     .open = news_open,
     .on_status = news_on_status,
     .stop = forget,

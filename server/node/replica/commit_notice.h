@@ -10,6 +10,6 @@ void node_commit_notice_send(struct node *node, const struct raft_msg *msg);
 /* Other members wait for entries of ours up to this index. */
 void node_commit_notice_await(struct node *node, uint64_t index);
 
-extern const struct node_module node_commit_notice_part;
+extern const struct node_module node_commit_notice_module;
 
 #endif

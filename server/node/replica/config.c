@@ -254,7 +254,7 @@ static void config_done(struct node *node)
     free(node->config);
 }
 
-const struct node_module node_config_part = {
+const struct node_module node_config_module = {
     .open = config_open,
     .on_status = config_on_status,
     .on_config = config_on_config,

@@ -23,6 +23,6 @@ void node_config_announce(struct node *node, struct slice formation);
 bool node_config_refusal_is_news(struct node *node, uint64_t id, struct slice text);
 bool node_config_admit_stranger(struct node *node, const struct peer_hello *hello);
 
-extern const struct node_module node_config_part;
+extern const struct node_module node_config_module;
 
 #endif

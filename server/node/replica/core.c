@@ -293,7 +293,7 @@ static void core_done(struct node *node)
     free(node->core);
 }
 
-const struct node_module node_core_part = {
+const struct node_module node_core_module = {
     .open = core_open,
     .stop = core_stop,
     .done = core_done,

@@ -39,6 +39,6 @@ enum exit_code node_core_recover(struct node *node, const struct store_state *st
                                  struct journal_recovery *recovery, bool awaits_repair,
                                  struct error *detail);
 
-extern const struct node_module node_core_part;
+extern const struct node_module node_core_module;
 
 #endif

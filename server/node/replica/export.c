@@ -139,7 +139,7 @@ static void export_done(struct node *node)
     free(node->exports);
 }
 
-const struct node_module node_export_part = {
+const struct node_module node_export_module = {
     .open = export_open,
     .on_turn = export_on_turn,
     .wants_flush = export_wants_flush,

@@ -5,6 +5,6 @@
 
 #include "server/node/replica/module.h"
 
-extern const struct node_module node_export_part;
+extern const struct node_module node_export_module;
 
 #endif

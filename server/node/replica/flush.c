@@ -245,7 +245,7 @@ void node_flush_pace(struct node *node)
         return;
     bool is_awaited = node->is_closing || node->has_failed || writes_await_flush(node) ||
                       gate_is_busy(&node->gate, GATE_INSTALL_WAITS) ||
-                      node_flush_has_reclaim_requests(node) || node_parts_await_flush(node);
+                      node_flush_has_reclaim_requests(node) || node_modules_await_flush(node);
     uint32_t fill = memory_fill(node, node->flush->flush.state.applied.index);
     if (!hold_review(node, is_awaited, fill))
         store_flush_demand(node->store, is_awaited ? 1000 : fill);
@@ -384,7 +384,7 @@ static void on_flushed(struct store_flush *flush)
     tell_waits(&node->flush->waits, published->compacted_revision);
     answer_give_backs(node, &flushed);
     if (!node->is_closing && !node->has_failed)
-        node_parts_on_flushed(node);
+        node_modules_on_flushed(node);
 }
 
 bool node_flush_has_reclaim_requests(const struct node *node)
@@ -461,7 +461,7 @@ static uint64_t log_keep_index(const struct node *node, uint64_t applied_index)
     uint64_t floor = retention_floor(&node->flush->retention, applied_index);
     if (keep < floor)
         keep = floor;
-    uint64_t sent = node_parts_keep_index(node);
+    uint64_t sent = node_modules_keep_index(node);
     uint64_t sent_floor = retention_floor(&node->flush->send_retention, applied_index);
     if (sent < sent_floor)
         sent = sent_floor;
@@ -592,7 +592,7 @@ void node_flush_if_due(struct node *node)
         relieve_journal(node);
     if (!memory_is_due(node, unflushed) && !memory_is_old(node) && !half_is_due(node) &&
         !compaction_is_due(node) && list_is_empty(&node->flush->give_backs) &&
-        !node_parts_want_flush(node))
+        !node_modules_want_flush(node))
         return;
     flush_begin(node);
 }
@@ -671,7 +671,7 @@ static void flush_done(struct node *node)
     free(node->flush);
 }
 
-const struct node_module node_flush_part = {
+const struct node_module node_flush_module = {
     .open = flush_open,
     .on_replaced = flush_on_replaced,
     .done = flush_done,

@@ -40,6 +40,6 @@ uint64_t node_flush_owed_bytes(const struct node *node);
 /* Whether a physical Compact or a Defragment is waiting. */
 bool node_flush_has_reclaim_requests(const struct node *node);
 
-extern const struct node_module node_flush_part;
+extern const struct node_module node_flush_module;
 
 #endif

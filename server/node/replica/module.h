@@ -1,22 +1,41 @@
 /* module.h: one concern of a member: its state, and its reactions to events.
  *
- * A part is a file with a state of its own (struct node_x, known to x.c alone) and one row,
- * listed in open.c. A row's functions may be NULL. They run in the order of that list, on the
- * loop, and may step Raft. So after calling them, the caller must not rely on anything that it
- * read before. */
+ * A module is a file with private state (struct node_x, known to x.c alone) and a table of hooks,
+ * any of which may be NULL. Whoever opens the node passes the list of modules (node_options). Hooks
+ * run on the loop, in the order of that list, and may step Raft. So after calling them, the caller
+ * must not rely on anything that it read before. */
 #ifndef SERVER_NODE_REPLICA_MODULE_H
 #define SERVER_NODE_REPLICA_MODULE_H
 
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "base/error.h"
 #include "raft/types.h"
+#include "rpc/peer/peer.h"
+#include "server/node/exit_code.h"
 
 struct node;
 struct raft_status;
 
 struct node_module {
+    /* The steps of node_open, in order. They may block. The first error ends the start. */
     bool (*open)(struct node *node); /* allocates its state; false: out of memory */
+    enum exit_code (*before_recovery)(struct node *node,
+                                      struct error *detail); /* has an identity */
+    enum exit_code (*after_recovery)(struct node *node, struct error *detail);
+    /* Installs the handlers of the module's own peer messages. Their `owner` is the node. */
+    void (*configure_peers)(struct node *node, struct peer_options *options);
+    void (*on_peers_open)(struct node *node); /* the node listens and dials */
+    enum exit_code (*check_start)(struct node *node, struct error *detail);
+
+    /* Returns the reason to refuse a peer, or NULL (peer_handlers). The first refusal counts. */
+    const char *(*check_hello)(struct node *node, const struct peer_hello *hello,
+                               enum peer_unwelcome *ret_why);
+    void (*on_hello)(struct node *node, const struct peer_hello *hello); /* it was accepted */
+    void (*on_refused)(struct node *node, uint64_t member, enum peer_unwelcome why); /* by a peer */
+    void (*on_raft_refused)(struct node *node, const struct raft_msg *msg); /* by our Raft core */
+
     /* Role, term or leader has changed: node->status is the new status, `before` the old one. */
     void (*on_status)(struct node *node, const struct raft_status *before);
     void (*on_link)(struct node *node, uint64_t member, bool is_up);
@@ -25,14 +44,47 @@ struct node_module {
     /* A snapshot has replaced the applied state; the core does not know yet. */
     void (*on_replaced)(struct node *node, struct raft_pos pos);
     void (*on_flushed)(struct node *node);
+
+    /* Runs in each turn before clients' requests are proposed, and may propose an entry itself.
+     * True holds back those requests, and skips this hook of the remaining modules. */
+    bool (*before_proposals)(struct node *node);
     void (*on_turn)(struct node *node);              /* after committed entries were applied */
     uint64_t (*keep_index)(const struct node *node); /* log index it needs; UINT64_MAX: none */
     bool (*wants_flush)(const struct node *node);    /* a flush has to begin */
     bool (*awaits_flush)(const struct node *node);   /* the flush under way has to hurry */
+    bool (*is_ready)(const struct node *node);       /* false delays node_options.on_serving */
+
     void (*leave)(struct node *node); /* node_close began; leadership is being handed over */
-    void (*stop)(
-        struct node *node); /* the node closes: nothing new begins, waiting requests fail */
-    void (*done)(struct node *node); /* frees the state, which may be NULL */
+    void (*stop)(struct node *node);  /* the node closes: nothing new begins, requests fail */
+    void (*done)(struct node *node);  /* frees the state, which may be NULL */
 };
+
+/* Each of these runs the hook of the same name in all modules. */
+bool node_modules_open(struct node *node);
+enum exit_code node_modules_before_recovery(struct node *node, struct error *detail);
+enum exit_code node_modules_after_recovery(struct node *node, struct error *detail);
+enum exit_code node_modules_check_start(struct node *node, struct error *detail);
+const char *node_modules_check_hello(struct node *node, const struct peer_hello *hello,
+                                     enum peer_unwelcome *ret_why);
+void node_modules_configure_peers(struct node *node, struct peer_options *options);
+void node_modules_on_peers_open(struct node *node);
+void node_modules_on_hello(struct node *node, const struct peer_hello *hello);
+void node_modules_on_refused(struct node *node, uint64_t member, enum peer_unwelcome why);
+void node_modules_on_link(struct node *node, uint64_t member, bool is_up);
+void node_modules_on_raft_refused(struct node *node, const struct raft_msg *msg);
+void node_modules_on_status(struct node *node, const struct raft_status *before);
+void node_modules_on_config(struct node *node, struct raft_pos pos);
+void node_modules_on_members(struct node *node);
+void node_modules_on_replaced(struct node *node, struct raft_pos pos);
+void node_modules_on_flushed(struct node *node);
+void node_modules_leave(struct node *node);
+void node_modules_stop(struct node *node);
+void node_modules_done(struct node *node);
+bool node_modules_before_proposals(struct node *node);
+void node_modules_on_turn(struct node *node);
+uint64_t node_modules_keep_index(const struct node *node);
+bool node_modules_want_flush(const struct node *node);
+bool node_modules_await_flush(const struct node *node);
+bool node_modules_are_ready(const struct node *node);
 
 #endif

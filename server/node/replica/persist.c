@@ -261,7 +261,7 @@ static void persist_done(struct node *node)
     free(node->persist);
 }
 
-const struct node_module node_persist_part = {
+const struct node_module node_persist_module = {
     .open = persist_open,
     .done = persist_done,
 };

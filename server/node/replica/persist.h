@@ -25,6 +25,6 @@ enum journal_err node_persist_reset(struct node *node, struct raft_pos pos, jour
 /* Whether to log that no journal segment can be made: true once, until a write succeeds. */
 bool node_persist_full_is_news(struct node *node);
 
-extern const struct node_module node_persist_part;
+extern const struct node_module node_persist_module;
 
 #endif

@@ -690,7 +690,7 @@ static void propose_done(struct node *node)
     free(node->propose);
 }
 
-const struct node_module node_propose_part = {
+const struct node_module node_propose_module = {
     .open = propose_open,
     .on_status = propose_on_status,
     .done = propose_done,

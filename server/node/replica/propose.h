@@ -28,6 +28,6 @@ void node_on_forward_query(void *owner, uint64_t member, const struct peer_forwa
 void node_on_forward_reach(void *owner, uint64_t member, const struct peer_forward_reach *reach);
 void node_propose_on_link_lost(struct node *node);
 
-extern const struct node_module node_propose_part;
+extern const struct node_module node_propose_module;
 
 #endif

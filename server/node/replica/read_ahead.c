@@ -120,7 +120,7 @@ static void read_ahead_free(struct node *node)
     free(node->read_ahead);
 }
 
-const struct node_module node_read_ahead_part = {
+const struct node_module node_read_ahead_module = {
     .open = read_ahead_open,
     .done = read_ahead_free,
 };

@@ -17,6 +17,6 @@ uint64_t node_read_ahead_limit(const struct node *node, uint64_t last);
 /* Notes how often the loop has waited for pages. Call at the end of a turn. */
 void node_read_ahead_on_turn(struct node *node);
 
-extern const struct node_module node_read_ahead_part;
+extern const struct node_module node_read_ahead_module;
 
 #endif

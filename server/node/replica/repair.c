@@ -191,7 +191,7 @@ static void repair_done(struct node *node)
     free(node->repairing);
 }
 
-const struct node_module node_repair_part = {
+const struct node_module node_repair_module = {
     .open = repair_open,
     .on_turn = repair_on_turn,
     .done = repair_done,

@@ -22,6 +22,6 @@ void node_repair_on_whole(struct node *node);
 /* A job is writing or removing the mark. */
 bool node_repair_is_saving(const struct node *node);
 
-extern const struct node_module node_repair_part;
+extern const struct node_module node_repair_module;
 
 #endif

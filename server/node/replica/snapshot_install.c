@@ -231,10 +231,10 @@ static void install_finish(struct node *node)
      * snapshot. This node never sees the write's entry, so if the write were sent again it could be
      * applied twice. */
     requests_on_skipped(&node->requests, pos.term);
-    node_parts_on_replaced(node, pos);
+    node_modules_on_replaced(node, pos);
     core_renew(node);
     journal_release(node->journal, pos.index);
-    node_parts_on_members(node);
+    node_modules_on_members(node);
     node_snapshot_receive_end(node, true);
     peer_net_send_snapshot_ack(node->peers, received.member, &ack);
     node->counters.snapshots_received++;
@@ -307,7 +307,7 @@ static void install_done(struct node *node)
     free(node->snapshot_install);
 }
 
-const struct node_module node_snapshot_install_part = {
+const struct node_module node_snapshot_install_module = {
     .open = install_open,
     .on_turn = install_on_turn,
     .done = install_done,

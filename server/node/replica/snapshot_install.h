@@ -10,6 +10,6 @@ bool node_snapshot_install_switches(const struct node *node);
 /* The old store is still read, by jobs whose calls may be over. */
 bool node_snapshot_old_store_is_read(const struct node *node);
 
-extern const struct node_module node_snapshot_install_part;
+extern const struct node_module node_snapshot_install_module;
 
 #endif

@@ -354,7 +354,7 @@ static void receive_done(struct node *node)
     free(node->snapshot_receive);
 }
 
-const struct node_module node_snapshot_receive_part = {
+const struct node_module node_snapshot_receive_module = {
     .open = receive_open,
     .on_status = receive_on_status,
     .stop = receive_stop,

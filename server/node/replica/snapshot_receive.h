@@ -27,6 +27,6 @@ bool node_snapshot_is_needless(const struct node *node, struct raft_pos pos);
 /* Chunks received so far. 0: no snapshot is being received. */
 uint64_t node_snapshot_receive_chunks(const struct node *node);
 
-extern const struct node_module node_snapshot_receive_part;
+extern const struct node_module node_snapshot_receive_module;
 
 #endif

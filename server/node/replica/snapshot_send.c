@@ -491,7 +491,7 @@ static void send_done(struct node *node)
     free(node->snapshot_send);
 }
 
-const struct node_module node_snapshot_send_part = {
+const struct node_module node_snapshot_send_module = {
     .open = send_open,
     .on_status = send_on_status,
     .on_link = send_on_link,

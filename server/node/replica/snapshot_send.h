@@ -15,6 +15,6 @@ enum { NODE_SNAPSHOT_WINDOW = 4 }; /* chunks under way; a receiver has room for 
 void node_snapshot_send(struct node *node, uint64_t member); /* may be called inside a step */
 void node_on_snapshot_ack(void *owner, uint64_t member, const struct peer_snapshot_ack *ack);
 
-extern const struct node_module node_snapshot_send_part;
+extern const struct node_module node_snapshot_send_module;
 
 #endif

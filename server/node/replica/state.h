@@ -21,7 +21,7 @@ enum {
     NODE_BATCH_BYTES_MAX = 4 << 20,
     NODE_BATCH_ENTRIES_MAX = 4096, /* at most half a window, or a batch might never fit */
     NODE_PATH_BYTES_MAX = 4096,
-    NODE_TURNING_MAX = 16,                 /* parts that have an on_turn, and a NULL */
+    NODE_TURNING_MAX = 16,                 /* modules with the same per-turn hook, and a NULL */
     NODE_LINKS_MAX = RAFT_MEMBERS_MAX + 8, /* members, and some that are not known as members yet */
 };
 
@@ -54,9 +54,10 @@ struct node {
     struct reads reads;
 
     struct gate gate;
-    const struct core_effects *effects;                  /* what the core asks for */
-    const struct node_module *const *parts;              /* the list in open.c, ended by NULL */
-    const struct node_module *turning[NODE_TURNING_MAX]; /* those with an on_turn, ended by NULL */
+    const struct core_effects *effects; /* what the core asks for */
+    /* The modules that have a hook for every turn, each list ended by NULL. */
+    const struct node_module *proposing[NODE_TURNING_MAX];
+    const struct node_module *turning[NODE_TURNING_MAX];
     struct node_core *core;
     struct node_propose *propose;
     struct node_persist *persist;
@@ -132,19 +133,5 @@ const struct cipher_keys *node_keys(const struct node *node);
 /* Begins a job that has no kind of its own in gate.h. Its `done` must call gate_leave(GATE_JOB). */
 void node_job_begin(struct node *node, struct io_job *job, void (*run)(struct io_job *),
                     void (*done)(struct io_job *));
-
-/* Tells all parts, in the order of their list, what has happened (module.h). */
-void node_parts_on_status(struct node *node, const struct raft_status *before);
-void node_parts_on_link(struct node *node, uint64_t member, bool is_up);
-void node_parts_on_config(struct node *node, struct raft_pos pos);
-void node_parts_on_members(struct node *node);
-void node_parts_on_replaced(struct node *node, struct raft_pos pos);
-void node_parts_on_flushed(struct node *node);
-void node_parts_on_turn(struct node *node);
-void node_parts_leave(struct node *node);
-void node_parts_stop(struct node *node);
-uint64_t node_parts_keep_index(const struct node *node);
-bool node_parts_want_flush(const struct node *node);
-bool node_parts_await_flush(const struct node *node);
 
 #endif

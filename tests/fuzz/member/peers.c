@@ -6,6 +6,7 @@
 #include "operations.pb-c.h"
 #include "rpc/peer/codec.h"
 #include "rpc/peer/frame.h"
+#include "server/cluster/change.h"
 #include "tests/fuzz/member/clients.h"
 #include "tests/fuzz/member/harness.h"
 

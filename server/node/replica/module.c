@@ -1,0 +1,189 @@
+#include "server/node/replica/module.h"
+
+#include "base/assert.h"
+#include "server/node/replica/state.h"
+
+/* Visits the modules of `node` that have the hook. */
+#define FOR_EACH_HOOK(m, hook)                                                \
+    for (const struct node_module *const *m = node->options.modules; *m; m++) \
+        if ((*m)->hook)
+
+bool node_modules_open(struct node *node)
+{
+    size_t proposing = 0, turning = 0;
+    for (const struct node_module *const *m = node->options.modules; *m; m++) {
+        if ((*m)->open && !(*m)->open(node))
+            return false;
+        if ((*m)->before_proposals)
+            node->proposing[proposing++] = *m;
+        if ((*m)->on_turn)
+            node->turning[turning++] = *m;
+        ASSERT(proposing < NODE_TURNING_MAX && turning < NODE_TURNING_MAX);
+    }
+    return true;
+}
+
+enum exit_code node_modules_before_recovery(struct node *node, struct error *detail)
+{
+    enum exit_code code = EXIT_CODE_OK;
+    FOR_EACH_HOOK (m, before_recovery)
+        code = code == EXIT_CODE_OK ? (*m)->before_recovery(node, detail) : code;
+    return code;
+}
+
+enum exit_code node_modules_after_recovery(struct node *node, struct error *detail)
+{
+    enum exit_code code = EXIT_CODE_OK;
+    FOR_EACH_HOOK (m, after_recovery)
+        code = code == EXIT_CODE_OK ? (*m)->after_recovery(node, detail) : code;
+    return code;
+}
+
+enum exit_code node_modules_check_start(struct node *node, struct error *detail)
+{
+    enum exit_code code = EXIT_CODE_OK;
+    FOR_EACH_HOOK (m, check_start)
+        code = code == EXIT_CODE_OK ? (*m)->check_start(node, detail) : code;
+    return code;
+}
+
+const char *node_modules_check_hello(struct node *node, const struct peer_hello *hello,
+                                     enum peer_unwelcome *ret_why)
+{
+    const char *refusal = NULL;
+    FOR_EACH_HOOK (m, check_hello)
+        refusal = refusal ? refusal : (*m)->check_hello(node, hello, ret_why);
+    return refusal;
+}
+
+void node_modules_configure_peers(struct node *node, struct peer_options *options)
+{
+    FOR_EACH_HOOK (m, configure_peers)
+        (*m)->configure_peers(node, options);
+}
+
+void node_modules_on_peers_open(struct node *node)
+{
+    FOR_EACH_HOOK (m, on_peers_open)
+        (*m)->on_peers_open(node);
+}
+
+void node_modules_on_hello(struct node *node, const struct peer_hello *hello)
+{
+    FOR_EACH_HOOK (m, on_hello)
+        (*m)->on_hello(node, hello);
+}
+
+void node_modules_on_refused(struct node *node, uint64_t member, enum peer_unwelcome why)
+{
+    FOR_EACH_HOOK (m, on_refused)
+        (*m)->on_refused(node, member, why);
+}
+
+void node_modules_on_link(struct node *node, uint64_t member, bool is_up)
+{
+    FOR_EACH_HOOK (m, on_link)
+        (*m)->on_link(node, member, is_up);
+}
+
+void node_modules_on_raft_refused(struct node *node, const struct raft_msg *msg)
+{
+    FOR_EACH_HOOK (m, on_raft_refused)
+        (*m)->on_raft_refused(node, msg);
+}
+
+void node_modules_on_status(struct node *node, const struct raft_status *before)
+{
+    FOR_EACH_HOOK (m, on_status)
+        (*m)->on_status(node, before);
+}
+
+void node_modules_on_config(struct node *node, struct raft_pos pos)
+{
+    FOR_EACH_HOOK (m, on_config)
+        (*m)->on_config(node, pos);
+}
+
+void node_modules_on_members(struct node *node)
+{
+    FOR_EACH_HOOK (m, on_members)
+        (*m)->on_members(node);
+}
+
+void node_modules_on_replaced(struct node *node, struct raft_pos pos)
+{
+    FOR_EACH_HOOK (m, on_replaced)
+        (*m)->on_replaced(node, pos);
+}
+
+void node_modules_on_flushed(struct node *node)
+{
+    FOR_EACH_HOOK (m, on_flushed)
+        (*m)->on_flushed(node);
+}
+
+void node_modules_leave(struct node *node)
+{
+    FOR_EACH_HOOK (m, leave)
+        (*m)->leave(node);
+}
+
+void node_modules_stop(struct node *node)
+{
+    FOR_EACH_HOOK (m, stop)
+        (*m)->stop(node);
+}
+
+void node_modules_done(struct node *node)
+{
+    FOR_EACH_HOOK (m, done)
+        (*m)->done(node);
+}
+
+bool node_modules_before_proposals(struct node *node)
+{
+    for (const struct node_module *const *m = node->proposing; *m; m++)
+        if ((*m)->before_proposals(node))
+            return true;
+    return false;
+}
+
+void node_modules_on_turn(struct node *node)
+{
+    for (const struct node_module *const *m = node->turning; *m; m++)
+        (*m)->on_turn(node);
+}
+
+uint64_t node_modules_keep_index(const struct node *node)
+{
+    uint64_t keep = UINT64_MAX;
+    FOR_EACH_HOOK (m, keep_index) {
+        uint64_t index = (*m)->keep_index(node);
+        keep = index < keep ? index : keep;
+    }
+    return keep;
+}
+
+bool node_modules_want_flush(const struct node *node)
+{
+    FOR_EACH_HOOK (m, wants_flush)
+        if ((*m)->wants_flush(node))
+            return true;
+    return false;
+}
+
+bool node_modules_await_flush(const struct node *node)
+{
+    FOR_EACH_HOOK (m, awaits_flush)
+        if ((*m)->awaits_flush(node))
+            return true;
+    return false;
+}
+
+bool node_modules_are_ready(const struct node *node)
+{
+    FOR_EACH_HOOK (m, is_ready)
+        if (!(*m)->is_ready(node))
+            return false;
+    return true;
+}
