@@ -5,11 +5,6 @@
 #include "base/checksum.h"
 #include "base/varint.h"
 
-enum {
-    FORMAT_FIXED = 1,
-    FORMAT_COMPACT = ENTRY_FORMAT,
-};
-
 /* Offsets that all formats share. */
 enum {
     AT_HEADER_SUM = 0,
@@ -19,34 +14,17 @@ enum {
     FRONT_BYTES = 12,
 };
 
-/* Format 1. */
 enum {
-    FIXED_PAYLOAD_BYTES = 12,
-    FIXED_INDEX = 16,
-    FIXED_TERM = 24,
-    FIXED_PAYLOAD_SUM = 32,
-    FIXED_REQUEST_ID = 40,
-    FIXED_WALL_MS = 48,
-    FIXED_AUTH_REVISION = 56,
-    FIXED_USER = 64,
-};
-
-/* Format 2. */
-enum {
-    COMPACT_PAYLOAD_SUM = 12,
-    COMPACT_REQUEST_ID = 20,
-    COMPACT_NUMBERS = 28,
+    AT_PAYLOAD_SUM = 12,
+    AT_REQUEST_ID = 20,
+    AT_NUMBERS = 28,
     TYPE_HAS_PASSWORD_EPOCH = 0x80,
     NUMBERS = 5,            /* without the password epoch */
     VARINT31_BYTES_MAX = 5, /* payload_bytes */
-    COMPACT_BYTES_MAX = COMPACT_NUMBERS + VARINT31_BYTES_MAX + NUMBERS * VARINT_BYTES_MAX,
+    NUMBERS_END_MAX = AT_NUMBERS + VARINT31_BYTES_MAX + NUMBERS * VARINT_BYTES_MAX,
 };
-_Static_assert(COMPACT_NUMBERS + NUMBERS == ENTRY_HEADER_BYTES_MIN &&
-                   (int)ENTRY_HEADER_BYTES_MIN < (int)FIXED_USER,
-               "the shortest");
-_Static_assert(COMPACT_BYTES_MAX + ENTRY_USER_BYTES_MAX == ENTRY_HEADER_BYTES_MAX &&
-                   (int)COMPACT_BYTES_MAX > (int)FIXED_USER,
-               "the longest");
+_Static_assert(AT_NUMBERS + NUMBERS == ENTRY_HEADER_BYTES_MIN, "the shortest");
+_Static_assert(NUMBERS_END_MAX + ENTRY_USER_BYTES_MAX == ENTRY_HEADER_BYTES_MAX, "the longest");
 
 const char *entry_strerror(enum entry_err err)
 {
@@ -62,7 +40,7 @@ const char *entry_strerror(enum entry_err err)
 
 size_t entry_payload_offset(const struct entry_header *header)
 {
-    return COMPACT_NUMBERS + varint_size(header->payload_bytes) + varint_size(header->pos.index) +
+    return AT_NUMBERS + varint_size(header->payload_bytes) + varint_size(header->pos.index) +
            varint_size(header->pos.term) + varint_size(header->wall_ms) +
            varint_size(header->auth_revision) +
            (header->password_epoch != 0 ? varint_size(header->password_epoch) : 0) +
@@ -85,7 +63,7 @@ void entry_seal(uint8_t *buffer, const struct entry_header *header)
 {
     ASSERT(header->user.size <= ENTRY_USER_BYTES_MAX);
     ASSERT(header->payload_bytes <= ENTRY_PAYLOAD_BYTES_MAX);
-    uint8_t *to = varint_put(buffer + COMPACT_NUMBERS, header->payload_bytes);
+    uint8_t *to = varint_put(buffer + AT_NUMBERS, header->payload_bytes);
     to = varint_put(to, header->pos.index);
     to = varint_put(to, header->pos.term);
     to = varint_put(to, header->wall_ms);
@@ -99,18 +77,17 @@ void entry_seal(uint8_t *buffer, const struct entry_header *header)
         memcpy(to, header->user.data, header->user.size);
     uint8_t *payload = to + header->user.size;
     size_t header_bytes = (size_t)(payload - buffer);
-    buffer[AT_FORMAT] = FORMAT_COMPACT;
+    buffer[AT_FORMAT] = ENTRY_FORMAT;
     put_le16(buffer + AT_HEADER_BYTES, (uint16_t)header_bytes);
-    put_le64(buffer + COMPACT_REQUEST_ID, header->request_id);
-    put_le64(buffer + COMPACT_PAYLOAD_SUM, checksum(slice_of(payload, header->payload_bytes), 0));
+    put_le64(buffer + AT_REQUEST_ID, header->request_id);
+    put_le64(buffer + AT_PAYLOAD_SUM, checksum(slice_of(payload, header->payload_bytes), 0));
     put_le64(buffer + AT_HEADER_SUM,
              checksum(slice_of(buffer + AT_FORMAT, header_bytes - AT_FORMAT), 0));
 }
 
 static uint8_t type_of(const uint8_t *in)
 {
-    uint8_t flags = in[AT_FORMAT] == FORMAT_COMPACT ? TYPE_HAS_PASSWORD_EPOCH : 0;
-    return (uint8_t)(in[AT_TYPE] & ~flags);
+    return (uint8_t)(in[AT_TYPE] & ~TYPE_HAS_PASSWORD_EPOCH);
 }
 
 static bool type_is_known(uint8_t type)
@@ -121,10 +98,8 @@ static bool type_is_known(uint8_t type)
 /* An unknown format may have any header length. */
 static bool header_bytes_fit(uint8_t format, size_t header_bytes)
 {
-    if (format == FORMAT_COMPACT)
+    if (format == ENTRY_FORMAT)
         return header_bytes >= ENTRY_HEADER_BYTES_MIN && header_bytes <= ENTRY_HEADER_BYTES_MAX;
-    if (format == FORMAT_FIXED)
-        return header_bytes >= FIXED_USER && header_bytes <= FIXED_USER + ENTRY_USER_BYTES_MAX;
     return header_bytes >= FRONT_BYTES;
 }
 
@@ -144,7 +119,7 @@ static enum entry_err front_check(struct slice in)
     if (checksum(summed, 0) != get_le64(in.data + AT_HEADER_SUM))
         return ENTRY_E_CHECKSUM;
     /* Checked after the checksum, so that an unknown value means a newer version, not damage. */
-    if (format != FORMAT_COMPACT && format != FORMAT_FIXED)
+    if (format != ENTRY_FORMAT)
         return ENTRY_E_VERSION;
     return type_is_known(type_of(in.data)) ? ENTRY_OK : ENTRY_E_TYPE;
 }
@@ -156,10 +131,10 @@ struct reading {
     uint64_t payload_sum;
 };
 
-static bool compact_read(const uint8_t *in, const uint8_t *end, struct reading *r)
+static bool header_read(const uint8_t *in, const uint8_t *end, struct reading *r)
 {
     struct entry_header *h = &r->header;
-    const uint8_t *at = varint_get(in + COMPACT_NUMBERS, end, &r->payload_bytes);
+    const uint8_t *at = varint_get(in + AT_NUMBERS, end, &r->payload_bytes);
     if (at != NULL)
         at = varint_get(at, end, &h->pos.index);
     if (at != NULL)
@@ -177,22 +152,9 @@ static bool compact_read(const uint8_t *in, const uint8_t *end, struct reading *
     if (at == NULL || end - at > ENTRY_USER_BYTES_MAX)
         return false;
     h->user = slice_of(at, (size_t)(end - at));
-    h->request_id = get_le64(in + COMPACT_REQUEST_ID);
-    r->payload_sum = get_le64(in + COMPACT_PAYLOAD_SUM);
+    h->request_id = get_le64(in + AT_REQUEST_ID);
+    r->payload_sum = get_le64(in + AT_PAYLOAD_SUM);
     return true;
-}
-
-static void fixed_read(const uint8_t *in, const uint8_t *end, struct reading *r)
-{
-    r->header = (struct entry_header){
-        .pos = { .term = get_le64(in + FIXED_TERM), .index = get_le64(in + FIXED_INDEX) },
-        .request_id = get_le64(in + FIXED_REQUEST_ID),
-        .wall_ms = get_le64(in + FIXED_WALL_MS),
-        .auth_revision = get_le64(in + FIXED_AUTH_REVISION),
-        .user = slice_of(in + FIXED_USER, (size_t)(end - (in + FIXED_USER))),
-    };
-    r->payload_bytes = get_le32(in + FIXED_PAYLOAD_BYTES);
-    r->payload_sum = get_le64(in + FIXED_PAYLOAD_SUM);
 }
 
 enum entry_err entry_decode(struct slice in, struct entry_header *ret_header,
@@ -204,9 +166,7 @@ enum entry_err entry_decode(struct slice in, struct entry_header *ret_header,
     size_t header_bytes = get_le16(in.data + AT_HEADER_BYTES);
     const uint8_t *end = in.data + header_bytes;
     struct reading r;
-    if (in.data[AT_FORMAT] == FORMAT_FIXED)
-        fixed_read(in.data, end, &r);
-    else if (!compact_read(in.data, end, &r))
+    if (!header_read(in.data, end, &r))
         return ENTRY_E_BOUNDS;
     if (r.payload_bytes > ENTRY_PAYLOAD_BYTES_MAX)
         return ENTRY_E_BOUNDS;

@@ -1,7 +1,6 @@
 /* entry.h: the envelope around every log entry. One encoding: the same bytes stand in the journal,
- * in append messages and in the log store, whatever format they were made in.
+ * in append messages and in the log store.
  *
- * Format 2, which is written:
  *   offset size
  *        0    8  checksum of the header from byte 8 to header_bytes
  *        8    1  format version, 2
@@ -17,17 +16,6 @@
  *        -    -  user name (at most ENTRY_USER_BYTES_MAX bytes), then the payload
  *   A put that nobody logged in for has 42 bytes before its payload.
  *
- * Format 1, which is read:
- *        0   12  as in format 2; format version 1; header_bytes is 64 + the user name's length
- *       12    4  payload_bytes
- *       16    8  index
- *       24    8  term
- *       32    8  checksum of the payload
- *       40    8  request id
- *       48    8  wall clock
- *       56    8  auth revision
- *       64    -  user name, then the payload
- *
  * Little-endian. The first 12 bytes are for all formats to come: so a newer one is told from
  * damage. The header can be kept and verified without the payload (witnesses, repair).
  * Thread: any; no state.
@@ -42,7 +30,7 @@ enum {
     ENTRY_FORMAT = 2,
     ENTRY_USER_BYTES_MAX = 1024,
     ENTRY_PAYLOAD_BYTES_MAX = 1 << 30,
-    /* of any format; the longest header has six varints and a full user name */
+    /* the longest header has six varints and a full user name */
     ENTRY_HEADER_BYTES_MIN = 33,
     ENTRY_HEADER_BYTES_MAX = 83 + ENTRY_USER_BYTES_MAX,
 };

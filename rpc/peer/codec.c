@@ -164,7 +164,7 @@ bool peer_decode_hello(const Holdfastpb__Hello *pb, struct peer_hello *ret_hello
         pb->process.len != PEER_INCARNATION_BYTES ||
         pb->initial_cluster_hash.len > PEER_CLUSTER_HASH_BYTES_MAX ||
         strlen(pb->server_version) > PEER_VERSION_BYTES_MAX ||
-        pb->lane < HOLDFASTPB__LANE__LANE_ONLY || pb->lane > HOLDFASTPB__LANE__LANE_URGENT)
+        (uint32_t)pb->lane > HOLDFASTPB__LANE__LANE_URGENT)
         return false;
     *ret_hello = (struct peer_hello){
         .cluster_id = pb->cluster_id,

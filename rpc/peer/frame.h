@@ -1,4 +1,4 @@
-/* frame.h: the header in front of every frame between members, version 1.
+/* frame.h: the header in front of every frame between members.
  *
  *   offset size
  *        0    4  magic "HFPF"
@@ -30,11 +30,12 @@ struct peer_frame {
     uint64_t header_sum;
 };
 
-#define PEER_FRAME_ERRORS(X)                                                               \
-    X(PEER_FRAME_OK, "ok")                                                                 \
-    X(PEER_FRAME_E_MAGIC, "not a member's frame")                                          \
-    X(PEER_FRAME_E_VERSION, "frame of an unknown protocol version; is this node too old?") \
-    X(PEER_FRAME_E_CHECKSUM, "frame fails its checksum")                                   \
+#define PEER_FRAME_ERRORS(X)                                                          \
+    X(PEER_FRAME_OK, "ok")                                                            \
+    X(PEER_FRAME_E_MAGIC, "not a member's frame")                                     \
+    X(PEER_FRAME_E_VERSION,                                                           \
+      "frame of an unknown protocol version; do both nodes run compatible releases?") \
+    X(PEER_FRAME_E_CHECKSUM, "frame fails its checksum")                              \
     X(PEER_FRAME_E_BOUNDS, "frame with a length out of bounds")
 
 #define PEER_FRAME_ENUM_ENTRY(name, text) name,

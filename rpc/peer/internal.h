@@ -179,7 +179,6 @@ struct peer_member {
     /* The second connections, one beside each of the two above and never outliving it. On a slow
      * link a large entry takes seconds; heartbeats, votes and read rounds overtake it here.
      * Messages that are lost with such a connection are sent again, so its end is not reported. */
-    bool knows_lanes; /* the member's version supports a second connection */
     struct peer_conn *urgent;
     struct peer_conn *accepted_urgent;
     bool urgent_connecting;

@@ -231,7 +231,7 @@ static void urgent_on_connected(void *owner, int32_t result)
 void peer_urgent_dial(struct peer_member *m)
 {
     struct io *io = m->net->options.io;
-    if (m->urgent || m->urgent_connecting || !m->knows_lanes || !peer_link_is_up(m))
+    if (m->urgent || m->urgent_connecting || !peer_link_is_up(m))
         return;
     m->urgent_connecting =
         io->ops->connect(io, &m->dial.up_addr, urgent_on_connected, m, &m->urgent_ref) == 0;
@@ -289,7 +289,6 @@ bool peer_link_on_hello(struct peer_conn *c, const Holdfastpb__Hello *pb)
     if (c->state == PEER_CONN_UP)
         peer_member_met(m, c);
     m->dial.was_up = true;
-    m->knows_lanes = hello.lane != PEER_LANE_ONLY;
     if (c->state == PEER_CONN_UP) {
         peer_urgent_dial(m);
         h->on_link(h->owner, m->id, true);

@@ -42,7 +42,7 @@
 #include "raft/raft.h"
 
 enum {
-    PEER_PROTOCOL_VERSION = 1,
+    PEER_PROTOCOL_VERSION = 2,
     PEER_INCARNATION_BYTES = 16,
     PEER_REFUSAL_BYTES_MAX = 512,
     PEER_CLUSTER_HASH_BYTES_MAX = 64,
@@ -59,7 +59,7 @@ struct peer_net;
 
 /* What a Hello says about its sender. */
 /* The numbers of holdfastpb.Lane. */
-enum peer_lane { PEER_LANE_ONLY, PEER_LANE_COMMON, PEER_LANE_URGENT };
+enum peer_lane { PEER_LANE_COMMON, PEER_LANE_URGENT };
 
 struct peer_hello {
     uint64_t cluster_id;

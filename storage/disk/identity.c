@@ -24,7 +24,7 @@ enum {
     AT_FORMATION = 64,
 };
 
-enum { IDENTITY_FORMAT = 1, MAGIC_BYTES = 8 };
+enum { IDENTITY_FORMAT = 2, MAGIC_BYTES = 8 };
 
 static const char magic[MAGIC_BYTES + 1] = "HFIDENT";
 static const char name_of_file[] = "identity";
@@ -106,7 +106,7 @@ static enum identity_err decode(struct slice in, struct identity *ret_identity)
     if (in.size < AT_FORMATION || memcmp(in.data + AT_MAGIC, magic, MAGIC_BYTES) != 0 ||
         get_le64(in.data + AT_SUM) != sum_of(in.data, in.size))
         return IDENTITY_E_CORRUPT;
-    /* The checksum was right, so an unknown format means that a newer version wrote this. */
+    /* The checksum was right, so an unknown format means that another version wrote this. */
     if (get_le32(in.data + AT_FORMAT) != IDENTITY_FORMAT)
         return IDENTITY_E_VERSION;
     size_t formation_bytes = get_le32(in.data + AT_FORMATION_BYTES);

@@ -5,7 +5,7 @@
  * cluster id, member id, incarnation, formed, the formation record} with a checksum, and is
  * replaced by write, sync, rename, sync of the directory (docs: I7a).
  * Layout, little-endian: 0 checksum of the rest (8) | 8 magic "HFIDENT" and a zero (8) |
- * 16 format, 1 (4) | 20 formation bytes (4) | 24 cluster id (8) | 32 member id (8) |
+ * 16 format, 2 (4) | 20 formation bytes (4) | 24 cluster id (8) | 32 member id (8) |
  * 40 incarnation (16) | 56 formed (1) | 57 joined (1) | 58 zero (2) | 60 id of the keys (4) |
  * 64 formation
  * Thread: one at a time. Errors: as listed.
@@ -18,13 +18,14 @@
 
 enum { INCARNATION_BYTES = 16, IDENTITY_FORMATION_BYTES_MAX = 1 << 16 };
 
-#define IDENTITY_ERRORS(X)                                                                    \
-    X(IDENTITY_OK, "ok")                                                                      \
-    X(IDENTITY_E_ABSENT, "the data directory is blank")                                       \
-    X(IDENTITY_E_IO, "the identity file cannot be read or written")                           \
-    X(IDENTITY_E_NOSPACE, "no room on the disk for the identity file")                        \
-    X(IDENTITY_E_CORRUPT, "the identity file is damaged")                                     \
-    X(IDENTITY_E_VERSION, "the identity file was written by a newer version of this program") \
+#define IDENTITY_ERRORS(X)                                                                        \
+    X(IDENTITY_OK, "ok")                                                                          \
+    X(IDENTITY_E_ABSENT, "the data directory is blank")                                           \
+    X(IDENTITY_E_IO, "the identity file cannot be read or written")                               \
+    X(IDENTITY_E_NOSPACE, "no room on the disk for the identity file")                            \
+    X(IDENTITY_E_CORRUPT, "the identity file is damaged")                                         \
+    X(IDENTITY_E_VERSION, "the identity file was written by a newer version of this program, or " \
+                          "by a development build")                                               \
     X(IDENTITY_E_LOCKED, "another process uses the data directory")
 
 #define IDENTITY_ENUM_ENTRY(name, text) name,

@@ -184,11 +184,11 @@ bool journal_batch_entries(const struct journal_owner *owner,
     return cipher_decrypt(owner->cipher, piece, batch_place(place), entries);
 }
 
-/* True for a batch whose format, or whose kind of reset, is newer than this program. */
-static bool batch_is_newer(const uint8_t *from)
+/* True for a batch whose format, or whose kind of reset, this program does not know. */
+static bool batch_is_unknown(const uint8_t *from)
 {
     uint32_t format = get_le32(from + BATCH_AT_FORMAT);
-    return format < JOURNAL_BATCH_FORMAT_OLDEST || format > JOURNAL_BATCH_FORMAT_ENCRYPTED ||
+    return (format != JOURNAL_BATCH_FORMAT && format != JOURNAL_BATCH_FORMAT_ENCRYPTED) ||
            get_le32(from + BATCH_AT_RESET) > JOURNAL_RESET_KEEP;
 }
 
@@ -202,7 +202,7 @@ enum journal_verdict journal_batch_header_decode(struct slice in, const struct j
                                                                  : JOURNAL_VERDICT_BAD;
     if (get_le64(from + BATCH_AT_HEADER_SUM) != batch_header_sum(from, owner->seed))
         return JOURNAL_VERDICT_BAD;
-    if (batch_is_newer(from))
+    if (batch_is_unknown(from))
         return JOURNAL_VERDICT_VERSION;
     *ret_header = (struct journal_batch_header){
         .number = get_le64(from + BATCH_AT_NUMBER),

@@ -33,9 +33,6 @@
  *      112   16  term and index of the reset; zero without one
  *      128    -  entries, canonical (proto/entry.h); in format 4 one encrypted piece
  *                (storage/disk/cipher.h), whose place are the bytes [16, 128)
- * Format 2 contains only entries of format 1. Format 3 differs so that a program that knows only
- * such entries does not take a shorter, newer one for a damaged one. Format 1 has no resets, and
- * zeros from offset 108 on. Both older formats can still be read.
  * Both checksums are seeded with cluster and incarnation. So neither data that a client stores nor
  * a batch of another data directory can pass for a batch of this journal (I9).
  *
@@ -55,7 +52,6 @@ enum {
     JOURNAL_PAGE_FORMAT = 1,
     JOURNAL_BATCH_FORMAT = 3,
     JOURNAL_BATCH_FORMAT_ENCRYPTED = 4,
-    JOURNAL_BATCH_FORMAT_OLDEST = 1,
     JOURNAL_BATCH_HEADER_BYTES = 128,
 };
 

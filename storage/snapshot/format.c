@@ -90,14 +90,13 @@ static uint64_t chunk_sum(struct slice chunk)
 
 void snapshot_chunk_seal(uint8_t *to, struct snapshot_chunk_header *header, uint64_t chain_before)
 {
-    ASSERT(header->format >= SNAPSHOT_FORMAT_KEYS && header->format <= SNAPSHOT_FORMAT);
     ASSERT(header->meta_bytes <= SNAPSHOT_META_BYTES_MAX);
     ASSERT(header->row_bytes <= SNAPSHOT_ROW_BYTES_MAX);
     size_t body_bytes = (size_t)header->meta_bytes + header->row_bytes;
     header->chain = checksum(slice_of(to + SNAPSHOT_HEADER_BYTES, body_bytes), chain_before);
     memset(to, 0, SNAPSHOT_HEADER_BYTES);
     memcpy(to + AT_MAGIC, magic, MAGIC_BYTES);
-    put_le32(to + AT_FORMAT, header->format);
+    put_le32(to + AT_FORMAT, SNAPSHOT_FORMAT);
     put_le32(to + AT_FLAGS, header->flags);
     put_le64(to + AT_ID, header->id);
     put_le64(to + AT_SEQ, header->seq);
@@ -127,12 +126,10 @@ enum snapshot_err snapshot_chunk_decode(struct slice in, struct snapshot_chunk_h
         memcmp(in.data + AT_MAGIC, magic, MAGIC_BYTES) != 0 ||
         get_le64(in.data + AT_SUM) != chunk_sum(in))
         return SNAPSHOT_E_BAD;
-    /* The checksum was right, so an unknown format means that a newer version wrote this. */
-    uint32_t format = get_le32(in.data + AT_FORMAT);
-    if (format < SNAPSHOT_FORMAT_KEYS || format > SNAPSHOT_FORMAT)
+    /* The checksum was right, so an unknown format means that another version wrote this. */
+    if (get_le32(in.data + AT_FORMAT) != SNAPSHOT_FORMAT)
         return SNAPSHOT_E_VERSION;
     struct snapshot_chunk_header header = {
-        .format = format,
         .id = get_le64(in.data + AT_ID),
         .seq = get_le64(in.data + AT_SEQ),
         .flags = get_le32(in.data + AT_FLAGS),

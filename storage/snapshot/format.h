@@ -11,8 +11,7 @@
  *   offset size
  *        0    8  checksum of [8, end)
  *        8    8  magic "HFSNAPCH"
- *       16    4  format: 2. It is 1 while the cluster has feature level 1: members may then run a
- *                version that knows only format 1, and there are no rows beside the keys
+ *       16    4  format, 3
  *       20    4  flags: 1 first, 2 last
  *       24    8  snapshot id
  *       32    8  sequence number, from 0
@@ -56,8 +55,7 @@
 #include "storage/store/store.h"
 
 enum {
-    SNAPSHOT_FORMAT = 2,
-    SNAPSHOT_FORMAT_KEYS = 1, /* without rows beside the keys */
+    SNAPSHOT_FORMAT = 3,
     SNAPSHOT_HEADER_BYTES = 80,
     SNAPSHOT_ROW_HEADER_BYTES = 56,
     SNAPSHOT_META_BYTES_MAX = 256 << 10, /* above STORE_MEMBERSHIP_BYTES_MAX */
@@ -67,17 +65,18 @@ enum {
         SNAPSHOT_HEADER_BYTES + SNAPSHOT_META_BYTES_MAX + SNAPSHOT_ROW_BYTES_MAX,
 };
 
-#define SNAPSHOT_ERRORS(X)                                                               \
-    X(SNAPSHOT_OK, "ok")                                                                 \
-    X(SNAPSHOT_E_NOMEM, "out of memory")                                                 \
-    X(SNAPSHOT_E_IO, "the store cannot be read or written")                              \
-    X(SNAPSHOT_E_NOSPACE, "no room on the disk for a snapshot")                          \
-    X(SNAPSHOT_E_CORRUPT, "a row of the store fails its checksum")                       \
-    X(SNAPSHOT_E_BUSY, "a flush is running, or too many snapshots are being sent")       \
-    X(SNAPSHOT_E_EXPIRED, "the snapshot was held for too long and is gone")              \
-    X(SNAPSHOT_E_BAD, "a chunk of the snapshot is damaged or not valid")                 \
-    X(SNAPSHOT_E_VERSION, "the snapshot was written by a newer version of this program") \
-    X(SNAPSHOT_E_FOREIGN, "the chunk belongs to another cluster or snapshot")            \
+#define SNAPSHOT_ERRORS(X)                                                                      \
+    X(SNAPSHOT_OK, "ok")                                                                        \
+    X(SNAPSHOT_E_NOMEM, "out of memory")                                                        \
+    X(SNAPSHOT_E_IO, "the store cannot be read or written")                                     \
+    X(SNAPSHOT_E_NOSPACE, "no room on the disk for a snapshot")                                 \
+    X(SNAPSHOT_E_CORRUPT, "a row of the store fails its checksum")                              \
+    X(SNAPSHOT_E_BUSY, "a flush is running, or too many snapshots are being sent")              \
+    X(SNAPSHOT_E_EXPIRED, "the snapshot was held for too long and is gone")                     \
+    X(SNAPSHOT_E_BAD, "a chunk of the snapshot is damaged or not valid")                        \
+    X(SNAPSHOT_E_VERSION,                                                                       \
+      "the snapshot was written by a newer version of this program, or by a development build") \
+    X(SNAPSHOT_E_FOREIGN, "the chunk belongs to another cluster or snapshot")                   \
     X(SNAPSHOT_E_SEQ, "a chunk of the snapshot is missing or out of order")
 
 #define SNAPSHOT_ENUM_ENTRY(name, text) name,
@@ -91,7 +90,6 @@ enum snapshot_err snapshot_err_of_store(enum store_err err);
 enum snapshot_flags { SNAPSHOT_FIRST = 1, SNAPSHOT_LAST = 2 };
 
 struct snapshot_chunk_header {
-    uint32_t format; /* SNAPSHOT_FORMAT_KEYS or SNAPSHOT_FORMAT */
     uint64_t id;
     uint64_t seq;
     unsigned flags; /* enum snapshot_flags, ored */

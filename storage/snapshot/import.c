@@ -236,7 +236,6 @@ enum bolt_err snapshot_import_next(struct snapshot_import *import, struct slice 
             break;
         size += row_copy(import, rows + size, SNAPSHOT_ROW_BYTES_MAX - size);
     }
-    header->format = SNAPSHOT_FORMAT;
     header->id = import->options.id;
     header->flags = (is_first ? SNAPSHOT_FIRST : 0u) | (import->rows_ended ? SNAPSHOT_LAST : 0u);
     header->meta_bytes = (uint32_t)import->meta_bytes.size;

@@ -285,7 +285,6 @@ static enum store_err chunk_fill(struct snapshot_source *source, struct snapshot
     if (err != STORE_OK)
         return err;
     struct snapshot_chunk_header header = {
-        .format = SNAPSHOT_FORMAT,
         .id = source->id,
         .seq = read->seq,
         .flags = (read->seq == 0 ? SNAPSHOT_FIRST : 0u) | (read->last ? SNAPSHOT_LAST : 0u),

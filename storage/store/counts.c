@@ -1,5 +1,4 @@
-/* Keeps the counts of live keys up to date: in a flush, in the batches of a snapshot, and by
- * counting all keys of a store that has no counts yet.
+/* Keeps the counts of live keys up to date: in a flush and in the batches of a snapshot.
  *
  * In a flush, LMDB must at any time publish a revision together with the counts of exactly that
  * revision:
@@ -263,81 +262,5 @@ enum store_err store_counts_batch(struct store_writer *w, const struct memtable 
         key_tree_cursor_close(before);
         err = err == STORE_OK ? ended : err;
     }
-    return err;
-}
-
-/* ---- a store without counts ---- */
-
-/* The walk reads in its own transaction and sees only the key tree, so the counts that are
- * committed meanwhile do not disturb it. */
-struct build {
-    struct store *store;
-    MDB_txn *reading;
-    struct key_tree_cursor *keys;
-    struct kv_record record;
-    bool found;
-    MDB_txn *writing;
-};
-
-static enum store_err build_piece(struct build *b)
-{
-    struct store *s = b->store;
-    struct count_tree_writer counts = { .rows = NULL };
-    uint64_t left = piece_changes_max(s);
-    enum store_err err = store_err_of_mdb(mdb_txn_begin(s->env, NULL, 0, &b->writing));
-    if (err == STORE_OK)
-        err = count_tree_writer_begin(&counts, b->writing, s->trees.count, s->count_seed, NULL);
-    while (err == STORE_OK && b->found && left > 0) {
-        if (!b->record.tombstone) {
-            left -= count_tree_level_of(s->count_seed, b->record.key) != COUNT_TREE_NONE;
-            err = key_count(&counts, &s->published, b->record.key, 1);
-        }
-        if (err == STORE_OK)
-            err = key_tree_cursor_next(b->keys, &b->record, &b->found);
-    }
-    enum store_err ended = count_tree_writer_end(&counts, err != STORE_OK);
-    return err == STORE_OK ? ended : err;
-}
-
-static enum store_err build_commit(struct build *b)
-{
-    int code = mdb_txn_commit(b->writing);
-    b->writing = NULL; /* a commit frees the transaction even if it fails */
-    return store_err_of_mdb(code);
-}
-
-static enum store_err build_run(struct build *b)
-{
-    struct store *s = b->store;
-    enum store_err err =
-        key_tree_cursor_open(b->reading, s->trees.key, s->published.revision, false, &b->keys);
-    if (err == STORE_OK)
-        err = key_tree_cursor_seek(b->keys, slice_of(NULL, 0), &b->record, &b->found);
-    do {
-        if (err == STORE_OK)
-            err = build_piece(b);
-        if (err == STORE_OK && b->found)
-            err = build_commit(b);
-    } while (err == STORE_OK && b->found);
-    const struct store_meta meta = { .cluster_id = s->cluster_id,
-                                     .next_layer_id = s->next_layer_id,
-                                     .count_seed = s->count_seed,
-                                     .state = s->published };
-    if (err == STORE_OK)
-        err = store_meta_put(b->writing, s->trees.meta, &meta);
-    return err == STORE_OK ? build_commit(b) : err;
-}
-
-enum store_err store_counts_build(struct store *s)
-{
-    struct build b = { .store = s };
-    enum store_err err = store_err_of_mdb(mdb_txn_begin(s->env, NULL, MDB_RDONLY, &b.reading));
-    if (err == STORE_OK)
-        err = build_run(&b);
-    if (b.writing != NULL)
-        mdb_txn_abort(b.writing);
-    key_tree_cursor_close(b.keys);
-    if (b.reading != NULL)
-        mdb_txn_abort(b.reading);
     return err;
 }

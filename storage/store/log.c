@@ -98,10 +98,9 @@ static enum store_err entry_write(struct store_writer *w, const struct raft_entr
         row_key_put(key, entry->pos.index, chunk++);
         enum store_err err = store_writer_reserve(w, store_row_dirty_bytes(w->store, size));
         uint8_t *room;
-        bool is_last; /* not used: an entry has one form, so rows already there are as many */
         if (err == STORE_OK)
             err = store_row_append(w->txn, w->store->trees.log, slice_of(key, sizeof key), size,
-                                   &room, &is_last);
+                                   &room);
         if (err != STORE_OK)
             return err;
         memcpy(room, bytes.data + offset, size);

@@ -154,13 +154,14 @@ enum store_err store_meta_get(MDB_txn *txn, MDB_dbi dbi, struct arena *arena,
     if (decoded != PB_OK)
         return decoded == PB_E_NOMEM ? STORE_E_NOMEM : STORE_E_CORRUPT;
     const Holdfastpb__StoreMeta *m = (const Holdfastpb__StoreMeta *)message;
-    if (m->format > STORE_FORMAT)
+    if (m->format == 0)
+        return STORE_E_CORRUPT;
+    if (m->format != STORE_FORMAT)
         return STORE_E_VERSION;
-    ret_meta->format = m->format;
     ret_meta->cluster_id = m->cluster_id;
     ret_meta->next_layer_id = m->next_layer_id;
     ret_meta->count_seed = (struct hash_seed){ m->count_seed_k0, m->count_seed_k1 };
-    if (m->format == 0 || !state_get(m, &ret_meta->state) ||
+    if (!hash_seed_is_set(ret_meta->count_seed) || !state_get(m, &ret_meta->state) ||
         m->revision != (int64_t)get_le64(row.data + AT_REVISION))
         return STORE_E_CORRUPT;
     const struct cipher *cipher = store_row_cipher(txn);

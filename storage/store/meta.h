@@ -18,24 +18,20 @@
 #include "storage/store/access.h"
 
 /* The format of all six trees together. It changes with the rows of any of them, so that an older
- * program refuses the store instead of taking new rows for damage. An older store is upgraded to
- * the newest format when it is opened. Format 1 had no tree `count`, and only rows of records in
- * their format 1; format 2 had no tree `part`; up to format 3 the boundaries of `count` had no
- * seed. */
-enum { STORE_FORMAT = 4, STORE_META_BYTES_MAX = 1 << 20 };
+ * program refuses the store instead of taking new rows for damage. */
+enum { STORE_FORMAT = 5, STORE_META_BYTES_MAX = 1 << 20 };
 
 struct store_meta {
-    uint32_t format; /* as read; a written row always has STORE_FORMAT */
     uint64_t cluster_id;
     uint64_t next_layer_id;
-    struct hash_seed count_seed; /* not set: the count tree must be rebuilt */
+    struct hash_seed count_seed;
     struct store_state state;
 };
 
 enum store_err store_meta_put(MDB_txn *txn, MDB_dbi dbi, const struct store_meta *meta) MUST_USE;
 
-/* Reads and verifies the row. membership is a copy in the arena. STORE_E_VERSION: a newer program
- * wrote it. */
+/* Reads and verifies the row. membership is a copy in the arena. STORE_E_VERSION: it has another
+ * format. */
 enum store_err store_meta_get(MDB_txn *txn, MDB_dbi dbi, struct arena *arena,
                               struct store_meta *ret_meta) MUST_USE;
 

@@ -1,5 +1,5 @@
-/* peek.h: reads what a store publishes without opening it for use: nothing is written, made or
- * upgraded.
+/* peek.h: reads what a store publishes without opening it for use: nothing is written or
+ * created.
  *
  * Blocking. Thread: any. For tools that inspect a data directory that is not in use. */
 #ifndef STORAGE_STORE_PEEK_H

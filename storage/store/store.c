@@ -130,6 +130,10 @@ static enum store_err trees_open(struct store *s, MDB_txn *txn, unsigned flags)
         err = rev_tree_open(txn, &s->trees.rev);
     if (err == STORE_OK)
         err = key_tree_open(txn, &s->trees.key);
+    if (err == STORE_OK)
+        err = count_tree_open(txn, flags, &s->trees.count);
+    if (err == STORE_OK)
+        err = part_tree_open(txn, flags, &s->trees.part);
     return err;
 }
 
@@ -147,11 +151,7 @@ static enum store_err trees_make(struct store *s, MDB_txn *txn)
     if (err == STORE_OK)
         err = trees_open(s, txn, MDB_CREATE);
     if (err == STORE_OK)
-        err = count_tree_open(txn, MDB_CREATE, &s->trees.count);
-    if (err == STORE_OK)
         err = count_tree_reset(txn, s->trees.count);
-    if (err == STORE_OK)
-        err = part_tree_open(txn, MDB_CREATE, &s->trees.part);
     return err == STORE_OK ? store_meta_put(txn, s->trees.meta, &meta) : err;
 }
 
@@ -247,40 +247,12 @@ static enum store_err file_open(struct store *s, const struct store_options *opt
                              : FAIL(detail, store_err_of_mdb(rc), "%s", mdb_strerror(rc));
 }
 
-enum { FORMAT_COUNTS = 2, FORMAT_PARTS = 3, FORMAT_COUNT_SEED = 4 };
-
-/* A store has more trees than its format says if an older version was interrupted while it upgraded
- * the store. */
-static bool trees_are_whole(MDB_txn *txn, uint32_t format)
+static bool trees_are_whole(MDB_txn *txn)
 {
-    size_t absent = (size_t)(format < FORMAT_COUNTS) + (format < FORMAT_PARTS);
     MDB_dbi names;
     MDB_stat stat;
     return mdb_dbi_open(txn, NULL, 0, &names) == MDB_SUCCESS &&
-           mdb_stat(txn, names, &stat) == MDB_SUCCESS && stat.ms_entries >= STORE_TREES - absent &&
-           stat.ms_entries <= STORE_TREES;
-}
-
-/* Opens the trees that later formats added. In an older store it makes them. */
-static enum store_err later_trees_open(struct store *s, MDB_txn *txn, uint32_t format)
-{
-    bool has_counts = format >= FORMAT_COUNTS;
-    bool has_parts = format >= FORMAT_PARTS;
-    enum store_err err = count_tree_open(txn, has_counts ? 0 : MDB_CREATE, &s->trees.count);
-    if (err == STORE_OK)
-        err = part_tree_open(txn, has_parts ? 0 : MDB_CREATE, &s->trees.part);
-    return err;
-}
-
-/* Empties the count tree of an older store, or of one whose upgrade was interrupted. The meta row
- * gets the newest format at once, so that no older version trusts a half-built tree, but no seed
- * until store_counts_build has finished. */
-static enum store_err counts_discard(struct store *s, MDB_txn *txn, struct store_meta *meta)
-{
-    meta->count_seed = (struct hash_seed){ 0 };
-    meta->state.tombstone_bytes = 0;
-    enum store_err err = count_tree_reset(txn, s->trees.count);
-    return err == STORE_OK ? store_meta_put(txn, s->trees.meta, meta) : err;
+           mdb_stat(txn, names, &stat) == MDB_SUCCESS && stat.ms_entries == STORE_TREES;
 }
 
 static enum store_err trees_find(struct store *s, MDB_txn *txn, struct store_meta *ret_meta,
@@ -288,26 +260,20 @@ static enum store_err trees_find(struct store *s, MDB_txn *txn, struct store_met
 {
     enum store_err err = store_meta_get(txn, s->trees.meta, &s->open_arena, ret_meta);
     if (err == STORE_E_VERSION)
-        return FAIL(detail, err, "the store's format is newer than %d, the newest known here",
+        return FAIL(detail, err, "%s; this version reads format %d", store_strerror(err),
                     STORE_FORMAT);
     if (err != STORE_OK)
         return FAIL(detail, err, "the row that describes the store is missing or damaged");
     if (ret_meta->cluster_id != s->cluster_id)
         return FAIL(detail, STORE_E_FOREIGN, "made for cluster %llx, this node is of cluster %llx",
                     (unsigned long long)ret_meta->cluster_id, (unsigned long long)s->cluster_id);
-    if (!trees_are_whole(txn, ret_meta->format))
+    if (!trees_are_whole(txn))
         return FAIL(detail, STORE_E_CORRUPT, "a tree is missing from the store");
     err = trees_open(s, txn, 0);
-    if (err == STORE_OK)
-        err = later_trees_open(s, txn, ret_meta->format);
-    if (err == STORE_OK &&
-        (ret_meta->format < FORMAT_COUNT_SEED || !hash_seed_is_set(ret_meta->count_seed)))
-        err = counts_discard(s, txn, ret_meta);
     return err == STORE_OK ? err : FAIL(detail, err, "a tree of the store cannot be opened");
 }
 
-/* Uses a write transaction, so that the handles of the trees outlive it. Nothing is written unless
- * the store has an older format. */
+/* Uses a write transaction, so that the handles of the trees outlive it. Nothing is written. */
 static enum store_err state_load(struct store *s, struct error *detail)
 {
     MDB_txn *txn;
@@ -332,13 +298,8 @@ static enum store_err state_load(struct store *s, struct error *detail)
         return FAIL(detail, store_err_of_mdb(rc), "%s", mdb_strerror(rc));
     s->published = meta.state;
     s->next_layer_id = meta.next_layer_id;
-    s->format_found = meta.format;
     s->count_seed = meta.count_seed;
-    if (hash_seed_is_set(s->count_seed))
-        return STORE_OK;
-    s->count_seed = hash_seed_random(s->io);
-    err = store_counts_build(s);
-    return err == STORE_OK ? err : FAIL(detail, err, "its keys cannot be counted");
+    return STORE_OK;
 }
 
 /* What a process wrote before it died may be only in the page cache. It must be on the disk before
@@ -417,16 +378,6 @@ void store_set_cluster(struct store *s, uint64_t cluster_id)
 {
     ASSERT(!s->busy);
     s->cluster_id = cluster_id;
-}
-
-uint32_t store_format_found(const struct store *s)
-{
-    return s->format_found;
-}
-
-uint32_t store_format_newest(void)
-{
-    return STORE_FORMAT;
 }
 
 struct store_handles store_handles(const struct store *s)

@@ -81,11 +81,6 @@ enum store_err store_open(struct store **ret_s, const struct store_options *opti
 
 void store_close(struct store *s); /* NULL is fine */
 
-/* The store's format before it was opened. An older store was upgraded to the newest format
- * since. */
-uint32_t store_format_found(const struct store *s);
-uint32_t store_format_newest(void);
-
 /* ---- the writer: one job at a time ---- */
 
 /* One flush. It writes a frozen memtable and the log entries up to state.applied, and then

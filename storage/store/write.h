@@ -44,7 +44,6 @@ struct store {
     uint64_t page_bytes;
     uint64_t dirty_bytes_max;
     struct store_pace pace;
-    uint32_t format_found; /* the format when the store was opened */
     /* Fields of the loop. */
     bool busy; /* a job is running */
     uint64_t began_us;
@@ -171,11 +170,6 @@ enum store_err store_counts_delete(struct store_writer *w, int64_t revision) MUS
 /* The same for the rows of a snapshot, which may come in any state. Call it before the rows are
  * written. Takes several transactions. */
 enum store_err store_counts_batch(struct store_writer *w, const struct memtable *memtable) MUST_USE;
-
-/* Fills the empty count tree of an older store, whose handles are open, by counting all keys that
- * live at s->published. Takes several transactions; the last one records s->count_seed in the meta
- * row, which marks the tree as complete. */
-enum store_err store_counts_build(struct store *s) MUST_USE;
 
 /* ---- the log ---- */
 

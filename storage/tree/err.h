@@ -2,14 +2,15 @@
 #ifndef STORAGE_TREE_ERR_H
 #define STORAGE_TREE_ERR_H
 
-#define STORE_ERRORS(X)                                                            \
-    X(STORE_OK, "ok")                                                              \
-    X(STORE_E_NOMEM, "out of memory")                                              \
-    X(STORE_E_IO, "the store cannot be read or written")                           \
-    X(STORE_E_NOSPACE, "no room on the disk, or in the map, for the store")        \
-    X(STORE_E_VERSION, "the store was written by a newer version of this program") \
-    X(STORE_E_FOREIGN, "the store belongs to another cluster")                     \
-    X(STORE_E_CORRUPT, "a row of the store fails its checksum")                    \
+#define STORE_ERRORS(X)                                                                      \
+    X(STORE_OK, "ok")                                                                        \
+    X(STORE_E_NOMEM, "out of memory")                                                        \
+    X(STORE_E_IO, "the store cannot be read or written")                                     \
+    X(STORE_E_NOSPACE, "no room on the disk, or in the map, for the store")                  \
+    X(STORE_E_VERSION,                                                                       \
+      "the store was written by a newer version of this program, or by a development build") \
+    X(STORE_E_FOREIGN, "the store belongs to another cluster")                               \
+    X(STORE_E_CORRUPT, "a row of the store fails its checksum")                              \
     X(STORE_E_GONE, "no longer in the log store")
 
 #define STORE_ENUM_ENTRY(name, text) name,

@@ -50,11 +50,11 @@ enum store_err key_tree_writer_open(struct key_tree_writer *w, MDB_txn *txn, MDB
 void key_tree_writer_close(struct key_tree_writer *w); /* closing again does nothing */
 
 /* Writes the row of a run: `count` changes of one key, newest first, at most KEY_TREE_RUN_MAX. No
- * other change of that key may lie between them. Putting the same again changes nothing but the
- * row's format; rows with some of these changes, which an interrupted flush left, are removed. When
- * a long key needs layers, their ids are taken from next_layer_id, which the caller stores in the
- * same transaction. *ret_row_bytes is the row's size. *ret_is_beside: the row stands right behind
- * the one that was put before it, so in the same leaf or in a half of it. */
+ * other change of that key may lie between them. Putting the same again changes nothing; rows with
+ * some of these changes, which an interrupted flush left, are removed. When a long key needs
+ * layers, their ids are taken from next_layer_id, which the caller stores in the same transaction.
+ * *ret_row_bytes is the row's size. *ret_is_beside: the row stands right behind the one that was
+ * put before it, so in the same leaf or in a half of it. */
 enum store_err key_tree_put(struct key_tree_writer *w, const struct kv_record *records,
                             size_t count, uint64_t *next_layer_id, size_t *ret_row_bytes,
                             bool *ret_is_beside) MUST_USE;

@@ -131,6 +131,8 @@ enum store_err key_tree_record_decode(struct slice row_key, struct slice row,
     size_t check_at = row.size - ROW_CHECK_BYTES;
     size_t size;
     err = record_row_decode(slice_of(row.data, check_at), record, &record->mod.sub, &size);
+    if (err == STORE_E_VERSION && get_le32(row.data + LAYER_FORMAT_AND_ZERO) == LAYER_FORMAT)
+        return STORE_E_CORRUPT; /* a layer's row in the place of a record */
     if (err != STORE_OK)
         return err;
     record->value = slice_of(NULL, 0);

@@ -4,34 +4,21 @@
 #include "base/varint.h"
 
 enum {
-    FORMAT_FIXED = 1,
-    FORMAT_COMPACT = 2,
+    FORMAT = 2,
     FLAG_TOMBSTONE = 1,
-    FLAG_LEASE = 2, /* in the compact format */
+    FLAG_LEASE = 2,
 };
 
 enum { AT_FORMAT = 0, AT_FLAGS = 1 };
 
-/* Format 1. */
 enum {
-    FIXED_ZERO = 2,
-    FIXED_NUMBER = 4,
-    FIXED_VALUE_BYTES = 8,
-    FIXED_CREATE = 12,
-    FIXED_VERSION = 20,
-    FIXED_LEASE = 28,
-    FIXED_SUM = 36,
-    FIXED_BYTES = 44
-};
-
-/* Format 2. */
-enum {
-    COMPACT_NUMBERS = 2,
+    AT_NUMBERS = 2,
     VARINT32_BYTES_MAX = 5,
     LEASE_BYTES = 8,
     SUM_BYTES = 8,
+    ROW_BYTES_MIN = 4, /* in any format */
 };
-_Static_assert(COMPACT_NUMBERS + 2 * VARINT32_BYTES_MAX + 2 * VARINT_BYTES_MAX + LEASE_BYTES +
+_Static_assert(AT_NUMBERS + 2 * VARINT32_BYTES_MAX + 2 * VARINT_BYTES_MAX + LEASE_BYTES +
                        SUM_BYTES ==
                    RECORD_ROW_BYTES_MAX,
                "the longest");
@@ -39,10 +26,10 @@ _Static_assert(COMPACT_NUMBERS + 2 * VARINT32_BYTES_MAX + 2 * VARINT_BYTES_MAX +
 size_t record_row_encode(const struct kv_record *record, uint32_t number,
                          uint8_t ret_bytes[RECORD_ROW_BYTES_MAX])
 {
-    ret_bytes[AT_FORMAT] = FORMAT_COMPACT;
+    ret_bytes[AT_FORMAT] = FORMAT;
     ret_bytes[AT_FLAGS] =
         (uint8_t)((record->tombstone ? FLAG_TOMBSTONE : 0) | (record->lease != 0 ? FLAG_LEASE : 0));
-    uint8_t *to = varint_put(ret_bytes + COMPACT_NUMBERS, number);
+    uint8_t *to = varint_put(ret_bytes + AT_NUMBERS, number);
     to = varint_put(to, record->value_bytes);
     /* Create revisions are mostly recent, so the difference is small. A tombstone stores the
      * revision itself. Any pair of numbers can be restored. */
@@ -56,12 +43,12 @@ size_t record_row_encode(const struct kv_record *record, uint32_t number,
     return (size_t)(to - ret_bytes) + SUM_BYTES;
 }
 
-static enum store_err compact_decode(struct slice row, struct kv_record *record,
+static enum store_err numbers_decode(struct slice row, struct kv_record *record,
                                      uint32_t *ret_number, size_t *ret_size)
 {
     const uint8_t *end = row.data + row.size;
     uint64_t number, value_bytes, age, version;
-    const uint8_t *at = varint_get(row.data + COMPACT_NUMBERS, end, &number);
+    const uint8_t *at = varint_get(row.data + AT_NUMBERS, end, &number);
     if (at != NULL)
         at = varint_get(at, end, &value_bytes);
     if (at != NULL)
@@ -86,32 +73,14 @@ static enum store_err compact_decode(struct slice row, struct kv_record *record,
     return STORE_OK;
 }
 
-static enum store_err fixed_decode(struct slice row, struct kv_record *record, uint32_t *ret_number,
-                                   size_t *ret_size)
-{
-    if (row.size < FIXED_BYTES)
-        return STORE_E_CORRUPT;
-    record->value_bytes = get_le32(row.data + FIXED_VALUE_BYTES);
-    record->create_revision = (int64_t)get_le64(row.data + FIXED_CREATE);
-    record->version = (int64_t)get_le64(row.data + FIXED_VERSION);
-    record->lease = (int64_t)get_le64(row.data + FIXED_LEASE);
-    record->sum = get_le64(row.data + FIXED_SUM);
-    *ret_number = get_le32(row.data + FIXED_NUMBER);
-    *ret_size = FIXED_BYTES;
-    return STORE_OK;
-}
-
 enum store_err record_row_decode(struct slice row, struct kv_record *record, uint32_t *ret_number,
                                  size_t *ret_size)
 {
-    if (row.size < FIXED_NUMBER) /* shorter than any row of either format */
+    if (row.size < ROW_BYTES_MIN)
         return STORE_E_CORRUPT;
     uint8_t flags = row.data[AT_FLAGS];
     record->tombstone = (flags & FLAG_TOMBSTONE) != 0;
-    if (row.data[AT_FORMAT] == FORMAT_COMPACT && (flags & ~(FLAG_TOMBSTONE | FLAG_LEASE)) == 0)
-        return compact_decode(row, record, ret_number, ret_size);
-    if (row.data[AT_FORMAT] == FORMAT_FIXED && (flags & ~FLAG_TOMBSTONE) == 0 &&
-        get_le16(row.data + FIXED_ZERO) == 0)
-        return fixed_decode(row, record, ret_number, ret_size);
+    if (row.data[AT_FORMAT] == FORMAT && (flags & ~(FLAG_TOMBSTONE | FLAG_LEASE)) == 0)
+        return numbers_decode(row, record, ret_number, ret_size);
     return STORE_E_VERSION;
 }

@@ -1,14 +1,10 @@
 /* record_row.h: the numbers of a record as rows of the key tree and of the rev tree begin.
  *
- *   format 2:  format (1) | flags (1: tombstone, 2: lease) | number, value bytes,
- *              mod.main - create revision (modulo 2^64), version (varints) | lease (8, if any) |
- *              sum (8)
- *   format 1:  format (1) | flags (1: tombstone) | 2 zero | number (4) | value bytes (4) |
- *              create revision (8) | version (8) | lease (8) | sum (8)
+ *   format (1: 2) | flags (1: tombstone, 2: lease) | number, value bytes,
+ *   mod.main - create revision (modulo 2^64), version (varints) | lease (8, if any) | sum (8)
  *   The number is the tree's own: sub in the key tree, the key's bytes in the rev tree.
  *
- * Format 2 is written, both are read: what was written before stays as it is until it is compacted
- * away. A record has one form in each format. Nothing here says that bytes are whole: each tree
+ * A record has exactly one encoding. Nothing here says that bytes are whole: each tree
  * has a checksum for that. Internal to storage/. Thread: any.
  */
 #ifndef STORAGE_TREE_RECORD_ROW_H

@@ -83,20 +83,6 @@ static void run_copy(const struct slice parts[3], size_t offset, uint8_t *to, si
     }
 }
 
-/* A record in the older format may have used one row more. */
-static enum store_err chunks_after_remove(MDB_txn *txn, MDB_dbi dbi, struct kv_revision mod,
-                                          uint32_t chunk)
-{
-    int rc = MDB_SUCCESS;
-    for (; rc == MDB_SUCCESS; chunk++) {
-        uint8_t key[ROW_KEY_BYTES];
-        row_key_put(key, mod, chunk);
-        MDB_val k = { .mv_size = sizeof key, .mv_data = key };
-        rc = mdb_del(txn, dbi, &k, NULL);
-    }
-    return rc == MDB_NOTFOUND ? STORE_OK : store_err_of_mdb(rc);
-}
-
 enum store_err rev_tree_put(MDB_txn *txn, MDB_dbi dbi, const struct kv_record *record)
 {
     ASSERT(record->mod.main > 0);
@@ -112,20 +98,18 @@ enum store_err rev_tree_put(MDB_txn *txn, MDB_dbi dbi, const struct kv_record *r
         return STORE_E_NOMEM;
     size_t run_bytes = parts[0].size + parts[1].size + parts[2].size;
     uint32_t chunk = 0;
-    bool is_last = true;
     for (size_t offset = 0; offset < run_bytes; offset += REV_TREE_CHUNK_BYTES) {
         size_t left = run_bytes - offset;
         size_t size = left < REV_TREE_CHUNK_BYTES ? left : REV_TREE_CHUNK_BYTES;
         uint8_t key[ROW_KEY_BYTES];
         row_key_put(key, record->mod, chunk++);
         uint8_t *room;
-        enum store_err err =
-            store_row_append(txn, dbi, slice_of(key, sizeof key), size, &room, &is_last);
+        enum store_err err = store_row_append(txn, dbi, slice_of(key, sizeof key), size, &room);
         if (err != STORE_OK)
             return err;
         run_copy(parts, offset, room, size);
     }
-    return is_last ? STORE_OK : chunks_after_remove(txn, dbi, record->mod, chunk);
+    return STORE_OK;
 }
 
 /* ---- reading ---- */

@@ -30,7 +30,7 @@ enum {
  * database. */
 enum store_err rev_tree_open(MDB_txn *txn, MDB_dbi *ret_dbi) MUST_USE;
 
-/* Revisions ascend from put to put. Putting the same record again changes nothing but its format.
+/* Revisions ascend from put to put. Putting the same record again changes nothing.
  * ASSERTs REV_TREE_RECORD_BYTES_MAX. */
 enum store_err rev_tree_put(MDB_txn *txn, MDB_dbi dbi, const struct kv_record *record) MUST_USE;
 

@@ -1,12 +1,11 @@
 #include "storage/tree/row.h"
 
 enum store_err store_row_append(MDB_txn *txn, MDB_dbi dbi, struct slice key, size_t size,
-                                uint8_t **ret_room, bool *ret_is_last)
+                                uint8_t **ret_room)
 {
     MDB_val k = { .mv_size = key.size, .mv_data = (void *)(uintptr_t)key.data };
     MDB_val v = { .mv_size = size };
     int rc = mdb_put(txn, dbi, &k, &v, MDB_RESERVE | MDB_APPEND);
-    *ret_is_last = rc != MDB_KEYEXIST; /* behind all other rows */
     if (rc == MDB_KEYEXIST) {
         v = (MDB_val){ .mv_size = size };
         rc = mdb_put(txn, dbi, &k, &v, MDB_RESERVE);

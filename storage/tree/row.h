@@ -18,8 +18,8 @@ static inline struct cipher *store_row_cipher(MDB_txn *txn)
 
 /* Makes a row of `size` bytes, normally behind all others. The caller fills *ret_room before its
  * next call on the transaction. A row that an interrupted flush left under this key is overwritten,
- * whatever its size. *ret_is_last: there was no such row and none behind it. */
+ * whatever its size. */
 enum store_err store_row_append(MDB_txn *txn, MDB_dbi dbi, struct slice key, size_t size,
-                                uint8_t **ret_room, bool *ret_is_last) MUST_USE;
+                                uint8_t **ret_room) MUST_USE;
 
 #endif

@@ -55,8 +55,6 @@ static void profile_seeds(fuzz_seed_fn *add, void *owner)
     }
     profile_end(&profile);
     add(owner, "ten", slice_of(bytes, profile_encode(&profile, bytes)));
-    static const char first[] = "\1\0\0\0\1\0\0\0zzzzzzzzkey hashval hash\100\2a/";
-    add(owner, "format-1", slice_of(first, sizeof first - 1));
 }
 
 const struct fuzz_target fuzz_s3 = { "s3", 20000, s3_run, s3_seeds, NULL };

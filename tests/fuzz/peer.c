@@ -516,9 +516,9 @@ static void seed_repair(fuzz_seed_fn *add, void *owner)
 static void seed_snapshot(fuzz_seed_fn *add, void *owner)
 {
     uint8_t bytes[SNAPSHOT_HEADER_BYTES + 2] = { 0 };
-    struct snapshot_chunk_header header = {
-        .format = SNAPSHOT_FORMAT, .id = 5, .flags = SNAPSHOT_FIRST | SNAPSHOT_LAST, .meta_bytes = 2
-    };
+    struct snapshot_chunk_header header = { .id = 5,
+                                            .flags = SNAPSHOT_FIRST | SNAPSHOT_LAST,
+                                            .meta_bytes = 2 };
     snapshot_chunk_seal(bytes, &header, snapshot_chain_start(5));
     struct peer_snapshot_chunk chunk = { .snapshot_id = 5,
                                          .term = 3,

@@ -3,9 +3,9 @@
 #include "base/bytes.h"
 #include "base/checksum.h"
 #include "base/varint.h"
+#include "proto/entry.h"
 #include "storage/journal/journal.h"
 #include "storage/snapshot/format.h"
-#include "tests/support/old_entry.h"
 
 /* Offsets from proto/entry.h and storage/journal/format.h. */
 enum {
@@ -14,8 +14,6 @@ enum {
     FRONT_BYTES = 12,
     ENTRY_AT_PAYLOAD_SUM = 12,
     ENTRY_AT_NUMBERS = 28,
-    OLD_ENTRY_AT_PAYLOAD_BYTES = 12,
-    OLD_ENTRY_AT_PAYLOAD_SUM = 32,
     PAGE_AT_MAGIC = 8,
     BATCH_AT_HEADER_SUM = 8,
     BATCH_AT_MAGIC = 16,
@@ -23,17 +21,9 @@ enum {
     BATCH_AT_PAYLOAD_BYTES = 104,
 };
 
-/* Finds the size of the payload after the header, whose own length is in the header, and the place
- * of the payload's checksum. False: the header cannot be read, but it may still be sealed. */
-static bool payload_find(const uint8_t *bytes, size_t header_bytes, uint64_t *ret_bytes,
-                         size_t *ret_sum_at)
+/* Finds the size of the payload. False: the header cannot be read, but it may still be sealed. */
+static bool payload_find(const uint8_t *bytes, size_t header_bytes, uint64_t *ret_bytes)
 {
-    if (bytes[ENTRY_AT_FORMAT] == 1 && header_bytes >= OLD_ENTRY_HEADER_BYTES) {
-        *ret_bytes = get_le32(bytes + OLD_ENTRY_AT_PAYLOAD_BYTES);
-        *ret_sum_at = OLD_ENTRY_AT_PAYLOAD_SUM;
-        return true;
-    }
-    *ret_sum_at = ENTRY_AT_PAYLOAD_SUM;
     return bytes[ENTRY_AT_FORMAT] == ENTRY_FORMAT && header_bytes >= ENTRY_HEADER_BYTES_MIN &&
            varint_get(bytes + ENTRY_AT_NUMBERS, bytes + header_bytes, ret_bytes) != NULL;
 }
@@ -43,13 +33,13 @@ void reseal_entries(uint8_t *bytes, size_t size)
     while (size >= FRONT_BYTES) {
         size_t header_bytes = get_le16(bytes + ENTRY_AT_HEADER_BYTES);
         uint64_t payload_bytes;
-        size_t sum_at;
         if (header_bytes < FRONT_BYTES || header_bytes > size)
             return;
-        bool is_whole = payload_find(bytes, header_bytes, &payload_bytes, &sum_at) &&
+        bool is_whole = payload_find(bytes, header_bytes, &payload_bytes) &&
                         payload_bytes <= size - header_bytes;
         if (is_whole)
-            put_le64(bytes + sum_at, checksum(slice_of(bytes + header_bytes, payload_bytes), 0));
+            put_le64(bytes + ENTRY_AT_PAYLOAD_SUM,
+                     checksum(slice_of(bytes + header_bytes, payload_bytes), 0));
         put_le64(bytes, checksum(slice_of(bytes + 8, header_bytes - 8), 0));
         if (!is_whole)
             return;

@@ -141,8 +141,6 @@ static void seed_add(fuzz_seed_fn *add, void *owner, const char *name, struct sl
 
 static void row_seeds(fuzz_seed_fn *add, void *owner)
 {
-    static const uint8_t old[44] = { 1, 0, 0, 0, 3, 0, 0, 0, 5, 0, 0, 0, 9, 0, 0, 0, 0, 0,
-                                     0, 0, 2, 0, 0, 0, 0, 0, 0, 0, 7, 0, 0, 0, 0, 0, 0, 0 };
     static const uint8_t filler[REV_TREE_CHUNK_BYTES];
     struct slice check = slice_of(filler, CHECK_BYTES);
     struct slice key_and_value = slice_of_text("keyvalue");
@@ -161,8 +159,6 @@ static void row_seeds(fuzz_seed_fn *add, void *owner)
     numbers.size = record_row_encode(&record, 3, bytes);
     seed_add(add, owner, "tombstone-key", numbers, check);
     seed_add(add, owner, "tombstone-rev", numbers, slice_of_text("key"));
-    seed_add(add, owner, "old-key", slice_of(old, sizeof old), check);
-    seed_add(add, owner, "old-rev", slice_of(old, sizeof old), key_and_value);
     const struct kv_record run[] = {
         { .mod = { .main = 310 }, .create_revision = 9, .version = 3, .value_bytes = 5 },
         { .mod = { .main = 305 }, .create_revision = 9, .version = 2, .value_bytes = 5 },

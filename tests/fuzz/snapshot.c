@@ -83,7 +83,6 @@ static void stream_make(struct chunk chunks[CHUNKS])
     uint64_t chain = snapshot_chain_start(SNAPSHOT_RIG_ID);
     for (uint32_t i = 0; i < CHUNKS; i++) {
         struct snapshot_chunk_header header = {
-            .format = SNAPSHOT_FORMAT,
             .id = SNAPSHOT_RIG_ID,
             .seq = i,
             .flags = (i == 0 ? SNAPSHOT_FIRST : 0u) | (i == CHUNKS - 1 ? SNAPSHOT_LAST : 0u),

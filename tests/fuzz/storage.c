@@ -5,6 +5,7 @@
 
 #include "base/assert.h"
 #include "base/bytes.h"
+#include "proto/entry.h"
 #include "storage/disk/identity.h"
 #include "storage/disk/repair_mark.h"
 #include "storage/journal/journal.h"
@@ -12,7 +13,6 @@
 #include "tests/fuzz/fuzz.h"
 #include "tests/fuzz/reseal.h"
 #include "tests/support/fake_io.h"
-#include "tests/support/old_entry.h"
 #include "tests/support/store_rig.h"
 #include "tests/support/tree_env.h"
 
@@ -44,18 +44,13 @@ static void add_sealed(fuzz_seed_fn *add, void *owner, const char *name, struct 
 /* ---- entries ---- */
 
 /* There is only one encoding: an entry that is accepted gives the same bytes when it is sealed
- * again in its format. */
+ * again. */
 static void entry_check(struct slice bytes, struct entry_header header)
 {
     uint8_t *again = copy_of(bytes);
     header.user.data = again + (header.user.data - bytes.data);
-    if (bytes.data[8] == ENTRY_FORMAT) {
-        ASSERT(bytes.size == entry_size_bytes(&header));
-        entry_seal(again, &header);
-    } else {
-        ASSERT(bytes.size == old_entry_size_bytes(&header));
-        old_entry_seal(again, &header);
-    }
+    ASSERT(bytes.size == entry_size_bytes(&header));
+    entry_seal(again, &header);
     ASSERT(memcmp(again, bytes.data, bytes.size) == 0);
     free(again);
 }
@@ -83,19 +78,13 @@ static void entry_run(struct slice input)
 static void entry_seeds(fuzz_seed_fn *add, void *owner)
 {
     static struct fuzz_writer w;
-    static struct fuzz_writer old;
     w.size = 0;
-    old.size = 0;
     for (uint64_t i = 1; i <= 3; i++) {
         struct raft_entry entry = store_rig_entry((struct raft_pos){ 1 + i / 3, i }, 9);
-        struct raft_entry old_entry = old_entry_of(&entry);
         fuzz_put(&w, entry.bytes);
-        fuzz_put(&old, i == 2 ? entry.bytes : old_entry.bytes);
         block_unref(entry.block);
-        block_unref(old_entry.block);
     }
     add_sealed(add, owner, "three", slice_of(w.bytes, w.size));
-    add_sealed(add, owner, "both-formats", slice_of(old.bytes, old.size));
     struct entry_header header = { .type = RAFT_ENTRY_CONFIG,
                                    .pos = { 2, 900 },
                                    .wall_ms = 1780000000000,
@@ -538,6 +527,7 @@ static void meta_seeds(fuzz_seed_fn *add, void *owner)
     MDB_val row;
     struct store_meta meta = { .cluster_id = 7,
                                .next_layer_id = 2,
+                               .count_seed = { 10, 11 },
                                .state = { .applied = { 3, 9 },
                                           .revision = 5,
                                           .compact_revision = 3,

@@ -106,8 +106,7 @@ struct base archive_rig_base(struct archive_rig *rig, uint64_t wall_ms)
                                   .index = rig->index },
                          .revision = (int64_t)rig->index,
                          .wall_ms = wall_ms };
-    struct snapshot_chunk_header header = { .format = SNAPSHOT_FORMAT,
-                                            .id = base.snapshot_id,
+    struct snapshot_chunk_header header = { .id = base.snapshot_id,
                                             .flags = SNAPSHOT_FIRST | SNAPSHOT_LAST,
                                             .meta_bytes = 1 };
     snapshot_chunk_seal(chunk, &header, snapshot_chain_start(base.snapshot_id));

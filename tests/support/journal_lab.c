@@ -6,8 +6,8 @@
 
 #include "base/assert.h"
 #include "base/checksum.h"
+#include "proto/entry.h"
 #include "storage/disk/cipher.h"
-#include "tests/support/old_entry.h"
 
 enum { LAB_BYTES = LAB_SEGMENT_BYTES * 2 };
 
@@ -163,11 +163,6 @@ static size_t entry_make(struct lab *lab, uint8_t *to, struct raft_pos pos, uint
                                    .pos = pos,
                                    .request_id = ++lab->request_id,
                                    .payload_bytes = payload_bytes };
-    if (lab->makes_old_entries) {
-        memset(to + old_entry_payload_offset(&header), (int)lab->request_id & 0xff, payload_bytes);
-        old_entry_seal(to, &header);
-        return old_entry_size_bytes(&header);
-    }
     memset(to + entry_payload_offset(&header), (int)lab->request_id & 0xff, payload_bytes);
     entry_seal(to, &header);
     return entry_size_bytes(&header);

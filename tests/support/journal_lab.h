@@ -34,8 +34,7 @@ struct lab {
     enum journal_err completed;       /* result of the last write that completed */
     uint64_t completed_count;
     uint64_t request_id;
-    bool makes_old_entries; /* writes entries in format 1 */
-    uint8_t *bytes;         /* of the entries in flight */
+    uint8_t *bytes; /* of the entries in flight */
 };
 
 /* With every second seed the journal bypasses the page cache; with every third it is encrypted. */

@@ -71,7 +71,7 @@ $(B)/tests/crash/crash_images: $(call objects,tests/crash) \
 	$(LINK)
 
 FUZZ_O := $(filter-out %/libfuzzer.o,$(call objects,tests/fuzz)) \
-	$(call support,fake_disk fake_io fake_net old_entry peer_entries raft_rig request_maker store_rig \
+	$(call support,fake_disk fake_io fake_net peer_entries raft_rig request_maker store_rig \
 	snapshot_rig machine_rig inline_io tree_env)
 ifdef LIBFUZZER
 # Branches in the harness would only slow libFuzzer down and distract it.

@@ -326,7 +326,6 @@ size_t profile_encode(const struct profile *p, uint8_t *to)
 /* After the first error it reads zeros. */
 struct reader {
     struct slice left;
-    uint64_t format;
     bool is_bad;
 };
 
@@ -362,10 +361,8 @@ static struct profile_record record_read(struct reader *r, const struct profile_
     struct profile_record record = { .key_hash = number_read(r, 8) };
     record.value_hash = number_read(r, 8);
     record.noise = (uint8_t)number_read(r, 1);
-    if (r->format > 1) {
-        record.is_leased = count_read(r, 1, 1) == 1;
-        record.bytes = (uint32_t)number_read(r, 4);
-    }
+    record.is_leased = count_read(r, 1, 1) == 1;
+    record.bytes = (uint32_t)number_read(r, 4);
     r->is_bad |= before != NULL && record.key_hash <= before->key_hash;
     return record;
 }
@@ -387,7 +384,8 @@ bool profile_decode(struct slice bytes, struct profile *ret_profile)
 {
     struct profile *p = ret_profile;
     struct reader r = { .left = bytes };
-    r.format = count_read(&r, 4, FORMAT);
+    if (number_read(&r, 4) != FORMAT)
+        return false;
     p->count = count_read(&r, 4, PROFILE_SAMPLES);
     p->hash_end = number_read(&r, 8);
     for (size_t i = 0; i < p->count && !r.is_bad; i++) {
@@ -395,10 +393,10 @@ bool profile_decode(struct slice bytes, struct profile *ret_profile)
         p->samples[i].is_deleted = false;
         name_read(&r, p->samples[i].prefix);
     }
-    p->prefix_count = r.format > 1 ? count_read(&r, 2, PROFILE_PREFIXES) : 0;
+    p->prefix_count = count_read(&r, 2, PROFILE_PREFIXES);
     for (size_t i = 0; i < p->prefix_count && !r.is_bad; i++) {
         row_read(&r, &p->prefixes[i]);
         r.is_bad |= i > 0 && strcmp(p->prefixes[i].name, p->prefixes[i - 1].name) <= 0;
     }
-    return r.format > 0 && !r.is_bad && r.left.size == 0;
+    return !r.is_bad && r.left.size == 0;
 }

@@ -63,7 +63,7 @@ struct profile {
     size_t count;
     uint64_t hash_end; /* of all keys with a smaller hash, those that exist are in the sample */
     struct profile_prefix prefixes[PROFILE_PREFIXES]; /* ascending by name, from "" on */
-    size_t prefix_count;                              /* 0: it was read from format 1 */
+    size_t prefix_count;
 };
 
 struct profile_change {
@@ -104,7 +104,6 @@ double profile_prefix_bytes(const struct profile_prefix *prefix);
  *     a name | is_crowded (1) | habits (3 times 2) | hash_end (8) | records (1) | the records
  *   a record: key_hash (8) | value_hash (8) | noise (1) | is_leased (1) | bytes (4)
  *   a name:   its bytes (1) | the prefix
- * Format 1 has no prefixes, and its records end behind the noise.
  * Returns how many bytes there are; `to` has PROFILE_BYTES_MAX. */
 enum {
     PROFILE_BYTES_MAX = 18 + PROFILE_SAMPLES * (22 + PROFILE_PREFIX_BYTES) +

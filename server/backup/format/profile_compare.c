@@ -63,15 +63,14 @@ struct group {
     double scale;   /* keys for which each one stands */
 };
 
-/* `knows_leases`: format 1 does not say which keys had one. */
 static struct group group_count(const struct profile_prefix *before,
-                                const struct profile_prefix *after, bool knows_leases)
+                                const struct profile_prefix *after)
 {
     uint64_t end = before->hash_end < after->hash_end ? before->hash_end : after->hash_end;
     struct group group = { .scale = 0x1p64 / ((double)end + 1) };
     size_t i = 0;
     for (size_t k = 0; k < after->count && after->records[k].key_hash < end; k++)
-        group.after += !knows_leases || !after->records[k].is_leased;
+        group.after += !after->records[k].is_leased;
     for (size_t k = 0; k < before->count && before->records[k].key_hash < end; k++) {
         const struct profile_record *old = &before->records[k];
         if (old->is_leased)
@@ -82,7 +81,7 @@ static struct group group_count(const struct profile_prefix *before,
         if (i == after->count || after->records[i].key_hash != old->key_hash)
             continue;
         group.kept++;
-        group.after += knows_leases && after->records[i].is_leased; /* it had none before */
+        group.after += after->records[i].is_leased; /* it had none before */
         group.same += after->records[i].value_hash == old->value_hash;
         group.noisier += after->records[i].noise >= old->noise + NOISE_STEP;
     }
@@ -161,7 +160,7 @@ static void prefix_judge(struct comparison *c, const char *name)
     if (before.count < GROUP_SAMPLES_MIN)
         return;
     const struct profile_prefix after = sketch_of(c->after, name);
-    const struct group g = group_count(&before, &after, c->before->prefix_count > 0);
+    const struct group g = group_count(&before, &after);
     bool is_queue = before.habits.replaced != 0 && name[0] != '\0';
     bool was_steady = before.habits.compared != 0 && before.habits.rewritten == 0;
     enum profile_verdict verdict;
@@ -186,7 +185,7 @@ void profile_learn(const struct profile *before, struct profile *after)
     for (size_t i = 0; i < after->prefix_count; i++) {
         struct profile_prefix *row = &after->prefixes[i];
         const struct profile_prefix old = sketch_of(before, row->name);
-        const struct group g = group_count(&old, row, before->prefix_count > 0);
+        const struct group g = group_count(&old, row);
         bool is_replaced =
             g.before >= GROUP_SAMPLES_MIN && g.kept * 10 <= g.before && !is_emptied(&g);
         row->habits = (struct profile_habits){

@@ -61,7 +61,7 @@ function checkMember(m) {
     found.push(bad("HoldfastStateDiffers", `${m.name} holds other data than the majority, and refuses its clients.`));
   if (quota > 0 && used / quota > 0.8)
     found.push(warn("HoldfastStoreFillsUp", `The store of ${m.name} uses ${bytes(used)} of ${bytes(quota)}.`));
-  const free = m.now.values.get("holdfast_disk_free_bytes"); // older members do not tell it
+  const free = m.now.values.get("holdfast_disk_free_bytes");
   if (free < DISK_BYTES) found.push(warn("HoldfastDiskLow", `The disk of ${m.name} has ${bytes(free)} left.`));
   if (usual(m, "sync") > SYNC_US)
     found.push(warn("HoldfastDiskSlow", `One of 100 journal writes of ${m.name} takes ${duration(usual(m, "sync"))} or longer.`));

@@ -5,12 +5,11 @@
 #include "base/checksum.h"
 #include "base/varint.h"
 #include "proto/entry.h"
-#include "tests/support/old_entry.h"
 
-enum { NEW_BYTES = 28 + 37 + 4 + 7, OLD_BYTES = 64 + 4 + 7, BYTES_MAX = 4096 };
+enum { GOLDEN_BYTES = 28 + 37 + 4 + 7, BYTES_MAX = 4096 };
 
 /* Format 2. A change here is a new format: nodes of two versions share these bytes. */
-static const uint8_t golden[NEW_BYTES] = {
+static const uint8_t golden[GOLDEN_BYTES] = {
     0xef, 0x0a, 0xc6, 0x42, 0x77, 0xb6, 0xab, 0x13, 0x02, 0x02, 0x45, 0x00, 0x7b, 0x8d, 0x2d, 0x5b,
     0xf0, 0x61, 0xfe, 0x32, 0x28, 0x27, 0x26, 0x25, 0x24, 0x23, 0x22, 0x21, 0x07, 0x88, 0x8e, 0x98,
     0xa8, 0xc0, 0xe0, 0x80, 0x81, 0x01, 0x98, 0xae, 0xd8, 0xa8, 0xc1, 0xe2, 0x84, 0x89, 0x11, 0xb8,
@@ -18,25 +17,8 @@ static const uint8_t golden[NEW_BYTES] = {
     0x41, 0x72, 0x6f, 0x6f, 0x74, 0x70, 0x61, 0x79, 0x6c, 0x6f, 0x61, 0x64,
 };
 
-/* Format 1, as logs of the first versions have it. */
-static const uint8_t golden_old[OLD_BYTES] = {
-    0x1e, 0x62, 0x69, 0x58, 0xde, 0x37, 0x5c, 0x63, 0x01, 0x02, 0x44, 0x00, 0x07, 0x00, 0x00,
-    0x00, 0x08, 0x07, 0x06, 0x05, 0x04, 0x03, 0x02, 0x01, 0x18, 0x17, 0x16, 0x15, 0x14, 0x13,
-    0x12, 0x11, 0x7b, 0x8d, 0x2d, 0x5b, 0xf0, 0x61, 0xfe, 0x32, 0x28, 0x27, 0x26, 0x25, 0x24,
-    0x23, 0x22, 0x21, 0x38, 0x37, 0x36, 0x35, 0x34, 0x33, 0x32, 0x31, 0x48, 0x47, 0x46, 0x45,
-    0x44, 0x43, 0x42, 0x41, 0x72, 0x6f, 0x6f, 0x74, 0x70, 0x61, 0x79, 0x6c, 0x6f, 0x61, 0x64,
-};
+static const struct slice whole = { golden, sizeof golden };
 
-static const struct golden {
-    const char *format;
-    struct slice bytes;
-} goldens[] = {
-    { "format 2", { golden, sizeof golden } },
-    { "format 1", { golden_old, sizeof golden_old } },
-};
-enum { GOLDENS = sizeof goldens / sizeof goldens[0] };
-
-/* What both hold. */
 static struct entry_header header_make(void)
 {
     return (struct entry_header){
@@ -84,44 +66,29 @@ static enum entry_err decode(const uint8_t *bytes, size_t size)
 
 Test(entry, golden_bytes)
 {
-    uint8_t bytes[NEW_BYTES];
+    uint8_t bytes[GOLDEN_BYTES];
     struct entry_header header = header_make();
-    cr_assert_eq(entry_size_bytes(&header), NEW_BYTES);
+    cr_assert_eq(entry_size_bytes(&header), GOLDEN_BYTES);
     memcpy(bytes + entry_payload_offset(&header), "payload", 7);
     entry_seal(bytes, &header);
-    bytes_expect(bytes, goldens[0].bytes);
+    bytes_expect(bytes, whole);
 }
 
-/* What other tests take for old entries are old entries. */
-Test(entry, golden_bytes_of_format_1)
+Test(entry, decodes_and_leaves_the_rest)
 {
-    uint8_t bytes[OLD_BYTES];
-    struct entry_header header = header_make();
-    cr_assert_eq(old_entry_size_bytes(&header), OLD_BYTES);
-    memcpy(bytes + old_entry_payload_offset(&header), "payload", 7);
-    old_entry_seal(bytes, &header);
-    bytes_expect(bytes, goldens[1].bytes);
-}
-
-Test(entry, decodes_both_formats_and_leaves_the_rest)
-{
-    for (size_t i = 0; i < GOLDENS; i++) {
-        uint8_t bytes[NEW_BYTES + 9];
-        struct slice whole = goldens[i].bytes;
-        memset(bytes, 0xff, sizeof bytes);
-        memcpy(bytes, whole.data, whole.size);
-        struct entry_header want = header_make();
-        struct entry_header header;
-        struct slice payload;
-        size_t size = 0;
-        cr_assert_eq(entry_decode(slice_of(bytes, sizeof bytes), &header, &payload, &size),
-                     ENTRY_OK, "%s", goldens[i].format);
-        cr_assert_eq(size, whole.size);
-        header_expect(&header, &want);
-        cr_assert(slice_equal(payload, slice_of("payload", 7)));
-        struct slice alone = entry_payload(slice_of(bytes, size));
-        cr_assert(alone.data == payload.data && alone.size == payload.size);
-    }
+    uint8_t bytes[GOLDEN_BYTES + 9];
+    memset(bytes, 0xff, sizeof bytes);
+    memcpy(bytes, whole.data, whole.size);
+    struct entry_header want = header_make();
+    struct entry_header header;
+    struct slice payload;
+    size_t size = 0;
+    cr_assert_eq(entry_decode(slice_of(bytes, sizeof bytes), &header, &payload, &size), ENTRY_OK);
+    cr_assert_eq(size, whole.size);
+    header_expect(&header, &want);
+    cr_assert(slice_equal(payload, slice_of("payload", 7)));
+    struct slice alone = entry_payload(slice_of(bytes, size));
+    cr_assert(alone.data == payload.data && alone.size == payload.size);
 }
 
 static size_t round_trip(const struct entry_header *want)
@@ -172,29 +139,22 @@ Test(entry, what_a_put_takes)
 
 Test(entry, every_prefix_is_refused)
 {
-    for (size_t i = 0; i < GOLDENS; i++) {
-        struct slice whole = goldens[i].bytes;
-        for (size_t size = 0; size < whole.size; size++)
-            cr_assert_eq(decode(whole.data, size), ENTRY_E_TRUNCATED, "%s, %zu bytes",
-                         goldens[i].format, size);
-        cr_assert_eq(decode(whole.data, whole.size), ENTRY_OK);
-    }
+    for (size_t size = 0; size < whole.size; size++)
+        cr_assert_eq(decode(whole.data, size), ENTRY_E_TRUNCATED, "%zu bytes", size);
+    cr_assert_eq(decode(whole.data, whole.size), ENTRY_OK);
 }
 
 /* Nor is a flip taken for a newer version. */
 Test(entry, every_flip_is_refused)
 {
-    for (size_t i = 0; i < GOLDENS; i++) {
-        uint8_t bytes[NEW_BYTES];
-        struct slice whole = goldens[i].bytes;
-        memcpy(bytes, whole.data, whole.size);
-        for (size_t bit = 0; bit < whole.size * 8; bit++) {
-            bytes[bit / 8] ^= (uint8_t)(1u << bit % 8);
-            enum entry_err err = decode(bytes, whole.size);
-            cr_assert(err == ENTRY_E_CHECKSUM || err == ENTRY_E_BOUNDS || err == ENTRY_E_TRUNCATED,
-                      "%s, bit %zu: %s", goldens[i].format, bit, entry_strerror(err));
-            bytes[bit / 8] ^= (uint8_t)(1u << bit % 8);
-        }
+    uint8_t bytes[GOLDEN_BYTES];
+    memcpy(bytes, whole.data, whole.size);
+    for (size_t bit = 0; bit < whole.size * 8; bit++) {
+        bytes[bit / 8] ^= (uint8_t)(1u << bit % 8);
+        enum entry_err err = decode(bytes, whole.size);
+        cr_assert(err == ENTRY_E_CHECKSUM || err == ENTRY_E_BOUNDS || err == ENTRY_E_TRUNCATED,
+                  "bit %zu: %s", bit, entry_strerror(err));
+        bytes[bit / 8] ^= (uint8_t)(1u << bit % 8);
     }
 }
 
@@ -209,25 +169,19 @@ Test(entry, names_what_it_does_not_know)
 {
     static const struct {
         const char *what;
-        size_t golden;
         size_t at;
         uint8_t value;
         enum entry_err err;
     } rows[] = {
-        { "format 3", 0, 8, 3, ENTRY_E_VERSION },
-        { "format 0", 0, 8, 0, ENTRY_E_VERSION },
-        { "format 3 as long as 1", 1, 8, 3, ENTRY_E_VERSION },
-        { "type 0", 0, 9, 0, ENTRY_E_TYPE },
-        { "type 4", 0, 9, 4, ENTRY_E_TYPE },
-        { "format 1 has no password epoch", 1, 9, 0x80 | RAFT_ENTRY_COMMAND, ENTRY_E_TYPE },
-        { "a payload beyond the bytes", 0, 28, 8, ENTRY_E_TRUNCATED },
-        { "format 1, type 4", 1, 9, 4, ENTRY_E_TYPE },
-        { "format 1, a payload beyond the cap", 1, 15, 0x80, ENTRY_E_BOUNDS },
-        { "format 1, a payload beyond the bytes", 1, 13, 1, ENTRY_E_TRUNCATED },
+        { "format 3", 8, 3, ENTRY_E_VERSION },
+        { "format 1", 8, 1, ENTRY_E_VERSION },
+        { "format 0", 8, 0, ENTRY_E_VERSION },
+        { "type 0", 9, 0, ENTRY_E_TYPE },
+        { "type 4", 9, 4, ENTRY_E_TYPE },
+        { "a payload beyond the bytes", 28, 8, ENTRY_E_TRUNCATED },
     };
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
-        uint8_t bytes[NEW_BYTES];
-        struct slice whole = goldens[rows[i].golden].bytes;
+        uint8_t bytes[GOLDEN_BYTES];
         memcpy(bytes, whole.data, whole.size);
         bytes[rows[i].at] = rows[i].value;
         header_reseal(bytes);
@@ -252,24 +206,12 @@ Test(entry, a_newer_format_has_a_front_at_least)
 
 Test(entry, header_lengths_out_of_bounds_are_refused)
 {
-    static const struct {
-        size_t golden;
-        uint16_t length;
-    } rows[] = {
-        { 0, 0 },
-        { 0, ENTRY_HEADER_BYTES_MIN - 1 },
-        { 0, ENTRY_HEADER_BYTES_MAX + 1 },
-        { 0, 0xffff },
-        { 1, 0 },
-        { 1, 63 },
-        { 1, 64 + ENTRY_USER_BYTES_MAX + 1 },
-        { 1, 0xffff },
-    };
+    static const uint16_t rows[] = { 0, ENTRY_HEADER_BYTES_MIN - 1, ENTRY_HEADER_BYTES_MAX + 1,
+                                     0xffff };
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
-        uint8_t bytes[NEW_BYTES];
-        struct slice whole = goldens[rows[i].golden].bytes;
+        uint8_t bytes[GOLDEN_BYTES];
         memcpy(bytes, whole.data, whole.size);
-        put_le16(bytes + 10, rows[i].length);
+        put_le16(bytes + 10, rows[i]);
         cr_assert_eq(decode(bytes, whole.size), ENTRY_E_BOUNDS, "row %zu", i);
     }
 }
@@ -338,13 +280,10 @@ Test(entry, payload_sizes_out_of_bounds_are_refused)
 
 Test(entry, the_header_verifies_without_its_payload)
 {
-    for (size_t i = 0; i < GOLDENS; i++) {
-        uint8_t bytes[NEW_BYTES];
-        struct slice whole = goldens[i].bytes;
-        memcpy(bytes, whole.data, whole.size);
-        bytes[whole.size - 1] ^= 1;
-        size_t header_bytes = get_le16(bytes + 10);
-        cr_assert_eq(get_le64(bytes), checksum(slice_of(bytes + 8, header_bytes - 8), 0));
-        cr_assert_eq(decode(bytes, whole.size), ENTRY_E_CHECKSUM);
-    }
+    uint8_t bytes[GOLDEN_BYTES];
+    memcpy(bytes, whole.data, whole.size);
+    bytes[whole.size - 1] ^= 1;
+    size_t header_bytes = get_le16(bytes + 10);
+    cr_assert_eq(get_le64(bytes), checksum(slice_of(bytes + 8, header_bytes - 8), 0));
+    cr_assert_eq(decode(bytes, whole.size), ENTRY_E_CHECKSUM);
 }

@@ -86,10 +86,10 @@ bool ctl_writes_stop(struct client *client, Etcdserverpb__AlarmType type, int64_
     bool is_on = ((const Etcdserverpb__AlarmResponse *)response)->n_alarms > 0;
     protobuf_c_message_free_unpacked(response, NULL);
     if (!is_on) {
-        *ret_error = (struct client_error){
-            .code = GRPC_FAILED_PRECONDITION,
-            .message = "the cluster is of an older version: finish its upgrade first"
-        };
+        *ret_error =
+            (struct client_error){ .code = GRPC_FAILED_PRECONDITION,
+                                   .message =
+                                       "the cluster did not raise the alarm that stops writes" };
         return false;
     }
     return ctl_revision_get(client, ret_revision, ret_error);

@@ -26,10 +26,10 @@ static struct identity identity_make(uint64_t member_id)
     return identity;
 }
 
-/* Format 1. A change here is a new format. */
+/* Format 2. A change here is a new format. */
 static const uint8_t golden[] = {
-    0x83, 0x17, 0xf0, 0x86, 0x17, 0xbf, 0xff, 0xe3, 0x48, 0x46, 0x49, 0x44, 0x45, 0x4e,
-    0x54, 0x00, 0x01, 0x00, 0x00, 0x00, 0x04, 0x00, 0x00, 0x00, 0x08, 0x07, 0x06, 0x05,
+    0xf0, 0xc8, 0x9b, 0x06, 0x6b, 0x7e, 0xf6, 0x30, 0x48, 0x46, 0x49, 0x44, 0x45, 0x4e,
+    0x54, 0x00, 0x02, 0x00, 0x00, 0x00, 0x04, 0x00, 0x00, 0x00, 0x08, 0x07, 0x06, 0x05,
     0x04, 0x03, 0x02, 0x01, 0x28, 0x27, 0x26, 0x25, 0x24, 0x23, 0x22, 0x21, 0x10, 0x11,
     0x12, 0x13, 0x14, 0x15, 0x16, 0x17, 0x18, 0x19, 0x1a, 0x1b, 0x1c, 0x1d, 0x1e, 0x1f,
     0x01, 0x00, 0x00, 0x00, 0x00, 0x00, 0x00, 0x00, 0x66, 0x6f, 0x72, 0x6d,
@@ -91,7 +91,7 @@ Test(identity, every_flip_and_every_cut_shows)
     fake_io_free(fake);
 }
 
-Test(identity, tells_a_newer_version_from_damage)
+Test(identity, tells_another_version_from_damage)
 {
     struct fake_io *fake = fake_io_new(1);
     int dir_fd = fake_io_root(fake);
@@ -99,10 +99,12 @@ Test(identity, tells_a_newer_version_from_damage)
     cr_assert_eq(save(fake, dir_fd, 5), IDENTITY_OK);
     uint8_t bytes[sizeof golden];
     fake_disk_peek(fake_io_disk(fake), "identity", 0, bytes, sizeof bytes);
-    put_le32(bytes + 16, 2);
-    put_le64(bytes, checksum(slice_of(bytes + 8, sizeof bytes - 8), 0));
-    fake_disk_poke(fake_io_disk(fake), "identity", 0, slice_of(bytes, sizeof bytes));
-    cr_assert_eq(identity_load(fake_io_io(fake), dir_fd, &read), IDENTITY_E_VERSION);
+    for (uint32_t format = 1; format <= 3; format += 2) {
+        put_le32(bytes + 16, format);
+        put_le64(bytes, checksum(slice_of(bytes + 8, sizeof bytes - 8), 0));
+        fake_disk_poke(fake_io_disk(fake), "identity", 0, slice_of(bytes, sizeof bytes));
+        cr_assert_eq(identity_load(fake_io_io(fake), dir_fd, &read), IDENTITY_E_VERSION);
+    }
     fake_io_free(fake);
 }
 

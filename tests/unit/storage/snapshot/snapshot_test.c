@@ -609,7 +609,6 @@ static enum snapshot_err forged_add(const struct kv_record *records, size_t coun
         at += records[i].value.size;
     }
     struct snapshot_chunk_header header = {
-        .format = SNAPSHOT_FORMAT,
         .id = SNAPSHOT_RIG_ID,
         .flags = SNAPSHOT_FIRST | SNAPSHOT_LAST,
         .meta_bytes = (uint32_t)meta.size,

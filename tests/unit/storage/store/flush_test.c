@@ -3,7 +3,6 @@
 
 #include "base/assert.h"
 #include "storage/store/access.h"
-#include "tests/support/old_rows.h"
 #include "tests/support/store_model.h"
 
 static struct store_rig rig;
@@ -175,64 +174,6 @@ Test(store_flush, written_twice_changes_nothing)
         store_model_expect(&model, &rig);
     }
     memtable_unref(memtable);
-}
-
-static size_t rev_rows(void)
-{
-    struct store_handles handles = store_handles(rig.store);
-    MDB_txn *txn;
-    MDB_stat stat;
-    cr_assert_eq(mdb_txn_begin(handles.env, NULL, MDB_RDONLY, &txn), 0);
-    cr_assert_eq(mdb_stat(txn, handles.rev, &stat), 0);
-    mdb_txn_abort(txn);
-    return stat.ms_entries;
-}
-
-/* Likewise, after a crash and an update: all that is there, and what is written over, is of the
- * rows' format before. */
-Test(store_flush, written_over_the_format_before_is_written_anew)
-{
-    dirty_bytes_max_set(64 << 10);
-    model.value_bytes_max = 4100; /* often near the end of a row */
-    struct store_state state = *store_published(rig.store);
-    struct memtable *memtable = memtable_new(hash_seed_fixed(1));
-    for (int i = 0; i < 2000; i++)
-        store_model_change(&model, memtable);
-    size_t rows = 0;
-    for (int again = 0; again < 2; again++) {
-        struct store_flush flush = store_rig_flush_of(&rig, memtable, NULL, 0);
-        flush.state = state;
-        flush.state.revision = model.revision;
-        cr_assert_eq(store_rig_flush(&rig, &flush), STORE_OK);
-        store_model_expect(&model, &rig);
-        if (again == 0) {
-            rows = rev_rows();
-            old_rows_make(rig.store);
-            cr_assert_gt(rev_rows(), rows, "some records had a row more");
-            store_rig_reopen(&rig);
-            store_model_expect(&model, &rig);
-        }
-    }
-    cr_assert_eq(rev_rows(), rows);
-    memtable_unref(memtable);
-}
-
-/* An update: rows of both formats side by side, and compaction takes either. */
-Test(store_flush, goes_on_with_rows_of_the_format_before)
-{
-    model.value_bytes_max = 9000;
-    for (int round = 0; round < 6; round++) {
-        cr_assert_eq(changes_flush(100), STORE_OK);
-        if (round == 1 || round == 2)
-            old_rows_make(rig.store);
-        store_rig_reopen(&rig);
-        store_model_expect(&model, &rig);
-        struct store_flush flush = store_rig_flush_of(&rig, NULL, NULL, 0);
-        flush.state.compact_revision = model.revision - 70;
-        cr_assert_eq(store_rig_flush(&rig, &flush), STORE_OK);
-        store_model_compact(&model, flush.state.compact_revision);
-        store_model_expect(&model, &rig);
-    }
 }
 
 Test(store_flush, ends_for_good_when_the_map_is_full)

@@ -3,7 +3,6 @@
 
 #include "base/bytes.h"
 #include "storage/store/access.h"
-#include "tests/support/old_entry.h"
 #include "tests/support/store_rig.h"
 
 enum { ENTRIES_MAX = 700, READ_MAX = 64 };
@@ -34,14 +33,6 @@ static void make(uint64_t term, uint32_t payload_bytes)
     last_index++;
     entries[last_index] =
         store_rig_entry((struct raft_pos){ .term = term, .index = last_index }, payload_bytes);
-}
-
-/* The last one in format 1. */
-static void make_old(void)
-{
-    struct raft_entry old = old_entry_of(&entries[last_index]);
-    block_unref(entries[last_index].block);
-    entries[last_index] = old;
 }
 
 /* Flushes what was made since the last flush, but of the log only what comes after `after`, and
@@ -123,19 +114,6 @@ Test(store_log, gives_back_what_was_appended)
         for (uint64_t first = 1; first <= last_index; first++)
             cr_assert_eq(read_expect(first, UINT32_MAX, READ_MAX), last_index - first + 1);
     }
-}
-
-/* Of whatever format they are: a store may have been written by two versions. */
-Test(store_log, gives_back_entries_of_an_older_format)
-{
-    for (int i = 0; i < 6; i++) {
-        make(1, i % 2 ? 20 : 5000);
-        if (i < 4)
-            make_old();
-    }
-    flush(0);
-    store_rig_reopen(&rig);
-    cr_assert_eq(read_expect(1, UINT32_MAX, READ_MAX), 6);
 }
 
 Test(store_log, reads_within_bounds_but_one_entry_at_least)

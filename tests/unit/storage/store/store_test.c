@@ -154,9 +154,9 @@ Test(store, writes_this_meta_row)
     cr_assert_eq(store_meta_put(raw_txn, raw_tree("meta"), &meta), STORE_OK);
     raw_commit();
     static const uint8_t golden[] = {
-        0x6f, 0x29, 0x7d, 0x41, 0xba, 0xb7, 0xb6, 0xc7, /* sum */
+        0x98, 0x5d, 0x31, 0xb8, 0xb9, 0x9c, 0xec, 0x95, /* sum */
         9,    0,    0,    0,    0,    0,    0,    0,    /* revision */
-        0x08, 4,    0x10, 0xc1, 1,    0x18, 5,    0x20, 2, 0x28, 9, 0x30, 4, 0x38, 3, 0x40, 7, 0x48,
+        0x08, 5,    0x10, 0xc1, 1,    0x18, 5,    0x20, 2, 0x28, 9, 0x30, 4, 0x38, 3, 0x40, 7, 0x48,
         1,    0x52, 2,    'm',  'm',  0x60, 1,    0x68, 1, 0x72, 4, 0x08, 1, 0x10, 2, 0x72, 4, 0x08,
         2,    0x10, 4,    0x78, 6,    0x81, 1,    8,    0, 0,    0, 0,    0, 0,    0, 0x89, 1, 10,
         0,    0,    0,    0,    0,    0,    0,    0x91, 1, 11,   0, 0,    0, 0,    0, 0,    0,
@@ -166,62 +166,6 @@ Test(store, writes_this_meta_row)
     cr_assert(slice_equal(slice_of(row, size), slice_of(golden, sizeof golden)));
     golden_state_expect();
     cr_assert_eq(rig.state.cluster_hash, 8);
-}
-
-/* As it was written before the count tree had a seed. */
-Test(store, reads_the_meta_row_of_format_3)
-{
-    store_make();
-    static const uint8_t golden[] = {
-        0x04, 0x42, 0xdd, 0x96, 0x62, 0x2a, 0x5b, 0x75, /* sum */
-        9,    0,    0,    0,    0,    0,    0,    0,    /* revision */
-        0x08, 3,    0x10, 0xc1, 1,    0x18, 5,    0x20, 2, 0x28, 9, 0x30, 4, 0x38, 3, 0x40, 7, 0x48,
-        1,    0x52, 2,    'm',  'm',  0x60, 1,    0x68, 1, 0x72, 4, 0x08, 1, 0x10, 2, 0x72, 4, 0x08,
-        2,    0x10, 4,    0x78, 6,    0x81, 1,    8,    0, 0,    0, 0,    0, 0,    0,
-    };
-    uint8_t row[sizeof golden];
-    memcpy(row, golden, sizeof row);
-    meta_row_set(row, sizeof row);
-    golden_state_expect();
-    cr_assert_eq(store_format_found(rig.store), 3);
-    cr_assert(hash_seed_is_set(store_handles(rig.store).count_seed));
-}
-
-/* As it was written before there were rows beside the keys. */
-Test(store, reads_the_meta_row_of_format_2)
-{
-    store_make();
-    static const uint8_t golden[] = {
-        0x70, 0x4f, 0xf9, 0xa5, 0x4c, 0x47, 0x39, 0xe5, /* sum */
-        9,    0,    0,    0,    0,    0,    0,    0,    /* revision */
-        0x08, 2,    0x10, 0xc1, 1,    0x18, 5,    0x20, 2,   0x28, 9, 0x30, 4, 0x38,
-        3,    0x40, 7,    0x48, 1,    0x52, 2,    'm',  'm', 0x60, 1, 0x68, 1, 0x72,
-        4,    0x08, 1,    0x10, 2,    0x72, 4,    0x08, 2,   0x10, 4, 0x78, 6,
-    };
-    uint8_t row[sizeof golden];
-    memcpy(row, golden, sizeof row);
-    meta_row_set(row, sizeof row);
-    golden_state_expect();
-    cr_assert_eq(store_format_found(rig.store), 2);
-    store_rig_reopen(&rig);
-    cr_assert_eq(store_format_found(rig.store), STORE_FORMAT, "and brings it to the newest");
-}
-
-/* As it was written while rows of records were of format 1. */
-Test(store, reads_the_meta_row_of_format_1)
-{
-    store_make();
-    static const uint8_t golden[] = {
-        0xed, 0x49, 0x18, 0x3d, 0x01, 0x03, 0x58, 0x8e, /* sum */
-        9,    0,    0,    0,    0,    0,    0,    0,    /* revision */
-        0x08, 1,    0x10, 0xc1, 1,    0x18, 5,    0x20, 2,   0x28, 9, 0x30, 4, 0x38,
-        3,    0x40, 7,    0x48, 1,    0x52, 2,    'm',  'm', 0x60, 1, 0x68, 1, 0x72,
-        4,    0x08, 1,    0x10, 2,    0x72, 4,    0x08, 2,   0x10, 4, 0x78, 6,
-    };
-    uint8_t row[sizeof golden];
-    memcpy(row, golden, sizeof row);
-    meta_row_set(row, sizeof row);
-    golden_state_expect();
 }
 
 Test(store, refuses_another_clusters)
@@ -235,18 +179,22 @@ Test(store, refuses_another_clusters)
     cr_assert_eq(store_rig_open(&rig), STORE_OK, "and leaves it as it is");
 }
 
-Test(store, refuses_a_newer_format)
+Test(store, refuses_any_other_format)
 {
     store_make();
     uint8_t row[256];
     size_t size = meta_row_get(row, sizeof row);
     cr_assert_eq(row[16], 0x08);
     cr_assert_eq(row[17], STORE_FORMAT);
-    row[17] = STORE_FORMAT + 1;
-    meta_row_sum(row, size);
-    meta_row_set(row, size);
-    cr_assert_eq(store_rig_open(&rig), STORE_E_VERSION);
-    cr_assert_not_null(strstr(rig.detail.message, "newer"), "%s", rig.detail.message);
+    for (int step = -1; step <= 1; step += 2) {
+        row[17] = (uint8_t)(STORE_FORMAT + step);
+        meta_row_sum(row, size);
+        meta_row_set(row, size);
+        cr_assert_eq(store_rig_open(&rig), STORE_E_VERSION);
+        cr_assert_not_null(strstr(rig.detail.message, "newer version"), "%s", rig.detail.message);
+        cr_assert_not_null(strstr(rig.detail.message, "development build"), "%s",
+                           rig.detail.message);
+    }
 }
 
 Test(store, slow_sees_each_flipped_bit_of_its_meta_row)
@@ -306,7 +254,9 @@ Test(store, sees_a_summed_row_that_makes_no_sense)
     };
     store_make();
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
-        struct store_meta meta = { .cluster_id = STORE_RIG_CLUSTER, .state = rows[i].state };
+        struct store_meta meta = { .cluster_id = STORE_RIG_CLUSTER,
+                                   .count_seed = { 10, 11 },
+                                   .state = rows[i].state };
         raw_begin();
         cr_assert_eq(store_meta_put(raw_txn, raw_tree("meta"), &meta), STORE_OK);
         raw_commit();

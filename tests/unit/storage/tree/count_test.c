@@ -304,56 +304,7 @@ Test(count_tree, comes_and_goes)
     counts_check(1000);
 }
 
-/* ---- an older store ---- */
-
-/* As an older format would have it: without the trees that came later, or with trees whose counts
- * must not be trusted. */
-static void make_old(uint8_t format, bool has_trees)
-{
-    struct store_handles handles = store_handles(rig.store);
-    MDB_txn *txn;
-    MDB_dbi meta;
-    MDB_val k = { .mv_size = 5, .mv_data = (void *)(uintptr_t) "store" };
-    MDB_val v;
-    uint8_t row[512];
-    cr_assert_eq(mdb_txn_begin(handles.env, NULL, 0, &txn), 0);
-    cr_assert_eq(mdb_dbi_open(txn, "meta", 0, &meta), 0);
-    cr_assert_eq(mdb_get(txn, meta, &k, &v), 0);
-    cr_assert_leq(v.mv_size, sizeof row);
-    memcpy(row, v.mv_data, v.mv_size);
-    v.mv_data = row;
-    cr_assert_eq(row[17], store_format_newest());
-    row[17] = format;
-    put_le64(row, checksum(slice_of(row + 8, v.mv_size - 8), 0));
-    cr_assert_eq(mdb_put(txn, meta, &k, &v, 0), 0);
-    if (!has_trees) {
-        cr_assert_eq(mdb_drop(txn, handles.count, 1), 0);
-        cr_assert_eq(mdb_drop(txn, handles.part, 1), 0);
-    }
-    cr_assert_eq(mdb_txn_commit(txn), 0);
-}
-
-Test(count_tree, is_made_for_an_older_store)
-{
-    for (int round = 0; round < 4; round++) {
-        rig.options.dirty_bytes_max = round < 2 ? 64 << 10 : 64 << 20;
-        if (round == 0)
-            cr_assert_eq(store_rig_open(&rig), STORE_OK);
-        else
-            store_rig_reopen(&rig);
-        random_flushes(2);
-        uint8_t format = round == 3 ? 3 : 1;
-        make_old(format, round % 2 == 1);
-        store_rig_reopen(&rig);
-        cr_assert_eq(store_format_found(rig.store), format);
-        struct error why;
-        cr_assert(counts_are_right(rig.store, &why), "%s", why.message);
-        counts_check(100);
-        store_rig_reopen(&rig);
-        cr_assert_eq(store_format_found(rig.store), store_format_newest());
-        random_flushes(2);
-    }
-}
+/* ---- the seed ---- */
 
 static uint64_t other_random(struct io *io)
 {
@@ -381,7 +332,7 @@ static size_t row_count(void)
     return stat.ms_entries;
 }
 
-/* Rewrites the meta row as an upgrade leaves it until the tree is complete. */
+/* Rewrites the meta row without a seed. */
 static void seed_forget(void)
 {
     MDB_txn *txn;
@@ -398,20 +349,16 @@ static void seed_forget(void)
     arena_done(&arena);
 }
 
-Test(count_tree, keeps_its_seed_unless_an_upgrade_was_interrupted)
+Test(count_tree, keeps_its_seed_and_needs_one)
 {
-    struct error why;
     cr_assert_eq(store_rig_open(&rig), STORE_OK);
     random_flushes(2);
     randomness_change();
     store_rig_reopen(&rig);
     cr_assert_eq(store_handles(rig.store).count_seed.k0, seed.k0);
     seed_forget();
-    store_rig_reopen(&rig);
-    cr_assert_neq(store_handles(rig.store).count_seed.k0, seed.k0);
-    cr_assert(counts_are_right(rig.store, &why), "%s", why.message);
-    counts_check(100);
-    random_flushes(2);
+    store_rig_close(&rig);
+    cr_assert_eq(store_rig_open(&rig), STORE_E_CORRUPT);
 }
 
 Test(count_tree, keys_chosen_against_one_seed_form_short_blocks_under_another)

@@ -105,29 +105,6 @@ Test(key_tree_row, golden_bytes_of_the_usual_and_of_the_longest)
         &longest, longest_key, sizeof longest_key - 1, longest_row, sizeof longest_row - 1);
 }
 
-/* Likewise made by another program, when this was the format that was written. */
-Test(key_tree_row, format_1_is_read)
-{
-    static const char put_row[] =
-        "\x01\0\0\0\x02\0\0\0\x05\0\0\0\x05\0\0\0\0\0\0\0\x03\0\0\0\0\0\0\0"
-        "\x88\x77\x66\x55\x44\x33\x22\x11\x32\x9a\x8d\x05\xbc\xa0\x42\x65"
-        "\x32\x8e\xcc\x72";
-    struct key_tree_row_key key = encoded((struct key_tree_place){
-        .segment = slice_of("k\0ey", 4), .kind = KEY_TREE_RECORD, .revision = 7 });
-    struct kv_record put = full();
-    decode_expect(&key, slice_of(put_row, sizeof put_row - 1), &put);
-
-    static const char gone_row[] = "\x01\x01\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0"
-                                   "\0\0\0\0\0\0\0\0\xc6\x8b\x1a\x6f\x6d\x86\x1a\x53"
-                                   "\xe6\x59\x2c\x40";
-    key = encoded((struct key_tree_place){ .layer = 0x0102,
-                                           .segment = slice_of_text("gone"),
-                                           .kind = KEY_TREE_RECORD,
-                                           .revision = 9 });
-    struct kv_record gone = deleted();
-    decode_expect(&key, slice_of(gone_row, sizeof gone_row - 1), &gone);
-}
-
 Test(key_tree_row, a_layers_bytes_are_the_golden_ones)
 {
     static const char want[] = "\x01\0\0\0\x02\x01\0\0\0\0\0\0\xfc\x09\x6b\xca";
@@ -185,13 +162,8 @@ static void damage_expect(struct key_tree_row_key *key, const uint8_t *row, size
 
 Test(key_tree_row, every_flipped_bit_and_every_cut_is_noticed)
 {
-    static const char old_row[] =
-        "\x01\0\0\0\x02\0\0\0\x05\0\0\0\x05\0\0\0\0\0\0\0\x03\0\0\0\0\0\0\0"
-        "\x88\x77\x66\x55\x44\x33\x22\x11\x32\x9a\x8d\x05\xbc\xa0\x42\x65"
-        "\x32\x8e\xcc\x72";
     struct key_tree_row_key key = encoded((struct key_tree_place){
         .segment = slice_of("k\0ey", 4), .kind = KEY_TREE_RECORD, .revision = 7 });
-    damage_expect(&key, (const uint8_t *)old_row, sizeof old_row - 1);
     struct kv_record record = full();
     for (int leased = 0; leased < 2; leased++) {
         uint8_t row[KEY_TREE_RECORD_ROW_BYTES_MAX];

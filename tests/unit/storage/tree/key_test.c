@@ -4,7 +4,6 @@
 
 #include "base/prng.h"
 #include "storage/tree/key_internal.h"
-#include "tests/support/old_rows.h"
 #include "tests/support/record_expect.h"
 #include "tests/support/tree_env.h"
 
@@ -351,61 +350,6 @@ Test(key_tree, a_cursor_walks_again_after_a_renewal)
     mdb_txn_abort(txn);
     key_tree_cursor_close(c);
     key_tree_cursor_close(NULL);
-    tree_env_done(&t);
-}
-
-/* ---- the format before ---- */
-
-/* Rows of keys without layers; returns their bytes. */
-static size_t rows_bytes(struct tree_env *t, const struct kv_record *records, size_t count,
-                         bool make_old)
-{
-    size_t bytes = 0;
-    for (size_t i = 0; i < count; i++) {
-        const struct kv_record *r = &records[i];
-        struct key_tree_row_key key;
-        key_tree_row_key_encode(&(struct key_tree_place){ 0, r->key, KEY_TREE_RECORD, r->mod.main },
-                                &key);
-        if (make_old)
-            old_rows_put_key(t->txn, t->dbi, slice_of(key.bytes, key.size), r);
-        MDB_val k = key_tree_row_key_val(&key);
-        MDB_val v;
-        cr_assert_eq(mdb_get(t->txn, t->dbi, &k, &v), 0);
-        bytes += v.mv_size;
-    }
-    return bytes;
-}
-
-/* They are read, among others; and the same record put again, as after an interrupted flush, is in
- * this format. */
-Test(key_tree, reads_the_format_before_and_writes_over_it)
-{
-    enum { COUNT = 1000 };
-    static struct kv_record records[COUNT];
-    static char keys[COUNT][8];
-    struct prng p = prng_seeded(6);
-    struct tree_env t;
-    tree_env_init(&t);
-    for (int i = 0; i < COUNT; i++) {
-        int size = snprintf(keys[i], sizeof keys[i], "%d", i);
-        records[i] = record_draw(&p, slice_of(keys[i], (size_t)size), 1 + i);
-        tree_env_put(&t, &records[i]);
-    }
-    size_t bytes = rows_bytes(&t, records, COUNT, false);
-    cr_assert_eq(rows_bytes(&t, records, COUNT, true), COUNT * 48);
-    for (int begin = COUNT; begin >= 0; begin -= COUNT / 2) {
-        for (int i = begin; i < COUNT; i++) /* none, half of them, all */
-            tree_env_put(&t, &records[i]);
-        for (int i = 0; i < COUNT; i++) {
-            struct kv_record got;
-            bool found;
-            cr_assert_eq(key_tree_get(t.txn, t.dbi, records[i].key, COUNT, &got, &found), STORE_OK);
-            cr_assert(found);
-            assert_same(&got, &records[i]);
-        }
-        cr_assert_eq(tree_env_rows(&t), COUNT);
-    }
-    cr_assert_eq(rows_bytes(&t, records, COUNT, false), bytes);
     tree_env_done(&t);
 }
 

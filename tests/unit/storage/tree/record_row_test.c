@@ -73,9 +73,7 @@ Test(record_row, refuses_what_has_another_form)
         { "format 0", STORE_E_VERSION, 44, { 0 } },
         { "format 3", STORE_E_VERSION, 44, { 3 } },
         { "an unknown flag", STORE_E_VERSION, 14, { 2, 4 } },
-        { "format 1 with a lease's flag", STORE_E_VERSION, 44, { 1, 2 } },
-        { "format 1 without its zeros", STORE_E_VERSION, 44, { 1, 0, 1 } },
-        { "format 1, cut", STORE_E_CORRUPT, 43, { 1 } },
+        { "format 1", STORE_E_VERSION, 44, { 1 } },
         { "a longer number", STORE_E_CORRUPT, 15, { 2, 0, 0x80, 0 } },
         { "a longer size", STORE_E_CORRUPT, 15, { 2, 0, 0, 0x80, 0 } },
         { "a longer age", STORE_E_CORRUPT, 15, { 2, 0, 0, 0, 0x80, 0 } },
@@ -93,32 +91,4 @@ Test(record_row, refuses_what_has_another_form)
             record_row_decode(slice_of(cases[i].bytes, cases[i].size), &record, &number, &size),
             cases[i].err, "%s", cases[i].what);
     }
-}
-
-Test(record_row, format_1_is_read)
-{
-    static const uint8_t bytes[] = {
-        1,    1,    0,    0,                            /* format, flags, zero */
-        3,    2,    0,    0,                            /* the tree's number */
-        5,    0,    0,    0x80,                         /* value bytes */
-        0x11, 0,    0,    0,    0,    0,    0,    0,    /* create revision */
-        0x12, 0,    0,    0,    0,    0,    0,    0,    /* version */
-        0x14, 0x13, 0,    0,    0,    0,    0,    0,    /* lease */
-        0x28, 0x27, 0x26, 0x25, 0x24, 0x23, 0x22, 0x21, /* sum */
-        'k',
-    };
-    struct kv_record got = blank;
-    struct kv_record want = blank;
-    want.tombstone = true;
-    want.value_bytes = 0x80000005;
-    want.create_revision = 0x11;
-    want.version = 0x12;
-    want.lease = 0x1314;
-    want.sum = 0x2122232425262728;
-    uint32_t number;
-    size_t size;
-    cr_assert_eq(record_row_decode(slice_of(bytes, sizeof bytes), &got, &number, &size), STORE_OK);
-    cr_assert_eq(number, 0x0203);
-    cr_assert_eq(size, 44);
-    record_expect_numbers(&got, &want);
 }

@@ -4,7 +4,6 @@
 #include <stdlib.h>
 
 #include "base/prng.h"
-#include "tests/support/old_rows.h"
 #include "tests/support/record_expect.h"
 #include "tests/support/store_rig.h"
 
@@ -122,34 +121,6 @@ Test(rev_tree, writes_these_bytes)
     cr_assert(slice_equal(row_raw(key), slice_of(without, sizeof without)));
 }
 
-/* Made by another program, from the layout of that format, with the sum. */
-Test(rev_tree, format_1_is_read)
-{
-    static const uint8_t key[16] = { 0, 0, 0, 0, 0, 0, 0, 7, 0, 0, 0, 2, 0, 0, 0, 0 };
-    static const uint8_t golden[] = {
-        1,    0,    0,    0,                            /* format, flags, zero */
-        3,    0,    0,    0,                            /* key bytes */
-        5,    0,    0,    0,                            /* value bytes */
-        5,    0,    0,    0,    0,    0,    0,    0,    /* create revision */
-        3,    0,    0,    0,    0,    0,    0,    0,    /* version */
-        0x14, 0x13, 0,    0,    0,    0,    0,    0,    /* lease */
-        0xf0, 0x27, 0x2e, 0x12, 0xef, 0xe6, 0xc0, 0x00, /* sum */
-        'k',  'e',  'y',  'v',  'a',  'l',  'u',  'e'
-    };
-    row_replace(key, slice_of(golden, sizeof golden));
-    struct kv_record want = { .key = slice_of_text("key"),
-                              .value = slice_of_text("value"),
-                              .mod = { .main = 7, .sub = 2 },
-                              .create_revision = 5,
-                              .version = 3,
-                              .lease = 0x1314,
-                              .value_bytes = 5 };
-    want.sum = kv_record_sum(&want);
-    struct kv_record got;
-    cr_assert_eq(record_get(want.mod, &arena, &got), STORE_OK);
-    record_expect(&got, &want);
-}
-
 /* Around the ends of a row, where header, key and value are cut. */
 Test(rev_tree, gives_back_what_was_put)
 {
@@ -193,7 +164,7 @@ Test(rev_tree, needs_no_memory_for_one_row)
     arena_done(&none);
 }
 
-/* What a store of an older version was written in, for keys that are none of ours too. */
+/* The comparator must agree with LMDB's own order, also for keys that are not ours. */
 Test(rev_tree, order_is_lmdbs_own)
 {
     MDB_cursor *cursor;
@@ -261,9 +232,8 @@ Test(rev_tree, removes_all_chunks_and_no_others)
     cr_assert_eq(record_get((struct kv_revision){ 3, 0 }, &arena, &got), STORE_OK);
 }
 
-/* A flush of a version before was interrupted: its rows, of other sizes and at the ends of chunks
- * one more, are written over, between others. */
-Test(rev_tree, writes_over_the_format_before)
+/* After an interrupted flush, the same records are written again between others. */
+Test(rev_tree, writes_over_its_own_rows)
 {
     static const size_t value_bytes[] = { 0,    9,    100,  1900, 1980, 2000, 2040, 4020, 4030,
                                           4040, 4060, 8000, 8105, 8120, 8130, 8140, 20000 };
@@ -275,9 +245,6 @@ Test(rev_tree, writes_over_the_format_before)
         cr_assert_eq(rev_tree_put(txn, dbi, &want[i]), STORE_OK);
     }
     size_t rows = row_count();
-    for (size_t i = 0; i < COUNT; i++)
-        old_rows_put_rev(txn, dbi, &want[i]);
-    cr_assert_gt(row_count(), rows, "some had a row more");
     struct kv_record got;
     for (int written = 0; written < 2; written++) {
         for (size_t i = 0; i < COUNT; i++) {
@@ -339,8 +306,6 @@ Test(rev_tree, sees_damage)
     for (size_t i = 0; i < sizeof records / sizeof records[0]; i++) {
         size_t rows = records[i] == &large ? 3 : 1;
         cr_assert_eq(rev_tree_put(txn, dbi, records[i]), STORE_OK);
-        damage_expect(records[i], rows);
-        old_rows_put_rev(txn, dbi, records[i]);
         damage_expect(records[i], rows);
     }
 }

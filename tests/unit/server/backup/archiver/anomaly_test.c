@@ -46,8 +46,7 @@ static size_t row_write(uint8_t *to, int number, bool is_deletion)
 
 static size_t chunk_write(uint8_t *to, uint64_t seq, const uint8_t *rows, size_t size)
 {
-    struct snapshot_chunk_header header = { .format = SNAPSHOT_FORMAT,
-                                            .seq = seq,
+    struct snapshot_chunk_header header = { .seq = seq,
                                             .flags = seq == 0 ? SNAPSHOT_FIRST : SNAPSHOT_LAST,
                                             .meta_bytes = seq == 0,
                                             .row_bytes = (uint32_t)size,

@@ -132,6 +132,8 @@ Test(profile, slow_comes_back_from_its_bytes)
     cr_assert_arr_eq(again, bytes, size);
     for (size_t cut = 0; cut < size; cut += 7)
         cr_assert_not(profile_decode(slice_of(bytes, cut), read));
+    for (bytes[0] = 1; bytes[0] <= 3; bytes[0] += 2)
+        cr_assert_not(profile_decode(slice_of(bytes, size), read), "format %d", bytes[0]);
     profile_init(made);
     add(made, "a/b/c", slice_of_text("x"), false);
     cr_assert_eq(profile_encode(made, bytes), sizeof golden + 27 + 2 + 39 + 41 + 43);
@@ -146,29 +148,6 @@ Test(profile, slow_comes_back_from_its_bytes)
 }
 
 static struct profile days[3];
-
-Test(profile, compares_with_format_1)
-{
-    static uint8_t bytes[PROFILE_BYTES_MAX] = { 1 };
-    size_t size = 16;
-    fill(&days[0], 3000, QUIET);
-    put_le32(bytes + 4, (uint32_t)days[0].count);
-    put_le64(bytes + 8, days[0].hash_end);
-    for (size_t i = 0; i < days[0].count; i++) {
-        const struct profile_sample *sample = &days[0].samples[i];
-        put_le64(bytes + size, sample->record.key_hash);
-        put_le64(bytes + size + 8, sample->record.value_hash);
-        bytes[size + 16] = sample->record.noise;
-        bytes[size + 17] = (uint8_t)strlen(sample->prefix);
-        memcpy(bytes + size + 18, sample->prefix, bytes[size + 17]);
-        size += 18 + strlen(sample->prefix);
-    }
-    cr_assert(profile_decode(slice_of(bytes, size), &days[0]));
-    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
-        fill(&days[1], 3000, rows[i].day);
-        cr_assert_eq(profile_compare(&days[0], &days[1]).verdict, rows[i].verdict, "%zu", i);
-    }
-}
 
 /* ---- three days of one prefix, in a large cluster ---- */
 
