@@ -214,8 +214,9 @@ class Host(Node):
 
 
 class Holdfast:
-    def __init__(self, program=HOLDFASTD):
-        self.program = program
+    def __init__(self, next_program=None):
+        self.program = HOLDFASTD
+        self.next_program = next_program
 
     @staticmethod
     def flags(zone):
@@ -371,9 +372,9 @@ class Lab:
     def upgrade(self):
         """All members have the new version: two versions may compute other hashes of the same keys."""
         for n in self.nodes:
-            if n.program != HOLDFASTD:
+            if n.program != self.kind.next_program:
                 n.end(signal.SIGTERM)
-                n.program = HOLDFASTD
+                n.program = self.kind.next_program
                 n.start().wait_ready()
 
     def has_settled(self):

@@ -25,12 +25,11 @@ class Setting:
         if options.workloads == ["permission"]:
             wants.add("secrets")
         self.has_disk = any("disk" in needs_of(f) for f in options.faults)
-        # An old version has neither users nor an archive.
-        self.has_secrets = not options.old and (seed % 2 == 1 or "secrets" in wants)
-        self.has_archive = not options.old and not options.etcd and (seed % 3 == 0 or "archive" in wants)
+        self.has_secrets = seed % 2 == 1 or "secrets" in wants
+        self.has_archive = not options.etcd and (seed % 3 == 0 or "archive" in wants)
         self.has_go = seed // 2 % 2 == 1
         has = {"disk": self.has_disk, "secrets": self.has_secrets, "archive": self.has_archive,
-               "old": options.old}
+               "next": options.next}
         self.faults = [f for f in options.faults if all(has[need] for need in needs_of(f))]
         self.hand = [f for f in hand if f in self.faults]
         # While permissions change, etcd refuses what others call ("revision of auth store is old").

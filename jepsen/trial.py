@@ -13,7 +13,7 @@ import timeline
 import users
 from clients import Clients
 from copies import Copies
-from harness.cluster import HOLDFASTD, wait_until
+from harness.cluster import wait_until
 from lab import HELD_S, Etcd, Holdfast, Lab, lasts
 from nemesis import FAULTS
 from setting import Setting
@@ -36,7 +36,7 @@ class Trial:
         self.copies = Copies(self.directory) if setting.has_archive else None
         self.lab = Lab(self.directory, options.nodes, seed,
                        has_faulty_disk=setting.has_disk, has_tls=setting.has_secrets,
-                       kind=Etcd(options.etcd) if options.etcd else Holdfast(options.old or HOLDFASTD),
+                       kind=Etcd(options.etcd) if options.etcd else Holdfast(options.next),
                        flags=[*(users.FLAGS if setting.has_secrets else []),
                               *(self.copies.flags if self.copies else [])])
         self.events = []
@@ -148,7 +148,7 @@ class Trial:
         for c in clients:
             c.stop()
         counts = {c.name: c.finish() for c in clients}
-        if self.options.old:
+        if self.options.next:
             self.lab.upgrade()
         self.compare()
         self.lab.close()

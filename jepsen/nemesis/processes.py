@@ -3,7 +3,7 @@
 import os
 import signal
 
-from harness.cluster import HOLDFASTD, READY
+from harness.cluster import READY
 from nemesis import fault, kill, names, some, start
 
 SERVES_S = 5
@@ -93,16 +93,16 @@ def rolling_restart(lab, chance):
     yield names(nodes)
 
 
-@fault(needs="old", is_ours=True)
+@fault(needs="next", is_ours=True)
 def rolling_upgrade(lab, chance):
     """One after the other; some to the new version, some back to the old one."""
     nodes = chance.sample(lab.nodes, len(lab.nodes))
     for n in nodes:
         n.end(signal.SIGTERM)
-        n.program = chance.choice([HOLDFASTD, lab.kind.program])
+        n.program = chance.choice([lab.kind.next_program, lab.kind.program])
         start([n])
         wait_serving(n)
-    yield f"new: {names([n for n in nodes if n.program == HOLDFASTD])}"
+    yield f"new: {names([n for n in nodes if n.program == lab.kind.next_program])}"
 
 
 def group_enter(group, pid):

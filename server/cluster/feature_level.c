@@ -50,7 +50,7 @@ uint32_t node_level_known_by(const struct node *node, uint64_t member)
 {
     const struct node_level *l = node->level;
     if (member == node->identity.member_id)
-        return MACHINE_FEATURE_LEVEL_MAX;
+        return machine_level_max();
     for (uint32_t i = 0; i < l->met_count; i++) {
         if (l->met[i].member == member)
             return l->met[i].level_max;
@@ -61,7 +61,7 @@ uint32_t node_level_known_by(const struct node *node, uint64_t member)
 /* The newest level that all members know. `skips_unknown`: as far as we have heard of them. */
 static uint32_t common_level(const struct node *node, bool skips_unknown)
 {
-    uint32_t level = MACHINE_FEATURE_LEVEL_MAX;
+    uint32_t level = machine_level_max();
     for (uint32_t i = 0; i < node->membership.member_count; i++) {
         uint32_t known = node_level_known_by(node, node->membership.members[i].id);
         if (known < level && (known != 0 || !skips_unknown))
@@ -83,7 +83,7 @@ static bool all_are_up(const struct node *node)
 
 bool node_level_finish_upgrade(struct node *node)
 {
-    if (common_level(node, false) < MACHINE_FEATURE_LEVEL_MAX || !all_are_up(node))
+    if (common_level(node, false) < machine_level_max() || !all_are_up(node))
         return false;
     node->level->is_upgrade_finished = true;
     node_want_turn(node);
@@ -126,7 +126,7 @@ static bool level_advance(struct node *node)
     if (node->status.role != RAFT_LEADER)
         return false;
     if (l->settled_term == node->status.term) {
-        if (state->feature_level < MACHINE_FEATURE_LEVEL_MAX)
+        if (state->feature_level < machine_level_max())
             upgrade_advance(node);
         return false;
     }
@@ -155,7 +155,7 @@ bool node_level_is_settled(const struct node *node)
 
 bool node_level_is_known_before(const struct node *node)
 {
-    return machine_state(node->machine)->feature_level < MACHINE_FEATURE_LEVEL_MAX;
+    return machine_state(node->machine)->feature_level < machine_level_max();
 }
 
 static void level_on_status(struct node *node, const struct raft_status *before)

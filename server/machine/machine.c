@@ -299,31 +299,27 @@ static enum machine_err apply_raise_revision(struct machine_write *w,
 }
 
 static const struct {
-    uint32_t level; /* 0: no such command */
     enum access_need need;
-    machine_apply_fn *apply;
-    bool is_change; /* of keys, leases or users, by a client */
+    machine_apply_fn *apply; /* NULL: no such command */
+    bool is_change;          /* of keys, leases or users, by a client */
 } commands[] = {
-    [HOLDFASTPB__COMMAND__COMMAND_PUT] = { 1, ACCESS_KEYS, machine_apply_put, true },
-    [HOLDFASTPB__COMMAND__COMMAND_DELETE_RANGE] = { 1, ACCESS_KEYS, machine_apply_delete_range,
-                                                    true },
-    [HOLDFASTPB__COMMAND__COMMAND_TXN] = { 1, ACCESS_KEYS, machine_apply_txn, true },
-    [HOLDFASTPB__COMMAND__COMMAND_COMPACTION] = { 1, ACCESS_ADMIN, machine_apply_compaction },
-    [HOLDFASTPB__COMMAND__COMMAND_MEMBER_ATTRIBUTES] = { 1, ACCESS_ADMIN,
+    [HOLDFASTPB__COMMAND__COMMAND_PUT] = { ACCESS_KEYS, machine_apply_put, true },
+    [HOLDFASTPB__COMMAND__COMMAND_DELETE_RANGE] = { ACCESS_KEYS, machine_apply_delete_range, true },
+    [HOLDFASTPB__COMMAND__COMMAND_TXN] = { ACCESS_KEYS, machine_apply_txn, true },
+    [HOLDFASTPB__COMMAND__COMMAND_COMPACTION] = { ACCESS_ADMIN, machine_apply_compaction },
+    [HOLDFASTPB__COMMAND__COMMAND_MEMBER_ATTRIBUTES] = { ACCESS_ADMIN,
                                                          machine_apply_member_attributes },
-    [HOLDFASTPB__COMMAND__COMMAND_FEATURE_LEVEL] = { 1, ACCESS_ADMIN, machine_apply_feature_level },
-    [HOLDFASTPB__COMMAND__COMMAND_ALARM] = { 1, ACCESS_ADMIN, machine_apply_alarm },
-    [HOLDFASTPB__COMMAND__COMMAND_LEASE_GRANT] = { 1, ACCESS_USER, machine_apply_lease_grant,
-                                                   true },
-    [HOLDFASTPB__COMMAND__COMMAND_LEASE_REVOKE] = { 1, ACCESS_USER, machine_apply_lease_revoke,
-                                                    true },
-    [HOLDFASTPB__COMMAND__COMMAND_LEASE_CHECKPOINT] = { 1, ACCESS_ADMIN,
+    [HOLDFASTPB__COMMAND__COMMAND_FEATURE_LEVEL] = { ACCESS_ADMIN, machine_apply_feature_level },
+    [HOLDFASTPB__COMMAND__COMMAND_ALARM] = { ACCESS_ADMIN, machine_apply_alarm },
+    [HOLDFASTPB__COMMAND__COMMAND_LEASE_GRANT] = { ACCESS_USER, machine_apply_lease_grant, true },
+    [HOLDFASTPB__COMMAND__COMMAND_LEASE_REVOKE] = { ACCESS_USER, machine_apply_lease_revoke, true },
+    [HOLDFASTPB__COMMAND__COMMAND_LEASE_CHECKPOINT] = { ACCESS_ADMIN,
                                                         machine_apply_lease_checkpoint },
-    [HOLDFASTPB__COMMAND__COMMAND_LOG_SLOT] = { 1, ACCESS_ADMIN, machine_apply_log_slot },
-    [HOLDFASTPB__COMMAND__COMMAND_AUTH] = { 1, ACCESS_ADMIN, machine_apply_auth, true },
-    [HOLDFASTPB__COMMAND__COMMAND_TOKEN_KEY] = { 1, ACCESS_ADMIN, machine_apply_token_key },
-    [HOLDFASTPB__COMMAND__COMMAND_REPLAY] = { 1, ACCESS_ADMIN, machine_apply_replay, true },
-    [HOLDFASTPB__COMMAND__COMMAND_RAISE_REVISION] = { 1, ACCESS_ADMIN, apply_raise_revision },
+    [HOLDFASTPB__COMMAND__COMMAND_LOG_SLOT] = { ACCESS_ADMIN, machine_apply_log_slot },
+    [HOLDFASTPB__COMMAND__COMMAND_AUTH] = { ACCESS_ADMIN, machine_apply_auth, true },
+    [HOLDFASTPB__COMMAND__COMMAND_TOKEN_KEY] = { ACCESS_ADMIN, machine_apply_token_key },
+    [HOLDFASTPB__COMMAND__COMMAND_REPLAY] = { ACCESS_ADMIN, machine_apply_replay, true },
+    [HOLDFASTPB__COMMAND__COMMAND_RAISE_REVISION] = { ACCESS_ADMIN, apply_raise_revision },
 };
 
 enum { COMMANDS = sizeof commands / sizeof commands[0] };
@@ -341,7 +337,9 @@ uint64_t machine_command_case(struct slice payload)
 uint32_t machine_command_level(struct slice payload)
 {
     uint64_t field = machine_command_case(payload);
-    return field < COMMANDS && commands[field].level > 0 ? commands[field].level : UINT32_MAX;
+    if (field >= COMMANDS || !commands[field].apply)
+        return UINT32_MAX;
+    return machine_level_needed((Holdfastpb__Command__CommandCase)field);
 }
 
 /* Another cluster has taken over, with all keys, leases and users. Leases still end here. */
@@ -357,11 +355,11 @@ static enum machine_err apply_command(struct machine_write *w, const Holdfastpb_
                                       struct machine_reply *reply)
 {
     size_t which = (size_t)command->command_case;
-    if (which >= COMMANDS || commands[which].level == 0)
+    if (which >= COMMANDS || !commands[which].apply)
         return MACHINE_E_UNKNOWN;
     /* A leader proposes no command that the cluster is not ready for. A command that cannot be
      * applied has no effect. */
-    if (commands[which].level > w->m->state.feature_level) {
+    if (machine_level_needed(command->command_case) > w->m->state.feature_level) {
         if (reply)
             reply->error = ETCD_E_NOT_CAPABLE;
         return MACHINE_OK;

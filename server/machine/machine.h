@@ -16,13 +16,10 @@
 #include "proto/entry.h"
 #include "proto/etcd_error.h"
 #include "server/machine/alarm.h"
+#include "server/machine/level.h"
 #include "server/machine/log_slot.h"
 #include "server/members/membership.h"
 #include "storage/kv/kv.h"
-
-/* The replicated feature level determines which commands may be in the log and what they mean. So
- * members of two versions agree until all run the newer one. The level only rises. */
-enum { MACHINE_FEATURE_LEVEL_MAX = 1 };
 
 #define MACHINE_ERRORS(X)                                                                        \
     X(MACHINE_OK, "ok")                                                                          \

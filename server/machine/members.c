@@ -62,7 +62,7 @@ enum machine_err machine_apply_feature_level(struct machine_write *w,
     uint32_t level = command->feature_level->level;
     struct machine_state *state = &w->m->state;
     (void)reply;
-    if (level > MACHINE_FEATURE_LEVEL_MAX)
+    if (level > machine_level_max())
         return MACHINE_E_UNKNOWN;
     if (level > state->feature_level)
         state->feature_level = level;

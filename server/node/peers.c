@@ -106,7 +106,7 @@ static struct peer_options peer_options_of(struct node *node)
         .self = { .cluster_id = node->identity.cluster_id,
                   .member_id = node->identity.member_id,
                   .era = era_of(node->status.term),
-                  .feature_level_max = MACHINE_FEATURE_LEVEL_MAX,
+                  .feature_level_max = machine_level_max(),
                   .server_version = slice_of_text(node->options.server_version) },
         .handlers = { .owner = node,
                       .on_hello = on_hello,

@@ -303,7 +303,7 @@ static enum exit_code open_machine(struct node *node, const struct store_state *
                                    struct error *detail)
 {
     struct machine_state machine = machine_state_of(state);
-    if (state->feature_level > MACHINE_FEATURE_LEVEL_MAX)
+    if (state->feature_level > machine_level_max())
         return node_detail_set(detail, EXIT_CODE_VERSION, "the data directory",
                                node->options.data_dir,
                                "is of a newer feature level; install the version that wrote it");

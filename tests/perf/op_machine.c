@@ -27,7 +27,7 @@ static void machine_begin(void)
     enum membership_err put = membership_put(&membership, &member);
     ASSERT(put == MEMBERSHIP_OK);
     struct machine_state state = { .revision = keys.revision,
-                                   .feature_level = MACHINE_FEATURE_LEVEL_MAX };
+                                   .feature_level = machine_level_max() };
     enum machine_err err = machine_open(&machine, keys.kv, &membership, &state);
     ASSERT(err == MACHINE_OK);
     arena_init(&requests, ARENA_BYTES);

@@ -52,6 +52,7 @@ struct sim_host {
     int64_t clock_drift_ppm; /* of both clocks */
     uint32_t busy_us;        /* added to each turn, as by a flood of requests */
 
+    bool runs_next_release; /* release.h */
     bool has_power;
     uint32_t epoch; /* of the kernel: each power loss brings a new one */
     uint32_t lives; /* number of processes so far */

@@ -17,6 +17,7 @@
 #include "tests/sim/fake_repository.h"
 #include "tests/sim/history.h"
 #include "tests/sim/lessee.h"
+#include "tests/sim/release.h"
 #include "tests/sim/watchers.h"
 #include "tests/sim/workload.h"
 #include "tools/check/checker.h"
@@ -85,7 +86,7 @@ static const char *is_restart_check(const struct sim_host *h)
         return NULL;
     if (!node || !node->is_serving)
         return "does not serve";
-    if (node->state->feature_level < MACHINE_FEATURE_LEVEL_MAX)
+    if (node->state->feature_level < machine_level_max())
         return "is of an old feature level";
     const struct membership_member *self = membership_by_id(node->membership, node->member_id);
     if (self && self->aim != MEMBER_AIM_NONE)
@@ -454,6 +455,8 @@ static void open_world(struct run *r)
         .is_logged = o->is_logged,
         .scratch = ".",
     });
+    /* A new cluster of the next release has to raise its feature level first. */
+    sim_release_set(r->sim, o->seed / 2 % 2 == 1);
     r->sim->lessees = sim_lessees_new(r->sim);
     r->region = region_new(r->sim);
     run_plan(o, &r->plan);

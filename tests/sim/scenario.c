@@ -16,7 +16,7 @@ static const struct scenario *const tables[] = {
     scenarios_of_writes,  scenarios_of_reads,   scenarios_of_elections, scenarios_of_disks,
     scenarios_of_members, scenarios_of_watches, scenarios_of_alarms,    scenarios_of_locks,
     scenarios_of_leases,  scenarios_of_users,   scenarios_of_standbys,  scenarios_of_regions,
-    scenarios_of_spares,  scenarios_of_taps,    scenarios_of_groups,
+    scenarios_of_spares,  scenarios_of_taps,    scenarios_of_groups,    scenarios_of_upgrades,
 };
 
 static const char FAILOVER[] = "fail-over";

@@ -26,6 +26,7 @@ extern const struct scenario scenarios_of_alarms[];
 extern const struct scenario scenarios_of_locks[];
 extern const struct scenario scenarios_of_leases[];
 extern const struct scenario scenarios_of_users[];
+extern const struct scenario scenarios_of_upgrades[];
 extern const struct scenario scenarios_of_standbys[]; /* these have an archive */
 extern const struct scenario scenarios_of_regions[];  /* and these a second region, too */
 extern const struct scenario scenarios_of_taps[];     /* which knows the members */

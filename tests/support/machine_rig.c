@@ -12,7 +12,7 @@ static void rig_open(struct machine_rig *r)
     membership_init(&r->membership);
     struct membership_member member = { .id = 1, .name = "n1", .roles = RAFT_VOTER };
     cr_assert_eq(membership_put(&r->membership, &member), MEMBERSHIP_OK);
-    struct machine_state state = { .revision = 1, .feature_level = MACHINE_FEATURE_LEVEL_MAX };
+    struct machine_state state = { .revision = 1, .feature_level = machine_level_max() };
     cr_assert_eq(machine_open(&r->machine, r->kv, &r->membership, &state), MACHINE_OK);
     arena_init(&r->arena, 64 << 20);
 }

@@ -21,9 +21,8 @@ netns: e2e-tools ## measure failover when a zone, a host or a link fails: ZONES=
 small: e2e-tools ## end-to-end tests on one core with little memory and disk: T=test_watch.py
 	@HOLDFAST_BUILD=$(B) tools/make/small env $(PYTEST) tests/e2e/$(T)
 
-test-upgrade jepsen-upgrade: FROM := d074ce4
 test-upgrade: e2e-tools ## rolling upgrade, rollback and upgrade again, under load
-	@tests/upgrade/run $(B) $(FROM)
+	@$(PYTEST) tests/e2e/test_upgrade.py
 
 test-browser: ## the console in headless Chromium
 	@tools/make/deps build test browser
@@ -59,8 +58,7 @@ jepsen-etcd: jepsen-bin peers ## the same with etcd, as a control
 	@$(JEPSEN_RUN) --etcd build/peers/etcd
 
 jepsen-upgrade: jepsen-bin ## the same with members of two versions
-	@tests/upgrade/build $(B) $(FROM)
-	@$(JEPSEN_RUN) --old $(B)/upgrade/build/holdfastd
+	@$(JEPSEN_RUN) --next $(B)/next/holdfastd
 
 jepsen-mutants: deps ## check that these tests catch deliberate defects; half an hour
 	@tests/mutants/run --jepsen

@@ -36,6 +36,9 @@ SIM_O     := $(call objects,tests/sim) $(call without_main,$(CHECK_O))
 # The simulator intercepts LMDB's commits and directory operations (tests/sim/disk.c), so that those
 # of a crashed process have no effect.
 SIM_WRAP  := -Wl,--wrap=mdb_txn_commit -Wl,--wrap=rename -Wl,--wrap=rmdir
+# These put a stand-in for the next release into a program (tests/support/next_release.h).
+NEXT_WRAP := -Wl,--wrap=machine_level_max -Wl,--wrap=machine_level_needed
+NEXT_O    := $(call support,next_release)
 
 UNIT         := $(addprefix $(B)/tests/unit/,library tools sim)
 UNIT_TOOLS_O := $(call objects,tests/unit/tools)
@@ -49,6 +52,8 @@ $(B)/tests/unit/library: $(UNIT_LIB_O)
 $(B)/tests/unit/tools: $(UNIT_TOOLS_O) $(call without_main,$(CTL_O) $(BENCH_O) $(CHECK_O))
 $(B)/tests/unit/sim: $(UNIT_SIM_O) $(call without_main,$(SIM_O))
 $(B)/tests/unit/sim: private LDFLAGS += $(SIM_WRAP)
+$(B)/tests/unit/library $(B)/tests/unit/sim: private LDFLAGS += $(NEXT_WRAP)
+$(B)/tests/unit/library $(B)/tests/unit/sim: $(NEXT_O)
 # Criterion starts the program again for each test, so relocating it would take most of the time.
 $(UNIT): private LDFLAGS += -no-pie
 $(UNIT): private LDLIBS := $(LIB) $(LDLIBS) -lcriterion
@@ -60,8 +65,8 @@ $(B)/tests/libsupport.a: $(SUPPORT_O)
 	@mkdir -p $(@D) && rm -f $@
 	$(Q)ar qcs $@ $^
 
-$(B)/holdfast-sim: private LDFLAGS += $(SIM_WRAP)
-$(B)/holdfast-sim: $(SIM_O) $(call support,fake_disk counts_check) $(LIB)
+$(B)/holdfast-sim: private LDFLAGS += $(SIM_WRAP) $(NEXT_WRAP)
+$(B)/holdfast-sim: $(SIM_O) $(NEXT_O) $(call support,fake_disk counts_check) $(LIB)
 	$(LINK)
 
 # It exports its own open, pwrite, fdatasync and so on, which LMDB then calls instead of libc's.
@@ -95,6 +100,14 @@ $(B)/tests/faultfs/faultfs: $(call objects,tests/faultfs)
 $(B)/tests/e2e/writers: $(call objects,tests/e2e/writers.c) $(CLIENT_O) $(LIB)
 	$(LINK)
 
+NEXT := $(B)/next/holdfastd $(B)/next/holdfastctl
+$(NEXT): private LDFLAGS += $(NEXT_WRAP)
+$(B)/next/holdfastd: $(DAEMON_O) $(NEXT_O) $(call objects,tests/e2e/next_release.c) $(LIB)
+	$(LINK)
+
+$(B)/next/holdfastctl: $(CTL_O) $(CLIENT_O) $(NEXT_O) $(call objects,tests/e2e/next_release.c) $(LIB)
+	$(LINK)
+
 $(B)/jepsen/wire: $(call objects,jepsen/wire.c) $(LIB)
 	$(LINK)
 
@@ -110,7 +123,7 @@ unit-bin: $(UNIT)
 sim-bin: $(B)/holdfast-sim
 crash-bin: $(B)/tests/crash/crash_images
 fuzz-bin: $(B)/tests/fuzz/fuzz
-e2e-bin: binaries $(B)/holdfast-demo $(B)/tests/e2e/writers $(B)/tests/faultfs/faultfs \
+e2e-bin: binaries $(NEXT) $(B)/holdfast-demo $(B)/tests/e2e/writers $(B)/tests/faultfs/faultfs \
 	$(addprefix $(B)/jepsen/,wire load clock.so)
 
 ##@ One layer, one suite or one test

@@ -164,7 +164,7 @@ static bool state_begin(struct replay *r)
         membership_decode(&r->membership, state.membership) != MEMBERSHIP_OK)
         return error_set(r->detail, "the state of the base cannot be read");
     struct machine_state machine_state = machine_state_of(&state);
-    if (state.feature_level > MACHINE_FEATURE_LEVEL_MAX)
+    if (state.feature_level > machine_level_max())
         return error_set(r->detail, "the cluster ran a newer version; install that");
     enum machine_err err = machine_open(&r->machine, r->kv, &r->membership, &machine_state);
     return err == MACHINE_OK || error_set(r->detail, "%s", machine_strerror(err));

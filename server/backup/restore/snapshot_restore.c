@@ -132,7 +132,7 @@ static bool import_open(struct restore *r)
         .id = SNAPSHOT_ID,
         .cluster_id = r->directory.cluster_id,
         .applied = { .term = 1, .index = 1 },
-        .feature_level = MACHINE_FEATURE_LEVEL_MAX,
+        .feature_level = machine_level_max(),
         .rows = r->rows,
         .bump_revisions = r->options->bump_revisions,
         .progress = on_rows_progress,

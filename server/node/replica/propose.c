@@ -199,7 +199,7 @@ static void refuse_other_terms(struct node *node)
 static void refuse_other_levels(struct node *node)
 {
     uint32_t level = machine_state(node->machine)->feature_level;
-    if (level == MACHINE_FEATURE_LEVEL_MAX)
+    if (level == machine_level_max())
         return;
     for (struct list *at = node->propose->forwarded.next; at != &node->propose->forwarded;) {
         struct forwarded *f = LIST_ENTRY(at, struct forwarded, link);

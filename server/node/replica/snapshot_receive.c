@@ -122,7 +122,7 @@ static const char *meta_judge(struct node *node)
     struct raft_pos pos = node->snapshot_receive->pos;
     if (meta->state.applied.index != pos.index || meta->state.applied.term != pos.term)
         return "it is of another position than announced";
-    if (meta->state.feature_level > MACHINE_FEATURE_LEVEL_MAX)
+    if (meta->state.feature_level > machine_level_max())
         return "it is of a newer feature level; install the version that the other members run";
     struct membership membership;
     membership_init(&membership);

@@ -436,7 +436,7 @@ void harness_open(void)
         fprintf(stderr, "%s\n", detail.message);
     ASSERT(is_open);
     for (int i = 0; !node_status(harness_node()).is_serving ||
-                    node_machine_state(harness_node())->feature_level < MACHINE_FEATURE_LEVEL_MAX;
+                    node_machine_state(harness_node())->feature_level < machine_level_max();
          i++) {
         ASSERT(i < TURNS_MAX);
         harness_pass(TICK_MS);

@@ -51,7 +51,7 @@ static void hello_send(enum harness_side side, int fd)
                                 .to_member_id = status.member_id,
                                 .incarnation = { 1 },
                                 .process = { 1 },
-                                .feature_level_max = MACHINE_FEATURE_LEVEL_MAX,
+                                .feature_level_max = machine_level_max(),
                                 .server_version = slice_of_text(HOLDFAST_VERSION) };
     out_send(side, fd, peer_encode_hello(&hello, NULL, PEER_UNWELCOME_NOW));
 }

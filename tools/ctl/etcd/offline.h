@@ -1,6 +1,6 @@
 /* offline.h: etcdutl's defrag and migrate of a data directory. They exist so that scripts that call
- * them keep working. They have nothing to do: the store reuses free pages, and a newer program
- * converts a directory to its own format when it opens it. */
+ * them keep working. They have nothing to do: the store reuses free pages, and a data directory
+ * needs no offline migration. */
 #ifndef TOOLS_CTL_ETCD_OFFLINE_H
 #define TOOLS_CTL_ETCD_OFFLINE_H
 

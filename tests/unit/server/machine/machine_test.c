@@ -508,14 +508,13 @@ Test(machine, what_is_not_known_stops_it)
     Holdfastpb__Command command = HOLDFASTPB__COMMAND__INIT;
     cr_assert_eq(machine_rig_apply(&rig, &command, NULL), MACHINE_E_UNKNOWN);
     Holdfastpb__FeatureLevel level = HOLDFASTPB__FEATURE_LEVEL__INIT;
-    level.level = MACHINE_FEATURE_LEVEL_MAX + 1;
+    level.level = machine_level_max() + 1;
     command.command_case = HOLDFASTPB__COMMAND__COMMAND_FEATURE_LEVEL;
     command.feature_level = &level;
     cr_assert_eq(machine_rig_apply(&rig, &command, NULL), MACHINE_E_UNKNOWN);
     level.level = 1;
     cr_assert_eq(machine_rig_apply(&rig, &command, NULL), MACHINE_OK);
-    cr_assert_eq(machine_state(rig.machine)->feature_level, MACHINE_FEATURE_LEVEL_MAX,
-                 "never lower");
+    cr_assert_eq(machine_state(rig.machine)->feature_level, machine_level_max(), "never lower");
 }
 
 Test(machine, entries_come_one_after_the_other, .signal = SIGABRT)

@@ -1,7 +1,7 @@
 """Members of two versions in one cluster: up one by one, back again, and up for good. Clients write
 all the time, and nothing that was acknowledged is lost.
 
-HOLDFAST_OLD is the folder with the old version's programs; tests/upgrade/run builds them.
+The new version is this one with a higher feature level (tests/support/next_release.h).
 """
 
 import json
@@ -10,21 +10,17 @@ import os
 import pytest
 
 from harness.backup import wait_archived
-from harness.cluster import HOLDFASTCTL, HOLDFASTD, Cluster, Node, holdfastctl, revision_of, run, wait_until
+from harness.cluster import BUILD, HOLDFASTCTL, HOLDFASTD, Cluster, holdfastctl, revision_of, run, wait_until
 from harness.faults import Writers
 
-OLD = os.path.join(os.environ["HOLDFAST_OLD"], "holdfastd")
-OLD_CTL = os.path.join(os.environ["HOLDFAST_OLD"], "holdfastctl")
-
-
-class OldNode(Node):
-    program = OLD
+NEXT = os.path.join(BUILD, "next", "holdfastd")
+NEXT_CTL = os.path.join(BUILD, "next", "holdfastctl")
 
 
 @pytest.fixture
 def cluster():
-    """Three members of the old version, with keys and a lease."""
-    with Cluster(3, node_class=OldNode) as made:
+    """Three members of the old version."""
+    with Cluster(3) as made:
         made.start()
         yield made
 
@@ -40,33 +36,30 @@ def restart_all(cluster, program, writers):
         writers.wait(200)
 
 
-def has_new_features():
-    """Whether the old version refuses the data of a cluster that began with the new one."""
-    with Cluster(1) as new:
-        [node] = new.start().nodes
-        holdfastctl(node.endpoint, "put", "key", "value")
-        node.stop()
-        node.program = OLD
-        node.start()
-        wait_until(lambda: node.process.poll() is not None or holdfastctl(
-            node.endpoint, "get", "key", check=False).returncode == 0, "it neither ends nor answers")
-        return node.process.poll() is not None
+def expect_upgrade(cluster, *, is_finished):
+    """What the operator sees once all members run the new version."""
+    said = holdfastctl(cluster.endpoints, "upgrade").stdout
+    assert (b"No upgrade is under way" if is_finished else b"the old one can still come back") in said
+    wait_until(lambda: holdfastctl(cluster.endpoints, "endpoint", "status").stdout
+               .count(b", 3.7.0, " if is_finished else b", 3.6.0, ") == 3, "wrong storage version")
+    hint = holdfastctl(cluster.endpoints, "endpoint", "status").stderr
+    assert hint == b"" if is_finished else b"An upgrade is not finished" in hint
+    downgrade = holdfastctl(cluster.endpoints, "downgrade", "validate", "3.6", check=False).stdout
+    assert downgrade == (b"" if is_finished else b"Downgrade validate success, cluster version 3.7\n")
 
 
 def test_up_back_and_up(cluster):
-    is_newer = has_new_features()
     granted = holdfastctl(cluster.endpoints, "lease", "grant", "3600").stdout.split()[1].decode()
     holdfastctl(cluster.endpoints, "put", "leased", "1", f"--lease={granted}")
     with Writers(cluster.nodes, count=4, timeout_ms=2000) as writers:
         writers.run()
         writers.wait(200)
+        restart_all(cluster, NEXT, writers)
+        expect_upgrade(cluster, is_finished=False)
         restart_all(cluster, HOLDFASTD, writers)
-        said = holdfastctl(cluster.endpoints, "upgrade").stdout
-        assert (b"the old one can still come back" if is_newer else b"No upgrade is under way") in said
-        restart_all(cluster, OLD, writers)
-        restart_all(cluster, HOLDFASTD, writers)
+        restart_all(cluster, NEXT, writers)
         holdfastctl(cluster.endpoints, "upgrade", "finish")
-        assert b"No upgrade is under way" in holdfastctl(cluster.endpoints, "upgrade").stdout
+        expect_upgrade(cluster, is_finished=True)
         writers.wait(200)
         writers.stop()
         for node in cluster.nodes:
@@ -76,13 +69,10 @@ def test_up_back_and_up(cluster):
     assert len(hashes) == 1
     assert b"leased" in holdfastctl(cluster.endpoints, "lease", "timetolive", granted,
                                     "--keys").stdout
-    # What is new works, and the old version cannot come back.
-    assert holdfastctl(cluster.endpoints, "role", "add", "reader").stdout == b"Role reader created\n"
-    if not is_newer:
-        return
+    # The old version cannot come back.
     last = cluster.nodes[-1]
     last.stop()
-    last.program = OLD
+    last.program = HOLDFASTD
     last.start()
     assert last.wait_exit() == 11
 
@@ -95,36 +85,36 @@ def wait_followed(standby, cluster):
 
 def test_with_an_archive_and_a_standby(tmp_path):
     """Each version follows and restores what the other one has archived."""
-    if b"--standby-of" not in run([OLD, "--help"]).stdout:
-        pytest.skip("the old version has no standbys")
     url = f"file://{tmp_path}"
     flags = ["--backup-repository", url]
-    with (Cluster(3, node_class=OldNode, flags=flags) as cluster,
-          Cluster(1, node_class=OldNode, token="standby", flags=[*flags, "--standby-of", url]) as there):
+    with (Cluster(3, flags=flags) as cluster,
+          Cluster(1, token="standby", flags=[*flags, "--standby-of", url]) as there):
         cluster.start()
         [standby] = there.start().nodes
         with Writers(cluster.nodes, count=4, timeout_ms=2000) as writers:
             writers.run()
-            restart_all(cluster, HOLDFASTD, writers)
+            restart_all(cluster, NEXT, writers)
             wait_followed(standby, cluster)
-            run([OLD_CTL, "backup", "drill", "--repository", url])
+            run([HOLDFASTCTL, "backup", "drill", "--repository", url])
             standby.stop()
             assert "begins again with a new copy" not in standby.log
-            standby.program = HOLDFASTD
-            standby.flags[-1] = cluster.peer_urls  # old members give no log: then it reads the archive
+            standby.program = NEXT
+            standby.flags[-1] = cluster.peer_urls
             standby.start().wait_ready()
-            restart_all(cluster, OLD, writers)
-            wait_followed(standby, cluster)
             restart_all(cluster, HOLDFASTD, writers)
+            wait_followed(standby, cluster)
+            restart_all(cluster, NEXT, writers)
             holdfastctl(cluster.endpoints, "upgrade", "finish")
             writers.wait(200)
             writers.stop()
             revision = revision_of(cluster.endpoints)
             wait_archived(cluster)
             assert len(list(tmp_path.glob("*/*/line"))) == 1
-            run([HOLDFASTCTL, "backup", "verify", "--repository", url])
-            said = run([HOLDFASTCTL, "backup", "drill", "--repository", url]).stdout
+            run([NEXT_CTL, "backup", "verify", "--repository", url])
+            said = run([NEXT_CTL, "backup", "drill", "--repository", url]).stdout
             assert f"Works     revision {revision} ".encode() in said
+            refused = run([HOLDFASTCTL, "backup", "drill", "--repository", url], check=False)
+            assert refused.returncode != 0 and b"version" in refused.stdout + refused.stderr
             holdfastctl(standby.endpoint, "standby", "switch", "--from", cluster.endpoints)
             writers.verify(standby)
         assert "begins again with a new copy" not in standby.log

@@ -1,0 +1,12 @@
+#include "server/machine/level.h"
+
+uint32_t machine_level_max(void)
+{
+    return 1;
+}
+
+uint32_t machine_level_needed(Holdfastpb__Command__CommandCase command)
+{
+    (void)command; /* every command is as old as the first release */
+    return 1;
+}

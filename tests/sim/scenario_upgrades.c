@@ -1,0 +1,172 @@
+/* Rolling upgrades to the next release (tests/support/next_release.h), and the feature level. */
+#include <string.h>
+
+#include "operations.pb-c.h"
+#include "tests/sim/scenario.h"
+
+enum { HOUR_MS = 3600 * 1000 };
+
+/* Restarts the node with the other release, or with the same one. */
+static void install(struct scenario_run *s, uint32_t node, bool is_next)
+{
+    if (scenario_run_has_failed(s))
+        return;
+    sim_host_kill(scenario_run_host(s, node));
+    scenario_run_host(s, node)->runs_next_release = is_next;
+    scenario_run_heal(s);
+    scenario_run_run(s, 2 * SCENE_ELECTION_MS); /* until all links are up again */
+    scenario_run_reconnect(s);
+}
+
+/* Code outside a host runs the current release here, so machine_level_max is the old level. */
+static void expect_raised(struct scenario_run *s, bool is_raised)
+{
+    scenario_run_run(s, SCENE_ELECTION_MS);
+    scenario_run_heal(s);
+    for (uint32_t i = 0; i < s->sim->options.node_count && !scenario_run_has_failed(s); i++) {
+        uint32_t level = sim_host_window(scenario_run_host(s, i))->state->feature_level;
+        scenario_run_expect(s, level == machine_level_max() + is_raised,
+                            "node %u is at feature level %u", i, level);
+    }
+}
+
+static void expect_answer(struct scenario_run *s, struct scenario_run_op *op, enum etcd_error want)
+{
+    const struct scenario_run_answer *got = scenario_run_end(s, op);
+    bool holds = want == ETCD_OK ? got->is_ok : strcmp(got->text, etcd_error_text(want)) == 0;
+    scenario_run_expect(s, holds, "expected \"%s\", got \"%s\"", etcd_error_text(want), got->text);
+}
+
+static void finish(struct scenario_run *s, uint32_t node, enum etcd_error want)
+{
+    Holdfastpb__FinishUpgradeRequest request = HOLDFASTPB__FINISH_UPGRADE_REQUEST__INIT;
+    const char *path = "/holdfastpb.Operations/FinishUpgrade";
+    expect_answer(s, scenario_run_begin(s, node, path, &request.base), want);
+}
+
+/* Sends the command that needs the new level. */
+static void replay(struct scenario_run *s, uint32_t node, enum etcd_error want)
+{
+    Etcdserverpb__PutRequest put = ETCDSERVERPB__PUT_REQUEST__INIT;
+    Etcdserverpb__RequestOp op = ETCDSERVERPB__REQUEST_OP__INIT;
+    Etcdserverpb__TxnRequest txn = ETCDSERVERPB__TXN_REQUEST__INIT;
+    Holdfastpb__Replay change = HOLDFASTPB__REPLAY__INIT;
+    Holdfastpb__ReplayRequest request = HOLDFASTPB__REPLAY_REQUEST__INIT;
+    put.key = (ProtobufCBinaryData){ 1, (uint8_t[]){ 'k' } };
+    op.request_case = ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_PUT;
+    op.request_put = &put;
+    txn.success = (Etcdserverpb__RequestOp *[]){ &op };
+    txn.n_success = 1;
+    change.revision = scenario_run_get(s, node, "k").revision + 1;
+    change.txn = &txn;
+    request.changes = (Holdfastpb__Replay *[]){ &change };
+    request.n_changes = 1;
+    const char *path = "/holdfastpb.Operations/Replay";
+    expect_answer(s, scenario_run_begin(s, node, path, &request.base), want);
+}
+
+static uint64_t applied_index(struct scenario_run *s, uint32_t node)
+{
+    const struct node_window *window = sim_host_window(scenario_run_host(s, node));
+    return window ? window->state->applied.index : 0;
+}
+
+/* Upgrades all members of a cluster that has keys, which leaves the level as it is. */
+static void start_and_upgrade(struct scenario_run *s)
+{
+    scenario_run_start(s);
+    for (uint32_t i = 0; i < s->sim->options.node_count; i++) {
+        scenario_run_put(s, scenario_run_leader(s), "k", "v");
+        install(s, i, true);
+    }
+    expect_raised(s, false);
+}
+
+static void play_rolling_upgrade(struct scenario_run *s)
+{
+    start_and_upgrade(s);
+    uint32_t leader = scenario_run_leader(s);
+    uint32_t follower = scenario_run_other(s, leader, leader);
+    uint64_t index = applied_index(s, leader);
+    replay(s, leader, ETCD_E_NOT_CAPABLE);
+    replay(s, follower, ETCD_E_NOT_CAPABLE);
+    scenario_run_expect(s, applied_index(s, leader) == index, "the new command is in the log");
+    finish(s, follower, ETCD_OK);
+    expect_raised(s, true);
+    replay(s, leader, ETCD_OK);
+    replay(s, follower, ETCD_OK);
+    install(s, leader, true);
+    expect_raised(s, true);
+    if (scenario_run_has_failed(s))
+        return;
+    struct sim_host *old = scenario_run_host(s, follower);
+    sim_host_kill(old);
+    old->runs_next_release = false;
+    scenario_run_start_node(s, follower);
+    scenario_run_wait_exit(s, follower, EXIT_CODE_VERSION);
+    old->runs_next_release = true;
+    old->excused_code = EXIT_CODE_OK;
+    scenario_run_start_node(s, follower);
+    expect_raised(s, true);
+}
+
+static void play_rollback(struct scenario_run *s)
+{
+    start_and_upgrade(s);
+    uint32_t leader = scenario_run_leader(s);
+    uint32_t follower = scenario_run_other(s, leader, leader);
+    if (scenario_run_has_failed(s))
+        return;
+    sim_host_kill(scenario_run_host(s, follower));
+    scenario_run_run(s, SCENE_ELECTION_MS);
+    finish(s, leader, ETCD_E_OLD_MEMBERS); /* it may come back with the old release */
+    install(s, follower, false);
+    finish(s, leader, ETCD_E_OLD_MEMBERS);
+    for (uint32_t i = 0; i < s->sim->options.node_count; i++) {
+        install(s, i, false);
+        scenario_run_put(s, i, "k", "w");
+    }
+    expect_raised(s, false);
+}
+
+/* Simulating every heartbeat of a day would take too long, so the only member sleeps. */
+static void sleep_hours(struct scenario_run *s, uint64_t hours)
+{
+    if (scenario_run_has_failed(s))
+        return;
+    sim_host_pause(scenario_run_host(s, 0));
+    scenario_run_run(s, hours * HOUR_MS);
+    scenario_run_heal(s);
+}
+
+static void play_upgrade_after_a_day(struct scenario_run *s)
+{
+    start_and_upgrade(s);
+    sleep_hours(s, 23);
+    expect_raised(s, false);
+    sleep_hours(s, 1);
+    expect_raised(s, true);
+}
+
+/* The level is raised before the first write, unless there is an old member. */
+static void play_new_cluster(struct scenario_run *s)
+{
+    bool has_old_member = prng_below(&s->chance, 2) == 0;
+    for (uint32_t i = has_old_member; i < s->sim->options.node_count; i++)
+        scenario_run_host(s, i)->runs_next_release = true;
+    scenario_run_start(s);
+    scenario_run_put(s, 1, "k", "v");
+    expect_raised(s, !has_old_member);
+}
+
+const struct scenario scenarios_of_upgrades[] = {
+    { "rolling-upgrade", "a new command needs the raised level, which the old release refuses",
+      play_rolling_upgrade, 0 },
+    { "upgrade-rollback", "the level stays while a member is down or runs the old release",
+      play_rollback, 0 },
+    { "upgrade-after-a-day", "the level rises automatically after a day", play_upgrade_after_a_day,
+      1 },
+    { "new-cluster-level", "a new cluster starts at the highest level that all members support",
+      play_new_cluster, 0 },
+    { 0 },
+};
