@@ -15,6 +15,7 @@
 #define SERVER_NODE_MIN_POINT_H
 
 #include "server/node/node.h"
+#include "server/node/replica/module.h"
 
 #define MIN_POINT_FILE "min-recovery-point"
 

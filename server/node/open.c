@@ -18,6 +18,7 @@
 #include "server/node/replica/config.h"
 #include "server/node/replica/core.h"
 #include "server/node/replica/fetch.h"
+#include "server/node/replica/module.h"
 #include "server/node/replica/persist.h"
 #include "server/node/replica/repair.h"
 #include "server/node/replica/snapshot_send.h"

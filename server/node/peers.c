@@ -8,6 +8,7 @@
 #include "server/node/replica/apply.h"
 #include "server/node/replica/config.h"
 #include "server/node/replica/core.h"
+#include "server/node/replica/module.h"
 #include "server/node/replica/propose.h"
 #include "server/node/replica/snapshot_receive.h"
 #include "server/node/replica/snapshot_send.h"

@@ -4,6 +4,7 @@
 #include "server/node/replica/apply.h"
 #include "server/node/replica/core.h"
 #include "server/node/replica/flush.h"
+#include "server/node/replica/module.h"
 #include "server/node/replica/persist.h"
 #include "server/node/replica/propose.h"
 #include "server/node/replica/read_ahead.h"

@@ -9,7 +9,6 @@
 #include "server/machine/machine.h"
 #include "server/node/flow/gate.h"
 #include "server/node/node.h"
-#include "server/node/replica/module.h"
 #include "storage/disk/cipher.h"
 #include "storage/disk/identity.h"
 #include "storage/disk/repair_mark.h"
