@@ -35,7 +35,7 @@ static struct deferred *defer(struct api_call *call, const ProtobufCMessage *req
     *d = (struct deferred){
         .call = call,
         .request = request,
-        .read = { .done = done, .passes = read_needs_no_keys },
+        .read = { .done = done, .may_overtake = read_needs_no_keys },
     };
     return d;
 }

@@ -262,17 +262,17 @@ void api_read(struct api_call *call, struct read *read)
         read->done(read, ETCD_E_TOO_MANY_REQUESTS);
 }
 
-void api_read_later(struct api_call *call, struct read *read)
+void api_read_after_delete(struct api_call *call, struct read *read)
 {
     if (api_wait_begin(call, BUDGET_READS))
-        node_read_later(call->api->options.node, read);
+        node_read_after_delete(call->api->options.node, read);
     else
         read->done(read, ETCD_E_TOO_MANY_REQUESTS);
 }
 
 const struct auth_status *api_auth(const struct api *api)
 {
-    return users_auth(machine_users(node_machine(api->options.node)));
+    return users_auth(keyspace_users(api->options.keyspace));
 }
 
 bool api_has_leader(const struct api *api)
@@ -292,5 +292,5 @@ void api_fill_header(const struct api *api, Etcdserverpb__ResponseHeader *header
     header->member_id = status.member_id;
     header->raft_term = status.raft.term;
     if (header->revision == 0)
-        header->revision = node_revision(api->options.node);
+        header->revision = keyspace_state(api->options.keyspace)->revision;
 }

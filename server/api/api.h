@@ -28,9 +28,10 @@ struct standby;
 struct api_options {
     struct io *io;
     struct node *node;
-    uint32_t request_bytes_max; /* --max-request-bytes */
-    uint32_t txn_ops_max;       /* --max-txn-ops */
-    uint32_t jobs_max;          /* as many as IO_LANE_READ has threads; at least 3 */
+    const struct keyspace *keyspace; /* that calls are served from */
+    uint32_t request_bytes_max;      /* --max-request-bytes */
+    uint32_t txn_ops_max;            /* --max-txn-ops */
+    uint32_t jobs_max;               /* as many as IO_LANE_READ has threads; at least 3 */
     uint32_t read_waits_max;
     uint64_t response_bytes_max;
     uint64_t snapshot_bytes_per_s; /* for one client */
@@ -125,8 +126,8 @@ void api_submit(struct api_call *call, struct request *request);
 /* api_wait_begin, then node_read. The caller is authorised again before read->done runs. */
 void api_read(struct api_call *call, struct read *read);
 
-/* api_wait_begin, then node_read_later. */
-void api_read_later(struct api_call *call, struct read *read);
+/* api_wait_begin, then node_read_after_delete. */
+void api_read_after_delete(struct api_call *call, struct read *read);
 
 bool api_has_leader(const struct api *api);
 

@@ -43,6 +43,7 @@ static struct api_call *call_begin(struct api *api, struct grpc_call *grpc)
     }
     call->grpc = grpc;
     call->api = api;
+    call->keyspace = api->options.keyspace;
     call->method = &api->methods[grpc_call_method(grpc)];
     call->arena = arena;
     list_init(&call->link);

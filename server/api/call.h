@@ -24,10 +24,12 @@
 
 struct api_method;
 struct api;
+struct keyspace;
 
 struct api_call {
     struct grpc_call *grpc;
     struct api *api;
+    const struct keyspace *keyspace;
     const struct api_method *method;
     struct arena *arena;  /* freed with the call */
     struct slice message; /* the request as it was packed; valid while its handler runs */

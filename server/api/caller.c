@@ -7,12 +7,12 @@
 
 static struct users *users_of(const struct api_call *call)
 {
-    return machine_users(node_machine(call->api->options.node));
+    return keyspace_users(call->keyspace);
 }
 
 static enum etcd_error error_of(struct api *api, enum kv_err err)
 {
-    enum etcd_error error = node_read_error(api->options.node, node_kv(api->options.node), err);
+    enum etcd_error error = node_read_error(api->options.node, NULL, err);
     api->views_refused += error == ETCD_E_TOO_MANY_REQUESTS;
     return error;
 }
@@ -68,7 +68,7 @@ enum login_state {
 static enum login_state login_state_of(struct api *api, struct slice name,
                                        uint64_t password_revision, const struct user **ret_user)
 {
-    if (users_find(machine_users(node_machine(api->options.node)), NULL, name, ret_user) != KV_OK)
+    if (users_find(keyspace_users(api->options.keyspace), NULL, name, ret_user) != KV_OK)
         return LOGIN_UNKNOWN;
     if (!(*ret_user)->exists || access_login_has_ended(password_revision, *ret_user))
         return LOGIN_ENDED;

@@ -136,15 +136,13 @@ void api_job_free(struct api_job *job)
 
 bool api_job_open_view(struct api_job *job)
 {
-    struct node *node = job->api->options.node;
-    struct kv_view *view;
-    if (kv_view_open(node_kv(node), &view) != KV_OK)
+    struct keyspace_read read;
+    if (keyspace_read_begin(job->call->keyspace, NULL, &read) != KEYSPACE_READ_OK)
         return false;
-    const struct machine_state *state = machine_newest(node_machine(node));
-    job->view = view;
-    job->kv = kv_view_kv(view);
-    job->revision = state->revision;
-    job->compact_revision = state->compact_revision;
+    job->view = read.view;
+    job->kv = kv_view_kv(read.view);
+    job->revision = read.revision;
+    job->compact_revision = read.compact_revision;
     etcdserverpb__response_header__init(&job->header);
     api_fill_header(job->api, &job->header);
     return true;

@@ -74,7 +74,8 @@ void *api_job_new(const struct api_job_type *type, struct api_call *call, void *
 /* Frees a job that was not started. NULL is fine. */
 void api_job_free(struct api_job *job);
 
-/* Opens a view of the newest state. False: all views are in use. */
+/* Opens a view of the newest state. A read of keys asks keyspace_read_must_wait before it creates
+ * the job. False: all views are in use. */
 bool api_job_open_view(struct api_job *job) MUST_USE;
 
 /* Applies the allowance to the arena and the response. A job that is known to need the overdraft

@@ -44,11 +44,11 @@ static void job_run(struct api_job *base)
 
 static void job_done(struct api_job *job)
 {
-    enum machine_err err = ((struct lookup_job *)job)->err;
+    enum keyspace_err err = ((struct lookup_job *)job)->err;
     struct lookup_call *l = job->owner;
-    if (err != MACHINE_OK)
-        job->error = node_read_error(job->api->options.node, job->kv, kv_err_of_machine(err));
-    if (job->call && err == MACHINE_OK && job->needs_overdraft) {
+    if (err != KEYSPACE_OK)
+        job->error = node_read_error(job->api->options.node, job->kv, kv_err_of_keyspace(err));
+    if (job->call && err == KEYSPACE_OK && job->needs_overdraft) {
         l->long_read.needs_overdraft = true;
         long_read_begin(&l->long_read);
     } else {

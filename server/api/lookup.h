@@ -17,12 +17,12 @@ struct lookup_job {
     const void *question; /* a copy */
     struct slice user;    /* the caller */
     /* Internal. */
-    enum machine_err (*answer)(struct lookup_job *job);
-    enum machine_err err;
+    enum keyspace_err (*answer)(struct lookup_job *job);
+    enum keyspace_err err;
 };
 
 /* Makes the answer with lookup_pack. Errors are handled by node_read_error. */
-typedef enum machine_err lookup_fn(struct lookup_job *job);
+typedef enum keyspace_err lookup_fn(struct lookup_job *job);
 
 /* Takes the call over. The question is copied as it is, so it contains no pointers. */
 void api_lookup(struct api_call *call, lookup_fn *answer, const void *question,

@@ -9,7 +9,7 @@
 struct proposal {
     struct request request;
     struct api_call *call;
-    void (*answer)(struct api_call *call, const struct machine_reply *reply);
+    void (*answer)(struct api_call *call, const struct command_reply *reply);
 };
 
 static void on_gone(void *owner, struct api_call *call)
@@ -30,7 +30,7 @@ static void on_done(struct request *request)
 }
 
 void api_propose(struct api_call *call, const Holdfastpb__Command *command,
-                 void (*answer)(struct api_call *call, const struct machine_reply *reply))
+                 void (*answer)(struct api_call *call, const struct command_reply *reply))
 {
     struct proposal *p = arena_zalloc(call->arena, sizeof *p);
     if (!p || !pb_arena_pack(call->arena, &command->base, &p->request.command)) {
@@ -40,7 +40,7 @@ void api_propose(struct api_call *call, const Holdfastpb__Command *command,
     p->call = call;
     p->answer = answer;
     caller_attribute(call, &p->request);
-    p->request.cost = machine_command_cost(command);
+    p->request.cost = keyspace_command_cost(command);
     p->request.reply.arena = call->arena;
     p->request.done = on_done;
     api_call_on_gone(call, on_gone, p);

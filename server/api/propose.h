@@ -9,6 +9,6 @@
 /* Proposes the command, which is packed at once, and answers when it has been applied on this node.
  * If the command fails, its error ends the call; otherwise `answer` ends it. */
 void api_propose(struct api_call *call, const Holdfastpb__Command *command,
-                 void (*answer)(struct api_call *call, const struct machine_reply *reply));
+                 void (*answer)(struct api_call *call, const struct command_reply *reply));
 
 #endif

@@ -12,7 +12,7 @@ static bool takes_space(const ProtobufCMessage *request)
            txn_has_put((const Etcdserverpb__TxnRequest *)request);
 }
 
-static void on_raised(struct api_call *call, const struct machine_reply *reply)
+static void on_raised(struct api_call *call, const struct command_reply *reply)
 {
     (void)reply;
     api_call_finish(call, ETCD_E_NO_SPACE);

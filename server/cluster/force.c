@@ -229,7 +229,7 @@ static bool is_idle_leader(struct node *node)
 
 static bool needs_auth_range(struct node *node)
 {
-    return (users_auth(machine_users(node->machine))->revision & AUTH_RANGE_ENDED) != 0;
+    return (users_auth(keyspace_users(node->keyspace))->revision & AUTH_RANGE_ENDED) != 0;
 }
 
 static void propose(struct node *node)

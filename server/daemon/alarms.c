@@ -75,7 +75,7 @@ static void no_space_turn(struct alarms *a)
  */
 static void growth_turn(struct alarms *a)
 {
-    const struct machine_counts *counts = machine_counts(node_machine(a->node));
+    const struct keyspace_counts *counts = keyspace_counts(node_keyspace(a->node));
     bool has_put = counts->put_bytes != a->counts.put_bytes;
     bool has_copied = counts->copied_bytes != a->counts.copied_bytes;
     a->counts = *counts;

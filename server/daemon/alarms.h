@@ -22,8 +22,8 @@ void alarm_submit(struct node *node, struct alarm_request *r, uint64_t member,
 struct alarms {
     struct io *io;
     struct node *node;
-    uint64_t quota_bytes;         /* 0: none */
-    struct machine_counts counts; /* at the end of the last turn */
+    uint64_t quota_bytes;          /* 0: none */
+    struct keyspace_counts counts; /* at the end of the last turn */
     bool is_stopped;
     struct timer timer;
     uint64_t room_since_ms; /* 0: there is none */

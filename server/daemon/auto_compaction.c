@@ -88,7 +88,7 @@ static bool timer_renew(struct auto_compaction *c)
 static void on_timer(void *owner)
 {
     struct auto_compaction *c = owner;
-    int64_t revision = node_machine_state(c->node)->revision;
+    int64_t revision = keyspace_history(c->keyspace)->revision;
     if (c->by_revision)
         compact(c, revision - (int64_t)c->retention);
     else
@@ -97,11 +97,13 @@ static void on_timer(void *owner)
 }
 
 bool auto_compaction_open(struct auto_compaction *c, struct io *io, struct node *node,
-                          bool by_revision, uint64_t retention)
+                          const struct keyspace *keyspace, bool by_revision, uint64_t retention)
 {
-    *c = (struct auto_compaction){
-        .io = io, .node = node, .by_revision = by_revision, .retention = retention
-    };
+    *c = (struct auto_compaction){ .io = io,
+                                   .node = node,
+                                   .keyspace = keyspace,
+                                   .by_revision = by_revision,
+                                   .retention = retention };
     timer_init(&c->timer, on_timer, c);
     return retention == 0 || timer_renew(c);
 }

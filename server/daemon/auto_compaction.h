@@ -12,6 +12,7 @@
 struct auto_compaction {
     struct io *io;
     struct node *node;
+    const struct keyspace *keyspace;
     bool by_revision;
     uint64_t retention; /* revisions, or milliseconds */
     struct timer timer;
@@ -27,7 +28,7 @@ struct auto_compaction {
 
 /* retention 0: no automatic compaction. False: no timer is free. */
 bool auto_compaction_open(struct auto_compaction *c, struct io *io, struct node *node,
-                          bool by_revision, uint64_t retention);
+                          const struct keyspace *keyspace, bool by_revision, uint64_t retention);
 extern const struct component_ops auto_compaction_component;
 
 #endif

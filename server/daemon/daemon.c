@@ -434,7 +434,7 @@ static bool open_auto_compaction(struct daemon *d)
 {
     const struct options *flags = d->options.flags;
     add(d, COMPONENT_AUTO_COMPACTION, &auto_compaction_component, &d->auto_compaction);
-    return auto_compaction_open(&d->auto_compaction, d->options.io, d->node,
+    return auto_compaction_open(&d->auto_compaction, d->options.io, d->node, node_keyspace(d->node),
                                 flags->compacts_by_revision, flags->compaction_retention);
 }
 
@@ -494,6 +494,7 @@ static enum exit_code open_services(struct daemon *d, struct error *detail)
     struct api_options services = {
         .io = d->options.io,
         .node = d->node,
+        .keyspace = node_keyspace(d->node),
         .request_bytes_max = (uint32_t)d->options.flags->max_request_bytes,
         .txn_ops_max = (uint32_t)d->options.flags->max_txn_ops,
         .jobs_max = d->options.sizes.read_jobs_max,

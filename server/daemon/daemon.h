@@ -39,7 +39,7 @@ struct daemon_sizes {
     uint64_t journal_segment_bytes; /* minimum; larger if --max-request-bytes needs it */
     uint64_t memtable_bytes_max;
     uint64_t unflushed_bytes_max;
-    struct machine_slices slices;
+    struct keyspace_slices slices;
     uint64_t map_bytes;
     uint64_t log_retain_factor; /* times --snapshot-count: entries kept for absent members */
     uint64_t log_retain_bytes_max;

@@ -20,7 +20,7 @@ struct daemon_sizes daemon_sizes_default(void)
         .journal_segment_bytes = 16 << 20,
         .memtable_bytes_max = 32 << 20,
         .unflushed_bytes_max = 64 << 20,
-        .slices = MACHINE_SLICES_USUAL,
+        .slices = KEYSPACE_SLICES_DEFAULT,
         .map_bytes = (uint64_t)4 << 40,
         .log_retain_factor = 10,
         .log_retain_bytes_max = (uint64_t)1 << 30,

@@ -3,13 +3,13 @@
 #include "base/bytes.h"
 #include "proto/pb_arena.h"
 #include "server/keyspace/check.h"
+#include "server/keyspace/internal.h"
 #include "server/keyspace/users.h"
-#include "server/machine/internal.h"
 
-/* Rows of MACHINE_PART_AUTH: one byte, and a number of 8 bytes (BE). */
+/* Rows of KEYSPACE_TABLE_AUTH: one byte, and a number of 8 bytes (BE). */
 #define ENABLED_KEY "authEnabled"
 
-/* A row of MACHINE_PART_TOKEN_KEYS: key id (8, BE); row made_ms (8) | secret. */
+/* A row of KEYSPACE_TABLE_TOKEN_KEYS: key id (8, BE); row made_ms (8) | secret. */
 enum { TOKEN_KEY_BYTES = 8, AT_SECRET = 8, TOKEN_ROW_BYTES = AT_SECRET + AUTH_SECRET_BYTES };
 
 /* Users that one slice of the deletion of a role looks at; this takes well under a millisecond
@@ -19,54 +19,49 @@ enum { DELETE_SLICE_STEPS = 500 };
 /* ---- reading rows ---- */
 
 /* Reads the message in a row; NULL: there is none. */
-static enum machine_err row_read(struct kv_view *view, enum machine_part_id part, struct slice name,
-                                 const ProtobufCMessageDescriptor *descriptor,
-                                 struct auth_reader *reader, ProtobufCMessage **ret_message)
+static enum keyspace_err row_read(struct kv_view *view, enum keyspace_table table,
+                                  struct slice name, const ProtobufCMessageDescriptor *descriptor,
+                                  struct auth_reader *reader, ProtobufCMessage **ret_message)
 {
     struct slice row;
     bool found = false;
-    enum machine_err err = MACHINE_OK;
+    enum keyspace_err err = KEYSPACE_OK;
     *ret_message = NULL;
     if (name.size > 0 && name.size <= AUTH_NAME_BYTES_MAX)
-        err = machine_row_get(view, part, name, &row, &found);
-    if (err != MACHINE_OK || !found)
+        err = keyspace_row_get(view, table, name, &row, &found);
+    if (err != KEYSPACE_OK || !found)
         return err;
     reader->arena.bytes_max = SIZE_MAX;
     enum pb_err decoded =
         pb_arena_decode(&reader->arena, descriptor, row, PB_DEPTH_MAX, ret_message);
     if (decoded != PB_OK)
-        return decoded == PB_E_NOMEM ? MACHINE_E_NOMEM : MACHINE_E_CORRUPT;
-    return MACHINE_OK;
+        return decoded == PB_E_NOMEM ? KEYSPACE_E_NOMEM : KEYSPACE_E_CORRUPT;
+    return KEYSPACE_OK;
 }
 
 enum kv_err auth_user_read(struct kv_view *view, struct slice name, struct auth_reader *reader,
                            Authpb__User **ret_user)
 {
     ProtobufCMessage *message;
-    enum machine_err err =
-        row_read(view, MACHINE_PART_USERS, name, &authpb__user__descriptor, reader, &message);
+    enum keyspace_err err =
+        row_read(view, KEYSPACE_TABLE_USERS, name, &authpb__user__descriptor, reader, &message);
     *ret_user = (Authpb__User *)message;
-    return kv_err_of_machine(err);
+    return kv_err_of_keyspace(err);
 }
 
 enum kv_err auth_role_read(struct kv_view *view, struct slice name, struct auth_reader *reader,
                            Authpb__Role **ret_role)
 {
     ProtobufCMessage *message;
-    enum machine_err err =
-        row_read(view, MACHINE_PART_ROLES, name, &authpb__role__descriptor, reader, &message);
+    enum keyspace_err err =
+        row_read(view, KEYSPACE_TABLE_ROLES, name, &authpb__role__descriptor, reader, &message);
     *ret_role = (Authpb__Role *)message;
-    return kv_err_of_machine(err);
+    return kv_err_of_keyspace(err);
 }
 
 void auth_reader_done(struct auth_reader *reader)
 {
     arena_done(&reader->arena);
-}
-
-bool machine_changes_auth(struct slice payload)
-{
-    return machine_payload_is(payload, HOLDFASTPB__COMMAND__COMMAND_AUTH);
 }
 
 bool auth_has_role(const Authpb__User *user, const char *role)
@@ -89,121 +84,125 @@ bool auth_row_to_etcd(struct slice key, struct slice row, struct arena *arena,
 
 /* ---- a start ---- */
 
-enum machine_err machine_auth_load(struct machine *m, struct slice key, struct slice row)
+bool keyspace_auth_load(void *owner, struct slice key, struct slice row)
 {
+    struct keyspace *ks = owner;
     if (slice_equal(key, slice_of_text(ENABLED_KEY)) && row.size == 1)
-        m->auth.is_enabled = row.data[0] == 1;
+        ks->auth.is_enabled = row.data[0] == 1;
     else if (slice_equal(key, slice_of_text(AUTH_REVISION_KEY)) && row.size == 8)
-        m->auth.revision = get_be64(row.data);
+        ks->auth.revision = get_be64(row.data);
     else
-        return MACHINE_E_CORRUPT;
-    return MACHINE_OK;
+        return false;
+    return true;
 }
 
-static void token_key_learn(struct machine *m, const struct auth_token_key *key)
+static void token_key_learn(struct keyspace *ks, const struct auth_token_key *key)
 {
-    m->auth.token_keys[1] = m->auth.token_keys[0];
-    m->auth.token_keys[0] = *key;
+    ks->auth.token_keys[1] = ks->auth.token_keys[0];
+    ks->auth.token_keys[0] = *key;
 }
 
-enum machine_err machine_token_key_load(struct machine *m, struct slice key, struct slice row)
+bool keyspace_token_key_load(void *owner, struct slice key, struct slice row)
 {
+    struct keyspace *ks = owner;
     struct auth_token_key token_key;
     if (key.size != TOKEN_KEY_BYTES || row.size != TOKEN_ROW_BYTES)
-        return MACHINE_E_CORRUPT;
+        return false;
     token_key.id = get_be64(key.data);
     token_key.made_ms = get_le64(row.data);
     memcpy(token_key.secret, row.data + AT_SECRET, AUTH_SECRET_BYTES);
-    token_key_learn(m, &token_key);
-    return MACHINE_OK;
+    token_key_learn(ks, &token_key);
+    return true;
 }
 
 /* ---- writing rows ---- */
 
 /* One change of users and roles, or a slice of it. */
 struct auth_run {
-    struct machine_write *w;
+    struct keyspace_write *w;
     struct auth_reader reader;
     enum etcd_error error;
     bool is_changed; /* so the revision rises */
 };
 
-static enum machine_err status_put(struct auth_run *run, const char *key, struct slice row)
+static enum keyspace_err status_put(struct auth_run *run, const char *key, struct slice row)
 {
-    return machine_row_put(run->w, MACHINE_PART_AUTH, slice_of_text(key), row);
+    return keyspace_row_put(run->w, KEYSPACE_TABLE_AUTH, slice_of_text(key), row);
 }
 
-static enum machine_err enabled_put(struct auth_run *run, bool is_enabled)
+static enum keyspace_err enabled_put(struct auth_run *run, bool is_enabled)
 {
     uint8_t row = is_enabled;
-    run->w->m->auth.is_enabled = is_enabled;
+    run->w->ks->auth.is_enabled = is_enabled;
     return status_put(run, ENABLED_KEY, slice_of(&row, 1));
 }
 
-static enum machine_err revision_put(struct machine_write *w, uint64_t revision)
+static enum keyspace_err revision_put(struct keyspace_write *w, uint64_t revision)
 {
     uint8_t row[8];
-    w->m->auth.revision = revision;
+    w->ks->auth.revision = revision;
     put_be64(row, revision);
-    return machine_row_put(w, MACHINE_PART_AUTH, slice_of_text(AUTH_REVISION_KEY),
-                           slice_of(row, sizeof row));
+    return keyspace_row_put(w, KEYSPACE_TABLE_AUTH, slice_of_text(AUTH_REVISION_KEY),
+                            slice_of(row, sizeof row));
 }
 
-enum machine_err machine_auth_range_end(struct machine_write *w)
+enum keyspace_err keyspace_auth_range_end(struct keyspace_write *w)
 {
-    return revision_put(w, w->m->auth.revision | AUTH_RANGE_ENDED);
+    return revision_put(w, w->ks->auth.revision | AUTH_RANGE_ENDED);
 }
 
-enum machine_err machine_auth_range_begin(struct machine_write *w, uint64_t random)
+enum keyspace_err keyspace_auth_range_begin(struct keyspace_write *w, uint64_t random)
 {
-    uint64_t range = w->m->auth.revision / AUTH_RANGE_SIZE + 1 + random % AUTH_RANGE_STEPS_MAX;
+    uint64_t range = w->ks->auth.revision / AUTH_RANGE_SIZE + 1 + random % AUTH_RANGE_STEPS_MAX;
     return revision_put(w, range * AUTH_RANGE_SIZE);
 }
 
 /* Refuses what is too large. */
-static enum machine_err message_put(struct auth_run *run, enum machine_part_id part,
-                                    ProtobufCBinaryData name, const ProtobufCMessage *message,
-                                    size_t bytes_max)
+static enum keyspace_err message_put(struct auth_run *run, enum keyspace_table table,
+                                     ProtobufCBinaryData name, const ProtobufCMessage *message,
+                                     size_t bytes_max)
 {
     struct slice row;
     if (protobuf_c_message_get_packed_size(message) > bytes_max) {
         run->error = ETCD_E_AUTH_TOO_LARGE;
-        return MACHINE_OK;
+        return KEYSPACE_OK;
     }
-    if (!pb_arena_pack(&run->w->m->scratch, message, &row))
-        return MACHINE_E_NOMEM;
+    if (!pb_arena_pack(&run->w->ks->scratch, message, &row))
+        return KEYSPACE_E_NOMEM;
     run->is_changed = true;
-    return machine_row_put(run->w, part, slice_of_pb(name), row);
+    return keyspace_row_put(run->w, table, slice_of_pb(name), row);
 }
 
-static enum machine_err user_put(struct auth_run *run, const Authpb__User *user)
+static enum keyspace_err user_put(struct auth_run *run, const Authpb__User *user)
 {
-    users_forget_user(run->w->m->users, slice_of_pb(user->name));
-    return message_put(run, MACHINE_PART_USERS, user->name, &user->base, AUTH_USER_BYTES_MAX);
+    users_forget_user(run->w->ks->users, slice_of_pb(user->name));
+    return message_put(run, KEYSPACE_TABLE_USERS, user->name, &user->base, AUTH_USER_BYTES_MAX);
 }
 
-static enum machine_err role_put(struct auth_run *run, const Authpb__Role *role)
+static enum keyspace_err role_put(struct auth_run *run, const Authpb__Role *role)
 {
-    users_forget_role(run->w->m->users, slice_of_pb(role->name));
-    return message_put(run, MACHINE_PART_ROLES, role->name, &role->base, AUTH_ROLE_BYTES_MAX);
+    users_forget_role(run->w->ks->users, slice_of_pb(role->name));
+    return message_put(run, KEYSPACE_TABLE_ROLES, role->name, &role->base, AUTH_ROLE_BYTES_MAX);
 }
 
-static enum machine_err user_get(struct auth_run *run, const char *name, Authpb__User **ret_user)
+static enum keyspace_err user_get(struct auth_run *run, const char *name, Authpb__User **ret_user)
 {
-    struct machine *m = run->w->m;
-    return machine_err_of_kv(auth_user_read(m->view, slice_of_text(name), &run->reader, ret_user));
+    struct keyspace *ks = run->w->ks;
+    return keyspace_err_of_kv(
+        auth_user_read(ks->view, slice_of_text(name), &run->reader, ret_user));
 }
 
-static enum machine_err role_get(struct auth_run *run, const char *name, Authpb__Role **ret_role)
+static enum keyspace_err role_get(struct auth_run *run, const char *name, Authpb__Role **ret_role)
 {
-    struct machine *m = run->w->m;
-    return machine_err_of_kv(auth_role_read(m->view, slice_of_text(name), &run->reader, ret_role));
+    struct keyspace *ks = run->w->ks;
+    return keyspace_err_of_kv(
+        auth_role_read(ks->view, slice_of_text(name), &run->reader, ret_role));
 }
 
-static enum machine_err refuse(struct auth_run *run, enum etcd_error error)
+static enum keyspace_err refuse(struct auth_run *run, enum etcd_error error)
 {
     run->error = error;
-    return MACHINE_OK;
+    return KEYSPACE_OK;
 }
 
 static ProtobufCBinaryData pb_of_text(char *text)
@@ -214,14 +213,14 @@ static ProtobufCBinaryData pb_of_text(char *text)
 /* ---- whether they count ---- */
 
 /* As in etcd, the revision does not rise. */
-static enum machine_err enable(struct auth_run *run, const Holdfastpb__AuthChange *change)
+static enum keyspace_err enable(struct auth_run *run, const Holdfastpb__AuthChange *change)
 {
     Authpb__User *root;
     (void)change;
-    if (run->w->m->auth.is_enabled)
-        return MACHINE_OK;
-    enum machine_err err = user_get(run, AUTH_ROOT, &root);
-    if (err != MACHINE_OK)
+    if (run->w->ks->auth.is_enabled)
+        return KEYSPACE_OK;
+    enum keyspace_err err = user_get(run, AUTH_ROOT, &root);
+    if (err != KEYSPACE_OK)
         return err;
     if (!root)
         return refuse(run, ETCD_E_ROOT_USER_NOT_EXIST);
@@ -230,23 +229,23 @@ static enum machine_err enable(struct auth_run *run, const Holdfastpb__AuthChang
     return enabled_put(run, true);
 }
 
-static enum machine_err disable(struct auth_run *run, const Holdfastpb__AuthChange *change)
+static enum keyspace_err disable(struct auth_run *run, const Holdfastpb__AuthChange *change)
 {
     (void)change;
-    if (!run->w->m->auth.is_enabled)
-        return MACHINE_OK;
+    if (!run->w->ks->auth.is_enabled)
+        return KEYSPACE_OK;
     run->is_changed = true;
     return enabled_put(run, false);
 }
 
 /* ---- users ---- */
 
-static enum machine_err user_add(struct auth_run *run, const Holdfastpb__AuthChange *change)
+static enum keyspace_err user_add(struct auth_run *run, const Holdfastpb__AuthChange *change)
 {
     const Etcdserverpb__AuthUserAddRequest *r = change->user_add;
     Authpb__User *known;
-    enum machine_err err = user_get(run, r->name, &known);
-    if (err != MACHINE_OK)
+    enum keyspace_err err = user_get(run, r->name, &known);
+    if (err != KEYSPACE_OK)
         return err;
     if (known)
         return refuse(run, ETCD_E_USER_EXISTS);
@@ -256,39 +255,39 @@ static enum machine_err user_add(struct auth_run *run, const Holdfastpb__AuthCha
     user.options = r->options ? r->options : &none;
     if (!user.options->no_password)
         user.password = pb_of_text(r->hashedpassword);
-    user.password_revision = run->w->m->auth.revision + 1;
+    user.password_revision = run->w->ks->auth.revision + 1;
     return user_put(run, &user);
 }
 
-static enum machine_err user_delete(struct auth_run *run, const Holdfastpb__AuthChange *change)
+static enum keyspace_err user_delete(struct auth_run *run, const Holdfastpb__AuthChange *change)
 {
     const char *name = change->user_delete->name;
     Authpb__User *user;
-    if (run->w->m->auth.is_enabled && strcmp(name, AUTH_ROOT) == 0)
+    if (run->w->ks->auth.is_enabled && strcmp(name, AUTH_ROOT) == 0)
         return refuse(run, ETCD_E_INVALID_AUTH_MGMT);
-    enum machine_err err = user_get(run, name, &user);
-    if (err != MACHINE_OK)
+    enum keyspace_err err = user_get(run, name, &user);
+    if (err != KEYSPACE_OK)
         return err;
     if (!user)
         return refuse(run, ETCD_E_USER_NOT_FOUND);
     run->is_changed = true;
-    users_forget_user(run->w->m->users, slice_of_text(name));
-    return machine_row_remove(run->w, MACHINE_PART_USERS, slice_of_text(name));
+    users_forget_user(run->w->ks->users, slice_of_text(name));
+    return keyspace_row_remove(run->w, KEYSPACE_TABLE_USERS, slice_of_text(name));
 }
 
-static enum machine_err user_change_password(struct auth_run *run,
-                                             const Holdfastpb__AuthChange *change)
+static enum keyspace_err user_change_password(struct auth_run *run,
+                                              const Holdfastpb__AuthChange *change)
 {
     const Etcdserverpb__AuthUserChangePasswordRequest *r = change->user_change_password;
     Authpb__User *user;
-    enum machine_err err = user_get(run, r->name, &user);
-    if (err != MACHINE_OK)
+    enum keyspace_err err = user_get(run, r->name, &user);
+    if (err != KEYSPACE_OK)
         return err;
     if (!user)
         return refuse(run, ETCD_E_USER_NOT_FOUND);
     bool has_none = user->options && user->options->no_password;
     user->password = has_none ? (ProtobufCBinaryData){ 0 } : pb_of_text(r->hashedpassword);
-    user->password_revision = run->w->m->auth.revision + 1;
+    user->password_revision = run->w->ks->auth.revision + 1;
     return user_put(run, user);
 }
 
@@ -319,34 +318,36 @@ static void role_take_from(Authpb__User *user, const char *role)
     user->n_roles = left;
 }
 
-static enum machine_err user_grant_role(struct auth_run *run, const Holdfastpb__AuthChange *change)
+static enum keyspace_err user_grant_role(struct auth_run *run, const Holdfastpb__AuthChange *change)
 {
     const Etcdserverpb__AuthUserGrantRoleRequest *r = change->user_grant_role;
     Authpb__User *user;
     Authpb__Role *role = NULL;
-    enum machine_err err = user_get(run, r->user, &user);
-    if (err == MACHINE_OK && user)
+    enum keyspace_err err = user_get(run, r->user, &user);
+    if (err == KEYSPACE_OK && user)
         err = role_get(run, r->role, &role);
-    if (err != MACHINE_OK)
+    if (err != KEYSPACE_OK)
         return err;
     if (!user)
         return refuse(run, ETCD_E_USER_NOT_FOUND);
     if (!role && strcmp(r->role, AUTH_ROOT) != 0) /* as in etcd, this role need not exist */
         return refuse(run, ETCD_E_ROLE_NOT_FOUND);
     if (auth_has_role(user, r->role))
-        return MACHINE_OK;
-    return role_add_to(user, r->role, &run->w->m->scratch) ? user_put(run, user) : MACHINE_E_NOMEM;
+        return KEYSPACE_OK;
+    return role_add_to(user, r->role, &run->w->ks->scratch) ? user_put(run, user)
+                                                            : KEYSPACE_E_NOMEM;
 }
 
-static enum machine_err user_revoke_role(struct auth_run *run, const Holdfastpb__AuthChange *change)
+static enum keyspace_err user_revoke_role(struct auth_run *run,
+                                          const Holdfastpb__AuthChange *change)
 {
     const Etcdserverpb__AuthUserRevokeRoleRequest *r = change->user_revoke_role;
     Authpb__User *user;
-    if (run->w->m->auth.is_enabled && strcmp(r->name, AUTH_ROOT) == 0 &&
+    if (run->w->ks->auth.is_enabled && strcmp(r->name, AUTH_ROOT) == 0 &&
         strcmp(r->role, AUTH_ROOT) == 0)
         return refuse(run, ETCD_E_INVALID_AUTH_MGMT);
-    enum machine_err err = user_get(run, r->name, &user);
-    if (err != MACHINE_OK)
+    enum keyspace_err err = user_get(run, r->name, &user);
+    if (err != KEYSPACE_OK)
         return err;
     if (!user)
         return refuse(run, ETCD_E_USER_NOT_FOUND);
@@ -358,11 +359,11 @@ static enum machine_err user_revoke_role(struct auth_run *run, const Holdfastpb_
 
 /* ---- roles ---- */
 
-static enum machine_err role_add(struct auth_run *run, const Holdfastpb__AuthChange *change)
+static enum keyspace_err role_add(struct auth_run *run, const Holdfastpb__AuthChange *change)
 {
     Authpb__Role *known;
-    enum machine_err err = role_get(run, change->role_add->name, &known);
-    if (err != MACHINE_OK)
+    enum keyspace_err err = role_get(run, change->role_add->name, &known);
+    if (err != KEYSPACE_OK)
         return err;
     if (known)
         return refuse(run, ETCD_E_ROLE_EXISTS);
@@ -371,59 +372,59 @@ static enum machine_err role_add(struct auth_run *run, const Holdfastpb__AuthCha
     return role_put(run, &role);
 }
 
-/* Looks at the next users. MACHINE_MORE: some are left, from m->role_delete.resume on. */
-static enum machine_err role_take_from_all(struct auth_run *run, const char *name)
+/* Looks at the next users. KEYSPACE_MORE: some are left, from ks->role_delete.resume on. */
+static enum keyspace_err role_take_from_all(struct auth_run *run, const char *name)
 {
-    struct machine *m = run->w->m;
-    struct machine_rows walk;
+    struct keyspace *ks = run->w->ks;
+    struct keyspace_rows walk;
     uint64_t steps_left = DELETE_SLICE_STEPS;
-    enum machine_err err =
-        machine_rows_open(&walk, m->view, MACHINE_PART_USERS, m->role_delete.resume, &steps_left);
-    while (err == MACHINE_OK) {
+    enum keyspace_err err = keyspace_rows_open(&walk, ks->view, KEYSPACE_TABLE_USERS,
+                                               ks->role_delete.resume, &steps_left);
+    while (err == KEYSPACE_OK) {
         struct slice key;
         struct slice row;
         bool found;
         Authpb__User *user;
-        err = machine_rows_next(&walk, &key, &row, &found);
-        if (err == MACHINE_MORE)
-            err = machine_resume_at(&m->resume, key, &m->role_delete.resume);
-        if (err != MACHINE_OK || !found)
+        err = keyspace_rows_next(&walk, &key, &row, &found);
+        if (err == KEYSPACE_MORE)
+            err = keyspace_resume_at(&ks->resume, key, &ks->role_delete.resume);
+        if (err != KEYSPACE_OK || !found)
             break;
         if (!memmem(row.data, row.size, name, strlen(name)))
             continue; /* saves unpacking most of them */
-        err = machine_err_of_kv(auth_user_read(m->view, key, &run->reader, &user));
-        if (err == MACHINE_OK && user && auth_has_role(user, name)) {
+        err = keyspace_err_of_kv(auth_user_read(ks->view, key, &run->reader, &user));
+        if (err == KEYSPACE_OK && user && auth_has_role(user, name)) {
             role_take_from(user, name);
             err = user_put(run, user);
         }
         auth_reader_done(&run->reader);
     }
-    machine_rows_close(&walk);
+    keyspace_rows_close(&walk);
     return err;
 }
 
-static enum machine_err role_delete(struct auth_run *run, const Holdfastpb__AuthChange *change)
+static enum keyspace_err role_delete(struct auth_run *run, const Holdfastpb__AuthChange *change)
 {
-    struct machine *m = run->w->m;
+    struct keyspace *ks = run->w->ks;
     const char *name = change->role_delete->role;
-    enum machine_err err = MACHINE_OK;
-    if (!m->role_delete.is_running) {
+    enum keyspace_err err = KEYSPACE_OK;
+    if (!ks->role_delete.is_running) {
         Authpb__Role *role;
-        if (m->auth.is_enabled && strcmp(name, AUTH_ROOT) == 0)
+        if (ks->auth.is_enabled && strcmp(name, AUTH_ROOT) == 0)
             return refuse(run, ETCD_E_INVALID_AUTH_MGMT);
         err = role_get(run, name, &role);
-        if (err == MACHINE_OK && !role)
+        if (err == KEYSPACE_OK && !role)
             return refuse(run, ETCD_E_ROLE_NOT_FOUND);
-        users_forget_role(m->users, slice_of_text(name));
-        if (err == MACHINE_OK)
-            err = machine_row_remove(run->w, MACHINE_PART_ROLES, slice_of_text(name));
-        m->role_delete.is_running = true;
+        users_forget_role(ks->users, slice_of_text(name));
+        if (err == KEYSPACE_OK)
+            err = keyspace_row_remove(run->w, KEYSPACE_TABLE_ROLES, slice_of_text(name));
+        ks->role_delete.is_running = true;
     }
-    if (err == MACHINE_OK)
+    if (err == KEYSPACE_OK)
         err = role_take_from_all(run, name);
-    if (err == MACHINE_MORE)
+    if (err == KEYSPACE_MORE)
         return err;
-    m->role_delete = (struct machine_role_delete){ 0 };
+    ks->role_delete = (struct keyspace_role_delete){ 0 };
     run->is_changed = true;
     return err;
 }
@@ -455,13 +456,13 @@ static bool permission_add(Authpb__Role *role, Authpb__Permission *permission, s
     return true;
 }
 
-static enum machine_err role_grant_permission(struct auth_run *run,
-                                              const Holdfastpb__AuthChange *change)
+static enum keyspace_err role_grant_permission(struct auth_run *run,
+                                               const Holdfastpb__AuthChange *change)
 {
     const Etcdserverpb__AuthRoleGrantPermissionRequest *r = change->role_grant_permission;
     Authpb__Role *role;
-    enum machine_err err = role_get(run, r->name, &role);
-    if (err != MACHINE_OK)
+    enum keyspace_err err = role_get(run, r->name, &role);
+    if (err != KEYSPACE_OK)
         return err;
     if (!role)
         return refuse(run, ETCD_E_ROLE_NOT_FOUND);
@@ -472,17 +473,17 @@ static enum machine_err role_grant_permission(struct auth_run *run,
             return role_put(run, role);
         }
     }
-    return permission_add(role, r->perm, &run->w->m->scratch) ? role_put(run, role)
-                                                              : MACHINE_E_NOMEM;
+    return permission_add(role, r->perm, &run->w->ks->scratch) ? role_put(run, role)
+                                                               : KEYSPACE_E_NOMEM;
 }
 
-static enum machine_err role_revoke_permission(struct auth_run *run,
-                                               const Holdfastpb__AuthChange *change)
+static enum keyspace_err role_revoke_permission(struct auth_run *run,
+                                                const Holdfastpb__AuthChange *change)
 {
     const Etcdserverpb__AuthRoleRevokePermissionRequest *r = change->role_revoke_permission;
     Authpb__Role *role;
-    enum machine_err err = role_get(run, r->role, &role);
-    if (err != MACHINE_OK)
+    enum keyspace_err err = role_get(run, r->role, &role);
+    if (err != KEYSPACE_OK)
         return err;
     if (!role)
         return refuse(run, ETCD_E_ROLE_NOT_FOUND);
@@ -499,7 +500,7 @@ static enum machine_err role_revoke_permission(struct auth_run *run,
 
 /* ---- the commands ---- */
 
-typedef enum machine_err change_fn(struct auth_run *run, const Holdfastpb__AuthChange *change);
+typedef enum keyspace_err change_fn(struct auth_run *run, const Holdfastpb__AuthChange *change);
 
 static change_fn *const changes[] = {
     [HOLDFASTPB__AUTH_CHANGE__CHANGE_ENABLE] = enable,
@@ -515,44 +516,44 @@ static change_fn *const changes[] = {
     [HOLDFASTPB__AUTH_CHANGE__CHANGE_ROLE_REVOKE_PERMISSION] = role_revoke_permission,
 };
 
-enum machine_err machine_apply_auth(struct machine_write *w, const Holdfastpb__Command *command,
-                                    struct machine_reply *reply)
+enum keyspace_err keyspace_apply_auth(struct keyspace_write *w, const Holdfastpb__Command *command,
+                                      struct command_reply *reply)
 {
     const Holdfastpb__AuthChange *change = command->auth;
     size_t which = (size_t)change->change_case;
     struct auth_run run = { .w = w, .error = check_auth(change) };
     if (which >= sizeof changes / sizeof changes[0] || !changes[which])
-        return MACHINE_E_UNKNOWN;
-    enum machine_err err = run.error == ETCD_OK ? changes[which](&run, change) : MACHINE_OK;
+        return KEYSPACE_E_UNKNOWN;
+    enum keyspace_err err = run.error == ETCD_OK ? changes[which](&run, change) : KEYSPACE_OK;
     auth_reader_done(&run.reader);
-    if (err == MACHINE_OK && run.is_changed)
-        err = revision_put(w, w->m->auth.revision + 1);
+    if (err == KEYSPACE_OK && run.is_changed)
+        err = revision_put(w, w->ks->auth.revision + 1);
     if (reply)
         reply->error = run.error;
     return err;
 }
 
-enum machine_err machine_apply_token_key(struct machine_write *w,
-                                         const Holdfastpb__Command *command,
-                                         struct machine_reply *reply)
+enum keyspace_err keyspace_apply_token_key(struct keyspace_write *w,
+                                           const Holdfastpb__Command *command,
+                                           struct command_reply *reply)
 {
     const Holdfastpb__TokenKey *r = command->token_key;
-    struct auth_token_key old = w->m->auth.token_keys[AUTH_TOKEN_KEYS - 1];
+    struct auth_token_key old = w->ks->auth.token_keys[AUTH_TOKEN_KEYS - 1];
     struct auth_token_key key = { .id = r->id, .made_ms = r->made_ms };
     uint8_t row_key[TOKEN_KEY_BYTES];
     uint8_t row[TOKEN_ROW_BYTES];
     (void)reply;
-    if (r->id != w->m->auth.token_keys[0].id + 1 || r->secret.len != AUTH_SECRET_BYTES)
-        return MACHINE_OK; /* another member was faster */
+    if (r->id != w->ks->auth.token_keys[0].id + 1 || r->secret.len != AUTH_SECRET_BYTES)
+        return KEYSPACE_OK; /* another member was faster */
     memcpy(key.secret, r->secret.data, AUTH_SECRET_BYTES);
-    token_key_learn(w->m, &key);
+    token_key_learn(w->ks, &key);
     put_be64(row_key, key.id);
     put_le64(row, key.made_ms);
     memcpy(row + AT_SECRET, key.secret, AUTH_SECRET_BYTES);
-    enum machine_err err = machine_row_put(
-        w, MACHINE_PART_TOKEN_KEYS, slice_of(row_key, sizeof row_key), slice_of(row, sizeof row));
-    if (err != MACHINE_OK || old.id == 0)
+    enum keyspace_err err = keyspace_row_put(
+        w, KEYSPACE_TABLE_TOKEN_KEYS, slice_of(row_key, sizeof row_key), slice_of(row, sizeof row));
+    if (err != KEYSPACE_OK || old.id == 0)
         return err;
     put_be64(row_key, old.id);
-    return machine_row_remove(w, MACHINE_PART_TOKEN_KEYS, slice_of(row_key, sizeof row_key));
+    return keyspace_row_remove(w, KEYSPACE_TABLE_TOKEN_KEYS, slice_of(row_key, sizeof row_key));
 }

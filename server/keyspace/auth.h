@@ -16,7 +16,7 @@
 
 #define AUTH_ROOT "root" /* the user and the role that may do everything */
 
-#define AUTH_REVISION_KEY "authRevision" /* a row of MACHINE_PART_AUTH: 8 bytes (BE) */
+#define AUTH_REVISION_KEY "authRevision" /* a row of KEYSPACE_TABLE_AUTH: 8 bytes (BE) */
 
 enum {
     AUTH_NAME_BYTES_MAX = 256,
@@ -60,10 +60,6 @@ enum { AUTH_EPOCH_EXEMPT = 1 };
  *
  * The steps keep revisions below 2^53, which JWT libraries read exactly, for 500 histories. */
 enum { AUTH_RANGE_ENDED = 1 << 20, AUTH_RANGE_SIZE = 1 << 21, AUTH_RANGE_STEPS_MAX = 1 << 23 };
-
-/* Whether an entry changes users, roles or whether authentication is enabled. The payload may be
- * any bytes. */
-bool machine_changes_auth(struct slice payload);
 
 /* Owns decoded rows; starts zeroed. It is not a caller's arena and has no cap, so a row that could
  * be written can always be read, whatever the request looks like. The size of a row bounds it. */

@@ -370,7 +370,7 @@ enum etcd_error check_lease_grant(int64_t id, int64_t ttl_s)
 {
     if (id == 0)
         return ETCD_E_LEASE_NOT_FOUND;
-    return ttl_s > 0 && ttl_s <= MACHINE_LEASE_TTL_S_MAX ? ETCD_OK : ETCD_E_LEASE_TTL_TOO_LARGE;
+    return ttl_s > 0 && ttl_s <= KEYSPACE_LEASE_TTL_S_MAX ? ETCD_OK : ETCD_E_LEASE_TTL_TOO_LARGE;
 }
 
 enum etcd_error check_replay(const Holdfastpb__Replay *r, struct arena *arena)

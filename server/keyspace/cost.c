@@ -2,22 +2,22 @@
 
 #include "server/keyspace/compare.h"
 
-static void add_put(struct machine_cost *cost, const Etcdserverpb__PutRequest *r)
+static void add_put(struct keyspace_cost *cost, const Etcdserverpb__PutRequest *r)
 {
     cost->copies += r->ignore_value != 0;
     cost->values += r->ignore_value || r->prev_kv;
     cost->leases += r->lease != 0;
 }
 
-static void add_delete(struct machine_cost *cost, const Etcdserverpb__DeleteRangeRequest *r)
+static void add_delete(struct keyspace_cost *cost, const Etcdserverpb__DeleteRangeRequest *r)
 {
     cost->ranges += r->range_end.len > 0;
     cost->values += r->prev_kv != 0;
 }
 
-static void add_txn(struct machine_cost *cost, const Etcdserverpb__TxnRequest *r);
+static void add_txn(struct keyspace_cost *cost, const Etcdserverpb__TxnRequest *r);
 
-static void add_ops(struct machine_cost *cost, Etcdserverpb__RequestOp *const *ops, size_t count)
+static void add_ops(struct keyspace_cost *cost, Etcdserverpb__RequestOp *const *ops, size_t count)
 {
     for (size_t i = 0; i < count; i++) {
         const Etcdserverpb__RequestOp *op = ops[i];
@@ -32,7 +32,7 @@ static void add_ops(struct machine_cost *cost, Etcdserverpb__RequestOp *const *o
     }
 }
 
-static void add_txn(struct machine_cost *cost, const Etcdserverpb__TxnRequest *r)
+static void add_txn(struct keyspace_cost *cost, const Etcdserverpb__TxnRequest *r)
 {
     cost->operations += (uint32_t)(r->n_compare + r->n_success + r->n_failure);
     for (size_t i = 0; i < r->n_compare; i++) {
@@ -43,9 +43,9 @@ static void add_txn(struct machine_cost *cost, const Etcdserverpb__TxnRequest *r
     add_ops(cost, r->failure, r->n_failure);
 }
 
-struct machine_cost machine_request_cost(const ProtobufCMessage *request)
+struct keyspace_cost keyspace_request_cost(const ProtobufCMessage *request)
 {
-    struct machine_cost cost = { 0 };
+    struct keyspace_cost cost = { 0 };
     if (request->descriptor == &etcdserverpb__put_request__descriptor)
         add_put(&cost, (const Etcdserverpb__PutRequest *)request);
     else if (request->descriptor == &etcdserverpb__delete_range_request__descriptor)
@@ -58,8 +58,8 @@ struct machine_cost machine_request_cost(const ProtobufCMessage *request)
     return cost;
 }
 
-struct machine_cost machine_command_cost(const Holdfastpb__Command *command)
+struct keyspace_cost keyspace_command_cost(const Holdfastpb__Command *command)
 {
     /* The members of the command's union are pointers to messages. */
-    return machine_request_cost(&command->put->base);
+    return keyspace_request_cost(&command->put->base);
 }

@@ -8,7 +8,7 @@
 
 #include "command.pb-c.h"
 
-struct machine_cost {
+struct keyspace_cost {
     uint32_t copies;     /* puts that write a stored value again: ignore_value */
     uint32_t values;     /* operations that load a stored value, or a short range */
     uint32_t ranges;     /* range compares and range deletes, which visit deleted keys, too */
@@ -16,7 +16,7 @@ struct machine_cost {
     uint32_t leases;     /* whose keys the user's permissions may have to be checked for */
 };
 
-struct machine_cost machine_request_cost(const ProtobufCMessage *request);
-struct machine_cost machine_command_cost(const Holdfastpb__Command *command);
+struct keyspace_cost keyspace_request_cost(const ProtobufCMessage *request);
+struct keyspace_cost keyspace_command_cost(const Holdfastpb__Command *command);
 
 #endif

@@ -1,42 +1,58 @@
 #include "server/keyspace/deferred.h"
 
-#include "server/machine/internal.h"
-
-/* The mark has to survive packing. It is in raft_term, which is 0 in the header of an operation. */
-void later_mark(struct machine_write *w, Etcdserverpb__ResponseHeader *header, uint32_t changes)
+bool deferred_add(struct deferred_ops *list, struct arena *arena, struct deferred_op op)
 {
-    header->raft_term = (uint64_t)changes + 1;
-    w->has_later = true;
-}
-
-/* False: there is no mark. */
-static bool mark_take(Etcdserverpb__ResponseHeader *header, uint32_t *ret_changes)
-{
-    if (header->raft_term == 0)
+    ASSERT(list->count <= op.op && op.op < list->op_count);
+    if (!list->items)
+        list->items = arena_alloc(arena, (list->op_count - op.op) * sizeof op);
+    if (!list->items)
         return false;
-    *ret_changes = (uint32_t)(header->raft_term - 1);
-    header->raft_term = 0;
+    list->items[list->count++] = op;
     return true;
 }
 
-Etcdserverpb__RangeResponse *later_range(struct machine_write *w, struct arena *arena)
+bool deferred_move(struct deferred_ops *list, struct arena *to)
+{
+    size_t bytes = list->count * sizeof *list->items;
+    if (bytes == 0)
+        return true;
+    struct deferred_op *items = arena_alloc(to, bytes);
+    if (!items)
+        return false;
+    list->items = memcpy(items, list->items, bytes);
+    return true;
+}
+
+Etcdserverpb__RangeResponse *deferred_range(struct arena *arena, int64_t revision)
 {
     Etcdserverpb__RangeResponse *response = arena_alloc(arena, sizeof *response);
-    Etcdserverpb__ResponseHeader *header = range_header(arena, machine_write_revision(w));
+    Etcdserverpb__ResponseHeader *header = range_header(arena, revision);
     if (!response || !header)
         return NULL;
     etcdserverpb__range_response__init(response);
     response->header = header;
-    later_mark(w, header, w->sub);
     return response;
 }
 
+/* Visits the operations from the last to the first, so that each knows whether changes follow. */
 struct completion {
     struct range_context context;
-    bool changes_follow; /* behind the operation that is completed now */
+    struct deferred_ops left; /* the operations that have not been visited yet */
+    bool changes_follow;      /* after the operation that is being completed */
     enum range_outcome outcome;
     enum kv_err kv_err;
 };
+
+/* Call once for each operation. False: it was not deferred. */
+static bool take_last(struct completion *c, uint32_t *ret_changes)
+{
+    struct deferred_ops *left = &c->left;
+    left->op_count--;
+    if (left->count == 0 || left->items[left->count - 1].op != left->op_count)
+        return false;
+    *ret_changes = left->items[--left->count].changes;
+    return true;
+}
 
 /* NULL: c->outcome says why. */
 static Etcdserverpb__RangeResponse *read_at(struct completion *c,
@@ -55,7 +71,7 @@ static void complete_range(struct completion *c, const Etcdserverpb__RangeReques
                            Etcdserverpb__ResponseOp *op)
 {
     struct kv_revision at = { .main = op->response_range->header->revision };
-    if (!mark_take(op->response_range->header, &at.sub))
+    if (!take_last(c, &at.sub))
         return;
     if (!c->changes_follow)
         at.sub = 0;
@@ -68,7 +84,7 @@ static void complete_put(struct completion *c, const Etcdserverpb__PutRequest *r
 {
     uint32_t changes;
     c->changes_follow = true;
-    if (!mark_take(response->header, &changes))
+    if (!take_last(c, &changes))
         return;
     Etcdserverpb__RangeRequest range = ETCDSERVERPB__RANGE_REQUEST__INIT;
     range.key = r->key;
@@ -84,7 +100,7 @@ static void complete_delete(struct completion *c, const Etcdserverpb__DeleteRang
 {
     struct kv_revision at = { .main = response->header->revision };
     c->changes_follow |= response->deleted > 0;
-    if (!mark_take(response->header, &at.sub))
+    if (!take_last(c, &at.sub))
         return;
     if (at.sub == 0)
         at.main--;
@@ -98,7 +114,6 @@ static void complete_delete(struct completion *c, const Etcdserverpb__DeleteRang
     response->n_prev_kvs = before->n_kvs;
 }
 
-/* Begins with the last operation, so each one knows whether changes follow it. */
 static void complete_txn(struct completion *c, const Etcdserverpb__TxnRequest *r,
                          Etcdserverpb__TxnResponse *response)
 {
@@ -117,12 +132,13 @@ static void complete_txn(struct completion *c, const Etcdserverpb__TxnRequest *r
     }
 }
 
-enum range_outcome later_complete(const struct range_context *context,
-                                  const ProtobufCMessage *request, ProtobufCMessage *response,
-                                  Etcdserverpb__ResponseHeader **ret_header,
-                                  enum kv_err *ret_kv_err)
+enum range_outcome deferred_complete(const struct range_context *context,
+                                     const struct deferred_ops *list,
+                                     const ProtobufCMessage *request, ProtobufCMessage *response,
+                                     Etcdserverpb__ResponseHeader **ret_header,
+                                     enum kv_err *ret_kv_err)
 {
-    struct completion c = { .context = *context, .outcome = RANGE_DONE };
+    struct completion c = { .context = *context, .left = *list, .outcome = RANGE_DONE };
     if (response->descriptor == &etcdserverpb__txn_response__descriptor) {
         Etcdserverpb__TxnResponse *txn = (Etcdserverpb__TxnResponse *)response;
         complete_txn(&c, (const Etcdserverpb__TxnRequest *)request, txn);

@@ -5,47 +5,48 @@
  * are those that the entry will meet. */
 #include <stdlib.h>
 
+#include "server/keyspace/internal.h"
 #include "server/keyspace/lease_access.h"
-#include "server/machine/internal.h"
 
 /* One slice looks at so many leases, and takes so many steps for all their keys (I10). */
 enum { SLICE_LEASES = 16, SLICE_STEPS = 500 };
 
 struct lease_check {
-    struct machine_write *w;
+    struct keyspace_write *w;
     const struct user *user;
     uint64_t steps_left;
     enum etcd_error error;
 };
 
-/* MACHINE_MORE: keys are left, from m->access.resume on. */
-static enum machine_err keys_check(struct lease_check *check, int64_t lease)
+/* KEYSPACE_MORE: keys are left, from ks->access.resume on. */
+static enum keyspace_err keys_check(struct lease_check *check, int64_t lease)
 {
-    struct machine *m = check->w->m;
-    struct lease_access access = {
-        .kind = PERMIT_WRITE, .permits = check->user->permits, .passed = m, .next = m->access.resume
-    };
+    struct keyspace *ks = check->w->ks;
+    struct lease_access access = { .kind = PERMIT_WRITE,
+                                   .permits = check->user->permits,
+                                   .applying = ks,
+                                   .next = ks->access.resume };
     bool is_allowed;
-    enum machine_err err =
-        lease_access_check(&access, m->view, lease, &check->steps_left, &is_allowed);
-    if (err == MACHINE_MORE)
-        return machine_resume_at(&m->resume, access.next, &m->access.resume);
+    enum keyspace_err err =
+        lease_access_check(&access, ks->view, lease, &check->steps_left, &is_allowed);
+    if (err == KEYSPACE_MORE)
+        return keyspace_resume_at(&ks->resume, access.next, &ks->access.resume);
     if (!is_allowed)
         check->error = ETCD_E_PERMISSION_DENIED;
     return err;
 }
 
-static enum machine_err lease_check(struct lease_check *check, int64_t lease)
+static enum keyspace_err lease_check(struct lease_check *check, int64_t lease)
 {
-    struct machine_write *w = check->w;
-    struct machine *m = w->m;
-    uint64_t epoch = auth_epoch(&m->auth);
-    enum machine_err err = MACHINE_OK;
-    if (!lease_writers_has(m->lease_writers, lease, w->user, epoch)) {
-        uint64_t look = lease_writers_begin(m->lease_writers, lease, w->user, epoch);
+    struct keyspace_write *w = check->w;
+    struct keyspace *ks = w->ks;
+    uint64_t epoch = auth_epoch(&ks->auth);
+    enum keyspace_err err = KEYSPACE_OK;
+    if (!lease_writers_has(ks->lease_writers, lease, w->user, epoch)) {
+        uint64_t look = lease_writers_begin(ks->lease_writers, lease, w->user, epoch);
         err = keys_check(check, lease);
-        if (err == MACHINE_OK && check->error == ETCD_OK)
-            lease_writers_end(m->lease_writers, lease, look);
+        if (err == KEYSPACE_OK && check->error == ETCD_OK)
+            lease_writers_end(ks->lease_writers, lease, look);
     }
     return err;
 }
@@ -103,71 +104,71 @@ static int id_compare(const void *a, const void *b)
 
 /* Sorted, so that the keys of a lease are looked at once, however often the entry names it and
  * whatever the cache of lease_writers.h forgets. False: no memory. */
-static bool leases_list(struct machine *m, const Holdfastpb__Command *command)
+static bool leases_list(struct keyspace_write *w, const Holdfastpb__Command *command)
 {
     struct lease_list list = { 0 };
     list_command(&list, command);
     if (list.count == 0)
         return true;
-    list =
-        (struct lease_list){ .ids = arena_alloc(&m->command_arena, list.count * sizeof(int64_t)) };
+    list = (struct lease_list){ .ids = arena_alloc(w->arena, list.count * sizeof(int64_t)) };
     if (!list.ids)
         return false;
     list_command(&list, command);
     qsort(list.ids, list.count, sizeof(int64_t), id_compare);
-    m->access.leases = list.ids;
-    m->access.lease_count = list.count;
+    w->ks->access.leases = list.ids;
+    w->ks->access.lease_count = list.count;
     return true;
 }
 
-static enum machine_err leases_check(struct machine_write *w, const Holdfastpb__Command *command,
-                                     enum etcd_error *ret_error)
+static enum keyspace_err leases_check(struct keyspace_write *w, const Holdfastpb__Command *command,
+                                      enum etcd_error *ret_error)
 {
-    struct machine_access *a = &w->m->access;
+    struct keyspace_access *a = &w->ks->access;
     struct lease_check check = { .w = w, .steps_left = SLICE_STEPS };
-    enum machine_err err =
-        machine_err_of_kv(users_find(w->m->users, w->m->view, w->user, &check.user));
-    if (err != MACHINE_OK || check.user->is_root)
+    enum keyspace_err err =
+        keyspace_err_of_kv(users_find(w->ks->users, w->ks->view, w->user, &check.user));
+    if (err != KEYSPACE_OK || check.user->is_root)
         return err;
-    if (!a->leases && !leases_list(w->m, command))
-        return MACHINE_E_NOMEM;
+    if (!a->leases && !leases_list(w, command))
+        return KEYSPACE_E_NOMEM;
     for (uint32_t looked_up = 0; a->leases_done < a->lease_count && check.error == ETCD_OK;) {
         if (looked_up++ == SLICE_LEASES || check.steps_left == 0)
-            return MACHINE_MORE;
+            return KEYSPACE_MORE;
         int64_t lease = a->leases[a->leases_done];
         err = lease_check(&check, lease);
-        if (err != MACHINE_OK)
+        if (err != KEYSPACE_OK)
             return err;
         a->resume = slice_of(NULL, 0);
         while (a->leases_done < a->lease_count && a->leases[a->leases_done] == lease)
             a->leases_done++;
     }
     *ret_error = check.error;
-    return MACHINE_OK;
+    return KEYSPACE_OK;
 }
 
-enum machine_err machine_check_access(struct machine_write *w, const Holdfastpb__Command *command,
-                                      enum access_need need, enum etcd_error *ret_error)
+enum keyspace_err keyspace_check_access(struct keyspace_write *w,
+                                        const Holdfastpb__Command *command, enum access_need need,
+                                        enum etcd_error *ret_error)
 {
-    struct machine *m = w->m;
+    struct keyspace *ks = w->ks;
     bool is_exempt = w->auth_epoch == 0 || w->auth_epoch == AUTH_EPOCH_EXEMPT;
     *ret_error = ETCD_OK;
-    if (!m->auth.is_enabled || is_exempt || m->access.is_done)
-        return MACHINE_OK;
-    enum machine_err err = MACHINE_OK;
+    if (!ks->auth.is_enabled || is_exempt || ks->access.is_done)
+        return KEYSPACE_OK;
+    enum keyspace_err err = KEYSPACE_OK;
     /* An earlier slice that has listed the leases has passed this check. */
-    if (w->auth_epoch != auth_epoch(&m->auth) && !m->access.leases) {
+    if (w->auth_epoch != auth_epoch(&ks->auth) && !ks->access.leases) {
         const struct access_who who = {
             .user = w->user,
-            .auth_revision = m->auth.revision,
+            .auth_revision = ks->auth.revision,
             .password_revision = access_password_revision(w->password_epoch),
         };
         /* The members of the command's union are pointers to messages. */
         const ProtobufCMessage *request = &command->put->base;
-        err = machine_err_of_kv(access_check(m->users, m->view, &who, need, request, ret_error));
+        err = keyspace_err_of_kv(access_check(ks->users, ks->view, &who, need, request, ret_error));
     }
-    if (err == MACHINE_OK && *ret_error == ETCD_OK && w->user.size > 0)
+    if (err == KEYSPACE_OK && *ret_error == ETCD_OK && w->user.size > 0)
         err = leases_check(w, command, ret_error);
-    m->access.is_done = err == MACHINE_OK;
+    ks->access.is_done = err == KEYSPACE_OK;
     return err;
 }

@@ -3,58 +3,58 @@
 #include "base/checksum.h"
 #include "base/varint.h"
 #include "server/keyspace/check.h"
-#include "server/keyspace/deferred.h"
-#include "server/machine/internal.h"
+#include "server/keyspace/internal.h"
 
-int64_t machine_write_revision(const struct machine_write *w)
+int64_t keyspace_write_revision(const struct keyspace_write *w)
 {
     return w->sub > 0 ? w->revision : w->revision - 1;
 }
 
-enum machine_err machine_get(struct machine_write *w, struct slice key, bool want_value,
-                             struct arena *arena, struct kv_record *ret_record, bool *ret_found)
+enum keyspace_err keyspace_get(struct keyspace_write *w, struct slice key, bool want_value,
+                               struct arena *arena, struct kv_record *ret_record, bool *ret_found)
 {
-    return machine_err_of_kv(
-        kv_view_get(w->m->view, key, w->revision, want_value, arena, ret_record, ret_found));
+    return keyspace_err_of_kv(
+        kv_view_get(w->ks->view, key, w->revision, want_value, arena, ret_record, ret_found));
 }
 
-enum machine_err machine_write_record(struct machine_write *w, struct kv_record *record)
+enum keyspace_err keyspace_write_record(struct keyspace_write *w, struct kv_record *record)
 {
     record->mod = (struct kv_revision){ .main = w->revision, .sub = w->sub };
     record->value_bytes = (uint32_t)record->value.size;
-    enum kv_err err = w->is_long ? kv_insert_lower(w->m->kv, record) : kv_insert(w->m->kv, record);
+    enum kv_err err =
+        w->is_detached ? kv_insert_lower(w->ks->kv, record) : kv_insert(w->ks->kv, record);
     if (err != KV_OK)
-        return machine_err_of_kv(err);
+        return keyspace_err_of_kv(err);
     w->sub++;
     if (!w->is_counted)
-        w->m->state.state_hash = checksum_u64(w->m->state.state_hash, record->sum);
-    return MACHINE_OK;
+        w->ks->next.hash = checksum_u64(w->ks->next.hash, record->sum);
+    return KEYSPACE_OK;
 }
 
-enum machine_err machine_check_put(struct machine_write *w, const Etcdserverpb__PutRequest *r,
-                                   enum etcd_error *ret_error)
+enum keyspace_err keyspace_check_put(struct keyspace_write *w, const Etcdserverpb__PutRequest *r,
+                                     enum etcd_error *ret_error)
 {
     *ret_error = ETCD_OK;
-    if (r->lease != 0 && r->key.len > MACHINE_LEASE_KEY_BYTES_MAX) {
+    if (r->lease != 0 && r->key.len > KEYSPACE_LEASE_KEY_BYTES_MAX) {
         *ret_error = ETCD_E_REQUEST_TOO_LARGE;
-        return MACHINE_OK;
+        return KEYSPACE_OK;
     }
     if (r->lease != 0) {
-        struct machine_lease lease;
+        struct keyspace_lease lease;
         bool is_granted;
-        enum machine_err err = machine_lease_find(w->m->view, r->lease, &lease, &is_granted);
-        if (err != MACHINE_OK || !is_granted) {
+        enum keyspace_err err = keyspace_lease_find(w->ks->view, r->lease, &lease, &is_granted);
+        if (err != KEYSPACE_OK || !is_granted) {
             *ret_error = ETCD_E_LEASE_NOT_FOUND;
             return err;
         }
     }
     if (!r->ignore_value && !r->ignore_lease)
-        return MACHINE_OK;
+        return KEYSPACE_OK;
     struct kv_record prev;
     bool found;
-    enum machine_err err =
-        machine_get(w, slice_of_pb(r->key), false, &w->m->scratch, &prev, &found);
-    if (err == MACHINE_OK && !found)
+    enum keyspace_err err =
+        keyspace_get(w, slice_of_pb(r->key), false, &w->ks->scratch, &prev, &found);
+    if (err == KEYSPACE_OK && !found)
         *ret_error = ETCD_E_KEY_NOT_FOUND;
     return err;
 }
@@ -70,7 +70,7 @@ static Mvccpb__KeyValue *key_value_kept(struct arena *arena, const struct kv_rec
     return range_key_value(arena, &copy);
 }
 
-static Etcdserverpb__PutResponse *put_response(const struct machine_write *w, struct arena *arena,
+static Etcdserverpb__PutResponse *put_response(const struct keyspace_write *w, struct arena *arena,
                                                const struct kv_record *prev)
 {
     Etcdserverpb__PutResponse *response = arena_alloc(arena, sizeof *response);
@@ -88,15 +88,15 @@ static Etcdserverpb__PutResponse *put_response(const struct machine_write *w, st
     return response;
 }
 
-enum machine_err machine_put(struct machine_write *w, const Etcdserverpb__PutRequest *r,
-                             struct arena *arena, Etcdserverpb__PutResponse **ret_response)
+enum keyspace_err keyspace_put(struct keyspace_write *w, const Etcdserverpb__PutRequest *r,
+                               struct arena *arena, Etcdserverpb__PutResponse **ret_response)
 {
     struct kv_record prev;
     bool found;
     bool want_value = r->ignore_value || (ret_response && r->prev_kv);
-    enum machine_err err =
-        machine_get(w, slice_of_pb(r->key), want_value, &w->m->scratch, &prev, &found);
-    if (err != MACHINE_OK)
+    enum keyspace_err err =
+        keyspace_get(w, slice_of_pb(r->key), want_value, &w->ks->scratch, &prev, &found);
+    if (err != KEYSPACE_OK)
         return err;
     struct kv_record record = {
         .key = slice_of_pb(r->key),
@@ -105,14 +105,14 @@ enum machine_err machine_put(struct machine_write *w, const Etcdserverpb__PutReq
         .version = found ? prev.version + 1 : 1,
         .lease = r->ignore_lease ? prev.lease : r->lease,
     };
-    err = machine_write_record(w, &record);
-    w->m->counts.puts++;
-    w->m->counts.put_bytes += record.key.size + record.value.size;
+    err = keyspace_write_record(w, &record);
+    w->ks->counts.puts++;
+    w->ks->counts.put_bytes += record.key.size + record.value.size;
     if (r->ignore_value)
-        w->m->counts.copied_bytes += record.value.size;
-    if (err == MACHINE_OK)
-        err = machine_lease_move(w, record.key, found ? prev.lease : 0, record.lease);
-    if (err == MACHINE_OK && ret_response)
+        w->ks->counts.copied_bytes += record.value.size;
+    if (err == KEYSPACE_OK)
+        err = keyspace_lease_move(w, record.key, found ? prev.lease : 0, record.lease);
+    if (err == KEYSPACE_OK && ret_response)
         *ret_response = put_response(w, arena, found && r->prev_kv ? &prev : NULL);
     return err;
 }
@@ -122,7 +122,7 @@ enum machine_err machine_put(struct machine_write *w, const Etcdserverpb__PutReq
 enum { PREV_BYTES_A_STEP = 4096 }; /* of a value that is loaded for the response */
 
 /* False when the reply's arena is full. */
-static bool keep_prev(struct machine_delete *slice, struct arena *arena,
+static bool keep_prev(struct keyspace_delete *slice, struct arena *arena,
                       const struct kv_record *record)
 {
     size_t count = (size_t)slice->deleted;
@@ -141,46 +141,46 @@ static bool keep_prev(struct machine_delete *slice, struct arena *arena,
 }
 
 /* keep: the arena for prev_kvs; NULL when nobody asked for them. */
-static enum machine_err delete_one(struct machine_write *w, struct kv_cursor *cursor,
-                                   struct kv_record *found, struct machine_delete *slice,
-                                   struct arena *keep)
+static enum keyspace_err delete_one(struct keyspace_write *w, struct kv_cursor *cursor,
+                                    struct kv_record *found, struct keyspace_delete *slice,
+                                    struct arena *keep)
 {
-    if (keep && later_is_better(keep, found->key.size + found->value_bytes))
+    if (keep && deferred_is_needed(keep, found->key.size + found->value_bytes))
         slice->prev_is_lost = true;
     if (keep && !slice->prev_is_lost) {
         bool is_there;
-        struct arena *scratch = &w->m->scratch;
+        struct arena *scratch = &w->ks->scratch;
         enum kv_err err = cursor ? kv_cursor_value(cursor, scratch, found)
-                                 : kv_view_get(w->m->view, found->key, w->revision, true, scratch,
+                                 : kv_view_get(w->ks->view, found->key, w->revision, true, scratch,
                                                found, &is_there);
         if (err != KV_OK)
-            return machine_err_of_kv(err);
+            return keyspace_err_of_kv(err);
         slice->steps += found->value_bytes / PREV_BYTES_A_STEP;
         slice->prev_is_lost = !keep_prev(slice, keep, found);
     }
     struct kv_record tombstone = { .key = found->key, .tombstone = true };
-    enum machine_err err = machine_write_record(w, &tombstone);
-    if (err != MACHINE_OK)
+    enum keyspace_err err = keyspace_write_record(w, &tombstone);
+    if (err != KEYSPACE_OK)
         return err;
     slice->deleted++;
-    return machine_lease_move(w, found->key, found->lease, 0);
+    return keyspace_lease_move(w, found->key, found->lease, 0);
 }
 
-static enum machine_err delete_point(struct machine_write *w, struct slice key,
-                                     struct machine_delete *slice, struct arena *keep)
+static enum keyspace_err delete_point(struct keyspace_write *w, struct slice key,
+                                      struct keyspace_delete *slice, struct arena *keep)
 {
     struct kv_record record;
     bool found;
-    enum machine_err err = machine_get(w, key, false, &w->m->scratch, &record, &found);
-    if (err != MACHINE_OK || !found)
+    enum keyspace_err err = keyspace_get(w, key, false, &w->ks->scratch, &record, &found);
+    if (err != KEYSPACE_OK || !found)
         return err;
     record.key = key;
     return delete_one(w, NULL, &record, slice, keep);
 }
 
-static enum machine_err delete_walk(struct machine_write *w, struct kv_cursor *cursor,
-                                    uint64_t keys_max, struct machine_delete *slice,
-                                    struct arena *keep)
+static enum keyspace_err delete_walk(struct keyspace_write *w, struct kv_cursor *cursor,
+                                     uint64_t keys_max, struct keyspace_delete *slice,
+                                     struct arena *keep)
 {
     /* Finding the place again is not charged, or a long key ahead would leave each slice no steps.
      */
@@ -193,50 +193,50 @@ static enum machine_err delete_walk(struct machine_write *w, struct kv_cursor *c
         enum kv_err err = kv_cursor_next(cursor, &record, &found);
         slice->steps += kv_cursor_take_steps(cursor);
         if (err != KV_OK)
-            return machine_err_of_kv(err);
+            return keyspace_err_of_kv(err);
         if (!found)
-            return MACHINE_OK;
+            return KEYSPACE_OK;
         if (is_slice_over)
-            return machine_resume_at(w->is_long ? &w->m->long_delete.resume : &w->m->resume,
-                                     record.key, &slice->resume);
+            return keyspace_resume_at(w->is_detached ? &w->ks->long_delete.resume : &w->ks->resume,
+                                      record.key, &slice->resume);
         if (record.tombstone)
             continue;
         /* The tombstone sorts before the cursor's position and is written before the cursor moves
          * on, so the walk continues after it. */
-        enum machine_err deleted = delete_one(w, cursor, &record, slice, keep);
-        if (deleted != MACHINE_OK)
+        enum keyspace_err deleted = delete_one(w, cursor, &record, slice, keep);
+        if (deleted != KEYSPACE_OK)
             return deleted;
     }
 }
 
-static enum machine_err delete_keys(struct machine_write *w, const struct key_range *keys,
-                                    uint64_t keys_max, struct machine_delete *slice,
-                                    struct arena *keep)
+static enum keyspace_err delete_keys(struct keyspace_write *w, const struct key_range *keys,
+                                     uint64_t keys_max, struct keyspace_delete *slice,
+                                     struct arena *keep)
 {
     if (slice->is_over)
-        return MACHINE_OK;
+        return KEYSPACE_OK;
     /* The revision includes this entry's own changes. */
-    struct kv_range range = range_of_keys(keys, machine_write_revision(w));
+    struct kv_range range = range_of_keys(keys, keyspace_write_revision(w));
     if (slice->is_running)
         range.start = slice->resume;
     struct kv_cursor *cursor;
-    enum kv_err err = kv_cursor_open(w->m->view, &range, &w->m->scratch, &cursor);
+    enum kv_err err = kv_cursor_open(w->ks->view, &range, &w->ks->scratch, &cursor);
     if (err != KV_OK)
-        return machine_err_of_kv(err);
-    enum machine_err result = delete_walk(w, cursor, keys_max, slice, keep);
+        return keyspace_err_of_kv(err);
+    enum keyspace_err result = delete_walk(w, cursor, keys_max, slice, keep);
     kv_cursor_close(cursor);
     return result;
 }
 
-static Etcdserverpb__DeleteRangeResponse *delete_response(const struct machine_write *w,
+static Etcdserverpb__DeleteRangeResponse *delete_response(const struct keyspace_write *w,
                                                           struct arena *arena,
-                                                          const struct machine_delete *slice)
+                                                          const struct keyspace_delete *slice)
 {
     Etcdserverpb__DeleteRangeResponse *response = arena_alloc(arena, sizeof *response);
     if (!response)
         return NULL;
     etcdserverpb__delete_range_response__init(response);
-    response->header = range_header(arena, machine_write_revision(w));
+    response->header = range_header(arena, keyspace_write_revision(w));
     response->deleted = slice->deleted;
     if (slice->prev_kvs && !slice->prev_is_lost) {
         response->prev_kvs = slice->prev_kvs;
@@ -245,106 +245,113 @@ static Etcdserverpb__DeleteRangeResponse *delete_response(const struct machine_w
     return response->header ? response : NULL;
 }
 
-enum machine_err machine_delete_range(struct machine_write *w,
-                                      const Etcdserverpb__DeleteRangeRequest *r, uint64_t keys_max,
-                                      struct machine_delete *slice, struct arena *arena,
-                                      Etcdserverpb__DeleteRangeResponse **ret_response)
+enum keyspace_err keyspace_delete_range(struct keyspace_write *w,
+                                        const Etcdserverpb__DeleteRangeRequest *r,
+                                        uint64_t keys_max, struct keyspace_delete *slice,
+                                        struct arena *arena,
+                                        Etcdserverpb__DeleteRangeResponse **ret_response)
 {
     struct key_range keys = key_range_of(r->key, r->range_end);
     struct arena *keep = ret_response && r->prev_kv ? arena : NULL;
-    enum machine_err err = MACHINE_OK;
+    enum keyspace_err err = KEYSPACE_OK;
     if (keys.is_point)
         err = delete_point(w, keys.start, slice, keep);
     else if (!key_range_is_empty(&keys))
         err = delete_keys(w, &keys, keys_max, slice, keep);
-    if (err == MACHINE_MORE) {
+    if (err == KEYSPACE_MORE) {
         slice->is_running = true;
         /* A client that waited for this slice may be gone before the next one. No client starts to
          * wait between slices. */
         slice->prev_is_lost |= !keep;
     }
-    w->m->counts.deletes += err == MACHINE_OK;
-    if (err == MACHINE_OK && ret_response) {
+    w->ks->counts.deletes += err == KEYSPACE_OK;
+    if (err == KEYSPACE_OK && ret_response) {
         *ret_response = delete_response(w, arena, slice);
-        if (*ret_response && keep && slice->prev_is_lost && slice->deleted > 0)
-            later_mark(w, (*ret_response)->header, w->sub - (uint32_t)slice->deleted);
+        slice->is_deferred = keep && slice->prev_is_lost && slice->deleted > 0;
     }
     return err;
 }
 
+void keyspace_delete_reply(const struct keyspace_delete *slice, struct command_reply *reply)
+{
+    reply->deferred = (struct deferred_ops){ .op_count = 1 };
+    if (slice->is_deferred &&
+        !deferred_add(&reply->deferred, reply->arena, (struct deferred_op){ 0 }))
+        reply->delete_range = NULL;
+    reply->error = reply->delete_range ? ETCD_OK : ETCD_E_RESPONSE_TOO_LARGE;
+}
+
 /* ---- the commands ---- */
 
-enum machine_err machine_apply_put(struct machine_write *w, const Holdfastpb__Command *command,
-                                   struct machine_reply *reply)
+enum keyspace_err keyspace_apply_put(struct keyspace_write *w, const Holdfastpb__Command *command,
+                                     struct command_reply *reply)
 {
     const Etcdserverpb__PutRequest *r = command->put;
     enum etcd_error error = ETCD_E_NO_SPACE;
-    enum machine_err err = MACHINE_OK;
-    if (!machine_alarm_is_on(&w->m->alarms, 0, MACHINE_ALARM_NOSPACE))
-        err = machine_check_put(w, r, &error);
-    if (err == MACHINE_OK && error == ETCD_OK)
-        err = machine_put(w, r, reply ? reply->arena : NULL, reply ? &reply->put : NULL);
+    enum keyspace_err err = KEYSPACE_OK;
+    if (!w->has_no_space)
+        err = keyspace_check_put(w, r, &error);
+    if (err == KEYSPACE_OK && error == ETCD_OK)
+        err = keyspace_put(w, r, reply ? reply->arena : NULL, reply ? &reply->put : NULL);
     if (reply)
         reply->error = error != ETCD_OK ? error : reply->put ? ETCD_OK : ETCD_E_RESPONSE_TOO_LARGE;
     return err;
 }
 
-static void count_hash(struct machine *m, int64_t deleted)
+static void count_hash(struct keyspace *ks, int64_t deleted)
 {
     if (deleted > 0)
-        m->state.state_hash = checksum_u64(m->state.state_hash, (uint64_t)deleted);
+        ks->next.hash = checksum_u64(ks->next.hash, (uint64_t)deleted);
 }
 
 /* The revision becomes visible only when the whole delete is done. */
-enum machine_err machine_apply_delete_range(struct machine_write *w,
-                                            const Holdfastpb__Command *command,
-                                            struct machine_reply *reply)
+enum keyspace_err keyspace_apply_delete_range(struct keyspace_write *w,
+                                              const Holdfastpb__Command *command,
+                                              struct command_reply *reply)
 {
     const Etcdserverpb__DeleteRangeRequest *r = command->delete_range;
-    struct machine *m = w->m;
-    w->sub = (uint32_t)m->slice.deleted;
+    struct keyspace *ks = w->ks;
+    w->sub = (uint32_t)ks->slice.deleted;
     w->is_counted = r->range_end.len > 0;
-    enum machine_err err =
-        machine_delete_range(w, r, m->slices.delete_keys, &m->slice, reply ? reply->arena : NULL,
-                             reply ? &reply->delete_range : NULL);
-    if (err == MACHINE_MORE)
+    enum keyspace_err err =
+        keyspace_delete_range(w, r, ks->slices.delete_keys, &ks->slice, reply ? reply->arena : NULL,
+                              reply ? &reply->delete_range : NULL);
+    if (err == KEYSPACE_MORE)
         return w->is_counted ? long_delete_find(w, r) : err;
-    if (err == MACHINE_OK && w->is_counted)
-        count_hash(m, m->slice.deleted);
-    if (m->long_delete.phase == LONG_DELETE_FOUND)
-        m->long_delete.phase = LONG_DELETE_NONE; /* nobody has let others pass */
-    m->slice = (struct machine_delete){ 0 };
-    if (reply) {
-        reply->error = reply->delete_range ? ETCD_OK : ETCD_E_RESPONSE_TOO_LARGE;
-        reply->has_later = w->has_later;
-    }
+    if (err == KEYSPACE_OK && w->is_counted)
+        count_hash(ks, ks->slice.deleted);
+    if (reply)
+        keyspace_delete_reply(&ks->slice, reply);
+    ks->long_delete.is_found = false; /* it was not detached */
+    ks->slice = (struct keyspace_delete){ 0 };
     return err;
 }
 
-static enum machine_err apply_txn(struct machine_write *w, const Etcdserverpb__TxnRequest *r,
-                                  struct machine_reply *reply)
+static enum keyspace_err apply_txn(struct keyspace_write *w, const Etcdserverpb__TxnRequest *r,
+                                   struct command_reply *reply)
 {
     enum etcd_error error = ETCD_OK;
-    enum machine_err err = MACHINE_OK;
-    if (machine_alarm_is_on(&w->m->alarms, 0, MACHINE_ALARM_NOSPACE) && txn_has_put(r))
+    enum keyspace_err err = KEYSPACE_OK;
+    if (w->has_no_space && txn_has_put(r))
         error = ETCD_E_NO_SPACE;
     else
-        err = machine_txn(w, r, reply, &error);
-    if (err == MACHINE_MORE)
+        err = keyspace_txn(w, r, reply, &error);
+    if (err == KEYSPACE_MORE)
         return err;
     if (reply)
         reply->error = error != ETCD_OK ? error : reply->txn ? ETCD_OK : ETCD_E_RESPONSE_TOO_LARGE;
     return err;
 }
 
-enum machine_err machine_apply_txn(struct machine_write *w, const Holdfastpb__Command *command,
-                                   struct machine_reply *reply)
+enum keyspace_err keyspace_apply_txn(struct keyspace_write *w, const Holdfastpb__Command *command,
+                                     struct command_reply *reply)
 {
     return apply_txn(w, command->txn, reply);
 }
 
-enum machine_err machine_apply_replay(struct machine_write *w, const Holdfastpb__Command *command,
-                                      struct machine_reply *reply)
+enum keyspace_err keyspace_apply_replay(struct keyspace_write *w,
+                                        const Holdfastpb__Command *command,
+                                        struct command_reply *reply)
 {
     const Holdfastpb__Replay *replay = command->replay;
     w->is_copy = true;
@@ -352,61 +359,62 @@ enum machine_err machine_apply_replay(struct machine_write *w, const Holdfastpb_
         return apply_txn(w, replay->txn, reply);
     if (reply)
         reply->error = ETCD_E_NOT_NEXT_REVISION;
-    return MACHINE_OK;
+    return KEYSPACE_OK;
 }
 
 /* As in etcd, a compaction at revision 0 succeeds once although it removes nothing. The compact
  * revision is 0 before and after, so a row remembers it. */
-static enum machine_err compacted_at_0(struct machine_write *w)
+static enum keyspace_err compacted_at_0(struct keyspace_write *w)
 {
-    w->m->is_compacted_at_0 = true;
-    return machine_row_put(w, MACHINE_PART_COMPACTED_AT_0, slice_of(NULL, 0), slice_of(NULL, 0));
+    w->ks->is_compacted_at_0 = true;
+    return keyspace_row_put(w, KEYSPACE_TABLE_COMPACTED_AT_0, slice_of(NULL, 0), slice_of(NULL, 0));
 }
 
-enum machine_err machine_compacted_at_0_load(struct machine *m, struct slice key, struct slice row)
+bool keyspace_compacted_at_0_load(void *owner, struct slice key, struct slice row)
 {
+    struct keyspace *ks = owner;
     (void)key;
     (void)row;
-    m->is_compacted_at_0 = true;
-    return MACHINE_OK;
+    ks->is_compacted_at_0 = true;
+    return true;
 }
 
-static enum etcd_error compaction_check(const struct machine *m, int64_t revision)
+static enum etcd_error compaction_check(const struct keyspace *ks, int64_t revision)
 {
-    if (revision == 0 && m->is_compacted_at_0)
+    if (revision == 0 && ks->is_compacted_at_0)
         return ETCD_E_COMPACTED;
-    if (revision <= machine_compact_revision_shown(m->state.compact_revision))
+    if (revision <= keyspace_compact_revision_shown(ks->next.compact_revision))
         return ETCD_E_COMPACTED;
-    return revision > m->state.revision ? ETCD_E_FUTURE_REVISION : ETCD_OK;
+    return revision > ks->next.revision ? ETCD_E_FUTURE_REVISION : ETCD_OK;
 }
 
-enum machine_err machine_apply_compaction(struct machine_write *w,
-                                          const Holdfastpb__Command *command,
-                                          struct machine_reply *reply)
+enum keyspace_err keyspace_apply_compaction(struct keyspace_write *w,
+                                            const Holdfastpb__Command *command,
+                                            struct command_reply *reply)
 {
-    struct machine *m = w->m;
+    struct keyspace *ks = w->ks;
     int64_t revision = command->compaction->revision;
-    enum etcd_error error = compaction_check(m, revision);
-    enum machine_err err = error == ETCD_OK && revision == 0 ? compacted_at_0(w) : MACHINE_OK;
-    if (err != MACHINE_OK)
+    enum etcd_error error = compaction_check(ks, revision);
+    enum keyspace_err err = error == ETCD_OK && revision == 0 ? compacted_at_0(w) : KEYSPACE_OK;
+    if (err != KEYSPACE_OK)
         return err;
     if (error == ETCD_OK) {
-        m->state.compact_revision = revision;
-        m->state.state_hash = checksum_u64(m->state.state_hash, (uint64_t)revision);
+        ks->next.compact_revision = revision;
+        ks->next.hash = checksum_u64(ks->next.hash, (uint64_t)revision);
     }
     if (!reply)
-        return MACHINE_OK;
+        return KEYSPACE_OK;
     reply->error = error;
     if (error != ETCD_OK)
-        return MACHINE_OK;
+        return KEYSPACE_OK;
     reply->compaction = arena_alloc(reply->arena, sizeof *reply->compaction);
     if (reply->compaction) {
         etcdserverpb__compaction_response__init(reply->compaction);
-        reply->compaction->header = range_header(reply->arena, m->state.revision);
+        reply->compaction->header = range_header(reply->arena, ks->next.revision);
     }
     if (!reply->compaction || !reply->compaction->header)
         reply->error = ETCD_E_RESPONSE_TOO_LARGE;
-    return MACHINE_OK;
+    return KEYSPACE_OK;
 }
 
 /* ---- what is applied next ---- */
@@ -435,12 +443,12 @@ static bool put_key(struct slice payload, struct slice *ret_key)
     return first_field(payload, 1, &put) && first_field(put, 1, ret_key);
 }
 
-void machine_prefetch(const struct machine *m, const struct slice *payloads, size_t count)
+void keyspace_prefetch(const struct keyspace *ks, const struct slice *payloads, size_t count)
 {
     struct slice keys[KV_PREFETCH_MAX];
     size_t key_count = 0;
     ASSERT(count <= KV_PREFETCH_MAX);
     for (size_t i = 0; i < count; i++)
         key_count += put_key(payloads[i], &keys[key_count]);
-    kv_prefetch(m->kv, keys, key_count);
+    kv_prefetch(ks->kv, keys, key_count);
 }

@@ -15,14 +15,14 @@
 struct lease_access {
     enum permit_kind kind;
     const struct permits *permits;
-    const struct machine *passed;   /* keys of its long delete do not count; NULL: all do */
-    struct slice next;              /* place of the first key not yet looked at; empty: all */
-    const atomic_bool *is_given_up; /* or NULL; once it is set, the check ends with a denial */
+    const struct keyspace *applying; /* in apply: keys of its long delete do not count; or NULL */
+    struct slice next;               /* place of the first key not yet looked at; empty: all */
+    const atomic_bool *is_given_up;  /* or NULL; once it is set, the check ends with a denial */
 };
 
-/* steps_left: see kv_rows_open. MACHINE_MORE: keys are left, from a->next on, which lives as
+/* steps_left: see kv_rows_open. KEYSPACE_MORE: keys are left, from a->next on, which lives as
  * long as the view. */
-enum machine_err lease_access_check(struct lease_access *a, struct kv_view *view, int64_t lease,
-                                    uint64_t *steps_left, bool *ret_is_allowed) MUST_USE;
+enum keyspace_err lease_access_check(struct lease_access *a, struct kv_view *view, int64_t lease,
+                                     uint64_t *steps_left, bool *ret_is_allowed) MUST_USE;
 
 #endif

@@ -16,10 +16,10 @@ enum { AT_TTL = 0, AT_REMAINING = 8, AT_GRANTED = 16, AT_OWNER = 24 };
  * too long for a row's key, the row's key has its first bytes and its SHA-256 instead, and the row
  * holds the whole key. The hash must resist collisions: clients choose the keys, and of two keys
  * that shared a row, one would outlive the lease. */
-enum { KEY_BYTES_MAX = MACHINE_ROW_KEY_BYTES_MAX - LEASE_KEY_BYTES };
+enum { KEY_BYTES_MAX = KEYSPACE_ROW_KEY_BYTES_MAX - LEASE_KEY_BYTES };
 _Static_assert(ATTACHED_KEY_HEAD_BYTES + SHA256_DIGEST_LENGTH == KEY_BYTES_MAX, "a cut key fits");
 
-struct slice lease_row_encode(const struct machine_lease *lease, uint8_t key[LEASE_KEY_BYTES],
+struct slice lease_row_encode(const struct keyspace_lease *lease, uint8_t key[LEASE_KEY_BYTES],
                               uint8_t row[LEASE_ROW_BYTES_MAX])
 {
     put_be64(key, (uint64_t)lease->id);
@@ -32,12 +32,12 @@ struct slice lease_row_encode(const struct machine_lease *lease, uint8_t key[LEA
     return slice_of(row, lease->granted_index == 0 ? AT_GRANTED : AT_OWNER);
 }
 
-bool lease_row_decode(struct slice key, struct slice row, struct machine_lease *ret_lease)
+bool lease_row_decode(struct slice key, struct slice row, struct keyspace_lease *ret_lease)
 {
     if (key.size != LEASE_KEY_BYTES ||
         (row.size != AT_GRANTED && row.size != AT_OWNER && row.size != LEASE_ROW_BYTES_MAX))
         return false;
-    *ret_lease = (struct machine_lease){
+    *ret_lease = (struct keyspace_lease){
         .id = (int64_t)get_be64(key.data),
         .ttl_s = (int64_t)get_le64(row.data + AT_TTL),
         .remaining_s = (int64_t)get_le64(row.data + AT_REMAINING),
@@ -79,7 +79,7 @@ bool attached_key_read(struct slice row_key, struct slice row, int64_t *ret_leas
 static bool lease_to_etcd(struct slice key, struct slice row, struct arena *arena,
                           struct slice *ret_key, struct slice *ret_value)
 {
-    struct machine_lease lease;
+    struct keyspace_lease lease;
     if (!lease_row_decode(key, row, &lease))
         return false;
     Etcdleasepb__Lease message = ETCDLEASEPB__LEASE__INIT;
@@ -95,22 +95,22 @@ static bool lease_to_etcd(struct slice key, struct slice row, struct arena *aren
     return true;
 }
 
-const struct etcd_part machine_etcd_parts[] = {
-    { "auth", MACHINE_PART_AUTH, auth_row_to_etcd },
-    { "authRoles", MACHINE_PART_ROLES, auth_row_to_etcd },
-    { "authUsers", MACHINE_PART_USERS, auth_row_to_etcd },
-    { "lease", MACHINE_PART_LEASES, lease_to_etcd },
+const struct etcd_table keyspace_etcd_tables[] = {
+    { "auth", KEYSPACE_TABLE_AUTH, auth_row_to_etcd },
+    { "authRoles", KEYSPACE_TABLE_ROLES, auth_row_to_etcd },
+    { "authUsers", KEYSPACE_TABLE_USERS, auth_row_to_etcd },
+    { "lease", KEYSPACE_TABLE_LEASES, lease_to_etcd },
     { NULL, 0, NULL },
 };
 
-bool lease_from_etcd(struct slice key, struct slice value, struct machine_lease *ret_lease)
+bool lease_from_etcd(struct slice key, struct slice value, struct keyspace_lease *ret_lease)
 {
     Etcdleasepb__Lease *message = etcdleasepb__lease__unpack(NULL, value.size, value.data);
     if (!message)
         return false;
-    *ret_lease = (struct machine_lease){ .id = message->id,
-                                         .ttl_s = message->ttl,
-                                         .remaining_s = message->remaining_ttl };
+    *ret_lease = (struct keyspace_lease){ .id = message->id,
+                                          .ttl_s = message->ttl,
+                                          .remaining_s = message->remaining_ttl };
     etcdleasepb__lease__free_unpacked(message, NULL);
     return key.size == LEASE_KEY_BYTES && get_be64(key.data) == (uint64_t)ret_lease->id &&
            ret_lease->id != 0;

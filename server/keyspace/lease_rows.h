@@ -5,22 +5,23 @@
 #ifndef SERVER_KEYSPACE_LEASE_ROWS_H
 #define SERVER_KEYSPACE_LEASE_ROWS_H
 
-#include "server/keyspace/table.h"
+#include "server/keyspace/lease.h"
 #include "storage/snapshot/etcd_table.h"
 
 enum { LEASE_KEY_BYTES = 8, LEASE_ROW_BYTES_MAX = 32 };
 
-/* Encodes a row of MACHINE_PART_LEASES, and returns the used bytes of `row`. */
-struct slice lease_row_encode(const struct machine_lease *lease, uint8_t key[LEASE_KEY_BYTES],
+/* Encodes a row of KEYSPACE_TABLE_LEASES, and returns the used bytes of `row`. */
+struct slice lease_row_encode(const struct keyspace_lease *lease, uint8_t key[LEASE_KEY_BYTES],
                               uint8_t row[LEASE_ROW_BYTES_MAX]);
-bool lease_row_decode(struct slice key, struct slice row, struct machine_lease *ret_lease) MUST_USE;
+bool lease_row_decode(struct slice key, struct slice row, struct keyspace_lease *ret_lease)
+    MUST_USE;
 
 /* A lease's rows are ordered by at least this many leading bytes of their keys. */
-enum { ATTACHED_KEY_HEAD_BYTES = MACHINE_ROW_KEY_BYTES_MAX - LEASE_KEY_BYTES - 32 };
+enum { ATTACHED_KEY_HEAD_BYTES = KEYSPACE_ROW_KEY_BYTES_MAX - LEASE_KEY_BYTES - 32 };
 
-/* The key of a row of MACHINE_PART_LEASE_KEYS. */
+/* The key of a row of KEYSPACE_TABLE_LEASE_KEYS. */
 struct attached_key {
-    uint8_t bytes[MACHINE_ROW_KEY_BYTES_MAX];
+    uint8_t bytes[KEYSPACE_ROW_KEY_BYTES_MAX];
     size_t size;
     bool is_cut; /* the row holds the whole key; otherwise the row is empty */
 };
@@ -32,10 +33,10 @@ bool attached_key_read(struct slice row_key, struct slice row, int64_t *ret_leas
 
 /* Reads a lease from etcd's database. etcd does not store which keys are attached to a lease: it
  * derives that from the keys. */
-bool lease_from_etcd(struct slice key, struct slice value, struct machine_lease *ret_lease)
+bool lease_from_etcd(struct slice key, struct slice value, struct keyspace_lease *ret_lease)
     MUST_USE;
 
-/* The parts of a snapshot file other than the keys. */
-extern const struct etcd_part machine_etcd_parts[];
+/* The tables of a snapshot file other than the keys. */
+extern const struct etcd_table keyspace_etcd_tables[];
 
 #endif

@@ -6,7 +6,7 @@
  * what it says is always what a look at the keys would say. So members may remember different
  * leases.
  *
- * Owner:    the state machine. Thread: the loop's.
+ * Owner:    the keyspace. Thread: the loop's.
  * Bounds:   a table of fixed size; a lease may drive another one out. */
 #ifndef SERVER_KEYSPACE_LEASE_WRITERS_H
 #define SERVER_KEYSPACE_LEASE_WRITERS_H

@@ -2,20 +2,10 @@
 
 #include "base/assert.h"
 #include "base/checksum.h"
-#include "server/machine/internal.h"
-
-bool long_delete_is_open(const struct long_delete *d)
-{
-    return d->phase == LONG_DELETE_RUNS || d->phase == LONG_DELETE_AWAITS_FLUSH;
-}
+#include "maintenance.pb-c.h"
+#include "server/keyspace/internal.h"
 
 /* ---- its beginning ---- */
-
-/* The flushes until it is complete publish these members, whatever passes it meanwhile. */
-static bool membership_keep(struct machine *m)
-{
-    return membership_encode(m->membership, &m->long_delete.kept, &m->long_delete.membership);
-}
 
 static bool bytes_keep(struct arena *keep, ProtobufCBinaryData *bytes)
 {
@@ -30,156 +20,149 @@ static bool bytes_keep(struct arena *keep, ProtobufCBinaryData *bytes)
  * few milliseconds (I10), and is tried again further on. */
 enum { COUNT_STEPS_MAX = 1 << 15 };
 
-static enum machine_err count_left(struct machine_write *w, const struct key_range *keys,
-                                   uint64_t *ret_count, bool *ret_known)
+static enum keyspace_err count_left(struct keyspace_write *w, const struct key_range *keys,
+                                    uint64_t *ret_count, bool *ret_known)
 {
     struct kv_range range = range_of_keys(keys, w->revision);
-    range.start = w->m->slice.resume;
+    range.start = w->ks->slice.resume;
     struct kv_counting counting = { .on_loop = true, .steps_max = COUNT_STEPS_MAX };
-    return machine_err_of_kv(kv_view_count(w->m->view, &range, &counting, ret_count, ret_known));
+    return keyspace_err_of_kv(kv_view_count(w->ks->view, &range, &counting, ret_count, ret_known));
 }
 
-/* Slices of a delete that later entries need not pass. One of few keys can take more: there may be
- * millions of deleted ones among them, which are not compacted yet. */
+/* Slices of a delete that later entries need not overtake. One of few keys can take more: there may
+ * be millions of deleted ones among them, which are not compacted yet. */
 enum { SHORT_MAX = 16 };
 
-enum machine_err long_delete_find(struct machine_write *w,
-                                  const Etcdserverpb__DeleteRangeRequest *r)
+enum keyspace_err long_delete_find(struct keyspace_write *w,
+                                   const Etcdserverpb__DeleteRangeRequest *r)
 {
-    struct machine *m = w->m;
-    struct long_delete *d = &m->long_delete;
-    if (d->phase != LONG_DELETE_NONE || m->half.is_in_parts)
-        return MACHINE_MORE;
-    uint32_t slices = ++m->slice.slices;
+    struct keyspace *ks = w->ks;
+    struct long_delete *d = &ks->long_delete;
+    if (d->is_found || !w->may_detach)
+        return KEYSPACE_MORE;
+    uint32_t slices = ++ks->slice.slices;
     if (slices != 1 && slices % SHORT_MAX != 0)
-        return MACHINE_MORE;
+        return KEYSPACE_MORE;
     struct key_range keys = key_range_of(r->key, r->range_end);
     uint64_t left = 0;
     bool is_known;
-    enum machine_err err = count_left(w, &keys, &left, &is_known);
-    if (err != MACHINE_OK)
+    enum keyspace_err err = count_left(w, &keys, &left, &is_known);
+    if (err != KEYSPACE_OK)
         return err;
     if (!is_known)
-        return MACHINE_MORE;
-    m->slice.is_over = left == 0;
-    if (left == 0 || (left < m->slices.passed_keys_min && slices < SHORT_MAX))
-        return MACHINE_MORE;
+        return KEYSPACE_MORE;
+    ks->slice.is_over = left == 0;
+    if (left == 0 || (left < ks->slices.long_keys_min && slices < SHORT_MAX))
+        return KEYSPACE_MORE;
     arena_reset(&d->kept);
     d->request = *r;
-    if (!bytes_keep(&d->kept, &d->request.key) || !bytes_keep(&d->kept, &d->request.range_end) ||
-        !membership_keep(m))
-        return MACHINE_E_NOMEM;
-    d->total = (uint64_t)m->slice.deleted + left;
-    d->phase = LONG_DELETE_FOUND;
-    return MACHINE_MORE;
+    if (!bytes_keep(&d->kept, &d->request.key) || !bytes_keep(&d->kept, &d->request.range_end))
+        return KEYSPACE_E_NOMEM;
+    d->total = (uint64_t)ks->slice.deleted + left;
+    d->is_found = true;
+    return KEYSPACE_MORE;
 }
 
-bool machine_let_pass(struct machine *m)
+bool keyspace_delete_is_long(const struct keyspace *ks)
 {
-    struct long_delete *d = &m->long_delete;
-    ASSERT(!m->view);
-    if (d->phase != LONG_DELETE_FOUND || m->half.is_in_parts || !kv_split(m->kv))
+    return ks->long_delete.is_found;
+}
+
+bool keyspace_delete_detach(struct keyspace *ks, struct raft_pos pos)
+{
+    struct long_delete *d = &ks->long_delete;
+    ASSERT(!ks->view && d->is_found && !d->is_detached);
+    if (!kv_split(ks->kv))
         return false;
-    d->phase = LONG_DELETE_RUNS;
-    d->is_in_parts = false;
-    d->is_flushing = false;
-    d->before = m->state;
-    d->after = m->half.state;
-    d->after.applied = m->half.pos;
-    d->after.revision = d->before.revision + 1;
+    d->is_found = false;
+    d->is_detached = true;
+    d->before = ks->state;
+    d->pos = pos;
+    ks->next.revision++;
     /* If this member's counts are damaged, its hash shows that to the others. So the number is not
      * compared with the keys that are deleted: an error in the counts of all members would end all
      * of them, again at each start. */
-    d->after.state_hash = checksum_u64(d->after.state_hash, d->total);
-    d->slice = m->slice;
-    /* Its next key stays where it is; the machine goes on with the other arena. */
+    ks->next.hash = checksum_u64(ks->next.hash, d->total);
+    d->slice = ks->slice;
+    /* Its next key stays where it is; later entries use the other arena. */
     struct arena resume = d->resume;
-    d->resume = m->resume;
-    m->resume = resume;
-    m->state = d->after;
-    m->seen = &d->before;
-    m->is_copy = false;
-    m->slice = (struct machine_delete){ 0 };
-    m->half = (struct machine_half){ 0 };
-    m->access = (struct machine_access){ 0 };
+    d->resume = ks->resume;
+    ks->resume = resume;
+    ks->is_copy = false;
+    ks->slice = (struct keyspace_delete){ 0 };
+    ks->access = (struct keyspace_access){ 0 };
     return true;
 }
 
 /* ---- its slices ---- */
 
-bool machine_is_passed(const struct machine *m)
+enum keyspace_err keyspace_delete_continue(struct keyspace *ks, struct command_reply *reply)
 {
-    return m->long_delete.phase == LONG_DELETE_RUNS;
-}
-
-enum machine_err machine_delete_on(struct machine *m, struct machine_reply *reply)
-{
-    struct long_delete *d = &m->long_delete;
-    ASSERT(m->view);
-    ASSERT(d->phase == LONG_DELETE_RUNS);
-    struct machine_write w = {
-        .m = m,
-        .revision = d->after.revision,
+    struct long_delete *d = &ks->long_delete;
+    ASSERT(ks->view);
+    ASSERT(d->is_detached);
+    struct keyspace_write w = {
+        .ks = ks,
+        .revision = d->before.revision + 1,
         .sub = (uint32_t)d->slice.deleted,
-        .pos = d->after.applied,
-        .is_long = true,
+        .pos = d->pos,
+        .is_detached = true,
         .is_counted = true,
     };
-    enum machine_err err =
-        machine_delete_range(&w, &d->request, m->slices.delete_keys, &d->slice,
-                             reply ? reply->arena : NULL, reply ? &reply->delete_range : NULL);
-    arena_reset(&m->scratch);
-    if (err != MACHINE_OK)
+    enum keyspace_err err =
+        keyspace_delete_range(&w, &d->request, ks->slices.delete_keys, &d->slice,
+                              reply ? reply->arena : NULL, reply ? &reply->delete_range : NULL);
+    arena_reset(&ks->scratch);
+    if (err != KEYSPACE_OK)
         return err;
-    if (reply) {
-        reply->error = reply->delete_range ? ETCD_OK : ETCD_E_RESPONSE_TOO_LARGE;
-        reply->has_later = w.has_later;
-    }
-    kv_end_lower(m->kv);
-    d->phase = d->is_in_parts ? LONG_DELETE_AWAITS_FLUSH : LONG_DELETE_UNFLUSHED;
-    if (d->phase == LONG_DELETE_AWAITS_FLUSH)
-        return MACHINE_FLUSH;
-    m->seen = &m->state;
-    return MACHINE_OK;
+    if (reply)
+        keyspace_delete_reply(&d->slice, reply);
+    kv_end_lower(ks->kv);
+    return KEYSPACE_OK;
+}
+
+void keyspace_delete_end(struct keyspace *ks)
+{
+    ks->long_delete.is_detached = false;
 }
 
 /* ---- who waits ---- */
 
-static struct key_range deleted_keys(const struct machine *m)
+static struct key_range deleted_keys(const struct keyspace *ks)
 {
-    const Etcdserverpb__DeleteRangeRequest *r = &m->long_delete.request;
+    const Etcdserverpb__DeleteRangeRequest *r = &ks->long_delete.request;
     return key_range_of(r->key, r->range_end);
 }
 
-bool long_delete_has_deleted(const struct machine *m, struct slice key)
+bool long_delete_has_deleted(const struct keyspace *ks, struct slice key)
 {
-    if (!long_delete_is_open(&m->long_delete))
+    if (!ks->long_delete.is_detached)
         return false;
-    struct key_range deleted = deleted_keys(m);
+    struct key_range deleted = deleted_keys(ks);
     return key_range_has(&deleted, key);
 }
 
-static bool keys_pass(const struct key_range *deleted, ProtobufCBinaryData key,
-                      ProtobufCBinaryData range_end)
+static bool keys_are_disjoint(const struct key_range *deleted, ProtobufCBinaryData key,
+                              ProtobufCBinaryData range_end)
 {
     struct key_range keys = key_range_of(key, range_end);
     return !key_ranges_meet(&keys, deleted);
 }
 
-static bool txn_passes(const struct key_range *deleted, const Etcdserverpb__TxnRequest *r);
+static bool txn_is_disjoint(const struct key_range *deleted, const Etcdserverpb__TxnRequest *r);
 
-static bool op_passes(const struct key_range *deleted, const Etcdserverpb__RequestOp *op)
+static bool op_is_disjoint(const struct key_range *deleted, const Etcdserverpb__RequestOp *op)
 {
     switch (op->request_case) {
     case ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_RANGE:
-        return keys_pass(deleted, op->request_range->key, op->request_range->range_end);
+        return keys_are_disjoint(deleted, op->request_range->key, op->request_range->range_end);
     case ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_PUT:
         return !key_range_has(deleted, slice_of_pb(op->request_put->key));
     case ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_DELETE_RANGE:
-        return keys_pass(deleted, op->request_delete_range->key,
-                         op->request_delete_range->range_end);
+        return keys_are_disjoint(deleted, op->request_delete_range->key,
+                                 op->request_delete_range->range_end);
     case ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_TXN:
-        return txn_passes(deleted, op->request_txn);
+        return txn_is_disjoint(deleted, op->request_txn);
     case ETCDSERVERPB__REQUEST_OP__REQUEST__NOT_SET:
     case _ETCDSERVERPB__REQUEST_OP__REQUEST__CASE_IS_INT_SIZE:
         break;
@@ -187,40 +170,41 @@ static bool op_passes(const struct key_range *deleted, const Etcdserverpb__Reque
     return false;
 }
 
-static bool ops_pass(const struct key_range *deleted, Etcdserverpb__RequestOp *const *ops,
-                     size_t count)
+static bool ops_are_disjoint(const struct key_range *deleted, Etcdserverpb__RequestOp *const *ops,
+                             size_t count)
 {
     for (size_t i = 0; i < count; i++) {
-        if (!op_passes(deleted, ops[i]))
+        if (!op_is_disjoint(deleted, ops[i]))
             return false;
     }
     return true;
 }
 
 /* Looks at both branches: which one is taken is not known yet. */
-static bool txn_passes(const struct key_range *deleted, const Etcdserverpb__TxnRequest *r)
+static bool txn_is_disjoint(const struct key_range *deleted, const Etcdserverpb__TxnRequest *r)
 {
     for (size_t i = 0; i < r->n_compare; i++) {
-        if (!keys_pass(deleted, r->compare[i]->key, r->compare[i]->range_end))
+        if (!keys_are_disjoint(deleted, r->compare[i]->key, r->compare[i]->range_end))
             return false;
     }
-    return ops_pass(deleted, r->success, r->n_success) &&
-           ops_pass(deleted, r->failure, r->n_failure);
+    return ops_are_disjoint(deleted, r->success, r->n_success) &&
+           ops_are_disjoint(deleted, r->failure, r->n_failure);
 }
 
-static bool command_passes(const struct machine *m, const Holdfastpb__Command *command)
+static bool command_may_overtake(const struct keyspace *ks, const Holdfastpb__Command *command)
 {
-    struct key_range deleted = deleted_keys(m);
+    struct key_range deleted = deleted_keys(ks);
     switch (command->command_case) {
     case HOLDFASTPB__COMMAND__COMMAND_PUT:
         return !key_range_has(&deleted, slice_of_pb(command->put->key));
     case HOLDFASTPB__COMMAND__COMMAND_TXN:
-        return txn_passes(&deleted, command->txn);
+        return txn_is_disjoint(&deleted, command->txn);
     case HOLDFASTPB__COMMAND__COMMAND_DELETE_RANGE:
-        return keys_pass(&deleted, command->delete_range->key, command->delete_range->range_end);
+        return keys_are_disjoint(&deleted, command->delete_range->key,
+                                 command->delete_range->range_end);
     case HOLDFASTPB__COMMAND__COMMAND_COMPACTION:
         /* A newer one would end the watches, which have not got these revisions yet. */
-        return command->compaction->revision <= m->long_delete.before.revision;
+        return command->compaction->revision <= ks->long_delete.before.revision;
     case HOLDFASTPB__COMMAND__COMMAND_LEASE_GRANT:
     case HOLDFASTPB__COMMAND__COMMAND_LEASE_REVOKE: /* see long_delete_has_deleted */
     case HOLDFASTPB__COMMAND__COMMAND_LEASE_CHECKPOINT:
@@ -240,31 +224,32 @@ static bool command_passes(const struct machine *m, const Holdfastpb__Command *c
     return false;
 }
 
-bool long_delete_holds(const struct machine *m, const Holdfastpb__Command *command)
+bool keyspace_command_must_wait(const struct keyspace *ks, const Holdfastpb__Command *command)
 {
-    return long_delete_is_open(&m->long_delete) && !command_passes(m, command);
+    return ks->long_delete.is_detached && !command_may_overtake(ks, command);
 }
 
 /* ---- reads ---- */
 
-bool machine_hides_revision(const struct machine *m, int64_t revision)
+/* Whether the delete changes the state at this revision; 0 stands for the newest. */
+static bool revision_is_affected(const struct keyspace *ks, int64_t revision)
 {
-    bool is_old = revision > 0 && revision <= m->long_delete.before.revision;
-    return long_delete_is_open(&m->long_delete) && !is_old;
+    return revision <= 0 || revision > ks->long_delete.before.revision;
 }
 
-bool machine_hides_range(const struct machine *m, const Etcdserverpb__RangeRequest *r)
+bool keyspace_read_must_wait(const struct keyspace *ks, const ProtobufCMessage *request)
 {
-    if (!machine_hides_revision(m, r->revision))
+    if (!ks->long_delete.is_detached || !request)
         return false;
-    struct key_range deleted = deleted_keys(m);
-    return !keys_pass(&deleted, r->key, r->range_end);
-}
-
-bool machine_hides_txn(const struct machine *m, const Etcdserverpb__TxnRequest *r)
-{
-    if (!long_delete_is_open(&m->long_delete))
-        return false;
-    struct key_range deleted = deleted_keys(m);
-    return !txn_passes(&deleted, r);
+    struct key_range deleted = deleted_keys(ks);
+    if (request->descriptor == &etcdserverpb__range_request__descriptor) {
+        const Etcdserverpb__RangeRequest *r = (const Etcdserverpb__RangeRequest *)request;
+        return revision_is_affected(ks, r->revision) &&
+               !keys_are_disjoint(&deleted, r->key, r->range_end);
+    }
+    if (request->descriptor == &etcdserverpb__txn_request__descriptor)
+        return !txn_is_disjoint(&deleted, (const Etcdserverpb__TxnRequest *)request);
+    if (request->descriptor == &etcdserverpb__hash_kvrequest__descriptor)
+        return revision_is_affected(ks, ((const Etcdserverpb__HashKVRequest *)request)->revision);
+    return true;
 }

@@ -1,23 +1,23 @@
-/* long_delete.h: a delete of very many keys, which later entries pass.
+/* long_delete.h: a delete of very many keys, which later entries overtake.
  *
- * It goes on in slices, at its own revision, while entries that touch none of its keys are applied
- * at later ones. The result of such an entry does not depend on how far the delete is. So all
- * replicas agree (I5), whatever progress each has made. An entry that touches its keys waits for
- * its end, and what follows that in the log waits, too. Everything else goes on: a new leader
- * leads, members and users change, leases begin and end.
+ * The state machine detaches such a delete from the log order. It continues in slices at its own
+ * revision, while entries that touch none of its keys are applied at later ones. Their results do
+ * not depend on how far the delete has got, so all replicas agree (I5). An entry that touches its
+ * keys waits for its end, and so does the rest of the log. Everything else goes on: a new leader
+ * takes office, members and users change, leases are granted and revoked.
  *
- * Its changes go to the lower memtable (storage/kv/kv.h), which is flushed first: in parts while
- * the delete runs, as described in machine.h. The hash of the state has the number of the keys that
- * it deletes, which is known before it has deleted them.
+ * Its changes go to the lower memtable (storage/kv/kv.h), which is flushed first. The hash contains
+ * the number of keys that it deletes, which is counted in advance. apply.h has the functions for
+ * the state machine.
  *
- * Owner: the machine. Thread: the loop's. Bounds: one at a time; others wait for it. */
+ * Owner: the keyspace. Thread: the loop's. Bounds: one at a time; others wait for it. */
 #ifndef SERVER_KEYSPACE_LONG_DELETE_H
 #define SERVER_KEYSPACE_LONG_DELETE_H
 
-#include "server/machine/machine.h"
+#include "server/keyspace/keyspace.h"
 
 /* A delete that continues in the next slice. */
-struct machine_delete {
+struct keyspace_delete {
     bool is_running;
     bool is_over;        /* no live key is left, whatever follows */
     uint32_t slices;     /* so far, without those beside another long delete */
@@ -26,47 +26,32 @@ struct machine_delete {
     int64_t deleted;
     Mvccpb__KeyValue **prev_kvs; /* in the reply's arena */
     size_t prev_capacity;
-    bool prev_is_lost; /* some are missing, so all are read later (deferred.h) */
-};
-
-enum long_delete_phase {
-    LONG_DELETE_NONE,
-    LONG_DELETE_FOUND,        /* the entry that is half applied may be passed */
-    LONG_DELETE_RUNS,         /* it is being passed */
-    LONG_DELETE_AWAITS_FLUSH, /* all keys are deleted, and some of that was flushed in parts */
-    LONG_DELETE_UNFLUSHED,    /* it has taken effect; its memtable waits for a flush */
+    bool prev_is_lost; /* some are missing, so none are in the response */
+    bool is_deferred;  /* after the last slice: the response lacks them (deferred.h) */
 };
 
 struct long_delete {
-    enum long_delete_phase phase;
-    bool is_in_parts;
-    bool is_flushing;            /* the flush that ends it has begun */
-    struct machine_state before; /* what everybody sees until it has taken effect */
-    struct machine_state after;
-    uint64_t total; /* keys that it deletes */
+    bool is_found;                /* the entry being applied is a long delete */
+    bool is_detached;             /* until keyspace_delete_end */
+    struct keyspace_state before; /* keyspace_history while it is detached */
+    struct raft_pos pos;          /* of its entry */
+    uint64_t total;               /* keys that it deletes */
     Etcdserverpb__DeleteRangeRequest request;
-    struct slice membership; /* encoded, as it was before */
-    struct machine_delete slice;
-    struct arena kept;   /* for the request and the membership */
+    struct keyspace_delete slice;
+    struct arena kept;   /* for the request */
     struct arena resume; /* for the slice */
 };
 
-struct machine_write;
+struct keyspace_write;
 
-/* Whether entries see its keys neither with nor without it: it has not taken effect yet. */
-bool long_delete_is_open(const struct long_delete *d);
-
-/* The entry deletes a range, and its first slice is applied: counts the keys, and keeps what is
- * needed to let others pass. */
-enum machine_err long_delete_find(struct machine_write *w,
-                                  const Etcdserverpb__DeleteRangeRequest *r) MUST_USE;
-
-/* Whether the command has to wait for its end. */
-bool long_delete_holds(const struct machine *m, const Holdfastpb__Command *command);
+/* Call after each slice of a range delete that has keys left. Finds out whether the delete is long,
+ * and if so prepares for detaching it. Returns KEYSPACE_MORE or an error. */
+enum keyspace_err long_delete_find(struct keyspace_write *w,
+                                   const Etcdserverpb__DeleteRangeRequest *r) MUST_USE;
 
 /* Whether the delete counts as done for this key, which is perhaps still there. The attached keys
  * of a lease are looked at with this question. Without it, what happens to a lease would depend on
  * how far the delete is. */
-bool long_delete_has_deleted(const struct machine *m, struct slice key);
+bool long_delete_has_deleted(const struct keyspace *ks, struct slice key);
 
 #endif

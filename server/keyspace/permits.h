@@ -2,7 +2,7 @@
  *
  * Owner:    whoever has a reference.
  * Thread:   references are counted on the loop's thread; any thread may read what it was handed.
- * Bounds:   a role has MACHINE_ROLE_BYTES_MAX (auth.h). */
+ * Bounds:   a role has AUTH_ROLE_BYTES_MAX (auth.h). */
 #ifndef SERVER_KEYSPACE_PERMITS_H
 #define SERVER_KEYSPACE_PERMITS_H
 

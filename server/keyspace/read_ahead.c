@@ -3,7 +3,7 @@
 #include "base/assert.h"
 #include "proto/pb_arena.h"
 #include "server/keyspace/compare.h"
-#include "server/machine/internal.h"
+#include "server/keyspace/internal.h"
 
 struct read_ahead {
     struct kv_view *view;
@@ -68,9 +68,9 @@ static void read_ahead_keys(struct read_ahead *t, ProtobufCBinaryData key,
 
 static void read_ahead_lease(struct read_ahead *t, int64_t id)
 {
-    struct machine_lease lease;
+    struct keyspace_lease lease;
     bool found;
-    IGNORE(machine_lease_find(t->view, id, &lease, &found), "see touch_key");
+    IGNORE(keyspace_lease_find(t->view, id, &lease, &found), "see touch_key");
 }
 
 static void read_ahead_put(struct read_ahead *t, const Etcdserverpb__PutRequest *r)
@@ -112,17 +112,17 @@ static void read_ahead_txn(struct read_ahead *t, const Etcdserverpb__TxnRequest 
 /* The keys that end with the lease. */
 static void read_ahead_attached(struct read_ahead *t, int64_t lease)
 {
-    struct machine_rows walk;
-    struct machine_lease_key attached;
+    struct keyspace_rows walk;
+    struct keyspace_lease_key attached;
     if (t->keys_left == 0)
         return;
-    bool found = machine_lease_keys_open(&walk, t->view, lease, slice_of(NULL, 0), &t->keys_left) ==
-                 MACHINE_OK;
-    while (found && machine_lease_keys_next(&walk, &attached, &found) == MACHINE_OK && found) {
+    bool found = keyspace_lease_keys_open(&walk, t->view, lease, slice_of(NULL, 0),
+                                          &t->keys_left) == KEYSPACE_OK;
+    while (found && keyspace_lease_keys_next(&walk, &attached, &found) == KEYSPACE_OK && found) {
         struct slice key = attached.key;
         read_ahead_key(t, (ProtobufCBinaryData){ key.size, (uint8_t *)(uintptr_t)key.data }, false);
     }
-    machine_rows_close(&walk);
+    keyspace_rows_close(&walk);
 }
 
 static void read_ahead_command(struct read_ahead *t, const Holdfastpb__Command *command)
@@ -169,7 +169,7 @@ static void read_ahead_command(struct read_ahead *t, const Holdfastpb__Command *
     }
 }
 
-void machine_read_ahead(struct kv_view *view, struct slice payload, struct arena *scratch)
+void keyspace_read_ahead(struct kv_view *view, struct slice payload, struct arena *scratch)
 {
     struct read_ahead t = { .view = view, .scratch = scratch, .keys_left = READ_AHEAD_KEYS_MAX };
     arena_init(&t.value, scratch->bytes_max);

@@ -14,6 +14,6 @@
 enum { READ_AHEAD_KEYS_MAX = 1000, READ_AHEAD_VALUE_BYTES_MAX = 32 << 20 };
 
 /* payload: of an entry with a command. `scratch` is reset. */
-void machine_read_ahead(struct kv_view *view, struct slice payload, struct arena *scratch);
+void keyspace_read_ahead(struct kv_view *view, struct slice payload, struct arena *scratch);
 
 #endif

@@ -1,77 +1,81 @@
-/* table.h: replicated state other than the keys (alarms, leases, users, ...), stored as rows.
+/* table.h: replicated state other than the keys (leases, users, ...), stored as rows of tables.
  *
- * A part is a row in the table of table.c, and a file with the commands that change it. It keeps
- * all its state in rows, and changes them only through machine_row_put and machine_row_remove.
- * These extend the state hash and pass the rows on to flushes, snapshots and the next start, so a
- * part needs no code for any of them.
+ * Rows change only through keyspace_row_put and keyspace_row_remove, which extend the hash.
+ * Flushes, snapshots and restarts carry all rows along, so a new table needs no code for them.
  *
- * A small part also holds its rows in memory, in `struct machine`: at a start, `load` is called
- * with each of them. A large part (a million leases) has no `load`: it costs nothing at a start,
- * and its rows are read one by one when they are needed.
+ * A small table is also kept in memory, and has a loader that receives its rows at a start. A large
+ * table (a million leases) costs nothing at a start: its rows are read when they are needed.
+ *
+ * The cluster-wide tables of the state machine share the store and the table numbers. Functions
+ * that take the table as an integer serve those, too.
  *
  * Thread:   the loop's; rows may also be read wherever the view may be read.
- * Bounds:   MACHINE_ROW_KEY_BYTES_MAX, KV_ROW_BYTES_MAX (ASSERT): what clients send is checked
+ * Bounds:   KEYSPACE_ROW_KEY_BYTES_MAX, KV_ROW_BYTES_MAX (ASSERT): what clients send is checked
  *           before it is proposed.
- * Errors:   machine_err; any but MACHINE_OK stops the node. */
+ * Errors:   keyspace_err; any but KEYSPACE_OK stops the node. */
 #ifndef SERVER_KEYSPACE_TABLE_H
 #define SERVER_KEYSPACE_TABLE_H
 
-#include "server/machine/machine.h"
+#include "server/keyspace/keyspace.h"
 
-/* Part of each row's key, on disk and in snapshots. A number is never reused. */
-enum machine_part_id {
-    MACHINE_PART_ALARMS = 1,
-    MACHINE_PART_LEASES = 2,
-    MACHINE_PART_LEASE_KEYS = 3, /* the keys that are attached to each lease */
-    MACHINE_PART_LOG_SLOTS = 4,
-    MACHINE_PART_AUTH = 5, /* whether users count, and the auth revision */
-    MACHINE_PART_USERS = 6,
-    MACHINE_PART_ROLES = 7,
-    MACHINE_PART_TOKEN_KEYS = 8,
-    MACHINE_PART_COMPACTED_AT_0 = 9, /* one row without bytes, or none (kv.c) */
+/* The first byte of each row's key, on disk and in snapshots. A number is never reused. 1 and 4 are
+ * tables of the state machine. */
+enum keyspace_table {
+    KEYSPACE_TABLE_LEASES = 2,
+    KEYSPACE_TABLE_LEASE_KEYS = 3, /* the keys that are attached to each lease */
+    KEYSPACE_TABLE_AUTH = 5,       /* whether authentication is enabled, and the auth revision */
+    KEYSPACE_TABLE_USERS = 6,
+    KEYSPACE_TABLE_ROLES = 7,
+    KEYSPACE_TABLE_TOKEN_KEYS = 8,
+    KEYSPACE_TABLE_COMPACTED_AT_0 = 9, /* one row without bytes, or none (kv.c) */
 };
 
-enum { MACHINE_ROW_KEY_BYTES_MAX = KV_ROW_KEY_BYTES_MAX - 1 };
+enum { KEYSPACE_ROW_KEY_BYTES_MAX = KV_ROW_KEY_BYTES_MAX - 1 };
 
-struct machine_part {
-    enum machine_part_id id;
-    bool is_of_cluster; /* in cluster_hash; otherwise in state_hash */
-    /* NULL: rows are read when they are needed. */
-    enum machine_err (*load)(struct machine *m, struct slice key, struct slice row);
-};
-
-struct machine_write; /* the changes of one entry (internal.h) */
+struct keyspace_write;
 
 /* `key` and `row` are copied. */
-enum machine_err machine_row_put(struct machine_write *w, enum machine_part_id part,
-                                 struct slice key, struct slice row) MUST_USE;
+enum keyspace_err keyspace_row_put(struct keyspace_write *w, enum keyspace_table table,
+                                   struct slice key, struct slice row) MUST_USE;
 /* The row need not exist. The removal extends the hash in any case. */
-enum machine_err machine_row_remove(struct machine_write *w, enum machine_part_id part,
-                                    struct slice key) MUST_USE;
+enum keyspace_err keyspace_row_remove(struct keyspace_write *w, enum keyspace_table table,
+                                      struct slice key) MUST_USE;
 
-/* While an entry is applied, machine_view(w) includes the changes that it has made so far. A row
- * is valid until the next machine_row_get with that view. */
-struct kv_view *machine_view(const struct machine_write *w);
-enum machine_err machine_row_get(struct kv_view *view, enum machine_part_id part, struct slice key,
-                                 struct slice *ret_row, bool *ret_found) MUST_USE;
+/* The general form of both. `row` has a value or is a tombstone. Extends *hash. */
+enum keyspace_err keyspace_row_write(struct keyspace_write *w, uint32_t table, struct slice key,
+                                     struct kv_record row, uint64_t *hash) MUST_USE;
 
-/* Walks over the rows of a part in the order of their keys, from `start` on, which may be empty.
- * See kv_rows, also for steps_left. When these are used up, machine_rows_next returns MACHINE_MORE,
- * and *ret_key is the start for the next slice. */
-struct machine_rows {
+/* The row is valid until the next keyspace_row_get with that view. */
+enum keyspace_err keyspace_row_get(struct kv_view *view, enum keyspace_table table,
+                                   struct slice key, struct slice *ret_row, bool *ret_found)
+    MUST_USE;
+
+/* Walks over the rows of a table in the order of their keys, from `start` on, which may be empty.
+ * See kv_rows, also for steps_left. When these are used up, keyspace_rows_next returns
+ * KEYSPACE_MORE, and *ret_key is the start for the next slice. */
+struct keyspace_rows {
     struct kv_rows rows;
-    enum machine_part_id part;
+    uint32_t table;
 };
-enum machine_err machine_rows_open(struct machine_rows *walk, struct kv_view *view,
-                                   enum machine_part_id part, struct slice start,
-                                   uint64_t *steps_left) MUST_USE;
-/* Ends the walk behind the keys with this prefix (kv_rows_within). */
-void machine_rows_within(struct machine_rows *walk, struct slice prefix);
-enum machine_err machine_rows_next(struct machine_rows *walk, struct slice *ret_key,
-                                   struct slice *ret_row, bool *ret_found) MUST_USE;
-void machine_rows_close(struct machine_rows *walk);
+enum keyspace_err keyspace_rows_open(struct keyspace_rows *walk, struct kv_view *view,
+                                     uint32_t table, struct slice start, uint64_t *steps_left)
+    MUST_USE;
+/* Ends the walk after the keys with this prefix (kv_rows_within). */
+void keyspace_rows_within(struct keyspace_rows *walk, struct slice prefix);
+enum keyspace_err keyspace_rows_next(struct keyspace_rows *walk, struct slice *ret_key,
+                                     struct slice *ret_row, bool *ret_found) MUST_USE;
+void keyspace_rows_close(struct keyspace_rows *walk);
 
-/* Loads the rows of the small parts. */
-enum machine_err machine_parts_load(struct machine *m) MUST_USE;
+/* Receives one row of a small table. False: the row is malformed. */
+typedef bool keyspace_load_fn(void *owner, struct slice key, struct slice row);
+
+struct keyspace_loader {
+    uint32_t table;
+    keyspace_load_fn *load; /* NULL ends a list of loaders */
+};
+
+/* Calls each loader with the rows of its table, in the order of their keys. */
+enum keyspace_err keyspace_tables_load(struct kv *kv, const struct keyspace_loader *loaders,
+                                       void *owner) MUST_USE;
 
 #endif

@@ -7,8 +7,7 @@
  * passes over what earlier ones have done. */
 #include "base/assert.h"
 #include "server/keyspace/compare.h"
-#include "server/keyspace/deferred.h"
-#include "server/machine/internal.h"
+#include "server/keyspace/internal.h"
 
 /* The branch that each transaction takes, in the order in which the transactions are visited. */
 struct txn_path {
@@ -30,8 +29,8 @@ enum {
 /* Where a transaction runs: in the log (`write` is set), or read-only over a reader's view. */
 struct txn_run {
     struct range_context range;
-    struct machine_write *write; /* NULL: read-only */
-    struct arena *keep;          /* for the path */
+    struct keyspace_write *write; /* NULL: read-only */
+    struct arena *keep;           /* for the path */
     struct txn_path path;
     size_t path_next;
     bool wants_reply;
@@ -50,10 +49,10 @@ struct txn_run {
     bool is_checked;
     size_t ops_checked;
     size_t ops_done;
-    struct machine_delete deletion; /* the next operation, if it has begun */
+    struct keyspace_delete deletion; /* the next operation, if it has begun */
     uint32_t sub;
     Etcdserverpb__TxnResponse *response;
-    bool has_later;      /* something is left out of it */
+    struct deferred_ops deferred;
     uint64_t steps_left; /* for ranges */
     /* In this slice. */
     size_t op_next;
@@ -89,7 +88,7 @@ static bool record_holds(struct txn_run *run, const Etcdserverpb__Compare *c,
     if (!compare_is_on_value(c))
         return compare_holds(c, record);
     range_steps_use(&run->range, record->value_bytes / BYTES_A_KEY);
-    if (bytes_fit(run, &run->compared_bytes, record->value_bytes, MACHINE_TXN_COMPARED_BYTES_MAX))
+    if (bytes_fit(run, &run->compared_bytes, record->value_bytes, KEYSPACE_TXN_COMPARED_BYTES_MAX))
         return compare_holds(c, record);
     run->error = ETCD_E_TXN_COMPARES;
     return false;
@@ -138,9 +137,9 @@ static enum kv_err walk_next(struct txn_run *run, struct kv_cursor *cursor,
     range_steps_use(&run->range, kv_cursor_take_steps(cursor));
     if (!run->is_too_long || !run->write)
         return KV_OK;
-    struct arena *keep = &run->write->m->resume;
-    return machine_resume_at(keep, ret_record->key, &run->walk_from) == MACHINE_MORE ? KV_OK
-                                                                                     : KV_E_NOMEM;
+    struct arena *keep = &run->write->ks->resume;
+    return keyspace_resume_at(keep, ret_record->key, &run->walk_from) == KEYSPACE_MORE ? KV_OK
+                                                                                       : KV_E_NOMEM;
 }
 
 /* Counts only what the cursor returns on every member (I5): live keys, and the tombstones of long
@@ -150,14 +149,14 @@ static bool key_fits(struct txn_run *run, const struct kv_record *record)
     if (record->tombstone &&
         (record->key.size < KV_LONG_KEY_BYTES || record->mod.main <= run->range.compact_revision))
         return true;
-    return bytes_fit(run, &run->key_bytes, (uint32_t)record->key.size, MACHINE_TXN_KEY_BYTES_MAX);
+    return bytes_fit(run, &run->key_bytes, (uint32_t)record->key.size, KEYSPACE_TXN_KEY_BYTES_MAX);
 }
 
 /* Counts only live keys, of which all members have the same. CHECK_TXN_OVERLAP_MAX bounds the work
  * for deleted ones. */
 static bool compares_are_too_many(struct txn_run *run)
 {
-    return run->write && ++run->compares > MACHINE_TXN_COMPARES_MAX;
+    return run->write && ++run->compares > KEYSPACE_TXN_COMPARES_MAX;
 }
 
 /* values: reset for each record. Otherwise comparing a large range would collect all its values in
@@ -282,7 +281,7 @@ static enum etcd_error check_range_revision(const struct txn_run *run, int64_t r
         return ETCD_OK;
     if (revision > run->range.revision)
         return ETCD_E_FUTURE_REVISION;
-    int64_t first = machine_compact_revision_shown(run->range.compact_revision);
+    int64_t first = keyspace_compact_revision_shown(run->range.compact_revision);
     return revision < first ? ETCD_E_COMPACTED : ETCD_OK;
 }
 
@@ -296,7 +295,7 @@ static enum kv_err deletes_walk(struct txn_run *run, struct kv_cursor *cursor)
         if (err != KV_OK || !found)
             return err;
         run->deletes += !record.tombstone;
-        if (run->deletes > MACHINE_TXN_DELETES_MAX)
+        if (run->deletes > KEYSPACE_TXN_DELETES_MAX)
             run->error = ETCD_E_TXN_DELETES;
         if (!key_fits(run, &record))
             run->error = ETCD_E_TXN_DELETES;
@@ -304,66 +303,66 @@ static enum kv_err deletes_walk(struct txn_run *run, struct kv_cursor *cursor)
     return KV_OK;
 }
 
-/* A huge delete is flushed in parts, but not inside a transaction, which reads what it has
- * changed. */
-static enum machine_err check_delete(struct txn_run *run, const Etcdserverpb__DeleteRangeRequest *r)
+/* A huge delete spills, but not inside a transaction, which reads its own changes. */
+static enum keyspace_err check_delete(struct txn_run *run,
+                                      const Etcdserverpb__DeleteRangeRequest *r)
 {
     struct key_range keys = key_range_of(r->key, r->range_end);
     if (keys.is_point || key_range_is_empty(&keys))
-        return MACHINE_OK;
+        return KEYSPACE_OK;
     struct kv_cursor *cursor;
     enum kv_err err = walk_open(run, &keys, &cursor);
     if (err != KV_OK)
-        return machine_err_of_kv(err);
+        return keyspace_err_of_kv(err);
     err = deletes_walk(run, cursor);
     kv_cursor_close(cursor);
-    return err == KV_OK && run->is_too_long ? MACHINE_MORE : machine_err_of_kv(err);
+    return err == KV_OK && run->is_too_long ? KEYSPACE_MORE : keyspace_err_of_kv(err);
 }
 
-static enum machine_err check_put_op(struct txn_run *run, const Etcdserverpb__PutRequest *r)
+static enum keyspace_err check_put_op(struct txn_run *run, const Etcdserverpb__PutRequest *r)
 {
-    enum machine_err err = machine_check_put(run->write, r, &run->error);
-    if (err != MACHINE_OK || run->error != ETCD_OK || !r->ignore_value)
+    enum keyspace_err err = keyspace_check_put(run->write, r, &run->error);
+    if (err != KEYSPACE_OK || run->error != ETCD_OK || !r->ignore_value)
         return err;
     struct kv_record prev;
     bool found;
-    err = machine_get(run->write, slice_of_pb(r->key), false, run->range.arena, &prev, &found);
-    if (err == MACHINE_OK &&
-        !bytes_fit(run, &run->copied_bytes, prev.value_bytes, MACHINE_TXN_COPIED_BYTES_MAX))
+    err = keyspace_get(run->write, slice_of_pb(r->key), false, run->range.arena, &prev, &found);
+    if (err == KEYSPACE_OK &&
+        !bytes_fit(run, &run->copied_bytes, prev.value_bytes, KEYSPACE_TXN_COPIED_BYTES_MAX))
         run->error = ETCD_E_REQUEST_TOO_LARGE;
     return err;
 }
 
 /* Checks the operation if no earlier slice has done so. */
-static enum machine_err check_next(struct txn_run *run, const Etcdserverpb__RequestOp *op)
+static enum keyspace_err check_next(struct txn_run *run, const Etcdserverpb__RequestOp *op)
 {
     if (run->op_next++ < run->ops_checked)
-        return MACHINE_OK;
+        return KEYSPACE_OK;
     if (run->write && !step_take(run))
-        return MACHINE_MORE;
-    enum machine_err err = MACHINE_OK;
+        return KEYSPACE_MORE;
+    enum keyspace_err err = KEYSPACE_OK;
     if (op->request_case == ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_PUT)
         err = check_put_op(run, op->request_put);
     else if (op->request_case == ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_DELETE_RANGE)
         err = check_delete(run, op->request_delete_range);
     else if (op->request_case == ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_RANGE)
         run->error = check_range_revision(run, op->request_range->revision);
-    run->ops_checked += err == MACHINE_OK;
+    run->ops_checked += err == KEYSPACE_OK;
     return err;
 }
 
-static enum machine_err check_ops(struct txn_run *run, const Etcdserverpb__TxnRequest *r)
+static enum keyspace_err check_ops(struct txn_run *run, const Etcdserverpb__TxnRequest *r)
 {
     size_t count;
     Etcdserverpb__RequestOp **ops = branch_ops(r, path_step(run), &count);
     for (size_t i = 0; i < count && run->error == ETCD_OK; i++) {
         bool is_txn = ops[i]->request_case == ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_TXN;
-        enum machine_err err =
+        enum keyspace_err err =
             is_txn ? check_ops(run, ops[i]->request_txn) : check_next(run, ops[i]);
-        if (err != MACHINE_OK)
+        if (err != KEYSPACE_OK)
             return err;
     }
-    return MACHINE_OK;
+    return KEYSPACE_OK;
 }
 
 /* ---- step 3: the operations ---- */
@@ -374,40 +373,49 @@ static void reply_give_up(struct txn_run *run)
     run->wants_reply = false;
 }
 
+/* Defers the result of the running operation. `changes`: of the entry, before it. */
+static void reply_defer(struct txn_run *run, uint32_t changes)
+{
+    struct deferred_op op = { .op = (uint32_t)run->ops_done, .changes = changes };
+    run->deferred.op_count = (uint32_t)run->ops_checked;
+    if (!deferred_add(&run->deferred, run->range.arena, op))
+        reply_give_up(run);
+}
+
 static void keys_take(struct txn_run *run, uint64_t keys)
 {
     run->keys_left -= keys < run->keys_left ? keys : run->keys_left;
 }
 
-static enum machine_err read_range(struct txn_run *run, const Etcdserverpb__RangeRequest *r,
-                                   Etcdserverpb__ResponseOp *op)
+static enum keyspace_err read_range(struct txn_run *run, const Etcdserverpb__RangeRequest *r,
+                                    Etcdserverpb__ResponseOp *op)
 {
     enum etcd_error error;
     enum range_outcome outcome =
         range_execute(&run->range, r, &op->response_range, &error, &run->kv_err);
     if (outcome == RANGE_FAILED)
-        return machine_err_of_kv(run->kv_err);
+        return keyspace_err_of_kv(run->kv_err);
     run->is_too_long = outcome == RANGE_TOO_LONG;
     /* Step 2 accepted the range's revision, and a negative revision means the newest. */
     if (outcome != RANGE_DONE)
         reply_give_up(run);
-    return MACHINE_OK;
+    return KEYSPACE_OK;
 }
 
 /* Reads at most steps_left keys. On RANGE_DONE the answer is in the reply's arena, or NULL. */
 static enum range_outcome range_try(struct txn_run *run, const Etcdserverpb__RangeRequest *r,
                                     Etcdserverpb__RangeResponse **ret_response)
 {
-    struct arena *scratch = &run->write->m->range_arena;
+    struct arena *scratch = &run->write->ks->range_arena;
     struct range_context context = run->range;
     Etcdserverpb__RangeResponse *response;
     enum etcd_error error;
     context.arena = scratch;
-    context.revision = machine_write_revision(run->write);
+    context.revision = keyspace_write_revision(run->write);
     context.steps_max = run->steps_left;
     enum range_outcome outcome = range_execute(&context, r, &response, &error, &run->kv_err);
     run->steps_left = context.steps_max;
-    if (outcome == RANGE_DONE && !later_is_better(run->range.arena, range_bytes(response)))
+    if (outcome == RANGE_DONE && !deferred_is_needed(run->range.arena, range_bytes(response)))
         *ret_response = range_copy(run->range.arena, response);
     arena_reset(scratch);
     return outcome;
@@ -415,74 +423,78 @@ static enum range_outcome range_try(struct txn_run *run, const Etcdserverpb__Ran
 
 /* A range could read all keys, and everybody else would wait. So only a short one is read while the
  * entry is applied (deferred.h). */
-static enum machine_err read_range_in_entry(struct txn_run *run,
-                                            const Etcdserverpb__RangeRequest *r,
-                                            Etcdserverpb__ResponseOp *op)
+static enum keyspace_err read_range_in_entry(struct txn_run *run,
+                                             const Etcdserverpb__RangeRequest *r,
+                                             Etcdserverpb__ResponseOp *op)
 {
     if (range_try(run, r, &op->response_range) == RANGE_FAILED)
-        return machine_err_of_kv(run->kv_err);
+        return keyspace_err_of_kv(run->kv_err);
     if (op->response_range)
-        return MACHINE_OK;
+        return KEYSPACE_OK;
     run->steps_left = 0;
-    op->response_range = later_range(run->write, run->range.arena);
-    if (!op->response_range)
+    op->response_range = deferred_range(run->range.arena, keyspace_write_revision(run->write));
+    if (op->response_range)
+        reply_defer(run, run->write->sub);
+    else
         reply_give_up(run);
-    return MACHINE_OK;
+    return KEYSPACE_OK;
 }
 
-static enum machine_err run_range(struct txn_run *run, const Etcdserverpb__RangeRequest *r,
-                                  Etcdserverpb__ResponseOp *op)
+static enum keyspace_err run_range(struct txn_run *run, const Etcdserverpb__RangeRequest *r,
+                                   Etcdserverpb__ResponseOp *op)
 {
     if (!run->wants_reply)
-        return MACHINE_OK;
+        return KEYSPACE_OK;
     op->response_case = ETCDSERVERPB__RESPONSE_OP__RESPONSE_RESPONSE_RANGE;
     keys_take(run, 1);
     return run->write ? read_range_in_entry(run, r, op) : read_range(run, r, op);
 }
 
-static enum machine_err run_put(struct txn_run *run, const Etcdserverpb__PutRequest *r,
-                                Etcdserverpb__ResponseOp *op)
+static enum keyspace_err run_put(struct txn_run *run, const Etcdserverpb__PutRequest *r,
+                                 Etcdserverpb__ResponseOp *op)
 {
     bool replies = run->wants_reply;
     if (replies)
         op->response_case = ETCDSERVERPB__RESPONSE_OP__RESPONSE_RESPONSE_PUT;
     Etcdserverpb__PutRequest without_prev;
-    bool is_later = replies && r->prev_kv && later_is_better(run->range.arena, 0);
-    if (is_later) {
+    bool is_deferred = replies && r->prev_kv && deferred_is_needed(run->range.arena, 0);
+    if (is_deferred) {
         without_prev = *r;
         without_prev.prev_kv = false;
         r = &without_prev;
     }
-    const struct machine_counts *counts = &run->write->m->counts;
+    const struct keyspace_counts *counts = &run->write->ks->counts;
     uint64_t before = counts->copied_bytes;
-    enum machine_err err =
-        machine_put(run->write, r, run->range.arena, replies ? &op->response_put : NULL);
+    enum keyspace_err err =
+        keyspace_put(run->write, r, run->range.arena, replies ? &op->response_put : NULL);
     keys_take(run, 1 + (counts->copied_bytes - before) / BYTES_A_KEY);
     if (replies && op->response_put && op->response_put->prev_kv)
         keys_take(run, op->response_put->prev_kv->value.len / BYTES_A_KEY);
-    if (replies && err == MACHINE_OK && !op->response_put)
+    if (replies && err == KEYSPACE_OK && !op->response_put)
         reply_give_up(run);
-    else if (is_later && err == MACHINE_OK)
-        later_mark(run->write, op->response_put->header, run->write->sub - 1);
+    else if (is_deferred && err == KEYSPACE_OK)
+        reply_defer(run, run->write->sub - 1);
     return err;
 }
 
-static enum machine_err run_delete(struct txn_run *run, const Etcdserverpb__DeleteRangeRequest *r,
-                                   Etcdserverpb__ResponseOp *op)
+static enum keyspace_err run_delete(struct txn_run *run, const Etcdserverpb__DeleteRangeRequest *r,
+                                    Etcdserverpb__ResponseOp *op)
 {
     bool replies = run->wants_reply;
     if (replies)
         op->response_case = ETCDSERVERPB__RESPONSE_OP__RESPONSE_RESPONSE_DELETE_RANGE;
     uint64_t before = run->deletion.steps;
-    enum machine_err err =
-        machine_delete_range(run->write, r, run->keys_left, &run->deletion, run->range.arena,
-                             replies ? &op->response_delete_range : NULL);
-    if (err == MACHINE_MORE)
+    enum keyspace_err err =
+        keyspace_delete_range(run->write, r, run->keys_left, &run->deletion, run->range.arena,
+                              replies ? &op->response_delete_range : NULL);
+    if (err == KEYSPACE_MORE)
         return err;
     keys_take(run, 1 + run->deletion.steps - before);
-    run->deletion = (struct machine_delete){ 0 };
-    if (replies && err == MACHINE_OK && !op->response_delete_range)
+    if (replies && err == KEYSPACE_OK && !op->response_delete_range)
         reply_give_up(run);
+    else if (run->deletion.is_deferred)
+        reply_defer(run, run->write->sub - (uint32_t)run->deletion.deleted);
+    run->deletion = (struct keyspace_delete){ 0 };
     return err;
 }
 
@@ -506,11 +518,11 @@ static Etcdserverpb__TxnResponse *txn_response(struct arena *arena, bool succeed
     return response->header ? response : NULL;
 }
 
-static enum machine_err run_txn(struct txn_run *run, const Etcdserverpb__TxnRequest *r,
-                                Etcdserverpb__TxnResponse **response);
+static enum keyspace_err run_txn(struct txn_run *run, const Etcdserverpb__TxnRequest *r,
+                                 Etcdserverpb__TxnResponse **response);
 
-static enum machine_err run_op(struct txn_run *run, const Etcdserverpb__RequestOp *request,
-                               Etcdserverpb__ResponseOp *op)
+static enum keyspace_err run_op(struct txn_run *run, const Etcdserverpb__RequestOp *request,
+                                Etcdserverpb__ResponseOp *op)
 {
     switch (request->request_case) {
     case ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_RANGE:
@@ -524,12 +536,12 @@ static enum machine_err run_op(struct txn_run *run, const Etcdserverpb__RequestO
     case _ETCDSERVERPB__REQUEST_OP__REQUEST__CASE_IS_INT_SIZE:
         break;
     }
-    return MACHINE_OK;
+    return KEYSPACE_OK;
 }
 
 /* Runs the operation if no earlier slice has done so. */
-static enum machine_err run_next(struct txn_run *run, const Etcdserverpb__RequestOp *request,
-                                 Etcdserverpb__ResponseOp *op)
+static enum keyspace_err run_next(struct txn_run *run, const Etcdserverpb__RequestOp *request,
+                                  Etcdserverpb__ResponseOp *op)
 {
     if (request->request_case == ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_TXN) {
         if (run->wants_reply)
@@ -537,17 +549,17 @@ static enum machine_err run_next(struct txn_run *run, const Etcdserverpb__Reques
         return run_txn(run, request->request_txn, &op->response_txn);
     }
     if (run->op_next++ < run->ops_done)
-        return MACHINE_OK;
+        return KEYSPACE_OK;
     if (run->write && run->keys_left == 0)
-        return MACHINE_MORE;
-    enum machine_err err = run_op(run, request, op);
-    run->ops_done += err == MACHINE_OK;
+        return KEYSPACE_MORE;
+    enum keyspace_err err = run_op(run, request, op);
+    run->ops_done += err == KEYSPACE_OK;
     return err;
 }
 
 /* *response is NULL, or what earlier slices have made of it. */
-static enum machine_err run_txn(struct txn_run *run, const Etcdserverpb__TxnRequest *r,
-                                Etcdserverpb__TxnResponse **response)
+static enum keyspace_err run_txn(struct txn_run *run, const Etcdserverpb__TxnRequest *r,
+                                 Etcdserverpb__TxnResponse **response)
 {
     bool taken = path_step(run);
     size_t count;
@@ -559,28 +571,28 @@ static enum machine_err run_txn(struct txn_run *run, const Etcdserverpb__TxnRequ
     }
     for (size_t i = 0; i < count; i++) {
         Etcdserverpb__ResponseOp unwanted = ETCDSERVERPB__RESPONSE_OP__INIT;
-        enum machine_err err =
+        enum keyspace_err err =
             run_next(run, ops[i], run->wants_reply ? (*response)->responses[i] : &unwanted);
-        if (err != MACHINE_OK)
+        if (err != KEYSPACE_OK)
             return err;
     }
-    return MACHINE_OK;
+    return KEYSPACE_OK;
 }
 
 /* The response is in the arena. */
-static enum machine_err run_slice(struct txn_run *run, const Etcdserverpb__TxnRequest *r,
-                                  struct arena *arena)
+static enum keyspace_err run_slice(struct txn_run *run, const Etcdserverpb__TxnRequest *r,
+                                   struct arena *arena)
 {
     run->path_next = 0;
     if (!run->is_checked) {
-        enum machine_err err = machine_err_of_kv(find_path(run, r));
-        if (err == MACHINE_OK && run->is_too_long)
-            return MACHINE_MORE;
+        enum keyspace_err err = keyspace_err_of_kv(find_path(run, r));
+        if (err == KEYSPACE_OK && run->is_too_long)
+            return KEYSPACE_MORE;
         run->path_next = 0;
         run->op_next = 0;
-        if (err == MACHINE_OK && run->error == ETCD_OK)
+        if (err == KEYSPACE_OK && run->error == ETCD_OK)
             err = check_ops(run, r);
-        if (err != MACHINE_OK || run->error != ETCD_OK)
+        if (err != KEYSPACE_OK || run->error != ETCD_OK)
             return err;
         run->is_checked = true;
         run->path_next = 0;
@@ -591,56 +603,55 @@ static enum machine_err run_slice(struct txn_run *run, const Etcdserverpb__TxnRe
 }
 
 /* Returns the transaction that the last slice has left, or begins one. */
-static struct txn_run *run_of(struct machine_write *w, bool wants_reply)
+static struct txn_run *run_of(struct keyspace_write *w, bool wants_reply)
 {
-    struct machine *m = w->m;
-    if (m->txn) {
-        m->txn->wants_reply = m->txn->wants_reply && wants_reply;
-        return m->txn;
+    struct keyspace *ks = w->ks;
+    if (ks->txn) {
+        ks->txn->wants_reply = ks->txn->wants_reply && wants_reply;
+        return ks->txn;
     }
-    struct txn_run *run = arena_zalloc(&m->txn_arena, sizeof *run);
+    struct txn_run *run = arena_zalloc(&ks->txn_arena, sizeof *run);
     if (!run)
         return NULL;
-    run->keep = &m->txn_arena;
+    run->keep = &ks->txn_arena;
     run->wants_reply = wants_reply;
-    run->range.revision = machine_write_revision(w);
-    run->range.compact_revision = m->state.compact_revision;
+    run->range.revision = keyspace_write_revision(w);
+    run->range.compact_revision = ks->next.compact_revision;
     run->range.on_loop = true;
     run->steps_left = TXN_SLICE_KEYS;
-    m->txn = run;
+    ks->txn = run;
     return run;
 }
 
-enum machine_err machine_txn(struct machine_write *w, const Etcdserverpb__TxnRequest *r,
-                             struct machine_reply *reply, enum etcd_error *ret_error)
+enum keyspace_err keyspace_txn(struct keyspace_write *w, const Etcdserverpb__TxnRequest *r,
+                               struct command_reply *reply, enum etcd_error *ret_error)
 {
-    struct machine *m = w->m;
+    struct keyspace *ks = w->ks;
     struct txn_run *run = run_of(w, reply != NULL);
     if (!run)
-        return MACHINE_E_NOMEM;
+        return KEYSPACE_E_NOMEM;
     w->sub = run->sub;
     run->write = w;
-    run->range.view = m->view;
-    run->range.arena = &m->scratch;
+    run->range.view = ks->view;
+    run->range.arena = &ks->scratch;
     uint64_t keys = w->payload.size / REQUEST_BYTES_A_KEY;
     run->keys_left = keys > TXN_SLICE_KEYS ? keys : TXN_SLICE_KEYS;
     run->range.steps_max = run->keys_left;
     run->is_too_long = false;
-    enum machine_err err = run_slice(run, r, reply ? reply->arena : NULL);
+    enum keyspace_err err = run_slice(run, r, reply ? reply->arena : NULL);
     run->sub = w->sub;
-    run->has_later |= w->has_later;
-    if (err == MACHINE_MORE)
+    if (err == KEYSPACE_MORE)
         return err;
     *ret_error = run->error;
     if (reply)
         reply->txn = run->wants_reply ? run->response : NULL;
     if (reply && reply->txn) {
-        reply->txn->header->revision = machine_write_revision(w);
-        reply->has_later = run->has_later;
+        reply->txn->header->revision = keyspace_write_revision(w);
+        reply->deferred = run->deferred;
     }
-    m->counts.txns += run->error == ETCD_OK;
-    m->txn = NULL;
-    arena_reset(&m->txn_arena);
+    ks->counts.txns += run->error == ETCD_OK;
+    ks->txn = NULL;
+    arena_reset(&ks->txn_arena);
     return err;
 }
 
@@ -655,8 +666,8 @@ static enum range_outcome read_txn(struct txn_run *run, const Etcdserverpb__TxnR
     if (run->is_too_long)
         return RANGE_TOO_LONG;
     run->path_next = 0;
-    enum machine_err err = check_ops(run, request);
-    ASSERT(err == MACHINE_OK); /* it has only ranges, whose check reads nothing */
+    enum keyspace_err err = check_ops(run, request);
+    ASSERT(err == KEYSPACE_OK); /* it has only ranges, whose check reads nothing */
     *ret_error = run->error;
     if (run->error != ETCD_OK)
         return RANGE_REFUSED;
@@ -664,7 +675,7 @@ static enum range_outcome read_txn(struct txn_run *run, const Etcdserverpb__TxnR
     run->op_next = 0;
     err = run_txn(run, request, ret_response);
     *ret_kv_err = run->kv_err;
-    if (err != MACHINE_OK)
+    if (err != KEYSPACE_OK)
         return RANGE_FAILED;
     if (!run->wants_reply)
         return run->is_too_long ? RANGE_TOO_LONG : RANGE_TOO_LARGE;
@@ -672,10 +683,10 @@ static enum range_outcome read_txn(struct txn_run *run, const Etcdserverpb__TxnR
     return RANGE_DONE;
 }
 
-enum range_outcome machine_read_txn(struct range_context *context,
-                                    const Etcdserverpb__TxnRequest *request,
-                                    Etcdserverpb__TxnResponse **ret_response,
-                                    enum etcd_error *ret_error, enum kv_err *ret_kv_err)
+enum range_outcome keyspace_read_txn(struct range_context *context,
+                                     const Etcdserverpb__TxnRequest *request,
+                                     Etcdserverpb__TxnResponse **ret_response,
+                                     enum etcd_error *ret_error, enum kv_err *ret_kv_err)
 {
     struct txn_run run = { .range = *context, .keep = context->arena, .wants_reply = true };
     enum range_outcome outcome = read_txn(&run, request, ret_response, ret_error, ret_kv_err);

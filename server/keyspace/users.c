@@ -297,6 +297,11 @@ struct users *users_open(struct kv *kv, const struct auth_status *auth)
     return u;
 }
 
+void users_move_auth(struct users *u, const struct auth_status *auth)
+{
+    u->auth = auth;
+}
+
 const struct auth_status *users_auth(const struct users *u)
 {
     return u->auth;

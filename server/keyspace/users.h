@@ -4,7 +4,7 @@
  * parsed form. Apply drops what a change concerns. Roles are shared by their users, so a changed
  * role is parsed once.
  *
- * Owner:    the state machine.
+ * Owner:    the keyspace.
  * Thread:   the loop's.
  * Bounds:   USERS_BYTES_MAX; beyond it, users and roles are dropped, and read again when needed.
  * Errors:   kv_err. KV_E_BUSY: no view is free. */
@@ -28,9 +28,12 @@ struct user {
     struct permits *permits; /* of all roles together */
 };
 
-/* auth: the state machine's, which outlives them. NULL: no memory. */
+/* auth: the keyspace's, which outlives them. NULL: no memory. */
 struct users *users_open(struct kv *kv, const struct auth_status *auth);
 void users_close(struct users *u); /* NULL is fine */
+
+/* Call when the status has moved to another address. */
+void users_move_auth(struct users *u, const struct auth_status *auth);
 
 /* Whether users count at all. */
 const struct auth_status *users_auth(const struct users *u);

@@ -54,7 +54,7 @@ enum lease_change_type { LEASE_GRANTED, LEASE_ENDED, LEASE_CHECKPOINTED };
 
 struct lease_change {
     enum lease_change_type type;
-    struct machine_lease lease;
+    struct keyspace_lease lease;
 };
 
 struct node_lease_clock {
@@ -83,7 +83,7 @@ struct lease_load {
     uint64_t extra_ms;
     uint64_t checkpoint_interval_ms;
     struct lease_table *table; /* made by the job */
-    enum machine_err err;
+    enum keyspace_err err;
 };
 
 /* The job that frees a table. */
@@ -108,7 +108,7 @@ static void entry_start(struct lease_entry *e, uint64_t now_ms, uint64_t lasts_m
     e->checkpoint_ms = lasts_ms > interval_ms ? now_ms + interval_ms : UINT64_MAX;
 }
 
-static bool table_take(struct lease_table *t, const struct machine_lease *lease, uint64_t now_ms,
+static bool table_take(struct lease_table *t, const struct keyspace_lease *lease, uint64_t now_ms,
                        uint64_t extra_ms, uint64_t interval_ms)
 {
     struct lease_entry *e = lease_table_find(t, lease->id);
@@ -214,7 +214,7 @@ static void change_apply(struct node *node, const struct lease_change *change)
     }
 }
 
-static void on_change(struct node *node, enum lease_change_type type, struct machine_lease lease)
+static void on_change(struct node *node, enum lease_change_type type, struct keyspace_lease lease)
 {
     struct lease_change change = { type, lease };
     if (node->lease_clock->table)
@@ -223,46 +223,46 @@ static void on_change(struct node *node, enum lease_change_type type, struct mac
         change_keep(node, change);
 }
 
-static void on_granted(void *owner, const struct machine_lease *lease)
+static void on_granted(void *owner, const struct keyspace_lease *lease)
 {
     on_change(owner, LEASE_GRANTED, *lease);
 }
 
 static void on_ended(void *owner, int64_t id)
 {
-    on_change(owner, LEASE_ENDED, (struct machine_lease){ .id = id });
+    on_change(owner, LEASE_ENDED, (struct keyspace_lease){ .id = id });
 }
 
 static void on_checkpointed(void *owner, int64_t id, int64_t remaining_s)
 {
     on_change(owner, LEASE_CHECKPOINTED,
-              (struct machine_lease){ .id = id, .remaining_s = remaining_s });
+              (struct keyspace_lease){ .id = id, .remaining_s = remaining_s });
 }
 
-static const struct machine_lease_events events = { .granted = on_granted,
-                                                    .ended = on_ended,
-                                                    .checkpointed = on_checkpointed };
+static const struct keyspace_lease_events events = { .granted = on_granted,
+                                                     .ended = on_ended,
+                                                     .checkpointed = on_checkpointed };
 
 /* ---- a term begins ---- */
 
 static void load_run(struct io_job *job)
 {
     struct lease_load *load = LIST_ENTRY(job, struct lease_load, job);
-    struct machine_rows walk;
-    struct machine_lease lease;
+    struct keyspace_rows walk;
+    struct keyspace_lease lease;
     bool found = true;
     load->table = lease_table_new(load->seed, load->now_ms);
-    load->err = load->table ? machine_leases_open(&walk, load->view) : MACHINE_E_NOMEM;
-    if (load->err != MACHINE_OK)
+    load->err = load->table ? keyspace_leases_open(&walk, load->view) : KEYSPACE_E_NOMEM;
+    if (load->err != KEYSPACE_OK)
         return;
     while (found) {
-        load->err = machine_leases_next(&walk, &lease, &found);
-        found = found && load->err == MACHINE_OK;
+        load->err = keyspace_leases_next(&walk, &lease, &found);
+        found = found && load->err == KEYSPACE_OK;
         if (found && !table_take(load->table, &lease, load->now_ms, load->extra_ms,
                                  load->checkpoint_interval_ms))
-            load->err = MACHINE_E_NOMEM;
+            load->err = KEYSPACE_E_NOMEM;
     }
-    machine_rows_close(&walk);
+    keyspace_rows_close(&walk);
 }
 
 /* A checkpoint that changes during the load is cleared for a renewal, which the store has answered
@@ -304,12 +304,12 @@ static void load_done(struct io_job *job)
     kv_view_close(load->view);
     gate_leave(&node->gate, GATE_JOB);
     bool is_wanted = l->is_loading && l->term == load->term && !node->has_failed;
-    if (is_wanted && load->err == MACHINE_OK)
+    if (is_wanted && load->err == KEYSPACE_OK)
         load_take(node, load);
-    else if (is_wanted && load->err == MACHINE_E_NOMEM)
+    else if (is_wanted && load->err == KEYSPACE_E_NOMEM)
         node_fail(node, EXIT_CODE_FAILURE, "the leases cannot be read", "out of memory");
     else if (is_wanted)
-        node_fail_store(node, kv, kv_err_of_machine(load->err));
+        node_fail_store(node, kv, kv_err_of_keyspace(load->err));
     table_release(node, load->table);
     free(load);
 }
@@ -318,14 +318,16 @@ static void load_begin(struct node *node)
 {
     struct node_lease_clock *l = node->lease_clock;
     struct lease_load *load = calloc(1, sizeof *load);
-    if (!load || kv_view_open(node->kv, &load->view) != KV_OK) {
+    struct keyspace_read read;
+    if (!load || keyspace_read_begin(node->keyspace, NULL, &read) != KEYSPACE_READ_OK) {
         free(load);
         node_want_turn_in(node, 1); /* all views are in use, or memory is short */
         return;
     }
-    struct machine_lease_events ours = events;
+    load->view = read.view;
+    struct keyspace_lease_events ours = events;
     ours.owner = node;
-    machine_on_leases(node->machine, &ours);
+    keyspace_on_leases(node->keyspace, &ours);
     l->term = node->status.term;
     l->is_loading = true;
     l->change_count = 0;
@@ -471,8 +473,8 @@ static bool waits_for_copier(struct node *node)
 {
     uint64_t now_ms = io_now_ms(node->io);
     struct node_lease_clock *l = node->lease_clock;
-    int64_t revision = machine_state(node->machine)->revision;
-    if (!machine_is_copy(node->machine))
+    int64_t revision = keyspace_history(node->keyspace)->revision;
+    if (!keyspace_is_copy(node->keyspace))
         return false;
     if (l->copied_revision != revision) {
         l->copied_revision = revision;

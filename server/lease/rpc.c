@@ -56,7 +56,7 @@ struct lookup_item {
     uint64_t context;
     int64_t id;
     bool found;
-    struct machine_lease lease;
+    struct keyspace_lease lease;
 };
 
 /* The job that reads the leases of one round. Their questions may time out meanwhile. */
@@ -65,7 +65,7 @@ struct lease_lookup {
     struct node *node;
     struct kv_view *view;
     uint64_t term;
-    enum machine_err err;
+    enum keyspace_err err;
     size_t count;
     struct lookup_item items[];
 };
@@ -195,7 +195,7 @@ static void round_end(struct node *node)
 static void ask_answer_stored(struct node *node, struct lease_rpc *ask,
                               const struct lookup_item *item)
 {
-    const struct machine_lease *lease = &item->lease;
+    const struct keyspace_lease *lease = &item->lease;
     if (item->found && ask->renews && lease->remaining_s > 0) {
         node_lease_clear_checkpoint(node, lease->id);
         stage_set(ask, &node->lease_rpcs->held);
@@ -211,9 +211,9 @@ static void ask_answer_stored(struct node *node, struct lease_rpc *ask,
 static void lookup_run(struct io_job *job)
 {
     struct lease_lookup *lookup = LIST_ENTRY(job, struct lease_lookup, job);
-    for (size_t i = 0; i < lookup->count && lookup->err == MACHINE_OK; i++) {
+    for (size_t i = 0; i < lookup->count && lookup->err == KEYSPACE_OK; i++) {
         struct lookup_item *item = &lookup->items[i];
-        lookup->err = machine_lease_find(lookup->view, item->id, &item->lease, &item->found);
+        lookup->err = keyspace_lease_find(lookup->view, item->id, &item->lease, &item->found);
     }
 }
 
@@ -224,7 +224,7 @@ static void lookup_done(struct io_job *job)
     struct node *node = lookup->node;
     kv_view_close(lookup->view);
     gate_leave(&node->gate, GATE_JOB);
-    bool is_valid = lookup->err == MACHINE_OK && !node->has_failed && !round_is_late(node) &&
+    bool is_valid = lookup->err == KEYSPACE_OK && !node->has_failed && !round_is_late(node) &&
                     lookup->term == node->status.term &&
                     node_lease_clock_state(node) == LEASE_CLOCK_LOADING;
     for (size_t i = 0; is_valid && i < lookup->count; i++) {
@@ -243,11 +243,13 @@ static void lookup_begin(struct node *node)
     for (struct list *at = asks->next; at != asks; at = at->next)
         count++;
     struct lease_lookup *lookup = calloc(1, sizeof *lookup + count * sizeof lookup->items[0]);
-    if (!lookup || kv_view_open(node->kv, &lookup->view) != KV_OK) {
+    struct keyspace_read read;
+    if (!lookup || keyspace_read_begin(node->keyspace, NULL, &read) != KEYSPACE_READ_OK) {
         free(lookup);
         round_end(node);
         return;
     }
+    lookup->view = read.view;
     lookup->node = node;
     lookup->term = node->status.term;
     for (struct list *at = asks->next; at != asks; at = at->next) {

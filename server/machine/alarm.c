@@ -59,17 +59,18 @@ static struct slice key_make(uint8_t bytes[KEY_BYTES], const struct machine_alar
     return slice_of(bytes, KEY_BYTES);
 }
 
-enum machine_err machine_alarm_load(struct machine *m, struct slice key, struct slice row)
+bool machine_alarm_load(void *owner, struct slice key, struct slice row)
 {
+    struct machine *m = owner;
     (void)row;
     struct machine_alarms *alarms = &m->alarms;
     if (key.size != KEY_BYTES || alarms->count == MACHINE_ALARMS_MAX)
-        return MACHINE_E_CORRUPT;
+        return false;
     alarms->items[alarms->count++] = (struct machine_alarm){
         .member = get_be64(key.data + KEY_AT_MEMBER),
         .type = (enum machine_alarm_type)key.data[KEY_AT_TYPE],
     };
-    return MACHINE_OK;
+    return true;
 }
 
 static enum machine_err alarm_raise(struct machine_write *w, uint32_t i,
@@ -82,7 +83,7 @@ static enum machine_err alarm_raise(struct machine_write *w, uint32_t i,
     memmove(&alarms->items[i + 1], &alarms->items[i], (alarms->count - i) * sizeof *alarm);
     alarms->items[i] = *alarm;
     alarms->count++;
-    return machine_row_put(w, MACHINE_PART_ALARMS, key_make(key, alarm), slice_of(NULL, 0));
+    return machine_row_put(w, MACHINE_TABLE_ALARMS, key_make(key, alarm), slice_of(NULL, 0));
 }
 
 static enum machine_err alarm_end(struct machine_write *w, uint32_t i)
@@ -92,11 +93,11 @@ static enum machine_err alarm_end(struct machine_write *w, uint32_t i)
     uint8_t key[KEY_BYTES];
     alarms->count--;
     memmove(&alarms->items[i], &alarms->items[i + 1], (alarms->count - i) * sizeof alarm);
-    return machine_row_remove(w, MACHINE_PART_ALARMS, key_make(key, &alarm));
+    return machine_row_remove(w, MACHINE_TABLE_ALARMS, key_make(key, &alarm));
 }
 
 enum machine_err machine_apply_alarm(struct machine_write *w, const Holdfastpb__Command *command,
-                                     struct machine_reply *reply)
+                                     struct command_reply *reply)
 {
     const Holdfastpb__AlarmChange *r = command->alarm;
     struct machine_alarm alarm = { r->member_id, (enum machine_alarm_type)r->type };
@@ -113,8 +114,10 @@ enum machine_err machine_apply_alarm(struct machine_write *w, const Holdfastpb__
         err = alarm_raise(w, i, &alarm);
     else if (!r->is_on && is_on)
         err = alarm_end(w, i);
-    if (reply && (r->is_on ? may_begin : is_on))
-        reply->alarm = alarm;
+    if (reply && (r->is_on ? may_begin : is_on)) {
+        reply->alarm.member = alarm.member;
+        reply->alarm.type = alarm.type;
+    }
     return err;
 }
 

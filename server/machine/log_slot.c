@@ -70,18 +70,19 @@ static struct machine_log_slot *slot_insert(struct machine_log_slots *slots, str
     return &slots->items[i];
 }
 
-enum machine_err machine_log_slot_load(struct machine *m, struct slice key, struct slice row)
+bool machine_log_slot_load(void *owner, struct slice key, struct slice row)
 {
+    struct machine *m = owner;
     struct machine_log_slots *slots = &m->log_slots;
     if (key.size == sizeof history_key && key.data[0] == history_key[0]) {
         if (row.size != HISTORY_ID_BYTES)
-            return MACHINE_E_CORRUPT;
+            return false;
         slots->history = history_id_decode(row.data);
-        return MACHINE_OK;
+        return true;
     }
     if (slots->count == LOG_SLOTS_MAX || key.size > LOG_SLOT_NAME_BYTES_MAX ||
         row.size < AT_TIMELINE || row.size > ROW_BYTES_MAX)
-        return MACHINE_E_CORRUPT;
+        return false;
     struct machine_log_slot *slot = slot_insert(slots, key);
     slot->index = get_le64(row.data + AT_INDEX);
     slot->wall_ms = get_le64(row.data + AT_WALL);
@@ -90,7 +91,7 @@ enum machine_err machine_log_slot_load(struct machine *m, struct slice key, stru
     slot->has_ended = row.data[AT_FLAGS] & FLAG_ENDED;
     slot->is_failover = row.data[AT_FLAGS] & FLAG_TAKES_OVER;
     text_copy(slot->timeline, slice_of(row.data + AT_TIMELINE, row.size - AT_TIMELINE));
-    return MACHINE_OK;
+    return true;
 }
 
 static enum machine_err slot_write(struct machine_write *w, const struct machine_log_slot *slot)
@@ -104,7 +105,7 @@ static enum machine_err slot_write(struct machine_write *w, const struct machine
     row[AT_FLAGS] =
         (uint8_t)((slot->has_ended ? FLAG_ENDED : 0) | (slot->is_failover ? FLAG_TAKES_OVER : 0));
     memcpy(row + AT_TIMELINE, slot->timeline, timeline_bytes);
-    return machine_row_put(w, MACHINE_PART_LOG_SLOTS, slice_of_text(slot->name),
+    return machine_row_put(w, MACHINE_TABLE_LOG_SLOTS, slice_of_text(slot->name),
                            slice_of(row, AT_TIMELINE + timeline_bytes));
 }
 
@@ -118,7 +119,7 @@ static bool may_move(const struct machine_log_slot *slot, const Holdfastpb__LogS
 }
 
 enum machine_err machine_apply_log_slot(struct machine_write *w, const Holdfastpb__Command *command,
-                                        struct machine_reply *reply)
+                                        struct command_reply *reply)
 {
     const Holdfastpb__LogSlot *r = command->log_slot;
     struct machine_log_slots *slots = &w->m->log_slots;
@@ -176,20 +177,20 @@ enum machine_err machine_history_review(struct machine_write *w, uint64_t wall_m
 {
     struct machine_log_slots *slots = &w->m->log_slots;
     struct history_id *id = &slots->history;
-    uint64_t era = era_of(w->pos.term);
+    uint64_t era = era_of(w->entry.pos.term);
     uint64_t newest_ms = history_began_ms(id);
     uint8_t row[HISTORY_ID_BYTES];
     if (id->began_ms == 0 || (era != era_of(id->first_term) && have_all_ended(slots)))
         *id = (struct history_id){ .began_ms = time_after(newest_ms, wall_ms),
                                    .source_ms = id->began_ms,
-                                   .first_term = w->pos.term,
+                                   .first_term = w->entry.pos.term,
                                    .is_promoted = slots->count > 0 && slots->items[0].is_failover };
     else if (era != era_of(w->m->state.applied.term))
         id->forced_ms = time_after(newest_ms, wall_ms);
     else
         return MACHINE_OK;
     history_id_encode(id, row);
-    return machine_row_put(w, MACHINE_PART_LOG_SLOTS, slice_of(history_key, sizeof history_key),
+    return machine_row_put(w, MACHINE_TABLE_LOG_SLOTS, slice_of(history_key, sizeof history_key),
                            slice_of(row, sizeof row));
 }
 

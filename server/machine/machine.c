@@ -9,8 +9,7 @@
 #include "server/machine/internal.h"
 
 /* This limit never decides a result: an entry that needs more memory stops the node. */
-#define SCRATCH_BYTES_MAX ((size_t)8 << 30)
-enum { RANGE_BYTES_MAX = 4 << 20 }; /* a larger answer is read later, or given up */
+#define ARENA_BYTES_MAX ((size_t)8 << 30)
 
 const char *machine_strerror(enum machine_err err)
 {
@@ -24,41 +23,44 @@ const char *machine_strerror(enum machine_err err)
     return "unknown error";
 }
 
-enum kv_err kv_err_of_machine(enum machine_err err)
+static enum machine_err err_of(enum keyspace_err err)
 {
-    if (err == MACHINE_OK || err == MACHINE_MORE)
-        return KV_OK;
-    if (err == MACHINE_E_NOMEM)
-        return KV_E_NOMEM;
-    return err == MACHINE_E_CORRUPT ? KV_E_CORRUPT : KV_E_IO;
+    static const enum machine_err errors[] = {
+        [KEYSPACE_OK] = MACHINE_OK,
+        [KEYSPACE_MORE] = MACHINE_MORE,
+        [KEYSPACE_E_NOMEM] = MACHINE_E_NOMEM,
+        [KEYSPACE_E_STORE] = MACHINE_E_STORE,
+        [KEYSPACE_E_CORRUPT] = MACHINE_E_CORRUPT,
+        [KEYSPACE_E_UNKNOWN] = MACHINE_E_UNKNOWN,
+    };
+    return errors[err];
 }
 
 enum machine_err machine_open(struct machine **ret_m, struct kv *kv, struct membership *membership,
                               const struct machine_state *state)
 {
+    static const struct keyspace_loader loaders[] = {
+        { MACHINE_TABLE_ALARMS, machine_alarm_load },
+        { MACHINE_TABLE_LOG_SLOTS, machine_log_slot_load },
+        { 0 },
+    };
     struct machine *m = calloc(1, sizeof *m);
     if (!m)
         return MACHINE_E_NOMEM;
     m->kv = kv;
     m->membership = membership;
     m->state = *state;
-    m->seen = &m->state;
-    m->auth.revision = 1;
-    arena_init(&m->command_arena, SCRATCH_BYTES_MAX);
-    arena_init(&m->scratch, SCRATCH_BYTES_MAX);
-    arena_init(&m->resume, SCRATCH_BYTES_MAX);
-    arena_init(&m->txn_arena, SCRATCH_BYTES_MAX);
-    arena_init(&m->range_arena, RANGE_BYTES_MAX);
-    arena_init(&m->long_delete.kept, SCRATCH_BYTES_MAX);
-    arena_init(&m->long_delete.resume, SCRATCH_BYTES_MAX);
-    m->slices = (struct machine_slices)MACHINE_SLICES_USUAL;
-    m->users = users_open(kv, &m->auth);
-    struct hash_seed seed = kv_hash_seed_new(kv);
-    m->lease_writers = lease_writers_new(seed, kv_hash_seed_new(kv));
-    enum machine_err err = m->users && m->lease_writers ? machine_parts_load(m) : MACHINE_E_NOMEM;
-    if (err != MACHINE_OK) {
+    arena_init(&m->command_arena, ARENA_BYTES_MAX);
+    arena_init(&m->pending.arena, ARENA_BYTES_MAX);
+    struct keyspace_state data = { .revision = state->revision,
+                                   .compact_revision = state->compact_revision,
+                                   .hash = state->state_hash };
+    enum keyspace_err err = keyspace_open(&m->keyspace, kv, &data);
+    if (err == KEYSPACE_OK)
+        err = keyspace_tables_load(kv, loaders, m);
+    if (err != KEYSPACE_OK) {
         machine_close(m);
-        return err;
+        return err_of(err);
     }
     *ret_m = m;
     return MACHINE_OK;
@@ -68,34 +70,41 @@ void machine_close(struct machine *m)
 {
     if (!m)
         return;
-    ASSERT(!m->view);
-    users_close(m->users);
-    lease_writers_free(m->lease_writers);
+    keyspace_close(m->keyspace);
     arena_done(&m->command_arena);
-    arena_done(&m->scratch);
-    arena_done(&m->resume);
-    arena_done(&m->txn_arena);
-    arena_done(&m->range_arena);
-    arena_done(&m->long_delete.kept);
-    arena_done(&m->long_delete.resume);
+    arena_done(&m->pending.arena);
     free(m);
 }
 
-void machine_set_slices(struct machine *m, const struct machine_slices *slices)
+enum machine_err machine_reopen(struct machine *m, struct kv *kv, const struct machine_state *state)
 {
-    ASSERT(slices->delete_keys > 0);
-    ASSERT(slices->passed_keys_min > 0); /* a long delete deletes something */
-    m->slices = *slices;
+    struct machine *fresh;
+    enum machine_err err = machine_open(&fresh, kv, m->membership, state);
+    if (err != MACHINE_OK)
+        return err;
+    keyspace_replace(m->keyspace, fresh->keyspace);
+    fresh->keyspace = m->keyspace;
+    arena_done(&m->command_arena);
+    arena_done(&m->pending.arena);
+    *m = *fresh;
+    free(fresh);
+    return MACHINE_OK;
+}
+
+struct keyspace *machine_keyspace(const struct machine *m)
+{
+    return m->keyspace;
+}
+
+/* Whether there is a pending entry that has not taken effect. */
+static bool pending_is_invisible(const struct pending_entry *p)
+{
+    return p->phase != PENDING_NONE && p->phase != PENDING_UNFLUSHED;
 }
 
 const struct machine_state *machine_state(const struct machine *m)
 {
-    return m->seen;
-}
-
-const struct machine_counts *machine_counts(const struct machine *m)
-{
-    return &m->counts;
+    return pending_is_invisible(&m->pending) ? &m->pending.before : &m->state;
 }
 
 const struct machine_state *machine_newest(const struct machine *m)
@@ -120,11 +129,6 @@ uint64_t machine_state_hash(const struct machine_state *state)
     return checksum_u64(state->state_hash, state->cluster_hash);
 }
 
-bool machine_is_copy(const struct machine *m)
-{
-    return m->is_copy;
-}
-
 const struct machine_alarms *machine_alarms(const struct machine *m)
 {
     return &m->alarms;
@@ -135,16 +139,6 @@ const struct machine_log_slots *machine_log_slots(const struct machine *m)
     return &m->log_slots;
 }
 
-struct users *machine_users(const struct machine *m)
-{
-    return m->users;
-}
-
-struct lease_writers *machine_lease_writers(const struct machine *m)
-{
-    return m->lease_writers;
-}
-
 uint64_t machine_membership_changes(const struct machine *m)
 {
     return m->membership_changes;
@@ -152,114 +146,182 @@ uint64_t machine_membership_changes(const struct machine *m)
 
 enum kv_err machine_batch_begin(struct machine *m)
 {
-    ASSERT(!m->view);
-    return kv_view_open(m->kv, &m->view);
+    return keyspace_batch_begin(m->keyspace);
 }
 
 void machine_batch_end(struct machine *m)
 {
-    kv_view_close(m->view);
-    m->view = NULL;
+    keyspace_batch_end(m->keyspace);
 }
 
-/* ---- entries that take several slices ---- */
-
-enum machine_err machine_resume_at(struct arena *keep, struct slice key, struct slice *ret_resume)
+static void state_advance(struct machine_state *state, struct raft_pos pos,
+                          const struct keyspace_state *data)
 {
-    arena_reset(keep);
-    return arena_copy(keep, key, ret_resume) ? MACHINE_MORE : MACHINE_E_NOMEM;
+    state->applied = pos;
+    state->revision = data->revision;
+    state->compact_revision = data->compact_revision;
+    state->state_hash = data->hash;
 }
 
-/* Until the entry takes effect, everybody else sees the state before it. */
-static void half_keep(struct machine *m, const struct machine_state *before, struct raft_pos pos)
+/* ---- cluster-wide tables ---- */
+
+enum machine_err machine_row_put(struct machine_write *w, enum machine_table table,
+                                 struct slice key, struct slice row)
 {
-    m->half.is_begun = true;
-    m->half.pos = pos;
-    m->half.state = m->state;
-    m->state = *before;
+    struct kv_record record = { .value = row };
+    return err_of(keyspace_row_write(&w->entry, table, key, record, &w->m->state.cluster_hash));
 }
 
-bool machine_is_half(const struct machine *m)
+enum machine_err machine_row_remove(struct machine_write *w, enum machine_table table,
+                                    struct slice key)
 {
-    return m->half.is_begun || long_delete_is_open(&m->long_delete);
+    struct kv_record record = { .tombstone = true };
+    return err_of(keyspace_row_write(&w->entry, table, key, record, &w->m->state.cluster_hash));
 }
 
-/* While there is a lower memtable, a flush takes only that. So it never has a part of the entry
- * that is half applied beside a long delete. */
-bool machine_takes_parts(const struct machine *m)
+/* ---- the pending entry ---- */
+
+static bool pending_is_incomplete(const struct pending_entry *p)
+{
+    return p->phase == PENDING_RUNNING || p->phase == PENDING_SPILLED;
+}
+
+static bool pending_ends_spill(const struct pending_entry *p)
+{
+    return p->phase == PENDING_COMPLETE || p->phase == PENDING_PUBLISHING;
+}
+
+bool machine_has_partial_entry(const struct machine *m)
+{
+    return m->resumes.index != 0 || pending_is_invisible(&m->pending);
+}
+
+/* While there is a lower memtable, a flush takes only that. So an entry that overtakes a detached
+ * delete never spills. */
+bool machine_may_spill(const struct machine *m)
 {
     if (kv_has_lower(m->kv))
-        return m->long_delete.phase == LONG_DELETE_RUNS;
-    return m->slice.is_running || m->revoke.is_running || m->role_delete.is_running;
-}
-
-bool machine_awaits_flush(const struct machine *m)
-{
-    return m->half.is_complete;
+        return pending_is_incomplete(&m->pending);
+    return keyspace_may_spill(m->keyspace);
 }
 
 bool machine_wants_flush(const struct machine *m)
 {
-    return m->half.is_complete || m->long_delete.phase == LONG_DELETE_AWAITS_FLUSH ||
-           m->long_delete.phase == LONG_DELETE_UNFLUSHED;
+    return m->pending.phase != PENDING_NONE && !pending_is_incomplete(&m->pending);
 }
 
-bool machine_ends_parts(const struct machine *m)
+bool machine_awaits_flush(const struct machine *m)
 {
-    return m->half.is_complete || m->long_delete.phase == LONG_DELETE_AWAITS_FLUSH;
+    return pending_ends_spill(&m->pending) && !m->pending.is_detached;
 }
 
-const struct machine_state *machine_flush_state(const struct machine *m)
+static const struct machine_state *flush_state(const struct machine *m)
 {
-    const struct long_delete *d = &m->long_delete;
-    if (d->phase == LONG_DELETE_RUNS)
-        return &d->before;
-    if (d->phase == LONG_DELETE_AWAITS_FLUSH || d->phase == LONG_DELETE_UNFLUSHED)
-        return &d->after;
-    return m->half.is_complete ? &m->half.state : &m->state;
+    const struct pending_entry *p = &m->pending;
+    if (p->phase == PENDING_NONE)
+        return &m->state;
+    return pending_is_incomplete(p) ? &p->before : &p->after;
+}
+
+struct raft_pos machine_flush_pos(const struct machine *m)
+{
+    return flush_state(m)->applied;
+}
+
+void machine_flush_prepare(const struct machine *m, struct store_flush *flush)
+{
+    const struct machine_state *state = flush_state(m);
+    flush->state.applied = state->applied;
+    flush->state.revision = state->revision;
+    flush->state.compact_revision = state->compact_revision;
+    flush->state.state_hash = state->state_hash;
+    flush->state.cluster_hash = state->cluster_hash;
+    flush->state.feature_level = state->feature_level;
+    flush->ends_spill = pending_ends_spill(&m->pending);
 }
 
 bool machine_flush_membership(const struct machine *m, struct arena *a, struct slice *ret_bytes)
 {
-    return kv_has_lower(m->kv) ? arena_copy(a, m->long_delete.membership, ret_bytes)
+    return kv_has_lower(m->kv) ? arena_copy(a, m->pending.membership, ret_bytes)
                                : membership_encode(m->membership, a, ret_bytes);
 }
 
 void machine_on_flush_begun(struct machine *m)
 {
-    struct long_delete *d = &m->long_delete;
-    switch (d->phase) {
-    case LONG_DELETE_NONE:
-    case LONG_DELETE_FOUND:
-        m->half.is_in_parts = m->half.is_begun;
-        m->half.is_flushing = m->half.is_complete;
+    struct pending_entry *p = &m->pending;
+    switch (p->phase) {
+    case PENDING_NONE:
+        if (m->resumes.index == 0)
+            break;
+        p->phase = PENDING_SPILLED;
+        p->is_detached = false;
+        p->before = m->state;
         break;
-    case LONG_DELETE_RUNS:
-        d->is_in_parts = true;
+    case PENDING_RUNNING:
+    case PENDING_SPILLED:
+        p->phase = PENDING_SPILLED;
         break;
-    case LONG_DELETE_AWAITS_FLUSH:
-        d->is_flushing = true;
+    case PENDING_COMPLETE:
+    case PENDING_PUBLISHING:
+        p->phase = PENDING_PUBLISHING;
         break;
-    case LONG_DELETE_UNFLUSHED:
-        d->phase = LONG_DELETE_NONE;
+    case PENDING_UNFLUSHED:
+        p->phase = PENDING_NONE;
         break;
     }
 }
 
 bool machine_on_flushed(struct machine *m)
 {
-    struct long_delete *d = &m->long_delete;
-    if (d->phase == LONG_DELETE_AWAITS_FLUSH && d->is_flushing) {
-        d->phase = LONG_DELETE_NONE;
-        m->seen = &m->state;
-        return true;
-    }
-    if (!m->half.is_flushing)
+    struct pending_entry *p = &m->pending;
+    if (p->phase != PENDING_PUBLISHING)
         return false;
-    m->state = m->half.state;
-    m->half = (struct machine_half){ 0 };
-    users_forget_all(m->users); /* they may have been read as they were before the entry */
+    p->phase = PENDING_NONE;
+    if (p->is_detached) {
+        keyspace_delete_end(m->keyspace);
+    } else {
+        keyspace_commit_spilled(m->keyspace);
+        m->state = p->after;
+    }
     return true;
+}
+
+bool machine_detach_delete(struct machine *m)
+{
+    struct pending_entry *p = &m->pending;
+    if (p->phase != PENDING_NONE || !keyspace_delete_is_long(m->keyspace))
+        return false;
+    /* The flushes up to its end publish these members, whatever overtakes it. */
+    arena_reset(&p->arena);
+    if (!membership_encode(m->membership, &p->arena, &p->membership) ||
+        !keyspace_delete_detach(m->keyspace, m->resumes))
+        return false;
+    p->phase = PENDING_RUNNING;
+    p->is_detached = true;
+    p->before = m->state;
+    state_advance(&m->state, m->resumes, keyspace_commit(m->keyspace));
+    p->after = m->state;
+    m->resumes.index = 0;
+    return true;
+}
+
+bool machine_has_detached_delete(const struct machine *m)
+{
+    return pending_is_incomplete(&m->pending) && m->pending.is_detached;
+}
+
+enum machine_err machine_continue_delete(struct machine *m, struct command_reply *reply)
+{
+    struct pending_entry *p = &m->pending;
+    ASSERT(machine_has_detached_delete(m));
+    enum keyspace_err err = keyspace_delete_continue(m->keyspace, reply);
+    if (err != KEYSPACE_OK)
+        return err_of(err);
+    p->phase = p->phase == PENDING_SPILLED ? PENDING_COMPLETE : PENDING_UNFLUSHED;
+    if (p->phase == PENDING_COMPLETE)
+        return MACHINE_FLUSH;
+    keyspace_delete_end(m->keyspace);
+    return MACHINE_OK;
 }
 
 /* ---- commands ---- */
@@ -272,57 +334,47 @@ bool machine_payload_is(struct slice payload, Holdfastpb__Command__CommandCase c
            tag == ((uint64_t)command << 3 | 2);
 }
 
-/* Watches break when revisions fall below those that clients have seen. */
-static enum machine_err revision_raise(struct machine_state *state, uint64_t bump)
+bool machine_changes_auth(struct slice payload)
 {
-    const int64_t revision_max = INT64_MAX / 2; /* the cluster needs room for more */
-    if (state->revision > revision_max || bump > (uint64_t)(revision_max - state->revision))
-        return MACHINE_E_CORRUPT;
-    if (bump == 0)
-        return MACHINE_OK;
-    state->revision += (int64_t)bump;
-    state->compact_revision = state->revision;
-    return MACHINE_OK;
-}
-
-static enum machine_err apply_raise_revision(struct machine_write *w,
-                                             const Holdfastpb__Command *command,
-                                             struct machine_reply *reply)
-{
-    struct machine_state *state = &w->m->state;
-    (void)reply;
-    enum machine_err err = revision_raise(state, command->raise_revision->by);
-    state->state_hash = checksum_u64(state->state_hash, (uint64_t)state->revision);
-    if (err != MACHINE_OK)
-        return err;
-    return machine_auth_range_begin(w, command->raise_revision->auth_random);
+    return machine_payload_is(payload, HOLDFASTPB__COMMAND__COMMAND_AUTH);
 }
 
 static const struct {
     enum access_need need;
-    machine_apply_fn *apply; /* NULL: no such command */
-    bool is_change;          /* of keys, leases or users, by a client */
+    keyspace_apply_fn *apply;
+    bool is_change;                  /* of keys, leases or users, by a client */
+    machine_apply_fn *apply_cluster; /* instead of `apply`, for cluster-wide state */
 } commands[] = {
-    [HOLDFASTPB__COMMAND__COMMAND_PUT] = { ACCESS_KEYS, machine_apply_put, true },
-    [HOLDFASTPB__COMMAND__COMMAND_DELETE_RANGE] = { ACCESS_KEYS, machine_apply_delete_range, true },
-    [HOLDFASTPB__COMMAND__COMMAND_TXN] = { ACCESS_KEYS, machine_apply_txn, true },
-    [HOLDFASTPB__COMMAND__COMMAND_COMPACTION] = { ACCESS_ADMIN, machine_apply_compaction },
+    [HOLDFASTPB__COMMAND__COMMAND_PUT] = { ACCESS_KEYS, keyspace_apply_put, true },
+    [HOLDFASTPB__COMMAND__COMMAND_DELETE_RANGE] = { ACCESS_KEYS, keyspace_apply_delete_range,
+                                                    true },
+    [HOLDFASTPB__COMMAND__COMMAND_TXN] = { ACCESS_KEYS, keyspace_apply_txn, true },
+    [HOLDFASTPB__COMMAND__COMMAND_COMPACTION] = { ACCESS_ADMIN, keyspace_apply_compaction },
     [HOLDFASTPB__COMMAND__COMMAND_MEMBER_ATTRIBUTES] = { ACCESS_ADMIN,
-                                                         machine_apply_member_attributes },
-    [HOLDFASTPB__COMMAND__COMMAND_FEATURE_LEVEL] = { ACCESS_ADMIN, machine_apply_feature_level },
-    [HOLDFASTPB__COMMAND__COMMAND_ALARM] = { ACCESS_ADMIN, machine_apply_alarm },
-    [HOLDFASTPB__COMMAND__COMMAND_LEASE_GRANT] = { ACCESS_USER, machine_apply_lease_grant, true },
-    [HOLDFASTPB__COMMAND__COMMAND_LEASE_REVOKE] = { ACCESS_USER, machine_apply_lease_revoke, true },
+                                                         .apply_cluster =
+                                                             machine_apply_member_attributes },
+    [HOLDFASTPB__COMMAND__COMMAND_FEATURE_LEVEL] = { ACCESS_ADMIN,
+                                                     .apply_cluster = machine_apply_feature_level },
+    [HOLDFASTPB__COMMAND__COMMAND_ALARM] = { ACCESS_ADMIN, .apply_cluster = machine_apply_alarm },
+    [HOLDFASTPB__COMMAND__COMMAND_LEASE_GRANT] = { ACCESS_USER, keyspace_apply_lease_grant, true },
+    [HOLDFASTPB__COMMAND__COMMAND_LEASE_REVOKE] = { ACCESS_USER, keyspace_apply_lease_revoke,
+                                                    true },
     [HOLDFASTPB__COMMAND__COMMAND_LEASE_CHECKPOINT] = { ACCESS_ADMIN,
-                                                        machine_apply_lease_checkpoint },
-    [HOLDFASTPB__COMMAND__COMMAND_LOG_SLOT] = { ACCESS_ADMIN, machine_apply_log_slot },
-    [HOLDFASTPB__COMMAND__COMMAND_AUTH] = { ACCESS_ADMIN, machine_apply_auth, true },
-    [HOLDFASTPB__COMMAND__COMMAND_TOKEN_KEY] = { ACCESS_ADMIN, machine_apply_token_key },
-    [HOLDFASTPB__COMMAND__COMMAND_REPLAY] = { ACCESS_ADMIN, machine_apply_replay, true },
-    [HOLDFASTPB__COMMAND__COMMAND_RAISE_REVISION] = { ACCESS_ADMIN, apply_raise_revision },
+                                                        keyspace_apply_lease_checkpoint },
+    [HOLDFASTPB__COMMAND__COMMAND_LOG_SLOT] = { ACCESS_ADMIN,
+                                                .apply_cluster = machine_apply_log_slot },
+    [HOLDFASTPB__COMMAND__COMMAND_AUTH] = { ACCESS_ADMIN, keyspace_apply_auth, true },
+    [HOLDFASTPB__COMMAND__COMMAND_TOKEN_KEY] = { ACCESS_ADMIN, keyspace_apply_token_key },
+    [HOLDFASTPB__COMMAND__COMMAND_REPLAY] = { ACCESS_ADMIN, keyspace_apply_replay, true },
+    [HOLDFASTPB__COMMAND__COMMAND_RAISE_REVISION] = { ACCESS_ADMIN, keyspace_apply_raise_revision },
 };
 
 enum { COMMANDS = sizeof commands / sizeof commands[0] };
+
+static bool command_is_known(uint64_t which)
+{
+    return which < COMMANDS && (commands[which].apply || commands[which].apply_cluster);
+}
 
 /* A command is a single field, so the payload begins with that field's number. */
 uint64_t machine_command_case(struct slice payload)
@@ -337,7 +389,7 @@ uint64_t machine_command_case(struct slice payload)
 uint32_t machine_command_level(struct slice payload)
 {
     uint64_t field = machine_command_case(payload);
-    if (field >= COMMANDS || !commands[field].apply)
+    if (!command_is_known(field))
         return UINT32_MAX;
     return machine_level_needed((Holdfastpb__Command__CommandCase)field);
 }
@@ -352,10 +404,10 @@ static bool is_moved(const struct machine *m, const Holdfastpb__Command *command
 }
 
 static enum machine_err apply_command(struct machine_write *w, const Holdfastpb__Command *command,
-                                      struct machine_reply *reply)
+                                      struct command_reply *reply)
 {
     size_t which = (size_t)command->command_case;
-    if (which >= COMMANDS || !commands[which].apply)
+    if (!command_is_known(which))
         return MACHINE_E_UNKNOWN;
     /* A leader proposes no command that the cluster is not ready for. A command that cannot be
      * applied has no effect. */
@@ -370,34 +422,37 @@ static enum machine_err apply_command(struct machine_write *w, const Holdfastpb_
         return MACHINE_OK;
     }
     enum etcd_error error;
-    enum machine_err err = machine_check_access(w, command, commands[which].need, &error);
-    if (err == MACHINE_OK && error == ETCD_OK)
-        return commands[which].apply(w, command, reply);
+    enum keyspace_err err = keyspace_check_access(&w->entry, command, commands[which].need, &error);
+    if (err == KEYSPACE_OK && error == ETCD_OK)
+        return commands[which].apply ? err_of(commands[which].apply(&w->entry, command, reply))
+                                     : commands[which].apply_cluster(w, command, reply);
     if (reply)
         reply->error = error;
-    return err;
+    return err_of(err);
 }
 
-static enum machine_err apply_payload(struct machine_write *w, struct machine_reply *reply)
+static enum machine_err apply_payload(struct machine_write *w, struct command_reply *reply)
 {
     struct machine *m = w->m;
-    /* An entry that is half applied was unpacked and let past already. */
-    if (m->half.is_begun)
+    /* An earlier slice has decoded the command, and found that it need not wait. */
+    if (m->resumes.index != 0)
         return apply_command(w, m->command, reply);
     arena_reset(&m->command_arena);
     ProtobufCMessage *message;
     enum pb_err err = pb_arena_decode(&m->command_arena, &holdfastpb__command__descriptor,
-                                      w->payload, PB_LOG_DEPTH_MAX, &message);
+                                      w->entry.payload, PB_LOG_DEPTH_MAX, &message);
     /* The entry's checksum matched, so its bytes are what the leader proposed, and the leader
      * checked them. */
     if (err != PB_OK)
         return err == PB_E_NOMEM ? MACHINE_E_NOMEM : MACHINE_E_UNKNOWN;
     m->command = (const Holdfastpb__Command *)message;
-    return long_delete_holds(m, m->command) ? MACHINE_WAITS : apply_command(w, m->command, reply);
+    return keyspace_command_must_wait(m->keyspace, m->command)
+               ? MACHINE_WAITS
+               : apply_command(w, m->command, reply);
 }
 
 static enum machine_err apply_entry(struct machine_write *w, const struct entry_header *header,
-                                    struct machine_reply *reply)
+                                    struct command_reply *reply)
 {
     switch (header->type) {
     case RAFT_ENTRY_NOOP:
@@ -411,65 +466,58 @@ static enum machine_err apply_entry(struct machine_write *w, const struct entry_
 }
 
 enum machine_err machine_apply(struct machine *m, const struct entry_header *header,
-                               struct slice payload, struct machine_reply *reply)
+                               struct slice payload, struct command_reply *reply)
 {
-    ASSERT(m->view);
-    ASSERT(!m->half.is_complete);
+    struct pending_entry *p = &m->pending;
+    ASSERT(!machine_awaits_flush(m));
     ASSERT(header->pos.index == m->state.applied.index + 1);
     ASSERT(header->pos.term >= m->state.applied.term);
-    const struct machine_state before = m->state;
     struct machine_write w = {
         .m = m,
-        .revision = m->state.revision + 1,
-        .pos = header->pos,
-        .payload = payload,
-        .user = header->user,
-        .auth_epoch = header->auth_revision,
-        .password_epoch = header->password_epoch,
+        .entry = {
+            .ks = m->keyspace,
+            .arena = &m->command_arena,
+            .pos = header->pos,
+            .payload = payload,
+            .user = header->user,
+            .auth_epoch = header->auth_revision,
+            .password_epoch = header->password_epoch,
+            .has_no_space = machine_alarm_is_on(&m->alarms, 0, MACHINE_ALARM_NOSPACE),
+            .may_detach = p->phase == PENDING_NONE,
+        },
     };
-    if (m->half.is_begun)
-        m->state = m->half.state;
+    keyspace_write_begin(&w.entry);
     enum machine_err err = apply_entry(&w, header, reply);
     if (err == MACHINE_OK && header->type != RAFT_ENTRY_COMMAND)
         err = machine_history_review(&w, header->wall_ms);
-    arena_reset(&m->scratch);
+    keyspace_write_end(&w.entry, err == MACHINE_OK);
     if (err == MACHINE_MORE)
-        half_keep(m, &before, header->pos);
-    else
-        m->access = (struct machine_access){ 0 };
+        m->resumes = header->pos;
     if (err != MACHINE_OK)
         return err;
-    if (w.sub > 0) {
-        m->state.revision = w.revision;
-        m->is_copy = w.is_copy;
-    }
-    m->state.applied = header->pos;
-    if (m->half.is_in_parts) {
-        half_keep(m, &before, header->pos);
-        m->half.is_complete = true;
+    m->resumes.index = 0;
+    arena_reset(&m->command_arena);
+    if (p->phase == PENDING_SPILLED && !p->is_detached) {
+        p->phase = PENDING_COMPLETE;
+        p->after = m->state;
+        state_advance(&p->after, header->pos, keyspace_uncommitted(m->keyspace));
         return MACHINE_FLUSH;
     }
-    m->half = (struct machine_half){ 0 };
-    arena_reset(&m->command_arena);
+    state_advance(&m->state, header->pos, keyspace_commit(m->keyspace));
     return MACHINE_OK;
 }
 
 enum machine_err machine_reset(struct machine *m, uint64_t bump_revisions)
 {
-    ASSERT(m->view);
-    struct machine_write w = {
-        .m = m,
-        .revision = m->state.revision + 1,
-        .pos = { .term = m->state.applied.term, .index = m->state.applied.index + 1 },
-    };
+    struct raft_pos pos = { .term = m->state.applied.term, .index = m->state.applied.index + 1 };
+    struct machine_write w = { .m = m, .entry = { .ks = m->keyspace, .pos = pos } };
+    keyspace_write_begin(&w.entry);
     enum machine_err err = machine_alarms_end(&w);
     if (err == MACHINE_OK)
         err = machine_log_slots_end(&w, m->state.applied.index); /* it was made from all of it */
     if (err == MACHINE_OK)
-        err = machine_auth_range_end(&w);
-    if (err == MACHINE_OK)
-        err = revision_raise(&m->state, bump_revisions);
-    m->state.applied.index++;
-    m->state.state_hash = checksum_u64(m->state.state_hash, (uint64_t)m->state.revision);
+        err = err_of(keyspace_reset(&w.entry, bump_revisions));
+    keyspace_write_end(&w.entry, err == MACHINE_OK);
+    state_advance(&m->state, pos, keyspace_commit(m->keyspace));
     return err;
 }

@@ -10,7 +10,7 @@
 static void cluster_hash_extend(struct machine_write *w)
 {
     struct machine_state *state = &w->m->state;
-    state->cluster_hash = checksum(w->payload, state->cluster_hash);
+    state->cluster_hash = checksum(w->entry.payload, state->cluster_hash);
 }
 
 static enum machine_err member_change(struct machine *m, const struct membership_member *member)
@@ -35,7 +35,7 @@ static enum machine_err record_incarnation(struct machine *m, const struct membe
 /* Attributes that do not fit into a membership are ignored, in the same way on every replica. */
 enum machine_err machine_apply_member_attributes(struct machine_write *w,
                                                  const Holdfastpb__Command *command,
-                                                 struct machine_reply *reply)
+                                                 struct command_reply *reply)
 {
     const Holdfastpb__MemberAttributes *r = command->member_attributes;
     const struct membership_member *known = membership_by_id(w->m->membership, r->member_id);
@@ -57,7 +57,7 @@ enum machine_err machine_apply_member_attributes(struct machine_write *w,
 
 enum machine_err machine_apply_feature_level(struct machine_write *w,
                                              const Holdfastpb__Command *command,
-                                             struct machine_reply *reply)
+                                             struct command_reply *reply)
 {
     uint32_t level = command->feature_level->level;
     struct machine_state *state = &w->m->state;
@@ -73,7 +73,7 @@ enum machine_err machine_apply_feature_level(struct machine_write *w,
 enum machine_err machine_apply_config(struct machine_write *w, uint64_t index)
 {
     struct machine *m = w->m;
-    enum membership_err err = membership_apply(m->membership, w->payload, index);
+    enum membership_err err = membership_apply(m->membership, w->entry.payload, index);
     if (err != MEMBERSHIP_OK)
         return err == MEMBERSHIP_E_NOMEM ? MACHINE_E_NOMEM : MACHINE_E_UNKNOWN;
     m->membership_changes++;

@@ -88,7 +88,7 @@ void metrics_write_etcd(const struct pages *p, FILE *out)
 {
     write_checks(out, &p->probes);
     struct node *node = p->api->options.node;
-    const struct machine_counts *machine = machine_counts(node_machine(node));
+    const struct keyspace_counts *machine = keyspace_counts(node_keyspace(node));
     const struct node_counters counters = node_counters(node);
     const struct process_usage process = process_usage();
     const struct grpc_method_counters *ranges = calls_of(p, "/etcdserverpb.KV/Range");

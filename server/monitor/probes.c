@@ -200,7 +200,7 @@ static void on_read(struct read *read, enum etcd_error error)
 static void read_begin(struct probe *p)
 {
     p->read.done = on_read;
-    p->read.passes = read_needs_no_keys;
+    p->read.may_overtake = read_needs_no_keys;
     reading_set(p, true);
     node_read(p->probes->api->options.node, &p->read);
 }

@@ -94,7 +94,7 @@ static enum auth_state current_state(const struct node *node)
     if (node_auth_is_known(node) && (node_is_out(node) || node_apply_is_disputed(node)))
         return AUTH_STATE_CORRUPT;
     bool lacks_auth = node_requires_auth(node) && node_auth_is_known(node) &&
-                      !users_auth(machine_users(node->machine))->is_enabled;
+                      !users_auth(keyspace_users(node->keyspace))->is_enabled;
     return lacks_auth ? AUTH_STATE_NO_AUTH : node->auth_state->state;
 }
 
@@ -142,7 +142,7 @@ void node_auth_state_hold(struct node *node, bool is_held)
 
 uint64_t node_auth_epoch(const struct node *node)
 {
-    return auth_epoch(users_auth(machine_users(node->machine)));
+    return auth_epoch(users_auth(keyspace_users(node->keyspace)));
 }
 
 static void on_read_index(struct read *read, enum etcd_error error)
@@ -265,7 +265,7 @@ enum etcd_error node_authorise_admin(struct node *node, const struct node_caller
     enum etcd_error error = node_auth_refusal(node);
     if (error != ETCD_OK)
         return error;
-    struct users *users = machine_users(node->machine);
+    struct users *users = keyspace_users(node->keyspace);
     const struct access_who who = { .user = caller->user,
                                     .password_revision = caller->password_revision };
     enum kv_err err = access_check(users, NULL, &who, ACCESS_ADMIN, NULL, &error);
@@ -311,7 +311,7 @@ static bool auth_state_open(struct node *node)
     if (!a)
         return false;
     a->node = node;
-    a->catch_up = (struct read){ .done = on_read_index, .passes = read_needs_no_keys };
+    a->catch_up = (struct read){ .done = on_read_index, .may_overtake = read_needs_no_keys };
     timer_init(&a->leader_wait, on_leader_wait_over, a);
     reads_init(&a->deferred, node->io, node->options.requests_max, node->reads.timeout_ms);
     return true;

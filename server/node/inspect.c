@@ -28,6 +28,7 @@ bool node_window(const struct node *node, struct node_window *ret_window)
         .raft = node->raft,
         .state = machine_state(node->machine),
         .membership = &node->membership,
+        .membership_changes = machine_membership_changes(node->machine),
         .store = node->store,
         .kv = node->kv,
         .journal = node->journal,

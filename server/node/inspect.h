@@ -31,8 +31,9 @@ struct node_window {
     const struct raft *raft;
     const struct machine_state *state;
     const struct membership *membership; /* the applied one */
-    struct store *store;                 /* for reading */
-    struct kv *kv;                       /* for opening views */
+    uint64_t membership_changes;
+    struct store *store; /* for reading */
+    struct kv *kv;       /* for opening views */
     const struct journal *journal;
     const struct raft_state_hash *hashes; /* of the newest entries, each at index % hash_count */
     uint32_t hash_count;

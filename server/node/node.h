@@ -66,7 +66,7 @@ struct node_options {
     uint32_t compact_rows_max;      /* rows that one flush looks at */
     uint64_t memtable_bytes_max;    /* size at which it is flushed */
     uint64_t unflushed_bytes_max;   /* the same for applied entries, which may outweigh it */
-    struct machine_slices slices;
+    struct keyspace_slices slices;
     uint64_t log_keep_entries;       /* entries kept beyond what members need */
     uint64_t log_retain_entries_max; /* limit, whatever members need: they get a snapshot */
     uint64_t log_retain_bytes_max;
@@ -149,7 +149,7 @@ void node_cancel(struct node *node, struct request *request);
 /* Runs read->done when a linearizable read may be served. */
 void node_read(struct node *node, struct read *read);
 /* Runs read->done when the long delete that is under way has taken effect. */
-void node_read_later(struct node *node, struct read *read);
+void node_read_after_delete(struct node *node, struct read *read);
 void node_cancel_read(struct node *node, struct read *read);
 
 /* Runs `done` once the store has dropped what a compaction at the revision superseded. */
@@ -247,10 +247,7 @@ uint64_t node_slowest_write_us(const struct node *node, uint64_t since_us);
  * (server/node/flow/cold.h). */
 uint64_t node_page_waits(const struct node *node);
 const struct machine_state *node_machine_state(const struct node *node);
-/* The newest revision of an applied change. Clients are told this one. It is above that of
- * node_machine_state while a long delete is passed (server/keyspace/long_delete.h). */
-int64_t node_revision(const struct node *node);
-const struct machine *node_machine(const struct node *node); /* until the turn ends */
+struct keyspace *node_keyspace(const struct node *node); /* lives as long as the node */
 /* The member whose state a majority contradicts, as far as this node can tell as the leader; 0:
  * none. */
 uint64_t node_odd_member(const struct node *node);
@@ -263,7 +260,8 @@ const struct machine_log_slots *node_log_slots(const struct node *node);
 const struct membership *node_membership(const struct node *node); /* the applied one */
 
 /* Reading `kv` has failed: stops the node. If a snapshot has replaced `kv` in the meantime, the
- * node goes on: the old store is about to be closed, and the new one is sound. */
+ * node goes on: the old store is about to be closed, and the new one is sound. NULL stands
+ * for the current store. */
 void node_fail_store(struct node *node, const struct kv *kv, enum kv_err err);
 
 /* Turns the result of a read on behalf of a request into the request's error. A lack of memory or

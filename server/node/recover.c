@@ -312,7 +312,8 @@ static enum exit_code open_machine(struct node *node, const struct store_state *
     if (err != MACHINE_OK)
         return node_detail_set(detail, EXIT_CODE_FAILURE, "cannot start", "",
                                machine_strerror(err));
-    machine_set_slices(node->machine, &node->options.slices);
+    node->keyspace = machine_keyspace(node->machine);
+    keyspace_set_slices(node->keyspace, &node->options.slices);
     return EXIT_CODE_OK;
 }
 

@@ -39,7 +39,7 @@ void node_read(struct node *node, struct read *read)
         read->done(read, ETCD_E_TOO_MANY_REQUESTS);
 }
 
-void node_read_later(struct node *node, struct read *read)
+void node_read_after_delete(struct node *node, struct read *read)
 {
     if (node->has_failed || node->is_leaving)
         read->done(read, ETCD_E_STOPPED);
@@ -68,14 +68,9 @@ const struct machine_state *node_machine_state(const struct node *node)
     return machine_state(node->machine);
 }
 
-int64_t node_revision(const struct node *node)
+struct keyspace *node_keyspace(const struct node *node)
 {
-    return machine_newest(node->machine)->revision;
-}
-
-const struct machine *node_machine(const struct node *node)
-{
-    return node->machine;
+    return node->keyspace;
 }
 
 const struct machine_alarms *node_alarms(const struct node *node)

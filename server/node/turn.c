@@ -63,7 +63,7 @@ void node_turn_end(struct node *node)
         return;
     node_propose_on_applied(node);
     if (!reads_on_applied(&node->reads, machine_state(node->machine)->applied.index) ||
-        !reads_on_passed(&node->reads, machine_newest(node->machine)->applied.index))
+        !reads_on_detached(&node->reads, machine_newest(node->machine)->applied.index))
         node_want_turn(node);
     serve_when_led(node);
     node_modules_on_turn(node);

@@ -84,9 +84,11 @@ static void get(struct api_call *call, const Etcdserverpb__AlarmRequest *r)
 
 /* ---- changing ---- */
 
-static void on_changed(struct api_call *call, const struct machine_reply *reply)
+static void on_changed(struct api_call *call, const struct command_reply *reply)
 {
-    answer(call, &reply->alarm, reply->alarm.type != MACHINE_ALARM_NONE);
+    struct machine_alarm alarm = { reply->alarm.member,
+                                   (enum machine_alarm_type)reply->alarm.type };
+    answer(call, &alarm, alarm.type != MACHINE_ALARM_NONE);
 }
 
 void service_maintenance_alarm(struct api_call *call, const ProtobufCMessage *request)

@@ -14,7 +14,7 @@
 /* ---- changes ---- */
 
 /* All answers to changes hold the same: a header alone. */
-static void on_changed(struct api_call *call, const struct machine_reply *reply)
+static void on_changed(struct api_call *call, const struct command_reply *reply)
 {
     Etcdserverpb__ResponseHeader header = ETCDSERVERPB__RESPONSE_HEADER__INIT;
     Etcdserverpb__AuthEnableResponse response = ETCDSERVERPB__AUTH_ENABLE_RESPONSE__INIT;

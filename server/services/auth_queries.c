@@ -26,26 +26,26 @@ static void ask_for_name(struct api_call *call, const char *name, lookup_fn *ans
     api_lookup(call, answer, &question, sizeof question);
 }
 
-static enum machine_err user_answer(struct lookup_job *job)
+static enum keyspace_err user_answer(struct lookup_job *job)
 {
     const struct name_question *q = job->question;
     Authpb__User *user = NULL;
     if (!job->base.keys.has_all && !slice_equal(job->user, slice_of_text(q->name))) {
         job->base.error = ETCD_E_PERMISSION_DENIED;
-        return MACHINE_OK;
+        return KEYSPACE_OK;
     }
     enum kv_err err =
         auth_user_read(job->base.view, slice_of_text(q->name), &job->auth_reader, &user);
     if (!user) {
         job->base.error = ETCD_E_USER_NOT_FOUND;
-        return machine_err_of_kv(err);
+        return keyspace_err_of_kv(err);
     }
     Etcdserverpb__AuthUserGetResponse response = ETCDSERVERPB__AUTH_USER_GET_RESPONSE__INIT;
     response.header = &job->base.header;
     response.roles = user->roles;
     response.n_roles = user->n_roles;
     lookup_pack(job, &response.base);
-    return MACHINE_OK;
+    return KEYSPACE_OK;
 }
 
 void service_auth_user_get(struct api_call *call, const ProtobufCMessage *request)
@@ -54,7 +54,7 @@ void service_auth_user_get(struct api_call *call, const ProtobufCMessage *reques
                  ETCD_E_USER_NOT_FOUND);
 }
 
-static enum machine_err role_answer(struct lookup_job *job)
+static enum keyspace_err role_answer(struct lookup_job *job)
 {
     const struct name_question *q = job->question;
     Authpb__User *user = NULL;
@@ -64,13 +64,13 @@ static enum machine_err role_answer(struct lookup_job *job)
                           : auth_user_read(job->base.view, job->user, &job->auth_reader, &user);
     if (err == KV_OK && !job->base.keys.has_all && !(user && auth_has_role(user, q->name))) {
         job->base.error = ETCD_E_PERMISSION_DENIED;
-        return MACHINE_OK;
+        return KEYSPACE_OK;
     }
     if (err == KV_OK)
         err = auth_role_read(job->base.view, slice_of_text(q->name), &job->auth_reader, &role);
     if (!role) {
         job->base.error = ETCD_E_ROLE_NOT_FOUND;
-        return machine_err_of_kv(err);
+        return keyspace_err_of_kv(err);
     }
     /* The role root has no rows of permissions, but all keys (etcd: rootPerm). */
     uint8_t open_end = 0;
@@ -84,7 +84,7 @@ static enum machine_err role_answer(struct lookup_job *job)
     response.perm = is_root ? only_all : role->keypermission;
     response.n_perm = is_root ? 1 : role->n_keypermission;
     lookup_pack(job, &response.base);
-    return MACHINE_OK;
+    return KEYSPACE_OK;
 }
 
 void service_auth_role_get(struct api_call *call, const ProtobufCMessage *request)
@@ -96,20 +96,20 @@ void service_auth_role_get(struct api_call *call, const ProtobufCMessage *reques
 /* ---- lists ---- */
 
 /* Returns the names of all users, or roles; false: there are too many for an answer. */
-static bool names_read(struct lookup_job *job, enum machine_part_id part, char ***ret_names,
-                       size_t *ret_count, enum machine_err *ret_err)
+static bool names_read(struct lookup_job *job, enum keyspace_table part, char ***ret_names,
+                       size_t *ret_count, enum keyspace_err *ret_err)
 {
-    struct machine_rows walk;
+    struct keyspace_rows walk;
     struct slice key;
     struct slice row;
     void *names = NULL;
     bool found = true;
     bool fits = true;
     *ret_count = 0;
-    *ret_err = machine_rows_open(&walk, job->base.view, part, slice_of(NULL, 0), NULL);
-    while (*ret_err == MACHINE_OK && fits) {
-        *ret_err = machine_rows_next(&walk, &key, &row, &found);
-        if (*ret_err != MACHINE_OK || !found)
+    *ret_err = keyspace_rows_open(&walk, job->base.view, part, slice_of(NULL, 0), NULL);
+    while (*ret_err == KEYSPACE_OK && fits) {
+        *ret_err = keyspace_rows_next(&walk, &key, &row, &found);
+        if (*ret_err != KEYSPACE_OK || !found)
             break;
         char *name = arena_zalloc(&job->base.arena, key.size + 1);
         fits = name && lookup_grow(job, &names, sizeof name, *ret_count);
@@ -118,17 +118,17 @@ static bool names_read(struct lookup_job *job, enum machine_part_id part, char *
         memcpy(name, key.data, key.size);
         ((char **)names)[(*ret_count)++] = name;
     }
-    machine_rows_close(&walk);
+    keyspace_rows_close(&walk);
     *ret_names = names;
-    return fits && *ret_err == MACHINE_OK;
+    return fits && *ret_err == KEYSPACE_OK;
 }
 
-static enum machine_err users_answer(struct lookup_job *job)
+static enum keyspace_err users_answer(struct lookup_job *job)
 {
     Etcdserverpb__AuthUserListResponse response = ETCDSERVERPB__AUTH_USER_LIST_RESPONSE__INIT;
-    enum machine_err err;
+    enum keyspace_err err;
     response.header = &job->base.header;
-    if (names_read(job, MACHINE_PART_USERS, &response.users, &response.n_users, &err))
+    if (names_read(job, KEYSPACE_TABLE_USERS, &response.users, &response.n_users, &err))
         lookup_pack(job, &response.base);
     return err;
 }
@@ -139,12 +139,12 @@ void service_auth_user_list(struct api_call *call, const ProtobufCMessage *reque
     api_lookup(call, users_answer, NULL, 0);
 }
 
-static enum machine_err roles_answer(struct lookup_job *job)
+static enum keyspace_err roles_answer(struct lookup_job *job)
 {
     Etcdserverpb__AuthRoleListResponse response = ETCDSERVERPB__AUTH_ROLE_LIST_RESPONSE__INIT;
-    enum machine_err err;
+    enum keyspace_err err;
     response.header = &job->base.header;
-    if (names_read(job, MACHINE_PART_ROLES, &response.roles, &response.n_roles, &err))
+    if (names_read(job, KEYSPACE_TABLE_ROLES, &response.roles, &response.n_roles, &err))
         lookup_pack(job, &response.base);
     return err;
 }
@@ -198,7 +198,7 @@ void service_auth_status(struct api_call *call, const ProtobufCMessage *request)
     }
     c->call = call;
     c->read.done = status_on_confirmed;
-    c->read.passes = read_needs_no_keys;
+    c->read.may_overtake = read_needs_no_keys;
     api_call_on_gone(call, status_gone, c);
     api_read(call, &c->read);
 }

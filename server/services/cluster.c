@@ -101,7 +101,7 @@ void service_cluster_member_list(struct api_call *call, const ProtobufCMessage *
     }
     l->call = call;
     l->read.done = on_confirmed;
-    l->read.passes = read_needs_no_keys;
+    l->read.may_overtake = read_needs_no_keys;
     api_call_on_gone(call, on_gone, l);
     api_read(call, &l->read);
 }

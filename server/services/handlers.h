@@ -78,8 +78,8 @@ void service_snapshots_end(struct services *s);
 /* read.c: runs a transaction that was checked and has only ranges. */
 void service_read_txn(struct api_call *call, const Etcdserverpb__TxnRequest *request);
 /* read.c: answers with the response of a write that was applied, when it has read the keys and
- * values that the response lacks. The response is packed, in the call's arena. */
+ * values that the response lacks. The packed response and the list are in the call's arena. */
 void service_complete_write(struct api_call *call, const ProtobufCMessageDescriptor *type,
-                            struct slice response);
+                            struct slice response, struct deferred_ops deferred);
 
 #endif

@@ -50,19 +50,12 @@ static enum range_outcome hash_kv(struct range_context *c, const Etcdserverpb__H
         return RANGE_TOO_LARGE;
     etcdserverpb__hash_kvresponse__init(response);
     response->header = *ret_header = range_header(c->arena, c->revision);
-    response->compact_revision = machine_compact_revision_shown(c->compact_revision);
+    response->compact_revision = keyspace_compact_revision_shown(c->compact_revision);
     response->hash_revision = revision;
     *ret_response = &response->base;
     /* No history: so it is the same before and after a compaction. */
     struct span span = { revision, revision };
     return *ret_header ? hash_of(c, span, &response->hash, ret_kv_err) : RANGE_TOO_LARGE;
-}
-
-int64_t hash_revision(const ProtobufCMessage *request)
-{
-    return request->descriptor == &etcdserverpb__hash_kvrequest__descriptor
-               ? ((const Etcdserverpb__HashKVRequest *)request)->revision
-               : 0;
 }
 
 enum range_outcome hash_execute(struct range_context *context, const ProtobufCMessage *request,

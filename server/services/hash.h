@@ -14,9 +14,6 @@ enum range_outcome hash_execute(struct range_context *context, const ProtobufCMe
                                 Etcdserverpb__ResponseHeader **ret_header,
                                 enum etcd_error *ret_error, enum kv_err *ret_kv_err) MUST_USE;
 
-/* The revision that the request asks for; 0: the newest. */
-int64_t hash_revision(const ProtobufCMessage *request);
-
 /* What the answers make of kv_view_hash. */
 static inline uint32_t hash_shown(uint64_t hash)
 {

@@ -46,7 +46,7 @@ struct check_job {
     uint64_t principal_id;
     int64_t lease;
     bool is_allowed;
-    enum machine_err err;
+    enum keyspace_err err;
 };
 
 static void check_wait_end(struct services *s, struct renewal *renewal)
@@ -132,9 +132,9 @@ static void on_renewed(struct lease_rpc *ask, enum etcd_error error)
 
 /* ---- whether the caller may ---- */
 
-static struct lease_writers *writers_of(const struct services *s)
+static struct lease_writers *writers_of(const struct renewal *renewal)
 {
-    return machine_lease_writers(node_machine(s->api.options.node));
+    return keyspace_lease_writers(renewal->stream->call->keyspace);
 }
 
 static void renewal_ask(struct renewal *renewal)
@@ -143,23 +143,22 @@ static void renewal_ask(struct renewal *renewal)
     node_lease_rpc(renewal->stream->call->api->options.node, &renewal->ask);
 }
 
-static void on_checked(struct renewal *renewal, enum machine_err err, bool is_allowed)
+static void on_checked(struct renewal *renewal, enum keyspace_err err, bool is_allowed)
 {
     struct api_call *call = renewal->stream->call;
-    struct services *s = services_of(call);
-    if (err != MACHINE_OK) {
-        api_call_abort(call, err == MACHINE_E_NOMEM ? ETCD_E_TOO_MANY_REQUESTS : ETCD_E_STOPPED);
+    if (err != KEYSPACE_OK) {
+        api_call_abort(call, err == KEYSPACE_E_NOMEM ? ETCD_E_TOO_MANY_REQUESTS : ETCD_E_STOPPED);
     } else if (!is_allowed) {
         api_call_abort(call, ETCD_E_PERMISSION_DENIED);
     } else {
-        lease_writers_end(writers_of(s), renewal->ask.id, renewal->look);
+        lease_writers_end(writers_of(renewal), renewal->ask.id, renewal->look);
         renewal_ask(renewal);
     }
 }
 
-static void report_error(struct api *api, const struct kv *kv, enum machine_err err)
+static void report_error(struct api *api, const struct kv *kv, enum keyspace_err err)
 {
-    enum etcd_error error = node_read_error(api->options.node, kv, kv_err_of_machine(err));
+    enum etcd_error error = node_read_error(api->options.node, kv, kv_err_of_keyspace(err));
     api->jobs_refused += error == ETCD_E_TOO_MANY_REQUESTS;
 }
 
@@ -212,8 +211,8 @@ static const struct api_job_type check_type = { .lane = IO_LANE_COLD,
 static void look_begin(struct renewal *renewal)
 {
     struct api_call *call = renewal->stream->call;
-    renewal->look = lease_writers_begin(writers_of(services_of(call)), renewal->ask.id, call->user,
-                                        call->auth_epoch);
+    renewal->look =
+        lease_writers_begin(writers_of(renewal), renewal->ask.id, call->user, call->auth_epoch);
 }
 
 /* Takes over the keys if it starts a job. */
@@ -242,21 +241,20 @@ static void check_as_job(struct renewal *renewal, struct caller_keys *keys)
 static void check_on_loop(struct renewal *renewal, const struct caller_keys *keys)
 {
     struct api *api = renewal->stream->call->api;
-    struct kv *kv = node_kv(api->options.node);
-    struct kv_view *view;
+    struct keyspace_read read;
     bool is_allowed;
-    if (kv_view_open(kv, &view) != KV_OK) {
+    if (keyspace_read_begin(renewal->stream->call->keyspace, NULL, &read) != KEYSPACE_READ_OK) {
         refuse_busy(renewal, &api->views_refused);
         return;
     }
     look_begin(renewal);
     struct lease_access access = { .kind = PERMIT_WRITE, .permits = keys->permits };
     uint64_t steps_left = LOOP_STEPS_MAX;
-    enum machine_err err =
-        lease_access_check(&access, view, renewal->ask.id, &steps_left, &is_allowed);
-    kv_view_close(view);
-    report_error(api, kv, err);
-    if (err == MACHINE_MORE)
+    enum keyspace_err err =
+        lease_access_check(&access, read.view, renewal->ask.id, &steps_left, &is_allowed);
+    kv_view_close(read.view);
+    report_error(api, NULL, err);
+    if (err == KEYSPACE_MORE)
         check_wait(renewal);
     else
         on_checked(renewal, err, is_allowed);
@@ -268,7 +266,7 @@ static void renewal_begin(struct renewal *renewal, bool as_job)
     struct api_call *call = renewal->stream->call;
     struct services *s = services_of(call);
     struct caller_keys keys;
-    if (lease_writers_has(writers_of(s), renewal->ask.id, call->user, call->auth_epoch)) {
+    if (lease_writers_has(writers_of(renewal), renewal->ask.id, call->user, call->auth_epoch)) {
         renewal_ask(renewal);
         return;
     }
@@ -354,7 +352,7 @@ void service_lease_keep_alive(struct api_call *call, const ProtobufCMessage *req
         return;
     }
     renewal->stream = k;
-    renewal->revision = node_revision(call->api->options.node);
+    renewal->revision = keyspace_state(call->keyspace)->revision;
     renewal->ask.id = ((const Etcdserverpb__LeaseKeepAliveRequest *)request)->id;
     renewal->ask.renews = true;
     renewal->ask.done = on_renewed;

@@ -76,12 +76,13 @@ static void on_done(struct request *request)
 }
 
 /* The call may wait long for a job, so the partial response moves to memory that is charged. */
-static void complete_later(struct api_call *call, const ProtobufCMessage *response)
+static void complete_deferred(struct api_call *call, const ProtobufCMessage *response,
+                              struct deferred_ops deferred)
 {
     struct slice packed;
     call->arena->bytes_max *= 1 + REPLY_ARENAS;
-    if (pb_arena_pack(call->arena, response, &packed))
-        service_complete_write(call, response->descriptor, packed);
+    if (pb_arena_pack(call->arena, response, &packed) && deferred_move(&deferred, call->arena))
+        service_complete_write(call, response->descriptor, packed, deferred);
     else
         api_call_finish(call, ETCD_E_RESPONSE_TOO_LARGE);
 }
@@ -93,9 +94,9 @@ static void respond(struct write_call *w, const ProtobufCMessage *response,
     struct api_call *call = w->call;
     struct arena reply = w->reply; /* `w` ends with its call */
     w->reply = (struct arena){ 0 };
-    if (w->request.reply.has_later) {
+    if (w->request.reply.deferred.count > 0) {
         api_audit_applied(call, header->revision);
-        complete_later(call, response); /* the header may hold a mark; the job fills it in */
+        complete_deferred(call, response, w->request.reply.deferred);
     } else {
         api_fill_header(call->api, header);
         if (response->descriptor != &etcdserverpb__put_response__descriptor &&
@@ -142,7 +143,7 @@ static void propose(struct api_call *call, uint32_t field, void (*answer)(struct
     w->call = call;
     w->answer = answer;
     caller_attribute(call, &w->request);
-    w->request.cost = machine_request_cost(call->request);
+    w->request.cost = keyspace_request_cost(call->request);
     w->reply.bytes_max = field == HOLDFASTPB__COMMAND__COMMAND_DELETE_RANGE
                              ? DELETED_BYTES_MAX
                              : REPLY_ARENAS * arena->bytes_max;
@@ -225,7 +226,7 @@ static void compact_physical_answer(struct write_call *w)
 {
     w->waits_for_disk = true;
     w->wait.done = on_compacted;
-    w->wait.revision = machine_newest(node_machine(w->call->api->options.node))->compact_revision;
+    w->wait.revision = keyspace_state(w->call->keyspace)->compact_revision;
     compact_answer(w);
 }
 

@@ -13,7 +13,7 @@
 
 /* ---- grant, revoke ---- */
 
-static void on_granted(struct api_call *call, const struct machine_reply *reply)
+static void on_granted(struct api_call *call, const struct command_reply *reply)
 {
     Etcdserverpb__ResponseHeader header = ETCDSERVERPB__RESPONSE_HEADER__INIT;
     Etcdserverpb__LeaseGrantResponse response = ETCDSERVERPB__LEASE_GRANT_RESPONSE__INIT;
@@ -49,13 +49,13 @@ void service_lease_grant(struct api_call *call, const ProtobufCMessage *request)
     Holdfastpb__Command command = HOLDFASTPB__COMMAND__INIT;
     command.command_case = HOLDFASTPB__COMMAND__COMMAND_LEASE_GRANT;
     command.lease_grant = &grant;
-    if (grant.ttl_s > MACHINE_LEASE_TTL_S_MAX)
+    if (grant.ttl_s > KEYSPACE_LEASE_TTL_S_MAX)
         api_call_finish(call, ETCD_E_LEASE_TTL_TOO_LARGE);
     else
         api_propose(call, &command, on_granted);
 }
 
-static void on_revoked(struct api_call *call, const struct machine_reply *reply)
+static void on_revoked(struct api_call *call, const struct command_reply *reply)
 {
     (void)reply;
     Etcdserverpb__ResponseHeader header = ETCDSERVERPB__RESPONSE_HEADER__INIT;
@@ -80,13 +80,13 @@ void service_lease_revoke(struct api_call *call, const ProtobufCMessage *request
 /* ---- lists: all leases, or the keys of one ---- */
 
 /* Those who may not read a key may not know that a lease has it (etcd: checkLeaseLeases). */
-static enum machine_err keys_are_readable(struct lookup_job *job, int64_t lease)
+static enum keyspace_err keys_are_readable(struct lookup_job *job, int64_t lease)
 {
     struct lease_access access = { .kind = PERMIT_READ,
                                    .permits = job->base.keys.permits,
                                    .is_given_up = &job->base.is_cancelled };
     bool is_allowed = true;
-    enum machine_err err = MACHINE_OK;
+    enum keyspace_err err = KEYSPACE_OK;
     if (!job->base.keys.has_all)
         err = lease_access_check(&access, job->base.view, lease, NULL, &is_allowed);
     if (!is_allowed)
@@ -94,34 +94,34 @@ static enum machine_err keys_are_readable(struct lookup_job *job, int64_t lease)
     return err;
 }
 
-static enum machine_err leases_list(struct lookup_job *job)
+static enum keyspace_err leases_list(struct lookup_job *job)
 {
-    struct machine_rows walk;
-    struct machine_lease lease;
+    struct keyspace_rows walk;
+    struct keyspace_lease lease;
     void *leases = NULL;
     size_t count = 0;
     bool found = true;
-    enum machine_err err = machine_leases_open(&walk, job->base.view);
-    while (err == MACHINE_OK && found && job->base.error == ETCD_OK) {
-        err = machine_leases_next(&walk, &lease, &found);
-        if (err != MACHINE_OK || !found)
+    enum keyspace_err err = keyspace_leases_open(&walk, job->base.view);
+    while (err == KEYSPACE_OK && found && job->base.error == ETCD_OK) {
+        err = keyspace_leases_next(&walk, &lease, &found);
+        if (err != KEYSPACE_OK || !found)
             break;
         Etcdserverpb__LeaseStatus *status = arena_alloc(&job->base.arena, sizeof *status);
         if (!status || !lookup_grow(job, &leases, sizeof status, count)) {
-            machine_rows_close(&walk);
-            return MACHINE_OK;
+            keyspace_rows_close(&walk);
+            return KEYSPACE_OK;
         }
         etcdserverpb__lease_status__init(status);
         status->id = lease.id;
         ((Etcdserverpb__LeaseStatus **)leases)[count++] = status;
         err = keys_are_readable(job, lease.id);
     }
-    machine_rows_close(&walk);
+    keyspace_rows_close(&walk);
     Etcdserverpb__LeaseLeasesResponse response = ETCDSERVERPB__LEASE_LEASES_RESPONSE__INIT;
     response.header = &job->base.header;
     response.leases = leases;
     response.n_leases = count;
-    if (err == MACHINE_OK)
+    if (err == KEYSPACE_OK)
         lookup_pack(job, &response.base);
     return err;
 }
@@ -158,36 +158,36 @@ static void time_fill(Etcdserverpb__LeaseTimeToLiveResponse *response,
     response->grantedttl = clock->ttl_s;
 }
 
-static enum machine_err keys_list(struct lookup_job *job)
+static enum keyspace_err keys_list(struct lookup_job *job)
 {
     const struct keys_question *q = job->question;
-    struct machine_rows walk;
-    struct machine_lease_key attached;
+    struct keyspace_rows walk;
+    struct keyspace_lease_key attached;
     void *keys = NULL;
     size_t count = 0;
     bool found = true;
-    enum machine_err err = keys_are_readable(job, q->lease);
-    if (err != MACHINE_OK || job->base.error != ETCD_OK)
+    enum keyspace_err err = keys_are_readable(job, q->lease);
+    if (err != KEYSPACE_OK || job->base.error != ETCD_OK)
         return err;
-    err = machine_lease_keys_open(&walk, job->base.view, q->lease, slice_of(NULL, 0), NULL);
-    while (err == MACHINE_OK && found) {
-        err = machine_lease_keys_next(&walk, &attached, &found);
-        if (err != MACHINE_OK || !found)
+    err = keyspace_lease_keys_open(&walk, job->base.view, q->lease, slice_of(NULL, 0), NULL);
+    while (err == KEYSPACE_OK && found) {
+        err = keyspace_lease_keys_next(&walk, &attached, &found);
+        if (err != KEYSPACE_OK || !found)
             break;
         if (!arena_copy(&job->base.arena, attached.key, &attached.key) ||
             !lookup_grow(job, &keys, sizeof(ProtobufCBinaryData), count)) {
-            machine_rows_close(&walk);
-            return MACHINE_OK;
+            keyspace_rows_close(&walk);
+            return KEYSPACE_OK;
         }
         ((ProtobufCBinaryData *)keys)[count++] =
             (ProtobufCBinaryData){ attached.key.size, (uint8_t *)(uintptr_t)attached.key.data };
     }
-    machine_rows_close(&walk);
+    keyspace_rows_close(&walk);
     Etcdserverpb__LeaseTimeToLiveResponse response;
     time_fill(&response, &job->base.header, q->lease, &q->clock);
     response.keys = keys;
     response.n_keys = count;
-    if (err == MACHINE_OK)
+    if (err == KEYSPACE_OK)
         lookup_pack(job, &response.base);
     return err;
 }

@@ -286,7 +286,7 @@ static void departure_free(struct departure *d)
 static void on_departed(struct request *request)
 {
     struct departure *d = LIST_ENTRY(request, struct departure, request);
-    const struct machine_reply *reply = &request->reply;
+    const struct command_reply *reply = &request->reply;
     api_audit_detached_end(&d->audit, reply->error,
                            reply->error == ETCD_OK ? reply->txn->header->revision : 0);
     departure_free(d);
@@ -336,7 +336,7 @@ static bool departure_prepare(struct departure *d, const struct queue_place *p,
     d->request.user = departure_copy(d, d->request.user);
     audited_user = departure_copy(d, audited_user);
     cleanup_txn_init(&d->txn, departure_copy(d, p->key), p->owned_revision); /* for the audit log */
-    d->request.cost = machine_command_cost(&command);
+    d->request.cost = keyspace_command_cost(&command);
     d->request.reply.arena = &d->arena;
     d->request.done = on_departed;
     return api_audit_detach(&d->audit, call, audited_user, TXN, &d->txn.request.base);

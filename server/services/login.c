@@ -278,16 +278,14 @@ static void on_verified(struct verifier_attempt *attempt, enum verifier_result r
 static enum etcd_error hash_read(struct login *l, char hash[PASSWORD_HASH_BYTES + 1])
 {
     struct services *s = services_of(l->call);
-    struct kv *kv = node_kv(s->api.options.node);
-    struct kv_view *view;
+    struct keyspace_read read;
     struct auth_reader reader = { 0 };
     Authpb__User *user = NULL;
-    enum kv_err err = kv_view_open(kv, &view);
-    if (err == KV_OK) {
-        err = auth_user_read(view, slice_of_text(l->asked->name), &reader, &user);
-        kv_view_close(view);
+    if (keyspace_read_begin(l->call->keyspace, NULL, &read) == KEYSPACE_READ_OK) {
+        read.err = auth_user_read(read.view, slice_of_text(l->asked->name), &reader, &user);
+        kv_view_close(read.view);
     }
-    enum etcd_error error = node_read_error(s->api.options.node, kv, err);
+    enum etcd_error error = node_read_error(s->api.options.node, NULL, read.err);
     s->api.views_refused += error == ETCD_E_TOO_MANY_REQUESTS;
     if (user && user->options && user->options->no_password)
         error = ETCD_E_NO_PASSWORD_USER;
@@ -369,7 +367,7 @@ void service_auth_authenticate(struct api_call *call, const ProtobufCMessage *re
     l->call = call;
     l->asked = (const Etcdserverpb__AuthenticateRequest *)request;
     l->read.done = on_confirmed;
-    l->read.passes = read_needs_no_keys;
+    l->read.may_overtake = read_needs_no_keys;
     api_call_on_gone(call, on_gone, l);
     api_read(call, &l->read);
 }

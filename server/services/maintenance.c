@@ -118,7 +118,7 @@ void service_maintenance_move_leader(struct api_call *call, const ProtobufCMessa
     m->call = call;
     m->transfer.to = r->targetid;
     m->transfer.done = move_done;
-    m->read = (struct read){ .done = move_on_confirmed, .passes = read_needs_no_keys };
+    m->read = (struct read){ .done = move_on_confirmed, .may_overtake = read_needs_no_keys };
     api_call_on_gone(call, move_on_gone, m);
     /* Even a leader may not have applied the latest change of users yet. Other members refuse. */
     struct node *node = call->api->options.node;

@@ -223,22 +223,21 @@ static struct chunk *chunk_new(struct range_stream *s)
     return c;
 }
 
-static bool passes(const struct read *read)
+static bool may_overtake(const struct read *read)
 {
     const struct range_stream *s = LIST_ENTRY(read, struct range_stream, read);
-    return !machine_hides_range(node_machine(s->call->api->options.node), &s->request);
+    return !keyspace_read_must_wait(s->call->keyspace, &s->request.base);
 }
 
 /* All chunks are read at the revision that is the newest when the view of the first one opens,
  * unless the client asked for another one. False: the stream begins again after a long delete. */
 static bool revision_pin(struct range_stream *s)
 {
-    struct node *node = s->call->api->options.node;
-    if (!passes(&s->read)) {
-        api_read_later(s->call, &s->read);
+    if (!may_overtake(&s->read)) {
+        api_read_after_delete(s->call, &s->read);
         return false;
     }
-    s->revision = node_revision(node);
+    s->revision = keyspace_state(s->call->keyspace)->revision;
     return true;
 }
 
@@ -348,7 +347,7 @@ void service_kv_range_stream(struct api_call *call, const ProtobufCMessage *requ
     s->left = r->limit > 0 ? r->limit : INT64_MAX;
     s->request.limit = KEYS_FIRST;
     s->read.done = on_confirmed;
-    s->read.passes = passes;
+    s->read.may_overtake = may_overtake;
     s->long_read = (struct long_read){ .call = call, .prepare = chunk_prepare };
     api_call_on_gone(call, on_gone, s);
     if (r->serializable) {

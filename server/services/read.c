@@ -10,7 +10,6 @@
 #include "server/keyspace/check.h"
 #include "server/keyspace/deferred.h"
 #include "server/keyspace/range.h"
-#include "server/machine/machine.h"
 #include "server/services/handlers.h"
 #include "server/services/hash.h"
 
@@ -24,7 +23,7 @@ enum read_kind {
     READ_RANGE,
     READ_TXN,
     READ_HASH,
-    READ_REST, /* what the response to a write lacks (server/keyspace/deferred.h) */
+    READ_DEFERRED, /* what the response to a write lacks (server/keyspace/deferred.h) */
 };
 
 /* One read in its call's arena. */
@@ -34,7 +33,8 @@ struct read_call {
     enum read_kind kind;
     const ProtobufCMessage *request;
     const ProtobufCMessageDescriptor *begun_type;
-    struct slice begun; /* READ_REST: its response so far, packed */
+    struct slice begun; /* READ_DEFERRED: its response so far, packed */
+    struct deferred_ops deferred;
     struct short_read short_read;
     struct long_read long_read;
 };
@@ -47,7 +47,8 @@ struct read_job {
     const ProtobufCMessageDescriptor *begun_type;
     struct slice request; /* packed */
     struct slice begun;   /* packed, too */
-    int64_t count_ahead;  /* -1: no count */
+    struct deferred_ops deferred;
+    int64_t count_ahead; /* -1: no count */
     /* The outcome. */
     enum range_outcome outcome;
     enum kv_err kv_err;
@@ -74,8 +75,8 @@ static enum range_outcome execute(enum read_kind kind, struct range_context *con
         return outcome;
     }
     Etcdserverpb__TxnResponse *response = NULL;
-    outcome = machine_read_txn(context, (const Etcdserverpb__TxnRequest *)request, &response,
-                               ret_error, ret_kv_err);
+    outcome = keyspace_read_txn(context, (const Etcdserverpb__TxnRequest *)request, &response,
+                                ret_error, ret_kv_err);
     if (outcome == RANGE_DONE) {
         *ret_response = &response->base;
         *ret_header = response->header;
@@ -99,46 +100,36 @@ static void header_identify(Etcdserverpb__ResponseHeader *header,
 
 /* Whether the read has to wait for the end of a long delete. No member's answers go back to an
  * earlier revision, so a serializable read waits, too. */
-static bool is_hidden(const struct read_call *r)
+static bool must_wait(const struct read_call *r)
 {
-    const struct machine *m = node_machine(r->call->api->options.node);
-    switch (r->kind) {
-    case READ_RANGE:
-        return machine_hides_range(m, (const Etcdserverpb__RangeRequest *)r->request);
-    case READ_TXN:
-        return machine_hides_txn(m, (const Etcdserverpb__TxnRequest *)r->request);
-    case READ_REST: /* its revision was visible when it was applied */
-        return false;
-    case READ_HASH:
-        break;
-    }
-    return machine_hides_revision(m, hash_revision(r->request));
+    /* The revision of a write was readable when it was applied. */
+    return r->kind != READ_DEFERRED && keyspace_read_must_wait(r->call->keyspace, r->request);
 }
 
-static bool passes(const struct read *read)
+static bool may_overtake(const struct read *read)
 {
-    return !is_hidden(LIST_ENTRY(read, struct read_call, read));
+    return !must_wait(LIST_ENTRY(read, struct read_call, read));
 }
 
 /* It begins again when the delete has taken effect. */
-static void read_later(struct read_call *r)
+static void read_after_delete(struct read_call *r)
 {
-    api_read_later(r->call, &r->read);
+    api_read_after_delete(r->call, &r->read);
 }
 
 /* ---- as a job ---- */
 
 /* The write has taken effect. If its revision was compacted since, the client has to look. */
-static enum range_outcome execute_rest(struct read_job *job, struct range_context *context,
-                                       const ProtobufCMessage *request,
-                                       ProtobufCMessage **ret_response,
-                                       Etcdserverpb__ResponseHeader **ret_header)
+static enum range_outcome execute_deferred(struct read_job *job, struct range_context *context,
+                                           const ProtobufCMessage *request,
+                                           ProtobufCMessage **ret_response,
+                                           Etcdserverpb__ResponseHeader **ret_header)
 {
     *ret_response = pb_arena_unpack(&job->base.arena, job->begun_type, job->begun);
     if (!*ret_response)
         return RANGE_TOO_LARGE;
-    enum range_outcome outcome =
-        later_complete(context, request, *ret_response, ret_header, &job->kv_err);
+    enum range_outcome outcome = deferred_complete(context, &job->deferred, request, *ret_response,
+                                                   ret_header, &job->kv_err);
     if (outcome == RANGE_REFUSED)
         job->base.error = ETCD_E_TIMEOUT;
     return outcome;
@@ -161,8 +152,8 @@ static enum range_outcome job_execute(struct read_job *job)
     };
     ProtobufCMessage *response;
     Etcdserverpb__ResponseHeader *header;
-    enum range_outcome outcome = job->kind == READ_REST
-                                     ? execute_rest(job, &context, request, &response, &header)
+    enum range_outcome outcome = job->kind == READ_DEFERRED
+                                     ? execute_deferred(job, &context, request, &response, &header)
                                      : execute(job->kind, &context, request, &response, &header,
                                                &job->base.error, &job->kv_err);
     if (outcome != RANGE_DONE)
@@ -187,8 +178,8 @@ static void job_run(struct api_job *base)
  * begins, which is no older than was asked for. */
 static void read_long(struct read_call *r)
 {
-    if (is_hidden(r))
-        read_later(r);
+    if (must_wait(r))
+        read_after_delete(r);
     else
         long_read_begin(&r->long_read);
 }
@@ -255,8 +246,10 @@ static bool job_copy_request(struct read_job *job, const struct read_call *r)
     job->kind = r->kind;
     job->request_type = r->request->descriptor;
     job->begun_type = r->begun_type;
+    job->deferred = r->deferred;
     return pb_arena_pack(arena, r->request, &job->request) &&
-           (r->kind != READ_REST || arena_copy(arena, r->begun, &job->begun));
+           deferred_move(&job->deferred, arena) &&
+           (r->kind != READ_DEFERRED || arena_copy(arena, r->begun, &job->begun));
 }
 
 static void refuse_without_view(struct read_call *r)
@@ -290,9 +283,9 @@ static struct api_job *job_new(struct read_call *r, bool is_cold)
 static struct api_job *long_prepare(struct long_read *read)
 {
     struct read_call *r = LIST_ENTRY(read, struct read_call, long_read);
-    if (!is_hidden(r))
+    if (!must_wait(r))
         return job_new(r, false);
-    read_later(r);
+    read_after_delete(r);
     return NULL;
 }
 
@@ -310,16 +303,16 @@ static void read_cold(struct read_call *r)
 /* ---- on the loop ---- */
 
 /* Takes over the view. Returns the steps that it took (short_reads.h). */
-static uint64_t read_on_loop(struct read_call *r, struct kv_view *view)
+static uint64_t read_on_loop(struct read_call *r, const struct keyspace_read *at)
 {
     struct api *api = r->call->api;
-    const struct machine_state *state = machine_newest(node_machine(api->options.node));
+    struct kv_view *view = at->view;
     arena_reset(&api->scratch);
     struct range_context context = {
         .view = view,
         .arena = &api->scratch,
-        .revision = state->revision,
-        .compact_revision = state->compact_revision,
+        .revision = at->revision,
+        .compact_revision = at->compact_revision,
         .steps_max = LOOP_STEPS_MAX,
         .on_loop = true,
     };
@@ -351,7 +344,7 @@ static uint64_t read_on_loop(struct read_call *r, struct kv_view *view)
         api_call_finish(r->call, error);
     if (outcome == RANGE_FAILED) {
         api_call_finish(r->call, ETCD_E_STOPPED);
-        node_fail_store(api->options.node, node_kv(api->options.node), kv_err);
+        node_fail_store(api->options.node, NULL, kv_err);
     }
     return steps;
 }
@@ -359,20 +352,26 @@ static uint64_t read_on_loop(struct read_call *r, struct kv_view *view)
 static uint64_t short_run(struct short_read *read)
 {
     struct read_call *r = LIST_ENTRY(read, struct read_call, short_read);
-    struct api *api = r->call->api;
-    struct kv_view *view;
     slow_queue_end(r->call);
     enum etcd_error refusal = caller_check_again(r->call);
     if (refusal != ETCD_OK) {
         api_call_finish(r->call, refusal);
-    } else if (is_hidden(r)) {
-        read_later(r);
-    } else if (api->cold.is_cold) {
+        return 0;
+    }
+    if (r->call->api->cold.is_cold && !must_wait(r)) {
         read_cold(r);
-    } else if (kv_view_open(node_kv(api->options.node), &view) != KV_OK) {
+        return 0;
+    }
+    struct keyspace_read at;
+    switch (keyspace_read_begin(r->call->keyspace, r->request, &at)) {
+    case KEYSPACE_READ_OK:
+        return read_on_loop(r, &at);
+    case KEYSPACE_READ_WAIT:
+        read_after_delete(r);
+        break;
+    case KEYSPACE_READ_BUSY:
         refuse_without_view(r);
-    } else {
-        return read_on_loop(r, view);
+        break;
     }
     return 0;
 }
@@ -420,18 +419,18 @@ static struct read_call *read_new(struct api_call *call, enum read_kind kind,
 {
     struct read_call *r = arena_zalloc(call->arena, sizeof *r);
     if (!r) {
-        api_call_finish(call,
-                        kind == READ_REST ? ETCD_E_RESPONSE_TOO_LARGE : ETCD_E_REQUEST_TOO_LARGE);
+        api_call_finish(call, kind == READ_DEFERRED ? ETCD_E_RESPONSE_TOO_LARGE
+                                                    : ETCD_E_REQUEST_TOO_LARGE);
         return NULL;
     }
     r->call = call;
     r->kind = kind;
     r->request = request;
     r->read.done = on_confirmed;
-    r->read.passes = passes;
+    r->read.may_overtake = may_overtake;
     r->long_read = (struct long_read){ .call = call,
                                        .prepare = long_prepare,
-                                       .is_applied = kind == READ_REST };
+                                       .is_applied = kind == READ_DEFERRED };
     api_call_on_gone(call, on_gone, r);
     return r;
 }
@@ -465,13 +464,14 @@ void service_read_txn(struct api_call *call, const Etcdserverpb__TxnRequest *req
 }
 
 void service_complete_write(struct api_call *call, const ProtobufCMessageDescriptor *type,
-                            struct slice response)
+                            struct slice response, struct deferred_ops deferred)
 {
-    struct read_call *r = read_new(call, READ_REST, call->request);
+    struct read_call *r = read_new(call, READ_DEFERRED, call->request);
     if (!r)
         return;
     r->begun_type = type;
     r->begun = response;
+    r->deferred = deferred;
     read_long(r);
 }
 

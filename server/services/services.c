@@ -16,6 +16,7 @@ bool services_open(struct services *s, const struct api_options *options)
         watches_open(&s->watches, &(struct watches_options){
                                       .io = options->io,
                                       .node = options->node,
+                                      .keyspace = options->keyspace,
                                       .watches_max = options->watches_max,
                                       .waiting_bytes = options->watch_waiting_bytes,
                                       .request_bytes_max = options->request_bytes_max,

@@ -241,7 +241,7 @@ static void on_ready(struct node_export *source)
     c->is_ready = true;
     LOG_INFOF("sending a snapshot to a client",
               log_number("revision",
-                         (uint64_t)node_machine_state(c->services->api.options.node)->revision));
+                         (uint64_t)keyspace_history(c->services->api.options.keyspace)->revision));
     snapshot_pump(c);
 }
 
@@ -320,7 +320,7 @@ void service_snapshots_end(struct services *s)
 
 void services_abort_snapshots(struct services *s)
 {
-    int64_t compact_revision = node_machine_state(s->api.options.node)->compact_revision;
+    int64_t compact_revision = keyspace_history(s->api.options.keyspace)->compact_revision;
     for (struct list *at = s->snapshots.next; at != &s->snapshots;) {
         struct snapshot_call *c = LIST_ENTRY(at, struct snapshot_call, link);
         at = at->next;

@@ -111,7 +111,7 @@ static void answer(struct watch_stream *s, const Etcdserverpb__WatchResponse *wi
 
 static int64_t revision_now(const struct watch_stream *s)
 {
-    return node_revision(s->call->api->options.node);
+    return keyspace_state(s->call->keyspace)->revision;
 }
 
 static bool send_revisions(struct watch *w, struct hub_event *const *events, size_t count,
@@ -642,6 +642,7 @@ bool watches_open(struct watches *watches, const struct watches_options *options
     const struct hub_options hub = {
         .io = options->io,
         .node = options->node,
+        .keyspace = options->keyspace,
         .watchers_max = options->watches_max,
         .memory_max = options->memory_max,
         .on_events = on_events,

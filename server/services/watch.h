@@ -14,6 +14,7 @@ struct api;
 struct watches_options {
     struct io *io;
     struct node *node;
+    const struct keyspace *keyspace;
     uint32_t watches_max;
     uint32_t waiting_bytes;     /* limit for a client that has taken little so far */
     uint32_t request_bytes_max; /* a fragment is a little larger */

@@ -101,7 +101,7 @@ static bool has_capacity(const struct hub_pass *pass)
 static void choose(struct hub_pass *pass, struct list *queue, struct hub_slice *slice)
 {
     struct hub *hub = pass->hub;
-    int64_t compact_revision = node_machine_state(hub->options.node)->compact_revision;
+    int64_t compact_revision = keyspace_history(hub->options.keyspace)->compact_revision;
     for (int i = 0; i < PASS_LOOKED_AT_MAX && has_capacity(pass); i++) {
         struct list *node = list_pop_front(queue);
         if (!node)
@@ -247,14 +247,16 @@ static void pass_begin(struct hub *hub, struct list *queue, struct hub_slice *sl
     if (!pass)
         return;
     choose(pass, queue, slice);
+    struct keyspace_read read;
     if (pass->watcher_count == 0 ||
-        kv_view_open(node_kv(hub->options.node), &pass->view) != KV_OK) {
+        keyspace_read_begin(hub->options.keyspace, NULL, &read) != KEYSPACE_READ_OK) {
         pass_reclaim(pass, queue);
         return;
     }
+    pass->view = read.view;
     hub->counters.history_reads++;
     watch_batch_begin(&pass->batch, &pass->index, pass->view, pass->first, hub_live_to(hub),
-                      node_machine_state(hub->options.node)->compact_revision);
+                      keyspace_history(hub->options.keyspace)->compact_revision);
     pass->result = kv_changes_need_store(&pass->batch.changes)
                        ? WATCH_BATCH_MORE
                        : watch_batch_fill(&pass->batch, PASS_STEPS_NOW);

@@ -270,18 +270,19 @@ static void live_give_up(struct hub *hub, struct hub_slice *slice)
 static bool live_begin(struct hub *hub)
 {
     struct hub_live *live = &hub->live;
-    const struct machine_state *state = node_machine_state(hub->options.node);
+    const struct keyspace_state *state = keyspace_history(hub->options.keyspace);
     if (state->revision <= hub->revision)
         return false;
     if (hub->live_count == 0) {
         hub->revision = state->revision;
         return false;
     }
-    enum kv_err err = kv_view_open(node_kv(hub->options.node), &live->view);
-    if (err != KV_OK) {
+    struct keyspace_read read;
+    if (keyspace_read_begin(hub->options.keyspace, NULL, &read) != KEYSPACE_READ_OK) {
         hub_want_turn(hub);
         return false;
     }
+    live->view = read.view;
     watch_batch_begin(&live->batch, &hub->index, live->view, hub->revision + 1, state->revision,
                       state->compact_revision);
     live->phase = HUB_LIVE_FINDING;
@@ -343,7 +344,7 @@ static void live_advance(struct hub *hub)
     if (live->phase == HUB_LIVE_GIVING_UP)
         live_give_up(hub, &slice);
     if (live->phase != HUB_LIVE_IDLE ||
-        hub->revision < node_machine_state(hub->options.node)->revision)
+        hub->revision < keyspace_history(hub->options.keyspace)->revision)
         hub_want_turn(hub);
 }
 
@@ -368,7 +369,7 @@ struct hub *hub_open(const struct hub_options *options)
         return NULL;
     }
     hub->options = *options;
-    hub->revision = node_machine_state(options->node)->revision;
+    hub->revision = keyspace_history(options->keyspace)->revision;
     range_index_init(&hub->index, buckets, POINT_BUCKETS, hash_seed_random(options->io));
     watch_batch_init(&hub->live.batch,
                      &(struct watch_batch_options){ .records_max = LIVE_RECORDS_MAX,
@@ -416,7 +417,8 @@ bool hub_add(struct hub *hub, struct watcher *f, struct hub_client *client,
     *f = (struct watcher){
         .client = client,
         .group = group,
-        .next_revision = start_revision > 0 ? start_revision : node_revision(hub->options.node) + 1,
+        .next_revision = start_revision > 0 ? start_revision
+                                            : keyspace_state(hub->options.keyspace)->revision + 1,
     };
     client->behind_count++;
     hub->counters.watchers++;

@@ -46,7 +46,8 @@ struct hub_events {
 
 struct hub_options {
     struct io *io;
-    struct node *node;
+    struct node *node; /* for errors of the store */
+    const struct keyspace *keyspace;
     uint32_t watchers_max;
     size_t memory_max; /* of the events of one revision */
     /* Takes whole revisions from the front, and returns the first revision that it did not take. It

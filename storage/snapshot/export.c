@@ -33,7 +33,7 @@ struct pass {
 
 struct snapshot_export {
     struct store *store;
-    const struct etcd_part *parts;
+    const struct etcd_table *parts;
     struct store_hold hold;
     struct store_state state;
     struct snapshot_export_read *reading;
@@ -115,13 +115,13 @@ static enum snapshot_err keys_put(struct snapshot_export *e, bool *ret_ended)
 
 /* ---- rows beside the keys ---- */
 
-static enum snapshot_err part_row_put(struct snapshot_export *e, const struct etcd_part *part,
+static enum snapshot_err part_row_put(struct snapshot_export *e, const struct etcd_table *part,
                                       MDB_cursor *rows, bool *ret_ended)
 {
     struct pass *pass = &e->pass;
     bool is_begun = pass->part_key_bytes > 0;
     struct slice from =
-        is_begun ? slice_of(pass->part_key, pass->part_key_bytes) : slice_of(&part->part, 1);
+        is_begun ? slice_of(pass->part_key, pass->part_key_bytes) : slice_of(&part->number, 1);
     struct kv_record row;
     bool found;
     arena_reset(&e->arena);
@@ -129,7 +129,7 @@ static enum snapshot_err part_row_put(struct snapshot_export *e, const struct et
                                         (int64_t)e->state.applied.index, &e->arena, &row, &found);
     if (err != STORE_OK)
         return snapshot_err_of_store(err);
-    *ret_ended = !found || row.key.data[0] != part->part;
+    *ret_ended = !found || row.key.data[0] != part->number;
     if (*ret_ended)
         return SNAPSHOT_OK;
     struct slice key;
@@ -143,7 +143,7 @@ static enum snapshot_err part_row_put(struct snapshot_export *e, const struct et
 }
 
 /* Writes some of the rows, in a read transaction of its own. */
-static enum snapshot_err part_put(struct snapshot_export *e, const struct etcd_part *part,
+static enum snapshot_err part_put(struct snapshot_export *e, const struct etcd_table *part,
                                   bool *ret_ended)
 {
     MDB_txn *txn;
@@ -164,9 +164,9 @@ static enum snapshot_err part_put(struct snapshot_export *e, const struct etcd_p
     return err;
 }
 
-static const struct etcd_part *part_of(const struct snapshot_export *e, const char *bucket)
+static const struct etcd_table *part_of(const struct snapshot_export *e, const char *bucket)
 {
-    const struct etcd_part *part = e->parts;
+    const struct etcd_table *part = e->parts;
     while (part->bucket != NULL && strcmp(part->bucket, bucket) != 0)
         part++;
     return part->bucket != NULL ? part : NULL;
@@ -242,7 +242,7 @@ static enum snapshot_err pass_begin(struct snapshot_export *e)
 static enum snapshot_err pass_advance(struct snapshot_export *e)
 {
     struct pass *pass = &e->pass;
-    const struct etcd_part *part = part_of(e, buckets[pass->bucket].name);
+    const struct etcd_table *part = part_of(e, buckets[pass->bucket].name);
     bool ended = buckets[pass->bucket].put == NULL && part == NULL;
     enum snapshot_err err = SNAPSHOT_OK;
     if (part != NULL)
@@ -318,7 +318,7 @@ static void read_run(struct io_job *job)
 /* ---- the loop's side ---- */
 
 enum snapshot_err snapshot_export_open(struct snapshot_export **ret_export, struct store *store,
-                                       const struct etcd_part *parts, uint64_t hold_until_ms)
+                                       const struct etcd_table *parts, uint64_t hold_until_ms)
 {
     struct snapshot_export *e = calloc(1, sizeof *e);
     if (e == NULL)

@@ -32,7 +32,7 @@ struct snapshot_export;
 
 /* `parts` must outlive the export. SNAPSHOT_E_BUSY: see snapshot_source_open. */
 enum snapshot_err snapshot_export_open(struct snapshot_export **ret_export, struct store *store,
-                                       const struct etcd_part *parts, uint64_t hold_until_ms)
+                                       const struct etcd_table *parts, uint64_t hold_until_ms)
     MUST_USE;
 
 void snapshot_export_close(struct snapshot_export *e); /* NULL is fine */

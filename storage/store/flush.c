@@ -106,7 +106,7 @@ static enum store_err rows_write(struct store_writer *w, const struct store_flus
     for (size_t i = 0; i < flush->entry_count && err == STORE_OK; i++)
         err = store_log_append(w, &flush->entries[i], &next);
     /* From here on nothing may be committed until w->publish matches the counts. */
-    bool has_parts = flush->ends_parts && flush->state.revision > w->publish.revision;
+    bool has_parts = flush->ends_spill && flush->state.revision > w->publish.revision;
     if (err == STORE_OK)
         err = has_parts ? store_counts_delete(w, flush->state.revision)
                         : store_counts_flush(w, changes);

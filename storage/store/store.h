@@ -99,9 +99,9 @@ struct store_flush {
     struct store_state state; /* except log_start, term_starts and compacted_revision: the store
                                * sets these itself, after the trim and the compaction */
     /* Changes above state.revision belong to an entry that is not complete. They are written but
-     * not published. The flush that publishes them sets ends_parts: their revision only deletes
+     * not published. The flush that publishes them sets ends_spill: their revision only deletes
      * keys, and some of its rows are in the store already. */
-    bool ends_parts;
+    bool ends_spill;
     uint64_t log_keep_index; /* entries from this index on stay */
     uint64_t compact_rows_max;
     bool reclaim;      /* afterwards, free pages are given back to the filesystem */

@@ -7,7 +7,11 @@
 #include "tests/perf/keys.h"
 #include "tests/perf/operations.h"
 
-enum { KEYS = 10000, ARENA_BYTES = 16 << 20, DELETE_SLICE_KEYS = 500 /* MACHINE_SLICES_USUAL */ };
+enum {
+    KEYS = 10000,
+    ARENA_BYTES = 16 << 20,
+    DELETE_SLICE_KEYS = 500 /* KEYSPACE_SLICES_DEFAULT */
+};
 
 static struct perf_keys keys;
 static struct membership membership;
@@ -166,7 +170,7 @@ static void apply(void)
             .type = RAFT_ENTRY_COMMAND,
             .pos = { .term = 1, .index = machine_state(machine)->applied.index + 1 },
         };
-        struct machine_reply reply = { .arena = &replies };
+        struct command_reply reply = { .arena = &replies };
         enum machine_err err = machine_apply(machine, &header, payloads[i], &reply);
         ASSERT(err == MACHINE_OK && reply.error == ETCD_OK);
     }

@@ -20,7 +20,7 @@ void check_auth_state(struct sim_host *h, const struct node_window *node, bool i
         floor->epoch = check->auth_epoch;
     if (!node_auth_is_known(n))
         return;
-    uint64_t epoch = auth_epoch(users_auth(machine_users(node_machine(n))));
+    uint64_t epoch = auth_epoch(users_auth(keyspace_users(node_keyspace(n))));
     if (start_is_read_only(&node->options->start)) {
         floor->epoch = epoch;
         return;

@@ -293,11 +293,11 @@ static uint64_t pick(struct prng *chance, uint64_t a, uint64_t b, uint64_t c)
 }
 
 /* Most deletes of the random clients are of few keys, and are passed all the same. */
-static struct machine_slices slices_any(struct prng *chance)
+static struct keyspace_slices slices_any(struct prng *chance)
 {
-    return (struct machine_slices){ .delete_keys = (uint32_t)pick(chance, 1, 1, 500),
-                                    .passed_keys_min = pick(chance, 1, 1, 50000),
-                                    .apart_ms = (uint32_t)pick(chance, 0, 20, 200) };
+    return (struct keyspace_slices){ .delete_keys = (uint32_t)pick(chance, 1, 1, 500),
+                                     .long_keys_min = pick(chance, 1, 1, 50000),
+                                     .apart_ms = (uint32_t)pick(chance, 0, 20, 200) };
 }
 
 static struct daemon_sizes sizes_small(const struct sim_host *h)

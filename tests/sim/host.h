@@ -61,7 +61,7 @@ struct sim_host {
     struct options flags;
     struct node_window *window;    /* as of the last look at it */
     uint64_t memtable_bytes_max;   /* set by a story; 0: chosen by the seed, as all limits are */
-    struct machine_slices slices;  /* the same */
+    struct keyspace_slices slices; /* the same */
     uint64_t snapshot_bytes_per_s; /* set by a story; 0: chosen by the seed */
     uint32_t lease_checkpoint_ms;  /* the same */
     int64_t disk_space_bytes;      /* set by a story, from the start on; 0: not watched */

@@ -239,11 +239,11 @@ static void on_step(void *owner)
 static bool lease_is_there(const struct node_window *node, int64_t id)
 {
     struct kv_view *view;
-    struct machine_lease lease;
+    struct keyspace_lease lease;
     bool found = true;
     if (kv_view_open(node->kv, &view) != KV_OK)
         return true; /* cannot be known */
-    ASSERT(machine_lease_find(view, id, &lease, &found) == MACHINE_OK || node->has_failed);
+    ASSERT(keyspace_lease_find(view, id, &lease, &found) == KEYSPACE_OK || node->has_failed);
     kv_view_close(view);
     return found;
 }
@@ -318,15 +318,15 @@ void sim_lessees_stop(struct sim_lessees *all)
 static bool has_lease(const struct node_window *node)
 {
     struct kv_view *view;
-    struct machine_rows walk;
-    struct machine_lease lease;
+    struct keyspace_rows walk;
+    struct keyspace_lease lease;
     bool found = true;
     if (kv_view_open(node->kv, &view) != KV_OK)
         return true;
-    if (machine_leases_open(&walk, view) == MACHINE_OK &&
-        machine_leases_next(&walk, &lease, &found) != MACHINE_OK)
+    if (keyspace_leases_open(&walk, view) == KEYSPACE_OK &&
+        keyspace_leases_next(&walk, &lease, &found) != KEYSPACE_OK)
         found = true;
-    machine_rows_close(&walk);
+    keyspace_rows_close(&walk);
     struct slice key = slice_of_text("~lease/");
     struct arena arena;
     struct kv_cursor *cursor;

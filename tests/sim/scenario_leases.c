@@ -133,9 +133,8 @@ static void play_slow_apply(struct scenario_run *s)
         scenario_run_host(s, i)->memtable_bytes_max = 4 << 20;
         scenario_run_host(s, i)->lease_checkpoint_ms =
             60 * 1000; /* a renewal would wait to clear one */
-        scenario_run_host(s, i)->slices = (struct machine_slices){ .delete_keys = 1,
-                                                                   .passed_keys_min = 10,
-                                                                   .apart_ms = APART_MS };
+        scenario_run_host(s, i)->slices =
+            (struct keyspace_slices){ .delete_keys = 1, .long_keys_min = 10, .apart_ms = APART_MS };
     }
     scenario_run_start(s);
     scenario_enable_auth(s);

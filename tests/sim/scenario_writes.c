@@ -388,7 +388,7 @@ static void wait_for_flushes(struct scenario_run *s, uint32_t node, uint64_t cou
  * over what they had flushed. Nobody sees half of it, and all members end with the same state. */
 static void play_huge(struct scenario_run *s, size_t memtable_bytes_max, bool has_leases)
 {
-    struct machine_slices usual = MACHINE_SLICES_USUAL;
+    struct keyspace_slices usual = KEYSPACE_SLICES_DEFAULT;
     for (uint32_t i = 0; i < s->sim->options.node_count; i++) {
         scenario_run_host(s, i)->memtable_bytes_max = memtable_bytes_max;
         scenario_run_host(s, i)->slices = usual;
@@ -500,9 +500,9 @@ static void start_for_long(struct scenario_run *s, uint32_t apart_ms)
 {
     bool is_flushed_in_parts = prng_below(&s->chance, 2) == 0;
     for (uint32_t i = 0; i < s->sim->options.node_count; i++) {
-        scenario_run_host(s, i)->slices = (struct machine_slices){ .delete_keys = 50,
-                                                                   .passed_keys_min = 100,
-                                                                   .apart_ms = apart_ms };
+        scenario_run_host(s, i)->slices = (struct keyspace_slices){ .delete_keys = 50,
+                                                                    .long_keys_min = 100,
+                                                                    .apart_ms = apart_ms };
         scenario_run_host(s, i)->memtable_bytes_max = is_flushed_in_parts ? 64 << 10 : 4 << 20;
     }
     scenario_run_start(s);

@@ -14,6 +14,7 @@ static void rig_open(struct machine_rig *r)
     cr_assert_eq(membership_put(&r->membership, &member), MEMBERSHIP_OK);
     struct machine_state state = { .revision = 1, .feature_level = machine_level_max() };
     cr_assert_eq(machine_open(&r->machine, r->kv, &r->membership, &state), MACHINE_OK);
+    r->keyspace = machine_keyspace(r->machine);
     arena_init(&r->arena, 64 << 20);
 }
 
@@ -41,7 +42,7 @@ void machine_rig_done(struct machine_rig *r)
 }
 
 enum machine_err machine_rig_slice(struct machine_rig *r, const Holdfastpb__Command *command,
-                                   struct machine_reply *reply)
+                                   struct command_reply *reply)
 {
     struct slice payload;
     cr_assert(pb_arena_pack(&r->arena, &command->base, &payload));
@@ -59,7 +60,7 @@ enum machine_err machine_rig_slice(struct machine_rig *r, const Holdfastpb__Comm
 }
 
 enum machine_err machine_rig_apply(struct machine_rig *r, const Holdfastpb__Command *command,
-                                   struct machine_reply *reply)
+                                   struct command_reply *reply)
 {
     enum machine_err err;
     do
@@ -69,9 +70,9 @@ enum machine_err machine_rig_apply(struct machine_rig *r, const Holdfastpb__Comm
 }
 
 static enum etcd_error apply(struct machine_rig *r, const Holdfastpb__Command *command,
-                             struct machine_reply *reply)
+                             struct command_reply *reply)
 {
-    *reply = (struct machine_reply){ .arena = &r->arena };
+    *reply = (struct command_reply){ .arena = &r->arena };
     cr_assert_eq(machine_rig_apply(r, command, reply), MACHINE_OK);
     return reply->error;
 }
@@ -81,7 +82,7 @@ enum etcd_error machine_rig_put(struct machine_rig *r, const Etcdserverpb__PutRe
     Holdfastpb__Command command = HOLDFASTPB__COMMAND__INIT;
     command.command_case = HOLDFASTPB__COMMAND__COMMAND_PUT;
     command.put = (Etcdserverpb__PutRequest *)put;
-    struct machine_reply reply;
+    struct command_reply reply;
     return apply(r, &command, &reply);
 }
 
@@ -92,7 +93,7 @@ enum etcd_error machine_rig_delete(struct machine_rig *r,
     Holdfastpb__Command command = HOLDFASTPB__COMMAND__INIT;
     command.command_case = HOLDFASTPB__COMMAND__COMMAND_DELETE_RANGE;
     command.delete_range = (Etcdserverpb__DeleteRangeRequest *)request;
-    struct machine_reply reply;
+    struct command_reply reply;
     enum etcd_error error = apply(r, &command, &reply);
     if (error == ETCD_OK)
         *ret_deleted = reply.delete_range->deleted;
@@ -105,7 +106,7 @@ enum etcd_error machine_rig_txn(struct machine_rig *r, const Etcdserverpb__TxnRe
     Holdfastpb__Command command = HOLDFASTPB__COMMAND__INIT;
     command.command_case = HOLDFASTPB__COMMAND__COMMAND_TXN;
     command.txn = (Etcdserverpb__TxnRequest *)txn;
-    struct machine_reply reply;
+    struct command_reply reply;
     enum etcd_error error = apply(r, &command, &reply);
     if (error == ETCD_OK)
         *ret_succeeded = reply.txn->succeeded;
@@ -119,7 +120,7 @@ enum etcd_error machine_rig_compact(struct machine_rig *r, int64_t revision)
     Holdfastpb__Command command = HOLDFASTPB__COMMAND__INIT;
     command.command_case = HOLDFASTPB__COMMAND__COMMAND_COMPACTION;
     command.compaction = &request;
-    struct machine_reply reply;
+    struct command_reply reply;
     return apply(r, &command, &reply);
 }
 
@@ -127,15 +128,9 @@ void machine_rig_flush(struct machine_rig *r)
 {
     cr_assert(kv_freeze(r->kv));
     struct store_flush flush = store_rig_flush_of(&r->store, kv_frozen(r->kv), NULL, 0);
-    const struct machine_state *state = machine_flush_state(r->machine);
-    flush.ends_parts = machine_ends_parts(r->machine);
+    machine_flush_prepare(r->machine, &flush);
     machine_on_flush_begun(r->machine);
-    flush.log_begin = flush.state.applied = state->applied;
-    flush.state.revision = state->revision;
-    flush.state.compact_revision = state->compact_revision;
-    flush.state.state_hash = state->state_hash;
-    flush.state.cluster_hash = state->cluster_hash;
-    flush.state.feature_level = state->feature_level;
+    flush.log_begin = flush.state.applied;
     cr_assert_eq(store_rig_flush(&r->store, &flush), STORE_OK);
     kv_flushed(r->kv);
     IGNORE(machine_on_flushed(r->machine), "the caller looks at the state");
@@ -155,6 +150,7 @@ void machine_rig_crash(struct machine_rig *r)
     cr_assert_eq(kv_open(&r->kv, r->store.store, 4), KV_OK);
     struct machine_state state = machine_state_of(&r->store.state);
     cr_assert_eq(machine_open(&r->machine, r->kv, &r->membership, &state), MACHINE_OK);
+    r->keyspace = machine_keyspace(r->machine);
 }
 
 const char *machine_rig_value(struct machine_rig *r, const char *key)

@@ -3,6 +3,7 @@
 #ifndef TESTS_SUPPORT_MACHINE_RIG_H
 #define TESTS_SUPPORT_MACHINE_RIG_H
 
+#include "server/keyspace/internal.h"
 #include "server/machine/internal.h"
 #include "tests/support/request_maker.h"
 #include "tests/support/store_rig.h"
@@ -13,9 +14,10 @@ struct machine_rig {
     struct kv *kv;
     struct membership membership; /* member 1, "n1" */
     struct machine *machine;
-    struct arena arena; /* for requests and replies */
-    const char *user;   /* for whom commands are proposed, ... */
-    uint64_t epoch;     /* ... and when that was checked; 0: a member proposes them by itself */
+    struct keyspace *keyspace; /* the machine's */
+    struct arena arena;        /* for requests and replies */
+    const char *user;          /* for whom commands are proposed, ... */
+    uint64_t epoch; /* ... and when that was checked; 0: a member proposes them by itself */
     uint64_t password_epoch; /* of the user's token; 0: no token */
 };
 
@@ -26,11 +28,11 @@ void machine_rig_done(struct machine_rig *r);
 
 /* Applies a command in its own batch. MACHINE_MORE is returned to the caller. reply may be NULL. */
 enum machine_err machine_rig_slice(struct machine_rig *r, const Holdfastpb__Command *command,
-                                   struct machine_reply *reply);
+                                   struct command_reply *reply);
 /* Applies a command to its end. The views in the reply are invalid afterwards, so only its numbers
  * can be used. */
 enum machine_err machine_rig_apply(struct machine_rig *r, const Holdfastpb__Command *command,
-                                   struct machine_reply *reply);
+                                   struct command_reply *reply);
 
 enum etcd_error machine_rig_put(struct machine_rig *r, const Etcdserverpb__PutRequest *put);
 enum etcd_error machine_rig_delete(struct machine_rig *r,

@@ -15,10 +15,10 @@ struct parts {
     struct memtable *keys; /* keys that ever had a lease, each with its present lease */
 };
 
-static bool row_add(struct parts *p, enum machine_part_id part, struct slice key, struct slice row)
+static bool row_add(struct parts *p, enum keyspace_table table, struct slice key, struct slice row)
 {
-    uint8_t bytes[1 + MACHINE_ROW_KEY_BYTES_MAX];
-    bytes[0] = (uint8_t)part;
+    uint8_t bytes[1 + KEYSPACE_ROW_KEY_BYTES_MAX];
+    bytes[0] = (uint8_t)table;
     memcpy(bytes + 1, key.data, key.size);
     const struct kv_record record = { .key = slice_of(bytes, 1 + key.size),
                                       .value = row,
@@ -28,8 +28,8 @@ static bool row_add(struct parts *p, enum machine_part_id part, struct slice key
 
 static bool lease_is_there(const struct parts *p, int64_t id)
 {
-    const struct machine_lease lease = { .id = id };
-    uint8_t key[1 + LEASE_KEY_BYTES] = { MACHINE_PART_LEASES };
+    const struct keyspace_lease lease = { .id = id };
+    uint8_t key[1 + LEASE_KEY_BYTES] = { KEYSPACE_TABLE_LEASES };
     uint8_t row[LEASE_ROW_BYTES_MAX];
     lease_row_encode(&lease, key + 1, row);
     return memtable_get(p->rows, slice_of(key, sizeof key), INT64_MAX) != NULL;
@@ -46,7 +46,7 @@ static enum bolt_err granted_read(struct parts *p, bool *ret_any)
     while (err == BOLT_OK && found) {
         struct slice key;
         struct slice value;
-        struct machine_lease lease;
+        struct keyspace_lease lease;
         uint8_t id[LEASE_KEY_BYTES];
         uint8_t row[LEASE_ROW_BYTES_MAX];
         err = bolt_walk_next(&walk, &key, &value, &found);
@@ -59,7 +59,7 @@ static enum bolt_err granted_read(struct parts *p, bool *ret_any)
             break;
         }
         struct slice encoded = lease_row_encode(&lease, id, row);
-        if (!row_add(p, MACHINE_PART_LEASES, slice_of(id, sizeof id), encoded))
+        if (!row_add(p, KEYSPACE_TABLE_LEASES, slice_of(id, sizeof id), encoded))
             err = BOLT_E_NOMEM;
     }
     bolt_walk_close(&walk);
@@ -99,14 +99,14 @@ static enum bolt_err keys_attach(struct parts *p)
         last = key.key;
         if (!is_newest || key.lease == 0 || !lease_is_there(p, key.lease))
             continue;
-        if (key.key.size > MACHINE_LEASE_KEY_BYTES_MAX) {
+        if (key.key.size > KEYSPACE_LEASE_KEY_BYTES_MAX) {
             error_set(&p->file->bolt.detail, "a key with a lease is longer than %d bytes",
-                      MACHINE_LEASE_KEY_BYTES_MAX);
+                      KEYSPACE_LEASE_KEY_BYTES_MAX);
             return BOLT_E_DAMAGED;
         }
         struct attached_key attached;
         struct slice row_key = attached_key_make(&attached, key.lease, key.key);
-        if (!row_add(p, MACHINE_PART_LEASE_KEYS, row_key,
+        if (!row_add(p, KEYSPACE_TABLE_LEASE_KEYS, row_key,
                      attached.is_cut ? key.key : slice_of(NULL, 0)))
             return BOLT_E_NOMEM;
     }
@@ -115,15 +115,15 @@ static enum bolt_err keys_attach(struct parts *p)
 
 /* ---- users and roles: their rows are etcd's ---- */
 
-static bool row_is_sound(const struct etcd_part *part, struct slice key, struct slice value)
+static bool row_is_sound(const struct etcd_table *table, struct slice key, struct slice value)
 {
     struct arena arena;
     bool is_sound =
         key.size > 0 && key.size <= AUTH_NAME_BYTES_MAX && value.size <= KV_ROW_BYTES_MAX;
     const ProtobufCMessageDescriptor *message =
-        part->part == MACHINE_PART_USERS   ? &authpb__user__descriptor
-        : part->part == MACHINE_PART_ROLES ? &authpb__role__descriptor
-                                           : NULL;
+        table->number == KEYSPACE_TABLE_USERS   ? &authpb__user__descriptor
+        : table->number == KEYSPACE_TABLE_ROLES ? &authpb__role__descriptor
+                                                : NULL;
     arena_init(&arena, SIZE_MAX); /* as in struct auth_reader */
     if (is_sound && message)
         is_sound = pb_arena_unpack(&arena, message, value) != NULL;
@@ -131,26 +131,26 @@ static bool row_is_sound(const struct etcd_part *part, struct slice key, struct 
     return is_sound;
 }
 
-static enum bolt_err bucket_copy(struct parts *p, const struct etcd_part *part)
+static enum bolt_err bucket_copy(struct parts *p, const struct etcd_table *table)
 {
     struct bolt_walk walk;
     bool found;
-    enum bolt_err err = bolt_walk_open(&walk, &p->file->bolt, part->bucket, &found);
+    enum bolt_err err = bolt_walk_open(&walk, &p->file->bolt, table->bucket, &found);
     while (err == BOLT_OK && found) {
         struct slice key;
         struct slice value;
         err = bolt_walk_next(&walk, &key, &value, &found);
         if (err != BOLT_OK || !found)
             break;
-        if (!row_is_sound(part, key, value)) {
+        if (!row_is_sound(table, key, value)) {
             error_set(&p->file->bolt.detail,
                       "a row of the bucket %s makes no sense, or its name is too long",
-                      part->bucket);
+                      table->bucket);
             err = BOLT_E_DAMAGED;
-        } else if (part->part == MACHINE_PART_AUTH && value.size == sizeof p->auth_revision &&
+        } else if (table->number == KEYSPACE_TABLE_AUTH && value.size == sizeof p->auth_revision &&
                    slice_equal(key, slice_of_text(AUTH_REVISION_KEY))) {
             p->auth_revision = get_be64(value.data);
-        } else if (!row_add(p, (enum machine_part_id)part->part, key, value)) {
+        } else if (!row_add(p, (enum keyspace_table)table->number, key, value)) {
             err = BOLT_E_NOMEM;
         }
     }
@@ -161,16 +161,16 @@ static enum bolt_err bucket_copy(struct parts *p, const struct etcd_part *part)
 static enum bolt_err users_copy(struct parts *p)
 {
     enum bolt_err err = BOLT_OK;
-    for (const struct etcd_part *part = machine_etcd_parts; part->bucket && err == BOLT_OK;
-         part++) {
-        if (part->to_etcd == auth_row_to_etcd)
-            err = bucket_copy(p, part);
+    for (const struct etcd_table *table = keyspace_etcd_tables; table->bucket && err == BOLT_OK;
+         table++) {
+        if (table->to_etcd == auth_row_to_etcd)
+            err = bucket_copy(p, table);
     }
     /* The restored cluster must not reuse the auth revisions that followed the snapshot. */
     uint8_t row[sizeof p->auth_revision];
     put_be64(row, p->auth_revision | AUTH_RANGE_ENDED);
-    if (err == BOLT_OK &&
-        !row_add(p, MACHINE_PART_AUTH, slice_of_text(AUTH_REVISION_KEY), slice_of(row, sizeof row)))
+    if (err == BOLT_OK && !row_add(p, KEYSPACE_TABLE_AUTH, slice_of_text(AUTH_REVISION_KEY),
+                                   slice_of(row, sizeof row)))
         err = BOLT_E_NOMEM;
     return err;
 }

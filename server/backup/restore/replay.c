@@ -223,11 +223,11 @@ static void batch_end(struct replay *r)
     r->batch_entries = 0;
 }
 
-/* An entry may be half applied: see machine.h. */
+/* An entry may be incomplete: see machine.h. */
 static bool flush_is_due(const struct replay *r)
 {
     return kv_active_bytes(r->kv) >= r->options.memtable_bytes &&
-           (!machine_is_half(r->machine) || machine_takes_parts(r->machine));
+           (!machine_has_partial_entry(r->machine) || machine_may_spill(r->machine));
 }
 
 /* Begins to write everything that was applied. The log itself is not kept. */
@@ -236,29 +236,24 @@ static bool flush_begin(struct replay *r, const struct membership *members)
     batch_end(r);
     if ((r->is_flushing && !flush_await(r)) || !flush_space_check(r))
         return false;
-    const struct machine_state *state = machine_flush_state(r->machine);
+    struct raft_pos pos = machine_flush_pos(r->machine);
     const struct store_state *published = store_published(r->store);
     struct slice membership;
     if (!membership_encode(members, &r->flush_arena, &membership) || !kv_freeze(r->kv))
         return error_set(r->detail, "out of memory");
     r->flush = (struct store_flush){
         .memtable = kv_frozen(r->kv),
-        .ends_parts = machine_awaits_flush(r->machine),
-        .log_begin = state->applied,
+        .log_begin = pos,
         .state = *published,
-        .log_keep_index = state->applied.index + 1,
+        .log_keep_index = pos.index + 1,
         .compact_rows_max = UINT64_MAX,
         .done = on_flushed,
         .owner = r,
     };
     struct store_state *next = &r->flush.state;
-    next->applied = state->applied;
-    next->revision = state->revision;
-    next->compact_revision =
-        state->compact_revision < r->kept_revision ? state->compact_revision : r->kept_revision;
-    next->state_hash = state->state_hash;
-    next->cluster_hash = state->cluster_hash;
-    next->feature_level = state->feature_level;
+    machine_flush_prepare(r->machine, &r->flush);
+    if (next->compact_revision > r->kept_revision)
+        next->compact_revision = r->kept_revision;
     next->membership = membership;
     r->flushed = (struct wait){ .loop = r->options.loop };
     r->is_flushing = true;
@@ -294,7 +289,7 @@ void replay_keep_history(struct replay *r)
 
 void replay_prefetch(const struct replay *r, const struct slice *payloads, size_t count)
 {
-    machine_prefetch(r->machine, payloads, count);
+    keyspace_prefetch(machine_keyspace(r->machine), payloads, count);
 }
 
 bool replay_apply(struct replay *r, const struct entry_header *header, struct slice payload)

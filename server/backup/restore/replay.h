@@ -41,7 +41,7 @@ void replay_close(struct replay *replay); /* NULL is fine */
  * releases what has been kept so far. */
 void replay_keep_history(struct replay *replay);
 
-/* As machine_prefetch. */
+/* As keyspace_prefetch. */
 void replay_prefetch(const struct replay *replay, const struct slice *payloads, size_t count);
 
 /* Applies an entry, which has to be the next one. */

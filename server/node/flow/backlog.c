@@ -14,7 +14,7 @@ static uint64_t min_of(uint64_t a, uint64_t b)
     return a < b ? a : b;
 }
 
-struct backlog_cost backlog_cost_of(struct machine_cost cost, size_t command_bytes,
+struct backlog_cost backlog_cost_of(struct keyspace_cost cost, size_t command_bytes,
                                     uint64_t value_bytes_max, uint64_t store_bytes)
 {
     uint64_t scan_bytes = min_of(store_bytes + GROWTH_BYTES, BACKLOG_READ_BYTES_MAX / SCANS_MIN);
@@ -25,7 +25,7 @@ struct backlog_cost backlog_cost_of(struct machine_cost cost, size_t command_byt
     uint64_t read_bytes = scans * scan_bytes + lease_bytes + cost.values * value_bytes_max;
     return (struct backlog_cost){
         .log_bytes = command_bytes,
-        .copied_bytes = min_of(cost.copies * value_bytes_max, MACHINE_TXN_COPIED_BYTES_MAX),
+        .copied_bytes = min_of(cost.copies * value_bytes_max, KEYSPACE_TXN_COPIED_BYTES_MAX),
         .read_bytes = read_bytes,
         .user_read_bytes = read_bytes + (uint64_t)cost.operations * OPERATION_BYTES,
     };

@@ -42,7 +42,7 @@ struct backlog {
     uint32_t count;
 };
 
-struct backlog_cost backlog_cost_of(struct machine_cost cost, size_t command_bytes,
+struct backlog_cost backlog_cost_of(struct keyspace_cost cost, size_t command_bytes,
                                     uint64_t value_bytes_max, uint64_t store_bytes);
 
 /* A new leader does not know the cost of the entries up to last_index. Until they are applied, it

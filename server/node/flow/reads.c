@@ -170,14 +170,14 @@ bool reads_on_applied(struct reads *set, uint64_t index)
     return true;
 }
 
-bool reads_on_passed(struct reads *set, uint64_t index)
+bool reads_on_detached(struct reads *set, uint64_t index)
 {
     struct read *read;
     uint64_t end_us = 0;
     while ((read = reached(&set->confirmed, index)) != NULL) {
         if (slice_is_over(set, &end_us))
             return false;
-        if (read->passes && read->passes(read)) {
+        if (read->may_overtake && read->may_overtake(read)) {
             serve(read);
         } else {
             list_remove(&read->link);

@@ -18,7 +18,7 @@ struct read {
     /* Called exactly once, unless cancelled. ETCD_OK: read now, the state is new enough. */
     void (*done)(struct read *read, enum etcd_error error);
     /* Whether the read may be served although a long delete before it is not complete. NULL: no. */
-    bool (*passes)(const struct read *read);
+    bool (*may_overtake)(const struct read *read);
     /* Runs right before a `done` with ETCD_OK, and may replace that with an error. NULL: none. */
     enum etcd_error (*authorise)(void *caller);
     void *caller;
@@ -72,7 +72,7 @@ void reads_on_refused(struct reads *set, uint64_t context);
 /* What `done` gets when the read may be served. */
 enum etcd_error read_authorise(const struct read *read);
 
-/* For `passes` of reads that look at no keys. */
+/* For `may_overtake` of reads that look at no keys. */
 bool read_needs_no_keys(const struct read *read);
 
 /* Runs `done` of the reads whose index is reached. Each may run a handler or check a request of
@@ -80,8 +80,8 @@ bool read_needs_no_keys(const struct read *read);
 bool reads_on_applied(struct reads *set, uint64_t index);
 
 /* All entries up to the index are applied, except a long delete: runs `done` of the reads that may
- * pass it. Stops and returns as reads_on_applied does, which must have returned true. */
-bool reads_on_passed(struct reads *set, uint64_t index);
+ * overtake it. Stops and returns as reads_on_applied does, which must have returned true. */
+bool reads_on_detached(struct reads *set, uint64_t index);
 
 void reads_cancel(struct reads *set, struct read *read);
 void reads_fail_all(struct reads *set, enum etcd_error error);

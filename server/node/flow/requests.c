@@ -137,7 +137,7 @@ struct request *requests_find(const struct requests *set, uint64_t id)
     return id == 0 ? NULL : map_get(&set->by_id, id);
 }
 
-void requests_on_passed(struct requests *set, struct request *request)
+void requests_on_detached(struct requests *set, struct request *request)
 {
     list_remove(&request->link);
     list_push_back(&set->passed, &request->link);

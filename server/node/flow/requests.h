@@ -26,14 +26,14 @@
 enum request_state { REQUEST_IDLE, REQUEST_QUEUED, REQUEST_SENT, REQUEST_PASSED };
 
 struct request {
-    struct slice command;     /* an encoded holdfastpb.Command */
-    struct machine_cost cost; /* of a client's command */
+    struct slice command;      /* an encoded holdfastpb.Command */
+    struct keyspace_cost cost; /* of a client's command */
     /* For whom, and when that was checked (server/keyspace/access.h). 0: the member's own, which
      * is neither charged nor paced, so no client may control its size or how many there are. */
     struct slice user;
     uint64_t auth_epoch;
     uint64_t password_epoch; /* of the user's token; 0: no token */
-    struct machine_reply reply;
+    struct command_reply reply;
     /* Called exactly once, unless cancelled; reply.error says how it went. May free the request. */
     void (*done)(struct request *request);
     /* Internal. */
@@ -97,7 +97,7 @@ struct request *requests_find(const struct requests *set, uint64_t id);
 
 /* Its entry is applied, but takes effect later, and others pass it (server/keyspace/long_delete.h).
  * So it is not lost, whatever is applied next. */
-void requests_on_passed(struct requests *set, struct request *request);
+void requests_on_detached(struct requests *set, struct request *request);
 
 /* Removes the request and runs its `done`; reply.error is set. */
 void requests_finish(struct requests *set, struct request *request);

@@ -26,10 +26,11 @@ struct node_apply {
     uint64_t to_index; /* committed, and durable here: may be applied */
     uint64_t term;     /* of the last applied entry */
     uint64_t unflushed_bytes;
-    uint64_t unflushed_us;  /* spent on applying since the last flush began */
-    uint64_t copied_bytes;  /* the machine's count when the last flush began */
-    uint64_t passed_bytes;  /* of entries that have passed a long delete: not flushed with it */
-    uint64_t long_index;    /* of the long delete that is being passed; 0: none */
+    uint64_t unflushed_us; /* spent on applying since the last flush began */
+    uint64_t copied_bytes; /* the machine's count when the last flush began */
+    uint64_t
+        overtaking_bytes;   /* of entries that have overtaken a long delete: not flushed with it */
+    uint64_t long_index;    /* of the detached delete; 0: none */
     uint64_t next_slice_ms; /* it pauses until then */
     bool is_held;           /* the next entry waits for its end */
     bool has_more;          /* the last slice ended only to let other work run, */
@@ -39,7 +40,7 @@ struct node_apply {
     struct raft_state_hash hashes[NODE_HASHES];
     int64_t revisions[NODE_HASHES]; /* beside the hashes */
     struct node_log_news news;
-    struct node_log_news newest;     /* with what has passed a long delete */
+    struct node_log_news newest;     /* with what has overtaken a long delete */
     struct raft_state_hash expected; /* the leader's, not reached here yet; index 0: none */
     uint64_t disputed_by;            /* the leader whose hash differed from ours; 0: none */
     uint64_t disputed_index;
@@ -177,7 +178,7 @@ static void note_applied(struct node *node, uint64_t index, struct slice payload
 {
     struct node_apply *a = node->apply;
     uint64_t bytes = raft_entry_at(node->raft, index)->bytes.size;
-    *(kv_has_lower(node->kv) ? &a->passed_bytes : &a->unflushed_bytes) += bytes;
+    *(kv_has_lower(node->kv) ? &a->overtaking_bytes : &a->unflushed_bytes) += bytes;
     if (!machine_moves_log_slot(payload)) {
         a->newest.index = index;
         a->newest.bytes += bytes;
@@ -244,7 +245,7 @@ static void prefetch(const struct node *node, uint64_t index, uint64_t last)
     for (; index <= last && count < KV_PREFETCH_MAX; index++)
         payloads[count++] = entry_payload(raft_entry_at(node->raft, index)->bytes);
     if (count > 1)
-        machine_prefetch(node->machine, payloads, count);
+        keyspace_prefetch(node->keyspace, payloads, count);
 }
 
 /* Reads the clock after every entry, and returns after a slice of a long one. So work that
@@ -254,7 +255,7 @@ static void apply_slice(struct node *node, uint64_t last)
     uint64_t now_us = node->io->ops->now_us(node->io);
     uint64_t end_us = now_us + NODE_APPLY_SLICE_US;
     uint64_t index = machine_newest(node->machine)->applied.index + 1;
-    const struct machine_counts *counts = machine_counts(node->machine);
+    const struct keyspace_counts *counts = keyspace_counts(node->keyspace);
     uint64_t copied_bytes_max = counts->copied_bytes + SLICE_COPIED_BYTES_MAX;
     for (uint32_t n = 1; index <= last; index++, n++) {
         if ((n - 1) % KV_PREFETCH_MAX == 0)
@@ -288,7 +289,7 @@ static void tell_raft(struct node *node)
     node_step(node, &applied);
 }
 
-uint32_t node_apply_part_memtables(const struct node *node)
+uint32_t node_apply_spill_memtables(const struct node *node)
 {
     return kv_has_lower(node->kv) || gate_is_busy(&node->gate, GATE_FLUSH) ? 1 : 2;
 }
@@ -296,12 +297,13 @@ uint32_t node_apply_part_memtables(const struct node *node)
 /* A put with ignore_value is small in the log, so the caps of the log do not limit its copies. */
 static bool copies_fill_memtable(const struct node *node)
 {
-    uint64_t copied = machine_counts(node->machine)->copied_bytes - node->apply->copied_bytes;
-    return copied >= node->options.memtable_bytes_max && !machine_is_half(node->machine);
+    uint64_t copied = keyspace_counts(node->keyspace)->copied_bytes - node->apply->copied_bytes;
+    return copied >= node->options.memtable_bytes_max && !machine_has_partial_entry(node->machine);
 }
 
 /* An entry that changes more than memory holds goes on after a flush, which is due now. Entries
- * that pass a long delete are flushed after it, so they wait when they have filled their memtable.
+ * that overtake a long delete are flushed after it, so they wait when they have filled their
+ * memtable.
  */
 static bool waits_for_flush(const struct node *node)
 {
@@ -309,17 +311,17 @@ static bool waits_for_flush(const struct node *node)
     size_t bytes_max = node->options.memtable_bytes_max;
     return machine_awaits_flush(node->machine) ||
            (bytes >= bytes_max && (kv_has_lower(node->kv) || copies_fill_memtable(node))) ||
-           (machine_takes_parts(node->machine) &&
-            bytes >= bytes_max * node_apply_part_memtables(node));
+           (machine_may_spill(node->machine) &&
+            bytes >= bytes_max * node_apply_spill_memtables(node));
 }
 
 /* ---- a long delete ---- */
 
-/* The entry that is half applied may turn out to be one. Asks at once: a flush at the end of this
- * turn could take a part of the delete, and then nothing may pass it any more. */
-static void let_pass(struct node *node)
+/* The incomplete entry may turn out to be one. This cannot wait: if the delete spills at the end of
+ * this turn, it can no longer be detached. */
+static void delete_detach(struct node *node)
 {
-    if (!machine_let_pass(node->machine))
+    if (!machine_detach_delete(node->machine))
         return;
     struct entry_header header;
     uint64_t index = machine_newest(node->machine)->applied.index;
@@ -327,14 +329,15 @@ static void let_pass(struct node *node)
     note_applied(node, index, open_entry(node, index, &header));
     struct request *request = requests_find(&node->requests, header.request_id);
     if (request)
-        requests_on_passed(&node->requests, request);
+        requests_on_detached(&node->requests, request);
     node->counters.deletes_passed++;
     tell_raft(node);
 }
 
-static bool may_delete_on(const struct node *node)
+static bool delete_may_continue(const struct node *node)
 {
-    return machine_is_passed(node->machine) && io_now_ms(node->io) >= node->apply->next_slice_ms &&
+    return machine_has_detached_delete(node->machine) &&
+           io_now_ms(node->io) >= node->apply->next_slice_ms &&
            kv_next_bytes(node->kv) < node->options.memtable_bytes_max;
 }
 
@@ -351,22 +354,22 @@ static void long_delete_end(struct node *node)
     node_want_turn(node);
 }
 
-static void delete_on_later(struct node *node)
+static void delete_schedule(struct node *node)
 {
     node->apply->next_slice_ms = io_now_ms(node->io) + node->options.slices.apart_ms;
     io_wake_at(node->io, node->apply->next_slice_ms);
 }
 
-static void delete_on(struct node *node)
+static void delete_continue(struct node *node)
 {
     struct entry_header header;
     open_entry(node, node->apply->long_index, &header);
     struct request *request = requests_find(&node->requests, header.request_id);
-    enum machine_err err = machine_delete_on(node->machine, request ? &request->reply : NULL);
+    enum machine_err err = machine_continue_delete(node->machine, request ? &request->reply : NULL);
     if (err == MACHINE_OK)
         long_delete_end(node);
     else if (err == MACHINE_MORE)
-        delete_on_later(node);
+        delete_schedule(node);
     else if (err != MACHINE_FLUSH)
         fail_machine(node, err);
     node->apply->has_more = err == MACHINE_MORE;
@@ -383,7 +386,7 @@ static uint64_t apply_batch(struct node *node)
     if (!gate_admits(&node->gate, GATE_APPLY))
         return 0;
     uint64_t before = machine_newest(node->machine)->applied.index;
-    bool deletes = may_delete_on(node);
+    bool deletes = delete_may_continue(node);
     bool applies = before < last && !node->apply->is_held && !waits_for_flush(node);
     if (!deletes && !applies)
         return 0;
@@ -398,7 +401,7 @@ static uint64_t apply_batch(struct node *node)
     }
     uint64_t began_us = node->io->ops->now_us(node->io);
     if (deletes)
-        delete_on(node);
+        delete_continue(node);
     if (applies && !node->has_failed)
         apply_slice(node, last);
     uint64_t took_us = node->io->ops->now_us(node->io) - began_us;
@@ -409,7 +412,7 @@ static uint64_t apply_batch(struct node *node)
         return took_us;
     if (machine_newest(node->machine)->applied.index > before)
         tell_raft(node);
-    let_pass(node);
+    delete_detach(node);
     return took_us;
 }
 
@@ -451,7 +454,7 @@ void node_apply_committed(struct node *node)
 void node_apply_on_flushed(struct node *node)
 {
     struct entry_header header;
-    uint64_t index = machine_flush_state(node->machine)->applied.index;
+    uint64_t index = machine_flush_pos(node->machine).index;
     if (!machine_on_flushed(node->machine))
         return;
     if (index == node->apply->long_index) {
@@ -510,14 +513,14 @@ void node_apply_on_flush_begun(struct node *node)
 {
     struct node_apply *a = node->apply;
     machine_on_flush_begun(node->machine);
-    a->copied_bytes = machine_counts(node->machine)->copied_bytes;
+    a->copied_bytes = keyspace_counts(node->keyspace)->copied_bytes;
     a->unflushed_bytes = 0;
     a->unflushed_us = 0;
     if (!kv_has_lower(node->kv)) {
-        a->unflushed_bytes = a->passed_bytes;
-        a->passed_bytes = 0;
+        a->unflushed_bytes = a->overtaking_bytes;
+        a->overtaking_bytes = 0;
     }
-    if (machine_is_half(node->machine) ||
+    if (machine_has_partial_entry(node->machine) ||
         machine_newest(node->machine)->applied.index < a->to_index)
         node_want_turn(node); /* there is room for more changes */
 }

@@ -31,10 +31,10 @@ void node_apply_on_flush_begun(struct node *node);
 /* An entry that waited for the flush takes effect (machine.h, MACHINE_FLUSH). */
 void node_apply_on_flushed(struct node *node);
 
-/* How many memtables an entry that is half applied may fill before a part of it is flushed. All
- * others then wait for two flushes. So it is two, unless another flush uses that memory, or the
- * others go on (server/keyspace/long_delete.h). */
-uint32_t node_apply_part_memtables(const struct node *node);
+/* How many memtables an incomplete entry may fill before it spills (machine.h). All other entries
+ * then wait for two flushes. So it is two, unless another flush uses that memory, or the other
+ * entries overtake it (server/keyspace/long_delete.h). */
+uint32_t node_apply_spill_memtables(const struct node *node);
 
 /* The time that this member has spent on the user's writes: on all of them while it leads, and
  * otherwise on those that it answers. Users with the same write_order_queue_of share it. */

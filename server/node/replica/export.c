@@ -88,7 +88,7 @@ static bool snapshot_open(struct node *node, struct node_export *x)
     x->state = machine_state_of(store_published(node->store));
     x->err = x->chunk_bytes > 0
                  ? source_open(node, x, until_ms)
-                 : snapshot_export_open(&x->file, node->store, machine_etcd_parts, until_ms);
+                 : snapshot_export_open(&x->file, node->store, keyspace_etcd_tables, until_ms);
     if (x->err == SNAPSHOT_E_BUSY)
         return false;
     if (x->err == SNAPSHOT_OK) {

@@ -85,7 +85,7 @@ static uint64_t unflushed_bytes_max(const struct node *node)
  * FLUSH_CAPACITY_WHOLE memory is used up. */
 static uint32_t memory_fill(const struct node *node, uint64_t from_index)
 {
-    uint64_t entries = machine_flush_state(node->machine)->applied.index - from_index;
+    uint64_t entries = machine_flush_pos(node->machine).index - from_index;
     uint32_t fill = permille(kv_next_bytes(node->kv), node->options.memtable_bytes_max);
     fill = max_of(fill, permille(entries, node->options.window_entries_max / 4));
     return max_of(fill, permille(node_apply_unflushed_bytes(node), unflushed_bytes_max(node)));
@@ -123,16 +123,16 @@ static bool memory_is_old(const struct node *node)
 }
 
 /* An entry that changes more than memory holds: its changes so far, or its end. */
-static bool half_is_due(const struct node *node)
+static bool pending_is_due(const struct node *node)
 {
     uint32_t fill = memory_fill(node, store_published(node->store)->applied.index);
     return machine_wants_flush(node->machine) ||
-           (machine_takes_parts(node->machine) && fill >= 1000 * node_apply_part_memtables(node));
+           (machine_may_spill(node->machine) && fill >= 1000 * node_apply_spill_memtables(node));
 }
 
 static bool writes_await_flush(const struct node *node)
 {
-    return machine_is_half(node->machine) || machine_wants_flush(node->machine) ||
+    return machine_has_partial_entry(node->machine) || machine_wants_flush(node->machine) ||
            journal_is_short(node);
 }
 
@@ -279,7 +279,7 @@ uint64_t node_flush_capacity(struct node *node)
     uint64_t flushing = f->flush.state.applied.index;
     return flush_capacity_entries(flush_capacity_most(f->fill, flush_progress(node)),
                                   memory_fill(node, flushing),
-                                  machine_flush_state(node->machine)->applied.index - flushing,
+                                  machine_flush_pos(node->machine).index - flushing,
                                   raft_last_pos(node->raft).index - flushing);
 }
 
@@ -488,7 +488,7 @@ static bool take_entries(struct node *node, struct node_flush *f)
         ASSERT(last_gone); /* not flushed, so still in the window */
         begin = last_gone->pos;
     }
-    size_t count = (size_t)(machine_flush_state(node->machine)->applied.index - begin.index);
+    size_t count = (size_t)(machine_flush_pos(node->machine).index - begin.index);
     f->entries = calloc(count ? count : 1, sizeof *f->entries);
     if (!f->entries)
         return false;
@@ -506,17 +506,17 @@ static bool take_entries(struct node *node, struct node_flush *f)
 
 static bool flush_prepare(struct node *node, struct node_flush *f)
 {
-    const struct machine_state *state = machine_flush_state(node->machine);
+    uint64_t index = machine_flush_pos(node->machine).index;
     const struct store_state *published = store_published(node->store);
     uint64_t flushed_bytes = node_apply_unflushed_bytes(node);
-    retention_on_flush(&f->retention, state->applied.index, flushed_bytes);
-    retention_on_flush(&f->recent, state->applied.index, flushed_bytes);
-    retention_on_flush(&f->slot_retention, state->applied.index, flushed_bytes);
-    retention_on_flush(&f->send_retention, state->applied.index, flushed_bytes);
-    /* Consumers of the log may have passed a long delete, whose flush does not publish that. After
-     * a crash they go on from where the published state has them. */
-    f->flush.log_keep_index = kv_has_lower(node->kv) ? published->log_start.index + 1
-                                                     : log_keep_index(node, state->applied.index);
+    retention_on_flush(&f->retention, index, flushed_bytes);
+    retention_on_flush(&f->recent, index, flushed_bytes);
+    retention_on_flush(&f->slot_retention, index, flushed_bytes);
+    retention_on_flush(&f->send_retention, index, flushed_bytes);
+    /* Consumers of the log may have overtaken a long delete, whose flush does not publish that.
+     * After a crash they go on from where the published state has them. */
+    f->flush.log_keep_index =
+        kv_has_lower(node->kv) ? published->log_start.index + 1 : log_keep_index(node, index);
     if (!take_entries(node, f))
         return false;
     struct slice membership;
@@ -524,14 +524,8 @@ static bool flush_prepare(struct node *node, struct node_flush *f)
     if (!machine_flush_membership(node->machine, &f->membership, &membership))
         return false;
     f->flush.state = *published;
-    f->flush.state.applied = state->applied;
-    f->flush.state.revision = state->revision;
-    f->flush.state.compact_revision = state->compact_revision;
-    f->flush.state.state_hash = state->state_hash;
-    f->flush.state.cluster_hash = state->cluster_hash;
-    f->flush.state.feature_level = state->feature_level;
+    machine_flush_prepare(node->machine, &f->flush);
     f->flush.state.membership = membership;
-    f->flush.ends_parts = machine_ends_parts(node->machine);
     f->flush.compact_rows_max = node->options.compact_rows_max;
     f->flush.reclaim = reclaim_is_due(node);
     f->flush.done = on_flushed;
@@ -578,7 +572,7 @@ static void relieve_journal(struct node *node)
 static bool flush_is_held(const struct node *node)
 {
     return node->is_closing || !gate_admits(&node->gate, GATE_FLUSH) ||
-           (machine_is_half(node->machine) && !half_is_due(node));
+           (machine_has_partial_entry(node->machine) && !pending_is_due(node));
 }
 
 void node_flush_if_due(struct node *node)
@@ -590,7 +584,7 @@ void node_flush_if_due(struct node *node)
     uint64_t unflushed = applied - store_published(node->store)->applied.index;
     if (unflushed == 0)
         relieve_journal(node);
-    if (!memory_is_due(node, unflushed) && !memory_is_old(node) && !half_is_due(node) &&
+    if (!memory_is_due(node, unflushed) && !memory_is_old(node) && !pending_is_due(node) &&
         !compaction_is_due(node) && list_is_empty(&node->flush->give_backs) &&
         !node_modules_want_flush(node))
         return;
@@ -611,7 +605,7 @@ void node_flush_for_room(struct node *node)
     if (flush_is_held(node))
         return;
     uint64_t flushed = store_published(node->store)->applied.index;
-    if (half_is_due(node) || machine_state(node->machine)->applied.index > flushed) {
+    if (pending_is_due(node) || machine_state(node->machine)->applied.index > flushed) {
         flush_begin(node);
         return;
     }

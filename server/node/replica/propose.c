@@ -42,7 +42,7 @@ struct forwarded {
     uint64_t password_epoch;
     uint64_t received_ms;
     bool is_checked;
-    struct machine_cost cost; /* once it is checked */
+    struct keyspace_cost cost; /* once it is checked */
     size_t user_bytes;
     size_t command_bytes;
     uint8_t bytes[]; /* the user, then the command */
@@ -227,7 +227,7 @@ static void refuse_other_levels(struct node *node)
 
 /* In the log, a bad command could stop every member. So the leader checks it again, as the member
  * that received it first did (I9). */
-static bool command_is_sound(struct node *node, struct slice bytes, struct machine_cost *ret_cost)
+static bool command_is_sound(struct node *node, struct slice bytes, struct keyspace_cost *ret_cost)
 {
     struct arena *scratch = &node->propose->scratch;
     ProtobufCMessage *command;
@@ -236,7 +236,7 @@ static bool command_is_sound(struct node *node, struct slice bytes, struct machi
                         &command) != PB_OK ||
         check_command((const Holdfastpb__Command *)command, scratch) != ETCD_OK)
         return false;
-    *ret_cost = machine_command_cost((const Holdfastpb__Command *)command);
+    *ret_cost = keyspace_command_cost((const Holdfastpb__Command *)command);
     return true;
 }
 
@@ -307,7 +307,7 @@ static void refuse_expired(struct node *node)
  * alarms and expiries, are not charged. */
 static bool batch_admit(struct node *node, const struct waiting_write *write,
                         struct entry_header header, struct slice command,
-                        struct machine_cost counts)
+                        struct keyspace_cost counts)
 {
     struct node_propose *p = node->propose;
     struct batch *b = &p->batch;

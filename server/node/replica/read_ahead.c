@@ -33,7 +33,7 @@ static void read_ahead_run(struct io_job *io_job)
     arena_init(&scratch, SCRATCH_BYTES_MAX);
     for (uint32_t i = 0; i < job->entry_count; i++) {
         if (job->entries[i].type == RAFT_ENTRY_COMMAND)
-            machine_read_ahead(job->view, entry_payload(job->entries[i].bytes), &scratch);
+            keyspace_read_ahead(job->view, entry_payload(job->entries[i].bytes), &scratch);
     }
     arena_done(&scratch);
     job->has_waited = io->ops->page_waits(io) != waits;

@@ -80,7 +80,7 @@ static void fail_marked(struct node *node, enum repair_cause cause, const char *
 
 void node_fail_store(struct node *node, const struct kv *kv, enum kv_err err)
 {
-    if (kv != node->kv)
+    if (kv && kv != node->kv)
         return;
     if (err == KV_E_CORRUPT)
         node_fail_damaged(node, "the store cannot be read", kv_strerror(err));

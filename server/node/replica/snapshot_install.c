@@ -182,13 +182,9 @@ static bool machine_replace(struct node *node)
     struct node_snapshot_install *install = node->snapshot_install;
     const struct store_state *published = &install->published;
     struct machine_state state = machine_state_of(published);
-    struct machine *machine = NULL;
     if (membership_decode(&node->membership, published->membership) != MEMBERSHIP_OK ||
-        machine_open(&machine, install->kv, &node->membership, &state) != MACHINE_OK)
+        machine_reopen(node->machine, install->kv, &state) != MACHINE_OK)
         return false;
-    machine_set_slices(machine, &node->options.slices);
-    machine_close(node->machine);
-    node->machine = machine;
     install->retired = (struct retired){ .node = node, .store = node->store, .kv = node->kv };
     gate_enter(&node->gate, GATE_OLD_STORE);
     node->store = install->store;

@@ -39,10 +39,11 @@ struct node {
     struct cipher_keys keys;   /* of the data directory; none: it is not encrypted */
     struct repair_mark repair; /* the same as on the disk */
 
-    /* The first three are replaced when a snapshot is installed. */
+    /* The first two are replaced when a snapshot is installed. */
     struct store *store;
     struct kv *kv;
     struct machine *machine;
+    struct keyspace *keyspace;    /* the machine's */
     struct membership membership; /* the applied one */
     struct journal *journal;
     struct raft *raft;

@@ -23,7 +23,7 @@ enum write_priority node_write_priority(struct node *node, struct write_priority
         const struct user *user;
         cache->user = name;
         cache->is_root =
-            users_find(machine_users(node->machine), NULL, name, &user) == KV_OK && user->is_root;
+            users_find(keyspace_users(node->keyspace), NULL, name, &user) == KV_OK && user->is_root;
     }
     return cache->is_root ? WRITE_PRIORITY_ROOT : WRITE_PRIORITY_USER;
 }

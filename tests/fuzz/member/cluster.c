@@ -7,6 +7,7 @@
 #include "base/utf8.h"
 #include "rpc/http/json_scan.h"
 #include "server/keyspace/users.h"
+#include "server/node/inspect.h"
 #include "tests/fuzz/member/harness.h"
 
 /* In base64, as in JSON. */
@@ -17,6 +18,14 @@
 #define SECRET_ROLE "role-Nd4Gs6Yc"
 
 enum { KEYS_OUTSIDE = 4 };
+
+static uint64_t membership_changes(void)
+{
+    struct node_window window;
+    bool is_open = node_window(harness_node(), &window);
+    ASSERT(is_open);
+    return window.membership_changes;
+}
 
 static const struct secret {
     const char *forms[2];
@@ -112,7 +121,7 @@ static bool has_secret(struct slice bytes, const struct secret *secret, size_t d
 
 static const struct auth_status *auth_now(void)
 {
-    return users_auth(machine_users(node_machine(harness_node())));
+    return users_auth(keyspace_users(node_keyspace(harness_node())));
 }
 
 static void on_output(enum principal principal, struct slice output)
@@ -181,7 +190,7 @@ static void limited_check(void)
     const struct machine_state *now = node_machine_state(harness_node());
     expect(auth_epoch(auth_now()) == cluster.auth_epoch, "only root changes users and roles",
            slice_of_text(""));
-    expect(machine_membership_changes(node_machine(harness_node())) == cluster.membership_changes &&
+    expect(membership_changes() == cluster.membership_changes &&
                node_alarms(harness_node())->count == 0 &&
                now->compact_revision == cluster.state.compact_revision,
            "only root changes members and alarms, or compacts", slice_of_text(""));
@@ -219,7 +228,7 @@ void cluster_open(struct slice input)
         root_request(setup[i].path, setup[i].json);
     ASSERT(clients_log_in(PRINCIPAL_ROOT) && clients_log_in(PRINCIPAL_LIMITED));
     cluster.state = *node_machine_state(harness_node());
-    cluster.membership_changes = machine_membership_changes(node_machine(harness_node()));
+    cluster.membership_changes = membership_changes();
     cluster.auth_epoch = auth_epoch(auth_now());
     cluster.token_key_id = auth_now()->token_keys[0].id;
     cluster.is_set_up = true;

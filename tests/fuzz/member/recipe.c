@@ -46,8 +46,10 @@ size_t recipe_size(struct recipe *r, unsigned bits)
 static uint64_t state_number(uint8_t choice)
 {
     struct node_status s = node_status(harness_node());
-    const uint64_t numbers[] = { s.member_id, s.cluster_id, s.raft.term, s.last_index,
-                                 (uint64_t)node_revision(harness_node()) };
+    const uint64_t numbers[] = {
+        s.member_id, s.cluster_id, s.raft.term, s.last_index,
+        (uint64_t)keyspace_state(node_keyspace(harness_node()))->revision
+    };
     return numbers[choice % COUNT(numbers)];
 }
 

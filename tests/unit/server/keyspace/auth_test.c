@@ -23,11 +23,11 @@ static void done(void)
     machine_rig_done(&rig);
 }
 
-TestSuite(machine_auth, .init = setup, .fini = done);
+TestSuite(keyspace_auth, .init = setup, .fini = done);
 
 static enum etcd_error apply(Holdfastpb__Command *command)
 {
-    struct machine_reply reply = { .arena = &rig.arena };
+    struct command_reply reply = { .arena = &rig.arena };
     cr_assert_eq(machine_rig_apply(&rig, command, &reply), MACHINE_OK);
     return reply.error;
 }
@@ -128,7 +128,7 @@ static enum etcd_error forbid(const char *role, const char *key, const char *end
 
 static const struct auth_status *status(void)
 {
-    return users_auth(machine_users(rig.machine));
+    return users_auth(keyspace_users(rig.keyspace));
 }
 
 static uint64_t epoch(void)
@@ -152,7 +152,7 @@ static const char *roles_of(const char *name)
     return user ? out : NULL;
 }
 
-Test(machine_auth, users_and_roles_as_in_etcd)
+Test(keyspace_auth, users_and_roles_as_in_etcd)
 {
     cr_assert_eq(status()->revision, 1);
     cr_assert_eq(user_add(""), ETCD_E_USER_EMPTY);
@@ -182,7 +182,7 @@ Test(machine_auth, users_and_roles_as_in_etcd)
     cr_assert_null(roles_of("ann"));
 }
 
-Test(machine_auth, a_deleted_role_is_taken_from_all_users)
+Test(keyspace_auth, a_deleted_role_is_taken_from_all_users)
 {
     enum { USERS = 1200 }; /* several slices */
     char name[16];
@@ -201,7 +201,7 @@ Test(machine_auth, a_deleted_role_is_taken_from_all_users)
     }
 }
 
-Test(machine_auth, permissions_of_a_role)
+Test(keyspace_auth, permissions_of_a_role)
 {
     cr_assert_eq(role_add("r"), ETCD_OK);
     cr_assert_eq(permit("none", "a", ""), ETCD_E_ROLE_NOT_FOUND);
@@ -266,7 +266,7 @@ static enum etcd_error permit_padded(const char *role, const char *key, unsigned
            r.name = text(role), r.perm = &permission);
 }
 
-Test(machine_auth, a_role_that_was_written_can_be_read)
+Test(keyspace_auth, a_role_that_was_written_can_be_read)
 {
     enum { FIELDS = 65521 }; /* protobuf-c has just doubled its list */
     begin();
@@ -275,7 +275,7 @@ Test(machine_auth, a_role_that_was_written_can_be_read)
     cr_assert_eq(put_as("ann", epoch() - 1, "a"), ETCD_OK);
 }
 
-Test(machine_auth, root_stays_while_users_count)
+Test(keyspace_auth, root_stays_while_users_count)
 {
     begin();
     cr_assert_eq(user_delete("root"), ETCD_E_INVALID_AUTH_MGMT);
@@ -291,7 +291,7 @@ Test(machine_auth, root_stays_while_users_count)
 }
 
 /* The member that takes the request has checked it. In between users or roles may change. */
-Test(machine_auth, a_write_on_its_way_is_checked_again)
+Test(keyspace_auth, a_write_on_its_way_is_checked_again)
 {
     uint64_t open = epoch();
     begin();
@@ -321,11 +321,11 @@ Test(machine_auth, a_write_on_its_way_is_checked_again)
 static uint64_t token_of(const char *name)
 {
     const struct user *user;
-    cr_assert_eq(users_find(machine_users(rig.machine), NULL, slice_of_text(name), &user), KV_OK);
+    cr_assert_eq(users_find(keyspace_users(rig.keyspace), NULL, slice_of_text(name), &user), KV_OK);
     return access_password_epoch(user->password_revision);
 }
 
-Test(machine_auth, a_token_is_checked_again_after_a_password_change)
+Test(keyspace_auth, a_token_is_checked_again_after_a_password_change)
 {
     begin();
     uint64_t checked = epoch();
@@ -353,13 +353,13 @@ static bool accepts_token(uint64_t revision)
 {
     const struct access_who who = { slice_of_text("ann"), UINT64_MAX, revision };
     enum etcd_error error;
-    cr_assert_eq(access_check(machine_users(rig.machine), NULL, &who, ACCESS_USER, NULL, &error),
+    cr_assert_eq(access_check(keyspace_users(rig.keyspace), NULL, &who, ACCESS_USER, NULL, &error),
                  KV_OK);
     cr_assert(error == ETCD_OK || error == ETCD_E_INVALID_AUTH_TOKEN);
     return error == ETCD_OK;
 }
 
-Test(machine_auth, a_token_from_another_history_is_refused)
+Test(keyspace_auth, a_token_from_another_history_is_refused)
 {
     begin();
     uint64_t shared = access_password_revision(token_of("ann"));
@@ -388,13 +388,14 @@ static enum etcd_error asks(const char *user, const ProtobufCMessage *request)
 {
     const struct access_who who = { slice_of_text(user), status()->revision, UINT64_MAX };
     enum etcd_error error;
-    cr_assert_eq(access_check(machine_users(rig.machine), NULL, &who, ACCESS_KEYS, request, &error),
-                 KV_OK);
+    cr_assert_eq(
+        access_check(keyspace_users(rig.keyspace), NULL, &who, ACCESS_KEYS, request, &error),
+        KV_OK);
     return error;
 }
 
 /* Everything that a transaction may do counts, at any depth (CVE-2026-33343). */
-Test(machine_auth, transactions_are_checked_in_whole)
+Test(keyspace_auth, transactions_are_checked_in_whole)
 {
     struct arena *a = &rig.arena;
     begin();
@@ -420,7 +421,7 @@ Test(machine_auth, transactions_are_checked_in_whole)
     cr_assert_eq(asks("ann", &outer->base), ETCD_E_PERMISSION_DENIED, "a compare reads");
 }
 
-Test(machine_auth, a_watch_needs_all_that_it_follows)
+Test(keyspace_auth, a_watch_needs_all_that_it_follows)
 {
     static uint8_t open_end[] = { 0 };
     Etcdserverpb__WatchCreateRequest watch = ETCDSERVERPB__WATCH_CREATE_REQUEST__INIT;
@@ -491,7 +492,7 @@ static int attach_slices(int64_t lease)
 }
 
 /* etcd 11689: who may not write a key must not end its lease. */
-Test(machine_auth, a_lease_belongs_to_those_who_may_write_all_its_keys)
+Test(keyspace_auth, a_lease_belongs_to_those_who_may_write_all_its_keys)
 {
     enum { KEYS = 1200 }; /* several slices */
     char key[16];
@@ -515,10 +516,10 @@ Test(machine_auth, a_lease_belongs_to_those_who_may_write_all_its_keys)
     cr_assert_eq(attach("ann", "a1", 8), ETCD_OK);
 }
 
-Test(machine_auth, the_check_of_a_lease_is_charged_by_the_bytes_of_its_keys)
+Test(keyspace_auth, the_check_of_a_lease_is_charged_by_the_bytes_of_its_keys)
 {
     enum { KEYS = 4 };
-    static char key[MACHINE_LEASE_KEY_BYTES_MAX];
+    static char key[KEYSPACE_LEASE_KEY_BYTES_MAX];
     begin_without_skipping();
     cr_assert_eq(lease_grant(7), ETCD_OK);
     memset(key, 'a', sizeof key - 1);
@@ -530,7 +531,7 @@ Test(machine_auth, the_check_of_a_lease_is_charged_by_the_bytes_of_its_keys)
     cr_assert_eq(attach_slices(7), KEYS);
 }
 
-Test(machine_auth, the_check_of_a_lease_skips_the_keys_of_a_permitted_range)
+Test(keyspace_auth, the_check_of_a_lease_skips_the_keys_of_a_permitted_range)
 {
     char key[16];
     begin();
@@ -548,20 +549,20 @@ Test(machine_auth, the_check_of_a_lease_skips_the_keys_of_a_permitted_range)
  * each time, so that what it may do is read from the state as it then is. */
 static enum etcd_error apply_while_full(const Holdfastpb__Command *command, const char *client)
 {
-    struct machine_reply reply = { .arena = &rig.arena };
+    struct command_reply reply = { .arena = &rig.arena };
     enum machine_err err;
     while ((err = machine_rig_slice(&rig, command, &reply)) == MACHINE_MORE) {
-        if (machine_takes_parts(rig.machine))
+        if (machine_may_spill(rig.machine))
             machine_rig_flush(&rig);
         cr_assert_neq(asks(client, &make_put(&rig.arena, "a", "v")->base), ETCD_E_USER_EMPTY);
     }
     if (err == MACHINE_FLUSH)
         machine_rig_flush(&rig);
-    cr_assert_not(machine_is_half(rig.machine));
+    cr_assert_not(machine_has_partial_entry(rig.machine));
     return reply.error;
 }
 
-Test(machine_auth, a_put_outlives_a_flush_during_its_check)
+Test(keyspace_auth, a_put_outlives_a_flush_during_its_check)
 {
     enum { KEYS = 1200 }; /* several slices */
     char key[16];
@@ -582,7 +583,7 @@ Test(machine_auth, a_put_outlives_a_flush_during_its_check)
     cr_assert_str_eq(machine_rig_value(&rig, "a"), "new");
 }
 
-Test(machine_auth, nobody_keeps_a_role_that_is_deleted_while_memory_is_full)
+Test(keyspace_auth, nobody_keeps_a_role_that_is_deleted_while_memory_is_full)
 {
     enum { USERS = 1200 }; /* several slices */
     char name[16];
@@ -621,7 +622,7 @@ static void token_key(uint64_t id, uint8_t fill)
     cr_assert_eq(apply(&command), ETCD_OK);
 }
 
-Test(machine_auth, a_restart_finds_everything)
+Test(keyspace_auth, a_restart_finds_everything)
 {
     begin();
     token_key(1, 1);
@@ -642,13 +643,13 @@ Test(machine_auth, a_restart_finds_everything)
     cr_assert_eq(put_as("ann", 2, "b1"), ETCD_E_PERMISSION_DENIED);
 }
 
-static void expect_row(enum machine_part_id part, struct slice key, struct slice golden)
+static void expect_row(enum keyspace_table part, struct slice key, struct slice golden)
 {
     struct kv_view *view;
     struct slice row;
     bool found;
     cr_assert_eq(kv_view_open(rig.kv, &view), KV_OK);
-    cr_assert_eq(machine_row_get(view, part, key, &row, &found), MACHINE_OK);
+    cr_assert_eq(keyspace_row_get(view, part, key, &row, &found), KEYSPACE_OK);
     cr_assert(found);
     cr_assert(slice_equal(row, golden), "part %d", part);
     kv_view_close(view);
@@ -657,24 +658,24 @@ static void expect_row(enum machine_part_id part, struct slice key, struct slice
 #define GOLDEN(bytes) slice_of(bytes, sizeof(bytes) - 1)
 
 /* All but the last are etcd's. A user's password revision is a field that etcd skips. */
-Test(machine_auth, rows_keep_their_form)
+Test(keyspace_auth, rows_keep_their_form)
 {
     begin();
     token_key(1, 'k');
-    expect_row(MACHINE_PART_USERS, slice_of_text("ann"),
+    expect_row(KEYSPACE_TABLE_USERS, slice_of_text("ann"),
                GOLDEN("\x0a\x03"
                       "ann\x12\x04hash\x1a\x01r\x22\x00\xa0\x06\x04"));
-    expect_row(MACHINE_PART_ROLES, slice_of_text("r"),
+    expect_row(KEYSPACE_TABLE_ROLES, slice_of_text("r"),
                GOLDEN("\x0a\x01r\x12\x08\x08\x02\x12\x01"
                       "a\x1a\x01"
                       "b"));
-    expect_row(MACHINE_PART_AUTH, slice_of_text("authEnabled"), GOLDEN("\x01"));
-    expect_row(MACHINE_PART_AUTH, slice_of_text("authRevision"), GOLDEN("\0\0\0\0\0\0\0\x07"));
-    expect_row(MACHINE_PART_TOKEN_KEYS, GOLDEN("\0\0\0\0\0\0\0\x01"),
+    expect_row(KEYSPACE_TABLE_AUTH, slice_of_text("authEnabled"), GOLDEN("\x01"));
+    expect_row(KEYSPACE_TABLE_AUTH, slice_of_text("authRevision"), GOLDEN("\0\0\0\0\0\0\0\x07"));
+    expect_row(KEYSPACE_TABLE_TOKEN_KEYS, GOLDEN("\0\0\0\0\0\0\0\x01"),
                GOLDEN("\xe9\x03\0\0\0\0\0\0kkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkk"));
 }
 
-Test(machine_auth, what_is_too_large_is_refused)
+Test(keyspace_auth, what_is_too_large_is_refused)
 {
     static char name[AUTH_NAME_BYTES_MAX + 2];
     memset(name, 'n', sizeof name - 1);

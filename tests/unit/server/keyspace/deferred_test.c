@@ -19,7 +19,7 @@ static void done(void)
     machine_rig_done(&rig);
 }
 
-TestSuite(later, .init = setup, .fini = done);
+TestSuite(deferred, .init = setup, .fini = done);
 
 static const char *key_of(uint64_t i)
 {
@@ -28,25 +28,26 @@ static const char *key_of(uint64_t i)
     return key;
 }
 
-static void complete(const make_txn *txn, Etcdserverpb__TxnResponse *response,
+static void complete(const make_txn *txn, const struct command_reply *reply,
                      struct slice *ret_packed)
 {
     struct range_context context = { .arena = a, .steps_max = UINT64_MAX };
     Etcdserverpb__ResponseHeader *header;
     enum kv_err kv_err;
     cr_assert_eq(kv_view_open(rig.kv, &context.view), KV_OK);
-    cr_assert_eq(later_complete(&context, &txn->base, &response->base, &header, &kv_err),
+    cr_assert_eq(deferred_complete(&context, &reply->deferred, &txn->base, &reply->txn->base,
+                                   &header, &kv_err),
                  RANGE_DONE);
-    cr_assert(pb_arena_pack(a, &response->base, ret_packed));
+    cr_assert(pb_arena_pack(a, &reply->txn->base, ret_packed));
     kv_view_close(context.view);
 }
 
-static struct machine_reply apply(struct machine_rig *r, make_txn *txn, struct arena *arena)
+static struct command_reply apply(struct machine_rig *r, make_txn *txn, struct arena *arena)
 {
     Holdfastpb__Command command = HOLDFASTPB__COMMAND__INIT;
     command.command_case = HOLDFASTPB__COMMAND__COMMAND_TXN;
     command.txn = txn;
-    struct machine_reply reply = { .arena = arena };
+    struct command_reply reply = { .arena = arena };
     cr_assert_eq(machine_rig_apply(r, &command, &reply), MACHINE_OK);
     cr_assert_eq(reply.error, ETCD_OK);
     return reply;
@@ -93,7 +94,7 @@ static make_txn *any_txn(struct prng *p)
     return txn;
 }
 
-Test(later, the_answer_is_the_same_as_at_once)
+Test(deferred, the_answer_is_the_same_as_at_once)
 {
     struct machine_rig other;
     struct prng p = prng_seeded(1);
@@ -101,24 +102,24 @@ Test(later, the_answer_is_the_same_as_at_once)
     for (int round = 0; round < 300; round++) {
         make_txn *txn = any_txn(&p);
         struct slice expected, completed;
-        struct machine_reply at_once = apply(&other, txn, a);
-        cr_assert_not(at_once.has_later);
+        struct command_reply at_once = apply(&other, txn, a);
+        cr_assert_not(at_once.deferred.count > 0);
         cr_assert(pb_arena_pack(a, &at_once.txn->base, &expected));
         struct arena half_full;
         arena_init(&half_full, 32 << 10);
         cr_assert(arena_alloc(&half_full, 17 << 10));
-        struct machine_reply reply = apply(&rig, txn, &half_full);
-        cr_assert(reply.has_later);
+        struct command_reply reply = apply(&rig, txn, &half_full);
+        cr_assert(reply.deferred.count > 0);
         if (round % 3 == 0)
             machine_rig_flush(&rig);
-        complete(txn, reply.txn, &completed);
+        complete(txn, &reply, &completed);
         cr_assert(slice_equal(completed, expected), "round %d", round);
         arena_done(&half_full);
     }
     machine_rig_done(&other);
 }
 
-Test(later, a_long_range_between_changes_of_its_keys_sees_the_earlier_ones)
+Test(deferred, a_long_range_between_changes_of_its_keys_sees_the_earlier_ones)
 {
     enum { MANY = 11000 };
     for (uint64_t i = 0; i < MANY; i++)
@@ -128,9 +129,15 @@ Test(later, a_long_range_between_changes_of_its_keys_sees_the_earlier_ones)
     make_then(a, txn, make_op_range(a, "k", "l"));
     make_then(a, txn, make_op_delete(a, key_of(1), NULL));
     struct slice packed;
-    Etcdserverpb__TxnResponse *response = apply(&rig, txn, a).txn;
-    complete(txn, response, &packed);
-    const Etcdserverpb__RangeResponse *range = response->responses[1]->response_range;
+    struct command_reply reply = apply(&rig, txn, a);
+    cr_assert_eq(reply.deferred.op_count, 3);
+    cr_assert_eq(reply.deferred.count, 1);
+    cr_assert_eq(reply.deferred.items[0].op, 1);
+    cr_assert_eq(reply.deferred.items[0].changes, 1);
+    cr_assert_eq(reply.txn->responses[1]->response_range->header->raft_term, 0);
+    cr_assert(deferred_move(&reply.deferred, a));
+    complete(txn, &reply, &packed);
+    const Etcdserverpb__RangeResponse *range = reply.txn->responses[1]->response_range;
     cr_assert_eq(range->count, MANY);
     cr_assert_eq(range->n_kvs, MANY);
     cr_assert_eq(range->kvs[0]->version, 2);

@@ -46,7 +46,7 @@ Test(hidden_keys, a_transaction_counts_among_deleted_keys_in_slices)
     make_op *refused = make_op_put(a, "x", "v");
     refused->request_put->lease = 5;
     make_then(a, command.txn, refused);
-    struct machine_reply reply = { .arena = a };
+    struct command_reply reply = { .arena = a };
     int slices = 1;
     while (machine_rig_slice(&rig, &command, &reply) == MACHINE_MORE)
         slices++;
@@ -60,16 +60,16 @@ Test(hidden_keys, a_transaction_counts_among_deleted_keys_in_slices)
 Test(hidden_keys, a_delete_does_not_count_all_deleted_keys_at_once)
 {
     delete_all();
-    machine_set_slices(rig.machine,
-                       &(struct machine_slices){ .delete_keys = 1, .passed_keys_min = 1 });
+    keyspace_set_slices(rig.keyspace,
+                        &(struct keyspace_slices){ .delete_keys = 1, .long_keys_min = 1 });
     Holdfastpb__Command command = HOLDFASTPB__COMMAND__INIT;
     command.command_case = HOLDFASTPB__COMMAND__COMMAND_DELETE_RANGE;
     command.delete_range = make_delete(a, "h", "i");
     cr_assert_eq(machine_rig_slice(&rig, &command, NULL), MACHINE_MORE);
-    cr_assert_eq(rig.machine->long_delete.phase, LONG_DELETE_NONE);
-    while (rig.machine->long_delete.phase == LONG_DELETE_NONE)
+    cr_assert_not(keyspace_delete_is_long(rig.keyspace));
+    while (!keyspace_delete_is_long(rig.keyspace))
         cr_assert_eq(machine_rig_slice(&rig, &command, NULL), MACHINE_MORE);
-    cr_assert_eq(rig.machine->long_delete.total, 1);
+    cr_assert_eq(rig.keyspace->long_delete.total, 1);
 }
 
 static enum range_outcome read_at_revision_1(const char *key, const char *end)

@@ -56,7 +56,7 @@ static enum range_outcome read_within(uint64_t steps, const make_txn *txn)
     Etcdserverpb__TxnResponse *response;
     enum etcd_error error;
     enum kv_err kv_err;
-    enum range_outcome outcome = machine_read_txn(&context, txn, &response, &error, &kv_err);
+    enum range_outcome outcome = keyspace_read_txn(&context, txn, &response, &error, &kv_err);
     kv_view_close(context.view);
     return outcome;
 }
@@ -97,21 +97,21 @@ Test(large_values, apply_defers_ranges_that_load_them)
         command.command_case = HOLDFASTPB__COMMAND__COMMAND_TXN;
         command.txn = keys_only_ranges(8, "k", "l", sorts);
         make_then(a, command.txn, make_op_delete(a, "missing", NULL));
-        struct machine_reply reply = { .arena = a };
+        struct command_reply reply = { .arena = a };
         cr_assert_eq(machine_rig_slice(&rig, &command, &reply), MACHINE_OK);
         cr_assert_eq(reply.error, ETCD_OK);
-        cr_assert_eq(reply.has_later, sorts);
+        cr_assert_eq(reply.deferred.count > 0, sorts);
     }
 }
 
 static int slices_of(const Holdfastpb__Command *command)
 {
-    struct machine_reply reply = { .arena = a };
+    struct command_reply reply = { .arena = a };
     int slices = 1;
     while (machine_rig_slice(&rig, command, &reply) == MACHINE_MORE)
         slices++;
     cr_assert_eq(reply.error, ETCD_OK);
-    cr_assert_not(reply.has_later);
+    cr_assert_not(reply.deferred.count > 0);
     return slices;
 }
 

@@ -57,13 +57,13 @@ static bool is_allowed(void)
     struct permits *permits = permits_make(&role);
     struct lease_access access = { .kind = PERMIT_WRITE, .permits = permits };
     struct kv_view *view;
-    enum machine_err err;
+    enum keyspace_err err;
     bool allowed;
     cr_assert_eq(kv_view_open(rig.kv, &view), KV_OK);
     do
         err = lease_access_check(&access, view, LEASE, &(uint64_t){ 1 }, &allowed);
-    while (err == MACHINE_MORE);
-    cr_assert_eq(err, MACHINE_OK);
+    while (err == KEYSPACE_MORE);
+    cr_assert_eq(err, KEYSPACE_OK);
     kv_view_close(view);
     permits_unref(permits);
     return allowed;

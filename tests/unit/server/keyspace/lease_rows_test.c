@@ -3,11 +3,11 @@
 #include "base/checksum.h"
 #include "server/keyspace/lease_rows.h"
 
-static const struct machine_lease lease = {
+static const struct keyspace_lease lease = {
     .id = -2, .ttl_s = 60, .remaining_s = 7, .granted_index = 99, .owner = 1234
 };
 
-static void expect_same(const struct machine_lease *found)
+static void expect_same(const struct keyspace_lease *found)
 {
     cr_assert_eq(found->id, lease.id);
     cr_assert_eq(found->ttl_s, lease.ttl_s);
@@ -18,7 +18,7 @@ Test(lease_rows, a_lease_goes_to_etcd_and_back)
 {
     uint8_t key[LEASE_KEY_BYTES];
     uint8_t bytes[LEASE_ROW_BYTES_MAX];
-    struct machine_lease found;
+    struct keyspace_lease found;
     struct slice row = lease_row_encode(&lease, key, bytes);
     cr_assert(lease_row_decode(slice_of(key, sizeof key), row, &found));
     expect_same(&found);
@@ -28,11 +28,11 @@ Test(lease_rows, a_lease_goes_to_etcd_and_back)
     struct slice etcd_key;
     struct slice value;
     arena_init(&arena, 4096);
-    const struct etcd_part *part = machine_etcd_parts;
+    const struct etcd_table *part = keyspace_etcd_tables;
     while (strcmp(part->bucket, "lease") != 0)
         part++;
     cr_assert(part->to_etcd(slice_of(key, sizeof key), row, &arena, &etcd_key, &value));
-    found = (struct machine_lease){ 0 };
+    found = (struct keyspace_lease){ 0 };
     cr_assert(lease_from_etcd(etcd_key, value, &found));
     expect_same(&found);
     key[0] ^= 1;
@@ -45,11 +45,11 @@ Test(lease_rows, a_lease_goes_to_etcd_and_back)
 /* Members at feature level 2 write such rows, and have to agree on their bytes. */
 Test(lease_rows, one_without_the_index_of_its_grant_is_16_bytes_long)
 {
-    const struct machine_lease old = { .id = 3, .ttl_s = 0x102, .remaining_s = 5 };
+    const struct keyspace_lease old = { .id = 3, .ttl_s = 0x102, .remaining_s = 5 };
     const uint8_t golden[] = { 2, 1, 0, 0, 0, 0, 0, 0, 5, 0, 0, 0, 0, 0, 0, 0 };
     uint8_t key[LEASE_KEY_BYTES];
     uint8_t bytes[LEASE_ROW_BYTES_MAX];
-    struct machine_lease found;
+    struct keyspace_lease found;
     struct slice row = lease_row_encode(&old, key, bytes);
     cr_assert(slice_equal(row, slice_of(golden, sizeof golden)));
     cr_assert(lease_row_decode(slice_of(key, sizeof key), row, &found));
@@ -67,7 +67,7 @@ Test(lease_rows, a_key_is_found_in_its_row_however_long)
         struct slice row_key = attached_key_make(&attached, 5, key);
         struct slice found;
         int64_t id;
-        cr_assert_leq(row_key.size, MACHINE_ROW_KEY_BYTES_MAX);
+        cr_assert_leq(row_key.size, KEYSPACE_ROW_KEY_BYTES_MAX);
         cr_assert(
             attached_key_read(row_key, attached.is_cut ? key : slice_of(NULL, 0), &id, &found));
         cr_assert_eq(id, 5);

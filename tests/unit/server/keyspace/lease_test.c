@@ -19,11 +19,11 @@ static void done(void)
     machine_rig_done(&rig);
 }
 
-TestSuite(machine_lease, .init = setup, .fini = done);
+TestSuite(keyspace_lease, .init = setup, .fini = done);
 
 static enum etcd_error apply(Holdfastpb__Command *command)
 {
-    struct machine_reply reply = { .arena = &rig.arena };
+    struct command_reply reply = { .arena = &rig.arena };
     cr_assert_eq(machine_rig_apply(&rig, command, &reply), MACHINE_OK);
     return reply.error;
 }
@@ -94,38 +94,39 @@ static int64_t revision(void)
 static const char *attached(int64_t lease)
 {
     struct kv_view *view;
-    struct machine_rows walk;
-    struct machine_lease_key at;
+    struct keyspace_rows walk;
+    struct keyspace_lease_key at;
     bool found = true;
     char *text = arena_zalloc(&rig.arena, 1 << 16);
     size_t size = 0;
     cr_assert_eq(kv_view_open(rig.kv, &view), KV_OK);
-    cr_assert_eq(machine_lease_keys_open(&walk, view, lease, slice_of(NULL, 0), NULL), MACHINE_OK);
+    cr_assert_eq(keyspace_lease_keys_open(&walk, view, lease, slice_of(NULL, 0), NULL),
+                 KEYSPACE_OK);
     while (found) {
-        cr_assert_eq(machine_lease_keys_next(&walk, &at, &found), MACHINE_OK);
+        cr_assert_eq(keyspace_lease_keys_next(&walk, &at, &found), KEYSPACE_OK);
         if (!found)
             break;
         memcpy(text + size, at.key.data, at.key.size);
         size += at.key.size;
         text[size++] = ' ';
     }
-    machine_rows_close(&walk);
+    keyspace_rows_close(&walk);
     kv_view_close(view);
     return text;
 }
 
-static struct machine_lease lease_of(int64_t id)
+static struct keyspace_lease lease_of(int64_t id)
 {
     struct kv_view *view;
-    struct machine_lease lease = { 0 };
+    struct keyspace_lease lease = { 0 };
     bool found;
     cr_assert_eq(kv_view_open(rig.kv, &view), KV_OK);
-    cr_assert_eq(machine_lease_find(view, id, &lease, &found), MACHINE_OK);
+    cr_assert_eq(keyspace_lease_find(view, id, &lease, &found), KEYSPACE_OK);
     kv_view_close(view);
     return lease;
 }
 
-Test(machine_lease, is_granted_once)
+Test(keyspace_lease, is_granted_once)
 {
     cr_assert_eq(grant(7, 60), ETCD_OK);
     cr_assert_eq(grant(7, 90), ETCD_E_LEASE_EXISTS);
@@ -136,7 +137,7 @@ Test(machine_lease, is_granted_once)
     cr_assert_eq(revision(), 1, "no key has changed");
 }
 
-Test(machine_lease, a_put_needs_it)
+Test(keyspace_lease, a_put_needs_it)
 {
     cr_assert_eq(put("k", 7), ETCD_E_LEASE_NOT_FOUND);
     cr_assert_eq(grant(7, 60), ETCD_OK);
@@ -146,7 +147,7 @@ Test(machine_lease, a_put_needs_it)
     cr_assert_eq(revoke((int64_t[]){ 7 }, 1, 0), ETCD_E_LEASE_NOT_FOUND);
 }
 
-Test(machine_lease, the_last_put_decides_where_a_key_hangs)
+Test(keyspace_lease, the_last_put_decides_where_a_key_hangs)
 {
     cr_assert_eq(grant(1, 60), ETCD_OK);
     cr_assert_eq(grant(2, 60), ETCD_OK);
@@ -174,7 +175,7 @@ Test(machine_lease, the_last_put_decides_where_a_key_hangs)
     cr_assert_str_eq(attached(2), "");
 }
 
-Test(machine_lease, its_end_deletes_its_keys_in_one_revision)
+Test(keyspace_lease, its_end_deletes_its_keys_in_one_revision)
 {
     cr_assert_eq(grant(1, 60), ETCD_OK);
     cr_assert_eq(grant(2, 60), ETCD_OK);
@@ -214,7 +215,7 @@ static int revoke_slices(int64_t id)
     return slices;
 }
 
-Test(machine_lease, many_keys_go_in_slices)
+Test(keyspace_lease, many_keys_go_in_slices)
 {
     enum { KEYS = 2000 };
     cr_assert_eq(grant(1, 60), ETCD_OK);
@@ -235,7 +236,7 @@ Test(machine_lease, many_keys_go_in_slices)
 
 /* They are still in the memtable, and a slice goes on among them. Of a long key only a part and
  * checksums are known there. */
-Test(machine_lease, keys_that_were_deleted_before_count_as_steps)
+Test(keyspace_lease, keys_that_were_deleted_before_count_as_steps)
 {
     enum { KEYS = 1000, LONG = 600 };
     char key[LONG + 1];
@@ -249,12 +250,12 @@ Test(machine_lease, keys_that_were_deleted_before_count_as_steps)
     int64_t deleted;
     cr_assert_eq(machine_rig_delete(&rig, make_delete(&rig.arena, "x", "y"), &deleted), ETCD_OK);
     cr_assert_eq(deleted, KEYS);
-    cr_assert_geq(revoke_slices(1), KEYS / MACHINE_REVOKE_SLICE_KEYS);
+    cr_assert_geq(revoke_slices(1), KEYS / KEYSPACE_REVOKE_SLICE_KEYS);
     cr_assert_null(machine_rig_value(&rig, "z"));
 }
 
 /* The keys of each lease are in order, those of all leases together are not. */
-Test(machine_lease, several_leases_with_many_keys_end_in_parts)
+Test(keyspace_lease, several_leases_with_many_keys_end_in_parts)
 {
     enum { KEYS = 1500 };
     int64_t ids[] = { 1, 2, 3 };
@@ -287,7 +288,7 @@ Test(machine_lease, several_leases_with_many_keys_end_in_parts)
 }
 
 /* A crash finds a lease of which some keys are gone, but none of them is published. */
-Test(machine_lease, one_that_ends_in_parts_ends_after_a_crash)
+Test(keyspace_lease, one_that_ends_in_parts_ends_after_a_crash)
 {
     cr_assert_eq(grant(1, 60), ETCD_OK);
     for (int i = 0; i < 1000; i++) {
@@ -310,7 +311,7 @@ Test(machine_lease, one_that_ends_in_parts_ends_after_a_crash)
     cr_assert_null(machine_rig_value(&rig, "k00999"));
 }
 
-Test(machine_lease, keys_of_any_length_hang_on_it)
+Test(keyspace_lease, keys_of_any_length_hang_on_it)
 {
     cr_assert_eq(grant(1, 60), ETCD_OK);
     char keys[8][1001];
@@ -328,7 +329,7 @@ Test(machine_lease, keys_of_any_length_hang_on_it)
 }
 
 /* 1. the leader of term 1 finds a lease expired, and loses the lead; 2. the next one renews it. */
-Test(machine_lease, what_an_earlier_leader_found_takes_no_effect)
+Test(keyspace_lease, what_an_earlier_leader_found_takes_no_effect)
 {
     cr_assert_eq(grant(1, 600), ETCD_OK); /* the rig's entries are of term 1 */
     cr_assert_eq(revoke((int64_t[]){ 1 }, 1, 2), ETCD_OK);
@@ -343,7 +344,7 @@ Test(machine_lease, what_an_earlier_leader_found_takes_no_effect)
 
 /* 1. the leader finds a lease expired; 2. a client ends it, and grants another one with its id;
  * 3. what the leader found is applied. */
-Test(machine_lease, what_was_found_of_a_lease_does_not_read_ahead_the_next_one)
+Test(keyspace_lease, what_was_found_of_a_lease_does_not_read_ahead_the_next_one)
 {
     cr_assert_eq(grant(1, 600), ETCD_OK);
     uint64_t seen_index = machine_state(rig.machine)->applied.index;
@@ -363,31 +364,31 @@ Test(machine_lease, what_was_found_of_a_lease_does_not_read_ahead_the_next_one)
     cr_assert_null(machine_rig_value(&rig, "k"));
 }
 
-Test(machine_lease, all_of_them_can_be_walked)
+Test(keyspace_lease, all_of_them_can_be_walked)
 {
     for (int64_t id = 1; id <= 50; id++)
         cr_assert_eq(grant(id * 1000, 60 + id), ETCD_OK);
     machine_rig_flush(&rig);
     cr_assert_eq(revoke((int64_t[]){ 3000 }, 1, 0), ETCD_OK);
     struct kv_view *view;
-    struct machine_rows walk;
-    struct machine_lease lease;
+    struct keyspace_rows walk;
+    struct keyspace_lease lease;
     bool found = true;
     int64_t sum = 0;
     cr_assert_eq(kv_view_open(rig.kv, &view), KV_OK);
-    cr_assert_eq(machine_leases_open(&walk, view), MACHINE_OK);
+    cr_assert_eq(keyspace_leases_open(&walk, view), KEYSPACE_OK);
     while (found) {
-        cr_assert_eq(machine_leases_next(&walk, &lease, &found), MACHINE_OK);
+        cr_assert_eq(keyspace_leases_next(&walk, &lease, &found), KEYSPACE_OK);
         sum += found ? lease.id / 1000 + lease.ttl_s - 60 : 0;
     }
-    machine_rows_close(&walk);
+    keyspace_rows_close(&walk);
     kv_view_close(view);
     cr_assert_eq(sum, 2 * (50 * 51 / 2 - 3));
 }
 
-Test(machine_lease, a_key_too_long_for_an_attachment_is_refused)
+Test(keyspace_lease, a_key_too_long_for_an_attachment_is_refused)
 {
-    static uint8_t key[MACHINE_LEASE_KEY_BYTES_MAX + 1];
+    static uint8_t key[KEYSPACE_LEASE_KEY_BYTES_MAX + 1];
     int64_t id = 1;
     Etcdserverpb__PutRequest r = ETCDSERVERPB__PUT_REQUEST__INIT;
     r.key = (ProtobufCBinaryData){ sizeof key, key };

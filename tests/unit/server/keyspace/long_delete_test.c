@@ -4,6 +4,7 @@
 #include <stdio.h>
 
 #include "base/assert.h"
+#include "maintenance.pb-c.h"
 #include "tests/support/counts_check.h"
 #include "tests/support/machine_rig.h"
 
@@ -17,8 +18,8 @@ static void setup(void)
     machine_rig_init(&rig);
     machine_rig_init(&plain);
     machine_rig_flush(&rig); /* so that a crash does not take back the feature level */
-    machine_set_slices(rig.machine,
-                       &(struct machine_slices){ .delete_keys = 1, .passed_keys_min = 1 });
+    keyspace_set_slices(rig.keyspace,
+                        &(struct keyspace_slices){ .delete_keys = 1, .long_keys_min = 1 });
 }
 
 static void done(void)
@@ -151,10 +152,10 @@ static Holdfastpb__Command *any_command(struct arena *a, struct prng *chance, in
 
 /* ---- running ---- */
 
-static enum machine_err delete_on(struct machine_reply *reply)
+static enum machine_err delete_on(struct command_reply *reply)
 {
     cr_assert_eq(machine_batch_begin(rig.machine), KV_OK);
-    enum machine_err err = machine_delete_on(rig.machine, reply);
+    enum machine_err err = machine_continue_delete(rig.machine, reply);
     machine_batch_end(rig.machine);
     return err;
 }
@@ -173,8 +174,8 @@ static void end_delete(void)
 static void begin_delete(const char *key, const char *end)
 {
     cr_assert_eq(machine_rig_slice(&rig, delete_of(&rig.arena, key, end), NULL), MACHINE_MORE);
-    cr_assert(machine_let_pass(rig.machine));
-    cr_assert(machine_is_passed(rig.machine));
+    cr_assert(machine_detach_delete(rig.machine));
+    cr_assert(machine_has_detached_delete(rig.machine));
 }
 
 static uint64_t keys_hash(struct machine_rig *r, const struct machine_state *at)
@@ -204,8 +205,10 @@ Test(long_delete, is_seen_when_it_is_complete)
     cr_assert_eq(machine_rig_apply(&rig, put_of(&rig.arena, "other", 0), NULL), MACHINE_OK);
     cr_assert_eq(machine_newest(rig.machine)->revision, before + 2);
     cr_assert_eq(machine_state(rig.machine)->revision, before);
+    cr_assert_eq(keyspace_state(rig.keyspace)->revision, before + 2);
+    cr_assert_eq(keyspace_history(rig.keyspace)->revision, before);
     cr_assert_str_eq(machine_rig_value(&rig, "k00"), "v");
-    struct machine_reply reply = { .arena = &rig.arena };
+    struct command_reply reply = { .arena = &rig.arena };
     while (delete_on(&reply) == MACHINE_MORE)
         cr_assert_eq(machine_state(rig.machine)->revision, before);
     cr_assert_eq(reply.delete_range->deleted, 5);
@@ -236,23 +239,23 @@ Test(long_delete, that_was_flushed_in_parts_is_seen_after_a_flush)
 
 Test(long_delete, is_not_passed_when_it_is_short)
 {
-    machine_set_slices(rig.machine,
-                       &(struct machine_slices){ .delete_keys = 1, .passed_keys_min = 5 });
+    keyspace_set_slices(rig.keyspace,
+                        &(struct keyspace_slices){ .delete_keys = 1, .long_keys_min = 5 });
     fill(&rig, 5);
     cr_assert_eq(machine_rig_slice(&rig, delete_of(&rig.arena, "k00", "k05"), NULL), MACHINE_MORE);
-    cr_assert_not(machine_let_pass(rig.machine));
+    cr_assert_not(machine_detach_delete(rig.machine));
 }
 
 /* Many deleted keys take long, too. */
 Test(long_delete, is_passed_when_it_takes_many_slices)
 {
-    machine_set_slices(rig.machine,
-                       &(struct machine_slices){ .delete_keys = 1, .passed_keys_min = 1000 });
+    keyspace_set_slices(rig.keyspace,
+                        &(struct keyspace_slices){ .delete_keys = 1, .long_keys_min = 1000 });
     fill(&rig, 24);
     const Holdfastpb__Command *command = delete_of(&rig.arena, "k00", "k24");
     int slices = 1;
     cr_assert_eq(machine_rig_slice(&rig, command, NULL), MACHINE_MORE);
-    for (; !machine_let_pass(rig.machine); slices++)
+    for (; !machine_detach_delete(rig.machine); slices++)
         cr_assert_eq(machine_rig_slice(&rig, command, NULL), MACHINE_MORE);
     cr_assert_eq(slices, 16);
     end_delete();
@@ -267,12 +270,12 @@ Test(long_delete, is_passed_after_another_one)
     const Holdfastpb__Command *next = delete_of(&rig.arena, "k05", "k40");
     for (int slices = 0; slices < 20; slices++) {
         cr_assert_eq(machine_rig_slice(&rig, next, NULL), MACHINE_MORE);
-        cr_assert_not(machine_let_pass(rig.machine));
+        cr_assert_not(machine_detach_delete(rig.machine));
     }
     end_delete();
     machine_rig_flush(&rig);
     cr_assert_eq(machine_rig_slice(&rig, next, NULL), MACHINE_MORE);
-    cr_assert(machine_let_pass(rig.machine));
+    cr_assert(machine_detach_delete(rig.machine));
     end_delete();
     cr_assert_null(machine_rig_value(&rig, "k39"));
 }
@@ -285,8 +288,8 @@ Test(long_delete, ends_when_only_deleted_keys_are_left)
             machine_rig_put(&rig, make_put(&rig.arena, key_of(&rig.arena, (uint64_t)i), "v")),
             ETCD_OK);
     int64_t deleted;
-    machine_set_slices(rig.machine,
-                       &(struct machine_slices){ .delete_keys = 1, .passed_keys_min = 1000 });
+    keyspace_set_slices(rig.keyspace,
+                        &(struct keyspace_slices){ .delete_keys = 1, .long_keys_min = 1000 });
     cr_assert_eq(machine_rig_delete(&rig, make_delete(&rig.arena, "k01", "l"), &deleted), ETCD_OK);
     const Holdfastpb__Command *command = delete_of(&rig.arena, "k", "l");
     cr_assert_eq(machine_rig_slice(&rig, command, NULL), MACHINE_MORE);
@@ -301,8 +304,8 @@ Test(long_delete, of_another_number_than_was_counted_shows_in_the_hash)
     const Holdfastpb__Command *command = delete_of(&rig.arena, "k00", "k05");
     cr_assert_eq(machine_rig_apply(&plain, command, NULL), MACHINE_OK);
     cr_assert_eq(machine_rig_slice(&rig, command, NULL), MACHINE_MORE);
-    rig.machine->long_delete.total++;
-    cr_assert(machine_let_pass(rig.machine));
+    rig.keyspace->long_delete.total++;
+    cr_assert(machine_detach_delete(rig.machine));
     end_delete();
     cr_assert_null(machine_rig_value(&rig, "k04"));
     cr_assert_neq(machine_state(rig.machine)->state_hash, machine_state(plain.machine)->state_hash);
@@ -368,7 +371,7 @@ Test(long_delete, holds_whatever_it_may_change)
  * yet. The lease must not delete such a key once more. */
 Test(long_delete, is_passed_by_the_end_of_a_lease_in_several_slices)
 {
-    enum { ATTACHED = 2 * MACHINE_REVOKE_SLICE_KEYS };
+    enum { ATTACHED = 2 * KEYSPACE_REVOKE_SLICE_KEYS };
     struct machine_rig *rigs[] = { &rig, &plain };
     for (size_t r = 0; r < 2; r++) {
         struct arena *a = &rigs[r]->arena;
@@ -408,6 +411,25 @@ Test(long_delete, is_flushed_with_the_members_before_it)
     cr_assert_not(slice_equal(before, later));
 }
 
+static bool must_wait(const ProtobufCMessage *request)
+{
+    struct keyspace_read read;
+    enum keyspace_read_status status = keyspace_read_begin(rig.keyspace, request, &read);
+    if (status == KEYSPACE_READ_WAIT)
+        return true;
+    cr_assert_eq(status, KEYSPACE_READ_OK);
+    cr_assert_eq(read.revision, machine_newest(rig.machine)->revision);
+    kv_view_close(read.view);
+    return false;
+}
+
+static bool hash_must_wait(int64_t revision)
+{
+    Etcdserverpb__HashKVRequest r = ETCDSERVERPB__HASH_KVREQUEST__INIT;
+    r.revision = revision;
+    return must_wait(&r.base);
+}
+
 static bool hides(const char *key, const char *end, int64_t revision)
 {
     Etcdserverpb__RangeRequest *r = make_range(&rig.arena, key, end);
@@ -415,8 +437,8 @@ static bool hides(const char *key, const char *end, int64_t revision)
     make_txn *txn = make_txn_empty(&rig.arena);
     make_then(&rig.arena, txn, make_op_range(&rig.arena, key, end));
     if (revision == 0)
-        cr_assert_eq(machine_hides_txn(rig.machine, txn), machine_hides_range(rig.machine, r));
-    return machine_hides_range(rig.machine, r);
+        cr_assert_eq(must_wait(&txn->base), must_wait(&r->base));
+    return must_wait(&r->base);
 }
 
 Test(long_delete, hides_its_keys_from_reads_of_newer_revisions)
@@ -431,11 +453,12 @@ Test(long_delete, hides_its_keys_from_reads_of_newer_revisions)
     cr_assert_not(hides("k03", NULL, before));
     cr_assert_not(hides("k05", NULL, 0));
     cr_assert_not(hides("k05", MAKE_OPEN, 0));
-    cr_assert(machine_hides_revision(rig.machine, 0));
-    cr_assert_not(machine_hides_revision(rig.machine, before));
+    cr_assert(hash_must_wait(0));
+    cr_assert_not(hash_must_wait(before));
+    cr_assert_not(must_wait(NULL));
     end_delete();
     cr_assert_not(hides("k03", NULL, 0));
-    cr_assert_not(machine_hides_revision(rig.machine, 0));
+    cr_assert_not(hash_must_wait(0));
 }
 
 /* ---- any order ---- */
@@ -459,14 +482,14 @@ static void entries_make(struct arena *a, struct prng *chance)
 static void crash(void)
 {
     machine_rig_crash(&rig);
-    machine_set_slices(rig.machine,
-                       &(struct machine_slices){ .delete_keys = 1, .passed_keys_min = 1 });
+    keyspace_set_slices(rig.keyspace,
+                        &(struct keyspace_slices){ .delete_keys = 1, .long_keys_min = 1 });
 }
 
 static bool may_flush(void)
 {
     const struct machine *m = rig.machine;
-    return !machine_is_half(m) || machine_wants_flush(m) || machine_takes_parts(m);
+    return !machine_has_partial_entry(m) || machine_wants_flush(m) || machine_may_spill(m);
 }
 
 static void apply_next(struct prng *chance)
@@ -475,10 +498,10 @@ static void apply_next(struct prng *chance)
     enum machine_err err = machine_rig_slice(&rig, entries[index].command, NULL);
     if (err == MACHINE_MORE) {
         if (prng_below(chance, 4) != 0)
-            IGNORE(machine_let_pass(rig.machine), "it may be no delete");
+            IGNORE(machine_detach_delete(rig.machine), "it may be no delete");
         return;
     }
-    if (err == MACHINE_WAITS && !machine_is_passed(rig.machine))
+    if (err == MACHINE_WAITS && !machine_has_detached_delete(rig.machine))
         machine_rig_flush(&rig);
     if (err == MACHINE_FLUSH)
         machine_rig_flush(&rig);
@@ -495,6 +518,7 @@ static void apply_next(struct prng *chance)
 static void expect_seen(void)
 {
     const struct machine_state *seen = machine_state(rig.machine);
+    cr_assert_eq(keyspace_history(rig.keyspace)->revision, seen->revision);
     if (seen->applied.index == 0)
         return;
     cr_assert_eq(seen->revision, entries[seen->applied.index].revision);
@@ -522,7 +546,7 @@ static void run(uint64_t seed)
     arena_init(&commands, 64 << 20);
     entries_make(&commands, &chance);
     for (int crashes = 6; machine_state(rig.machine)->applied.index < ENTRIES;) {
-        bool deletes = machine_is_passed(rig.machine);
+        bool deletes = machine_has_detached_delete(rig.machine);
         bool is_next = machine_newest(rig.machine)->applied.index < ENTRIES;
         if (deletes && (!is_next || prng_below(&chance, 3) == 0))
             IGNORE(delete_on(NULL), "its end is seen in the state");

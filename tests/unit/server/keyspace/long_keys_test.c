@@ -50,7 +50,7 @@ static void delete_long_keys(void)
 
 static int slices_of(const Holdfastpb__Command *command, enum etcd_error expected)
 {
-    struct machine_reply reply = { .arena = a };
+    struct command_reply reply = { .arena = a };
     int slices = 1;
     enum machine_err err;
     while ((err = machine_rig_slice(&rig, command, &reply)) == MACHINE_MORE)
@@ -92,7 +92,7 @@ static uint64_t steps_of_read(const make_txn *txn, enum range_outcome expected)
     Etcdserverpb__TxnResponse *response;
     enum etcd_error error;
     enum kv_err kv_err;
-    cr_assert_eq(machine_read_txn(&context, txn, &response, &error, &kv_err), expected);
+    cr_assert_eq(keyspace_read_txn(&context, txn, &response, &error, &kv_err), expected);
     kv_view_close(context.view);
     return SHORT_READ_STEPS - context.steps_max + context.steps_over;
 }
@@ -144,8 +144,8 @@ Test(long_keys, each_takes_a_slice_whether_live_or_deleted)
     Holdfastpb__Command command = HOLDFASTPB__COMMAND__INIT;
     command.command_case = HOLDFASTPB__COMMAND__COMMAND_DELETE_RANGE;
     command.delete_range = make_delete(a, "k", "l");
-    machine_set_slices(rig.machine,
-                       &(struct machine_slices){ .delete_keys = 500, .passed_keys_min = 1000 });
+    keyspace_set_slices(rig.keyspace,
+                        &(struct keyspace_slices){ .delete_keys = 500, .long_keys_min = 1000 });
     for (int deleted = 0; deleted < 2; deleted++) {
         machine_rig_flush(&rig);
         cr_assert_geq(slices_of_txn(compares(1, "k", "l"), ETCD_OK), 4);
@@ -189,7 +189,7 @@ Test(long_keys, one_ahead_does_not_shorten_every_slice)
 
 static void assert_cap(bool is_reached)
 {
-    enum { FITTING = MACHINE_TXN_KEY_BYTES_MAX / LONG_BYTES };
+    enum { FITTING = KEYSPACE_TXN_KEY_BYTES_MAX / LONG_BYTES };
     slices_of_txn(compares(FITTING, "k", "l"), ETCD_OK);
     slices_of_txn(compares(FITTING + 1, "k", "l"), is_reached ? ETCD_E_TXN_COMPARES : ETCD_OK);
     make_txn *txn = make_txn_empty(a);
@@ -265,7 +265,7 @@ Test(long_keys, leases_without_keys_are_charged_for_a_long_key_after_them)
     command.command_case = HOLDFASTPB__COMMAND__COMMAND_LEASE_REVOKE;
     command.lease_revoke = &revoke;
     cr_assert_eq(slices_of(&command, ETCD_OK), EMPTY);
-    cr_assert_eq(machine_counts(rig.machine)->leases_ended, EMPTY);
+    cr_assert_eq(keyspace_counts(rig.keyspace)->leases_ended, EMPTY);
 }
 
 Test(long_keys, a_count_at_an_older_revision_is_charged_for_keys_in_memory)

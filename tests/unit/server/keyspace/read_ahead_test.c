@@ -68,7 +68,7 @@ static void read_ahead(const Holdfastpb__Command *command)
     arena_init(&scratch, 1 << 20);
     cr_assert(pb_arena_pack(&rig.arena, &command->base, &payload));
     cr_assert_eq(kv_view_open(rig.kv, &view), KV_OK);
-    machine_read_ahead(view, payload, &scratch);
+    keyspace_read_ahead(view, payload, &scratch);
     kv_view_close(view);
     arena_done(&scratch);
 }
@@ -76,7 +76,7 @@ static void read_ahead(const Holdfastpb__Command *command)
 /* How often applying the command waits for a page. */
 static long waits_to_apply(const Holdfastpb__Command *command)
 {
-    struct machine_reply reply = { .arena = &rig.arena };
+    struct command_reply reply = { .arena = &rig.arena };
     long before = waits();
     cr_assert_eq(machine_rig_slice(&rig, command, &reply), MACHINE_OK);
     cr_assert_eq(reply.error, ETCD_OK);
@@ -173,8 +173,8 @@ Test(read_ahead, any_payload_is_fine)
     struct machine_state before = *machine_state(rig.machine);
     arena_init(&scratch, 1 << 20);
     cr_assert_eq(kv_view_open(rig.kv, &view), KV_OK);
-    machine_read_ahead(view, slice_of_text("no command"), &scratch);
-    machine_read_ahead(view, slice_of(NULL, 0), &scratch);
+    keyspace_read_ahead(view, slice_of_text("no command"), &scratch);
+    keyspace_read_ahead(view, slice_of(NULL, 0), &scratch);
     kv_view_close(view);
     arena_done(&scratch);
     cr_assert_eq(memcmp(&before, machine_state(rig.machine), sizeof before), 0);

@@ -20,7 +20,7 @@ static void done(void)
     machine_rig_done(&rig);
 }
 
-TestSuite(machine_txn, .init = setup, .fini = done);
+TestSuite(keyspace_txn, .init = setup, .fini = done);
 
 static int64_t revision(void)
 {
@@ -46,7 +46,7 @@ static bool succeeds(const make_txn *txn)
 #define LESS      ETCDSERVERPB__COMPARE__COMPARE_RESULT__LESS
 #define NOT_EQUAL ETCDSERVERPB__COMPARE__COMPARE_RESULT__NOT_EQUAL
 
-Test(machine_txn, compares)
+Test(keyspace_txn, compares)
 {
     static const struct {
         const char *key, *end;
@@ -105,7 +105,7 @@ Test(machine_txn, compares)
     cr_assert_eq(revision(), 4, "nothing was changed");
 }
 
-Test(machine_txn, an_operand_of_another_kind_counts_as_zero)
+Test(keyspace_txn, an_operand_of_another_kind_counts_as_zero)
 {
     make_txn *txn = make_txn_empty(a);
     Etcdserverpb__Compare *c = make_if(a, txn, "a", MOD, GREATER);
@@ -119,7 +119,7 @@ Test(machine_txn, an_operand_of_another_kind_counts_as_zero)
 
 /* ---- what is carried out ---- */
 
-Test(machine_txn, all_changes_are_one_revision_and_are_seen_inside)
+Test(keyspace_txn, all_changes_are_one_revision_and_are_seen_inside)
 {
     make_txn *txn = make_txn_empty(a);
     make_then(a, txn, make_op_range(a, "a", MAKE_OPEN));
@@ -129,7 +129,7 @@ Test(machine_txn, all_changes_are_one_revision_and_are_seen_inside)
     Holdfastpb__Command command = HOLDFASTPB__COMMAND__INIT;
     command.command_case = HOLDFASTPB__COMMAND__COMMAND_TXN;
     command.txn = txn;
-    struct machine_reply reply = { .arena = a };
+    struct command_reply reply = { .arena = a };
     cr_assert_eq(machine_rig_apply(&rig, &command, &reply), MACHINE_OK);
     const Etcdserverpb__TxnResponse *r = reply.txn;
     cr_assert_eq(r->n_responses, 4);
@@ -145,7 +145,7 @@ Test(machine_txn, all_changes_are_one_revision_and_are_seen_inside)
     cr_assert_str_eq(machine_rig_value(&rig, "c"), "new");
 }
 
-Test(machine_txn, a_delete_takes_many_keys_after_other_changes)
+Test(keyspace_txn, a_delete_takes_many_keys_after_other_changes)
 {
     for (int i = 0; i < 700; i++) {
         char *key = arena_zalloc(a, 8);
@@ -164,7 +164,7 @@ Test(machine_txn, a_delete_takes_many_keys_after_other_changes)
     Holdfastpb__Command command = HOLDFASTPB__COMMAND__INIT;
     command.command_case = HOLDFASTPB__COMMAND__COMMAND_TXN;
     command.txn = txn;
-    struct machine_reply reply = { .arena = a };
+    struct command_reply reply = { .arena = a };
     cr_assert_eq(machine_rig_apply(&rig, &command, &reply), MACHINE_OK);
     int64_t first = reply.txn->responses[1]->response_delete_range->deleted;
     int64_t second = reply.txn->responses[2]->response_delete_range->deleted;
@@ -173,7 +173,7 @@ Test(machine_txn, a_delete_takes_many_keys_after_other_changes)
     cr_assert_eq(reply.txn->responses[3]->response_range->count, 1);
 }
 
-Test(machine_txn, nested_compares_see_the_state_before)
+Test(keyspace_txn, nested_compares_see_the_state_before)
 {
     make_txn *inner = make_txn_empty(a);
     Etcdserverpb__Compare *c = make_if(a, inner, "a", VERSION, EQUAL);
@@ -190,7 +190,7 @@ Test(machine_txn, nested_compares_see_the_state_before)
     cr_assert_eq(revision(), 5);
 }
 
-Test(machine_txn, a_refused_one_changes_nothing)
+Test(keyspace_txn, a_refused_one_changes_nothing)
 {
     for (int kind = 0; kind < 4; kind++) {
         make_txn *inner = make_txn_empty(a);
@@ -236,12 +236,12 @@ static enum range_outcome read_txn(const make_txn *txn, uint64_t steps_max,
     };
     enum etcd_error error;
     enum kv_err kv_err;
-    enum range_outcome outcome = machine_read_txn(&context, txn, ret_response, &error, &kv_err);
+    enum range_outcome outcome = keyspace_read_txn(&context, txn, ret_response, &error, &kv_err);
     kv_view_close(view);
     return outcome;
 }
 
-Test(machine_txn, a_reader_has_steps_for_compares_and_ranges)
+Test(keyspace_txn, a_reader_has_steps_for_compares_and_ranges)
 {
     make_txn *txn = make_txn_empty(a);
     make_if(a, txn, "a", MOD, NOT_EQUAL)->range_end = make_bytes(MAKE_OPEN); /* 2 keys, its end */
@@ -262,7 +262,7 @@ Test(machine_txn, a_reader_has_steps_for_compares_and_ranges)
 }
 
 /* A page of an old revision is counted by taking back what changed since. */
-Test(machine_txn, a_compare_puts_no_limit_on_the_count_of_a_later_range)
+Test(keyspace_txn, a_compare_puts_no_limit_on_the_count_of_a_later_range)
 {
     for (int i = 0; i < 3000; i++) {
         char key[8];
@@ -285,7 +285,7 @@ Test(machine_txn, a_compare_puts_no_limit_on_the_count_of_a_later_range)
 }
 
 /* Otherwise a short read could hold up the loop: keys stay deleted until a compaction. */
-Test(machine_txn, deleted_keys_take_steps_too)
+Test(keyspace_txn, deleted_keys_take_steps_too)
 {
     int64_t deleted;
     for (int i = 0; i < 9000; i++) {
@@ -352,18 +352,18 @@ static Holdfastpb__Command *long_txn(void)
     return command;
 }
 
-Test(machine_txn, many_keys_take_several_slices)
+Test(keyspace_txn, many_keys_take_several_slices)
 {
     fill_many(&rig);
     cr_assert_eq(machine_rig_put(&rig, make_put(a, "o", "v")), ETCD_OK);
     int64_t before = revision();
-    struct machine_reply reply = { .arena = a };
+    struct command_reply reply = { .arena = a };
     int slices = 1;
     enum machine_err err;
     while ((err = machine_rig_slice(&rig, long_txn(), &reply)) == MACHINE_MORE) {
         slices++;
         cr_assert_eq(revision(), before);
-        cr_assert_not(machine_takes_parts(rig.machine));
+        cr_assert_not(machine_may_spill(rig.machine));
         cr_assert_str_eq(machine_rig_value(&rig, "m0000"), "v", "not before the end");
     }
     cr_assert_eq(err, MACHINE_OK);
@@ -388,7 +388,7 @@ static const Mvccpb__KeyValue *first_of(const Etcdserverpb__ResponseOp *op)
 }
 
 /* What a range sees does not depend on when it is read. */
-Test(machine_txn, long_ranges_are_read_later_at_their_revision)
+Test(keyspace_txn, long_ranges_are_read_later_at_their_revision)
 {
     fill_many(&rig);
     int64_t before = revision();
@@ -402,9 +402,9 @@ Test(machine_txn, long_ranges_are_read_later_at_their_revision)
     Holdfastpb__Command command = HOLDFASTPB__COMMAND__INIT;
     command.command_case = HOLDFASTPB__COMMAND__COMMAND_TXN;
     command.txn = txn;
-    struct machine_reply reply = { .arena = a };
+    struct command_reply reply = { .arena = a };
     cr_assert_eq(machine_rig_slice(&rig, &command, &reply), MACHINE_OK);
-    cr_assert(reply.has_later);
+    cr_assert(reply.deferred.count > 0);
     cr_assert_eq(machine_rig_put(&rig, make_put(a, "m0000", "newer")), ETCD_OK);
 
     struct kv_view *view;
@@ -412,7 +412,8 @@ Test(machine_txn, long_ranges_are_read_later_at_their_revision)
     enum kv_err kv_err;
     cr_assert_eq(kv_view_open(rig.kv, &view), KV_OK);
     struct range_context context = { .view = view, .arena = a, .steps_max = UINT64_MAX };
-    cr_assert_eq(later_complete(&context, &txn->base, &reply.txn->base, &header, &kv_err),
+    cr_assert_eq(deferred_complete(&context, &reply.deferred, &txn->base, &reply.txn->base, &header,
+                                   &kv_err),
                  RANGE_DONE);
     const Mvccpb__KeyValue *kv = first_of(reply.txn->responses[0]);
     cr_assert(slice_equal(slice_of_pb(kv->value), slice_of_text("v")));
@@ -423,13 +424,13 @@ Test(machine_txn, long_ranges_are_read_later_at_their_revision)
     kv_view_close(view);
 }
 
-Test(machine_txn, one_that_deletes_too_many_keys_is_refused)
+Test(keyspace_txn, one_that_deletes_too_many_keys_is_refused)
 {
     fill_many(&rig);
     make_txn *txn = make_txn_empty(a);
     bool succeeded;
     int64_t before = revision();
-    for (int i = 0; i <= MACHINE_TXN_DELETES_MAX / MANY; i++)
+    for (int i = 0; i <= KEYSPACE_TXN_DELETES_MAX / MANY; i++)
         make_then(a, txn, make_op_delete(a, "m", "n"));
     cr_assert_eq(machine_rig_txn(&rig, txn, &succeeded), ETCD_E_TXN_DELETES);
     cr_assert_eq(revision(), before);
@@ -439,14 +440,14 @@ Test(machine_txn, one_that_deletes_too_many_keys_is_refused)
 }
 
 /* The compares of several ranges count together. */
-Test(machine_txn, one_that_compares_too_many_keys_is_refused)
+Test(keyspace_txn, one_that_compares_too_many_keys_is_refused)
 {
     fill_many(&rig);
     int64_t before = revision();
     bool succeeded;
     for (int extra = 0; extra < 2; extra++) {
         make_txn *txn = make_txn_empty(a);
-        for (int i = 0; i < MACHINE_TXN_COMPARES_MAX / MANY + extra; i++)
+        for (int i = 0; i < KEYSPACE_TXN_COMPARES_MAX / MANY + extra; i++)
             make_if(a, txn, "m", MOD, NOT_EQUAL)->range_end = make_bytes("n");
         make_then(a, txn, make_op_put(a, "x", "v"));
         cr_assert_eq(machine_rig_txn(&rig, txn, &succeeded),
@@ -470,11 +471,11 @@ static int slices_of(make_txn *txn, enum etcd_error expected)
     Holdfastpb__Command command = HOLDFASTPB__COMMAND__INIT;
     command.command_case = HOLDFASTPB__COMMAND__COMMAND_TXN;
     command.txn = txn;
-    struct machine_reply reply = { .arena = a };
+    struct command_reply reply = { .arena = a };
     int64_t before = revision();
     int slices = 1;
     enum machine_err err;
-    rig.machine->scratch.bytes_max = 8 * MIB;
+    rig.keyspace->scratch.bytes_max = 8 * MIB;
     while ((err = machine_rig_slice(&rig, &command, &reply)) == MACHINE_MORE)
         slices++;
     cr_assert_eq(err, MACHINE_OK);
@@ -483,23 +484,23 @@ static int slices_of(make_txn *txn, enum etcd_error expected)
     return slices;
 }
 
-Test(machine_txn, compared_values_take_slices_and_have_a_cap)
+Test(keyspace_txn, compared_values_take_slices_and_have_a_cap)
 {
     put_large("large");
     machine_rig_flush(&rig);
     make_txn *txn = make_txn_empty(a);
     make_then(a, txn, make_op_put(a, "x", "v"));
-    for (int i = 0; i <= MACHINE_TXN_COMPARED_BYTES_MAX / MIB; i++)
+    for (int i = 0; i <= KEYSPACE_TXN_COMPARED_BYTES_MAX / MIB; i++)
         make_if(a, txn, "large", VALUE, NOT_EQUAL);
     slices_of(txn, ETCD_E_TXN_COMPARES);
     txn->n_compare--;
     cr_assert_geq(slices_of(txn, ETCD_OK), 100);
 }
 
-Test(machine_txn, slow_copied_values_take_slices_and_have_a_cap)
+Test(keyspace_txn, slow_copied_values_take_slices_and_have_a_cap)
 {
     make_txn *txn = make_txn_empty(a);
-    for (int i = 0; i <= MACHINE_TXN_COPIED_BYTES_MAX / MIB; i++) {
+    for (int i = 0; i <= KEYSPACE_TXN_COPIED_BYTES_MAX / MIB; i++) {
         char *key = arena_zalloc(a, 2);
         key[0] = (char)('0' + i);
         put_large(key);
@@ -514,7 +515,7 @@ Test(machine_txn, slow_copied_values_take_slices_and_have_a_cap)
     cr_assert_geq(slices_of(txn, ETCD_OK), 16);
 }
 
-Test(machine_txn, many_deletes_take_slices_even_if_they_find_nothing)
+Test(keyspace_txn, many_deletes_take_slices_even_if_they_find_nothing)
 {
     make_txn *txn = make_txn_empty(a);
     for (int i = 0; i < 50; i++) {
@@ -533,18 +534,18 @@ Test(machine_txn, many_deletes_take_slices_even_if_they_find_nothing)
 }
 
 /* Later slices get a payload that would not unpack. */
-Test(machine_txn, an_entry_is_unpacked_once)
+Test(keyspace_txn, an_entry_is_unpacked_once)
 {
     fill_many(&rig);
     cr_assert_eq(machine_rig_slice(&rig, long_txn(), NULL), MACHINE_MORE);
-    const struct entry_header header = { .type = RAFT_ENTRY_COMMAND, .pos = rig.machine->half.pos };
+    const struct entry_header header = { .type = RAFT_ENTRY_COMMAND, .pos = rig.machine->resumes };
     cr_assert_eq(machine_batch_begin(rig.machine), KV_OK);
     cr_assert_eq(machine_apply(rig.machine, &header, slice_of_text("\xff"), NULL), MACHINE_MORE);
     machine_batch_end(rig.machine);
 }
 
 /* The memory that a view has shown is used again when the view has ended. */
-Test(machine_txn, an_answer_outlives_its_slice)
+Test(keyspace_txn, an_answer_outlives_its_slice)
 {
     fill_many(&rig);
     cr_assert_eq(machine_rig_put(&rig, make_put(a, "key", "value")), ETCD_OK);
@@ -554,7 +555,7 @@ Test(machine_txn, an_answer_outlives_its_slice)
     Holdfastpb__Command command = HOLDFASTPB__COMMAND__INIT;
     command.command_case = HOLDFASTPB__COMMAND__COMMAND_TXN;
     command.txn = txn;
-    struct machine_reply reply = { .arena = a };
+    struct command_reply reply = { .arena = a };
     cr_assert_eq(machine_rig_slice(&rig, &command, &reply), MACHINE_MORE);
     cr_assert_eq(machine_rig_apply(&rig, &command, &reply), MACHINE_OK);
     const Mvccpb__KeyValue *kv = reply.txn->responses[0]->response_range->kvs[0];
@@ -572,23 +573,23 @@ Test(machine_txn, an_answer_outlives_its_slice)
     kv_view_close(view);
 }
 
-Test(machine_txn, a_client_may_leave_between_slices)
+Test(keyspace_txn, a_client_may_leave_between_slices)
 {
     fill_many(&rig);
     struct arena callers;
     arena_init(&callers, 1 << 20);
-    struct machine_reply reply = { .arena = &callers };
+    struct command_reply reply = { .arena = &callers };
     for (int i = 0; i < 5; i++) /* into the delete */
         cr_assert_eq(machine_rig_slice(&rig, long_txn(), &reply), MACHINE_MORE);
     arena_done(&callers); /* its memory is gone */
     cr_assert_eq(machine_rig_apply(&rig, long_txn(), NULL), MACHINE_OK);
     cr_assert_null(machine_rig_value(&rig, "m1699"));
-    struct machine_reply next = { .arena = a };
+    struct command_reply next = { .arena = a };
     cr_assert_eq(machine_rig_apply(&rig, long_txn(), &next), MACHINE_OK);
     cr_assert_not(next.txn->succeeded, "no key has version 1 now");
 }
 
-Test(machine_txn, a_compare_ends_when_its_client_has_left)
+Test(keyspace_txn, a_compare_ends_when_its_client_has_left)
 {
     make_txn *txn = make_txn_empty(a);
     make_if(a, txn, "a", MOD, NOT_EQUAL)->range_end = make_bytes(MAKE_OPEN);
@@ -603,13 +604,13 @@ Test(machine_txn, a_compare_ends_when_its_client_has_left)
     Etcdserverpb__TxnResponse *response;
     enum etcd_error error;
     enum kv_err kv_err;
-    cr_assert_eq(machine_read_txn(&context, txn, &response, &error, &kv_err), RANGE_TOO_LONG);
+    cr_assert_eq(keyspace_read_txn(&context, txn, &response, &error, &kv_err), RANGE_TOO_LONG);
     kv_view_close(view);
 }
 
 /* Damage is told from a store that cannot be read: a node repairs the first, and ends for good at
  * the second. */
-Test(machine_txn, a_range_that_meets_damage_says_so)
+Test(keyspace_txn, a_range_that_meets_damage_says_so)
 {
     machine_rig_flush(&rig);
     store_rig_lose_record(&rig.store, 4);
@@ -619,7 +620,7 @@ Test(machine_txn, a_range_that_meets_damage_says_so)
     Holdfastpb__Command command = HOLDFASTPB__COMMAND__INIT;
     command.command_case = HOLDFASTPB__COMMAND__COMMAND_TXN;
     command.txn = txn;
-    struct machine_reply reply = { .arena = a };
+    struct command_reply reply = { .arena = a };
     cr_assert_eq(machine_rig_apply(&rig, &command, &reply), MACHINE_E_CORRUPT);
 }
 
@@ -629,7 +630,7 @@ static enum etcd_error replay(int64_t at, make_txn *txn)
 {
     Holdfastpb__Replay replayed = HOLDFASTPB__REPLAY__INIT;
     Holdfastpb__Command command = HOLDFASTPB__COMMAND__INIT;
-    struct machine_reply reply = { .arena = a };
+    struct command_reply reply = { .arena = a };
     replayed.revision = at;
     replayed.txn = txn;
     command.command_case = HOLDFASTPB__COMMAND__COMMAND_REPLAY;
@@ -638,7 +639,7 @@ static enum etcd_error replay(int64_t at, make_txn *txn)
     return reply.error;
 }
 
-Test(machine_txn, a_replayed_change_is_the_next_revision_or_nothing)
+Test(keyspace_txn, a_replayed_change_is_the_next_revision_or_nothing)
 {
     make_txn *txn = make_txn_empty(a);
     make_then(a, txn, make_op_put(a, "c", "new"));

@@ -51,7 +51,7 @@ static enum etcd_error replay(void)
     struct slice payload;
     cr_assert(pb_arena_pack(&rig.arena, &command.base, &payload));
     cr_assert_eq(machine_command_level(payload), old_level + 1);
-    struct machine_reply reply = { .arena = &rig.arena };
+    struct command_reply reply = { .arena = &rig.arena };
     cr_assert_eq(machine_rig_apply(&rig, &command, &reply), MACHINE_OK);
     return reply.error;
 }

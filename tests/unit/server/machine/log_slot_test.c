@@ -107,7 +107,7 @@ Test(log_slot, a_restored_cluster_continues_no_timeline)
     cr_assert_eq(machine_batch_begin(rig.machine), KV_OK);
     cr_assert_eq(machine_reset(rig.machine, 1000), MACHINE_OK);
     machine_batch_end(rig.machine);
-    cr_assert(users_auth(machine_users(rig.machine))->revision & AUTH_RANGE_ENDED);
+    cr_assert(users_auth(keyspace_users(rig.keyspace))->revision & AUTH_RANGE_ENDED);
     cr_assert(slot("archive")->has_ended);
     cr_assert_eq(slot("archive")->index, applied_index, "the next line continues it from there");
     cr_assert_eq(machine_state(rig.machine)->revision, revision + 1000);

@@ -54,78 +54,7 @@ static void fill(struct machine_rig *r, int count)
         cr_assert_eq(machine_rig_put(r, make_put(&r->arena, numbered_key(r, i), "v")), ETCD_OK);
 }
 
-/* ---- puts ---- */
-
-static struct kv_record record_of(const char *key)
-{
-    struct kv_view *view;
-    struct kv_record record;
-    bool found;
-    cr_assert_eq(kv_view_open(rig.kv, &view), KV_OK);
-    cr_assert_eq(
-        kv_view_get(view, slice_of_text(key), revision(), false, &rig.arena, &record, &found),
-        KV_OK);
-    kv_view_close(view);
-    cr_assert(found);
-    return record;
-}
-
-Test(machine, puts_count_versions_and_keep_the_creation)
-{
-    cr_assert_eq(put("a", "1"), ETCD_OK);
-    cr_assert_eq(put("b", "1"), ETCD_OK);
-    cr_assert_eq(put("a", "2"), ETCD_OK);
-    struct kv_record a = record_of("a");
-    cr_assert_eq(a.create_revision, 2);
-    cr_assert_eq(a.mod.main, 4);
-    cr_assert_eq(a.version, 2);
-    cr_assert_eq(del("a", NULL), 1);
-    cr_assert_eq(put("a", "3"), ETCD_OK);
-    a = record_of("a");
-    cr_assert_eq(a.create_revision, 6, "a deleted key begins again");
-    cr_assert_eq(a.version, 1);
-}
-
-Test(machine, a_put_may_keep_the_value)
-{
-    Etcdserverpb__PutRequest *r = make_put(&rig.arena, "a", NULL);
-    r->ignore_value = true;
-    cr_assert_eq(machine_rig_put(&rig, r), ETCD_E_KEY_NOT_FOUND);
-    cr_assert_eq(revision(), 1);
-    cr_assert_eq(put("a", "kept"), ETCD_OK);
-    machine_rig_flush(&rig);
-    cr_assert_eq(machine_rig_put(&rig, r), ETCD_OK);
-    cr_assert_str_eq(machine_rig_value(&rig, "a"), "kept");
-    cr_assert_eq(record_of("a").version, 2);
-    r = make_put(&rig.arena, "a", "new");
-    r->ignore_lease = true;
-    cr_assert_eq(machine_rig_put(&rig, r), ETCD_OK);
-    cr_assert_str_eq(machine_rig_value(&rig, "a"), "new");
-}
-
-Test(machine, a_lease_that_nobody_granted_is_refused)
-{
-    Etcdserverpb__PutRequest *r = make_put(&rig.arena, "a", "v");
-    r->lease = 7;
-    uint64_t before = hash_of(&rig);
-    cr_assert_eq(machine_rig_put(&rig, r), ETCD_E_LEASE_NOT_FOUND);
-    cr_assert_eq(revision(), 1);
-    cr_assert_eq(hash_of(&rig), before, "what changes nothing is not in the hash");
-}
-
 /* ---- deletes ---- */
-
-Test(machine, a_delete_of_nothing_makes_no_revision)
-{
-    cr_assert_eq(del("a", NULL), 0);
-    cr_assert_eq(del("a", "z"), 0);
-    cr_assert_eq(del("z", "a"), 0);
-    cr_assert_eq(revision(), 1);
-    put("a", "v");
-    cr_assert_eq(del("a", NULL), 1);
-    cr_assert_eq(del("a", NULL), 0);
-    cr_assert_eq(revision(), 3);
-}
 
 static Holdfastpb__Command *delete_command(struct machine_rig *r, bool prev_kv)
 {
@@ -144,7 +73,7 @@ Test(machine, a_large_delete_comes_in_slices_and_shows_at_the_end)
     machine_rig_flush(&rig);
     int64_t before = revision();
     Holdfastpb__Command *command = delete_command(&rig, true);
-    struct machine_reply reply = { .arena = &rig.arena };
+    struct command_reply reply = { .arena = &rig.arena };
     int slices = 0;
     enum machine_err err;
     while ((err = machine_rig_slice(&rig, command, &reply)) == MACHINE_MORE) {
@@ -178,12 +107,12 @@ Test(machine, previous_values_that_do_not_fit_are_left_for_later)
         fill(&other, 1100);
         struct arena small;
         arena_init(&small, bytes);
-        struct machine_reply reply = { .arena = &small };
+        struct command_reply reply = { .arena = &small };
         cr_assert_eq(machine_rig_apply(&other, delete_command(&other, true), &reply), MACHINE_OK);
         cr_assert_eq(reply.error, ETCD_OK);
-        cr_assert_eq(reply.delete_range->n_prev_kvs, reply.has_later ? 0 : 1100);
+        cr_assert_eq(reply.delete_range->n_prev_kvs, reply.deferred.count > 0 ? 0 : 1100);
         cr_assert_null(machine_rig_value(&other, "k01099"));
-        bool was_answered = !reply.has_later;
+        bool was_answered = reply.deferred.count == 0;
         arena_done(&small);
         machine_rig_done(&other);
         if (was_answered)
@@ -197,7 +126,7 @@ Test(machine, whoever_waits_may_go_between_slices)
     fill(&rig, 1777);
     struct arena callers;
     arena_init(&callers, 1 << 20);
-    struct machine_reply reply = { .arena = &callers };
+    struct command_reply reply = { .arena = &callers };
     Holdfastpb__Command *command = delete_command(&rig, true);
     cr_assert_eq(machine_rig_slice(&rig, command, &reply), MACHINE_MORE);
     arena_done(&callers); /* cancelled: its memory is gone */
@@ -212,9 +141,9 @@ Test(machine, somebody_who_comes_between_slices_gets_no_half_answer)
     fill(&rig, 1777);
     Holdfastpb__Command *command = delete_command(&rig, true);
     cr_assert_eq(machine_rig_slice(&rig, command, NULL), MACHINE_MORE);
-    struct machine_reply reply = { .arena = &rig.arena };
+    struct command_reply reply = { .arena = &rig.arena };
     cr_assert_eq(machine_rig_apply(&rig, command, &reply), MACHINE_OK);
-    cr_assert(reply.has_later);
+    cr_assert(reply.deferred.count > 0);
     cr_assert_eq(reply.delete_range->n_prev_kvs, 0);
 }
 
@@ -232,7 +161,7 @@ static void fill_many(struct machine_rig *r)
 
 /* Applies the command, with a flush after each slice. */
 static void apply_in_parts(struct machine_rig *r, const Holdfastpb__Command *command,
-                           struct machine_reply *reply)
+                           struct command_reply *reply)
 {
     int64_t before = machine_state(r->machine)->revision;
     enum machine_err err;
@@ -244,7 +173,7 @@ static void apply_in_parts(struct machine_rig *r, const Holdfastpb__Command *com
     cr_assert_eq(err, MACHINE_FLUSH);
     cr_assert_str_eq(machine_rig_value(r, "k00000"), "v");
     machine_rig_flush(r);
-    cr_assert_not(machine_is_half(r->machine));
+    cr_assert_not(machine_has_partial_entry(r->machine));
 }
 
 static uint64_t hash_of_keys(struct machine_rig *r)
@@ -275,7 +204,7 @@ Test(machine, a_delete_that_is_flushed_in_parts_shows_at_the_end)
     machine_rig_init(&other);
     fill_many(&rig);
     fill_many(&other);
-    struct machine_reply reply = { .arena = &rig.arena };
+    struct command_reply reply = { .arena = &rig.arena };
     apply_in_parts(&rig, delete_command(&rig, false), &reply);
     cr_assert_eq(reply.delete_range->deleted, MANY);
     cr_assert_null(machine_rig_value(&rig, "k00000"));
@@ -324,25 +253,6 @@ Test(machine, a_delete_that_finds_nothing_is_flushed_in_parts_too)
     cr_assert_eq(revision(), before);
     struct error why;
     cr_assert(counts_are_right(rig.store.store, &why), "%s", why.message);
-}
-
-/* ---- compaction ---- */
-
-Test(machine, compaction_goes_forward_and_not_past_the_present)
-{
-    fill(&rig, 5); /* revision 6 */
-    cr_assert_eq(machine_rig_compact(&rig, 7), ETCD_E_FUTURE_REVISION);
-    cr_assert_eq(machine_rig_compact(&rig, 0), ETCD_OK, "compacts nothing, once, as in etcd");
-    cr_assert_eq(machine_rig_compact(&rig, 0), ETCD_E_COMPACTED);
-    machine_rig_restart(&rig);
-    cr_assert_eq(machine_rig_compact(&rig, 0), ETCD_E_COMPACTED);
-    cr_assert_eq(machine_rig_compact(&rig, -3), ETCD_E_COMPACTED);
-    cr_assert_eq(machine_rig_compact(&rig, 4), ETCD_OK);
-    cr_assert_eq(machine_rig_compact(&rig, 4), ETCD_E_COMPACTED);
-    cr_assert_eq(machine_rig_compact(&rig, 3), ETCD_E_COMPACTED);
-    cr_assert_eq(machine_rig_compact(&rig, 6), ETCD_OK);
-    cr_assert_eq(machine_state(rig.machine)->compact_revision, 6);
-    cr_assert_eq(revision(), 6);
 }
 
 /* ---- other commands ---- */
@@ -576,9 +486,9 @@ Test(machine, replicas_agree_whatever_they_flush_and_whoever_waits)
         arena_reset(&other.arena);
         arena_reset(&small);
         Holdfastpb__Command *command = any_command(&rig.arena, &prng);
-        struct machine_reply reply = { .arena = &rig.arena };
+        struct command_reply reply = { .arena = &rig.arena };
         cr_assert_eq(machine_rig_apply(&rig, command, &reply), MACHINE_OK);
-        struct machine_reply cramped = { .arena = &small };
+        struct command_reply cramped = { .arena = &small };
         bool waits = prng_below(&prng, 2) == 0;
         cr_assert_eq(machine_rig_apply(&other, command, waits ? &cramped : NULL), MACHINE_OK);
         cr_assert_eq(hash_of(&rig), hash_of(&other), "after %d", i);
@@ -603,28 +513,22 @@ Test(machine, replicas_agree_whatever_they_flush_and_whoever_waits)
     machine_rig_done(&other);
 }
 
-Test(machine, a_prefetch_takes_any_payload)
+Test(machine, reopening_keeps_the_keyspace_address_and_replaces_its_contents)
 {
-    static const char *const payloads[] = {
-        "",
-        "\x0a",
-        "\x0a\x05",
-        "\x0a\x05\x0a\x03"
-        "abc",
-        "\x0a\x05\x0a\x04"
-        "abc",
-        "\x0a\x7f\x0a\x01"
-        "a",
-        "\x12\x03\x0a\x01"
-        "a",
-        "\x0a\x03\x12\x01"
-        "a",
-        "\x0a\xff\xff\xff\xff",
-    };
-    struct slice slices[KV_PREFETCH_MAX];
-    size_t count = sizeof payloads / sizeof payloads[0];
-    for (size_t i = 0; i < count; i++)
-        slices[i] = slice_of_text(payloads[i]);
-    machine_prefetch(rig.machine, slices, count);
-    machine_prefetch(rig.machine, slices, 0);
+    struct machine_rig other;
+    machine_rig_init(&other);
+    fill(&other, 3);
+    machine_rig_flush(&other);
+    cr_assert_eq(put("old", "v"), ETCD_OK);
+    keyspace_set_slices(rig.keyspace,
+                        &(struct keyspace_slices){ .delete_keys = 1, .long_keys_min = 9 });
+    cr_assert_eq(machine_reopen(rig.machine, other.kv, machine_state(other.machine)), MACHINE_OK);
+    cr_assert_eq(machine_keyspace(rig.machine), rig.keyspace);
+    cr_assert_eq(keyspace_state(rig.keyspace)->revision, 4);
+    cr_assert_eq(hash_of(&rig), hash_of(&other));
+    cr_assert_eq(users_auth(keyspace_users(rig.keyspace)), &rig.keyspace->auth);
+    cr_assert_eq(rig.keyspace->slices.delete_keys, 1);
+    cr_assert_eq(del("k", "l"), 3);
+    cr_assert_eq(del("old", NULL), 0);
+    machine_rig_done(&other);
 }

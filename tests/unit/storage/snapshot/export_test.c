@@ -13,7 +13,7 @@
 
 enum { CHANGES = 400 };
 
-static const struct etcd_part no_parts[] = { { NULL, 0, NULL } };
+static const struct etcd_table no_parts[] = { { NULL, 0, NULL } };
 
 static struct store_rig from;
 static struct store_rig to;

@@ -38,11 +38,11 @@ static void expect_users(struct memtable *rows)
 {
     struct arena arena;
     arena_init(&arena, 1 << 20);
-    const Authpb__User *user = (const Authpb__User *)row_of(rows, MACHINE_PART_USERS, "alice",
+    const Authpb__User *user = (const Authpb__User *)row_of(rows, KEYSPACE_TABLE_USERS, "alice",
                                                             &authpb__user__descriptor, &arena);
     cr_assert(slice_equal(slice_of_pb(user->name), slice_of_text("alice")));
     cr_assert_eq(user->password.len, 60);
-    const Authpb__Role *role = (const Authpb__Role *)row_of(rows, MACHINE_PART_ROLES, "reader",
+    const Authpb__Role *role = (const Authpb__Role *)row_of(rows, KEYSPACE_TABLE_ROLES, "reader",
                                                             &authpb__role__descriptor, &arena);
     cr_assert(slice_equal(slice_of_pb(role->name), slice_of_text("reader")));
     arena_done(&arena);

@@ -8,7 +8,7 @@ enum { VALUE_BYTES = 1 << 20, COMMAND_BYTES = 100 };
 static struct backlog backlog;
 static uint64_t last_index;
 
-static struct backlog_cost cost_of(struct machine_cost cost)
+static struct backlog_cost cost_of(struct keyspace_cost cost)
 {
     struct backlog_cost of_root = backlog_cost_of(cost, COMMAND_BYTES, VALUE_BYTES, STORE_BYTES);
     of_root.user_read_bytes = 0;
@@ -29,7 +29,7 @@ static uint64_t fill(struct backlog_cost cost)
     return last_index - before;
 }
 
-static uint64_t capacity(struct machine_cost cost)
+static uint64_t capacity(struct keyspace_cost cost)
 {
     uint64_t count = fill(cost_of(cost));
     cr_assert(backlog_on_applied(&backlog, last_index));
@@ -38,31 +38,31 @@ static uint64_t capacity(struct machine_cost cost)
 
 Test(backlog, limits_each_kind_of_cost)
 {
-    cr_assert_eq(capacity((struct machine_cost){ .copies = 1 }), 16);
-    cr_assert_eq(capacity((struct machine_cost){ .copies = 1000 }), 1);
-    cr_assert_eq(capacity((struct machine_cost){ .ranges = 1 }), 16);
-    cr_assert_eq(capacity((struct machine_cost){ .ranges = 1000 }), 1);
-    cr_assert_eq(capacity((struct machine_cost){ .leases = 1 }), 512);
-    cr_assert_eq(capacity((struct machine_cost){ .leases = 1000 }), 16);
-    cr_assert_eq(capacity((struct machine_cost){ .values = 256 }), 128);
-    cr_assert_eq(capacity((struct machine_cost){ 0 }), BACKLOG_LOG_BYTES_MAX / COMMAND_BYTES + 1);
+    cr_assert_eq(capacity((struct keyspace_cost){ .copies = 1 }), 16);
+    cr_assert_eq(capacity((struct keyspace_cost){ .copies = 1000 }), 1);
+    cr_assert_eq(capacity((struct keyspace_cost){ .ranges = 1 }), 16);
+    cr_assert_eq(capacity((struct keyspace_cost){ .ranges = 1000 }), 1);
+    cr_assert_eq(capacity((struct keyspace_cost){ .leases = 1 }), 512);
+    cr_assert_eq(capacity((struct keyspace_cost){ .leases = 1000 }), 16);
+    cr_assert_eq(capacity((struct keyspace_cost){ .values = 256 }), 128);
+    cr_assert_eq(capacity((struct keyspace_cost){ 0 }), BACKLOG_LOG_BYTES_MAX / COMMAND_BYTES + 1);
 }
 
 Test(backlog, admits_more_scans_of_a_small_store)
 {
-    struct backlog_cost scan = backlog_cost_of((struct machine_cost){ .ranges = 1 }, 1, 1, 0);
+    struct backlog_cost scan = backlog_cost_of((struct keyspace_cost){ .ranges = 1 }, 1, 1, 0);
     scan.user_read_bytes = 0;
     cr_assert_eq(fill(scan), 512);
 }
 
 Test(backlog, limits_the_operations_of_users)
 {
-    cr_assert_eq(fill(backlog_cost_of((struct machine_cost){ .operations = 27000 }, 1, 1, 0)), 3);
+    cr_assert_eq(fill(backlog_cost_of((struct keyspace_cost){ .operations = 27000 }, 1, 1, 0)), 3);
 }
 
 Test(backlog, releases_only_what_is_applied)
 {
-    struct backlog_cost copy = cost_of((struct machine_cost){ .copies = 1 });
+    struct backlog_cost copy = cost_of((struct keyspace_cost){ .copies = 1 });
     fill(copy);
     cr_assert_not(backlog_on_applied(&backlog, 0));
     cr_assert(backlog_on_applied(&backlog, 3));
@@ -71,7 +71,7 @@ Test(backlog, releases_only_what_is_applied)
 
 Test(backlog, counts_the_batch_under_construction)
 {
-    struct backlog_cost copies = cost_of((struct machine_cost){ .copies = 16 });
+    struct backlog_cost copies = cost_of((struct keyspace_cost){ .copies = 16 });
     cr_assert_not(backlog_admits(&backlog, &copies, &copies));
 }
 
@@ -79,11 +79,11 @@ Test(backlog, assumes_the_worst_of_earlier_terms)
 {
     backlog_begin(&backlog, 7);
     cr_assert_not(backlog_on_applied(&backlog, 6));
-    cr_assert(admits(cost_of((struct machine_cost){ 0 })));
-    cr_assert_not(admits(cost_of((struct machine_cost){ .copies = 1 })));
-    cr_assert_not(admits(cost_of((struct machine_cost){ .ranges = 1 })));
+    cr_assert(admits(cost_of((struct keyspace_cost){ 0 })));
+    cr_assert_not(admits(cost_of((struct keyspace_cost){ .copies = 1 })));
+    cr_assert_not(admits(cost_of((struct keyspace_cost){ .ranges = 1 })));
     cr_assert(backlog_on_applied(&backlog, 7));
-    cr_assert(admits(cost_of((struct machine_cost){ .copies = 1, .ranges = 1 })));
+    cr_assert(admits(cost_of((struct keyspace_cost){ .copies = 1, .ranges = 1 })));
 }
 
 Test(backlog, sees_both_branches_of_nested_transactions)
@@ -107,14 +107,14 @@ Test(backlog, sees_both_branches_of_nested_transactions)
     Etcdserverpb__TxnRequest outer = ETCDSERVERPB__TXN_REQUEST__INIT;
     outer.success = (Etcdserverpb__RequestOp *[]){ &txn_op };
     outer.n_success = 1;
-    struct machine_cost cost = machine_request_cost(&outer.base);
+    struct keyspace_cost cost = keyspace_request_cost(&outer.base);
     cr_assert(cost.copies == 1 && cost.values == 2 && cost.ranges == 1 && cost.leases == 1);
     cr_assert_eq(cost.operations, 3);
 }
 
 Test(backlog, users_get_only_a_part_of_the_reads)
 {
-    struct backlog_cost of_root = cost_of((struct machine_cost){ .ranges = 1 });
+    struct backlog_cost of_root = cost_of((struct keyspace_cost){ .ranges = 1 });
     struct backlog_cost of_user = of_root;
     of_user.user_read_bytes = of_user.read_bytes;
     cr_assert_eq(fill(of_user), 2);

@@ -194,13 +194,13 @@ static bool passes_if_odd(const struct read *read)
 Test(reads, pass_a_long_delete_if_they_may)
 {
     for (size_t i = 0; i < 4; i++) {
-        reads[i].passes = i < 3 ? passes_if_odd : NULL;
+        reads[i].may_overtake = i < 3 ? passes_if_odd : NULL;
         add(i);
     }
     reads_on_confirmed(&set, reads_next_context(&set), 7);
-    reads_on_passed(&set, 6);
+    reads_on_detached(&set, 6);
     assert_ended(NULL, 0);
-    reads_on_passed(&set, 7);
+    reads_on_detached(&set, 7);
     assert_ended((size_t[]){ 1 }, 1);
     reads_on_applied(&set, 5);
     assert_ended((size_t[]){ 1 }, 1);
@@ -237,10 +237,10 @@ Test(reads, are_served_in_slices)
     for (size_t i = 0; i < 2; i++) {
         add(i);
         reads[i].done = on_done_slowly;
-        reads[i].passes = passes_slowly;
+        reads[i].may_overtake = passes_slowly;
     }
     reads_on_confirmed(&set, reads_next_context(&set), 7);
-    cr_assert_not(reads_on_passed(&set, 7));
+    cr_assert_not(reads_on_detached(&set, 7));
     cr_assert_not(reads_on_applied(&set, 7));
     assert_ended((const size_t[]){ 0 }, 1);
     cr_assert(reads_on_applied(&set, 7));

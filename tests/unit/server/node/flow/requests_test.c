@@ -139,7 +139,7 @@ Test(requests, of_an_earlier_term_are_sent_again_in_their_order)
 Test(requests, what_is_applied_and_passed_by_others_is_not_sent_again)
 {
     add_and_send(0, 2, 3);
-    requests_on_passed(&set, &requests[0]);
+    requests_on_detached(&set, &requests[0]);
     requests_on_term_applied(&set, 4);
     assert_queue((const size_t[]){ 1 }, 1);
     requests_on_refused(&set, requests[0].id, 3);

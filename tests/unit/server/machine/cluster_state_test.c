@@ -1,6 +1,4 @@
-/* State beside the keys: rows, alarms, the feature level, and what of it the hashes cover. */
-#include "server/keyspace/table.h"
-
+/* Cluster-wide state: alarms, the feature level, and which hash covers them. */
 #include <criterion/criterion.h>
 
 #include "proto/pb_arena.h"
@@ -18,7 +16,7 @@ static void done(void)
     machine_rig_done(&rig);
 }
 
-TestSuite(machine_part, .init = setup, .fini = done);
+TestSuite(machine_cluster_state, .init = setup, .fini = done);
 
 /* Whether the alarm was there, or is now. */
 static bool alarm_change(struct machine_rig *r, uint64_t member, uint32_t type, bool is_on)
@@ -30,7 +28,7 @@ static bool alarm_change(struct machine_rig *r, uint64_t member, uint32_t type, 
     Holdfastpb__Command command = HOLDFASTPB__COMMAND__INIT;
     command.command_case = HOLDFASTPB__COMMAND__COMMAND_ALARM;
     command.alarm = &change;
-    struct machine_reply reply = { .arena = &r->arena };
+    struct command_reply reply = { .arena = &r->arena };
     cr_assert_eq(machine_rig_apply(r, &command, &reply), MACHINE_OK);
     cr_assert_eq(reply.error, ETCD_OK);
     return reply.alarm.type != MACHINE_ALARM_NONE;
@@ -46,7 +44,7 @@ static struct machine_state state(void)
     return *machine_state(rig.machine);
 }
 
-Test(machine_part, an_alarm_is_of_a_member_and_a_type)
+Test(machine_cluster_state, an_alarm_is_of_a_member_and_a_type)
 {
     cr_assert(alarm_change(&rig, 7, MACHINE_ALARM_NOSPACE, true));
     cr_assert(alarm_change(&rig, 7, MACHINE_ALARM_NOSPACE, true), "again: it is on");
@@ -62,14 +60,14 @@ Test(machine_part, an_alarm_is_of_a_member_and_a_type)
     cr_assert(is_on(3, MACHINE_ALARM_CORRUPT));
 }
 
-Test(machine_part, a_removed_member_gets_no_alarm)
+Test(machine_cluster_state, a_removed_member_gets_no_alarm)
 {
     cr_assert(membership_remove(&rig.membership, 1));
     cr_assert_not(alarm_change(&rig, 1, MACHINE_ALARM_NOSPACE, true));
     cr_assert_not(is_on(0, MACHINE_ALARM_NOSPACE));
 }
 
-Test(machine_part, without_space_nothing_is_put)
+Test(machine_cluster_state, without_space_nothing_is_put)
 {
     struct arena *a = &rig.arena;
     cr_assert_eq(machine_rig_put(&rig, make_put(a, "k", "v")), ETCD_OK);
@@ -93,13 +91,13 @@ static enum etcd_error revoke(uint64_t expired_in_term)
     Holdfastpb__Command command = HOLDFASTPB__COMMAND__INIT;
     command.command_case = HOLDFASTPB__COMMAND__COMMAND_LEASE_REVOKE;
     command.lease_revoke = &r;
-    struct machine_reply reply = { .arena = &rig.arena };
+    struct command_reply reply = { .arena = &rig.arena };
     cr_assert_eq(machine_rig_apply(&rig, &command, &reply), MACHINE_OK);
     return reply.error;
 }
 
 /* Leases end all the same, or their keys would live for ever. */
-Test(machine_part, behind_another_cluster_clients_change_nothing)
+Test(machine_cluster_state, behind_another_cluster_clients_change_nothing)
 {
     struct arena *a = &rig.arena;
     int64_t deleted;
@@ -114,7 +112,7 @@ Test(machine_part, behind_another_cluster_clients_change_nothing)
     cr_assert_eq(machine_rig_put(&rig, make_put(a, "k", "w")), ETCD_OK);
 }
 
-Test(machine_part, a_start_brings_the_rows_back)
+Test(machine_cluster_state, a_start_brings_the_rows_back)
 {
     for (uint64_t member = 20; member > 0; member--)
         alarm_change(&rig, member, member % 2 ? MACHINE_ALARM_NOSPACE : MACHINE_ALARM_CORRUPT,
@@ -132,7 +130,7 @@ Test(machine_part, a_start_brings_the_rows_back)
     cr_assert_eq(machine_state_hash(machine_state(rig.machine)), hash);
 }
 
-Test(machine_part, alarms_have_a_cap)
+Test(machine_cluster_state, alarms_have_a_cap)
 {
     for (uint64_t member = 1; member <= MACHINE_ALARMS_MAX + 5; member++)
         alarm_change(&rig, member, MACHINE_ALARM_CORRUPT, true);
@@ -141,7 +139,7 @@ Test(machine_part, alarms_have_a_cap)
     cr_assert_eq(machine_alarms(rig.machine)->count, MACHINE_ALARMS_MAX);
 }
 
-Test(machine_part, each_hash_has_its_own_part_of_the_state)
+Test(machine_cluster_state, each_hash_has_its_own_part_of_the_state)
 {
     struct machine_state before = state();
     alarm_change(&rig, 7, MACHINE_ALARM_NOSPACE, true);
@@ -154,7 +152,7 @@ Test(machine_part, each_hash_has_its_own_part_of_the_state)
     cr_assert_eq(state().cluster_hash, before.cluster_hash);
 }
 
-Test(machine_part, what_members_say_of_themselves_is_in_the_hash)
+Test(machine_cluster_state, what_members_say_of_themselves_is_in_the_hash)
 {
     Holdfastpb__MemberAttributes attributes = HOLDFASTPB__MEMBER_ATTRIBUTES__INIT;
     attributes.member_id = 1;
@@ -171,7 +169,7 @@ Test(machine_part, what_members_say_of_themselves_is_in_the_hash)
 /* ---- the feature level ---- */
 
 /* Every command of this release needs level 1, so the test starts below that. */
-Test(machine_part, what_the_level_does_not_have_takes_no_effect)
+Test(machine_cluster_state, what_the_level_does_not_have_takes_no_effect)
 {
     machine_close(rig.machine);
     struct machine_state below = { .revision = 1, .feature_level = 0 };
@@ -182,13 +180,13 @@ Test(machine_part, what_the_level_does_not_have_takes_no_effect)
     Holdfastpb__Command command = HOLDFASTPB__COMMAND__INIT;
     command.command_case = HOLDFASTPB__COMMAND__COMMAND_ALARM;
     command.alarm = &change;
-    struct machine_reply reply = { .arena = &rig.arena };
+    struct command_reply reply = { .arena = &rig.arena };
     cr_assert_eq(machine_rig_apply(&rig, &command, &reply), MACHINE_OK);
     cr_assert_eq(reply.error, ETCD_E_NOT_CAPABLE);
     cr_assert_eq(machine_alarms(rig.machine)->count, 0);
 }
 
-Test(machine_part, a_payload_says_which_level_it_needs)
+Test(machine_cluster_state, a_payload_says_which_level_it_needs)
 {
     struct slice payload;
     Holdfastpb__Command command = HOLDFASTPB__COMMAND__INIT;

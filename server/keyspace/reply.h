@@ -1,0 +1,29 @@
+/* reply.h: the result of a command, for a caller that waits on this member.
+ *
+ * Owner:    the caller. Apply builds a reply only if there is one.
+ * Lifetime: responses are in the arena, or point into the store until the batch ends.
+ * Thread:   the loop's. */
+#ifndef SERVER_KEYSPACE_REPLY_H
+#define SERVER_KEYSPACE_REPLY_H
+
+#include "server/keyspace/deferred.h"
+#include "server/keyspace/lease.h"
+
+struct command_reply {
+    struct arena *arena;
+    enum etcd_error error;
+    struct deferred_ops deferred; /* operations of `txn` or `delete_range` that lack their values */
+    union {
+        Etcdserverpb__PutResponse *put;
+        Etcdserverpb__DeleteRangeResponse *delete_range;
+        Etcdserverpb__TxnResponse *txn;
+        Etcdserverpb__CompactionResponse *compaction;
+        struct keyspace_lease lease; /* the lease that was granted */
+        struct {
+            uint64_t member;
+            uint32_t type; /* 0: none */
+        } alarm;           /* the alarm that was raised or cleared */
+    };
+};
+
+#endif
