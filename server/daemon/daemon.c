@@ -2,7 +2,7 @@
 #include "server/audit/peer.h"
 #include "server/backup/archiver/archives.h"
 #include "server/backup/standby/log_sender.h"
-#include "server/backup/standby/standby.h"
+#include "server/backup/standby/role_driver.h"
 #include "server/daemon/alarms.h"
 #include "server/daemon/auth_token.h"
 #include "server/daemon/auto_compaction.h"
@@ -40,7 +40,7 @@ enum component_id {
     COMPONENT_NODE,
     COMPONENT_ARCHIVES,
     COMPONENT_LOG_SENDER,
-    COMPONENT_STANDBY,
+    COMPONENT_ROLE_DRIVER,
     COMPONENT_DISK_SPACE,
     COMPONENT_ALARMS,
     COMPONENT_SERVER,
@@ -69,7 +69,6 @@ struct daemon {
     struct disk_space disk_space;
     struct archives *archive;      /* NULL: none */
     struct log_sender *log_sender; /* NULL: standbys get no log here */
-    struct standby *standby;       /* NULL: this is a member */
     struct backup_keys backup_keys;
     struct audit *audit; /* NULL: there is no audit log */
     const char *warnings[UNSAFE_COUNT_MAX + 1];
@@ -394,19 +393,16 @@ static bool open_archive(struct daemon *d)
     return add(d, COMPONENT_LOG_SENDER, &log_sender_component, d->log_sender);
 }
 
-static bool open_standby(struct daemon *d)
+static bool open_role_driver(struct daemon *d)
 {
     const struct options *flags = d->options.flags;
-    const struct standby_options options = {
+    const struct role_config config = {
         .io = d->options.io,
         .node = d->node,
-        .url = flags->standby_of,
+        .url = flags->standby_of[0] != '\0' ? flags->standby_of : NULL,
         .members = flags->standby_members.texts,
         .member_count = flags->standby_members.count,
         .data_dir = flags->data_dir,
-        .role = d->role,
-        .is_member = flags->standby_of[0] != '\0' && d->start.kind != START_STANDBY &&
-                     d->start.kind != START_PROMOTED,
         .name = flags->name,
         .group = &d->initial,
         .filter = tls_filter(d->secure.members),
@@ -418,16 +414,12 @@ static bool open_standby(struct daemon *d)
         .copy = d->options.copy,
         .owner = d->options.owner,
     };
-    if (d->start.kind != START_FORK && d->start.kind != START_PROMOTED &&
-        flags->standby_of[0] == '\0')
-        return true;
-    d->standby = standby_open(&options);
-    add(d, COMPONENT_STANDBY, &standby_component, d->standby);
-    if (d->start.kind != START_STANDBY)
-        return d->standby;
-    d->services.api.options.standby = d->standby;
-    d->pages.standby = d->standby;
-    return d->standby;
+    struct role_driver *driver = role_driver_open(&config, d->start.kind, &d->role);
+    if (!add(d, COMPONENT_ROLE_DRIVER, &role_driver_component, driver))
+        return false;
+    d->services.api.options.standby = role_driver_standby(driver);
+    d->pages.standby = d->services.api.options.standby;
+    return true;
 }
 
 static bool open_auto_compaction(struct daemon *d)
@@ -537,7 +529,7 @@ static enum exit_code open_services(struct daemon *d, struct error *detail)
         d->pages.old_data_bytes = &d->disk_space.old_bytes;
         alarms_open(&d->alarms, d->options.io, d->node, flags->quota_bytes);
         add(d, COMPONENT_ALARMS, &alarms_component, &d->alarms);
-        if (open_archive(d) && open_standby(d) && open_auto_compaction(d))
+        if (open_archive(d) && open_role_driver(d) && open_auto_compaction(d))
             return listeners_open(&d->listeners, flags, d->grpc, d->secure.clients,
                                   d->options.control_socket, detail);
     }

@@ -12,7 +12,7 @@
 
 #include "base/error.h"
 #include "server/backup/archiver/archive.h"
-#include "server/backup/standby/standby.h"
+#include "server/backup/standby/role.h"
 #include "server/daemon/options.h"
 #include "server/monitor/endpoints.h"
 #include "server/node/node.h"

@@ -3,7 +3,10 @@
 #include <stdlib.h>
 
 #include "base/assert.h"
+#include "base/log.h"
 #include "server/backup/archiver/internal.h"
+
+enum { RETRY_MS_MIN = 250, RETRY_MS_MAX = 5000 };
 
 const struct machine_log_slot *archive_slot(const struct archive *a)
 {
@@ -42,6 +45,38 @@ static void slot_turn(struct archive *a)
     node_submit(a->options.node, &a->slot_request);
 }
 
+/* ---- repository jobs ---- */
+
+static void on_repository_job_end(struct repository_job *job, bool ok)
+{
+    struct archive *a = archive_of(job);
+    const char *what = job == &a->ship.job ? "the log" : "a complete state";
+    if (a->is_stopped) {
+        archive_on_job_end(a);
+    } else if (!ok) {
+        uint64_t delay_ms = (uint64_t)RETRY_MS_MIN << (job->failures < 8 ? job->failures : 8);
+        a->counters.failures++;
+        if (repository_job_defer(job, delay_ms < RETRY_MS_MAX ? delay_ms : RETRY_MS_MAX,
+                                 job->detail.message))
+            LOG_WARNF("the backup repository fails; this is tried again", log_text("what", what),
+                      log_text("why", job->detail.message));
+    } else if (job->failures > 0) {
+        LOG_INFOF("the backup repository works again", log_text("what", what));
+        job->failures = 0;
+        error_clear(&job->trouble);
+    }
+}
+
+void archive_job_init(struct repository_job *job, struct archive *a)
+{
+    repository_job_init(job, &(struct repository_job_options){ .io = a->options.io,
+                                                               .url = a->options.url,
+                                                               .keys = a->options.keys,
+                                                               .open = a->options.open,
+                                                               .on_end = on_repository_job_end,
+                                                               .owner = a });
+}
+
 /* ---- life ---- */
 
 struct archive *archive_open(const struct archive_options *options)
@@ -77,8 +112,7 @@ void archive_stop(struct archive *a)
 
 bool archive_is_idle(const struct archive *a)
 {
-    return !a->ship.repository_job.is_running && !a->upload.repository_job.is_running &&
-           !a->upload.is_reading;
+    return !a->ship.job.is_running && !a->upload.job.is_running && !a->upload.is_reading;
 }
 
 void archive_free(struct archive *a)
@@ -150,9 +184,9 @@ struct archive_status archive_status(const struct archive *a)
     status.has_alarm = a->ship.step != SHIP_REST && a->ship.sight.has_alarm;
     if (a->ship.log)
         status.waiting_bytes = log_reader_waiting(a->ship.log).bytes;
-    if (error_is_set(&a->ship.repository_job.trouble))
-        status.trouble = a->ship.repository_job.trouble.message;
-    else if (error_is_set(&a->upload.repository_job.trouble))
-        status.trouble = a->upload.repository_job.trouble.message;
+    if (error_is_set(&a->ship.job.trouble))
+        status.trouble = a->ship.job.trouble.message;
+    else if (error_is_set(&a->upload.job.trouble))
+        status.trouble = a->upload.job.trouble.message;
     return status;
 }

@@ -29,7 +29,7 @@ static bool on_segment_name(void *owner, const struct repository_entry *entry)
 }
 
 /* The segment is one of the newest, unless much was lost. */
-static bool segment_find(struct repository_job *e, const struct timeline_id *timeline,
+static bool segment_find(struct repository_job *job, const struct timeline_id *timeline,
                          const struct sought *sought, struct last_segment *ret_last)
 {
     enum { BACK = 4 * LOG_READER_ENTRIES_MAX };
@@ -40,18 +40,18 @@ static bool segment_find(struct repository_job *e, const struct timeline_id *tim
     struct object_path after = path_segment(timeline, from);
     *ret_last = (struct last_segment){ .sought = sought };
     enum repository_err err =
-        repository_list(e->repository, folder.text, after.text, on_segment_name, ret_last);
+        repository_list(job->repository, folder.text, after.text, on_segment_name, ret_last);
     if (err == REPOSITORY_OK && ret_last->first_index == 0)
-        err = repository_list(e->repository, folder.text, "", on_segment_name, ret_last);
-    return err == REPOSITORY_OK || repository_job_fail(e);
+        err = repository_list(job->repository, folder.text, "", on_segment_name, ret_last);
+    return err == REPOSITORY_OK || repository_job_fail(job);
 }
 
 /* Whether the newest valid base backup is as new as it should be. */
-static bool base_find(struct repository_job *e, const struct timeline_id *timeline, uint64_t index,
-                      struct found *found)
+static bool base_find(struct repository_job *job, const struct timeline_id *timeline,
+                      uint64_t index, struct found *found)
 {
     enum stored_err err =
-        stored_base_newest(e->repository, timeline, UINT64_MAX, &found->base, &e->detail);
+        stored_base_newest(job->repository, timeline, UINT64_MAX, &found->base, &job->detail);
     found->has_base = err == STORED_OK && found->base.pos.index >= index;
     return err != STORED_FAILED;
 }
@@ -79,23 +79,23 @@ static bool on_inherited_name(void *owner, const struct repository_entry *entry)
 /* The previous leader may have put segments after a gap, and failed before it noticed or repaired
  * that. Each leader therefore checks the end of the log that it has inherited. It does so at its
  * second look, since these reads would delay archiving after an election. */
-static bool inherited_gap_find(struct repository_job *e, const struct timeline_id *timeline,
+static bool inherited_gap_find(struct repository_job *job, const struct timeline_id *timeline,
                                const struct sought *sought, struct found *found)
 {
     if (sought->looks != 1 || !found->has_base || !found->has_all)
         return true;
     struct inherited i = { .until_index = sought->since.first_index };
     uint64_t base_index = found->base.pos.index;
-    if (repository_list(e->repository, path_folder(timeline, "log").text,
+    if (repository_list(job->repository, path_folder(timeline, "log").text,
                         path_segment(timeline, base_index).text, on_inherited_name,
                         &i) != REPOSITORY_OK)
-        return repository_job_fail(e);
+        return repository_job_fail(job);
     for (size_t back = 1; back < i.count && back < INHERITED_MAX && found->has_all; back++) {
         struct segment head;
         uint64_t next_index = i.first_indexes[(i.count - back) % INHERITED_MAX];
         uint64_t first_index = i.first_indexes[(i.count - back - 1) % INHERITED_MAX];
         enum stored_err err =
-            stored_segment_head(e->repository, timeline, first_index, &head, &e->detail);
+            stored_segment_head(job->repository, timeline, first_index, &head, &job->detail);
         if (err != STORED_OK) /* it may have been merged into a bundle meanwhile */
             return err != STORED_FAILED;
         found->has_all = head.last.index + 1 >= next_index;
@@ -103,22 +103,22 @@ static bool inherited_gap_find(struct repository_job *e, const struct timeline_i
     return true;
 }
 
-static bool verification_age_find(struct repository_job *e, const struct timeline_record *timeline,
-                                  uint64_t *ret_ms)
+static bool verification_age_find(struct repository_job *job,
+                                  const struct timeline_record *timeline, uint64_t *ret_ms)
 {
-    if (verification_find(e->repository, &timeline->place, ret_ms) != REPOSITORY_OK)
-        return repository_job_fail(e);
+    if (verification_find(job->repository, &timeline->place, ret_ms) != REPOSITORY_OK)
+        return repository_job_fail(job);
     if (*ret_ms == 0)
         *ret_ms = timeline->began_ms;
     return true;
 }
 
-static void current_check(struct repository_job *e, const struct timelines *t,
+static void current_check(struct repository_job *job, const struct timelines *t,
                           const struct timeline_id *place, struct error *why)
 {
     struct error detail;
     const struct timeline_record *current =
-        timelines_current(t, e->repository, place->cluster_id, &detail);
+        timelines_current(t, job->repository, place->cluster_id, &detail);
     if (!current)
         error_set(why, "standbys and restores find no current timeline: %.500s", detail.message);
     else if (strcmp(current->place.name, place->name) != 0)
@@ -127,49 +127,50 @@ static void current_check(struct repository_job *e, const struct timelines *t,
 }
 
 /* An unreadable record is an error only if the others do not prove a promotion. */
-static bool fence_find(struct repository_job *e, const struct timeline_id *place,
+static bool fence_find(struct repository_job *job, const struct timeline_id *place,
                        struct found *found)
 {
     struct timelines t;
-    bool is_complete = timelines_read(&t, e->repository, place->cluster_id, &e->detail);
+    bool is_complete = timelines_read(&t, job->repository, place->cluster_id, &job->detail);
     found->is_superseded = timelines_is_superseded(&t, place);
     found->is_checked = is_complete || found->is_superseded;
     if (is_complete && !found->is_superseded && timelines_find(&t, place))
-        current_check(e, &t, place, &found->why_not_current);
+        current_check(job, &t, place, &found->why_not_current);
     timelines_done(&t);
     return found->is_checked;
 }
 
-bool find_timeline(struct repository_job *e, const struct timeline_id *place,
+bool find_timeline(struct repository_job *job, const struct timeline_id *place,
                    const struct sought *sought, struct found *ret_found)
 {
     struct timeline_record timeline;
     struct last_segment last;
     *ret_found = (struct found){ .has_timeline = false };
     /* The fence comes first, so that nothing else that is wrong with the timeline can hide it. */
-    if (!fence_find(e, place, ret_found))
+    if (!fence_find(job, place, ret_found))
         return false;
-    enum stored_err err = stored_timeline(e->repository, place, &timeline, &ret_found->why);
+    enum stored_err err = stored_timeline(job->repository, place, &timeline, &ret_found->why);
     if (err == STORED_OK) {
-        if (!verification_age_find(e, &timeline, &ret_found->proved_ms) ||
-            !segment_find(e, place, sought, &last) ||
-            !base_find(e, place, sought->slot.base_index, ret_found))
+        if (!verification_age_find(job, &timeline, &ret_found->proved_ms) ||
+            !segment_find(job, place, sought, &last) ||
+            !base_find(job, place, sought->slot.base_index, ret_found))
             return false;
         struct error why; /* a mark that cannot be read must not stop the log */
-        ret_found->knows_alarm = anomaly_alarm_find(e->repository, place, &ret_found->alarm, &why);
+        ret_found->knows_alarm =
+            anomaly_alarm_find(job->repository, place, &ret_found->alarm, &why);
         ret_found->has_all =
             (sought->since.first_index == 0 || last.has_since) && last.later >= sought->later;
-        if (!inherited_gap_find(e, place, sought, ret_found))
+        if (!inherited_gap_find(job, place, sought, ret_found))
             return false;
         ret_found->history = timeline.history;
         ret_found->last.last.index = timeline.begin_index;
         if (last.first_index > 0)
-            err = stored_segment_head(e->repository, place, last.first_index, &ret_found->last,
+            err = stored_segment_head(job->repository, place, last.first_index, &ret_found->last,
                                       &ret_found->why);
     }
     ret_found->has_timeline = err == STORED_OK;
     if (err == STORED_FAILED)
-        e->detail = ret_found->why;
+        job->detail = ret_found->why;
     return err != STORED_FAILED;
 }
 

@@ -31,7 +31,7 @@ enum upload_step {
 };
 
 struct upload {
-    struct repository_job repository_job;
+    struct repository_job job;
     enum upload_step step;
     bool is_dropped; /* nobody wants it any more: it ends at the next step */
     struct timeline_record timeline;
@@ -109,11 +109,11 @@ void sight_take(struct sight *sight, const struct sought *sought, const struct f
 bool sight_lacks(const struct sight *sight, uint64_t put_index);
 
 /* In a job. */
-bool find_timeline(struct repository_job *e, const struct timeline_id *place,
+bool find_timeline(struct repository_job *job, const struct timeline_id *place,
                    const struct sought *sought, struct found *ret_found) MUST_USE;
 
 struct ship {
-    struct repository_job repository_job;
+    struct repository_job job;
     enum ship_step step;
     uint64_t term; /* in which this member leads */
     struct log_reader *log;
@@ -166,6 +166,14 @@ struct archive {
 
 /* Call at the end of each job. If the archive is stopped, this releases what the job has used. */
 void archive_on_job_end(struct archive *a);
+
+/* A job of this archive, which backs off exponentially after failures. */
+void archive_job_init(struct repository_job *job, struct archive *a);
+
+static inline struct archive *archive_of(const struct repository_job *job)
+{
+    return job->options.owner;
+}
 
 /* The present slot; NULL: there is none yet. */
 const struct machine_log_slot *archive_slot(const struct archive *a);

@@ -1,111 +1,94 @@
 #include "server/backup/archiver/repository_job.h"
 
-#include <stdio.h>
-
 #include "base/assert.h"
-#include "base/log.h"
-#include "server/backup/archiver/internal.h"
 
-enum { RETRY_MS_MIN = 250, RETRY_MS_MAX = 5000 };
-
-void repository_job_init(struct repository_job *e, struct archive *a, const char *what)
+void repository_job_init(struct repository_job *job, const struct repository_job_options *options)
 {
-    memset(e, 0, sizeof *e);
-    e->archive = a;
-    e->options = &a->options;
-    e->what = what;
+    *job = (struct repository_job){ .options = *options };
 }
 
-bool repository_job_may_begin(const struct repository_job *e, uint64_t now_ms, uint64_t *wake_ms)
+bool repository_job_may_begin(const struct repository_job *job, uint64_t now_ms, uint64_t *wake_ms)
 {
-    if (e->is_running || e->is_stopped)
-        return false; /* its end makes a turn */
-    if (now_ms >= e->not_before_ms)
+    if (job->is_running || job->is_stopped)
+        return false; /* the end of the job causes a turn */
+    if (now_ms >= job->not_before_ms)
         return true;
-    if (e->not_before_ms < *wake_ms)
-        *wake_ms = e->not_before_ms;
+    if (job->not_before_ms < *wake_ms)
+        *wake_ms = job->not_before_ms;
     return false;
 }
 
-static bool repository_is_open(struct repository_job *e)
+static bool repository_prepare(struct repository_job *job)
 {
-    struct repository *opened;
-    struct error detail = { 0 };
-    if (e->repository == NULL) {
-        if (e->options->open(&opened, e->options->url, &detail) != REPOSITORY_OK) {
-            e->detail = detail;
+    const struct repository_job_options *o = &job->options;
+    if (!job->repository) {
+        struct repository *opened;
+        if (o->open(&opened, o->url, &job->detail) != REPOSITORY_OK)
             return false;
-        }
-        repository_keys_set(opened, e->options->keys);
-        e->repository = opened; /* before is_stopped is read: one of the two sees the other */
+        repository_keys_set(opened, o->keys);
+        /* Stored before is_stopped is read, so that either this thread sees the stop, or
+         * repository_job_stop sees the handle. */
+        job->repository = opened;
     }
-    return !e->is_stopped;
+    if (job->is_stopped)
+        return false;
+    job->is_checked = job->is_checked || !o->check || o->check(job->repository, &job->detail);
+    return job->is_checked;
 }
 
-static void job_run(struct io_job *job)
+static void job_run(struct io_job *io_job)
 {
-    struct repository_job *e = LIST_ENTRY(job, struct repository_job, job);
-    e->ok = repository_is_open(e) && e->run(e);
+    struct repository_job *job = LIST_ENTRY(io_job, struct repository_job, io_job);
+    job->ok = repository_prepare(job) && job->run(job);
 }
 
-static void note_failure(struct repository_job *e)
+static void job_done(struct io_job *io_job)
 {
-    uint64_t pause_ms = (uint64_t)RETRY_MS_MIN << (e->failures < 8 ? e->failures : 8);
-    e->not_before_ms =
-        io_now_ms(e->options->io) + (pause_ms < RETRY_MS_MAX ? pause_ms : RETRY_MS_MAX);
-    e->archive->counters.failures++;
-    if (e->failures++ == 0 || strcmp(e->trouble.message, e->detail.message) != 0)
-        LOG_WARNF("the backup repository fails; this is tried again", log_text("what", e->what),
-                  log_text("why", e->detail.message));
-    e->trouble = e->detail;
+    struct repository_job *job = LIST_ENTRY(io_job, struct repository_job, io_job);
+    job->is_running = false;
+    if (job->options.on_end)
+        job->options.on_end(job, job->ok);
+    if (!job->is_stopped)
+        job->done(job, job->ok);
 }
 
-static void job_done(struct io_job *job)
+void repository_job_begin(struct repository_job *job, repository_job_run_fn *run,
+                          repository_job_done_fn *done)
 {
-    struct repository_job *e = LIST_ENTRY(job, struct repository_job, job);
-    e->is_running = false;
-    if (!e->ok && !e->is_stopped) {
-        note_failure(e);
-    } else if (e->ok && e->failures > 0) {
-        LOG_INFOF("the backup repository works again", log_text("what", e->what));
-        e->failures = 0;
-        error_clear(&e->trouble);
-    }
-    struct archive *a = e->archive;
-    if (!e->is_stopped) /* otherwise the node may be gone */
-        e->done(e, e->ok);
-    archive_on_job_end(a);
+    ASSERT(!job->is_running && !job->is_stopped);
+    job->run = run;
+    job->done = done;
+    error_clear(&job->detail);
+    job->is_running = true;
+    job->io_job = (struct io_job){ .run = job_run, .done = job_done, .lane = IO_LANE_REMOTE };
+    list_init(&job->io_job.link);
+    io_offload(job->options.io, &job->io_job);
 }
 
-void repository_job_begin(struct repository_job *e, bool (*run)(struct repository_job *e),
-                          void (*done)(struct repository_job *e, bool ok))
+bool repository_job_fail(struct repository_job *job)
 {
-    ASSERT(!e->is_running && !e->is_stopped);
-    e->run = run;
-    e->done = done;
-    error_clear(&e->detail);
-    e->is_running = true;
-    e->job = (struct io_job){ .run = job_run, .done = job_done, .lane = IO_LANE_REMOTE };
-    list_init(&e->job.link);
-    io_offload(e->options->io, &e->job);
+    return error_set(&job->detail, "%s", repository_detail(job->repository));
 }
 
-bool repository_job_fail(struct repository_job *e)
+bool repository_job_defer(struct repository_job *job, uint64_t delay_ms, const char *why)
 {
-    return error_set(&e->detail, "%s", repository_detail(e->repository));
+    bool is_new = job->failures++ == 0 || strcmp(job->trouble.message, why) != 0;
+    job->not_before_ms = io_now_ms(job->options.io) + delay_ms;
+    error_set(&job->trouble, "%s", why);
+    return is_new;
 }
 
-void repository_job_stop(struct repository_job *e)
+void repository_job_stop(struct repository_job *job)
 {
-    e->is_stopped = true;
-    struct repository *repository = e->repository;
-    if (e->is_running && repository != NULL)
+    job->is_stopped = true;
+    struct repository *repository = job->repository;
+    if (job->is_running && repository)
         repository_cancel(repository);
 }
 
-void repository_job_close(struct repository_job *e)
+void repository_job_close(struct repository_job *job)
 {
-    ASSERT(!e->is_running);
-    repository_close(e->repository);
-    e->repository = NULL;
+    ASSERT(!job->is_running);
+    repository_close(job->repository);
+    job->repository = NULL;
 }

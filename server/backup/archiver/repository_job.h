@@ -1,8 +1,13 @@
-/* repository_job.h: calls of a repository in jobs, one at a time over one handle.
+/* repository_job.h: runs blocking repository calls off the loop, one job at a time, on one handle.
  *
- * The handle is opened by the first job that needs it. After a failure the next errand has to wait,
- * each time longer.
- * Owner: the archive, in place. Thread: the loop's, except errand.run. */
+ * The first job opens the handle, and later ones try again until that succeeds. The archiver, the
+ * standby and the demotion check each choose their own retry delay (repository_job_defer).
+ *
+ * Owner:    the caller, in place.
+ * Lifetime: repository_job_init; repository_job_stop before the node closes; repository_job_close
+ *           once is_running is false.
+ * Thread:   the loop's, except for `open`, `check` and `run`.
+ * Errors:   `done` gets false, and `detail` has the reason. */
 #ifndef SERVER_BACKUP_ARCHIVER_REPOSITORY_JOB_H
 #define SERVER_BACKUP_ARCHIVER_REPOSITORY_JOB_H
 
@@ -10,39 +15,61 @@
 
 #include "base/error.h"
 #include "server/backup/archiver/archive.h"
-#include "server/backup/format/stored.h"
 
-struct repository_job {
-    struct archive *archive;
-    const struct archive_options *options;
-    const char *what;                      /* for the log: what it does */
-    struct repository *_Atomic repository; /* NULL: not open. For the job, except for a cancel */
-    atomic_bool is_stopped;
-    bool is_running;
-    uint32_t failures; /* in a row */
-    uint64_t not_before_ms;
-    struct error trouble; /* of the last failure; "": there was none since */
-    /* In the job: false, with `detail`, when the repository has failed. */
-    bool (*run)(struct repository_job *e);
-    /* On the loop, unless the errand was stopped. `ok`: what run returned. */
-    void (*done)(struct repository_job *e, bool ok);
-    bool ok;
-    struct error detail;
-    struct io_job job;
+struct repository_job;
+
+typedef bool repository_job_run_fn(struct repository_job *job);
+typedef void repository_job_done_fn(struct repository_job *job, bool ok);
+
+struct repository_job_options {
+    struct io *io;
+    const char *url;                /* borrowed */
+    const struct backup_keys *keys; /* borrowed; NULL: nothing is encrypted or signed */
+    archive_open_fn *open;
+    /* Optional. Every job fails without running until the repository has passed this check once. */
+    bool (*check)(struct repository *repository, struct error *error);
+    /* Optional. Precedes each `done`, and is also called after repository_job_stop. */
+    repository_job_done_fn *on_end;
+    void *owner;
 };
 
-void repository_job_init(struct repository_job *e, struct archive *a, const char *what);
+struct repository_job {
+    struct repository_job_options options;
+    bool is_running;
+    uint32_t failures;      /* consecutive; the owner resets this and `trouble` */
+    struct error trouble;   /* the last failure */
+    uint64_t not_before_ms; /* for the next job */
+    atomic_bool is_stopped;
+    /* Owned by the job while it runs. The loop may only cancel the repository. */
+    struct repository *_Atomic repository; /* NULL: not open */
+    struct error detail;
+    /* Internal. */
+    repository_job_run_fn *run;
+    repository_job_done_fn *done;
+    bool is_checked;
+    bool ok;
+    struct io_job io_job;
+};
 
-/* Whether one may begin. Otherwise *wake_ms becomes the time to ask again, if it is later. */
-bool repository_job_may_begin(const struct repository_job *e, uint64_t now_ms, uint64_t *wake_ms);
-void repository_job_begin(struct repository_job *e, bool (*run)(struct repository_job *e),
-                          void (*done)(struct repository_job *e, bool ok));
+void repository_job_init(struct repository_job *job, const struct repository_job_options *options);
 
-/* In the job: reports the repository's error. Returns false. */
-bool repository_job_fail(struct repository_job *e);
+/* Whether a job may begin now. If it is too early, lowers *wake_ms to the time when it may. */
+bool repository_job_may_begin(const struct repository_job *job, uint64_t now_ms, uint64_t *wake_ms);
 
-/* The running job ends soon, and no other begins. */
-void repository_job_stop(struct repository_job *e);
-void repository_job_close(struct repository_job *e); /* when no job runs */
+/* `run` is skipped if the repository cannot be opened. `done` is skipped after repository_job_stop,
+ * because the node may be gone. */
+void repository_job_begin(struct repository_job *job, repository_job_run_fn *run,
+                          repository_job_done_fn *done);
+
+/* For `run`: copies the repository's last error to `detail`, and returns false. */
+bool repository_job_fail(struct repository_job *job);
+
+/* Records a failure and delays the next job. Returns whether the failure is worth logging: it is
+ * the first, or its reason has changed. */
+bool repository_job_defer(struct repository_job *job, uint64_t delay_ms, const char *why);
+
+/* Cancels the running job. No other may begin. */
+void repository_job_stop(struct repository_job *job);
+void repository_job_close(struct repository_job *job);
 
 #endif

@@ -213,10 +213,10 @@ static void fence_end(struct archive *a, const char *why)
 
 /* ---- SHIP_FIND ---- */
 
-static bool find_run(struct repository_job *e)
+static bool find_run(struct repository_job *job)
 {
-    struct ship *s = &e->archive->ship;
-    return find_timeline(e, &s->timeline, &s->sought, &s->found);
+    struct ship *s = &archive_of(job)->ship;
+    return find_timeline(job, &s->timeline, &s->sought, &s->found);
 }
 
 /* The repository may have been set back, as by a restore of its own. What was put since then does
@@ -248,12 +248,12 @@ static void base_note(struct archive *a)
     a->wanted.base_ms = found->base.wall_ms;
 }
 
-static void on_found(struct repository_job *e, bool ok)
+static void on_found(struct repository_job *job, bool ok)
 {
-    struct archive *a = e->archive;
+    struct archive *a = archive_of(job);
     struct ship *s = &a->ship;
     const struct machine_log_slot *slot = archive_slot(a);
-    fence_end(a, e->detail.message);
+    fence_end(a, job->detail.message);
     if (s->found.is_superseded)
         ship_tell_moved(a);
     if (!ok || s->step != SHIP_FIND || !slot || strcmp(slot->timeline, a->wanted.timeline) != 0)
@@ -295,7 +295,7 @@ static void find_turn(struct archive *a, uint64_t now_ms)
             a->wake_ms = s->resume_ms;
         return;
     }
-    if (!repository_job_may_begin(&s->repository_job, now_ms, &a->wake_ms))
+    if (!repository_job_may_begin(&s->job, now_ms, &a->wake_ms))
         return;
     if (!slot || slot->has_ended || a->options.begins_timeline ||
         !timeline_id_parse(slot->timeline, &s->timeline)) {
@@ -306,22 +306,22 @@ static void find_turn(struct archive *a, uint64_t now_ms)
     a->wanted = *slot;
     s->sought.slot = *slot;
     fence_begin(s, now_ms);
-    repository_job_begin(&s->repository_job, find_run, on_found);
+    repository_job_begin(&s->job, find_run, on_found);
 }
 
 /* ---- SHIP_GO ---- */
 
 /* A repository that was set back has lost its newest segments. One more behind them would hide the
  * gap from the next leader, who does not know what there was. */
-static bool gap_find(struct repository_job *e)
+static bool gap_find(struct repository_job *job)
 {
-    struct ship *s = &e->archive->ship;
+    struct ship *s = &archive_of(job)->ship;
     struct segment there;
     s->is_behind_gap = false;
     if (s->before.first_index == 0)
         return true; /* the line's first one, or a complete state is before it */
-    enum stored_err err =
-        stored_segment_head(e->repository, &s->timeline, s->before.first_index, &there, &e->detail);
+    enum stored_err err = stored_segment_head(job->repository, &s->timeline, s->before.first_index,
+                                              &there, &job->detail);
     s->is_behind_gap = err == STORED_ABSENT;
     return err != STORED_FAILED;
 }
@@ -357,40 +357,40 @@ static bool may_be_claimed(struct repository *r, struct timeline_id place)
 /* Each write here is lost once another cluster has taken over, so a cluster that writes does not
  * wait for its next look. A promotion begins with a claim, and ruling that out is cheaper than
  * reading all timeline records. */
-static bool is_superseded(struct repository_job *e)
+static bool is_superseded(struct repository_job *job)
 {
-    struct ship *s = &e->archive->ship;
+    struct ship *s = &archive_of(job)->ship;
     bool is = false;
     s->found.is_checked =
-        !may_be_claimed(e->repository, s->timeline) ||
-        timelines_check_superseded(e->repository, &s->timeline, &is, &s->found.why);
+        !may_be_claimed(job->repository, s->timeline) ||
+        timelines_check_superseded(job->repository, &s->timeline, &is, &s->found.why);
     return is;
 }
 
-static bool put_run(struct repository_job *e)
+static bool put_run(struct repository_job *job)
 {
-    struct ship *s = &e->archive->ship;
+    struct ship *s = &archive_of(job)->ship;
     uint8_t *bytes;
     size_t size;
     s->is_taken = false;
-    s->found.is_superseded = s->asks_for_claim && is_superseded(e);
-    if (!gap_find(e) || s->is_behind_gap)
+    s->found.is_superseded = s->asks_for_claim && is_superseded(job);
+    if (!gap_find(job) || s->is_behind_gap)
         return s->is_behind_gap;
-    if (!segment_pack(repository_keys(e->repository), &s->segment, s->batch.entries, s->batch.count,
-                      &bytes, &size))
-        return error_set(&e->detail, "out of memory");
+    if (!segment_pack(repository_keys(job->repository), &s->segment, s->batch.entries,
+                      s->batch.count, &bytes, &size))
+        return error_set(&job->detail, "out of memory");
     struct object_path name = path_segment(&s->timeline, s->segment.first_index);
-    enum repository_err err = repository_create(e->repository, name.text, slice_of(bytes, size));
+    enum repository_err err = repository_create(job->repository, name.text, slice_of(bytes, size));
     s->stored_bytes = size;
     free(bytes);
     if (err != REPOSITORY_E_EXISTS && err != REPOSITORY_E_OBSTRUCTED)
-        return err == REPOSITORY_OK || repository_job_fail(e);
+        return err == REPOSITORY_OK || repository_job_fail(job);
     s->is_taken = true;
     enum stored_err read =
         err == REPOSITORY_E_OBSTRUCTED
             ? STORED_DAMAGED
-            : stored_segment_head(e->repository, &s->timeline, s->segment.first_index, &s->theirs,
-                                  &e->detail);
+            : stored_segment_head(job->repository, &s->timeline, s->segment.first_index, &s->theirs,
+                                  &job->detail);
     if (read == STORED_DAMAGED) /* the line cannot be continued: no log has this last entry */
         s->theirs =
             (struct segment){ .first_index = s->segment.first_index, .last.index = UINT64_MAX };
@@ -406,16 +406,16 @@ static void move_behind(struct archive *a, const struct segment *segment)
     a->wanted.wall_ms = segment->wall_max_ms;
 }
 
-static void on_put(struct repository_job *e, bool ok)
+static void on_put(struct repository_job *job, bool ok)
 {
-    struct archive *a = e->archive;
+    struct archive *a = archive_of(job);
     struct ship *s = &a->ship;
     if (!s->log || s->step != SHIP_GO) {
         log_close(s); /* leadership was lost meanwhile, or the archive ends */
         return;
     }
     if (s->asks_for_claim)
-        fence_end(a, error_is_set(&s->found.why) ? s->found.why.message : e->detail.message);
+        fence_end(a, error_is_set(&s->found.why) ? s->found.why.message : job->detail.message);
     if (s->found.is_superseded)
         ship_tell_moved(a);
     bool is_put = ok && !s->is_taken && !s->is_behind_gap;
@@ -507,7 +507,7 @@ static bool look_is_due(const struct archive *a, uint64_t now_ms)
 static void go_turn(struct archive *a, uint64_t now_ms)
 {
     struct ship *s = &a->ship;
-    if (!repository_job_may_begin(&s->repository_job, now_ms, &a->wake_ms))
+    if (!repository_job_may_begin(&s->job, now_ms, &a->wake_ms))
         return;
     if (look_is_due(a, now_ms)) {
         log_close(s);
@@ -533,7 +533,7 @@ static void go_turn(struct archive *a, uint64_t now_ms)
             s->claim_ms = now_ms + ARCHIVE_CLAIM_MS;
             fence_begin(s, now_ms);
         }
-        repository_job_begin(&s->repository_job, put_run, on_put);
+        repository_job_begin(&s->job, put_run, on_put);
         break;
     case LOG_READER_LATER:
         break;
@@ -610,7 +610,7 @@ static void compare_turn(struct archive *a)
 
 void ship_init(struct archive *a)
 {
-    repository_job_init(&a->ship.repository_job, a, "the log");
+    archive_job_init(&a->ship.job, a);
 }
 
 /* What another leader did meanwhile is not known here. So each term begins with a look. */
@@ -621,7 +621,7 @@ static bool leads(struct archive *a)
     uint64_t term = leads ? node_status(a->options.node).raft.term : 0;
     if (term == s->term)
         return leads;
-    if (s->repository_job.is_running)
+    if (s->job.is_running)
         return false; /* its job uses the log's entries */
     log_close(s);
     lead_forget(a);
@@ -661,15 +661,15 @@ void ship_turn(struct archive *a, uint64_t now_ms)
 void ship_stop(struct archive *a)
 {
     struct ship *s = &a->ship;
-    repository_job_stop(&s->repository_job);
+    repository_job_stop(&s->job);
     lead_forget(a);
     s->step = SHIP_REST;
-    if (!s->repository_job.is_running)
+    if (!s->job.is_running)
         log_close(s);
 }
 
 void ship_close(struct archive *a)
 {
     log_close(&a->ship);
-    repository_job_close(&a->ship.repository_job);
+    repository_job_close(&a->ship.job);
 }

@@ -27,7 +27,7 @@ enum {
 
 void upload_init(struct archive *a)
 {
-    repository_job_init(&a->upload.repository_job, a, "a complete state");
+    archive_job_init(&a->upload.job, a);
     list_init(&a->upload.export.link);
 }
 
@@ -48,7 +48,7 @@ static void upload_end(struct upload *u)
 
 static bool is_busy(const struct upload *u)
 {
-    return u->repository_job.is_running || u->is_reading;
+    return u->job.is_running || u->is_reading;
 }
 
 /* One that is under way for the same line ends first. Otherwise a repository that is too slow for
@@ -80,14 +80,14 @@ static uint64_t log_begin(const struct upload *u, uint64_t applied_index)
 {
     const struct timeline_record *timeline = &u->timeline;
     bool has_all = u->begins_timeline && timeline->parent.text[0] != '\0' &&
-                   node_log_term(u->repository_job.options->node, timeline->parent_index) != 0;
+                   node_log_term(archive_of(&u->job)->options.node, timeline->parent_index) != 0;
     return has_all ? timeline->parent_index : applied_index;
 }
 
 static void on_exported(struct node_export *x)
 {
     struct upload *u = LIST_ENTRY(x, struct upload, export);
-    struct io *io = u->repository_job.options->io;
+    struct io *io = archive_of(&u->job)->options.io;
     if (x->err != SNAPSHOT_OK) {
         LOG_WARNF("no complete state can be uploaded", log_text("why", snapshot_strerror(x->err)));
         upload_end(u);
@@ -126,21 +126,21 @@ static void export_begin(struct archive *a)
 
 /* ---- the line ---- */
 
-static bool pack_failed(struct repository_job *e)
+static bool pack_failed(struct repository_job *job)
 {
-    return error_set(&e->detail, "out of memory");
+    return error_set(&job->detail, "out of memory");
 }
 
 /* Stores u->object. It is kept after a failure, so that the retry recognizes an earlier try whose
  * response was lost. */
-static bool object_put(struct repository_job *e, const struct object_path *name)
+static bool object_put(struct repository_job *job, const struct object_path *name)
 {
-    struct upload *u = &e->archive->upload;
+    struct upload *u = &archive_of(job)->upload;
     enum repository_err err =
-        repository_create(e->repository, name->text, slice_of(u->object, u->object_bytes));
+        repository_create(job->repository, name->text, slice_of(u->object, u->object_bytes));
     u->is_name_taken = err == REPOSITORY_E_EXISTS || err == REPOSITORY_E_OBSTRUCTED;
     if (err != REPOSITORY_OK)
-        return repository_job_fail(e);
+        return repository_job_fail(job);
     object_drop(u);
     return true;
 }
@@ -148,7 +148,7 @@ static bool object_put(struct repository_job *e, const struct object_path *name)
 /* What a claim says, if this cluster has none yet (claim.h). */
 static void claim_prepare(struct upload *u)
 {
-    const struct node *node = u->repository_job.options->node;
+    const struct node *node = archive_of(&u->job)->options.node;
     const struct membership_member *self =
         membership_by_id(node_membership(node), node_status(node).member_id);
     u->claim = (struct claim){ .standby_id = node_status(node).member_id,
@@ -158,52 +158,52 @@ static void claim_prepare(struct upload *u)
         claim_sign(&u->claim, self->name, self->peer.count > 0 ? self->peer.urls[0] : "");
 }
 
-static bool timeline_claim(struct repository_job *e)
+static bool timeline_claim(struct repository_job *job)
 {
-    struct upload *u = &e->archive->upload;
+    struct upload *u = &archive_of(job)->upload;
     struct timeline_id parent;
     struct error why;
-    if (!u->timeline.is_failover || strcmp(e->options->slot, ARCHIVE_SLOT) != 0 ||
+    if (!u->timeline.is_failover || strcmp(archive_of(job)->options.slot, ARCHIVE_SLOT) != 0 ||
         !timeline_id_parse(u->timeline.parent.text, &parent))
         return true;
-    if (!claim_confirm(e->repository, &parent, &u->claim, &u->timeline.gives_way, &why))
-        return error_set(&e->detail, "%.600s", why.message);
+    if (!claim_confirm(job->repository, &parent, &u->claim, &u->timeline.gives_way, &why))
+        return error_set(&job->detail, "%.600s", why.message);
     u->timeline.is_failover = !u->timeline.gives_way;
     return true;
 }
 
 /* The cluster may not have heard of a promotion yet. */
-static bool fence_check(struct repository_job *e)
+static bool fence_check(struct repository_job *job)
 {
-    struct upload *u = &e->archive->upload;
+    struct upload *u = &archive_of(job)->upload;
     struct timeline_id parent;
     u->is_superseded = false;
     return !u->timeline.continues || !timeline_id_parse(u->timeline.parent.text, &parent) ||
-           timelines_check_superseded(e->repository, &parent, &u->is_superseded, &e->detail);
+           timelines_check_superseded(job->repository, &parent, &u->is_superseded, &job->detail);
 }
 
-static bool record_put(struct repository_job *e)
+static bool record_put(struct repository_job *job)
 {
-    struct upload *u = &e->archive->upload;
+    struct upload *u = &archive_of(job)->upload;
     struct object_path name = path_timeline_object(&u->timeline.place);
-    if (!u->object &&
-        !timeline_pack(repository_keys(e->repository), &u->timeline, &u->object, &u->object_bytes))
-        return pack_failed(e);
-    return object_put(e, &name);
+    if (!u->object && !timeline_pack(repository_keys(job->repository), &u->timeline, &u->object,
+                                     &u->object_bytes))
+        return pack_failed(job);
+    return object_put(job, &name);
 }
 
-static bool timeline_run(struct repository_job *e)
+static bool timeline_run(struct repository_job *job)
 {
-    struct upload *u = &e->archive->upload;
-    return fence_check(e) && (u->is_superseded || (timeline_claim(e) && record_put(e)));
+    struct upload *u = &archive_of(job)->upload;
+    return fence_check(job) && (u->is_superseded || (timeline_claim(job) && record_put(job)));
 }
 
-static void on_timeline(struct repository_job *e, bool ok)
+static void on_timeline(struct repository_job *job, bool ok)
 {
-    struct upload *u = &e->archive->upload;
+    struct upload *u = &archive_of(job)->upload;
     u->is_dropped |= u->is_superseded || u->is_name_taken;
     if (u->is_superseded)
-        ship_tell_moved(e->archive);
+        ship_tell_moved(archive_of(job));
     if (!ok || u->is_superseded)
         return;
     u->step = UPLOAD_READ;
@@ -211,7 +211,7 @@ static void on_timeline(struct repository_job *e, bool ok)
         return;
     LOG_WARNF(
         "another standby was promoted, too, and has taken over: this cluster gives way to it");
-    ship_tell_moved(e->archive);
+    ship_tell_moved(archive_of(job));
 }
 
 /* The rows wait until the log names the line. So a line that has any is one in which the cluster
@@ -284,8 +284,8 @@ static bool hold_extend(struct archive *a, uint64_t now_ms)
     struct upload *u = &a->upload;
     if (u->step < UPLOAD_READ)
         return true;
-    if (u->repository_job.failures > FAILURES_MAX) {
-        u->repository_job.failures = 1; /* still failing, but the next attempt gets its own tries */
+    if (u->job.failures > FAILURES_MAX) {
+        u->job.failures = 1; /* still failing, but the next attempt gets its own tries */
         hold_abandon(a, "the repository keeps failing", now_ms);
         return false;
     }
@@ -307,7 +307,7 @@ static void rows_end(struct upload *u)
 static void on_read(struct snapshot_read *read)
 {
     struct upload *u = LIST_ENTRY(read, struct upload, read);
-    struct archive *a = u->repository_job.archive;
+    struct archive *a = archive_of(&u->job);
     u->is_reading = false;
     if (read->err == SNAPSHOT_OK) {
         bool fits = buffer_add(&u->chunks, read->chunk);
@@ -335,14 +335,15 @@ static void read_begin(struct upload *u)
     snapshot_source_read(u->export.source, &u->read);
 }
 
-static bool file_run(struct repository_job *e)
+static bool file_run(struct repository_job *job)
 {
-    struct upload *u = &e->archive->upload;
+    struct upload *u = &archive_of(job)->upload;
     struct object_path name = base_file_name(&u->base, u->base.file_count);
-    if (!u->object && !base_rows_pack(repository_keys(e->repository), &u->base, u->base.file_count,
-                                      buffer_slice(&u->chunks), &u->object, &u->object_bytes))
-        return pack_failed(e);
-    if (!object_put(e, &name))
+    if (!u->object &&
+        !base_rows_pack(repository_keys(job->repository), &u->base, u->base.file_count,
+                        buffer_slice(&u->chunks), &u->object, &u->object_bytes))
+        return pack_failed(job);
+    if (!object_put(job, &name))
         return false;
     anomaly_read(&u->anomaly, buffer_slice(&u->chunks));
     u->base.file_count++;
@@ -359,14 +360,14 @@ static void attempt_abandon(struct archive *a)
     a->slot_needs_entry = true;
 }
 
-static void on_file(struct repository_job *e, bool ok)
+static void on_file(struct repository_job *job, bool ok)
 {
-    struct upload *u = &e->archive->upload;
+    struct upload *u = &archive_of(job)->upload;
     if (u->is_name_taken)
-        attempt_abandon(e->archive);
+        attempt_abandon(archive_of(job));
     if (!ok)
         return;
-    u->pace_ms = io_now_ms(e->options->io) + u->chunks.size / BYTES_PER_MS;
+    u->pace_ms = io_now_ms(archive_of(job)->options.io) + u->chunks.size / BYTES_PER_MS;
     buffer_truncate(&u->chunks, 0);
     u->step = u->has_last ? UPLOAD_END : UPLOAD_READ;
 }
@@ -386,34 +387,34 @@ static bool on_name(void *owner, const struct repository_entry *entry)
 }
 
 /* The repository may have been set back since the first file was put. */
-static bool files_find(struct repository_job *e)
+static bool files_find(struct repository_job *job)
 {
-    struct upload *u = &e->archive->upload;
+    struct upload *u = &archive_of(job)->upload;
     struct object_path folder = path_base_file(&u->base.timeline, u->base.pos.index, "");
     struct files files = { .base = &u->base };
-    if (repository_list(e->repository, folder.text, "", on_name, &files) != REPOSITORY_OK)
-        return repository_job_fail(e);
+    if (repository_list(job->repository, folder.text, "", on_name, &files) != REPOSITORY_OK)
+        return repository_job_fail(job);
     u->has_lost_files = files.count < u->base.file_count;
     if (u->has_lost_files)
-        error_set(&e->detail, "%s has lost files that were just put", folder.text);
+        error_set(&job->detail, "%s has lost files that were just put", folder.text);
     return !u->has_lost_files;
 }
 
-static bool end_run(struct repository_job *e)
+static bool end_run(struct repository_job *job)
 {
-    struct upload *u = &e->archive->upload;
+    struct upload *u = &archive_of(job)->upload;
     struct object_path name = path_base_manifest(&u->base.timeline, u->base.pos.index);
-    if (!files_find(e))
+    if (!files_find(job))
         return false;
-    u->is_name_taken = !anomaly_end(&u->anomaly, e->repository, &u->base, &e->detail);
+    u->is_name_taken = !anomaly_end(&u->anomaly, job->repository, &u->base, &job->detail);
     if (u->is_name_taken)
         return false;
-    if (verification_find(e->repository, &u->base.timeline, &u->proved_ms) != REPOSITORY_OK)
-        return repository_job_fail(e);
-    if (!u->object &&
-        !base_manifest_pack(repository_keys(e->repository), &u->base, &u->object, &u->object_bytes))
-        return pack_failed(e);
-    return object_put(e, &name);
+    if (verification_find(job->repository, &u->base.timeline, &u->proved_ms) != REPOSITORY_OK)
+        return repository_job_fail(job);
+    if (!u->object && !base_manifest_pack(repository_keys(job->repository), &u->base, &u->object,
+                                          &u->object_bytes))
+        return pack_failed(job);
+    return object_put(job, &name);
 }
 
 static void finding_tell(struct archive *a, const struct anomaly *anomaly)
@@ -434,9 +435,9 @@ static void finding_tell(struct archive *a, const struct anomaly *anomaly)
     }
 }
 
-static void on_end(struct repository_job *e, bool ok)
+static void on_end(struct repository_job *job, bool ok)
 {
-    struct archive *a = e->archive;
+    struct archive *a = archive_of(job);
     struct upload *u = &a->upload;
     u->is_dropped |= ok || u->has_lost_files; /* the next turn cleans up */
     if (u->is_name_taken)
@@ -469,8 +470,7 @@ static bool is_due(const struct archive *a)
 {
     struct io *io = a->options.io;
     uint64_t wall_ms = io->ops->wall_ms(io);
-    return a->ship.step == SHIP_GO && a->ship.repository_job.failures == 0 &&
-           node_leads(a->options.node) &&
+    return a->ship.step == SHIP_GO && a->ship.job.failures == 0 && node_leads(a->options.node) &&
            (a->wanted.base_index == 0 ||
             wall_ms >= a->wanted.base_ms + a->options.base_interval_ms);
 }
@@ -494,7 +494,7 @@ static void file_turn(struct archive *a, uint64_t now_ms)
 {
     struct upload *u = &a->upload;
     if (now_ms >= u->pace_ms)
-        repository_job_begin(&u->repository_job, file_run, on_file);
+        repository_job_begin(&u->job, file_run, on_file);
     else if (u->pace_ms < a->wake_ms)
         a->wake_ms = u->pace_ms;
 }
@@ -503,7 +503,7 @@ void upload_turn(struct archive *a, uint64_t now_ms)
 {
     struct upload *u = &a->upload;
     hold_review(a, now_ms);
-    if (is_busy(u) || !repository_job_may_begin(&u->repository_job, now_ms, &a->wake_ms))
+    if (is_busy(u) || !repository_job_may_begin(&u->job, now_ms, &a->wake_ms))
         return;
     if (u->step != UPLOAD_REST &&
         (u->is_dropped || timeline_is_given_up(a) || !hold_extend(a, now_ms)))
@@ -517,7 +517,7 @@ void upload_turn(struct archive *a, uint64_t now_ms)
     case UPLOAD_TIMELINE:
         if (u->timeline.is_failover)
             claim_prepare(u);
-        repository_job_begin(&u->repository_job, timeline_run, on_timeline);
+        repository_job_begin(&u->job, timeline_run, on_timeline);
         break;
     case UPLOAD_READ:
         if (timeline_is_known(a))
@@ -527,7 +527,7 @@ void upload_turn(struct archive *a, uint64_t now_ms)
         file_turn(a, now_ms);
         break;
     case UPLOAD_END:
-        repository_job_begin(&u->repository_job, end_run, on_end);
+        repository_job_begin(&u->job, end_run, on_end);
         break;
     }
 }
@@ -537,7 +537,7 @@ void upload_turn(struct archive *a, uint64_t now_ms)
 void upload_stop(struct archive *a)
 {
     struct upload *u = &a->upload;
-    repository_job_stop(&u->repository_job);
+    repository_job_stop(&u->job);
     u->has_next = false;
     if (!u->is_reading)
         node_export_end(&u->export);
@@ -547,5 +547,5 @@ void upload_stop(struct archive *a)
 
 void upload_close(struct archive *a)
 {
-    repository_job_close(&a->upload.repository_job);
+    repository_job_close(&a->upload.job);
 }

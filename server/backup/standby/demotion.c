@@ -3,6 +3,7 @@
 #include <stdlib.h>
 
 #include "base/block.h"
+#include "base/log.h"
 #include "server/backup/format/tail.h"
 #include "server/backup/format/timelines.h"
 #include "server/backup/restore/catalog.h"
@@ -20,132 +21,206 @@ enum {
 
 /* ---- on the loop ---- */
 
-static bool has_cause(struct demotion *l, uint64_t now_ms)
+static bool has_cause(struct demotion *d, uint64_t now_ms)
 {
-    if (node_status(l->options.node).raft.leader != 0)
-        l->leaderless_ms = 0;
-    else if (l->leaderless_ms == 0)
-        l->leaderless_ms = now_ms;
-    if (l->opened_ms == 0)
-        l->opened_ms = now_ms;
-    if (now_ms < l->opened_ms + EARLY_MS && now_ms >= l->looked_ms + EARLY_LOOK_MS)
+    if (node_status(d->config->node).raft.leader != 0)
+        d->leaderless_ms = 0;
+    else if (d->leaderless_ms == 0)
+        d->leaderless_ms = now_ms;
+    if (d->opened_ms == 0)
+        d->opened_ms = now_ms;
+    if (now_ms < d->opened_ms + EARLY_MS && now_ms >= d->looked_ms + EARLY_LOOK_MS)
         return true;
-    return machine_alarm_is_on(node_alarms(l->options.node), 0, MACHINE_ALARM_MOVED) ||
-           (l->leaderless_ms > 0 &&
-            now_ms >= l->leaderless_ms + LEADERLESS_TIMEOUTS * l->options.election_timeout_ms);
+    return machine_alarm_is_on(node_alarms(d->config->node), 0, MACHINE_ALARM_MOVED) ||
+           (d->leaderless_ms > 0 &&
+            now_ms >= d->leaderless_ms + LEADERLESS_TIMEOUTS * d->config->election_timeout_ms);
 }
 
 /* Entries that are not committed are among them. Nobody knows that they are not, so they count as
  * written. What has left memory is in the store, which is then kept as a whole. */
-static bool entries_take(struct demotion *l, uint64_t index)
+static bool entries_take(struct demotion *d, uint64_t index)
 {
     const struct raft_entry *entry;
     size_t bytes = 0;
-    l->entry_count = 0;
-    l->term_before = node_log_term(l->options.node, index - 1);
-    l->entries = calloc(ENTRIES_MAX, sizeof *l->entries);
-    if (!l->entries)
+    d->entry_count = 0;
+    d->term_before = node_log_term(d->config->node, index - 1);
+    d->entries = calloc(ENTRIES_MAX, sizeof *d->entries);
+    if (!d->entries)
         return false;
-    while ((entry = node_log_tail(l->options.node, index)) != NULL &&
-           l->entry_count < ENTRIES_MAX && bytes < BYTES_MAX) {
-        l->entries[l->entry_count++] = *entry;
+    while ((entry = node_log_tail(d->config->node, index)) != NULL &&
+           d->entry_count < ENTRIES_MAX && bytes < BYTES_MAX) {
+        d->entries[d->entry_count++] = *entry;
         block_ref(entry->block);
         bytes += entry->bytes.size;
         index++;
     }
-    l->has_rest = entry != NULL;
+    d->has_rest = entry != NULL;
     return true;
 }
 
-static uint64_t first_wanted(const struct demotion *l, const struct machine_log_slot *slot)
+static uint64_t first_wanted(const struct demotion *d, const struct machine_log_slot *slot)
 {
-    return slot->index + 1 > l->next_index ? slot->index + 1 : l->next_index;
+    return slot->index + 1 > d->next_index ? slot->index + 1 : d->next_index;
 }
 
-bool demotion_is_due(struct demotion *l, uint64_t now_ms, uint64_t *ret_wake_ms)
+static bool check_is_due(struct demotion *d, uint64_t now_ms, uint64_t *ret_wake_ms)
 {
     const struct machine_log_slot *slot =
-        machine_log_slot_find(node_log_slots(l->options.node), ARCHIVE_SLOT);
+        machine_log_slot_find(node_log_slots(d->config->node), ARCHIVE_SLOT);
     *ret_wake_ms = now_ms + LOOK_MS;
-    if (now_ms < l->not_before_ms)
-        *ret_wake_ms = l->not_before_ms;
-    l->last_term = node_log_term(l->options.node, node_status(l->options.node).last_index);
-    l->history = node_history_floor(l->options.node).id;
+    if (now_ms < d->job.not_before_ms)
+        *ret_wake_ms = d->job.not_before_ms;
+    d->last_term = node_log_term(d->config->node, node_status(d->config->node).last_index);
+    d->history = node_history_floor(d->config->node).id;
     /* Until a restored cluster has a leader, its state has the history ID of its source. */
     bool is_restored = slot && slot->has_ended && !slot->is_failover;
-    return now_ms >= l->not_before_ms && has_cause(l, now_ms) && slot && !is_restored &&
-           timeline_id_parse(slot->timeline, &l->timeline) &&
-           entries_take(l, first_wanted(l, slot));
+    return now_ms >= d->job.not_before_ms && has_cause(d, now_ms) && slot && !is_restored &&
+           timeline_id_parse(slot->timeline, &d->timeline) &&
+           entries_take(d, first_wanted(d, slot));
 }
 
-bool demotion_end(struct demotion *l, uint64_t now_ms)
+static void entries_drop(struct demotion *d)
 {
-    if (l->is_superseded && l->entry_count > 0)
-        l->next_index = l->entries[l->entry_count - 1].pos.index + 1;
-    for (size_t i = 0; i < l->entry_count; i++)
-        block_unref(l->entries[i].block);
-    free(l->entries);
-    l->entries = NULL;
-    l->entry_count = 0;
-    l->looked_ms = now_ms;
-    l->not_before_ms = now_ms + (l->is_superseded ? 0 : AGAIN_MS);
-    return l->is_superseded && !l->has_rest;
+    for (size_t i = 0; i < d->entry_count; i++)
+        block_unref(d->entries[i].block);
+    free(d->entries);
+    d->entries = NULL;
+    d->entry_count = 0;
 }
 
 /* ---- in the job ---- */
 
 /* Finds what this member's next entries have to continue: its own tail so far, or else the log. */
-static bool end_find(struct demotion *l, struct repository *r, struct segment *ret_end,
+static bool end_find(struct demotion *d, struct repository *r, struct segment *ret_end,
                      struct error *detail)
 {
     struct catalog c = { .repository = r,
                          .detail = detail,
-                         .timeline = { .place = l->timeline },
-                         .window = catalog_window_from(l->next_index) };
+                         .timeline = { .place = d->timeline },
+                         .window = catalog_window_from(d->next_index) };
     bool ok = catalog_log_list(&c);
-    *ret_end = l->tail.last.index > c.last.last.index ? l->tail : c.last;
-    ret_end->timeline = l->timeline;
+    *ret_end = d->tail.last.index > c.last.last.index ? d->tail : c.last;
+    ret_end->timeline = d->timeline;
     catalog_done(&c);
     return ok;
 }
 
 /* Nothing is stored after a gap, which the leader fills first or nobody can. Nor is it if the terms
  * differ, since the archive then has what replaced these entries (Raft §5.3). */
-static bool rest_save(struct demotion *l, struct repository *r, struct error *detail)
+static bool rest_save(struct demotion *d, struct repository *r, struct error *detail)
 {
     struct segment end;
     size_t skipped = 0;
-    if (!end_find(l, r, &end, detail))
+    if (!end_find(d, r, &end, detail))
         return false;
-    while (skipped < l->entry_count && l->entries[skipped].pos.index <= end.last.index)
+    while (skipped < d->entry_count && d->entries[skipped].pos.index <= end.last.index)
         skipped++;
-    uint64_t term = skipped > 0 ? l->entries[skipped - 1].pos.term : l->term_before;
-    if (skipped == l->entry_count || l->entries[skipped].pos.index != end.last.index + 1 ||
+    uint64_t term = skipped > 0 ? d->entries[skipped - 1].pos.term : d->term_before;
+    if (skipped == d->entry_count || d->entries[skipped].pos.index != end.last.index + 1 ||
         (term != 0 && term != end.last.term))
         return true;
-    if (!tail_put(r, &end, l->entries + skipped, l->entry_count - skipped, detail))
+    if (!tail_put(r, &end, d->entries + skipped, d->entry_count - skipped, detail))
         return false;
-    l->tail = end;
+    d->tail = end;
     return true;
 }
 
 /* The cluster that has taken over may be this member's own: then its log has entries of that. */
-bool demotion_look(struct demotion *l, struct repository *r, struct error *detail)
+static bool check_run(struct repository_job *job)
 {
+    struct demotion *d = job->options.owner;
+    struct repository *r = job->repository;
+    struct error *detail = &job->detail;
     struct timeline_record successor;
     bool has_one;
-    l->is_superseded = false;
-    if (!timelines_find_successor(r, &l->timeline, &successor, &has_one, detail))
+    d->is_superseded = false;
+    if (!timelines_find_successor(r, &d->timeline, &successor, &has_one, detail))
         return false;
-    if (!has_one || l->last_term >= successor.first_term)
+    if (!has_one || d->last_term >= successor.first_term)
         return true;
-    l->successor =
+    d->successor =
         (struct history_pos){ timeline_history(&successor), { .term = successor.first_term } };
-    if (history_compare(&l->successor.id, &l->history) == HISTORY_NOT_LATER)
+    if (history_compare(&d->successor.id, &d->history) == HISTORY_NOT_LATER)
         return error_set(detail,
                          "timeline %s supersedes this member's, but is not of a later history: "
                          "to follow it, stop this member and delete its data directory",
                          successor.place.name);
-    l->is_superseded = rest_save(l, r, detail);
-    return l->is_superseded;
+    d->is_superseded = rest_save(d, r, detail);
+    return d->is_superseded;
+}
+
+/* ---- the role ---- */
+
+/* A standby restarts from its last flush. Requiring it to reach the successor's timeline covers
+ * every change of users and roles since then, even those that this member has lost or never had. */
+static void demote(struct demotion *d)
+{
+    node_min_point_raise_to(d->config->node, &d->successor);
+    d->state = DEMOTION_DEMOTING;
+}
+
+static void check_done(struct repository_job *job, bool ok)
+{
+    struct demotion *d = job->options.owner;
+    if (d->is_superseded && d->entry_count > 0)
+        d->next_index = d->entries[d->entry_count - 1].pos.index + 1;
+    entries_drop(d);
+    d->looked_ms = io_now_ms(d->config->io);
+    if (!ok) {
+        if (repository_job_defer(job, AGAIN_MS, job->detail.message))
+            LOG_WARNF("the archive does not say whether another cluster has taken over; it is "
+                      "asked again",
+                      log_text("why", job->detail.message));
+    } else if (!d->is_superseded) {
+        job->not_before_ms = d->looked_ms + AGAIN_MS;
+    } else if (!d->has_rest) {
+        demote(d);
+    }
+}
+
+/* Until then, a joiner would take its own cluster for a successor. */
+static bool has_entered_cluster(const struct node *node)
+{
+    struct node_status status = node_status(node);
+    return !status.is_forced && membership_by_id(node_membership(node), status.member_id);
+}
+
+void demotion_init(struct demotion *d, const struct role_config *config, enum demotion_state state)
+{
+    *d = (struct demotion){ .config = config,
+                            .state = state,
+                            .change = { .config = config, .lineage = &d->lineage },
+                            .lineage = { .io = config->io, .data_dir = config->data_dir } };
+    role_job_init(&d->job, config, d);
+}
+
+void demotion_turn_end(struct demotion *d, uint64_t now_ms)
+{
+    uint64_t wake_ms;
+    if (d->job.is_running || role_change_is_pending(&d->change, now_ms) ||
+        !has_entered_cluster(d->config->node))
+        return;
+    if (d->state == DEMOTION_DEMOTING)
+        role_change_begin(&d->change, &(struct role){ .kind = ROLE_STANDBY });
+    else if (check_is_due(d, now_ms, &wake_ms))
+        repository_job_begin(&d->job, check_run, check_done);
+    else
+        io_wake_at(d->config->io, wake_ms);
+}
+
+void demotion_stop(struct demotion *d)
+{
+    role_change_stop(&d->change);
+    repository_job_stop(&d->job);
+}
+
+bool demotion_is_idle(const struct demotion *d)
+{
+    return !d->job.is_running && !d->change.is_running;
+}
+
+void demotion_done(struct demotion *d)
+{
+    entries_drop(d);
+    repository_job_close(&d->job);
 }

@@ -5,27 +5,28 @@
  * or when it has no leader, and for a while after its start. If another cluster has taken over, it
  * first stores the tail of its log (server/backup/format/tail.h). Then it changes its role.
  *
- * Owner:    the standby, in place.
+ * Owner:    the role driver, in place.
+ * Lifetime: demotion_init; demotion_stop before the node closes; demotion_done once it is idle.
  * Thread:   the loop's; the repository is used in jobs.
  * Bounds:   memory: a segment.
  * Errors:   what fails is tried again. */
 #ifndef SERVER_BACKUP_STANDBY_DEMOTION_H
 #define SERVER_BACKUP_STANDBY_DEMOTION_H
 
-#include "base/error.h"
-#include "server/backup/archiver/archive.h"
 #include "server/backup/format/segment.h"
-#include "server/backup/format/stored.h"
+#include "server/backup/standby/role.h"
 
-struct demotion_options {
-    struct io *io;
-    struct node *node;
-    uint64_t election_timeout_ms;
+enum demotion_state {
+    DEMOTION_WATCHING, /* for a cluster that supersedes this member's */
+    DEMOTION_DEMOTING, /* it is about to restart as a standby */
 };
 
 struct demotion {
-    struct demotion_options options;
-    uint64_t not_before_ms;
+    const struct role_config *config;
+    enum demotion_state state;
+    struct repository_job job;
+    struct role_change change;
+    struct lineage lineage;
     uint64_t leaderless_ms; /* since then; 0: there is a leader */
     uint64_t opened_ms;
     uint64_t looked_ms;
@@ -43,13 +44,10 @@ struct demotion {
     struct history_pos successor; /* the start of the cluster that has taken over */
 };
 
-/* Whether to look now. Otherwise *ret_wake_ms is when to ask again. */
-bool demotion_is_due(struct demotion *l, uint64_t now_ms, uint64_t *ret_wake_ms);
-
-/* In a job. False: the repository has failed. */
-bool demotion_look(struct demotion *l, struct repository *r, struct error *detail);
-
-/* After the job. True: this member may leave its cluster. */
-bool demotion_end(struct demotion *l, uint64_t now_ms);
+void demotion_init(struct demotion *d, const struct role_config *config, enum demotion_state state);
+void demotion_turn_end(struct demotion *d, uint64_t now_ms);
+void demotion_stop(struct demotion *d);
+bool demotion_is_idle(const struct demotion *d);
+void demotion_done(struct demotion *d);
 
 #endif

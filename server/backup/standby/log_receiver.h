@@ -9,9 +9,10 @@
  *
  * Owner:    the standby, in place.
  * Lifetime: log_receiver_init; log_receiver_stop before the node closes; it may be freed once
- * is_running is false. Thread:   the loop's. Segments are opened in jobs. Bounds:   memory: one
- * segment, twice while it is opened. Errors:   the next member is asked. `trouble` says why when
- * none of them gives its log. */
+ *           is_running is false.
+ * Thread:   the loop's. Segments are opened in jobs.
+ * Bounds:   memory: one segment, twice while it is opened.
+ * Errors:   the next member is asked. `trouble` says why when none of them gives its log. */
 #ifndef SERVER_BACKUP_STANDBY_LOG_RECEIVER_H
 #define SERVER_BACKUP_STANDBY_LOG_RECEIVER_H
 

@@ -17,55 +17,18 @@
  * only at URLs that the operator has named, and peer TLS authenticates the response. That confirms
  * an ID, which sibling promotions share, so it always joins with an empty log (server/node/open.c).
  *
- * Owner:    the standby, in place.
+ * Owner:    the standby has a late_join in place; it may be freed once is_running is false.
  * Thread:   the loop's; the calls are jobs.
  * Errors:   a standby that does not answer is asked again. */
 #ifndef SERVER_BACKUP_STANDBY_PROMOTION_H
 #define SERVER_BACKUP_STANDBY_PROMOTION_H
 
 #include "base/error.h"
-#include "rpc/peer/join.h"
-#include "server/node/node.h"
+#include "server/backup/standby/role.h"
 
-/* peer_join_ask, or the simulator's. */
-typedef bool promotion_ask_fn(const char *url, struct wire_filter *filter,
-                              const struct peer_join_query *query, uint32_t timeout_ms,
-                              struct peer_join_answer *ret_answer, struct error *why);
-
-struct promotion_options {
-    struct io *io;
-    struct node *node;
-    const char *name; /* of this member; borrowed, like the rest */
-    const struct membership *initial_members;
-    const char *const *members; /* peer URLs in --standby-of */
-    size_t member_count;
-    uint64_t first_term;
-    const struct promotion_point *point;
-    bool raises;
-    struct wire_filter *filter;
-    promotion_ask_fn *ask;
-};
-
-struct promotion {
-    struct promotion_options options;
-    struct io_job job;
-    bool is_running;
-    uint64_t not_before_ms;
-    uint64_t own_id;
-    uint64_t cluster_id;
-    uint64_t confirmed_id; /* by the last promotion_confirm_begin; 0: none */
-    bool has_warned;       /* that no member confirms it */
-    bool is_late;          /* the others have founded another cluster, in which it has a place */
-    void (*done)(void *owner); /* after each job */
-    void *owner;
-};
-
-/* Returns when the next turn is needed; UINT64_MAX: the cluster is founded, or a job runs. */
-uint64_t promotion_turn(struct promotion *f, uint64_t now_ms);
-
-/* Begins a job that asks whether the member `id` is this standby's place, unless one has ended a
- * moment ago. Returns whether it did. */
-bool promotion_confirm_begin(struct promotion *f, uint64_t id, uint64_t now_ms);
+/* Sends `query` to a peer URL, after adding this standby's name and URLs. Blocks. */
+bool promotion_ask(const struct role_config *config, const char *url, struct peer_join_query *query,
+                   struct peer_join_answer *ret_answer) MUST_USE;
 
 /* The first term of a promotion without a claim. Standbys that are promoted at the same time get
  * the same one only if they have the same data. Terms are public, so no state hash goes into it. */
@@ -81,7 +44,25 @@ void promotion_point_make(const struct node *node, const char *timeline,
 const char *promotion_compare(const struct promotion_point *point,
                               const struct promotion_point *own, uint64_t hash_at_point);
 
-/* The id of the member that has this standby's URL, and has never started; 0: there is none. */
-uint64_t promotion_place(const struct promotion *f, const struct membership *m);
+/* Asks running members whether their cluster lists this standby. Set `config`, and zero the rest.
+ */
+struct late_join {
+    const struct role_config *config;
+    uint64_t not_before_ms;
+    bool has_warned; /* that no member confirms it */
+    bool is_running;
+    /* Owned by the job while it runs. */
+    struct io_job job;
+    uint64_t cluster_id;
+    uint64_t member_id;
+    uint64_t confirmed_id; /* by the last job; 0: none */
+};
+
+/* The ID of the member that has this standby's URL and has never started; 0: there is none. */
+uint64_t late_join_member_id(const struct role_config *config, const struct membership *m);
+
+/* Begins a job that asks whether this standby is the member `id`, unless one has just ended.
+ * Returns whether it did. */
+bool late_join_confirm_begin(struct late_join *j, uint64_t id, uint64_t now_ms);
 
 #endif

@@ -29,7 +29,7 @@ enum {
  * archive would look complete for ever. After a failure, the next look tries again. */
 static void restored_find(struct standby *s)
 {
-    IGNORE(timelines_find_restored(s->repository, s->cluster_id,
+    IGNORE(timelines_find_restored(s->job.repository, s->cluster_id,
                                    s->timeline_history.end.wall_max_ms,
                                    &s->restored_id) != REPOSITORY_OK,
            "see above");
@@ -43,7 +43,7 @@ static struct history_pos newest_base_find(const struct standby *s)
     char cluster[17];
     struct error ignored;
     snprintf(cluster, sizeof cluster, "%016" PRIx64, s->cluster_id);
-    if (catalog_open_newest(&c, s->repository, cluster, &ignored))
+    if (catalog_open_newest(&c, s->job.repository, cluster, &ignored))
         pos = seed_newest_base(&c);
     catalog_done(&c);
     return pos;
@@ -52,31 +52,27 @@ static struct history_pos newest_base_find(const struct standby *s)
 /* Positions in another history say nothing about the standby's log. */
 static enum timeline_history_err timeline_find(struct standby *s)
 {
-    enum timeline_history_err err = timeline_history_find(s->repository, s->cluster_id, s->history,
-                                                          s->at, &s->timeline_history, &s->detail);
+    enum timeline_history_err err = timeline_history_find(
+        s->job.repository, s->cluster_id, s->history, s->at, &s->timeline_history, &s->job.detail);
     if (err == TIMELINE_HISTORY_FAILED ||
         (s->timeline_history.known_count == 0 && err != TIMELINE_HISTORY_OK))
         return err;
     struct error why;
     enum timeline_history_err verdict =
-        lineage_check(&s->lineage, s->repository, &s->timeline_history, &why);
+        lineage_check(&s->lineage, s->job.repository, &s->timeline_history, &why);
     if (verdict != TIMELINE_HISTORY_OK)
         s->timeline_history.known_count = 0;
     if (verdict == TIMELINE_HISTORY_OK || err != TIMELINE_HISTORY_OK)
         return err;
-    s->detail = why;
+    s->job.detail = why;
     return verdict;
 }
 
-static void segment_run(struct io_job *job)
+static bool segment_run(struct repository_job *job)
 {
-    struct standby *s = LIST_ENTRY(job, struct standby, job);
+    struct standby *s = job->options.owner;
     uint8_t *bytes;
     size_t size;
-    s->err = STORED_FAILED;
-    s->timeline_history_err = TIMELINE_HISTORY_FAILED;
-    if (!standby_repository_is_open(s))
-        return;
     s->timeline_history_err = s->is_contradicted ? TIMELINE_HISTORY_STRAYED : TIMELINE_HISTORY_OK;
     if (s->looks_around && !s->is_contradicted)
         s->timeline_history_err = timeline_find(s);
@@ -84,19 +80,20 @@ static void segment_run(struct io_job *job)
         s->timeline_history_err == TIMELINE_HISTORY_GONE || s->seeks_base)
         s->newest_base = newest_base_find(s);
     if (s->timeline_history_err != TIMELINE_HISTORY_OK)
-        return;
-    s->err = stored_log(s->repository, &s->timeline_history.timeline, s->timeline_history.file,
-                        &s->pending_segment.segment, &bytes, &size, &s->detail);
+        return false;
+    s->err = stored_log(s->job.repository, &s->timeline_history.timeline, s->timeline_history.file,
+                        &s->pending_segment.segment, &bytes, &size, &s->job.detail);
     if (s->err == STORED_ABSENT && s->seeks_restored)
         restored_find(s);
     if (s->err != STORED_OK)
-        return;
+        return false;
     if (!pending_segment_fill(&s->pending_segment, slice_of(bytes, size),
                               s->timeline_history.last_index)) {
         s->err = STORED_FAILED;
-        error_set(&s->detail, "out of memory");
+        error_set(&s->job.detail, "out of memory");
     }
     free(bytes);
+    return s->err == STORED_OK;
 }
 
 /* ---- on the loop ---- */
@@ -106,17 +103,19 @@ static void segment_run(struct io_job *job)
  * changes until the new copy is ready; standby_turn_end then restarts the process. */
 static void copy_request(struct standby *s, const char *why)
 {
-    const struct history_pos own = node_history_held(s->options.node);
+    const struct history_pos own = node_history_held(s->config->node);
     if (history_pos_is_later(&s->newest_base, &own) &&
-        (!s->options.copy || s->options.copy(s->options.owner, s->cluster_id, &own)))
-        s->why_copy = why;
+        (!s->config->copy || s->config->copy(s->config->owner, s->cluster_id, &own))) {
+        s->state = STANDBY_REPLACING;
+        s->replace_reason = why;
+    }
 }
 
 /* A member may still have the missing entries, so all of them are tried first. */
 static void on_log_gone(struct standby *s)
 {
-    standby_fail(s, s->detail.message);
-    if (s->options.member_count == 0 || !standby_may_log_receiver(s) || standby_is_fenced(s) ||
+    standby_fail(s, s->job.detail.message);
+    if (s->config->member_count == 0 || !standby_may_follow_members(s) || standby_is_fenced(s) ||
         error_is_set(&s->log_receiver.trouble))
         copy_request(s, "the archive no longer has the log that this standby needs: it begins "
                         "again with a new copy");
@@ -127,9 +126,9 @@ static void on_log_gone(struct standby *s)
  * Otherwise it needs a new copy. */
 static void on_diverged(struct standby *s, uint64_t now_ms)
 {
-    if (history_compare(&s->timeline_history.history, &node_log_slots(s->options.node)->history) !=
+    if (history_compare(&s->timeline_history.history, &node_log_slots(s->config->node)->history) !=
         HISTORY_LATER) {
-        error_set(&s->detail,
+        error_set(&s->job.detail,
                   "timeline %s does not continue this standby's data, and it needs a newer base "
                   "backup",
                   s->timeline_history.timeline.name);
@@ -137,8 +136,8 @@ static void on_diverged(struct standby *s, uint64_t now_ms)
         return;
     }
     if (s->has_followed || s->log_receiver.wall_ms != 0) {
-        s->options.restart(
-            s->options.owner, EXIT_CODE_REPAIR,
+        s->config->restart(
+            s->config->owner, EXIT_CODE_REPAIR,
             "another cluster has taken over from the one that this standby followed: "
             "it restarts, and follows the new one");
         return;
@@ -155,57 +154,57 @@ static void on_diverged(struct standby *s, uint64_t now_ms)
 static bool known_take(struct standby *s)
 {
     for (uint32_t i = 0; i < s->timeline_history.known_count; i++)
-        if (node_follow_known(s->options.node, s->timeline_history.known[i]))
+        if (node_follow_known(s->config->node, s->timeline_history.known[i]))
             return true;
     return false;
 }
 
 void standby_state_differs(struct standby *s)
 {
-    s->is_wrong = true;
-    node_min_point_invalidate(s->options.node);
+    s->state = STANDBY_INCONSISTENT;
+    node_min_point_invalidate(s->config->node);
     standby_fail(s, STANDBY_DIFFERS_TEXT);
 }
 
 /* Where a line forks off, the follower has to be as the new cluster was. */
 static bool fork_check(struct standby *s)
 {
-    const struct machine_state *state = node_machine_state(s->options.node);
+    const struct machine_state *state = node_machine_state(s->config->node);
     const struct timeline_history *c = &s->timeline_history;
     if (state->applied.index == c->fork_index && c->fork_hash != 0 &&
         machine_state_hash(state) != c->fork_hash)
         standby_state_differs(s);
-    return !s->is_wrong;
+    return s->state != STANDBY_INCONSISTENT;
 }
 
 /* Since the job began. */
 static bool has_moved(const struct standby *s)
 {
-    return node_machine_state(s->options.node)->applied.index != s->at.index;
+    return node_machine_state(s->config->node)->applied.index != s->at.index;
 }
 
 bool standby_is_fenced(const struct standby *s)
 {
-    return machine_alarm_is_on(node_alarms(s->options.node), 0, MACHINE_ALARM_MOVED);
+    return machine_alarm_is_on(node_alarms(s->config->node), 0, MACHINE_ALARM_MOVED);
 }
 
 bool standby_awaits_fence(const struct standby *s)
 {
-    return node_machine_state(s->options.node)->applied.index < s->fence.index;
+    return node_machine_state(s->config->node)->applied.index < s->promotion.fence.index;
 }
 
 /* A first copy has no minimum recovery point to expose a rolled-back repository, so it waits for a
  * member if the operator has named any (log_receiver.c). */
 static bool awaits_member(const struct standby *s)
 {
-    return s->options.member_count > 0 && !node_auth_state_has_ever_caught_up(s->options.node);
+    return s->config->member_count > 0 && !node_auth_state_has_ever_caught_up(s->config->node);
 }
 
 /* A demoted member may find the successor's timeline before its first segment. It stays closed, but
  * that is no sign of a rollback. */
 static bool is_rolled_back(const struct standby *s)
 {
-    const struct node *node = s->options.node;
+    const struct node *node = s->config->node;
     struct raft_pos timeline_start = { .term = s->timeline_history.first_term };
     return node_auth_refusal(node) == ETCD_E_AUTH_UNKNOWN && !node_min_point_is_reached(node) &&
            position_is_newer(node_min_point(node), timeline_start);
@@ -224,17 +223,17 @@ static bool trails_member(const struct standby *s, uint64_t now_ms)
 static void on_end(struct standby *s, uint64_t now_ms)
 {
     bool is_complete =
-        s->timeline_history.last_index == UINT64_MAX && node_min_point_is_reached(s->options.node);
+        s->timeline_history.last_index == UINT64_MAX && node_min_point_is_reached(s->config->node);
     if (awaits_member(s) && is_complete && s->at_end_ms == 0)
         LOG_INFOF("this standby has read the archive, and serves clients once a member confirms "
                   "that it has caught up");
     if (!awaits_member(s) && is_complete)
-        node_follow_on_caught_up(s->options.node);
+        node_follow_on_caught_up(s->config->node);
     if (s->seeks_base) /* a successor may be lost between its base backup and its first segment */
         copy_request(s, "the log ends before this standby's minimum recovery point: it begins "
                         "again with a new copy");
     if (is_rolled_back(s) && trails_member(s, now_ms)) {
-        s->not_before_ms = now_ms + STANDBY_POLL_MS;
+        s->job.not_before_ms = now_ms + ROLE_POLL_MS;
         return;
     }
     if (is_rolled_back(s)) {
@@ -255,26 +254,26 @@ static void on_end(struct standby *s, uint64_t now_ms)
     uint32_t polls = standby_is_fenced(s) ? MOVED_POLLS : LOOK_AROUND_POLLS;
     s->polls_in_vain++;
     s->ends_seen++;
-    s->looks_around = s->is_promoted || s->polls_in_vain % polls == 0;
-    s->not_before_ms = now_ms + STANDBY_POLL_MS;
+    s->looks_around = standby_is_promoted(s) || s->polls_in_vain % polls == 0;
+    s->job.not_before_ms = now_ms + ROLE_POLL_MS;
     if (is_complete)
         s->at_end_ms = now_ms;
-    error_clear(&s->trouble);
+    error_clear(&s->job.trouble);
 }
 
 static void on_absent(struct standby *s, uint64_t now_ms)
 {
-    switch (timeline_history_check_end(&s->timeline_history, s->at.index, &s->detail)) {
+    switch (timeline_history_check_end(&s->timeline_history, s->at.index, &s->job.detail)) {
     case TIMELINE_HISTORY_END_REACHED:
         on_end(s, now_ms);
         break;
     case TIMELINE_HISTORY_END_AHEAD:
         if (s->looks_around) /* the file was listed a moment ago */
-            standby_fail(s, s->detail.message);
+            standby_fail(s, s->job.detail.message);
         s->looks_around = true;
         break;
     case TIMELINE_HISTORY_END_UNKNOWN:
-        standby_fail(s, s->detail.message);
+        standby_fail(s, s->job.detail.message);
         break;
     }
 }
@@ -294,17 +293,14 @@ static bool precedes_later_history(const struct standby *s)
 {
     return s->timeline_history.last_index != UINT64_MAX &&
            history_compare(&s->timeline_history.history,
-                           &node_log_slots(s->options.node)->history) != HISTORY_SAME;
+                           &node_log_slots(s->config->node)->history) != HISTORY_SAME;
 }
 
-static void segment_done(struct io_job *job)
+static void segment_done(struct repository_job *job, bool ok)
 {
-    struct standby *s = LIST_ENTRY(job, struct standby, job);
-    uint64_t now_ms = io_now_ms(s->options.io);
-    s->is_running = false;
+    struct standby *s = job->options.owner;
+    uint64_t now_ms = io_now_ms(s->config->io);
     s->is_contradicted = false;
-    if (s->is_stopped) /* the node may be gone */
-        return;
     if (s->looks_around && s->timeline_history_err == TIMELINE_HISTORY_OK) {
         s->looked_ms = now_ms;
         s->era_min =
@@ -317,7 +313,7 @@ static void segment_done(struct io_job *job)
     if (s->looks_around && s->timeline_history_err != TIMELINE_HISTORY_FAILED && known_take(s)) {
         pending_segment_drop(&s->pending_segment); /* the next one comes from behind that */
     } else if (s->timeline_history_err == TIMELINE_HISTORY_GONE && has_moved(s)) {
-        s->not_before_ms = now_ms + STANDBY_POLL_MS; /* a member may have led it over the gap */
+        s->job.not_before_ms = now_ms + ROLE_POLL_MS; /* a member may have led it over the gap */
     } else if (s->timeline_history_err == TIMELINE_HISTORY_GONE) {
         on_log_gone(s);
     } else if (s->timeline_history_err == TIMELINE_HISTORY_STRAYED) {
@@ -326,9 +322,9 @@ static void segment_done(struct io_job *job)
         pending_segment_drop(&s->pending_segment);
     } else if (s->err == STORED_ABSENT) {
         on_absent(s, now_ms);
-    } else if (s->err != STORED_OK) {
+    } else if (!ok) {
         pending_segment_drop(&s->pending_segment);
-        standby_fail(s, s->detail.message);
+        standby_fail(s, s->job.detail.message);
     } else {
         s->looks_around =
             s->timeline_history.file.last_index > 0; /* there may be another file of many */
@@ -336,26 +332,28 @@ static void segment_done(struct io_job *job)
         s->timeline_history.file =
             (struct path_log){ .first_index = s->timeline_history.end.last.index + 1 };
         s->polls_in_vain = 0;
-        error_clear(&s->trouble);
+        error_clear(&s->job.trouble);
     }
 }
 
 void standby_read_begin(struct standby *s, uint64_t now_ms)
 {
-    struct raft_pos at = node_machine_state(s->options.node)->applied;
+    struct raft_pos at = node_machine_state(s->config->node)->applied;
     /* A member has led it into the middle of some file. */
     bool has_jumped = has_moved(s) && at.index + 1 != s->timeline_history.file.first_index;
-    s->cluster_id = node_status(s->options.node).cluster_id;
-    s->history = node_history_floor(s->options.node).id;
+    s->cluster_id = node_status(s->config->node).cluster_id;
+    s->history = node_history_floor(s->config->node).id;
     s->at = at;
-    lineage_capture(&s->lineage, s->options.node);
+    lineage_capture(&s->lineage, s->config->node);
     s->looks_around |= has_jumped || at.index >= s->timeline_history.last_index ||
                        now_ms >= s->looked_ms + LOOK_AROUND_MS;
     s->seeks_restored =
-        s->looks_around && !s->is_promoted && !log_receiver_follows(&s->log_receiver);
+        s->looks_around && !standby_is_promoted(s) && !log_receiver_follows(&s->log_receiver);
     s->seeks_base = s->seeks_restored && s->polls_in_vain >= LOOK_AROUND_POLLS &&
-                    !node_min_point_is_reached(s->options.node);
-    standby_job_begin(s, segment_run, segment_done);
+                    !node_min_point_is_reached(s->config->node);
+    s->err = STORED_FAILED; /* unless the job gets far enough to say otherwise */
+    s->timeline_history_err = TIMELINE_HISTORY_FAILED;
+    repository_job_begin(&s->job, segment_run, segment_done);
 }
 
 /* Terms never fall within a log. A superseded timeline may reach beyond what a member gave. */
@@ -367,14 +365,14 @@ static void on_outdated_segment(struct standby *s)
 
 void standby_read_feed(struct standby *s)
 {
-    struct raft_pos applied = node_machine_state(s->options.node)->applied;
+    struct raft_pos applied = node_machine_state(s->config->node)->applied;
     struct raft_pos last = s->pending_segment.segment.last;
     if (last.term < applied.term && last.index > applied.index) {
         on_outdated_segment(s);
         return;
     }
     enum pending_segment_outcome outcome =
-        pending_segment_feed(&s->pending_segment, s->options.node);
+        pending_segment_feed(&s->pending_segment, s->config->node);
     if (outcome == PENDING_SEGMENT_CONTRADICTS) {
         if (position_is_newer(last, applied))
             s->is_contradicted = true;
@@ -394,55 +392,53 @@ void standby_read_feed(struct standby *s)
 /* Members do not know whether another cluster has taken over from theirs, but the archive does. So
  * they are not followed near the start of a later history, nor before the archive has had time to
  * respond. This only decides whose entries are applied: members are probed regardless (probe.h). */
-bool standby_may_log_receiver(const struct standby *s)
+bool standby_may_follow_members(const struct standby *s)
 {
-    const struct node *node = s->options.node;
-    bool changes_role = s->is_promoted || s->next_role.kind != ROLE_MEMBER;
-    if (s->is_wrong || s->why_copy || (changes_role && !standby_awaits_fence(s)))
+    const struct node *node = s->config->node;
+    bool changes_role = standby_is_promoted(s) || s->next_role.kind != ROLE_MEMBER;
+    if (s->state != STANDBY_FOLLOWING || (changes_role && !standby_awaits_fence(s)))
         return false;
     if (s->looked_ms == 0)
-        return error_is_set(&s->trouble) ||
-               io_now_ms(s->options.io) >= s->opened_ms + FIRST_LOOK_MS;
+        return error_is_set(&s->job.trouble) ||
+               io_now_ms(s->config->io) >= s->opened_ms + FIRST_LOOK_MS;
     return era_of(node_machine_state(node)->applied.term) >= s->era_min;
 }
 
 bool standby_read_rests(const struct standby *s, uint64_t now_ms)
 {
     return log_receiver_is_level(&s->log_receiver) && !standby_is_fenced(s) &&
-           s->polls_in_vain > 0 && !error_is_set(&s->trouble) &&
+           s->polls_in_vain > 0 && !error_is_set(&s->job.trouble) &&
            now_ms < s->looked_ms + LOOK_AROUND_MS;
 }
 
-static void backfill_run(struct io_job *job)
+static bool backfill_run(struct repository_job *job)
 {
-    struct standby *s = LIST_ENTRY(job, struct standby, job);
-    bool ok = backfill_put(s->repository, &s->backfill.end, &s->backfill.batch, &s->detail);
-    s->err = ok ? STORED_OK : STORED_FAILED;
+    struct standby *s = job->options.owner;
+    return backfill_put(s->job.repository, &s->backfill.end, &s->backfill.batch, &s->job.detail);
 }
 
 /* A promotion goes on after a failure: the new cluster's first complete state has the entries. */
-static void backfill_done(struct io_job *job)
+static void backfill_done(struct repository_job *job, bool ok)
 {
-    struct standby *s = LIST_ENTRY(job, struct standby, job);
-    s->is_running = false;
+    struct standby *s = job->options.owner;
     backfill_end(&s->backfill);
     s->polls_in_vain = 0; /* the end has to be seen again */
-    if (s->err != STORED_OK && !s->is_stopped) {
+    if (!ok) {
         LOG_WARNF("this standby has changes that the archive lacks, and cannot put them there",
-                  log_text("why", s->detail.message));
-        s->backfill_ms = io_now_ms(s->options.io) + BACKFILL_RETRY_MS;
+                  log_text("why", s->job.detail.message));
+        s->backfill_ms = io_now_ms(s->config->io) + BACKFILL_RETRY_MS;
     }
 }
 
 bool standby_backfill_turn(struct standby *s, uint64_t now_ms)
 {
-    if (s->options.member_count == 0 || log_receiver_follows(&s->log_receiver) ||
-        s->polls_in_vain == 0 || error_is_set(&s->trouble) ||
+    if (s->config->member_count == 0 || log_receiver_follows(&s->log_receiver) ||
+        s->polls_in_vain == 0 || error_is_set(&s->job.trouble) ||
         s->timeline_history.last_index != UINT64_MAX || now_ms < s->backfill_ms)
         return false;
     enum backfill_step step =
-        backfill_prepare(&s->backfill, s->options.node, &s->timeline_history.end);
+        backfill_prepare(&s->backfill, s->config->node, &s->timeline_history.end);
     if (step == BACKFILL_READY)
-        standby_job_begin(s, backfill_run, backfill_done);
+        repository_job_begin(&s->job, backfill_run, backfill_done);
     return step != BACKFILL_NOTHING;
 }

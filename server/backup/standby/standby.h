@@ -6,51 +6,16 @@
  * standby_promote makes it a cluster of its own, together with the others of its group
  * (promotion.h). Each of the group follows by itself, so any of them is enough until then.
  *
- * Owner:    the daemon.
- * Lifetime: from standby_open until its component is freed. Stop it before the node closes.
+ * Owner:    the role driver (role_driver.h), which also sets its lifetime.
  * Thread:   the loop's. The repository is used in jobs only.
  * Bounds:   memory: a segment from each source, twice while it is read.
  * Errors:   what fails is tried again; standby_status shows it. */
 #ifndef SERVER_BACKUP_STANDBY_STANDBY_H
 #define SERVER_BACKUP_STANDBY_STANDBY_H
 
-#include "base/component.h"
-#include "base/error.h"
-#include "server/backup/archiver/archive.h"
-#include "server/backup/standby/promotion.h"
-#include "storage/disk/role.h"
-
-/* Builds a new copy of the cluster beside the data directory, in the background, and is called
- * repeatedly. True: a verified copy that is later than `own` is ready, and a restart with
- * EXIT_CODE_STRAYED swaps it in. */
-typedef bool standby_copy_fn(void *owner, uint64_t cluster_id, const struct history_pos *own);
-
-struct standby_options {
-    struct io *io;
-    struct node *node;
-    const char *url;            /* of the archive; borrowed; "": a fork, which follows nothing */
-    const char *const *members; /* peer URLs of that cluster; borrowed */
-    size_t member_count;        /* 0: it reads the archive alone */
-    const char *data_dir;       /* borrowed */
-    struct role role;           /* as it was loaded */
-    bool is_member;             /* it becomes a standby if its cluster is superseded */
-    const char *name;           /* borrowed */
-    const struct membership *group; /* the standbys that become a cluster together; borrowed */
-    struct wire_filter *filter;     /* for their URLs */
-    promotion_ask_fn *ask;
-    uint64_t election_timeout_ms;
-    const struct backup_keys *keys; /* borrowed; NULL: the archive is not encrypted */
-    archive_open_fn *open;
-    void (*restart)(void *owner, enum exit_code code, const char *text); /* after a promotion */
-    standby_copy_fn *copy; /* NULL: the owner makes the copy after the restart */
-    void *owner;
-};
+#include "server/node/node.h"
 
 struct standby;
-
-/* NULL: no memory. */
-struct standby *standby_open(const struct standby_options *options);
-extern const struct component_ops standby_component; /* after the node's */
 
 struct standby_status {
     uint64_t index;     /* of the newest entry that is applied */

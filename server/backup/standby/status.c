@@ -4,14 +4,14 @@
 
 struct standby_status standby_status(const struct standby *s)
 {
-    uint64_t now_ms = io_now_ms(s->options.io);
+    uint64_t now_ms = io_now_ms(s->config->io);
     uint64_t level_ms =
         s->at_end_ms > s->log_receiver.level_ms ? s->at_end_ms : s->log_receiver.level_ms;
     /* The end of the archive proves nothing while a member is known to have more. */
     if (level_ms > probe_behind_since_ms(&s->probe))
         level_ms = probe_behind_since_ms(&s->probe);
     return (struct standby_status){
-        .index = node_machine_state(s->options.node)->applied.index,
+        .index = node_machine_state(s->config->node)->applied.index,
         .wall_ms = s->wall_ms > s->log_receiver.wall_ms ? s->wall_ms : s->log_receiver.wall_ms,
         .quiet_ms = level_ms == 0 ? UINT64_MAX : now_ms - level_ms,
         .behind_ms = now_ms - (level_ms == 0 ? s->opened_ms : level_ms),
@@ -19,17 +19,19 @@ struct standby_status standby_status(const struct standby *s)
                       ? s->log_receiver.url
                       : "",
         .members_trouble = s->log_receiver.trouble.message,
-        .is_promoted = s->is_promoted && !s->is_wrong,
-        .trouble = s->trouble.message,
-        .refusal = s->is_promoted && s->is_wrong ? STANDBY_DIFFERS_TEXT : s->refusal.message,
-        .is_checking = s->wants_check || s->is_checking,
-        .obstacle = s->obstacle.message,
+        .is_promoted = standby_is_promoted(s) && s->state != STANDBY_INCONSISTENT,
+        .trouble = s->job.trouble.message,
+        .refusal = standby_is_promoted(s) && s->state == STANDBY_INCONSISTENT
+                       ? STANDBY_DIFFERS_TEXT
+                       : s->promotion.refusal.message,
+        .is_checking = s->dry_run.is_requested || s->dry_run.is_running,
+        .obstacle = s->dry_run.obstacle.message,
     };
 }
 
 bool standby_has_fence(const struct standby *s, struct raft_pos fence)
 {
-    struct raft_pos applied = node_machine_state(s->options.node)->applied;
+    struct raft_pos applied = node_machine_state(s->config->node)->applied;
     return fence.index > 0 && applied.index >= fence.index &&
            era_of(applied.term) == era_of(fence.term) && standby_is_fenced(s);
 }

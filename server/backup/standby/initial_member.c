@@ -1,0 +1,89 @@
+#include "server/backup/standby/initial_member.h"
+
+#include "server/backup/standby/promotion.h"
+#include "server/cluster/admit.h"
+#include "server/cluster/force.h"
+#include "server/members/era.h"
+
+enum { CALL_INTERVAL_MS = 500 };
+
+static void call(struct initial_member *m, const struct membership_member *other)
+{
+    struct peer_join_query query = {
+        .wish = m->role.raises ? PEER_WISH_FOUND_HIGHER : PEER_WISH_FOUND,
+        .first_term = m->role.first_term,
+        .point = m->role.point,
+    };
+    struct peer_join_answer answer;
+    if (promotion_ask(m->config, other->peer.urls[0], &query, &answer))
+        m->is_late |= answer.member_id != 0 && answer.member_id != m->member_id;
+}
+
+static void calls_run(struct io_job *job)
+{
+    struct initial_member *m = LIST_ENTRY(job, struct initial_member, job);
+    const struct membership *group = m->config->group;
+    const struct membership_member *self = membership_by_name(group, m->config->name);
+    for (uint32_t i = 0; i < group->member_count; i++)
+        if (&group->members[i] != self)
+            call(m, &group->members[i]);
+}
+
+static void calls_done(struct io_job *job)
+{
+    struct initial_member *m = LIST_ENTRY(job, struct initial_member, job);
+    m->is_calling = false;
+    m->not_before_ms = io_now_ms(m->config->io) + CALL_INTERVAL_MS;
+}
+
+static void calls_begin(struct initial_member *m)
+{
+    m->member_id = node_status(m->config->node).member_id;
+    m->is_calling = true;
+    m->job = (struct io_job){ .run = calls_run, .done = calls_done, .lane = IO_LANE_REMOTE };
+    list_init(&m->job.link);
+    io_offload(m->config->io, &m->job);
+}
+
+/* Without a claim, standbys of one group that are promoted at the same time can begin different
+ * clusters, of which none may have a majority. The one with the highest term gets them all. */
+static bool yield_to_rival(struct initial_member *m)
+{
+    uint64_t own = m->role.first_term;
+    return !era_is_claimed(own) && node_call(m->config->node)->first_term > own &&
+           node_force_withdraw(m->config->node);
+}
+
+void initial_member_init(struct initial_member *m, const struct role_config *config,
+                         const struct role *role)
+{
+    *m = (struct initial_member){ .config = config, .role = *role, .change.config = config };
+}
+
+bool initial_member_turn_end(struct initial_member *m, uint64_t now_ms)
+{
+    if (m->is_calling || role_change_is_pending(&m->change, now_ms))
+        return false;
+    if (!node_status(m->config->node).is_forced)
+        return true;
+    if (m->is_late || yield_to_rival(m)) {
+        /* As a standby, it will be called by the rival, or join late. */
+        m->state = INITIAL_MEMBER_WITHDRAWING;
+        role_change_begin(&m->change, &(struct role){ .kind = ROLE_STANDBY });
+    } else if (now_ms >= m->not_before_ms) {
+        calls_begin(m);
+    } else {
+        io_wake_at(m->config->io, m->not_before_ms);
+    }
+    return false;
+}
+
+void initial_member_stop(struct initial_member *m)
+{
+    role_change_stop(&m->change);
+}
+
+bool initial_member_is_idle(const struct initial_member *m)
+{
+    return !m->is_calling && !m->change.is_running;
+}

@@ -1,0 +1,95 @@
+#include "server/backup/standby/role.h"
+
+#include "base/log.h"
+#include "server/backup/restore/trust.h"
+#include "server/node/min_point.h"
+
+void role_job_init(struct repository_job *job, const struct role_config *config, void *owner)
+{
+    repository_job_init(job, &(struct repository_job_options){ .io = config->io,
+                                                               .url = config->url,
+                                                               .keys = config->keys,
+                                                               .open = config->open,
+                                                               .check = trust_check,
+                                                               .owner = owner });
+}
+
+bool role_await_min_point(const struct role_config *config)
+{
+    if (node_min_point_is_durable(config->node))
+        return true;
+    io_wake_at(config->io, io_now_ms(config->io) + ROLE_POLL_MS);
+    return false;
+}
+
+static void save_run(struct io_job *job)
+{
+    struct role_change *change = LIST_ENTRY(job, struct role_change, job);
+    change->err = change->lineage ? lineage_save_own(change->lineage) : 0;
+    if (change->err == 0)
+        change->err = role_save(change->config->io, change->config->data_dir, &change->role);
+}
+
+static const char *restart_reason(enum role_kind kind)
+{
+    switch (kind) {
+    case ROLE_INITIAL_MEMBER:
+        return "this standby becomes a cluster: it restarts";
+    case ROLE_JOINER:
+        return "this standby's group has become a cluster: it restarts as a member";
+    case ROLE_STANDBY:
+        return "another cluster has taken over: this member restarts as its standby";
+    case ROLE_MEMBER:
+        break;
+    }
+    return "";
+}
+
+static void save_fail(struct role_change *change)
+{
+    struct error why;
+    error_set(&why, "cannot write %s/role: %s", change->config->data_dir, strerror(-change->err));
+    if (change->err != change->logged_err)
+        LOG_WARNF("this node cannot change its role; it tries again", log_text("why", why.message));
+    change->logged_err = change->err;
+    change->not_before_ms = io_now_ms(change->config->io) + ROLE_RETRY_MS;
+    if (change->on_failure)
+        change->on_failure(change, why.message);
+}
+
+static void save_done(struct io_job *job)
+{
+    struct role_change *change = LIST_ENTRY(job, struct role_change, job);
+    const struct role_config *config = change->config;
+    change->is_running = false;
+    if (change->err < 0)
+        save_fail(change);
+    else if (!change->is_stopped)
+        config->restart(config->owner, EXIT_CODE_REPAIR, restart_reason(change->role.kind));
+}
+
+bool role_change_is_pending(const struct role_change *change, uint64_t now_ms)
+{
+    if (now_ms >= change->not_before_ms)
+        return change->is_running;
+    io_wake_at(change->config->io, change->not_before_ms);
+    return true;
+}
+
+void role_change_begin(struct role_change *change, const struct role *role)
+{
+    if (!role_await_min_point(change->config))
+        return;
+    if (change->lineage)
+        lineage_capture(change->lineage, change->config->node);
+    change->role = *role;
+    change->is_running = true;
+    change->job = (struct io_job){ .run = save_run, .done = save_done, .lane = IO_LANE_REMOTE };
+    list_init(&change->job.link);
+    io_offload(change->config->io, &change->job);
+}
+
+void role_change_stop(struct role_change *change)
+{
+    change->is_stopped = true;
+}

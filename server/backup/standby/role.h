@@ -1,0 +1,78 @@
+/* role.h: what the roles of role_driver.h share: their configuration, and the change to another
+ * role, which replaces the file `role` (storage/disk/role.h) and restarts the process.
+ *
+ * Owner:    each role has a role_change in place, and borrows the driver's role_config.
+ * Lifetime: role_change_stop before the node closes; it may be freed once is_running is false.
+ * Thread:   the loop's. The file is written in a job.
+ * Errors:   a failed write is logged, and may be retried after ROLE_RETRY_MS. */
+#ifndef SERVER_BACKUP_STANDBY_ROLE_H
+#define SERVER_BACKUP_STANDBY_ROLE_H
+
+#include "rpc/peer/join.h"
+#include "server/backup/archiver/repository_job.h"
+#include "server/backup/standby/lineage.h"
+#include "storage/disk/role.h"
+
+enum { ROLE_POLL_MS = 200, ROLE_RETRY_MS = 2000 };
+
+/* peer_join_ask, or the simulator's. */
+typedef bool promotion_ask_fn(const char *url, struct wire_filter *filter,
+                              const struct peer_join_query *query, uint32_t timeout_ms,
+                              struct peer_join_answer *ret_answer, struct error *why);
+
+/* Builds a new copy of the cluster beside the data directory, in the background, and is called
+ * repeatedly. True: a verified copy that is later than `own` is ready, and a restart with
+ * EXIT_CODE_STRAYED swaps it in. */
+typedef bool standby_copy_fn(void *owner, uint64_t cluster_id, const struct history_pos *own);
+
+/* All pointers are borrowed. */
+struct role_config {
+    struct io *io;
+    struct node *node;
+    const char *url;            /* of the archive in --standby-of; NULL: none */
+    const char *const *members; /* the peer URLs in --standby-of */
+    size_t member_count;
+    const char *data_dir;
+    const char *name;
+    const struct membership *group; /* the standbys that become a cluster together */
+    struct wire_filter *filter;     /* for their URLs */
+    promotion_ask_fn *ask;
+    uint64_t election_timeout_ms;
+    const struct backup_keys *keys; /* NULL: the archive is not encrypted */
+    archive_open_fn *open;
+    void (*restart)(void *owner, enum exit_code code, const char *text);
+    standby_copy_fn *copy; /* NULL: the owner makes the copy after the restart */
+    void *owner;
+};
+
+/* Prepares a job for the archive. It uses the repository only once trust_check has passed. */
+void role_job_init(struct repository_job *job, const struct role_config *config, void *owner);
+
+/* The minimum recovery point must be on disk before the role changes or the data is replaced. While
+ * it is not, this returns false and requests another turn. */
+bool role_await_min_point(const struct role_config *config);
+
+struct role_change {
+    const struct role_config *config;
+    struct lineage *lineage; /* optional: a member's own timeline is saved before the role */
+    void (*on_failure)(struct role_change *change, const char *why); /* optional */
+    /* The rest begins as zeros. */
+    struct role role; /* that is being saved; ROLE_MEMBER: no change has begun */
+    bool is_running;
+    bool is_stopped;
+    int err;
+    int logged_err;
+    uint64_t not_before_ms;
+    struct io_job job;
+};
+
+/* Whether the file is being written, or a retry is not due yet. The role does nothing meanwhile. */
+bool role_change_is_pending(const struct role_change *change, uint64_t now_ms);
+
+/* Saves the role and restarts. Call again in later turns: it may have to wait, or fail. */
+void role_change_begin(struct role_change *change, const struct role *role);
+
+/* A write that is under way completes, but the process is no longer restarted. */
+void role_change_stop(struct role_change *change);
+
+#endif

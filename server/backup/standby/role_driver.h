@@ -1,0 +1,33 @@
+/* role_driver.h: runs the role that a node has in failover between clusters.
+ *
+ *   standby          follows another cluster, and can be promoted (standby.h)
+ *   initial member   was promoted, and is forming a cluster with its group (initial_member.h)
+ *   member           watches the archive for a cluster that supersedes its own (demotion.h)
+ *   fork             serves one point in time, and follows nothing
+ *
+ * An initial member becomes a member in place. Every other change restarts the process (role.h).
+ *
+ * Owner:    the daemon.
+ * Lifetime: from role_driver_open until its component is freed. Stop it before the node closes.
+ * Thread:   the loop's.
+ * Errors:   whatever fails is retried. */
+#ifndef SERVER_BACKUP_STANDBY_ROLE_DRIVER_H
+#define SERVER_BACKUP_STANDBY_ROLE_DRIVER_H
+
+#include "base/component.h"
+#include "server/backup/standby/role.h"
+
+struct role_driver;
+struct standby;
+
+/* `start` is how the node has started, and `role` what its data directory had then. Both `config`
+ * and `role` are copied. Blocks. NULL: out of memory. */
+struct role_driver *role_driver_open(const struct role_config *config, enum start_kind start,
+                                     const struct role *role);
+
+/* NULL unless the role is that of a standby. It lives as long as the driver. */
+struct standby *role_driver_standby(struct role_driver *d);
+
+extern const struct component_ops role_driver_component; /* after the node's */
+
+#endif
