@@ -558,7 +558,7 @@ static uint64_t timeline_end(const struct sim *sim, const char *timeline, bool i
     struct repository *repository = handle_new(sim->fake_repository, NULL);
     uint64_t end =
         catalog_open(&catalog, repository, "", timeline, &detail) ? catalog.last.last.index : 0;
-    if (includes_tails && tails_list(repository, &catalog.timeline.place, &tails, &detail) &&
+    if (includes_tails && tails_list(repository, &catalog.timeline.id, &tails, &detail) &&
         tails.count > 0 && tails.items[0].last.index > end)
         end = tails.items[0].last.index;
     catalog_done(&catalog);

@@ -33,7 +33,7 @@ void archive_rig_begin(struct archive_rig *rig)
     rig->handles[0] = rig->repository;
     rig->worker_pool = (struct worker_pool){ loop_fixture_open(NULL), rig->handles, 2 };
     const struct timeline_record timeline = timeline_begin(0xabc, "", 1000, 7);
-    rig->timeline = timeline.place;
+    rig->timeline = timeline.id;
     cr_assert(timeline_pack(NULL, &timeline, &bytes, &size));
     put(rig, path_timeline_object(&rig->timeline), bytes, size);
 }
@@ -43,12 +43,12 @@ void archive_rig_fork(struct archive_rig *rig, struct timeline_record timeline)
     uint8_t *bytes;
     size_t size;
     timeline.parent = timeline_id_text(&rig->timeline);
-    timeline.place =
-        timeline_begin(rig->timeline.cluster_id, timeline.parent.text, timeline.began_ms, 0).place;
+    timeline.id =
+        timeline_begin(rig->timeline.cluster_id, timeline.parent.text, timeline.began_ms, 0).id;
     timeline.begin_index = timeline.parent_index;
     cr_assert(timeline_pack(NULL, &timeline, &bytes, &size));
-    put(rig, path_timeline_object(&timeline.place), bytes, size);
-    rig->timeline = timeline.place;
+    put(rig, path_timeline_object(&timeline.id), bytes, size);
+    rig->timeline = timeline.id;
     rig->index = timeline.parent_index;
     rig->sum = 0;
 }

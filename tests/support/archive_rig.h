@@ -4,7 +4,7 @@
 #ifndef TESTS_SUPPORT_ARCHIVE_RIG_H
 #define TESTS_SUPPORT_ARCHIVE_RIG_H
 
-#include "server/backup/restore/catalog.h"
+#include "server/backup/format/catalog.h"
 #include "server/backup/restore/worker_pool.h"
 
 struct archive_rig {

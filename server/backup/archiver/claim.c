@@ -3,9 +3,9 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "base/log.h"
 #include "server/backup/format/object.h"
 #include "server/backup/format/timelines.h"
-#include "server/backup/restore/recovery_target.h"
 #include "server/members/era.h"
 
 void claim_sign(struct claim *claim, const char *name, const char *peer_url)
@@ -16,8 +16,8 @@ void claim_sign(struct claim *claim, const char *name, const char *peer_url)
 
 void claim_explain(const struct claim *claim, bool is_promoted, struct error *text)
 {
-    char time[TIME_SPEC_TEXT_BYTES];
-    time_spec_format(claim->claimed_ms, time);
+    char time[LOG_TIME_BYTES];
+    log_time_format(claim->claimed_ms, time);
     if (is_promoted)
         error_set(text,
                   "%s (%s) was promoted before this one, at %s, and has taken over. This standby "

@@ -106,7 +106,7 @@ static bool inherited_gap_find(struct repository_job *job, const struct timeline
 static bool verification_age_find(struct repository_job *job,
                                   const struct timeline_record *timeline, uint64_t *ret_ms)
 {
-    if (verification_find(job->repository, &timeline->place, ret_ms) != REPOSITORY_OK)
+    if (verification_find(job->repository, &timeline->id, ret_ms) != REPOSITORY_OK)
         return repository_job_fail(job);
     if (*ret_ms == 0)
         *ret_ms = timeline->began_ms;
@@ -114,58 +114,57 @@ static bool verification_age_find(struct repository_job *job,
 }
 
 static void current_check(struct repository_job *job, const struct timelines *t,
-                          const struct timeline_id *place, struct error *why)
+                          const struct timeline_id *id, struct error *why)
 {
     struct error detail;
     const struct timeline_record *current =
-        timelines_current(t, job->repository, place->cluster_id, &detail);
+        timelines_current(t, job->repository, id->cluster_id, &detail);
     if (!current)
         error_set(why, "standbys and restores find no current timeline: %.500s", detail.message);
-    else if (strcmp(current->place.name, place->name) != 0)
+    else if (strcmp(current->id.name, id->name) != 0)
         error_set(why, "this cluster writes timeline %s, but standbys and restores use %s",
-                  place->name, current->place.name);
+                  id->name, current->id.name);
 }
 
 /* An unreadable record is an error only if the others do not prove a promotion. */
-static bool fence_find(struct repository_job *job, const struct timeline_id *place,
+static bool fence_find(struct repository_job *job, const struct timeline_id *id,
                        struct found *found)
 {
     struct timelines t;
-    bool is_complete = timelines_read(&t, job->repository, place->cluster_id, &job->detail);
-    found->is_superseded = timelines_is_superseded(&t, place);
+    bool is_complete = timelines_read(&t, job->repository, id->cluster_id, &job->detail);
+    found->is_superseded = timelines_is_superseded(&t, id);
     found->is_checked = is_complete || found->is_superseded;
-    if (is_complete && !found->is_superseded && timelines_find(&t, place))
-        current_check(job, &t, place, &found->why_not_current);
+    if (is_complete && !found->is_superseded && timelines_find(&t, id))
+        current_check(job, &t, id, &found->why_not_current);
     timelines_done(&t);
     return found->is_checked;
 }
 
-bool find_timeline(struct repository_job *job, const struct timeline_id *place,
+bool find_timeline(struct repository_job *job, const struct timeline_id *id,
                    const struct sought *sought, struct found *ret_found)
 {
     struct timeline_record timeline;
     struct last_segment last;
     *ret_found = (struct found){ .has_timeline = false };
     /* The fence comes first, so that nothing else that is wrong with the timeline can hide it. */
-    if (!fence_find(job, place, ret_found))
+    if (!fence_find(job, id, ret_found))
         return false;
-    enum stored_err err = stored_timeline(job->repository, place, &timeline, &ret_found->why);
+    enum stored_err err = stored_timeline(job->repository, id, &timeline, &ret_found->why);
     if (err == STORED_OK) {
         if (!verification_age_find(job, &timeline, &ret_found->proved_ms) ||
-            !segment_find(job, place, sought, &last) ||
-            !base_find(job, place, sought->slot.base_index, ret_found))
+            !segment_find(job, id, sought, &last) ||
+            !base_find(job, id, sought->slot.base_index, ret_found))
             return false;
         struct error why; /* a mark that cannot be read must not stop the log */
-        ret_found->knows_alarm =
-            anomaly_alarm_find(job->repository, place, &ret_found->alarm, &why);
+        ret_found->knows_alarm = anomaly_alarm_find(job->repository, id, &ret_found->alarm, &why);
         ret_found->has_all =
             (sought->since.first_index == 0 || last.has_since) && last.later >= sought->later;
-        if (!inherited_gap_find(job, place, sought, ret_found))
+        if (!inherited_gap_find(job, id, sought, ret_found))
             return false;
         ret_found->history = timeline.history;
         ret_found->last.last.index = timeline.begin_index;
         if (last.first_index > 0)
-            err = stored_segment_head(job->repository, place, last.first_index, &ret_found->last,
+            err = stored_segment_head(job->repository, id, last.first_index, &ret_found->last,
                                       &ret_found->why);
     }
     ret_found->has_timeline = err == STORED_OK;

@@ -109,7 +109,7 @@ void sight_take(struct sight *sight, const struct sought *sought, const struct f
 bool sight_lacks(const struct sight *sight, uint64_t put_index);
 
 /* In a job. */
-bool find_timeline(struct repository_job *job, const struct timeline_id *place,
+bool find_timeline(struct repository_job *job, const struct timeline_id *id,
                    const struct sought *sought, struct found *ret_found) MUST_USE;
 
 struct ship {

@@ -105,7 +105,7 @@ static void begin_timeline(struct archive *a, const char *parent, uint64_t paren
         if (node_digest_at(a->options.node, parent_index, &digest))
             timeline.parent_hash = digest.state_hash;
     }
-    LOG_INFOF("the archive begins a new line", log_text("line", timeline.place.name),
+    LOG_INFOF("the archive begins a new line", log_text("line", timeline.id.name),
               log_text("parent", timeline.parent.text));
     begin_with_base(a, &timeline, true);
 }
@@ -121,7 +121,7 @@ static void on_contradiction(struct archive *a)
 /* The log was trimmed before it was archived, since the repository was away for too long. */
 static void on_gap(struct archive *a)
 {
-    const struct timeline_record timeline = { .place = a->ship.timeline };
+    const struct timeline_record timeline = { .id = a->ship.timeline };
     a->counters.gaps++;
     LOG_WARNF(
         "a part of the log is gone that the archive does not have: there is a gap in what can "
@@ -152,7 +152,7 @@ static void begin_turn(struct archive *a)
         return;
     }
     uint64_t begin = u->timeline.begin_index;
-    s->timeline = u->timeline.place;
+    s->timeline = u->timeline.id;
     s->before = (struct segment){ .last = { node_log_term(a->options.node, begin), begin } };
     if (begin == u->base.pos.index)
         s->before.revision = u->base.revision;
@@ -338,17 +338,16 @@ static bool is_contested(struct repository *r, const struct timeline_record *tim
 
 /* Whether a claim on this timeline, or on an ancestor that this cluster wrote, cannot be ruled out.
  * The walk ends because a parent's name sorts before its child's. */
-static bool may_be_claimed(struct repository *r, struct timeline_id place)
+static bool may_be_claimed(struct repository *r, struct timeline_id id)
 {
     struct claim claim;
     struct timeline_record timeline;
     struct error ignored;
-    while (claim_find(r, &place, &claim, &ignored) && claim.number == 0 &&
-           stored_timeline(r, &place, &timeline, &ignored) == STORED_OK) {
+    while (claim_find(r, &id, &claim, &ignored) && claim.number == 0 &&
+           stored_timeline(r, &id, &timeline, &ignored) == STORED_OK) {
         if (!timeline.continues)
             return is_contested(r, &timeline);
-        if (!timeline_id_parse(timeline.parent.text, &place) ||
-            strcmp(place.name, timeline.place.name) >= 0)
+        if (!timeline_id_parse(timeline.parent.text, &id) || strcmp(id.name, timeline.id.name) >= 0)
             break;
     }
     return true;

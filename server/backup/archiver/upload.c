@@ -59,7 +59,7 @@ void upload_begin(struct archive *a, const struct timeline_record *timeline, boo
     u->has_next = true;
     u->next_timeline = *timeline;
     u->next_begins_timeline = begins_timeline;
-    u->is_dropped |= strcmp(u->timeline.place.name, timeline->place.name) != 0;
+    u->is_dropped |= strcmp(u->timeline.id.name, timeline->id.name) != 0;
 }
 
 bool upload_has_position(const struct upload *u)
@@ -94,7 +94,7 @@ static void on_exported(struct node_export *x)
         return;
     }
     u->base = (struct base){
-        .timeline = u->timeline.place,
+        .timeline = u->timeline.id,
         .snapshot_id = x->source_id,
         .pos = x->state.applied,
         .revision = x->state.revision,
@@ -185,7 +185,7 @@ static bool fence_check(struct repository_job *job)
 static bool record_put(struct repository_job *job)
 {
     struct upload *u = &archive_of(job)->upload;
-    struct object_path name = path_timeline_object(&u->timeline.place);
+    struct object_path name = path_timeline_object(&u->timeline.id);
     if (!u->object && !timeline_pack(repository_keys(job->repository), &u->timeline, &u->object,
                                      &u->object_bytes))
         return pack_failed(job);
@@ -221,7 +221,7 @@ static bool timeline_is_known(const struct archive *a)
     const struct upload *u = &a->upload;
     const struct machine_log_slot *slot = archive_slot(a);
     return !u->begins_timeline ||
-           (slot && strcmp(slot->timeline, timeline_id_text(&u->timeline.place).text) == 0);
+           (slot && strcmp(slot->timeline, timeline_id_text(&u->timeline.id).text) == 0);
 }
 
 /* Another member leads, and begins another line if the log does not name this one. */
@@ -229,7 +229,7 @@ static bool timeline_is_given_up(const struct archive *a)
 {
     const struct upload *u = &a->upload;
     return u->step >= UPLOAD_TIMELINE && !timeline_is_known(a) && a->ship.step != SHIP_BEGIN &&
-           strcmp(a->wanted.timeline, timeline_id_text(&u->timeline.place).text) != 0;
+           strcmp(a->wanted.timeline, timeline_id_text(&u->timeline.id).text) != 0;
 }
 
 /* ---- the hold on the store ---- */
@@ -477,7 +477,7 @@ static bool is_due(const struct archive *a)
 
 static void rest_turn(struct archive *a, uint64_t now_ms)
 {
-    const struct timeline_record timeline = { .place = a->ship.timeline };
+    const struct timeline_record timeline = { .id = a->ship.timeline };
     if (!node_leads(a->options.node))
         a->upload.has_next = false;
     if (!a->upload.has_next && is_due(a)) {

@@ -33,18 +33,6 @@ enum {
     KEY_TEXT_BYTES = 45, /* of 32 bytes in base64 with padding and a NUL */
 };
 
-const char *age_strerror(enum age_err err)
-{
-#define AGE_TEXT(name, text) \
-    case name:               \
-        return text;
-    switch (err) {
-        AGE_ERRORS(AGE_TEXT)
-    }
-#undef AGE_TEXT
-    return "unknown error";
-}
-
 /* ---- keys ---- */
 
 static bool hkdf(struct slice secret, struct slice salt, const char *info, uint8_t ret_key[32])

@@ -12,20 +12,15 @@
 #include "base/assert.h"
 #include "server/backup/format/age_key.h"
 
-#define AGE_ERRORS(X)                                                \
-    X(AGE_OK, "ok")                                                  \
-    X(AGE_E_SYNTAX, "this is no age file, or its header is damaged") \
-    X(AGE_E_VERSION, "this version of the age format is not known")  \
-    X(AGE_E_NO_KEY, "none of the given keys opens the file")         \
-    X(AGE_E_MAC, "the header was changed")                           \
-    X(AGE_E_DAMAGED, "the encrypted bytes are damaged")              \
-    X(AGE_E_FAILED, "libcrypto failed, or memory is exhausted")
-
-#define AGE_ENUM_ENTRY(name, text) name,
-enum age_err { AGE_ERRORS(AGE_ENUM_ENTRY) };
-#undef AGE_ENUM_ENTRY
-
-const char *age_strerror(enum age_err err);
+enum age_err {
+    AGE_OK,
+    AGE_E_SYNTAX,  /* not an age file, or its header is damaged */
+    AGE_E_VERSION, /* an unknown version of the format */
+    AGE_E_NO_KEY,  /* none of the given keys opens the file */
+    AGE_E_MAC,     /* the header was modified */
+    AGE_E_DAMAGED, /* the encrypted bytes are damaged */
+    AGE_E_FAILED,  /* libcrypto failed, or memory is exhausted */
+};
 
 enum { AGE_NONCE_BYTES = 16 }; /* between the header's text and the first chunk */
 

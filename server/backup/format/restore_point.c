@@ -148,18 +148,18 @@ static bool history_has_restore_point(struct repository *r, const struct timelin
                                       const char *name, bool must_be_genuine)
 {
     enum { TIMELINES_MAX = 1024 }; /* damaged lines may name each other */
-    struct timeline_id place = *timeline;
+    struct timeline_id id = *timeline;
     for (int i = 0; i < TIMELINES_MAX && strlen(name) < RESTORE_POINT_NAME_BYTES; i++) {
         struct restore_point restore_point;
         struct timeline_record read;
         struct error why;
         snprintf(restore_point.name, sizeof restore_point.name, "%s", name);
-        enum stored_err err = restore_point_read(r, &place, &restore_point, &why);
+        enum stored_err err = restore_point_read(r, &id, &restore_point, &why);
         if (must_be_genuine ? err == STORED_OK && restore_point.is_genuine
                             : err == STORED_OK || err == STORED_DAMAGED)
             return true;
-        if (stored_timeline(r, &place, &read, &why) != STORED_OK ||
-            !timeline_id_parse(read.parent.text, &place))
+        if (stored_timeline(r, &id, &read, &why) != STORED_OK ||
+            !timeline_id_parse(read.parent.text, &id))
             break;
     }
     return false;

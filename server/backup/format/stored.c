@@ -264,18 +264,18 @@ bool stored_log_salvage(struct repository *r, const struct timeline_id *timeline
     return ok;
 }
 
-enum stored_err stored_timeline(struct repository *r, const struct timeline_id *place,
+enum stored_err stored_timeline(struct repository *r, const struct timeline_id *id,
                                 struct timeline_record *ret_timeline, struct error *detail)
 {
     uint8_t *bytes;
     size_t size;
-    struct object_path name = path_timeline_object(place);
+    struct object_path name = path_timeline_object(id);
     enum stored_err failed = object_get(r, name.text, SEALED_FIRST_BYTES, &bytes, &size, detail);
     if (failed != STORED_OK)
         return failed;
     enum sealed_err err = timeline_unpack(repository_keys(r), slice_of(bytes, size), ret_timeline);
     free(bytes);
-    if (err == SEALED_OK && !timeline_is(&ret_timeline->place, place))
+    if (err == SEALED_OK && !timeline_is(&ret_timeline->id, id))
         err = SEALED_E_FOREIGN;
     return judge(name.text, err, detail);
 }

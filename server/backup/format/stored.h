@@ -60,7 +60,7 @@ enum stored_err stored_log_file(struct repository *r, const struct timeline_id *
                                 uint8_t **ret_bytes, size_t *ret_size, struct error *detail)
     MUST_USE;
 
-enum stored_err stored_timeline(struct repository *r, const struct timeline_id *place,
+enum stored_err stored_timeline(struct repository *r, const struct timeline_id *id,
                                 struct timeline_record *ret_timeline, struct error *detail)
     MUST_USE;
 

@@ -25,7 +25,7 @@ static time_t seconds_of(const char *text)
 struct timeline_record timeline_begin(uint64_t cluster_id, const char *parent, uint64_t began_ms,
                                       uint64_t random)
 {
-    struct timeline_record timeline = { .place.cluster_id = cluster_id, .began_ms = began_ms };
+    struct timeline_record timeline = { .id.cluster_id = cluster_id, .began_ms = began_ms };
     time_t seconds = (time_t)(began_ms / 1000);
     time_t before = seconds_of(parent);
     struct tm utc;
@@ -36,9 +36,9 @@ struct timeline_record timeline_begin(uint64_t cluster_id, const char *parent, u
     if (gmtime_r(&seconds, &utc) == NULL ||
         strftime(when, sizeof when, "%Y%m%dT%H%M%SZ", &utc) == 0)
         snprintf(when, sizeof when, "%" PRIu64, began_ms);
-    int size = snprintf(timeline.place.name, sizeof timeline.place.name, "%s-%08" PRIx32, when,
+    int size = snprintf(timeline.id.name, sizeof timeline.id.name, "%s-%08" PRIx32, when,
                         (uint32_t)random);
-    ASSERT(size > 0 && (size_t)size < sizeof timeline.place.name);
+    ASSERT(size > 0 && (size_t)size < sizeof timeline.id.name);
     return timeline;
 }
 
@@ -50,8 +50,8 @@ bool timeline_pack(const struct backup_keys *keys, const struct timeline_record 
     uint8_t history[HISTORY_ID_BYTES];
     history_id_encode(&timeline->history, history);
     m.history = (ProtobufCBinaryData){ .len = sizeof history, .data = history };
-    m.cluster_id = timeline->place.cluster_id;
-    m.name = (char *)(uintptr_t)timeline->place.name; /* packing only reads the texts */
+    m.cluster_id = timeline->id.cluster_id;
+    m.name = (char *)(uintptr_t)timeline->id.name; /* packing only reads the texts */
     m.parent = (char *)(uintptr_t)timeline->parent.text;
     m.parent_index = timeline->parent_index;
     m.begin_index = timeline->begin_index;
@@ -92,7 +92,7 @@ enum sealed_err timeline_unpack(const struct backup_keys *keys, struct slice byt
     if (m->history.len == HISTORY_ID_BYTES)
         ret_timeline->history = history_id_decode(m->history.data);
     size_t parent_bytes = strlen(m->parent);
-    bool ok = timeline_id_of(m->cluster_id, m->name, &ret_timeline->place) &&
+    bool ok = timeline_id_of(m->cluster_id, m->name, &ret_timeline->id) &&
               parent_bytes < sizeof ret_timeline->parent.text;
     if (ok)
         memcpy(ret_timeline->parent.text, m->parent, parent_bytes + 1);

@@ -13,7 +13,7 @@
 #include "server/backup/format/object_path.h"
 
 struct timeline_record {
-    struct timeline_id place;
+    struct timeline_id id;
     struct timeline_text parent; /* "": a new cluster */
     uint64_t parent_index;       /* up to this entry both are the same */
     uint64_t parent_term;        /* of that entry; 0: not known */

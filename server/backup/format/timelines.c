@@ -5,7 +5,7 @@
 #include <stdlib.h>
 
 #include "base/buffer.h"
-#include "server/backup/restore/catalog.h"
+#include "server/backup/format/catalog.h"
 #include "server/members/era.h"
 
 /* ---- folders ---- */
@@ -85,22 +85,22 @@ static bool folders_end(struct folders *f)
 
 /* ---- incarnations ---- */
 
-static int name_compare(const void *place, const void *item)
+static int name_compare(const void *id, const void *item)
 {
-    return strcmp(((const struct timeline_id *)place)->name,
-                  ((const struct timeline *)item)->record.place.name);
+    return strcmp(((const struct timeline_id *)id)->name,
+                  ((const struct timeline *)item)->record.id.name);
 }
 
-static struct timeline *item_find(const struct timelines *t, const struct timeline_id *place)
+static struct timeline *item_find(const struct timelines *t, const struct timeline_id *id)
 {
-    return t->count > 0 ? bsearch(place, t->items, t->count, sizeof *t->items, name_compare) : NULL;
+    return t->count > 0 ? bsearch(id, t->items, t->count, sizeof *t->items, name_compare) : NULL;
 }
 
 /* False: the cluster was new, or was restored under another ID. */
 static bool parent_parse(const struct timeline_record *record, struct timeline_id *ret_parent)
 {
     return timeline_id_parse(record->parent.text, ret_parent) &&
-           ret_parent->cluster_id == record->place.cluster_id;
+           ret_parent->cluster_id == record->id.cluster_id;
 }
 
 static struct timeline *parent_find(const struct timelines *t, const struct timeline_record *record)
@@ -110,10 +110,10 @@ static struct timeline *parent_find(const struct timelines *t, const struct time
 }
 
 /* A timeline whose record is missing counts as the origin of an incarnation. */
-static struct timeline item_or_default(const struct timelines *t, const struct timeline_id *place)
+static struct timeline item_or_default(const struct timelines *t, const struct timeline_id *id)
 {
-    const struct timeline *item = item_find(t, place);
-    return item ? *item : (struct timeline){ .record.place = *place, .origin = *place };
+    const struct timeline *item = item_find(t, id);
+    return item ? *item : (struct timeline){ .record.id = *id, .origin = *id };
 }
 
 static bool is_child_of(const struct timelines *t, const struct timeline_record *record,
@@ -143,11 +143,11 @@ static const struct timeline_record *promotion_find(const struct timelines *t,
  * timeline (claim.h), and the first name between those from different ones of an incarnation. */
 static struct timeline item_derive(const struct timelines *t, const struct timeline_record *record)
 {
-    struct timeline item = { .record = *record, .origin = record->place };
-    struct timeline_id place;
-    if (!parent_parse(record, &place))
+    struct timeline item = { .record = *record, .origin = record->id };
+    struct timeline_id id;
+    if (!parent_parse(record, &id))
         return item;
-    const struct timeline parent = item_or_default(t, &place);
+    const struct timeline parent = item_or_default(t, &id);
     if (record->continues) {
         item.origin = parent.origin;
         item.source = parent.source;
@@ -178,7 +178,7 @@ static void ancestors_restore_point(struct timelines *t)
     for (size_t i = t->count; i > 0; i--) {
         const struct timeline *item = &t->items[i - 1];
         struct timeline *parent = parent_find(t, &item->record);
-        if (parent && (item->precedes_live || !timelines_is_superseded(t, &item->record.place)))
+        if (parent && (item->precedes_live || !timelines_is_superseded(t, &item->record.id)))
             parent->precedes_live = true;
     }
 }
@@ -192,12 +192,12 @@ bool timelines_read(struct timelines *t, struct repository *r, uint64_t cluster_
     bool is_complete = true;
     *t = (struct timelines){ 0 };
     for (const char *name; (name = folders_next(&folders)) != NULL;) {
-        struct timeline_id place;
+        struct timeline_id id;
         struct timeline_record record;
         struct error why;
-        if (!path_parse_timeline(name, &place))
+        if (!path_parse_timeline(name, &id))
             continue;
-        enum stored_err err = stored_timeline(r, &place, &record, &why);
+        enum stored_err err = stored_timeline(r, &id, &record, &why);
         if (err == STORED_OK && t->count == TIMELINES_MAX) {
             error_set(detail, "%s has more than %d timelines: remove the folders of old ones",
                       cluster, TIMELINES_MAX);
@@ -230,9 +230,9 @@ void timelines_done(struct timelines *t)
 }
 
 const struct timeline_record *timelines_find(const struct timelines *t,
-                                             const struct timeline_id *place)
+                                             const struct timeline_id *id)
 {
-    const struct timeline *item = item_find(t, place);
+    const struct timeline *item = item_find(t, id);
     return item ? &item->record : NULL;
 }
 
@@ -243,9 +243,9 @@ const struct timeline_record *timelines_parent(const struct timelines *t,
     return parent ? &parent->record : NULL;
 }
 
-bool timelines_is_superseded(const struct timelines *t, const struct timeline_id *place)
+bool timelines_is_superseded(const struct timelines *t, const struct timeline_id *id)
 {
-    const struct timeline item = item_or_default(t, place);
+    const struct timeline item = item_or_default(t, id);
     return item.has_lost || promotion_find(t, &item.origin) != NULL;
 }
 
@@ -253,15 +253,15 @@ bool timelines_is_superseded(const struct timelines *t, const struct timeline_id
 static uint32_t newest_archive(const struct timelines *t)
 {
     for (size_t i = t->count; i > 0; i--)
-        if (!timelines_is_superseded(t, &t->items[i - 1].record.place))
+        if (!timelines_is_superseded(t, &t->items[i - 1].record.id))
             return t->items[i - 1].record.archive;
     return 0;
 }
 
-static bool is_of_other_archive(const struct timelines *t, const struct timeline_id *place,
+static bool is_of_other_archive(const struct timelines *t, const struct timeline_id *id,
                                 uint32_t archive)
 {
-    const struct timeline *item = item_find(t, place);
+    const struct timeline *item = item_find(t, id);
     return item && item->record.archive != archive;
 }
 
@@ -280,34 +280,34 @@ size_t timelines_rank(const struct timelines *t, struct timeline_id *places, siz
     const uint32_t archive = newest_archive(t);
     size_t kept = 0;
     for (size_t i = 0; i < count; i++) {
-        const struct timeline_id place = places[i];
-        if (timelines_is_superseded(t, &place) && !item_or_default(t, &place).precedes_live)
+        const struct timeline_id id = places[i];
+        if (timelines_is_superseded(t, &id) && !item_or_default(t, &id).precedes_live)
             continue;
         size_t at = kept++;
-        for (; at > 0 && ranks_higher(t, archive, &places[at - 1], &place); at--)
+        for (; at > 0 && ranks_higher(t, archive, &places[at - 1], &id); at--)
             places[at] = places[at - 1];
-        places[at] = place;
+        places[at] = id;
     }
     return kept;
 }
 
-bool timelines_check_superseded(struct repository *r, const struct timeline_id *place, bool *ret_is,
+bool timelines_check_superseded(struct repository *r, const struct timeline_id *id, bool *ret_is,
                                 struct error *detail)
 {
     struct timelines t;
-    bool is_complete = timelines_read(&t, r, place->cluster_id, detail);
-    *ret_is = timelines_is_superseded(&t, place);
+    bool is_complete = timelines_read(&t, r, id->cluster_id, detail);
+    *ret_is = timelines_is_superseded(&t, id);
     timelines_done(&t);
     return is_complete || *ret_is;
 }
 
-bool timelines_find_successor(struct repository *r, const struct timeline_id *place,
+bool timelines_find_successor(struct repository *r, const struct timeline_id *id,
                               struct timeline_record *ret_timeline, bool *ret_found,
                               struct error *detail)
 {
     struct timelines t;
-    bool is_complete = timelines_read(&t, r, place->cluster_id, detail);
-    const struct timeline item = item_or_default(&t, place);
+    bool is_complete = timelines_read(&t, r, id->cluster_id, detail);
+    const struct timeline item = item_or_default(&t, id);
     const struct timeline_record *successor =
         promotion_find(&t, item.has_lost ? &item.source : &item.origin);
     *ret_found = successor != NULL;
@@ -325,12 +325,12 @@ static bool restored_find(struct repository *r, const char *cluster, uint64_t so
     struct error why;
     struct folders folders = folders_begin(r, cluster);
     for (const char *name; *ret_id == 0 && (name = folders_next(&folders)) != NULL;) {
-        struct timeline_id place, parent;
+        struct timeline_id id, parent;
         struct timeline_record record;
-        if (path_parse_timeline(name, &place) &&
-            stored_timeline(r, &place, &record, &why) == STORED_OK && record.began_ms > after_ms &&
-            timeline_id_parse(record.parent.text, &parent) && parent.cluster_id == source_id)
-            *ret_id = place.cluster_id;
+        if (path_parse_timeline(name, &id) && stored_timeline(r, &id, &record, &why) == STORED_OK &&
+            record.began_ms > after_ms && timeline_id_parse(record.parent.text, &parent) &&
+            parent.cluster_id == source_id)
+            *ret_id = id.cluster_id;
     }
     return folders_end(&folders);
 }
@@ -360,7 +360,7 @@ static bool on_content(void *owner, const struct repository_entry *entry)
 }
 
 /* STORED_ABSENT also for a name that is not that of a segment, a bundle or a manifest. */
-static enum stored_err content_check(struct repository *r, const struct timeline_id *place,
+static enum stored_err content_check(struct repository *r, const struct timeline_id *id,
                                      const char *name)
 {
     struct error why;
@@ -369,23 +369,22 @@ static enum stored_err content_check(struct repository *r, const struct timeline
     struct base base;
     uint64_t index;
     if (path_parse_segment(name, &log.first_index) || path_parse_bundle(name, &log))
-        return stored_log_head(r, place, log, &head, &why);
-    return path_parse_base(name, &index) ? stored_base(r, place, index, &base, &why)
-                                         : STORED_ABSENT;
+        return stored_log_head(r, id, log, &head, &why);
+    return path_parse_base(name, &index) ? stored_base(r, id, index, &base, &why) : STORED_ABSENT;
 }
 
 /* Only valid objects count, so that a planted file cannot make an empty timeline current. */
-static enum repository_err content_find(struct repository *r, const struct timeline_id *place,
+static enum repository_err content_find(struct repository *r, const struct timeline_id *id,
                                         bool *ret_found)
 {
     struct object_path after = { "" };
     for (*ret_found = false; !*ret_found;) {
         struct object_path name = { "" };
         enum repository_err err =
-            repository_list(r, path_folder(place, "").text, after.text, on_content, &name);
+            repository_list(r, path_folder(id, "").text, after.text, on_content, &name);
         if (err != REPOSITORY_OK || name.text[0] == '\0')
             return err;
-        enum stored_err checked = content_check(r, place, name.text);
+        enum stored_err checked = content_check(r, id, name.text);
         if (checked == STORED_FAILED)
             return REPOSITORY_E_IO;
         *ret_found = checked == STORED_OK;
@@ -403,9 +402,9 @@ enum repository_err timelines_is_abandoned(struct repository *r,
     enum repository_err err = REPOSITORY_OK;
     if (strcmp(record->parent.text, other->parent.text) == 0 &&
         history_compare(&record->history, &other->history) == HISTORY_SAME)
-        err = content_find(r, &record->place, &has_content);
+        err = content_find(r, &record->id, &has_content);
     if (err == REPOSITORY_OK && !has_content)
-        err = content_find(r, &other->place, &has_other);
+        err = content_find(r, &other->id, &has_other);
     *ret_is = err == REPOSITORY_OK && has_other;
     return err;
 }
@@ -428,7 +427,7 @@ static bool end_find(struct repository *r, const struct timeline_record *record,
                          .timeline = *record,
                          .window = catalog_window_from(UINT64_MAX) };
     enum stored_err err = catalog_log_list(&c)
-                              ? stored_base_newest(r, &record->place, UINT64_MAX, &base, detail)
+                              ? stored_base_newest(r, &record->id, UINT64_MAX, &base, detail)
                               : STORED_FAILED;
     *ret_end = (struct raft_pos){ record->parent_term, record->parent_index };
     position_raise(ret_end, c.last.last);
@@ -438,32 +437,32 @@ static bool end_find(struct repository *r, const struct timeline_record *record,
     return err != STORED_FAILED;
 }
 
-static bool choice_refuse(const struct timeline_id *place, const struct timeline_record *rival,
+static bool choice_refuse(const struct timeline_id *id, const struct timeline_record *rival,
                           const char *reason, struct error *detail)
 {
     return error_set(detail,
                      "timeline %s would be current, but %s %s and may belong to another archive "
                      "of this cluster: remove the folders that were copied from another "
                      "repository, or choose a timeline with --timeline",
-                     place->name, rival->place.name, reason);
+                     id->name, rival->id.name, reason);
 }
 
 /* Log positions do not order incarnations, so a rival that began later counts whatever it holds,
  * even nothing. The chosen timeline is read last, because it may be growing. */
 bool timelines_check_choice(const struct timelines *t, struct repository *r,
-                            const struct timeline_id *place, struct error *detail)
+                            const struct timeline_id *id, struct error *detail)
 {
-    const struct timeline chosen = item_or_default(t, place);
-    const bool has_record = item_find(t, place) != NULL;
+    const struct timeline chosen = item_or_default(t, id);
+    const bool has_record = item_find(t, id) != NULL;
     const struct timeline_record *rival = NULL;
     struct raft_pos end, rival_end = { 0 };
     for (size_t i = 0; i < t->count; i++) {
         const struct timeline_record *record = &t->items[i].record;
         if ((has_record && record->archive == chosen.record.archive) ||
-            timelines_is_superseded(t, &record->place))
+            timelines_is_superseded(t, &record->id))
             continue;
-        if (strcmp(record->place.name, place->name) > 0)
-            return choice_refuse(place, record, "began later", detail);
+        if (strcmp(record->id.name, id->name) > 0)
+            return choice_refuse(id, record, "began later", detail);
         if (!end_find(r, record, &end, detail))
             return false;
         if (position_is_newer(end, rival_end)) {
@@ -476,7 +475,7 @@ bool timelines_check_choice(const struct timelines *t, struct repository *r,
     if (!end_find(r, &chosen.record, &end, detail))
         return false;
     return !position_is_newer(rival_end, end) ||
-           choice_refuse(place, rival, "has later changes", detail);
+           choice_refuse(id, rival, "has later changes", detail);
 }
 
 /* A continuation gets content only after the cluster's log has named it. Until then its record is
@@ -488,8 +487,7 @@ static bool parent_went_on(struct repository *r, const struct timelines *timelin
     const struct timeline_record *parent = timelines_parent(timelines, record);
     struct raft_pos end = { 0 };
     bool has_content = true;
-    if (record->continues && parent &&
-        content_find(r, &record->place, &has_content) != REPOSITORY_OK)
+    if (record->continues && parent && content_find(r, &record->id, &has_content) != REPOSITORY_OK)
         return error_set(detail, "%s", repository_detail(r));
     if (!has_content && !end_find(r, parent, &end, detail))
         return false;
@@ -526,7 +524,7 @@ const struct timeline_record *timelines_current(const struct timelines *timeline
         return NULL;
     }
     for (size_t i = 0; i < timelines->count; i++)
-        ranked[i] = timelines->items[i].record.place;
+        ranked[i] = timelines->items[i].record.id;
     size_t count = timelines_rank(timelines, ranked, timelines->count);
     if (count == 0)
         error_set(detail, "the archive has nothing of cluster %016" PRIx64, cluster_id);

@@ -54,12 +54,12 @@ void timelines_done(struct timelines *t);
 
 /* Borrowed from `t`. NULL: there is no valid record. */
 const struct timeline_record *timelines_find(const struct timelines *t,
-                                             const struct timeline_id *place);
+                                             const struct timeline_id *id);
 const struct timeline_record *timelines_parent(const struct timelines *t,
                                                const struct timeline_record *record);
 
-/* Whether the cluster that writes this timeline must refuse writes. `place` needs no record. */
-bool timelines_is_superseded(const struct timelines *t, const struct timeline_id *place);
+/* Whether the cluster that writes this timeline must refuse writes. `id` needs no record. */
+bool timelines_is_superseded(const struct timelines *t, const struct timeline_id *id);
 
 /* Sorts `places` so that the current timeline is last, and returns how many remain. Superseded ones
  * are removed, unless they hold the earlier history of one that is not. */
@@ -68,7 +68,7 @@ size_t timelines_rank(const struct timelines *t, struct timeline_id *places, siz
 /* Call before using a timeline that timelines_rank chose. Fails if a timeline of another archive
  * began later or has later changes. A timeline without a valid record could be of any archive. */
 bool timelines_check_choice(const struct timelines *t, struct repository *r,
-                            const struct timeline_id *place, struct error *detail) MUST_USE;
+                            const struct timeline_id *id, struct error *detail) MUST_USE;
 
 /* The timeline that standbys follow, borrowed from `timelines`. NULL: `detail` says why there is
  * none.
@@ -79,11 +79,11 @@ const struct timeline_record *timelines_current(const struct timelines *timeline
 
 /* For the fence: reads the records and applies timelines_is_superseded. An unreadable record is an
  * error only if the others do not settle the question, so a planted one cannot hide a promotion. */
-bool timelines_check_superseded(struct repository *r, const struct timeline_id *place, bool *ret_is,
+bool timelines_check_superseded(struct repository *r, const struct timeline_id *id, bool *ret_is,
                                 struct error *detail) MUST_USE;
 
 /* Likewise, but finds the timeline of the promotion that superseded this one. */
-bool timelines_find_successor(struct repository *r, const struct timeline_id *place,
+bool timelines_find_successor(struct repository *r, const struct timeline_id *id,
                               struct timeline_record *ret_timeline, bool *ret_found,
                               struct error *detail) MUST_USE;
 

@@ -73,8 +73,7 @@ static bool store_make(struct seed *s, const struct directory *d, struct raft_po
 
 static bool timeline_save(struct seed *s, const struct directory *d)
 {
-    int err =
-        timeline_file_save(d->io, d->dir_fd, timeline_id_text(&s->catalog.timeline.place).text);
+    int err = timeline_file_save(d->io, d->dir_fd, timeline_id_text(&s->catalog.timeline.id).text);
     return err == 0 || error_set(s->detail, "cannot write %.200s: %s", d->path, strerror(-err));
 }
 
@@ -87,7 +86,7 @@ static bool directory_make(struct seed *s)
     };
     struct directory d;
     struct raft_pos applied;
-    directory_open_copy(&d, &options, s->catalog.timeline.place.cluster_id, s->detail);
+    directory_open_copy(&d, &options, s->catalog.timeline.id.cluster_id, s->detail);
     bool ok = directory_begin(&d) && store_make(s, &d, &applied) && timeline_save(s, &d) &&
               directory_finish(&d, applied);
     directory_done(&d);
@@ -107,7 +106,7 @@ struct history_pos seed_newest_base(const struct catalog *c)
     struct timeline_record timeline;
     struct error ignored;
     struct history_pos base = { .pos = c->bases[c->base_count - 1].pos };
-    if (stored_timeline(c->repository, &c->timeline.place, &timeline, &ignored) == STORED_OK)
+    if (stored_timeline(c->repository, &c->timeline.id, &timeline, &ignored) == STORED_OK)
         base.id = timeline_history(&timeline);
     return base;
 }
@@ -119,7 +118,7 @@ static bool base_check(struct seed *s, struct history_pos *ret_base)
            error_set(s->detail,
                      "the newest base backup, of timeline %s, is not later than this standby's "
                      "data: repair the repository, or delete the data directory to accept it",
-                     s->catalog.timeline.place.name);
+                     s->catalog.timeline.id.name);
 }
 
 bool bootstrap_standby(const struct bootstrap_options *options, struct history_pos *ret_made,
@@ -160,11 +159,11 @@ bool bootstrap_fork(const struct bootstrap_options *options, const char *text, u
                     struct error *detail)
 {
     struct seed s = { .options = options, .is_fork = true, .detail = detail };
-    struct recovery_target recovery_target;
+    struct recovery_target target;
     bool ok = repository_begin(&s) && catalog_begin(&s) && trust_check(s.handles[0], detail) &&
-              recovery_target_find(&s, text, now_ms, &recovery_target) &&
-              plan_make(&s.catalog, &recovery_target, &s.plan, detail) &&
-              plan_check_timeline(&s.catalog, &recovery_target, detail) && directory_make(&s);
+              recovery_target_find(&s, text, now_ms, &target) &&
+              plan_make(&s.catalog, &target, &s.plan, detail) &&
+              plan_check_timeline(&s.catalog, &target, detail) && directory_make(&s);
     seed_done(&s);
     return ok;
 }

@@ -29,7 +29,7 @@ bool bootstrap_standby(const struct bootstrap_options *options, struct history_p
 
 /* A moment (recovery_target.h), or the name of a mark. The history since the complete state before
  * it can be read, too. */
-bool bootstrap_fork(const struct bootstrap_options *options, const char *recovery_target,
-                    uint64_t now_ms, struct error *detail) MUST_USE;
+bool bootstrap_fork(const struct bootstrap_options *options, const char *target, uint64_t now_ms,
+                    struct error *detail) MUST_USE;
 
 #endif

@@ -1,7 +1,4 @@
-/* Removes files of the log, several at a time. */
-#include <stdio.h>
-
-#include "server/backup/restore/catalog.h"
+#include "server/backup/restore/catalog_remove.h"
 
 struct removals {
     const struct catalog *catalog;
@@ -21,7 +18,7 @@ static void file_remove(void *owner, struct repository *r, size_t number, void *
     const struct catalog *c = removals->catalog;
     struct removal *removal = item;
     struct path_log file = c->segments[removals->numbers[number]].file;
-    removal->err = repository_remove(r, path_log(&c->timeline.place, file).text);
+    removal->err = repository_remove(r, path_log(&c->timeline.id, file).text);
     if (removal->err != REPOSITORY_OK)
         error_set(&removal->why, "%s", repository_detail(r));
 }

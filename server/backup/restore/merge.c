@@ -4,6 +4,7 @@
 
 #include "base/buffer.h"
 #include "server/backup/format/bundle.h"
+#include "server/backup/restore/catalog_remove.h"
 
 struct merge {
     const struct merge_options *options;
@@ -35,7 +36,7 @@ static void single_read(void *owner, struct repository *r, size_t number, void *
     const struct merge *m = owner;
     const struct catalog *c = m->catalog;
     struct single *single = item;
-    single->err = stored_log_file(r, &c->timeline.place, c->segments[m->numbers[number]].file,
+    single->err = stored_log_file(r, &c->timeline.id, c->segments[m->numbers[number]].file,
                                   &single->segment, &single->bytes, &single->size, &single->why);
 }
 
@@ -65,7 +66,7 @@ static void head_read(void *owner, struct repository *r, size_t number, void *it
     const struct catalog *c = ((const struct merge *)owner)->catalog;
     struct single *single = item;
     single->err =
-        stored_log_head(r, &c->timeline.place, c->segments[c->segment_count - 1 - number].file,
+        stored_log_head(r, &c->timeline.id, c->segments[c->segment_count - 1 - number].file,
                         &single->segment, &single->why);
 }
 
@@ -120,7 +121,7 @@ static bool file_put(struct merge *m)
     size_t size;
     struct repository *r = m->catalog->repository;
     const struct path_log log = { m->bundle.all.first_index, m->bundle.all.last.index };
-    struct object_path name = path_log(&m->catalog->timeline.place, log);
+    struct object_path name = path_log(&m->catalog->timeline.id, log);
     if (!bundle_end(&m->bundle))
         return error_set(m->detail, "out of memory");
     struct slice file = buffer_slice(&m->bundle.file);
@@ -213,7 +214,7 @@ static bool spares_remove(struct merge *m, struct path_log log)
     if (m->count == 0)
         return true;
     struct catalog *c = m->catalog;
-    if (stored_log_file(c->repository, &c->timeline.place, log, &all, &bytes, &size, m->detail) !=
+    if (stored_log_file(c->repository, &c->timeline.id, log, &all, &bytes, &size, m->detail) !=
         STORED_OK)
         return false;
     m->file = slice_of(bytes, size);

@@ -17,7 +17,8 @@
 #define SERVER_BACKUP_RESTORE_MERGE_H
 
 #include "base/error.h"
-#include "server/backup/restore/catalog.h"
+#include "server/backup/format/catalog.h"
+#include "server/backup/restore/worker_pool.h"
 
 enum { MERGE_SEGMENTS = 3600 }; /* while clients write all the time, those of an hour */
 

@@ -28,7 +28,7 @@ static bool log_has(const struct catalog *c, uint64_t index)
     struct path_log file = c->segments[i].file;
     if (file.last_index > 0)
         return file.last_index >= index;
-    return stored_log_head(c->repository, &c->timeline.place, file, &head, &why) == STORED_OK &&
+    return stored_log_head(c->repository, &c->timeline.id, file, &head, &why) == STORED_OK &&
            head.last.index >= index;
 }
 
@@ -74,26 +74,23 @@ static const char *window_text(const struct catalog *c, char text[WINDOW_TEXT_BY
     return text;
 }
 
-static bool is_after_end(const struct recovery_target *recovery_target,
-                         const struct catalog_end *end)
+static bool is_after_end(const struct recovery_target *target, const struct catalog_end *end)
 {
-    if (recovery_target->kind == RECOVERY_TARGET_RESTORE_POINT)
-        return recovery_target->index > end->index;
-    return recovery_target->kind == RECOVERY_TARGET_REVISION && end->revision > 0 &&
-           recovery_target->revision > end->revision;
+    if (target->kind == RECOVERY_TARGET_RESTORE_POINT)
+        return target->index > end->index;
+    return target->kind == RECOVERY_TARGET_REVISION && end->revision > 0 &&
+           target->revision > end->revision;
 }
 
-bool plan_make(const struct catalog *c, const struct recovery_target *recovery_target,
-               struct plan *ret_plan, struct error *detail)
+bool plan_make(const struct catalog *c, const struct recovery_target *target, struct plan *ret_plan,
+               struct error *detail)
 {
     char window[WINDOW_TEXT_BYTES];
-    struct plan plan = { .recovery_target = *recovery_target, .end = catalog_end(c) };
-    for (size_t i = 0; i < c->base_count && recovery_target_follows(recovery_target, &c->bases[i]);
-         i++)
-        if (recovery_target->fork_index == 0 ||
-            c->bases[i].pos.index <= recovery_target->fork_index)
+    struct plan plan = { .recovery_target = *target, .end = catalog_end(c) };
+    for (size_t i = 0; i < c->base_count && recovery_target_follows(target, &c->bases[i]); i++)
+        if (target->fork_index == 0 || c->bases[i].pos.index <= target->fork_index)
             plan.base = &c->bases[i];
-    if (plan.base == NULL || is_after_end(recovery_target, &plan.end))
+    if (plan.base == NULL || is_after_end(target, &plan.end))
         return error_set(detail, "the archive does not reach there: %s", window_text(c, window));
     size_t i = catalog_find(c, plan.base->pos.index + 1);
     for (i = i < c->segment_count ? i : 0; i < c->segment_count; i++)
@@ -102,20 +99,19 @@ bool plan_make(const struct catalog *c, const struct recovery_target *recovery_t
     return true;
 }
 
-bool plan_check_timeline(const struct catalog *c, const struct recovery_target *recovery_target,
+bool plan_check_timeline(const struct catalog *c, const struct recovery_target *target,
                          struct error *detail)
 {
     char time[TIME_SPEC_TEXT_BYTES];
     struct timeline_record newer, present;
     bool is_abandoned = false;
-    if (recovery_target->kind == RECOVERY_TARGET_REVISION ||
-        recovery_target->kind == RECOVERY_TARGET_RESTORE_POINT || c->newer.name[0] == '\0')
+    if (target->kind == RECOVERY_TARGET_REVISION || target->kind == RECOVERY_TARGET_RESTORE_POINT ||
+        c->newer.name[0] == '\0')
         return true;
     if (stored_timeline(c->repository, &c->newer, &newer, detail) != STORED_OK)
         return false;
-    if ((recovery_target->kind == RECOVERY_TARGET_TIME &&
-         recovery_target->wall_ms < c->first_newer.began_ms) ||
-        (stored_timeline(c->repository, &c->timeline.place, &present, detail) == STORED_OK &&
+    if ((target->kind == RECOVERY_TARGET_TIME && target->wall_ms < c->first_newer.began_ms) ||
+        (stored_timeline(c->repository, &c->timeline.id, &present, detail) == STORED_OK &&
          timelines_is_abandoned(c->repository, &newer, &present, &is_abandoned) == REPOSITORY_OK &&
          is_abandoned))
         return true;
@@ -124,7 +120,7 @@ bool plan_check_timeline(const struct catalog *c, const struct recovery_target *
         "since %s the cluster goes on in another line, of which the archive has no "
         "complete state yet: try again in some minutes, or add --timeline %s for what was "
         "before (holdfastd: choose an earlier time)",
-        time_spec_format(c->first_newer.began_ms, time), c->timeline.place.name);
+        time_spec_format(c->first_newer.began_ms, time), c->timeline.id.name);
 }
 
 void plan_warn(const struct catalog *c, const struct plan *plan,
@@ -172,8 +168,8 @@ static void reader_run(struct io_job *job)
 {
     struct reader *r = LIST_ENTRY(job, struct reader, job);
     const struct catalog *c = r->options->catalog;
-    r->err = stored_log(r->repository, &c->timeline.place, r->file, &r->segment, &r->entries,
-                        &r->size, &r->detail);
+    r->err = stored_log(r->repository, &c->timeline.id, r->file, &r->segment, &r->entries, &r->size,
+                        &r->detail);
 }
 
 static void reader_done(struct io_job *job)
@@ -258,17 +254,17 @@ static bool fail_with_rest(struct play *p, const char *what)
 
 static bool is_behind_recovery_target(const struct play *p, const struct entry_header *header)
 {
-    const struct recovery_target *recovery_target = &p->options->recovery_target;
-    switch (recovery_target->kind) {
+    const struct recovery_target *target = &p->options->recovery_target;
+    switch (target->kind) {
     case RECOVERY_TARGET_LATEST:
         return false;
     case RECOVERY_TARGET_TIME:
-        return header->wall_ms > recovery_target->wall_ms;
+        return header->wall_ms > target->wall_ms;
     case RECOVERY_TARGET_REVISION:
-        return replay_state(p->replay)->revision >= recovery_target->revision;
+        return replay_state(p->replay)->revision >= target->revision;
     case RECOVERY_TARGET_ENTRY:
     case RECOVERY_TARGET_RESTORE_POINT:
-        return header->pos.index > recovery_target->index;
+        return header->pos.index > target->index;
     }
     return true;
 }
@@ -402,13 +398,12 @@ static bool chain_check(struct play *p, const struct segment *segment, struct sl
 /* Then the rest of the log is not needed: it may be damaged, or removed. */
 static bool recovery_target_is_reached(const struct play *p)
 {
-    const struct recovery_target *recovery_target = &p->options->recovery_target;
+    const struct recovery_target *target = &p->options->recovery_target;
     const struct machine_state *state = replay_state(p->replay);
-    return (recovery_target->kind == RECOVERY_TARGET_REVISION &&
-            state->revision >= recovery_target->revision) ||
-           ((recovery_target->kind == RECOVERY_TARGET_ENTRY ||
-             recovery_target->kind == RECOVERY_TARGET_RESTORE_POINT) &&
-            state->applied.index >= recovery_target->index);
+    return (target->kind == RECOVERY_TARGET_REVISION && state->revision >= target->revision) ||
+           ((target->kind == RECOVERY_TARGET_ENTRY ||
+             target->kind == RECOVERY_TARGET_RESTORE_POINT) &&
+            state->applied.index >= target->index);
 }
 
 static bool segment_play(struct play *p, const struct segment *segment, struct slice entries)
@@ -441,7 +436,7 @@ static bool segment_play(struct play *p, const struct segment *segment, struct s
 /* Plays what a damaged file still has at its beginning. Behind that the log has a gap. */
 static bool damaged_play(struct play *p, const struct reader *got)
 {
-    const struct timeline_id *timeline = &p->options->catalog->timeline.place;
+    const struct timeline_id *timeline = &p->options->catalog->timeline.id;
     struct segment segment;
     uint8_t *entries;
     size_t size;
@@ -523,7 +518,7 @@ static bool tail_play(struct play *p, const struct tail *tail, struct segment *e
     struct segment segment;
     uint8_t *bytes;
     size_t size;
-    if (stored_tail(c->repository, &c->timeline.place, tail->number, &segment, &bytes, &size,
+    if (stored_tail(c->repository, &c->timeline.id, tail->number, &segment, &bytes, &size,
                     p->detail) != STORED_OK)
         return false;
     struct slice entries = slice_of(bytes, size);
@@ -543,7 +538,7 @@ static bool tails_play(struct play *p)
     const struct catalog *c = p->options->catalog;
     struct segment end = c->last;
     struct tails tails;
-    if (!tails_list(c->repository, &c->timeline.place, &tails, p->detail))
+    if (!tails_list(c->repository, &c->timeline.id, &tails, p->detail))
         return false;
     for (size_t i = 0; i < tails.count && !p->is_over;) {
         const struct tail *tail = &tails.items[i++];
@@ -566,21 +561,20 @@ static bool tails_play(struct play *p)
 static bool end_check(struct play *p)
 {
     char what[128];
-    const struct recovery_target *recovery_target = &p->options->recovery_target;
+    const struct recovery_target *target = &p->options->recovery_target;
     const struct machine_state *state = replay_state(p->replay);
     uint64_t known_index = p->options->catalog->known_index;
-    if (recovery_target->kind == RECOVERY_TARGET_REVISION &&
-        state->revision < recovery_target->revision)
+    if (target->kind == RECOVERY_TARGET_REVISION && state->revision < target->revision)
         return error_set(p->detail, "the archive ends at revision %" PRId64, state->revision);
-    if (recovery_target->kind == RECOVERY_TARGET_RESTORE_POINT && !recovery_target_is_reached(p) &&
+    if (target->kind == RECOVERY_TARGET_RESTORE_POINT && !recovery_target_is_reached(p) &&
         !p->is_over)
         return fail_with_rest(p, "the log ends before the restore point");
-    if (recovery_target->kind == RECOVERY_TARGET_RESTORE_POINT && recovery_target_is_reached(p) &&
-        state->revision != recovery_target->revision)
+    if (target->kind == RECOVERY_TARGET_RESTORE_POINT && recovery_target_is_reached(p) &&
+        state->revision != target->revision)
         return error_set(p->detail,
                          "the restore point was made on another timeline: it has revision "
                          "%" PRId64 ", but the archive has revision %" PRId64 " at its entry",
-                         recovery_target->revision, state->revision);
+                         target->revision, state->revision);
     if (p->is_over || recovery_target_is_reached(p) || state->applied.index >= known_index)
         return true;
     snprintf(what, sizeof what,
@@ -593,12 +587,12 @@ static bool end_check(struct play *p)
 /* Only a later entry before the fork proves that a time precedes every change of the child. */
 static bool fork_check(struct play *p)
 {
-    const struct recovery_target *recovery_target = &p->options->recovery_target;
+    const struct recovery_target *target = &p->options->recovery_target;
     const struct machine_state *state = replay_state(p->replay);
-    if (recovery_target->fork_index == 0 || recovery_target_is_reached(p) ||
-        (p->is_over && state->applied.index < recovery_target->fork_index))
+    if (target->fork_index == 0 || recovery_target_is_reached(p) ||
+        (p->is_over && state->applied.index < target->fork_index))
         return true;
-    const char *name = p->options->catalog->timeline.place.name;
+    const char *name = p->options->catalog->timeline.id.name;
     return error_set(p->detail,
                      "cannot restore a point between revision %" PRId64 " of timeline %s and the "
                      "first base backup of the next timeline: use --revision %" PRId64

@@ -29,14 +29,13 @@ struct plan {
 
 /* A moment outside the window is refused, with the window. A time behind the last change is that
  * change: while nobody writes, the archive gets nothing. */
-bool plan_make(const struct catalog *catalog, const struct recovery_target *recovery_target,
+bool plan_make(const struct catalog *catalog, const struct recovery_target *target,
                struct plan *ret_plan, struct error *detail) MUST_USE;
 
 /* Fails if the target lies in a newer timeline that has no base backup yet, so that this one would
  * yield superseded data. Call it before making a cluster or a base backup from the archive. */
-bool plan_check_timeline(const struct catalog *catalog,
-                         const struct recovery_target *recovery_target, struct error *detail)
-    MUST_USE;
+bool plan_check_timeline(const struct catalog *catalog, const struct recovery_target *target,
+                         struct error *detail) MUST_USE;
 
 /* Calls `warn` for each reason why the result may be less than the operator expects. */
 void plan_warn(const struct catalog *catalog, const struct plan *plan,

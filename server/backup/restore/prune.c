@@ -5,6 +5,7 @@
 
 #include "server/backup/archiver/anomaly.h"
 #include "server/backup/format/note.h"
+#include "server/backup/restore/catalog_remove.h"
 #include "server/backup/restore/verify.h"
 
 struct prune {
@@ -27,7 +28,7 @@ static bool remember(struct prune *p, const char *note, uint64_t value)
 {
     struct repository *r = p->catalog->repository;
     return p->options->is_dry ||
-           note_put(r, &p->catalog->timeline.place, note, value) == REPOSITORY_OK ||
+           note_put(r, &p->catalog->timeline.id, note, value) == REPOSITORY_OK ||
            error_set(p->detail, "%s", repository_detail(r));
 }
 
@@ -37,13 +38,13 @@ static bool order_check(struct prune *p)
     return catalog_is_ordered(p->catalog) ||
            error_set(p->detail,
                      "nothing is removed: the listing of %s has duplicates or is not sorted",
-                     path_folder(&p->catalog->timeline.place, "").text);
+                     path_folder(&p->catalog->timeline.id, "").text);
 }
 
 static bool alarm_check(struct prune *p)
 {
     struct anomaly_alarm alarm;
-    if (!anomaly_alarm_find(p->catalog->repository, &p->catalog->timeline.place, &alarm, p->detail))
+    if (!anomaly_alarm_find(p->catalog->repository, &p->catalog->timeline.id, &alarm, p->detail))
         return false;
     p->accepted = alarm.revision;
     if (alarm.revision == 0 || p->options->is_forced)
@@ -61,7 +62,7 @@ static bool window_check(struct prune *p)
 {
     struct repository *r = p->catalog->repository;
     uint64_t before_ms = p->options->first_window_ms, window_ms = p->options->rules.window_ms;
-    if (note_read(r, &p->catalog->timeline.place, NOTE_WINDOW, &before_ms) != REPOSITORY_OK)
+    if (note_read(r, &p->catalog->timeline.id, NOTE_WINDOW, &before_ms) != REPOSITORY_OK)
         return error_set(p->detail, "%s", repository_detail(r));
     if (window_ms < before_ms && !p->options->is_forced)
         return error_set(
@@ -91,7 +92,7 @@ static bool index_find(struct prune *p, size_t base, int64_t revision, uint64_t 
     while (begin < end) {
         size_t middle = begin + (end - begin) / 2;
         struct segment segment;
-        if (stored_log_head(c->repository, &c->timeline.place, c->segments[middle].file, &segment,
+        if (stored_log_head(c->repository, &c->timeline.id, c->segments[middle].file, &segment,
                             p->detail) != STORED_OK)
             return false;
         if (segment.revision == 0)
@@ -126,7 +127,7 @@ static bool restore_point_path(struct prune *p, const struct restore_point *rest
 static bool restore_points_find(struct prune *p)
 {
     struct restore_point *restore_points;
-    if (restore_points_read(p->catalog->repository, &p->catalog->timeline.place, &restore_points,
+    if (restore_points_read(p->catalog->repository, &p->catalog->timeline.id, &restore_points,
                             &p->restore_point_count, p->detail) != STORED_OK)
         return false;
     p->restore_points = calloc(p->restore_point_count + 1, sizeof *p->restore_points);
@@ -240,7 +241,7 @@ static bool state_file_remove(struct prune *p, struct states *states, const char
 static bool bases_remove(struct prune *p)
 {
     struct repository *r = p->catalog->repository;
-    struct object_path folder = path_folder(&p->catalog->timeline.place, "base");
+    struct object_path folder = path_folder(&p->catalog->timeline.id, "base");
     struct object_path after = { "" };
     struct states states = { 0 };
     struct files *files = malloc(sizeof *files);
@@ -287,7 +288,7 @@ static size_t *old_log_find(const struct prune *p, size_t *ret_count)
             struct segment head;
             struct error why;
             enum stored_err err =
-                stored_log_head(c->repository, &c->timeline.place, file, &head, &why);
+                stored_log_head(c->repository, &c->timeline.id, file, &head, &why);
             is_at_boundary = err != STORED_OK;
             stays = err == STORED_FAILED ||
                     (err == STORED_OK && retention_keeps_log(p->bases, c->base_count,
@@ -345,7 +346,7 @@ static bool replacements_verify(struct prune *p)
                 "nothing is removed: a base backup that would replace older files "
                 "cannot be verified: %.500s; --keys must be able to decrypt it; if it is "
                 "damaged, remove %.200s",
-                why.message, path_base_manifest(&c->timeline.place, c->bases[i].pos.index).text);
+                why.message, path_base_manifest(&c->timeline.id, c->bases[i].pos.index).text);
     }
     return true;
 }
@@ -372,7 +373,7 @@ static bool on_verification(void *owner, const struct repository_entry *entry)
 static bool proofs_remove(struct prune *p)
 {
     struct repository *r = p->catalog->repository;
-    struct object_path folder = path_folder(&p->catalog->timeline.place, "proof");
+    struct object_path folder = path_folder(&p->catalog->timeline.id, "proof");
     struct files *files = malloc(sizeof *files);
     if (files == NULL)
         return error_set(p->detail, "out of memory");

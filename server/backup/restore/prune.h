@@ -14,9 +14,9 @@
 #define SERVER_BACKUP_RESTORE_PRUNE_H
 
 #include "base/error.h"
+#include "server/backup/format/catalog.h"
 #include "server/backup/format/restore_point.h"
 #include "server/backup/format/retention.h"
-#include "server/backup/restore/catalog.h"
 #include "server/backup/restore/worker_pool.h"
 
 struct prune_options {

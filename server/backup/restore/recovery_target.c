@@ -42,67 +42,65 @@ bool recovery_target_parse(const char *text, uint64_t now_ms, struct recovery_ta
 
 /* ---- lines ---- */
 
-bool recovery_target_follows(const struct recovery_target *recovery_target, const struct base *base)
+bool recovery_target_follows(const struct recovery_target *target, const struct base *base)
 {
-    switch (recovery_target->kind) {
+    switch (target->kind) {
     case RECOVERY_TARGET_LATEST:
         return true;
     case RECOVERY_TARGET_TIME:
-        return base->wall_ms <= recovery_target->wall_ms;
+        return base->wall_ms <= target->wall_ms;
     case RECOVERY_TARGET_REVISION:
-        return base->revision <= recovery_target->revision;
+        return base->revision <= target->revision;
     case RECOVERY_TARGET_ENTRY:
     case RECOVERY_TARGET_RESTORE_POINT:
-        return base->pos.index <= recovery_target->index;
+        return base->pos.index <= target->index;
     }
     return false;
 }
 
 /* What a restore undid was the cluster's real state until then, and its revisions are never reused,
  * so it remains a valid target. */
-static void fork_note(struct recovery_target *recovery_target, const struct timeline_record *child)
+static void fork_note(struct recovery_target *target, const struct timeline_record *child)
 {
     bool is_restore = !child->continues && !child->is_failover && !child->gives_way;
-    bool is_earlier =
-        recovery_target->kind != RECOVERY_TARGET_TIME || recovery_target->wall_ms < child->began_ms;
-    recovery_target->fork_index = is_restore && is_earlier ? 0 : child->parent_index;
+    bool is_earlier = target->kind != RECOVERY_TARGET_TIME || target->wall_ms < child->began_ms;
+    target->fork_index = is_restore && is_earlier ? 0 : child->parent_index;
 }
 
-bool recovery_target_timeline_find(struct recovery_target *recovery_target, struct catalog *c)
+bool recovery_target_timeline_find(struct recovery_target *target, struct catalog *c)
 {
     uint64_t index;
     bool found = true;
-    if (recovery_target->kind != RECOVERY_TARGET_LATEST &&
-        strcmp(c->first_newer.parent.text, timeline_id_text(&c->timeline.place).text) == 0)
-        fork_note(recovery_target, &c->first_newer);
-    if (recovery_target->kind == RECOVERY_TARGET_RESTORE_POINT)
+    if (target->kind != RECOVERY_TARGET_LATEST &&
+        strcmp(c->first_newer.parent.text, timeline_id_text(&c->timeline.id).text) == 0)
+        fork_note(target, &c->first_newer);
+    if (target->kind == RECOVERY_TARGET_RESTORE_POINT)
         return true; /* on another timeline, its index would name another entry */
-    while (found && !c->is_chosen && !recovery_target_follows(recovery_target, &c->bases[0])) {
+    while (found && !c->is_chosen && !recovery_target_follows(target, &c->bases[0])) {
         struct timeline_record child;
-        if (stored_timeline(c->repository, &c->timeline.place, &child, c->detail) != STORED_OK ||
+        if (stored_timeline(c->repository, &c->timeline.id, &child, c->detail) != STORED_OK ||
             !catalog_go_back(c, &index, &found))
             return false;
-        fork_note(recovery_target, &child);
+        fork_note(target, &child);
     }
     return true;
 }
 
 /* Reads only the named mark, so that a damaged one with another name does no harm. */
 static bool restore_point_look(const char *name, const struct catalog *c,
-                               struct recovery_target *recovery_target)
+                               struct recovery_target *target)
 {
     struct restore_point restore_point = { .is_genuine = false };
     struct error why;
     if (strlen(name) >= sizeof restore_point.name)
         return true;
     memcpy(restore_point.name, name, strlen(name) + 1);
-    enum stored_err err =
-        restore_point_read(c->repository, &c->timeline.place, &restore_point, &why);
+    enum stored_err err = restore_point_read(c->repository, &c->timeline.id, &restore_point, &why);
     if (err == STORED_ABSENT ||
         (err == STORED_OK &&
-         restore_point_is_overridden(c->repository, &c->timeline.place, &restore_point)))
+         restore_point_is_overridden(c->repository, &c->timeline.id, &restore_point)))
         return true;
-    *recovery_target =
+    *target =
         (struct recovery_target){ .kind = restore_point.index > 0 ? RECOVERY_TARGET_RESTORE_POINT
                                                                   : RECOVERY_TARGET_REVISION,
                                   .revision = restore_point.revision,
@@ -124,7 +122,7 @@ bool recovery_target_restore_point_find(const char *name, struct catalog *c,
     if (found && c->base_count == 0)
         return error_set(c->detail,
                          "mark %.64s is on timeline %s, which has no readable base backup", name,
-                         c->timeline.place.name);
+                         c->timeline.id.name);
     return found ||
            error_set(c->detail, "there is no mark %.64s; `holdfastctl backup status` prints all",
                      name);

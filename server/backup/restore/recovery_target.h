@@ -7,7 +7,7 @@
 
 #include "base/error.h"
 #include "base/log.h"
-#include "server/backup/restore/catalog.h"
+#include "server/backup/format/catalog.h"
 
 enum recovery_target_kind {
     RECOVERY_TARGET_LATEST,
@@ -39,13 +39,11 @@ bool recovery_target_parse(const char *text, uint64_t now_ms, struct recovery_ta
                            struct error *detail) MUST_USE;
 
 /* Whether the moment can be reached from this state: it is not before it. */
-bool recovery_target_follows(const struct recovery_target *recovery_target,
-                             const struct base *base);
+bool recovery_target_follows(const struct recovery_target *target, const struct base *base);
 
 /* Makes the catalog that of the line that has the moment: an older one, if the newest began later.
  * Sets moment->fork_index if that line ends in a fork. */
-bool recovery_target_timeline_find(struct recovery_target *recovery_target, struct catalog *c)
-    MUST_USE;
+bool recovery_target_timeline_find(struct recovery_target *target, struct catalog *c) MUST_USE;
 
 /* The same for the moment with this mark. */
 bool recovery_target_restore_point_find(const char *name, struct catalog *c,

@@ -9,7 +9,7 @@
 #ifndef SERVER_BACKUP_RESTORE_SAMPLE_H
 #define SERVER_BACKUP_RESTORE_SAMPLE_H
 
-#include "server/backup/restore/catalog.h"
+#include "server/backup/format/catalog.h"
 
 enum {
     SAMPLE_HEADS_MAX = 8192, /* more than two hours: the members put a file each second at most */

@@ -71,7 +71,7 @@ static bool state_put(struct synthetic *r, struct replay *replay)
     const struct machine_state *state = replay_state(replay);
     struct snapshot_progress progress;
     r->base = (struct base){
-        .timeline = r->catalog->timeline.place,
+        .timeline = r->catalog->timeline.id,
         .snapshot_id = r->options->id,
         .pos = state->applied,
         .revision = state->revision,

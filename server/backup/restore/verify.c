@@ -263,7 +263,7 @@ static void until_move(struct verify *v, const struct segment *segment)
 static struct segment segment_of_name(const struct catalog *c, size_t number)
 {
     const struct path_log *file = &c->segments[number].file;
-    struct segment segment = { .timeline = c->timeline.place,
+    struct segment segment = { .timeline = c->timeline.id,
                                .first_index = file->first_index,
                                .last.index = file->last_index,
                                .wall_max_ms = sample_state_of(c, number)->wall_ms };
@@ -286,11 +286,10 @@ static void segment_read(void *owner, struct repository *r, size_t number, void 
         segment->segment = segment_of_name(c, v->first + number);
         break;
     case SAMPLE_HEAD:
-        segment->err =
-            stored_log_head(r, &c->timeline.place, file, &segment->segment, &segment->why);
+        segment->err = stored_log_head(r, &c->timeline.id, file, &segment->segment, &segment->why);
         break;
     case SAMPLE_WHOLE:
-        segment->err = stored_log(r, &c->timeline.place, file, &segment->segment, &segment->content,
+        segment->err = stored_log(r, &c->timeline.id, file, &segment->segment, &segment->content,
                                   &segment->size, &segment->why);
         break;
     }
@@ -377,8 +376,7 @@ bool verify_run(const struct verify_options *options, struct verify_result *ret_
     if (error_is_set(&c->damaged))
         problem(&v, "%s", c->damaged.message);
     for (size_t i = 0; i < c->damaged_log_count; i++)
-        problem(&v, "%s: the file is damaged",
-                path_log(&c->timeline.place, c->damaged_log[i]).text);
+        problem(&v, "%s: the file is damaged", path_log(&c->timeline.id, c->damaged_log[i]).text);
     for (size_t i = 0; i < c->base_count && ok; i++) {
         ok = base_verify(&v, i);
         if (v.is_whole[i]) {

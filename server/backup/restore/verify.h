@@ -10,7 +10,7 @@
 #define SERVER_BACKUP_RESTORE_VERIFY_H
 
 #include "base/error.h"
-#include "server/backup/restore/catalog.h"
+#include "server/backup/format/catalog.h"
 #include "server/backup/restore/sample.h"
 #include "server/backup/restore/worker_pool.h"
 

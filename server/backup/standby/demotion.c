@@ -4,9 +4,9 @@
 
 #include "base/block.h"
 #include "base/log.h"
+#include "server/backup/format/catalog.h"
 #include "server/backup/format/tail.h"
 #include "server/backup/format/timelines.h"
-#include "server/backup/restore/catalog.h"
 #include "server/node/min_point.h"
 
 enum {
@@ -96,7 +96,7 @@ static bool end_find(struct demotion *d, struct repository *r, struct segment *r
 {
     struct catalog c = { .repository = r,
                          .detail = detail,
-                         .timeline = { .place = d->timeline },
+                         .timeline = { .id = d->timeline },
                          .window = catalog_window_from(d->next_index) };
     bool ok = catalog_log_list(&c);
     *ret_end = d->tail.last.index > c.last.last.index ? d->tail : c.last;
@@ -144,7 +144,7 @@ static bool check_run(struct repository_job *job)
         return error_set(detail,
                          "timeline %s supersedes this member's, but is not of a later history: "
                          "to follow it, stop this member and delete its data directory",
-                         successor.place.name);
+                         successor.id.name);
     d->is_superseded = rest_save(d, r, detail);
     return d->is_superseded;
 }

@@ -21,10 +21,10 @@ void lineage_capture(struct lineage *l, const struct node *node)
 
 static const struct timeline_record *record_find(const struct timelines *t, const char *name)
 {
-    struct timeline_id place;
+    struct timeline_id id;
     const struct timeline_record *timeline =
-        timeline_id_parse(name, &place) ? timelines_find(t, &place) : NULL;
-    return timeline && timeline->place.cluster_id == place.cluster_id ? timeline : NULL;
+        timeline_id_parse(name, &id) ? timelines_find(t, &id) : NULL;
+    return timeline && timeline->id.cluster_id == id.cluster_id ? timeline : NULL;
 }
 
 /* Whether `name` is `ancestor` or descends from it. */

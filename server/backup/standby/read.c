@@ -5,9 +5,9 @@
 
 #include "base/assert.h"
 #include "base/log.h"
+#include "server/backup/format/catalog.h"
 #include "server/backup/format/timelines.h"
 #include "server/backup/restore/bootstrap.h"
-#include "server/backup/restore/catalog.h"
 #include "server/backup/standby/internal.h"
 #include "server/members/era.h"
 #include "server/node/auth_state.h"

@@ -4,8 +4,8 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "server/backup/format/catalog.h"
 #include "server/backup/format/timelines.h"
-#include "server/backup/restore/catalog.h"
 
 /* ---- where in the current timeline ---- */
 
@@ -35,7 +35,7 @@ static const struct timeline_record *timeline_at(const struct timelines *timelin
     if (!timeline)
         return NULL;
     *ret_strayed = at.index > timeline->parent_index && at.term < timeline->first_term;
-    timeline_history->timeline = timeline->place;
+    timeline_history->timeline = timeline->id;
     timeline_history->fork_index = timeline->parent_index;
     timeline_history->first_term = timeline->first_term;
     timeline_history->fork_hash = timeline->parent_hash;
@@ -61,7 +61,7 @@ static enum timeline_history_err gap_check(struct repository *r, const struct ti
     for (const struct timeline_record *later = current; later != timeline;
          later = timelines_parent(timelines, later)) {
         struct base base;
-        enum stored_err err = stored_base_newest(r, &later->place, UINT64_MAX, &base, detail);
+        enum stored_err err = stored_base_newest(r, &later->id, UINT64_MAX, &base, detail);
         if (err != STORED_ABSENT)
             return err == STORED_OK ? gone(at, detail) : TIMELINE_HISTORY_FAILED;
     }
@@ -101,7 +101,7 @@ static enum timeline_history_err file_find(struct repository *r,
         timeline_history->file = (struct path_log){ .first_index = next };
     timeline_history->end = c.segment_count > 0
                                 ? c.last
-                                : (struct segment){ .timeline = timeline->place,
+                                : (struct segment){ .timeline = timeline->id,
                                                     .last.index = timeline->begin_index,
                                                     .wall_max_ms = timeline->began_ms };
     timeline_history->listed_index = timeline_history->end.last.index;
@@ -128,7 +128,7 @@ static bool history_check(const struct timeline_record *current, const struct hi
                      "timeline %s does not continue this standby's data, and is not of a later "
                      "history: the repository may have been rolled back. Repair it, or stop the "
                      "standby and delete its data directory to accept that timeline",
-                     current->place.name);
+                     current->id.name);
 }
 
 enum timeline_history_err timeline_history_find(struct repository *r, uint64_t cluster_id,

@@ -10,9 +10,15 @@ enum { FILE_BYTES_MAX = 64 << 20 };
 
 static int end(enum age_err err)
 {
-#define NAME(name, text) [name] = #name,
-    static const char *const names[] = { AGE_ERRORS(NAME) };
-#undef NAME
+    static const char *const names[] = {
+        [AGE_OK] = "AGE_OK",
+        [AGE_E_SYNTAX] = "AGE_E_SYNTAX",
+        [AGE_E_VERSION] = "AGE_E_VERSION",
+        [AGE_E_NO_KEY] = "AGE_E_NO_KEY",
+        [AGE_E_MAC] = "AGE_E_MAC",
+        [AGE_E_DAMAGED] = "AGE_E_DAMAGED",
+        [AGE_E_FAILED] = "AGE_E_FAILED",
+    };
     fprintf(stderr, "%s\n", names[err]);
     return (int)err;
 }

@@ -69,7 +69,7 @@ bool before_delete(struct source *s, struct slice key, struct recovery_target *r
             return ctl_fail(ret_error, CTL_EXIT_ERROR,
                             "%s; the last deletion may be among them: use --revision, or search "
                             "only the older timeline with --timeline %s",
-                            s->gap.message, s->catalog.timeline.place.name);
+                            s->gap.message, s->catalog.timeline.id.name);
         until.kind = RECOVERY_TARGET_ENTRY;
     }
     if (search.revision == 0)

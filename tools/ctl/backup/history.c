@@ -181,7 +181,7 @@ static bool promotion_find(struct catalog *c, uint64_t *ret_fork_index)
                              c->detail))
         return false;
     while (found && timeline.continues && !timeline.is_failover)
-        if (stored_timeline(c->repository, &c->timeline.place, &timeline, c->detail) != STORED_OK ||
+        if (stored_timeline(c->repository, &c->timeline.id, &timeline, c->detail) != STORED_OK ||
             !catalog_go_back_any(c, ret_fork_index, &found))
             return false;
     if (!found || !timeline.is_failover)
@@ -189,13 +189,13 @@ static bool promotion_find(struct catalog *c, uint64_t *ret_fork_index)
                          "the cluster in this repository has not taken over from another one");
     return c->base_count > 0 ||
            error_set(c->detail, "timeline %s of the old cluster has no readable base backup",
-                     c->timeline.place.name);
+                     c->timeline.id.name);
 }
 
 /* The old cluster may have moved on to further timelines, which are not listed. */
 static void continuations_warn(struct history *h, struct source *s)
 {
-    const struct timeline_id *old = &s->catalog.timeline.place;
+    const struct timeline_id *old = &s->catalog.timeline.id;
     struct timelines all;
     if (!timelines_read(&all, s->repository, old->cluster_id, &s->detail))
         missing_warn(h, s->detail.message);
@@ -207,7 +207,7 @@ static void continuations_warn(struct history *h, struct source *s)
         error_set(&s->detail,
                   "after entry %" PRIu64 " the old cluster wrote to timeline %s; read it with "
                   "`holdfastctl blame \"\" --timeline %s`",
-                  timeline->parent_index, timeline->place.name, timeline->place.name);
+                  timeline->parent_index, timeline->id.name, timeline->id.name);
         missing_warn(h, s->detail.message);
     }
     timelines_done(&all);

@@ -74,7 +74,7 @@ static bool services_restore_point(const struct source *s,
         return false;
     if (services.count == 0)
         return true;
-    struct object_path name = path_restore_point(&s->catalog.timeline.place, restore_point->name);
+    struct object_path name = path_restore_point(&s->catalog.timeline.id, restore_point->name);
     enum repository_err err = repository_get(s->repository, name.text, 0, &byte, sizeof byte, &got);
     if (err == REPOSITORY_OK)
         return fail_taken(restore_point, ret_error);
@@ -98,7 +98,7 @@ static bool restore_point(struct source *s, const struct restore_point *restore_
 {
     struct error why;
     enum stored_err err =
-        restore_point_put(s->repository, &s->catalog.timeline.place, restore_point, &why);
+        restore_point_put(s->repository, &s->catalog.timeline.id, restore_point, &why);
     if (err == STORED_DAMAGED)
         return fail_taken(restore_point, ret_error);
     return err == STORED_OK || ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", why.message);

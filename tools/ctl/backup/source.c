@@ -124,8 +124,7 @@ bool source_go_back(struct source *s, uint64_t *ret_index, bool *ret_found,
         error_set(&s->gap,
                   "cannot read revisions %" PRId64 " to %" PRId64
                   ", between timeline %s and the first base backup of timeline %s",
-                  revision + 1, first.revision, s->catalog.timeline.place.name,
-                  first.timeline.name);
+                  revision + 1, first.revision, s->catalog.timeline.id.name, first.timeline.name);
     return true;
 }
 
@@ -133,11 +132,11 @@ bool source_cluster_check(const struct source *s, const Etcdserverpb__ResponseHe
                           struct ctl_error *ret_error)
 {
     uint64_t id = header != NULL ? header->cluster_id : 0;
-    return (header != NULL && id == s->catalog.timeline.place.cluster_id) ||
+    return (header != NULL && id == s->catalog.timeline.id.cluster_id) ||
            ctl_fail(ret_error, CTL_EXIT_ERROR,
                     "the archive is of cluster %016" PRIx64 ", but cluster %016" PRIx64
                     " has answered: name a member of the first with --endpoints",
-                    s->catalog.timeline.place.cluster_id, id);
+                    s->catalog.timeline.id.cluster_id, id);
 }
 
 struct worker_pool source_worker_pool(const struct source *s)
@@ -179,7 +178,7 @@ void source_plan_warn(const struct source *s, const struct plan *plan)
 
 void source_prove(const struct source *s, uint64_t restore_ms)
 {
-    if (verification_put(s->repository, &s->catalog.timeline.place, source_now_ms(), restore_ms) !=
+    if (verification_put(s->repository, &s->catalog.timeline.id, source_now_ms(), restore_ms) !=
         REPOSITORY_OK)
         fprintf(s->ctl->errors, "The members do not hear of this: %s\n",
                 repository_detail(s->repository));

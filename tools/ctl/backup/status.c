@@ -21,8 +21,8 @@ static void totals_print(const struct source *s)
         base_bytes += c->bases[i].file_bytes;
     for (size_t i = 0; i < c->segment_count; i++)
         log_bytes += c->segments[i].bytes;
-    fprintf(out, "Cluster   %016" PRIx64 ", line %s\n", c->timeline.place.cluster_id,
-            c->timeline.place.name);
+    fprintf(out, "Cluster   %016" PRIx64 ", line %s\n", c->timeline.id.cluster_id,
+            c->timeline.id.name);
     number_format_size(size, base_bytes);
     fprintf(out, "States    %zu complete ones, %s, the oldest of %s\n", c->base_count, size,
             time_spec_format(c->bases[0].wall_ms, time));
@@ -69,7 +69,7 @@ static bool verification_print(const struct source *s, struct ctl_error *ret_err
 {
     uint64_t proved_ms, drilled_ms, restore_ms = 0;
     char time[TIME_SPEC_TEXT_BYTES];
-    const struct timeline_id *timeline = &s->catalog.timeline.place;
+    const struct timeline_id *timeline = &s->catalog.timeline.id;
     if (verification_find(s->repository, timeline, &proved_ms) != REPOSITORY_OK ||
         verification_find_drill(s->repository, timeline, &drilled_ms) != REPOSITORY_OK ||
         (drilled_ms > 0 &&
@@ -92,7 +92,7 @@ static bool restore_points_print(struct source *s, struct ctl_error *ret_error)
     size_t count;
     struct error why;
     char time[TIME_SPEC_TEXT_BYTES];
-    if (restore_points_read(s->repository, &s->catalog.timeline.place, &restore_points, &count,
+    if (restore_points_read(s->repository, &s->catalog.timeline.id, &restore_points, &count,
                             &why) != STORED_OK)
         return ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", why.message);
     for (size_t i = 0; i < count; i++)
@@ -107,7 +107,7 @@ static bool restore_points_print(struct source *s, struct ctl_error *ret_error)
 static bool alarm_print(struct source *s, struct ctl_error *ret_error)
 {
     struct anomaly_alarm alarm;
-    if (!anomaly_alarm_find(s->repository, &s->catalog.timeline.place, &alarm, &s->detail))
+    if (!anomaly_alarm_find(s->repository, &s->catalog.timeline.id, &alarm, &s->detail))
         return ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", s->detail.message);
     if (alarm.revision > 0)
         fprintf(s->ctl->out,

@@ -107,8 +107,8 @@ static void plan_print(const struct source *s, const struct plan *plan)
     FILE *out = s->ctl->out;
     number_format_size(base_bytes, plan->base->file_bytes);
     number_format_size(log_bytes, plan->log_bytes);
-    fprintf(out, "Archive   cluster %016" PRIx64 ", line %s\n",
-            s->catalog.timeline.place.cluster_id, s->catalog.timeline.place.name);
+    fprintf(out, "Archive   cluster %016" PRIx64 ", line %s\n", s->catalog.timeline.id.cluster_id,
+            s->catalog.timeline.id.name);
     recovery_target_print(out, plan);
     fprintf(out, "From      the state of %s, revision %" PRId64 ": %" PRIu64 " rows, %s\n",
             time_spec_format(plan->base->wall_ms, time), plan->base->revision,

@@ -130,7 +130,7 @@ Test(claim, who_gives_way_has_a_successor)
     cr_assert(
         timelines_find_successor(rig.repository, &rig.timeline, &successor, &has_one, &detail));
     cr_assert(has_one);
-    cr_assert_str_eq(successor.place.name, new.name);
+    cr_assert_str_eq(successor.id.name, new.name);
     cr_assert(timelines_find_successor(rig.repository, &new, &successor, &has_one, &detail));
     cr_assert_not(has_one);
 }
@@ -148,7 +148,7 @@ Test(claim, who_gives_way_is_not_restored)
     archive_rig_log(&rig, 3, 1);
     archive_rig_base(&rig, 1);
     archive_rig_catalog(&rig, &catalog);
-    cr_assert_str_eq(catalog.timeline.place.name, new.name);
+    cr_assert_str_eq(catalog.timeline.id.name, new.name);
     catalog_done(&catalog);
 }
 

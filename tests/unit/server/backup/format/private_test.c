@@ -104,7 +104,7 @@ Test(private, a_recipient_reads_the_state_hashes_of_a_segment)
 Test(private, only_a_recipient_reads_the_hashes_of_manifests_and_timeline_records)
 {
     const struct backup_keys *readers[] = { &recovery, &members, &stranger, NULL };
-    struct timeline_record timeline = { .place = PATH, .parent_hash = HASH };
+    struct timeline_record timeline = { .id = PATH, .parent_hash = HASH };
     struct base base = {
         .timeline = PATH, .file_count = 1, .pos = { 1, 7 }, .revision = 1, .state_hash = HASH
     };

@@ -20,7 +20,7 @@ Test(timeline, begins_behind_its_parent)
     };
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         struct timeline_record timeline = timeline_begin(0xabc, parent, rows[i].began_ms, 7);
-        cr_assert_str_eq(timeline.place.name, rows[i].name, "%s", rows[i].rule);
+        cr_assert_str_eq(timeline.id.name, rows[i].name, "%s", rows[i].rule);
         cr_assert_str_eq(timeline.parent.text, parent);
         cr_assert_eq(timeline.began_ms, rows[i].began_ms);
     }
@@ -29,6 +29,6 @@ Test(timeline, begins_behind_its_parent)
 Test(timeline, may_have_no_parent)
 {
     struct timeline_record timeline = timeline_begin(0xabc, "", 1000, 7);
-    cr_assert_str_eq(timeline.place.name, "19700101T000001Z-00000007");
+    cr_assert_str_eq(timeline.id.name, "19700101T000001Z-00000007");
     cr_assert_str_eq(timeline.parent.text, "");
 }

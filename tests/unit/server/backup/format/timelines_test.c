@@ -71,7 +71,7 @@ static void expect_successor(struct timeline_id place, struct timeline_id expect
     cr_assert(is_superseded(place));
     cr_assert(timelines_find_successor(rig.repository, &place, &successor, &has_one, &detail));
     cr_assert(has_one);
-    cr_assert_str_eq(successor.place.name, expected.name);
+    cr_assert_str_eq(successor.id.name, expected.name);
 }
 
 static void expect_current(struct timeline_id expected)
@@ -81,7 +81,7 @@ static void expect_current(struct timeline_id expected)
     struct timeline_history timeline_history;
     cr_assert_not(is_superseded(expected));
     archive_rig_catalog(&rig, &catalog);
-    cr_assert_str_eq(catalog.timeline.place.name, expected.name, "a restore");
+    cr_assert_str_eq(catalog.timeline.id.name, expected.name, "a restore");
     catalog_done(&catalog);
     cr_assert_eq(timeline_history_find(rig.repository, first.cluster_id, (struct history_id){ 0 },
                                        (struct raft_pos){ 1, 100 }, &timeline_history, &detail),
@@ -164,7 +164,7 @@ Test(timelines, a_promotion_without_a_base_backup_is_reported)
     cr_assert_eq(repository_put(rig.repository, planted, REPOSITORY_IF_ABSENT, slice_of_text("x")),
                  REPOSITORY_OK);
     archive_rig_catalog(&rig, &catalog);
-    cr_assert_str_eq(catalog.timeline.place.name, first.name);
+    cr_assert_str_eq(catalog.timeline.id.name, first.name);
     cr_assert_str_eq(catalog.newer.name, promoted.name);
     catalog_done(&catalog);
 }

@@ -119,7 +119,7 @@ Test(planted, slow_folders_do_not_hide_a_timeline)
         cr_assert_eq(mknod(path, S_IFREG | 0600, 0), 0);
     }
     archive_rig_catalog(&rig, &catalog);
-    cr_assert_str_eq(catalog.timeline.place.name, rig.timeline.name);
+    cr_assert_str_eq(catalog.timeline.id.name, rig.timeline.name);
 }
 
 Test(planted, a_manifest_does_not_outrank_the_newest_base_backup)
@@ -181,10 +181,10 @@ Test(planted, malformed_names_are_not_records)
 Test(planted, an_empty_timeline_stays_abandoned)
 {
     bool is_abandoned;
-    const struct timeline_record used = { .place = rig.timeline };
+    const struct timeline_record used = { .id = rig.timeline };
     const struct timeline_record empty = timeline_begin(rig.timeline.cluster_id, "", 9000, 1);
-    plant(path_segment(&empty.place, 1));
-    plant(path_base_manifest(&empty.place, 1));
+    plant(path_segment(&empty.id, 1));
+    plant(path_base_manifest(&empty.id, 1));
     cr_assert_eq(timelines_is_abandoned(rig.repository, &empty, &used, &is_abandoned),
                  REPOSITORY_OK);
     cr_assert(is_abandoned);
@@ -343,7 +343,7 @@ Test(planted, a_timeline_without_a_base_backup_does_not_hide_older_restore_point
     archive_rig_catalog(&rig, &catalog);
     cr_assert(recovery_target_restore_point_find("before", &catalog, &recovery_target), "%s",
               catalog.detail->message);
-    cr_assert_str_eq(catalog.timeline.place.name, base.timeline.name);
+    cr_assert_str_eq(catalog.timeline.id.name, base.timeline.name);
     catalog_done(&catalog);
     archive_rig_catalog(&rig, &catalog);
     cr_assert_not(recovery_target_restore_point_find("between", &catalog, &recovery_target));

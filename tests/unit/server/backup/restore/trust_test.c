@@ -43,7 +43,7 @@ Test(trust, without_keys_no_timeline_may_be_signed)
     expect(NULL, NULL);
     const struct timeline_record timeline = timeline_begin(rig.timeline.cluster_id, "", 2000000, 1);
     cr_assert(timeline_pack(&(struct backup_keys){ .can_sign = true }, &timeline, &bytes, &size));
-    cr_assert_eq(repository_put(rig.repository, path_timeline_object(&timeline.place).text,
+    cr_assert_eq(repository_put(rig.repository, path_timeline_object(&timeline.id).text,
                                 REPOSITORY_IF_ABSENT, slice_of(bytes, size)),
                  REPOSITORY_OK);
     free(bytes);

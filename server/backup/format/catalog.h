@@ -6,12 +6,11 @@
  * Bounds:   memory: 32 bytes for each file of the log, and as much again while they are sorted.
  *           Members and standbys set a window, which limits that to 128 MiB in all.
  * Errors:   false, and `detail` names the object, or what to choose from. */
-#ifndef SERVER_BACKUP_RESTORE_CATALOG_H
-#define SERVER_BACKUP_RESTORE_CATALOG_H
+#ifndef SERVER_BACKUP_FORMAT_CATALOG_H
+#define SERVER_BACKUP_FORMAT_CATALOG_H
 
 #include "base/error.h"
 #include "server/backup/format/stored.h"
-#include "server/backup/restore/worker_pool.h"
 
 struct catalog_segment {
     struct path_log file;
@@ -94,17 +93,6 @@ bool catalog_log_avoid(struct catalog *c, struct path_log file);
  * replace. STORED_ABSENT: there is none. Needs the keys that decrypt the log. */
 enum stored_err catalog_log_locate(struct catalog *c, uint64_t index, struct path_log *ret_file,
                                    struct segment *ret_head) MUST_USE;
-
-struct catalog_removed {
-    size_t files;
-    uint64_t bytes;
-    size_t locked; /* they stay: the repository still has to keep them */
-};
-
-/* Removes files of the log, by their numbers in the catalog. */
-bool catalog_log_remove(const struct catalog *c, const struct worker_pool *worker_pool,
-                        const size_t *numbers, size_t count, struct catalog_removed *ret_removed,
-                        struct error *detail) MUST_USE;
 
 /* The revision, the time and the entry up to which this line can be restored. */
 struct catalog_end {

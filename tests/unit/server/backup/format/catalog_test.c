@@ -1,4 +1,4 @@
-#include "server/backup/restore/catalog.h"
+#include "server/backup/format/catalog.h"
 
 #include <criterion/criterion.h>
 #include <stdlib.h>
@@ -16,11 +16,11 @@ static void timeline_add(uint64_t cluster_id, const char *parent, uint64_t revis
     size_t size;
     const struct timeline_record timeline = timeline_begin(cluster_id, parent, 1000, revision);
     cr_assert(timeline_pack(NULL, &timeline, &bytes, &size));
-    cr_assert_eq(repository_put(rig.repository, path_timeline_object(&timeline.place).text,
+    cr_assert_eq(repository_put(rig.repository, path_timeline_object(&timeline.id).text,
                                 REPOSITORY_IF_ABSENT, slice_of(bytes, size)),
                  REPOSITORY_OK);
     free(bytes);
-    rig.timeline = timeline.place;
+    rig.timeline = timeline.id;
     rig.index = revision;
     archive_rig_log(&rig, 10, 1000);
 }

@@ -1,0 +1,386 @@
+#include "server/backup/format/catalog.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "base/buffer.h"
+#include "server/backup/format/catalog_internal.h"
+#include "server/backup/format/timelines.h"
+
+enum {
+    CATALOG_TIMELINES_MAX = 1024,
+    CLUSTERS_SHOWN = 8,
+    MANIFESTS_MAX = 1 << 16,
+};
+
+/* ---- lines ---- */
+
+struct timeline_list {
+    struct timeline_id items[CATALOG_TIMELINES_MAX]; /* by cluster and name, ascending */
+    size_t count;
+};
+
+/* Takes one name and ends the list: the next list begins behind this line. */
+static bool on_any_name(void *owner, const struct repository_entry *entry)
+{
+    struct timeline_list *list = owner;
+    if (!path_parse_timeline(entry->name, &list->items[list->count]))
+        return true;
+    list->count++;
+    return false;
+}
+
+/* Drops the folders from position `from` on that have no valid timeline record. */
+static bool timelines_authenticate(const struct catalog *c, struct timeline_list *list, size_t from)
+{
+    size_t kept = from;
+    for (size_t i = from; i < list->count; i++) {
+        struct timeline_record timeline;
+        enum stored_err err = stored_timeline(c->repository, &list->items[i], &timeline, c->detail);
+        if (err == STORED_FAILED)
+            return false;
+        if (err == STORED_OK)
+            list->items[kept++] = list->items[i];
+    }
+    list->count = kept;
+    return true;
+}
+
+/* A timeline whose record is damaged can still be restored, so folders are listed by name. Once
+ * they no longer fit, only those with a valid record keep their place. */
+static bool timelines_list(const struct catalog *c, struct timeline_list *list)
+{
+    char after[REPOSITORY_NAME_BYTES_MAX] = "";
+    size_t valid = 0;
+    for (;;) {
+        size_t before = list->count;
+        if (repository_list(c->repository, "", after, on_any_name, list) != REPOSITORY_OK)
+            return repository_failed(c);
+        if (list->count == before)
+            return true;
+        /* '0' follows '/', so this is behind all names of the line. */
+        snprintf(after, sizeof after, "%s0", timeline_id_text(&list->items[before]).text);
+        if (list->count < CATALOG_TIMELINES_MAX)
+            continue;
+        if (!timelines_authenticate(c, list, valid))
+            return false;
+        valid = list->count;
+        if (valid == CATALOG_TIMELINES_MAX)
+            return error_set(c->detail,
+                             "the repository has %d timelines or more: remove the folders of "
+                             "old ones, such as %s",
+                             CATALOG_TIMELINES_MAX, timeline_id_text(&list->items[0]).text);
+    }
+}
+
+/* Keeps the lines of the wanted cluster. */
+static bool cluster_choose(struct catalog *c, struct timeline_list *list, const char *cluster)
+{
+    char names[CLUSTERS_SHOWN * 18 + 8];
+    struct buffer shown = buffer_text(names, sizeof names);
+    size_t clusters = 0;
+    size_t kept = 0;
+    for (size_t i = 0; i < list->count; i++) {
+        char id[17];
+        snprintf(id, sizeof id, "%016" PRIx64, list->items[i].cluster_id);
+        bool is_new = i == 0 || list->items[i].cluster_id != list->items[i - 1].cluster_id;
+        if (is_new && clusters++ < CLUSTERS_SHOWN)
+            buffer_add_format(&shown, " %s", id);
+        if (cluster[0] == '\0' || strcmp(cluster, id) == 0)
+            list->items[kept++] = list->items[i];
+    }
+    list->count = kept;
+    if (clusters == 0)
+        return error_set(c->detail, "the repository has no archive of a cluster");
+    if (kept == 0)
+        return error_set(c->detail, "the repository has no cluster %.64s; it has%s", cluster,
+                         names);
+    c->is_ambiguous = cluster[0] == '\0' && clusters > 1;
+    return !c->is_ambiguous ||
+           error_set(c->detail,
+                     "the repository has several clusters: choose one with --cluster (holdfastd: "
+                     "--archive-cluster):%s",
+                     names);
+}
+
+/* ---- what a line has ---- */
+
+struct indexes {
+    uint64_t *items;
+    size_t count;
+    bool is_short; /* of memory */
+};
+
+static bool on_base_name(void *owner, const struct repository_entry *entry)
+{
+    struct indexes *found = owner;
+    uint64_t index;
+    if (!path_parse_base(entry->name, &index))
+        return true;
+    if (found->count == MANIFESTS_MAX)
+        return false;
+    void *items = found->items;
+    found->is_short = !array_reserve_one(&items, found->count, sizeof *found->items);
+    found->items = items;
+    if (!found->is_short)
+        found->items[found->count++] = index;
+    return !found->is_short;
+}
+
+/* A damaged manifest makes its base worthless, but not the others. */
+static bool bases_read(struct catalog *c, const struct indexes *found)
+{
+    for (size_t i = 0; i < found->count; i++) {
+        void *items = c->bases;
+        if (!array_reserve_one(&items, c->base_count, sizeof *c->bases))
+            return error_set(c->detail, "out of memory");
+        c->bases = items;
+        enum stored_err err = stored_base(c->repository, &c->timeline.id, found->items[i],
+                                          &c->bases[c->base_count], c->detail);
+        if (err == STORED_FAILED)
+            return false;
+        c->base_count += err == STORED_OK;
+        if (err != STORED_OK)
+            c->damaged = *c->detail;
+    }
+    return true;
+}
+
+static bool bases_list(struct catalog *c)
+{
+    struct indexes found = { 0 };
+    struct object_path folder = path_folder(&c->timeline.id, "base");
+    enum repository_err err = repository_list(c->repository, folder.text, "", on_base_name, &found);
+    bool ok = err == REPOSITORY_OK ? !found.is_short || error_set(c->detail, "out of memory")
+                                   : repository_failed(c);
+    if (ok && found.count == MANIFESTS_MAX)
+        ok = error_set(c->detail, "%s has %d manifests or more: remove foreign and old ones",
+                       folder.text, MANIFESTS_MAX);
+    ok = ok && bases_read(c, &found);
+    free(found.items);
+    return ok;
+}
+
+/* ---- choosing a line ---- */
+
+static bool timeline_read(struct catalog *c, const struct timeline_id *id)
+{
+    c->timeline = (struct timeline_record){ .id = *id };
+    free(c->bases);
+    c->bases = NULL;
+    c->base_count = 0;
+    return bases_list(c);
+}
+
+static bool named_read(struct catalog *c, const struct timeline_list *list, const char *timeline)
+{
+    for (size_t i = 0; i < list->count; i++)
+        if (strcmp(timeline, list->items[i].name) == 0)
+            return timeline_read(c, &list->items[i]);
+    return error_set(c->detail, "the cluster has no line %.64s; the newest is %s", timeline,
+                     list->items[list->count - 1].name);
+}
+
+/* A timeline that has just begun may lack a base backup. Only one with a valid record is reported
+ * as `newer`, so that a planted folder cannot stand in for it. */
+static bool current_read(struct catalog *c, struct timeline_list *list)
+{
+    struct timelines records;
+    bool ok = timelines_read(&records, c->repository, list->items[0].cluster_id, c->detail);
+    size_t count = timelines_rank(&records, list->items, list->count);
+    if (ok && count == 0)
+        ok = error_set(c->detail, "every timeline of the cluster is superseded, and the current "
+                                  "one is missing: choose one with --timeline");
+    for (size_t i = count; i > 0 && ok && c->base_count == 0; i--) {
+        const struct timeline_id *id = &list->items[i - 1];
+        ok = timeline_read(c, id);
+        const struct timeline_record *record = timelines_find(&records, id);
+        if (c->base_count > 0 || !record)
+            continue;
+        if (c->newer.name[0] == '\0')
+            c->newer = *id;
+        c->first_newer = *record;
+    }
+    if (ok && c->base_count > 0)
+        ok = timelines_check_choice(&records, c->repository, &c->timeline.id, c->detail);
+    timelines_done(&records);
+    return ok;
+}
+
+static bool timeline_choose(struct catalog *c, struct timeline_list *list, const char *timeline)
+{
+    if (!(timeline[0] != '\0' ? named_read(c, list, timeline) : current_read(c, list)))
+        return false;
+    if (c->base_count == 0 && error_is_set(&c->damaged))
+        return error_set(c->detail,
+                         "%s; no other complete state can be read: nothing can be restored",
+                         c->damaged.message);
+    return c->base_count > 0 ||
+           error_set(
+               c->detail,
+               "the archive of cluster %016" PRIx64
+               " has no complete state yet: nothing can be restored from it (%s has no manifest)",
+               c->timeline.id.cluster_id, path_folder(&c->timeline.id, "base").text);
+}
+
+/* ---- life ---- */
+
+static bool bases_open(struct catalog *c, struct repository *repository, const char *cluster,
+                       const char *timeline, struct error *detail)
+{
+    *c = (struct catalog){ .repository = repository,
+                           .detail = detail,
+                           .is_chosen = timeline[0] != '\0' };
+    struct timeline_list *list = calloc(1, sizeof *list);
+    if (list == NULL)
+        return error_set(detail, "out of memory");
+    bool ok = timelines_list(c, list) && cluster_choose(c, list, cluster) &&
+              timeline_choose(c, list, timeline);
+    free(list);
+    return ok;
+}
+
+bool catalog_open(struct catalog *c, struct repository *repository, const char *cluster,
+                  const char *timeline, struct error *detail)
+{
+    return bases_open(c, repository, cluster, timeline, detail) && catalog_log_list(c);
+}
+
+bool catalog_open_newest(struct catalog *c, struct repository *repository, const char *cluster,
+                         struct error *detail)
+{
+    if (!bases_open(c, repository, cluster, "", detail))
+        return false;
+    c->window = catalog_window_from(c->bases[c->base_count - 1].pos.index + 1);
+    return catalog_log_list(c);
+}
+
+bool catalog_go_back_any(struct catalog *c, uint64_t *ret_index, bool *ret_found)
+{
+    struct timeline_record timeline;
+    struct timeline_id parent;
+    char cluster[17];
+    struct repository *repository = c->repository;
+    struct error *detail = c->detail;
+    *ret_found = false;
+    if (c->is_chosen)
+        return true;
+    if (stored_timeline(repository, &c->timeline.id, &timeline, detail) != STORED_OK)
+        return false;
+    if (!timeline_id_parse(timeline.parent.text, &parent))
+        return true; /* the cluster was new */
+    snprintf(cluster, sizeof cluster, "%016" PRIx64, parent.cluster_id);
+    catalog_done(c);
+    *ret_index = timeline.parent_index;
+    *c = (struct catalog){ .repository = repository, .detail = detail };
+    if (!timeline_read(c, &parent))
+        return false;
+    *ret_found = c->base_count == 0 &&
+                 stored_timeline(repository, &parent, &timeline, detail) == STORED_OK &&
+                 timeline.parent.text[0] != '\0';
+    if (*ret_found)
+        return true;
+    catalog_done(c);
+    *ret_found = catalog_open(c, repository, cluster, parent.name, detail);
+    c->is_chosen = false;
+    return *ret_found;
+}
+
+bool catalog_go_back(struct catalog *c, uint64_t *ret_index, bool *ret_found)
+{
+    return catalog_go_back_any(c, ret_index, ret_found) &&
+           (c->base_count > 0 ||
+            error_set(
+                c->detail,
+                "timeline %s has no readable base backup: choose an earlier one with --timeline",
+                c->timeline.id.name));
+}
+
+void catalog_done(struct catalog *c)
+{
+    free(c->bases);
+    free(c->segments);
+    free(c->damaged_log);
+    *c = (struct catalog){ 0 };
+}
+
+struct catalog_end catalog_end(const struct catalog *c)
+{
+    const struct base *base = &c->bases[c->base_count - 1];
+    if (c->last.last.index > base->pos.index)
+        return (struct catalog_end){ c->last.revision, c->last.wall_max_ms, c->last.last.index };
+    return (struct catalog_end){ base->revision, base->wall_ms, base->pos.index };
+}
+
+/* ---- revisions that were given out ---- */
+
+/* Raises *revision to the newest one of the catalog's line, which may lack a complete state. */
+static void revision_note(const struct catalog *c, uint64_t *revision)
+{
+    uint64_t newest = (uint64_t)c->last.revision;
+    if (c->base_count > 0) {
+        const struct base *base = &c->bases[c->base_count - 1];
+        if (c->last.last.index <= base->pos.index)
+            newest = (uint64_t)base->revision;
+        else if (newest == 0) /* the segment does not say: each entry may have made one */
+            newest = (uint64_t)base->revision + c->last.last.index - base->pos.index;
+    }
+    if (newest > *revision)
+        *revision = newest;
+}
+
+static uint64_t family_of(const struct timeline_list *list, const uint64_t *families,
+                          uint64_t cluster_id)
+{
+    for (size_t i = 0; i < list->count; i++)
+        if (list->items[i].cluster_id == cluster_id)
+            return families[i];
+    return cluster_id;
+}
+
+/* A restore may give the cluster another id. Gives all lines that are linked like this the same
+ * number in `families`. */
+static bool families_find(const struct catalog *c, const struct timeline_list *list,
+                          uint64_t *families)
+{
+    for (size_t i = 0; i < list->count; i++)
+        families[i] = list->items[i].cluster_id;
+    for (size_t i = 0; i < list->count; i++) {
+        struct timeline_record timeline;
+        struct timeline_id parent;
+        enum stored_err err = stored_timeline(c->repository, &list->items[i], &timeline, c->detail);
+        if (err == STORED_FAILED)
+            return false;
+        if (err != STORED_OK || !timeline_id_parse(timeline.parent.text, &parent))
+            continue;
+        uint64_t from = families[i], to = family_of(list, families, parent.cluster_id);
+        for (size_t k = 0; k < list->count; k++)
+            families[k] = families[k] == from ? to : families[k];
+    }
+    return true;
+}
+
+bool catalog_bump_find(const struct catalog *c, const struct base *base, uint64_t step,
+                       uint64_t *ret_bump)
+{
+    uint64_t families[CATALOG_TIMELINES_MAX];
+    uint64_t newest = (uint64_t)base->revision;
+    struct timeline_list *list = calloc(1, sizeof *list);
+    if (list == NULL)
+        return error_set(c->detail, "out of memory");
+    bool ok = timelines_list(c, list) && families_find(c, list, families);
+    revision_note(c, &newest);
+    for (size_t i = 0; i < list->count && ok; i++) {
+        struct catalog other = { .repository = c->repository, .detail = c->detail };
+        if (families[i] != family_of(list, families, c->timeline.id.cluster_id) ||
+            strcmp(list->items[i].name, c->timeline.id.name) == 0)
+            continue;
+        ok = timeline_read(&other, &list->items[i]) && catalog_log_list(&other);
+        revision_note(&other, &newest);
+        catalog_done(&other);
+    }
+    free(list);
+    *ret_bump = ((newest - (uint64_t)base->revision + step / 2) / step + 1) * step;
+    return ok;
+}

@@ -1,0 +1,299 @@
+/* Lists the segments and bundles of one timeline, whatever names an attacker has added to it. */
+#include <stdlib.h>
+
+#include "server/backup/format/catalog_internal.h"
+
+enum { DAMAGED_LOG_FILES_MAX = 1024 };
+
+/* By the first entry; of two files with the same one, the larger comes first. */
+static int file_compare(const void *a, const void *b)
+{
+    const struct path_log *x = a, *y = b;
+    if (x->first_index != y->first_index)
+        return x->first_index < y->first_index ? -1 : 1;
+    return x->last_index > y->last_index ? -1 : x->last_index < y->last_index;
+}
+
+static int segment_compare(const void *a, const void *b)
+{
+    return file_compare(&((const struct catalog_segment *)a)->file,
+                        &((const struct catalog_segment *)b)->file);
+}
+
+static size_t log_files_max(const struct catalog *c)
+{
+    return c->window.files_max > 0 ? c->window.files_max : REPOSITORY_LIST_OBJECTS_MAX;
+}
+
+/* Makes space by forgetting files that begin long before the window. Enough of them stay to include
+ * a bundle that reaches into it, with all its segments. False: too little would be gained. */
+static bool history_drop(struct catalog *c)
+{
+    size_t kept = log_files_max(c) / 16, before = 0;
+    for (size_t i = 0; i < c->segment_count; i++)
+        before += c->segments[i].file.first_index < c->window.from_index;
+    if (before < 4 * kept)
+        return false;
+    qsort(c->segments, c->segment_count, sizeof *c->segments, segment_compare);
+    for (size_t i = 0; i < before - kept; i++) {
+        const struct path_log file = c->segments[i].file;
+        uint64_t index = file.last_index > file.first_index ? file.last_index : file.first_index;
+        if (index > c->dropped_index)
+            c->dropped_index = index;
+    }
+    c->segment_count -= before - kept;
+    memmove(c->segments, c->segments + before - kept, c->segment_count * sizeof *c->segments);
+    return true;
+}
+
+static bool segment_add(struct catalog *c, struct path_log file, uint64_t bytes)
+{
+    c->has_too_many_files |= c->segment_count == log_files_max(c) && !history_drop(c);
+    if (c->has_too_many_files)
+        return false;
+    void *items = c->segments;
+    c->is_short |= !array_reserve_one(&items, c->segment_count, sizeof *c->segments);
+    c->segments = items;
+    if (!c->is_short)
+        c->segments[c->segment_count++] = (struct catalog_segment){ .file = file, .bytes = bytes };
+    return !c->is_short;
+}
+
+static bool on_segment_name(void *owner, const struct repository_entry *entry)
+{
+    struct path_log file = { 0 };
+    return !path_parse_segment(entry->name, &file.first_index) ||
+           segment_add(owner, file, entry->bytes);
+}
+
+static bool on_bundle_name(void *owner, const struct repository_entry *entry)
+{
+    struct path_log file;
+    return !path_parse_bundle(entry->name, &file) || segment_add(owner, file, entry->bytes);
+}
+
+static bool is_avoided(const struct catalog *c, struct path_log file)
+{
+    return c->damaged_log_count > 0 &&
+           bsearch(&file, c->damaged_log, c->damaged_log_count, sizeof file, file_compare) != NULL;
+}
+
+/* Fills in signed_index, or records the damage. A file is read at most once per listing. */
+static enum stored_err head_check(struct catalog *c, struct catalog_segment *segment)
+{
+    struct segment head;
+    struct error why;
+    if (is_avoided(c, segment->file))
+        return STORED_DAMAGED;
+    if (segment->signed_index > 0)
+        return STORED_OK;
+    enum stored_err err =
+        stored_log_head(c->repository, &c->timeline.id, segment->file, &head, &why);
+    if (err == STORED_OK)
+        segment->signed_index = head.last.index;
+    if (err == STORED_DAMAGED)
+        catalog_log_avoid(c, segment->file);
+    return err;
+}
+
+/* Whether the last valid file among the first `kept` ones contains the entry. */
+static bool is_in_kept_file(struct catalog *c, size_t kept, uint64_t index)
+{
+    enum stored_err err = STORED_DAMAGED;
+    while (kept > 0 && err == STORED_DAMAGED && !c->has_too_much_damage)
+        err = head_check(c, &c->segments[--kept]);
+    return err == STORED_OK && c->segments[kept].signed_index >= index;
+}
+
+/* history_drop goes by names, which anyone can plant. The files that it dropped were unnecessary
+ * only if a signed header shows that the log reaches past them by the start of the window. */
+static bool is_drop_justified(struct catalog *c)
+{
+    if (c->dropped_index == 0)
+        return true;
+    qsort(c->segments, c->segment_count, sizeof *c->segments, segment_compare);
+    size_t first = catalog_find(c, c->window.from_index);
+    return first < c->segment_count && is_in_kept_file(c, first + 1, c->dropped_index);
+}
+
+/* Bundles are large, so their names are trusted until any damage is found. From then on, one that
+ * hides another file is checked first; otherwise each nested name would cost a pass. */
+static bool is_damaged_file(struct catalog *c, size_t number)
+{
+    struct catalog_segment *segment = &c->segments[number];
+    bool hides_next =
+        number + 1 < c->segment_count && segment[1].file.first_index <= segment->file.last_index;
+    return hides_next && c->damaged_log_count > 0 ? head_check(c, segment) == STORED_DAMAGED
+                                                  : is_avoided(c, segment->file);
+}
+
+/* Whether a reader can do without a damaged file, because another file has its first entry. The
+ * last file always stays: nothing would reveal that entries are missing after it. */
+static bool is_replaced(struct catalog *c, size_t number, size_t kept)
+{
+    uint64_t first_index = c->segments[number].file.first_index;
+    return number + 1 < c->segment_count &&
+           (c->segments[number + 1].file.first_index == first_index ||
+            is_in_kept_file(c, kept, first_index));
+}
+
+/* Sorts all files, and moves those that readers do not need to the end. A bundle's name stands for
+ * the files in its range only until a reader finds the bundle damaged. */
+static void spares_part_once(struct catalog *c)
+{
+    uint64_t covered = 0; /* up to this entry */
+    size_t kept = 0;
+    c->segment_count += c->spare_count;
+    if (c->segment_count > 0)
+        qsort(c->segments, c->segment_count, sizeof *c->segments, segment_compare);
+    for (size_t i = 0; i < c->segment_count && !c->has_too_much_damage; i++) {
+        if (c->segments[i].file.first_index <= covered && c->segments[i].file.last_index <= covered)
+            continue;
+        bool is_damaged = is_damaged_file(c, i);
+        if (is_damaged && is_replaced(c, i, kept))
+            continue;
+        const struct catalog_segment segment = c->segments[i];
+        if (segment.file.last_index > 0 && !is_damaged)
+            covered = segment.file.last_index;
+        c->segments[i] = c->segments[kept];
+        c->segments[kept++] = segment;
+    }
+    c->spare_count = c->segment_count - kept;
+    c->segment_count = kept;
+}
+
+/* A pass may find more damaged bundles, whose files then come back. */
+static bool spares_part(struct catalog *c)
+{
+    size_t known;
+    do {
+        known = c->damaged_log_count;
+        spares_part_once(c);
+    } while (c->damaged_log_count > known);
+    if (c->is_short)
+        return error_set(c->detail, "out of memory");
+    return !c->has_too_much_damage ||
+           error_set(c->detail,
+                     "the log has more than %d damaged or forged files: remove them, such as %s",
+                     DAMAGED_LOG_FILES_MAX, path_log(&c->timeline.id, c->damaged_log[0]).text);
+}
+
+/* The single segments come first: whoever merges some meanwhile removes them last. */
+static bool files_list(struct catalog *c)
+{
+    struct object_path folder = path_folder(&c->timeline.id, "log");
+    struct object_path bundles = path_folder(&c->timeline.id, "hours");
+    c->segment_count = c->spare_count = 0;
+    c->dropped_index = 0;
+    if (repository_list(c->repository, folder.text, "", on_segment_name, c) != REPOSITORY_OK ||
+        repository_list(c->repository, bundles.text, "", on_bundle_name, c) != REPOSITORY_OK)
+        return repository_failed(c);
+    if (c->has_too_many_files || !is_drop_justified(c))
+        return error_set(c->detail,
+                         "%s has too many files: remove foreign ones, or run `holdfastctl backup "
+                         "prune`",
+                         folder.text);
+    return spares_part(c);
+}
+
+/* Reads the last valid header into c->last. A damaged one hides what is after it, not before. */
+static bool last_find(struct catalog *c)
+{
+    enum stored_err err = STORED_ABSENT;
+    c->last = (struct segment){ 0 };
+    for (size_t i = c->segment_count; i > 0 && err != STORED_OK && !c->has_too_much_damage;) {
+        struct segment head;
+        struct path_log file = c->segments[--i].file;
+        err = stored_log_head(c->repository, &c->timeline.id, file, &head, c->detail);
+        if (err == STORED_FAILED)
+            return false;
+        if (err == STORED_OK)
+            c->last = head;
+        if (err == STORED_DAMAGED && file.last_index > 0)
+            catalog_log_avoid(c, file);
+    }
+    return true;
+}
+
+bool catalog_log_list(struct catalog *c)
+{
+    c->last = (struct segment){ 0 };
+    if (!files_list(c))
+        return false;
+    for (;;) { /* each round but the last finds a damaged bundle, and their number is limited */
+        size_t known = c->damaged_log_count;
+        if (!last_find(c))
+            return false;
+        if (c->last.last.index > c->known_index)
+            c->known_index = c->last.last.index;
+        if (c->damaged_log_count == known && !c->has_too_much_damage && !c->is_short)
+            return true;
+        if (!spares_part(c))
+            return false;
+    }
+}
+
+enum stored_err catalog_log_locate(struct catalog *c, uint64_t index, struct path_log *ret_file,
+                                   struct segment *ret_head)
+{
+    for (size_t i = catalog_find(c, index); i < c->segment_count; i = catalog_find(c, index)) {
+        uint8_t *entries = NULL;
+        size_t size;
+        struct repository *r = c->repository;
+        *ret_file = c->segments[i].file;
+        /* Anyone can build a bundle from valid headers, so only its content proves it. */
+        enum stored_err err =
+            ret_file->last_index > 0
+                ? stored_log(r, &c->timeline.id, *ret_file, ret_head, &entries, &size, c->detail)
+                : stored_log_head(r, &c->timeline.id, *ret_file, ret_head, c->detail);
+        if (err == STORED_OK)
+            free(entries);
+        if (err != STORED_DAMAGED || !catalog_log_avoid(c, *ret_file))
+            return err;
+        if (!spares_part(c))
+            return STORED_FAILED;
+    }
+    return STORED_ABSENT;
+}
+
+bool catalog_log_avoid(struct catalog *c, struct path_log file)
+{
+    void *items = c->damaged_log;
+    if (is_avoided(c, file))
+        return false;
+    c->has_too_much_damage = c->damaged_log_count == DAMAGED_LOG_FILES_MAX;
+    c->is_short |= !array_reserve_one(&items, c->damaged_log_count, sizeof *c->damaged_log);
+    c->damaged_log = items;
+    if (c->has_too_much_damage || c->is_short)
+        return true;
+    size_t at = c->damaged_log_count++;
+    for (; at > 0 && file_compare(&c->damaged_log[at - 1], &file) > 0; at--)
+        c->damaged_log[at] = c->damaged_log[at - 1];
+    c->damaged_log[at] = file;
+    return true;
+}
+
+bool catalog_is_ordered(const struct catalog *c)
+{
+    for (size_t i = 1; i < c->base_count; i++)
+        if (c->bases[i - 1].pos.index >= c->bases[i].pos.index)
+            return false;
+    for (size_t i = 1; i < c->segment_count; i++)
+        if (segment_compare(&c->segments[i - 1], &c->segments[i]) >= 0)
+            return false;
+    return true;
+}
+
+size_t catalog_find(const struct catalog *c, uint64_t index)
+{
+    size_t i = 0;
+    size_t end = c->segment_count;
+    while (i < end) { /* the first one that begins behind the entry */
+        size_t middle = i + (end - i) / 2;
+        if (c->segments[middle].file.first_index <= index)
+            i = middle + 1;
+        else
+            end = middle;
+    }
+    return i > 0 ? i - 1 : c->segment_count;
+}
