@@ -344,7 +344,7 @@ static uint64_t epoll_memory_bytes(const struct loop_options *options)
            options->op_count_max * sizeof(struct epoll_fd);
 }
 
-static enum loop_err epoll_open(struct loop *l, struct error *detail)
+static enum loop_err epoll_open(struct loop *l, struct error *error)
 {
     struct loop_epoll *e = l->epoll = calloc(1, sizeof *e);
     if (!e)
@@ -352,7 +352,7 @@ static enum loop_err epoll_open(struct loop *l, struct error *detail)
     list_init(&e->ready);
     e->fd = epoll_create1(EPOLL_CLOEXEC);
     if (e->fd < 0)
-        return FAIL(detail, LOOP_E_SYSTEM, "epoll_create1: %s", strerror(errno));
+        return FAIL(error, LOOP_E_SYSTEM, "epoll_create1: %s", strerror(errno));
     e->buffer = malloc(l->options.recv_buffer_bytes);
     return e->buffer ? LOOP_OK : LOOP_E_NOMEM;
 }

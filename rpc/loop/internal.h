@@ -121,7 +121,7 @@ struct loop_result {
  * completes, until a result without `more`. */
 struct loop_engine {
     const char *name;
-    enum loop_err (*open)(struct loop *l, struct error *detail);
+    enum loop_err (*open)(struct loop *l, struct error *error);
     void (*close)(struct loop *l); /* also when only partly opened */
     uint64_t (*memory_bytes)(const struct loop_options *options);
     /* False: the engine accepts no more for now. */

@@ -185,11 +185,11 @@ uint64_t loop_memory_bytes(const struct loop_options *options)
            engine_wanted(options)->memory_bytes(options);
 }
 
-/* `detail` says why the first choice failed, even if the second fails, too. */
-static enum loop_err engine_open(struct loop *l, struct error *detail)
+/* `error` says why the first choice failed, even if the second fails, too. */
+static enum loop_err engine_open(struct loop *l, struct error *error)
 {
     l->engine = engine_wanted(&l->options);
-    enum loop_err err = l->engine->open(l, detail);
+    enum loop_err err = l->engine->open(l, error);
     if (err == LOOP_OK || l->options.engine != LOOP_ENGINE_AUTO)
         return err;
     l->engine->close(l);
@@ -200,28 +200,28 @@ static enum loop_err engine_open(struct loop *l, struct error *detail)
     return err;
 }
 
-static enum loop_err loop_fill(struct loop *l, struct error *detail)
+static enum loop_err loop_fill(struct loop *l, struct error *error)
 {
     l->ops = calloc(l->options.op_count_max, sizeof *l->ops);
     if (!l->ops)
         return LOOP_E_NOMEM;
-    enum loop_err err = engine_open(l, detail);
+    enum loop_err err = engine_open(l, error);
     if (err != LOOP_OK)
         return err;
     const char *call = "";
     int rc = loop_jobs_open(l, &call);
     if (rc < 0)
-        return FAIL(detail, LOOP_E_SYSTEM, "%s: %s", call, strerror(-rc));
+        return FAIL(error, LOOP_E_SYSTEM, "%s: %s", call, strerror(-rc));
     return LOOP_OK;
 }
 
 enum loop_err loop_open(struct loop **ret_loop, const struct loop_options *options,
-                        struct error *detail)
+                        struct error *error)
 {
-    error_clear(detail);
+    error_clear(error);
     const char *option = option_out_of_bounds(options);
     if (option)
-        return FAIL(detail, LOOP_E_OPTIONS, "%s", option);
+        return FAIL(error, LOOP_E_OPTIONS, "%s", option);
     struct loop *l = calloc(1, sizeof *l);
     if (!l)
         return LOOP_E_NOMEM;
@@ -231,7 +231,7 @@ enum loop_err loop_open(struct loop **ret_loop, const struct loop_options *optio
     list_init(&l->cancels);
     timer_heap_init(&l->timers, options->timer_count_max);
     timer_heap_init(&l->rests, options->op_count_max);
-    enum loop_err err = loop_fill(l, detail);
+    enum loop_err err = loop_fill(l, error);
     if (err != LOOP_OK) {
         loop_close(l);
         return err;

@@ -78,10 +78,10 @@ struct loop_options loop_options_offline(uint32_t remote_threads);
  * rings and receive buffers, but not the threads' stacks. For the total at start-up (I8). */
 uint64_t loop_memory_bytes(const struct loop_options *options);
 
-/* detail: for the operator: which operation is missing or which call failed. After LOOP_OK: why
+/* error: for the operator: which operation is missing or which call failed. After LOOP_OK: why
  * epoll is used instead of io_uring, or empty. */
 enum loop_err loop_open(struct loop **ret_loop, const struct loop_options *options,
-                        struct error *detail) MUST_USE;
+                        struct error *error) MUST_USE;
 
 struct io *loop_io(struct loop *l);
 

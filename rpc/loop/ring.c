@@ -78,19 +78,19 @@ static enum loop_err setup_failed(int error, struct error *detail)
     return FAIL(detail, err, "io_uring_setup: %s%s", strerror(error), why);
 }
 
-static enum loop_err ring_probe(struct loop *l, struct error *detail)
+static enum loop_err ring_probe(struct loop *l, struct error *error)
 {
     for (size_t i = 0; i < sizeof features / sizeof *features; i++) {
         if (!(l->ring->uring.features & features[i].flag))
-            return FAIL(detail, LOOP_E_UNSUPPORTED, "io_uring lacks %s", features[i].name);
+            return FAIL(error, LOOP_E_UNSUPPORTED, "io_uring lacks %s", features[i].name);
     }
     struct io_uring_probe *probe = io_uring_get_probe_ring(&l->ring->uring);
     if (!probe)
-        return FAIL(detail, LOOP_E_UNSUPPORTED, "io_uring cannot be asked for its operations");
+        return FAIL(error, LOOP_E_UNSUPPORTED, "io_uring cannot be asked for its operations");
     enum loop_err err = LOOP_OK;
     for (size_t i = 0; err == LOOP_OK && i < sizeof opcodes / sizeof *opcodes; i++) {
         if (!io_uring_opcode_supported(probe, opcodes[i].opcode)) {
-            error_set(detail, "io_uring lacks %s", opcodes[i].name);
+            error_set(error, "io_uring lacks %s", opcodes[i].name);
             err = LOOP_E_UNSUPPORTED;
         }
     }
@@ -105,7 +105,7 @@ static uint64_t ring_memory_bytes(const struct loop_options *options)
            loop_buffers_memory_bytes(options) + options->recv_buffer_bytes;
 }
 
-static enum loop_err ring_open(struct loop *l, struct error *detail)
+static enum loop_err ring_open(struct loop *l, struct error *error)
 {
     struct loop_ring *r = l->ring = calloc(1, sizeof *r);
     if (!r || !(r->spare_buffer = malloc(l->options.recv_buffer_bytes)))
@@ -116,15 +116,15 @@ static enum loop_err ring_open(struct loop *l, struct error *detail)
     };
     int rc = io_uring_queue_init_params(sq_entries(&l->options), &r->uring, &params);
     if (rc < 0)
-        return setup_failed(-rc, detail);
+        return setup_failed(-rc, error);
     r->is_open = true;
-    enum loop_err err = ring_probe(l, detail);
+    enum loop_err err = ring_probe(l, error);
     if (err != LOOP_OK)
         return err;
     IGNORE(io_uring_register_ring_fd(&r->uring) < 0, "it only spares a look-up at each enter");
     rc = loop_buffers_open(l);
     if (rc < 0) {
-        error_set(detail, "provided buffer ring: %s", strerror(-rc));
+        error_set(error, "provided buffer ring: %s", strerror(-rc));
         return rc == -EINVAL ? LOOP_E_UNSUPPORTED : LOOP_E_SYSTEM;
     }
     return LOOP_OK;

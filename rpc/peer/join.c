@@ -30,21 +30,21 @@ static void line_close(struct line *l)
 }
 
 static bool socket_open(struct line *l, const struct addr_url *url, uint32_t timeout_ms,
-                        struct error *why)
+                        struct error *error)
 {
     struct io_addr addr;
     int err = addr_resolve(url, &addr);
     if (err != 0)
-        return error_set(why, "cannot resolve it: %s", gai_strerror(err));
+        return error_set(error, "cannot resolve it: %s", gai_strerror(err));
     l->fd = socket(addr.sa.ss_family, SOCK_STREAM | SOCK_CLOEXEC, 0);
     if (l->fd < 0)
-        return error_set(why, "no socket: %s", strerror(errno));
+        return error_set(error, "no socket: %s", strerror(errno));
     struct timeval timeout = { timeout_ms / 1000, (suseconds_t)(timeout_ms % 1000) * 1000 };
     if (setsockopt(l->fd, SOL_SOCKET, SO_RCVTIMEO, &timeout, sizeof timeout) == 0 &&
         setsockopt(l->fd, SOL_SOCKET, SO_SNDTIMEO, &timeout, sizeof timeout) == 0 &&
         connect(l->fd, (const struct sockaddr *)&addr.sa, addr.sa_size) == 0)
         return true;
-    return error_set(why, "cannot connect: %s", strerror(errno));
+    return error_set(error, "cannot connect: %s", strerror(errno));
 }
 
 static bool socket_send(int fd, const uint8_t *bytes, size_t size)
@@ -80,12 +80,12 @@ static bool line_fill(struct line *l)
 }
 
 static bool line_greet(struct line *l, struct wire_filter *filter, const char *host,
-                       struct error *why)
+                       struct error *error)
 {
     l->ops = filter->ops;
     l->state = l->ops->open(filter, WIRE_DIALLED, host);
     if (!l->state)
-        return error_set(why, "out of memory");
+        return error_set(error, "out of memory");
     enum wire_greeting greeting;
     bool is_good;
     do {
@@ -95,20 +95,20 @@ static bool line_greet(struct line *l, struct wire_filter *filter, const char *h
     if (greeting == WIRE_GREETING_DONE && is_good)
         return true;
     const char *reason = l->ops->why(l->state);
-    return error_set(why, "the TLS handshake failed%s%s", reason[0] ? ": " : "", reason);
+    return error_set(error, "the TLS handshake failed%s%s", reason[0] ? ": " : "", reason);
 }
 
 static bool line_open(struct line *l, const char *text, struct wire_filter *filter,
-                      uint32_t timeout_ms, struct error *why)
+                      uint32_t timeout_ms, struct error *error)
 {
     struct addr_url url;
     const char *reason = "";
     if (!addr_parse_url(slice_of_text(text), &url, &reason))
-        return error_set(why, "not a member's URL: %s", reason);
+        return error_set(error, "not a member's URL: %s", reason);
     if (url.tls && !filter)
-        return error_set(why, "its URL has TLS, and we have no --peer-cert-file");
-    return socket_open(l, &url, timeout_ms, why) &&
-           (!url.tls || line_greet(l, filter, url.host, why));
+        return error_set(error, "its URL has TLS, and we have no --peer-cert-file");
+    return socket_open(l, &url, timeout_ms, error) &&
+           (!url.tls || line_greet(l, filter, url.host, error));
 }
 
 static bool line_send(struct line *l, const uint8_t *bytes, size_t size)
@@ -156,34 +156,34 @@ static bool answer_decode(struct slice head, struct peer_join_answer *ret_answer
     return is_good;
 }
 
-static bool receive_answer(struct line *l, struct peer_join_answer *ret_answer, struct error *why)
+static bool receive_answer(struct line *l, struct peer_join_answer *ret_answer, struct error *error)
 {
     uint8_t header[PEER_FRAME_HEADER_BYTES];
     struct peer_frame frame;
     if (!line_receive(l, header, sizeof header))
-        return error_set(why, "no answer; --join takes a peer URL, not a client URL");
+        return error_set(error, "no answer; --join takes a peer URL, not a client URL");
     enum peer_frame_err err = peer_frame_decode(header, ANSWER_BYTES_MAX, &frame);
     if (err != PEER_FRAME_OK)
-        return error_set(why, "it is no member's peer URL: %s", peer_frame_strerror(err));
+        return error_set(error, "it is no member's peer URL: %s", peer_frame_strerror(err));
     uint8_t *body = malloc((size_t)frame.head_bytes + frame.attachment_bytes + 1);
     struct slice bytes = slice_of(body, (size_t)frame.head_bytes + frame.attachment_bytes);
     bool is_good = body && line_receive(l, body, bytes.size) &&
                    peer_frame_body_is_intact(&frame, bytes) &&
                    answer_decode(slice_of(body, frame.head_bytes), ret_answer);
     free(body);
-    return is_good || error_set(why, "an answer that cannot be read");
+    return is_good || error_set(error, "an answer that cannot be read");
 }
 
 bool peer_join_ask(const char *url, struct wire_filter *filter, const struct peer_join_query *query,
-                   uint32_t timeout_ms, struct peer_join_answer *ret_answer, struct error *why)
+                   uint32_t timeout_ms, struct peer_join_answer *ret_answer, struct error *error)
 {
     struct line line = { .fd = -1 };
     struct peer_out *out = peer_encode_join_query(query);
     bool is_good =
-        out ? line_open(&line, url, filter, timeout_ms, why) : error_set(why, "out of memory");
+        out ? line_open(&line, url, filter, timeout_ms, error) : error_set(error, "out of memory");
     if (is_good)
-        is_good = line_send(&line, out->bytes, out->size) ? receive_answer(&line, ret_answer, why)
-                                                          : error_set(why, "cannot ask it");
+        is_good = line_send(&line, out->bytes, out->size) ? receive_answer(&line, ret_answer, error)
+                                                          : error_set(error, "cannot ask it");
     free(out);
     line_close(&line);
     return is_good;

@@ -10,7 +10,7 @@
 
 /* url: a member's peer URL. filter: for one with TLS, or NULL. */
 bool peer_join_ask(const char *url, struct wire_filter *filter, const struct peer_join_query *query,
-                   uint32_t timeout_ms, struct peer_join_answer *ret_answer, struct error *why)
+                   uint32_t timeout_ms, struct peer_join_answer *ret_answer, struct error *error)
     MUST_USE;
 
 #endif

@@ -460,10 +460,10 @@ static void settings_free(struct tls_settings *s)
 }
 
 bool tls_open(struct tls **ret_tls, struct io *io, const struct tls_settings *settings,
-              struct error *detail)
+              struct error *error)
 {
     struct tls *t = calloc(1, sizeof *t);
-    error_set(detail, "out of memory");
+    error_set(error, "out of memory");
     if (!t)
         return false;
     t->filter = (struct wire_filter){ &tls_ops };
@@ -477,7 +477,7 @@ bool tls_open(struct tls **ret_tls, struct io *io, const struct tls_settings *se
         return false;
     }
     tls_refresh_init(t);
-    if (!tls_contexts_read(&t->contexts, &t->settings, detail)) {
+    if (!tls_contexts_read(&t->contexts, &t->settings, error)) {
         tls_free(t);
         return false;
     }

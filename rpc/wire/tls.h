@@ -49,7 +49,7 @@ struct tls_counters {
 
 /* io: NULL for a program that only dials, and whose files are read again only by tls_refresh. */
 bool tls_open(struct tls **ret_tls, struct io *io, const struct tls_settings *settings,
-              struct error *detail) MUST_USE;
+              struct error *error) MUST_USE;
 
 /* Reads the files again if they have changed. Blocks; only without an io. NULL is fine. */
 void tls_refresh(struct tls *t);

@@ -175,19 +175,19 @@ static bool crls_read_der(STACK_OF(X509_CRL) * crls, BIO *in)
 
 /* A file holds one list for each CA. One malformed list fails the whole file, because skipping it
  * would admit the certificates that it revokes. */
-static bool crls_read(struct rules *rules, const char *file, struct error *detail)
+static bool crls_read(struct rules *rules, const char *file, struct error *error)
 {
     rules->crls = sk_X509_CRL_new_null();
     BIO *in = rules->crls ? BIO_new_file(file, "rb") : NULL;
     if (!in)
-        return blame(detail, "cannot read the revocation list", file);
+        return blame(error, "cannot read the revocation list", file);
     bool ok = crls_read_pem(rules->crls, in);
     if (ok && sk_X509_CRL_num(rules->crls) == 0)
         ok = crls_read_der(rules->crls, in);
     BIO_free(in);
     if (ok && sk_X509_CRL_num(rules->crls) == 0)
-        return error_set(detail, "the revocation list file %s is empty", file);
-    return ok || blame(detail, "invalid PEM or DER revocation list in", file);
+        return error_set(error, "the revocation list file %s is empty", file);
+    return ok || blame(error, "invalid PEM or DER revocation list in", file);
 }
 
 /* The index under which an SSL_CTX keeps its rules: the same in all contexts, for the whole
@@ -200,18 +200,18 @@ static void rules_index_make(void)
     rules_index = SSL_CTX_get_ex_new_index(0, NULL, NULL, NULL, rules_free);
 }
 
-static bool rules_set(SSL_CTX *ctx, const struct tls_settings *s, struct error *detail)
+static bool rules_set(SSL_CTX *ctx, const struct tls_settings *s, struct error *error)
 {
     pthread_once(&rules_index_once, rules_index_make);
     struct rules *rules = calloc(1, sizeof *rules);
     if (!rules || SSL_CTX_set_ex_data(ctx, rules_index, rules) != 1) {
         free(rules);
-        return blame(detail, "cannot prepare", "TLS");
+        return blame(error, "cannot prepare", "TLS");
     }
     rules->allowed_cns = s->allowed_cns;
     rules->allowed_hostnames = s->allowed_hostnames;
     SSL_CTX_set_cert_verify_callback(ctx, verify, rules);
-    return !is_given(s->crl_file) || crls_read(rules, s->crl_file, detail);
+    return !is_given(s->crl_file) || crls_read(rules, s->crl_file, error);
 }
 
 bool tls_contexts_revoke(const struct tls_contexts *c, const SSL *ssl)
@@ -233,7 +233,7 @@ static int version_of(const char *name)
 static const char GOOD_CIPHERS[] = "ECDHE+AESGCM:ECDHE+CHACHA20";
 
 /* Accepts the names that IANA and Go use. */
-static bool ciphers_set(SSL_CTX *ctx, const char *names, struct error *detail)
+static bool ciphers_set(SSL_CTX *ctx, const char *names, struct error *error)
 {
     char storage[2048];
     struct buffer list = buffer_text(storage, sizeof storage);
@@ -246,61 +246,60 @@ static bool ciphers_set(SSL_CTX *ctx, const char *names, struct error *detail)
                          is_short ? "_SHA256" : "");
         const char *known = n > 0 ? OPENSSL_cipher_name(name) : NULL;
         if (!known || strcmp(known, "(NONE)") == 0)
-            return error_set(detail, "unexpected TLS cipher suite \"%.*s\"",
+            return error_set(error, "unexpected TLS cipher suite \"%.*s\"",
                              (int)(size < 60 ? size : 60), at);
         if (strncmp(known, "TLS_", 4) != 0)
             buffer_add_format(&list, "%s%s", list.size > 0 ? ":" : "", known);
         at += size + (at[size] == ',');
     }
     if (list.has_overflowed)
-        return blame(detail, "too many cipher suites in", names);
+        return blame(error, "too many cipher suites in", names);
     return SSL_CTX_set_cipher_list(ctx, list.size > 0 ? storage : GOOD_CIPHERS) == 1 ||
-           blame(detail, "no usable cipher suite in", names);
+           blame(error, "no usable cipher suite in", names);
 }
 
-static bool cert_set(SSL_CTX *ctx, const char *cert_file, const char *key_file,
-                     struct error *detail)
+static bool cert_set(SSL_CTX *ctx, const char *cert_file, const char *key_file, struct error *error)
 {
     if (SSL_CTX_use_certificate_chain_file(ctx, cert_file) != 1)
-        return blame(detail, "cannot use the certificate", cert_file);
+        return blame(error, "cannot use the certificate", cert_file);
     if (SSL_CTX_use_PrivateKey_file(ctx, key_file, SSL_FILETYPE_PEM) != 1 ||
         SSL_CTX_check_private_key(ctx) != 1)
-        return blame(detail, "cannot use the key", key_file);
+        return blame(error, "cannot use the key", key_file);
     return true;
 }
 
 /* SSL_CTX_set_default_verify_paths would add a third place: the same directory again, of which
  * OpenSSL 3 reads all files at each search that finds nothing. */
-static bool authorities_set(SSL_CTX *ctx, const char *ca_file, struct error *detail)
+static bool authorities_set(SSL_CTX *ctx, const char *ca_file, struct error *error)
 {
     /* As in Go, each given certificate is trusted by itself, whoever signed it. */
     X509_VERIFY_PARAM_set_flags(SSL_CTX_get0_param(ctx), X509_V_FLAG_PARTIAL_CHAIN);
     if (!is_given(ca_file))
         return (SSL_CTX_set_default_verify_file(ctx) == 1 &&
                 SSL_CTX_set_default_verify_dir(ctx) == 1) ||
-               blame(detail, "cannot use the authorities of", "the system");
+               blame(error, "cannot use the authorities of", "the system");
     return SSL_CTX_load_verify_locations(ctx, ca_file, NULL) == 1 ||
-           blame(detail, "cannot use the authorities in", ca_file);
+           blame(error, "cannot use the authorities in", ca_file);
 }
 
 /* The same groups as in Go, and X448. OpenSSL's default includes finite-field groups, with which a
  * client can make a handshake 100 times as expensive. The first list needs OpenSSL 3.5. */
-static bool groups_set(SSL_CTX *ctx, struct error *detail)
+static bool groups_set(SSL_CTX *ctx, struct error *error)
 {
     if (SSL_CTX_set1_groups_list(ctx, "*X25519MLKEM768/*X25519:P-256:X448:P-384:P-521") == 1)
         return true;
     ERR_clear_error();
     return SSL_CTX_set1_groups_list(ctx, "X25519:P-256:X448:P-384:P-521") == 1 ||
            SSL_CTX_set1_groups_list(ctx, "P-256:P-384:P-521") == 1 || /* FIPS */
-           blame(detail, "cannot prepare", "TLS");
+           blame(error, "cannot prepare", "TLS");
 }
 
 static SSL_CTX *context_new(const SSL_METHOD *method, const struct tls_settings *s,
-                            struct error *detail)
+                            struct error *error)
 {
     SSL_CTX *ctx = SSL_CTX_new(method);
     if (!ctx) {
-        blame(detail, "cannot prepare", "TLS");
+        blame(error, "cannot prepare", "TLS");
         return NULL;
     }
     /* The certificate's file has all that is sent with it. Without the second mode, OpenSSL would
@@ -311,8 +310,8 @@ static SSL_CTX *context_new(const SSL_METHOD *method, const struct tls_settings 
     bool is_good =
         SSL_CTX_set_min_proto_version(ctx, version_min ? version_min : TLS1_2_VERSION) == 1 &&
         SSL_CTX_set_max_proto_version(ctx, version_of(s->version_max)) == 1 &&
-        ciphers_set(ctx, s->cipher_suites, detail) && authorities_set(ctx, s->ca_file, detail) &&
-        groups_set(ctx, detail) && rules_set(ctx, s, detail);
+        ciphers_set(ctx, s->cipher_suites, error) && authorities_set(ctx, s->ca_file, error) &&
+        groups_set(ctx, error) && rules_set(ctx, s, error);
     if (is_good)
         return ctx;
     SSL_CTX_free(ctx);
@@ -383,7 +382,7 @@ static SSL_TICKET_RETURN ticket_check(SSL *ssl, SSL_SESSION *session, const unsi
     return status == SSL_TICKET_SUCCESS ? SSL_TICKET_RETURN_USE : SSL_TICKET_RETURN_USE_RENEW;
 }
 
-static bool accepted_set(SSL_CTX *ctx, const struct tls_settings *s, struct error *detail)
+static bool accepted_set(SSL_CTX *ctx, const struct tls_settings *s, struct error *error)
 {
     /* Sessions are resumed by tickets, whose key belongs to the context. So a client that a new
      * revocation list revokes cannot resume. */
@@ -391,7 +390,7 @@ static bool accepted_set(SSL_CTX *ctx, const struct tls_settings *s, struct erro
     if (SSL_CTX_set_session_id_context(ctx, id, sizeof id - 1) != 1 ||
         SSL_CTX_set_num_tickets(ctx, 1) != 1 ||
         SSL_CTX_set_session_ticket_cb(ctx, ticket_issue, ticket_check, NULL) != 1)
-        return blame(detail, "cannot prepare", "TLS");
+        return blame(error, "cannot prepare", "TLS");
     SSL_CTX_set_session_cache_mode(ctx, SSL_SESS_CACHE_OFF);
     SSL_CTX_set_max_cert_list(ctx, TLS_CHAIN_BYTES_MAX);
     if (s->speaks_http)
@@ -400,21 +399,21 @@ static bool accepted_set(SSL_CTX *ctx, const struct tls_settings *s, struct erro
         SSL_CTX_set_verify(ctx, SSL_VERIFY_PEER | SSL_VERIFY_FAIL_IF_NO_PEER_CERT, NULL);
     if (is_given(s->ca_file))
         SSL_CTX_set_client_CA_list(ctx, SSL_load_client_CA_file(s->ca_file));
-    return cert_set(ctx, s->cert_file, s->key_file, detail);
+    return cert_set(ctx, s->cert_file, s->key_file, error);
 }
 
 /* ---- the dialling side ---- */
 
-static bool dialled_set(SSL_CTX *ctx, const struct tls_settings *s, struct error *detail)
+static bool dialled_set(SSL_CTX *ctx, const struct tls_settings *s, struct error *error)
 {
     static const unsigned char h2[] = "\x02h2";
     if (s->speaks_http && SSL_CTX_set_alpn_protos(ctx, h2, sizeof h2 - 1) != 0)
-        return blame(detail, "cannot prepare", "TLS");
+        return blame(error, "cannot prepare", "TLS");
     if (!s->trusts_all)
         SSL_CTX_set_verify(ctx, SSL_VERIFY_PEER, NULL);
     if (is_given(s->dial_cert_file))
-        return cert_set(ctx, s->dial_cert_file, s->dial_key_file, detail);
-    return !is_given(s->cert_file) || cert_set(ctx, s->cert_file, s->key_file, detail);
+        return cert_set(ctx, s->dial_cert_file, s->dial_key_file, error);
+    return !is_given(s->cert_file) || cert_set(ctx, s->cert_file, s->key_file, error);
 }
 
 /* ---- both ---- */
@@ -430,18 +429,18 @@ static int64_t expiry_of(SSL_CTX *ctx)
 }
 
 bool tls_contexts_read(struct tls_contexts *c, const struct tls_settings *settings,
-                       struct error *detail)
+                       struct error *error)
 {
     *c = (struct tls_contexts){ 0 };
     ERR_clear_error();
     if (is_given(settings->cert_file)) {
-        c->accepted = context_new(TLS_server_method(), settings, detail);
-        if (!c->accepted || !accepted_set(c->accepted, settings, detail))
+        c->accepted = context_new(TLS_server_method(), settings, error);
+        if (!c->accepted || !accepted_set(c->accepted, settings, error))
             goto fail;
         c->expires_s = expiry_of(c->accepted);
     }
-    c->dialled = context_new(TLS_client_method(), settings, detail);
-    if (c->dialled && dialled_set(c->dialled, settings, detail))
+    c->dialled = context_new(TLS_client_method(), settings, error);
+    if (c->dialled && dialled_set(c->dialled, settings, error))
         return true;
 fail:
     tls_contexts_free(c);

@@ -57,7 +57,7 @@ static void refresh_run(struct io_job *job)
     stamps_take(&r->new_stamps, &r->tls->settings);
     r->has_changed = memcmp(&r->new_stamps, &r->stamps, sizeof r->stamps) != 0;
     if (r->has_changed)
-        r->is_good = tls_contexts_read(&r->contexts, &r->tls->settings, &r->detail);
+        r->is_good = tls_contexts_read(&r->contexts, &r->tls->settings, &r->error);
 }
 
 static void refresh_use(struct tls *t)
@@ -67,7 +67,7 @@ static void refresh_use(struct tls *t)
     if (!r->is_good) {
         t->counters.reloads_failed++;
         LOG_ERRORF("changed TLS files cannot be used; what was in use stays",
-                   log_text("for", t->settings.name), log_text("reason", r->detail.message));
+                   log_text("for", t->settings.name), log_text("reason", r->error.message));
         return;
     }
     struct tls_contexts old = t->contexts;

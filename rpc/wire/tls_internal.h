@@ -25,9 +25,9 @@ struct tls_contexts {
     int64_t expires_s; /* Unix time when cert_file expires */
 };
 
-/* False: *detail says which file is wrong. Any thread. */
+/* False: *error says which file is wrong. Any thread. */
 bool tls_contexts_read(struct tls_contexts *c, const struct tls_settings *settings,
-                       struct error *detail) MUST_USE;
+                       struct error *error) MUST_USE;
 void tls_contexts_free(struct tls_contexts *c);
 
 /* Whether these lists revoke a certificate of the other side of an established connection. A
@@ -56,7 +56,7 @@ struct tls_refresh {
     bool has_changed;
     bool is_good;
     struct tls_contexts contexts;
-    struct error detail;
+    struct error error;
 };
 
 struct tls {

@@ -121,29 +121,29 @@ static bool write_both(const struct tls_issue *wanted, const struct pair *p)
     return is_good;
 }
 
-static bool issue(const struct tls_issue *wanted, const struct pair *ca, struct error *detail)
+static bool issue(const struct tls_issue *wanted, const struct pair *ca, struct error *error)
 {
     struct pair made = { .cert = X509_new(), .key = EVP_EC_gen("P-256") };
     bool is_made =
         made.cert && made.key && fill(&made, wanted) && sign(&made, ca->cert ? ca : &made);
     bool is_good = is_made && write_both(wanted, &made);
     if (!is_good)
-        error_set(detail, "cannot make the certificate %.300s: %s", wanted->cert_file,
+        error_set(error, "cannot make the certificate %.300s: %s", wanted->cert_file,
                   is_made ? strerror(errno) : "a host's name is of no use");
     pair_done(&made);
     return is_good;
 }
 
-bool tls_issue(const struct tls_issue *wanted, struct error *detail)
+bool tls_issue(const struct tls_issue *wanted, struct error *error)
 {
     struct pair ca = { 0 };
     bool is_read = !wanted->ca_cert_file || ca_read(wanted, &ca);
     if (!is_read)
-        error_set(detail,
+        error_set(error,
                   "cannot read the authority's certificate %.200s and its "
                   "key %.200s",
                   wanted->ca_cert_file, wanted->ca_key_file);
-    bool is_good = is_read && issue(wanted, &ca, detail);
+    bool is_good = is_read && issue(wanted, &ca, error);
     pair_done(&ca);
     ERR_clear_error();
     return is_good;

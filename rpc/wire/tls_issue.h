@@ -19,6 +19,6 @@ struct tls_issue {
     const char *ca_key_file;
 };
 
-bool tls_issue(const struct tls_issue *wanted, struct error *detail) MUST_USE;
+bool tls_issue(const struct tls_issue *wanted, struct error *error) MUST_USE;
 
 #endif

@@ -10,13 +10,13 @@
 #include "base/assert.h"
 #include "rpc/wire/tls_issue.h"
 
-static bool name_files(struct tls_self *self, const char *dir, struct error *detail)
+static bool name_files(struct tls_self *self, const char *dir, struct error *error)
 {
     int cert = snprintf(self->cert_file, sizeof self->cert_file, "%s/cert.pem", dir);
     int key = snprintf(self->key_file, sizeof self->key_file, "%s/key.pem", dir);
     if (cert > 0 && cert < TLS_SELF_PATH_BYTES && key > 0 && key < TLS_SELF_PATH_BYTES)
         return true;
-    return error_set(detail, "the path of the data directory is too long");
+    return error_set(error, "the path of the data directory is too long");
 }
 
 static bool is_in_force(const char *cert_file)
@@ -32,15 +32,15 @@ static bool is_in_force(const char *cert_file)
 }
 
 bool tls_self_make(struct tls_self *self, const char *dir, const char *const *hosts,
-                   size_t host_count, uint32_t years, struct error *detail)
+                   size_t host_count, uint32_t years, struct error *error)
 {
     ASSERT(years > 0 && years <= 100);
-    if (!name_files(self, dir, detail))
+    if (!name_files(self, dir, error))
         return false;
     if (is_in_force(self->cert_file) && access(self->key_file, R_OK) == 0)
         return true;
     if (mkdir(dir, 0700) != 0 && errno != EEXIST)
-        return error_set(detail, "cannot make %.300s: %s", dir, strerror(errno));
+        return error_set(error, "cannot make %.300s: %s", dir, strerror(errno));
     const struct tls_issue wanted = {
         .cert_file = self->cert_file,
         .key_file = self->key_file,
@@ -49,5 +49,5 @@ bool tls_self_make(struct tls_self *self, const char *dir, const char *const *ho
         .days = 365 * years,
         .is_ca = true,
     };
-    return tls_issue(&wanted, detail);
+    return tls_issue(&wanted, error);
 }

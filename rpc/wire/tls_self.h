@@ -17,6 +17,6 @@ struct tls_self {
 /* Creates dir (its parent must exist), and in it the files that are missing or have expired. hosts:
  * the names and addresses that the certificate is for. */
 bool tls_self_make(struct tls_self *self, const char *dir, const char *const *hosts,
-                   size_t host_count, uint32_t years, struct error *detail) MUST_USE;
+                   size_t host_count, uint32_t years, struct error *error) MUST_USE;
 
 #endif

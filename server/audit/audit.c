@@ -343,11 +343,11 @@ const struct audit_counters *audit_counters(const struct audit *a)
 
 /* ---- life ---- */
 
-bool audit_open(struct audit **ret_audit, const struct audit_options *options, struct error *detail)
+bool audit_open(struct audit **ret_audit, const struct audit_options *options, struct error *error)
 {
     struct audit *a = calloc(1, sizeof *a);
     if (!a) {
-        error_set(detail, "--audit-log: out of memory");
+        error_set(error, "--audit-log: out of memory");
         return false;
     }
     a->options = *options;
@@ -362,7 +362,7 @@ bool audit_open(struct audit **ret_audit, const struct audit_options *options, s
         *ret_audit = a;
         return true;
     }
-    error_set(detail, "--audit-log: cannot write to %.300s: %s", options->file.output,
+    error_set(error, "--audit-log: cannot write to %.300s: %s", options->file.output,
               strerror(-err));
     audit_file_close(&a->file);
     free(a);

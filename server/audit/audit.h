@@ -52,8 +52,8 @@ struct audit_counters {
 
 struct audit;
 
-/* False: detail says what is wrong, for the operator. */
-bool audit_open(struct audit **ret_audit, const struct audit_options *options, struct error *detail)
+/* False: error says what is wrong, for the operator. */
+bool audit_open(struct audit **ret_audit, const struct audit_options *options, struct error *error)
     MUST_USE;
 
 /* False: its rate limit has suppressed it. */

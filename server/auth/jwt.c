@@ -67,14 +67,14 @@ static bool has_secret(const struct jwt *j)
 }
 
 /* Reads a whole file; returns its size, or 0 and the reason. */
-static size_t file_read(const char *path, uint8_t *to, struct error *detail)
+static size_t file_read(const char *path, uint8_t *to, struct error *error)
 {
     FILE *file = fopen(path, "rb");
     size_t size = file ? fread(to, 1, KEY_FILE_BYTES_MAX, file) : 0;
     if (!file)
-        error_set(detail, "cannot open %.200s: %s", path, strerror(errno));
+        error_set(error, "cannot open %.200s: %s", path, strerror(errno));
     else if (size == 0)
-        error_set(detail, "%.200s is empty, or cannot be read", path);
+        error_set(error, "%.200s is empty, or cannot be read", path);
     if (file)
         fclose(file);
     return size;
@@ -100,10 +100,10 @@ static EVP_PKEY *public_key_parse(BIO *bio)
 }
 
 static bool key_read(const struct jwt *j, const char *path, bool is_private, EVP_PKEY **ret_key,
-                     struct error *detail)
+                     struct error *error)
 {
     uint8_t *bytes = malloc(KEY_FILE_BYTES_MAX);
-    size_t size = bytes ? file_read(path, bytes, detail) : 0;
+    size_t size = bytes ? file_read(path, bytes, error) : 0;
     EVP_PKEY *key = NULL;
     BIO *bio = size > 0 ? BIO_new_mem_buf(bytes, (int)size) : NULL;
     if (bio && has_secret(j))
@@ -119,24 +119,24 @@ static bool key_read(const struct jwt *j, const char *path, bool is_private, EVP
         return false;
     if (!key || !EVP_PKEY_is_a(key, j->method->key_type)) {
         EVP_PKEY_free(key);
-        return error_set(detail, "%.200s has no %s key for %s", path,
+        return error_set(error, "%.200s has no %s key for %s", path,
                          is_private ? "private" : "public", j->method->name);
     }
     *ret_key = key;
     return true;
 }
 
-static bool keys_read(struct jwt *j, const struct jwt_options *o, struct error *detail)
+static bool keys_read(struct jwt *j, const struct jwt_options *o, struct error *error)
 {
     bool has_private = o->private_key_file[0] != '\0';
     bool has_public = o->public_key_file[0] != '\0' && !has_secret(j);
     EVP_PKEY *public_key = NULL;
     if (!has_private && !has_public)
-        return error_set(detail, "no key is given: %s needs priv-key=FILE%s", j->method->name,
+        return error_set(error, "no key is given: %s needs priv-key=FILE%s", j->method->name,
                          has_secret(j) ? "" : " or pub-key=FILE");
-    if (has_private && !key_read(j, o->private_key_file, true, &j->key, detail))
+    if (has_private && !key_read(j, o->private_key_file, true, &j->key, error))
         return false;
-    if (has_public && !key_read(j, o->public_key_file, false, &public_key, detail))
+    if (has_public && !key_read(j, o->public_key_file, false, &public_key, error))
         return false;
     j->can_sign = has_private;
     if (!has_private) {
@@ -145,7 +145,7 @@ static bool keys_read(struct jwt *j, const struct jwt_options *o, struct error *
     }
     bool is_pair = !has_public || EVP_PKEY_eq(j->key, public_key) == 1;
     EVP_PKEY_free(public_key);
-    return is_pair || error_set(detail, "the public key and the private key are not a pair");
+    return is_pair || error_set(error, "the public key and the private key are not a pair");
 }
 
 /* A curve belongs to each method. */
@@ -156,22 +156,22 @@ static bool curve_fits(const struct jwt *j)
     return bits == 0 || (size_t)EVP_PKEY_get_bits(j->key) == bits;
 }
 
-bool jwt_open(struct jwt **ret_jwt, const struct jwt_options *options, struct error *detail)
+bool jwt_open(struct jwt **ret_jwt, const struct jwt_options *options, struct error *error)
 {
     struct jwt *j = calloc(1, sizeof *j);
     if (!j)
-        return error_set(detail, "out of memory");
+        return error_set(error, "out of memory");
     j->ttl_ms = options->ttl_ms;
     j->method = method_find(options->sign_method);
     bool ok =
         j->method != NULL ||
-        error_set(detail,
+        error_set(error,
                   "sign-method=%.20s is not known; there are RS256, PS256, ES256 and HS256, each "
                   "also with 384 and 512, and EdDSA",
                   options->sign_method);
-    ok = ok && keys_read(j, options, detail);
+    ok = ok && keys_read(j, options, error);
     ok = ok && (curve_fits(j) ||
-                error_set(detail, "the key is of another curve than that of %s", j->method->name));
+                error_set(error, "the key is of another curve than that of %s", j->method->name));
     ERR_clear_error();
     if (!ok) {
         jwt_close(j);

@@ -5,7 +5,7 @@
  * Thread:   jwt_open reads files. Signing takes up to milliseconds, so it belongs into jobs;
  *           verifying takes about a tenth of one. Any number of threads may do both at a time.
  * Bounds:   JWT_BYTES_MAX for a token.
- * Errors:   one line for the operator in `detail`. */
+ * Errors:   one line for the operator in `error`. */
 #ifndef SERVER_AUTH_JWT_H
 #define SERVER_AUTH_JWT_H
 
@@ -32,7 +32,7 @@ struct jwt_claims {
     uint64_t valid_from_s;
 };
 
-bool jwt_open(struct jwt **ret_jwt, const struct jwt_options *options, struct error *detail)
+bool jwt_open(struct jwt **ret_jwt, const struct jwt_options *options, struct error *error)
     MUST_USE;
 void jwt_close(struct jwt *jwt); /* NULL is fine */
 

@@ -50,13 +50,13 @@ struct node_force {
 /* ---- the start ---- */
 
 /* Recovery does the work. The role stops asking for it before this founder can confirm anything. */
-static enum exit_code unproven_data_mark(struct node *node, struct error *detail)
+static enum exit_code unproven_data_mark(struct node *node, struct error *error)
 {
     const struct repair_mark mark = { REPAIR_STORE_LOST, REPAIR_CAUSE_UNPROVEN };
     struct role role = role_load_at(node->io, node->dir_fd);
     if (role.kind != ROLE_INITIAL_MEMBER)
-        return node_detail_set(detail, EXIT_CODE_IO, "cannot read the file \"role\" in",
-                               node->options.data_dir, "start again");
+        return node_error_set(error, EXIT_CODE_IO, "cannot read the file \"role\" in",
+                              node->options.data_dir, "start again");
     if (!role.discards)
         return EXIT_CODE_OK;
     role.discards = false;
@@ -65,13 +65,13 @@ static enum exit_code unproven_data_mark(struct node *node, struct error *detail
     if (marked == REPAIR_MARK_OK && err == 0)
         return EXIT_CODE_OK;
     bool is_full = marked == REPAIR_MARK_E_NOSPACE || err == -ENOSPC;
-    return node_detail_set(detail, is_full ? EXIT_CODE_NO_SPACE : EXIT_CODE_IO,
-                           "cannot set aside the data in", node->options.data_dir,
-                           err != 0 ? strerror(-err) : repair_mark_strerror(marked));
+    return node_error_set(error, is_full ? EXIT_CODE_NO_SPACE : EXIT_CODE_IO,
+                          "cannot set aside the data in", node->options.data_dir,
+                          err != 0 ? strerror(-err) : repair_mark_strerror(marked));
 }
 
 /* Decides, before Raft is opened, whether to force a new cluster: once for a data directory. */
-static enum exit_code force_begin(struct node *node, struct error *detail)
+static enum exit_code force_begin(struct node *node, struct error *error)
 {
     uint8_t byte;
     if (node_is_read_only(node)) /* it may become a cluster again */
@@ -81,14 +81,14 @@ static enum exit_code force_begin(struct node *node, struct error *detail)
         return EXIT_CODE_OK;
     int64_t got = whole_file_load(node->io, node->dir_fd, name_of_file, &byte, sizeof byte);
     if (got < 0 && got != -ENOENT)
-        return node_detail_set(detail, EXIT_CODE_IO, "the data directory", node->options.data_dir,
-                               strerror((int)-got));
+        return node_error_set(error, EXIT_CODE_IO, "the data directory", node->options.data_dir,
+                              strerror((int)-got));
     node->is_forced = got == -ENOENT;
     if (!node->is_forced && node->options.start.kind != START_PROMOTED)
         LOG_WARNF(
             "--force-new-cluster is ignored: it was already carried out on this data directory. "
             "Remove the flag. To carry it out again, delete the file \"forced\" first");
-    return node_promoted_group(node) ? unproven_data_mark(node, detail) : EXIT_CODE_OK;
+    return node_promoted_group(node) ? unproven_data_mark(node, error) : EXIT_CODE_OK;
 }
 
 /* We cannot prove the URL in the query, so a member with TLS refuses it without naming its cluster.
@@ -97,14 +97,14 @@ static bool answers(const struct node *node, const char *url)
 {
     struct peer_join_query query = { .name = node->options.name, .zone = "" };
     struct peer_join_answer answer;
-    struct error why;
+    struct error error;
     query.peer_urls[query.peer_url_count++] = url;
-    return peer_join_ask(url, node->options.peer_filter, &query, ASK_MS, &answer, &why) &&
+    return peer_join_ask(url, node->options.peer_filter, &query, ASK_MS, &answer, &error) &&
            (answer.cluster_id == node->identity.cluster_id || answer.cluster_id == 0);
 }
 
 /* Refuses while another member answers. Blocking; called before the loop runs. */
-static enum exit_code force_check(struct node *node, struct error *detail)
+static enum exit_code force_check(struct node *node, struct error *error)
 {
     const struct membership *m = node_config_in_force(node);
     bool asks = node->is_forced && node->options.start.kind != START_PROMOTED;
@@ -115,7 +115,7 @@ static enum exit_code force_check(struct node *node, struct error *detail)
             if (!answers(node, member->peer.urls[k]))
                 continue;
             error_set(
-                detail,
+                error,
                 "--force-new-cluster: member %.100s still runs and answers at %.150s; stop it "
                 "first, or start without the flag",
                 member->name, member->peer.urls[k]);

@@ -176,7 +176,7 @@ static uint64_t restored_hash(const struct node *node)
 
 /* ---- the part ---- */
 
-static enum exit_code forming_begin(struct node *node, struct error *detail)
+static enum exit_code forming_begin(struct node *node, struct error *error)
 {
     struct membership nobody;
     membership_init(&nobody);
@@ -192,7 +192,7 @@ static enum exit_code forming_begin(struct node *node, struct error *detail)
         formation_open(&node->forming->formation, &options, &node->forming->at_start);
     if (err == FORMATION_OK)
         return EXIT_CODE_OK;
-    error_set(detail, "the data directory %s: %s", node->options.data_dir, formation_strerror(err));
+    error_set(error, "the data directory %s: %s", node->options.data_dir, formation_strerror(err));
     return err == FORMATION_E_OWN ? EXIT_CODE_USAGE : EXIT_CODE_FOREIGN_DATA;
 }
 

@@ -8,18 +8,18 @@
 
 enum { DEFAULT_TTL_MS = 5 * 60 * 1000 }; /* as in etcd */
 
-static bool refuse(struct error *detail, const char *why, const char *what)
+static bool refuse(struct error *error, const char *why, const char *what)
 {
-    return error_set(detail, "--auth-token: %s%.300s", why, what);
+    return error_set(error, "--auth-token: %s%.300s", why, what);
 }
 
 /* Takes one NAME=VALUE. */
-static bool option_take(struct jwt_options *o, char *option, struct error *detail)
+static bool option_take(struct jwt_options *o, char *option, struct error *error)
 {
     char *value = strchr(option, '=');
     const char *why;
     if (!value)
-        return refuse(detail, "an option has the form NAME=VALUE, but not ", option);
+        return refuse(error, "an option has the form NAME=VALUE, but not ", option);
     *value++ = '\0';
     if (strcmp(option, "sign-method") == 0)
         o->sign_method = value;
@@ -28,37 +28,37 @@ static bool option_take(struct jwt_options *o, char *option, struct error *detai
     else if (strcmp(option, "priv-key") == 0)
         o->private_key_file = value;
     else if (strcmp(option, "ttl") != 0)
-        return refuse(
-            detail, "jwt has the options sign-method, pub-key, priv-key and ttl, but not ", option);
+        return refuse(error, "jwt has the options sign-method, pub-key, priv-key and ttl, but not ",
+                      option);
     else if (!duration_parse(value, &o->ttl_ms, &why))
-        return refuse(detail, "ttl is a duration such as 10m, but not ", value);
+        return refuse(error, "ttl is a duration such as 10m, but not ", value);
     return true;
 }
 
-static bool jwt_open_with(struct jwt **ret_jwt, char *text, struct error *detail)
+static bool jwt_open_with(struct jwt **ret_jwt, char *text, struct error *error)
 {
     struct jwt_options options = {
         .sign_method = "", .public_key_file = "", .private_key_file = "", .ttl_ms = DEFAULT_TTL_MS
     };
-    struct error why;
+    struct error cause;
     char *rest = text;
     strsep(&rest, ",");
     while (rest) {
-        if (!option_take(&options, strsep(&rest, ","), detail))
+        if (!option_take(&options, strsep(&rest, ","), error))
             return false;
     }
-    return jwt_open(ret_jwt, &options, &why) || refuse(detail, why.message, "");
+    return jwt_open(ret_jwt, &options, &cause) || refuse(error, cause.message, "");
 }
 
-bool auth_token_open(struct jwt **ret_jwt, const char *flag, struct error *detail)
+bool auth_token_open(struct jwt **ret_jwt, const char *flag, struct error *error)
 {
     *ret_jwt = NULL;
     if (strcmp(flag, "simple") == 0)
         return true;
     if (strncmp(flag, "jwt,", 4) != 0)
-        return refuse(detail, "it is simple, or jwt with options, but not ", flag);
+        return refuse(error, "it is simple, or jwt with options, but not ", flag);
     char *text = strdup(flag);
-    bool ok = text ? jwt_open_with(ret_jwt, text, detail) : refuse(detail, "out of memory", "");
+    bool ok = text ? jwt_open_with(ret_jwt, text, error) : refuse(error, "out of memory", "");
     free(text);
     return ok;
 }

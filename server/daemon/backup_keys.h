@@ -12,8 +12,8 @@
 #include "server/backup/format/keys.h"
 #include "server/daemon/options.h"
 
-/* Without the flag there are none. False: the detail says what is wrong, and what to do. */
-bool backup_keys_load(struct backup_keys *keys, const struct options *flags, struct error *detail)
+/* Without the flag there are none. False: the error says what is wrong, and what to do. */
+bool backup_keys_load(struct backup_keys *keys, const struct options *flags, struct error *error)
     MUST_USE;
 
 #endif

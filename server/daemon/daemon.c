@@ -89,10 +89,10 @@ static bool add(struct daemon *d, enum component_id id, const struct component_o
 
 /* Runs before the data directory is touched, so that a start that cannot work leaves nothing
  * behind. */
-static enum exit_code read_addresses(struct daemon *d, struct error *detail)
+static enum exit_code read_addresses(struct daemon *d, struct error *error)
 {
     const struct options *o = d->options.flags;
-    enum exit_code code = listeners_resolve(&d->listeners, o, detail);
+    enum exit_code code = listeners_resolve(&d->listeners, o, error);
     if (code != EXIT_CODE_OK)
         return code;
     unsafe_find(o, d->listeners.client, d->listeners.peer, d->warnings);
@@ -101,10 +101,10 @@ static enum exit_code read_addresses(struct daemon *d, struct error *detail)
     return code;
 }
 
-static enum exit_code read_cluster(struct daemon *d, struct error *detail)
+static enum exit_code read_cluster(struct daemon *d, struct error *error)
 {
     const struct options *o = d->options.flags;
-    struct error why = { 0 };
+    struct error cause = { 0 };
     char token[ROLE_OPTIONS_TOKEN_BYTES_MAX];
     const char *text = o->initial_cluster;
     char found[DISCOVERY_TEXT_BYTES_MAX];
@@ -112,32 +112,32 @@ static enum exit_code read_cluster(struct daemon *d, struct error *detail)
         return EXIT_CODE_OK;
     d->role = role_load(d->options.io, o->data_dir);
     if (role_options_lacks_source(&d->role, o)) {
-        error_set(detail,
+        error_set(error,
                   "the data directory is that of a standby: add --standby-of, or go on alone with "
                   "what it has by --force-new-cluster");
         return EXIT_CODE_USAGE;
     }
     if (o->discovery_srv[0] != '\0') {
-        if (!discovery_initial_cluster(o, found, detail)) {
+        if (!discovery_initial_cluster(o, found, error)) {
             /* A data directory with data contains the members. If it does not, the node reports
              * that. */
             if (!join_has_data(d->options.io, o->data_dir))
                 return EXIT_CODE_USAGE;
             LOG_WARNF("no initial cluster in DNS: using the members in the data directory",
-                      log_text("why", detail->message));
+                      log_text("why", error->message));
             return EXIT_CODE_OK;
         }
         LOG_INFOF("found the initial cluster in DNS", log_text("initial-cluster", found));
         text = found;
     }
     role_options_token(&d->role, o, token);
-    enum membership_err err = membership_parse_initial(&d->initial, text, token, &why);
+    enum membership_err err = membership_parse_initial(&d->initial, text, token, &cause);
     if (err == MEMBERSHIP_OK)
-        err = membership_check_own(&d->initial, o->name, o->initial_advertise_peer_urls, &why);
+        err = membership_check_own(&d->initial, o->name, o->initial_advertise_peer_urls, &cause);
     if (err == MEMBERSHIP_OK)
         return EXIT_CODE_OK;
-    error_set(detail, "--initial-cluster: %s",
-              error_is_set(&why) ? why.message : membership_strerror(err));
+    error_set(error, "--initial-cluster: %s",
+              error_is_set(&cause) ? cause.message : membership_strerror(err));
     return EXIT_CODE_USAGE;
 }
 
@@ -231,14 +231,14 @@ static struct node_options node_options_of(const struct daemon *d)
     return options;
 }
 
-static enum exit_code name_store(struct daemon *d, struct error *detail)
+static enum exit_code name_store(struct daemon *d, struct error *error)
 {
     const char *given = d->options.store_path;
     int n = given ? snprintf(d->store_path, PATH_BYTES_MAX, "%s", given)
                   : snprintf(d->store_path, PATH_BYTES_MAX, "%s/store", d->options.flags->data_dir);
     if (n >= 0 && n < PATH_BYTES_MAX)
         return EXIT_CODE_OK;
-    error_set(detail, "the path of --data-dir is too long");
+    error_set(error, "the path of --data-dir is too long");
     return EXIT_CODE_USAGE;
 }
 
@@ -272,27 +272,26 @@ static const struct component_ops node_component = {
     .is_idle = own_node_is_idle,
 };
 
-static enum exit_code open_node(struct daemon *d, struct error *detail)
+static enum exit_code open_node(struct daemon *d, struct error *error)
 {
-    enum exit_code code = name_store(d, detail);
+    enum exit_code code = name_store(d, error);
     if (code != EXIT_CODE_OK)
         return code;
     d->start =
         role_options_start_mode(&d->role, d->options.flags, &d->initial, d->options.join != NULL);
     struct node_options options = node_options_of(d);
     disk_space_prepare(d->options.io, options.data_dir, d->options.disk_space);
-    code = node_open(&d->node, &options, detail);
+    code = node_open(&d->node, &options, error);
     if (d->node)
         add(d, COMPONENT_NODE, &node_component, d);
     if (d->start.kind != START_STANDBY)
         return code;
     if (code == EXIT_CODE_OK)
-        return role_options_check_cluster(d->options.flags, node_status(d->node).cluster_id,
-                                          detail);
+        return role_options_check_cluster(d->options.flags, node_status(d->node).cluster_id, error);
     if (code != EXIT_CODE_CORRUPT)
         return code;
-    LOG_WARNF("this standby cannot use its data", log_text("why", detail->message));
-    error_set(detail, "the data of this standby is damaged: it begins again with a new copy");
+    LOG_WARNF("this standby cannot use its data", log_text("why", error->message));
+    error_set(error, "the data of this standby is damaged: it begins again with a new copy");
     return EXIT_CODE_STRAYED; /* no leader would repair it */
 }
 
@@ -348,7 +347,7 @@ static bool on_peer_event(void *owner, const struct peer_event *event)
     return audit_add_peer(d->audit, event, d->options.io->ops->wall_ms(d->options.io));
 }
 
-static enum exit_code open_audit(struct daemon *d, struct error *detail)
+static enum exit_code open_audit(struct daemon *d, struct error *error)
 {
     const struct options *o = d->options.flags;
     struct audit_options options = {
@@ -362,7 +361,7 @@ static enum exit_code open_audit(struct daemon *d, struct error *detail)
     };
     if (o->audit_level == AUDIT_OFF)
         return EXIT_CODE_OK;
-    if (!audit_open(&d->audit, &options, detail))
+    if (!audit_open(&d->audit, &options, error))
         return EXIT_CODE_USAGE;
     add(d, COMPONENT_AUDIT, &audit_component, d->audit);
     node_peers_observe(d->node, on_peer_event, d);
@@ -481,7 +480,7 @@ static const struct component_ops server_component = {
     .free = server_free,
 };
 
-static enum exit_code open_services(struct daemon *d, struct error *detail)
+static enum exit_code open_services(struct daemon *d, struct error *error)
 {
     struct api_options services = {
         .io = d->options.io,
@@ -531,41 +530,41 @@ static enum exit_code open_services(struct daemon *d, struct error *detail)
         add(d, COMPONENT_ALARMS, &alarms_component, &d->alarms);
         if (open_archive(d) && open_role_driver(d) && open_auto_compaction(d))
             return listeners_open(&d->listeners, flags, d->grpc, d->secure.clients,
-                                  d->options.control_socket, detail);
+                                  d->options.control_socket, error);
     }
-    error_set(detail, "cannot start the gRPC server: out of memory");
+    error_set(error, "cannot start the gRPC server: out of memory");
     return EXIT_CODE_FAILURE;
 }
 
 /* ---- life ---- */
 
 enum exit_code daemon_open(struct daemon **ret_daemon, const struct daemon_options *options,
-                           struct error *detail)
+                           struct error *error)
 {
     struct daemon *d = calloc(1, sizeof *d);
     *ret_daemon = d;
     if (!d) {
-        error_set(detail, "cannot start: out of memory");
+        error_set(error, "cannot start: out of memory");
         return EXIT_CODE_FAILURE;
     }
     d->options = *options;
     membership_init(&d->initial);
-    enum exit_code code = read_addresses(d, detail);
+    enum exit_code code = read_addresses(d, error);
     if (code == EXIT_CODE_OK)
-        code = read_cluster(d, detail);
+        code = read_cluster(d, error);
     if (code == EXIT_CODE_OK)
-        code = secure_open(&d->secure, d->options.io, d->options.flags, detail);
-    if (code == EXIT_CODE_OK && !auth_token_open(&d->jwt, options->flags->auth_token, detail))
+        code = secure_open(&d->secure, d->options.io, d->options.flags, error);
+    if (code == EXIT_CODE_OK && !auth_token_open(&d->jwt, options->flags->auth_token, error))
         code = EXIT_CODE_USAGE;
     if (code == EXIT_CODE_OK)
-        code = backup_keys_load(&d->backup_keys, options->flags, detail) ? EXIT_CODE_OK
-                                                                         : EXIT_CODE_USAGE;
+        code = backup_keys_load(&d->backup_keys, options->flags, error) ? EXIT_CODE_OK
+                                                                        : EXIT_CODE_USAGE;
     if (code == EXIT_CODE_OK)
-        code = open_node(d, detail);
+        code = open_node(d, error);
     if (code == EXIT_CODE_OK)
-        code = open_audit(d, detail);
+        code = open_audit(d, error);
     if (code == EXIT_CODE_OK)
-        code = open_services(d, detail);
+        code = open_services(d, error);
     return code;
 }
 

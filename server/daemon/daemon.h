@@ -6,7 +6,7 @@
  * Lifetime: open .. the callback of close.
  * Thread:   the loop's; only daemon_open blocks.
  * Bounds:   daemon_sizes, and the limits in the flags.
- * Errors:   one line for the operator in detail; later errors go through on_fatal (node.h). */
+ * Errors:   one line for the operator in error; later errors go through on_fatal (node.h). */
 #ifndef SERVER_DAEMON_DAEMON_H
 #define SERVER_DAEMON_DAEMON_H
 
@@ -87,7 +87,7 @@ struct daemon;
 /* Blocking. Whatever it returns: when *ret_daemon is not NULL, it must be ended with
  * daemon_close. */
 enum exit_code daemon_open(struct daemon **ret_daemon, const struct daemon_options *options,
-                           struct error *detail) MUST_USE;
+                           struct error *error) MUST_USE;
 
 /* Call at the end of each turn of the loop. After daemon_close, this may free the daemon. */
 void daemon_turn_end(struct daemon *d);

@@ -28,14 +28,14 @@ static bool is_own(const struct options *options, const char *url)
     return false;
 }
 
-static bool fail(const struct options *options, struct error *detail, const char *why)
+static bool fail(const struct options *options, struct error *error, const char *why)
 {
-    return error_set(detail, "--discovery-srv: the SRV records of %.300s for etcd-server: %s",
+    return error_set(error, "--discovery-srv: the SRV records of %.300s for etcd-server: %s",
                      options->discovery_srv, why);
 }
 
 bool discovery_initial_cluster(const struct options *options, char text[DISCOVERY_TEXT_BYTES_MAX],
-                               struct error *detail)
+                               struct error *error)
 {
     static struct srv_record records[SRV_RECORDS_MAX];
     const struct srv_query query = { "etcd-server", options->discovery_srv_name,
@@ -43,7 +43,7 @@ bool discovery_initial_cluster(const struct options *options, char text[DISCOVER
     const char *why;
     size_t count = srv_lookup(&query, records, &why);
     if (count == 0)
-        return fail(options, detail, why);
+        return fail(options, error, why);
     struct buffer cluster = buffer_text(text, DISCOVERY_TEXT_BYTES_MAX);
     unsigned number = 0;
     bool has_own = false;
@@ -57,8 +57,7 @@ bool discovery_initial_cluster(const struct options *options, char text[DISCOVER
             snprintf(name, sizeof name, "%u", number++);
         if (!buffer_add_format(&cluster, "%s%s=%s", i > 0 ? "," : "", own ? options->name : name,
                                url))
-            return fail(options, detail, "there are too many");
+            return fail(options, error, "there are too many");
     }
-    return has_own ||
-           fail(options, detail, "none has the address of --initial-advertise-peer-urls");
+    return has_own || fail(options, error, "none has the address of --initial-advertise-peer-urls");
 }

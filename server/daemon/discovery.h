@@ -12,6 +12,6 @@ enum { DISCOVERY_TEXT_BYTES_MAX = 16 << 10 };
 /* Looks up the records of etcd-server, and writes the equivalent of --initial-cluster. The member
  * whose address is one of our own gets our name; the others are numbered, as in etcd. */
 bool discovery_initial_cluster(const struct options *options, char text[DISCOVERY_TEXT_BYTES_MAX],
-                               struct error *detail) MUST_USE;
+                               struct error *error) MUST_USE;
 
 #endif

@@ -61,10 +61,10 @@ static const struct options_urls *endpoints_of(const struct options *flags)
 
 /* Reads our own URLs from --initial-advertise-peer-urls; the texts live in `cluster`. */
 static enum exit_code read_flags(struct join *join, const struct options *flags,
-                                 struct error *detail)
+                                 struct error *error)
 {
     char own[4096];
-    struct error why = { 0 };
+    struct error cause = { 0 };
     const char *text = flags->initial_cluster;
     if (endpoints_of(flags)->count > 0) { /* no list is given: we know only ourselves */
         struct buffer list = buffer_text(own, sizeof own);
@@ -76,16 +76,16 @@ static enum exit_code read_flags(struct join *join, const struct options *flags,
             url += size + (url[size] == ',');
         }
         if (list.has_overflowed) {
-            error_set(detail, "--initial-advertise-peer-urls is too long");
+            error_set(error, "--initial-advertise-peer-urls is too long");
             return EXIT_CODE_USAGE;
         }
         text = own;
     }
-    enum membership_err err = membership_parse_initial(&join->cluster, text, "", &why);
+    enum membership_err err = membership_parse_initial(&join->cluster, text, "", &cause);
     const struct membership_member *self = membership_by_name(&join->cluster, flags->name);
     if (err != MEMBERSHIP_OK || !self) {
-        error_set(detail, "--initial-cluster: %s",
-                  error_is_set(&why) ? why.message : "it does not name this member");
+        error_set(error, "--initial-cluster: %s",
+                  error_is_set(&cause) ? cause.message : "it does not name this member");
         return EXIT_CODE_USAGE;
     }
     join->query = (struct peer_join_query){
@@ -118,23 +118,22 @@ static const char *url_to_ask(const struct join *join, const struct options *fla
 
 static enum exit_code ask_around(struct join *join, const struct options *flags, struct tls *tls,
                                  bool (*rest)(void *owner, uint32_t ms), void *owner,
-                                 bool *ret_gave_up, struct error *detail)
+                                 bool *ret_gave_up, struct error *error)
 {
     bool waits = join->query.wish == PEER_WISH_SPARE;
     for (uint32_t round = 0;; round++) {
         const char *url = url_to_ask(join, flags, round);
         struct peer_join_answer answer = { .member_id = 0 };
-        struct error why = { "not yet" };
+        struct error cause = { "not yet" };
         if (!url) {
-            error_set(detail,
-                      "--initial-cluster names no other member, so there is nobody to join");
+            error_set(error, "--initial-cluster names no other member, so there is nobody to join");
             return EXIT_CODE_USAGE;
         }
         tls_refresh(tls); /* a spare may wait for months */
         bool is_answered =
-            peer_join_ask(url, tls_filter(tls), &join->query, TIMEOUT_MS, &answer, &why);
+            peer_join_ask(url, tls_filter(tls), &join->query, TIMEOUT_MS, &answer, &cause);
         if (is_answered && answer.refusal[0] != '\0') {
-            error_set(detail, "cannot join the cluster: %s", answer.refusal);
+            error_set(error, "cannot join the cluster: %s", answer.refusal);
             return EXIT_CODE_USAGE;
         }
         if (is_answered && answer.member_id != 0) {
@@ -144,7 +143,7 @@ static enum exit_code ask_around(struct join *join, const struct options *flags,
         }
         if (round % SAY_EVERY == 0)
             LOG_INFOF(waits ? "waiting as a spare member" : "asking to join the cluster",
-                      log_text("url", url), log_text("answer", why.message));
+                      log_text("url", url), log_text("answer", cause.message));
         if (!rest(owner, waits ? SPARE_MS : AGAIN_MS)) {
             *ret_gave_up = true;
             return EXIT_CODE_OK;
@@ -154,7 +153,7 @@ static enum exit_code ask_around(struct join *join, const struct options *flags,
 
 enum exit_code join_ask(struct join *join, struct io *io, const struct options *flags,
                         bool (*rest)(void *owner, uint32_t ms), void *owner, bool *ret_gave_up,
-                        struct error *detail)
+                        struct error *error)
 {
     *join = (struct join){ 0 };
     membership_init(&join->cluster);
@@ -162,7 +161,7 @@ enum exit_code join_ask(struct join *join, struct io *io, const struct options *
         return EXIT_CODE_OK;
     if (has_file(flags->data_dir, "member/snap/db")) {
         error_set(
-            detail,
+            error,
             "the data directory %.200s has the data of etcd; make a new one from it with "
             "`holdfastctl snapshot restore DIRECTORY --data-dir NEW`, or choose another --data-dir",
             flags->data_dir);
@@ -173,11 +172,11 @@ enum exit_code join_ask(struct join *join, struct io *io, const struct options *
     if (!is_asked)
         return EXIT_CODE_OK;
     struct secure secure = { 0 };
-    enum exit_code code = read_flags(join, flags, detail);
+    enum exit_code code = read_flags(join, flags, error);
     if (code == EXIT_CODE_OK)
-        code = secure_open_dialling(&secure, flags, detail);
+        code = secure_open_dialling(&secure, flags, error);
     if (code == EXIT_CODE_OK)
-        code = ask_around(join, flags, secure.members, rest, owner, ret_gave_up, detail);
+        code = ask_around(join, flags, secure.members, rest, owner, ret_gave_up, error);
     secure_close(&secure);
     return code;
 }

@@ -32,7 +32,7 @@ bool join_mark_spare(const char *data_dir) MUST_USE;
  * returns false to give up, and then *ret_gave_up is true. Call join_done in any case. */
 enum exit_code join_ask(struct join *join, struct io *io, const struct options *flags,
                         bool (*rest)(void *owner, uint32_t ms), void *owner, bool *ret_gave_up,
-                        struct error *detail) MUST_USE;
+                        struct error *error) MUST_USE;
 void join_done(struct join *join);
 
 #endif

@@ -7,50 +7,50 @@
 #include "rpc/wire/conn.h"
 
 static enum exit_code resolve(const char *flag, const char *text, struct addr_listen *ret_addr,
-                              struct error *detail)
+                              struct error *error)
 {
     struct addr_url url;
     const char *why;
     if (!addr_parse_url(slice_of_text(text), &url, &why)) {
-        error_set(detail, "--%s: \"%s\": %s", flag, text, why);
+        error_set(error, "--%s: \"%s\": %s", flag, text, why);
         return EXIT_CODE_USAGE;
     }
     ret_addr->is_tls = url.tls;
     int err = addr_resolve(&url, &ret_addr->addr);
     if (err != 0) {
-        error_set(detail, "--%s: cannot resolve \"%s\": %s", flag, text, gai_strerror(err));
+        error_set(error, "--%s: cannot resolve \"%s\": %s", flag, text, gai_strerror(err));
         return EXIT_CODE_ADDRESS;
     }
     return EXIT_CODE_OK;
 }
 
 static enum exit_code resolve_all(const char *flag, const struct options_urls *urls,
-                                  struct addr_listen *addrs, struct error *detail)
+                                  struct addr_listen *addrs, struct error *error)
 {
     for (size_t i = 0; i < urls->count; i++) {
-        enum exit_code code = resolve(flag, urls->texts[i], &addrs[i], detail);
+        enum exit_code code = resolve(flag, urls->texts[i], &addrs[i], error);
         if (code != EXIT_CODE_OK)
             return code;
     }
     return EXIT_CODE_OK;
 }
 
-enum exit_code listeners_resolve(struct listeners *l, const struct options *o, struct error *detail)
+enum exit_code listeners_resolve(struct listeners *l, const struct options *o, struct error *error)
 {
     enum exit_code code =
-        resolve_all("listen-client-urls", &o->listen_client_urls, l->client, detail);
+        resolve_all("listen-client-urls", &o->listen_client_urls, l->client, error);
     if (code == EXIT_CODE_OK)
-        code = resolve_all("listen-client-http-urls", &o->listen_http_urls, l->http, detail);
+        code = resolve_all("listen-client-http-urls", &o->listen_http_urls, l->http, error);
     if (code == EXIT_CODE_OK)
-        code = resolve_all("listen-peer-urls", &o->listen_peer_urls, l->peer, detail);
+        code = resolve_all("listen-peer-urls", &o->listen_peer_urls, l->peer, error);
     if (code == EXIT_CODE_OK)
-        code = resolve_all("listen-metrics-urls", &o->listen_metrics_urls, l->metrics, detail);
+        code = resolve_all("listen-metrics-urls", &o->listen_metrics_urls, l->metrics, error);
     return code;
 }
 
 static enum exit_code listen_on(struct grpc_server *grpc, struct tls *tls,
                                 const struct addr_listen *at, const char *flag, unsigned kind,
-                                struct error *detail)
+                                struct error *error)
 {
     bool only_pages = kind & CONN_ONLY_PAGES;
     struct io_addr bound;
@@ -61,7 +61,7 @@ static enum exit_code listen_on(struct grpc_server *grpc, struct tls *tls,
     };
     int err = grpc_server_listen_as(grpc, &at->addr, &options, &bound);
     if (err < 0) {
-        error_set(detail, "cannot listen for %s on %s: %s; free it, or change --%s",
+        error_set(error, "cannot listen for %s on %s: %s; free it, or change --%s",
                   only_pages ? "metrics" : "clients", addr_format(&at->addr, text), strerror(-err),
                   flag);
         return EXIT_CODE_ADDRESS;
@@ -105,7 +105,7 @@ static bool is_mixed(const struct listeners *l, const struct options *o,
 
 enum exit_code listeners_open(const struct listeners *l, const struct options *o,
                               struct grpc_server *grpc, struct tls *tls, const char *control_socket,
-                              struct error *detail)
+                              struct error *error)
 {
     enum exit_code code = EXIT_CODE_OK;
     listen_for_control(grpc, control_socket);
@@ -113,12 +113,11 @@ enum exit_code listeners_open(const struct listeners *l, const struct options *o
         const struct addr_listen *at = &l->client[i];
         bool has_both = is_mixed(l, o, at);
         if (at->is_tls || !has_both)
-            code =
-                listen_on(grpc, tls, at, "listen-client-urls", has_both ? CONN_MIXED : 0, detail);
+            code = listen_on(grpc, tls, at, "listen-client-urls", has_both ? CONN_MIXED : 0, error);
     }
     for (size_t i = 0; i < o->listen_http_urls.count && code == EXIT_CODE_OK; i++)
-        code = listen_on(grpc, tls, &l->http[i], "listen-client-http-urls", 0, detail);
+        code = listen_on(grpc, tls, &l->http[i], "listen-client-http-urls", 0, error);
     for (size_t i = 0; i < o->listen_metrics_urls.count && code == EXIT_CODE_OK; i++)
-        code = listen_on(grpc, tls, &l->metrics[i], "listen-metrics-urls", CONN_ONLY_PAGES, detail);
+        code = listen_on(grpc, tls, &l->metrics[i], "listen-metrics-urls", CONN_ONLY_PAGES, error);
     return code;
 }

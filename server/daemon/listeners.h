@@ -2,7 +2,7 @@
  *
  * Owner:  the daemon, in place. The sockets belong to the gRPC server.
  * Thread: the loop's, before it runs; resolving blocks.
- * Errors: an exit code, with one line for the operator in `detail`. */
+ * Errors: an exit code, with one line for the operator in `error`. */
 #ifndef SERVER_DAEMON_LISTENERS_H
 #define SERVER_DAEMON_LISTENERS_H
 
@@ -20,13 +20,12 @@ struct listeners {
     struct addr_listen metrics[OPTIONS_URLS_MAX]; /* of --listen-metrics-urls */
 };
 
-enum exit_code listeners_resolve(struct listeners *l, const struct options *o,
-                                 struct error *detail);
+enum exit_code listeners_resolve(struct listeners *l, const struct options *o, struct error *error);
 
 /* Listens on all but the peer addresses, which the node opens. `tls` may be NULL if no URL is
  * https. The control socket is optional (NULL), and a failure to open it is only logged. */
 enum exit_code listeners_open(const struct listeners *l, const struct options *o,
                               struct grpc_server *grpc, struct tls *tls, const char *control_socket,
-                              struct error *detail);
+                              struct error *error);
 
 #endif

@@ -108,11 +108,11 @@ static void begin_as_spare(const struct options *flags)
 /* The new copy is ready. Returns only if that fails. */
 static void begin_with_copy(const struct options *flags, const char *why)
 {
-    struct error detail;
+    struct error error;
     LOG_WARNF(why);
-    if (standby_copy_commit(flags->data_dir, &detail))
+    if (standby_copy_commit(flags->data_dir, &error))
         reexec();
-    fail(detail.message);
+    fail(error.message);
 }
 
 static bool on_copy_wanted(void *owner, uint64_t cluster_id, const struct history_pos *own)
@@ -352,12 +352,12 @@ static enum exit_code open_loop(struct main *m)
         .turn_end = on_turn_end,
         .owner = m,
     };
-    struct error *detail = &m->why_epoll;
-    enum loop_err err = loop_open(&m->loop, &options, detail);
+    struct error *error = &m->why_epoll;
+    enum loop_err err = loop_open(&m->loop, &options, error);
     if (err == LOOP_OK)
         return EXIT_CODE_OK;
     fprintf(stderr, "holdfastd: cannot start the event loop: %s: %s\n", loop_strerror(err),
-            detail->message);
+            error->message);
     return err == LOOP_E_UNSUPPORTED ? EXIT_CODE_KERNEL : EXIT_CODE_FAILURE;
 }
 
@@ -427,46 +427,47 @@ static void seed_signals_allow(bool is_allowed)
     IGNORE(sigprocmask(is_allowed ? SIG_UNBLOCK : SIG_BLOCK, &set, NULL) != 0, "so is the set");
 }
 
-static bool fork_prepare(struct main *m, const struct bootstrap_options *seed, struct error *why)
+static bool fork_prepare(struct main *m, const struct bootstrap_options *seed, struct error *error)
 {
     struct io *io = loop_io(m->loop);
     seed_signals_allow(true);
-    bool ok = bootstrap_fork(seed, m->options.fork_at, io->ops->wall_ms(io), why);
+    bool ok = bootstrap_fork(seed, m->options.fork_at, io->ops->wall_ms(io), error);
     seed_signals_allow(false);
     return ok;
 }
 
 /* Waits while there is nothing to follow yet. */
 static bool seed_standby_wait(struct main *m, const struct bootstrap_options *seed,
-                              struct error *why)
+                              struct error *error)
 {
     bool ok = false;
     bool is_early = true;
     struct history_pos made;
     for (bool is_first = true; is_early && !m->is_stopping; is_first = false) {
         seed_signals_allow(true);
-        ok = bootstrap_standby(seed, &made, &is_early, why);
+        ok = bootstrap_standby(seed, &made, &is_early, error);
         seed_signals_allow(false);
         if (is_early && is_first)
             LOG_WARNF("there is nothing to follow yet; this standby waits",
-                      log_text("why", why->message));
+                      log_text("why", error->message));
         m->is_stopping = is_early && !rest(m, SEED_AGAIN_MS);
     }
     return ok || m->is_stopping;
 }
 
-static bool standby_prepare(struct main *m, const struct bootstrap_options *seed, struct error *why)
+static bool standby_prepare(struct main *m, const struct bootstrap_options *seed,
+                            struct error *error)
 {
-    if (!join_has_data(loop_io(m->loop), seed->data_dir) && !seed_standby_wait(m, seed, why))
+    if (!join_has_data(loop_io(m->loop), seed->data_dir) && !seed_standby_wait(m, seed, error))
         return false;
-    return m->is_stopping || standby_data_attach(seed->data_dir, seed->keys != NULL, why);
+    return m->is_stopping || standby_data_attach(seed->data_dir, seed->keys != NULL, error);
 }
 
 /* A standby begins with a copy of the cluster that it follows, a fork with one of a past moment. */
-static enum exit_code seed_copy(struct main *m, struct error *detail)
+static enum exit_code seed_copy(struct main *m, struct error *error)
 {
     const struct options *flags = &m->options;
-    struct error why = { 0 };
+    struct error cause = { 0 };
     struct backup_keys keys = { 0 };
     bool is_fork = flags->fork_of[0] != '\0';
     bool has_keys = flags->backup_keys[0] != '\0';
@@ -477,10 +478,10 @@ static enum exit_code seed_copy(struct main *m, struct error *detail)
                                             .cluster = flags->archive_cluster,
                                             .data_dir = flags->data_dir,
                                             .encryption_key = flags->encryption_key };
-    if (backup_keys_load(&keys, flags, &why) &&
-        (is_fork ? fork_prepare(m, &seed, &why) : standby_prepare(m, &seed, &why)))
+    if (backup_keys_load(&keys, flags, &cause) &&
+        (is_fork ? fork_prepare(m, &seed, &cause) : standby_prepare(m, &seed, &cause)))
         return EXIT_CODE_OK;
-    error_set(detail, "%s: %.480s", is_fork ? "--fork-of" : "--standby-of", why.message);
+    error_set(error, "%s: %.480s", is_fork ? "--fork-of" : "--standby-of", cause.message);
     return EXIT_CODE_USAGE;
 }
 
@@ -488,23 +489,23 @@ static enum exit_code seed_copy(struct main *m, struct error *detail)
  * that cannot be made, or after a signal. */
 static enum exit_code damaged_data_replace(struct main *m, const char *why)
 {
-    struct error detail;
+    struct error error;
     uint64_t cluster_id;
     struct history_pos own, made;
-    if (!standby_copy_find_origin(loop_io(m->loop), &m->options, &cluster_id, &own, &detail)) {
-        fail(detail.message);
+    if (!standby_copy_find_origin(loop_io(m->loop), &m->options, &cluster_id, &own, &error)) {
+        fail(error.message);
         return EXIT_CODE_STRAYED;
     }
     do {
         seed_signals_allow(true);
-        bool ok = standby_copy_build(&m->options, cluster_id, &own, &made, &detail);
+        bool ok = standby_copy_build(&m->options, cluster_id, &own, &made, &error);
         seed_signals_allow(false);
         if (ok) {
             begin_with_copy(&m->options, why);
             return EXIT_CODE_STRAYED;
         }
         LOG_WARNF("cannot replace the damaged data of this standby; retrying",
-                  log_text("why", detail.message));
+                  log_text("why", error.message));
     } while (rest(m, COPY_AGAIN_MS));
     m->is_stopping = true;
     return EXIT_CODE_OK;
@@ -512,29 +513,29 @@ static enum exit_code damaged_data_replace(struct main *m, const char *why)
 
 static enum exit_code swap_copy(struct main *m)
 {
-    struct error detail;
+    struct error error;
     m->copy.flags = &m->options;
-    if (standby_copy_swap(m->options.data_dir, &detail))
+    if (standby_copy_swap(m->options.data_dir, &error))
         return EXIT_CODE_OK;
-    fail(detail.message);
+    fail(error.message);
     return EXIT_CODE_IO;
 }
 
 static enum exit_code open_daemon(struct main *m)
 {
-    struct error detail = { 0 };
+    struct error error = { 0 };
     forbid_dumps(&m->options);
     enum exit_code code =
-        join_ask(&m->join, loop_io(m->loop), &m->options, rest, m, &m->is_stopping, &detail);
+        join_ask(&m->join, loop_io(m->loop), &m->options, rest, m, &m->is_stopping, &error);
     if (code == EXIT_CODE_OK && !m->is_stopping)
-        code = seed_copy(m, &detail);
+        code = seed_copy(m, &error);
     if (code != EXIT_CODE_OK)
-        fail(detail.message);
+        fail(error.message);
     if (code != EXIT_CODE_OK || m->is_stopping)
         return code;
     const char *key = m->options.encryption_key;
-    if (key[0] != '\0' && !keyring_owner_read(key, &m->encryption, &detail)) {
-        fail(detail.message);
+    if (key[0] != '\0' && !keyring_owner_read(key, &m->encryption, &error)) {
+        fail(error.message);
         return EXIT_CODE_USAGE;
     }
     struct daemon_options options = {
@@ -555,16 +556,16 @@ static enum exit_code open_daemon(struct main *m)
         .owner = m,
     };
     guard_store(m);
-    code = daemon_open(&m->daemon, &options, &detail);
+    code = daemon_open(&m->daemon, &options, &error);
     OPENSSL_cleanse(&m->encryption, sizeof m->encryption);
     if (code == EXIT_CODE_REMOVED && m->options.spare.count > 0)
         begin_as_spare(&m->options);
     if (code == EXIT_CODE_STRAYED)
-        return damaged_data_replace(m, detail.message);
+        return damaged_data_replace(m, error.message);
     if (code == EXIT_CODE_OK && m->options.standby_of[0] != '\0')
         standby_copy_discard(m->options.data_dir);
     if (code != EXIT_CODE_OK)
-        fail(detail.message);
+        fail(error.message);
     guard_store(m);
     return code;
 }

@@ -47,14 +47,14 @@ struct start_mode role_options_start_mode(const struct role *role, const struct 
 }
 
 enum exit_code role_options_check_cluster(const struct options *flags, uint64_t cluster_id,
-                                          struct error *detail)
+                                          struct error *error)
 {
     char id[17];
     snprintf(id, sizeof id, "%016" PRIx64, cluster_id);
     if (flags->archive_cluster[0] == '\0' || strcmp(flags->archive_cluster, id) == 0)
         return EXIT_CODE_OK;
     return FAIL(
-        detail, EXIT_CODE_FOREIGN_DATA,
+        error, EXIT_CODE_FOREIGN_DATA,
         "the data directory is a copy of cluster %s, but --archive-cluster names %.64s; delete "
         "it to begin with a copy of that",
         id, flags->archive_cluster);

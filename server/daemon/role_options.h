@@ -27,6 +27,6 @@ struct start_mode role_options_start_mode(const struct role *role, const struct 
 
 /* A standby follows the cluster that its data is of, so --archive-cluster must not name another. */
 enum exit_code role_options_check_cluster(const struct options *flags, uint64_t cluster_id,
-                                          struct error *detail) MUST_USE;
+                                          struct error *error) MUST_USE;
 
 #endif

@@ -23,9 +23,9 @@ static bool is_given(const char *text)
     return text[0] != '\0';
 }
 
-static enum exit_code refuse(struct error *detail, const struct side *side, const char *why)
+static enum exit_code refuse(struct error *error, const struct side *side, const char *why)
 {
-    return FAIL(detail, EXIT_CODE_USAGE, "--%scert-file, --%skey-file: %s", side->prefix,
+    return FAIL(error, EXIT_CODE_USAGE, "--%scert-file, --%skey-file: %s", side->prefix,
                 side->prefix, why);
 }
 
@@ -43,16 +43,16 @@ static const char *url_with_tls(const struct options_urls *urls)
 
 /* ---- certificates of our own making ---- */
 
-static bool dir_make(char *path, const char *data_dir, const char *name, struct error *detail)
+static bool dir_make(char *path, const char *data_dir, const char *name, struct error *error)
 {
     int n = snprintf(path, TLS_SELF_PATH_BYTES, "%s%s", data_dir, name);
     if (n > 0 && n < TLS_SELF_PATH_BYTES && (mkdir(path, 0700) == 0 || errno == EEXIST))
         return true;
-    return error_set(detail, "cannot make the directory %.300s: %s", path, strerror(errno));
+    return error_set(error, "cannot make the directory %.300s: %s", path, strerror(errno));
 }
 
 static enum exit_code make_own(const struct side *side, const struct options *o,
-                               struct tls_self *self, struct error *detail)
+                               struct tls_self *self, struct error *error)
 {
     struct addr_url parsed[OPTIONS_URLS_MAX];
     const char *hosts[OPTIONS_URLS_MAX];
@@ -66,13 +66,13 @@ static enum exit_code make_own(const struct side *side, const struct options *o,
         }
     }
     char dir[TLS_SELF_PATH_BYTES];
-    if (!dir_make(dir, o->data_dir, "", detail) || !dir_make(dir, o->data_dir, "/fixtures", detail))
+    if (!dir_make(dir, o->data_dir, "", error) || !dir_make(dir, o->data_dir, "/fixtures", error))
         return EXIT_CODE_FAILURE;
     int n = snprintf(dir, sizeof dir, "%s/fixtures/%s", o->data_dir, side->made_dir);
     struct error why = { "the path is too long" };
     if (n < 0 || (size_t)n >= sizeof dir ||
         !tls_self_make(self, dir, hosts, count, (uint32_t)o->self_signed_years, &why))
-        return FAIL(detail, EXIT_CODE_FAILURE, "--%sauto-tls: %.400s", side->prefix, why.message);
+        return FAIL(error, EXIT_CODE_FAILURE, "--%sauto-tls: %.400s", side->prefix, why.message);
     return EXIT_CODE_OK;
 }
 
@@ -101,22 +101,22 @@ static struct tls_settings settings_of(const struct side *side, const struct opt
 }
 
 static enum exit_code open_side(const struct side *side, struct io *io, const struct options *o,
-                                struct tls_self *self, struct tls **ret_tls, struct error *detail)
+                                struct tls_self *self, struct tls **ret_tls, struct error *error)
 {
     const struct options_tls *flags = side->flags;
     const char *url = url_with_tls(side->listen_urls);
     bool has_cert = is_given(flags->cert_file);
     if (has_cert != is_given(flags->key_file) ||
         is_given(flags->dial_cert_file) != is_given(flags->dial_key_file))
-        return refuse(detail, side, "certificate and key must be given together");
+        return refuse(error, side, "certificate and key must be given together");
     if (!has_cert && !flags->is_auto) {
         char why[ADDR_TEXT_BYTES_MAX + 40];
         snprintf(why, sizeof why, "must be given for %s", url ? url : "");
-        return url ? refuse(detail, side, why) : EXIT_CODE_OK;
+        return url ? refuse(error, side, why) : EXIT_CODE_OK;
     }
     struct tls_settings settings = settings_of(side, o);
     if (!has_cert) {
-        enum exit_code code = make_own(side, o, self, detail);
+        enum exit_code code = make_own(side, o, self, error);
         if (code != EXIT_CODE_OK)
             return code;
         settings.cert_file = self->cert_file;
@@ -130,7 +130,7 @@ static enum exit_code open_side(const struct side *side, struct io *io, const st
     struct error why = { 0 };
     if (tls_open(ret_tls, io, &settings, &why))
         return EXIT_CODE_OK;
-    return refuse(detail, side, why.message);
+    return refuse(error, side, why.message);
 }
 
 /* ---- both ---- */
@@ -145,14 +145,14 @@ static struct side side_of_members(const struct options *o)
                           .is_members = true };
 }
 
-enum exit_code secure_open_dialling(struct secure *s, const struct options *o, struct error *detail)
+enum exit_code secure_open_dialling(struct secure *s, const struct options *o, struct error *error)
 {
     const struct side members = side_of_members(o);
-    return open_side(&members, NULL, o, &s->member_self, &s->members, detail);
+    return open_side(&members, NULL, o, &s->member_self, &s->members, error);
 }
 
 enum exit_code secure_open(struct secure *s, struct io *io, const struct options *o,
-                           struct error *detail)
+                           struct error *error)
 {
     const struct side clients = { .name = "clients",
                                   .prefix = "",
@@ -160,14 +160,14 @@ enum exit_code secure_open(struct secure *s, struct io *io, const struct options
                                   .listen_urls = &o->listen_client_urls,
                                   .made_dir = "client" };
     const struct side members = side_of_members(o);
-    enum exit_code code = open_side(&clients, io, o, &s->client_self, &s->clients, detail);
+    enum exit_code code = open_side(&clients, io, o, &s->client_self, &s->clients, error);
     if (code == EXIT_CODE_OK)
-        code = open_side(&members, io, o, &s->member_self, &s->members, detail);
+        code = open_side(&members, io, o, &s->member_self, &s->members, error);
     if (code == EXIT_CODE_OK && !s->clients && url_with_tls(&o->listen_metrics_urls))
-        code = refuse(detail, &clients, "must be given for the https URL of --listen-metrics-urls");
+        code = refuse(error, &clients, "must be given for the https URL of --listen-metrics-urls");
     if (code == EXIT_CODE_OK && !s->clients && url_with_tls(&o->listen_http_urls))
-        code = refuse(detail, &clients,
-                      "must be given for the https URL of --listen-client-http-urls");
+        code =
+            refuse(error, &clients, "must be given for the https URL of --listen-client-http-urls");
     return code;
 }
 

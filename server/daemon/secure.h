@@ -1,7 +1,7 @@
 /* secure.h: the TLS of a member, from its flags: one filter for clients, one for other members.
  *
  * Owner:  the daemon, which closes it when no connection is left.
- * Errors: an exit code, and one line for the operator in `detail`.
+ * Errors: an exit code, and one line for the operator in `error`.
  */
 #ifndef SERVER_DAEMON_SECURE_H
 #define SERVER_DAEMON_SECURE_H
@@ -19,10 +19,10 @@ struct secure {
 };
 
 enum exit_code secure_open(struct secure *s, struct io *io, const struct options *options,
-                           struct error *detail);
+                           struct error *error);
 /* For a process that dials members before it is one, and serves nobody yet: s->members alone. */
 enum exit_code secure_open_dialling(struct secure *s, const struct options *options,
-                                    struct error *detail);
+                                    struct error *error);
 void secure_close(struct secure *s);
 
 #endif

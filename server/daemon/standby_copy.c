@@ -29,13 +29,13 @@ struct paths {
     char replacement[PATH_MAX];
 };
 
-static bool paths_make(struct paths *p, const char *data_dir, struct error *detail)
+static bool paths_make(struct paths *p, const char *data_dir, struct error *error)
 {
     size_t size = strlen(data_dir);
     while (size > 1 && data_dir[size - 1] == '/')
         size--;
     if (size >= sizeof p->data)
-        return error_set(detail, "the path of --data-dir is too long");
+        return error_set(error, "the path of --data-dir is too long");
     memcpy(p->data, data_dir, size);
     p->data[size] = '\0';
     snprintf(p->copy, PATH_MAX, "%s.copy", p->data);
@@ -57,7 +57,7 @@ void standby_copy_discard(const char *data_dir)
 }
 
 bool standby_copy_find_origin(struct io *io, const struct options *flags, uint64_t *ret_cluster_id,
-                              struct history_pos *ret_own, struct error *detail)
+                              struct history_pos *ret_own, struct error *error)
 {
     static struct identity identity; /* 64 KiB */
     int fd = io->ops->dir_open(io, AT_FDCWD, flags->data_dir, 0);
@@ -66,25 +66,25 @@ bool standby_copy_find_origin(struct io *io, const struct options *flags, uint64
     if (fd >= 0)
         io->ops->file_close(io, fd);
     if (!has_point)
-        return error_set(detail, "the file \"" MIN_POINT_FILE "\" of this standby is damaged, "
-                                 "too: delete the data directory to make a new copy");
+        return error_set(error, "the file \"" MIN_POINT_FILE "\" of this standby is damaged, "
+                                "too: delete the data directory to make a new copy");
     ret_own->pos = (struct raft_pos){ 0 };
     *ret_cluster_id = is_known ? identity.cluster_id : strtoull(flags->archive_cluster, NULL, 16);
     return *ret_cluster_id != 0 ||
-           error_set(detail, "the identity file of this standby is damaged: name its cluster "
-                             "with --archive-cluster to make a new copy");
+           error_set(error, "the identity file of this standby is damaged: name its cluster "
+                            "with --archive-cluster to make a new copy");
 }
 
 bool standby_copy_build(const struct options *flags, uint64_t cluster_id,
                         const struct history_pos *own, struct history_pos *ret_made,
-                        struct error *detail)
+                        struct error *error)
 {
     struct paths p;
     struct backup_keys keys = { 0 };
     char cluster[17];
     bool is_early;
     bool has_keys = flags->backup_keys[0] != '\0';
-    if (!paths_make(&p, flags->data_dir, detail))
+    if (!paths_make(&p, flags->data_dir, error))
         return false;
     snprintf(cluster, sizeof cluster, "%016" PRIx64, cluster_id);
     directory_remove(p.copy);
@@ -94,9 +94,9 @@ bool standby_copy_build(const struct options *flags, uint64_t cluster_id,
                                             .data_dir = p.copy,
                                             .encryption_key = flags->encryption_key,
                                             .replaces = *own };
-    bool ok = backup_keys_load(&keys, flags, detail) &&
-              bootstrap_standby(&seed, ret_made, &is_early, detail) &&
-              standby_data_attach(p.copy, has_keys, detail);
+    bool ok = backup_keys_load(&keys, flags, error) &&
+              bootstrap_standby(&seed, ret_made, &is_early, error) &&
+              standby_data_attach(p.copy, has_keys, error);
     OPENSSL_cleanse(&keys, sizeof keys);
     return ok;
 }
@@ -104,7 +104,7 @@ bool standby_copy_build(const struct options *flags, uint64_t cluster_id,
 static void *build_run(void *owner)
 {
     struct standby_copy *c = owner;
-    c->is_ready = standby_copy_build(c->flags, c->cluster_id, &c->own, &c->made, &c->detail);
+    c->is_ready = standby_copy_build(c->flags, c->cluster_id, &c->own, &c->made, &c->error);
     c->is_building = false;
     return NULL;
 }
@@ -129,7 +129,7 @@ bool standby_copy_poll(struct standby_copy *c, uint64_t cluster_id, const struct
         pthread_join(c->thread, NULL);
         c->has_thread = false;
         if (!c->is_ready)
-            build_fail(c, c->detail.message, now_ms);
+            build_fail(c, c->error.message, now_ms);
     }
     if (c->is_ready && history_pos_is_later(&c->made, own)) /* `own` may have moved on */
         return true;
@@ -151,25 +151,25 @@ bool standby_copy_poll(struct standby_copy *c, uint64_t cluster_id, const struct
 
 /* ---- swapping ---- */
 
-static bool rename_durably(const char *from, const char *to, struct error *detail)
+static bool rename_durably(const char *from, const char *to, struct error *error)
 {
     char parent[PATH_MAX + sizeof "/.."];
     snprintf(parent, sizeof parent, "%s/..", to);
     int fd = rename(from, to) == 0 ? open(parent, O_RDONLY | O_DIRECTORY | O_CLOEXEC) : -1;
     bool ok = (fd >= 0 && fsync(fd) == 0) ||
-              error_set(detail, "cannot rename %.300s to %.300s: %s", from, to, strerror(errno));
+              error_set(error, "cannot rename %.300s to %.300s: %s", from, to, strerror(errno));
     if (fd >= 0)
         close(fd);
     return ok;
 }
 
-bool standby_copy_commit(const char *data_dir, struct error *detail)
+bool standby_copy_commit(const char *data_dir, struct error *error)
 {
     struct paths p;
-    return paths_make(&p, data_dir, detail) && rename_durably(p.copy, p.replacement, detail);
+    return paths_make(&p, data_dir, error) && rename_durably(p.copy, p.replacement, error);
 }
 
-static bool old_data_set_aside(const struct paths *p, struct error *detail)
+static bool old_data_set_aside(const struct paths *p, struct error *error)
 {
     char aside[PATH_MAX];
     struct timespec now = { 0 };
@@ -178,23 +178,23 @@ static bool old_data_set_aside(const struct paths *p, struct error *detail)
     do
         snprintf(aside, sizeof aside, "%s.strayed-%lld", p->data, stamp++);
     while (access(aside, F_OK) == 0);
-    if (!standby_data_detach(p->data, detail) || !rename_durably(p->data, aside, detail))
+    if (!standby_data_detach(p->data, error) || !rename_durably(p->data, aside, error))
         return false;
     LOG_WARNF("the old data may be deleted when this standby has everything again",
               log_text("old-data", aside));
     return true;
 }
 
-bool standby_copy_swap(const char *data_dir, struct error *detail)
+bool standby_copy_swap(const char *data_dir, struct error *error)
 {
     struct paths p;
-    if (!paths_make(&p, data_dir, detail))
+    if (!paths_make(&p, data_dir, error))
         return false;
     if (access(p.replacement, F_OK) != 0)
         return true;
-    if (access(p.data, F_OK) == 0 && !old_data_set_aside(&p, detail))
+    if (access(p.data, F_OK) == 0 && !old_data_set_aside(&p, error))
         return false;
-    if (!rename_durably(p.replacement, p.data, detail))
+    if (!rename_durably(p.replacement, p.data, error))
         return false;
     old_data_prune(p.data);
     return true;

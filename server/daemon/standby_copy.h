@@ -10,7 +10,7 @@
  * Owner:    main, in place. Set `flags`; the rest begins as zeros.
  * Thread:   the main one. standby_copy_poll builds in a thread of its own, which cannot be
  *           cancelled: the process ends without waiting for it.
- * Errors:   false, and one line in `detail`. */
+ * Errors:   false, and one line in `error`. */
 #ifndef SERVER_DAEMON_STANDBY_COPY_H
 #define SERVER_DAEMON_STANDBY_COPY_H
 
@@ -33,7 +33,7 @@ struct standby_copy {
     struct history_pos own;
     struct history_pos made;
     bool is_ready;
-    struct error detail;
+    struct error error;
 };
 
 /* Step 1 in the background, as standby_copy_fn describes it. Failures are logged and retried. */
@@ -43,18 +43,18 @@ bool standby_copy_poll(struct standby_copy *c, uint64_t cluster_id, const struct
 /* The cluster and the history of a data directory that is too damaged to be opened. Its position is
  * zero, because nothing of it can be used. */
 bool standby_copy_find_origin(struct io *io, const struct options *flags, uint64_t *ret_cluster_id,
-                              struct history_pos *ret_own, struct error *detail) MUST_USE;
+                              struct history_pos *ret_own, struct error *error) MUST_USE;
 
 /* Step 1, blocking. The copy is later than `own`. */
 bool standby_copy_build(const struct options *flags, uint64_t cluster_id,
                         const struct history_pos *own, struct history_pos *ret_made,
-                        struct error *detail) MUST_USE;
+                        struct error *error) MUST_USE;
 
 /* Step 2. */
-bool standby_copy_commit(const char *data_dir, struct error *detail) MUST_USE;
+bool standby_copy_commit(const char *data_dir, struct error *error) MUST_USE;
 
 /* Step 3, if a replacement was committed. Call at each start, before the directory is read. */
-bool standby_copy_swap(const char *data_dir, struct error *detail) MUST_USE;
+bool standby_copy_swap(const char *data_dir, struct error *error) MUST_USE;
 
 /* Removes a copy that was never committed. Call while the data directory is locked. */
 void standby_copy_discard(const char *data_dir);

@@ -16,7 +16,7 @@ struct paths {
     char signed_mark[PATH_MAX];
 };
 
-static bool paths_make(struct paths *p, const char *data_dir, struct error *detail)
+static bool paths_make(struct paths *p, const char *data_dir, struct error *error)
 {
     int size = (int)strnlen(data_dir, PATH_MAX);
     while (size > 1 && data_dir[size - 1] == '/')
@@ -25,15 +25,15 @@ static bool paths_make(struct paths *p, const char *data_dir, struct error *deta
         snprintf(p->inside, PATH_MAX, "%s/" MIN_POINT_FILE, data_dir) >= PATH_MAX ||
         snprintf(p->beside, PATH_MAX, "%.*s." MIN_POINT_FILE, size, data_dir) >= PATH_MAX ||
         snprintf(p->signed_mark, PATH_MAX, "%s/signed-sources", data_dir) >= PATH_MAX)
-        return error_set(detail, "the path of --data-dir is too long");
+        return error_set(error, "the path of --data-dir is too long");
     return true;
 }
 
-static bool open_and_sync(const char *path, int flags, struct error *detail)
+static bool open_and_sync(const char *path, int flags, struct error *error)
 {
     int fd = open(path, flags | O_CLOEXEC, 0600);
     bool ok = (fd >= 0 && fsync(fd) == 0) ||
-              error_set(detail, "cannot write %.300s: %s", path, strerror(errno));
+              error_set(error, "cannot write %.300s: %s", path, strerror(errno));
     if (fd >= 0)
         close(fd);
     return ok;
@@ -45,32 +45,31 @@ static bool is_absent(const char *path)
 }
 
 static bool move_if_present(const char *from, const char *to, const char *to_dir,
-                            struct error *detail)
+                            struct error *error)
 {
     if (is_absent(from))
         return true;
     if (rename(from, to) != 0)
-        return error_set(detail, "cannot move %.300s: %s", from, strerror(errno));
-    return open_and_sync(to_dir, O_RDONLY, detail);
+        return error_set(error, "cannot move %.300s: %s", from, strerror(errno));
+    return open_and_sync(to_dir, O_RDONLY, error);
 }
 
-bool standby_data_detach(const char *data_dir, struct error *detail)
+bool standby_data_detach(const char *data_dir, struct error *error)
 {
     struct paths p;
-    return paths_make(&p, data_dir, detail) &&
-           move_if_present(p.inside, p.beside, p.parent, detail);
+    return paths_make(&p, data_dir, error) && move_if_present(p.inside, p.beside, p.parent, error);
 }
 
-bool standby_data_attach(const char *data_dir, bool verifies_signatures, struct error *detail)
+bool standby_data_attach(const char *data_dir, bool verifies_signatures, struct error *error)
 {
     struct paths p;
-    if (!paths_make(&p, data_dir, detail) || !move_if_present(p.beside, p.inside, data_dir, detail))
+    if (!paths_make(&p, data_dir, error) || !move_if_present(p.beside, p.inside, data_dir, error))
         return false;
     if (is_absent(p.signed_mark))
-        return !verifies_signatures || (open_and_sync(p.signed_mark, O_WRONLY | O_CREAT, detail) &&
-                                        open_and_sync(data_dir, O_RDONLY, detail));
+        return !verifies_signatures || (open_and_sync(p.signed_mark, O_WRONLY | O_CREAT, error) &&
+                                        open_and_sync(data_dir, O_RDONLY, error));
     return verifies_signatures ||
-           error_set(detail,
+           error_set(error,
                      "this standby follows a signed backup, but has no key to verify it: pass "
                      "--backup-keys, or delete %.300s to accept unsigned data",
                      p.signed_mark);

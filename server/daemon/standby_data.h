@@ -5,18 +5,18 @@
  * DATA_DIR.min-recovery-point. A crash at any step leaves it in one of the two places.
  *
  * Thread:   one at a time; blocking.
- * Errors:   false, and one line in `detail`. */
+ * Errors:   false, and one line in `error`. */
 #ifndef SERVER_DAEMON_STANDBY_DATA_H
 #define SERVER_DAEMON_STANDBY_DATA_H
 
 #include "base/error.h"
 
 /* Call before the directory is set aside. */
-bool standby_data_detach(const char *data_dir, struct error *detail) MUST_USE;
+bool standby_data_detach(const char *data_dir, struct error *error) MUST_USE;
 
 /* Call at each start, once the directory exists. Fails if the standby has verified signatures
  * before, and now cannot. */
-bool standby_data_attach(const char *data_dir, bool verifies_signatures, struct error *detail)
+bool standby_data_attach(const char *data_dir, bool verifies_signatures, struct error *error)
     MUST_USE;
 
 #endif

@@ -84,7 +84,7 @@ static void read_journal(struct survey *s, struct io *io, int fd, const struct i
     struct journal_recovery recovery;
     enum journal_err err = journal_peek(&options, s->last, &recovery);
     if (err != JOURNAL_OK) {
-        refuse(s, error_is_set(&recovery.detail) ? recovery.detail.message : journal_strerror(err),
+        refuse(s, error_is_set(&recovery.error) ? recovery.error.message : journal_strerror(err),
                "");
         return;
     }

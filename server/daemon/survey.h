@@ -15,7 +15,7 @@ enum { SURVEY_KEYS_MAX = 5 };
 
 struct survey {
     const char *dir;
-    struct error why; /* why it cannot be used; "": it can */
+    struct error why; /* why it cannot be used; unset: it can */
     bool is_closed;   /* in use, or its key is missing: it may well be the best one */
     uint64_t cluster_id;
     uint64_t member_id;

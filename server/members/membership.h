@@ -7,7 +7,7 @@
  * Owner:    the caller; texts live in the membership until it is changed or done.
  * Thread:   the owner's. membership_check_own may resolve names, so call it before the loop runs.
  * Bounds:   RAFT_MEMBERS_MAX members, MEMBERSHIP_URLS_MAX URLs of each kind, lengths below.
- * Errors:   as listed; `why` names the member or URL, in etcd's words where etcd has them. */
+ * Errors:   as listed; `error` names the member or URL, in etcd's words where etcd has them. */
 #ifndef SERVER_MEMBERS_MEMBERSHIP_H
 #define SERVER_MEMBERS_MEMBERSHIP_H
 
@@ -119,12 +119,12 @@ enum membership_err membership_decode(struct membership *m, struct slice bytes) 
  * --initial-cluster-token. All members are voters without an incarnation. `m` as in
  * membership_decode. */
 enum membership_err membership_parse_initial(struct membership *m, const char *text,
-                                             const char *token, struct error *why) MUST_USE;
+                                             const char *token, struct error *error) MUST_USE;
 
 /* Checks that --initial-cluster names this member with the URLs of
  * --initial-advertise-peer-urls. */
 enum membership_err membership_check_own(const struct membership *m, const char *name,
-                                         const char *advertise_peer_urls, struct error *why)
+                                         const char *advertise_peer_urls, struct error *error)
     MUST_USE;
 
 /* The id of a new member, never 0. A member that is added later uses a salt as well. The URLs must

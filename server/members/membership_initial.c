@@ -52,7 +52,7 @@ static void urls_sort(struct membership_urls *urls)
 }
 
 static enum membership_err url_push(struct membership_urls *urls, struct slice text,
-                                    struct arena *a, struct error *why)
+                                    struct arena *a, struct error *error)
 {
     text = trimmed(text);
     int size = text.size < MEMBERSHIP_URL_BYTES_MAX ? (int)text.size : MEMBERSHIP_URL_BYTES_MAX;
@@ -62,10 +62,10 @@ static enum membership_err url_push(struct membership_urls *urls, struct slice t
     if (is_url && parsed.is_unix)
         wrong = "members reach each other over http:// or https:// alone";
     if (!is_url || parsed.is_unix)
-        return FAIL(why, MEMBERSHIP_E_TEXT, "invalid URL %.*s: %s", size, (const char *)text.data,
+        return FAIL(error, MEMBERSHIP_E_TEXT, "invalid URL %.*s: %s", size, (const char *)text.data,
                     wrong);
     if (urls->count == MEMBERSHIP_URLS_MAX)
-        return FAIL(why, MEMBERSHIP_E_BOUNDS, "more than %d URLs for one member",
+        return FAIL(error, MEMBERSHIP_E_BOUNDS, "more than %d URLs for one member",
                     (int)MEMBERSHIP_URLS_MAX);
     enum membership_err err = text_keep(a, text, &urls->urls[urls->count]);
     if (err == MEMBERSHIP_OK)
@@ -81,7 +81,7 @@ struct draft {
 };
 
 static enum membership_err draft_member(struct draft *d, struct slice name,
-                                        struct membership_member **ret_member, struct error *why)
+                                        struct membership_member **ret_member, struct error *error)
 {
     for (uint32_t i = 0; i < d->count; i++) {
         if (slice_equal(slice_of_text(d->members[i].name), name)) {
@@ -90,12 +90,12 @@ static enum membership_err draft_member(struct draft *d, struct slice name,
         }
     }
     if (name.size == 0)
-        return FAIL(why, MEMBERSHIP_E_TEXT, "a member without a name in the initial cluster");
+        return FAIL(error, MEMBERSHIP_E_TEXT, "a member without a name in the initial cluster");
     if (name.size > MEMBERSHIP_NAME_BYTES_MAX)
-        return FAIL(why, MEMBERSHIP_E_BOUNDS, "the name %.*s... is longer than %d bytes", 32,
+        return FAIL(error, MEMBERSHIP_E_BOUNDS, "the name %.*s... is longer than %d bytes", 32,
                     (const char *)name.data, (int)MEMBERSHIP_NAME_BYTES_MAX);
     if (d->count == RAFT_MEMBERS_MAX)
-        return FAIL(why, MEMBERSHIP_E_BOUNDS, "more than %d members in the initial cluster",
+        return FAIL(error, MEMBERSHIP_E_BOUNDS, "more than %d members in the initial cluster",
                     (int)RAFT_MEMBERS_MAX);
     struct membership_member *member = &d->members[d->count];
     *member = (struct membership_member){ .roles = RAFT_VOTER };
@@ -108,7 +108,7 @@ static enum membership_err draft_member(struct draft *d, struct slice name,
 }
 
 /* "name=url" */
-static enum membership_err draft_pair(struct draft *d, struct slice pair, struct error *why)
+static enum membership_err draft_pair(struct draft *d, struct slice pair, struct error *error)
 {
     const uint8_t *equals = memchr(pair.data, '=', pair.size);
     size_t name_size = equals ? (size_t)(equals - pair.data) : pair.size;
@@ -117,28 +117,28 @@ static enum membership_err draft_pair(struct draft *d, struct slice pair, struct
         url = slice_of(equals + 1, pair.size - name_size - 1);
     if (trimmed(url).size == 0)
         return FAIL(
-            why, MEMBERSHIP_E_TEXT, "empty URL given for \"%.*s\"",
+            error, MEMBERSHIP_E_TEXT, "empty URL given for \"%.*s\"",
             (int)(name_size < MEMBERSHIP_NAME_BYTES_MAX ? name_size : MEMBERSHIP_NAME_BYTES_MAX),
             (const char *)pair.data);
     struct membership_member *member = NULL;
     struct slice name = trimmed(slice_of(pair.data, name_size));
-    enum membership_err err = draft_member(d, name, &member, why);
-    return err == MEMBERSHIP_OK ? url_push(&member->peer, url, &d->texts, why) : err;
+    enum membership_err err = draft_member(d, name, &member, error);
+    return err == MEMBERSHIP_OK ? url_push(&member->peer, url, &d->texts, error) : err;
 }
 
-static enum membership_err draft_read(struct draft *d, const char *text, struct error *why)
+static enum membership_err draft_read(struct draft *d, const char *text, struct error *error)
 {
     struct slice rest = slice_of_text(text);
     while (rest.size > 0) {
         struct slice pair = trimmed(part_next(&rest));
         if (pair.size == 0)
             continue;
-        enum membership_err err = draft_pair(d, pair, why);
+        enum membership_err err = draft_pair(d, pair, error);
         if (err != MEMBERSHIP_OK)
             return err;
     }
     if (d->count == 0)
-        return FAIL(why, MEMBERSHIP_E_TEXT, "initial cluster unset");
+        return FAIL(error, MEMBERSHIP_E_TEXT, "initial cluster unset");
     return MEMBERSHIP_OK;
 }
 
@@ -156,26 +156,26 @@ static bool url_is_elsewhere(const struct draft *d, uint32_t member_i, uint32_t 
 }
 
 /* Two members with the same URL are a typing error, which would give them the same id. */
-static enum membership_err draft_check(const struct draft *d, const char *text, struct error *why)
+static enum membership_err draft_check(const struct draft *d, const char *text, struct error *error)
 {
     for (uint32_t i = 0; i < d->count; i++) {
         for (uint32_t k = 0; k < d->members[i].peer.count; k++) {
             if (url_is_elsewhere(d, i, k))
-                return FAIL(why, MEMBERSHIP_E_TEXT, "initial cluster %s has duplicate url", text);
+                return FAIL(error, MEMBERSHIP_E_TEXT, "initial cluster %s has duplicate url", text);
         }
     }
     return MEMBERSHIP_OK;
 }
 
 static enum membership_err draft_settle(struct draft *d, struct membership *made, const char *token,
-                                        struct error *why)
+                                        struct error *error)
 {
     for (uint32_t i = 0; i < d->count; i++) {
         struct membership_member *member = &d->members[i];
         urls_sort(&member->peer);
         member->id = membership_member_id(&member->peer, token, 0);
         if (membership_by_id(made, member->id))
-            return FAIL(why, MEMBERSHIP_E_TEXT, "member exists with identical ID %llx",
+            return FAIL(error, MEMBERSHIP_E_TEXT, "member exists with identical ID %llx",
                         (unsigned long long)member->id);
         enum membership_err err = membership_put(made, member);
         if (err != MEMBERSHIP_OK)
@@ -185,24 +185,24 @@ static enum membership_err draft_settle(struct draft *d, struct membership *made
 }
 
 enum membership_err membership_parse_initial(struct membership *m, const char *text,
-                                             const char *token, struct error *why)
+                                             const char *token, struct error *error)
 {
     struct draft d = { 0 };
     struct membership made;
     arena_init(&d.texts, m->texts.bytes_max);
     membership_init(&made);
-    error_clear(why);
-    enum membership_err err = draft_read(&d, text, why);
+    error_clear(error);
+    enum membership_err err = draft_read(&d, text, error);
     if (err == MEMBERSHIP_OK)
-        err = draft_check(&d, text, why);
+        err = draft_check(&d, text, error);
     if (err == MEMBERSHIP_OK)
-        err = draft_settle(&d, &made, token, why);
+        err = draft_settle(&d, &made, token, error);
     if (err == MEMBERSHIP_OK) {
         membership_done(m);
         *m = made;
         membership_init(&made);
-    } else if (!error_is_set(why)) {
-        err = FAIL(why, err, "%s", membership_strerror(err));
+    } else if (!error_is_set(error)) {
+        err = FAIL(error, err, "%s", membership_strerror(err));
     }
     membership_done(&made);
     arena_done(&d.texts);
@@ -253,17 +253,17 @@ static const char *url_missing(const struct membership_urls *urls, const struct 
 
 static enum membership_err own_compare(const struct membership_member *own,
                                        const struct membership_urls *advertised,
-                                       const char *advertise_peer_urls, struct error *why)
+                                       const char *advertise_peer_urls, struct error *error)
 {
     const char *missing = url_missing(&own->peer, advertised);
     if (missing)
-        return FAIL(why, MEMBERSHIP_E_MISMATCH,
+        return FAIL(error, MEMBERSHIP_E_MISMATCH,
                     "--initial-cluster has %s=%s but missing from "
                     "--initial-advertise-peer-urls=%s",
                     own->name, missing, advertise_peer_urls);
     missing = url_missing(advertised, &own->peer);
     if (missing)
-        return FAIL(why, MEMBERSHIP_E_MISMATCH,
+        return FAIL(error, MEMBERSHIP_E_MISMATCH,
                     "--initial-advertise-peer-urls has %s but missing from "
                     "--initial-cluster=%s=%s",
                     missing, own->name, own->peer.urls[0]);
@@ -271,12 +271,12 @@ static enum membership_err own_compare(const struct membership_member *own,
 }
 
 enum membership_err membership_check_own(const struct membership *m, const char *name,
-                                         const char *advertise_peer_urls, struct error *why)
+                                         const char *advertise_peer_urls, struct error *error)
 {
-    error_clear(why);
+    error_clear(error);
     const struct membership_member *own = membership_by_name(m, name);
     if (!own)
-        return FAIL(why, MEMBERSHIP_E_MISMATCH,
+        return FAIL(error, MEMBERSHIP_E_MISMATCH,
                     "couldn't find local name \"%s\" in the initial cluster configuration", name);
     struct arena a;
     arena_init(&a, m->texts.bytes_max);
@@ -284,11 +284,11 @@ enum membership_err membership_check_own(const struct membership *m, const char 
     struct slice rest = slice_of_text(advertise_peer_urls);
     enum membership_err err = MEMBERSHIP_OK;
     while (rest.size > 0 && err == MEMBERSHIP_OK)
-        err = url_push(&advertised, part_next(&rest), &a, why);
+        err = url_push(&advertised, part_next(&rest), &a, error);
     if (err == MEMBERSHIP_OK)
-        err = own_compare(own, &advertised, advertise_peer_urls, why);
-    else if (!error_is_set(why))
-        err = FAIL(why, err, "%s", membership_strerror(err));
+        err = own_compare(own, &advertised, advertise_peer_urls, error);
+    else if (!error_is_set(error))
+        err = FAIL(error, err, "%s", membership_strerror(err));
     arena_done(&a);
     return err;
 }

@@ -86,11 +86,11 @@ struct node_options {
 };
 
 /* Blocking: recovers, then dials the peers. Returns EXIT_CODE_OK, or why the node cannot start,
- * with one line for the operator in `detail`. A node that cannot start may exist in part: then
+ * with one line for the operator in `error`. A node that cannot start may exist in part: then
  * node_close ends it like a node that has failed. *ret_node is NULL if there is nothing to
  * close. */
 enum exit_code node_open(struct node **ret_node, const struct node_options *options,
-                         struct error *detail) MUST_USE;
+                         struct error *error) MUST_USE;
 
 void node_turn_end(struct node *node);
 

@@ -39,23 +39,23 @@ static const struct core_effects effects = {
 
 /* ---- the directory and who it is ---- */
 
-static enum exit_code open_directory(struct node *node, struct error *detail)
+static enum exit_code open_directory(struct node *node, struct error *error)
 {
     const char *path = node->options.data_dir;
     node->dir_fd = identity_dir_open(node->io, path);
     if (node->dir_fd < 0)
-        return node_detail_set(detail, node->dir_fd == -ENOSPC ? EXIT_CODE_NO_SPACE : EXIT_CODE_IO,
-                               "cannot make or open the data directory", path,
-                               strerror(-node->dir_fd));
+        return node_error_set(error, node->dir_fd == -ENOSPC ? EXIT_CODE_NO_SPACE : EXIT_CODE_IO,
+                              "cannot make or open the data directory", path,
+                              strerror(-node->dir_fd));
     enum identity_err err = identity_lock(node->io, node->dir_fd, &node->lock_fd);
     if (err == IDENTITY_E_LOCKED)
-        return node_detail_set(
-            detail, EXIT_CODE_LOCKED_DATA, "the data directory", path,
+        return node_error_set(
+            error, EXIT_CODE_LOCKED_DATA, "the data directory", path,
             "is in use by another process; stop it, or choose another --data-dir");
     return err == IDENTITY_OK
                ? EXIT_CODE_OK
-               : node_detail_set(detail, EXIT_CODE_IO, "cannot lock the data directory", path,
-                                 identity_strerror(err));
+               : node_error_set(error, EXIT_CODE_IO, "cannot lock the data directory", path,
+                                identity_strerror(err));
 }
 
 static const char *why_no_keys(enum keyring_err err, bool is_wanted)
@@ -70,7 +70,7 @@ static const char *why_no_keys(enum keyring_err err, bool is_wanted)
 
 /* A blank directory gets its keys before its identity. So a directory with an identity is encrypted
  * from its first byte on, or never. */
-static enum exit_code open_keys(struct node *node, bool is_blank, struct error *detail)
+static enum exit_code open_keys(struct node *node, bool is_blank, struct error *error)
 {
     static const struct keyring_owner nobody;
     const struct keyring_owner *owner = node->options.encryption;
@@ -93,23 +93,23 @@ static enum exit_code open_keys(struct node *node, bool is_blank, struct error *
                           : err == KEYRING_E_FOREIGN ? EXIT_CODE_FOREIGN_DATA
                           : err == KEYRING_E_VERSION ? EXIT_CODE_VERSION
                                                      : EXIT_CODE_USAGE;
-    return node_detail_set(detail, code, "the data directory", node->options.data_dir,
-                           why_no_keys(err, owner != NULL));
+    return node_error_set(error, code, "the data directory", node->options.data_dir,
+                          why_no_keys(err, owner != NULL));
 }
 
-static enum exit_code save_identity(struct node *node, struct error *detail)
+static enum exit_code save_identity(struct node *node, struct error *error)
 {
     enum identity_err err = identity_save(node->io, node->dir_fd, &node->identity);
     if (err == IDENTITY_OK)
         return EXIT_CODE_OK;
-    return node_detail_set(detail, err == IDENTITY_E_NOSPACE ? EXIT_CODE_NO_SPACE : EXIT_CODE_IO,
-                           "cannot write to the data directory", node->options.data_dir,
-                           identity_strerror(err));
+    return node_error_set(error, err == IDENTITY_E_NOSPACE ? EXIT_CODE_NO_SPACE : EXIT_CODE_IO,
+                          "cannot write to the data directory", node->options.data_dir,
+                          identity_strerror(err));
 }
 
-static enum exit_code make_identity(struct node *node, struct error *detail)
+static enum exit_code make_identity(struct node *node, struct error *error)
 {
-    enum exit_code code = open_keys(node, true, detail);
+    enum exit_code code = open_keys(node, true, error);
     if (code != EXIT_CODE_OK)
         return code;
     node->identity.cluster_id = node->options.initial_cluster_id;
@@ -117,7 +117,7 @@ static enum exit_code make_identity(struct node *node, struct error *detail)
     node->identity.joined = node->options.start.kind == START_JOIN;
     node->identity.keys_id = keyring_id(&node->keys);
     node_random_fill(node->io, node->identity.incarnation, INCARNATION_BYTES);
-    return save_identity(node, detail);
+    return save_identity(node, error);
 }
 
 /* The member ID that a change of role assigns, or 0 to keep the present one. A standby has an ID
@@ -142,7 +142,7 @@ static uint64_t wanted_id(const struct node *node)
 /* Sibling promotions share their terms and member IDs, so neither a joiner's data nor an earlier
  * catch-up under this ID need be of the cluster that it enters. Both are dropped durably before the
  * identity changes, and a crash in between repeats that. Recovery acts on the mark. */
-static enum exit_code forget_standby(struct node *node, struct error *detail)
+static enum exit_code forget_standby(struct node *node, struct error *error)
 {
     const struct repair_mark mark = { REPAIR_STORE_LOST, REPAIR_CAUSE_UNPROVEN };
     int err = node_auth_state_forget(node);
@@ -152,20 +152,20 @@ static enum exit_code forget_standby(struct node *node, struct error *detail)
     if (err == 0 && marked == REPAIR_MARK_OK)
         return EXIT_CODE_OK;
     bool is_full = marked == REPAIR_MARK_E_NOSPACE || err == -ENOSPC;
-    return node_detail_set(detail, is_full ? EXIT_CODE_NO_SPACE : EXIT_CODE_IO,
-                           "cannot write to the data directory", node->options.data_dir,
-                           err != 0 ? strerror(-err) : repair_mark_strerror(marked));
+    return node_error_set(error, is_full ? EXIT_CODE_NO_SPACE : EXIT_CODE_IO,
+                          "cannot write to the data directory", node->options.data_dir,
+                          err != 0 ? strerror(-err) : repair_mark_strerror(marked));
 }
 
 /* A member that becomes a standby, and a standby that becomes a member, have nothing to do with the
  * votes that were given under their old id. */
-static enum exit_code take_id(struct node *node, struct error *detail)
+static enum exit_code take_id(struct node *node, struct error *error)
 {
     struct identity *is = &node->identity;
     uint64_t id = wanted_id(node);
     if (id == 0 || id == is->member_id)
         return EXIT_CODE_OK;
-    enum exit_code code = node_is_read_only(node) ? EXIT_CODE_OK : forget_standby(node, detail);
+    enum exit_code code = node_is_read_only(node) ? EXIT_CODE_OK : forget_standby(node, error);
     if (code != EXIT_CODE_OK)
         return code;
     is->member_id = id;
@@ -173,16 +173,16 @@ static enum exit_code take_id(struct node *node, struct error *detail)
     is->formed = node->options.start.kind != START_LATE_JOIN;
     is->formation_bytes =
         is->formed ? formation_of_one(id, is->incarnation, is->formation).size : 0;
-    return save_identity(node, detail);
+    return save_identity(node, error);
 }
 
-static enum exit_code check_identity(struct node *node, struct error *detail)
+static enum exit_code check_identity(struct node *node, struct error *error)
 {
     const struct identity *is = &node->identity;
     const struct node_options *wanted = &node->options;
-    enum exit_code code = open_keys(node, false, detail);
+    enum exit_code code = open_keys(node, false, error);
     if (code == EXIT_CODE_OK)
-        code = take_id(node, detail);
+        code = take_id(node, error);
     if (code != EXIT_CODE_OK)
         return code;
     if (is->joined)
@@ -191,7 +191,7 @@ static enum exit_code check_identity(struct node *node, struct error *detail)
                                         is->member_id == wanted->initial_member_id))
         return EXIT_CODE_OK;
     return FAIL(
-        detail, EXIT_CODE_FOREIGN_DATA,
+        error, EXIT_CODE_FOREIGN_DATA,
         "the data directory %s belongs to member %llx of cluster %llx, but the flags describe "
         "member %llx of cluster %llx; correct --data-dir or --initial-cluster, or, if members "
         "have changed since, start with --initial-cluster-state=existing",
@@ -200,39 +200,39 @@ static enum exit_code check_identity(struct node *node, struct error *detail)
         (unsigned long long)wanted->initial_cluster_id);
 }
 
-static enum exit_code open_identity(struct node *node, struct error *detail)
+static enum exit_code open_identity(struct node *node, struct error *error)
 {
     enum identity_err err = identity_load(node->io, node->dir_fd, &node->identity);
     switch (err) {
     case IDENTITY_OK:
-        return check_identity(node, detail);
+        return check_identity(node, error);
     case IDENTITY_E_ABSENT:
-        return make_identity(node, detail);
+        return make_identity(node, error);
     case IDENTITY_E_CORRUPT:
-        return node_detail_set(detail, EXIT_CODE_CORRUPT, "the identity file in",
-                               node->options.data_dir,
-                               "is damaged; remove this member and add it again with a blank disk");
+        return node_error_set(error, EXIT_CODE_CORRUPT, "the identity file in",
+                              node->options.data_dir,
+                              "is damaged; remove this member and add it again with a blank disk");
     case IDENTITY_E_VERSION:
-        return node_detail_set(detail, EXIT_CODE_VERSION, "the data directory",
-                               node->options.data_dir, identity_strerror(err));
+        return node_error_set(error, EXIT_CODE_VERSION, "the data directory",
+                              node->options.data_dir, identity_strerror(err));
     case IDENTITY_E_IO:
     case IDENTITY_E_NOSPACE:
     case IDENTITY_E_LOCKED:
         break;
     }
-    return node_detail_set(detail, EXIT_CODE_IO, "the data directory", node->options.data_dir,
-                           identity_strerror(err));
+    return node_error_set(error, EXIT_CODE_IO, "the data directory", node->options.data_dir,
+                          identity_strerror(err));
 }
 
 /* The store's directory has a fixed name in it (snapshot/switch.h). */
-static enum exit_code name_store_parent(struct node *node, struct error *detail)
+static enum exit_code name_store_parent(struct node *node, struct error *error)
 {
     const char *path = node->options.store_path;
     const char *slash = strrchr(path, '/');
     size_t size = slash ? (size_t)(slash - path) : 0;
     if (!slash || strcmp(slash + 1, STORE_DIR) != 0 || size >= sizeof node->store_parent)
-        return node_detail_set(detail, EXIT_CODE_USAGE, "the store", path,
-                               "has to be in a directory \"" STORE_DIR "\" of its own");
+        return node_error_set(error, EXIT_CODE_USAGE, "the store", path,
+                              "has to be in a directory \"" STORE_DIR "\" of its own");
     memcpy(node->store_parent, path, size);
     node->store_parent[size] = '\0';
     return EXIT_CODE_OK;
@@ -263,34 +263,34 @@ static struct node *node_new(const struct node_options *options)
     return NULL;
 }
 
-static enum exit_code node_start(struct node *node, struct error *detail)
+static enum exit_code node_start(struct node *node, struct error *error)
 {
-    enum exit_code code = name_store_parent(node, detail);
+    enum exit_code code = name_store_parent(node, error);
     if (code == EXIT_CODE_OK)
-        code = open_directory(node, detail);
+        code = open_directory(node, error);
     if (code == EXIT_CODE_OK)
-        code = open_identity(node, detail);
+        code = open_identity(node, error);
     if (code == EXIT_CODE_OK)
-        code = node_modules_before_recovery(node, detail);
+        code = node_modules_before_recovery(node, error);
     if (code == EXIT_CODE_OK)
-        code = node_recover(node, detail);
+        code = node_recover(node, error);
     if (code == EXIT_CODE_OK)
-        code = node_modules_after_recovery(node, detail);
+        code = node_modules_after_recovery(node, error);
     if (code == EXIT_CODE_OK)
-        code = node_peers_begin(node, detail);
+        code = node_peers_begin(node, error);
     if (code == EXIT_CODE_OK)
-        code = node_modules_check_start(node, detail);
+        code = node_modules_check_start(node, error);
     return code;
 }
 
 enum exit_code node_open(struct node **ret_node, const struct node_options *options,
-                         struct error *detail)
+                         struct error *error)
 {
     struct node *node = node_new(options);
     *ret_node = node;
     if (!node)
-        return node_detail_set(detail, EXIT_CODE_FAILURE, "cannot start", "", "out of memory");
-    enum exit_code code = node_start(node, detail);
+        return node_error_set(error, EXIT_CODE_FAILURE, "cannot start", "", "out of memory");
+    enum exit_code code = node_start(node, error);
     if (code != EXIT_CODE_OK) {
         node_halt(node);
         return code;

@@ -136,7 +136,7 @@ static struct peer_options peer_options_of(struct node *node)
     return options;
 }
 
-static enum exit_code listen_for_peers(struct node *node, struct error *detail)
+static enum exit_code listen_for_peers(struct node *node, struct error *error)
 {
     for (size_t i = 0; i < node->options.peer_addr_count; i++) {
         struct io_addr bound;
@@ -144,7 +144,7 @@ static enum exit_code listen_for_peers(struct node *node, struct error *detail)
         int err = peer_net_listen(node->peers, &at->addr, at->is_tls, &bound);
         char text[ADDR_TEXT_BYTES_MAX];
         if (err < 0)
-            return FAIL(detail, EXIT_CODE_ADDRESS,
+            return FAIL(error, EXIT_CODE_ADDRESS,
                         "cannot listen for peers on %s: %s; free it, or change --listen-peer-urls",
                         addr_format(&at->addr, text), strerror(-err));
         LOG_INFOF("listening for peers", log_text("address", addr_format(&bound, text)));
@@ -154,7 +154,7 @@ static enum exit_code listen_for_peers(struct node *node, struct error *detail)
 
 /* Checks only peer URLs that come from the flags, since those can be corrected there; the log's do
  * not come from the flags. */
-static enum exit_code dial_members(struct node *node, struct error *detail)
+static enum exit_code dial_members(struct node *node, struct error *error)
 {
     node_config_refresh(node);
     const struct membership *m = node_config_in_force(node);
@@ -162,21 +162,21 @@ static enum exit_code dial_members(struct node *node, struct error *detail)
     for (uint32_t i = 0; i < m->member_count && is_of_flags; i++) {
         if (m->members[i].id != node->identity.member_id &&
             !node_config_is_linked(node, m->members[i].id))
-            return FAIL(detail, EXIT_CODE_USAGE, "member %s has a peer URL that cannot be dialled",
+            return FAIL(error, EXIT_CODE_USAGE, "member %s has a peer URL that cannot be dialled",
                         m->members[i].name);
     }
     return EXIT_CODE_OK;
 }
 
-enum exit_code node_peers_begin(struct node *node, struct error *detail)
+enum exit_code node_peers_begin(struct node *node, struct error *error)
 {
     struct peer_options peer_options = peer_options_of(node);
     if (peer_net_open(&node->peers, &peer_options) != PEER_OK)
-        return FAIL(detail, EXIT_CODE_FAILURE, "out of memory");
+        return FAIL(error, EXIT_CODE_FAILURE, "out of memory");
     peer_net_set_own_urls(node->peers, node->options.peer_urls, node->options.peer_url_count);
-    enum exit_code code = listen_for_peers(node, detail);
+    enum exit_code code = listen_for_peers(node, error);
     if (code == EXIT_CODE_OK)
-        code = dial_members(node, detail);
+        code = dial_members(node, error);
     if (code == EXIT_CODE_OK)
         node_modules_on_peers_open(node);
     return code;

@@ -9,7 +9,7 @@
 struct node;
 
 /* Listens and dials, as the last step of the start. */
-enum exit_code node_peers_begin(struct node *node, struct error *detail);
+enum exit_code node_peers_begin(struct node *node, struct error *error);
 
 /* As peer_net_observe, until the node is closed. */
 void node_peers_observe(struct node *node, peer_observer_fn *fn, void *owner);

@@ -96,78 +96,76 @@ static bool is_alone(const struct node *node)
 }
 
 static enum exit_code mark_unusable(const struct node *node, enum repair_mark_err err,
-                                    struct error *detail)
+                                    struct error *error)
 {
     enum exit_code code = err == REPAIR_MARK_E_VERSION   ? EXIT_CODE_VERSION
                           : err == REPAIR_MARK_E_NOSPACE ? EXIT_CODE_NO_SPACE
                                                          : EXIT_CODE_IO;
-    return node_detail_set(detail, code, "the data directory", node->options.data_dir,
-                           repair_mark_strerror(err));
+    return node_error_set(error, code, "the data directory", node->options.data_dir,
+                          repair_mark_strerror(err));
 }
 
 /* Marks the store as lost, durably, and then removes it. */
-static enum exit_code store_give_up(struct node *node, enum repair_cause cause,
-                                    struct error *detail)
+static enum exit_code store_give_up(struct node *node, enum repair_cause cause, struct error *error)
 {
     if (is_alone(node))
-        return node_detail_set(
-            detail, EXIT_CODE_CORRUPT, "the store in", node->options.data_dir,
+        return node_error_set(
+            error, EXIT_CODE_CORRUPT, "the store in", node->options.data_dir,
             "is damaged, and there is no other voter to repair it from; "
             "restore a backup, or delete the file \"repair\" to start with the damaged data");
     struct repair_mark mark = { REPAIR_STORE_LOST, cause };
     if (node->repair.state != REPAIR_STORE_LOST) {
         enum repair_mark_err err = repair_mark_save(node->io, node->dir_fd, &mark);
         if (err != REPAIR_MARK_OK)
-            return mark_unusable(node, err, detail);
+            return mark_unusable(node, err, error);
         node->repair = mark;
     }
     enum store_err err = store_discard(node->store_parent);
     return err == STORE_OK ? EXIT_CODE_OK
-                           : node_detail_set(detail, exit_code_of_store(err),
-                                             "cannot discard the damaged store in",
-                                             node->options.data_dir, store_strerror(err));
+                           : node_error_set(error, exit_code_of_store(err),
+                                            "cannot discard the damaged store in",
+                                            node->options.data_dir, store_strerror(err));
 }
 
 /* Without a mark no data is set aside, unless an operator has removed the mark: because a majority
  * had set its data aside, and no member was left to repair it from. */
-static enum exit_code take_back(struct node *node, struct error *detail)
+static enum exit_code take_back(struct node *node, struct error *error)
 {
     bool has_store = false;
     bool has_journal = false;
     enum store_err err = store_lost_restore(node->store_parent, &has_store);
     if (err != STORE_OK)
-        return node_detail_set(detail, exit_code_of_store(err), "cannot take back the store in",
-                               node->options.data_dir, store_strerror(err));
+        return node_error_set(error, exit_code_of_store(err), "cannot take back the store in",
+                              node->options.data_dir, store_strerror(err));
     enum journal_err journal_err = journal_lost_restore(node->io, node->dir_fd, &has_journal);
     if (journal_err != JOURNAL_OK)
-        return node_detail_set(detail, exit_code_of_journal(journal_err),
-                               "cannot take back the journal in", node->options.data_dir,
-                               journal_strerror(journal_err));
+        return node_error_set(error, exit_code_of_journal(journal_err),
+                              "cannot take back the journal in", node->options.data_dir,
+                              journal_strerror(journal_err));
     if (has_store || has_journal)
         LOG_WARNF("the file \"repair\" was deleted: using the data from before the repair again");
     return EXIT_CODE_OK;
 }
 
 /* Finishes what an earlier process left undone. */
-static enum exit_code open_marks(struct node *node, struct error *detail)
+static enum exit_code open_marks(struct node *node, struct error *error)
 {
     enum repair_mark_err err = repair_mark_load(node->io, node->dir_fd, &node->repair);
     if (err != REPAIR_MARK_OK)
-        return mark_unusable(node, err, detail);
-    enum exit_code code =
-        node->repair.state == REPAIR_NONE ? take_back(node, detail) : EXIT_CODE_OK;
+        return mark_unusable(node, err, error);
+    enum exit_code code = node->repair.state == REPAIR_NONE ? take_back(node, error) : EXIT_CODE_OK;
     if (code != EXIT_CODE_OK)
         return code;
     if (node->repair.state == REPAIR_STORE_LOST)
-        return store_give_up(node, node->repair.cause, detail);
+        return store_give_up(node, node->repair.cause, error);
     struct store_options store = node_store_options(node);
     struct journal_options journal = journal_options_of(node);
     enum store_switch_outcome outcome = STORE_SWITCH_NONE;
     enum store_err switched = store_switch_recover(node->store_parent, &store, &journal, &outcome);
     if (switched != STORE_OK)
-        return node_detail_set(detail, exit_code_of_store(switched),
-                               "cannot finish the installation of a snapshot in",
-                               node->options.data_dir, store_strerror(switched));
+        return node_error_set(error, exit_code_of_store(switched),
+                              "cannot finish the installation of a snapshot in",
+                              node->options.data_dir, store_strerror(switched));
     if (outcome == STORE_SWITCH_FINISHED)
         LOG_INFOF("finished the installation of a snapshot");
     return EXIT_CODE_OK;
@@ -189,7 +187,7 @@ static void repair_log(const struct node *node)
 
 /* The journal has dropped what belonged to the lost store: from here on the node only has to catch
  * up. */
-static enum exit_code mark_advance(struct node *node, struct error *detail)
+static enum exit_code mark_advance(struct node *node, struct error *error)
 {
     if (node->repair.state == REPAIR_NONE)
         return EXIT_CODE_OK;
@@ -199,28 +197,28 @@ static enum exit_code mark_advance(struct node *node, struct error *detail)
         return EXIT_CODE_OK;
     node->repair.state = REPAIR_CATCH_UP;
     enum repair_mark_err err = repair_mark_save(node->io, node->dir_fd, &node->repair);
-    return err == REPAIR_MARK_OK ? EXIT_CODE_OK : mark_unusable(node, err, detail);
+    return err == REPAIR_MARK_OK ? EXIT_CODE_OK : mark_unusable(node, err, error);
 }
 
 /* ---- the parts ---- */
 
-static enum exit_code open_store(struct node *node, struct store_state *state, struct error *detail)
+static enum exit_code open_store(struct node *node, struct store_state *state, struct error *error)
 {
     const char *path = node->options.store_path;
     struct store_options options = node_store_options(node);
-    struct error why = { 0 };
-    enum store_err err = store_open(&node->store, &options, state, &why);
+    struct error cause = { 0 };
+    enum store_err err = store_open(&node->store, &options, state, &cause);
     if (err == STORE_E_CORRUPT && node->repair.state != REPAIR_STORE_LOST) {
-        LOG_WARNF("the store is damaged", log_text("path", path), log_text("why", why.message));
-        enum exit_code code = store_give_up(node, REPAIR_CAUSE_OPEN, detail);
-        return code == EXIT_CODE_OK ? open_store(node, state, detail) : code;
+        LOG_WARNF("the store is damaged", log_text("path", path), log_text("why", cause.message));
+        enum exit_code code = store_give_up(node, REPAIR_CAUSE_OPEN, error);
+        return code == EXIT_CODE_OK ? open_store(node, state, error) : code;
     }
     if (err != STORE_OK)
-        return node_detail_set(detail, exit_code_of_store(err), "cannot open the store", path,
-                               error_is_set(&why) ? why.message : store_strerror(err));
+        return node_error_set(error, exit_code_of_store(err), "cannot open the store", path,
+                              error_is_set(&cause) ? cause.message : store_strerror(err));
     if (kv_open(&node->kv, node->store, node->options.views_max) != KV_OK)
-        return node_detail_set(detail, EXIT_CODE_FAILURE, "cannot open the store", path,
-                               "out of memory");
+        return node_error_set(error, EXIT_CODE_FAILURE, "cannot open the store", path,
+                              "out of memory");
     return EXIT_CODE_OK;
 }
 
@@ -229,7 +227,7 @@ static enum journal_err salvage(struct node *node, struct journal_options *optio
                                 struct raft_pos flushed, struct journal_recovery *recovery)
 {
     struct repair_mark mark = { REPAIR_CATCH_UP, REPAIR_CAUSE_JOURNAL };
-    LOG_WARNF("the journal is damaged", log_text("why", recovery->detail.message));
+    LOG_WARNF("the journal is damaged", log_text("why", recovery->error.message));
     if (repair_mark_save(node->io, node->dir_fd, &mark) != REPAIR_MARK_OK)
         return JOURNAL_E_IO;
     node->repair = mark;
@@ -239,7 +237,7 @@ static enum journal_err salvage(struct node *node, struct journal_options *optio
 }
 
 static enum exit_code open_journal(struct node *node, struct raft_pos flushed,
-                                   struct journal_recovery *recovery, struct error *detail)
+                                   struct journal_recovery *recovery, struct error *error)
 {
     struct journal_options options = journal_options_of(node);
     options.drops_entries =
@@ -250,17 +248,17 @@ static enum exit_code open_journal(struct node *node, struct raft_pos flushed,
         err = salvage(node, &options, flushed, recovery);
     if (err != JOURNAL_OK) {
         const char *why =
-            error_is_set(&recovery->detail) ? recovery->detail.message : journal_strerror(err);
-        return node_detail_set(detail, exit_code_of_journal(err), "cannot open the journal in",
-                               node->options.data_dir, why);
+            error_is_set(&recovery->error) ? recovery->error.message : journal_strerror(err);
+        return node_error_set(error, exit_code_of_journal(err), "cannot open the journal in",
+                              node->options.data_dir, why);
     }
     if (recovery->salvaged && !options.drops_entries)
         LOG_WARNF("dropped a damaged part of the journal",
-                  log_text("what", recovery->detail.message));
+                  log_text("what", recovery->error.message));
     uint64_t batch_bytes = journal_batch_bytes_max(node->journal);
     if (batch_bytes < node->options.request_bytes_max + ENTRY_OVERHEAD_BYTES) {
         error_set(
-            detail,
+            error,
             "--max-request-bytes=%u does not fit this data directory, whose journal takes %llu "
             "bytes a request since its first start; lower it, or replace the member",
             node->options.request_bytes_max,
@@ -277,7 +275,7 @@ static enum exit_code open_journal(struct node *node, struct raft_pos flushed,
 /* The membership is the store's, once that has one. Before the first flush it is the initial one,
  * or an empty one for a member that joins. */
 static enum exit_code open_membership(struct node *node, const struct store_state *state,
-                                      struct error *detail)
+                                      struct error *error)
 {
     enum membership_err err = MEMBERSHIP_OK;
     if (state->membership.size > 0)
@@ -285,56 +283,53 @@ static enum exit_code open_membership(struct node *node, const struct store_stat
     else if (!node->identity.joined)
         err = membership_copy(&node->membership, node->options.initial);
     if (node->membership.member_count == 0 && !node->identity.joined)
-        return node_detail_set(detail, EXIT_CODE_USAGE, "the data directory",
-                               node->options.data_dir,
-                               "has no list of members yet; set --initial-cluster");
+        return node_error_set(error, EXIT_CODE_USAGE, "the data directory", node->options.data_dir,
+                              "has no list of members yet; set --initial-cluster");
     if (err == MEMBERSHIP_OK && membership_is_removed(&node->membership, node->identity.member_id))
-        return node_detail_set(detail, EXIT_CODE_REMOVED, "the data directory",
-                               node->options.data_dir,
-                               NODE_REMOVED_TEXT "; a new member needs a blank one");
+        return node_error_set(error, EXIT_CODE_REMOVED, "the data directory",
+                              node->options.data_dir,
+                              NODE_REMOVED_TEXT "; a new member needs a blank one");
     if (err == MEMBERSHIP_OK)
         return EXIT_CODE_OK;
-    return node_detail_set(detail,
-                           err == MEMBERSHIP_E_NOMEM ? EXIT_CODE_FAILURE : EXIT_CODE_CORRUPT,
-                           "the membership in", node->options.data_dir, membership_strerror(err));
+    return node_error_set(error, err == MEMBERSHIP_E_NOMEM ? EXIT_CODE_FAILURE : EXIT_CODE_CORRUPT,
+                          "the membership in", node->options.data_dir, membership_strerror(err));
 }
 
 static enum exit_code open_machine(struct node *node, const struct store_state *state,
-                                   struct error *detail)
+                                   struct error *error)
 {
     struct machine_state machine = machine_state_of(state);
     if (state->feature_level > machine_level_max())
-        return node_detail_set(detail, EXIT_CODE_VERSION, "the data directory",
-                               node->options.data_dir,
-                               "is of a newer feature level; install the version that wrote it");
+        return node_error_set(error, EXIT_CODE_VERSION, "the data directory",
+                              node->options.data_dir,
+                              "is of a newer feature level; install the version that wrote it");
     node_apply_begin(node, &machine);
     enum machine_err err = machine_open(&node->machine, node->kv, &node->membership, &machine);
     if (err != MACHINE_OK)
-        return node_detail_set(detail, EXIT_CODE_FAILURE, "cannot start", "",
-                               machine_strerror(err));
+        return node_error_set(error, EXIT_CODE_FAILURE, "cannot start", "", machine_strerror(err));
     node->keyspace = machine_keyspace(node->machine);
     keyspace_set_slices(node->keyspace, &node->options.slices);
     return EXIT_CODE_OK;
 }
 
-enum exit_code node_recover(struct node *node, struct error *detail)
+enum exit_code node_recover(struct node *node, struct error *error)
 {
     struct store_state state;
-    enum exit_code code = open_marks(node, detail);
+    enum exit_code code = open_marks(node, error);
     if (code == EXIT_CODE_OK)
-        code = open_store(node, &state, detail);
+        code = open_store(node, &state, error);
     if (code == EXIT_CODE_OK)
-        code = open_membership(node, &state, detail);
+        code = open_membership(node, &state, error);
     if (code == EXIT_CODE_OK)
-        code = open_machine(node, &state, detail);
+        code = open_machine(node, &state, error);
     if (code != EXIT_CODE_OK)
         return code;
     struct journal_recovery recovery = { 0 };
-    code = open_journal(node, state.applied, &recovery, detail);
+    code = open_journal(node, state.applied, &recovery, error);
     if (code == EXIT_CODE_OK)
-        code = mark_advance(node, detail);
+        code = mark_advance(node, error);
     if (code == EXIT_CODE_OK)
-        code = node_core_recover(node, &state, &recovery, node_repair_is_needed(node), detail);
+        code = node_core_recover(node, &state, &recovery, node_repair_is_needed(node), error);
     node_persist_begin(node, recovery.hard);
     if (code == EXIT_CODE_OK)
         LOG_INFOF("recovered", log_number("applied-index", state.applied.index),

@@ -7,6 +7,6 @@
 
 struct node;
 
-enum exit_code node_recover(struct node *node, struct error *detail);
+enum exit_code node_recover(struct node *node, struct error *error);
 
 #endif

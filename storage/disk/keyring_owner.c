@@ -12,9 +12,9 @@
 
 enum { DIGITS = 2 * CIPHER_KEY_BYTES, LINE_BYTES_MAX = 256 };
 
-static bool refuse(struct error *detail, const char *source, const char *why)
+static bool refuse(struct error *error, const char *source, const char *why)
 {
-    return error_set(detail, "--encryption-key%s%.200s: %s", source[0] != '\0' ? " " : "", source,
+    return error_set(error, "--encryption-key%s%.200s: %s", source[0] != '\0' ? " " : "", source,
                      why);
 }
 
@@ -67,70 +67,70 @@ static void warn_if_open(const char *path, FILE *in)
 }
 
 static bool path_read(const char *source, const char *path, bool is_ours,
-                      struct keyring_owner *owner, struct error *detail)
+                      struct keyring_owner *owner, struct error *error)
 {
     FILE *in = fopen(path, "re");
     if (!in)
-        return refuse(detail, source, strerror(errno));
+        return refuse(error, source, strerror(errno));
     if (is_ours)
         warn_if_open(path, in);
     const char *why = lines_read(in, owner);
     fclose(in);
-    return !why || refuse(detail, source, why);
+    return !why || refuse(error, source, why);
 }
 
 static bool file_read(const char *source, const char *path, struct keyring_owner *owner,
-                      struct error *detail)
+                      struct error *error)
 {
-    return path_read(source, path, true, owner, detail);
+    return path_read(source, path, true, owner, error);
 }
 
 static bool command_read(const char *source, const char *command, struct keyring_owner *owner,
-                         struct error *detail)
+                         struct error *error)
 {
     FILE *in = popen(command, "re");
     if (!in)
-        return refuse(detail, source, strerror(errno));
+        return refuse(error, source, strerror(errno));
     const char *why = lines_read(in, owner);
     int status = pclose(in);
     if (status != 0)
         why = "the command failed";
-    return !why || refuse(detail, source, why);
+    return !why || refuse(error, source, why);
 }
 
 static bool credential_read(const char *source, const char *name, struct keyring_owner *owner,
-                            struct error *detail)
+                            struct error *error)
 {
     char path[PATH_MAX];
     const char *directory = getenv("CREDENTIALS_DIRECTORY");
     if (!directory)
-        return refuse(detail, source,
+        return refuse(error, source,
                       "the service has no credentials: see LoadCredential= in "
                       "systemd.exec(5)");
     if ((size_t)snprintf(path, sizeof path, "%s/%s", directory, name) >= sizeof path)
-        return refuse(detail, source, strerror(ENAMETOOLONG));
+        return refuse(error, source, strerror(ENAMETOOLONG));
     /* systemd gives the service's user access by an ACL, which looks like a readable group. */
-    return path_read(source, path, false, owner, detail);
+    return path_read(source, path, false, owner, error);
 }
 
 static const struct {
     const char *prefix;
     bool (*read)(const char *source, const char *rest, struct keyring_owner *owner,
-                 struct error *detail);
+                 struct error *error);
 } sources[] = {
     { "file:", file_read },
     { "command:", command_read },
     { "credential:", credential_read },
 };
 
-bool keyring_owner_read(const char *source, struct keyring_owner *ret_owner, struct error *detail)
+bool keyring_owner_read(const char *source, struct keyring_owner *ret_owner, struct error *error)
 {
     *ret_owner = (struct keyring_owner){ 0 };
     for (size_t i = 0; i < sizeof sources / sizeof sources[0]; i++) {
         size_t size = strlen(sources[i].prefix);
         if (strncmp(source, sources[i].prefix, size) == 0)
-            return sources[i].read(source, source + size, ret_owner, detail);
+            return sources[i].read(source, source + size, ret_owner, error);
     }
     /* The source is not shown: it may be the key itself. */
-    return refuse(detail, "", "give file:PATH, command:COMMAND or credential:NAME");
+    return refuse(error, "", "give file:PATH, command:COMMAND or credential:NAME");
 }

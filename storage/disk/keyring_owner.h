@@ -14,8 +14,8 @@
 #include "base/error.h"
 #include "storage/disk/keyring.h"
 
-/* False: `detail` says what is wrong. It never contains a key. */
-bool keyring_owner_read(const char *source, struct keyring_owner *ret_owner, struct error *detail)
+/* False: `error` says what is wrong. It never contains a key. */
+bool keyring_owner_read(const char *source, struct keyring_owner *ret_owner, struct error *error)
     MUST_USE;
 
 #endif

@@ -262,7 +262,7 @@ struct journal_scan {
                                   * other */
     struct journal_segment *damaged; /* a segment whose own header fails; NULL: none */
     uint64_t damaged_number;         /* the highest write number found in it */
-    struct error *detail;            /* for the operator: borrowed */
+    struct error *error;             /* for the operator: borrowed */
 };
 
 /* Opens the existing segments and reads their headers. Sets j->segment_bytes to their size. */

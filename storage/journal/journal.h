@@ -71,15 +71,15 @@ struct journal_recovery {
     struct raft_entry *entries;  /* positions, types and bytes; each holds a block reference */
     size_t entry_count;
     uint64_t torn_bytes; /* dropped at the end, never acknowledged; 0: clean end */
-    bool salvaged;       /* some durable contents were dropped: `detail` says which */
-    struct error detail; /* after an error: what is damaged and where, for the operator */
+    bool salvaged;       /* some durable contents were dropped: `error` says which */
+    struct error error;  /* after an error: what is damaged and where, for the operator */
 };
 
 /* Blocking. `flushed` is where LMDB's log ends: entries up to it are skipped; later ones must
  * continue it in index and agree in term. `flushed` was durable in this journal once (I3), so a
  * journal that ends before it, or knows only a lower term, is damaged. Before returning JOURNAL_OK,
  * everything that was read is synced again (I6), because it may have been only in a cache.
- * JOURNAL_E_CORRUPT, _VERSION and _FOREIGN leave the files as they are; ret_recovery->detail says
+ * JOURNAL_E_CORRUPT, _VERSION and _FOREIGN leave the files as they are; ret_recovery->error says
  * where the problem is.
  *
  * With options.salvage, damage is no error as long as term and vote are still known for sure: from

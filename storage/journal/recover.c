@@ -45,14 +45,14 @@ static enum journal_err hard_recover(struct journal *j, struct journal_scan *sca
     agrees = journal_hard_join_slots(&hard, slots) && agrees;
     j->hard = hard;
     if (!agrees)
-        return FAIL(scan->detail, JOURNAL_E_CORRUPT,
+        return FAIL(scan->error, JOURNAL_E_CORRUPT,
                     "journal: it has votes for two candidates in one term; %s", journal_advice);
     /* The newest batch also holds what the slots repeat. So a damaged slot can hide a vote only
      * when there is no batch at all. */
     bool slots_are_bad =
         slots->verdicts[0] == JOURNAL_VERDICT_BAD && slots->verdicts[1] == JOURNAL_VERDICT_BAD;
     if (scan->chain_count == 0 && slots_are_bad)
-        return FAIL(scan->detail, JOURNAL_E_CORRUPT,
+        return FAIL(scan->error, JOURNAL_E_CORRUPT,
                     "journal/hard: both copies of term and vote are damaged; %s", journal_advice);
     return JOURNAL_OK;
 }
@@ -64,16 +64,16 @@ static enum journal_err missing(struct journal_scan *scan, uint64_t number)
     const struct journal_found_batch *next =
         scan->chain_count > 0 ? &scan->chain[scan->chain_count - 1] : NULL;
     if (scan->damaged)
-        error_set(scan->detail, "journal/%08u.seg, byte 0: the header is damaged; %s",
+        error_set(scan->error, "journal/%08u.seg, byte 0: the header is damaged; %s",
                   scan->damaged->id, journal_advice);
     else if (next && number < next->header.number)
-        error_set(scan->detail,
+        error_set(scan->error,
                   "write %llu, which was durable, is gone before journal/%08u.seg, byte "
                   "%llu; %s",
                   (unsigned long long)number, next->segment->id, (unsigned long long)next->offset,
                   journal_advice);
     else
-        error_set(scan->detail,
+        error_set(scan->error,
                   "write %llu, which was durable, is gone; the journal ends with write "
                   "%llu in %08u.seg; %s",
                   (unsigned long long)number,
@@ -105,7 +105,7 @@ static enum journal_err flushed_judge(struct journal *j, struct journal_scan *sc
     if (j->last.index >= flushed.index && j->hard.term >= flushed.term)
         return JOURNAL_OK;
     return FAIL(
-        scan->detail, JOURNAL_E_CORRUPT,
+        scan->error, JOURNAL_E_CORRUPT,
         "the journal ends at index %llu, term %llu, but the store is at index %llu, term %llu; %s",
         (unsigned long long)j->last.index, (unsigned long long)j->hard.term,
         (unsigned long long)flushed.index, (unsigned long long)flushed.term, journal_advice);
@@ -268,7 +268,7 @@ static enum journal_err existence_judge(const struct journal *j, struct journal_
 {
     if (!j->must_exist || j->slots.fd >= 0 || scan->chain_count > 0)
         return JOURNAL_OK;
-    return FAIL(scan->detail, JOURNAL_E_CORRUPT, "the journal is missing; %s", journal_advice);
+    return FAIL(scan->error, JOURNAL_E_CORRUPT, "the journal is missing; %s", journal_advice);
 }
 
 /* Reads everything, changes nothing. */
@@ -303,8 +303,8 @@ static enum journal_err judge(struct journal *j, struct journal_scan *scan, stru
  * synced before it is relied on (I6). */
 enum journal_err journal_recover_reset(struct journal *j, bool *ret_found, struct raft_pos *ret_pos)
 {
-    struct error detail;
-    struct journal_scan scan = { .detail = &detail };
+    struct error error;
+    struct journal_scan scan = { .error = &error };
     enum journal_err err = journal_scan_segments(j, &scan);
     if (err == JOURNAL_OK)
         err = journal_scan_chain(j, &scan, 0);
@@ -321,7 +321,7 @@ enum journal_err journal_recover_reset(struct journal *j, bool *ret_found, struc
 enum journal_err journal_recover_peek(struct journal *j, struct raft_pos flushed,
                                       struct journal_recovery *recovery)
 {
-    struct journal_scan scan = { .keeps_payloads = true, .detail = &recovery->detail };
+    struct journal_scan scan = { .keeps_payloads = true, .error = &recovery->error };
     struct journal_slots_found slots;
     enum journal_err err = judge(j, &scan, flushed, &slots, recovery);
     journal_scan_done(&scan);
@@ -334,7 +334,7 @@ enum journal_err journal_recover_peek(struct journal *j, struct raft_pos flushed
 enum journal_err journal_recover(struct journal *j, struct raft_pos flushed,
                                  struct journal_recovery *recovery)
 {
-    struct journal_scan scan = { .keeps_payloads = true, .detail = &recovery->detail };
+    struct journal_scan scan = { .keeps_payloads = true, .error = &recovery->error };
     struct journal_slots_found slots;
     enum journal_err err = judge(j, &scan, flushed, &slots, recovery);
     if (err == JOURNAL_OK && j->drops_entries && recovery->entry_count > 0)

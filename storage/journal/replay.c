@@ -26,7 +26,7 @@ void journal_recovery_done(struct journal_recovery *recovery)
 static enum journal_err refuse(struct replay *r, const struct journal_found_batch *batch,
                                const char *why)
 {
-    return FAIL(r->scan->detail, JOURNAL_E_CORRUPT, "journal/%08u.seg, byte %llu, write %llu: %s",
+    return FAIL(r->scan->error, JOURNAL_E_CORRUPT, "journal/%08u.seg, byte %llu, write %llu: %s",
                 batch->segment->id, (unsigned long long)batch->offset,
                 (unsigned long long)batch->header.number, why);
 }

@@ -86,7 +86,7 @@ static enum journal_err hard_salvage(struct salvage *s)
     if (agrees && is_sure && s->hard.term >= s->flushed.term)
         return JOURNAL_OK;
     size_t why_size = strcspn(s->why.message, ";"); /* without its advice */
-    return FAIL(s->scan.detail, JOURNAL_E_CORRUPT, "%.*s; and its last vote is %s; %s",
+    return FAIL(s->scan.error, JOURNAL_E_CORRUPT, "%.*s; and its last vote is %s; %s",
                 why_size < 60 ? (int)why_size : 60, s->why.message, agrees ? "lost" : "in doubt",
                 journal_advice);
 }
@@ -262,8 +262,8 @@ enum journal_err journal_salvage(struct journal *j, struct raft_pos flushed,
                                  struct journal_recovery *recovery)
 {
     struct salvage s = { .j = j, .flushed = flushed, .recovery = recovery };
-    s.why = recovery->detail;
-    s.scan = (struct journal_scan){ .salvages = true, .detail = &recovery->detail };
+    s.why = recovery->error;
+    s.scan = (struct journal_scan){ .salvages = true, .error = &recovery->error };
     scanned_forget(j);
     enum journal_err err = everything_read(&s);
     if (err == JOURNAL_OK)
@@ -275,7 +275,7 @@ enum journal_err journal_salvage(struct journal *j, struct raft_pos flushed,
     journal_scan_done(&s.scan);
     if (err != JOURNAL_OK)
         return err;
-    recovery->detail = s.why;
+    recovery->error = s.why;
     recovery->salvaged = true;
     return JOURNAL_OK;
 }

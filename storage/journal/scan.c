@@ -27,7 +27,7 @@ static enum journal_err size_refuse(struct journal *j, struct journal_scan *scan
                                     struct journal_found_segment *found, int64_t size)
 {
     struct journal_segment *s = found->segment;
-    error_set(scan->detail, "journal/%08u.seg has %lld bytes, not a segment's size", s->id,
+    error_set(scan->error, "journal/%08u.seg has %lld bytes, not a segment's size", s->id,
               (long long)size);
     if (!scan->salvages)
         return JOURNAL_E_CORRUPT;
@@ -76,7 +76,7 @@ static enum journal_err header_read(struct journal *j, struct journal_scan *scan
         found->verdict == JOURNAL_VERDICT_BAD)
         return JOURNAL_OK;
     bool foreign = found->verdict == JOURNAL_VERDICT_FOREIGN;
-    error_set(scan->detail, "journal/%08u.seg %s", s->id,
+    error_set(scan->error, "journal/%08u.seg %s", s->id,
               foreign ? "belongs to another cluster or data directory"
                       : "has a format that this version does not know");
     return foreign ? JOURNAL_E_FOREIGN : JOURNAL_E_VERSION;
@@ -171,7 +171,7 @@ static enum journal_err segment_walk(struct journal *j, struct journal_scan *sca
         struct journal_found_batch found = { .segment = s, .offset = at };
         enum journal_verdict verdict = journal_batch_header_decode(rest, &j->owner, &found.header);
         if (verdict == JOURNAL_VERDICT_VERSION)
-            return FAIL(scan->detail, JOURNAL_E_VERSION,
+            return FAIL(scan->error, JOURNAL_E_VERSION,
                         "journal/%08u.seg, byte %llu: a format that this version does not know",
                         s->id, (unsigned long long)at);
         uint64_t step = JOURNAL_ALIGN_BYTES;

@@ -28,7 +28,7 @@ PRINTF_FORMAT(2, 3) static enum bolt_err damaged(struct bolt_file *file, const c
 {
     va_list args;
     va_start(args, format);
-    error_vset(&file->detail, format, args);
+    error_vset(&file->error, format, args);
     va_end(args);
     return BOLT_E_DAMAGED;
 }
@@ -38,7 +38,7 @@ static enum bolt_err bytes_read(struct bolt_file *file, uint64_t offset, uint8_t
     int64_t got = file->io->ops->file_read(file->io, file->fd, to, size, offset);
     if (got >= 0 && (uint64_t)got == size)
         return BOLT_OK;
-    error_set(&file->detail, "%s at offset %llu",
+    error_set(&file->error, "%s at offset %llu",
               got < 0 ? strerror((int)-got) : "the file ends early", (unsigned long long)offset);
     return got < 0 ? BOLT_E_IO : BOLT_E_DAMAGED;
 }

@@ -12,7 +12,7 @@
  * Thread:   one at a time; blocking, like io->file_read.
  * Bounds:   memory: one page per level, each at most BOLT_PAGE_RUN_BYTES_MAX and no larger than the
  *           file.
- * Errors:   as listed; bolt_file.detail says which page is damaged, and how. */
+ * Errors:   as listed; bolt_file.error says which page is damaged, and how. */
 #ifndef STORAGE_SNAPSHOT_BOLT_READ_H
 #define STORAGE_SNAPSHOT_BOLT_READ_H
 
@@ -48,7 +48,7 @@ struct bolt_file {
     uint64_t root;
     uint64_t page_count;
     uint64_t transaction;
-    struct error detail; /* of the last error */
+    struct error error; /* of the last error */
 };
 
 /* Initializes `file` in place; there is nothing to close. file_bytes: how much of the file belongs

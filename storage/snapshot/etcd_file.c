@@ -68,7 +68,7 @@ enum bolt_err etcd_file_open(struct etcd_file *file, struct io *io, int fd)
     *file = (struct etcd_file){ .file_bytes = 0 };
     int64_t size = io->ops->file_size(io, fd);
     if (size < 0)
-        return FAIL(&file->bolt.detail, BOLT_E_IO, "%s", strerror((int)-size));
+        return FAIL(&file->bolt.error, BOLT_E_IO, "%s", strerror((int)-size));
     uint64_t file_bytes = (uint64_t)size;
     uint64_t hash_bytes = file_bytes % SECTOR_BYTES == SEAL_HASH_BYTES ? SEAL_HASH_BYTES : 0;
     enum bolt_err err = bolt_file_open(&file->bolt, io, fd, file_bytes - hash_bytes);
@@ -114,7 +114,7 @@ enum bolt_err etcd_walk_next(struct etcd_walk *walk, struct kv_record *ret_recor
         return BOLT_OK;
     const struct bolt_frame *leaf = &walk->rows.frames[walk->rows.depth - 1];
     struct bolt_file *file = walk->rows.file;
-    return FAIL(&file->detail, BOLT_E_DAMAGED, "element %u of page %llu is no change of a key",
+    return FAIL(&file->error, BOLT_E_DAMAGED, "element %u of page %llu is no change of a key",
                 leaf->next - 1, (unsigned long long)leaf->page);
 }
 

@@ -5,7 +5,7 @@
  *
  * Owner:    the caller; io and descriptor are borrowed. Walks end before the file is closed.
  * Thread:   one at a time; blocking.
- * Errors:   bolt_err; file->bolt.detail says where the damage is. */
+ * Errors:   bolt_err; file->bolt.error says where the damage is. */
 #ifndef STORAGE_SNAPSHOT_ETCD_FILE_H
 #define STORAGE_SNAPSHOT_ETCD_FILE_H
 

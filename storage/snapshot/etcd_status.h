@@ -3,7 +3,7 @@
  *
  * Thread: one at a time; blocking. Both functions read the whole file.
  * Bounds: etcd_hash_kv_read needs up to 64 bytes of memory for each compacted key.
- * Errors: bolt_err; file->bolt.detail says where the damage is. */
+ * Errors: bolt_err; file->bolt.error says where the damage is. */
 #ifndef STORAGE_SNAPSHOT_ETCD_STATUS_H
 #define STORAGE_SNAPSHOT_ETCD_STATUS_H
 

@@ -92,7 +92,7 @@ static enum bolt_err revision_raise(struct snapshot_import *import)
     const uint64_t bump = import->options.bump_revisions;
     const int64_t revision_max = INT64_MAX / 2; /* the cluster needs room for more */
     if (state->revision > revision_max || bump > (uint64_t)(revision_max - state->revision)) {
-        error_set(&import->file->bolt.detail,
+        error_set(&import->file->bolt.error,
                   "its revision %lld, raised by %llu, leaves no room for more",
                   (long long)state->revision, (unsigned long long)bump);
         return BOLT_E_DAMAGED;

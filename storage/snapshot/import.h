@@ -11,7 +11,7 @@
  * Owner:    the caller; the file outlives the import.
  * Thread:   one at a time; blocking.
  * Bounds:   memory: a row and a chunk.
- * Errors:   bolt_err; file->bolt.detail says where the damage is. */
+ * Errors:   bolt_err; file->bolt.error says where the damage is. */
 #ifndef STORAGE_SNAPSHOT_IMPORT_H
 #define STORAGE_SNAPSHOT_IMPORT_H
 

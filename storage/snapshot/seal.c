@@ -131,7 +131,7 @@ struct check {
     uint64_t hashed_bytes; /* size of the file without the hash */
     uint8_t *trailer;      /* NULL: the file has no seal, or a damaged one */
     uint64_t pages_bytes;
-    struct error *detail;
+    struct error *error;
 };
 
 static enum seal_verdict read_at(const struct check *c, uint64_t offset, uint8_t *to, size_t size)
@@ -139,7 +139,7 @@ static enum seal_verdict read_at(const struct check *c, uint64_t offset, uint8_t
     int64_t got = c->io->ops->file_read(c->io, c->fd, to, size, offset);
     if (got >= 0 && (uint64_t)got == size)
         return SEAL_WHOLE;
-    return FAIL(c->detail, SEAL_UNREADABLE, "%s at offset %llu",
+    return FAIL(c->error, SEAL_UNREADABLE, "%s at offset %llu",
                 got < 0 ? strerror((int)-got) : "the file ends early", (unsigned long long)offset);
 }
 
@@ -181,7 +181,7 @@ static enum seal_verdict block_check(const struct check *c, uint64_t offset, str
     if (pages_sum(slice_of(block.data, size), 0) ==
         get_le64(c->trailer + 8 * (offset / SEAL_BLOCK_BYTES)))
         return SEAL_WHOLE;
-    return FAIL(c->detail, SEAL_DAMAGED, "it is damaged between bytes %llu and %llu of %llu",
+    return FAIL(c->error, SEAL_DAMAGED, "it is damaged between bytes %llu and %llu of %llu",
                 (unsigned long long)offset, (unsigned long long)(offset + size),
                 (unsigned long long)(c->hashed_bytes + SEAL_HASH_BYTES));
 }
@@ -195,10 +195,10 @@ static enum seal_verdict hash_judge(const struct check *c, EVP_MD_CTX *hash)
     if (verdict != SEAL_WHOLE || memcmp(is, wanted, sizeof wanted) == 0)
         return verdict;
     if (c->trailer != NULL)
-        error_set(c->detail, "its data is whole, but the SHA-256 in its last %d bytes is damaged",
+        error_set(c->error, "its data is whole, but the SHA-256 in its last %d bytes is damaged",
                   SEAL_HASH_BYTES);
     else
-        error_set(c->detail,
+        error_set(c->error,
                   "its SHA-256 is another one than stands at its end; where it is damaged cannot "
                   "be told");
     return SEAL_DAMAGED;
@@ -224,13 +224,13 @@ static enum seal_verdict blocks_check(const struct check *c, EVP_MD_CTX *hash, u
 
 enum seal_verdict seal_check(struct io *io, int fd, uint64_t file_bytes,
                              void (*progress)(void *owner, uint64_t bytes), void *owner,
-                             struct error *detail)
+                             struct error *error)
 {
-    error_clear(detail);
+    error_clear(error);
     if (file_bytes % SECTOR_BYTES != SEAL_HASH_BYTES)
         return SEAL_NO_HASH;
     struct check c = {
-        .io = io, .fd = fd, .hashed_bytes = file_bytes - SEAL_HASH_BYTES, .detail = detail
+        .io = io, .fd = fd, .hashed_bytes = file_bytes - SEAL_HASH_BYTES, .error = error
     };
     uint8_t *buffer = malloc(SEAL_BLOCK_BYTES);
     EVP_MD_CTX *hash = EVP_MD_CTX_new();

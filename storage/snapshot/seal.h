@@ -59,8 +59,8 @@ struct slice seal_writer_end(struct seal_writer *w);
 enum seal_verdict {
     SEAL_WHOLE,      /* the hash is right */
     SEAL_NO_HASH,    /* no hash: a copy of a database, or a truncated file */
-    SEAL_DAMAGED,    /* detail says where, if the file has a seal */
-    SEAL_UNREADABLE, /* a disk error; detail says which */
+    SEAL_DAMAGED,    /* error says where, if the file has a seal */
+    SEAL_UNREADABLE, /* a disk error; error says which */
     SEAL_NO_MEMORY,
 };
 
@@ -68,6 +68,6 @@ enum seal_verdict {
  * it may be NULL. */
 enum seal_verdict seal_check(struct io *io, int fd, uint64_t file_bytes,
                              void (*progress)(void *owner, uint64_t bytes), void *owner,
-                             struct error *detail);
+                             struct error *error);
 
 #endif

@@ -271,9 +271,9 @@ static enum snapshot_err environment_make(struct snapshot_sink *sink)
         .keys = sink->options.keys,
     };
     struct store_state blank;
-    struct error detail;
+    struct error error;
     if (err == STORE_OK)
-        err = store_open(&sink->store, &options, &blank, &detail);
+        err = store_open(&sink->store, &options, &blank, &error);
     return snapshot_err_of_store(err);
 }
 

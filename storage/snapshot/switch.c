@@ -106,7 +106,7 @@ static enum store_err new_inspect(const char *data_dir, const struct store_optio
                                   bool *ret_complete, struct raft_pos *ret_pos)
 {
     char path[STORE_PATH_BYTES_MAX];
-    struct error detail;
+    struct error error;
     *ret_complete = false;
     if (!path_put(path, data_dir, STORE_DIR_NEW))
         return STORE_E_IO;
@@ -114,7 +114,7 @@ static enum store_err new_inspect(const char *data_dir, const struct store_optio
     inspected.path = path;
     struct store *store = NULL;
     struct store_state state;
-    enum store_err err = store_open(&store, &inspected, &state, &detail);
+    enum store_err err = store_open(&store, &inspected, &state, &error);
     store_close(store);
     if (err == STORE_E_CORRUPT || err == STORE_E_FOREIGN)
         return STORE_OK;

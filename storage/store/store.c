@@ -185,38 +185,38 @@ static void env_close(struct store *s)
  * between could leave a file that never opens again. So a new file gets its name only when it is
  * complete. */
 static enum store_err file_make(struct store *s, const struct store_options *options,
-                                const char *name, struct error *detail)
+                                const char *name, struct error *error)
 {
     char next[PATH_MAX];
     int size = snprintf(next, sizeof next, "%s/new.mdb", options->path);
     ASSERT(size > 0 && (size_t)size < sizeof next); /* new.mdb is shorter than data.mdb */
     if (unlink(next) != 0 && errno != ENOENT)
-        return FAIL(detail, store_err_of_mdb(errno), "%s", strerror(errno));
+        return FAIL(error, store_err_of_mdb(errno), "%s", strerror(errno));
     enum store_err err = new_file_write(s, options, next);
     env_close(s);
     if (err == STORE_OK && rename(next, name) != 0)
         err = store_err_of_mdb(errno);
-    return err == STORE_OK ? err : FAIL(detail, err, "a new store cannot be written");
+    return err == STORE_OK ? err : FAIL(error, err, "a new store cannot be written");
 }
 
 static enum store_err file_make_if_absent(struct store *s, const struct store_options *options,
-                                          struct error *detail)
+                                          struct error *error)
 {
     char name[PATH_MAX];
     struct stat file;
     int size = snprintf(name, sizeof name, "%s/data.mdb", options->path);
     if (size < 0 || (size_t)size >= sizeof name)
-        return FAIL(detail, STORE_E_IO, "%s", strerror(ENAMETOOLONG));
+        return FAIL(error, STORE_E_IO, "%s", strerror(ENAMETOOLONG));
     struct shortage shortage = { 0 };
     while (mkdir(options->path, 0700) != 0 && errno != EEXIST) {
         if (!shortage_wait(&shortage, errno))
-            return FAIL(detail, store_err_of_mdb(errno), "%s", strerror(errno));
+            return FAIL(error, store_err_of_mdb(errno), "%s", strerror(errno));
     }
     if (stat(name, &file) == 0)
         return STORE_OK;
     if (errno != ENOENT)
-        return FAIL(detail, store_err_of_mdb(errno), "%s", strerror(errno));
-    return file_make(s, options, name, detail);
+        return FAIL(error, store_err_of_mdb(errno), "%s", strerror(errno));
+    return file_make(s, options, name, error);
 }
 
 static int page_size_load(struct store *s)
@@ -233,7 +233,7 @@ static int page_size_load(struct store *s)
 
 /* Opens the file, which must exist. */
 static enum store_err file_open(struct store *s, const struct store_options *options,
-                                struct error *detail)
+                                struct error *error)
 {
     int stale = 0;
     int rc = env_open(s, options, options->path, 0);
@@ -243,8 +243,7 @@ static enum store_err file_open(struct store *s, const struct store_options *opt
         rc = file_fill_up(s->env);
     if (rc == MDB_SUCCESS)
         rc = mdb_reader_check(s->env, &stale); /* a killed reader would pin free pages */
-    return rc == MDB_SUCCESS ? STORE_OK
-                             : FAIL(detail, store_err_of_mdb(rc), "%s", mdb_strerror(rc));
+    return rc == MDB_SUCCESS ? STORE_OK : FAIL(error, store_err_of_mdb(rc), "%s", mdb_strerror(rc));
 }
 
 static bool trees_are_whole(MDB_txn *txn)
@@ -256,46 +255,46 @@ static bool trees_are_whole(MDB_txn *txn)
 }
 
 static enum store_err trees_find(struct store *s, MDB_txn *txn, struct store_meta *ret_meta,
-                                 struct error *detail)
+                                 struct error *error)
 {
     enum store_err err = store_meta_get(txn, s->trees.meta, &s->open_arena, ret_meta);
     if (err == STORE_E_VERSION)
-        return FAIL(detail, err, "%s; this version reads format %d", store_strerror(err),
+        return FAIL(error, err, "%s; this version reads format %d", store_strerror(err),
                     STORE_FORMAT);
     if (err != STORE_OK)
-        return FAIL(detail, err, "the row that describes the store is missing or damaged");
+        return FAIL(error, err, "the row that describes the store is missing or damaged");
     if (ret_meta->cluster_id != s->cluster_id)
-        return FAIL(detail, STORE_E_FOREIGN, "made for cluster %llx, this node is of cluster %llx",
+        return FAIL(error, STORE_E_FOREIGN, "made for cluster %llx, this node is of cluster %llx",
                     (unsigned long long)ret_meta->cluster_id, (unsigned long long)s->cluster_id);
     if (!trees_are_whole(txn))
-        return FAIL(detail, STORE_E_CORRUPT, "a tree is missing from the store");
+        return FAIL(error, STORE_E_CORRUPT, "a tree is missing from the store");
     err = trees_open(s, txn, 0);
-    return err == STORE_OK ? err : FAIL(detail, err, "a tree of the store cannot be opened");
+    return err == STORE_OK ? err : FAIL(error, err, "a tree of the store cannot be opened");
 }
 
 /* Uses a write transaction, so that the handles of the trees outlive it. Nothing is written. */
-static enum store_err state_load(struct store *s, struct error *detail)
+static enum store_err state_load(struct store *s, struct error *error)
 {
     MDB_txn *txn;
     int rc = mdb_txn_begin(s->env, NULL, 0, &txn);
     if (rc != MDB_SUCCESS)
-        return FAIL(detail, store_err_of_mdb(rc), "%s", mdb_strerror(rc));
+        return FAIL(error, store_err_of_mdb(rc), "%s", mdb_strerror(rc));
     struct store_meta meta;
     enum store_err err;
     rc = mdb_dbi_open(txn, "meta", 0, &s->trees.meta);
     if (rc == MDB_SUCCESS)
-        err = trees_find(s, txn, &meta, detail);
+        err = trees_find(s, txn, &meta, error);
     else if (rc == MDB_NOTFOUND)
-        err = FAIL(detail, STORE_E_CORRUPT, "the tree that describes the store is missing");
+        err = FAIL(error, STORE_E_CORRUPT, "the tree that describes the store is missing");
     else
-        err = FAIL(detail, store_err_of_mdb(rc), "%s", mdb_strerror(rc));
+        err = FAIL(error, store_err_of_mdb(rc), "%s", mdb_strerror(rc));
     if (err != STORE_OK) {
         mdb_txn_abort(txn);
         return err;
     }
     rc = mdb_txn_commit(txn);
     if (rc != MDB_SUCCESS)
-        return FAIL(detail, store_err_of_mdb(rc), "%s", mdb_strerror(rc));
+        return FAIL(error, store_err_of_mdb(rc), "%s", mdb_strerror(rc));
     s->published = meta.state;
     s->next_layer_id = meta.next_layer_id;
     s->count_seed = meta.count_seed;
@@ -304,21 +303,21 @@ static enum store_err state_load(struct store *s, struct error *detail)
 
 /* What a process wrote before it died may be only in the page cache. It must be on the disk before
  * anything builds on it (I6). */
-static enum store_err open_sync(struct store *s, const char *path, struct error *detail)
+static enum store_err open_sync(struct store *s, const char *path, struct error *error)
 {
     int rc = mdb_env_sync(s->env, 1);
     if (rc == 0)
         rc = dirs_sync(path);
-    return rc == 0 ? STORE_OK : FAIL(detail, store_err_of_mdb(rc), "sync: %s", mdb_strerror(rc));
+    return rc == 0 ? STORE_OK : FAIL(error, store_err_of_mdb(rc), "sync: %s", mdb_strerror(rc));
 }
 
 enum store_err store_open(struct store **ret_s, const struct store_options *options,
-                          struct store_state *ret_state, struct error *detail)
+                          struct store_state *ret_state, struct error *error)
 {
     ASSERT(options->dirty_bytes_max >= STORE_DIRTY_BYTES_MIN);
     ASSERT(options->dirty_bytes_max <= STORE_DIRTY_BYTES_MAX);
     ASSERT(options->readers_max > 0);
-    error_clear(detail);
+    error_clear(error);
     struct store *s = calloc(1, sizeof *s);
     if (s == NULL)
         return STORE_E_NOMEM;
@@ -333,18 +332,18 @@ enum store_err store_open(struct store **ret_s, const struct store_options *opti
         err = s->cipher != NULL ? STORE_OK : STORE_E_NOMEM;
     }
     if (err == STORE_OK)
-        err = file_make_if_absent(s, options, detail);
+        err = file_make_if_absent(s, options, error);
     if (err == STORE_OK)
-        err = file_open(s, options, detail);
+        err = file_open(s, options, error);
     store_fault_handler_enter();
     if (err == STORE_OK)
-        err = state_load(s, detail);
+        err = state_load(s, error);
     store_fault_handler_leave();
     if (err == STORE_OK)
-        err = open_sync(s, options->path, detail);
+        err = open_sync(s, options->path, error);
     if (err != STORE_OK) {
-        if (error_is_set(detail))
-            error_wrap(detail, "%s", options->path);
+        if (error_is_set(error))
+            error_wrap(error, "%s", options->path);
         store_close(s);
         return err;
     }

@@ -75,9 +75,9 @@ struct store_state {
 
 /* Blocking. A new environment starts, durably, with revision 1, feature level 1 and everything else
  * zero. Before returning STORE_OK, the environment is synced (I6). ret_state->membership lives as
- * long as the store. `detail` tells the operator more about an error. */
+ * long as the store. `error` tells the operator more about an error. */
 enum store_err store_open(struct store **ret_s, const struct store_options *options,
-                          struct store_state *ret_state, struct error *detail) MUST_USE;
+                          struct store_state *ret_state, struct error *error) MUST_USE;
 
 void store_close(struct store *s); /* NULL is fine */
 

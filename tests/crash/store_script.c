@@ -111,13 +111,13 @@ bool store_script_open(struct store_script *s, const char *path, struct store **
                        struct error *why)
 {
     char below[PATH_MAX];
-    struct error detail = { 0 };
+    struct error error = { 0 };
     struct store_state state;
     ASSERT(snprintf(below, sizeof below, "%s/store", path) < (int)sizeof below);
     struct store_options options = s->options;
     options.path = below;
-    enum store_err err = store_open(ret_store, &options, &state, &detail);
-    return err == STORE_OK || error_set(why, "it does not open: %.200s", detail.message);
+    enum store_err err = store_open(ret_store, &options, &state, &error);
+    return err == STORE_OK || error_set(why, "it does not open: %.200s", error.message);
 }
 
 static void on_flushed(struct store_flush *flush)
@@ -136,7 +136,8 @@ static struct raft_pos log_begin_of(const struct store_script *s, uint32_t i)
     return begin;
 }
 
-bool store_script_flush(struct store_script *s, struct store *store, uint32_t i, struct error *why)
+bool store_script_flush(struct store_script *s, struct store *store, uint32_t i,
+                        struct error *error)
 {
     const struct store_step *step = &s->steps[i];
     struct raft_pos begin = log_begin_of(s, i);
@@ -154,11 +155,11 @@ bool store_script_flush(struct store_script *s, struct store *store, uint32_t i,
     };
     store_flush_begin(store, &flush);
     ASSERT(is_done);
-    return flush.err == STORE_OK || error_set(why, "flush %u: %s", i, store_strerror(flush.err));
+    return flush.err == STORE_OK || error_set(error, "flush %u: %s", i, store_strerror(flush.err));
 }
 
 bool store_script_find(const struct store_script *s, const struct store *store, uint32_t low,
-                       uint32_t high, uint32_t *ret_i, struct error *why)
+                       uint32_t high, uint32_t *ret_i, struct error *error)
 {
     const struct store_state *is = store_published(store);
     for (uint32_t i = high;; i--) {
@@ -179,7 +180,7 @@ bool store_script_find(const struct store_script *s, const struct store *store, 
             break;
     }
     return error_set(
-        why,
+        error,
         "it stands at index %lu, revision %ld, compacted to %ld of %ld, log from %lu: at "
         "none of steps %u to %u",
         is->applied.index, is->revision, is->compacted_revision, is->compact_revision,
@@ -209,7 +210,7 @@ static bool may_be_gone(const struct store_script *s, size_t i, int64_t revision
 /* Notes in held[] which of the model's records the rev tree holds. False: it holds anything
  * else. */
 static bool revs_hold(struct store_script *s, MDB_txn *txn, MDB_dbi dbi, uint32_t step, bool *held,
-                      struct error *why)
+                      struct error *error)
 {
     const struct store_state *state = &s->steps[step].state;
     struct arena arena;
@@ -223,13 +224,13 @@ static bool revs_hold(struct store_script *s, MDB_txn *txn, MDB_dbi dbi, uint32_
         arena_reset(&arena);
         enum store_err err = rev_tree_next(txn, dbi, at, &arena, &record, &found);
         if (err != STORE_OK)
-            is_good = error_set(why, "the rev tree after %ld: %s", at.main, store_strerror(err));
+            is_good = error_set(error, "the rev tree after %ld: %s", at.main, store_strerror(err));
         if (!is_good || !found || record.mod.main > state->revision)
             break;
         while (i < s->model.record_count && !record_equal(&record, &s->model.records[i]))
             i++;
         if (i == s->model.record_count || !slice_equal(record.value, s->model.records[i].value))
-            is_good = error_set(why, "the rev tree holds what never was, at revision %ld, sub %u",
+            is_good = error_set(error, "the rev tree holds what never was, at revision %ld, sub %u",
                                 record.mod.main, record.mod.sub);
         else
             held[i] = true;
@@ -239,7 +240,7 @@ static bool revs_hold(struct store_script *s, MDB_txn *txn, MDB_dbi dbi, uint32_
     for (i = 0; i < s->model.record_count && is_good; i++)
         if (!held[i] && s->model.records[i].mod.main <= state->revision &&
             !may_be_gone(s, i, state->compact_revision))
-            is_good = error_set(why, "the rev tree has lost revision %ld, sub %u",
+            is_good = error_set(error, "the rev tree has lost revision %ld, sub %u",
                                 s->model.records[i].mod.main, s->model.records[i].mod.sub);
     return is_good;
 }
@@ -247,7 +248,7 @@ static bool revs_hold(struct store_script *s, MDB_txn *txn, MDB_dbi dbi, uint32_
 /* The key tree names the records in held[]. Beside these it may name only what a compaction that
  * was interrupted has already removed from the rev tree. */
 static bool keys_hold(struct store_script *s, MDB_txn *txn, MDB_dbi dbi, uint32_t step,
-                      bool is_compacted, const bool *held, struct error *why)
+                      bool is_compacted, const bool *held, struct error *error)
 {
     int64_t compact_revision = s->steps[step].state.compact_revision;
     size_t count = 0;
@@ -259,7 +260,7 @@ static bool keys_hold(struct store_script *s, MDB_txn *txn, MDB_dbi dbi, uint32_
     enum store_err err =
         key_tree_cursor_open(txn, dbi, s->steps[step].state.revision, true, &cursor);
     if (err != STORE_OK)
-        return error_set(why, "the key tree: %s", store_strerror(err));
+        return error_set(error, "the key tree: %s", store_strerror(err));
     err = key_tree_cursor_seek(cursor, slice_of(NULL, 0), &record, &found);
     while (err == STORE_OK && found && is_good) {
         size_t i = 0;
@@ -267,9 +268,9 @@ static bool keys_hold(struct store_script *s, MDB_txn *txn, MDB_dbi dbi, uint32_
             i++;
         bool is_known = i < s->model.record_count;
         bool is_held = is_known && held[i];
-        is_good =
-            is_held || (is_known && !is_compacted && may_be_gone(s, i, compact_revision)) ||
-            error_set(why, "the key tree names revision %ld, which is not there", record.mod.main);
+        is_good = is_held || (is_known && !is_compacted && may_be_gone(s, i, compact_revision)) ||
+                  error_set(error, "the key tree names revision %ld, which is not there",
+                            record.mod.main);
         count += is_held;
         if (is_good)
             err = key_tree_cursor_next(cursor, &record, &found);
@@ -278,13 +279,13 @@ static bool keys_hold(struct store_script *s, MDB_txn *txn, MDB_dbi dbi, uint32_
     for (size_t i = 0; i < s->model.record_count; i++)
         held_count += held[i];
     if (err != STORE_OK)
-        return error_set(why, "the key tree: %s", store_strerror(err));
+        return error_set(error, "the key tree: %s", store_strerror(err));
     return is_good && (count == held_count ||
-                       error_set(why, "the key tree has %zu rows, not %zu", count, held_count));
+                       error_set(error, "the key tree has %zu rows, not %zu", count, held_count));
 }
 
 static bool trees_hold(struct store_script *s, struct store *store, uint32_t step,
-                       struct error *why)
+                       struct error *error)
 {
     struct store_handles handles = store_handles(store);
     const struct store_state *is = store_published(store);
@@ -293,19 +294,20 @@ static bool trees_hold(struct store_script *s, struct store *store, uint32_t ste
     MDB_txn *txn;
     ASSERT(held != NULL);
     ASSERT(mdb_txn_begin(handles.env, NULL, MDB_RDONLY, &txn) == 0);
-    bool is_good = revs_hold(s, txn, handles.rev, step, held, why) &&
-                   keys_hold(s, txn, handles.key, step, is_compacted, held, why) &&
+    bool is_good = revs_hold(s, txn, handles.rev, step, held, error) &&
+                   keys_hold(s, txn, handles.key, step, is_compacted, held, error) &&
                    (rows_model_holds(&s->model.rows, txn, handles.part,
                                      (int64_t)s->steps[step].state.applied.index) ||
-                    error_set(why, "the rows beside the keys are others"));
+                    error_set(error, "the rows beside the keys are others"));
     mdb_txn_abort(txn);
     free(held);
     struct error which;
     return is_good &&
-           (counts_are_right(store, &which) || error_set(why, "the counts: %s", which.message));
+           (counts_are_right(store, &which) || error_set(error, "the counts: %s", which.message));
 }
 
-static bool log_holds(struct store_script *s, struct store *store, uint32_t step, struct error *why)
+static bool log_holds(struct store_script *s, struct store *store, uint32_t step,
+                      struct error *error)
 {
     const struct store_state *state = &s->steps[step].state;
     uint64_t index = state->log_start.index + 1;
@@ -315,7 +317,7 @@ static bool log_holds(struct store_script *s, struct store *store, uint32_t step
         struct block *block = NULL;
         enum store_err err = store_log_read(store, index, 8000, entries, READ_MAX, &count, &block);
         if (err != STORE_OK)
-            return error_set(why, "log entry %lu: %s", index, store_strerror(err));
+            return error_set(error, "log entry %lu: %s", index, store_strerror(err));
         bool is_good = count > 0;
         for (size_t i = 0; i < count && is_good; i++) {
             const struct raft_entry *want = &s->entries[index - 1];
@@ -325,14 +327,14 @@ static bool log_holds(struct store_script *s, struct store *store, uint32_t step
         }
         block_unref(block);
         if (!is_good)
-            return error_set(why, "log entry %lu is another one", index);
+            return error_set(error, "log entry %lu is another one", index);
     }
     return true;
 }
 
 /* What a reader of the newest revision sees is right. */
 static bool view_holds(struct store_script *s, struct store *store, uint32_t step,
-                       struct error *why)
+                       struct error *error)
 {
     int64_t revision = s->steps[step].state.revision;
     struct kv *kv;
@@ -340,7 +342,7 @@ static bool view_holds(struct store_script *s, struct store *store, uint32_t ste
     struct arena arena;
     bool is_good = true;
     if (kv_open(&kv, store, 2) != KV_OK)
-        return error_set(why, "no view can be opened");
+        return error_set(error, "no view can be opened");
     ASSERT(kv_view_open(kv, &view) == KV_OK);
     arena_init(&arena, ARENA_BYTES_MAX);
     for (size_t i = 0; i < s->model.record_count && is_good; i++) {
@@ -356,7 +358,7 @@ static bool view_holds(struct store_script *s, struct store *store, uint32_t ste
         is_good = err == KV_OK && found == !want->tombstone &&
                   (!found || (record_equal(&got, want) && slice_equal(got.value, want->value)));
         if (!is_good)
-            is_good = error_set(why, "a read of the key of revision %ld: %s", want->mod.main,
+            is_good = error_set(error, "a read of the key of revision %ld: %s", want->mod.main,
                                 err == KV_OK ? "another answer" : kv_strerror(err));
     }
     arena_done(&arena);
@@ -365,40 +367,41 @@ static bool view_holds(struct store_script *s, struct store *store, uint32_t ste
     return is_good;
 }
 
-bool store_script_holds(struct store_script *s, struct store *store, uint32_t i, struct error *why)
+bool store_script_holds(struct store_script *s, struct store *store, uint32_t i,
+                        struct error *error)
 {
-    return trees_hold(s, store, i, why) && log_holds(s, store, i, why) &&
-           view_holds(s, store, i, why);
+    return trees_hold(s, store, i, error) && log_holds(s, store, i, error) &&
+           view_holds(s, store, i, error);
 }
 
 /* ---- recovery ---- */
 
 /* The store takes the next flush, whatever a crash has left. */
-static bool goes_on(struct store_script *s, struct store *store, uint32_t i, struct error *why)
+static bool goes_on(struct store_script *s, struct store *store, uint32_t i, struct error *error)
 {
     uint32_t next = i < s->flush_count ? i + 1 : i;
     if (next > i)
-        return store_script_flush(s, store, next, why) &&
-               store_script_find(s, store, next, next, &next, why) &&
-               store_script_holds(s, store, next, why);
+        return store_script_flush(s, store, next, error) &&
+               store_script_find(s, store, next, next, &next, error) &&
+               store_script_holds(s, store, next, error);
     return true;
 }
 
 bool store_script_recovers(struct store_script *s, const char *path, uint32_t low, uint32_t high,
-                           struct error *why)
+                           struct error *error)
 {
     struct store *store;
     uint32_t i;
-    if (!store_script_open(s, path, &store, why))
+    if (!store_script_open(s, path, &store, error))
         return false;
-    bool is_good = store_script_find(s, store, low, high, &i, why) &&
-                   store_script_holds(s, store, i, why) && goes_on(s, store, i, why);
+    bool is_good = store_script_find(s, store, low, high, &i, error) &&
+                   store_script_holds(s, store, i, error) && goes_on(s, store, i, error);
     store_close(store);
     if (!is_good || i == s->flush_count)
         return is_good;
-    if (!store_script_open(s, path, &store, why))
+    if (!store_script_open(s, path, &store, error))
         return false;
-    is_good = store_script_find(s, store, i + 1, i + 1, &i, why);
+    is_good = store_script_find(s, store, i + 1, i + 1, &i, error);
     store_close(store);
     return is_good;
 }

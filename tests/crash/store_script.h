@@ -44,21 +44,23 @@ struct store_script *store_script_new(const struct store_script_options *options
 void store_script_free(struct store_script *s);
 
 /* store_script_open opens the store below `path`; store_script_flush runs flush i (1-based). False:
- * it failed, and `why` has the reason. */
+ * it failed, and `error` has the reason. */
 bool store_script_open(struct store_script *s, const char *path, struct store **ret_store,
-                       struct error *why);
-bool store_script_flush(struct store_script *s, struct store *store, uint32_t i, struct error *why);
+                       struct error *error);
+bool store_script_flush(struct store_script *s, struct store *store, uint32_t i,
+                        struct error *error);
 
 /* Finds the step in [low, high] that this store is at; false: it is at none of them. */
 bool store_script_find(const struct store_script *s, const struct store *store, uint32_t low,
-                       uint32_t high, uint32_t *ret_i, struct error *why);
+                       uint32_t high, uint32_t *ret_i, struct error *error);
 
 /* True: the store holds exactly what step i says. */
-bool store_script_holds(struct store_script *s, struct store *store, uint32_t i, struct error *why);
+bool store_script_holds(struct store_script *s, struct store *store, uint32_t i,
+                        struct error *error);
 
 /* Recovers the store below `path`. The store must be at a step in [low, high] and hold it. Then it
  * must take the next flush and hold that one too, also after it is opened once more. */
 bool store_script_recovers(struct store_script *s, const char *path, uint32_t low, uint32_t high,
-                           struct error *why);
+                           struct error *error);
 
 #endif

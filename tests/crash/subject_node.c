@@ -102,7 +102,7 @@ static bool journal_recovers(struct life *l)
         journal_open(&l->journal, &options, store_published(l->store)->applied, &recovery);
     if (err != JOURNAL_OK) {
         l->journal = NULL;
-        return life_fails(l, journal_strerror(err), recovery.detail.message);
+        return life_fails(l, journal_strerror(err), recovery.error.message);
     }
     bool is_good = recovery_matches(l, &recovery);
     journal_recovery_done(&recovery);

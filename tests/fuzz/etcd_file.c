@@ -71,8 +71,8 @@ static void run(struct slice input)
         if (at + BOLT_META_BYTES <= file_size)
             put_le64(file_bytes + at + BOLT_AT_SUM, bolt_meta_sum(file_bytes + at));
     }
-    struct error detail;
-    IGNORE(seal_check(&io, 0, file_size, NULL, NULL, &detail) == SEAL_WHOLE, "any");
+    struct error error;
+    IGNORE(seal_check(&io, 0, file_size, NULL, NULL, &error) == SEAL_WHOLE, "any");
     struct etcd_file file;
     struct etcd_status status;
     struct etcd_hash_kv hash;

@@ -37,11 +37,11 @@ static void add_kind(fuzz_seed_fn *add, void *owner, const char *name, uint8_t k
 
 static void membership_three(struct membership *m)
 {
-    struct error why;
+    struct error error;
     membership_init(m);
     ASSERT(membership_parse_initial(
                m, "a=http://10.0.0.1:2380,b=http://10.0.0.2:2380,c=http://10.0.0.3:2380", "t",
-               &why) == MEMBERSHIP_OK);
+               &error) == MEMBERSHIP_OK);
 }
 
 /* ---- memberships ---- */
@@ -56,10 +56,10 @@ static void membership_run(struct slice input)
     struct membership again;
     membership_init(&m);
     membership_init(&again);
-    struct error why;
+    struct error error;
     char *text = text_of(r.left);
     enum membership_err err =
-        is_text ? membership_parse_initial(&m, text, "t", &why) : membership_decode(&m, r.left);
+        is_text ? membership_parse_initial(&m, text, "t", &error) : membership_decode(&m, r.left);
     if (err == MEMBERSHIP_OK) {
         struct arena arena;
         struct slice bytes;

@@ -45,14 +45,14 @@ static void simple_run(struct slice text, bool signs)
 static struct jwt *jwt_make(const char *method, EVP_PKEY *key)
 {
     char path[64];
-    struct error detail;
+    struct error error;
     struct jwt *jwt;
     FILE *file = fdopen(memfd_create("key", MFD_CLOEXEC), "w");
     ASSERT(file);
     ASSERT(key ? PEM_write_PrivateKey(file, key, NULL, NULL, 0, NULL, NULL) == 1
                : fputs(SECRET, file) >= 0);
     ASSERT(fflush(file) == 0 && snprintf(path, sizeof path, "/proc/self/fd/%d", fileno(file)) > 0);
-    ASSERT(jwt_open(&jwt, &(struct jwt_options){ method, "", path, WALL_MS }, &detail));
+    ASSERT(jwt_open(&jwt, &(struct jwt_options){ method, "", path, WALL_MS }, &error));
     fclose(file);
     EVP_PKEY_free(key);
     return jwt;

@@ -97,12 +97,12 @@ static void row_add(struct saved *saved, const struct kv_record *record)
 /* Returns NULL, or what is wrong with the file. */
 static const char *file_parse(struct file *file, struct saved *ret_saved)
 {
-    static struct error why;
+    static struct error error;
     struct etcd_file etcd;
     struct etcd_walk walk;
     file->io.ops = &file_ops;
-    if (seal_check(&file->io, 0, file->size, NULL, NULL, &why) != SEAL_WHOLE)
-        return why.message;
+    if (seal_check(&file->io, 0, file->size, NULL, NULL, &error) != SEAL_WHOLE)
+        return error.message;
     enum bolt_err err = etcd_file_open(&etcd, &file->io, 0);
     if (err == BOLT_OK)
         err = etcd_walk_open(&walk, &etcd);
@@ -115,8 +115,8 @@ static const char *file_parse(struct file *file, struct saved *ret_saved)
             row_add(ret_saved, &record);
     }
     if (err != BOLT_OK) {
-        error_set(&why, "%s: %s", bolt_strerror(err), etcd.bolt.detail.message);
-        return why.message;
+        error_set(&error, "%s: %s", bolt_strerror(err), etcd.bolt.error.message);
+        return error.message;
     }
     ret_saved->revision = etcd_file_revision(&etcd, &walk);
     ret_saved->compact_revision = etcd.compact_revision;

@@ -359,9 +359,9 @@ void sim_check_find_damage(struct sim *sim)
         struct sim_host *h = &sim->hosts[i];
         const struct node_window *node = sim_host_window(h);
         uint64_t hash;
-        struct error why;
+        struct error error;
         if (h->hurt != HURT_STORE || !node ||
-            (hash_of(node, &hash) && counts_agree(node) && counts_are_right(node->store, &why)))
+            (hash_of(node, &hash) && counts_agree(node) && counts_are_right(node->store, &error)))
             continue;
         sim_trace_line(sim, "%s is found to be damaged", h->name);
         h->was_repairing = true; /* treated as a repair */
@@ -383,9 +383,9 @@ void sim_check_stores(struct sim *sim)
         uint64_t hash;
         if (!node || !(start_is_read_only(&node->options->start) || sim_host_must_serve(h)))
             continue;
-        struct error why;
-        if (!counts_are_right(node->store, &why))
-            sim_fail(sim, "%s has miscounted its keys: %s", h->name, why.message);
+        struct error error;
+        if (!counts_are_right(node->store, &error))
+            sim_fail(sim, "%s has miscounted its keys: %s", h->name, error.message);
         if (!counts_agree(node))
             sim_fail(sim, "%s answers with a wrong count of its keys", h->name);
         if (!hash_of(node, &hash))

@@ -300,13 +300,13 @@ static struct repository *handle_new(struct fake_repository *v, const struct sim
 }
 
 enum repository_err fake_repository_open(struct repository **ret_repository, const char *url,
-                                         struct error *detail)
+                                         struct error *error)
 {
     const struct sim_host *host = sim_proc_current()->host;
     struct fake_repository *v = host->sim->fake_repository;
     ASSERT(strcmp(url, "vault:") == 0);
     if (fails(v, host, FAIL_IN))
-        return FAIL(detail, REPOSITORY_E_UNAVAILABLE, "the vault does not answer");
+        return FAIL(error, REPOSITORY_E_UNAVAILABLE, "the vault does not answer");
     *ret_repository = handle_new(v, host);
     return REPOSITORY_OK;
 }
@@ -518,8 +518,8 @@ struct loop *fake_repository_loop_open(void)
 {
     const struct loop_options options = loop_options_offline(1);
     struct loop *loop;
-    struct error detail;
-    enum loop_err err = loop_open(&loop, &options, &detail);
+    struct error error;
+    enum loop_err err = loop_open(&loop, &options, &error);
     ASSERT(err == LOOP_OK);
     return loop;
 }
@@ -527,7 +527,7 @@ struct loop *fake_repository_loop_open(void)
 /* What `backup prune` does, until a fault interrupts it. */
 void fake_repository_merge(struct fake_repository *v)
 {
-    struct error detail;
+    struct error error;
     struct catalog catalog;
     struct merge_result result;
     if (!v || v->sim->now_us < v->merge_us)
@@ -539,10 +539,10 @@ void fake_repository_merge(struct fake_repository *v)
     const struct merge_options options = { .catalog = &catalog,
                                            .worker_pool = { loop, &repository, 1 },
                                            .segments_max = MERGED_SEGMENTS };
-    bool ok = catalog_open(&catalog, repository, "", "", &detail) &&
-              merge_run(&options, &result, &detail);
+    bool ok =
+        catalog_open(&catalog, repository, "", "", &error) && merge_run(&options, &result, &error);
     if (!ok && v->is_healthy)
-        sim_fail(v->sim, "archive: its log cannot be merged: %s", detail.message);
+        sim_fail(v->sim, "archive: its log cannot be merged: %s", error.message);
     catalog_done(&catalog);
     loop_close(loop);
     repository_close(repository);
@@ -551,14 +551,14 @@ void fake_repository_merge(struct fake_repository *v)
 static uint64_t timeline_end(const struct sim *sim, const char *timeline, bool includes_tails)
 {
     struct tails tails;
-    struct error detail = { 0 };
+    struct error error = { 0 };
     struct catalog catalog;
     bool was_healthy = sim->fake_repository->is_healthy;
     sim->fake_repository->is_healthy = true;
     struct repository *repository = handle_new(sim->fake_repository, NULL);
     uint64_t end =
-        catalog_open(&catalog, repository, "", timeline, &detail) ? catalog.last.last.index : 0;
-    if (includes_tails && tails_list(repository, &catalog.timeline.id, &tails, &detail) &&
+        catalog_open(&catalog, repository, "", timeline, &error) ? catalog.last.last.index : 0;
+    if (includes_tails && tails_list(repository, &catalog.timeline.id, &tails, &error) &&
         tails.count > 0 && tails.items[0].last.index > end)
         end = tails.items[0].last.index;
     catalog_done(&catalog);
@@ -599,18 +599,18 @@ void fake_repository_plant_segments(const struct sim *sim)
 bool fake_repository_store_make(struct fake_repository *v, const char *dir,
                                 const struct cipher_keys *keys, struct base *ret_base)
 {
-    struct error detail = { 0 };
+    struct error error = { 0 };
     struct loop *loop = fake_repository_loop_open();
     struct repository *repository = handle_new(v, NULL);
     struct catalog catalog;
     struct replay *replay = NULL;
-    bool ok = catalog_open(&catalog, repository, "", "", &detail);
+    bool ok = catalog_open(&catalog, repository, "", "", &error);
     if (ok) {
         *ret_base = catalog.bases[catalog.base_count - 1];
         const struct replay_options options = {
             .loop = loop, .repository = repository, .dir = dir, .base = ret_base, .keys = keys
         };
-        ok = replay_open(&replay, &options, &detail);
+        ok = replay_open(&replay, &options, &error);
     }
     replay_close(replay);
     catalog_done(&catalog);

@@ -22,7 +22,7 @@ void fake_repository_free(struct fake_repository *fake_repository);
 
 /* For daemon_options: opens the vault of the present process' world. */
 enum repository_err fake_repository_open(struct repository **ret_repository, const char *url,
-                                         struct error *detail);
+                                         struct error *error);
 
 /* From now on every call succeeds, or may fail again. */
 void fake_repository_heal(struct fake_repository *fake_repository);

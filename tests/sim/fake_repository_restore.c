@@ -38,7 +38,7 @@ static struct fake_repository_restored restore(struct sim *sim,
                                                struct recovery_target recovery_target)
 {
     struct fake_repository_restored r = { .is_ok = false };
-    struct error detail = { 0 };
+    struct error error = { 0 };
     struct loop *loop = fake_repository_loop_open();
     struct repository *repository = fake_repository_reader_open(sim->fake_repository);
     struct catalog catalog;
@@ -46,8 +46,8 @@ static struct fake_repository_restored restore(struct sim *sim,
     struct replay *replay;
     struct play_result result;
     ASSERT(mkdir("restored", 0700) == 0);
-    if (catalog_open(&catalog, repository, "", "", &detail) &&
-        plan_make(&catalog, &recovery_target, &plan, &detail))
+    if (catalog_open(&catalog, repository, "", "", &error) &&
+        plan_make(&catalog, &recovery_target, &plan, &error))
         plan_warn(&catalog, &plan, say, &r);
     const struct replay_options options = {
         .loop = loop, .repository = repository, .dir = "restored", .base = plan.base
@@ -55,9 +55,9 @@ static struct fake_repository_restored restore(struct sim *sim,
     const struct play_options play = { .catalog = &catalog,
                                        .loop = loop,
                                        .recovery_target = recovery_target };
-    if (plan.base && fallback_open(&replay, &options, &play, &detail)) {
+    if (plan.base && fallback_open(&replay, &options, &play, &error)) {
         say(&r, catalog.fallback.message);
-        r.is_ok = play_log(replay, &play, &result, &detail);
+        r.is_ok = play_log(replay, &play, &result, &error);
         if (r.is_ok)
             state_compare(sim, replay_state(replay));
         r.index = replay_state(replay)->applied.index;
@@ -65,7 +65,7 @@ static struct fake_repository_restored restore(struct sim *sim,
         replay_close(replay);
     }
     if (!r.is_ok)
-        say(&r, detail.message);
+        say(&r, error.message);
     catalog_done(&catalog);
     directory_remove("restored");
     loop_close(loop);

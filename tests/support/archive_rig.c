@@ -15,21 +15,21 @@ static void put(struct archive_rig *rig, struct object_path name, uint8_t *bytes
 {
     cr_assert_eq(
         repository_put(rig->repository, name.text, REPOSITORY_IF_ABSENT, slice_of(bytes, size)),
-        REPOSITORY_OK, "%s", repository_detail(rig->repository));
+        REPOSITORY_OK, "%s", repository_error(rig->repository));
     free(bytes);
 }
 
 void archive_rig_begin(struct archive_rig *rig)
 {
     char url[128];
-    struct error detail;
+    struct error error;
     uint8_t *bytes;
     size_t size;
     *rig = (struct archive_rig){ .root = "/tmp/holdfast-archive-XXXXXX" };
     cr_assert_not_null(mkdtemp(rig->root));
     snprintf(url, sizeof url, "file://%s", rig->root);
-    cr_assert_eq(repository_open(&rig->repository, url, &detail), REPOSITORY_OK);
-    cr_assert_eq(repository_open(&rig->handles[1], url, &detail), REPOSITORY_OK);
+    cr_assert_eq(repository_open(&rig->repository, url, &error), REPOSITORY_OK);
+    cr_assert_eq(repository_open(&rig->handles[1], url, &error), REPOSITORY_OK);
     rig->handles[0] = rig->repository;
     rig->worker_pool = (struct worker_pool){ loop_fixture_open(NULL), rig->handles, 2 };
     const struct timeline_record timeline = timeline_begin(0xabc, "", 1000, 7);
@@ -144,6 +144,6 @@ const char *archive_rig_names(const struct archive_rig *rig, const char *folder)
 
 void archive_rig_catalog(struct archive_rig *rig, struct catalog *ret_catalog)
 {
-    static struct error detail;
-    cr_assert(catalog_open(ret_catalog, rig->repository, "", "", &detail), "%s", detail.message);
+    static struct error error;
+    cr_assert(catalog_open(ret_catalog, rig->repository, "", "", &error), "%s", error.message);
 }

@@ -82,10 +82,10 @@ static bool keys_check(struct counts_check *c)
     return true;
 }
 
-bool counts_are_right(struct store *store, struct error *why)
+bool counts_are_right(struct store *store, struct error *error)
 {
     struct store_handles handles = store_handles(store);
-    struct counts_check c = { .seed = handles.count_seed, .why = why };
+    struct counts_check c = { .seed = handles.count_seed, .why = error };
     MDB_txn *txn;
     MDB_stat stat;
     struct store_visible visible;

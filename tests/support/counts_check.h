@@ -10,6 +10,6 @@
 
 /* Walks all keys at the published revision and computes every row of the count tree from them. True
  * when no row of the store differs, is missing, or is superfluous. */
-bool counts_are_right(struct store *store, struct error *why);
+bool counts_are_right(struct store *store, struct error *error);
 
 #endif

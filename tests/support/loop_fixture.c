@@ -36,9 +36,9 @@ struct loop *loop_fixture_open(const struct loop_options *options)
 {
     struct loop_options usual = loop_fixture_options();
     struct loop *l = NULL;
-    struct error detail;
-    enum loop_err err = loop_open(&l, options ? options : &usual, &detail);
-    cr_assert_eq(err, LOOP_OK, "%s: %s", loop_strerror(err), detail.message);
+    struct error error;
+    enum loop_err err = loop_open(&l, options ? options : &usual, &error);
+    cr_assert_eq(err, LOOP_OK, "%s: %s", loop_strerror(err), error.message);
     return l;
 }
 

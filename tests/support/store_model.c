@@ -230,6 +230,6 @@ void store_model_expect(const struct store_model *m, struct store_rig *rig)
     key_tree_expect(m, txn, handles.key, visible.revision);
     ASSERT(rows_model_holds(&m->rows, txn, handles.part, visible.index));
     mdb_txn_abort(txn);
-    struct error why;
-    ASSERT(counts_are_right(rig->store, &why));
+    struct error error;
+    ASSERT(counts_are_right(rig->store, &error));
 }

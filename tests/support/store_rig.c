@@ -43,7 +43,7 @@ enum store_err store_rig_open(struct store_rig *rig)
     ASSERT(rig->store == NULL);
     rig->options.path = rig->path;
     rig->options.io = &rig->io.io;
-    return store_open(&rig->store, &rig->options, &rig->state, &rig->detail);
+    return store_open(&rig->store, &rig->options, &rig->state, &rig->error);
 }
 
 void store_rig_close(struct store_rig *rig)

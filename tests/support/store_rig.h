@@ -17,7 +17,7 @@ struct store_rig {
     struct store_options options;
     struct store *store; /* NULL: closed */
     struct store_state state;
-    struct error detail;
+    struct error error;
 };
 
 /* For options.keys. */
@@ -26,7 +26,7 @@ extern const struct cipher_keys store_rig_keys;
 /* Makes the directory but opens nothing. Options may be changed before the open. */
 void store_rig_init(struct store_rig *rig);
 void store_rig_init_below(struct store_rig *rig, const char *parent);
-/* Sets state and detail. */
+/* Sets state and error. */
 enum store_err store_rig_open(struct store_rig *rig) MUST_USE;
 void store_rig_close(struct store_rig *rig);
 void store_rig_reopen(struct store_rig *rig);

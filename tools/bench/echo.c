@@ -41,7 +41,7 @@ static const char *serve(int port_fd)
 {
     static const struct grpc_method method = { .path = "/grpc.health.v1.Health/Check",
                                                .on_message = on_check };
-    static struct error detail;
+    static struct error error;
     struct grpc_server *server = NULL;
     struct loop_options loop_options = {
         .op_count_max = 64,
@@ -53,7 +53,7 @@ static const char *serve(int port_fd)
         .owner = &server,
     };
     struct loop *loop;
-    enum loop_err loop_err = loop_open(&loop, &loop_options, &detail);
+    enum loop_err loop_err = loop_open(&loop, &loop_options, &error);
     if (loop_err != LOOP_OK)
         return loop_strerror(loop_err);
     struct grpc_options options = {
@@ -94,7 +94,7 @@ static const char *serve(int port_fd)
 /* ---- the parent ---- */
 
 static bool measure(const struct bench_options *limit, uint16_t port, struct bench_hist *ret_times,
-                    struct error *why)
+                    struct error *error)
 {
     char endpoint[32];
     IGNORE(snprintf(endpoint, sizeof endpoint, "127.0.0.1:%u", port) < 0, "it fits");
@@ -108,7 +108,7 @@ static bool measure(const struct bench_options *limit, uint16_t port, struct ben
     options.warm_up_s = WARM_UP_S;
     options.quiet = true;
     struct bench_result *result = calloc(1, sizeof *result);
-    bool ok = result && bench_run(&options, result, why);
+    bool ok = result && bench_run(&options, result, error);
     if (ok)
         *ret_times = result->tally.latency;
     free(result);
@@ -116,14 +116,14 @@ static bool measure(const struct bench_options *limit, uint16_t port, struct ben
 }
 
 bool bench_echo_run(const struct bench_options *options, struct bench_hist *ret_times,
-                    struct error *why)
+                    struct error *error)
 {
     int port_fds[2];
     if (pipe(port_fds) != 0)
-        return error_set(why, "pipe: %s", strerror(errno));
+        return error_set(error, "pipe: %s", strerror(errno));
     pid_t child = fork();
     if (child < 0)
-        return error_set(why, "fork: %s", strerror(errno));
+        return error_set(error, "fork: %s", strerror(errno));
     if (child == 0) {
         close(port_fds[0]);
         prctl(PR_SET_PDEATHSIG, SIGKILL);
@@ -134,9 +134,9 @@ bool bench_echo_run(const struct bench_options *options, struct bench_hist *ret_
     uint16_t port;
     bool ok = read(port_fds[0], &port, sizeof port) == sizeof port;
     if (ok)
-        ok = measure(options, port, ret_times, why);
+        ok = measure(options, port, ret_times, error);
     else
-        error_set(why, "its server did not start");
+        error_set(error, "its server did not start");
     close(port_fds[0]);
     kill(child, SIGKILL);
     while (waitpid(child, NULL, 0) < 0 && errno == EINTR) {

@@ -10,8 +10,8 @@
 #include "tools/bench/flags.h"
 #include "tools/bench/hist.h"
 
-/* Uses options' rounds and call_timeout_ms. False: why says what failed. */
+/* Uses options' rounds and call_timeout_ms. False: `error` says what failed. */
 bool bench_echo_run(const struct bench_options *options, struct bench_hist *ret_times,
-                    struct error *why) MUST_USE;
+                    struct error *error) MUST_USE;
 
 #endif

@@ -6,9 +6,10 @@
 #include "base/assert.h"
 #include "rpc/wire/addr.h"
 
-static bool fail(struct error *why, struct slice word, const char *reason)
+static bool fail(struct error *error, struct slice word, const char *reason)
 {
-    return error_set(why, "endpoint \"%.*s\": %s", (int)word.size, (const char *)word.data, reason);
+    return error_set(error, "endpoint \"%.*s\": %s", (int)word.size, (const char *)word.data,
+                     reason);
 }
 
 static bool resolve(struct slice word, bool is_tls, struct bench_endpoint *endpoint,
@@ -40,20 +41,20 @@ static bool resolve(struct slice word, bool is_tls, struct bench_endpoint *endpo
 }
 
 size_t bench_endpoints_resolve(const char *text, bool is_tls, struct bench_endpoint endpoints[],
-                               struct error *why)
+                               struct error *error)
 {
     size_t count = 0;
     for (const char *at = text; *at != '\0';) {
         size_t size = strcspn(at, ",");
         struct slice word = slice_of(at, size);
         if (count == BENCH_ENDPOINTS_MAX)
-            return (size_t)fail(why, word, "one too many");
-        if (!resolve(word, is_tls, &endpoints[count], why))
+            return (size_t)fail(error, word, "one too many");
+        if (!resolve(word, is_tls, &endpoints[count], error))
             return 0;
         count++;
         at += size + (at[size] == ',');
     }
     if (count == 0)
-        return (size_t)fail(why, slice_of_text(text), "none is there");
+        return (size_t)fail(error, slice_of_text(text), "none is there");
     return count;
 }

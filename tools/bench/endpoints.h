@@ -6,9 +6,9 @@
 #include "tools/bench/conn.h"
 #include "tools/bench/flags.h"
 
-/* is_tls: whether endpoints without a scheme use TLS. Returns the number of endpoints; 0: why says
- * what is wrong. */
+/* is_tls: whether endpoints without a scheme use TLS. Returns the number of endpoints; 0: `error`
+ * says what is wrong. */
 size_t bench_endpoints_resolve(const char *text, bool is_tls, struct bench_endpoint endpoints[],
-                               struct error *why);
+                               struct error *error);
 
 #endif

@@ -232,9 +232,9 @@ void bench_limit_run(const struct bench_options *options, struct bench_limit *li
     measure_write(options->rounds, options->dir, &limit->own_write);
     measure_round(options->rounds, &limit->round);
     measure_total(options->rounds, options->dir, &limit->total);
-    struct error why;
-    if (!bench_echo_run(options, &limit->echo, &why)) {
-        fprintf(stderr, "holdfast-bench: limit: echo: %s\n", why.message);
+    struct error error;
+    if (!bench_echo_run(options, &limit->echo, &error)) {
+        fprintf(stderr, "holdfast-bench: limit: echo: %s\n", error.message);
         exit(BENCH_EXIT_FAILED);
     }
 }

@@ -10,9 +10,9 @@
 
 enum { DIAL_MS = 2000, ANSWER_BYTES_MAX = 64 << 10 };
 
-static bool fail(struct error *why, const char *reason)
+static bool fail(struct error *error, const char *reason)
 {
-    return error_set(why, "--user: %.600s", reason);
+    return error_set(error, "--user: %.600s", reason);
 }
 
 /* text: the endpoints as given. It is split, and has to outlive the client. */

@@ -6,8 +6,9 @@
 #include "tools/bench/flags.h"
 #include "tools/bench/session.h"
 
-/* Logs in at one of the endpoints. Only for options with a user. False: why says what is wrong. */
+/* Logs in at one of the endpoints. Only for options with a user. False: `error` says what is wrong.
+ */
 bool bench_log_in(const struct bench_options *options, char ret_token[BENCH_TOKEN_BYTES_MAX + 1],
-                  struct error *why) MUST_USE;
+                  struct error *error) MUST_USE;
 
 #endif

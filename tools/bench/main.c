@@ -61,7 +61,7 @@ static int limit(const struct bench_options *options)
 
 static int report(const struct bench_options *options, const struct bench_result *result)
 {
-    struct error why;
+    struct error error;
     int code = result->tally.latency.count > 0 ? BENCH_EXIT_OK : BENCH_EXIT_FAILED;
     if (strcmp(options->json, "-") != 0)
         bench_report_text(stdout, options, result);
@@ -73,18 +73,18 @@ static int report(const struct bench_options *options, const struct bench_result
         if (json_close(file, options->json) != BENCH_EXIT_OK)
             return BENCH_EXIT_FAILED;
     }
-    if (options->plot[0] != '\0' && !bench_plot(options->plot, options, result, &why))
-        return failed(why.message);
+    if (options->plot[0] != '\0' && !bench_plot(options->plot, options, result, &error))
+        return failed(error.message);
     return code;
 }
 
 static int load(const struct bench_options *options)
 {
-    struct error why;
+    struct error error;
     struct bench_result *result = calloc(1, sizeof *result);
     if (!result)
         return failed("out of memory");
-    int code = bench_run(options, result, &why) ? report(options, result) : failed(why.message);
+    int code = bench_run(options, result, &error) ? report(options, result) : failed(error.message);
     free(result);
     return code;
 }

@@ -43,7 +43,7 @@ static void plot_path(FILE *out, const char *path)
 }
 
 bool bench_plot(const char *path, const struct bench_options *options,
-                const struct bench_result *result, struct error *why)
+                const struct bench_result *result, struct error *error)
 {
     FILE *out = popen("gnuplot", "w");
     if (out) {
@@ -65,5 +65,5 @@ bool bench_plot(const char *path, const struct bench_options *options,
         if (pclose(out) == 0)
             return true;
     }
-    return error_set(why, "%s: gnuplot did not draw it (apt-get install gnuplot-nox)", path);
+    return error_set(error, "%s: gnuplot did not draw it (apt-get install gnuplot-nox)", path);
 }

@@ -1,6 +1,6 @@
 /* plot.h: draws latency by percentile, and operations over time, with gnuplot.
  *
- * Errors: false, with why: gnuplot is missing, or cannot write the file. */
+ * Errors: false, with `error`: gnuplot is missing, or cannot write the file. */
 #ifndef TOOLS_BENCH_PLOT_H
 #define TOOLS_BENCH_PLOT_H
 
@@ -8,6 +8,6 @@
 #include "tools/bench/run.h"
 
 bool bench_plot(const char *path, const struct bench_options *options,
-                const struct bench_result *result, struct error *why) MUST_USE;
+                const struct bench_result *result, struct error *error) MUST_USE;
 
 #endif

@@ -433,11 +433,11 @@ static void turn(struct run *r)
 
 /* ---- opening ---- */
 
-static bool open_endpoints(struct run *r, struct error *why)
+static bool open_endpoints(struct run *r, struct error *error)
 {
     const struct bench_options *o = r->options;
     bool is_tls = o->cacert[0] != '\0' || o->cert[0] != '\0' || o->skips_verify;
-    r->endpoint_count = bench_endpoints_resolve(o->endpoints, is_tls, r->endpoints, why);
+    r->endpoint_count = bench_endpoints_resolve(o->endpoints, is_tls, r->endpoints, error);
     for (size_t i = 0; i < r->endpoint_count; i++)
         is_tls |= r->endpoints[i].is_tls;
     if (r->endpoint_count == 0 || !is_tls)
@@ -448,7 +448,7 @@ static bool open_endpoints(struct run *r, struct error *why)
                                            .ca_file = o->cacert,
                                            .trusts_all = o->skips_verify,
                                            .speaks_http = true };
-    if (!tls_open(&r->tls, NULL, &settings, why))
+    if (!tls_open(&r->tls, NULL, &settings, error))
         return false;
     r->env.filter = tls_filter(r->tls);
     return true;
@@ -496,17 +496,17 @@ static void open_conn(struct run *r, size_t i, size_t head_bytes)
     }
 }
 
-static bool open_parts(struct run *r, struct error *why)
+static bool open_parts(struct run *r, struct error *error)
 {
-    if (!open_endpoints(r, why))
+    if (!open_endpoints(r, error))
         return false;
-    if (r->options->user_name.size > 0 && !bench_log_in(r->options, r->token, why))
+    if (r->options->user_name.size > 0 && !bench_log_in(r->options, r->token, error))
         return false;
     r->env.token = slice_of_text(r->token);
     size_t slots = r->options->connections * r->options->in_flight;
     r->conn_count = r->options->connections;
     r->call_count = slots + (r->options->watches > 0 ? r->conn_count : 0);
-    error_set(why, "out of memory");
+    error_set(error, "out of memory");
     if (!bench_load_open(&r->load, r->options, slots))
         return false;
     r->total = bench_load_total(&r->load);
@@ -541,7 +541,7 @@ static void close_parts(struct run *r)
     free(r);
 }
 
-static bool run_until_over(struct run *r, struct error *why)
+static bool run_until_over(struct run *r, struct error *error)
 {
     struct sigaction action = { .sa_handler = on_interrupt };
     sigaction(SIGINT, &action, NULL);
@@ -555,22 +555,24 @@ static bool run_until_over(struct run *r, struct error *why)
     bench_progress_clear(&r->progress);
     r->result->is_interrupted = is_interrupted != 0;
     if (r->out_of_memory)
-        return error_set(why, "out of memory");
+        return error_set(error, "out of memory");
     if (r->result->tally.begin_ns > 0)
         return true;
     if (!is_interrupted)
         count_missing(r);
-    int size = error_set(
-        why, "%s", is_interrupted ? "interrupted in the warm-up" : r->result->missing_why.message);
+    int size =
+        error_set(error, "%s",
+                  is_interrupted ? "interrupted in the warm-up" : r->result->missing_why.message);
     IGNORE(size < 0, "a cut text still says enough");
     return false;
 }
 
-bool bench_run(const struct bench_options *options, struct bench_result *result, struct error *why)
+bool bench_run(const struct bench_options *options, struct bench_result *result,
+               struct error *error)
 {
     struct run *r = calloc(1, sizeof *r);
     if (!r)
-        return error_set(why, "out of memory");
+        return error_set(error, "out of memory");
     r->options = options;
     r->result = result;
     r->env.on_end = on_end;
@@ -582,9 +584,9 @@ bool bench_run(const struct bench_options *options, struct bench_result *result,
     r->env.epoll_fd = epoll_create1(EPOLL_CLOEXEC);
     bool ok = false;
     if (r->env.epoll_fd < 0)
-        error_set(why, "epoll: %s", strerror(errno));
+        error_set(error, "epoll: %s", strerror(errno));
     else
-        ok = open_parts(r, why) && run_until_over(r, why);
+        ok = open_parts(r, error) && run_until_over(r, error);
     close_parts(r);
     return ok;
 }

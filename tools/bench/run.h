@@ -2,7 +2,7 @@
  *
  * Owner:  the caller owns the result, which holds no pointers to other memory.
  * Thread: one run at a time in a process, since SIGINT and SIGTERM end it.
- * Errors: false: why says what kept it from running at all. */
+ * Errors: false: `error` says what kept it from running at all. */
 #ifndef TOOLS_BENCH_RUN_H
 #define TOOLS_BENCH_RUN_H
 
@@ -28,7 +28,7 @@ struct bench_result {
 };
 
 /* *result must be zeroed. */
-bool bench_run(const struct bench_options *options, struct bench_result *result, struct error *why)
-    MUST_USE;
+bool bench_run(const struct bench_options *options, struct bench_result *result,
+               struct error *error) MUST_USE;
 
 #endif

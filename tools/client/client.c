@@ -119,14 +119,14 @@ static bool tls_ready(struct client *c, struct client_error *ret_error)
         .trusts_all = tls->skips_verify,
         .speaks_http = true,
     };
-    struct error why = { 0 };
+    struct error error = { 0 };
     if (is_given(tls->cert_file) != is_given(tls->key_file))
         status_set(ret_error, GRPC_INVALID_ARGUMENT, "certificate and key must be given together",
                    "");
-    else if (tls_open(&c->tls, NULL, &settings, &why))
+    else if (tls_open(&c->tls, NULL, &settings, &error))
         return true;
     else
-        status_set(ret_error, GRPC_INVALID_ARGUMENT, why.message, "");
+        status_set(ret_error, GRPC_INVALID_ARGUMENT, error.message, "");
     return false;
 }
 

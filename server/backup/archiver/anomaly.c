@@ -178,7 +178,7 @@ static bool is_alarm(const struct restore_point *restore_point)
 static void restore_point_before(struct anomaly *g, struct repository *r, const struct base *base,
                                  int64_t revision, uint64_t index)
 {
-    struct error why;
+    struct error error;
     struct restore_point restore_point = { .revision = revision,
                                            .index = index,
                                            .made_ms = base->wall_ms };
@@ -188,14 +188,15 @@ static void restore_point_before(struct anomaly *g, struct repository *r, const 
         snprintf(restore_point.name, sizeof restore_point.name, RESTORE_POINT_PREFIX "%" PRId64,
                  base->revision + i);
         struct restore_point found = restore_point;
-        if (restore_point_put(r, &base->timeline, &restore_point, &why) != STORED_DAMAGED ||
-            (restore_point_read(r, &base->timeline, &found, &why) == STORED_OK && is_alarm(&found)))
+        if (restore_point_put(r, &base->timeline, &restore_point, &error) != STORED_DAMAGED ||
+            (restore_point_read(r, &base->timeline, &found, &error) == STORED_OK &&
+             is_alarm(&found)))
             return;
     }
 }
 
 bool anomaly_end(struct anomaly *g, struct repository *r, const struct base *base,
-                 struct error *detail)
+                 struct error *error)
 {
     if (g->profile == NULL)
         return true;
@@ -206,10 +207,10 @@ bool anomaly_end(struct anomaly *g, struct repository *r, const struct base *bas
     struct backup_keys keys = repository_keys(r) != NULL ? keys_with_own(repository_keys(r)) : none;
     struct profile *before = malloc(sizeof *before);
     struct base previous;
-    struct error why;
+    struct error cause;
     int64_t revision;
     if (before != NULL &&
-        stored_base_newest(r, &base->timeline, base->pos.index, &previous, &why) == STORED_OK &&
+        stored_base_newest(r, &base->timeline, base->pos.index, &previous, &cause) == STORED_OK &&
         profile_get(r, &keys, &base->timeline, previous.pos.index, before, &revision)) {
         g->finding = profile_compare_all(before, g->profile, &g->others);
         profile_learn(before, g->profile);
@@ -220,7 +221,7 @@ bool anomaly_end(struct anomaly *g, struct repository *r, const struct base *bas
     bool ok = profile_put(g->profile, r, &keys, base);
     explicit_bzero(&keys, sizeof keys);
     if (!ok)
-        error_set(detail, "%s exists and is not a valid profile",
+        error_set(error, "%s exists and is not a valid profile",
                   profile_name(&base->timeline, base->pos.index).text);
     return ok;
 }
@@ -256,7 +257,7 @@ static bool on_restore_point_name(void *owner, const struct repository_entry *en
 /* An operator's restore point may have such a name, too, but it has no reason. `backup mark`
  * refuses these names, since each one costs a request here. Forged ones are skipped. */
 bool anomaly_alarm_find(struct repository *r, const struct timeline_id *timeline,
-                        struct anomaly_alarm *ret_alarm, struct error *detail)
+                        struct anomaly_alarm *ret_alarm, struct error *error)
 {
     struct object_path folder = path_folder(timeline, "mark");
     struct candidates found = { .folder_bytes = strlen(folder.text) };
@@ -265,9 +266,9 @@ bool anomaly_alarm_find(struct repository *r, const struct timeline_id *timeline
     if (repository_list(r, path_restore_point(timeline, RESTORE_POINT_PREFIX).text, "",
                         on_restore_point_name, &found) != REPOSITORY_OK ||
         (found.count > 0 && note_read(r, timeline, NOTE_ACCEPTED, &accepted) != REPOSITORY_OK))
-        return error_set(detail, "%s", repository_detail(r));
+        return error_set(error, "%s", repository_error(r));
     if (found.count > RESTORE_POINTS_MAX)
-        return error_set(detail, "%s has more than %d marks: remove some of its files", folder.text,
+        return error_set(error, "%s has more than %d marks: remove some of its files", folder.text,
                          (int)RESTORE_POINTS_MAX);
     for (size_t i = found.count; i-- > 0;) {
         struct restore_point restore_point = { .revision = 0 };
@@ -276,7 +277,7 @@ bool anomaly_alarm_find(struct repository *r, const struct timeline_id *timeline
             continue;
         snprintf(restore_point.name, sizeof restore_point.name, RESTORE_POINT_PREFIX "%" PRIu64,
                  revision);
-        enum stored_err err = restore_point_read(r, timeline, &restore_point, detail);
+        enum stored_err err = restore_point_read(r, timeline, &restore_point, error);
         if (err == STORED_FAILED || err == STORED_ABSENT)
             return false;
         if (err != STORED_OK || !is_alarm(&restore_point))

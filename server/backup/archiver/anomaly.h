@@ -38,7 +38,7 @@ void anomaly_read(struct anomaly *anomaly, struct slice chunks);
  * the profile's name is occupied. The base backup must then be abandoned, because the next one
  * could not be compared with it. */
 bool anomaly_end(struct anomaly *anomaly, struct repository *repository, const struct base *base,
-                 struct error *detail) MUST_USE;
+                 struct error *error) MUST_USE;
 
 /* One line for the operator, which names the prefix. */
 void anomaly_describe(const struct profile_finding *finding,
@@ -53,7 +53,7 @@ struct anomaly_alarm {
 /* Finds the newest mark of the guard that nobody has accepted (server/backup/format/note.h).
  * Blocks. */
 bool anomaly_alarm_find(struct repository *repository, const struct timeline_id *timeline,
-                        struct anomaly_alarm *ret_alarm, struct error *detail) MUST_USE;
+                        struct anomaly_alarm *ret_alarm, struct error *error) MUST_USE;
 
 /* The revision in the name of a mark of the guard; 0: it is no such name. */
 uint64_t anomaly_restore_point_revision(const char *name);

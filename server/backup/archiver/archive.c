@@ -57,9 +57,9 @@ static void on_repository_job_end(struct repository_job *job, bool ok)
         uint64_t delay_ms = (uint64_t)RETRY_MS_MIN << (job->failures < 8 ? job->failures : 8);
         a->counters.failures++;
         if (repository_job_defer(job, delay_ms < RETRY_MS_MAX ? delay_ms : RETRY_MS_MAX,
-                                 job->detail.message))
+                                 job->error.message))
             LOG_WARNF("the backup repository fails; this is tried again", log_text("what", what),
-                      log_text("why", job->detail.message));
+                      log_text("why", job->error.message));
     } else if (job->failures > 0) {
         LOG_INFOF("the backup repository works again", log_text("what", what));
         job->failures = 0;

@@ -20,7 +20,7 @@
 #define ARCHIVE_SLOT "archive"
 
 typedef enum repository_err archive_open_fn(struct repository **ret_repository, const char *url,
-                                            struct error *detail);
+                                            struct error *error);
 
 struct archive_options {
     struct io *io;

@@ -55,7 +55,7 @@ static bool is_in_path(const Holdfastpb__ArchiveClaim *m, const struct timeline_
 /* Leaves *claim as it is if the object is not a genuine claim. Without a signer there is no
  * telling, so an unreadable one is an error. */
 static bool claim_read(struct repository *r, const struct timeline_id *timeline, uint32_t number,
-                       struct claim *claim, struct error *detail)
+                       struct claim *claim, struct error *error)
 {
     uint8_t bytes[SEALED_FIRST_BYTES];
     struct repository_got got;
@@ -63,12 +63,12 @@ static bool claim_read(struct repository *r, const struct timeline_id *timeline,
     const struct backup_keys *keys = repository_keys(r);
     struct object_path name = path_claim(timeline, number);
     if (repository_get(r, name.text, 0, bytes, sizeof bytes, &got) != REPOSITORY_OK)
-        return error_set(detail, "%s", repository_detail(r));
+        return error_set(error, "%s", repository_error(r));
     enum sealed_err err = object_head(keys, slice_of(bytes, got.size),
                                       HOLDFASTPB__ARCHIVE_OBJECT__OBJECT_CLAIM, &head);
     if (err != SEALED_OK)
         return (keys_can_verify(keys) && err != SEALED_E_NOMEM) ||
-               error_set(detail, "%s: %s", name.text, sealed_strerror(err));
+               error_set(error, "%s: %s", name.text, sealed_strerror(err));
     if (!keys_can_verify(keys) || is_in_path(head->claim, timeline, number)) {
         claim_sign(claim, head->claim->name, head->claim->peer_url);
         claim->number = number;
@@ -87,18 +87,18 @@ enum claims { CLAIMS_ALL, CLAIMS_OF_RUNNING_CLUSTERS };
 /* *ret_next is the first free number after the newest claim. Standbys that race choose the same
  * one, so only one of them succeeds. It exceeds PATH_CLAIM_MAX if none is free. */
 static bool claims_scan(struct repository *r, const struct timeline_id *timeline, enum claims which,
-                        struct claim *ret_claim, uint32_t *ret_next, struct error *detail)
+                        struct claim *ret_claim, uint32_t *ret_next, struct error *error)
 {
     struct numbers numbers = { 0 };
     struct object_path folder = path_folder(timeline, "claim");
     *ret_claim = (struct claim){ .number = 0 };
     *ret_next = PATH_CLAIM_MAX + 1;
     if (repository_list(r, folder.text, "", on_name, &numbers) != REPOSITORY_OK)
-        return error_set(detail, "%s", repository_detail(r));
+        return error_set(error, "%s", repository_error(r));
     for (uint32_t number = PATH_CLAIM_MAX; number > 0 && ret_claim->number == 0; number--) {
         if (!numbers.is_used[number])
             *ret_next = number;
-        else if (!claim_read(r, timeline, number, ret_claim, detail))
+        else if (!claim_read(r, timeline, number, ret_claim, error))
             return false;
         if (which == CLAIMS_OF_RUNNING_CLUSTERS && era_is_claimed(ret_claim->first_term))
             *ret_claim = (struct claim){ .number = 0 };
@@ -107,15 +107,15 @@ static bool claims_scan(struct repository *r, const struct timeline_id *timeline
 }
 
 bool claim_find(struct repository *r, const struct timeline_id *timeline, struct claim *ret_claim,
-                struct error *detail)
+                struct error *error)
 {
     uint32_t next;
-    return claims_scan(r, timeline, CLAIMS_ALL, ret_claim, &next, detail);
+    return claims_scan(r, timeline, CLAIMS_ALL, ret_claim, &next, error);
 }
 
 /* *ret_is_put is false if somebody else was faster. */
 static bool claim_put(struct repository *r, const struct timeline_id *timeline,
-                      const struct claim *claim, bool *ret_is_put, struct error *detail)
+                      const struct claim *claim, bool *ret_is_put, struct error *error)
 {
     uint8_t *bytes;
     size_t size;
@@ -132,13 +132,13 @@ static bool claim_put(struct repository *r, const struct timeline_id *timeline,
     head.object_case = HOLDFASTPB__ARCHIVE_OBJECT__OBJECT_CLAIM;
     head.claim = &m;
     if (!object_pack(repository_keys(r), &head, NULL, 0, &bytes, &size))
-        return error_set(detail, "out of memory");
+        return error_set(error, "out of memory");
     enum repository_err err =
         repository_create(r, path_claim(timeline, claim->number).text, slice_of(bytes, size));
     free(bytes);
     *ret_is_put = err == REPOSITORY_OK;
     return err == REPOSITORY_OK || err == REPOSITORY_E_EXISTS ||
-           error_set(detail, "%s", repository_detail(r));
+           error_set(error, "%s", repository_error(r));
 }
 
 static bool claim_stands(const struct claim *claim, const char *instead_of)
@@ -146,46 +146,46 @@ static bool claim_stands(const struct claim *claim, const char *instead_of)
     return claim->number > 0 && (instead_of[0] == '\0' || strcmp(claim->name, instead_of) != 0);
 }
 
-static bool number_check(const struct timeline_id *timeline, uint32_t number, struct error *detail)
+static bool number_check(const struct timeline_id *timeline, uint32_t number, struct error *error)
 {
     return number <= PATH_CLAIM_MAX ||
            error_set(
-               detail,
+               error,
                "%s has no free number for another claim: remove the files that no standby wrote",
                path_folder(timeline, "claim").text);
 }
 
 bool claim_check(struct repository *r, const struct timeline_id *timeline, uint64_t standby_id,
-                 const char *instead_of, struct error *detail)
+                 const char *instead_of, struct error *error)
 {
     struct claim claim;
     uint32_t number;
-    if (!claims_scan(r, timeline, CLAIMS_ALL, &claim, &number, detail))
+    if (!claims_scan(r, timeline, CLAIMS_ALL, &claim, &number, error))
         return false;
     if (!claim_stands(&claim, instead_of))
-        return number_check(timeline, number, detail);
+        return number_check(timeline, number, error);
     if (claim.standby_id != standby_id)
-        claim_explain(&claim, false, detail);
+        claim_explain(&claim, false, error);
     return claim.standby_id == standby_id;
 }
 
 bool claim_take(struct repository *r, const struct timeline_id *timeline, const struct claim *ours,
-                const char *instead_of, struct claim *ret_claim, struct error *detail)
+                const char *instead_of, struct claim *ret_claim, struct error *error)
 {
     bool is_put = false;
     while (!is_put) {
         uint32_t number;
-        if (!claims_scan(r, timeline, CLAIMS_ALL, ret_claim, &number, detail))
+        if (!claims_scan(r, timeline, CLAIMS_ALL, ret_claim, &number, error))
             return false;
         if (claim_stands(ret_claim, instead_of))
             return true;
-        if (!number_check(timeline, number, detail))
+        if (!number_check(timeline, number, error))
             return false;
         struct claim next = *ours;
         uint64_t behind = ret_claim->number > 0 ? era_next_claimed(ret_claim->first_term) : 0;
         next.number = number;
         next.first_term = next.first_term > behind ? next.first_term : behind;
-        if (!claim_put(r, timeline, &next, &is_put, detail))
+        if (!claim_put(r, timeline, &next, &is_put, error))
             return false;
         *ret_claim = next;
     }
@@ -206,16 +206,16 @@ static bool is_rival(uint64_t first_term, const struct claim *ours)
 /* The number is chosen before the search for a rival, so of two clusters that race, one either
  * finds the other's claim or fails to put its own. */
 static bool claim_secure(struct repository *r, const struct timeline_id *timeline,
-                         const struct claim *ours, struct error *detail)
+                         const struct claim *ours, struct error *error)
 {
     for (bool is_put = false; !is_put;) {
         struct claim newest, running, next = *ours;
         uint32_t ignored;
-        if (!claims_scan(r, timeline, CLAIMS_ALL, &newest, &next.number, detail) ||
-            !claims_scan(r, timeline, CLAIMS_OF_RUNNING_CLUSTERS, &running, &ignored, detail))
+        if (!claims_scan(r, timeline, CLAIMS_ALL, &newest, &next.number, error) ||
+            !claims_scan(r, timeline, CLAIMS_OF_RUNNING_CLUSTERS, &running, &ignored, error))
             return false;
         if (running.number > 0 && is_rival(running.first_term, ours))
-            return error_set(detail,
+            return error_set(error,
                              "%s (%s) was promoted, too, but has not begun its timeline: if that "
                              "cluster is lost, remove %.300s",
                              running.name, running.peer_url,
@@ -225,20 +225,20 @@ static bool claim_secure(struct repository *r, const struct timeline_id *timelin
             (era_of(newest.first_term) == era_of(ours->first_term) ||
              (era_is_claimed(ours->first_term) && is_rival(newest.first_term, ours))))
             return true;
-        if (!number_check(timeline, next.number, detail) ||
-            !claim_put(r, timeline, &next, &is_put, detail))
+        if (!number_check(timeline, next.number, error) ||
+            !claim_put(r, timeline, &next, &is_put, error))
             return false;
     }
     return true;
 }
 
 bool claim_confirm(struct repository *r, const struct timeline_id *timeline,
-                   const struct claim *ours, bool *ret_gives_way, struct error *detail)
+                   const struct claim *ours, bool *ret_gives_way, struct error *error)
 {
     struct timeline_record successor;
     bool has_one;
-    if (!timelines_find_successor(r, timeline, &successor, &has_one, detail))
+    if (!timelines_find_successor(r, timeline, &successor, &has_one, error))
         return false;
     *ret_gives_way = has_one && is_rival(successor.first_term, ours);
-    return *ret_gives_way || claim_secure(r, timeline, ours, detail);
+    return *ret_gives_way || claim_secure(r, timeline, ours, error);
 }

@@ -26,7 +26,7 @@
  * A cluster that won its claim before it began never gives way to an earlier era.
  *
  * Thread:   that of the repository's handle; blocks.
- * Errors:   false, and one line in `detail`. */
+ * Errors:   false, and one line in `error`. */
 #ifndef SERVER_BACKUP_ARCHIVER_CLAIM_H
 #define SERVER_BACKUP_ARCHIVER_CLAIM_H
 
@@ -52,13 +52,13 @@ void claim_explain(const struct claim *claim, bool is_promoted, struct error *te
 
 /* The newest claim of a line. */
 bool claim_find(struct repository *r, const struct timeline_id *timeline, struct claim *ret_claim,
-                struct error *detail) MUST_USE;
+                struct error *error) MUST_USE;
 
 /* Puts `ours` if there is no claim, or if `instead_of` names the one who has it. Its number is set
  * here, and its first term is raised behind that of the claim before. *ret_claim is the one that
  * counts then. */
 bool claim_take(struct repository *r, const struct timeline_id *timeline, const struct claim *ours,
-                const char *instead_of, struct claim *ret_claim, struct error *detail) MUST_USE;
+                const char *instead_of, struct claim *ret_claim, struct error *error) MUST_USE;
 
 /* The first term for a standby that has applied `term`. One that replaces another gets a later era
  * even if the other's claim is hidden from it. */
@@ -68,11 +68,11 @@ uint64_t claim_first_term(uint64_t term, const char *instead_of);
  * promotion that it does not overrule (era_overrules). Otherwise it puts its claim if that is
  * missing, and fails while another running cluster has one. */
 bool claim_confirm(struct repository *r, const struct timeline_id *timeline,
-                   const struct claim *ours, bool *ret_gives_way, struct error *detail) MUST_USE;
+                   const struct claim *ours, bool *ret_gives_way, struct error *error) MUST_USE;
 
 /* Fails if claim_take would fail now, or would return another standby's claim. It writes nothing,
  * so it cannot detect an error that only a write provokes. */
 bool claim_check(struct repository *r, const struct timeline_id *timeline, uint64_t standby_id,
-                 const char *instead_of, struct error *detail) MUST_USE;
+                 const char *instead_of, struct error *error) MUST_USE;
 
 #endif

@@ -14,7 +14,7 @@ enum { FENCE_CHECK_GRACE_MS = 15000 };
 
 struct fence_check {
     uint64_t due_ms;      /* 0: this member does not lead */
-    struct error trouble; /* "": none */
+    struct error trouble; /* unset: none */
 };
 
 /* A check is due from now on, unless one was due earlier. */

@@ -51,7 +51,7 @@ static bool base_find(struct repository_job *job, const struct timeline_id *time
                       uint64_t index, struct found *found)
 {
     enum stored_err err =
-        stored_base_newest(job->repository, timeline, UINT64_MAX, &found->base, &job->detail);
+        stored_base_newest(job->repository, timeline, UINT64_MAX, &found->base, &job->error);
     found->has_base = err == STORED_OK && found->base.pos.index >= index;
     return err != STORED_FAILED;
 }
@@ -95,7 +95,7 @@ static bool inherited_gap_find(struct repository_job *job, const struct timeline
         uint64_t next_index = i.first_indexes[(i.count - back) % INHERITED_MAX];
         uint64_t first_index = i.first_indexes[(i.count - back - 1) % INHERITED_MAX];
         enum stored_err err =
-            stored_segment_head(job->repository, timeline, first_index, &head, &job->detail);
+            stored_segment_head(job->repository, timeline, first_index, &head, &job->error);
         if (err != STORED_OK) /* it may have been merged into a bundle meanwhile */
             return err != STORED_FAILED;
         found->has_all = head.last.index + 1 >= next_index;
@@ -116,11 +116,11 @@ static bool verification_age_find(struct repository_job *job,
 static void current_check(struct repository_job *job, const struct timelines *t,
                           const struct timeline_id *id, struct error *why)
 {
-    struct error detail;
+    struct error error;
     const struct timeline_record *current =
-        timelines_current(t, job->repository, id->cluster_id, &detail);
+        timelines_current(t, job->repository, id->cluster_id, &error);
     if (!current)
-        error_set(why, "standbys and restores find no current timeline: %.500s", detail.message);
+        error_set(why, "standbys and restores find no current timeline: %.500s", error.message);
     else if (strcmp(current->id.name, id->name) != 0)
         error_set(why, "this cluster writes timeline %s, but standbys and restores use %s",
                   id->name, current->id.name);
@@ -131,7 +131,7 @@ static bool fence_find(struct repository_job *job, const struct timeline_id *id,
                        struct found *found)
 {
     struct timelines t;
-    bool is_complete = timelines_read(&t, job->repository, id->cluster_id, &job->detail);
+    bool is_complete = timelines_read(&t, job->repository, id->cluster_id, &job->error);
     found->is_superseded = timelines_is_superseded(&t, id);
     found->is_checked = is_complete || found->is_superseded;
     if (is_complete && !found->is_superseded && timelines_find(&t, id))
@@ -155,8 +155,8 @@ bool find_timeline(struct repository_job *job, const struct timeline_id *id,
             !segment_find(job, id, sought, &last) ||
             !base_find(job, id, sought->slot.base_index, ret_found))
             return false;
-        struct error why; /* a mark that cannot be read must not stop the log */
-        ret_found->knows_alarm = anomaly_alarm_find(job->repository, id, &ret_found->alarm, &why);
+        struct error error; /* a mark that cannot be read must not stop the log */
+        ret_found->knows_alarm = anomaly_alarm_find(job->repository, id, &ret_found->alarm, &error);
         ret_found->has_all =
             (sought->since.first_index == 0 || last.has_since) && last.later >= sought->later;
         if (!inherited_gap_find(job, id, sought, ret_found))
@@ -169,7 +169,7 @@ bool find_timeline(struct repository_job *job, const struct timeline_id *id,
     }
     ret_found->has_timeline = err == STORED_OK;
     if (err == STORED_FAILED)
-        job->detail = ret_found->why;
+        job->error = ret_found->why;
     return err != STORED_FAILED;
 }
 

@@ -92,7 +92,7 @@ struct found {
     bool is_checked;           /* likewise: the fence check has completed */
     bool knows_alarm;          /* the guard's marks could be read */
     struct anomaly_alarm alarm;
-    struct error why_not_current; /* "": readers choose this timeline */
+    struct error why_not_current; /* unset: readers choose this timeline */
 };
 
 /* What this leader has seen in the repository. Unlike `found`, no job writes it. */

@@ -23,7 +23,7 @@ static bool repository_prepare(struct repository_job *job)
     const struct repository_job_options *o = &job->options;
     if (!job->repository) {
         struct repository *opened;
-        if (o->open(&opened, o->url, &job->detail) != REPOSITORY_OK)
+        if (o->open(&opened, o->url, &job->error) != REPOSITORY_OK)
             return false;
         repository_keys_set(opened, o->keys);
         /* Stored before is_stopped is read, so that either this thread sees the stop, or
@@ -32,7 +32,7 @@ static bool repository_prepare(struct repository_job *job)
     }
     if (job->is_stopped)
         return false;
-    job->is_checked = job->is_checked || !o->check || o->check(job->repository, &job->detail);
+    job->is_checked = job->is_checked || !o->check || o->check(job->repository, &job->error);
     return job->is_checked;
 }
 
@@ -58,7 +58,7 @@ void repository_job_begin(struct repository_job *job, repository_job_run_fn *run
     ASSERT(!job->is_running && !job->is_stopped);
     job->run = run;
     job->done = done;
-    error_clear(&job->detail);
+    error_clear(&job->error);
     job->is_running = true;
     job->io_job = (struct io_job){ .run = job_run, .done = job_done, .lane = IO_LANE_REMOTE };
     list_init(&job->io_job.link);
@@ -67,7 +67,7 @@ void repository_job_begin(struct repository_job *job, repository_job_run_fn *run
 
 bool repository_job_fail(struct repository_job *job)
 {
-    return error_set(&job->detail, "%s", repository_detail(job->repository));
+    return error_set(&job->error, "%s", repository_error(job->repository));
 }
 
 bool repository_job_defer(struct repository_job *job, uint64_t delay_ms, const char *why)

@@ -7,7 +7,7 @@
  * Lifetime: repository_job_init; repository_job_stop before the node closes; repository_job_close
  *           once is_running is false.
  * Thread:   the loop's, except for `open`, `check` and `run`.
- * Errors:   `done` gets false, and `detail` has the reason. */
+ * Errors:   `done` gets false, and `error` has the reason. */
 #ifndef SERVER_BACKUP_ARCHIVER_REPOSITORY_JOB_H
 #define SERVER_BACKUP_ARCHIVER_REPOSITORY_JOB_H
 
@@ -42,7 +42,7 @@ struct repository_job {
     atomic_bool is_stopped;
     /* Owned by the job while it runs. The loop may only cancel the repository. */
     struct repository *_Atomic repository; /* NULL: not open */
-    struct error detail;
+    struct error error;
     /* Internal. */
     repository_job_run_fn *run;
     repository_job_done_fn *done;
@@ -61,7 +61,7 @@ bool repository_job_may_begin(const struct repository_job *job, uint64_t now_ms,
 void repository_job_begin(struct repository_job *job, repository_job_run_fn *run,
                           repository_job_done_fn *done);
 
-/* For `run`: copies the repository's last error to `detail`, and returns false. */
+/* For `run`: copies the repository's last error to `error`, and returns false. */
 bool repository_job_fail(struct repository_job *job);
 
 /* Records a failure and delays the next job. Returns whether the failure is worth logging: it is

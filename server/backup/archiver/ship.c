@@ -253,7 +253,7 @@ static void on_found(struct repository_job *job, bool ok)
     struct archive *a = archive_of(job);
     struct ship *s = &a->ship;
     const struct machine_log_slot *slot = archive_slot(a);
-    fence_end(a, job->detail.message);
+    fence_end(a, job->error.message);
     if (s->found.is_superseded)
         ship_tell_moved(a);
     if (!ok || s->step != SHIP_FIND || !slot || strcmp(slot->timeline, a->wanted.timeline) != 0)
@@ -321,7 +321,7 @@ static bool gap_find(struct repository_job *job)
     if (s->before.first_index == 0)
         return true; /* the line's first one, or a complete state is before it */
     enum stored_err err = stored_segment_head(job->repository, &s->timeline, s->before.first_index,
-                                              &there, &job->detail);
+                                              &there, &job->error);
     s->is_behind_gap = err == STORED_ABSENT;
     return err != STORED_FAILED;
 }
@@ -377,7 +377,7 @@ static bool put_run(struct repository_job *job)
         return s->is_behind_gap;
     if (!segment_pack(repository_keys(job->repository), &s->segment, s->batch.entries,
                       s->batch.count, &bytes, &size))
-        return error_set(&job->detail, "out of memory");
+        return error_set(&job->error, "out of memory");
     struct object_path name = path_segment(&s->timeline, s->segment.first_index);
     enum repository_err err = repository_create(job->repository, name.text, slice_of(bytes, size));
     s->stored_bytes = size;
@@ -389,7 +389,7 @@ static bool put_run(struct repository_job *job)
         err == REPOSITORY_E_OBSTRUCTED
             ? STORED_DAMAGED
             : stored_segment_head(job->repository, &s->timeline, s->segment.first_index, &s->theirs,
-                                  &job->detail);
+                                  &job->error);
     if (read == STORED_DAMAGED) /* the line cannot be continued: no log has this last entry */
         s->theirs =
             (struct segment){ .first_index = s->segment.first_index, .last.index = UINT64_MAX };
@@ -414,7 +414,7 @@ static void on_put(struct repository_job *job, bool ok)
         return;
     }
     if (s->asks_for_claim)
-        fence_end(a, error_is_set(&s->found.why) ? s->found.why.message : job->detail.message);
+        fence_end(a, error_is_set(&s->found.why) ? s->found.why.message : job->error.message);
     if (s->found.is_superseded)
         ship_tell_moved(a);
     bool is_put = ok && !s->is_taken && !s->is_behind_gap;

@@ -128,7 +128,7 @@ static void export_begin(struct archive *a)
 
 static bool pack_failed(struct repository_job *job)
 {
-    return error_set(&job->detail, "out of memory");
+    return error_set(&job->error, "out of memory");
 }
 
 /* Stores u->object. It is kept after a failure, so that the retry recognizes an earlier try whose
@@ -162,12 +162,12 @@ static bool timeline_claim(struct repository_job *job)
 {
     struct upload *u = &archive_of(job)->upload;
     struct timeline_id parent;
-    struct error why;
+    struct error error;
     if (!u->timeline.is_failover || strcmp(archive_of(job)->options.slot, ARCHIVE_SLOT) != 0 ||
         !timeline_id_parse(u->timeline.parent.text, &parent))
         return true;
-    if (!claim_confirm(job->repository, &parent, &u->claim, &u->timeline.gives_way, &why))
-        return error_set(&job->detail, "%.600s", why.message);
+    if (!claim_confirm(job->repository, &parent, &u->claim, &u->timeline.gives_way, &error))
+        return error_set(&job->error, "%.600s", error.message);
     u->timeline.is_failover = !u->timeline.gives_way;
     return true;
 }
@@ -179,7 +179,7 @@ static bool fence_check(struct repository_job *job)
     struct timeline_id parent;
     u->is_superseded = false;
     return !u->timeline.continues || !timeline_id_parse(u->timeline.parent.text, &parent) ||
-           timelines_check_superseded(job->repository, &parent, &u->is_superseded, &job->detail);
+           timelines_check_superseded(job->repository, &parent, &u->is_superseded, &job->error);
 }
 
 static bool record_put(struct repository_job *job)
@@ -396,7 +396,7 @@ static bool files_find(struct repository_job *job)
         return repository_job_fail(job);
     u->has_lost_files = files.count < u->base.file_count;
     if (u->has_lost_files)
-        error_set(&job->detail, "%s has lost files that were just put", folder.text);
+        error_set(&job->error, "%s has lost files that were just put", folder.text);
     return !u->has_lost_files;
 }
 
@@ -406,7 +406,7 @@ static bool end_run(struct repository_job *job)
     struct object_path name = path_base_manifest(&u->base.timeline, u->base.pos.index);
     if (!files_find(job))
         return false;
-    u->is_name_taken = !anomaly_end(&u->anomaly, job->repository, &u->base, &job->detail);
+    u->is_name_taken = !anomaly_end(&u->anomaly, job->repository, &u->base, &job->error);
     if (u->is_name_taken)
         return false;
     if (verification_find(job->repository, &u->base.timeline, &u->proved_ms) != REPOSITORY_OK)

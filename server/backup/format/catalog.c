@@ -37,7 +37,7 @@ static bool timelines_authenticate(const struct catalog *c, struct timeline_list
     size_t kept = from;
     for (size_t i = from; i < list->count; i++) {
         struct timeline_record timeline;
-        enum stored_err err = stored_timeline(c->repository, &list->items[i], &timeline, c->detail);
+        enum stored_err err = stored_timeline(c->repository, &list->items[i], &timeline, c->error);
         if (err == STORED_FAILED)
             return false;
         if (err == STORED_OK)
@@ -67,7 +67,7 @@ static bool timelines_list(const struct catalog *c, struct timeline_list *list)
             return false;
         valid = list->count;
         if (valid == CATALOG_TIMELINES_MAX)
-            return error_set(c->detail,
+            return error_set(c->error,
                              "the repository has %d timelines or more: remove the folders of "
                              "old ones, such as %s",
                              CATALOG_TIMELINES_MAX, timeline_id_text(&list->items[0]).text);
@@ -92,13 +92,12 @@ static bool cluster_choose(struct catalog *c, struct timeline_list *list, const 
     }
     list->count = kept;
     if (clusters == 0)
-        return error_set(c->detail, "the repository has no archive of a cluster");
+        return error_set(c->error, "the repository has no archive of a cluster");
     if (kept == 0)
-        return error_set(c->detail, "the repository has no cluster %.64s; it has%s", cluster,
-                         names);
+        return error_set(c->error, "the repository has no cluster %.64s; it has%s", cluster, names);
     c->is_ambiguous = cluster[0] == '\0' && clusters > 1;
     return !c->is_ambiguous ||
-           error_set(c->detail,
+           error_set(c->error,
                      "the repository has several clusters: choose one with --cluster (holdfastd: "
                      "--archive-cluster):%s",
                      names);
@@ -134,15 +133,15 @@ static bool bases_read(struct catalog *c, const struct indexes *found)
     for (size_t i = 0; i < found->count; i++) {
         void *items = c->bases;
         if (!array_reserve_one(&items, c->base_count, sizeof *c->bases))
-            return error_set(c->detail, "out of memory");
+            return error_set(c->error, "out of memory");
         c->bases = items;
         enum stored_err err = stored_base(c->repository, &c->timeline.id, found->items[i],
-                                          &c->bases[c->base_count], c->detail);
+                                          &c->bases[c->base_count], c->error);
         if (err == STORED_FAILED)
             return false;
         c->base_count += err == STORED_OK;
         if (err != STORED_OK)
-            c->damaged = *c->detail;
+            c->damaged = *c->error;
     }
     return true;
 }
@@ -152,10 +151,10 @@ static bool bases_list(struct catalog *c)
     struct indexes found = { 0 };
     struct object_path folder = path_folder(&c->timeline.id, "base");
     enum repository_err err = repository_list(c->repository, folder.text, "", on_base_name, &found);
-    bool ok = err == REPOSITORY_OK ? !found.is_short || error_set(c->detail, "out of memory")
+    bool ok = err == REPOSITORY_OK ? !found.is_short || error_set(c->error, "out of memory")
                                    : repository_failed(c);
     if (ok && found.count == MANIFESTS_MAX)
-        ok = error_set(c->detail, "%s has %d manifests or more: remove foreign and old ones",
+        ok = error_set(c->error, "%s has %d manifests or more: remove foreign and old ones",
                        folder.text, MANIFESTS_MAX);
     ok = ok && bases_read(c, &found);
     free(found.items);
@@ -178,7 +177,7 @@ static bool named_read(struct catalog *c, const struct timeline_list *list, cons
     for (size_t i = 0; i < list->count; i++)
         if (strcmp(timeline, list->items[i].name) == 0)
             return timeline_read(c, &list->items[i]);
-    return error_set(c->detail, "the cluster has no line %.64s; the newest is %s", timeline,
+    return error_set(c->error, "the cluster has no line %.64s; the newest is %s", timeline,
                      list->items[list->count - 1].name);
 }
 
@@ -187,11 +186,11 @@ static bool named_read(struct catalog *c, const struct timeline_list *list, cons
 static bool current_read(struct catalog *c, struct timeline_list *list)
 {
     struct timelines records;
-    bool ok = timelines_read(&records, c->repository, list->items[0].cluster_id, c->detail);
+    bool ok = timelines_read(&records, c->repository, list->items[0].cluster_id, c->error);
     size_t count = timelines_rank(&records, list->items, list->count);
     if (ok && count == 0)
-        ok = error_set(c->detail, "every timeline of the cluster is superseded, and the current "
-                                  "one is missing: choose one with --timeline");
+        ok = error_set(c->error, "every timeline of the cluster is superseded, and the current "
+                                 "one is missing: choose one with --timeline");
     for (size_t i = count; i > 0 && ok && c->base_count == 0; i--) {
         const struct timeline_id *id = &list->items[i - 1];
         ok = timeline_read(c, id);
@@ -203,7 +202,7 @@ static bool current_read(struct catalog *c, struct timeline_list *list)
         c->first_newer = *record;
     }
     if (ok && c->base_count > 0)
-        ok = timelines_check_choice(&records, c->repository, &c->timeline.id, c->detail);
+        ok = timelines_check_choice(&records, c->repository, &c->timeline.id, c->error);
     timelines_done(&records);
     return ok;
 }
@@ -213,12 +212,12 @@ static bool timeline_choose(struct catalog *c, struct timeline_list *list, const
     if (!(timeline[0] != '\0' ? named_read(c, list, timeline) : current_read(c, list)))
         return false;
     if (c->base_count == 0 && error_is_set(&c->damaged))
-        return error_set(c->detail,
+        return error_set(c->error,
                          "%s; no other complete state can be read: nothing can be restored",
                          c->damaged.message);
     return c->base_count > 0 ||
            error_set(
-               c->detail,
+               c->error,
                "the archive of cluster %016" PRIx64
                " has no complete state yet: nothing can be restored from it (%s has no manifest)",
                c->timeline.id.cluster_id, path_folder(&c->timeline.id, "base").text);
@@ -227,14 +226,14 @@ static bool timeline_choose(struct catalog *c, struct timeline_list *list, const
 /* ---- life ---- */
 
 static bool bases_open(struct catalog *c, struct repository *repository, const char *cluster,
-                       const char *timeline, struct error *detail)
+                       const char *timeline, struct error *error)
 {
     *c = (struct catalog){ .repository = repository,
-                           .detail = detail,
+                           .error = error,
                            .is_chosen = timeline[0] != '\0' };
     struct timeline_list *list = calloc(1, sizeof *list);
     if (list == NULL)
-        return error_set(detail, "out of memory");
+        return error_set(error, "out of memory");
     bool ok = timelines_list(c, list) && cluster_choose(c, list, cluster) &&
               timeline_choose(c, list, timeline);
     free(list);
@@ -242,15 +241,15 @@ static bool bases_open(struct catalog *c, struct repository *repository, const c
 }
 
 bool catalog_open(struct catalog *c, struct repository *repository, const char *cluster,
-                  const char *timeline, struct error *detail)
+                  const char *timeline, struct error *error)
 {
-    return bases_open(c, repository, cluster, timeline, detail) && catalog_log_list(c);
+    return bases_open(c, repository, cluster, timeline, error) && catalog_log_list(c);
 }
 
 bool catalog_open_newest(struct catalog *c, struct repository *repository, const char *cluster,
-                         struct error *detail)
+                         struct error *error)
 {
-    if (!bases_open(c, repository, cluster, "", detail))
+    if (!bases_open(c, repository, cluster, "", error))
         return false;
     c->window = catalog_window_from(c->bases[c->base_count - 1].pos.index + 1);
     return catalog_log_list(c);
@@ -262,27 +261,27 @@ bool catalog_go_back_any(struct catalog *c, uint64_t *ret_index, bool *ret_found
     struct timeline_id parent;
     char cluster[17];
     struct repository *repository = c->repository;
-    struct error *detail = c->detail;
+    struct error *error = c->error;
     *ret_found = false;
     if (c->is_chosen)
         return true;
-    if (stored_timeline(repository, &c->timeline.id, &timeline, detail) != STORED_OK)
+    if (stored_timeline(repository, &c->timeline.id, &timeline, error) != STORED_OK)
         return false;
     if (!timeline_id_parse(timeline.parent.text, &parent))
         return true; /* the cluster was new */
     snprintf(cluster, sizeof cluster, "%016" PRIx64, parent.cluster_id);
     catalog_done(c);
     *ret_index = timeline.parent_index;
-    *c = (struct catalog){ .repository = repository, .detail = detail };
+    *c = (struct catalog){ .repository = repository, .error = error };
     if (!timeline_read(c, &parent))
         return false;
     *ret_found = c->base_count == 0 &&
-                 stored_timeline(repository, &parent, &timeline, detail) == STORED_OK &&
+                 stored_timeline(repository, &parent, &timeline, error) == STORED_OK &&
                  timeline.parent.text[0] != '\0';
     if (*ret_found)
         return true;
     catalog_done(c);
-    *ret_found = catalog_open(c, repository, cluster, parent.name, detail);
+    *ret_found = catalog_open(c, repository, cluster, parent.name, error);
     c->is_chosen = false;
     return *ret_found;
 }
@@ -292,7 +291,7 @@ bool catalog_go_back(struct catalog *c, uint64_t *ret_index, bool *ret_found)
     return catalog_go_back_any(c, ret_index, ret_found) &&
            (c->base_count > 0 ||
             error_set(
-                c->detail,
+                c->error,
                 "timeline %s has no readable base backup: choose an earlier one with --timeline",
                 c->timeline.id.name));
 }
@@ -349,7 +348,7 @@ static bool families_find(const struct catalog *c, const struct timeline_list *l
     for (size_t i = 0; i < list->count; i++) {
         struct timeline_record timeline;
         struct timeline_id parent;
-        enum stored_err err = stored_timeline(c->repository, &list->items[i], &timeline, c->detail);
+        enum stored_err err = stored_timeline(c->repository, &list->items[i], &timeline, c->error);
         if (err == STORED_FAILED)
             return false;
         if (err != STORED_OK || !timeline_id_parse(timeline.parent.text, &parent))
@@ -368,11 +367,11 @@ bool catalog_bump_find(const struct catalog *c, const struct base *base, uint64_
     uint64_t newest = (uint64_t)base->revision;
     struct timeline_list *list = calloc(1, sizeof *list);
     if (list == NULL)
-        return error_set(c->detail, "out of memory");
+        return error_set(c->error, "out of memory");
     bool ok = timelines_list(c, list) && families_find(c, list, families);
     revision_note(c, &newest);
     for (size_t i = 0; i < list->count && ok; i++) {
-        struct catalog other = { .repository = c->repository, .detail = c->detail };
+        struct catalog other = { .repository = c->repository, .error = c->error };
         if (families[i] != family_of(list, families, c->timeline.id.cluster_id) ||
             strcmp(list->items[i].name, c->timeline.id.name) == 0)
             continue;

@@ -5,7 +5,7 @@
  * Thread:   one at a time; blocking.
  * Bounds:   memory: 32 bytes for each file of the log, and as much again while they are sorted.
  *           Members and standbys set a window, which limits that to 128 MiB in all.
- * Errors:   false, and `detail` names the object, or what to choose from. */
+ * Errors:   false, and `error` names the object, or what to choose from. */
 #ifndef SERVER_BACKUP_FORMAT_CATALOG_H
 #define SERVER_BACKUP_FORMAT_CATALOG_H
 
@@ -33,7 +33,7 @@ static inline struct catalog_window catalog_window_from(uint64_t index)
 
 struct catalog {
     struct repository *repository;
-    struct error *detail;
+    struct error *error;
     struct timeline_record timeline;
     struct catalog_window window;
     bool is_chosen;           /* the caller has named it */
@@ -42,8 +42,8 @@ struct catalog {
     struct timeline_record first_newer; /* the earliest one, if there are several like `newer` */
     struct base *bases;                 /* complete ones, by index, ascending; > 0 */
     size_t base_count;
-    struct error damaged;             /* what is wrong with a state that is left out; "": nothing */
-    struct error fallback;            /* why an older state was used (fallback.h); "": none was */
+    struct error damaged;  /* what is wrong with a state that is left out; unset: nothing */
+    struct error fallback; /* why an older state was used (fallback.h); unset: none was */
     struct catalog_segment *segments; /* by index, ascending */
     size_t segment_count;
     size_t spare_count;           /* behind them: single ones that are also in a file of many */
@@ -61,10 +61,10 @@ struct catalog {
  * there is, and its current timeline (timelines.h) or, while that has no base backup, the next in
  * rank. */
 bool catalog_open(struct catalog *c, struct repository *repository, const char *cluster,
-                  const char *timeline, struct error *detail) MUST_USE;
+                  const char *timeline, struct error *error) MUST_USE;
 /* The same for the current timeline, with a window that begins after its newest base backup. */
 bool catalog_open_newest(struct catalog *c, struct repository *repository, const char *cluster,
-                         struct error *detail) MUST_USE;
+                         struct error *error) MUST_USE;
 void catalog_done(struct catalog *c);
 
 /* Goes on with the line that the present one continues: what was before a restore. *ret_index is

@@ -9,7 +9,7 @@
 
 static inline bool repository_failed(const struct catalog *c)
 {
-    return error_set(c->detail, "%s", repository_detail(c->repository));
+    return error_set(c->error, "%s", repository_error(c->repository));
 }
 
 /* Doubles an array that is full at each power of two. */

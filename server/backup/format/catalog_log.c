@@ -82,13 +82,13 @@ static bool is_avoided(const struct catalog *c, struct path_log file)
 static enum stored_err head_check(struct catalog *c, struct catalog_segment *segment)
 {
     struct segment head;
-    struct error why;
+    struct error error;
     if (is_avoided(c, segment->file))
         return STORED_DAMAGED;
     if (segment->signed_index > 0)
         return STORED_OK;
     enum stored_err err =
-        stored_log_head(c->repository, &c->timeline.id, segment->file, &head, &why);
+        stored_log_head(c->repository, &c->timeline.id, segment->file, &head, &error);
     if (err == STORED_OK)
         segment->signed_index = head.last.index;
     if (err == STORED_DAMAGED)
@@ -171,9 +171,9 @@ static bool spares_part(struct catalog *c)
         spares_part_once(c);
     } while (c->damaged_log_count > known);
     if (c->is_short)
-        return error_set(c->detail, "out of memory");
+        return error_set(c->error, "out of memory");
     return !c->has_too_much_damage ||
-           error_set(c->detail,
+           error_set(c->error,
                      "the log has more than %d damaged or forged files: remove them, such as %s",
                      DAMAGED_LOG_FILES_MAX, path_log(&c->timeline.id, c->damaged_log[0]).text);
 }
@@ -189,7 +189,7 @@ static bool files_list(struct catalog *c)
         repository_list(c->repository, bundles.text, "", on_bundle_name, c) != REPOSITORY_OK)
         return repository_failed(c);
     if (c->has_too_many_files || !is_drop_justified(c))
-        return error_set(c->detail,
+        return error_set(c->error,
                          "%s has too many files: remove foreign ones, or run `holdfastctl backup "
                          "prune`",
                          folder.text);
@@ -204,7 +204,7 @@ static bool last_find(struct catalog *c)
     for (size_t i = c->segment_count; i > 0 && err != STORED_OK && !c->has_too_much_damage;) {
         struct segment head;
         struct path_log file = c->segments[--i].file;
-        err = stored_log_head(c->repository, &c->timeline.id, file, &head, c->detail);
+        err = stored_log_head(c->repository, &c->timeline.id, file, &head, c->error);
         if (err == STORED_FAILED)
             return false;
         if (err == STORED_OK)
@@ -244,8 +244,8 @@ enum stored_err catalog_log_locate(struct catalog *c, uint64_t index, struct pat
         /* Anyone can build a bundle from valid headers, so only its content proves it. */
         enum stored_err err =
             ret_file->last_index > 0
-                ? stored_log(r, &c->timeline.id, *ret_file, ret_head, &entries, &size, c->detail)
-                : stored_log_head(r, &c->timeline.id, *ret_file, ret_head, c->detail);
+                ? stored_log(r, &c->timeline.id, *ret_file, ret_head, &entries, &size, c->error)
+                : stored_log_head(r, &c->timeline.id, *ret_file, ret_head, c->error);
         if (err == STORED_OK)
             free(entries);
         if (err != STORED_DAMAGED || !catalog_log_avoid(c, *ret_file))

@@ -78,7 +78,7 @@ struct backup_keys keys_with_own(const struct backup_keys *keys)
 
 /* ---- files ---- */
 
-static bool lines_read(struct backup_keys *keys, FILE *file, const char *path, struct error *detail)
+static bool lines_read(struct backup_keys *keys, FILE *file, const char *path, struct error *error)
 {
     char *line = NULL;
     size_t room = 0;
@@ -87,7 +87,7 @@ static bool lines_read(struct backup_keys *keys, FILE *file, const char *path, s
         for (size_t size = strlen(line); size > 0 && isspace((unsigned char)line[size - 1]); size--)
             line[size - 1] = '\0';
         ok = keys_add(keys, line) ||
-             error_set(detail, "line %d of %.300s is no key, or one too many", number, path);
+             error_set(error, "line %d of %.300s is no key, or one too many", number, path);
     }
     if (line != NULL)
         explicit_bzero(line, room);
@@ -95,20 +95,19 @@ static bool lines_read(struct backup_keys *keys, FILE *file, const char *path, s
     return ok;
 }
 
-bool keys_read(struct backup_keys *keys, const char *path, struct error *detail)
+bool keys_read(struct backup_keys *keys, const char *path, struct error *error)
 {
     struct stat st;
     FILE *file = fopen(path, "re");
     if (file == NULL || fstat(fileno(file), &st) != 0) {
-        error_set(detail, "cannot read the keys in %.300s: %s", path, strerror(errno));
+        error_set(error, "cannot read the keys in %.300s: %s", path, strerror(errno));
         if (file != NULL)
             fclose(file);
         return false;
     }
-    bool ok = lines_read(keys, file, path, detail);
+    bool ok = lines_read(keys, file, path, error);
     fclose(file);
     if (ok && (keys->can_sign || keys->identity_count > 0) && (st.st_mode & S_IROTH) != 0)
-        return error_set(detail, "everybody can read the secret keys in %.300s: chmod 600 it",
-                         path);
+        return error_set(error, "everybody can read the secret keys in %.300s: chmod 600 it", path);
     return ok;
 }

@@ -10,7 +10,7 @@
  *
  * Owner:    the caller, in place. Thread: any.
  * Bounds:   SEALED_RECIPIENTS_MAX keys of each kind; one that signs.
- * Errors:   false, and one line in `detail`. */
+ * Errors:   false, and one line in `error`. */
 #ifndef SERVER_BACKUP_FORMAT_KEYS_H
 #define SERVER_BACKUP_FORMAT_KEYS_H
 
@@ -37,7 +37,7 @@ static inline bool keys_can_verify(const struct backup_keys *keys)
 }
 
 /* Adds the keys of a file. It must not be open to everybody if it has secret ones. */
-bool keys_read(struct backup_keys *keys, const char *path, struct error *detail) MUST_USE;
+bool keys_read(struct backup_keys *keys, const char *path, struct error *error) MUST_USE;
 
 /* Adds the key in a line, if there is one. False: it is damaged, or there are too many. */
 bool keys_add(struct backup_keys *keys, const char *line) MUST_USE;

@@ -5,9 +5,9 @@
 
 #include "server/backup/format/private.h"
 
-static enum stored_err failed(const struct repository *r, struct error *detail)
+static enum stored_err failed(const struct repository *r, struct error *error)
 {
-    return FAIL(detail, STORED_FAILED, "%s", repository_detail(r));
+    return FAIL(error, STORED_FAILED, "%s", repository_error(r));
 }
 
 /* The reason names a key prefix. The padding hides its length. */
@@ -20,7 +20,7 @@ static bool reason_pack(const struct backup_keys *keys, const struct restore_poi
 }
 
 enum stored_err restore_point_put(struct repository *r, const struct timeline_id *timeline,
-                                  const struct restore_point *restore_point, struct error *detail)
+                                  const struct restore_point *restore_point, struct error *error)
 {
     uint8_t *bytes;
     size_t size;
@@ -38,13 +38,13 @@ enum stored_err restore_point_put(struct repository *r, const struct timeline_id
               object_pack(repository_keys(r), &head, NULL, 0, &bytes, &size);
     free(m.private_reason.data);
     if (!ok)
-        return FAIL(detail, STORED_FAILED, "out of memory");
+        return FAIL(error, STORED_FAILED, "out of memory");
     enum repository_err err = repository_create(
         r, path_restore_point(timeline, restore_point->name).text, slice_of(bytes, size));
     free(bytes);
     if (err == REPOSITORY_OK)
         return STORED_OK;
-    failed(r, detail);
+    failed(r, error);
     return err == REPOSITORY_E_EXISTS || err == REPOSITORY_E_OBSTRUCTED ? STORED_DAMAGED
                                                                         : STORED_FAILED;
 }
@@ -84,7 +84,7 @@ static void reason_unpack(const struct backup_keys *keys, ProtobufCBinaryData fi
 }
 
 enum stored_err restore_point_read(struct repository *r, const struct timeline_id *timeline,
-                                   struct restore_point *restore_point, struct error *detail)
+                                   struct restore_point *restore_point, struct error *error)
 {
     uint8_t bytes[SEALED_FIRST_BYTES];
     struct repository_got got;
@@ -92,7 +92,7 @@ enum stored_err restore_point_read(struct repository *r, const struct timeline_i
     struct object_path name = path_restore_point(timeline, restore_point->name);
     enum repository_err get_err = repository_get(r, name.text, 0, bytes, sizeof bytes, &got);
     if (get_err != REPOSITORY_OK) {
-        failed(r, detail);
+        failed(r, error);
         return get_err == REPOSITORY_E_ABSENT ? STORED_ABSENT : STORED_FAILED;
     }
     const object_kind kind = HOLDFASTPB__ARCHIVE_OBJECT__OBJECT_RESTORE_POINT;
@@ -101,7 +101,7 @@ enum stored_err restore_point_read(struct repository *r, const struct timeline_i
     if (!is_signed)
         err = object_head(NULL, slice_of(bytes, got.size), kind, &head);
     if (err != SEALED_OK)
-        return FAIL(detail, STORED_DAMAGED, "%s: %s", name.text, sealed_strerror(err));
+        return FAIL(error, STORED_DAMAGED, "%s: %s", name.text, sealed_strerror(err));
     restore_point->is_genuine = is_signed &&
                                 strcmp(head->restore_point->name, restore_point->name) == 0 &&
                                 head->restore_point->cluster_id == timeline->cluster_id &&
@@ -116,24 +116,24 @@ enum stored_err restore_point_read(struct repository *r, const struct timeline_i
 
 enum stored_err restore_points_read(struct repository *r, const struct timeline_id *timeline,
                                     struct restore_point **ret_restore_points, size_t *ret_count,
-                                    struct error *detail)
+                                    struct error *error)
 {
     struct object_path folder = path_folder(timeline, "mark");
     struct names names = { .restore_points =
                                calloc(RESTORE_POINTS_MAX, sizeof *names.restore_points),
                            .prefix_bytes = strlen(folder.text) };
     if (names.restore_points == NULL)
-        return FAIL(detail, STORED_FAILED, "out of memory");
+        return FAIL(error, STORED_FAILED, "out of memory");
     enum stored_err err = repository_list(r, folder.text, "", on_name, &names) == REPOSITORY_OK
                               ? STORED_OK
-                              : failed(r, detail);
+                              : failed(r, error);
     if (names.are_too_many) {
-        error_set(detail, "%s has more than %d marks: remove some of its files", folder.text,
+        error_set(error, "%s has more than %d marks: remove some of its files", folder.text,
                   (int)RESTORE_POINTS_MAX);
         err = STORED_FAILED;
     }
     for (size_t i = 0; i < names.count && err == STORED_OK; i++)
-        err = restore_point_read(r, timeline, &names.restore_points[i], detail);
+        err = restore_point_read(r, timeline, &names.restore_points[i], error);
     if (err != STORED_OK) {
         free(names.restore_points);
         return err;
@@ -152,13 +152,13 @@ static bool history_has_restore_point(struct repository *r, const struct timelin
     for (int i = 0; i < TIMELINES_MAX && strlen(name) < RESTORE_POINT_NAME_BYTES; i++) {
         struct restore_point restore_point;
         struct timeline_record read;
-        struct error why;
+        struct error error;
         snprintf(restore_point.name, sizeof restore_point.name, "%s", name);
-        enum stored_err err = restore_point_read(r, &id, &restore_point, &why);
+        enum stored_err err = restore_point_read(r, &id, &restore_point, &error);
         if (must_be_genuine ? err == STORED_OK && restore_point.is_genuine
                             : err == STORED_OK || err == STORED_DAMAGED)
             return true;
-        if (stored_timeline(r, &id, &read, &why) != STORED_OK ||
+        if (stored_timeline(r, &id, &read, &error) != STORED_OK ||
             !timeline_id_parse(read.parent.text, &id))
             break;
     }

@@ -5,7 +5,7 @@
  * without a signature, too. A restore to such a mark warns, and a fork refuses it.
  *
  * Thread:   that of the repository's handle; blocks.
- * Errors:   as in stored.h, and one line in `detail`. */
+ * Errors:   as in stored.h, and one line in `error`. */
 #ifndef SERVER_BACKUP_FORMAT_RESTORE_POINT_H
 #define SERVER_BACKUP_FORMAT_RESTORE_POINT_H
 
@@ -27,19 +27,19 @@ struct restore_point {
 
 /* STORED_DAMAGED: the line has another mark of this name. */
 enum stored_err restore_point_put(struct repository *r, const struct timeline_id *timeline,
-                                  const struct restore_point *restore_point, struct error *detail)
+                                  const struct restore_point *restore_point, struct error *error)
     MUST_USE;
 
 /* Reads the mark that has mark->name; STORED_ABSENT if the timeline has none. */
 enum stored_err restore_point_read(struct repository *r, const struct timeline_id *timeline,
-                                   struct restore_point *restore_point, struct error *detail)
+                                   struct restore_point *restore_point, struct error *error)
     MUST_USE;
 
 /* All marks of a line, by name. The caller frees *ret_restore_points. A damaged one, or one more
  * than RESTORE_POINTS_MAX, is an error: without it too much would be removed. */
 enum stored_err restore_points_read(struct repository *r, const struct timeline_id *timeline,
                                     struct restore_point **ret_restore_points, size_t *ret_count,
-                                    struct error *detail) MUST_USE;
+                                    struct error *error) MUST_USE;
 
 /* Whether this line, or one that it continues, has such a mark. False also after an error. */
 bool restore_point_is_known(struct repository *r, const struct timeline_id *timeline,

@@ -13,19 +13,19 @@ enum {
 };
 
 static enum stored_err repository_failed(const struct repository *r, enum repository_err err,
-                                         struct error *detail)
+                                         struct error *error)
 {
-    error_set(detail, "%s", repository_detail(r));
+    error_set(error, "%s", repository_error(r));
     if (err == REPOSITORY_E_TOO_LARGE)
         return STORED_DAMAGED;
     return err == REPOSITORY_E_ABSENT ? STORED_ABSENT : STORED_FAILED;
 }
 
-static enum stored_err judge(const char *name, enum sealed_err err, struct error *detail)
+static enum stored_err judge(const char *name, enum sealed_err err, struct error *error)
 {
     if (err == SEALED_OK)
         return STORED_OK;
-    error_set(detail, "%s: %s", name,
+    error_set(error, "%s: %s", name,
               err == SEALED_E_FOREIGN ? "it is not what its name says" : sealed_strerror(err));
     return err == SEALED_E_NOMEM ? STORED_FAILED : STORED_DAMAGED;
 }
@@ -45,88 +45,88 @@ static enum sealed_err segment_path_check(const struct segment *segment,
 }
 
 static enum stored_err head_get(struct repository *r, const char *name, struct segment *ret_segment,
-                                struct error *detail)
+                                struct error *error)
 {
     uint8_t bytes[SEALED_FIRST_BYTES];
     struct repository_got got;
     enum repository_err failed = repository_get(r, name, 0, bytes, sizeof bytes, &got);
     if (failed != REPOSITORY_OK)
-        return repository_failed(r, failed, detail);
+        return repository_failed(r, failed, error);
     return judge(name, segment_head(repository_keys(r), slice_of(bytes, got.size), ret_segment),
-                 detail);
+                 error);
 }
 
 enum stored_err stored_segment_head(struct repository *r, const struct timeline_id *timeline,
                                     uint64_t first_index, struct segment *ret_segment,
-                                    struct error *detail)
+                                    struct error *error)
 {
     struct object_path name = path_segment(timeline, first_index);
-    enum stored_err err = head_get(r, name.text, ret_segment, detail);
+    enum stored_err err = head_get(r, name.text, ret_segment, error);
     return err != STORED_OK
                ? err
-               : judge(name.text, segment_path_check(ret_segment, timeline, first_index), detail);
+               : judge(name.text, segment_path_check(ret_segment, timeline, first_index), error);
 }
 
 static enum stored_err object_get(struct repository *r, const char *name, size_t size_max,
-                                  uint8_t **ret_bytes, size_t *ret_size, struct error *detail)
+                                  uint8_t **ret_bytes, size_t *ret_size, struct error *error)
 {
     enum repository_err err = repository_get_whole(r, name, size_max, ret_bytes, ret_size);
-    return err == REPOSITORY_OK ? STORED_OK : repository_failed(r, err, detail);
+    return err == REPOSITORY_OK ? STORED_OK : repository_failed(r, err, error);
 }
 
 /* A single entry may be huge, so the limit for a large segment comes from its signed header. */
 static enum stored_err segment_get(struct repository *r, const char *name, uint8_t **ret_bytes,
-                                   size_t *ret_size, struct error *detail)
+                                   size_t *ret_size, struct error *error)
 {
-    enum stored_err err = object_get(r, name, UNVERIFIED_BYTES_MAX, ret_bytes, ret_size, detail);
+    enum stored_err err = object_get(r, name, UNVERIFIED_BYTES_MAX, ret_bytes, ret_size, error);
     if (err != STORED_DAMAGED)
         return err;
     struct segment head;
-    err = head_get(r, name, &head, detail);
+    err = head_get(r, name, &head, error);
     if (err != STORED_OK)
         return err;
     if (head.entry_bytes > OBJECT_CONTENT_BYTES_MAX)
-        return judge(name, SEALED_E_TOO_LARGE, detail);
-    return object_get(r, name, OBJECT_STORED_BYTES(head.entry_bytes), ret_bytes, ret_size, detail);
+        return judge(name, SEALED_E_TOO_LARGE, error);
+    return object_get(r, name, OBJECT_STORED_BYTES(head.entry_bytes), ret_bytes, ret_size, error);
 }
 
 static enum stored_err log_get(struct repository *r, const struct timeline_id *timeline,
                                struct path_log log, uint8_t **ret_bytes, size_t *ret_size,
-                               struct error *detail)
+                               struct error *error)
 {
     struct object_path name = path_log(timeline, log);
     return log.last_index > 0
-               ? object_get(r, name.text, BUNDLE_FILE_BYTES_MAX, ret_bytes, ret_size, detail)
-               : segment_get(r, name.text, ret_bytes, ret_size, detail);
+               ? object_get(r, name.text, BUNDLE_FILE_BYTES_MAX, ret_bytes, ret_size, error)
+               : segment_get(r, name.text, ret_bytes, ret_size, error);
 }
 
 /* The caller checks that it belongs under this name, and frees *ret_entries. */
 static enum stored_err segment_read(struct repository *r, const char *name,
                                     struct segment *ret_segment, uint8_t **ret_entries,
-                                    size_t *ret_size, struct error *detail)
+                                    size_t *ret_size, struct error *error)
 {
     uint8_t *bytes;
     size_t size;
-    enum stored_err failed = segment_get(r, name, &bytes, &size, detail);
+    enum stored_err failed = segment_get(r, name, &bytes, &size, error);
     if (failed != STORED_OK)
         return failed;
     enum sealed_err err =
         segment_unpack(repository_keys(r), slice_of(bytes, size), OBJECT_CONTENT_BYTES_MAX,
                        ret_segment, ret_entries, ret_size);
     free(bytes);
-    return judge(name, err, detail);
+    return judge(name, err, error);
 }
 
 enum stored_err stored_segment(struct repository *r, const struct timeline_id *timeline,
                                uint64_t first_index, struct segment *ret_segment,
-                               uint8_t **ret_entries, size_t *ret_size, struct error *detail)
+                               uint8_t **ret_entries, size_t *ret_size, struct error *error)
 {
     struct object_path name = path_segment(timeline, first_index);
-    enum stored_err err = segment_read(r, name.text, ret_segment, ret_entries, ret_size, detail);
+    enum stored_err err = segment_read(r, name.text, ret_segment, ret_entries, ret_size, error);
     if (err != STORED_OK || segment_path_check(ret_segment, timeline, first_index) == SEALED_OK)
         return err;
     free(*ret_entries);
-    return judge(name.text, SEALED_E_FOREIGN, detail);
+    return judge(name.text, SEALED_E_FOREIGN, error);
 }
 
 static bool is_tail_of(const struct segment *segment, const struct timeline_id *timeline,
@@ -137,25 +137,25 @@ static bool is_tail_of(const struct segment *segment, const struct timeline_id *
 }
 
 enum stored_err stored_tail_head(struct repository *r, const struct timeline_id *timeline,
-                                 uint64_t number, struct segment *ret_segment, struct error *detail)
+                                 uint64_t number, struct segment *ret_segment, struct error *error)
 {
     struct object_path name = path_note(timeline, "tail", number);
-    enum stored_err err = head_get(r, name.text, ret_segment, detail);
+    enum stored_err err = head_get(r, name.text, ret_segment, error);
     return err != STORED_OK || is_tail_of(ret_segment, timeline, number)
                ? err
-               : judge(name.text, SEALED_E_FOREIGN, detail);
+               : judge(name.text, SEALED_E_FOREIGN, error);
 }
 
 enum stored_err stored_tail(struct repository *r, const struct timeline_id *timeline,
                             uint64_t number, struct segment *ret_segment, uint8_t **ret_entries,
-                            size_t *ret_size, struct error *detail)
+                            size_t *ret_size, struct error *error)
 {
     struct object_path name = path_note(timeline, "tail", number);
-    enum stored_err err = segment_read(r, name.text, ret_segment, ret_entries, ret_size, detail);
+    enum stored_err err = segment_read(r, name.text, ret_segment, ret_entries, ret_size, error);
     if (err != STORED_OK || is_tail_of(ret_segment, timeline, number))
         return err;
     free(*ret_entries);
-    return judge(name.text, SEALED_E_FOREIGN, detail);
+    return judge(name.text, SEALED_E_FOREIGN, error);
 }
 
 static enum sealed_err bundle_path_check(const struct segment *all,
@@ -168,11 +168,11 @@ static enum sealed_err bundle_path_check(const struct segment *all,
 /* Reads a file of the log, and checks only its headers. */
 static enum stored_err log_file_get(struct repository *r, const struct timeline_id *timeline,
                                     struct path_log log, struct segment *ret_segment,
-                                    uint8_t **ret_bytes, size_t *ret_size, struct error *detail)
+                                    uint8_t **ret_bytes, size_t *ret_size, struct error *error)
 {
     struct object_path name = path_log(timeline, log);
     const struct backup_keys *keys = repository_keys(r);
-    enum stored_err failed = log_get(r, timeline, log, ret_bytes, ret_size, detail);
+    enum stored_err failed = log_get(r, timeline, log, ret_bytes, ret_size, error);
     if (failed != STORED_OK)
         return failed;
     struct slice bytes = slice_of(*ret_bytes, *ret_size);
@@ -183,17 +183,17 @@ static enum stored_err log_file_get(struct repository *r, const struct timeline_
                                   : bundle_path_check(ret_segment, timeline, log);
     if (err != SEALED_OK)
         free(*ret_bytes);
-    return judge(name.text, err, detail);
+    return judge(name.text, err, error);
 }
 
 enum stored_err stored_log_file(struct repository *r, const struct timeline_id *timeline,
                                 struct path_log log, struct segment *ret_segment,
-                                uint8_t **ret_bytes, size_t *ret_size, struct error *detail)
+                                uint8_t **ret_bytes, size_t *ret_size, struct error *error)
 {
     uint8_t *entries;
     size_t size;
     enum stored_err failed =
-        log_file_get(r, timeline, log, ret_segment, ret_bytes, ret_size, detail);
+        log_file_get(r, timeline, log, ret_segment, ret_bytes, ret_size, error);
     if (failed != STORED_OK)
         return failed;
     const struct backup_keys *keys = repository_keys(r);
@@ -203,19 +203,19 @@ enum stored_err stored_log_file(struct repository *r, const struct timeline_id *
             ? segment_unpack(keys, bytes, OBJECT_CONTENT_BYTES_MAX, ret_segment, &entries, &size)
             : bundle_unpack(keys, bytes, ret_segment, &entries, &size);
     free(err == SEALED_OK ? entries : *ret_bytes);
-    failed = judge(path_log(timeline, log).text, err, detail);
+    failed = judge(path_log(timeline, log).text, err, error);
     return err == SEALED_E_NO_KEY ? STORED_FAILED : failed;
 }
 
 enum stored_err stored_log_head(struct repository *r, const struct timeline_id *timeline,
                                 struct path_log log, struct segment *ret_segment,
-                                struct error *detail)
+                                struct error *error)
 {
     uint8_t *bytes;
     size_t size;
     if (log.last_index == 0)
-        return stored_segment_head(r, timeline, log.first_index, ret_segment, detail);
-    enum stored_err err = log_file_get(r, timeline, log, ret_segment, &bytes, &size, detail);
+        return stored_segment_head(r, timeline, log.first_index, ret_segment, error);
+    enum stored_err err = log_file_get(r, timeline, log, ret_segment, &bytes, &size, error);
     if (err == STORED_OK)
         free(bytes);
     return err;
@@ -223,15 +223,15 @@ enum stored_err stored_log_head(struct repository *r, const struct timeline_id *
 
 enum stored_err stored_log(struct repository *r, const struct timeline_id *timeline,
                            struct path_log log, struct segment *ret_segment, uint8_t **ret_entries,
-                           size_t *ret_size, struct error *detail)
+                           size_t *ret_size, struct error *error)
 {
     uint8_t *bytes;
     size_t size;
     struct object_path name = path_log(timeline, log);
     if (log.last_index == 0)
         return stored_segment(r, timeline, log.first_index, ret_segment, ret_entries, ret_size,
-                              detail);
-    enum stored_err failed = log_get(r, timeline, log, &bytes, &size, detail);
+                              error);
+    enum stored_err failed = log_get(r, timeline, log, &bytes, &size, error);
     if (failed != STORED_OK)
         return failed;
     enum sealed_err err = bundle_unpack(repository_keys(r), slice_of(bytes, size), ret_segment,
@@ -242,7 +242,7 @@ enum stored_err stored_log(struct repository *r, const struct timeline_id *timel
         if (err != SEALED_OK)
             free(*ret_entries);
     }
-    return judge(name.text, err, detail);
+    return judge(name.text, err, error);
 }
 
 bool stored_log_salvage(struct repository *r, const struct timeline_id *timeline,
@@ -251,8 +251,8 @@ bool stored_log_salvage(struct repository *r, const struct timeline_id *timeline
 {
     uint8_t *bytes;
     size_t size;
-    struct error detail;
-    if (log.last_index == 0 || log_get(r, timeline, log, &bytes, &size, &detail) != STORED_OK)
+    struct error error;
+    if (log.last_index == 0 || log_get(r, timeline, log, &bytes, &size, &error) != STORED_OK)
         return false;
     bool ok = bundle_salvage(repository_keys(r), slice_of(bytes, size), ret_segment, ret_entries,
                              ret_size);
@@ -265,28 +265,28 @@ bool stored_log_salvage(struct repository *r, const struct timeline_id *timeline
 }
 
 enum stored_err stored_timeline(struct repository *r, const struct timeline_id *id,
-                                struct timeline_record *ret_timeline, struct error *detail)
+                                struct timeline_record *ret_timeline, struct error *error)
 {
     uint8_t *bytes;
     size_t size;
     struct object_path name = path_timeline_object(id);
-    enum stored_err failed = object_get(r, name.text, SEALED_FIRST_BYTES, &bytes, &size, detail);
+    enum stored_err failed = object_get(r, name.text, SEALED_FIRST_BYTES, &bytes, &size, error);
     if (failed != STORED_OK)
         return failed;
     enum sealed_err err = timeline_unpack(repository_keys(r), slice_of(bytes, size), ret_timeline);
     free(bytes);
     if (err == SEALED_OK && !timeline_is(&ret_timeline->id, id))
         err = SEALED_E_FOREIGN;
-    return judge(name.text, err, detail);
+    return judge(name.text, err, error);
 }
 
 enum stored_err stored_base(struct repository *r, const struct timeline_id *timeline,
-                            uint64_t index, struct base *ret_base, struct error *detail)
+                            uint64_t index, struct base *ret_base, struct error *error)
 {
     uint8_t *bytes;
     size_t size;
     struct object_path name = path_base_manifest(timeline, index);
-    enum stored_err failed = object_get(r, name.text, SEALED_FIRST_BYTES, &bytes, &size, detail);
+    enum stored_err failed = object_get(r, name.text, SEALED_FIRST_BYTES, &bytes, &size, error);
     if (failed != STORED_OK)
         return failed;
     enum sealed_err err = base_manifest_unpack(repository_keys(r), slice_of(bytes, size), ret_base);
@@ -294,7 +294,7 @@ enum stored_err stored_base(struct repository *r, const struct timeline_id *time
     if (err == SEALED_OK &&
         (!timeline_is(&ret_base->timeline, timeline) || ret_base->pos.index != index))
         err = SEALED_E_FOREIGN;
-    return judge(name.text, err, detail);
+    return judge(name.text, err, error);
 }
 
 /* The highest indexes below a bound, in a ring. */
@@ -314,23 +314,23 @@ static bool on_manifest_name(void *owner, const struct repository_entry *entry)
 }
 
 enum stored_err stored_base_newest(struct repository *r, const struct timeline_id *timeline,
-                                   uint64_t below, struct base *ret_base, struct error *detail)
+                                   uint64_t below, struct base *ret_base, struct error *error)
 {
     struct manifests m = { .below = below };
     struct object_path folder = path_folder(timeline, "base");
     if (repository_list(r, folder.text, "", on_manifest_name, &m) != REPOSITORY_OK)
-        return repository_failed(r, REPOSITORY_E_IO, detail);
+        return repository_failed(r, REPOSITORY_E_IO, error);
     for (size_t tried = 0; tried < m.count; tried++) {
         if (tried == MANIFESTS_TRIED_MAX)
-            return FAIL(detail, STORED_FAILED,
+            return FAIL(error, STORED_FAILED,
                         "the last %d manifests in %.200s are damaged or forged: remove them",
                         MANIFESTS_TRIED_MAX, folder.text);
         uint64_t index = m.indexes[(m.count - 1 - tried) % MANIFESTS_TRIED_MAX];
-        enum stored_err err = stored_base(r, timeline, index, ret_base, detail);
+        enum stored_err err = stored_base(r, timeline, index, ret_base, error);
         if (err == STORED_OK || err == STORED_FAILED)
             return err;
     }
-    return FAIL(detail, STORED_ABSENT, "%s has no valid manifest", folder.text);
+    return FAIL(error, STORED_ABSENT, "%s has no valid manifest", folder.text);
 }
 
 /* No file is larger than all files together, whose size is in the signed manifest. */
@@ -341,16 +341,16 @@ static size_t rows_bytes_max(const struct base *base)
 }
 
 enum stored_err stored_base_rows(struct repository *r, const struct base *base, uint32_t number,
-                                 uint8_t **ret_chunks, size_t *ret_size, struct error *detail)
+                                 uint8_t **ret_chunks, size_t *ret_size, struct error *error)
 {
     uint8_t *bytes;
     size_t size;
     struct object_path name = base_file_name(base, number);
-    enum stored_err failed = object_get(r, name.text, rows_bytes_max(base), &bytes, &size, detail);
+    enum stored_err failed = object_get(r, name.text, rows_bytes_max(base), &bytes, &size, error);
     if (failed != STORED_OK)
         return failed;
     enum sealed_err err = base_rows_unpack(repository_keys(r), slice_of(bytes, size), base, number,
                                            ret_chunks, ret_size);
     free(bytes);
-    return judge(name.text, err, detail);
+    return judge(name.text, err, error);
 }

@@ -3,7 +3,7 @@
  * Thread:   that of the repository's handle. Every call blocks.
  * Bounds:   memory for one object. Each kind has a size limit, which is checked before the object
  *           is read; a larger one counts as damaged (docs/limits.md).
- * Errors:   stored_err, and `detail`: one line that names the object. */
+ * Errors:   stored_err, and `error`: one line that names the object. */
 #ifndef SERVER_BACKUP_FORMAT_STORED_H
 #define SERVER_BACKUP_FORMAT_STORED_H
 
@@ -23,29 +23,29 @@ enum stored_err {
 /* Reads only what the segment says about itself. */
 enum stored_err stored_segment_head(struct repository *r, const struct timeline_id *timeline,
                                     uint64_t first_index, struct segment *ret_segment,
-                                    struct error *detail) MUST_USE;
+                                    struct error *error) MUST_USE;
 
 /* The caller frees *ret_entries. */
 enum stored_err stored_segment(struct repository *r, const struct timeline_id *timeline,
                                uint64_t first_index, struct segment *ret_segment,
-                               uint8_t **ret_entries, size_t *ret_size, struct error *detail)
+                               uint8_t **ret_entries, size_t *ret_size, struct error *error)
     MUST_USE;
 
 /* The same two for a log tail (tail.h). */
 enum stored_err stored_tail_head(struct repository *r, const struct timeline_id *timeline,
-                                 uint64_t number, struct segment *ret_segment, struct error *detail)
+                                 uint64_t number, struct segment *ret_segment, struct error *error)
     MUST_USE;
 enum stored_err stored_tail(struct repository *r, const struct timeline_id *timeline,
                             uint64_t number, struct segment *ret_segment, uint8_t **ret_entries,
-                            size_t *ret_size, struct error *detail) MUST_USE;
+                            size_t *ret_size, struct error *error) MUST_USE;
 
 /* stored_segment_head and stored_segment for any file of the log. */
 enum stored_err stored_log_head(struct repository *r, const struct timeline_id *timeline,
                                 struct path_log log, struct segment *ret_segment,
-                                struct error *detail) MUST_USE;
+                                struct error *error) MUST_USE;
 enum stored_err stored_log(struct repository *r, const struct timeline_id *timeline,
                            struct path_log log, struct segment *ret_segment, uint8_t **ret_entries,
-                           size_t *ret_size, struct error *detail) MUST_USE;
+                           size_t *ret_size, struct error *error) MUST_USE;
 
 /* What a damaged file of many segments still has at its beginning. The caller frees *ret_entries.
  * False: nothing. */
@@ -57,24 +57,23 @@ bool stored_log_salvage(struct repository *r, const struct timeline_id *timeline
  * segment in it. STORED_FAILED without a key that decrypts it. The caller frees *ret_bytes. */
 enum stored_err stored_log_file(struct repository *r, const struct timeline_id *timeline,
                                 struct path_log log, struct segment *ret_segment,
-                                uint8_t **ret_bytes, size_t *ret_size, struct error *detail)
+                                uint8_t **ret_bytes, size_t *ret_size, struct error *error)
     MUST_USE;
 
 enum stored_err stored_timeline(struct repository *r, const struct timeline_id *id,
-                                struct timeline_record *ret_timeline, struct error *detail)
-    MUST_USE;
+                                struct timeline_record *ret_timeline, struct error *error) MUST_USE;
 
 enum stored_err stored_base(struct repository *r, const struct timeline_id *timeline,
-                            uint64_t index, struct base *ret_base, struct error *detail) MUST_USE;
+                            uint64_t index, struct base *ret_base, struct error *error) MUST_USE;
 
 /* Finds the newest valid manifest with an index below `below`. STORED_ABSENT: there is none. */
 enum stored_err stored_base_newest(struct repository *r, const struct timeline_id *timeline,
-                                   uint64_t below, struct base *ret_base, struct error *detail)
+                                   uint64_t below, struct base *ret_base, struct error *error)
     MUST_USE;
 
 /* The caller frees *ret_chunks. */
 enum stored_err stored_base_rows(struct repository *r, const struct base *base, uint32_t number,
-                                 uint8_t **ret_chunks, size_t *ret_size, struct error *detail)
+                                 uint8_t **ret_chunks, size_t *ret_size, struct error *error)
     MUST_USE;
 
 #endif

@@ -5,23 +5,23 @@
 #include "base/assert.h"
 
 bool tail_put(struct repository *r, struct segment *end, const struct raft_entry *entries,
-              size_t count, struct error *detail)
+              size_t count, struct error *error)
 {
     uint8_t *bytes;
     size_t size;
     struct segment tail = { .timeline = end->timeline, .sum_before = end->sum, .is_tail = true };
     ASSERT(count > 0 && entries[0].pos.index == end->last.index + 1);
     if (!segment_pack(repository_keys(r), &tail, entries, count, &bytes, &size))
-        return error_set(detail, "out of memory");
+        return error_set(error, "out of memory");
     uint64_t number = segment_tail_number(&tail);
     struct object_path name = path_note(&tail.timeline, "tail", number);
     enum repository_err err = repository_create(r, name.text, slice_of(bytes, size));
     free(bytes);
     if (err != REPOSITORY_OK && err != REPOSITORY_E_EXISTS)
-        return error_set(detail, "%s", repository_detail(r));
+        return error_set(error, "%s", repository_error(r));
     struct segment other;
     if (err != REPOSITORY_OK &&
-        stored_tail_head(r, &tail.timeline, number, &other, detail) != STORED_OK)
+        stored_tail_head(r, &tail.timeline, number, &other, error) != STORED_OK)
         return false;
     *end = tail;
     return true;
@@ -41,23 +41,23 @@ static int tail_compare(const void *a, const void *b)
 }
 
 bool tails_list(struct repository *r, const struct timeline_id *line, struct tails *ret_tails,
-                struct error *detail)
+                struct error *error)
 {
     struct object_path folder = path_folder(line, "tail");
     size_t kept = 0;
     ret_tails->count = 0;
     error_clear(&ret_tails->damaged);
     if (repository_list(r, folder.text, "", on_name, ret_tails) != REPOSITORY_OK)
-        return error_set(detail, "%s", repository_detail(r));
+        return error_set(error, "%s", repository_error(r));
     if (ret_tails->count == TAILS_MAX)
-        return error_set(detail, "%s has %d files or more: remove foreign ones", folder.text,
+        return error_set(error, "%s has %d files or more: remove foreign ones", folder.text,
                          TAILS_MAX);
     for (size_t i = 0; i < ret_tails->count; i++) {
         struct segment head;
         uint64_t number = ret_tails->items[i].number;
         enum stored_err err = stored_tail_head(r, line, number, &head, &ret_tails->damaged);
         if (err == STORED_FAILED)
-            return error_set(detail, "%s", ret_tails->damaged.message);
+            return error_set(error, "%s", ret_tails->damaged.message);
         if (err == STORED_OK)
             ret_tails->items[kept++] = (struct tail){ number, head.first_index, head.last };
     }

@@ -6,7 +6,7 @@
  *
  * Thread:   that of the repository's handle; blocking.
  * Bounds:   TAILS_MAX segments per timeline, which are read one at a time.
- * Errors:   false, and `detail` says why. */
+ * Errors:   false, and `error` says why. */
 #ifndef SERVER_BACKUP_FORMAT_TAIL_H
 #define SERVER_BACKUP_FORMAT_TAIL_H
 
@@ -24,16 +24,16 @@ struct tail {
 struct tails {
     struct tail items[TAILS_MAX]; /* the most up to date first (Raft §5.4.1) */
     size_t count;
-    struct error damaged; /* about a file that is left out; "": none is */
+    struct error damaged; /* about a file that is left out; unset: none is */
 };
 
 /* Stores entries that directly follow `*end`, which then becomes their segment. Members with the
  * same entries choose the same name. Fails if anything else has taken it. */
 bool tail_put(struct repository *r, struct segment *end, const struct raft_entry *entries,
-              size_t count, struct error *detail) MUST_USE;
+              size_t count, struct error *error) MUST_USE;
 
 /* Reads only their headers. */
 bool tails_list(struct repository *r, const struct timeline_id *line, struct tails *ret_tails,
-                struct error *detail) MUST_USE;
+                struct error *error) MUST_USE;
 
 #endif

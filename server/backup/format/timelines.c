@@ -22,7 +22,7 @@ struct folders {
     char last[REPOSITORY_NAME_BYTES_MAX];
     bool has_more;
     bool is_short;      /* of memory */
-    struct error error; /* why the names are incomplete; "": they are not */
+    struct error error; /* why the names are incomplete; unset: they are not */
 };
 
 static bool on_folder(void *owner, const struct repository_entry *entry)
@@ -55,7 +55,7 @@ static void page_list(struct folders *f)
     f->offset = 0;
     f->has_more = false;
     if (repository_list_folders(f->repository, f->prefix, after, on_folder, f) != REPOSITORY_OK)
-        error_set(&f->error, "%s", repository_detail(f->repository));
+        error_set(&f->error, "%s", repository_error(f->repository));
     else if (f->is_short)
         error_set(&f->error, "out of memory");
     else if (f->count > REPOSITORY_LIST_OBJECTS_MAX)
@@ -184,7 +184,7 @@ static void ancestors_restore_point(struct timelines *t)
 }
 
 bool timelines_read(struct timelines *t, struct repository *r, uint64_t cluster_id,
-                    struct error *detail)
+                    struct error *error)
 {
     char cluster[32];
     snprintf(cluster, sizeof cluster, "%016" PRIx64 "/", cluster_id);
@@ -194,27 +194,27 @@ bool timelines_read(struct timelines *t, struct repository *r, uint64_t cluster_
     for (const char *name; (name = folders_next(&folders)) != NULL;) {
         struct timeline_id id;
         struct timeline_record record;
-        struct error why;
+        struct error cause;
         if (!path_parse_timeline(name, &id))
             continue;
-        enum stored_err err = stored_timeline(r, &id, &record, &why);
+        enum stored_err err = stored_timeline(r, &id, &record, &cause);
         if (err == STORED_OK && t->count == TIMELINES_MAX) {
-            error_set(detail, "%s has more than %d timelines: remove the folders of old ones",
+            error_set(error, "%s has more than %d timelines: remove the folders of old ones",
                       cluster, TIMELINES_MAX);
             is_complete = false;
             break;
         }
         if (err == STORED_OK && !item_add(t, &record)) {
-            error_set(&why, "out of memory");
+            error_set(&cause, "out of memory");
             err = STORED_FAILED;
         }
         if (err == STORED_FAILED) {
-            *detail = why;
+            *error = cause;
             is_complete = false;
         }
     }
     if (!folders_end(&folders)) {
-        *detail = folders.error;
+        *error = folders.error;
         is_complete = false;
     }
     for (size_t i = 0; i < t->count; i++) /* a later record may have overruled an earlier one */
@@ -292,10 +292,10 @@ size_t timelines_rank(const struct timelines *t, struct timeline_id *places, siz
 }
 
 bool timelines_check_superseded(struct repository *r, const struct timeline_id *id, bool *ret_is,
-                                struct error *detail)
+                                struct error *error)
 {
     struct timelines t;
-    bool is_complete = timelines_read(&t, r, id->cluster_id, detail);
+    bool is_complete = timelines_read(&t, r, id->cluster_id, error);
     *ret_is = timelines_is_superseded(&t, id);
     timelines_done(&t);
     return is_complete || *ret_is;
@@ -303,10 +303,10 @@ bool timelines_check_superseded(struct repository *r, const struct timeline_id *
 
 bool timelines_find_successor(struct repository *r, const struct timeline_id *id,
                               struct timeline_record *ret_timeline, bool *ret_found,
-                              struct error *detail)
+                              struct error *error)
 {
     struct timelines t;
-    bool is_complete = timelines_read(&t, r, id->cluster_id, detail);
+    bool is_complete = timelines_read(&t, r, id->cluster_id, error);
     const struct timeline item = item_or_default(&t, id);
     const struct timeline_record *successor =
         promotion_find(&t, item.has_lost ? &item.source : &item.origin);
@@ -322,14 +322,14 @@ bool timelines_find_successor(struct repository *r, const struct timeline_id *id
 static bool restored_find(struct repository *r, const char *cluster, uint64_t source_id,
                           uint64_t after_ms, uint64_t *ret_id)
 {
-    struct error why;
+    struct error error;
     struct folders folders = folders_begin(r, cluster);
     for (const char *name; *ret_id == 0 && (name = folders_next(&folders)) != NULL;) {
         struct timeline_id id, parent;
         struct timeline_record record;
-        if (path_parse_timeline(name, &id) && stored_timeline(r, &id, &record, &why) == STORED_OK &&
-            record.began_ms > after_ms && timeline_id_parse(record.parent.text, &parent) &&
-            parent.cluster_id == source_id)
+        if (path_parse_timeline(name, &id) &&
+            stored_timeline(r, &id, &record, &error) == STORED_OK && record.began_ms > after_ms &&
+            timeline_id_parse(record.parent.text, &parent) && parent.cluster_id == source_id)
             *ret_id = id.cluster_id;
     }
     return folders_end(&folders);
@@ -363,14 +363,14 @@ static bool on_content(void *owner, const struct repository_entry *entry)
 static enum stored_err content_check(struct repository *r, const struct timeline_id *id,
                                      const char *name)
 {
-    struct error why;
+    struct error error;
     struct path_log log = { 0 };
     struct segment head;
     struct base base;
     uint64_t index;
     if (path_parse_segment(name, &log.first_index) || path_parse_bundle(name, &log))
-        return stored_log_head(r, id, log, &head, &why);
-    return path_parse_base(name, &index) ? stored_base(r, id, index, &base, &why) : STORED_ABSENT;
+        return stored_log_head(r, id, log, &head, &error);
+    return path_parse_base(name, &index) ? stored_base(r, id, index, &base, &error) : STORED_ABSENT;
 }
 
 /* Only valid objects count, so that a planted file cannot make an empty timeline current. */
@@ -419,15 +419,15 @@ static void position_raise(struct raft_pos *pos, struct raft_pos to)
 
 /* The newest log position that signed objects prove for a timeline. */
 static bool end_find(struct repository *r, const struct timeline_record *record,
-                     struct raft_pos *ret_end, struct error *detail)
+                     struct raft_pos *ret_end, struct error *error)
 {
     struct base base;
     struct catalog c = { .repository = r,
-                         .detail = detail,
+                         .error = error,
                          .timeline = *record,
                          .window = catalog_window_from(UINT64_MAX) };
     enum stored_err err = catalog_log_list(&c)
-                              ? stored_base_newest(r, &record->id, UINT64_MAX, &base, detail)
+                              ? stored_base_newest(r, &record->id, UINT64_MAX, &base, error)
                               : STORED_FAILED;
     *ret_end = (struct raft_pos){ record->parent_term, record->parent_index };
     position_raise(ret_end, c.last.last);
@@ -438,9 +438,9 @@ static bool end_find(struct repository *r, const struct timeline_record *record,
 }
 
 static bool choice_refuse(const struct timeline_id *id, const struct timeline_record *rival,
-                          const char *reason, struct error *detail)
+                          const char *reason, struct error *error)
 {
-    return error_set(detail,
+    return error_set(error,
                      "timeline %s would be current, but %s %s and may belong to another archive "
                      "of this cluster: remove the folders that were copied from another "
                      "repository, or choose a timeline with --timeline",
@@ -450,7 +450,7 @@ static bool choice_refuse(const struct timeline_id *id, const struct timeline_re
 /* Log positions do not order incarnations, so a rival that began later counts whatever it holds,
  * even nothing. The chosen timeline is read last, because it may be growing. */
 bool timelines_check_choice(const struct timelines *t, struct repository *r,
-                            const struct timeline_id *id, struct error *detail)
+                            const struct timeline_id *id, struct error *error)
 {
     const struct timeline chosen = item_or_default(t, id);
     const bool has_record = item_find(t, id) != NULL;
@@ -462,8 +462,8 @@ bool timelines_check_choice(const struct timelines *t, struct repository *r,
             timelines_is_superseded(t, &record->id))
             continue;
         if (strcmp(record->id.name, id->name) > 0)
-            return choice_refuse(id, record, "began later", detail);
-        if (!end_find(r, record, &end, detail))
+            return choice_refuse(id, record, "began later", error);
+        if (!end_find(r, record, &end, error))
             return false;
         if (position_is_newer(end, rival_end)) {
             rival = record;
@@ -472,24 +472,23 @@ bool timelines_check_choice(const struct timelines *t, struct repository *r,
     }
     if (!rival)
         return true;
-    if (!end_find(r, &chosen.record, &end, detail))
+    if (!end_find(r, &chosen.record, &end, error))
         return false;
     return !position_is_newer(rival_end, end) ||
-           choice_refuse(id, rival, "has later changes", detail);
+           choice_refuse(id, rival, "has later changes", error);
 }
 
 /* A continuation gets content only after the cluster's log has named it. Until then its record is
  * only an intent, of which the next leader knows nothing: that one may go on in the parent. */
 static bool parent_went_on(struct repository *r, const struct timelines *timelines,
-                           const struct timeline_record *record, bool *ret_did,
-                           struct error *detail)
+                           const struct timeline_record *record, bool *ret_did, struct error *error)
 {
     const struct timeline_record *parent = timelines_parent(timelines, record);
     struct raft_pos end = { 0 };
     bool has_content = true;
     if (record->continues && parent && content_find(r, &record->id, &has_content) != REPOSITORY_OK)
-        return error_set(detail, "%s", repository_detail(r));
-    if (!has_content && !end_find(r, parent, &end, detail))
+        return error_set(error, "%s", repository_error(r));
+    if (!has_content && !end_find(r, parent, &end, error))
         return false;
     *ret_did = end.index > record->parent_index;
     return true;
@@ -497,17 +496,17 @@ static bool parent_went_on(struct repository *r, const struct timelines *timelin
 
 /* Skips the highest-ranking timelines that leaders have begun and left. */
 static bool abandoned_skip(struct repository *r, const struct timelines *timelines,
-                           const struct timeline_id *ranked, size_t *count, struct error *detail)
+                           const struct timeline_id *ranked, size_t *count, struct error *error)
 {
     bool is_abandoned = true;
     while (is_abandoned && *count > 1) {
         const struct timeline_record *last = timelines_find(timelines, &ranked[*count - 1]);
-        if (!parent_went_on(r, timelines, last, &is_abandoned, detail))
+        if (!parent_went_on(r, timelines, last, &is_abandoned, error))
             return false;
         for (size_t i = 0; i < *count - 1 && !is_abandoned; i++)
             if (timelines_is_abandoned(r, last, timelines_find(timelines, &ranked[i]),
                                        &is_abandoned) != REPOSITORY_OK)
-                return error_set(detail, "%s", repository_detail(r));
+                return error_set(error, "%s", repository_error(r));
         *count -= is_abandoned;
     }
     return true;
@@ -515,21 +514,21 @@ static bool abandoned_skip(struct repository *r, const struct timelines *timelin
 
 const struct timeline_record *timelines_current(const struct timelines *timelines,
                                                 struct repository *r, uint64_t cluster_id,
-                                                struct error *detail)
+                                                struct error *error)
 {
     const struct timeline_record *current = NULL;
     struct timeline_id *ranked = calloc(timelines->count + 1, sizeof *ranked);
     if (!ranked) {
-        error_set(detail, "out of memory");
+        error_set(error, "out of memory");
         return NULL;
     }
     for (size_t i = 0; i < timelines->count; i++)
         ranked[i] = timelines->items[i].record.id;
     size_t count = timelines_rank(timelines, ranked, timelines->count);
     if (count == 0)
-        error_set(detail, "the archive has nothing of cluster %016" PRIx64, cluster_id);
-    else if (abandoned_skip(r, timelines, ranked, &count, detail) &&
-             timelines_check_choice(timelines, r, &ranked[count - 1], detail))
+        error_set(error, "the archive has nothing of cluster %016" PRIx64, cluster_id);
+    else if (abandoned_skip(r, timelines, ranked, &count, error) &&
+             timelines_check_choice(timelines, r, &ranked[count - 1], error))
         current = timelines_find(timelines, &ranked[count - 1]);
     free(ranked);
     return current;

@@ -45,11 +45,11 @@ struct timelines {
     size_t count;
 };
 
-/* False: a listing or a record could not be read, and `detail` says which. *t then holds the
+/* False: a listing or a record could not be read, and `error` says which. *t then holds the
  * records that could: they can prove that a timeline is superseded, but not that it is current.
  * Call timelines_done in either case. */
 bool timelines_read(struct timelines *t, struct repository *r, uint64_t cluster_id,
-                    struct error *detail) MUST_USE;
+                    struct error *error) MUST_USE;
 void timelines_done(struct timelines *t);
 
 /* Borrowed from `t`. NULL: there is no valid record. */
@@ -68,24 +68,24 @@ size_t timelines_rank(const struct timelines *t, struct timeline_id *places, siz
 /* Call before using a timeline that timelines_rank chose. Fails if a timeline of another archive
  * began later or has later changes. A timeline without a valid record could be of any archive. */
 bool timelines_check_choice(const struct timelines *t, struct repository *r,
-                            const struct timeline_id *id, struct error *detail) MUST_USE;
+                            const struct timeline_id *id, struct error *error) MUST_USE;
 
-/* The timeline that standbys follow, borrowed from `timelines`. NULL: `detail` says why there is
+/* The timeline that standbys follow, borrowed from `timelines`. NULL: `error` says why there is
  * none.
  */
 const struct timeline_record *timelines_current(const struct timelines *timelines,
                                                 struct repository *r, uint64_t cluster_id,
-                                                struct error *detail);
+                                                struct error *error);
 
 /* For the fence: reads the records and applies timelines_is_superseded. An unreadable record is an
  * error only if the others do not settle the question, so a planted one cannot hide a promotion. */
 bool timelines_check_superseded(struct repository *r, const struct timeline_id *id, bool *ret_is,
-                                struct error *detail) MUST_USE;
+                                struct error *error) MUST_USE;
 
 /* Likewise, but finds the timeline of the promotion that superseded this one. */
 bool timelines_find_successor(struct repository *r, const struct timeline_id *id,
                               struct timeline_record *ret_timeline, bool *ret_found,
-                              struct error *detail) MUST_USE;
+                              struct error *error) MUST_USE;
 
 /* Finds a cluster with another id that was restored from this one after `after_ms`. *ret_id 0:
  * there is none. */

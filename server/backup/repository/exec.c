@@ -42,7 +42,7 @@ struct exec_put {
 /* ---- open and close ---- */
 
 static enum repository_err exec_open(struct repository **ret_repository, const char *command,
-                                     struct error *detail)
+                                     struct error *error)
 {
     struct exec_repository *r = calloc(1, sizeof *r);
     int size = r != NULL ? snprintf(r->command, sizeof r->command, "%s", command) : 0;
@@ -50,7 +50,7 @@ static enum repository_err exec_open(struct repository **ret_repository, const c
         *ret_repository = &r->base;
         return REPOSITORY_OK;
     }
-    error_set(detail, "%s",
+    error_set(error, "%s",
               r == NULL   ? "out of memory"
               : size == 0 ? "write the command behind exec:"
                           : "the command behind exec: is too long; put it in a script");

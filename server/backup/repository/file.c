@@ -77,22 +77,22 @@ static enum repository_err fail(struct file_repository *r, const char *what, con
 /* ---- open and close ---- */
 
 static enum repository_err file_open(struct repository **ret_repository, const char *place,
-                                     struct error *detail)
+                                     struct error *error)
 {
     if (place[0] != '/')
-        return FAIL(detail, REPOSITORY_E_URL,
+        return FAIL(error, REPOSITORY_E_URL,
                     "file://%.200s: the path begins with a third slash: file:///srv/backup", place);
     int root_fd = open(place, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (root_fd < 0) {
         int number = errno;
-        error_set(detail, "cannot open the repository %.200s: %s%s", place, strerror(number),
+        error_set(error, "cannot open the repository %.200s: %s%s", place, strerror(number),
                   number == ENOENT ? "; mount its disk, or make the folder with mkdir" : "");
         return repository_err_of_errno(number);
     }
     struct file_repository *r = calloc(1, sizeof *r);
     if (r == NULL) {
         close(root_fd);
-        return FAIL(detail, REPOSITORY_E_NOMEM, "out of memory");
+        return FAIL(error, REPOSITORY_E_NOMEM, "out of memory");
     }
     snprintf(r->place, sizeof r->place, "%s", place);
     snprintf(r->path, sizeof r->path, "%s", place);

@@ -18,7 +18,7 @@ struct repository {
     const struct repository_kind *kind;
     const struct backup_keys *keys;
     atomic_bool is_cancelled; /* a kind that waits looks at it */
-    struct error detail;
+    struct error error;
 };
 
 struct repository_put {
@@ -34,7 +34,7 @@ struct repository_kind {
     /* `place` is the URL behind the scheme. The kind allocates its struct with calloc and fills
      * what is its own. After an error it returns nothing. */
     enum repository_err (*open)(struct repository **ret_repository, const char *place,
-                                struct error *detail);
+                                struct error *error);
     void (*close)(struct repository *repository);
 
     /* Allocates with calloc. */
@@ -63,7 +63,7 @@ extern const struct repository_kind repository_file_kind;
 extern const struct repository_kind repository_s3_kind;
 extern const struct repository_kind repository_exec_kind;
 
-/* Sets the detail, and returns err. */
+/* Sets the error, and returns err. */
 enum repository_err repository_fail(struct repository *repository, enum repository_err err,
                                     const char *format, ...) PRINTF_FORMAT(3, 4);
 

@@ -8,41 +8,41 @@
 #include "base/assert.h"
 
 static enum repository_err failed(const struct repository *r, enum repository_err err,
-                                  struct error *detail)
+                                  struct error *error)
 {
-    return FAIL(detail, err, "%s", repository_detail(r));
+    return FAIL(error, err, "%s", repository_error(r));
 }
 
-static enum repository_err unsuited(struct error *detail, const char *why)
+static enum repository_err unsuited(struct error *error, const char *why)
 {
-    return FAIL(detail, REPOSITORY_E_UNSUITED, "this place cannot hold a backup: %s", why);
+    return FAIL(error, REPOSITORY_E_UNSUITED, "this place cannot hold a backup: %s", why);
 }
 
 /* Of two writers of a name, the first has to win. */
 static enum repository_err writers_check(struct repository *r, const char *name,
-                                         struct error *detail)
+                                         struct error *error)
 {
     enum repository_err err = repository_put(r, name, REPOSITORY_IF_ABSENT, slice_of_text("first"));
     if (err != REPOSITORY_OK)
-        return failed(r, err, detail);
+        return failed(r, err, error);
     err = repository_put(r, name, REPOSITORY_IF_ABSENT, slice_of_text("second"));
     if (err == REPOSITORY_OK)
-        return unsuited(detail, "it replaces files that must not be replaced (it ignores "
-                                "If-None-Match); use another server, or a newer version of it");
-    return err == REPOSITORY_E_EXISTS ? REPOSITORY_OK : failed(r, err, detail);
+        return unsuited(error, "it replaces files that must not be replaced (it ignores "
+                               "If-None-Match); use another server, or a newer version of it");
+    return err == REPOSITORY_E_EXISTS ? REPOSITORY_OK : failed(r, err, error);
 }
 
 static enum repository_err content_check(struct repository *r, const char *name,
-                                         struct error *detail)
+                                         struct error *error)
 {
     uint8_t bytes[8];
     struct repository_got got;
     enum repository_err err = repository_get(r, name, 1, bytes, sizeof bytes, &got);
     if (err != REPOSITORY_OK)
-        return failed(r, err, detail);
+        return failed(r, err, error);
     return got.total == 5 && slice_equal(slice_of(bytes, got.size), slice_of_text("irst"))
                ? REPOSITORY_OK
-               : unsuited(detail, "it does not return what was put");
+               : unsuited(error, "it does not return what was put");
 }
 
 static bool on_entry(void *owner, const struct repository_entry *entry)
@@ -52,27 +52,27 @@ static bool on_entry(void *owner, const struct repository_entry *entry)
     return true;
 }
 
-static enum repository_err list_check(struct repository *r, const char *name, struct error *detail)
+static enum repository_err list_check(struct repository *r, const char *name, struct error *error)
 {
     size_t count = 0;
     enum repository_err err = repository_list(r, name, "", on_entry, &count);
     if (err != REPOSITORY_OK)
-        return failed(r, err, detail);
-    return count == 1 ? REPOSITORY_OK : unsuited(detail, "a new file is not in its list");
+        return failed(r, err, error);
+    return count == 1 ? REPOSITORY_OK : unsuited(error, "a new file is not in its list");
 }
 
-enum repository_err probe_run(struct repository *r, struct error *detail)
+enum repository_err probe_run(struct repository *r, struct error *error)
 {
     char name[64];
     uint64_t random;
     if (getrandom(&random, sizeof random, 0) != sizeof random)
-        return unsuited(detail, "this machine has no random numbers");
+        return unsuited(error, "this machine has no random numbers");
     snprintf(name, sizeof name, "probe/%016" PRIx64, random);
-    enum repository_err err = writers_check(r, name, detail);
+    enum repository_err err = writers_check(r, name, error);
     if (err == REPOSITORY_OK)
-        err = content_check(r, name, detail);
+        err = content_check(r, name, error);
     if (err == REPOSITORY_OK)
-        err = list_check(r, name, detail);
+        err = list_check(r, name, error);
     IGNORE(repository_remove(r, name), "whoever writes backups need not be allowed to remove them");
     return err;
 }

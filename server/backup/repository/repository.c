@@ -42,9 +42,9 @@ enum repository_err repository_fail(struct repository *repository, enum reposito
 {
     va_list arguments;
     va_start(arguments, format);
-    error_vset(&repository->detail, format, arguments);
+    error_vset(&repository->error, format, arguments);
     va_end(arguments);
-    repository_text_sanitize(repository->detail.message);
+    repository_text_sanitize(repository->error.message);
     return err;
 }
 
@@ -91,30 +91,30 @@ bool repository_name_is_valid(const char *name)
 
 /* ---- open and close ---- */
 
-static enum repository_err unknown_kind(const char *url, struct error *detail)
+static enum repository_err unknown_kind(const char *url, struct error *error)
 {
-    error_set(detail, "\"%.200s\" is no URL of a repository; write", url);
+    error_set(error, "\"%.200s\" is no URL of a repository; write", url);
     for (size_t i = 0; i < sizeof kinds / sizeof kinds[0]; i++)
-        error_append(detail, "%s %s", i == 0 ? "" : " or", kinds[i]->form);
+        error_append(error, "%s %s", i == 0 ? "" : " or", kinds[i]->form);
     return REPOSITORY_E_URL;
 }
 
 enum repository_err repository_open(struct repository **ret_repository, const char *url,
-                                    struct error *detail)
+                                    struct error *error)
 {
     for (size_t i = 0; i < sizeof kinds / sizeof kinds[0]; i++) {
         size_t scheme_bytes = strlen(kinds[i]->scheme);
         if (strncmp(url, kinds[i]->scheme, scheme_bytes) != 0)
             continue;
         struct repository *repository;
-        enum repository_err err = kinds[i]->open(&repository, url + scheme_bytes, detail);
+        enum repository_err err = kinds[i]->open(&repository, url + scheme_bytes, error);
         if (err == REPOSITORY_OK) {
             repository->kind = kinds[i];
             *ret_repository = repository;
         }
         return err;
     }
-    return unknown_kind(url, detail);
+    return unknown_kind(url, error);
 }
 
 void repository_close(struct repository *repository)
@@ -133,9 +133,9 @@ const struct backup_keys *repository_keys(const struct repository *repository)
     return repository->keys;
 }
 
-const char *repository_detail(const struct repository *repository)
+const char *repository_error(const struct repository *repository)
 {
-    return repository->detail.message;
+    return repository->error.message;
 }
 
 void repository_cancel(struct repository *repository)

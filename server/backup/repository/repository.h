@@ -13,7 +13,7 @@
  * call blocks, so the event loop uses them in jobs only. repository_cancel is for any thread.
  * Bounds:   memory is that of the caller's buffers, a few MiB for a put, and at most 33 MiB for
  *           a list, whatever the repository holds.
- * Errors:   an enum, and repository_detail: one line that names the object and says what to do. */
+ * Errors:   an enum, and repository_error: one line that names the object and says what to do. */
 #ifndef SERVER_BACKUP_REPOSITORY_REPOSITORY_H
 #define SERVER_BACKUP_REPOSITORY_REPOSITORY_H
 
@@ -55,10 +55,10 @@ void repository_text_sanitize(char *text);
 
 struct repository;
 
-/* Makes nothing: a folder that does not exist may be a disk that is not mounted. `detail` is
+/* Makes nothing: a folder that does not exist may be a disk that is not mounted. `error` is
  * written only after an error. */
 enum repository_err repository_open(struct repository **ret_repository, const char *url,
-                                    struct error *detail) MUST_USE;
+                                    struct error *error) MUST_USE;
 
 void repository_close(struct repository *repository); /* NULL is fine */
 
@@ -69,7 +69,7 @@ void repository_keys_set(struct repository *repository, const struct backup_keys
 const struct backup_keys *repository_keys(const struct repository *repository);
 
 /* What the last failed call met, in printable ASCII. Valid until the next call. */
-const char *repository_detail(const struct repository *repository);
+const char *repository_error(const struct repository *repository);
 
 /* The running call and all later ones end soon with REPOSITORY_E_CANCELLED; closing still works. */
 void repository_cancel(struct repository *repository);

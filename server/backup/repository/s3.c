@@ -52,7 +52,7 @@ enum repository_err s3_fail(struct s3_repository *r, enum s3_err err, const char
                             const char *name)
 {
     return repository_fail(&r->base, judge(err), "cannot %s %s: %s", verb, name,
-                           s3_detail(r->client));
+                           s3_error(r->client));
 }
 
 /* ---- the URL: BUCKET/PREFIX?NAME=VALUE&… ---- */
@@ -62,10 +62,10 @@ struct place {
     const char *bucket, *prefix, *endpoint, *region, *credentials, *lock;
 };
 
-static enum repository_err wrong(struct error *detail, const char *what, const char *word)
+static enum repository_err wrong(struct error *error, const char *what, const char *word)
 {
     return FAIL(
-        detail, REPOSITORY_E_URL,
+        error, REPOSITORY_E_URL,
         "%s \"%.200s\" in the URL; write s3://bucket/prefix?endpoint=https://host:port, and "
         "also region=, credentials=FILE, lock=DAYS where they are needed",
         what, word);
@@ -109,28 +109,28 @@ static bool bucket_is_valid(const char *bucket)
     return size >= 3 && size <= 63 && strspn(bucket, letters) == size;
 }
 
-static enum repository_err place_parse(struct place *place, const char *text, struct error *detail)
+static enum repository_err place_parse(struct place *place, const char *text, struct error *error)
 {
     const char *region = getenv("AWS_REGION");
     *place = (struct place){ .prefix = "",
                              .endpoint = "",
                              .region = region != NULL && region[0] != '\0' ? region : "us-east-1" };
     if (strlen(text) >= sizeof place->text)
-        return wrong(detail, "there is too much", text);
+        return wrong(error, "there is too much", text);
     memcpy(place->text, text, strlen(text) + 1);
     char *rest = place->text;
     char *location = strsep(&rest, "?");
     for (char *option = strsep(&rest, "&"); option != NULL; option = strsep(&rest, "&"))
         if (!option_take(place, option))
-            return wrong(detail, "unknown option", option);
+            return wrong(error, "unknown option", option);
     place->bucket = strsep(&location, "/");
     if (location != NULL)
         place->prefix = location;
     if (!bucket_is_valid(place->bucket))
-        return wrong(detail, "no name of a bucket:", place->bucket);
+        return wrong(error, "no name of a bucket:", place->bucket);
     if (place->endpoint[0] != '\0' && strncmp(place->endpoint, "http://", 7) != 0 &&
         strncmp(place->endpoint, "https://", 8) != 0)
-        return wrong(detail, "no http:// or https:// in the endpoint", place->endpoint);
+        return wrong(error, "no http:// or https:// in the endpoint", place->endpoint);
     return REPOSITORY_OK;
 }
 
@@ -159,26 +159,26 @@ static bool prefix_set(struct s3_repository *r, const char *prefix)
 }
 
 static enum repository_err s3_open(struct repository **ret_repository, const char *text,
-                                   struct error *detail)
+                                   struct error *error)
 {
     struct place place;
-    enum repository_err err = place_parse(&place, text, detail);
+    enum repository_err err = place_parse(&place, text, error);
     if (err != REPOSITORY_OK)
         return err;
     struct s3_repository *r = calloc(1, sizeof *r);
     if (r == NULL)
-        return FAIL(detail, REPOSITORY_E_NOMEM, "out of memory");
+        return FAIL(error, REPOSITORY_E_NOMEM, "out of memory");
     const struct s3_options options = { .bucket = place.bucket,
                                         .endpoint = place.endpoint,
                                         .region = place.region,
                                         .credentials_file = place.credentials,
                                         .is_cancelled = &r->base.is_cancelled };
     if (!prefix_set(r, place.prefix))
-        err = wrong(detail, "no prefix for names:", place.prefix);
+        err = wrong(error, "no prefix for names:", place.prefix);
     else if (place.lock != NULL && !days_read(place.lock, &r->lock_days))
-        err = wrong(detail, "no number of days from 1 to 400:", place.lock);
+        err = wrong(error, "no number of days from 1 to 400:", place.lock);
     else
-        err = judge(s3_client_open(&r->client, &options, detail));
+        err = judge(s3_client_open(&r->client, &options, error));
     if (err == REPOSITORY_OK)
         *ret_repository = &r->base;
     else

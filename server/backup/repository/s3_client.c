@@ -36,7 +36,7 @@ struct s3_client {
     char region[64];
     char *credentials_file; /* NULL: none is named */
     struct credentials credentials;
-    struct error detail;
+    struct error error;
 };
 
 /* ---- open and close ---- */
@@ -61,7 +61,7 @@ static bool place_set(struct s3_client *c, const struct s3_options *options)
 }
 
 enum s3_err s3_client_open(struct s3_client **ret_client, const struct s3_options *options,
-                           struct error *detail)
+                           struct error *error)
 {
     const struct exchange_options exchange = { .is_cancelled = options->is_cancelled,
                                                .ca_file = getenv("AWS_CA_BUNDLE") };
@@ -69,7 +69,7 @@ enum s3_err s3_client_open(struct s3_client **ret_client, const struct s3_option
     if (c == NULL)
         return S3_E_NOMEM;
     if (curl_library() == NULL) {
-        error_set(detail, "S3 needs libcurl: install the package libcurl4");
+        error_set(error, "S3 needs libcurl: install the package libcurl4");
         free(c);
         return S3_E_UNSUITED;
     }
@@ -82,7 +82,7 @@ enum s3_err s3_client_open(struct s3_client **ret_client, const struct s3_option
         return S3_E_NOMEM;
     }
     if (!place_set(c, options)) {
-        error_set(detail, "the names of endpoint, bucket and region are too long");
+        error_set(error, "the names of endpoint, bucket and region are too long");
         s3_client_close(c);
         return S3_E_REFUSED;
     }
@@ -307,15 +307,15 @@ static enum s3_err answer_judge(struct s3_client *c, const struct exchange_answe
     const char *region = exchange_header(c->exchange, "x-amz-bucket-region");
     enum s3_err err = status_judge(answer->status, complaint.code);
     if (region != NULL && strcmp(region, c->region) != 0)
-        return FAIL(&c->detail, S3_E_REFUSED,
+        return FAIL(&c->error, S3_E_REFUSED,
                     "the bucket is in another region: add region=%.64s to the URL", region);
     if (strcmp(complaint.code, "NoSuchBucket") == 0)
-        return FAIL(&c->detail, S3_E_REFUSED, "there is no such bucket; make it first");
+        return FAIL(&c->error, S3_E_REFUSED, "there is no such bucket; make it first");
     if (strcmp(complaint.code, "RequestTimeTooSkewed") == 0)
-        return FAIL(&c->detail, err, "the clock of this machine is wrong by more than 15 minutes");
+        return FAIL(&c->error, err, "the clock of this machine is wrong by more than 15 minutes");
     if (complaint.code[0] == '\0')
-        return FAIL(&c->detail, err, "%s answers with status %ld", c->host, answer->status);
-    return FAIL(&c->detail, err, "%s answers %s: %s", c->host, complaint.code, complaint.message);
+        return FAIL(&c->error, err, "%s answers with status %ld", c->host, answer->status);
+    return FAIL(&c->error, err, "%s answers %s: %s", c->host, complaint.code, complaint.message);
 }
 
 static enum s3_err exchange_judge(struct s3_client *c, enum exchange_err err)
@@ -326,30 +326,30 @@ static enum s3_err exchange_judge(struct s3_client *c, enum exchange_err err)
         return S3_OK;
     case EXCHANGE_E_UNSENT:
     case EXCHANGE_E_UNCERTAIN:
-        return FAIL(&c->detail, S3_E_UNAVAILABLE, "%s does not answer: %s", c->host, detail);
+        return FAIL(&c->error, S3_E_UNAVAILABLE, "%s does not answer: %s", c->host, detail);
     case EXCHANGE_E_TRUST:
-        return FAIL(&c->detail, S3_E_REFUSED,
+        return FAIL(&c->error, S3_E_REFUSED,
                     "the certificate of %s is not trusted (%s); AWS_CA_BUNDLE may name the file "
                     "with its authority",
                     c->host, detail);
     case EXCHANGE_E_TOO_LARGE:
-        return FAIL(&c->detail, S3_E_TOO_LARGE, "%s answers with more than was asked for", c->host);
+        return FAIL(&c->error, S3_E_TOO_LARGE, "%s answers with more than was asked for", c->host);
     case EXCHANGE_E_CANCELLED:
-        return FAIL(&c->detail, S3_E_CANCELLED, "the call was cancelled");
+        return FAIL(&c->error, S3_E_CANCELLED, "the call was cancelled");
     case EXCHANGE_E_NOMEM:
         break;
     }
-    return FAIL(&c->detail, S3_E_NOMEM, "out of memory");
+    return FAIL(&c->error, S3_E_NOMEM, "out of memory");
 }
 
 /* ---- calls ---- */
 
 static bool credentials_get(const struct s3_client *c, struct credentials *ret_credentials,
-                            struct error *detail)
+                            struct error *error)
 {
-    if (credentials_find(ret_credentials, c->credentials_file, detail) ||
+    if (credentials_find(ret_credentials, c->credentials_file, error) ||
         (c->credentials_file == NULL &&
-         role_find(ret_credentials, c->region, c->is_cancelled, detail)))
+         role_find(ret_credentials, c->region, c->is_cancelled, error)))
         return true;
     *ret_credentials = (struct credentials){ 0 };
     return false;
@@ -359,10 +359,10 @@ static enum s3_err try_once(struct s3_client *c, const struct s3_call *call,
                             struct signed_request *signed_request, struct s3_answer *answer)
 {
     struct exchange_answer got;
-    if (c->credentials.key_id[0] == '\0' && !credentials_get(c, &c->credentials, &c->detail))
+    if (c->credentials.key_id[0] == '\0' && !credentials_get(c, &c->credentials, &c->error))
         return S3_E_DENIED;
     if (!request_sign(signed_request, c, call))
-        return FAIL(&c->detail, S3_E_REFUSED, "the request cannot be signed");
+        return FAIL(&c->error, S3_E_REFUSED, "the request cannot be signed");
     const struct exchange_request request = { .method = call->method,
                                               .url = signed_request->url,
                                               .headers = signed_request->headers,
@@ -399,8 +399,8 @@ static void pause_before(int try, const atomic_bool *is_cancelled)
 static bool credentials_are_new(struct s3_client *c)
 {
     struct credentials found;
-    struct error detail;
-    if (!credentials_get(c, &found, &detail))
+    struct error error;
+    if (!credentials_get(c, &found, &error))
         return false;
     bool are_new = strcmp(found.key_id, c->credentials.key_id) != 0 ||
                    strcmp(found.secret, c->credentials.secret) != 0 ||
@@ -421,7 +421,7 @@ enum s3_err s3_call(struct s3_client *c, const struct s3_call *call, struct s3_a
     struct signed_request *signed_request = malloc(sizeof *signed_request);
     *ret_answer = (struct s3_answer){ 0 };
     if (signed_request == NULL)
-        return FAIL(&c->detail, S3_E_NOMEM, "out of memory");
+        return FAIL(&c->error, S3_E_NOMEM, "out of memory");
     uint64_t until_ms = now_ms() + TRIES_MS_MAX;
     enum s3_err err = try_once(c, call, signed_request, ret_answer);
     for (int try = 1; err == S3_E_UNAVAILABLE && try < TRIES && now_ms() < until_ms; try++) {
@@ -452,7 +452,7 @@ bool s3_is_locked(struct s3_client *c)
     return until != NULL && strcmp(until, now) > 0;
 }
 
-const char *s3_detail(const struct s3_client *c)
+const char *s3_error(const struct s3_client *c)
 {
-    return c->detail.message;
+    return c->error.message;
 }

@@ -2,7 +2,7 @@
  *
  * Owner:    the caller.
  * Thread:   one at a time. Calls block: TRIES_MS_MAX, and as long as a last try takes
- * (s3_exchange.h). Bounds:   the caller's buffer. Errors:   an enum, and s3_detail: one line for
+ * (s3_exchange.h). Bounds:   the caller's buffer. Errors:   an enum, and s3_error: one line for
  * people, without the object's name. */
 #ifndef SERVER_BACKUP_REPOSITORY_S3_CLIENT_H
 #define SERVER_BACKUP_REPOSITORY_S3_CLIENT_H
@@ -44,7 +44,7 @@ struct s3_client;
 
 /* Copies the texts. */
 enum s3_err s3_client_open(struct s3_client **ret_client, const struct s3_options *options,
-                           struct error *detail) MUST_USE;
+                           struct error *error) MUST_USE;
 void s3_client_close(struct s3_client *client); /* NULL is fine */
 
 struct s3_call {
@@ -79,7 +79,7 @@ const char *s3_mark(struct s3_client *client);
  */
 bool s3_is_locked(struct s3_client *client);
 
-const char *s3_detail(const struct s3_client *client);
+const char *s3_error(const struct s3_client *client);
 
 /* Appends "name=value", encoded, to a query or form. False: it, or an earlier one, did not fit. */
 bool s3_query_add(struct buffer *query, const char *name, const char *value);

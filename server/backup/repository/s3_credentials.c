@@ -67,17 +67,17 @@ static bool profile_read(struct credentials *c, FILE *file, const char *profile)
     return ok && c->key_id[0] != '\0' && c->secret[0] != '\0';
 }
 
-static bool file_find(struct credentials *c, const char *path, struct error *detail)
+static bool file_find(struct credentials *c, const char *path, struct error *error)
 {
     const char *profile = environment("AWS_PROFILE");
     profile = profile != NULL ? profile : "default";
     FILE *file = fopen(path, "re");
     if (file == NULL)
-        return error_set(detail, "cannot read the credentials in %s: %s", path, strerror(errno));
+        return error_set(error, "cannot read the credentials in %s: %s", path, strerror(errno));
     bool ok = profile_read(c, file, profile);
     fclose(file);
     return ok ||
-           error_set(detail,
+           error_set(error,
                      "%s has no aws_access_key_id and aws_secret_access_key in its section [%s]",
                      path, profile);
 }
@@ -85,39 +85,39 @@ static bool file_find(struct credentials *c, const char *path, struct error *det
 /* ---- all places ---- */
 
 /* *ret_is_there stays false when the environment has no keys at all. */
-static bool environment_find(struct credentials *c, bool *ret_is_there, struct error *detail)
+static bool environment_find(struct credentials *c, bool *ret_is_there, struct error *error)
 {
     const char *key_id = environment("AWS_ACCESS_KEY_ID");
     const char *secret = environment("AWS_SECRET_ACCESS_KEY");
     const char *token = environment("AWS_SESSION_TOKEN");
     *ret_is_there = key_id != NULL || secret != NULL;
     if (key_id == NULL || secret == NULL)
-        return error_set(detail, "set both AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY");
+        return error_set(error, "set both AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY");
     return (value_take(c->key_id, sizeof c->key_id, key_id) &&
             value_take(c->secret, sizeof c->secret, secret) &&
             value_take(c->token, sizeof c->token, token != NULL ? token : "")) ||
-           error_set(detail, "the credentials in the environment are too long");
+           error_set(error, "the credentials in the environment are too long");
 }
 
-bool credentials_find(struct credentials *ret_credentials, const char *file, struct error *detail)
+bool credentials_find(struct credentials *ret_credentials, const char *file, struct error *error)
 {
     char path[4096];
     bool is_there;
     *ret_credentials = (struct credentials){ 0 };
     if (file != NULL)
-        return file_find(ret_credentials, file, detail);
-    if (environment_find(ret_credentials, &is_there, detail))
+        return file_find(ret_credentials, file, error);
+    if (environment_find(ret_credentials, &is_there, error))
         return true;
     if (is_there)
         return false;
     file = environment("AWS_SHARED_CREDENTIALS_FILE");
     if (file != NULL)
-        return file_find(ret_credentials, file, detail);
+        return file_find(ret_credentials, file, error);
     const char *home = environment("HOME");
     snprintf(path, sizeof path, "%s/.aws/credentials", home != NULL ? home : "");
-    if (file_find(ret_credentials, path, detail))
+    if (file_find(ret_credentials, path, error))
         return true;
-    return error_set(detail,
+    return error_set(error,
                      "no credentials: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or add "
                      "credentials=FILE to the URL (a file like ~/.aws/credentials)");
 }

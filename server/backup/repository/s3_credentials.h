@@ -6,7 +6,7 @@
  *   - AWS_SHARED_CREDENTIALS_FILE, or else ~/.aws/credentials
  * Such a file has a section for each profile, and AWS_PROFILE says which one is used.
  *
- * Thread: any, while nobody changes the environment. Errors: false, and one line in `detail`. */
+ * Thread: any, while nobody changes the environment. Errors: false, and one line in `error`. */
 #ifndef SERVER_BACKUP_REPOSITORY_S3_CREDENTIALS_H
 #define SERVER_BACKUP_REPOSITORY_S3_CREDENTIALS_H
 
@@ -21,7 +21,7 @@ struct credentials {
 };
 
 /* `file` may be NULL. */
-bool credentials_find(struct credentials *ret_credentials, const char *file, struct error *detail)
+bool credentials_find(struct credentials *ret_credentials, const char *file, struct error *error)
     MUST_USE;
 
 #endif

@@ -17,7 +17,7 @@ enum {
 struct asking {
     struct exchange *exchange;
     char answer[ANSWER_BYTES]; /* with a NUL */
-    struct error *detail;
+    struct error *error;
 };
 
 static const char *environment(const char *name)
@@ -118,23 +118,23 @@ static bool web_identity_ask(struct asking *a, struct credentials *c, const char
     const char *endpoint = environment("AWS_ENDPOINT_URL_STS");
     char token[TOKEN_BYTES], form[TOKEN_BYTES + 2048], url[URL_BYTES];
     if (role == NULL)
-        return error_set(a->detail, "AWS_ROLE_ARN is missing beside AWS_WEB_IDENTITY_TOKEN_FILE");
+        return error_set(a->error, "AWS_ROLE_ARN is missing beside AWS_WEB_IDENTITY_TOKEN_FILE");
     if (!file_read(path, token, sizeof token))
-        return error_set(a->detail, "cannot read AWS_WEB_IDENTITY_TOKEN_FILE %s", path);
+        return error_set(a->error, "cannot read AWS_WEB_IDENTITY_TOKEN_FILE %s", path);
     struct buffer fields = buffer_text(form, sizeof form);
     buffer_add_text(&fields, begin);
     form_add(&fields, "RoleArn", role);
     form_add(&fields, "RoleSessionName", session != NULL ? session : "holdfast");
     form_add(&fields, "WebIdentityToken", token);
     if (fields.has_overflowed)
-        return error_set(a->detail, "the role name and web identity token are too long");
+        return error_set(a->error, "the role name and web identity token are too long");
     if (endpoint != NULL)
         snprintf(url, sizeof url, "%s/", endpoint);
     else
         snprintf(url, sizeof url, "https://sts.%s.amazonaws.com/", region);
     return (ask(a, "POST", url, "content-type:application/x-www-form-urlencoded", form) &&
             xml_take(c, a->answer)) ||
-           error_set(a->detail, "%s gives no keys for the role %s", url, role);
+           error_set(a->error, "%s gives no keys for the role %s", url, role);
 }
 
 /* ---- containers and machines ---- */
@@ -152,7 +152,7 @@ static bool container_ask(struct asking *a, struct credentials *c)
         token = file_read(path, read, sizeof read) ? read : NULL;
     snprintf(header, sizeof header, "authorization:%s", token != NULL ? token : "");
     return (ask(a, "GET", url, token != NULL ? header : NULL, "") && json_take(c, a->answer)) ||
-           error_set(a->detail, "%s gives no keys for this container", url);
+           error_set(a->error, "%s gives no keys for this container", url);
 }
 
 /* A token first, then the name of the machine's role, then its keys. */
@@ -171,18 +171,17 @@ static bool machine_ask(struct asking *a, struct credentials *c)
     snprintf(header, sizeof header, "x-aws-ec2-metadata-token:%.512s", a->answer);
     snprintf(url, sizeof url, "%s/%s", endpoint, folder);
     if (!ask(a, "GET", url, header, ""))
-        return error_set(a->detail,
-                         "this machine has no role; give it one that may use the bucket");
+        return error_set(a->error, "this machine has no role; give it one that may use the bucket");
     snprintf(role, sizeof role, "%.*s", (int)strcspn(a->answer, "\r\n"), a->answer);
     snprintf(url, sizeof url, "%s/%s%s", endpoint, folder, role);
     return (ask(a, "GET", url, header, "") && json_take(c, a->answer)) ||
-           error_set(a->detail, "%s gives no keys for the role %s", endpoint, role);
+           error_set(a->error, "%s gives no keys for the role %s", endpoint, role);
 }
 
 /* ---- all of them ---- */
 
 bool role_find(struct credentials *ret_credentials, const char *region,
-               const atomic_bool *is_cancelled, struct error *detail)
+               const atomic_bool *is_cancelled, struct error *error)
 {
     bool is_web = environment("AWS_WEB_IDENTITY_TOKEN_FILE") != NULL;
     bool is_container = environment("AWS_CONTAINER_CREDENTIALS_FULL_URI") != NULL ||
@@ -194,7 +193,7 @@ bool role_find(struct credentials *ret_credentials, const char *region,
     struct asking *a = calloc(1, sizeof *a);
     if (a == NULL)
         return false;
-    a->detail = detail;
+    a->error = error;
     a->exchange = exchange_open(&options);
     *ret_credentials = (struct credentials){ 0 };
     bool ok = a->exchange != NULL && (is_web         ? web_identity_ask(a, ret_credentials, region)

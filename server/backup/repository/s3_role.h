@@ -14,9 +14,9 @@
 #include "base/error.h"
 #include "server/backup/repository/s3_credentials.h"
 
-/* False: there is no such service, or it refuses. `detail` is written if the environment names one.
+/* False: there is no such service, or it refuses. `error` is written if the environment names one.
  */
 bool role_find(struct credentials *ret_credentials, const char *region,
-               const atomic_bool *is_cancelled, struct error *detail) MUST_USE;
+               const atomic_bool *is_cancelled, struct error *error) MUST_USE;
 
 #endif

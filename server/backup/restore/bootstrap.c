@@ -18,22 +18,22 @@ struct seed {
     struct catalog catalog;
     struct plan plan;
     bool is_fork; /* its log is played, too */
-    struct error *detail;
+    struct error *error;
 };
 
 static bool repository_begin(struct seed *s)
 {
     const struct loop_options options = loop_options_offline(WORKER_POOL_HANDLES_MAX);
-    if (loop_open(&s->loop, &options, s->detail) != LOOP_OK)
-        return error_wrap(s->detail, "cannot make an event loop");
-    return worker_pool_handles_open(s->handles, s->options->url, s->options->keys, s->detail);
+    if (loop_open(&s->loop, &options, s->error) != LOOP_OK)
+        return error_wrap(s->error, "cannot make an event loop");
+    return worker_pool_handles_open(s->handles, s->options->url, s->options->keys, s->error);
 }
 
 static bool catalog_begin(struct seed *s)
 {
     const char *cluster = s->options->cluster;
-    return s->is_fork ? catalog_open(&s->catalog, s->handles[0], cluster, "", s->detail)
-                      : catalog_open_newest(&s->catalog, s->handles[0], cluster, s->detail);
+    return s->is_fork ? catalog_open(&s->catalog, s->handles[0], cluster, "", s->error)
+                      : catalog_open_newest(&s->catalog, s->handles[0], cluster, s->error);
 }
 
 static void on_warning(void *owner, const char *text)
@@ -61,11 +61,11 @@ static bool store_make(struct seed *s, const struct directory *d, struct raft_po
     struct play_result played;
     struct replay *replay;
     plan_warn(&s->catalog, &s->plan, on_warning, NULL);
-    if (!fallback_open(&replay, &options, &play, d->detail))
+    if (!fallback_open(&replay, &options, &play, d->error))
         return false;
     if (error_is_set(&s->catalog.fallback))
         on_warning(NULL, s->catalog.fallback.message);
-    bool ok = !s->is_fork || (play_log(replay, &play, &played, s->detail) && replay_save(replay));
+    bool ok = !s->is_fork || (play_log(replay, &play, &played, s->error) && replay_save(replay));
     *ret_applied = replay_state(replay)->applied;
     replay_close(replay);
     return ok;
@@ -74,7 +74,7 @@ static bool store_make(struct seed *s, const struct directory *d, struct raft_po
 static bool timeline_save(struct seed *s, const struct directory *d)
 {
     int err = timeline_file_save(d->io, d->dir_fd, timeline_id_text(&s->catalog.timeline.id).text);
-    return err == 0 || error_set(s->detail, "cannot write %.200s: %s", d->path, strerror(-err));
+    return err == 0 || error_set(s->error, "cannot write %.200s: %s", d->path, strerror(-err));
 }
 
 static bool directory_make(struct seed *s)
@@ -86,7 +86,7 @@ static bool directory_make(struct seed *s)
     };
     struct directory d;
     struct raft_pos applied;
-    directory_open_copy(&d, &options, s->catalog.timeline.id.cluster_id, s->detail);
+    directory_open_copy(&d, &options, s->catalog.timeline.id.cluster_id, s->error);
     bool ok = directory_begin(&d) && store_make(s, &d, &applied) && timeline_save(s, &d) &&
               directory_finish(&d, applied);
     directory_done(&d);
@@ -115,21 +115,21 @@ static bool base_check(struct seed *s, struct history_pos *ret_base)
 {
     *ret_base = seed_newest_base(&s->catalog);
     return history_pos_is_later(ret_base, &s->options->replaces) ||
-           error_set(s->detail,
+           error_set(s->error,
                      "the newest base backup, of timeline %s, is not later than this standby's "
                      "data: repair the repository, or delete the data directory to accept it",
                      s->catalog.timeline.id.name);
 }
 
 bool bootstrap_standby(const struct bootstrap_options *options, struct history_pos *ret_made,
-                       bool *ret_is_early, struct error *detail)
+                       bool *ret_is_early, struct error *error)
 {
-    struct seed s = { .options = options, .detail = detail };
+    struct seed s = { .options = options, .error = error };
     *ret_is_early = false;
     bool is_begun = repository_begin(&s);
     bool ok = is_begun && catalog_begin(&s);
     *ret_is_early = is_begun && !ok && !s.catalog.is_ambiguous;
-    ok = ok && trust_check(s.handles[0], detail);
+    ok = ok && trust_check(s.handles[0], error);
     if (ok) {
         s.plan.base = &s.catalog.bases[s.catalog.base_count - 1];
         ok = base_check(&s, ret_made) && directory_make(&s);
@@ -143,27 +143,27 @@ bool bootstrap_standby(const struct bootstrap_options *options, struct history_p
 static bool recovery_target_find(struct seed *s, const char *text, uint64_t now_ms,
                                  struct recovery_target *ret_target)
 {
-    struct error why;
-    if (recovery_target_parse(text, now_ms, ret_target, &why))
+    struct error error;
+    if (recovery_target_parse(text, now_ms, ret_target, &error))
         return recovery_target_timeline_find(ret_target, &s->catalog);
     if (!recovery_target_restore_point_find(text, &s->catalog, ret_target))
-        return error_set(s->detail, "%s", why.message);
+        return error_set(s->error, "%s", error.message);
     return !ret_target->is_unsigned ||
-           error_set(s->detail,
+           error_set(s->error,
                      "restore point %.64s is not signed by this cluster: if you mean revision "
                      "%" PRId64 ", pass that number to --fork-at",
                      text, ret_target->revision);
 }
 
 bool bootstrap_fork(const struct bootstrap_options *options, const char *text, uint64_t now_ms,
-                    struct error *detail)
+                    struct error *error)
 {
-    struct seed s = { .options = options, .is_fork = true, .detail = detail };
+    struct seed s = { .options = options, .is_fork = true, .error = error };
     struct recovery_target target;
-    bool ok = repository_begin(&s) && catalog_begin(&s) && trust_check(s.handles[0], detail) &&
+    bool ok = repository_begin(&s) && catalog_begin(&s) && trust_check(s.handles[0], error) &&
               recovery_target_find(&s, text, now_ms, &target) &&
-              plan_make(&s.catalog, &target, &s.plan, detail) &&
-              plan_check_timeline(&s.catalog, &target, detail) && directory_make(&s);
+              plan_make(&s.catalog, &target, &s.plan, error) &&
+              plan_check_timeline(&s.catalog, &target, error) && directory_make(&s);
     seed_done(&s);
     return ok;
 }

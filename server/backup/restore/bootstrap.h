@@ -2,7 +2,7 @@
  * fork, which shows a past moment.
  *
  * Thread:   one at a time; blocking.
- * Errors:   false, and `detail` says what is wrong and what to do. Nothing is left then. */
+ * Errors:   false, and `error` says what is wrong and what to do. Nothing is left then. */
 #ifndef SERVER_BACKUP_RESTORE_BOOTSTRAP_H
 #define SERVER_BACKUP_RESTORE_BOOTSTRAP_H
 
@@ -25,11 +25,11 @@ struct history_pos seed_newest_base(const struct catalog *c);
 /* The newest complete state, from which a standby goes on. *ret_is_early: there is none yet, or the
  * repository does not answer. */
 bool bootstrap_standby(const struct bootstrap_options *options, struct history_pos *ret_made,
-                       bool *ret_is_early, struct error *detail) MUST_USE;
+                       bool *ret_is_early, struct error *error) MUST_USE;
 
 /* A moment (recovery_target.h), or the name of a mark. The history since the complete state before
  * it can be read, too. */
 bool bootstrap_fork(const struct bootstrap_options *options, const char *target, uint64_t now_ms,
-                    struct error *detail) MUST_USE;
+                    struct error *error) MUST_USE;
 
 #endif

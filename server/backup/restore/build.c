@@ -17,7 +17,7 @@ static void on_added(struct snapshot_add *add)
 }
 
 static bool chunks_add(const struct build_options *o, struct snapshot_sink *sink,
-                       struct error *detail)
+                       struct error *error)
 {
     bool last = false;
     while (!last) {
@@ -27,15 +27,15 @@ static bool chunks_add(const struct build_options *o, struct snapshot_sink *sink
             return false;
         snapshot_sink_add(sink, &add);
         if (!wait_for(&wait))
-            return error_set(detail, "the event loop failed");
+            return error_set(error, "the event loop failed");
         if (add.err != SNAPSHOT_OK)
-            return error_set(detail, "cannot write %.200s: %s", o->data_dir,
+            return error_set(error, "cannot write %.200s: %s", o->data_dir,
                              snapshot_strerror(add.err));
     }
     return true;
 }
 
-bool build_store(const struct build_options *o, struct error *detail)
+bool build_store(const struct build_options *o, struct error *error)
 {
     const struct snapshot_sink_options options = {
         .io = loop_io(o->loop),
@@ -49,14 +49,14 @@ bool build_store(const struct build_options *o, struct error *detail)
     };
     struct snapshot_sink *sink;
     if (snapshot_sink_open(&sink, &options) != SNAPSHOT_OK)
-        return error_set(detail, "out of memory");
+        return error_set(error, "out of memory");
     struct wait wait = { .loop = o->loop };
-    bool ok = chunks_add(o, sink, detail);
+    bool ok = chunks_add(o, sink, error);
     snapshot_sink_end(sink, ok, wait_end, &wait);
     if (!wait_for(&wait))
-        return error_set(detail, "the event loop failed");
+        return error_set(error, "the event loop failed");
     if (ok && store_switch(o->data_dir) != STORE_OK)
-        return error_set(detail, "cannot write %.200s: the store cannot be put in its place",
+        return error_set(error, "cannot write %.200s: the store cannot be put in its place",
                          o->data_dir);
     return ok;
 }

@@ -3,7 +3,7 @@
  *
  * Thread:   one at a time; blocking. Runs the loop, which must have no other work.
  * Bounds:   those of a snapshot_sink.
- * Errors:   false, and one line in `detail`. */
+ * Errors:   false, and one line in `error`. */
 #ifndef SERVER_BACKUP_RESTORE_BUILD_H
 #define SERVER_BACKUP_RESTORE_BUILD_H
 
@@ -20,11 +20,11 @@ struct build_options {
     uint64_t cluster_id;
     const struct cipher_keys *keys; /* as in store_options */
     /* Returns the next chunk, which is valid until the next call. False: it has written the reason
-     * to the detail. */
+     * to the error. */
     bool (*next)(void *owner, struct slice *ret_chunk, bool *ret_last);
     void *owner;
 };
 
-bool build_store(const struct build_options *options, struct error *detail) MUST_USE;
+bool build_store(const struct build_options *options, struct error *error) MUST_USE;
 
 #endif

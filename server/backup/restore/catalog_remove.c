@@ -4,7 +4,7 @@ struct removals {
     const struct catalog *catalog;
     const size_t *numbers;
     struct catalog_removed removed;
-    struct error *detail;
+    struct error *error;
 };
 
 struct removal {
@@ -20,7 +20,7 @@ static void file_remove(void *owner, struct repository *r, size_t number, void *
     struct path_log file = c->segments[removals->numbers[number]].file;
     removal->err = repository_remove(r, path_log(&c->timeline.id, file).text);
     if (removal->err != REPOSITORY_OK)
-        error_set(&removal->why, "%s", repository_detail(r));
+        error_set(&removal->why, "%s", repository_error(r));
 }
 
 static bool on_removed(void *owner, size_t number, void *item)
@@ -33,20 +33,20 @@ static bool on_removed(void *owner, size_t number, void *item)
     }
     removals->removed.locked += removal->err == REPOSITORY_E_LOCKED;
     return removal->err == REPOSITORY_OK || removal->err == REPOSITORY_E_LOCKED ||
-           error_set(removals->detail, "%s", removal->why.message);
+           error_set(removals->error, "%s", removal->why.message);
 }
 
 bool catalog_log_remove(const struct catalog *c, const struct worker_pool *worker_pool,
                         const size_t *numbers, size_t count, struct catalog_removed *ret_removed,
-                        struct error *detail)
+                        struct error *error)
 {
-    struct removals removals = { .catalog = c, .numbers = numbers, .detail = detail };
+    struct removals removals = { .catalog = c, .numbers = numbers, .error = error };
     const struct worker_pool_task task = { .count = count,
                                            .item_bytes = sizeof(struct removal),
                                            .run = file_remove,
                                            .take = on_removed,
                                            .owner = &removals };
-    bool ok = worker_pool_run(worker_pool, &task, detail);
+    bool ok = worker_pool_run(worker_pool, &task, error);
     *ret_removed = removals.removed;
     return ok;
 }

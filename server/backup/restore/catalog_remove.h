@@ -17,6 +17,6 @@ struct catalog_removed {
 /* Removes files of the log, by their numbers in the catalog. */
 bool catalog_log_remove(const struct catalog *c, const struct worker_pool *worker_pool,
                         const size_t *numbers, size_t count, struct catalog_removed *ret_removed,
-                        struct error *detail) MUST_USE;
+                        struct error *error) MUST_USE;
 
 #endif

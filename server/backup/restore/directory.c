@@ -30,24 +30,24 @@ enum {
 static bool members_read(struct directory *d)
 {
     const struct directory_options *o = d->options;
-    struct error why = { 0 };
+    struct error error = { 0 };
     enum membership_err err =
-        membership_parse_initial(&d->members, o->initial_cluster, o->initial_cluster_token, &why);
+        membership_parse_initial(&d->members, o->initial_cluster, o->initial_cluster_token, &error);
     if (err == MEMBERSHIP_OK)
-        err = membership_check_own(&d->members, o->name, o->initial_advertise_peer_urls, &why);
+        err = membership_check_own(&d->members, o->name, o->initial_advertise_peer_urls, &error);
     if (err != MEMBERSHIP_OK)
-        return error_set(d->detail, "--initial-cluster: %s",
-                         error_is_set(&why) ? why.message : membership_strerror(err));
+        return error_set(d->error, "--initial-cluster: %s",
+                         error_is_set(&error) ? error.message : membership_strerror(err));
     d->cluster_id = membership_cluster_id(&d->members);
     d->member_id = membership_by_name(&d->members, o->name)->id;
     return true;
 }
 
 static void directory_init(struct directory *d, const struct directory_options *options,
-                           struct error *detail)
+                           struct error *error)
 {
     *d = (struct directory){
-        .options = options, .detail = detail, .io = loop_io(options->loop), .dir_fd = -1
+        .options = options, .error = error, .io = loop_io(options->loop), .dir_fd = -1
     };
     membership_init(&d->members);
     for (size_t i = 0; i < sizeof d->incarnation; i += sizeof(uint64_t)) {
@@ -57,16 +57,16 @@ static void directory_init(struct directory *d, const struct directory_options *
 }
 
 bool directory_open(struct directory *d, const struct directory_options *options,
-                    struct error *detail)
+                    struct error *error)
 {
-    directory_init(d, options, detail);
+    directory_init(d, options, error);
     return members_read(d);
 }
 
 void directory_open_copy(struct directory *d, const struct directory_options *options,
-                         uint64_t cluster_id, struct error *detail)
+                         uint64_t cluster_id, struct error *error)
 {
-    directory_init(d, options, detail);
+    directory_init(d, options, error);
     d->cluster_id = cluster_id;
     d->member_id = identity_copy_id(d->incarnation);
     d->is_copy = true;
@@ -92,19 +92,19 @@ static bool keys_make(struct directory *d)
     const char *source = d->options->encryption_key;
     if (!source || source[0] == '\0')
         return true;
-    if (!keyring_owner_read(source, &owner, d->detail))
+    if (!keyring_owner_read(source, &owner, d->error))
         return false;
     d->keys = &d->made_keys;
     enum keyring_err err = keyring_make(d->io, d->dir_fd, &owner, &d->made_keys);
     return err == KEYRING_OK ||
-           error_set(d->detail, "cannot write %.200s: %s", d->path, keyring_strerror(err));
+           error_set(d->error, "cannot write %.200s: %s", d->path, keyring_strerror(err));
 }
 
 bool directory_begin(struct directory *d)
 {
     const char *data_dir = d->options->data_dir;
     if (rmdir(data_dir) != 0 && errno != ENOENT)
-        return error_set(d->detail, "data-dir \"%.200s\" not empty or could not be read", data_dir);
+        return error_set(d->error, "data-dir \"%.200s\" not empty or could not be read", data_dir);
     size_t name_bytes = strlen(data_dir);
     while (name_bytes > 1 && data_dir[name_bytes - 1] == '/')
         name_bytes--; /* the unfinished directory is to stand beside it, not within it */
@@ -113,12 +113,12 @@ bool directory_begin(struct directory *d)
                    : -1;
     if (size < 0 || (size_t)size >= sizeof d->path) {
         d->path[0] = '\0';
-        return error_set(d->detail, "the path of --data-dir is too long");
+        return error_set(d->error, "the path of --data-dir is too long");
     }
     directory_remove(d->path); /* what an interrupted restore left */
     d->dir_fd = identity_dir_open(d->io, d->path);
     if (d->dir_fd < 0)
-        return error_set(d->detail, "cannot make %.200s: %s", d->path, strerror(-d->dir_fd));
+        return error_set(d->error, "cannot make %.200s: %s", d->path, strerror(-d->dir_fd));
     return keys_make(d);
 }
 
@@ -189,7 +189,7 @@ static bool journal_make(const struct directory *d, struct raft_pos applied)
             err = JOURNAL_E_IO;
     }
     return err == JOURNAL_OK ||
-           error_set(d->detail, "cannot write %.200s: %s", d->path, journal_strerror(err));
+           error_set(d->error, "cannot write %.200s: %s", d->path, journal_strerror(err));
 }
 
 /* ---- the end ---- */
@@ -198,7 +198,7 @@ static bool identity_make(const struct directory *d)
 {
     struct identity *identity = calloc(1, sizeof *identity);
     if (identity == NULL)
-        return error_set(d->detail, "out of memory");
+        return error_set(d->error, "out of memory");
     identity->cluster_id = d->cluster_id;
     identity->member_id = d->member_id;
     identity->keys_id = keyring_id(&d->made_keys);
@@ -211,14 +211,14 @@ static bool identity_make(const struct directory *d)
     enum identity_err err = identity_save(d->io, d->dir_fd, identity);
     free(identity);
     return err == IDENTITY_OK ||
-           error_set(d->detail, "cannot write %.200s: %s", d->path, identity_strerror(err));
+           error_set(d->error, "cannot write %.200s: %s", d->path, identity_strerror(err));
 }
 
 static bool role_make(const struct directory *d)
 {
     const struct role role = { .kind = ROLE_STANDBY };
     int err = d->is_copy ? role_save_at(d->io, d->dir_fd, &role) : 0;
-    return err == 0 || error_set(d->detail, "cannot write %.200s: %s", d->path, strerror(-err));
+    return err == 0 || error_set(d->error, "cannot write %.200s: %s", d->path, strerror(-err));
 }
 
 /* Gives the directory its own name, which means that it is complete. */
@@ -227,12 +227,12 @@ static bool name_give(struct directory *d)
     const char *data_dir = d->options->data_dir;
     int err = d->io->ops->file_rename(d->io, AT_FDCWD, d->path, data_dir);
     if (err < 0)
-        return error_set(d->detail, "cannot rename %.200s to %.200s: %s", d->path, data_dir,
+        return error_set(d->error, "cannot rename %.200s to %.200s: %s", d->path, data_dir,
                          strerror(-err));
     d->path[0] = '\0';
     int fd = identity_dir_open(d->io, data_dir); /* syncs its name */
     if (fd < 0)
-        return error_set(d->detail, "cannot sync %.200s: %s", data_dir, strerror(-fd));
+        return error_set(d->error, "cannot sync %.200s: %s", data_dir, strerror(-fd));
     d->io->ops->file_close(d->io, fd);
     return true;
 }

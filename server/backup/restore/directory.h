@@ -12,7 +12,7 @@
  *   directory_done in any case.
  * Owner:    the caller, in place.
  * Thread:   one at a time; blocking. Runs the loop, which must have no other work.
- * Errors:   false, and `detail` says what is wrong and what to do. */
+ * Errors:   false, and `error` says what is wrong and what to do. */
 #ifndef SERVER_BACKUP_RESTORE_DIRECTORY_H
 #define SERVER_BACKUP_RESTORE_DIRECTORY_H
 
@@ -37,7 +37,7 @@ struct directory_options {
 
 struct directory {
     const struct directory_options *options;
-    struct error *detail;
+    struct error *error;
     struct io *io;
     struct membership members; /* of the new cluster */
     uint64_t cluster_id;
@@ -52,12 +52,12 @@ struct directory {
 
 /* Only reads the flags: nothing is on the disk yet. */
 bool directory_open(struct directory *d, const struct directory_options *options,
-                    struct error *detail) MUST_USE;
+                    struct error *error) MUST_USE;
 
 /* For a copy of a cluster (server/backup/standby/standby.h): it is no member, and needs no flag but
  * data_dir. */
 void directory_open_copy(struct directory *d, const struct directory_options *options,
-                         uint64_t cluster_id, struct error *detail);
+                         uint64_t cluster_id, struct error *error);
 
 bool directory_begin(struct directory *d) MUST_USE;
 

@@ -54,7 +54,7 @@ static enum bolt_err granted_read(struct parts *p, bool *ret_any)
             break;
         *ret_any = true;
         if (!lease_from_etcd(key, value, &lease)) {
-            error_set(&p->file->bolt.detail, "a lease makes no sense");
+            error_set(&p->file->bolt.error, "a lease makes no sense");
             err = BOLT_E_DAMAGED;
             break;
         }
@@ -100,7 +100,7 @@ static enum bolt_err keys_attach(struct parts *p)
         if (!is_newest || key.lease == 0 || !lease_is_there(p, key.lease))
             continue;
         if (key.key.size > KEYSPACE_LEASE_KEY_BYTES_MAX) {
-            error_set(&p->file->bolt.detail, "a key with a lease is longer than %d bytes",
+            error_set(&p->file->bolt.error, "a key with a lease is longer than %d bytes",
                       KEYSPACE_LEASE_KEY_BYTES_MAX);
             return BOLT_E_DAMAGED;
         }
@@ -143,7 +143,7 @@ static enum bolt_err bucket_copy(struct parts *p, const struct etcd_table *table
         if (err != BOLT_OK || !found)
             break;
         if (!row_is_sound(table, key, value)) {
-            error_set(&p->file->bolt.detail,
+            error_set(&p->file->bolt.error,
                       "a row of the bucket %s makes no sense, or its name is too long",
                       table->bucket);
             err = BOLT_E_DAMAGED;

@@ -10,7 +10,7 @@
 #include "storage/snapshot/etcd_file.h"
 
 /* Returns rows with the keys of the `part` tree. The caller must unref *ret_rows, which is NULL
- * after an error. file->bolt.detail says where damage is. */
+ * after an error. file->bolt.error says where damage is. */
 enum bolt_err backup_etcd_parts_read(struct etcd_file *file, struct memtable **ret_rows) MUST_USE;
 
 #endif

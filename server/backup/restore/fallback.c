@@ -5,13 +5,13 @@
 #include <stdlib.h>
 
 /* An older state does not help against a full disk, or a repository that does not answer. */
-static bool is_damaged(struct repository *r, const struct base *base, struct error *why)
+static bool is_damaged(struct repository *r, const struct base *base, struct error *error)
 {
     enum stored_err err = STORED_OK;
     for (uint32_t i = 0; i < base->file_count && err == STORED_OK; i++) {
         uint8_t *chunks;
         size_t size;
-        err = stored_base_rows(r, base, i, &chunks, &size, why);
+        err = stored_base_rows(r, base, i, &chunks, &size, error);
         if (err == STORED_OK)
             free(chunks);
     }
@@ -19,14 +19,14 @@ static bool is_damaged(struct repository *r, const struct base *base, struct err
 }
 
 static bool fail_without_older(const struct catalog *c, const struct base *wanted,
-                               const char *damage, struct error *detail)
+                               const char *damage, struct error *error)
 {
     if (wanted == &c->bases[c->base_count - 1])
-        return error_set(detail,
+        return error_set(error,
                          "%s; this line has no other complete state that can be read: nothing "
                          "can be restored from it",
                          damage);
-    return error_set(detail,
+    return error_set(error,
                      "%s; no older complete state can be read; the next one can be restored: "
                      "--revision %" PRId64,
                      damage, wanted[1].revision);
@@ -34,7 +34,7 @@ static bool fail_without_older(const struct catalog *c, const struct base *wante
 
 /* Plays the log up to the wanted state. */
 static bool catch_up(struct replay *replay, const struct base *wanted,
-                     const struct play_options *play, struct error *detail)
+                     const struct play_options *play, struct error *error)
 {
     struct play_result played;
     struct play_options options = *play;
@@ -42,7 +42,7 @@ static bool catch_up(struct replay *replay, const struct base *wanted,
         (struct recovery_target){ .kind = RECOVERY_TARGET_ENTRY, .index = wanted->pos.index };
     options.progress = NULL;
     options.on_change = NULL;
-    bool ok = play_log(replay, &options, &played, detail);
+    bool ok = play_log(replay, &options, &played, error);
     const struct machine_state *state = replay_state(replay);
     if (!ok && !played.is_broken)
         return false;
@@ -52,31 +52,31 @@ static bool catch_up(struct replay *replay, const struct base *wanted,
          play->recovery_target.revision == state->revision))
         return replay_save(replay);
     return ok &&
-           error_set(detail, "the log ends too early; its end can be restored: --revision %" PRId64,
+           error_set(error, "the log ends too early; its end can be restored: --revision %" PRId64,
                      state->revision);
 }
 
 bool fallback_open(struct replay **ret_replay, const struct replay_options *options,
-                   const struct play_options *play, struct error *detail)
+                   const struct play_options *play, struct error *error)
 {
     struct catalog *c = play->catalog;
     struct replay_options older = *options;
     struct replay *replay;
     struct error damage = { 0 };
-    struct error why;
-    while (!replay_open(&replay, &older, detail)) {
-        if (!is_damaged(c->repository, older.base, older.base == options->base ? &damage : &why))
+    struct error cause;
+    while (!replay_open(&replay, &older, error)) {
+        if (!is_damaged(c->repository, older.base, older.base == options->base ? &damage : &cause))
             return false;
         if (older.base == c->bases)
-            return fail_without_older(c, options->base, damage.message, detail);
+            return fail_without_older(c, options->base, damage.message, error);
         older.base--;
     }
     if (older.base != options->base) {
-        if (!catch_up(replay, options->base, play, detail)) {
+        if (!catch_up(replay, options->base, play, error)) {
             replay_close(replay);
-            why = *detail;
-            return error_set(detail, "%.400s; an older state cannot replace it: %s", damage.message,
-                             why.message);
+            cause = *error;
+            return error_set(error, "%.400s; an older state cannot replace it: %s", damage.message,
+                             cause.message);
         }
         bool lacks_entries = replay_state(replay)->applied.index < options->base->pos.index;
         error_set(&c->fallback,

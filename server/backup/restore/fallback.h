@@ -5,7 +5,7 @@
  *
  * Thread:   one at a time; blocking. Runs the loop, which must have no other work.
  * Bounds:   those of replay.h and play.h. A state that fails is read twice.
- * Errors:   false, and `detail` names the file, and what can still be restored. */
+ * Errors:   false, and `error` names the file, and what can still be restored. */
 #ifndef SERVER_BACKUP_RESTORE_FALLBACK_H
 #define SERVER_BACKUP_RESTORE_FALLBACK_H
 
@@ -15,6 +15,6 @@
 /* As replay_open. options->base is in the catalog of `play`, whose callbacks are not called. If an
  * older state was used, the catalog's `fallback` says so, and the caller tells the operator. */
 bool fallback_open(struct replay **ret_replay, const struct replay_options *options,
-                   const struct play_options *play, struct error *detail) MUST_USE;
+                   const struct play_options *play, struct error *error) MUST_USE;
 
 #endif

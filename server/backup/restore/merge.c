@@ -19,7 +19,7 @@ struct merge {
     bool is_read;         /* false: the repository has failed before that */
     struct slice file;    /* that has the single segments, too */
     size_t same;          /* so many are equal to what it has */
-    struct error *detail;
+    struct error *error;
 };
 
 /* A single segment, as it is stored. */
@@ -47,7 +47,7 @@ static bool singles_read(struct merge *m, bool (*take)(void *owner, size_t numbe
                                            .run = single_read,
                                            .take = take,
                                            .owner = m };
-    return worker_pool_run(&m->options->worker_pool, &task, m->detail);
+    return worker_pool_run(&m->options->worker_pool, &task, m->error);
 }
 
 /* A later run removes what is still locked: spares_remove. */
@@ -55,7 +55,7 @@ static bool singles_remove(struct merge *m, size_t count)
 {
     struct catalog_removed removed;
     return catalog_log_remove(m->catalog, &m->options->worker_pool, m->numbers, count, &removed,
-                              m->detail);
+                              m->error);
 }
 
 /* ---- which files stay ---- */
@@ -77,7 +77,7 @@ static bool on_head(void *owner, size_t number, void *item)
     if (!m->is_read || m->newest_count == m->options->segments_max)
         return false;
     if (single->err == STORED_FAILED)
-        m->is_read = error_set(m->detail, "%s", single->why.message);
+        m->is_read = error_set(m->error, "%s", single->why.message);
     if (single->err == STORED_OK && ++m->newest_count == m->options->segments_max)
         m->old_count = m->catalog->segment_count - 1 - number;
     return m->is_read;
@@ -93,7 +93,7 @@ static bool old_count_find(struct merge *m)
                                            .owner = m };
     m->is_read = true;
     return task.count <= m->options->segments_max ||
-           worker_pool_run(&m->options->worker_pool, &task, m->detail) ||
+           worker_pool_run(&m->options->worker_pool, &task, m->error) ||
            m->newest_count == m->options->segments_max;
 }
 
@@ -105,7 +105,7 @@ static bool on_single(void *owner, size_t number, void *item)
     struct merge *m = owner;
     const struct single *single = item;
     if (single->err == STORED_FAILED && !m->is_full)
-        m->is_read = error_set(m->detail, "%s", single->why.message);
+        m->is_read = error_set(m->error, "%s", single->why.message);
     m->is_full = m->is_full || single->err != STORED_OK ||
                  !bundle_takes(&m->bundle, &single->segment) ||
                  !bundle_add(&m->bundle, &single->segment, slice_of(single->bytes, single->size));
@@ -123,17 +123,17 @@ static bool file_put(struct merge *m)
     const struct path_log log = { m->bundle.all.first_index, m->bundle.all.last.index };
     struct object_path name = path_log(&m->catalog->timeline.id, log);
     if (!bundle_end(&m->bundle))
-        return error_set(m->detail, "out of memory");
+        return error_set(m->error, "out of memory");
     struct slice file = buffer_slice(&m->bundle.file);
     enum repository_err err = repository_create(r, name.text, file);
     if (err == REPOSITORY_OK)
         err = repository_get_whole(r, name.text, file.size, &bytes, &size);
     if (err != REPOSITORY_OK)
-        return error_set(m->detail, "%s", repository_detail(r));
+        return error_set(m->error, "%s", repository_error(r));
     bool is_it = slice_equal(slice_of(bytes, size), file);
     free(bytes);
     return is_it ||
-           error_set(m->detail, "%s: it is damaged; remove it, and run this again", name.text);
+           error_set(m->error, "%s: it is damaged; remove it, and run this again", name.text);
 }
 
 /* Takes as many of the segments as fit. */
@@ -184,7 +184,7 @@ static bool on_spare(void *owner, size_t number, void *item)
     struct merge *m = owner;
     const struct single *single = item;
     if (single->err == STORED_FAILED)
-        return error_set(m->detail, "%s", single->why.message);
+        return error_set(m->error, "%s", single->why.message);
     if (single->err == STORED_OK && bundle_has(m->file, slice_of(single->bytes, single->size)))
         m->numbers[m->same++] = m->numbers[number];
     if (single->err == STORED_OK)
@@ -214,7 +214,7 @@ static bool spares_remove(struct merge *m, struct path_log log)
     if (m->count == 0)
         return true;
     struct catalog *c = m->catalog;
-    if (stored_log_file(c->repository, &c->timeline.id, log, &all, &bytes, &size, m->detail) !=
+    if (stored_log_file(c->repository, &c->timeline.id, log, &all, &bytes, &size, m->error) !=
         STORED_OK)
         return false;
     m->file = slice_of(bytes, size);
@@ -225,15 +225,15 @@ static bool spares_remove(struct merge *m, struct path_log log)
 }
 
 bool merge_run(const struct merge_options *options, struct merge_result *ret_result,
-               struct error *detail)
+               struct error *error)
 {
     struct catalog *c = options->catalog;
-    struct merge m = { .options = options, .catalog = c, .detail = detail };
+    struct merge m = { .options = options, .catalog = c, .error = error };
     if (!catalog_log_list(c))
-        return error_set(detail, "%s", c->detail->message);
+        return error_set(error, "%s", c->error->message);
     size_t room = options->segments_max + c->spare_count;
     m.numbers = calloc(room, sizeof *m.numbers);
-    bool ok = m.numbers != NULL || error_set(detail, "out of memory");
+    bool ok = m.numbers != NULL || error_set(error, "out of memory");
     ok = ok && old_count_find(&m);
     /* The newest segments stay, even if another writer has bundled them. */
     for (size_t i = 0; i < m.old_count && ok; i++)

@@ -12,7 +12,7 @@
  *
  * Thread:   one at a time; blocking. Runs the loop, which must have no other work.
  * Bounds:   memory: one large file twice, and a segment for each handle.
- * Errors:   false, and one line in `detail`. */
+ * Errors:   false, and one line in `error`. */
 #ifndef SERVER_BACKUP_RESTORE_MERGE_H
 #define SERVER_BACKUP_RESTORE_MERGE_H
 
@@ -34,6 +34,6 @@ struct merge_result {
 };
 
 bool merge_run(const struct merge_options *options, struct merge_result *ret_result,
-               struct error *detail) MUST_USE;
+               struct error *error) MUST_USE;
 
 #endif

@@ -21,14 +21,14 @@ enum { WINDOW_TEXT_BYTES = 320 };
 static bool log_has(const struct catalog *c, uint64_t index)
 {
     struct segment head;
-    struct error why;
+    struct error error;
     size_t i = catalog_find(c, index);
     if (i == c->segment_count)
         return false;
     struct path_log file = c->segments[i].file;
     if (file.last_index > 0)
         return file.last_index >= index;
-    return stored_log_head(c->repository, &c->timeline.id, file, &head, &why) == STORED_OK &&
+    return stored_log_head(c->repository, &c->timeline.id, file, &head, &error) == STORED_OK &&
            head.last.index >= index;
 }
 
@@ -83,7 +83,7 @@ static bool is_after_end(const struct recovery_target *target, const struct cata
 }
 
 bool plan_make(const struct catalog *c, const struct recovery_target *target, struct plan *ret_plan,
-               struct error *detail)
+               struct error *error)
 {
     char window[WINDOW_TEXT_BYTES];
     struct plan plan = { .recovery_target = *target, .end = catalog_end(c) };
@@ -91,7 +91,7 @@ bool plan_make(const struct catalog *c, const struct recovery_target *target, st
         if (target->fork_index == 0 || c->bases[i].pos.index <= target->fork_index)
             plan.base = &c->bases[i];
     if (plan.base == NULL || is_after_end(target, &plan.end))
-        return error_set(detail, "the archive does not reach there: %s", window_text(c, window));
+        return error_set(error, "the archive does not reach there: %s", window_text(c, window));
     size_t i = catalog_find(c, plan.base->pos.index + 1);
     for (i = i < c->segment_count ? i : 0; i < c->segment_count; i++)
         plan.log_bytes += c->segments[i].bytes;
@@ -100,7 +100,7 @@ bool plan_make(const struct catalog *c, const struct recovery_target *target, st
 }
 
 bool plan_check_timeline(const struct catalog *c, const struct recovery_target *target,
-                         struct error *detail)
+                         struct error *error)
 {
     char time[TIME_SPEC_TEXT_BYTES];
     struct timeline_record newer, present;
@@ -108,15 +108,15 @@ bool plan_check_timeline(const struct catalog *c, const struct recovery_target *
     if (target->kind == RECOVERY_TARGET_REVISION || target->kind == RECOVERY_TARGET_RESTORE_POINT ||
         c->newer.name[0] == '\0')
         return true;
-    if (stored_timeline(c->repository, &c->newer, &newer, detail) != STORED_OK)
+    if (stored_timeline(c->repository, &c->newer, &newer, error) != STORED_OK)
         return false;
     if ((target->kind == RECOVERY_TARGET_TIME && target->wall_ms < c->first_newer.began_ms) ||
-        (stored_timeline(c->repository, &c->timeline.id, &present, detail) == STORED_OK &&
+        (stored_timeline(c->repository, &c->timeline.id, &present, error) == STORED_OK &&
          timelines_is_abandoned(c->repository, &newer, &present, &is_abandoned) == REPOSITORY_OK &&
          is_abandoned))
         return true;
     return error_set(
-        detail,
+        error,
         "since %s the cluster goes on in another line, of which the archive has no "
         "complete state yet: try again in some minutes, or add --timeline %s for what was "
         "before (holdfastd: choose an earlier time)",
@@ -161,7 +161,7 @@ struct reader {
     struct segment segment;
     uint8_t *entries;
     size_t size;
-    struct error detail;
+    struct error error;
 };
 
 static void reader_run(struct io_job *job)
@@ -169,7 +169,7 @@ static void reader_run(struct io_job *job)
     struct reader *r = LIST_ENTRY(job, struct reader, job);
     const struct catalog *c = r->options->catalog;
     r->err = stored_log(r->repository, &c->timeline.id, r->file, &r->segment, &r->entries, &r->size,
-                        &r->detail);
+                        &r->error);
 }
 
 static void reader_done(struct io_job *job)
@@ -224,7 +224,7 @@ struct maker {
 struct play {
     const struct play_options *options;
     struct replay *replay;
-    struct error *detail;
+    struct error *error;
     struct play_result result;
     uint64_t sum; /* of the log so far; 0: not known */
     bool has_sum;
@@ -246,7 +246,7 @@ static bool fail_with_rest(struct play *p, const char *what)
     const struct machine_state *state = replay_state(p->replay);
     uint64_t wall_ms = p->result.wall_ms;
     p->result.is_broken = true;
-    return error_set(p->detail,
+    return error_set(p->error,
                      "%.600s; everything before that can be restored: --revision %" PRId64 "%s%s",
                      what, state->revision, wall_ms > 0 ? " is of " : "",
                      wall_ms > 0 ? time_spec_format(wall_ms, time) : "");
@@ -360,7 +360,7 @@ static bool changes_walk(struct play *p, struct kv_view *view)
         struct kv_record record;
         arena_reset(&p->arena);
         if (kv_changes_next(&changes, &p->arena, &record, &found) != KV_OK)
-            return error_set(p->detail, "the replayed state cannot be read");
+            return error_set(p->error, "the replayed state cannot be read");
         while (found && p->makers[at].revision < record.mod.main)
             at++;
         if (found && !p->options->on_change(p->options->owner, &record, &p->makers[at].header))
@@ -423,7 +423,7 @@ static bool segment_play(struct play *p, const struct segment *segment, struct s
         p->makers =
             calloc((size_t)(segment->last.index - segment->first_index) + 1, sizeof *p->makers);
         if (p->makers == NULL)
-            return error_set(p->detail, "out of memory");
+            return error_set(p->error, "out of memory");
     }
     bool ok = entries_play(p, entries) && changes_tell(p);
     free(p->makers);
@@ -446,7 +446,7 @@ static bool damaged_play(struct play *p, const struct reader *got)
         if (!ok || p->is_over || recovery_target_is_reached(p))
             return ok;
     }
-    return fail_with_rest(p, got->detail.message);
+    return fail_with_rest(p, got->error.message);
 }
 
 /* A segment that is gone may be in a larger file since then (merge.h). If it is still missing after
@@ -458,11 +458,11 @@ static bool got_play(struct play *p, const struct reader *got)
     case STORED_OK:
         return segment_play(p, &got->segment, slice_of(got->entries, got->size));
     case STORED_FAILED:
-        return error_set(p->detail, "%s", got->detail.message);
+        return error_set(p->error, "%s", got->error.message);
     case STORED_ABSENT:
         p->is_stale = p->looked_index != index;
         p->looked_index = index;
-        return p->is_stale || fail_with_rest(p, got->detail.message);
+        return p->is_stale || fail_with_rest(p, got->error.message);
     case STORED_DAMAGED:
         p->is_stale = catalog_log_avoid(p->options->catalog, got->file);
         return p->is_stale || damaged_play(p, got);
@@ -483,7 +483,7 @@ static bool files_play(struct play *p, struct reader *readers, size_t reader_cou
          at++) {
         struct reader *reader = &readers[(at - first) % reader_count];
         if (!wait_for(&reader->wait))
-            return error_set(p->detail, "the event loop failed");
+            return error_set(p->error, "the event loop failed");
         struct reader got = *reader;
         if (got.err == STORED_OK) /* otherwise this ends, and its handle may still be needed */
             reader_begin(reader, at + reader_count);
@@ -506,7 +506,7 @@ static bool log_play(struct play *p, struct reader *readers, size_t reader_count
     while (ok && p->is_stale) {
         p->is_stale = false;
         ok = catalog_log_list(c) ? files_play(p, readers, reader_count)
-                                 : error_set(p->detail, "%s", c->detail->message);
+                                 : error_set(p->error, "%s", c->error->message);
     }
     return ok;
 }
@@ -519,7 +519,7 @@ static bool tail_play(struct play *p, const struct tail *tail, struct segment *e
     uint8_t *bytes;
     size_t size;
     if (stored_tail(c->repository, &c->timeline.id, tail->number, &segment, &bytes, &size,
-                    p->detail) != STORED_OK)
+                    p->error) != STORED_OK)
         return false;
     struct slice entries = slice_of(bytes, size);
     bool ok = true;
@@ -538,7 +538,7 @@ static bool tails_play(struct play *p)
     const struct catalog *c = p->options->catalog;
     struct segment end = c->last;
     struct tails tails;
-    if (!tails_list(c->repository, &c->timeline.id, &tails, p->detail))
+    if (!tails_list(c->repository, &c->timeline.id, &tails, p->error))
         return false;
     for (size_t i = 0; i < tails.count && !p->is_over;) {
         const struct tail *tail = &tails.items[i++];
@@ -554,7 +554,7 @@ static bool tails_play(struct play *p)
         position_is_newer(tails.items[0].last, replay_state(p->replay)->applied))
         why = "the log tail of a demoted member does not continue the archive";
     p->result.is_broken = why[0] != '\0';
-    return !p->result.is_broken || error_set(p->detail, "%s", why);
+    return !p->result.is_broken || error_set(p->error, "%s", why);
 }
 
 /* A replay that has run out of files has not necessarily reached its target. */
@@ -565,13 +565,13 @@ static bool end_check(struct play *p)
     const struct machine_state *state = replay_state(p->replay);
     uint64_t known_index = p->options->catalog->known_index;
     if (target->kind == RECOVERY_TARGET_REVISION && state->revision < target->revision)
-        return error_set(p->detail, "the archive ends at revision %" PRId64, state->revision);
+        return error_set(p->error, "the archive ends at revision %" PRId64, state->revision);
     if (target->kind == RECOVERY_TARGET_RESTORE_POINT && !recovery_target_is_reached(p) &&
         !p->is_over)
         return fail_with_rest(p, "the log ends before the restore point");
     if (target->kind == RECOVERY_TARGET_RESTORE_POINT && recovery_target_is_reached(p) &&
         state->revision != target->revision)
-        return error_set(p->detail,
+        return error_set(p->error,
                          "the restore point was made on another timeline: it has revision "
                          "%" PRId64 ", but the archive has revision %" PRId64 " at its entry",
                          target->revision, state->revision);
@@ -593,7 +593,7 @@ static bool fork_check(struct play *p)
         (p->is_over && state->applied.index < target->fork_index))
         return true;
     const char *name = p->options->catalog->timeline.id.name;
-    return error_set(p->detail,
+    return error_set(p->error,
                      "cannot restore a point between revision %" PRId64 " of timeline %s and the "
                      "first base backup of the next timeline: use --revision %" PRId64
                      ", choose a later point, or read only the old timeline with --timeline %s",
@@ -601,10 +601,10 @@ static bool fork_check(struct play *p)
 }
 
 bool play_log(struct replay *replay, const struct play_options *options,
-              struct play_result *ret_result, struct error *detail)
+              struct play_result *ret_result, struct error *error)
 {
     struct play p = {
-        .options = options, .replay = replay, .detail = detail, .looked_index = UINT64_MAX
+        .options = options, .replay = replay, .error = error, .looked_index = UINT64_MAX
     };
     struct reader readers[PLAY_HANDLES_MAX];
     size_t reader_count = readers_init(readers, options);

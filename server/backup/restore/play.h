@@ -11,7 +11,7 @@
  *
  * Thread:   one at a time; blocking. Runs the loop, which must have no other work.
  * Bounds:   memory: a segment for each handle, and one more.
- * Errors:   false, and `detail` names the object that is missing or damaged, and what can still be
+ * Errors:   false, and `error` names the object that is missing or damaged, and what can still be
  *           restored. */
 #ifndef SERVER_BACKUP_RESTORE_PLAY_H
 #define SERVER_BACKUP_RESTORE_PLAY_H
@@ -30,12 +30,12 @@ struct plan {
 /* A moment outside the window is refused, with the window. A time behind the last change is that
  * change: while nobody writes, the archive gets nothing. */
 bool plan_make(const struct catalog *catalog, const struct recovery_target *target,
-               struct plan *ret_plan, struct error *detail) MUST_USE;
+               struct plan *ret_plan, struct error *error) MUST_USE;
 
 /* Fails if the target lies in a newer timeline that has no base backup yet, so that this one would
  * yield superseded data. Call it before making a cluster or a base backup from the archive. */
 bool plan_check_timeline(const struct catalog *catalog, const struct recovery_target *target,
-                         struct error *detail) MUST_USE;
+                         struct error *error) MUST_USE;
 
 /* Calls `warn` for each reason why the result may be less than the operator expects. */
 void plan_warn(const struct catalog *catalog, const struct plan *plan,
@@ -72,6 +72,6 @@ struct play_result {
 };
 
 bool play_log(struct replay *replay, const struct play_options *options,
-              struct play_result *ret_result, struct error *detail) MUST_USE;
+              struct play_result *ret_result, struct error *error) MUST_USE;
 
 #endif

@@ -19,7 +19,7 @@ struct prune {
     bool has_new_window;
     size_t *old_log; /* the files of the log that go, by their numbers in the catalog */
     size_t old_log_count;
-    struct error *detail;
+    struct error *error;
 };
 
 /* ---- whether anything may go ---- */
@@ -29,14 +29,14 @@ static bool remember(struct prune *p, const char *note, uint64_t value)
     struct repository *r = p->catalog->repository;
     return p->options->is_dry ||
            note_put(r, &p->catalog->timeline.id, note, value) == REPOSITORY_OK ||
-           error_set(p->detail, "%s", repository_detail(r));
+           error_set(p->error, "%s", repository_error(r));
 }
 
 /* Retention and removal both go by position, so a duplicate could be kept and removed at once. */
 static bool order_check(struct prune *p)
 {
     return catalog_is_ordered(p->catalog) ||
-           error_set(p->detail,
+           error_set(p->error,
                      "nothing is removed: the listing of %s has duplicates or is not sorted",
                      path_folder(&p->catalog->timeline.id, "").text);
 }
@@ -44,13 +44,13 @@ static bool order_check(struct prune *p)
 static bool alarm_check(struct prune *p)
 {
     struct anomaly_alarm alarm;
-    if (!anomaly_alarm_find(p->catalog->repository, &p->catalog->timeline.id, &alarm, p->detail))
+    if (!anomaly_alarm_find(p->catalog->repository, &p->catalog->timeline.id, &alarm, p->error))
         return false;
     p->accepted = alarm.revision;
     if (alarm.revision == 0 || p->options->is_forced)
         return true;
     p->result.is_held = true;
-    return error_set(p->detail,
+    return error_set(p->error,
                      "nothing is removed: since the mark %s, %s%s; if that was planned or is "
                      "repaired, add --force once",
                      alarm.restore_point.name, alarm.restore_point.reason,
@@ -63,10 +63,10 @@ static bool window_check(struct prune *p)
     struct repository *r = p->catalog->repository;
     uint64_t before_ms = p->options->first_window_ms, window_ms = p->options->rules.window_ms;
     if (note_read(r, &p->catalog->timeline.id, NOTE_WINDOW, &before_ms) != REPOSITORY_OK)
-        return error_set(p->detail, "%s", repository_detail(r));
+        return error_set(p->error, "%s", repository_error(r));
     if (window_ms < before_ms && !p->options->is_forced)
         return error_set(
-            p->detail,
+            p->error,
             "the window has been %gh, and this --window is shorter; add --force if you mean it",
             (double)before_ms / 3600000);
     p->has_new_window = window_ms != before_ms;
@@ -93,7 +93,7 @@ static bool index_find(struct prune *p, size_t base, int64_t revision, uint64_t 
         size_t middle = begin + (end - begin) / 2;
         struct segment segment;
         if (stored_log_head(c->repository, &c->timeline.id, c->segments[middle].file, &segment,
-                            p->detail) != STORED_OK)
+                            p->error) != STORED_OK)
             return false;
         if (segment.revision == 0)
             return true;
@@ -128,10 +128,10 @@ static bool restore_points_find(struct prune *p)
 {
     struct restore_point *restore_points;
     if (restore_points_read(p->catalog->repository, &p->catalog->timeline.id, &restore_points,
-                            &p->restore_point_count, p->detail) != STORED_OK)
+                            &p->restore_point_count, p->error) != STORED_OK)
         return false;
     p->restore_points = calloc(p->restore_point_count + 1, sizeof *p->restore_points);
-    bool ok = p->restore_points != NULL || error_set(p->detail, "out of memory");
+    bool ok = p->restore_points != NULL || error_set(p->error, "out of memory");
     for (size_t i = 0; i < p->restore_point_count && ok; i++)
         ok = restore_point_path(p, &restore_points[i], &p->restore_points[i].index);
     free(restore_points);
@@ -144,7 +144,7 @@ static bool judge(struct prune *p)
     uint64_t end_ms = catalog_end(c).wall_ms;
     p->bases = calloc(c->base_count, sizeof *p->bases);
     if (p->bases == NULL)
-        return error_set(p->detail, "out of memory");
+        return error_set(p->error, "out of memory");
     for (size_t i = 0; i < c->base_count; i++)
         p->bases[i] = (struct retention_base){ .index = c->bases[i].pos.index,
                                                .wall_ms = c->bases[i].wall_ms };
@@ -170,7 +170,7 @@ static bool object_remove(struct prune *p, const char *name, uint64_t bytes)
         return true;
     }
     if (err != REPOSITORY_OK)
-        return error_set(p->detail, "%s", repository_detail(r));
+        return error_set(p->error, "%s", repository_error(r));
     p->result.objects_removed++;
     p->result.bytes_removed += bytes;
     return true;
@@ -246,13 +246,13 @@ static bool bases_remove(struct prune *p)
     struct states states = { 0 };
     struct files *files = malloc(sizeof *files);
     if (files == NULL)
-        return error_set(p->detail, "out of memory");
+        return error_set(p->error, "out of memory");
     bool ok = repository_list(r, folder.text, "", on_state, &states) == REPOSITORY_OK ||
-              error_set(p->detail, "%s", repository_detail(r));
+              error_set(p->error, "%s", repository_error(r));
     do {
         files->count = 0;
         ok = ok && (repository_list(r, folder.text, after.text, on_file, files) == REPOSITORY_OK ||
-                    error_set(p->detail, "%s", repository_detail(r)));
+                    error_set(p->error, "%s", repository_error(r)));
         for (size_t i = 0; i < files->count && ok; i++)
             if (file_goes(p, &states, files->names[i].text))
                 ok = state_file_remove(p, &states, files->names[i].text, files->bytes[i]);
@@ -286,9 +286,9 @@ static size_t *old_log_find(const struct prune *p, size_t *ret_count)
                                          c->segments[next].file.first_index - 1);
         if (!stays && is_at_boundary) {
             struct segment head;
-            struct error why;
+            struct error error;
             enum stored_err err =
-                stored_log_head(c->repository, &c->timeline.id, file, &head, &why);
+                stored_log_head(c->repository, &c->timeline.id, file, &head, &error);
             is_at_boundary = err != STORED_OK;
             stays = err == STORED_FAILED ||
                     (err == STORED_OK && retention_keeps_log(p->bases, c->base_count,
@@ -329,10 +329,10 @@ static bool removes_log_before(const struct prune *p, size_t number)
 static bool replacements_verify(struct prune *p)
 {
     const struct catalog *c = p->catalog;
-    struct error why;
+    struct error error;
     p->old_log = old_log_find(p, &p->old_log_count);
     if (p->old_log == NULL)
-        return error_set(p->detail, "out of memory");
+        return error_set(p->error, "out of memory");
     bool removes_any = p->old_log_count > 0 || p->result.bases_removed > 0;
     for (size_t i = 0; i < c->base_count && removes_any; i++) {
         bool begins_window = p->bases[i].log_kept_until == UINT64_MAX &&
@@ -340,13 +340,13 @@ static bool replacements_verify(struct prune *p)
         bool follows_removed =
             i > 0 && p->bases[i].is_kept && (!p->bases[i - 1].is_kept || removes_log_before(p, i));
         if ((begins_window || follows_removed) &&
-            !verify_base(&p->options->worker_pool, &c->bases[i], &why))
+            !verify_base(&p->options->worker_pool, &c->bases[i], &error))
             return error_set(
-                p->detail,
+                p->error,
                 "nothing is removed: a base backup that would replace older files "
                 "cannot be verified: %.500s; --keys must be able to decrypt it; if it is "
                 "damaged, remove %.200s",
-                why.message, path_base_manifest(&c->timeline.id, c->bases[i].pos.index).text);
+                error.message, path_base_manifest(&c->timeline.id, c->bases[i].pos.index).text);
     }
     return true;
 }
@@ -356,7 +356,7 @@ static bool log_remove(struct prune *p)
     struct catalog_removed removed = log_count(p->catalog, p->old_log, p->old_log_count);
     bool ok =
         p->options->is_dry || catalog_log_remove(p->catalog, &p->options->worker_pool, p->old_log,
-                                                 p->old_log_count, &removed, p->detail);
+                                                 p->old_log_count, &removed, p->error);
     p->result.objects_removed += removed.files;
     p->result.bytes_removed += removed.bytes;
     p->result.objects_locked += removed.locked;
@@ -376,10 +376,10 @@ static bool proofs_remove(struct prune *p)
     struct object_path folder = path_folder(&p->catalog->timeline.id, "proof");
     struct files *files = malloc(sizeof *files);
     if (files == NULL)
-        return error_set(p->detail, "out of memory");
+        return error_set(p->error, "out of memory");
     files->count = 0;
     bool ok = repository_list(r, folder.text, "", on_verification, files) == REPOSITORY_OK ||
-              error_set(p->detail, "%s", repository_detail(r));
+              error_set(p->error, "%s", repository_error(r));
     size_t drill = files->count;
     for (size_t i = 0; i < files->count; i++)
         drill = files->bytes[i] > 0 ? i : drill;
@@ -391,9 +391,9 @@ static bool proofs_remove(struct prune *p)
 }
 
 bool prune_run(const struct prune_options *options, struct prune_result *ret_result,
-               struct error *detail)
+               struct error *error)
 {
-    struct prune p = { .options = options, .catalog = options->catalog, .detail = detail };
+    struct prune p = { .options = options, .catalog = options->catalog, .error = error };
     bool ok = order_check(&p) && alarm_check(&p) && window_check(&p) && restore_points_find(&p) &&
               judge(&p) && replacements_verify(&p) && bases_remove(&p) && log_remove(&p) &&
               proofs_remove(&p) && notes_put(&p);

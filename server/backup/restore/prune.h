@@ -9,7 +9,7 @@
  * of it or nothing. An interrupted run leaves files that nobody needs; the next one removes them.
  *
  * Thread:   one at a time; blocking. Runs the loop, which must have no other work.
- * Errors:   false, and one line in `detail`. What was removed until then was not needed. */
+ * Errors:   false, and one line in `error`. What was removed until then was not needed. */
 #ifndef SERVER_BACKUP_RESTORE_PRUNE_H
 #define SERVER_BACKUP_RESTORE_PRUNE_H
 
@@ -40,6 +40,6 @@ struct prune_result {
 };
 
 bool prune_run(const struct prune_options *options, struct prune_result *ret_result,
-               struct error *detail) MUST_USE;
+               struct error *error) MUST_USE;
 
 #endif

@@ -40,9 +40,9 @@ static bool store_make(const struct recovery_options *o, const struct directory 
     };
     struct replay *replay;
     struct play_result played;
-    if (!fallback_open(&replay, &replay_options, &play_options, d->detail))
+    if (!fallback_open(&replay, &replay_options, &play_options, d->error))
         return false;
-    bool ok = play_log(replay, &play_options, &played, d->detail);
+    bool ok = play_log(replay, &play_options, &played, d->error);
     if (ok) {
         result->restored_revision = replay_state(replay)->revision;
         result->wall_ms = played.wall_ms;
@@ -56,11 +56,11 @@ static bool store_make(const struct recovery_options *o, const struct directory 
 }
 
 bool recovery_run(const struct recovery_options *options, struct recovery_result *ret_result,
-                  struct error *detail)
+                  struct error *error)
 {
     struct directory d;
     struct raft_pos applied;
-    bool ok = directory_open(&d, &options->directory, detail) && directory_begin(&d);
+    bool ok = directory_open(&d, &options->directory, error) && directory_begin(&d);
     struct recovery_result result = { .cluster_id = d.cluster_id, .member_id = d.member_id };
     ok = ok && store_make(options, &d, &result, &applied) && directory_finish(&d, applied);
     directory_done(&d);

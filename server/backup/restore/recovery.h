@@ -4,7 +4,7 @@
  * All members of the new cluster are made with the same moment and the same flags.
  * Thread:   one at a time; blocking. Runs the loop, which must have no other work.
  * Bounds:   those of replay.h and play.h.
- * Errors:   false, and `detail` says what is wrong and what to do. Nothing is left then. */
+ * Errors:   false, and `error` says what is wrong and what to do. Nothing is left then. */
 #ifndef SERVER_BACKUP_RESTORE_RECOVERY_H
 #define SERVER_BACKUP_RESTORE_RECOVERY_H
 
@@ -34,6 +34,6 @@ struct recovery_result {
 };
 
 bool recovery_run(const struct recovery_options *options, struct recovery_result *ret_result,
-                  struct error *detail) MUST_USE;
+                  struct error *error) MUST_USE;
 
 #endif

@@ -21,7 +21,7 @@ static bool revision_parse(const char *text, int64_t *ret_revision)
 }
 
 bool recovery_target_parse(const char *text, uint64_t now_ms, struct recovery_target *ret_target,
-                           struct error *detail)
+                           struct error *error)
 {
     *ret_target = (struct recovery_target){ .kind = RECOVERY_TARGET_LATEST };
     if (strcmp(text, "latest") == 0)
@@ -32,12 +32,12 @@ bool recovery_target_parse(const char *text, uint64_t now_ms, struct recovery_ta
     }
     ret_target->kind = RECOVERY_TARGET_TIME;
     if (!when_parse(text, now_ms, &ret_target->wall_ms))
-        return error_set(detail,
+        return error_set(error,
                          "\"%.100s\" is no moment; write 2026-12-21T04:01:02Z, \"10m ago\", a "
                          "revision, or latest",
                          text);
     return ret_target->wall_ms / 1000 <= now_ms / 1000 ||
-           error_set(detail, "\"%.100s\" is in the future", text);
+           error_set(error, "\"%.100s\" is in the future", text);
 }
 
 /* ---- lines ---- */
@@ -78,7 +78,7 @@ bool recovery_target_timeline_find(struct recovery_target *target, struct catalo
         return true; /* on another timeline, its index would name another entry */
     while (found && !c->is_chosen && !recovery_target_follows(target, &c->bases[0])) {
         struct timeline_record child;
-        if (stored_timeline(c->repository, &c->timeline.id, &child, c->detail) != STORED_OK ||
+        if (stored_timeline(c->repository, &c->timeline.id, &child, c->error) != STORED_OK ||
             !catalog_go_back(c, &index, &found))
             return false;
         fork_note(target, &child);
@@ -91,11 +91,12 @@ static bool restore_point_look(const char *name, const struct catalog *c,
                                struct recovery_target *target)
 {
     struct restore_point restore_point = { .is_genuine = false };
-    struct error why;
+    struct error error;
     if (strlen(name) >= sizeof restore_point.name)
         return true;
     memcpy(restore_point.name, name, strlen(name) + 1);
-    enum stored_err err = restore_point_read(c->repository, &c->timeline.id, &restore_point, &why);
+    enum stored_err err =
+        restore_point_read(c->repository, &c->timeline.id, &restore_point, &error);
     if (err == STORED_ABSENT ||
         (err == STORED_OK &&
          restore_point_is_overridden(c->repository, &c->timeline.id, &restore_point)))
@@ -106,7 +107,7 @@ static bool restore_point_look(const char *name, const struct catalog *c,
                                   .revision = restore_point.revision,
                                   .index = restore_point.index,
                                   .is_unsigned = !restore_point.is_genuine };
-    return err == STORED_OK || error_set(c->detail, "%s", why.message);
+    return err == STORED_OK || error_set(c->error, "%s", error.message);
 }
 
 bool recovery_target_restore_point_find(const char *name, struct catalog *c,
@@ -120,10 +121,10 @@ bool recovery_target_restore_point_find(const char *name, struct catalog *c,
             (ret_target->revision == 0 && !catalog_go_back_any(c, &index, &found)))
             return false;
     if (found && c->base_count == 0)
-        return error_set(c->detail,
+        return error_set(c->error,
                          "mark %.64s is on timeline %s, which has no readable base backup", name,
                          c->timeline.id.name);
     return found ||
-           error_set(c->detail, "there is no mark %.64s; `holdfastctl backup status` prints all",
+           error_set(c->error, "there is no mark %.64s; `holdfastctl backup status` prints all",
                      name);
 }

@@ -1,7 +1,7 @@
 /* recovery_target.h: the moment of the archive that somebody wants to see.
  *
  * Thread:   one at a time; those with a catalog block.
- * Errors:   false, and one line in `detail` or in the catalog's. */
+ * Errors:   false, and one line in `error` or in the catalog's. */
 #ifndef SERVER_BACKUP_RESTORE_RECOVERY_TARGET_H
 #define SERVER_BACKUP_RESTORE_RECOVERY_TARGET_H
 
@@ -36,7 +36,7 @@ const char *time_spec_format(uint64_t wall_ms, char text[TIME_SPEC_TEXT_BYTES]);
 
 /* Reads a revision, a time (time_spec.h), or "latest". */
 bool recovery_target_parse(const char *text, uint64_t now_ms, struct recovery_target *ret_target,
-                           struct error *detail) MUST_USE;
+                           struct error *error) MUST_USE;
 
 /* Whether the moment can be reached from this state: it is not before it. */
 bool recovery_target_follows(const struct recovery_target *target, const struct base *base);

@@ -26,7 +26,7 @@ enum {
 
 struct replay {
     struct replay_options options;
-    struct error *detail;
+    struct error *error;
     uint64_t left_bytes;   /* free space that it does not take */
     int64_t kept_revision; /* nothing from here on is compacted */
     /* The chunks of the base. */
@@ -64,7 +64,7 @@ static bool space_check(struct replay *r, uint64_t bytes)
 {
     uint64_t free_bytes = r->options.leaves_space ? free_space(r) : UINT64_MAX;
     return (free_bytes >= bytes && free_bytes - bytes >= r->left_bytes) ||
-           error_set(r->detail,
+           error_set(r->error,
                      "not enough free space for %.200s: %llu MiB are free, the next step needs "
                      "%llu MiB, and %llu MiB are left for others",
                      r->options.dir, (unsigned long long)free_bytes >> 20,
@@ -90,10 +90,10 @@ static bool file_next(struct replay *r)
     r->chunks = NULL;
     r->chunks_at = 0;
     if (r->file_number == base->file_count)
-        return error_set(r->detail, "%s: its files end too early",
+        return error_set(r->error, "%s: its files end too early",
                          path_base_manifest(&base->timeline, base->pos.index).text);
     return stored_base_rows(r->options.repository, base, r->file_number++, &r->chunks,
-                            &r->chunks_bytes, r->detail) == STORED_OK;
+                            &r->chunks_bytes, r->error) == STORED_OK;
 }
 
 /* build_store checks the chunks. */
@@ -105,7 +105,7 @@ static bool on_next_chunk(void *owner, struct slice *ret_chunk, bool *ret_last)
     size_t left = r->chunks_bytes - r->chunks_at;
     size_t size = snapshot_chunk_size(slice_of(r->chunks + r->chunks_at, left));
     if (size == 0)
-        return error_set(r->detail, "%s: it is damaged",
+        return error_set(r->error, "%s: it is damaged",
                          base_file_name(r->options.base, r->file_number - 1).text);
     *ret_chunk = slice_of(r->chunks + r->chunks_at, size);
     *ret_last = size == left && r->file_number == r->options.base->file_count;
@@ -125,7 +125,7 @@ static bool base_build(struct replay *r)
                                          .keys = r->options.keys,
                                          .next = on_next_chunk,
                                          .owner = r };
-    bool ok = build_store(&build, r->detail);
+    bool ok = build_store(&build, r->error);
     free(r->chunks);
     r->chunks = NULL;
     return ok;
@@ -136,7 +136,7 @@ static bool base_build(struct replay *r)
 static bool store_begin(struct replay *r, struct store_state *ret_state)
 {
     char path[STORE_PATH_BYTES_MAX];
-    struct error why = { 0 };
+    struct error error = { 0 };
     int size = snprintf(path, sizeof path, "%s/" STORE_DIR, r->options.dir);
     const struct store_options options = {
         .io = loop_io(r->options.loop),
@@ -148,10 +148,10 @@ static bool store_begin(struct replay *r, struct store_state *ret_state)
         .keys = r->options.keys,
     };
     if (size < 0 || (size_t)size >= sizeof path)
-        return error_set(r->detail, "the path %.200s is too long", r->options.dir);
-    enum store_err err = store_open(&r->store, &options, ret_state, &why);
-    return err == STORE_OK || error_set(r->detail, "cannot open %.200s: %s %s", path,
-                                        store_strerror(err), why.message);
+        return error_set(r->error, "the path %.200s is too long", r->options.dir);
+    enum store_err err = store_open(&r->store, &options, ret_state, &error);
+    return err == STORE_OK || error_set(r->error, "cannot open %.200s: %s %s", path,
+                                        store_strerror(err), error.message);
 }
 
 static bool state_begin(struct replay *r)
@@ -162,24 +162,24 @@ static bool state_begin(struct replay *r)
     store_flush_demand(r->store, 1000); /* nobody else needs the disk */
     if (kv_open(&r->kv, r->store, VIEWS) != KV_OK ||
         membership_decode(&r->membership, state.membership) != MEMBERSHIP_OK)
-        return error_set(r->detail, "the state of the base cannot be read");
+        return error_set(r->error, "the state of the base cannot be read");
     struct machine_state machine_state = machine_state_of(&state);
     if (state.feature_level > machine_level_max())
-        return error_set(r->detail, "the cluster ran a newer version; install that");
+        return error_set(r->error, "the cluster ran a newer version; install that");
     enum machine_err err = machine_open(&r->machine, r->kv, &r->membership, &machine_state);
-    return err == MACHINE_OK || error_set(r->detail, "%s", machine_strerror(err));
+    return err == MACHINE_OK || error_set(r->error, "%s", machine_strerror(err));
 }
 
 bool replay_open(struct replay **ret_replay, const struct replay_options *options,
-                 struct error *detail)
+                 struct error *error)
 {
     struct replay *r = calloc(1, sizeof *r);
     if (r == NULL)
-        return error_set(detail, "out of memory");
+        return error_set(error, "out of memory");
     r->options = *options;
     if (options->memtable_bytes == 0)
         r->options.memtable_bytes = MEMTABLE_BYTES;
-    r->detail = detail;
+    r->error = error;
     r->kept_revision = INT64_MAX;
     uint64_t sample = free_space(r) / LEFT_SAMPLE;
     r->left_bytes = sample < LEFT_BYTES ? sample : LEFT_BYTES;
@@ -211,8 +211,8 @@ static void on_flushed(struct store_flush *flush)
 static bool flush_await(struct replay *r)
 {
     if (!wait_for(&r->flushed))
-        return error_set(r->detail, "the event loop failed");
-    return r->flush.err == STORE_OK || error_set(r->detail, "cannot write %.200s: %s",
+        return error_set(r->error, "the event loop failed");
+    return r->flush.err == STORE_OK || error_set(r->error, "cannot write %.200s: %s",
                                                  r->options.dir, store_strerror(r->flush.err));
 }
 
@@ -240,7 +240,7 @@ static bool flush_begin(struct replay *r, const struct membership *members)
     const struct store_state *published = store_published(r->store);
     struct slice membership;
     if (!membership_encode(members, &r->flush_arena, &membership) || !kv_freeze(r->kv))
-        return error_set(r->detail, "out of memory");
+        return error_set(r->error, "out of memory");
     r->flush = (struct store_flush){
         .memtable = kv_frozen(r->kv),
         .log_begin = pos,
@@ -266,7 +266,7 @@ static bool flush_begin(struct replay *r, const struct membership *members)
 
 static bool apply_failed(struct replay *r, uint64_t index, enum machine_err err)
 {
-    return error_set(r->detail, "the entry %llu cannot be applied: %s", (unsigned long long)index,
+    return error_set(r->error, "the entry %llu cannot be applied: %s", (unsigned long long)index,
                      machine_strerror(err));
 }
 
@@ -277,7 +277,7 @@ static bool batch_begin(struct replay *r)
     if (r->batch_entries == 0 && flush_is_due(r) && !flush_begin(r, &r->membership))
         return false;
     if (r->batch_entries == 0 && machine_batch_begin(r->machine) != KV_OK)
-        return error_set(r->detail, "cannot read %.200s", r->options.dir);
+        return error_set(r->error, "cannot read %.200s", r->options.dir);
     r->batch_entries++;
     return true;
 }
@@ -297,7 +297,7 @@ bool replay_apply(struct replay *r, const struct entry_header *header, struct sl
     enum machine_err err = MACHINE_MORE;
     if (header->pos.index != replay_state(r)->applied.index + 1 ||
         header->pos.term < replay_state(r)->applied.term)
-        return error_set(r->detail, "the entry %llu does not follow the state",
+        return error_set(r->error, "the entry %llu does not follow the state",
                          (unsigned long long)header->pos.index);
     while (err == MACHINE_MORE) {
         if (!batch_begin(r))
@@ -314,7 +314,7 @@ bool replay_apply(struct replay *r, const struct entry_header *header, struct sl
 bool replay_check(struct replay *r, uint64_t state_hash)
 {
     return machine_state_hash(replay_state(r)) == state_hash ||
-           error_set(r->detail,
+           error_set(r->error,
                      "the state after entry %llu is not the one that the cluster had: do not use "
                      "it, and report this",
                      (unsigned long long)replay_state(r)->applied.index);
@@ -331,7 +331,7 @@ struct kv_view *replay_view(struct replay *r)
     batch_end(r);
     if (kv_view_open(r->kv, &view) == KV_OK)
         return view;
-    error_set(r->detail, "cannot read %.200s", r->options.dir);
+    error_set(r->error, "cannot read %.200s", r->options.dir);
     return NULL;
 }
 
@@ -366,7 +366,7 @@ bool replay_export(struct replay *r, uint64_t id,
         read = (struct snapshot_read){ .seq = seq, .done = on_chunk_read, .owner = &wait };
         snapshot_source_read(source, &read);
         if (!wait_for(&wait))
-            return error_set(r->detail, "the event loop failed");
+            return error_set(r->error, "the event loop failed");
         err = read.err;
         if (err != SNAPSHOT_OK)
             break;
@@ -377,7 +377,7 @@ bool replay_export(struct replay *r, uint64_t id,
         *ret_progress = snapshot_source_progress(source);
     snapshot_source_close(source);
     return ok && (err == SNAPSHOT_OK ||
-                  error_set(r->detail, "the state cannot be read: %s", snapshot_strerror(err)));
+                  error_set(r->error, "the state cannot be read: %s", snapshot_strerror(err)));
 }
 
 bool replay_found(struct replay *r, const struct membership *members, uint64_t cluster_id,

@@ -9,7 +9,7 @@
  * Thread:   one at a time; blocking. Runs the loop, which must have no other work.
  * Bounds:   memory: two memtables of MEMTABLE_BYTES, and a segment. Disk: the keys, and the
  *           history that the cluster had, apart from replay_keep_history.
- * Errors:   false, and `detail` says what is wrong, where, and what to do. */
+ * Errors:   false, and `error` says what is wrong, where, and what to do. */
 #ifndef SERVER_BACKUP_RESTORE_REPLAY_H
 #define SERVER_BACKUP_RESTORE_REPLAY_H
 
@@ -34,7 +34,7 @@ struct replay_options {
 };
 
 bool replay_open(struct replay **ret_replay, const struct replay_options *options,
-                 struct error *detail) MUST_USE;
+                 struct error *error) MUST_USE;
 void replay_close(struct replay *replay); /* NULL is fine */
 
 /* Keeps the present revision and all later ones readable, whatever the log compacts. Another call
@@ -54,14 +54,14 @@ bool replay_check(struct replay *replay, uint64_t state_hash) MUST_USE;
 const struct machine_state *replay_state(const struct replay *replay);
 
 /* A view of everything that was applied so far. The caller closes it before the next entry. NULL:
- * there is none, and the detail says why. */
+ * there is none, and the error says why. */
 struct kv_view *replay_view(struct replay *replay);
 
 /* Writes everything to the disk that was applied so far. */
 bool replay_save(struct replay *replay) MUST_USE;
 
 /* Saves, and gives out the state as chunks of a snapshot (storage/snapshot/format.h). A false from
- * `take`, which has written the detail, ends it. */
+ * `take`, which has written the error, ends it. */
 bool replay_export(struct replay *replay, uint64_t id,
                    bool (*take)(void *owner, struct slice chunk, bool is_last), void *owner,
                    struct snapshot_progress *ret_progress) MUST_USE;

@@ -26,7 +26,7 @@ enum {
 
 struct restore {
     const struct restore_options *options;
-    struct error *detail;
+    struct error *error;
     struct io *io;
     struct directory directory;
     int source_fd;
@@ -47,15 +47,15 @@ static bool etcd_directory_open(struct restore *r)
     char path[PATH_BYTES_MAX];
     int size = snprintf(path, sizeof path, "%s" ETCD_DATABASE, r->options->source);
     if (size < 0 || (size_t)size >= sizeof path)
-        return error_set(r->detail, "the path %.100s is too long", r->options->source);
+        return error_set(r->error, "the path %.100s is too long", r->options->source);
     r->source_fd = open(path, O_RDONLY | O_CLOEXEC);
     if (r->source_fd < 0)
-        return error_set(r->detail, "%.200s is no data directory of etcd: %s: %s",
+        return error_set(r->error, "%.200s is no data directory of etcd: %s: %s",
                          r->options->source, ETCD_DATABASE, strerror(errno));
     r->source_lock_fd = r->io->ops->file_lock(r->io, AT_FDCWD, path);
     return r->source_lock_fd != -EWOULDBLOCK ||
            error_set(
-               r->detail,
+               r->error,
                "%.200s is in use by a running etcd; stop that first, or restore a snapshot of it",
                r->options->source);
 }
@@ -68,7 +68,7 @@ static bool source_open(struct restore *r)
         return etcd_directory_open(r);
     r->source_fd = open(source, O_RDONLY | O_CLOEXEC);
     return r->source_fd >= 0 ||
-           error_set(r->detail, "cannot open %.300s: %s", source, strerror(errno));
+           error_set(r->error, "cannot open %.300s: %s", source, strerror(errno));
 }
 
 static void on_check_progress(void *owner, uint64_t bytes)
@@ -84,31 +84,31 @@ static bool hash_check(struct restore *r)
     const char *source = r->options->source;
     if (r->options->skip_hash_check || r->source_lock_fd >= 0)
         return true;
-    struct error why;
-    switch (seal_check(r->io, r->source_fd, r->file.file_bytes, on_check_progress, r, &why)) {
+    struct error error;
+    switch (seal_check(r->io, r->source_fd, r->file.file_bytes, on_check_progress, r, &error)) {
     case SEAL_WHOLE:
         return true;
     case SEAL_NO_HASH:
         return error_set(
-            r->detail,
+            r->error,
             "%.200s has no SHA-256 at its end: it was cut off, or is a copy of a database; "
             "for a copy use --skip-hash-check",
             source);
     case SEAL_DAMAGED:
-        return error_set(r->detail, "%.200s is damaged: %s; use another snapshot", source,
-                         why.message);
+        return error_set(r->error, "%.200s is damaged: %s; use another snapshot", source,
+                         error.message);
     case SEAL_UNREADABLE:
-        return error_set(r->detail, "%.200s cannot be read: %s", source, why.message);
+        return error_set(r->error, "%.200s cannot be read: %s", source, error.message);
     case SEAL_NO_MEMORY:
         break;
     }
-    return error_set(r->detail, "out of memory");
+    return error_set(r->error, "out of memory");
 }
 
 static bool file_fail(struct restore *r, enum bolt_err err)
 {
-    const char *why = r->file.bolt.detail.message;
-    return error_set(r->detail, "%.200s: %s%s%s", r->options->source, bolt_strerror(err),
+    const char *why = r->file.bolt.error.message;
+    return error_set(r->error, "%.200s: %s%s%s", r->options->source, bolt_strerror(err),
                      why[0] ? ": " : "", why);
 }
 
@@ -159,7 +159,7 @@ static bool log_check(struct restore *r)
     uint64_t missing = etcd_log_missing(r->io, source, r->file.applied_index);
     return missing == 0 ||
            error_set(
-               r->detail,
+               r->error,
                "%.150s: %llu writes are not in the database yet, as etcd was not stopped in order; "
                "start it once more and stop it with SIGTERM, or do without them: restore "
                "%.150s" ETCD_DATABASE " with --skip-hash-check",
@@ -191,7 +191,7 @@ static bool on_next_chunk(void *owner, struct slice *ret_chunk, bool *ret_last)
 static bool run(struct restore *r)
 {
     const struct restore_options *o = r->options;
-    if (!directory_open(&r->directory, &o->directory, r->detail) || !file_read(r) ||
+    if (!directory_open(&r->directory, &o->directory, r->error) || !file_read(r) ||
         !directory_begin(&r->directory))
         return false;
     const struct build_options build = { .loop = o->directory.loop,
@@ -201,7 +201,7 @@ static bool run(struct restore *r)
                                          .keys = r->directory.keys,
                                          .next = on_next_chunk,
                                          .owner = r };
-    return build_store(&build, r->detail) && directory_finish(&r->directory, r->state.applied);
+    return build_store(&build, r->error) && directory_finish(&r->directory, r->state.applied);
 }
 
 static void done(struct restore *r)
@@ -217,13 +217,13 @@ static void done(struct restore *r)
 }
 
 bool restore_run(const struct restore_options *options, struct restore_result *ret_result,
-                 struct error *detail)
+                 struct error *error)
 {
     struct restore *r = calloc(1, sizeof *r);
     if (r == NULL)
-        return error_set(detail, "out of memory");
+        return error_set(error, "out of memory");
     r->options = options;
-    r->detail = detail;
+    r->error = error;
     r->io = loop_io(options->directory.loop);
     r->source_fd = r->source_lock_fd = -1;
     bool ok = run(r);

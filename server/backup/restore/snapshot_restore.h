@@ -3,7 +3,7 @@
  *
  * Thread:   one at a time; blocking. Runs the loop, which must have no other work.
  * Bounds:   those of a snapshot_sink.
- * Errors:   false, and `detail` says what is wrong and what to do. */
+ * Errors:   false, and `error` says what is wrong and what to do. */
 #ifndef SERVER_BACKUP_RESTORE_SNAPSHOT_RESTORE_H
 #define SERVER_BACKUP_RESTORE_SNAPSHOT_RESTORE_H
 
@@ -37,6 +37,6 @@ struct restore_result {
 };
 
 bool restore_run(const struct restore_options *options, struct restore_result *ret_result,
-                 struct error *detail) MUST_USE;
+                 struct error *error) MUST_USE;
 
 #endif

@@ -18,7 +18,7 @@ struct synthetic {
     struct buffer file; /* chunks that are not put yet */
     uint64_t keys_hash; /* of the new state */
     char dir[DIRECTORY_PATH_BYTES_MAX];
-    struct error *detail;
+    struct error *error;
 };
 
 static bool object_put(struct synthetic *r, struct object_path name, uint8_t *bytes, size_t size)
@@ -26,7 +26,7 @@ static bool object_put(struct synthetic *r, struct object_path name, uint8_t *by
     struct repository *repository = r->catalog->repository;
     enum repository_err err = repository_create(repository, name.text, slice_of(bytes, size));
     free(bytes);
-    return err == REPOSITORY_OK || error_set(r->detail, "%s", repository_detail(repository));
+    return err == REPOSITORY_OK || error_set(r->error, "%s", repository_error(repository));
 }
 
 static bool file_put(struct synthetic *r)
@@ -36,7 +36,7 @@ static bool file_put(struct synthetic *r)
     struct slice chunks = buffer_slice(&r->file);
     if (!base_rows_pack(repository_keys(r->catalog->repository), &r->base, r->base.file_count,
                         chunks, &bytes, &size))
-        return error_set(r->detail, "out of memory");
+        return error_set(r->error, "out of memory");
     if (!object_put(r, base_file_name(&r->base, r->base.file_count), bytes, size))
         return false;
     anomaly_read(&r->anomaly, chunks);
@@ -50,7 +50,7 @@ static bool on_chunk(void *owner, struct slice chunk, bool is_last)
 {
     struct synthetic *r = owner;
     if (!buffer_add(&r->file, chunk))
-        return error_set(r->detail, "out of memory");
+        return error_set(r->error, "out of memory");
     return (!is_last && r->file.size < BASE_FILE_BYTES) || file_put(r);
 }
 
@@ -58,12 +58,12 @@ static bool manifest_put(struct synthetic *r)
 {
     uint8_t *bytes;
     size_t size;
-    if (!anomaly_end(&r->anomaly, r->catalog->repository, &r->base, r->detail))
+    if (!anomaly_end(&r->anomaly, r->catalog->repository, &r->base, r->error))
         return false;
     return base_manifest_pack(repository_keys(r->catalog->repository), &r->base, &bytes, &size)
                ? object_put(r, path_base_manifest(&r->base.timeline, r->base.pos.index), bytes,
                             size)
-               : error_set(r->detail, "out of memory");
+               : error_set(r->error, "out of memory");
 }
 
 static bool state_put(struct synthetic *r, struct replay *replay)
@@ -99,13 +99,13 @@ static bool state_open(struct synthetic *r, const struct base *base, struct repl
     *ret_replay = NULL;
     int size = snprintf(r->dir, sizeof r->dir, "%s/state", r->options->dir);
     if (size < 0 || (size_t)size >= sizeof r->dir)
-        return error_set(r->detail, "the path %.200s is too long", r->options->dir);
+        return error_set(r->error, "the path %.200s is too long", r->options->dir);
     directory_remove(r->dir);
     if (mkdir(r->dir, 0700) != 0)
-        return error_set(r->detail, "cannot make %.200s: %s", r->dir, strerror(errno));
+        return error_set(r->error, "cannot make %.200s: %s", r->dir, strerror(errno));
     if (base == &r->base) /* the new one has to be whole */
-        return replay_open(ret_replay, &options, r->detail);
-    return fallback_open(ret_replay, &options, r->options->play, r->detail);
+        return replay_open(ret_replay, &options, r->error);
+    return fallback_open(ret_replay, &options, r->options->play, r->error);
 }
 
 static bool keys_hash(struct synthetic *r, struct replay *replay, uint64_t *ret_hash)
@@ -116,7 +116,7 @@ static bool keys_hash(struct synthetic *r, struct replay *replay, uint64_t *ret_
         return false;
     enum kv_err err = kv_view_hash(view, revision, revision, NULL, ret_hash);
     kv_view_close(view);
-    return err == KV_OK || error_set(r->detail, "the state cannot be read: %s", kv_strerror(err));
+    return err == KV_OK || error_set(r->error, "the state cannot be read: %s", kv_strerror(err));
 }
 
 static bool state_confirm(struct synthetic *r, struct replay *replay)
@@ -136,26 +136,26 @@ static bool state_read_back(struct synthetic *r)
     return ok &&
            (hash == r->keys_hash ||
             error_set(
-                r->detail,
+                r->error,
                 "the new state has other keys when it is read back: it is not used; report this"));
 }
 
 bool synthetic_run(const struct synthetic_options *options, struct synthetic_result *ret_result,
-                   struct error *detail)
+                   struct error *error)
 {
     struct catalog *c = options->play->catalog;
     struct synthetic r = { .options = options,
                            .catalog = c,
-                           .detail = detail,
+                           .error = error,
                            .file = buffer_growable(BASE_FILE_BYTES + SNAPSHOT_CHUNK_BYTES_MAX) };
     const struct base *before = &c->bases[c->base_count - 1];
     struct replay *replay;
     struct play_result played;
     *ret_result = (struct synthetic_result){ .base.file_count = 0 };
-    if (!plan_check_timeline(c, &options->play->recovery_target, detail) ||
+    if (!plan_check_timeline(c, &options->play->recovery_target, error) ||
         !state_open(&r, before, &replay))
         return false;
-    bool ok = play_log(replay, options->play, &played, detail);
+    bool ok = play_log(replay, options->play, &played, error);
     if (ok && replay_state(replay)->applied.index > before->pos.index)
         ok = state_confirm(&r, replay) && state_put(&r, replay);
     replay_close(replay);

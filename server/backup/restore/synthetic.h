@@ -7,7 +7,7 @@
  *
  * Thread:   one at a time; blocking. Runs the loop, which must have no other work.
  * Bounds:   those of replay.h, and a file of the state twice.
- * Errors:   false, and one line in `detail`. The files that were put until then are worthless;
+ * Errors:   false, and one line in `error`. The files that were put until then are worthless;
  *           `backup prune` removes them. */
 #ifndef SERVER_BACKUP_RESTORE_SYNTHETIC_H
 #define SERVER_BACKUP_RESTORE_SYNTHETIC_H
@@ -23,7 +23,7 @@ struct synthetic_options {
     /* As in recovery.h. */
     void (*progress)(void *owner, uint64_t bytes, uint64_t total);
     /* Gets kv_view_hash of the keys at the new state's revision, before anything is put. A false
-     * ends the run: it has written the detail. May be NULL. */
+     * ends the run: it has written the error. May be NULL. */
     bool (*confirm)(void *owner, int64_t revision, uint64_t hash);
     void *owner;
 };
@@ -35,6 +35,6 @@ struct synthetic_result {
 };
 
 bool synthetic_run(const struct synthetic_options *options, struct synthetic_result *ret_result,
-                   struct error *detail) MUST_USE;
+                   struct error *error) MUST_USE;
 
 #endif

@@ -16,43 +16,43 @@ static bool on_name(void *owner, const struct repository_entry *entry)
 }
 
 static bool timeline_check_unsigned(struct repository *r, const struct timeline_id *timeline,
-                                    struct error *detail)
+                                    struct error *error)
 {
     uint8_t bytes[SEALED_FIRST_BYTES];
     struct repository_got got;
     enum repository_err err =
         repository_get(r, path_timeline_object(timeline).text, 0, bytes, sizeof bytes, &got);
     if (err != REPOSITORY_OK)
-        return err == REPOSITORY_E_ABSENT || error_set(detail, "%s", repository_detail(r));
+        return err == REPOSITORY_E_ABSENT || error_set(error, "%s", repository_error(r));
     return !sealed_is_signed(slice_of(bytes, got.size)) ||
-           error_set(detail, "the backup is signed, but there is no key to check its signatures: "
-                             "pass the recovery key, or a file with its holdfast1… line, as "
-                             "--keys (holdfastd: --backup-keys)");
+           error_set(error, "the backup is signed, but there is no key to check its signatures: "
+                            "pass the recovery key, or a file with its holdfast1… line, as "
+                            "--keys (holdfastd: --backup-keys)");
 }
 
-static bool timelines_check_unsigned(struct repository *r, struct error *detail)
+static bool timelines_check_unsigned(struct repository *r, struct error *error)
 {
     struct object_path after = { "" };
     for (;;) {
         struct search search = { .is_found = false };
         if (repository_list(r, "", after.text, on_name, &search) != REPOSITORY_OK)
-            return error_set(detail, "%s", repository_detail(r));
+            return error_set(error, "%s", repository_error(r));
         if (!search.is_found)
             return true;
-        if (!timeline_check_unsigned(r, &search.timeline, detail))
+        if (!timeline_check_unsigned(r, &search.timeline, error))
             return false;
         after = path_folder(&search.timeline, "");
         *strrchr(after.text, '/') = '0'; /* '0' follows '/': after all names in the folder */
     }
 }
 
-bool trust_check(struct repository *r, struct error *detail)
+bool trust_check(struct repository *r, struct error *error)
 {
     const struct backup_keys *keys = repository_keys(r);
     if (keys_can_verify(keys))
         return true;
     if (keys != NULL)
-        return error_set(detail, "the key file has no signer, so a forged backup would not be "
-                                 "detected: add the recovery key's line \"# holdfast1…\"");
-    return timelines_check_unsigned(r, detail);
+        return error_set(error, "the key file has no signer, so a forged backup would not be "
+                                "detected: add the recovery key's line \"# holdfast1…\"");
+    return timelines_check_unsigned(r, error);
 }

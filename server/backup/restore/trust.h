@@ -6,7 +6,7 @@
  * is an error: a key file, or a signed timeline.
  *
  * Thread:   that of the repository's handle; blocks.
- * Errors:   false, and one line in `detail` that says what to do. */
+ * Errors:   false, and one line in `error` that says what to do. */
 #ifndef SERVER_BACKUP_RESTORE_TRUST_H
 #define SERVER_BACKUP_RESTORE_TRUST_H
 
@@ -14,6 +14,6 @@
 #include "server/backup/repository/repository.h"
 
 /* Call before anything that was read from the repository is used or shown. */
-bool trust_check(struct repository *r, struct error *detail) MUST_USE;
+bool trust_check(struct repository *r, struct error *error) MUST_USE;
 
 #endif

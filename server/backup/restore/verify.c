@@ -29,7 +29,7 @@ struct verify {
     size_t first;         /* file of the log in the catalog that is read */
     uint64_t looked_index; /* the catalog was last read again behind this entry */
     bool is_stale;         /* it has to be read again */
-    struct error *detail;
+    struct error *error;
     /* Of the complete state that is being read. */
     const struct base *base;
     struct chain chain;
@@ -61,7 +61,7 @@ static void count(struct verify *v, uint64_t bytes)
 static bool judge(struct verify *v, enum stored_err err, const char *why)
 {
     if (err == STORED_FAILED)
-        return error_set(v->detail, "%s", why);
+        return error_set(v->error, "%s", why);
     if (err != STORED_OK)
         problem(v, "%s", why);
     return true;
@@ -84,7 +84,7 @@ static bool read_all(struct verify *v, size_t count,
     const struct worker_pool_task task = {
         .count = count, .item_bytes = sizeof(struct item), .run = run, .take = take, .owner = v
     };
-    return worker_pool_run(&v->options->worker_pool, &task, v->detail);
+    return worker_pool_run(&v->options->worker_pool, &task, v->error);
 }
 
 /* ---- complete states ---- */
@@ -162,7 +162,7 @@ static bool base_look(struct verify *v, size_t number)
     struct repository *r = v->catalog->repository;
     struct object_path folder = path_base_file(&base->timeline, base->pos.index, "");
     if (repository_list(r, folder.text, "", on_file_name, &listed) != REPOSITORY_OK)
-        return error_set(v->detail, "%s", repository_detail(r));
+        return error_set(v->error, "%s", repository_error(r));
     v->is_whole[number] = listed.count == base->file_count && listed.bytes == base->file_bytes;
     if (!listed.has_manifest)
         return true; /* `backup prune` is removing it: the manifest goes first */
@@ -195,18 +195,18 @@ static bool base_verify(struct verify *v, size_t number)
                                                        : base_look(v, number);
 }
 
-static void on_base_problem(void *detail, const char *text)
+static void on_base_problem(void *error, const char *text)
 {
-    error_set(detail, "%s", text);
+    error_set(error, "%s", text);
 }
 
 bool verify_base(const struct worker_pool *worker_pool, const struct base *base,
-                 struct error *detail)
+                 struct error *error)
 {
     const struct verify_options options = { .worker_pool = *worker_pool,
                                             .problem = on_base_problem,
-                                            .owner = detail };
-    struct verify v = { .options = &options, .detail = detail };
+                                            .owner = error };
+    struct verify v = { .options = &options, .error = error };
     bool is_whole = false;
     return base_read(&v, base, &is_whole) && is_whole;
 }
@@ -332,7 +332,7 @@ static bool log_verify(struct verify *v)
         v->is_stale = false;
         v->looked_index = v->last.last.index;
         if (!catalog_log_list(c))
-            return error_set(v->detail, "%s", c->detail->message);
+            return error_set(v->error, "%s", c->error->message);
         v->first = catalog_find(c, v->last.last.index + 1);
         v->first = v->first < c->segment_count ? v->first : 0;
         ok = read_all(v, c->segment_count - v->first, segment_read, segment_take);
@@ -363,15 +363,14 @@ static uint64_t total_bytes(const struct sample *sample, const struct catalog *c
 }
 
 bool verify_run(const struct verify_options *options, struct verify_result *ret_result,
-                struct error *detail)
+                struct error *error)
 {
-    struct verify v = { .options = options,
-                        .catalog = options->catalog,
-                        .looked_index = UINT64_MAX,
-                        .detail = detail };
+    struct verify v = {
+        .options = options, .catalog = options->catalog, .looked_index = UINT64_MAX, .error = error
+    };
     const struct catalog *c = options->catalog;
     v.is_whole = calloc(c->base_count, sizeof *v.is_whole);
-    bool ok = v.is_whole != NULL || error_set(detail, "out of memory");
+    bool ok = v.is_whole != NULL || error_set(error, "out of memory");
     v.total = total_bytes(&options->sample, c);
     if (error_is_set(&c->damaged))
         problem(&v, "%s", c->damaged.message);

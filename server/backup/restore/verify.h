@@ -5,7 +5,7 @@
  * Thread:   one at a time; blocking. Runs the loop, which must have no other work.
  * Bounds:   memory: an object for each handle.
  * Errors:   what is wrong with the backup goes to `problem`. False: the repository did not answer,
- * and `detail` has one line. */
+ * and `error` has one line. */
 #ifndef SERVER_BACKUP_RESTORE_VERIFY_H
 #define SERVER_BACKUP_RESTORE_VERIFY_H
 
@@ -34,10 +34,10 @@ struct verify_result {
 };
 
 bool verify_run(const struct verify_options *options, struct verify_result *ret_result,
-                struct error *detail) MUST_USE;
+                struct error *error) MUST_USE;
 
 /* Reads every file of one base backup. False unless all of it is authentic and complete. */
 bool verify_base(const struct worker_pool *worker_pool, const struct base *base,
-                 struct error *detail) MUST_USE;
+                 struct error *error) MUST_USE;
 
 #endif

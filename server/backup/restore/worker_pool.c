@@ -7,10 +7,10 @@
 #include "server/backup/restore/wait.h"
 
 bool worker_pool_handles_open(struct repository *handles[WORKER_POOL_HANDLES_MAX], const char *url,
-                              const struct backup_keys *keys, struct error *detail)
+                              const struct backup_keys *keys, struct error *error)
 {
     for (size_t i = 0; i < WORKER_POOL_HANDLES_MAX; i++) {
-        if (repository_open(&handles[i], url, detail) != REPOSITORY_OK)
+        if (repository_open(&handles[i], url, error) != REPOSITORY_OK)
             return false;
         repository_keys_set(handles[i], keys);
     }
@@ -54,7 +54,7 @@ static void hand_begin(struct hand *hand, struct loop *loop, size_t number)
 }
 
 bool worker_pool_run(const struct worker_pool *worker_pool, const struct worker_pool_task *task,
-                     struct error *detail)
+                     struct error *error)
 {
     struct hand hands[WORKER_POOL_HANDLES_MAX];
     size_t begun = 0;
@@ -62,7 +62,7 @@ bool worker_pool_run(const struct worker_pool *worker_pool, const struct worker_
     ASSERT(worker_pool->handle_count > 0 && worker_pool->handle_count <= WORKER_POOL_HANDLES_MAX);
     uint8_t *items = malloc(worker_pool->handle_count * task->item_bytes);
     if (items == NULL)
-        return error_set(detail, "out of memory");
+        return error_set(error, "out of memory");
     for (; begun < worker_pool->handle_count && begun < task->count; begun++) {
         hands[begun] = (struct hand){ .task = task,
                                       .repository = worker_pool->handles[begun],
@@ -72,7 +72,7 @@ bool worker_pool_run(const struct worker_pool *worker_pool, const struct worker_
     for (size_t i = 0; i < begun; i++) {
         struct hand *hand = &hands[i % worker_pool->handle_count];
         if (!wait_for(&hand->wait)) /* the others may still use the items */
-            return error_set(detail, "the event loop failed");
+            return error_set(error, "the event loop failed");
         ok = task->take(task->owner, i, hand->item) && ok;
         if (ok && begun < task->count)
             hand_begin(hand, worker_pool->loop, begun++);

@@ -3,7 +3,7 @@
  *
  * Thread:   one at a time; blocking. Runs the loop, which must have no other work.
  * Bounds:   memory: an item for each handle.
- * Errors:   false, and one line in `detail`. */
+ * Errors:   false, and one line in `error`. */
 #ifndef SERVER_BACKUP_RESTORE_WORKER_POOL_H
 #define SERVER_BACKUP_RESTORE_WORKER_POOL_H
 
@@ -23,7 +23,7 @@ struct worker_pool {
 /* Opens the handles of a crew; worker_pool_handles_close is due in any case. Keys and URL as in
  * repository.h. */
 bool worker_pool_handles_open(struct repository *handles[WORKER_POOL_HANDLES_MAX], const char *url,
-                              const struct backup_keys *keys, struct error *detail) MUST_USE;
+                              const struct backup_keys *keys, struct error *error) MUST_USE;
 void worker_pool_handles_close(struct repository *handles[WORKER_POOL_HANDLES_MAX]);
 
 struct worker_pool_task {
@@ -37,8 +37,8 @@ struct worker_pool_task {
     void *owner;
 };
 
-/* False also when `take` has returned false: then it has written the detail. */
+/* False also when `take` has returned false: then it has written the error. */
 bool worker_pool_run(const struct worker_pool *worker_pool, const struct worker_pool_task *task,
-                     struct error *detail) MUST_USE;
+                     struct error *error) MUST_USE;
 
 #endif

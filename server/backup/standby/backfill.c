@@ -46,7 +46,7 @@ void backfill_end(struct backfill *h)
 }
 
 bool backfill_put(struct repository *r, const struct segment *end,
-                  const struct log_reader_batch *batch, struct error *detail)
+                  const struct log_reader_batch *batch, struct error *error)
 {
     uint8_t *bytes;
     size_t size;
@@ -56,12 +56,12 @@ bool backfill_put(struct repository *r, const struct segment *end,
                                .sum_before = end->sum,
                                .state_hash = batch->digest.state_hash };
     if (!segment_pack(repository_keys(r), &segment, batch->entries, batch->count, &bytes, &size))
-        return error_set(detail, "out of memory");
+        return error_set(error, "out of memory");
     struct object_path name = path_segment(&segment.timeline, segment.first_index);
     enum repository_err err = repository_create(r, name.text, slice_of(bytes, size));
     free(bytes);
     if (err == REPOSITORY_E_EXISTS) /* the leader or another standby may have been faster */
-        return stored_segment_head(r, &end->timeline, segment.first_index, &segment, detail) ==
+        return stored_segment_head(r, &end->timeline, segment.first_index, &segment, error) ==
                STORED_OK;
-    return err == REPOSITORY_OK || error_set(detail, "%s", repository_detail(r));
+    return err == REPOSITORY_OK || error_set(error, "%s", repository_error(r));
 }

@@ -37,6 +37,6 @@ void backfill_end(struct backfill *h);
 /* Puts the entries as the segment behind `end`, unless somebody else has put one there. False: the
  * repository has failed. */
 bool backfill_put(struct repository *r, const struct segment *end,
-                  const struct log_reader_batch *batch, struct error *detail) MUST_USE;
+                  const struct log_reader_batch *batch, struct error *error) MUST_USE;
 
 #endif

@@ -92,10 +92,10 @@ static void entries_drop(struct demotion *d)
 
 /* Finds what this member's next entries have to continue: its own tail so far, or else the log. */
 static bool end_find(struct demotion *d, struct repository *r, struct segment *ret_end,
-                     struct error *detail)
+                     struct error *error)
 {
     struct catalog c = { .repository = r,
-                         .detail = detail,
+                         .error = error,
                          .timeline = { .id = d->timeline },
                          .window = catalog_window_from(d->next_index) };
     bool ok = catalog_log_list(&c);
@@ -107,11 +107,11 @@ static bool end_find(struct demotion *d, struct repository *r, struct segment *r
 
 /* Nothing is stored after a gap, which the leader fills first or nobody can. Nor is it if the terms
  * differ, since the archive then has what replaced these entries (Raft §5.3). */
-static bool rest_save(struct demotion *d, struct repository *r, struct error *detail)
+static bool rest_save(struct demotion *d, struct repository *r, struct error *error)
 {
     struct segment end;
     size_t skipped = 0;
-    if (!end_find(d, r, &end, detail))
+    if (!end_find(d, r, &end, error))
         return false;
     while (skipped < d->entry_count && d->entries[skipped].pos.index <= end.last.index)
         skipped++;
@@ -119,7 +119,7 @@ static bool rest_save(struct demotion *d, struct repository *r, struct error *de
     if (skipped == d->entry_count || d->entries[skipped].pos.index != end.last.index + 1 ||
         (term != 0 && term != end.last.term))
         return true;
-    if (!tail_put(r, &end, d->entries + skipped, d->entry_count - skipped, detail))
+    if (!tail_put(r, &end, d->entries + skipped, d->entry_count - skipped, error))
         return false;
     d->tail = end;
     return true;
@@ -130,22 +130,22 @@ static bool check_run(struct repository_job *job)
 {
     struct demotion *d = job->options.owner;
     struct repository *r = job->repository;
-    struct error *detail = &job->detail;
+    struct error *error = &job->error;
     struct timeline_record successor;
     bool has_one;
     d->is_superseded = false;
-    if (!timelines_find_successor(r, &d->timeline, &successor, &has_one, detail))
+    if (!timelines_find_successor(r, &d->timeline, &successor, &has_one, error))
         return false;
     if (!has_one || d->last_term >= successor.first_term)
         return true;
     d->successor =
         (struct history_pos){ timeline_history(&successor), { .term = successor.first_term } };
     if (history_compare(&d->successor.id, &d->history) == HISTORY_NOT_LATER)
-        return error_set(detail,
+        return error_set(error,
                          "timeline %s supersedes this member's, but is not of a later history: "
                          "to follow it, stop this member and delete its data directory",
                          successor.id.name);
-    d->is_superseded = rest_save(d, r, detail);
+    d->is_superseded = rest_save(d, r, error);
     return d->is_superseded;
 }
 
@@ -167,10 +167,10 @@ static void check_done(struct repository_job *job, bool ok)
     entries_drop(d);
     d->looked_ms = io_now_ms(d->config->io);
     if (!ok) {
-        if (repository_job_defer(job, AGAIN_MS, job->detail.message))
+        if (repository_job_defer(job, AGAIN_MS, job->error.message))
             LOG_WARNF("the archive does not say whether another cluster has taken over; it is "
                       "asked again",
-                      log_text("why", job->detail.message));
+                      log_text("why", job->error.message));
     } else if (!d->is_superseded) {
         job->not_before_ms = d->looked_ms + AGAIN_MS;
     } else if (!d->has_rest) {

@@ -70,7 +70,7 @@ static bool is_at_fork(const struct lineage *l, const struct timeline_history *t
 
 static enum timeline_history_err judge(const struct lineage *l, const struct timelines *t,
                                        const struct timeline_history *timeline_history,
-                                       struct error *detail)
+                                       struct error *error)
 {
     struct timeline_text name = timeline_id_text(&timeline_history->timeline);
     bool was_never_archived = l->saved.text[0] == '\0' && l->slots.count == 0;
@@ -78,7 +78,7 @@ static enum timeline_history_err judge(const struct lineage *l, const struct tim
         (is_at_fork(l, timeline_history) && belongs_to(l, t, timeline_history->parent.text)))
         return TIMELINE_HISTORY_OK;
     const char *own = l->saved.text[0] != '\0' ? l->saved.text : l->slots.items[0].timeline;
-    return FAIL(detail, TIMELINE_HISTORY_STRAYED,
+    return FAIL(error, TIMELINE_HISTORY_STRAYED,
                 "timeline %s does not continue this standby's data, which is from timeline %s",
                 name.text, own);
 }
@@ -115,30 +115,30 @@ int lineage_save_own(struct lineage *l)
     return file_access(l, &name);
 }
 
-static bool file_sync(struct lineage *l, const struct timeline_text *name, struct error *detail)
+static bool file_sync(struct lineage *l, const struct timeline_text *name, struct error *error)
 {
     int err = file_access(l, name);
-    return err == 0 || error_set(detail, "cannot %s %.300s/timeline: %s", name ? "write" : "read",
+    return err == 0 || error_set(error, "cannot %s %.300s/timeline: %s", name ? "write" : "read",
                                  l->data_dir, strerror(-err));
 }
 
 enum timeline_history_err lineage_check(struct lineage *l, struct repository *r,
                                         const struct timeline_history *timeline_history,
-                                        struct error *detail)
+                                        struct error *error)
 {
     struct timeline_text name = timeline_id_text(&timeline_history->timeline);
     struct timelines t;
-    if (l->saved.text[0] == '\0' && !file_sync(l, NULL, detail))
+    if (l->saved.text[0] == '\0' && !file_sync(l, NULL, error))
         return TIMELINE_HISTORY_FAILED;
     if (strcmp(l->saved.text, name.text) == 0)
         return TIMELINE_HISTORY_OK;
     enum timeline_history_err err =
-        timelines_read(&t, r, timeline_history->timeline.cluster_id, detail)
-            ? judge(l, &t, timeline_history, detail)
+        timelines_read(&t, r, timeline_history->timeline.cluster_id, error)
+            ? judge(l, &t, timeline_history, error)
             : TIMELINE_HISTORY_FAILED;
     /* After a restart, the standby may read an ancestor again. */
     if (err == TIMELINE_HISTORY_OK && !descends(&t, l->saved.text, name.text) &&
-        !file_sync(l, &name, detail))
+        !file_sync(l, &name, error))
         err = TIMELINE_HISTORY_FAILED;
     timelines_done(&t);
     return err;

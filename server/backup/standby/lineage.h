@@ -32,10 +32,10 @@ void lineage_capture(struct lineage *l, const struct node *node);
 /* Call before anything that timeline_history_find has found is used. On TIMELINE_HISTORY_OK, the
  * file covers course->line. TIMELINE_HISTORY_STRAYED: the timeline is not known to continue the
  * data, which alone is no reason to replace it (server/machine/history_id.h).
- * TIMELINE_HISTORY_FAILED: `detail` says what failed. */
+ * TIMELINE_HISTORY_FAILED: `error` says what failed. */
 enum timeline_history_err lineage_check(struct lineage *l, struct repository *r,
                                         const struct timeline_history *timeline_history,
-                                        struct error *detail) MUST_USE;
+                                        struct error *error) MUST_USE;
 
 /* Reads the file into `saved`, if it can. Blocks. */
 void lineage_load(struct lineage *l);

@@ -35,7 +35,7 @@ struct log_receiver {
     struct log_receiver_options options;
     /* For the owner to read. */
     char url[PEER_URL_BYTES_MAX + 1]; /* of the member that is asked */
-    struct error trouble;             /* "": none */
+    struct error trouble;             /* unset: none */
     uint64_t level_ms;   /* when the standby last had all that a member had; 0: not yet */
     uint64_t wall_ms;    /* when the newest entry that it took was proposed; 0: it took none */
     uint32_t failures;   /* in a row */

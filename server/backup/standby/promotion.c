@@ -14,12 +14,12 @@ bool promotion_ask(const struct role_config *config, const char *url, struct pee
                    struct peer_join_answer *ret_answer)
 {
     const struct membership_member *self = membership_by_name(config->group, config->name);
-    struct error why;
+    struct error error;
     query->name = config->name;
     query->zone = "";
     for (; query->peer_url_count < self->peer.count; query->peer_url_count++)
         query->peer_urls[query->peer_url_count] = self->peer.urls[query->peer_url_count];
-    return config->ask(url, config->filter, query, TIMEOUT_MS, ret_answer, &why);
+    return config->ask(url, config->filter, query, TIMEOUT_MS, ret_answer, &error);
 }
 
 /* A timeline and a position identify the data (lineage.h). */

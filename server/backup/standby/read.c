@@ -53,18 +53,18 @@ static struct history_pos newest_base_find(const struct standby *s)
 static enum timeline_history_err timeline_find(struct standby *s)
 {
     enum timeline_history_err err = timeline_history_find(
-        s->job.repository, s->cluster_id, s->history, s->at, &s->timeline_history, &s->job.detail);
+        s->job.repository, s->cluster_id, s->history, s->at, &s->timeline_history, &s->job.error);
     if (err == TIMELINE_HISTORY_FAILED ||
         (s->timeline_history.known_count == 0 && err != TIMELINE_HISTORY_OK))
         return err;
-    struct error why;
+    struct error error;
     enum timeline_history_err verdict =
-        lineage_check(&s->lineage, s->job.repository, &s->timeline_history, &why);
+        lineage_check(&s->lineage, s->job.repository, &s->timeline_history, &error);
     if (verdict != TIMELINE_HISTORY_OK)
         s->timeline_history.known_count = 0;
     if (verdict == TIMELINE_HISTORY_OK || err != TIMELINE_HISTORY_OK)
         return err;
-    s->job.detail = why;
+    s->job.error = error;
     return verdict;
 }
 
@@ -82,7 +82,7 @@ static bool segment_run(struct repository_job *job)
     if (s->timeline_history_err != TIMELINE_HISTORY_OK)
         return false;
     s->err = stored_log(s->job.repository, &s->timeline_history.timeline, s->timeline_history.file,
-                        &s->pending_segment.segment, &bytes, &size, &s->job.detail);
+                        &s->pending_segment.segment, &bytes, &size, &s->job.error);
     if (s->err == STORED_ABSENT && s->seeks_restored)
         restored_find(s);
     if (s->err != STORED_OK)
@@ -90,7 +90,7 @@ static bool segment_run(struct repository_job *job)
     if (!pending_segment_fill(&s->pending_segment, slice_of(bytes, size),
                               s->timeline_history.last_index)) {
         s->err = STORED_FAILED;
-        error_set(&s->job.detail, "out of memory");
+        error_set(&s->job.error, "out of memory");
     }
     free(bytes);
     return s->err == STORED_OK;
@@ -114,7 +114,7 @@ static void copy_request(struct standby *s, const char *why)
 /* A member may still have the missing entries, so all of them are tried first. */
 static void on_log_gone(struct standby *s)
 {
-    standby_fail(s, s->job.detail.message);
+    standby_fail(s, s->job.error.message);
     if (s->config->member_count == 0 || !standby_may_follow_members(s) || standby_is_fenced(s) ||
         error_is_set(&s->log_receiver.trouble))
         copy_request(s, "the archive no longer has the log that this standby needs: it begins "
@@ -128,7 +128,7 @@ static void on_diverged(struct standby *s, uint64_t now_ms)
 {
     if (history_compare(&s->timeline_history.history, &node_log_slots(s->config->node)->history) !=
         HISTORY_LATER) {
-        error_set(&s->job.detail,
+        error_set(&s->job.error,
                   "timeline %s does not continue this standby's data, and it needs a newer base "
                   "backup",
                   s->timeline_history.timeline.name);
@@ -242,13 +242,13 @@ static void on_end(struct standby *s, uint64_t now_ms)
         return;
     }
     if (s->seeks_restored && s->restored_id != 0) {
-        struct error why;
-        error_set(&why,
+        struct error error;
+        error_set(&error,
                   "its cluster is silent, and was restored as cluster %016" PRIx64
                   ". To follow that, "
                   "delete the data directory, and start with --archive-cluster %016" PRIx64,
                   s->restored_id, s->restored_id);
-        standby_fail(s, why.message);
+        standby_fail(s, error.message);
         return;
     }
     uint32_t polls = standby_is_fenced(s) ? MOVED_POLLS : LOOK_AROUND_POLLS;
@@ -263,17 +263,17 @@ static void on_end(struct standby *s, uint64_t now_ms)
 
 static void on_absent(struct standby *s, uint64_t now_ms)
 {
-    switch (timeline_history_check_end(&s->timeline_history, s->at.index, &s->job.detail)) {
+    switch (timeline_history_check_end(&s->timeline_history, s->at.index, &s->job.error)) {
     case TIMELINE_HISTORY_END_REACHED:
         on_end(s, now_ms);
         break;
     case TIMELINE_HISTORY_END_AHEAD:
         if (s->looks_around) /* the file was listed a moment ago */
-            standby_fail(s, s->job.detail.message);
+            standby_fail(s, s->job.error.message);
         s->looks_around = true;
         break;
     case TIMELINE_HISTORY_END_UNKNOWN:
-        standby_fail(s, s->job.detail.message);
+        standby_fail(s, s->job.error.message);
         break;
     }
 }
@@ -281,10 +281,10 @@ static void on_absent(struct standby *s, uint64_t now_ms)
 /* A retry that fails in the same way must not restart a promotion's timeout. */
 static bool has_progressed(const struct standby *s)
 {
-    struct error why;
+    struct error error;
     return s->err == STORED_OK ||
            (s->err == STORED_ABSENT &&
-            timeline_history_check_end(&s->timeline_history, s->at.index, &why) ==
+            timeline_history_check_end(&s->timeline_history, s->at.index, &error) ==
                 TIMELINE_HISTORY_END_REACHED);
 }
 
@@ -324,7 +324,7 @@ static void segment_done(struct repository_job *job, bool ok)
         on_absent(s, now_ms);
     } else if (!ok) {
         pending_segment_drop(&s->pending_segment);
-        standby_fail(s, s->job.detail.message);
+        standby_fail(s, s->job.error.message);
     } else {
         s->looks_around =
             s->timeline_history.file.last_index > 0; /* there may be another file of many */
@@ -414,7 +414,7 @@ bool standby_read_rests(const struct standby *s, uint64_t now_ms)
 static bool backfill_run(struct repository_job *job)
 {
     struct standby *s = job->options.owner;
-    return backfill_put(s->job.repository, &s->backfill.end, &s->backfill.batch, &s->job.detail);
+    return backfill_put(s->job.repository, &s->backfill.end, &s->backfill.batch, &s->job.error);
 }
 
 /* A promotion goes on after a failure: the new cluster's first complete state has the entries. */
@@ -425,7 +425,7 @@ static void backfill_done(struct repository_job *job, bool ok)
     s->polls_in_vain = 0; /* the end has to be seen again */
     if (!ok) {
         LOG_WARNF("this standby has changes that the archive lacks, and cannot put them there",
-                  log_text("why", s->job.detail.message));
+                  log_text("why", s->job.error.message));
         s->backfill_ms = io_now_ms(s->config->io) + BACKFILL_RETRY_MS;
     }
 }

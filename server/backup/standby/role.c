@@ -47,14 +47,15 @@ static const char *restart_reason(enum role_kind kind)
 
 static void save_fail(struct role_change *change)
 {
-    struct error why;
-    error_set(&why, "cannot write %s/role: %s", change->config->data_dir, strerror(-change->err));
+    struct error error;
+    error_set(&error, "cannot write %s/role: %s", change->config->data_dir, strerror(-change->err));
     if (change->err != change->logged_err)
-        LOG_WARNF("this node cannot change its role; it tries again", log_text("why", why.message));
+        LOG_WARNF("this node cannot change its role; it tries again",
+                  log_text("why", error.message));
     change->logged_err = change->err;
     change->not_before_ms = io_now_ms(change->config->io) + ROLE_RETRY_MS;
     if (change->on_failure)
-        change->on_failure(change, why.message);
+        change->on_failure(change, error.message);
 }
 
 static void save_done(struct io_job *job)

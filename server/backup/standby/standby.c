@@ -131,9 +131,9 @@ static bool claim_run(struct repository_job *job)
     struct standby *s = job->options.owner;
     struct timeline_id parent;
     return s->finds_claim ? timeline_id_parse(s->timeline_history.parent.text, &parent) &&
-                                claim_find(s->job.repository, &parent, &s->claim, &s->job.detail)
+                                claim_find(s->job.repository, &parent, &s->claim, &s->job.error)
                           : claim_take(s->job.repository, &s->timeline_history.timeline, &s->ours,
-                                       s->replaced, &s->claim, &s->job.detail);
+                                       s->replaced, &s->claim, &s->job.error);
 }
 
 static void promotion_give_up(struct standby *s)
@@ -183,7 +183,7 @@ static void claim_done(struct repository_job *job, bool ok)
 {
     struct standby *s = job->options.owner;
     if (!ok)
-        standby_fail(s, s->job.detail.message);
+        standby_fail(s, s->job.error.message);
     else if (s->finds_claim || s->claim.standby_id != s->ours.standby_id)
         refuse(s);
     else
@@ -210,20 +210,20 @@ static bool dry_run_check(struct repository_job *job)
 {
     struct standby *s = job->options.owner;
     struct timeline_history history;
-    error_set(&s->job.detail, "its log has diverged from the current timeline");
+    error_set(&s->job.error, "its log has diverged from the current timeline");
     return timeline_history_find(s->job.repository, s->cluster_id, s->history, s->dry_run.applied,
-                                 &history, &s->job.detail) == TIMELINE_HISTORY_OK &&
-           timeline_history_check_end(&history, UINT64_MAX, &s->job.detail) ==
+                                 &history, &s->job.error) == TIMELINE_HISTORY_OK &&
+           timeline_history_check_end(&history, UINT64_MAX, &s->job.error) ==
                TIMELINE_HISTORY_END_REACHED &&
            claim_check(s->job.repository, &history.timeline, s->ours.standby_id, s->replaced,
-                       &s->job.detail);
+                       &s->job.error);
 }
 
 static void dry_run_done(struct repository_job *job, bool ok)
 {
     struct standby *s = job->options.owner;
     s->dry_run.is_running = false;
-    error_set(&s->dry_run.obstacle, "%s", ok ? "" : s->job.detail.message);
+    error_set(&s->dry_run.obstacle, "%s", ok ? "" : s->job.error.message);
 }
 
 static void dry_run_begin(struct standby *s)

@@ -44,9 +44,9 @@ static const struct timeline_record *timeline_at(const struct timelines *timelin
     return timeline;
 }
 
-static enum timeline_history_err gone(struct raft_pos at, struct error *detail)
+static enum timeline_history_err gone(struct raft_pos at, struct error *error)
 {
-    return FAIL(detail, TIMELINE_HISTORY_GONE,
+    return FAIL(error, TIMELINE_HISTORY_GONE,
                 "the archive does not have the log from entry %" PRIu64 " on", at.index + 1);
 }
 
@@ -56,14 +56,14 @@ static enum timeline_history_err gone(struct raft_pos at, struct error *detail)
 static enum timeline_history_err gap_check(struct repository *r, const struct timelines *timelines,
                                            const struct timeline_record *current,
                                            const struct timeline_record *timeline,
-                                           struct raft_pos at, struct error *detail)
+                                           struct raft_pos at, struct error *error)
 {
     for (const struct timeline_record *later = current; later != timeline;
          later = timelines_parent(timelines, later)) {
         struct base base;
-        enum stored_err err = stored_base_newest(r, &later->id, UINT64_MAX, &base, detail);
+        enum stored_err err = stored_base_newest(r, &later->id, UINT64_MAX, &base, error);
         if (err != STORED_ABSENT)
-            return err == STORED_OK ? gone(at, detail) : TIMELINE_HISTORY_FAILED;
+            return err == STORED_OK ? gone(at, error) : TIMELINE_HISTORY_FAILED;
     }
     return TIMELINE_HISTORY_OK;
 }
@@ -84,10 +84,10 @@ static enum timeline_history_err file_find(struct repository *r,
                                            const struct timeline_record *timeline,
                                            struct raft_pos at,
                                            struct timeline_history *timeline_history,
-                                           struct error *detail)
+                                           struct error *error)
 {
     struct catalog c = { .repository = r,
-                         .detail = detail,
+                         .error = error,
                          .timeline = *timeline,
                          .window = catalog_window_from(at.index + 1) };
     struct segment head = { 0 };
@@ -116,15 +116,15 @@ static enum timeline_history_err file_find(struct repository *r,
     catalog_done(&c);
     if (err == STORED_FAILED)
         return TIMELINE_HISTORY_FAILED;
-    return has_it || is_at_end ? TIMELINE_HISTORY_OK : gone(at, detail);
+    return has_it || is_at_end ? TIMELINE_HISTORY_OK : gone(at, error);
 }
 
 static bool history_check(const struct timeline_record *current, const struct history_id *own,
-                          struct error *detail)
+                          struct error *error)
 {
     const struct history_id history = timeline_history(current);
     return history_compare(&history, own) != HISTORY_NOT_LATER ||
-           error_set(detail,
+           error_set(error,
                      "timeline %s does not continue this standby's data, and is not of a later "
                      "history: the repository may have been rolled back. Repair it, or stop the "
                      "standby and delete its data directory to accept that timeline",
@@ -134,31 +134,31 @@ static bool history_check(const struct timeline_record *current, const struct hi
 enum timeline_history_err timeline_history_find(struct repository *r, uint64_t cluster_id,
                                                 struct history_id own, struct raft_pos at,
                                                 struct timeline_history *ret_timeline_history,
-                                                struct error *detail)
+                                                struct error *error)
 {
     struct timelines timelines;
     enum timeline_history_err err = TIMELINE_HISTORY_FAILED;
     bool has_strayed = false;
     const struct timeline_record *current =
-        timelines_read(&timelines, r, cluster_id, detail)
-            ? timelines_current(&timelines, r, cluster_id, detail)
+        timelines_read(&timelines, r, cluster_id, error)
+            ? timelines_current(&timelines, r, cluster_id, error)
             : NULL;
-    if (current && history_check(current, &own, detail)) {
+    if (current && history_check(current, &own, error)) {
         ret_timeline_history->history = current->history;
         const struct timeline_record *timeline =
             timeline_at(&timelines, current, at, ret_timeline_history, &has_strayed);
-        err = !timeline     ? gone(at, detail)
+        err = !timeline     ? gone(at, error)
               : has_strayed ? TIMELINE_HISTORY_STRAYED
-                            : file_find(r, timeline, at, ret_timeline_history, detail);
+                            : file_find(r, timeline, at, ret_timeline_history, error);
         if (err == TIMELINE_HISTORY_OK && ret_timeline_history->listed_index <= at.index)
-            err = gap_check(r, &timelines, current, timeline, at, detail);
+            err = gap_check(r, &timelines, current, timeline, at, error);
     }
     timelines_done(&timelines);
     return err;
 }
 
 enum timeline_history_end timeline_history_check_end(
-    const struct timeline_history *timeline_history, uint64_t index, struct error *detail)
+    const struct timeline_history *timeline_history, uint64_t index, struct error *error)
 {
     if (index < timeline_history->listed_index)
         return TIMELINE_HISTORY_END_AHEAD;
@@ -166,7 +166,7 @@ enum timeline_history_end timeline_history_check_end(
         timeline_history->unreadable.last_index == 0)
         return TIMELINE_HISTORY_END_REACHED;
     return FAIL(
-        detail, TIMELINE_HISTORY_END_UNKNOWN,
+        error, TIMELINE_HISTORY_END_UNKNOWN,
         "the end of the archive is unknown: %.300s cannot be read and may hold newer entries; "
         "repair it, or remove it if the cluster did not write it",
         path_log(&timeline_history->timeline, timeline_history->unreadable).text);

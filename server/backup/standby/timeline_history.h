@@ -44,24 +44,24 @@ struct timeline_history {
     struct raft_pos known[TIMELINE_HISTORY_KNOWN_MAX]; /* newest first */
 };
 
-/* Where the entry behind `at` is. `detail` says what is wrong after TIMELINE_HISTORY_GONE and
+/* Where the entry behind `at` is. `error` says what is wrong after TIMELINE_HISTORY_GONE and
  * TIMELINE_HISTORY_FAILED. If the current timeline's history is neither `own` nor a later one, the
  * result is TIMELINE_HISTORY_FAILED, and *ret_timeline_history is left as it was. */
 enum timeline_history_err timeline_history_find(struct repository *r, uint64_t cluster_id,
                                                 struct history_id own, struct raft_pos at,
                                                 struct timeline_history *ret_timeline_history,
-                                                struct error *detail) MUST_USE;
+                                                struct error *error) MUST_USE;
 
 enum timeline_history_end {
     TIMELINE_HISTORY_END_REACHED,
     TIMELINE_HISTORY_END_AHEAD,   /* the listing showed later entries */
-    TIMELINE_HISTORY_END_UNKNOWN, /* a damaged file may hold some; `detail` names it */
+    TIMELINE_HISTORY_END_UNKNOWN, /* a damaged file may hold some; `error` names it */
 };
 
 /* Whether a follower at `index` has everything that the timeline held when timeline_history_find
  * returned TIMELINE_HISTORY_OK. This is the only evidence of the end: the next segment's name is
  * also absent when its entries are in a bundle, or after a gap. Does not use the repository. */
 enum timeline_history_end timeline_history_check_end(
-    const struct timeline_history *timeline_history, uint64_t index, struct error *detail);
+    const struct timeline_history *timeline_history, uint64_t index, struct error *error);
 
 #endif

@@ -103,13 +103,13 @@ static enum raft_err restore(const struct node *node, const struct raft_entry *e
 
 enum exit_code node_core_recover(struct node *node, const struct store_state *state,
                                  struct journal_recovery *recovery, bool awaits_repair,
-                                 struct error *detail)
+                                 struct error *error)
 {
     struct raft_options options = raft_options_of(node);
     size_t bytes = raft_memory_bytes(&options);
     node->core->memory = bytes ? calloc(1, bytes) : NULL;
     if (!node->core->memory) {
-        error_set(detail, "%s",
+        error_set(error, "%s",
                   bytes ? "out of memory" : "heartbeat or election timeout out of bounds");
         return bytes ? EXIT_CODE_FAILURE : EXIT_CODE_USAGE;
     }
@@ -131,7 +131,7 @@ enum exit_code node_core_recover(struct node *node, const struct store_state *st
     for (size_t i = 0; err == RAFT_OK && i < recovery->entry_count; i++)
         err = restore(node, &recovery->entries[i]);
     if (err != RAFT_OK) {
-        error_set(detail, "the persisted log cannot be used: %s", raft_strerror(err));
+        error_set(error, "the persisted log cannot be used: %s", raft_strerror(err));
         return err == RAFT_E_OPTIONS ? EXIT_CODE_USAGE : EXIT_CODE_CORRUPT;
     }
     node->status = raft_status(node->raft);

@@ -34,10 +34,10 @@ uint64_t node_uncommitted_bytes_max(const struct node *node);
 /* Asks for votes at that time instead of waiting for the election time-out. */
 void node_core_start_at(struct node *node, uint64_t at_ms);
 
-/* Opens Raft with what was recovered; on failure `detail` says why. */
+/* Opens Raft with what was recovered; on failure `error` says why. */
 enum exit_code node_core_recover(struct node *node, const struct store_state *state,
                                  struct journal_recovery *recovery, bool awaits_repair,
-                                 struct error *detail);
+                                 struct error *error);
 
 extern const struct node_module node_core_module;
 

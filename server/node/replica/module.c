@@ -23,27 +23,27 @@ bool node_modules_open(struct node *node)
     return true;
 }
 
-enum exit_code node_modules_before_recovery(struct node *node, struct error *detail)
+enum exit_code node_modules_before_recovery(struct node *node, struct error *error)
 {
     enum exit_code code = EXIT_CODE_OK;
     FOR_EACH_HOOK (m, before_recovery)
-        code = code == EXIT_CODE_OK ? (*m)->before_recovery(node, detail) : code;
+        code = code == EXIT_CODE_OK ? (*m)->before_recovery(node, error) : code;
     return code;
 }
 
-enum exit_code node_modules_after_recovery(struct node *node, struct error *detail)
+enum exit_code node_modules_after_recovery(struct node *node, struct error *error)
 {
     enum exit_code code = EXIT_CODE_OK;
     FOR_EACH_HOOK (m, after_recovery)
-        code = code == EXIT_CODE_OK ? (*m)->after_recovery(node, detail) : code;
+        code = code == EXIT_CODE_OK ? (*m)->after_recovery(node, error) : code;
     return code;
 }
 
-enum exit_code node_modules_check_start(struct node *node, struct error *detail)
+enum exit_code node_modules_check_start(struct node *node, struct error *error)
 {
     enum exit_code code = EXIT_CODE_OK;
     FOR_EACH_HOOK (m, check_start)
-        code = code == EXIT_CODE_OK ? (*m)->check_start(node, detail) : code;
+        code = code == EXIT_CODE_OK ? (*m)->check_start(node, error) : code;
     return code;
 }
 

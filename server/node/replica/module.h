@@ -21,13 +21,12 @@ struct raft_status;
 struct node_module {
     /* The steps of node_open, in order. They may block. The first error ends the start. */
     bool (*open)(struct node *node); /* allocates its state; false: out of memory */
-    enum exit_code (*before_recovery)(struct node *node,
-                                      struct error *detail); /* has an identity */
-    enum exit_code (*after_recovery)(struct node *node, struct error *detail);
+    enum exit_code (*before_recovery)(struct node *node, struct error *error); /* has an identity */
+    enum exit_code (*after_recovery)(struct node *node, struct error *error);
     /* Installs the handlers of the module's own peer messages. Their `owner` is the node. */
     void (*configure_peers)(struct node *node, struct peer_options *options);
     void (*on_peers_open)(struct node *node); /* the node listens and dials */
-    enum exit_code (*check_start)(struct node *node, struct error *detail);
+    enum exit_code (*check_start)(struct node *node, struct error *error);
 
     /* Returns the reason to refuse a peer, or NULL (peer_handlers). The first refusal counts. */
     const char *(*check_hello)(struct node *node, const struct peer_hello *hello,
@@ -61,9 +60,9 @@ struct node_module {
 
 /* Each of these runs the hook of the same name in all modules. */
 bool node_modules_open(struct node *node);
-enum exit_code node_modules_before_recovery(struct node *node, struct error *detail);
-enum exit_code node_modules_after_recovery(struct node *node, struct error *detail);
-enum exit_code node_modules_check_start(struct node *node, struct error *detail);
+enum exit_code node_modules_before_recovery(struct node *node, struct error *error);
+enum exit_code node_modules_after_recovery(struct node *node, struct error *error);
+enum exit_code node_modules_check_start(struct node *node, struct error *error);
 const char *node_modules_check_hello(struct node *node, const struct peer_hello *hello,
                                      enum peer_unwelcome *ret_why);
 void node_modules_configure_peers(struct node *node, struct peer_options *options);

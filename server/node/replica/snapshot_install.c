@@ -38,7 +38,7 @@ struct node_snapshot_install {
     struct kv *kv;
     struct store_state published;
     enum store_err err;
-    struct error detail;
+    struct error error;
     struct retired retired;
 };
 
@@ -161,7 +161,7 @@ static void switch_run(struct io_job *job)
     install->err = store_switch(node->store_parent);
     if (install->err != STORE_OK)
         return;
-    install->err = store_open(&install->store, &options, &install->published, &install->detail);
+    install->err = store_open(&install->store, &options, &install->published, &install->error);
     if (install->err != STORE_OK)
         return;
     if (kv_open(&install->kv, install->store, node->options.views_max) != KV_OK)
@@ -253,7 +253,7 @@ static void switch_done(struct io_job *job)
     }
     if (install->err != STORE_OK || !machine_replace(node)) {
         const char *why =
-            error_is_set(&install->detail) ? install->detail.message : store_strerror(install->err);
+            error_is_set(&install->error) ? install->error.message : store_strerror(install->err);
         opened_close(install);
         node_fail(node, install->err == STORE_E_NOSPACE ? EXIT_CODE_NO_SPACE : EXIT_CODE_IO,
                   "an installed snapshot cannot be opened", why);
@@ -266,7 +266,7 @@ static void switch_begin(struct node *node)
 {
     struct node_snapshot_install *install = node->snapshot_install;
     install->is_switching = true;
-    error_clear(&install->detail);
+    error_clear(&install->error);
     node_job_begin(node, &install->job, switch_run, switch_done);
 }
 

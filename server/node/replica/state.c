@@ -37,10 +37,10 @@ void node_job_begin(struct node *node, struct io_job *job, void (*run)(struct io
     io_offload(node->io, job);
 }
 
-enum exit_code node_detail_set(struct error *detail, enum exit_code code, const char *what,
-                               const char *path, const char *why)
+enum exit_code node_error_set(struct error *error, enum exit_code code, const char *what,
+                              const char *path, const char *why)
 {
-    error_set(detail, "%.80s %.150s: %.250s", what, path, why);
+    error_set(error, "%.80s %.150s: %.250s", what, path, why);
     return code;
 }
 

@@ -122,9 +122,9 @@ void node_want_turn(struct node *node);
  * must be repeated in every turn. */
 void node_want_turn_in(struct node *node, uint64_t ms);
 
-/* Writes the line for the operator into `detail`; returns the code. */
-enum exit_code node_detail_set(struct error *detail, enum exit_code code, const char *what,
-                               const char *path, const char *why);
+/* Writes the line for the operator into `error`; returns the code. */
+enum exit_code node_error_set(struct error *error, enum exit_code code, const char *what,
+                              const char *path, const char *why);
 void node_random_fill(struct io *io, uint8_t *bytes, size_t size);
 struct store_options node_store_options(const struct node *node);
 /* What encrypts the data directory; NULL: nothing does. */

@@ -416,7 +416,7 @@ void harness_open(void)
                           harness.keys_flag,
                           NULL };
     char *environment[] = { NULL };
-    struct error detail = { 0 };
+    struct error error = { 0 };
     harness = (struct harness){ 0 };
     /* Warnings quote what others have sent. They are made, and written nowhere. */
     log_setup(&(struct log_options){ .level_min = LOG_WARN, .fd = -1 });
@@ -430,10 +430,10 @@ void harness_open(void)
                                       .on_fatal = on_fatal,
                                       .on_serving = on_serving };
     int count = sizeof arguments / sizeof arguments[0] - 1;
-    bool is_open = options_parse(&harness.flags, count, arguments, environment, &detail) &&
-                   daemon_open(&harness.daemon, &options, &detail) == EXIT_CODE_OK;
+    bool is_open = options_parse(&harness.flags, count, arguments, environment, &error) &&
+                   daemon_open(&harness.daemon, &options, &error) == EXIT_CODE_OK;
     if (!is_open)
-        fprintf(stderr, "%s\n", detail.message);
+        fprintf(stderr, "%s\n", error.message);
     ASSERT(is_open);
     for (int i = 0; !node_status(harness_node()).is_serving ||
                     node_machine_state(harness_node())->feature_level < machine_level_max();

@@ -41,7 +41,7 @@ Test(shortage, the_store_and_small_files_wait_for_descriptors)
     store_rig_init(&rig);
     cr_assert_eq(getrlimit(RLIMIT_NOFILE, &plenty), 0);
     descriptors_take();
-    cr_assert_eq(store_rig_open(&rig), STORE_OK, "%s", rig.detail.message);
+    cr_assert_eq(store_rig_open(&rig), STORE_OK, "%s", rig.error.message);
     descriptors_take();
     int dir_fd = io->ops->dir_open(io, AT_FDCWD, rig.path, 0);
     int new_fd = io->ops->dir_open(io, dir_fd, STORE_DIR_NEW, IO_OPEN_CREATE);

@@ -41,7 +41,7 @@ static bool timeline_search(struct source *s, struct search *search, struct reco
             replay_close(replay);
         else if (s->played.is_broken)
             fprintf(s->ctl->errors, "Warning: a later deletion may be missing: %s\n",
-                    s->detail.message);
+                    s->error.message);
         else
             return false;
         if (!s->played.is_broken && s->played_index < until.index)
@@ -59,8 +59,8 @@ bool before_delete(struct source *s, struct slice key, struct recovery_target *r
     struct search search = { .key = key };
     bool has_timeline = true;
     struct recovery_target until = { .kind = RECOVERY_TARGET_LATEST };
-    if (!plan_check_timeline(&s->catalog, &until, &s->detail))
-        return ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", s->detail.message);
+    if (!plan_check_timeline(&s->catalog, &until, &s->error))
+        return ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", s->error.message);
     while (has_timeline && search.revision == 0) {
         if (!timeline_search(s, &search, until, ret_error) ||
             (search.revision == 0 && !source_go_back(s, &until.index, &has_timeline, ret_error)))

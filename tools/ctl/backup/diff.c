@@ -122,10 +122,10 @@ static bool run(struct source *s, struct ctl_error *ret_error)
     struct diff d = { .out = ctl->out, .prefix = ctl->args.arguments[2] };
     if (!moments_read(ctl, &from, &to, ret_error))
         return false;
-    if (!plan_make(&s->catalog, &from, &plan, &s->detail) ||
-        !plan_make(&s->catalog, &to, &last, &s->detail) ||
-        !plan_check_timeline(&s->catalog, &to, &s->detail))
-        return ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", s->detail.message);
+    if (!plan_make(&s->catalog, &from, &plan, &s->error) ||
+        !plan_make(&s->catalog, &to, &last, &s->error) ||
+        !plan_check_timeline(&s->catalog, &to, &s->error))
+        return ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", s->error.message);
     source_plan_warn(s, &plan);
     error_clear(&s->catalog.damaged); /* said once */
     source_plan_warn(s, &last);

@@ -59,11 +59,11 @@ static bool drill(struct source *s, struct ctl_error *ret_error)
     };
     struct recovery_result result;
     uint64_t began_ms = client_now_ms();
-    bool ok = recovery_run(&options, &result, &s->detail);
+    bool ok = recovery_run(&options, &result, &s->error);
     struct times took = { .restored_ms = client_now_ms() - began_ms };
     ctl_progress_end(&s->progress);
     if (!ok)
-        return ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", s->detail.message);
+        return ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", s->error.message);
     if (!trial_run(s->ctl, data_dir, ret_error))
         return false;
     took.answered_ms = client_now_ms() - began_ms;

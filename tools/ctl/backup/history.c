@@ -123,8 +123,8 @@ static bool timeline_gather(struct history *h, struct source *s,
                                            .index = base->pos.index };
     struct plan plan;
     if (!plan_make(&s->catalog, recovery_target_follows(since, base) ? since : &first, &plan,
-                   &s->detail))
-        return ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", s->detail.message);
+                   &s->error))
+        return ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", s->error.message);
     plan.recovery_target = (struct recovery_target){ .kind = RECOVERY_TARGET_LATEST };
     while (plan.base != NULL && !h->is_full) {
         struct replay *replay;
@@ -138,7 +138,7 @@ static bool timeline_gather(struct history *h, struct source *s,
         }
         if (!s->played.is_broken)
             return false;
-        missing_warn(h, s->detail.message);
+        missing_warn(h, s->error.message);
         plan.base = next_base(s);
     }
     return !h->is_full ||
@@ -156,8 +156,8 @@ static bool changes_gather(struct history *h, struct source *s, struct ctl_error
         return false;
     h->last_index = UINT64_MAX;
     if (!plan_check_timeline(
-            &s->catalog, &(struct recovery_target){ .kind = RECOVERY_TARGET_LATEST }, &s->detail))
-        missing_warn(h, s->detail.message);
+            &s->catalog, &(struct recovery_target){ .kind = RECOVERY_TARGET_LATEST }, &s->error))
+        missing_warn(h, s->error.message);
     while (has_timeline) {
         if (!timeline_gather(h, s, &since, ret_error))
             return false;
@@ -178,17 +178,17 @@ static bool promotion_find(struct catalog *c, uint64_t *ret_fork_index)
     struct timeline_record timeline = { .continues = true };
     bool found = true;
     if (!plan_check_timeline(c, &(struct recovery_target){ .kind = RECOVERY_TARGET_LATEST },
-                             c->detail))
+                             c->error))
         return false;
     while (found && timeline.continues && !timeline.is_failover)
-        if (stored_timeline(c->repository, &c->timeline.id, &timeline, c->detail) != STORED_OK ||
+        if (stored_timeline(c->repository, &c->timeline.id, &timeline, c->error) != STORED_OK ||
             !catalog_go_back_any(c, ret_fork_index, &found))
             return false;
     if (!found || !timeline.is_failover)
-        return error_set(c->detail,
+        return error_set(c->error,
                          "the cluster in this repository has not taken over from another one");
     return c->base_count > 0 ||
-           error_set(c->detail, "timeline %s of the old cluster has no readable base backup",
+           error_set(c->error, "timeline %s of the old cluster has no readable base backup",
                      c->timeline.id.name);
 }
 
@@ -197,18 +197,18 @@ static void continuations_warn(struct history *h, struct source *s)
 {
     const struct timeline_id *old = &s->catalog.timeline.id;
     struct timelines all;
-    if (!timelines_read(&all, s->repository, old->cluster_id, &s->detail))
-        missing_warn(h, s->detail.message);
+    if (!timelines_read(&all, s->repository, old->cluster_id, &s->error))
+        missing_warn(h, s->error.message);
     for (size_t i = 0; i < all.count; i++) {
         const struct timeline_record *timeline = &all.items[i].record;
         if (!timeline->continues || timeline->is_failover ||
             strcmp(timeline->parent.text, timeline_id_text(old).text) != 0)
             continue;
-        error_set(&s->detail,
+        error_set(&s->error,
                   "after entry %" PRIu64 " the old cluster wrote to timeline %s; read it with "
                   "`holdfastctl blame \"\" --timeline %s`",
                   timeline->parent_index, timeline->id.name, timeline->id.name);
-        missing_warn(h, s->detail.message);
+        missing_warn(h, s->error.message);
     }
     timelines_done(&all);
 }
@@ -217,7 +217,7 @@ static void continuations_warn(struct history *h, struct source *s)
 static bool lost_gather(struct history *h, struct source *s, struct ctl_error *ret_error)
 {
     if (!promotion_find(&s->catalog, &h->first_index))
-        return ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", s->detail.message);
+        return ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", s->error.message);
     continuations_warn(h, s);
     const struct recovery_target fork = { .kind = RECOVERY_TARGET_ENTRY, .index = h->first_index };
     if (!recovery_target_follows(&fork, &s->catalog.bases[0]))

@@ -24,23 +24,23 @@ static const struct flag standby_keys_flag =
 
 static bool repository_try(const struct ctl *ctl, struct ctl_error *ret_error)
 {
-    struct error detail = { 0 };
+    struct error error = { 0 };
     struct repository *repository;
     const char *url = ctl_flag_text(&ctl->args, &source_repository_flag);
     if (url[0] == '\0')
         return ctl_fail(ret_error, CTL_EXIT_BAD_ARGS,
                         "--repository is missing: a URL such as "
                         "file:///srv/backup or s3://bucket/prefix");
-    if (repository_open(&repository, url, &detail) != REPOSITORY_OK)
-        return ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", detail.message);
-    enum repository_err err = probe_run(repository, &detail);
+    if (repository_open(&repository, url, &error) != REPOSITORY_OK)
+        return ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", error.message);
+    enum repository_err err = probe_run(repository, &error);
     if (err == REPOSITORY_OK) {
         fprintf(ctl->out, "The repository keeps what is put there.\n");
         lock_print(repository, ctl->out);
         fputc('\n', ctl->out);
     }
     repository_close(repository);
-    return err == REPOSITORY_OK || ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", detail.message);
+    return err == REPOSITORY_OK || ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", error.message);
 }
 
 /* ---- the recovery key ---- */

@@ -335,7 +335,7 @@ static bool restore(struct prefix *p, struct replay *replay, struct ctl_error *r
                                     .revision = replay_state(replay)->revision };
     p->view = replay_view(replay);
     if (p->view == NULL)
-        return ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", p->source->detail.message);
+        return ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", p->source->error.message);
     bool ok = kv_cursor_open(p->view, &range, &p->arena, &p->cursor) == KV_OK ||
               ctl_fail(ret_error, CTL_EXIT_ERROR, "the replayed state cannot be read");
     ok = ok && keys_restore(p, ret_error);

@@ -55,8 +55,8 @@ static bool prune(struct source *s, const struct retention_rules *rules,
         .first_window_ms = FIRST_WINDOW_MS,
         .is_forced = ctl_flag_bool(&s->ctl->args, &force_flag),
     };
-    return prune_run(&options, ret_result, &s->detail) ||
-           ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", s->detail.message);
+    return prune_run(&options, ret_result, &s->error) ||
+           ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", s->error.message);
 }
 
 static bool merge(struct source *s, struct merge_result *ret_result, struct ctl_error *ret_error)
@@ -66,8 +66,8 @@ static bool merge(struct source *s, struct merge_result *ret_result, struct ctl_
                                            .segments_max = MERGE_SEGMENTS };
     *ret_result = (struct merge_result){ .files = 0 };
     return ctl_flag_bool(&s->ctl->args, &dry_run_flag) ||
-           merge_run(&options, ret_result, &s->detail) ||
-           ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", s->detail.message);
+           merge_run(&options, ret_result, &s->error) ||
+           ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", s->error.message);
 }
 
 static void result_print(const struct ctl *ctl, const struct prune_result *result)

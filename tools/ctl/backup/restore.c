@@ -43,7 +43,7 @@ static bool bump_choose(struct source *s, const struct plan *plan, uint64_t *ret
                ctl_fail(ret_error, CTL_EXIT_BAD_ARGS, "--bump-revision is a number above 0");
     return catalog_bump_find(&s->catalog, plan->base, RESTORE_BUMP_REVISIONS, ret_bump) ||
            ctl_fail(ret_error, CTL_EXIT_ERROR, "%s; with --bump-revision, other lines are not read",
-                    s->detail.message);
+                    s->error.message);
 }
 
 /* For --dry-run: checks the flags of the new member. */
@@ -51,12 +51,12 @@ static bool directory_tell(struct source *s, const struct directory_options *opt
                            struct ctl_error *ret_error)
 {
     struct directory d;
-    bool ok = directory_open(&d, options, &s->detail);
+    bool ok = directory_open(&d, options, &s->error);
     if (ok)
         fprintf(s->ctl->out, "Would make %s, as member %" PRIx64 " of cluster %016" PRIx64 "\n",
                 options->data_dir, d.member_id, d.cluster_id);
     directory_done(&d);
-    return ok || ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", s->detail.message);
+    return ok || ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", s->error.message);
 }
 
 static bool directory_restore(struct source *s, const struct plan *plan,
@@ -80,11 +80,11 @@ static bool directory_restore(struct source *s, const struct plan *plan,
     if (ctl_flag_bool(&ctl->args, &restore_dry_run_flag))
         return directory_tell(s, &options.directory, ret_error);
     struct recovery_result result;
-    bool ok = recovery_run(&options, &result, &s->detail);
+    bool ok = recovery_run(&options, &result, &s->error);
     ctl_progress_end(&s->progress);
     if (ok)
         result_print(s, data_dir, &result);
-    return ok || ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", s->detail.message);
+    return ok || ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", s->error.message);
 }
 
 /* ---- both ---- */
@@ -152,8 +152,8 @@ static bool restore(struct source *s, struct ctl_error *ret_error)
     if (!wanted_plan(s, &plan, ret_error) ||
         !restore_point_check(s->ctl, &plan.recovery_target, ret_error))
         return false;
-    if (!plan_check_timeline(&s->catalog, &plan.recovery_target, &s->detail))
-        return ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", s->detail.message);
+    if (!plan_check_timeline(&s->catalog, &plan.recovery_target, &s->error))
+        return ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", s->error.message);
     return ctl_flag_text(&s->ctl->args, &restore_into_flag)[0] != '\0'
                ? prefix_restore(s, &plan, ret_error)
                : directory_restore(s, &plan, ret_error);

@@ -52,8 +52,8 @@ static bool name_take(const struct ctl *ctl, struct restore_point *ret_restore_p
 static bool timeline_check(struct source *s, struct ctl_error *ret_error)
 {
     const struct recovery_target latest = { .kind = RECOVERY_TARGET_LATEST };
-    return plan_check_timeline(&s->catalog, &latest, &s->detail) ||
-           ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", s->detail.message);
+    return plan_check_timeline(&s->catalog, &latest, &s->error) ||
+           ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", s->error.message);
 }
 
 static bool fail_taken(const struct restore_point *restore_point, struct ctl_error *ret_error)
@@ -79,7 +79,7 @@ static bool services_restore_point(const struct source *s,
     if (err == REPOSITORY_OK)
         return fail_taken(restore_point, ret_error);
     if (err != REPOSITORY_E_ABSENT)
-        return ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", repository_detail(s->repository));
+        return ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", repository_error(s->repository));
     return services_run(&services, s->ctl->out, "mark", restore_point->name, ret_error);
 }
 
@@ -96,12 +96,12 @@ static bool recovery_target_take(const struct source *s, struct restore_point *r
 static bool restore_point(struct source *s, const struct restore_point *restore_point,
                           struct ctl_error *ret_error)
 {
-    struct error why;
+    struct error error;
     enum stored_err err =
-        restore_point_put(s->repository, &s->catalog.timeline.id, restore_point, &why);
+        restore_point_put(s->repository, &s->catalog.timeline.id, restore_point, &error);
     if (err == STORED_DAMAGED)
         return fail_taken(restore_point, ret_error);
-    return err == STORED_OK || ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", why.message);
+    return err == STORED_OK || ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", error.message);
 }
 
 static enum ctl_exit backup_restore_point_run(struct ctl *ctl)

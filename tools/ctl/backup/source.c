@@ -30,14 +30,14 @@ const struct flag source_window_flag = FLAG(
 
 static bool fail(const struct source *s, struct ctl_error *ret_error)
 {
-    return ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", s->detail.message);
+    return ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", s->error.message);
 }
 
 static bool loop_begin(struct source *s, struct ctl_error *ret_error)
 {
     const struct loop_options options = loop_options_offline(PLAY_HANDLES_MAX);
-    return loop_open(&s->loop, &options, &s->detail) == LOOP_OK ||
-           ctl_fail(ret_error, CTL_EXIT_ERROR, "cannot make an event loop: %s", s->detail.message);
+    return loop_open(&s->loop, &options, &s->error) == LOOP_OK ||
+           ctl_fail(ret_error, CTL_EXIT_ERROR, "cannot make an event loop: %s", s->error.message);
 }
 
 bool source_open(struct source *s, struct ctl *ctl, struct ctl_error *ret_error)
@@ -52,19 +52,19 @@ bool source_open(struct source *s, struct ctl *ctl, struct ctl_error *ret_error)
     if (!loop_begin(s, ret_error))
         return false;
     const char *keys = ctl_flag_text(&ctl->args, &source_keys_flag);
-    if ((keys[0] != '\0' && !keys_read(&s->keys, keys, &s->detail)) ||
-        !worker_pool_handles_open(s->handles, url, keys[0] != '\0' ? &s->keys : NULL, &s->detail))
+    if ((keys[0] != '\0' && !keys_read(&s->keys, keys, &s->error)) ||
+        !worker_pool_handles_open(s->handles, url, keys[0] != '\0' ? &s->keys : NULL, &s->error))
         return fail(s, ret_error);
     s->repository = s->handles[0];
     if (!ctl_flag_bool(&ctl->args, &source_allow_unverified_flag) &&
-        !trust_check(s->repository, &s->detail))
+        !trust_check(s->repository, &s->error))
         return fail(s, ret_error);
     if (!keys_can_verify(&s->keys))
         fputs("Warning: signatures are not checked: anyone who can write to the repository may "
               "have forged this backup\n",
               ctl->errors);
     return catalog_open(&s->catalog, s->repository, ctl_flag_text(&ctl->args, &source_cluster_flag),
-                        ctl_flag_text(&ctl->args, &source_timeline_flag), &s->detail) ||
+                        ctl_flag_text(&ctl->args, &source_timeline_flag), &s->error) ||
            fail(s, ret_error);
 }
 
@@ -94,7 +94,7 @@ static int64_t revision_at(struct source *s, uint64_t index)
     struct plan plan;
     struct replay *replay;
     struct ctl_error error;
-    if (!plan_make(&s->catalog, &recovery_target, &plan, &s->detail) ||
+    if (!plan_make(&s->catalog, &recovery_target, &plan, &s->error) ||
         !source_replay(s, &plan, NULL, NULL, &replay, &error))
         return 0;
     int64_t revision = replay_state(replay)->revision;
@@ -119,7 +119,7 @@ bool source_go_back(struct source *s, uint64_t *ret_index, bool *ret_found,
         error_set(&s->gap,
                   "cannot read the changes that precede revision %" PRId64
                   " of timeline %s: %.600s",
-                  first.revision, first.timeline.name, s->detail.message);
+                  first.revision, first.timeline.name, s->error.message);
     else if ((first.revision - revision) % (int64_t)RESTORE_BUMP_REVISIONS != 0)
         error_set(&s->gap,
                   "cannot read revisions %" PRId64 " to %" PRId64
@@ -161,9 +161,9 @@ uint64_t source_now_ms(void)
 bool source_recovery_target(const char *text, struct recovery_target *ret_target,
                             struct ctl_error *ret_error)
 {
-    struct error detail;
-    return recovery_target_parse(text, source_now_ms(), ret_target, &detail) ||
-           ctl_fail(ret_error, CTL_EXIT_BAD_ARGS, "%s", detail.message);
+    struct error error;
+    return recovery_target_parse(text, source_now_ms(), ret_target, &error) ||
+           ctl_fail(ret_error, CTL_EXIT_BAD_ARGS, "%s", error.message);
 }
 
 static void on_warning(void *owner, const char *text)
@@ -181,7 +181,7 @@ void source_prove(const struct source *s, uint64_t restore_ms)
     if (verification_put(s->repository, &s->catalog.timeline.id, source_now_ms(), restore_ms) !=
         REPOSITORY_OK)
         fprintf(s->ctl->errors, "The members do not hear of this: %s\n",
-                repository_detail(s->repository));
+                repository_error(s->repository));
 }
 
 /* ---- replays ---- */
@@ -241,7 +241,7 @@ bool source_play_on(struct source *s, struct replay *replay,
         .on_change = listen != NULL ? on_change : NULL,
         .owner = &listener,
     };
-    bool ok = play_log(replay, &options, &s->played, &s->detail);
+    bool ok = play_log(replay, &options, &s->played, &s->error);
     s->played_index = replay_state(replay)->applied.index;
     ctl_progress_end(&s->progress);
     return ok || fail(s, ret_error);
@@ -268,7 +268,7 @@ bool source_replay(struct source *s, const struct plan *plan, play_change_fn *li
                                        .recovery_target = plan->recovery_target };
     struct replay *replay;
     s->log_bytes = plan->log_bytes;
-    if (!fallback_open(&replay, &options, &play, &s->detail)) {
+    if (!fallback_open(&replay, &options, &play, &s->error)) {
         ctl_progress_end(&s->progress);
         return fail(s, ret_error);
     }

@@ -37,8 +37,8 @@ struct source {
     struct play_result played;       /* by the last replay */
     uint64_t played_index;           /* up to this entry */
     char scratch[SOURCE_PATH_BYTES]; /* a directory for replayed states; "": not made */
-    struct error gap;                /* the changes that source_go_back skipped; "": none */
-    struct error detail;
+    struct error gap;                /* the changes that source_go_back skipped; unset: none */
+    struct error error;
 };
 
 /* All handles of the repository. */

@@ -51,8 +51,8 @@ static bool restorable_print(struct source *s, struct ctl_error *ret_error)
                                             .problem = on_problem,
                                             .progress = on_progress,
                                             .owner = out };
-    if (!verify_run(&options, &result, &s->detail))
-        return ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", s->detail.message);
+    if (!verify_run(&options, &result, &s->error))
+        return ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", s->error.message);
     if (result.until_ms == 0) {
         fputs("Nothing can be restored: no complete state has all its files\n", out);
         return true;
@@ -74,7 +74,7 @@ static bool verification_print(const struct source *s, struct ctl_error *ret_err
         verification_find_drill(s->repository, timeline, &drilled_ms) != REPOSITORY_OK ||
         (drilled_ms > 0 &&
          verification_read(s->repository, timeline, drilled_ms, &restore_ms) != REPOSITORY_OK))
-        return ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", repository_detail(s->repository));
+        return ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", repository_error(s->repository));
     if (proved_ms == 0) {
         fputs("Checked   never: run `holdfastctl backup drill`\n", s->ctl->out);
         return true;
@@ -90,11 +90,11 @@ static bool restore_points_print(struct source *s, struct ctl_error *ret_error)
 {
     struct restore_point *restore_points;
     size_t count;
-    struct error why;
+    struct error error;
     char time[TIME_SPEC_TEXT_BYTES];
     if (restore_points_read(s->repository, &s->catalog.timeline.id, &restore_points, &count,
-                            &why) != STORED_OK)
-        return ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", why.message);
+                            &error) != STORED_OK)
+        return ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", error.message);
     for (size_t i = 0; i < count; i++)
         fprintf(s->ctl->out, "Mark      %s: revision %" PRId64 ", made %s%s%s\n",
                 restore_points[i].name, restore_points[i].revision,
@@ -107,8 +107,8 @@ static bool restore_points_print(struct source *s, struct ctl_error *ret_error)
 static bool alarm_print(struct source *s, struct ctl_error *ret_error)
 {
     struct anomaly_alarm alarm;
-    if (!anomaly_alarm_find(s->repository, &s->catalog.timeline.id, &alarm, &s->detail))
-        return ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", s->detail.message);
+    if (!anomaly_alarm_find(s->repository, &s->catalog.timeline.id, &alarm, &s->error))
+        return ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", s->error.message);
     if (alarm.revision > 0)
         fprintf(s->ctl->out,
                 "Alarm     since the mark %s, %s\n"

@@ -38,7 +38,7 @@ static bool on_confirm(void *owner, int64_t revision, uint64_t hash)
     ctl_progress_end(&s->progress);
     if (!ctl_call(s->ctl, &client_maintenance_hash_kv, &request.base, &message, &error)) {
         if (strstr(error.cause.message, etcd_error_text(ETCD_E_COMPACTED)) == NULL)
-            return error_set(&s->detail, "the state cannot be compared with a member's: %s",
+            return error_set(&s->error, "the state cannot be compared with a member's: %s",
                              error.cause.message);
         fprintf(s->ctl->errors,
                 "Warning: the keys were not compared: the member has compacted revision %" PRId64
@@ -51,10 +51,10 @@ static bool on_confirm(void *owner, int64_t revision, uint64_t hash)
     bool is_equal = response->hash == hash_shown(hash);
     protobuf_c_message_free_unpacked(message, NULL);
     if (!is_ours)
-        return error_set(&s->detail, "%s", error.cause.message);
+        return error_set(&s->error, "%s", error.cause.message);
     if (!is_equal)
         return error_set(
-            &s->detail,
+            &s->error,
             "the archive and the member have different keys at revision %" PRId64
             ": no state was made; compare the members with `holdfastctl endpoint hashkv --cluster`",
             revision);
@@ -117,10 +117,10 @@ static bool synthetic(struct source *s, struct ctl_error *ret_error)
                                                .progress = on_progress,
                                                .confirm = compares ? on_confirm : NULL,
                                                .owner = s };
-    bool ok = synthetic_run(&options, &result, &s->detail);
+    bool ok = synthetic_run(&options, &result, &s->error);
     ctl_progress_end(&s->progress);
     if (!ok)
-        return ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", s->detail.message);
+        return ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", s->error.message);
     result_print(s->ctl->out, &result);
     others_print(s->ctl->out, &result.others);
     return finding_check(&result.finding, ret_error);

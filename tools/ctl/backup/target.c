@@ -36,7 +36,7 @@ static bool restore_point_find(struct source *s, const char *name,
                                struct recovery_target *ret_target, struct ctl_error *ret_error)
 {
     if (!recovery_target_restore_point_find(name, &s->catalog, ret_target))
-        return ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", s->detail.message);
+        return ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", s->error.message);
     if (ret_target->is_unsigned)
         fprintf(s->ctl->errors,
                 "Warning: the mark %s is not signed by this cluster: check that you mean revision "
@@ -125,8 +125,8 @@ bool wanted_plan(struct source *s, struct plan *ret_plan, struct ctl_error *ret_
     if (!recovery_target_choose(s, &recovery_target, ret_error))
         return false;
     if (!recovery_target_timeline_find(&recovery_target, &s->catalog) ||
-        !plan_make(&s->catalog, &recovery_target, ret_plan, &s->detail))
-        return ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", s->detail.message);
+        !plan_make(&s->catalog, &recovery_target, ret_plan, &s->error))
+        return ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", s->error.message);
     plan_print(s, ret_plan);
     source_plan_warn(s, ret_plan);
     return true;

@@ -38,9 +38,9 @@ static bool verify(struct source *s, const struct sample *sample, struct verify_
         .progress = on_progress,
         .owner = s,
     };
-    bool ok = verify_run(&options, ret_result, &s->detail);
+    bool ok = verify_run(&options, ret_result, &s->error);
     ctl_progress_end(&s->progress);
-    return ok || ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", s->detail.message);
+    return ok || ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", s->error.message);
 }
 
 /* ---- states ---- */

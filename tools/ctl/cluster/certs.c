@@ -22,11 +22,11 @@ static bool name_files(const char *dir, const char *name, size_t name_size, stru
 }
 
 /* An existing authority signs further certificates. */
-static bool ca_make(const char *dir, struct files *ret_files, struct error *detail)
+static bool ca_make(const char *dir, struct files *ret_files, struct error *error)
 {
     name_files(dir, "ca", 2, ret_files);
     if (mkdir(dir, 0700) != 0 && errno != EEXIST)
-        return error_set(detail, "cannot make %.300s: %s", dir, strerror(errno));
+        return error_set(error, "cannot make %.300s: %s", dir, strerror(errno));
     if (access(ret_files->cert, F_OK) == 0)
         return true;
     const struct tls_issue wanted = {
@@ -36,12 +36,12 @@ static bool ca_make(const char *dir, struct files *ret_files, struct error *deta
         .days = CA_DAYS,
         .is_ca = true,
     };
-    return tls_issue(&wanted, detail);
+    return tls_issue(&wanted, error);
 }
 
 /* `of`: NAME=HOST,HOST for a member, NAME for a client. */
 static bool signed_make(const char *dir, const struct files *ca, const char *of,
-                        struct error *detail)
+                        struct error *error)
 {
     char hosts_text[PATH_BYTES] = "";
     const char *hosts[HOSTS_MAX];
@@ -58,18 +58,18 @@ static bool signed_make(const char *dir, const struct files *ca, const char *of,
         .ca_key_file = ca->key,
     };
     if (!name_files(dir, of, name_size, &files) || name_size >= sizeof name)
-        return error_set(detail, "\"%.100s\" is neither NAME=HOST,HOST nor NAME", of);
+        return error_set(error, "\"%.100s\" is neither NAME=HOST,HOST nor NAME", of);
     snprintf(name, sizeof name, "%.*s", (int)name_size, of);
     if (of[name_size] == '=')
         snprintf(hosts_text, sizeof hosts_text, "%s", of + name_size + 1);
     char *rest = hosts_text;
     for (char *host; (host = strsep(&rest, ","));) {
         if (wanted.host_count == HOSTS_MAX)
-            return error_set(detail, "%s has more than %d hosts", name, HOSTS_MAX);
+            return error_set(error, "%s has more than %d hosts", name, HOSTS_MAX);
         if (host[0] != '\0')
             hosts[wanted.host_count++] = host;
     }
-    if (!tls_issue(&wanted, detail))
+    if (!tls_issue(&wanted, error))
         return false;
     printf("%s, %s\n", files.cert, files.key);
     return true;

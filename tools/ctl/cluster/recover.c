@@ -23,10 +23,10 @@ static bool loop_make(struct loop **ret_loop, struct ctl_error *ret_error)
     };
     for (size_t lane = 0; lane < IO_LANE_COUNT; lane++)
         options.thread_counts[lane] = 1;
-    struct error detail = { 0 };
-    enum loop_err err = loop_open(ret_loop, &options, &detail);
+    struct error error = { 0 };
+    enum loop_err err = loop_open(ret_loop, &options, &error);
     return err == LOOP_OK ||
-           ctl_fail(ret_error, CTL_EXIT_IO, "%s: %s", loop_strerror(err), detail.message);
+           ctl_fail(ret_error, CTL_EXIT_IO, "%s: %s", loop_strerror(err), error.message);
 }
 
 static void print_survey(const struct survey *s)

@@ -166,16 +166,16 @@ static void on_check(void *owner, uint64_t bytes)
 /* Checks the hash of the file on disk, not of the received bytes. */
 static bool hash_check(struct save *save)
 {
-    struct error why;
+    struct error error;
     enum seal_verdict verdict =
-        seal_check(plain_files_io(), save->fd, save->bytes, on_check, save, &why);
+        seal_check(plain_files_io(), save->fd, save->bytes, on_check, save, &error);
     if (verdict == SEAL_WHOLE)
         return true;
     if (verdict == SEAL_NO_HASH)
         return ctl_fail(save->error, CTL_EXIT_INTERRUPTED,
                         "sha256 checksum not found [bytes: %llu]", (unsigned long long)save->bytes);
     return ctl_fail(save->error, CTL_EXIT_INTERRUPTED, "the received snapshot is damaged: %s",
-                    why.message);
+                    error.message);
 }
 
 static bool save_to(struct save *save, const char *part, const char *path)

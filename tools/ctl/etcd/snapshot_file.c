@@ -119,7 +119,7 @@ static const struct ctl_form hash_form = { {
 static bool file_fail(const struct ctl *ctl, const struct etcd_file *file, enum bolt_err err,
                       struct ctl_error *ret_error)
 {
-    const char *why = file->bolt.detail.message;
+    const char *why = file->bolt.error.message;
     return ctl_fail(ret_error, CTL_EXIT_ERROR, "%s: %s%s%s", ctl_argument(ctl, 0),
                     bolt_strerror(err), why[0] ? ": " : "", why);
 }

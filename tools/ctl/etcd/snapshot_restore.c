@@ -50,7 +50,7 @@ static bool restore(const struct ctl *ctl, struct loop *loop, struct restore_res
                     const char *data_dir, struct ctl_error *ret_error)
 {
     struct ctl_progress progress;
-    struct error detail = { 0 };
+    struct error error = { 0 };
     struct restore_options options = {
         .directory = new_member_directory(ctl, loop, data_dir),
         .source = ctl_argument(ctl, 0),
@@ -61,9 +61,9 @@ static bool restore(const struct ctl *ctl, struct loop *loop, struct restore_res
     if (!bump_choose(ctl, &options.bump_revisions, ret_error))
         return false;
     ctl_progress_init(&progress);
-    bool ok = restore_run(&options, ret_result, &detail);
+    bool ok = restore_run(&options, ret_result, &error);
     ctl_progress_end(&progress);
-    return ok || ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", detail.message);
+    return ok || ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", error.message);
 }
 
 static enum ctl_exit snapshot_restore_run(struct ctl *ctl)

@@ -34,9 +34,9 @@ Test(loop_open, names_the_option_that_is_out_of_bounds)
         uint32_t before = *cases[i].knob;
         *cases[i].knob = cases[i].bad;
         struct loop *l = NULL;
-        struct error detail;
-        cr_expect_eq(loop_open(&l, &good, &detail), LOOP_E_OPTIONS, "%zu", i);
-        cr_expect_str_eq(detail.message, cases[i].option);
+        struct error error;
+        cr_expect_eq(loop_open(&l, &good, &error), LOOP_E_OPTIONS, "%zu", i);
+        cr_expect_str_eq(error.message, cases[i].option);
         cr_expect_null(l);
         *cases[i].knob = before;
     }
@@ -95,10 +95,10 @@ Test(loop_open, epoll_stands_in_and_says_why)
     struct loop_options options = loop_fixture_options();
     options.engine = LOOP_ENGINE_AUTO;
     struct loop *l = NULL;
-    struct error detail;
-    cr_assert_eq(loop_open(&l, &options, &detail), LOOP_OK);
+    struct error error;
+    cr_assert_eq(loop_open(&l, &options, &error), LOOP_OK);
     cr_expect_str_eq(loop_engine_name(l), "epoll");
-    cr_expect(strstr(detail.message, "io_uring is disabled"), "%s", detail.message);
+    cr_expect(strstr(error.message, "io_uring is disabled"), "%s", error.message);
     loop_close(l);
 }
 
@@ -108,10 +108,10 @@ Test(loop_open, io_uring_goes_first)
     struct loop_options options = loop_fixture_options();
     options.engine = LOOP_ENGINE_AUTO;
     struct loop *l = NULL;
-    struct error detail;
-    cr_assert_eq(loop_open(&l, &options, &detail), LOOP_OK);
+    struct error error;
+    cr_assert_eq(loop_open(&l, &options, &error), LOOP_OK);
     cr_expect_str_eq(loop_engine_name(l), "io_uring");
-    cr_expect_str_eq(detail.message, "");
+    cr_expect_str_eq(error.message, "");
     loop_close(l);
 }
 

@@ -60,9 +60,9 @@ static X509 *cert_of(const char *name, X509 *issuer, long life_s)
 
 static void server_open(void)
 {
-    struct error detail;
+    struct error error;
     tls_close(server);
-    cr_assert(tls_open(&server, loop_io(loop), &settings, &detail), "%s", detail.message);
+    cr_assert(tls_open(&server, loop_io(loop), &settings, &error), "%s", error.message);
 }
 
 static void begin(void)

@@ -201,7 +201,7 @@ static const int versions[] = { TLS1_2_VERSION, TLS1_3_VERSION };
 
 static void begin(void)
 {
-    struct error detail;
+    struct error error;
     cr_assert(is_installed);
     key = EVP_EC_gen("P-256");
     ca = cert_new(1, NID_subject_alt_name, "DNS:a.example");
@@ -212,7 +212,7 @@ static void begin(void)
     struct tls_settings settings = {
         .name = "test", .cert_file = ca_file, .key_file = ca_file, .ca_file = ca_file
     };
-    cr_assert(tls_open(&tls, NULL, &settings, &detail), "%s", detail.message);
+    cr_assert(tls_open(&tls, NULL, &settings, &error), "%s", error.message);
     ops = tls_filter(tls)->ops;
     for (size_t i = 0; i < 2; i++) { /* fills OpenSSL's caches */
         reset(versions[i]);

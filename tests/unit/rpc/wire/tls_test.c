@@ -41,8 +41,8 @@ static void on_recv(void *owner, struct slice bytes, int32_t result)
 static struct tls *tls_new(struct rig *r, const struct tls_settings *settings)
 {
     struct tls *t = NULL;
-    struct error detail = { 0 };
-    cr_assert(tls_open(&t, loop_io(r->loop), settings, &detail), "%s", detail.message);
+    struct error error = { 0 };
+    cr_assert(tls_open(&t, loop_io(r->loop), settings, &error), "%s", error.message);
     return t;
 }
 
@@ -51,11 +51,11 @@ static struct tls_settings rig_make(struct rig *r)
 {
     *r = (struct rig){ .loop = loop_fixture_open(NULL), .dir = "/tmp/holdfast-tls-XXXXXX" };
     cr_assert(mkdtemp(r->dir));
-    struct error detail = { 0 };
+    struct error error = { 0 };
     char dir[80];
     snprintf(dir, sizeof dir, "%s/made", r->dir);
     const char *const hosts[] = { "127.0.0.1", "node.example" };
-    cr_assert(tls_self_make(&r->self, dir, hosts, 2, 1, &detail), "%s", detail.message);
+    cr_assert(tls_self_make(&r->self, dir, hosts, 2, 1, &error), "%s", error.message);
     return (struct tls_settings){
         .name = "tests",
         .cert_file = r->self.cert_file,
@@ -234,9 +234,9 @@ Test(tls, what_cannot_be_used_names_its_file)
     cases[5].settings.key_file = good.cert_file;
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
         struct tls *t = NULL;
-        struct error detail = { 0 };
-        cr_expect_not(tls_open(&t, loop_io(r.loop), &cases[i].settings, &detail));
-        cr_expect(strstr(detail.message, cases[i].part), "%s: %s", cases[i].part, detail.message);
+        struct error error = { 0 };
+        cr_expect_not(tls_open(&t, loop_io(r.loop), &cases[i].settings, &error));
+        cr_expect(strstr(error.message, cases[i].part), "%s: %s", cases[i].part, error.message);
     }
     good.cipher_suites = "TLS_ECDHE_ECDSA_WITH_CHACHA20_POLY1305,TLS_AES_128_GCM_SHA256";
     rig_connect(&r, &good, &good, "127.0.0.1");

@@ -13,8 +13,8 @@ static struct audit_options options;
 
 static void open_audit(void)
 {
-    struct error detail;
-    cr_assert(audit_open(&audit, &options, &detail), "%s", detail.message);
+    struct error error;
+    cr_assert(audit_open(&audit, &options, &error), "%s", error.message);
 }
 
 static void close_audit(void)

@@ -25,14 +25,14 @@ enum { METHODS = sizeof methods / sizeof methods[0] };
 static struct jwt *jwt_of(size_t method)
 {
     char path[200];
-    struct error detail;
+    struct error error;
     struct jwt *jwt;
     snprintf(path, sizeof path, DIR "%s", methods[method].private_key);
     const struct jwt_options options = { .sign_method = methods[method].method,
                                          .public_key_file = "",
                                          .private_key_file = path,
                                          .ttl_ms = EXPIRY_MS - NOW_MS };
-    cr_assert(jwt_open(&jwt, &options, &detail), "%s", detail.message);
+    cr_assert(jwt_open(&jwt, &options, &error), "%s", error.message);
     return jwt;
 }
 
@@ -126,20 +126,20 @@ Test(jwt, bad_options_are_refused)
         { "RS256", DIR "rsa.pub", DIR "secret", 1 },
     };
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
-        struct error detail = { 0 };
+        struct error error = { 0 };
         struct jwt *jwt;
-        cr_assert_not(jwt_open(&jwt, &rows[i], &detail), "row %zu", i);
-        cr_assert_neq(detail.message[0], '\0');
+        cr_assert_not(jwt_open(&jwt, &rows[i], &error), "row %zu", i);
+        cr_assert_neq(error.message[0], '\0');
     }
 }
 
 Test(jwt, a_public_key_verifies_alone)
 {
     char line[JWT_BYTES_MAX];
-    struct error detail;
+    struct error error;
     const struct jwt_options options = { "RS256", DIR "rsa.pub", "", 1 };
     struct jwt *jwt;
-    cr_assert(jwt_open(&jwt, &options, &detail), "%s", detail.message);
+    cr_assert(jwt_open(&jwt, &options, &error), "%s", error.message);
     cr_assert_not(jwt_can_sign(jwt));
     expect_claims(jwt, token_of("RS256", line), "RS256");
     jwt_close(jwt);

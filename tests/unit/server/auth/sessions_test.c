@@ -171,14 +171,14 @@ Test(sessions, only_two_keys_count)
 
 Test(sessions, a_jwt_is_verified_once_whether_it_is_valid_or_forged)
 {
-    struct error detail;
+    struct error error;
     char text[JWT_BYTES_MAX];
     struct jwt *jwt;
     const struct jwt_options options = { .sign_method = "ES512",
                                          .public_key_file = "",
                                          .private_key_file = "tests/fixtures/jwt/P-521.pem",
                                          .ttl_ms = TTL_MS };
-    cr_assert(jwt_open(&jwt, &options, &detail), "%s", detail.message);
+    cr_assert(jwt_open(&jwt, &options, &error), "%s", error.message);
     sessions.jwt = jwt;
     uint64_t wall_ms = fake_io_io(io)->ops->wall_ms(fake_io_io(io));
     struct slice token = slice_of(text, jwt_sign(jwt, "ann", 3, wall_ms, text));

@@ -33,7 +33,7 @@ Test(backup_keys, fit_what_the_member_does)
     close(mkstemp(path));
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         struct backup_keys keys = { 0 };
-        struct error detail = { 0 };
+        struct error error = { 0 };
         const struct options flags = { .backup_keys = path,
                                        .standby_of = rows[i].is_standby ? "file:///srv" : "",
                                        .fork_of = "",
@@ -42,10 +42,10 @@ Test(backup_keys, fit_what_the_member_does)
         cr_assert(file && fprintf(file, "%s%s%s\n", rows[i].opens ? OPENS : "",
                                   rows[i].writes ? ENCRYPTS : "", rows[i].writes ? signs : "") > 0);
         fclose(file);
-        bool ok = backup_keys_load(&keys, &flags, &detail);
-        cr_assert_eq(ok, rows[i].says == NULL, "%s: %s", rows[i].about, detail.message);
-        cr_assert(ok || strstr(detail.message, rows[i].says), "%s: %s", rows[i].about,
-                  detail.message);
+        bool ok = backup_keys_load(&keys, &flags, &error);
+        cr_assert_eq(ok, rows[i].says == NULL, "%s: %s", rows[i].about, error.message);
+        cr_assert(ok || strstr(error.message, rows[i].says), "%s: %s", rows[i].about,
+                  error.message);
     }
     unlink(path);
 }

@@ -283,8 +283,8 @@ Test(keyspace_lease, several_leases_with_many_keys_end_in_parts)
     cr_assert_null(machine_rig_value(&rig, "k00000"));
     cr_assert_null(machine_rig_value(&rig, "k01499"));
     cr_assert_str_eq(attached(2), "");
-    struct error why;
-    cr_assert(counts_are_right(rig.store.store, &why), "%s", why.message);
+    struct error error;
+    cr_assert(counts_are_right(rig.store.store, &error), "%s", error.message);
 }
 
 /* A crash finds a lease of which some keys are gone, but none of them is published. */

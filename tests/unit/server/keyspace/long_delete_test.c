@@ -528,9 +528,9 @@ static void expect_seen(void)
 
 static void expect_flushed(void)
 {
-    struct error why;
+    struct error error;
     uint64_t index = store_published(rig.store.store)->applied.index;
-    cr_assert(counts_are_right(rig.store.store, &why), "%s", why.message);
+    cr_assert(counts_are_right(rig.store.store, &error), "%s", error.message);
     if (index > 0) {
         struct machine_state state = machine_state_of(store_published(rig.store.store));
         cr_assert_eq(machine_state_hash(&state), entries[index].hash);

@@ -188,14 +188,14 @@ static uint64_t hash_of_keys(struct machine_rig *r)
 
 static void expect_equal(struct machine_rig *a, struct machine_rig *b)
 {
-    struct error why;
+    struct error error;
     cr_assert_eq(machine_state(a->machine)->applied.index,
                  machine_state(b->machine)->applied.index);
     cr_assert_eq(machine_state(a->machine)->revision, machine_state(b->machine)->revision);
     cr_assert_eq(machine_state_hash(machine_state(a->machine)),
                  machine_state_hash(machine_state(b->machine)));
     cr_assert_eq(hash_of_keys(a), hash_of_keys(b));
-    cr_assert(counts_are_right(a->store.store, &why), "%s", why.message);
+    cr_assert(counts_are_right(a->store.store, &error), "%s", error.message);
 }
 
 Test(machine, a_delete_that_is_flushed_in_parts_shows_at_the_end)
@@ -232,8 +232,8 @@ Test(machine, a_crash_between_the_parts_changes_nothing)
         }
         machine_rig_crash(&rig);
         cr_assert_str_eq(machine_rig_value(&rig, "k00000"), "v");
-        struct error why;
-        cr_assert(counts_are_right(rig.store.store, &why), "%s", why.message);
+        struct error error;
+        cr_assert(counts_are_right(rig.store.store, &error), "%s", error.message);
     }
     apply_in_parts(&rig, command, NULL);
     cr_assert_eq(machine_rig_apply(&other, command, NULL), MACHINE_OK);
@@ -251,8 +251,8 @@ Test(machine, a_delete_that_finds_nothing_is_flushed_in_parts_too)
         machine_rig_flush(&rig);
     machine_rig_flush(&rig);
     cr_assert_eq(revision(), before);
-    struct error why;
-    cr_assert(counts_are_right(rig.store.store, &why), "%s", why.message);
+    struct error error;
+    cr_assert(counts_are_right(rig.store.store, &error), "%s", error.message);
 }
 
 /* ---- other commands ---- */

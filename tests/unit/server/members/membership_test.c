@@ -11,8 +11,9 @@ static struct membership parsed(const char *text, const char *token)
 {
     struct membership m;
     membership_init(&m);
-    struct error why;
-    cr_assert_eq(membership_parse_initial(&m, text, token, &why), MEMBERSHIP_OK, "%s", why.message);
+    struct error error;
+    cr_assert_eq(membership_parse_initial(&m, text, token, &error), MEMBERSHIP_OK, "%s",
+                 error.message);
     return m;
 }
 
@@ -58,18 +59,18 @@ Test(membership, bad_initial_clusters_are_refused)
     for (size_t i = 0; i < sizeof bad_texts / sizeof bad_texts[0]; i++) {
         struct membership m;
         membership_init(&m);
-        struct error why;
-        cr_assert_eq(membership_parse_initial(&m, bad_texts[i].text, "t", &why), bad_texts[i].err,
+        struct error error;
+        cr_assert_eq(membership_parse_initial(&m, bad_texts[i].text, "t", &error), bad_texts[i].err,
                      "%s", bad_texts[i].text);
-        cr_assert_eq(strncmp(why.message, bad_texts[i].why, strlen(bad_texts[i].why)), 0, "%s",
-                     why.message);
+        cr_assert_eq(strncmp(error.message, bad_texts[i].why, strlen(bad_texts[i].why)), 0, "%s",
+                     error.message);
         cr_assert_eq(m.member_count, 0);
         membership_done(&m);
     }
 }
 
 /* count members "n0=http://h0:1,..." or count URLs of one. */
-static enum membership_err parse_many(uint32_t count, bool one_name, struct error *why)
+static enum membership_err parse_many(uint32_t count, bool one_name, struct error *error)
 {
     char text[4096] = "";
     size_t size = 0;
@@ -78,26 +79,26 @@ static enum membership_err parse_many(uint32_t count, bool one_name, struct erro
                                  one_name ? 0 : i, i);
     struct membership m;
     membership_init(&m);
-    enum membership_err err = membership_parse_initial(&m, text, "t", why);
+    enum membership_err err = membership_parse_initial(&m, text, "t", error);
     membership_done(&m);
     return err;
 }
 
 Test(membership, the_caps_are_kept)
 {
-    struct error why;
-    cr_assert_eq(parse_many(RAFT_MEMBERS_MAX, false, &why), MEMBERSHIP_OK);
-    cr_assert_eq(parse_many(RAFT_MEMBERS_MAX + 1, false, &why), MEMBERSHIP_E_BOUNDS);
-    cr_assert_str_eq(why.message, "more than 16 members in the initial cluster");
-    cr_assert_eq(parse_many(MEMBERSHIP_URLS_MAX, true, &why), MEMBERSHIP_OK);
-    cr_assert_eq(parse_many(MEMBERSHIP_URLS_MAX + 1, true, &why), MEMBERSHIP_E_BOUNDS);
-    cr_assert_str_eq(why.message, "more than 16 URLs for one member");
+    struct error error;
+    cr_assert_eq(parse_many(RAFT_MEMBERS_MAX, false, &error), MEMBERSHIP_OK);
+    cr_assert_eq(parse_many(RAFT_MEMBERS_MAX + 1, false, &error), MEMBERSHIP_E_BOUNDS);
+    cr_assert_str_eq(error.message, "more than 16 members in the initial cluster");
+    cr_assert_eq(parse_many(MEMBERSHIP_URLS_MAX, true, &error), MEMBERSHIP_OK);
+    cr_assert_eq(parse_many(MEMBERSHIP_URLS_MAX + 1, true, &error), MEMBERSHIP_E_BOUNDS);
+    cr_assert_str_eq(error.message, "more than 16 URLs for one member");
     char name[MEMBERSHIP_NAME_BYTES_MAX + 2 + 16];
     memset(name, 'n', MEMBERSHIP_NAME_BYTES_MAX + 1);
     memcpy(name + MEMBERSHIP_NAME_BYTES_MAX + 1, "=http://a:1", 12);
     struct membership m;
     membership_init(&m);
-    cr_assert_eq(membership_parse_initial(&m, name, "t", &why), MEMBERSHIP_E_BOUNDS);
+    cr_assert_eq(membership_parse_initial(&m, name, "t", &error), MEMBERSHIP_E_BOUNDS);
     membership_done(&m);
 }
 
@@ -165,11 +166,11 @@ Test(membership, our_own_urls_are_compared_as_etcd_does)
     struct membership m =
         parsed("n1=http://127.0.0.1:1,n1=http://127.0.0.1:2,n2=http://127.0.0.1:3", "t");
     for (size_t i = 0; i < sizeof own_rows / sizeof own_rows[0]; i++) {
-        struct error why;
-        cr_assert_eq(membership_check_own(&m, own_rows[i].name, own_rows[i].advertised, &why),
-                     own_rows[i].err, "row %zu: %s", i, why.message);
-        cr_assert_eq(strncmp(why.message, own_rows[i].why, strlen(own_rows[i].why)), 0, "%s",
-                     why.message);
+        struct error error;
+        cr_assert_eq(membership_check_own(&m, own_rows[i].name, own_rows[i].advertised, &error),
+                     own_rows[i].err, "row %zu: %s", i, error.message);
+        cr_assert_eq(strncmp(error.message, own_rows[i].why, strlen(own_rows[i].why)), 0, "%s",
+                     error.message);
     }
     membership_done(&m);
 }

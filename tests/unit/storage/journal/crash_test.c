@@ -133,7 +133,7 @@ static void open_through_crashes(struct lab *lab)
         if (err == JOURNAL_OK)
             return;
         cr_assert(fake_io_is_dead(lab->fake), "%s: %s", journal_strerror(err),
-                  lab->recovery.detail.message);
+                  lab->recovery.error.message);
         lab_reboot(lab);
     }
 }
@@ -164,7 +164,7 @@ static void runs(uint64_t first_seed)
             life(lab);
         enum journal_err err = lab_open(lab);
         cr_assert_eq(err, JOURNAL_OK, "seed %lu: %s: %s", seed, journal_strerror(err),
-                     lab->recovery.detail.message);
+                     lab->recovery.error.message);
         lab_free(lab);
     }
 }

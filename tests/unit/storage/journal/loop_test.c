@@ -88,12 +88,12 @@ static void write_and_read_back(int dir_fd, bool direct)
     struct journal_recovery recovery;
     loop_start(&w);
     cr_assert_eq(open_at(&w, dir_fd, direct, 0, &recovery), JOURNAL_OK, "%s",
-                 recovery.detail.message);
+                 recovery.error.message);
     write_next(&w);
     cr_assert_eq(loop_run(w.loop), LOOP_OK);
     cr_assert_null(w.j);
     cr_assert_eq(open_at(&w, dir_fd, direct, ENTRIES - 20, &recovery), JOURNAL_OK, "%s",
-                 recovery.detail.message);
+                 recovery.error.message);
     cr_assert_eq(recovery.entry_count, 20);
     cr_assert_eq(recovery.hard.vote, 1);
     for (size_t i = 0; i < recovery.entry_count; i++) {

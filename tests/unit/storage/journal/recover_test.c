@@ -34,7 +34,7 @@ static struct lab *lab_filled(bool marked)
 static void expect_corrupt(struct lab *lab, const char *what, uint64_t at)
 {
     cr_assert_eq(lab_open(lab), JOURNAL_E_CORRUPT, "%s at %lu", what, at);
-    cr_assert_gt(strlen(lab->recovery.detail.message), 20, "%s at %lu says where", what, at);
+    cr_assert_gt(strlen(lab->recovery.error.message), 20, "%s at %lu says where", what, at);
 }
 
 Test(journal_recover, a_flip_below_the_mark_is_corruption)
@@ -161,8 +161,8 @@ Test(journal_recover, refuses_another_clusters_or_directorys_journal)
     lab->options.cluster_id--;
     lab->incarnation[15] ^= 1;
     cr_assert_eq(lab_open(lab), JOURNAL_E_FOREIGN);
-    cr_assert(strstr(lab->recovery.detail.message, "journal/00000001.seg"), "%s",
-              lab->recovery.detail.message);
+    cr_assert(strstr(lab->recovery.error.message, "journal/00000001.seg"), "%s",
+              lab->recovery.error.message);
     lab->incarnation[15] ^= 1;
     cr_assert_eq(lab_open(lab), JOURNAL_OK);
     lab_free(lab);
@@ -196,8 +196,7 @@ Test(journal_recover, tells_a_newer_version_from_damage)
     put_le64(header + 8, checksum(slice_of(header + 16, sizeof header - 16), owner.seed));
     fake_disk_poke(disk, lab_segment_path(1), PAGE, slice_of(header, sizeof header));
     cr_assert_eq(lab_open(lab), JOURNAL_E_VERSION, "a batch");
-    cr_assert(strstr(lab->recovery.detail.message, "byte 4096"), "%s",
-              lab->recovery.detail.message);
+    cr_assert(strstr(lab->recovery.error.message, "byte 4096"), "%s", lab->recovery.error.message);
     lab_free(lab);
 }
 
@@ -242,8 +241,8 @@ Test(journal_recover, a_segment_that_lost_its_beginning_is_not_a_spare_one)
     uint8_t zeros[3 * PAGE] = { 0 };
     fake_disk_poke(fake_io_disk(lab->fake), lab_segment_path(2), 0, slice_of(zeros, sizeof zeros));
     cr_assert_eq(lab_open(lab), JOURNAL_E_CORRUPT);
-    cr_assert(strstr(lab->recovery.detail.message, "which was durable, is gone"), "%s",
-              lab->recovery.detail.message);
+    cr_assert(strstr(lab->recovery.error.message, "which was durable, is gone"), "%s",
+              lab->recovery.error.message);
     lab_free(lab);
 }
 
@@ -269,7 +268,7 @@ Test(journal_recover, clears_nothing_before_the_chain_is_durable)
             fake_io_crash(lab->fake, FAKE_CRASH_POWER);
         lab_reboot(lab);
         err = lab_open(lab);
-        cr_assert_eq(err, JOURNAL_OK, "seed %lu: %s", seed, lab->recovery.detail.message);
+        cr_assert_eq(err, JOURNAL_OK, "seed %lu: %s", seed, lab->recovery.error.message);
         lab_free(lab);
     }
 }
@@ -394,8 +393,8 @@ Test(journal_recover, a_rotten_segment_header_is_corruption)
     kill_now(lab);
     fake_disk_flip(fake_io_disk(lab->fake), lab_segment_path(2), 50, 0x04);
     expect_corrupt(lab, "header", 50);
-    cr_assert(strstr(lab->recovery.detail.message, "journal/00000002.seg, byte 0"), "%s",
-              lab->recovery.detail.message);
+    cr_assert(strstr(lab->recovery.error.message, "journal/00000002.seg, byte 0"), "%s",
+              lab->recovery.error.message);
     lab_free(lab);
 }
 

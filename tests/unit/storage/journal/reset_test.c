@@ -79,7 +79,7 @@ Test(journal_reset, without_its_snapshot_it_is_damage)
     lab->snapshot = (struct raft_pos){ 0 };
     lab->flushed = (struct raft_pos){ .term = 1, .index = 7 };
     cr_assert_eq(lab_open(lab), JOURNAL_E_CORRUPT);
-    cr_assert(strstr(lab->recovery.detail.message, "snapshot"), "%s", lab->recovery.detail.message);
+    cr_assert(strstr(lab->recovery.error.message, "snapshot"), "%s", lab->recovery.error.message);
     lab->flushed = (struct raft_pos){ .term = 2, .index = 40 };
     cr_assert_eq(lab_open(lab), JOURNAL_E_CORRUPT, "another term at its position");
     lab->flushed = snapshot_pos;
@@ -184,11 +184,11 @@ Test(journal_reset, goes_on_after_batches_of_format_1)
         put_le64(batch, prev_sum);
         fake_disk_poke(disk, lab_segment_path(1), at, slice_of(batch, BATCH));
     }
-    cr_assert_eq(lab_open(lab), JOURNAL_OK, "%s", lab->recovery.detail.message);
+    cr_assert_eq(lab_open(lab), JOURNAL_OK, "%s", lab->recovery.error.message);
     lab_append(lab, 2, 100);
     drop(lab, 1);
     lab_switch(lab);
     lab_close(lab);
-    cr_assert_eq(lab_open(lab), JOURNAL_OK, "%s", lab->recovery.detail.message);
+    cr_assert_eq(lab_open(lab), JOURNAL_OK, "%s", lab->recovery.error.message);
     lab_free(lab);
 }

@@ -61,13 +61,13 @@ static void expect_goes_on(struct lab *lab)
     lab_append(lab, 2, 5000);
     fake_io_crash(lab->fake, FAKE_CRASH_POWER);
     lab_reboot(lab);
-    cr_assert_eq(lab_open(lab), JOURNAL_OK, "%s", lab->recovery.detail.message);
+    cr_assert_eq(lab_open(lab), JOURNAL_OK, "%s", lab->recovery.error.message);
     for (int i = 0; i < 30; i++) {
         lab_append(lab, 1, 5000);
         lab_flush(lab, lab->durable.last);
     }
     lab_close(lab);
-    cr_assert_eq(lab_open(lab), JOURNAL_OK, "%s", lab->recovery.detail.message);
+    cr_assert_eq(lab_open(lab), JOURNAL_OK, "%s", lab->recovery.error.message);
 }
 
 Test(journal_salvage, keeps_what_stands_before_a_damaged_page)
@@ -79,9 +79,9 @@ Test(journal_salvage, keeps_what_stands_before_a_damaged_page)
         struct lab *lab = lab_filled(1 + page);
         fake_disk_flip(fake_io_disk(lab->fake), lab_segment_path(1), page * PAGE + 77, 0x08);
         cr_assert_eq(lab_open(lab), JOURNAL_E_CORRUPT, "page %lu", page);
-        cr_assert_eq(salvage(lab), JOURNAL_OK, "page %lu: %s", page, lab->recovery.detail.message);
+        cr_assert_eq(salvage(lab), JOURNAL_OK, "page %lu: %s", page, lab->recovery.error.message);
         cr_assert(lab->recovery.salvaged);
-        cr_assert_gt(strlen(lab->recovery.detail.message), 20);
+        cr_assert_gt(strlen(lab->recovery.error.message), 20);
         /* A damaged segment header takes its batches with it. */
         cr_assert_eq(lab->durable.last, page < 3 ? 0 : (page - 3) / BATCH_PAGES, "page %lu", page);
         expect_goes_on(lab);
@@ -96,8 +96,8 @@ Test(journal_salvage, where_a_journal_was_none_is_damage)
     struct lab *lab = lab_new(31);
     lab->options.must_exist = true;
     cr_assert_eq(lab_open(lab), JOURNAL_E_CORRUPT);
-    cr_assert(strstr(lab->recovery.detail.message, "journal is missing"), "%s",
-              lab->recovery.detail.message);
+    cr_assert(strstr(lab->recovery.error.message, "journal is missing"), "%s",
+              lab->recovery.error.message);
     cr_assert_eq(salvage(lab), JOURNAL_E_CORRUPT, "nobody knows its vote");
     cr_assert_eq(lab_open(lab), JOURNAL_E_CORRUPT, "and a failed open makes none");
     lab->options.must_exist = false;
@@ -105,7 +105,7 @@ Test(journal_salvage, where_a_journal_was_none_is_damage)
     lab_close(lab);
     lab->options.must_exist = true;
     cr_assert_eq(lab_open(lab), JOURNAL_OK, "one without a write is one: %s",
-                 lab->recovery.detail.message);
+                 lab->recovery.error.message);
     lab_free(lab);
 }
 
@@ -132,7 +132,7 @@ Test(journal_salvage, drops_a_log_that_a_blank_store_cannot_take)
     lab_close(lab);
     lab->flushed = (struct raft_pos){ 0 };
     cr_assert_eq(lab_open(lab), JOURNAL_E_CORRUPT);
-    cr_assert_eq(salvage(lab), JOURNAL_OK, "%s", lab->recovery.detail.message);
+    cr_assert_eq(salvage(lab), JOURNAL_OK, "%s", lab->recovery.error.message);
     cr_assert(lab->recovery.salvaged);
     cr_assert_eq(lab->durable.last, 0);
     expect_goes_on(lab);
@@ -164,7 +164,7 @@ Test(journal_salvage, a_reset_without_its_snapshot_is_dropped)
     lab->snapshot = (struct raft_pos){ 0 };
     lab->flushed = (struct raft_pos){ .term = 5, .index = 3 };
     cr_assert_eq(lab_open(lab), JOURNAL_E_CORRUPT);
-    cr_assert_eq(salvage(lab), JOURNAL_OK, "%s", lab->recovery.detail.message);
+    cr_assert_eq(salvage(lab), JOURNAL_OK, "%s", lab->recovery.error.message);
     cr_assert_eq(lab->durable.last, 3);
     expect_goes_on(lab);
     lab_free(lab);
@@ -198,12 +198,12 @@ Test(journal_salvage, a_vote_is_known_from_two_slots_or_from_the_newest_header)
                 slot_damage(lab, slot);
         if (cases[i].newest_is_bad)
             fake_disk_flip(disk, lab_segment_path(1), batch_at(BATCHES - 1) + 50, 1);
-        cr_assert_eq(salvage(lab), cases[i].err, "case %zu: %s", i, lab->recovery.detail.message);
+        cr_assert_eq(salvage(lab), cases[i].err, "case %zu: %s", i, lab->recovery.error.message);
         if (cases[i].err == JOURNAL_OK) {
             expect_goes_on(lab);
         } else {
-            cr_assert(strstr(lab->recovery.detail.message, "vote is lost"), "%s",
-                      lab->recovery.detail.message);
+            cr_assert(strstr(lab->recovery.error.message, "vote is lost"), "%s",
+                      lab->recovery.error.message);
             cr_assert_eq(salvage(lab), JOURNAL_E_CORRUPT, "and nothing was changed");
         }
         lab_free(lab);
@@ -215,8 +215,8 @@ Test(journal_salvage, a_journal_that_is_gone_has_lost_the_vote)
     struct lab *lab = lab_new(1);
     lab->flushed = (struct raft_pos){ .term = 5, .index = 9 };
     cr_assert_eq(salvage(lab), JOURNAL_E_CORRUPT);
-    cr_assert(strstr(lab->recovery.detail.message, "vote is lost"), "%s",
-              lab->recovery.detail.message);
+    cr_assert(strstr(lab->recovery.error.message, "vote is lost"), "%s",
+              lab->recovery.error.message);
     lab_free(lab);
 }
 
@@ -229,7 +229,7 @@ Test(journal_salvage, two_votes_stay_corruption)
     journal_page_encode(page, JOURNAL_PAGE_HARD, &owner, &other);
     fake_disk_poke(fake_io_disk(lab->fake), "journal/hard", PAGE, slice_of(page, PAGE));
     cr_assert_eq(salvage(lab), JOURNAL_E_CORRUPT);
-    cr_assert(strstr(lab->recovery.detail.message, "in doubt"), "%s", lab->recovery.detail.message);
+    cr_assert(strstr(lab->recovery.error.message, "in doubt"), "%s", lab->recovery.error.message);
     lab_free(lab);
 }
 
@@ -256,7 +256,7 @@ Test(journal_salvage, goes_on_without_a_segment_that_is_gone_or_cut)
         }
         io->ops->file_close(io, dir_fd);
         cr_assert_eq(lab_open(lab), JOURNAL_E_CORRUPT);
-        cr_assert_eq(salvage(lab), JOURNAL_OK, "kind %d: %s", kind, lab->recovery.detail.message);
+        cr_assert_eq(salvage(lab), JOURNAL_OK, "kind %d: %s", kind, lab->recovery.error.message);
         expect_goes_on(lab);
         lab_free(lab);
     }
@@ -277,7 +277,7 @@ Test(journal_salvage, leaves_one_segment_and_grows_no_further_each_time)
         for (uint32_t each = id; each < id + 4; each++)
             if (fake_disk_path_size(disk, lab_segment_path(each)) > 0)
                 fake_disk_flip(disk, lab_segment_path(each), 2 * PAGE + 100, 0xff);
-        cr_assert_eq(salvage(lab), JOURNAL_OK, "%s", lab->recovery.detail.message);
+        cr_assert_eq(salvage(lab), JOURNAL_OK, "%s", lab->recovery.error.message);
         cr_assert_leq(id, 8);
         lab_close(lab);
     }
@@ -306,7 +306,7 @@ Test(journal_salvage, keeps_as_much_as_one_batch_holds)
             break;
     }
     fake_disk_poke(disk, lab_segment_path(id), PAGE, slice_of(zeros, PAGE));
-    cr_assert_eq(salvage(lab), JOURNAL_OK, "%s", lab->recovery.detail.message);
+    cr_assert_eq(salvage(lab), JOURNAL_OK, "%s", lab->recovery.error.message);
     cr_assert_gt(lab->durable.last, 7);
     expect_goes_on(lab);
     lab_free(lab);
@@ -323,12 +323,12 @@ Test(journal_salvage, slow_a_crash_at_any_step_loses_no_vote)
         fake_io_crash_at(lab->fake, nth / 2, kinds[nth % 2]);
         enum journal_err err = salvage(lab);
         bool died = fake_io_is_dead(lab->fake);
-        cr_assert(err == JOURNAL_OK || died, "step %lu: %s", nth / 2, lab->recovery.detail.message);
+        cr_assert(err == JOURNAL_OK || died, "step %lu: %s", nth / 2, lab->recovery.error.message);
         if (!died)
             fake_io_crash(lab->fake, FAKE_CRASH_POWER);
         lab_reboot(lab);
         cr_assert_eq(salvage(lab), JOURNAL_OK, "step %lu: %s", nth / 2,
-                     lab->recovery.detail.message);
+                     lab->recovery.error.message);
         cr_assert_eq(lab->durable.last, 3);
         expect_goes_on(lab);
         lab_free(lab);
@@ -350,7 +350,7 @@ Test(journal_salvage, slow_a_failure_at_any_step_is_told)
             told += err != JOURNAL_OK;
             lab_close(lab);
             fake_io_fail(lab->fake, kinds[k], 0, 0);
-            cr_assert_eq(salvage(lab), JOURNAL_OK, "%s", lab->recovery.detail.message);
+            cr_assert_eq(salvage(lab), JOURNAL_OK, "%s", lab->recovery.error.message);
             cr_assert_eq(lab->durable.hard.vote, hard_before.vote);
             lab_free(lab);
         }
@@ -398,7 +398,7 @@ static struct lab *lab_set_aside(uint64_t seed, struct lab_state *ret_all)
     *ret_all = lab->durable;
     struct fake_disk *disk = fake_io_disk(lab->fake);
     fake_disk_flip(disk, lab_segment_path(1), batch_at(2) + 10, 1);
-    cr_assert_eq(salvage(lab), JOURNAL_OK, "%s", lab->recovery.detail.message);
+    cr_assert_eq(salvage(lab), JOURNAL_OK, "%s", lab->recovery.error.message);
     cr_assert_eq(lab->durable.last, 2);
     lab_close(lab);
     fake_disk_flip(disk, "journal.lost/00000001.seg", batch_at(2) + 10, 1);
@@ -418,7 +418,7 @@ Test(journal_lost, is_used_again_as_it_was)
     cr_assert_eq(restore(lab, &restored), JOURNAL_OK);
     cr_assert(restored);
     lab->durable = all;
-    cr_assert_eq(lab_open(lab), JOURNAL_OK, "%s", lab->recovery.detail.message);
+    cr_assert_eq(lab_open(lab), JOURNAL_OK, "%s", lab->recovery.error.message);
     lab_close(lab);
     cr_assert_eq(restore(lab, &restored), JOURNAL_OK);
     cr_assert_not(restored, "there is nothing more");
@@ -436,13 +436,13 @@ Test(journal_lost, is_the_first_one)
     lab_append(lab, 1, 5000);
     lab_close(lab);
     fake_disk_flip(fake_io_disk(lab->fake), lab_segment_path(1), 2 * PAGE + 100, 0xff);
-    cr_assert_eq(salvage(lab), JOURNAL_OK, "%s", lab->recovery.detail.message);
+    cr_assert_eq(salvage(lab), JOURNAL_OK, "%s", lab->recovery.error.message);
     lab_close(lab);
     bool restored;
     cr_assert_eq(restore(lab, &restored), JOURNAL_OK);
     cr_assert(restored);
     lab->durable = all;
-    cr_assert_eq(lab_open(lab), JOURNAL_OK, "%s", lab->recovery.detail.message);
+    cr_assert_eq(lab_open(lab), JOURNAL_OK, "%s", lab->recovery.error.message);
     lab_free(lab);
 }
 
@@ -454,7 +454,7 @@ Test(journal_lost, is_gone_when_it_was_removed)
     bool restored;
     cr_assert_eq(restore(lab, &restored), JOURNAL_OK);
     cr_assert_not(restored);
-    cr_assert_eq(lab_open(lab), JOURNAL_OK, "%s", lab->recovery.detail.message);
+    cr_assert_eq(lab_open(lab), JOURNAL_OK, "%s", lab->recovery.error.message);
     lab_free(lab);
 }
 
@@ -473,7 +473,7 @@ Test(journal_lost, a_crash_at_any_step_of_its_return_is_made_good)
         lab_reboot(lab);
         cr_assert_eq(restore(lab, &restored), JOURNAL_OK);
         lab->durable = all;
-        cr_assert_eq(lab_open(lab), JOURNAL_OK, "step %lu: %s", step, lab->recovery.detail.message);
+        cr_assert_eq(lab_open(lab), JOURNAL_OK, "step %lu: %s", step, lab->recovery.error.message);
         lab_free(lab);
         if (!died)
             return;

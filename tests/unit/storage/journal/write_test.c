@@ -339,7 +339,7 @@ static void fail_each_in_turn(enum fake_io_kind kind)
         lab_reboot(lab);
         enum journal_err err = lab_open(lab);
         cr_assert_eq(err, JOURNAL_OK, "nth %lu: %s, %s", nth, journal_strerror(err),
-                     lab->recovery.detail.message);
+                     lab->recovery.error.message);
         lab_free(lab);
     }
     cr_assert_gt(failed, 10, "only %d of them were met", failed);

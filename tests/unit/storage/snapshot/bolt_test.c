@@ -101,7 +101,7 @@ static void rows_expect(struct bolt_file *file, const struct rows *rows)
             struct slice read_value;
             row_make(rows, bucket, i, bytes, &key, &value);
             cr_assert_eq(bolt_walk_next(&walk, &read_key, &read_value, &found), BOLT_OK, "%s",
-                         file->detail.message);
+                         file->error.message);
             cr_assert(found);
             cr_assert(slice_equal(key, read_key));
             cr_assert(slice_equal(value, read_value));

@@ -68,7 +68,7 @@ static void rows_expect(struct etcd_file *file)
     cr_assert_eq(etcd_walk_open(&walk, file), BOLT_OK);
     for (size_t i = 0; i < ROW_COUNT; i++) {
         cr_assert_eq(etcd_walk_next(&walk, &record, &found), BOLT_OK, "%s",
-                     file->bolt.detail.message);
+                     file->bolt.error.message);
         cr_assert(found);
         cr_assert(slice_equal(record.key, slice_of_text(rows[i].key)));
         cr_assert_eq(record.tombstone, rows[i].value == NULL);
@@ -102,11 +102,10 @@ Test(etcd_file, reads_what_each_version_writes)
     };
     for (size_t i = 0; i < sizeof files / sizeof files[0]; i++) {
         uint64_t size = fixture_load(files[i].path);
-        struct error detail;
-        cr_assert_eq(seal_check(io, fd, size, NULL, NULL, &detail), SEAL_WHOLE, "%s",
-                     detail.message);
+        struct error error;
+        cr_assert_eq(seal_check(io, fd, size, NULL, NULL, &error), SEAL_WHOLE, "%s", error.message);
         struct etcd_file file;
-        cr_assert_eq(etcd_file_open(&file, io, fd), BOLT_OK, "%s", file.bolt.detail.message);
+        cr_assert_eq(etcd_file_open(&file, io, fd), BOLT_OK, "%s", file.bolt.error.message);
         cr_assert_eq(file.compact_revision, 7);
         cr_assert_eq(file.compacted_revision, 7);
         cr_assert_gt(file.applied_index, 12);
@@ -178,8 +177,8 @@ Test(etcd_file, slow_survives_any_flipped_bit)
         uint8_t mask = (uint8_t)(1u << prng_below(&chance, 8));
         fake_disk_flip(fake_io_disk(fake), "db", at, mask);
         file_read();
-        struct error detail;
-        cr_assert_eq(seal_check(io, fd, size, NULL, NULL, &detail), SEAL_DAMAGED);
+        struct error error;
+        cr_assert_eq(seal_check(io, fd, size, NULL, NULL, &error), SEAL_DAMAGED);
         fake_disk_flip(fake_io_disk(fake), "db", at, mask);
     }
 }

@@ -114,7 +114,7 @@ static void file_make(void)
 static void file_import(uint64_t bump_revisions)
 {
     struct etcd_file file;
-    cr_assert_eq(etcd_file_open(&file, io, fd), BOLT_OK, "%s", file.bolt.detail.message);
+    cr_assert_eq(etcd_file_open(&file, io, fd), BOLT_OK, "%s", file.bolt.error.message);
     struct snapshot_import_options options = {
         .id = SNAPSHOT_RIG_ID,
         .cluster_id = STORE_RIG_CLUSTER,
@@ -125,7 +125,7 @@ static void file_import(uint64_t bump_revisions)
     };
     struct snapshot_import *import;
     cr_assert_eq(snapshot_import_open(&import, &file, &options), BOLT_OK, "%s",
-                 file.bolt.detail.message);
+                 file.bolt.error.message);
     struct snapshot_sink *sink = snapshot_rig_sink(&to, 1 << 20);
     bool last = false;
     while (!last) {
@@ -138,7 +138,7 @@ static void file_import(uint64_t bump_revisions)
     snapshot_import_close(import);
     snapshot_rig_end(sink, true);
     cr_assert_eq(store_switch(snapshot_rig_dir(&to)), STORE_OK);
-    cr_assert_eq(store_rig_open(&to), STORE_OK, "%s", to.detail.message);
+    cr_assert_eq(store_rig_open(&to), STORE_OK, "%s", to.error.message);
 }
 
 Test(snapshot_export, comes_back_as_it_was)
@@ -212,9 +212,9 @@ Test(snapshot_export, holds_compaction_up_until_its_deadline)
 
 /* ---- damage ---- */
 
-static enum seal_verdict check(struct error *detail)
+static enum seal_verdict check(struct error *error)
 {
-    return seal_check(io, fd, (uint64_t)io->ops->file_size(io, fd), NULL, NULL, detail);
+    return seal_check(io, fd, (uint64_t)io->ops->file_size(io, fd), NULL, NULL, error);
 }
 
 Test(snapshot_export, says_where_a_file_is_damaged)
@@ -222,23 +222,23 @@ Test(snapshot_export, says_where_a_file_is_damaged)
     model.value_bytes_max = 50000;
     flush(CHANGES, 0, 1);
     file_make();
-    struct error detail;
-    cr_assert_eq(check(&detail), SEAL_WHOLE);
+    struct error error;
+    cr_assert_eq(check(&error), SEAL_WHOLE);
     uint64_t size = (uint64_t)io->ops->file_size(io, fd);
     cr_assert_gt(size, 2 * SEAL_BLOCK_BYTES, "%llu", (unsigned long long)size);
     for (uint64_t at = 0; at < size; at += 77777) {
         fake_disk_flip(fake_io_disk(fake), "db", at, 0x10);
-        cr_assert_eq(check(&detail), SEAL_DAMAGED);
+        cr_assert_eq(check(&error), SEAL_DAMAGED);
         unsigned long long begin;
         unsigned long long end;
-        if (sscanf(detail.message, "it is damaged between bytes %llu and %llu", &begin, &end) == 2)
+        if (sscanf(error.message, "it is damaged between bytes %llu and %llu", &begin, &end) == 2)
             cr_assert(begin <= at && at < end && end - begin <= SEAL_BLOCK_BYTES);
         else
-            cr_assert_gt(at, size - 8192, "%s", detail.message);
+            cr_assert_gt(at, size - 8192, "%s", error.message);
         fake_disk_flip(fake_io_disk(fake), "db", at, 0x10);
     }
     fake_disk_flip(fake_io_disk(fake), "db", size - 1, 1);
-    cr_assert_eq(check(&detail), SEAL_DAMAGED);
-    cr_assert_str_eq(detail.message,
+    cr_assert_eq(check(&error), SEAL_DAMAGED);
+    cr_assert_str_eq(error.message,
                      "its data is whole, but the SHA-256 in its last 32 bytes is damaged");
 }

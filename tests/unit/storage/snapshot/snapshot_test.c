@@ -72,7 +72,7 @@ static void flush(int changes)
 static void install_and_expect(const struct store_model *wanted, const struct store_state *state)
 {
     cr_assert_eq(store_switch(snapshot_rig_dir(&to)), STORE_OK);
-    cr_assert_eq(store_rig_open(&to), STORE_OK, "%s", to.detail.message);
+    cr_assert_eq(store_rig_open(&to), STORE_OK, "%s", to.error.message);
     cr_assert_eq(to.state.applied.index, state->applied.index);
     cr_assert_eq(to.state.applied.term, state->applied.term);
     cr_assert_eq(to.state.log_start.index, state->applied.index);
@@ -233,7 +233,7 @@ static void compaction_run(uint64_t seed)
     struct store_state state = *store_published(from.store);
     stream_under_compaction(&chance);
     cr_assert_eq(store_switch(snapshot_rig_dir(&to)), STORE_OK);
-    cr_assert_eq(store_rig_open(&to), STORE_OK, "%s", to.detail.message);
+    cr_assert_eq(store_rig_open(&to), STORE_OK, "%s", to.error.message);
     cr_assert_eq(to.state.revision, state.revision);
     /* At the compact revision that the snapshot names, and at its own. */
     compacted_expect(&snapshot, state.compact_revision);
@@ -532,7 +532,7 @@ Test(snapshot, one_that_a_kill_cut_short_publishes_nothing)
     memcpy(whole, to.path, sizeof whole);
     int size = snprintf(to.path, sizeof to.path, "%s/%s", dir, STORE_DIR_NEW);
     cr_assert(size > 0 && (size_t)size < sizeof to.path);
-    cr_assert_eq(store_rig_open(&to), STORE_OK, "%s", to.detail.message);
+    cr_assert_eq(store_rig_open(&to), STORE_OK, "%s", to.error.message);
     cr_assert_eq(to.state.applied.index, 0);
     cr_assert_eq(to.state.membership.size, 0);
     store_rig_close(&to);

@@ -91,7 +91,7 @@ static void environment_make(const char *name, uint64_t applied)
 {
     int size = snprintf(rig.path, sizeof rig.path, "%s/%s", snapshot_rig_dir(&rig), name);
     cr_assert(size > 0 && (size_t)size < sizeof rig.path);
-    cr_assert_eq(store_rig_open(&rig), STORE_OK, "%s", rig.detail.message);
+    cr_assert_eq(store_rig_open(&rig), STORE_OK, "%s", rig.error.message);
     struct raft_entry entries[16];
     for (uint64_t i = 0; i < applied; i++)
         entries[i] = store_rig_entry((struct raft_pos){ .term = 1, .index = i + 1 }, 50);
@@ -130,7 +130,7 @@ static void store_expect(uint64_t applied)
 {
     cr_assert_not(snapshot_rig_has(&rig, STORE_DIR_NEW));
     cr_assert_not(snapshot_rig_has(&rig, STORE_DIR_OLD));
-    cr_assert_eq(store_rig_open(&rig), STORE_OK, "%s", rig.detail.message);
+    cr_assert_eq(store_rig_open(&rig), STORE_OK, "%s", rig.error.message);
     cr_assert_eq(rig.state.applied.index, applied);
     store_rig_close(&rig);
 }

@@ -12,7 +12,7 @@ static void setup(void)
 {
     store_rig_init(&rig);
     store_model_init(&model, 11);
-    cr_assert_eq(store_rig_open(&rig), STORE_OK, "%s", rig.detail.message);
+    cr_assert_eq(store_rig_open(&rig), STORE_OK, "%s", rig.error.message);
     memtable = memtable_new(hash_seed_fixed(1));
 }
 

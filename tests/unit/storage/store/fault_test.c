@@ -101,7 +101,7 @@ static void store_make(void)
     store_rig_done(&rig);
     store_rig_init(&rig);
     rig.options.dirty_bytes_max = 64 << 10;
-    cr_assert_eq(store_rig_open(&rig), STORE_OK, "%s", rig.detail.message);
+    cr_assert_eq(store_rig_open(&rig), STORE_OK, "%s", rig.error.message);
     struct store_flush flush = store_rig_flush_of(&rig, base, entries, BASE_ENTRIES);
     flush.state.revision = base_revision;
     cr_assert_eq(store_rig_flush(&rig, &flush), STORE_OK);
@@ -229,7 +229,7 @@ Test(store_fault, slow_a_killed_process_leaves_the_old_or_the_new)
         int status;
         cr_assert_eq(waitpid(child, &status, 0), child);
         cr_assert(WIFSIGNALED(status) && WTERMSIG(status) == SIGKILL, "call %zu", call);
-        cr_assert_eq(store_rig_open(&rig), STORE_OK, "%s", rig.detail.message);
+        cr_assert_eq(store_rig_open(&rig), STORE_OK, "%s", rig.error.message);
         seen[old_or_new_expect(call)]++;
         rest_expect(call);
     }
@@ -293,7 +293,7 @@ Test(store_fault, a_new_store_is_made_whole_or_not_at_all)
         if (!struck)
             break;
         cr_assert_eq(err, STORE_E_IO, "call %zu", call);
-        cr_assert_eq(store_rig_open(&rig), STORE_OK, "%s", rig.detail.message);
+        cr_assert_eq(store_rig_open(&rig), STORE_OK, "%s", rig.error.message);
         cr_assert_eq(rig.state.revision, 1);
     }
 }

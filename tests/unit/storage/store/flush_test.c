@@ -13,7 +13,7 @@ static void setup(void)
 {
     store_rig_init(&rig);
     store_model_init(&model, 7);
-    cr_assert_eq(store_rig_open(&rig), STORE_OK, "%s", rig.detail.message);
+    cr_assert_eq(store_rig_open(&rig), STORE_OK, "%s", rig.error.message);
 }
 
 static void teardown(void)
@@ -47,7 +47,7 @@ static void dirty_bytes_max_set(uint64_t bytes)
 {
     store_rig_close(&rig);
     rig.options.dirty_bytes_max = bytes;
-    cr_assert_eq(store_rig_open(&rig), STORE_OK, "%s", rig.detail.message);
+    cr_assert_eq(store_rig_open(&rig), STORE_OK, "%s", rig.error.message);
 }
 
 static size_t transactions_made(void)
@@ -182,7 +182,7 @@ Test(store_flush, ends_for_good_when_the_map_is_full)
     store_rig_init(&rig);
     rig.options.map_bytes = 512 << 10;
     rig.options.dirty_bytes_max = 64 << 10;
-    cr_assert_eq(store_rig_open(&rig), STORE_OK, "%s", rig.detail.message);
+    cr_assert_eq(store_rig_open(&rig), STORE_OK, "%s", rig.error.message);
     cr_assert_eq(changes_flush(20), STORE_OK);
     struct store_state state = *store_published(rig.store);
     cr_assert_eq(changes_flush(2000), STORE_E_NOSPACE);

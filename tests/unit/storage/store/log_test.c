@@ -16,7 +16,7 @@ static uint64_t last_index;
 static void setup(void)
 {
     store_rig_init(&rig);
-    cr_assert_eq(store_rig_open(&rig), STORE_OK, "%s", rig.detail.message);
+    cr_assert_eq(store_rig_open(&rig), STORE_OK, "%s", rig.error.message);
 }
 
 static void teardown(void)

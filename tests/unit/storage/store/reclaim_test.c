@@ -31,7 +31,7 @@ long sysconf(int name)
 static void setup(void)
 {
     store_rig_init(&rig);
-    cr_assert_eq(store_rig_open(&rig), STORE_OK, "%s", rig.detail.message);
+    cr_assert_eq(store_rig_open(&rig), STORE_OK, "%s", rig.error.message);
 }
 
 static void teardown(void)
@@ -237,6 +237,6 @@ Test(store_reclaim, a_crash_finds_the_state_before_it)
     size_t page_bytes = rig.store->page_bytes;
     store_rig_close(&rig);
     lose_last_commit(page_bytes);
-    cr_assert_eq(store_rig_open(&rig), STORE_OK, "%s", rig.detail.message);
+    cr_assert_eq(store_rig_open(&rig), STORE_OK, "%s", rig.error.message);
     cr_expect_eq(hash_now(), hash);
 }

@@ -92,7 +92,7 @@ static void meta_row_sum(uint8_t *row, size_t size)
 
 static void store_make(void)
 {
-    cr_assert_eq(store_rig_open(&rig), STORE_OK, "%s", rig.detail.message);
+    cr_assert_eq(store_rig_open(&rig), STORE_OK, "%s", rig.error.message);
     store_rig_close(&rig);
 }
 
@@ -101,7 +101,7 @@ static void store_make(void)
 Test(store, begins_at_revision_one)
 {
     for (int again = 0; again < 2; again++) {
-        cr_assert_eq(store_rig_open(&rig), STORE_OK, "%s", rig.detail.message);
+        cr_assert_eq(store_rig_open(&rig), STORE_OK, "%s", rig.error.message);
         cr_assert_eq(rig.state.revision, 1);
         cr_assert_eq(rig.state.feature_level, 1);
         cr_assert_eq(rig.state.applied.index, 0);
@@ -117,7 +117,7 @@ Test(store, begins_at_revision_one)
 
 static void golden_state_expect(void)
 {
-    cr_assert_eq(store_rig_open(&rig), STORE_OK, "%s", rig.detail.message);
+    cr_assert_eq(store_rig_open(&rig), STORE_OK, "%s", rig.error.message);
     cr_assert_eq(rig.state.applied.term, 2);
     cr_assert_eq(rig.state.applied.index, 5);
     cr_assert_eq(rig.state.revision, 9);
@@ -173,8 +173,8 @@ Test(store, refuses_another_clusters)
     store_make();
     rig.options.cluster_id = 0xc2;
     cr_assert_eq(store_rig_open(&rig), STORE_E_FOREIGN);
-    cr_assert_not_null(strstr(rig.detail.message, "cluster c1"), "%s", rig.detail.message);
-    cr_assert_not_null(strstr(rig.detail.message, rig.path), "%s", rig.detail.message);
+    cr_assert_not_null(strstr(rig.error.message, "cluster c1"), "%s", rig.error.message);
+    cr_assert_not_null(strstr(rig.error.message, rig.path), "%s", rig.error.message);
     rig.options.cluster_id = STORE_RIG_CLUSTER;
     cr_assert_eq(store_rig_open(&rig), STORE_OK, "and leaves it as it is");
 }
@@ -191,9 +191,8 @@ Test(store, refuses_any_other_format)
         meta_row_sum(row, size);
         meta_row_set(row, size);
         cr_assert_eq(store_rig_open(&rig), STORE_E_VERSION);
-        cr_assert_not_null(strstr(rig.detail.message, "newer version"), "%s", rig.detail.message);
-        cr_assert_not_null(strstr(rig.detail.message, "development build"), "%s",
-                           rig.detail.message);
+        cr_assert_not_null(strstr(rig.error.message, "newer version"), "%s", rig.error.message);
+        cr_assert_not_null(strstr(rig.error.message, "development build"), "%s", rig.error.message);
     }
 }
 
@@ -213,7 +212,7 @@ Test(store, slow_sees_each_flipped_bit_of_its_meta_row)
         cr_assert_eq(store_rig_open(&rig), STORE_E_CORRUPT, "cut to %zu", cut);
     }
     meta_row_set(row, size);
-    cr_assert_eq(store_rig_open(&rig), STORE_OK, "%s", rig.detail.message);
+    cr_assert_eq(store_rig_open(&rig), STORE_OK, "%s", rig.error.message);
 }
 
 Test(store, sees_a_summed_row_that_makes_no_sense)
@@ -274,7 +273,7 @@ Test(store, sees_a_missing_row_or_tree)
         cr_assert_eq(mdb_drop(raw_txn, raw_tree(names[i]), 1), 0);
         raw_commit();
         cr_assert_eq(store_rig_open(&rig), STORE_E_CORRUPT, "%s", names[i]);
-        cr_assert_not_null(strstr(rig.detail.message, "tree is missing"), "%s", rig.detail.message);
+        cr_assert_not_null(strstr(rig.error.message, "tree is missing"), "%s", rig.error.message);
         store_rig_done(&rig);
         store_rig_init(&rig);
     }
@@ -299,7 +298,7 @@ Test(store, refuses_what_is_no_environment)
     cr_assert_eq(pwrite(fd, noise, sizeof noise, 0), (ssize_t)sizeof noise);
     close(fd);
     cr_assert_eq(store_rig_open(&rig), STORE_E_CORRUPT);
-    cr_assert_not_null(strstr(rig.detail.message, rig.path), "%s", rig.detail.message);
+    cr_assert_not_null(strstr(rig.error.message, rig.path), "%s", rig.error.message);
 }
 
 /* The file is named when it is whole: what an earlier start left unfinished is made again, and
@@ -314,12 +313,12 @@ Test(store, begins_again_what_was_never_whole)
     int fd = open(next, O_WRONLY | O_CREAT | O_CLOEXEC, 0600);
     cr_assert_eq(ftruncate(fd, 8192), 0);
     close(fd);
-    cr_assert_eq(store_rig_open(&rig), STORE_OK, "%s", rig.detail.message);
+    cr_assert_eq(store_rig_open(&rig), STORE_OK, "%s", rig.error.message);
     cr_assert_eq(rig.state.revision, 1);
     cr_assert_neq(access(next, F_OK), 0);
     store_rig_close(&rig);
     cr_assert_eq(truncate(name, 0), 0);
-    cr_assert_eq(store_rig_open(&rig), STORE_E_CORRUPT, "%s", rig.detail.message);
+    cr_assert_eq(store_rig_open(&rig), STORE_E_CORRUPT, "%s", rig.error.message);
 }
 
 /* Where the file ends the map is SIGBUS, unless the open sees to it. */
@@ -329,15 +328,15 @@ Test(store, a_file_cut_short_is_damage)
     char path[STORE_RIG_PATH_BYTES + 16];
     cr_assert_gt(snprintf(path, sizeof path, "%s/data.mdb", rig.path), 0);
     cr_assert_eq(truncate(path, 2 * 4096), 0); /* the two meta pages are left */
-    cr_assert_eq(store_rig_open(&rig), STORE_E_CORRUPT, "%s", rig.detail.message);
+    cr_assert_eq(store_rig_open(&rig), STORE_E_CORRUPT, "%s", rig.error.message);
 }
 
 Test(store, says_which_directory_cannot_be_made)
 {
     memcpy(rig.path + strlen(rig.path) - strlen("store"), "n/one", sizeof "n/one");
     cr_assert_eq(store_rig_open(&rig), STORE_E_IO);
-    cr_assert_not_null(strstr(rig.detail.message, rig.path), "%s", rig.detail.message);
-    cr_assert_not_null(strstr(rig.detail.message, "No such file"), "%s", rig.detail.message);
+    cr_assert_not_null(strstr(rig.error.message, rig.path), "%s", rig.error.message);
+    cr_assert_not_null(strstr(rig.error.message, "No such file"), "%s", rig.error.message);
 }
 
 /* A child that has the store open, with a reader or without, and says so; then it waits for its

@@ -181,8 +181,8 @@ static void flush(int64_t compact_revision)
     cr_assert_eq(store_rig_flush(&rig, &f), STORE_OK);
     memtable_unref(memtable);
     memtable = memtable_new(hash_seed_fixed(1));
-    struct error why;
-    cr_assert(counts_are_right(rig.store, &why), "at %ld: %s", revision, why.message);
+    struct error error;
+    cr_assert(counts_are_right(rig.store, &error), "at %ld: %s", revision, error.message);
 }
 
 static uint64_t count_between(size_t from, size_t to)
@@ -262,8 +262,8 @@ static void random_flushes(int flushes)
 Test(count_tree, slow_counts_what_lives_whatever_is_flushed)
 {
     cr_assert_eq(store_rig_open(&rig), STORE_OK);
-    struct error why;
-    cr_assert(counts_are_right(rig.store, &why), "%s", why.message);
+    struct error error;
+    cr_assert(counts_are_right(rig.store, &error), "%s", error.message);
     counts_check(20);
     random_flushes(40);
 }

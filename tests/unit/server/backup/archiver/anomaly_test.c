@@ -12,7 +12,7 @@ enum { KEYS = 40, ROWS_BYTES = 64 << 10 };
 
 static struct archive_rig rig;
 static struct anomaly anomaly;
-static struct error detail;
+static struct error error;
 
 static void setup(void)
 {
@@ -76,7 +76,7 @@ static void state_put(int deleted)
     anomaly_begin(&anomaly);
     anomaly_read(&anomaly, slice_of(chunks, first + second));
     cr_assert_not_null(anomaly.profile);
-    if (anomaly_end(&anomaly, rig.repository, &base, &detail))
+    if (anomaly_end(&anomaly, rig.repository, &base, &error))
         archive_rig_base(&rig, 7000);
 }
 
@@ -84,15 +84,16 @@ Test(anomaly, restore_points_the_state_before_a_mass_deletion)
 {
     struct restore_point *restore_points;
     size_t count;
-    struct error why = { 0 };
+    struct error cause = { 0 };
     state_put(0);
     state_put(3);
     cr_assert_eq(anomaly.finding.verdict, PROFILE_ORDINARY);
     state_put(KEYS - 1);
     cr_assert_eq(anomaly.finding.verdict, PROFILE_DELETED);
     cr_assert_eq(anomaly.marked_revision, 20);
-    cr_assert_eq(restore_points_read(rig.repository, &rig.timeline, &restore_points, &count, &why),
-                 STORED_OK, "%s", why.message);
+    cr_assert_eq(
+        restore_points_read(rig.repository, &rig.timeline, &restore_points, &count, &cause),
+        STORED_OK, "%s", cause.message);
     cr_assert_eq(count, 1);
     cr_assert_str_eq(restore_points[0].name, "before-30");
     cr_assert_eq(restore_points[0].revision, 20);
@@ -104,12 +105,13 @@ Test(anomaly, restore_points_the_state_before_a_mass_deletion)
 Test(anomaly, a_later_alarm_does_not_hide_an_earlier_one)
 {
     struct anomaly_alarm alarm;
-    struct error why = { 0 };
+    struct error cause = { 0 };
     for (int i = 0; i < 2; i++) {
         state_put(0);
         state_put(KEYS);
     }
-    cr_assert(anomaly_alarm_find(rig.repository, &rig.timeline, &alarm, &why), "%s", why.message);
+    cr_assert(anomaly_alarm_find(rig.repository, &rig.timeline, &alarm, &cause), "%s",
+              cause.message);
     cr_assert_eq(alarm.count, 2);
     cr_assert_eq(alarm.revision, 40);
 }
@@ -142,8 +144,8 @@ Test(anomaly, only_a_recipient_can_read_the_reason_of_an_alarm)
     state_put(0);
     state_put(KEYS);
     for (keys.identity_count = 0; keys.identity_count < 2; keys.identity_count++) {
-        cr_assert(anomaly_alarm_find(rig.repository, &rig.timeline, &alarm, &detail), "%s",
-                  detail.message);
+        cr_assert(anomaly_alarm_find(rig.repository, &rig.timeline, &alarm, &error), "%s",
+                  error.message);
         cr_assert_gt(alarm.revision, 0);
         cr_assert_eq(strstr(alarm.restore_point.reason, "prefix") != NULL, keys.identity_count > 0,
                      "%s", alarm.restore_point.reason);
@@ -157,7 +159,7 @@ Test(anomaly, a_damaged_chunk_ends_it)
     anomaly_read(&anomaly, slice_of(chunk, sizeof chunk));
     cr_assert_null(anomaly.profile);
     cr_assert(anomaly_end(&anomaly, rig.repository,
-                          &(struct base){ .timeline = rig.timeline, .pos.index = 1 }, &detail));
+                          &(struct base){ .timeline = rig.timeline, .pos.index = 1 }, &error));
     cr_assert_str_eq(archive_rig_names(&rig, "base"), "");
 }
 
@@ -174,7 +176,7 @@ Test(anomaly, planted_files_do_not_suppress_an_alarm)
                  REPOSITORY_OK);
     state_put(0); /* abandoned */
     state_put(KEYS);
-    cr_assert(anomaly_alarm_find(rig.repository, &rig.timeline, &alarm, &detail), "%s",
-              detail.message);
+    cr_assert(anomaly_alarm_find(rig.repository, &rig.timeline, &alarm, &error), "%s",
+              error.message);
     cr_assert_eq(alarm.restore_point.revision, 10);
 }

@@ -26,13 +26,13 @@ TestSuite(claim, .init = setup, .fini = teardown);
 /* Returns who has it then. */
 static struct claim take(uint64_t standby_id, const char *instead_of)
 {
-    struct error detail = { 0 };
+    struct error error = { 0 };
     char name[8];
     struct claim claim, ours = { .standby_id = standby_id, .first_term = 2 * ERA_TERMS };
     snprintf(name, sizeof name, "s%d", (int)standby_id);
     claim_sign(&ours, name, "http://s:2380");
-    cr_assert(claim_take(rig.repository, &rig.timeline, &ours, instead_of, &claim, &detail), "%s",
-              detail.message);
+    cr_assert(claim_take(rig.repository, &rig.timeline, &ours, instead_of, &claim, &error), "%s",
+              error.message);
     return claim;
 }
 
@@ -64,23 +64,23 @@ Test(claim, the_newest_one_counts)
 
 Test(claim, a_check_predicts_the_outcome_and_takes_nothing)
 {
-    struct error detail = { 0 };
-    cr_assert(claim_check(rig.repository, &rig.timeline, 2, "", &detail), "%s", detail.message);
+    struct error error = { 0 };
+    cr_assert(claim_check(rig.repository, &rig.timeline, 2, "", &error), "%s", error.message);
     cr_assert_eq(take(1, "").standby_id, 1);
-    cr_assert(claim_check(rig.repository, &rig.timeline, 1, "", &detail), "%s", detail.message);
-    cr_assert(claim_check(rig.repository, &rig.timeline, 2, "s1", &detail), "%s", detail.message);
-    cr_assert_not(claim_check(rig.repository, &rig.timeline, 2, "", &detail));
-    cr_assert_not_null(strstr(detail.message, "--instead-of=s1"), "%s", detail.message);
+    cr_assert(claim_check(rig.repository, &rig.timeline, 1, "", &error), "%s", error.message);
+    cr_assert(claim_check(rig.repository, &rig.timeline, 2, "s1", &error), "%s", error.message);
+    cr_assert_not(claim_check(rig.repository, &rig.timeline, 2, "", &error));
+    cr_assert_not_null(strstr(error.message, "--instead-of=s1"), "%s", error.message);
 }
 
 /* A member has no name until it has started. */
 Test(claim, needs_no_name_to_count)
 {
-    struct error detail = { 0 };
+    struct error error = { 0 };
     struct claim claim;
     const struct claim ours = { .standby_id = 1 };
-    cr_assert(claim_take(rig.repository, &rig.timeline, &ours, "", &claim, &detail), "%s",
-              detail.message);
+    cr_assert(claim_take(rig.repository, &rig.timeline, &ours, "", &claim, &error), "%s",
+              error.message);
     cr_assert_eq(take(2, "").standby_id, 1);
 }
 
@@ -105,15 +105,15 @@ Test(claim, says_what_to_do)
 /* Nobody takes over on a guess. */
 Test(claim, a_damaged_one_is_named)
 {
-    struct error detail;
+    struct error error;
     struct claim claim;
     const struct claim ours = { .standby_id = 1 };
     struct object_path name = path_claim(&rig.timeline, 1);
     cr_assert_eq(repository_put(rig.repository, name.text, REPOSITORY_IF_ABSENT,
                                 slice_of_text("not a claim")),
                  REPOSITORY_OK);
-    cr_assert_not(claim_take(rig.repository, &rig.timeline, &ours, "", &claim, &detail));
-    cr_assert_not_null(strstr(detail.message, name.text), "%s", detail.message);
+    cr_assert_not(claim_take(rig.repository, &rig.timeline, &ours, "", &claim, &error));
+    cr_assert_not_null(strstr(error.message, name.text), "%s", error.message);
 }
 
 /* Two standbys were promoted without the archive. Whoever comes later hears of the other one. */
@@ -121,17 +121,17 @@ Test(claim, who_gives_way_has_a_successor)
 {
     struct timeline_record successor;
     bool has_one;
-    struct error detail;
+    struct error error;
     struct timeline_id old = rig.timeline;
     archive_rig_fork(&rig, (struct timeline_record){ .began_ms = 2000000, .is_failover = true });
     struct timeline_id new = rig.timeline;
     rig.timeline = old;
     archive_rig_fork(&rig, (struct timeline_record){ .began_ms = 3000000, .gives_way = true });
     cr_assert(
-        timelines_find_successor(rig.repository, &rig.timeline, &successor, &has_one, &detail));
+        timelines_find_successor(rig.repository, &rig.timeline, &successor, &has_one, &error));
     cr_assert(has_one);
     cr_assert_str_eq(successor.id.name, new.name);
-    cr_assert(timelines_find_successor(rig.repository, &new, &successor, &has_one, &detail));
+    cr_assert(timelines_find_successor(rig.repository, &new, &successor, &has_one, &error));
     cr_assert_not(has_one);
 }
 
@@ -208,25 +208,25 @@ Test(claim, a_planted_successor_does_not_stop_a_cluster_that_signs)
 {
     struct timeline_record successor;
     bool has_one;
-    struct error detail;
+    struct error error;
     const struct timeline_id live = rig.timeline;
     archive_rig_fork(&rig, (struct timeline_record){ .began_ms = 2000000, .is_failover = true });
     keys_use(1);
-    cr_assert(timelines_find_successor(rig.repository, &live, &successor, &has_one, &detail));
+    cr_assert(timelines_find_successor(rig.repository, &live, &successor, &has_one, &error));
     cr_assert_not(has_one);
 }
 
-static bool confirm(uint64_t first_term, bool *ret_gives_way, struct error *detail)
+static bool confirm(uint64_t first_term, bool *ret_gives_way, struct error *error)
 {
     const struct claim ours = { .standby_id = 9, .first_term = first_term };
-    return claim_confirm(rig.repository, &rig.timeline, &ours, ret_gives_way, detail);
+    return claim_confirm(rig.repository, &rig.timeline, &ours, ret_gives_way, error);
 }
 
 static bool gives_way(uint64_t first_term)
 {
-    struct error detail = { 0 };
+    struct error error = { 0 };
     bool does;
-    cr_assert(confirm(first_term, &does, &detail), "%s", detail.message);
+    cr_assert(confirm(first_term, &does, &error), "%s", error.message);
     return does;
 }
 
@@ -242,10 +242,10 @@ static void record_add(uint64_t first_term)
 
 static struct claim take_reserved(const char *instead_of)
 {
-    struct error detail = { 0 };
+    struct error error = { 0 };
     struct claim claim, ours = { .standby_id = 1, .first_term = claim_first_term(1, instead_of) };
-    cr_assert(claim_take(rig.repository, &rig.timeline, &ours, instead_of, &claim, &detail), "%s",
-              detail.message);
+    cr_assert(claim_take(rig.repository, &rig.timeline, &ours, instead_of, &claim, &error), "%s",
+              error.message);
     return claim;
 }
 
@@ -283,13 +283,13 @@ Test(claim, a_cluster_does_not_give_way_to_its_own_record)
 
 Test(claim, of_two_clusters_without_one_the_second_waits_for_the_record_of_the_first)
 {
-    struct error detail = { 0 };
+    struct error error = { 0 };
     bool does;
     take_reserved("");
     cr_assert_not(gives_way(era_alone(1, 7)));
-    cr_assert_not(confirm(era_alone(1, 8), &does, &detail));
-    cr_assert_not_null(strstr(detail.message, path_claim(&rig.timeline, 2).text), "%s",
-                       detail.message);
+    cr_assert_not(confirm(era_alone(1, 8), &does, &error));
+    cr_assert_not_null(strstr(error.message, path_claim(&rig.timeline, 2).text), "%s",
+                       error.message);
     record_add(era_alone(1, 7));
     cr_assert(gives_way(era_alone(1, 8)));
     cr_assert_not(gives_way(era_alone(1, 7)));

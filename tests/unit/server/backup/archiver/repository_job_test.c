@@ -56,7 +56,7 @@ static bool count_run(struct repository_job *job)
 
 static void count_done(struct repository_job *job, bool ok)
 {
-    cr_assert_str_eq(job->detail.message, ok ? "" : "untrusted");
+    cr_assert_str_eq(job->error.message, ok ? "" : "untrusted");
     tally.successes += ok;
 }
 

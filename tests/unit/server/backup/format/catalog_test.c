@@ -28,7 +28,7 @@ static void timeline_add(uint64_t cluster_id, const char *parent, uint64_t revis
 static uint64_t bump_of(const struct catalog *c)
 {
     uint64_t bump;
-    cr_assert(catalog_bump_find(c, &c->bases[0], STEP, &bump), "%s", c->detail->message);
+    cr_assert(catalog_bump_find(c, &c->bases[0], STEP, &bump), "%s", c->error->message);
     return bump;
 }
 

@@ -37,14 +37,14 @@ Test(keys, reads_each_kind_of_key)
     struct signer signer;
     struct backup_keys keys = { 0 };
     char key_text[KEYS_TEXT_BYTES], signer_text[KEYS_TEXT_BYTES], text[1024];
-    struct error detail = { 0 };
+    struct error error = { 0 };
     cr_assert(signing_key_signer(&key, &signer));
     signing_key_format(&key, key_text);
     signer_format(&signer, signer_text);
     snprintf(text, sizeof text, "# a comment\n\n%s\n" IDENTITY "\r\n" RECIPIENT "  \n# %s\n%s\n",
              key_text, signer_text, signer_text);
     write_file(text, 0600);
-    cr_assert(keys_read(&keys, path, &detail), "%s", detail.message);
+    cr_assert(keys_read(&keys, path, &error), "%s", error.message);
     cr_assert(keys.can_sign && keys.identity_count == 1 && keys.recipient_count == 1);
     cr_assert_arr_eq(keys.signing_key.secret, key.secret, sizeof key.secret);
     cr_assert_eq(keys.signer_count, 3);
@@ -65,17 +65,17 @@ Test(keys, says_what_is_wrong)
     };
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         struct backup_keys keys = { 0 };
-        struct error detail = { 0 };
+        struct error error = { 0 };
         write_file(rows[i].text, rows[i].mode);
-        cr_assert_not(keys_read(&keys, path, &detail));
-        cr_assert_not_null(strstr(detail.message, rows[i].says), "row %zu: %s", i, detail.message);
+        cr_assert_not(keys_read(&keys, path, &error));
+        cr_assert_not_null(strstr(error.message, rows[i].says), "row %zu: %s", i, error.message);
     }
 }
 
 Test(keys, public_keys_may_be_open)
 {
     struct backup_keys keys = { 0 };
-    struct error detail = { 0 };
+    struct error error = { 0 };
     write_file(RECIPIENT "\n", 0644);
-    cr_assert(keys_read(&keys, path, &detail), "%s", detail.message);
+    cr_assert(keys_read(&keys, path, &error), "%s", error.message);
 }

@@ -56,27 +56,26 @@ static struct timeline_id timeline_add(struct timeline_id parent, enum reason re
 
 static bool is_superseded(struct timeline_id place)
 {
-    struct error detail = { 0 };
+    struct error error = { 0 };
     bool is;
-    cr_assert(timelines_check_superseded(rig.repository, &place, &is, &detail), "%s",
-              detail.message);
+    cr_assert(timelines_check_superseded(rig.repository, &place, &is, &error), "%s", error.message);
     return is;
 }
 
 static void expect_successor(struct timeline_id place, struct timeline_id expected)
 {
-    struct error detail = { 0 };
+    struct error error = { 0 };
     struct timeline_record successor;
     bool has_one;
     cr_assert(is_superseded(place));
-    cr_assert(timelines_find_successor(rig.repository, &place, &successor, &has_one, &detail));
+    cr_assert(timelines_find_successor(rig.repository, &place, &successor, &has_one, &error));
     cr_assert(has_one);
     cr_assert_str_eq(successor.id.name, expected.name);
 }
 
 static void expect_current(struct timeline_id expected)
 {
-    struct error detail = { 0 };
+    struct error error = { 0 };
     struct catalog catalog;
     struct timeline_history timeline_history;
     cr_assert_not(is_superseded(expected));
@@ -84,8 +83,8 @@ static void expect_current(struct timeline_id expected)
     cr_assert_str_eq(catalog.timeline.id.name, expected.name, "a restore");
     catalog_done(&catalog);
     cr_assert_eq(timeline_history_find(rig.repository, first.cluster_id, (struct history_id){ 0 },
-                                       (struct raft_pos){ 1, 100 }, &timeline_history, &detail),
-                 TIMELINE_HISTORY_OK, "%s", detail.message);
+                                       (struct raft_pos){ 1, 100 }, &timeline_history, &error),
+                 TIMELINE_HISTORY_OK, "%s", error.message);
     cr_assert_str_eq(timeline_history.timeline.name, expected.name, "a standby");
 }
 
@@ -171,15 +170,15 @@ Test(timelines, a_promotion_without_a_base_backup_is_reported)
 
 Test(timelines, an_empty_continuation_does_not_hide_the_later_log_of_its_parent)
 {
-    struct error detail = { 0 };
+    struct error error = { 0 };
     struct timeline_history timeline_history;
     record_add(first, CONTINUED, FORK);
     record_add(first, CONTINUED, FORK);
     cr_assert_eq(timeline_history_find(rig.repository, first.cluster_id, (struct history_id){ 0 },
-                                       (struct raft_pos){ 1, FORK }, &timeline_history, &detail),
-                 TIMELINE_HISTORY_OK, "%s", detail.message);
+                                       (struct raft_pos){ 1, FORK }, &timeline_history, &error),
+                 TIMELINE_HISTORY_OK, "%s", error.message);
     cr_assert_str_eq(timeline_history.timeline.name, first.name);
-    cr_assert_eq(timeline_history_check_end(&timeline_history, FORK, &detail),
+    cr_assert_eq(timeline_history_check_end(&timeline_history, FORK, &error),
                  TIMELINE_HISTORY_END_AHEAD);
     expect_current(timeline_add(first, CONTINUED, FORK));
 }
@@ -229,14 +228,13 @@ static void first_extend(void)
 
 static void expect_restore_refused(struct timeline_id copied)
 {
-    struct error detail = { 0 };
+    struct error error = { 0 };
     struct catalog catalog;
-    cr_assert_not(catalog_open(&catalog, rig.repository, "", "", &detail));
-    cr_assert(strstr(detail.message, copied.name) && strstr(detail.message, "--timeline"), "%s",
-              detail.message);
+    cr_assert_not(catalog_open(&catalog, rig.repository, "", "", &error));
+    cr_assert(strstr(error.message, copied.name) && strstr(error.message, "--timeline"), "%s",
+              error.message);
     catalog_done(&catalog);
-    cr_assert(catalog_open(&catalog, rig.repository, "", first.name, &detail), "%s",
-              detail.message);
+    cr_assert(catalog_open(&catalog, rig.repository, "", first.name, &error), "%s", error.message);
     catalog_done(&catalog);
 }
 
@@ -250,7 +248,7 @@ static bool leader_warns(struct timeline_id place)
 
 Test(timelines, a_copy_from_another_archive_is_refused)
 {
-    struct error detail;
+    struct error error;
     struct timeline_history timeline_history;
     cr_assert_not(leader_warns(first));
     struct timeline_id copied =
@@ -258,7 +256,7 @@ Test(timelines, a_copy_from_another_archive_is_refused)
     first_extend();
     expect_restore_refused(copied);
     cr_assert_eq(timeline_history_find(rig.repository, first.cluster_id, (struct history_id){ 0 },
-                                       (struct raft_pos){ 1, 100 }, &timeline_history, &detail),
+                                       (struct raft_pos){ 1, 100 }, &timeline_history, &error),
                  TIMELINE_HISTORY_FAILED);
     cr_assert(leader_warns(first));
     cr_assert_eq(repository_remove(rig.repository, path_timeline_object(&copied).text),
@@ -279,7 +277,7 @@ static struct timeline_id restore_add(uint32_t archive)
  */
 Test(timelines, an_empty_copy_does_not_bring_back_an_undone_restore)
 {
-    struct error detail;
+    struct error error;
     struct timeline_history timeline_history;
     struct timeline_id undone = restore_add(1);
     archive_rig_base(&rig, now_ms);
@@ -288,7 +286,7 @@ Test(timelines, an_empty_copy_does_not_bring_back_an_undone_restore)
     restore_add(1);
     expect_restore_refused(undone);
     cr_assert_eq(timeline_history_find(rig.repository, first.cluster_id, (struct history_id){ 0 },
-                                       (struct raft_pos){ 1, 5 }, &timeline_history, &detail),
+                                       (struct raft_pos){ 1, 5 }, &timeline_history, &error),
                  TIMELINE_HISTORY_FAILED);
 }
 

@@ -14,9 +14,9 @@ static struct repository *command(const char *script)
 {
     struct repository *repository;
     char url[512];
-    struct error detail;
+    struct error error;
     snprintf(url, sizeof url, "exec:f() { %s; }; f", script);
-    cr_assert_eq(repository_open(&repository, url, &detail), REPOSITORY_OK);
+    cr_assert_eq(repository_open(&repository, url, &error), REPOSITORY_OK);
     return repository;
 }
 
@@ -47,9 +47,9 @@ Test(repository_exec, says_what_is_wrong)
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         struct repository *repository = command(rows[i].script);
         cr_assert_eq(repository_list(repository, "", "", on_entry, NULL), rows[i].err, "%s: %s",
-                     rows[i].script, repository_detail(repository));
-        cr_assert_not_null(strstr(repository_detail(repository), rows[i].says), "%s: %s",
-                           rows[i].script, repository_detail(repository));
+                     rows[i].script, repository_error(repository));
+        cr_assert_not_null(strstr(repository_error(repository), rows[i].says), "%s: %s",
+                           rows[i].script, repository_error(repository));
         repository_close(repository);
     }
 }
@@ -66,7 +66,7 @@ Test(repository_exec, skips_names_that_no_object_can_have)
     char names[64] = "";
     struct repository *repository = command("printf 'junk\\n1 a\\n1 b%0900d\\n\\n1 c\\n' 0");
     cr_assert_eq(repository_list(repository, "", "", on_name, names), REPOSITORY_OK, "%s",
-                 repository_detail(repository));
+                 repository_error(repository));
     cr_assert_str_eq(names, "a c ");
     repository_close(repository);
 }
@@ -77,8 +77,8 @@ Test(repository_exec, refuses_more_than_it_asked_for)
     struct repository_got got;
     struct repository *repository = command("echo 9; echo 123456789");
     cr_assert_eq(repository_get(repository, "a", 0, bytes, sizeof bytes, &got), REPOSITORY_E_IO);
-    cr_assert_not_null(strstr(repository_detail(repository), "more than it was asked for"), "%s",
-                       repository_detail(repository));
+    cr_assert_not_null(strstr(repository_error(repository), "more than it was asked for"), "%s",
+                       repository_error(repository));
     repository_close(repository);
 }
 
@@ -98,7 +98,7 @@ Test(repository_exec, waits_for_the_command_not_for_what_it_leaves_behind)
 {
     struct repository *repository = command_with_fifo("(cat <%s &)");
     cr_assert_eq(repository_remove(repository, "a"), REPOSITORY_OK, "%s",
-                 repository_detail(repository));
+                 repository_error(repository));
     close(open(fifo, O_WRONLY | O_CLOEXEC)); /* what was left behind ends */
     repository_close(repository);
     unlink(fifo);

@@ -71,7 +71,7 @@ Test(repository_hostile, a_read_must_match_the_size_of_the_object)
 Test(repository_hostile, error_text_is_printable)
 {
     repository_fail(&hostile, REPOSITORY_E_IO, "%s", "a\033[2J\n\x7f\xc2\x9b");
-    cr_assert_str_eq(repository_detail(&hostile), "a?[2J????");
+    cr_assert_str_eq(repository_error(&hostile), "a?[2J????");
 }
 
 static bool other_writer_locks_first;
@@ -90,11 +90,11 @@ Test(repository_hostile, a_put_does_not_wait_for_a_lock)
 {
     struct repository *r;
     char root[] = "/tmp/holdfast-hostile-XXXXXX", text[64];
-    struct error detail;
+    struct error error;
     other_writer_locks_first = true;
     cr_assert_not_null(mkdtemp(root));
     snprintf(text, sizeof text, "file://%s", root);
-    cr_assert_eq(repository_open(&r, text, &detail), REPOSITORY_OK);
+    cr_assert_eq(repository_open(&r, text, &error), REPOSITORY_OK);
     cr_assert_eq(repository_put(r, "a", REPOSITORY_IF_ABSENT, slice_of_text("a")),
                  REPOSITORY_E_UNAVAILABLE);
     repository_close(r);

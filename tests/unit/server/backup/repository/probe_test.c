@@ -14,14 +14,14 @@ static int entry_remove(const char *path, const struct stat *st, int kind, struc
 }
 
 /* Probes a folder behind a shell function, which may change what the command is asked for. */
-static enum repository_err probe(const char *changes, struct error *detail)
+static enum repository_err probe(const char *changes, struct error *error)
 {
     char url[1024];
     struct repository *repository;
     cr_assert_not_null(mkdtemp(root));
     snprintf(url, sizeof url, "exec:f() { %s examples/backup/store %s \"$@\"; }; f", changes, root);
-    cr_assert_eq(repository_open(&repository, url, detail), REPOSITORY_OK);
-    enum repository_err err = probe_run(repository, detail);
+    cr_assert_eq(repository_open(&repository, url, error), REPOSITORY_OK);
+    enum repository_err err = probe_run(repository, error);
     repository_close(repository);
     nftw(root, entry_remove, 8, FTW_DEPTH | FTW_PHYS);
     memcpy(strrchr(root, '-'), "-XXXXXX", 7);
@@ -30,10 +30,10 @@ static enum repository_err probe(const char *changes, struct error *detail)
 
 Test(probe, slow_accepts_what_keeps_its_promises)
 {
-    struct error detail = { 0 };
-    cr_assert_eq(probe("", &detail), REPOSITORY_OK, "%s", detail.message);
-    cr_assert_eq(probe("test $1 != remove || return 42;", &detail), REPOSITORY_OK, "%s",
-                 detail.message);
+    struct error error = { 0 };
+    cr_assert_eq(probe("", &error), REPOSITORY_OK, "%s", error.message);
+    cr_assert_eq(probe("test $1 != remove || return 42;", &error), REPOSITORY_OK, "%s",
+                 error.message);
 }
 
 Test(probe, slow_finds_out_what_does_not)
@@ -46,8 +46,8 @@ Test(probe, slow_finds_out_what_does_not)
         { "test $1 != get || { echo 5; printf abcd; return; };", "does not return" },
     };
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
-        struct error detail = { 0 };
-        cr_assert_eq(probe(rows[i].changes, &detail), REPOSITORY_E_UNSUITED, "%s", detail.message);
-        cr_assert_not_null(strstr(detail.message, rows[i].says), "%s", detail.message);
+        struct error error = { 0 };
+        cr_assert_eq(probe(rows[i].changes, &error), REPOSITORY_E_UNSUITED, "%s", error.message);
+        cr_assert_not_null(strstr(error.message, rows[i].says), "%s", error.message);
     }
 }

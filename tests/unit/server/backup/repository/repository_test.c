@@ -18,9 +18,9 @@ static struct repository *repository;
 
 static struct repository *repository_again(void)
 {
-    struct error detail = { 0 };
+    struct error error = { 0 };
     struct repository *opened = NULL;
-    cr_assert_eq(repository_open(&opened, url, &detail), REPOSITORY_OK, "%s", detail.message);
+    cr_assert_eq(repository_open(&opened, url, &error), REPOSITORY_OK, "%s", error.message);
     return opened;
 }
 
@@ -77,7 +77,7 @@ static void expect(const char *name, const char *text)
     uint8_t *bytes;
     size_t size;
     enum repository_err err = repository_get_whole(repository, name, 1 << 20, &bytes, &size);
-    cr_assert_eq(err, REPOSITORY_OK, "%s", repository_detail(repository));
+    cr_assert_eq(err, REPOSITORY_OK, "%s", repository_error(repository));
     cr_assert(slice_equal(slice_of(bytes, size), slice_of_text(text)), "%s", name);
     free(bytes);
 }
@@ -203,14 +203,14 @@ Test(repository, slow_large_objects_are_put_in_pieces_and_appear_as_a_whole)
             for (int i = 0; i < PIECES; i++) {
                 memset(piece, 'a' + writer + i, PIECE_BYTES);
                 cr_assert_eq(repository_put_write(put, slice_of(piece, PIECE_BYTES)), REPOSITORY_OK,
-                             "%s", repository_detail(repository));
+                             "%s", repository_error(repository));
             }
             if (writer == 0)
                 repository_put_abort(put);
             else
                 cr_assert_eq(repository_put_commit(put),
                              writer == 1 ? REPOSITORY_OK : REPOSITORY_E_EXISTS, "%s",
-                             repository_detail(repository));
+                             repository_error(repository));
         }
         cr_assert_eq(repository_get_whole(repository, "large", SIZE_MAX, &got, &got_size),
                      REPOSITORY_OK);
@@ -341,10 +341,10 @@ Test(repository, says_what_is_wrong_with_a_url)
         { "file:///nonexistent/backup", REPOSITORY_E_ABSENT, "mount its disk" },
     };
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
-        struct error detail = { 0 };
+        struct error error = { 0 };
         struct repository *opened;
-        cr_assert_eq(repository_open(&opened, rows[i].url, &detail), rows[i].err);
-        cr_assert_not_null(strstr(detail.message, rows[i].says), "%s", detail.message);
+        cr_assert_eq(repository_open(&opened, rows[i].url, &error), rows[i].err);
+        cr_assert_not_null(strstr(error.message, rows[i].says), "%s", error.message);
     }
 }
 
@@ -381,8 +381,8 @@ static void open_beside_victim(void)
 static void expect_link_refused(enum repository_err err)
 {
     cr_expect_eq(err, REPOSITORY_E_IO);
-    cr_expect_not_null(strstr(repository_detail(repository), "contains a symbolic link"), "%s",
-                       repository_detail(repository));
+    cr_expect_not_null(strstr(repository_error(repository), "contains a symbolic link"), "%s",
+                       repository_error(repository));
 }
 
 static void expect_outside_unchanged(void)

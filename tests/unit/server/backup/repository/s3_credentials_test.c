@@ -30,8 +30,8 @@ TestSuite(credentials, .init = setup, .fini = teardown);
 static void expect(const char *file, const char *key_id, const char *secret, const char *token)
 {
     struct credentials found;
-    struct error detail = { 0 };
-    cr_assert(credentials_find(&found, file, &detail), "%s", detail.message);
+    struct error error = { 0 };
+    cr_assert(credentials_find(&found, file, &error), "%s", error.message);
     cr_assert_str_eq(found.key_id, key_id);
     cr_assert_str_eq(found.secret, secret);
     cr_assert_str_eq(found.token, token);
@@ -40,9 +40,9 @@ static void expect(const char *file, const char *key_id, const char *secret, con
 static void expect_none(const char *file, const char *says)
 {
     struct credentials found;
-    struct error detail = { 0 };
-    cr_assert_not(credentials_find(&found, file, &detail));
-    cr_assert_not_null(strstr(detail.message, says), "%s", detail.message);
+    struct error error = { 0 };
+    cr_assert_not(credentials_find(&found, file, &error));
+    cr_assert_not_null(strstr(error.message, says), "%s", error.message);
 }
 
 Test(credentials, of_a_profile_in_a_file)

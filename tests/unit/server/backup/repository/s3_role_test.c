@@ -20,8 +20,8 @@ static void begin(const char *variable, const char *path, const struct http_step
 static void expect_keys(void)
 {
     struct credentials found;
-    struct error detail = { 0 };
-    cr_assert(role_find(&found, "home", &is_cancelled, &detail), "%s", detail.message);
+    struct error error = { 0 };
+    cr_assert(role_find(&found, "home", &is_cancelled, &error), "%s", error.message);
     http_script_end();
     cr_assert_str_eq(found.key_id, "id");
     cr_assert_str_eq(found.secret, "a/secret+");
@@ -91,10 +91,10 @@ Test(s3_role, says_who_refuses)
     static const struct http_step steps[] = { { .expected = { "GET" }, .answer = "403 Forbidden" },
                                               { .expected = { 0 } } };
     struct credentials found;
-    struct error detail = { 0 };
+    struct error error = { 0 };
     begin("AWS_CONTAINER_CREDENTIALS_FULL_URI", "/x", steps);
-    cr_assert_not(role_find(&found, "home", &is_cancelled, &detail));
+    cr_assert_not(role_find(&found, "home", &is_cancelled, &error));
     http_script_end();
-    cr_assert_not_null(strstr(detail.message, "/x gives no keys for this container"), "%s",
-                       detail.message);
+    cr_assert_not_null(strstr(error.message, "/x gives no keys for this container"), "%s",
+                       error.message);
 }

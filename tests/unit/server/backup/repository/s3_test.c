@@ -15,13 +15,13 @@ static struct repository *repository;
 static void begin_with(const struct http_step *steps, const char *options)
 {
     char url[256];
-    struct error detail;
+    struct error error;
     setenv("AWS_ACCESS_KEY_ID", "key", 1);
     setenv("AWS_SECRET_ACCESS_KEY", "secret", 1);
     setenv("AWS_REGION", "home", 1);
     snprintf(url, sizeof url, "s3://bucket/a/b?endpoint=http://127.0.0.1:%d%s",
              http_script_begin(steps), options);
-    cr_assert_eq(repository_open(&repository, url, &detail), REPOSITORY_OK);
+    cr_assert_eq(repository_open(&repository, url, &error), REPOSITORY_OK);
 }
 
 static void begin(const struct http_step *steps)
@@ -49,7 +49,7 @@ Test(repository_s3, puts_in_one_signed_request)
         { .expected = { 0 } },
     };
     begin(steps);
-    cr_assert_eq(put(), REPOSITORY_OK, "%s", repository_detail(repository));
+    cr_assert_eq(put(), REPOSITORY_OK, "%s", repository_error(repository));
     end();
 }
 
@@ -65,7 +65,7 @@ Test(repository_s3, slow_tries_again_while_the_server_is_busy)
         { .expected = { 0 } },
     };
     begin(steps);
-    cr_assert_eq(put(), REPOSITORY_OK, "%s", repository_detail(repository));
+    cr_assert_eq(put(), REPOSITORY_OK, "%s", repository_error(repository));
     end();
 }
 
@@ -108,9 +108,9 @@ Test(repository_s3, slow_says_what_to_do)
             { .expected = { 0 } }
         };
         begin(steps);
-        cr_assert_eq(put(), rows[i].err, "row %zu: %s", i, repository_detail(repository));
-        cr_assert_not_null(strstr(repository_detail(repository), rows[i].says), "%s",
-                           repository_detail(repository));
+        cr_assert_eq(put(), rows[i].err, "row %zu: %s", i, repository_error(repository));
+        cr_assert_not_null(strstr(repository_error(repository), rows[i].says), "%s",
+                           repository_error(repository));
         end();
     }
 }
@@ -140,7 +140,7 @@ Test(repository_s3, lists_page_after_page)
     char all[128] = "";
     begin(steps);
     cr_assert_eq(repository_list(repository, "c", "c1", on_entry, all), REPOSITORY_OK, "%s",
-                 repository_detail(repository));
+                 repository_error(repository));
     cr_assert_str_eq(all, "c2:5 c3:7 ");
     end();
 }
@@ -174,9 +174,9 @@ Test(repository_s3, says_what_is_wrong_with_a_url)
         { "s3://bucket/x?lock=401", "no number of days" },
     };
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
-        struct error detail = { 0 };
-        cr_assert_eq(repository_open(&repository, rows[i].url, &detail), REPOSITORY_E_URL);
-        cr_assert_not_null(strstr(detail.message, rows[i].says), "%s", detail.message);
+        struct error error = { 0 };
+        cr_assert_eq(repository_open(&repository, rows[i].url, &error), REPOSITORY_E_URL);
+        cr_assert_not_null(strstr(error.message, rows[i].says), "%s", error.message);
     }
 }
 
@@ -193,7 +193,7 @@ Test(repository_s3, locks_what_it_puts)
     };
     uint32_t days = 0;
     begin_with(steps, "&lock=14");
-    cr_assert_eq(put(), REPOSITORY_OK, "%s", repository_detail(repository));
+    cr_assert_eq(put(), REPOSITORY_OK, "%s", repository_error(repository));
     cr_assert_eq(repository_lock_days(repository, &days), REPOSITORY_OK);
     cr_assert_eq(days, 14);
     end();
@@ -278,6 +278,6 @@ Test(repository_s3, the_headers_of_a_response_are_limited)
     static const struct http_step steps[] = { { .expected = { "PUT" }, .answer = head },
                                               { .expected = { 0 } } };
     begin(steps);
-    cr_assert_eq(put(), REPOSITORY_E_IO, "%s", repository_detail(repository));
+    cr_assert_eq(put(), REPOSITORY_E_IO, "%s", repository_error(repository));
     end();
 }

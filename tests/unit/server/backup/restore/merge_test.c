@@ -67,11 +67,11 @@ static void changes_allow(int count)
 
 static bool merge(struct catalog *catalog, struct merge_result *ret_result)
 {
-    struct error detail;
+    struct error error;
     const struct merge_options options = { .catalog = catalog,
                                            .worker_pool = rig.worker_pool,
                                            .segments_max = FILE_SEGMENTS };
-    return merge_run(&options, ret_result, &detail);
+    return merge_run(&options, ret_result, &error);
 }
 
 static void on_problem(void *owner, const char *text)
@@ -88,7 +88,7 @@ static void on_progress(void *owner, uint64_t bytes, uint64_t total)
 static void log_expect(struct catalog *catalog, const char *when)
 {
     struct verify_result result;
-    struct error detail = { 0 };
+    struct error error = { 0 };
     const struct verify_options options = { .catalog = catalog,
                                             .worker_pool = rig.worker_pool,
                                             .sample = { .days = 1 },
@@ -96,7 +96,7 @@ static void log_expect(struct catalog *catalog, const char *when)
                                             .problem = on_problem,
                                             .progress = on_progress,
                                             .owner = (void *)(uintptr_t)when };
-    cr_assert(verify_run(&options, &result, &detail), "%s: %s", when, detail.message);
+    cr_assert(verify_run(&options, &result, &error), "%s: %s", when, error.message);
     cr_assert_eq(result.since_ms, DAY_MS, "%s", when);
     cr_assert_eq(catalog_end(catalog).index, rig.index, "%s", when);
     cr_assert_eq(catalog->last.sum, rig.sum, "%s", when);
@@ -175,7 +175,7 @@ static void on_counted_problem(void *owner, const char *text)
 Test(merge, single_segments_stand_in_for_a_damaged_file)
 {
     char path[1024];
-    struct error detail;
+    struct error error;
     int problems = 0;
     struct catalog catalog;
     struct merge_result merged;
@@ -195,7 +195,7 @@ Test(merge, single_segments_stand_in_for_a_damaged_file)
                                             .progress = on_progress,
                                             .owner = &problems };
     cr_assert(catalog_log_list(&catalog));
-    cr_assert(verify_run(&options, &result, &detail), "%s", detail.message);
+    cr_assert(verify_run(&options, &result, &error), "%s", error.message);
     cr_assert_eq(problems, 1);
     cr_assert_eq(result.since_ms, DAY_MS);
     cr_assert_eq(catalog_end(&catalog).index, rig.index);
@@ -216,7 +216,7 @@ Test(merge, a_segment_that_was_not_read_stays)
 {
     struct repository *handles[FILE_SEGMENTS] = { rig.handles[0], rig.handles[1] };
     char url[128], path[1024];
-    struct error detail;
+    struct error error;
     struct catalog catalog;
     struct merge_result result;
     snprintf(url, sizeof url, "file://%s", rig.root);
@@ -224,7 +224,7 @@ Test(merge, a_segment_that_was_not_read_stays)
     cr_assert_eq(truncate(path, 0), 0); /* the file ends before this one */
     archive_rig_catalog(&rig, &catalog);
     for (size_t i = 2; i < FILE_SEGMENTS; i++)
-        cr_assert_eq(repository_open(&handles[i], url, &detail), REPOSITORY_OK);
+        cr_assert_eq(repository_open(&handles[i], url, &error), REPOSITORY_OK);
     frail = repository_file_kind;
     frail.get = frail_get;
     for (size_t i = 0; i < FILE_SEGMENTS; i++)
@@ -257,13 +257,13 @@ Test(merge, a_reader_finds_what_was_merged_meanwhile)
 static void bundle_plant(uint64_t first, uint64_t last, bool spoils_first_body)
 {
     struct bundle merged = { 0 };
-    struct error why;
+    struct error error;
     for (uint64_t index = first; index < last; index += ENTRIES) {
         struct segment segment;
         uint8_t *bytes;
         size_t size;
         cr_assert_eq(stored_log_file(rig.repository, &rig.timeline, (struct path_log){ index, 0 },
-                                     &segment, &bytes, &size, &why),
+                                     &segment, &bytes, &size, &error),
                      STORED_OK);
         bytes[size - 1] ^= spoils_first_body && index == first;
         cr_assert(bundle_add(&merged, &segment, slice_of(bytes, size)));

@@ -18,7 +18,7 @@
 static struct archive_rig rig;
 static struct catalog catalog;
 static struct base base;
-static struct error why;
+static struct error error;
 
 /* A base backup at entry 10, and segments that begin at 1, 11, 21 and 31. */
 static void setup(void)
@@ -54,8 +54,8 @@ static void inflate(struct object_path name)
 
 static void expect_too_large(enum stored_err err)
 {
-    cr_assert_eq(err, STORED_DAMAGED, "%s", why.message);
-    cr_assert_not_null(strstr(why.message, "at most"), "%s", why.message);
+    cr_assert_eq(err, STORED_DAMAGED, "%s", error.message);
+    cr_assert_not_null(strstr(error.message, "at most"), "%s", error.message);
 }
 
 Test(planted, oversized_objects_are_not_read)
@@ -73,11 +73,11 @@ Test(planted, oversized_objects_are_not_read)
     inflate(path_timeline_object(&rig.timeline));
     inflate(path_base_manifest(&rig.timeline, 10));
     inflate(base_file_name(&base, 0));
-    expect_too_large(stored_log(r, &rig.timeline, bundle, &head, &bytes, &size, &why));
-    expect_too_large(stored_log(r, &rig.timeline, single, &head, &bytes, &size, &why));
-    expect_too_large(stored_timeline(r, &rig.timeline, &timeline, &why));
-    expect_too_large(stored_base(r, &rig.timeline, 10, &read, &why));
-    expect_too_large(stored_base_rows(r, &base, 0, &bytes, &size, &why));
+    expect_too_large(stored_log(r, &rig.timeline, bundle, &head, &bytes, &size, &error));
+    expect_too_large(stored_log(r, &rig.timeline, single, &head, &bytes, &size, &error));
+    expect_too_large(stored_timeline(r, &rig.timeline, &timeline, &error));
+    expect_too_large(stored_base(r, &rig.timeline, 10, &read, &error));
+    expect_too_large(stored_base_rows(r, &base, 0, &bytes, &size, &error));
 }
 
 static void expect_log_is_whole(void)
@@ -126,10 +126,10 @@ Test(planted, a_manifest_does_not_outrank_the_newest_base_backup)
 {
     struct base newest;
     plant(path_base_manifest(&rig.timeline, 999));
-    cr_assert_eq(stored_base_newest(rig.repository, &rig.timeline, UINT64_MAX, &newest, &why),
+    cr_assert_eq(stored_base_newest(rig.repository, &rig.timeline, UINT64_MAX, &newest, &error),
                  STORED_OK);
     cr_assert_eq(newest.pos.index, 10);
-    cr_assert_eq(stored_base_newest(rig.repository, &rig.timeline, 10, &newest, &why),
+    cr_assert_eq(stored_base_newest(rig.repository, &rig.timeline, 10, &newest, &error),
                  STORED_ABSENT);
 }
 
@@ -139,10 +139,12 @@ Test(planted, a_restore_point_does_not_hide_an_alarm)
     const struct restore_point restore_point = { .name = "before-30",
                                                  .revision = 20,
                                                  .reason = "deleted" };
-    cr_assert_eq(restore_point_put(rig.repository, &rig.timeline, &restore_point, &why), STORED_OK);
+    cr_assert_eq(restore_point_put(rig.repository, &rig.timeline, &restore_point, &error),
+                 STORED_OK);
     plant(path_restore_point(&rig.timeline, "before-999"));
     plant(path_restore_point(&rig.timeline, "before-x/before-998"));
-    cr_assert(anomaly_alarm_find(rig.repository, &rig.timeline, &alarm, &why), "%s", why.message);
+    cr_assert(anomaly_alarm_find(rig.repository, &rig.timeline, &alarm, &error), "%s",
+              error.message);
     cr_assert_eq(alarm.revision, 30);
 }
 
@@ -152,12 +154,13 @@ Test(planted, a_copied_restore_point_does_not_outrank_the_original)
     char from[1024], to[1024];
     const struct timeline_id other = { .cluster_id = 1, .name = "other" };
     struct restore_point restore_point = { .name = "m", .revision = 20 };
-    cr_assert_eq(restore_point_put(rig.repository, &rig.timeline, &restore_point, &why), STORED_OK);
+    cr_assert_eq(restore_point_put(rig.repository, &rig.timeline, &restore_point, &error),
+                 STORED_OK);
     archive_rig_fork(&rig, (struct timeline_record){ .parent_index = 40, .began_ms = 5000 });
     archive_rig_base(&rig, 5000);
     archive_rig_catalog(&rig, &catalog);
     restore_point.revision = 41;
-    cr_assert_eq(restore_point_put(rig.repository, &other, &restore_point, &why), STORED_OK);
+    cr_assert_eq(restore_point_put(rig.repository, &other, &restore_point, &error), STORED_OK);
     snprintf(from, sizeof from, "%s/%s", rig.root, path_folder(&other, "mark").text);
     snprintf(to, sizeof to, "%s/%s", rig.root, path_folder(&rig.timeline, "mark").text);
     cr_assert_eq(rename(from, to), 0);
@@ -204,8 +207,8 @@ static void bundles_plant(uint64_t count)
 Test(planted, too_many_damaged_files_fail_the_listing)
 {
     bundles_plant(1025);
-    cr_assert_not(catalog_open(&catalog, rig.repository, "", "", &why));
-    cr_assert_not_null(strstr(why.message, "more than 1024 damaged"), "%s", why.message);
+    cr_assert_not(catalog_open(&catalog, rig.repository, "", "", &error));
+    cr_assert_not_null(strstr(error.message, "more than 1024 damaged"), "%s", error.message);
 }
 
 static size_t get_count;
@@ -264,8 +267,8 @@ Test(planted, a_timeline_without_a_base_backup_makes_the_latest_point_unavailabl
     archive_rig_fork(&rig, (struct timeline_record){ .parent_index = 40, .began_ms = 5000 });
     archive_rig_log(&rig, 1, 5000);
     archive_rig_catalog(&rig, &catalog);
-    cr_assert_not(plan_check_timeline(&catalog, &latest, &why));
-    cr_assert(plan_check_timeline(&catalog, &earlier, &why), "%s", why.message);
+    cr_assert_not(plan_check_timeline(&catalog, &latest, &error));
+    cr_assert(plan_check_timeline(&catalog, &earlier, &error), "%s", error.message);
 }
 
 Test(planted, a_time_in_the_first_of_two_timelines_without_a_base_backup_is_unavailable)
@@ -278,7 +281,7 @@ Test(planted, a_time_in_the_first_of_two_timelines_without_a_base_backup_is_unav
     archive_rig_fork(&rig,
                      (struct timeline_record){ .parent_index = 50, .began_ms = 1900000001000 });
     archive_rig_catalog(&rig, &catalog);
-    cr_assert_not(plan_check_timeline(&catalog, &recovery_target, &why));
+    cr_assert_not(plan_check_timeline(&catalog, &recovery_target, &error));
 }
 
 Test(planted, a_bundle_name_that_overflows_hides_nothing)
@@ -313,16 +316,16 @@ Test(planted, a_damaged_restore_point_does_not_hide_the_others)
 {
     struct recovery_target recovery_target;
     const struct restore_point keep = { .name = "keep", .revision = 20 };
-    cr_assert_eq(restore_point_put(rig.repository, &rig.timeline, &keep, &why), STORED_OK);
+    cr_assert_eq(restore_point_put(rig.repository, &rig.timeline, &keep, &error), STORED_OK);
     cr_assert_eq(repository_put(rig.repository, path_restore_point(&rig.timeline, "x").text,
                                 REPOSITORY_IF_ABSENT, slice_of_text("junk")),
                  REPOSITORY_OK);
     archive_rig_catalog(&rig, &catalog);
     cr_assert(recovery_target_restore_point_find("keep", &catalog, &recovery_target), "%s",
-              catalog.detail->message);
+              catalog.error->message);
     cr_assert_eq(recovery_target.revision, 20);
     cr_assert_not(recovery_target_restore_point_find("x", &catalog, &recovery_target));
-    cr_assert_not_null(strstr(catalog.detail->message, "mark/x"), "%s", catalog.detail->message);
+    cr_assert_not_null(strstr(catalog.error->message, "mark/x"), "%s", catalog.error->message);
 }
 
 Test(planted, a_timeline_without_a_base_backup_does_not_hide_older_restore_points)
@@ -332,17 +335,17 @@ Test(planted, a_timeline_without_a_base_backup_does_not_hide_older_restore_point
     bool found;
     const struct restore_point before = { .name = "before", .revision = 20 };
     const struct restore_point between = { .name = "between", .revision = 45 };
-    cr_assert_eq(restore_point_put(rig.repository, &rig.timeline, &before, &why), STORED_OK);
+    cr_assert_eq(restore_point_put(rig.repository, &rig.timeline, &before, &error), STORED_OK);
     archive_rig_fork(&rig,
                      (struct timeline_record){ .parent_index = 40, .began_ms = 1900000000000 });
     archive_rig_log(&rig, 10, 2000);
-    cr_assert_eq(restore_point_put(rig.repository, &rig.timeline, &between, &why), STORED_OK);
+    cr_assert_eq(restore_point_put(rig.repository, &rig.timeline, &between, &error), STORED_OK);
     archive_rig_fork(&rig,
                      (struct timeline_record){ .parent_index = 50, .began_ms = 1900000001000 });
     archive_rig_base(&rig, 3000);
     archive_rig_catalog(&rig, &catalog);
     cr_assert(recovery_target_restore_point_find("before", &catalog, &recovery_target), "%s",
-              catalog.detail->message);
+              catalog.error->message);
     cr_assert_str_eq(catalog.timeline.id.name, base.timeline.name);
     catalog_done(&catalog);
     archive_rig_catalog(&rig, &catalog);
@@ -350,8 +353,7 @@ Test(planted, a_timeline_without_a_base_backup_does_not_hide_older_restore_point
     catalog_done(&catalog);
     archive_rig_catalog(&rig, &catalog);
     cr_assert_not(catalog_go_back(&catalog, &index, &found));
-    cr_assert_not_null(strstr(catalog.detail->message, "--timeline"), "%s",
-                       catalog.detail->message);
+    cr_assert_not_null(strstr(catalog.error->message, "--timeline"), "%s", catalog.error->message);
 }
 
 Test(planted, a_restore_point_is_not_restored_without_its_last_entries)
@@ -359,10 +361,11 @@ Test(planted, a_restore_point_is_not_restored_without_its_last_entries)
     struct recovery_target recovery_target;
     struct plan plan;
     const struct restore_point restore_point = { .name = "m", .revision = 40, .index = 41 };
-    cr_assert_eq(restore_point_put(rig.repository, &rig.timeline, &restore_point, &why), STORED_OK);
+    cr_assert_eq(restore_point_put(rig.repository, &rig.timeline, &restore_point, &error),
+                 STORED_OK);
     archive_rig_catalog(&rig, &catalog);
     cr_assert(recovery_target_restore_point_find("m", &catalog, &recovery_target));
-    cr_assert_not(plan_make(&catalog, &recovery_target, &plan, &why));
+    cr_assert_not(plan_make(&catalog, &recovery_target, &plan, &error));
 }
 
 Test(planted, a_window_bounds_the_catalog_of_a_long_log)
@@ -373,7 +376,7 @@ Test(planted, a_window_bounds_the_catalog_of_a_long_log)
         archive_rig_log(&rig, 1, 1000);
     archive_rig_catalog(&rig, &catalog);
     catalog.window = (struct catalog_window){ .from_index = 75, .files_max = 16 };
-    cr_assert(catalog_log_list(&catalog), "%s", catalog.detail->message);
+    cr_assert(catalog_log_list(&catalog), "%s", catalog.error->message);
     cr_assert_leq(catalog.segment_count, 16);
     cr_assert_eq(catalog.last.last.index, 80);
     cr_assert_eq(catalog_log_locate(&catalog, 75, &file, &head), STORED_OK);
@@ -381,8 +384,8 @@ Test(planted, a_window_bounds_the_catalog_of_a_long_log)
     for (uint64_t index = 100; index < 116; index++)
         plant(path_segment(&rig.timeline, index));
     cr_assert_not(catalog_log_list(&catalog));
-    cr_assert_not_null(strstr(catalog.detail->message, "too many files"), "%s",
-                       catalog.detail->message);
+    cr_assert_not_null(strstr(catalog.error->message, "too many files"), "%s",
+                       catalog.error->message);
 }
 
 static void expect_window_fails(uint64_t from_index)
@@ -390,8 +393,8 @@ static void expect_window_fails(uint64_t from_index)
     archive_rig_catalog(&rig, &catalog);
     catalog.window = (struct catalog_window){ .from_index = from_index, .files_max = 16 };
     cr_assert_not(catalog_log_list(&catalog));
-    cr_assert_not_null(strstr(catalog.detail->message, "too many files"), "%s",
-                       catalog.detail->message);
+    cr_assert_not_null(strstr(catalog.error->message, "too many files"), "%s",
+                       catalog.error->message);
 }
 
 Test(planted, names_do_not_evict_the_end_of_the_log_from_a_window)

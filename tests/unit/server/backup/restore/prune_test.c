@@ -34,14 +34,14 @@ static struct prune_result prune(uint64_t window_ms, uint64_t now_ms, bool is_dr
 {
     struct catalog catalog;
     struct prune_result result;
-    struct error detail = { 0 };
+    struct error error = { 0 };
     archive_rig_catalog(&rig, &catalog);
     const struct prune_options options = { .catalog = &catalog,
                                            .worker_pool = rig.worker_pool,
                                            .rules = { .window_ms = window_ms },
                                            .now_ms = now_ms,
                                            .is_dry = is_dry };
-    cr_assert(prune_run(&options, &result, &detail), "%s", detail.message);
+    cr_assert(prune_run(&options, &result, &error), "%s", error.message);
     catalog_done(&catalog);
     return result;
 }
@@ -49,10 +49,10 @@ static struct prune_result prune(uint64_t window_ms, uint64_t now_ms, bool is_dr
 static void restore_point(const char *name, int64_t revision)
 {
     struct restore_point restore_point = { .revision = revision };
-    struct error detail = { 0 };
+    struct error error = { 0 };
     memcpy(restore_point.name, name, strlen(name) + 1);
-    cr_assert_eq(restore_point_put(rig.repository, &rig.timeline, &restore_point, &detail),
-                 STORED_OK, "%s", detail.message);
+    cr_assert_eq(restore_point_put(rig.repository, &rig.timeline, &restore_point, &error),
+                 STORED_OK, "%s", error.message);
 }
 
 static void expect(const char *folder, const char *names)
@@ -93,9 +93,9 @@ Test(prune, keeps_what_restores_a_restore_point)
 Test(prune, keeps_the_entries_between_a_restore_points_revision_and_its_index)
 {
     const struct restore_point restore_point = { .name = "users", .revision = 21, .index = 35 };
-    struct error detail = { 0 };
-    cr_assert_eq(restore_point_put(rig.repository, &rig.timeline, &restore_point, &detail),
-                 STORED_OK, "%s", detail.message);
+    struct error error = { 0 };
+    cr_assert_eq(restore_point_put(rig.repository, &rig.timeline, &restore_point, &error),
+                 STORED_OK, "%s", error.message);
     prune(0, 99 * DAY_MS, false);
     expect("base", BASE("21", "00000000000003fd") BASE("81", "0000000000000439"));
     expect("log", "22.seg 32.seg 82.seg 92.seg ");
@@ -167,7 +167,7 @@ Test(prune, a_damaged_restore_point_stops_it)
 {
     struct catalog catalog;
     struct prune_result result;
-    struct error detail = { 0 };
+    struct error error = { 0 };
     cr_assert_eq(repository_put(rig.repository, path_restore_point(&rig.timeline, "bad").text,
                                 REPOSITORY_IF_ABSENT, slice_of_text("nothing")),
                  REPOSITORY_OK);
@@ -175,8 +175,8 @@ Test(prune, a_damaged_restore_point_stops_it)
     const struct prune_options options = { .catalog = &catalog,
                                            .worker_pool = rig.worker_pool,
                                            .now_ms = 99 * DAY_MS };
-    cr_assert_not(prune_run(&options, &result, &detail));
-    cr_assert_not_null(strstr(detail.message, "mark/bad"), "%s", detail.message);
+    cr_assert_not(prune_run(&options, &result, &error));
+    cr_assert_not_null(strstr(error.message, "mark/bad"), "%s", error.message);
     expect("base", BASES);
     catalog_done(&catalog);
 }
@@ -186,16 +186,16 @@ Test(prune, a_damaged_restore_point_stops_it)
 /* Returns the error; "": none. */
 static const char *attempt(struct prune_options options)
 {
-    static struct error detail;
+    static struct error error;
     struct catalog catalog;
     struct prune_result result;
     archive_rig_catalog(&rig, &catalog);
     options.catalog = &catalog;
     options.worker_pool = rig.worker_pool;
     options.now_ms = 99 * DAY_MS;
-    bool ok = prune_run(&options, &result, &detail);
+    bool ok = prune_run(&options, &result, &error);
     catalog_done(&catalog);
-    return ok ? "" : detail.message;
+    return ok ? "" : error.message;
 }
 
 Test(prune, an_alarm_stops_it_until_somebody_accepts_it)
@@ -204,16 +204,16 @@ Test(prune, an_alarm_stops_it_until_somebody_accepts_it)
                                                   { "before-101", 81, 0, "web/ is gone", false,
                                                     0 } };
     const struct prune_options usual = { .is_forced = false };
-    struct error why;
+    struct error error;
     restore_point("before-2027", 81); /* an operator's */
-    cr_assert_eq(restore_point_put(rig.repository, &rig.timeline, &found[0], &why), STORED_OK);
+    cr_assert_eq(restore_point_put(rig.repository, &rig.timeline, &found[0], &error), STORED_OK);
     cr_assert_str_eq(attempt((struct prune_options){ .is_forced = true, .is_dry = true }), "");
     cr_assert_not_null(strstr(attempt(usual), "app/ is gone"));
     expect("base", BASES);
     cr_assert_str_eq(attempt((struct prune_options){ .is_forced = true }), "");
     cr_assert_str_eq(attempt(usual), "");
     expect("base", BASE("21", "00000000000003fd") BASE("81", "0000000000000439"));
-    cr_assert_eq(restore_point_put(rig.repository, &rig.timeline, &found[1], &why), STORED_OK);
+    cr_assert_eq(restore_point_put(rig.repository, &rig.timeline, &found[1], &error), STORED_OK);
     cr_assert_not_null(strstr(attempt(usual), "web/ is gone"));
 }
 
@@ -312,7 +312,7 @@ Test(prune, refuses_a_catalog_with_duplicates_or_out_of_order)
     for (size_t fault = 0; fault < 4; fault++) {
         struct catalog catalog;
         struct prune_result result;
-        struct error detail = { 0 };
+        struct error error = { 0 };
         archive_rig_catalog(&rig, &catalog);
         if (fault < 2)
             catalog.bases[2] = catalog.bases[3 + fault];
@@ -321,8 +321,8 @@ Test(prune, refuses_a_catalog_with_duplicates_or_out_of_order)
         const struct prune_options options = { .catalog = &catalog,
                                                .worker_pool = rig.worker_pool,
                                                .now_ms = 99 * DAY_MS };
-        cr_assert_not(prune_run(&options, &result, &detail));
-        cr_assert_not_null(strstr(detail.message, "not sorted"), "%s", detail.message);
+        cr_assert_not(prune_run(&options, &result, &error));
+        cr_assert_not_null(strstr(error.message, "not sorted"), "%s", error.message);
         expect("base", BASES);
         catalog_done(&catalog);
     }

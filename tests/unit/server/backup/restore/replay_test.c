@@ -17,7 +17,7 @@ static struct machine_rig member; /* in memory: the state must be the same as he
 static struct base base;
 static struct replay *replay;
 static char dir[sizeof archive.root + 16];
-static struct error detail;
+static struct error error;
 
 /* Puts the member's state into the archive. */
 static void base_make(void)
@@ -61,7 +61,7 @@ static void setup(void)
         .base = &base,
         .memtable_bytes = 1, /* each entry fills it, and each slice of one */
     };
-    cr_assert(replay_open(&replay, &options, &detail), "%s", detail.message);
+    cr_assert(replay_open(&replay, &options, &error), "%s", error.message);
 }
 
 static void teardown(void)
@@ -83,7 +83,7 @@ static void apply(const Holdfastpb__Command *command)
     };
     cr_assert_eq(machine_rig_apply(&member, command, NULL), MACHINE_OK);
     cr_assert(pb_arena_pack(&member.arena, &command->base, &payload));
-    cr_assert(replay_apply(replay, &header, payload), "%s", detail.message);
+    cr_assert(replay_apply(replay, &header, payload), "%s", error.message);
     arena_reset(&member.arena);
 }
 
@@ -118,8 +118,8 @@ static void expect_the_same(void)
     uint64_t count;
     bool is_known;
     cr_assert(replay_check(replay, machine_state_hash(machine_state(member.machine))), "%s",
-              detail.message);
-    cr_assert(replay_found(replay, &member.membership, 7, 0), "%s", detail.message);
+              error.message);
+    cr_assert(replay_found(replay, &member.membership, 7, 0), "%s", error.message);
     struct kv_view *view = replay_view(replay);
     all.revision = replay_state(replay)->revision;
     cr_assert_eq(kv_view_count(view, &all, &counting, &count, &is_known), KV_OK);

@@ -20,7 +20,7 @@ Test(restore, slow_takes_a_data_directory_with_a_slash_at_its_end)
 {
     char parent[] = "/tmp/holdfast-restore-XXXXXX";
     char data_dir[64];
-    struct error detail = { 0 };
+    struct error error = { 0 };
     cr_assert_not_null(mkdtemp(parent));
     snprintf(data_dir, sizeof data_dir, "%s/data//", parent);
     const struct loop_options loop_options = {
@@ -31,7 +31,7 @@ Test(restore, slow_takes_a_data_directory_with_a_slash_at_its_end)
         .thread_counts = { 1, 1, 1, 1, 1, 1, 1 },
     };
     struct loop *loop = NULL;
-    cr_assert_eq(loop_open(&loop, &loop_options, &detail), LOOP_OK, "%s", detail.message);
+    cr_assert_eq(loop_open(&loop, &loop_options, &error), LOOP_OK, "%s", error.message);
     const struct restore_options options = {
         .directory = { .loop = loop,
                        .data_dir = data_dir,
@@ -42,12 +42,12 @@ Test(restore, slow_takes_a_data_directory_with_a_slash_at_its_end)
         .source = "tests/fixtures/etcd-3.7.db",
     };
     struct restore_result result;
-    bool ok = restore_run(&options, &result, &detail);
+    bool ok = restore_run(&options, &result, &error);
     loop_close(loop);
     snprintf(data_dir, sizeof data_dir, "%s/data/identity", parent);
     bool is_there = access(data_dir, F_OK) == 0;
     nftw(parent, entry_remove, 8, FTW_DEPTH | FTW_PHYS);
-    cr_assert(ok, "%s", detail.message);
+    cr_assert(ok, "%s", error.message);
     cr_assert(is_there);
     cr_assert_eq(result.revision, 12);
 }

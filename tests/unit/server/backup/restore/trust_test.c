@@ -22,10 +22,10 @@ TestSuite(trust, .init = setup, .fini = teardown);
 /* `says` is NULL if the reader may go on. */
 static void expect(const struct backup_keys *keys, const char *says)
 {
-    struct error detail = { 0 };
+    struct error error = { 0 };
     repository_keys_set(rig.repository, keys);
-    cr_assert_eq(trust_check(rig.repository, &detail), says == NULL, "%s", detail.message);
-    cr_assert(says == NULL || strstr(detail.message, says), "%s", detail.message);
+    cr_assert_eq(trust_check(rig.repository, &error), says == NULL, "%s", error.message);
+    cr_assert(says == NULL || strstr(error.message, says), "%s", error.message);
 }
 
 Test(trust, a_key_file_needs_a_signer)

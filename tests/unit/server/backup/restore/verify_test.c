@@ -48,7 +48,7 @@ static struct verify_result verify_catalog(struct catalog *catalog, uint64_t win
                                            struct sample sample)
 {
     struct verify_result result;
-    struct error detail = { 0 };
+    struct error error = { 0 };
     const struct verify_options options = { .catalog = catalog,
                                             .worker_pool = rig.worker_pool,
                                             .sample = sample,
@@ -56,7 +56,7 @@ static struct verify_result verify_catalog(struct catalog *catalog, uint64_t win
                                             .problem = on_problem,
                                             .progress = on_progress };
     problems[0] = '\0';
-    cr_assert(verify_run(&options, &result, &detail), "%s", detail.message);
+    cr_assert(verify_run(&options, &result, &error), "%s", error.message);
     return result;
 }
 

@@ -89,9 +89,9 @@ static bool is_of(const struct history_id *id, int i)
 static bool may_follow(int own, unsigned hidden)
 {
     struct timeline_history timeline_history = { 0 };
-    struct error detail;
+    struct error error;
     if (timeline_history_find(rig.repository, rig.timeline.cluster_id, ends[own].id, ends[own].pos,
-                              &timeline_history, &detail) == TIMELINE_HISTORY_FAILED)
+                              &timeline_history, &error) == TIMELINE_HISTORY_FAILED)
         return false;
     bool is_forward = false;
     for (int i = own; i < count; i++)
@@ -118,8 +118,8 @@ static void decisions_check(unsigned hidden)
 {
     struct catalog c;
     struct history_pos base = { 0 };
-    struct error detail;
-    if (catalog_open_newest(&c, rig.repository, "", &detail))
+    struct error error;
+    if (catalog_open_newest(&c, rig.repository, "", &error))
         base = seed_newest_base(&c);
     catalog_done(&c);
     for (int own = 0; own < count; own++) {

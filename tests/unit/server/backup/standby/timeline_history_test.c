@@ -44,9 +44,9 @@ TestSuite(timeline_history, .init = setup, .fini = teardown);
 static enum timeline_history_err find(struct raft_pos at,
                                       struct timeline_history *ret_timeline_history)
 {
-    struct error detail = { 0 };
+    struct error error = { 0 };
     return timeline_history_find(rig.repository, old.cluster_id, (struct history_id){ 0 }, at,
-                                 ret_timeline_history, &detail);
+                                 ret_timeline_history, &error);
 }
 
 Test(timeline_history, leads_over_the_fork)
@@ -137,10 +137,10 @@ Test(timeline_history, passes_a_timeline_that_its_leader_has_left)
 static enum timeline_history_end end_check(uint64_t index)
 {
     struct timeline_history timeline_history;
-    struct error detail;
+    struct error error;
     if (find((struct raft_pos){ NEW_TERM, index }, &timeline_history) != TIMELINE_HISTORY_OK)
         return TIMELINE_HISTORY_END_UNKNOWN;
-    return timeline_history_check_end(&timeline_history, index, &detail);
+    return timeline_history_check_end(&timeline_history, index, &error);
 }
 
 static void plant(struct path_log file)
