@@ -2,6 +2,7 @@
 #include <string.h>
 
 #include "operations.pb-c.h"
+#include "proto/pb_arena.h"
 #include "tests/sim/scenario.h"
 
 enum { HOUR_MS = 3600 * 1000 };
@@ -148,15 +149,49 @@ static void play_upgrade_after_a_day(struct scenario_run *s)
     expect_raised(s, true);
 }
 
-/* The level is raised before the first write, unless there is an old member. */
+static void on_early_put(struct request *request)
+{
+    (void)request; /* the scenario reads its result */
+}
+
+/* Submits a put inside the node, which does not accept clients yet. */
+static void submit_early_put(struct scenario_run *s, uint32_t node, struct request *request,
+                             struct arena *arena)
+{
+    struct sim_host *h = scenario_run_host(s, node);
+    Etcdserverpb__PutRequest put = ETCDSERVERPB__PUT_REQUEST__INIT;
+    Holdfastpb__Command command = HOLDFASTPB__COMMAND__INIT;
+    put.key = (ProtobufCBinaryData){ 1, (uint8_t[]){ 'k' } };
+    command.command_case = HOLDFASTPB__COMMAND__COMMAND_PUT;
+    command.put = &put;
+    *request = (struct request){ .done = on_early_put, .reply.arena = arena };
+    ASSERT(pb_arena_pack(arena, &command.base, &request->command));
+    struct sim_proc *before = sim_proc_enter(h->proc);
+    node_submit(sim_host_node(h), request);
+    sim_proc_enter(before);
+    sim_proc_wake(h->proc, s->sim->now_us);
+}
+
+/* A write is already waiting at whichever member becomes the first leader. The level is raised
+ * before it, unless there is an old member. */
 static void play_new_cluster(struct scenario_run *s)
 {
+    static struct request puts[SIM_NODES_MAX];
+    struct arena arena;
+    arena_init(&arena, 1 << 20);
+    const uint32_t count = s->sim->options.node_count;
     bool has_old_member = prng_below(&s->chance, 2) == 0;
-    for (uint32_t i = has_old_member; i < s->sim->options.node_count; i++)
-        scenario_run_host(s, i)->runs_next_release = true;
-    scenario_run_start(s);
-    scenario_run_put(s, 1, "k", "v");
+    for (uint32_t i = 0; i < count; i++) {
+        scenario_run_host(s, i)->runs_next_release = i > 0 || !has_old_member;
+        ASSERT(sim_host_start(scenario_run_host(s, i)));
+        submit_early_put(s, i, &puts[i], &arena);
+    }
+    scenario_run_heal(s);
     expect_raised(s, !has_old_member);
+    for (uint32_t i = 0; i < count; i++)
+        scenario_run_expect(s, puts[i].state == REQUEST_IDLE && puts[i].reply.error == ETCD_OK,
+                            "the put of node %u has not succeeded", i);
+    arena_done(&arena);
 }
 
 const struct scenario scenarios_of_upgrades[] = {
