@@ -306,9 +306,10 @@ static void follow_turn(struct standby *s, uint64_t now_ms)
         dry_run_begin(s);
     else if (now_ms >= s->job.not_before_ms && node_follow_is_applied(s->config->node))
         follow_step(s, now_ms);
+    if (is_busy(s))
+        return; /* a job owns pending_segment now */
     bool is_due = s->pending_segment.block || s->job.not_before_ms < now_ms;
-    if (!is_busy(s))
-        io_wake_at(s->config->io, is_due ? now_ms + ROOM_MS : s->job.not_before_ms);
+    io_wake_at(s->config->io, is_due ? now_ms + ROOM_MS : s->job.not_before_ms);
 }
 
 void standby_turn_end(struct standby *s, uint64_t now_ms)
