@@ -205,7 +205,7 @@ static bool is_taken(const struct raft *r, const struct raft_msg *msg)
     case RAFT_MSG_HEARTBEAT_RESULT:
         return raft_member(r, msg->from);
     }
-    ASSERT(!"a known message type");
+    ASSERT(false && "a known message type");
 }
 
 void raft_on_message(struct raft *r, const struct raft_msg *msg)

@@ -92,7 +92,7 @@ static enum raft_err check(const struct raft *r, const struct raft_event *event)
     case RAFT_EV_SNAPSHOT_SENT:
         return RAFT_OK;
     }
-    ASSERT(!"a known event type");
+    ASSERT(false && "a known event type");
 }
 
 static void on_tick(struct raft *r)

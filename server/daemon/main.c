@@ -138,7 +138,7 @@ static void on_fatal(void *owner, enum exit_code code, const char *text)
         begin_with_copy(&m->options, text);
     LOG_AT(LOG_FATAL, text);
     fail(text);
-    _exit(code);
+    _exit((int)code);
 }
 
 /* Runs in a signal handler, when LMDB has hit a page that is damaged or that the disk cannot
@@ -163,7 +163,7 @@ static void on_store_fault(enum store_fault fault)
     IGNORE(write(STDERR_FILENO, text, strlen(text)) < 0, "nobody reads it");
     if (ends[fault].code == EXIT_CODE_REPAIR)
         reexec();
-    _exit(ends[fault].code);
+    _exit((int)ends[fault].code);
 }
 
 static void on_closed(void *owner)

@@ -167,7 +167,9 @@ static bool section_read(struct file *f, enum section section)
 /* One document, which may be empty. */
 static bool stream_read(struct file *f)
 {
-    if (!event_next(f) || !event_next(f))
+    if (!event_next(f)) /* the start of the stream */
+        return false;
+    if (!event_next(f))
         return false;
     if (f->event.type == YAML_STREAM_END_EVENT)
         return true;

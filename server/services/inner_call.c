@@ -83,7 +83,7 @@ static const struct api_method *method_find(const char *grpc_path)
         if (strcmp(methods[i].grpc_path, grpc_path) == 0)
             return &methods[i];
     }
-    ASSERT(!"there is such a method");
+    ASSERT(false && "there is such a method");
     return NULL;
 }
 

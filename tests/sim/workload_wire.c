@@ -75,7 +75,7 @@ static void step_make(struct step_message *m, const struct check_history *h,
         m->op.request_delete_range = &m->del;
         break;
     case CHECK_STEP_KINDS:
-        ASSERT(!"a kind");
+        ASSERT(false && "a kind");
     }
 }
 

@@ -301,7 +301,7 @@ bool bench_load_next(struct bench_load *l, size_t slot, struct bench_load_reques
     case BENCH_WORKLOAD_COUNT:
         break;
     }
-    ASSERT(!"a workload without requests");
+    ASSERT(false && "a workload without requests");
     return false;
 }
 

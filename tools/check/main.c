@@ -173,5 +173,5 @@ int main(int argc, char **argv)
     }
     enum exit_status status = answer(&o, slice_of(text, size));
     free(text);
-    return status;
+    return (int)status;
 }

@@ -39,7 +39,8 @@ static uint16_t method_pick(struct prng *prng)
 /* Only root's steps are mixed with those of peers, since either ends the checks for changes. */
 static enum step_kind kind_pick(struct prng *prng, enum principal principal)
 {
-    enum step_kind kind = prng_below(prng, 2) == 0 ? STEP_CALL : prng_below(prng, STEP_KINDS);
+    enum step_kind kind =
+        prng_below(prng, 2) == 0 ? STEP_CALL : (enum step_kind)prng_below(prng, STEP_KINDS);
     bool is_peer = kind >= STEP_PEER_REQUEST && kind < STEP_PASS;
     bool is_slow = kind == STEP_CALL_EACH || kind == STEP_REPEAT;
     if ((is_peer && principal != PRINCIPAL_ROOT) || (is_slow && prng_below(prng, 4) > 0))
@@ -71,11 +72,11 @@ static void step_put(struct fuzz_writer *w, struct prng *prng, enum principal pr
 /* Steps of one principal. Most are of the same client, so that streams get further requests. */
 static void steps_put(struct fuzz_writer *w, struct prng *prng)
 {
-    enum principal principal = prng_below(prng, PRINCIPALS);
-    enum protocol protocol = prng_below(prng, PROTOCOLS);
+    enum principal principal = (enum principal)prng_below(prng, PRINCIPALS);
+    enum protocol protocol = (enum protocol)prng_below(prng, PROTOCOLS);
     for (uint64_t i = 0, count = 1 + prng_below(prng, STEPS_ADDED_MAX); i < count; i++) {
         if (prng_below(prng, 4) == 0)
-            protocol = prng_below(prng, PROTOCOLS);
+            protocol = (enum protocol)prng_below(prng, PROTOCOLS);
         step_put(w, prng, principal, protocol);
         fuzz_put(w, slice_of_text(STEP_SEPARATOR));
     }

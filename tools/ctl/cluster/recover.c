@@ -74,7 +74,7 @@ static void print_plan(const struct survey *best, size_t usable)
         fputs(i == 0 ? "The newest keys here: " : ", ", stdout);
         text_print_quoted(stdout, best->keys[i]);
     }
-    puts(best->key_count > 0 ? "" : "");
+    puts("");
     printf(
         "\n1. Make sure that no other member runs, or comes back by itself.\n"
         "2. Keep a copy: cp -a %s %s.before\n"

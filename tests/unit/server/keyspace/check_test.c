@@ -44,7 +44,7 @@ Test(check, ranges)
     cr_assert_eq(check_range(r), ETCD_OK);
     r->sort_order = 3;
     cr_assert_eq(check_range(r), ETCD_E_SORT_OPTION);
-    r->sort_order = -1;
+    r->sort_order = (Etcdserverpb__RangeRequest__SortOrder)-1;
     cr_assert_eq(check_range(r), ETCD_E_SORT_OPTION);
     r->sort_order = 2;
     r->sort_target = 5;

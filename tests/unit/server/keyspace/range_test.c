@@ -286,7 +286,7 @@ Test(range, a_page_costs_a_page)
         cr_assert_eq(run(c, r, &got, &error), RANGE_DONE);
         cr_assert_eq(got->n_kvs, i < 2 ? 3 : 0);
         cr_assert_eq(got->more, i < 2);
-        cr_assert_eq(got->count, total);
+        cr_assert_eq(got->count, (int64_t)total);
         c.steps_max--;
         cr_assert_eq(run(c, r, &got, &error), RANGE_TOO_LONG);
     }
@@ -347,8 +347,9 @@ Test(range, a_job_counts_however_much_is_not_flushed)
     for (int i = 0; i < KEYS; i++) {
         char key[24];
         snprintf(key, sizeof key, "zz-many-%06d", i);
+        revision++;
         struct kv_record record = { .key = slice_of_text(key),
-                                    .mod = { .main = ++revision },
+                                    .mod = { .main = revision },
                                     .create_revision = revision,
                                     .version = 1 };
         cr_assert_eq(kv_insert(kv, &record), KV_OK);
