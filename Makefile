@@ -12,6 +12,7 @@ BUILD = $(MAKE) -s --no-print-directory $(if $(filter -j%,$(MAKEFLAGS)),,-j$(she
 include tools/make/build.mk
 include tools/make/examples.mk
 include tools/make/test.mk
+include tools/make/analysis.mk
 include tools/make/cluster-test.mk
 include tools/make/bench.mk
 include tools/make/package.mk
@@ -28,7 +29,7 @@ clean: ## remove build/
 
 help:
 	@awk -F ':.* ## ' '/^##@ / { printf "\n%s\n", substr($$0, 5) } \
-		/^[a-z][a-z0-9-]*:.* ## / { printf "  make %-22s %s\n", $$1, $$2 }' \
+		/^[a-z][a-z0-9_.-]*:.* ## / { printf "  make %-22s %s\n", $$1, $$2 }' \
 		$(filter-out %.d,$(MAKEFILE_LIST))
 
 -include $(shell find $(B)/obj -name '*.d' 2>/dev/null)

@@ -49,6 +49,7 @@ nav:
       - holdfast-check: reference/holdfast-check.md
       - Changelog: CHANGELOG.md
   - Internals:
+      - Contributing: CONTRIBUTING.md
       - Architecture: ARCHITECTURE.md
       - Decisions: docs/decisions.md
       - Invariants: docs/invariants.md

@@ -31,6 +31,7 @@ def filled(client):
 
 @pytest.mark.smoke
 @pytest.mark.sanitized
+@pytest.mark.tsan
 def test_equals_range(filled):
     for options in [dict(), dict(limit=7), dict(limit=2999), dict(limit=3000), dict(keys_only=True),
                     dict(count_only=True), dict(serializable=True), dict(revision=5)]:

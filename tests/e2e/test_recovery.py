@@ -7,6 +7,8 @@ import json
 import pathlib
 import shutil
 
+import pytest
+
 from harness.backup import BUMP, fill, restore_member, wait_archived
 from harness.cluster import (HOLDFASTCTL, Cluster, Node, ctl, free_ports, holdfastctl, keys_of, revision_of,
                              run, wait_until)
@@ -55,6 +57,7 @@ def test_a_cluster_that_lost_all_members(archived, repository):
     assert first.name in out.stderr.decode() and b" put " in out.stdout
 
 
+@pytest.mark.tsan
 def test_a_prefix_that_was_deleted_by_mistake(archived, repository):
     endpoints = archived.endpoints
     fill(archived.nodes[0], "board/", 250)

@@ -111,6 +111,7 @@ def test_back_to_etcd(etcd_snapshot, tmp_path, etcd_class):
             b"key011\nvalue11\n")
 
 
+@pytest.mark.tsan
 def test_a_snapshot_has_what_was_acknowledged_before(tmp_path):
     """Also what is in memory alone; and a member that is left alone still gives one."""
     saved = str(tmp_path / "db")

@@ -26,6 +26,7 @@ def other(archived, repository):
     node.kill()
 
 
+@pytest.mark.tsan
 def test_a_standby_takes_over(archived, standby):
     standby.start().wait_ready()
     holdfastctl(archived.endpoints, "put", "key001", "newer")

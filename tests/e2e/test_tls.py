@@ -27,6 +27,7 @@ def refused(node, *arguments):
                env={"ETCDCTL_DIAL_TIMEOUT": "3s"}).returncode != 0
 
 
+@pytest.mark.tsan
 def test_clients_are_served(authority):
     with Cluster(size=1, flags=server_flags(authority), node_class=TlsNode) as cluster:
         node = cluster.start().nodes[0]

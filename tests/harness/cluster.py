@@ -6,6 +6,7 @@ exit.
 """
 
 import codecs
+import contextlib
 import json
 import os
 import shutil
@@ -205,7 +206,18 @@ class Cluster:
     def peer_urls(self):
         return ",".join(n.peer_url for n in self.nodes)
 
+    def write_coverage(self):
+        """A process writes its coverage counters when it exits, and loses them if it is killed."""
+        running = [n.process for n in self.nodes if n.process is not None]
+        for process in running:
+            process.terminate()
+        for process in running:
+            with contextlib.suppress(subprocess.TimeoutExpired):
+                process.wait(10)
+
     def close(self):
+        if "HOLDFAST_COVERAGE" in os.environ:
+            self.write_coverage()
         for n in self.nodes:
             n.kill()
         shutil.rmtree(self.directory, ignore_errors=True)

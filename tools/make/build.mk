@@ -6,21 +6,30 @@ VERSION := 0.9.0
 ifeq ($(origin CC),default)
 CC := gcc
 endif
+ifdef LIBFUZZER
+override CC := clang
+endif
+COMPILER := $(shell $(CC) --version 2>/dev/null | head -n 1)
+IS_CLANG := $(findstring clang,$(COMPILER))
 
 # Each variant has its own directory, $(B).
 ifdef LIBFUZZER
 # For `make fuzz`, with line coverage.
-override CC := clang
 B      := build/fuzz
 OPT    := -O1 -g1 -fsanitize=fuzzer-no-link,address,undefined -fno-sanitize-recover=all \
           -fno-omit-frame-pointer -fprofile-instr-generate -fcoverage-mapping
-NOWARN := -w
+else ifdef TSAN
+B      := build/tsan
+OPT    := -O1 -g1 -fsanitize=thread
+else ifdef COVERAGE
+B      := build/cov
+OPT    := -O0 -g1
 else ifdef SAN
 B      := build/san
 # -g1 is enough for line numbers in reports, and halves the size of objects.
 OPT    := -O1 -g1 -fsanitize=address,undefined -fno-sanitize-recover=all -fno-omit-frame-pointer
-# Instrumentation hides value ranges from gcc, which then reports truncations that cannot happen.
-NOWARN := -Wno-format-truncation
+# gcc defines this macro itself.
+OPT    += $(if $(IS_CLANG),-D__SANITIZE_ADDRESS__)
 else
 B      := build
 OPT    := -O2 -g
@@ -30,8 +39,13 @@ HARDEN := -U_FORTIFY_SOURCE -D_FORTIFY_SOURCE=2 -fstack-clash-protection \
           $(if $(filter x86_64-%,$(shell $(CC) -dumpmachine 2>/dev/null)),-fcf-protection)
 endif
 
+# Outside the release build, gcc loses track of value ranges and reports truncations that cannot happen.
+NOWARN   := $(if $(SAN)$(TSAN)$(COVERAGE),-Wno-format-truncation)
+GCC_WARN := -Wjump-misses-init $(NOWARN)
+# The rows of our tables omit trailing fields that are zero. gcc accepts that in an indexed table.
+CLANG_WARN := -Wno-missing-field-initializers
 WARN     := -Wall -Wextra -Wconversion -Wsign-conversion -Wshadow -Wswitch-enum -Wstrict-prototypes \
-            -Wmissing-prototypes -Wjump-misses-init -Wvla -Werror $(NOWARN)
+            -Wmissing-prototypes -Wvla -Werror $(if $(IS_CLANG),$(CLANG_WARN),$(GCC_WARN))
 CPPFLAGS := -D_GNU_SOURCE -DHOLDFAST_VERSION='"$(VERSION)"' -I. -I$(B)/gen
 CFLAGS   := -std=gnu17 $(OPT) $(HARDEN) -fstack-protector-strong -pthread $(WARN)
 # Generated and third-party code is not held to our warnings.
@@ -48,6 +62,22 @@ LLHTTP_O        := $(addprefix $(B)/llhttp/,api.o http.o llhttp.o)
 endif
 LDLIBS := -lresolv -luring -llmdb -lprotobuf-c -lnghttp2 $(LLHTTP_LIBS) -lwslay -lyaml -lxxhash -lz \
           -lzstd -lssl -lcrypto -lcrypt -lm
+
+PRODUCT := base proto raft storage rpc server $(addprefix tools/,client ctl bench check)
+
+ifdef COVERAGE
+$(foreach directory,$(PRODUCT),$(B)/obj/$(directory)/%.o): private CFLAGS += --coverage
+LDFLAGS += --coverage
+endif
+
+# $(B)/obj/compiler names the compiler that built the objects, so that a change of CC rebuilds them.
+SETTINGS := tools/make/build.mk $(B)/obj/compiler
+ifneq ($(file <$(B)/obj/compiler),$(COMPILER))
+.PHONY: $(B)/obj/compiler
+endif
+$(B)/obj/compiler:
+	@mkdir -p $(@D)
+	@echo '$(COMPILER)' >$@
 
 # V=1 shows the commands.
 Q := $(if $(V),,@)
@@ -82,14 +112,14 @@ $(B)/gen/api.binpb: $(PROTOS) tools/make/build.mk
 	@mkdir -p $(@D)
 	$(Q)protoc-c -I proto --include_imports -o $@ $(API_PROTOS:=.proto)
 
-$(B)/gen/%.pb-c.o: $(B)/gen/%.pb-c.c $(GEN_H) tools/make/build.mk
+$(B)/gen/%.pb-c.o: $(B)/gen/%.pb-c.c $(GEN_H) $(SETTINGS)
 	$(Q)$(CC) -I$(B)/gen $(GEN_CFLAGS) -c -o $@ $<
 
-$(B)/llhttp/%.o: /usr/share/llhttp/%.c /usr/share/include/llhttp/llhttp.h tools/make/build.mk
+$(B)/llhttp/%.o: /usr/share/llhttp/%.c /usr/share/include/llhttp/llhttp.h $(SETTINGS)
 	@mkdir -p $(@D)
 	$(Q)$(CC) $(LLHTTP_CPPFLAGS) $(GEN_CFLAGS) -c -o $@ $<
 
-$(B)/obj/%.o: %.c tools/make/build.mk | $(GEN_H)
+$(B)/obj/%.o: %.c $(SETTINGS) | $(GEN_H)
 	@mkdir -p $(@D)
 	$(Q)$(CC) $(CPPFLAGS) $(CFLAGS) -MMD -MP -c -o $@ $<
 

@@ -173,26 +173,6 @@ crash-images: deps ## recover from simulated power failures: SEEDS=20 CUTS=2 T='
 mutants: deps ## check that the tests catch deliberate defects: all, or T=NAME
 	@tests/mutants/run $(T)
 
-# ---- coverage of raft/ by its unit tests, linked without the rest of the project ----
-
-COV   := build/cov
-COV_C := $(wildcard raft/*.c base/*.c tests/support/raft_*.c tests/unit/raft/*.c)
-
-$(COV)/obj/raft/%.o: COV_FLAGS := --coverage
-$(COV)/obj/%.o: %.c tools/make/build.mk
-	@mkdir -p $(@D)
-	$(Q)$(CC) $(CPPFLAGS) $(CFLAGS) -O0 -U_FORTIFY_SOURCE $(COV_FLAGS) -c -o $@ $<
-
-$(COV)/raft: $(COV_C:%.c=$(COV)/obj/%.o)
-	$(Q)$(CC) $(LDFLAGS) --coverage -o $@ $^ $(LDLIBS) -lcriterion
-
-.PHONY: coverage
-coverage: deps ## line and branch coverage of raft/; MISSED=1 lists the gaps
-	@rm -rf $(COV)
-	+@$(BUILD) $(COV)/raft
-	@$(COV)/raft --quiet
-	@tools/make/coverage $(if $(MISSED),--missed)
-
 ##@ Fuzzing; libFuzzer needs the packages clang and llvm
 
 .PHONY: fuzz libfuzzer-bin fuzz-campaign fuzz-coverage fuzz-keep fuzz-corpus

@@ -1,0 +1,40 @@
+name: CI
+
+on:
+  push:
+    branches: [main]
+  pull_request:
+
+permissions:
+  contents: read
+
+concurrency:
+  group: ${{ github.workflow }}-${{ github.ref }}
+  cancel-in-progress: ${{ github.event_name == 'pull_request' }}
+
+jobs:
+  make:
+    name: make ${{ matrix.target }}
+    runs-on: ubuntu-latest
+    timeout-minutes: 90
+    strategy:
+      fail-fast: false
+      matrix:
+        target: [lint, tidy, test, test-slow, test-clang, test-tsan, coverage-raft]
+    container:
+      image: debian:12
+      # The tests use io_uring, FUSE, mounts and network namespaces, and leave orphans to be reaped.
+      options: --privileged --init
+    steps:
+      # Each target installs the other packages that it needs.
+      - name: Install git and make
+        run: |
+          apt-get update -qq
+          apt-get install -y -qq --no-install-recommends ca-certificates git make
+          git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - name: Limit address randomisation to what gcc 12's sanitizers support
+        run: echo 28 >/proc/sys/vm/mmap_rnd_bits
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+      - run: make ${{ matrix.target }}

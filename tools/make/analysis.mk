@@ -1,0 +1,70 @@
+##@ Static analysis, data races and coverage (CONTRIBUTING.md)
+
+.PHONY: compile_commands.json tidy test-clang test-tsan coverage coverage-raft
+
+# Its readers are based on clang, which does not know gcc's own warnings.
+compile_commands.json: $(GEN_H) ## the compilation database, for clangd and clang-tidy
+	@tools/make/compile-commands $(CC) $(CPPFLAGS) $(LLHTTP_CPPFLAGS) \
+		$(filter-out $(GCC_WARN),$(CFLAGS)) $(CLANG_WARN) >$@
+
+tidy: ## run clang-tidy on the product, or on T='FILE DIRECTORY...'
+	@tools/make/deps build tidy
+	+@$(BUILD) compile_commands.json
+	@find $(or $(T),$(PRODUCT)) -name '*.c' | xargs -P $$(nproc) -n 8 \
+		clang-tidy --quiet --extra-arg=-fno-caret-diagnostics
+
+test-clang: deps ## build the product and the tests with clang, and run the fast unit tests
+	@tools/make/deps clang
+	+@$(BUILD) CC=clang B=build/clang unit-bin crash-bin fuzz-bin sim-bin e2e-bin
+	@tests/run-unit build/clang '*/!(slow_*)'
+
+# ---- ThreadSanitizer ----
+
+# The unit tests that run the product's code on several threads.
+THREADED_TESTS := rpc/loop/jobs rpc/wire/stream server/backup/repository/exec \
+	storage/kv/concurrent storage/memory/memtable storage/memory/memtable_index
+
+$(B)/tests/unit/threaded: private LDLIBS += -lcriterion
+$(B)/tests/unit/threaded: $(call objects,$(THREADED_TESTS:%=tests/unit/%_test.c) tests/tsan/criterion.c) \
+		$(B)/tests/libsupport.a $(LIB)
+	$(LINK)
+
+ifdef TSAN
+$(B)/holdfastd $(B)/holdfastctl: $(call objects,tests/tsan/small_map.c)
+$(B)/holdfastd $(B)/holdfastctl: private LDFLAGS += -Wl,--wrap=mdb_env_set_mapsize
+endif
+
+test-tsan: deps ## look for data races with ThreadSanitizer, in unit and end-to-end tests
+	+@$(BUILD) TSAN=1 \
+		$(addprefix build/tsan/,tests/unit/threaded tests/e2e/writers holdfastd holdfastctl)
+	@tests/run tsan
+
+# ---- coverage ----
+
+# These tests are linked without the rest of the project.
+$(B)/tests/unit/raft: private LDLIBS += -lcriterion
+$(B)/tests/unit/raft: $(call objects,base raft tests/unit/raft $(wildcard tests/support/raft_*.c))
+	$(LINK)
+
+COVERAGE_BUILD = $(BUILD) COVERAGE=1 CC=gcc
+COVERAGE_RESET = find build/cov -name '*.gcda' -delete
+
+# A test that fails here, usually because the build is slow, does not prevent the report.
+coverage: private B := build/cov
+coverage: deps ## coverage by directory: all tests, or T= as for unit or e2e; FILES=DIRECTORY MISSED=1
+	+@$(COVERAGE_BUILD) binaries \
+		$(if $(T),$(if $(filter test_%,$(T)),e2e-bin,unit-bin),unit-bin sim-bin e2e-bin)
+	@$(COVERAGE_RESET)
+	-@export HOLDFAST_COVERAGE=1; \
+	case '$(T)' in \
+	'') tests/run coverage ;; \
+	test_*) $(PYTEST) 'tests/e2e/$(T)' ;; \
+	*) tests/run-unit build/cov '$(T)' ;; \
+	esac
+	@tools/make/coverage $(if $(FILES),--files $(FILES),$(PRODUCT)) $(if $(MISSED),--missed)
+
+coverage-raft: deps ## check the coverage of raft/ by its own unit tests; MISSED=1 lists the gaps
+	+@$(COVERAGE_BUILD) build/cov/tests/unit/raft
+	@$(COVERAGE_RESET)
+	@build/cov/tests/unit/raft --quiet
+	@tools/make/coverage --files raft --min-lines 95 --min-branches 90 $(if $(MISSED),--missed)
